@@ -11,6 +11,7 @@ option(WEFT_FUZZ "Build the fuzz targets (clang only)" OFF)
 option(WEFT_SHARED "Build the folders as shared libraries, for tests/mutation" OFF)
 set(WEFT_TESTS AUTO CACHE STRING
     "Build the tests: ON, OFF, or AUTO, which is ON if there are cmocka and Python")
+set(WEFT_STATIC "" CACHE PATH "Where conf/static/build has the libraries of a static executable")
 set(WEFT_COMMIT "" CACHE STRING "The commit to name, where there is no git to ask")
 
 # Distributions ask for shared libraries, of which none would be installed.
@@ -23,14 +24,19 @@ if(NOT WEFT_SHARED)
     set(CMAKE_C_VISIBILITY_PRESET hidden)
 endif()
 
-find_package(PkgConfig REQUIRED)
-pkg_check_modules(WEFT_UV REQUIRED IMPORTED_TARGET libuv)
-pkg_check_modules(WEFT_INIH REQUIRED IMPORTED_TARGET inih)
-pkg_check_modules(WEFT_ZSTD REQUIRED IMPORTED_TARGET libzstd)
-pkg_check_modules(WEFT_XXHASH REQUIRED IMPORTED_TARGET libxxhash)
-pkg_check_modules(WEFT_SODIUM REQUIRED IMPORTED_TARGET libsodium)
-pkg_check_modules(WEFT_JSONC REQUIRED IMPORTED_TARGET json-c)
-pkg_check_modules(WEFT_HTTP REQUIRED libmicrohttpd)
+if(WEFT_STATIC)
+    include(conf/static/libraries.cmake)
+else()
+    find_package(PkgConfig REQUIRED)
+    pkg_check_modules(WEFT_UV REQUIRED IMPORTED_TARGET libuv)
+    pkg_check_modules(WEFT_INIH REQUIRED IMPORTED_TARGET inih)
+    pkg_check_modules(WEFT_ZSTD REQUIRED IMPORTED_TARGET libzstd)
+    pkg_check_modules(WEFT_ZLIB REQUIRED IMPORTED_TARGET zlib)
+    pkg_check_modules(WEFT_XXHASH REQUIRED IMPORTED_TARGET libxxhash)
+    pkg_check_modules(WEFT_SODIUM REQUIRED IMPORTED_TARGET libsodium)
+    pkg_check_modules(WEFT_JSONC REQUIRED IMPORTED_TARGET json-c)
+    pkg_check_modules(WEFT_HTTP REQUIRED libmicrohttpd)
+endif()
 
 # What every target of ours is compiled with. Asserts stay on in every build:
 # they are part of the program, not of its debugging.
@@ -69,53 +75,61 @@ endif()
 # of a core.)
 set(ADAPTOR_PATTERN "[/_](uv|ini|posix)\\.c$")
 
-function(weft_folder name)
-    cmake_parse_arguments(ARG "" "" "CORE;ADAPTORS" ${ARGN})
-    file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/${name}/*.c)
-    list(FILTER sources EXCLUDE REGEX
-        "/(main|cmd_version_posix|build_uv)\\.c$|/node/sim/|/node/local/.*_posix\\.c$")
+# The libraries of clients/c are weft_clients_c and weft_clients_c_adaptors.
+function(weft_folder folder)
+    cmake_parse_arguments(ARG "" "WITHOUT" "CORE;ADAPTORS" ${ARGN})
+    string(REPLACE "/" "_" name ${folder})
+    file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/${folder}/*.c)
+    if(ARG_WITHOUT)
+        list(FILTER sources EXCLUDE REGEX "/${folder}/(${ARG_WITHOUT})/")
+    endif()
     set(adaptors ${sources})
     list(FILTER adaptors INCLUDE REGEX "${ADAPTOR_PATTERN}")
     list(FILTER sources EXCLUDE REGEX "${ADAPTOR_PATTERN}")
     if(sources)
         add_library(weft_${name} ${sources})
-        set_target_properties(weft_${name} PROPERTIES
-            C_STANDARD 11 C_STANDARD_REQUIRED ON C_EXTENSIONS OFF
-            POSITION_INDEPENDENT_CODE ON) # for libweft.so
         target_link_libraries(weft_${name} PRIVATE weft_flags PUBLIC ${ARG_CORE})
     endif()
     if(adaptors)
         add_library(weft_${name}_adaptors ${adaptors})
-        set_target_properties(weft_${name}_adaptors PROPERTIES
-            C_STANDARD 11 C_STANDARD_REQUIRED ON C_EXTENSIONS OFF)
         target_compile_definitions(weft_${name}_adaptors PRIVATE
             _POSIX_C_SOURCE=200809L _DEFAULT_SOURCE)
         target_link_libraries(weft_${name}_adaptors
             PRIVATE weft_flags
             PUBLIC $<TARGET_NAME_IF_EXISTS:weft_${name}> ${ARG_ADAPTORS})
     endif()
+    foreach(library weft_${name} weft_${name}_adaptors)
+        if(TARGET ${library})
+            set_target_properties(${library} PROPERTIES
+                C_STANDARD 11 C_STANDARD_REQUIRED ON C_EXTENSIONS OFF
+                POSITION_INDEPENDENT_CODE ON) # for libweft.so
+        endif()
+    endforeach()
 endfunction()
 
-weft_folder(base CORE PkgConfig::WEFT_XXHASH PkgConfig::WEFT_SODIUM ADAPTORS PkgConfig::WEFT_UV)
+weft_folder(base
+    CORE PkgConfig::WEFT_XXHASH PkgConfig::WEFT_SODIUM PkgConfig::WEFT_JSONC
+    ADAPTORS PkgConfig::WEFT_UV)
 weft_folder(kv CORE weft_base)
 weft_folder(gossip CORE weft_kv PkgConfig::WEFT_ZSTD ADAPTORS weft_base_adaptors PkgConfig::WEFT_UV)
 weft_folder(shuffle CORE weft_base ADAPTORS weft_base_adaptors PkgConfig::WEFT_UV)
-weft_folder(conf CORE weft_base ADAPTORS PkgConfig::WEFT_INIH)
-weft_folder(node CORE weft_gossip weft_shuffle weft_conf PkgConfig::WEFT_JSONC
-    ADAPTORS weft_gossip_adaptors weft_shuffle_adaptors weft_conf_adaptors
-    weft_sim_adaptors weft_client PkgConfig::WEFT_UV ${CMAKE_DL_LIBS})
-# libmicrohttpd is loaded at run time: the build needs only its header.
-target_include_directories(weft_node_adaptors SYSTEM PUBLIC ${WEFT_HTTP_INCLUDE_DIRS})
+weft_folder(conf WITHOUT static CORE weft_base ADAPTORS PkgConfig::WEFT_INIH)
 
-# The client library, and what the node's end of the local socket shares with it.
-file(GLOB client_sources CONFIGURE_DEPENDS
-    ${PROJECT_SOURCE_DIR}/clients/c/*.c ${PROJECT_SOURCE_DIR}/node/local/*_posix.c)
-add_library(weft_client ${client_sources})
-set_target_properties(weft_client PROPERTIES
-    C_STANDARD 11 C_STANDARD_REQUIRED ON C_EXTENSIONS OFF POSITION_INDEPENDENT_CODE ON)
-target_compile_definitions(weft_client PRIVATE
-    _POSIX_C_SOURCE=200809L _DEFAULT_SOURCE)
-target_link_libraries(weft_client PRIVATE weft_flags PUBLIC weft_node)
+# The local socket: what both ends share, the C library, and the commands that use it.
+weft_folder(clients/protocol CORE weft_shuffle weft_conf)
+weft_folder(clients/c CORE weft_clients_protocol
+    ADAPTORS weft_clients_protocol_adaptors weft_base_adaptors)
+weft_folder(clients WITHOUT "c|protocol" CORE weft_clients_c
+    ADAPTORS weft_clients_c_adaptors weft_conf_adaptors weft_base_adaptors)
+
+weft_folder(node WITHOUT "sim|program" CORE weft_gossip weft_shuffle weft_clients_protocol
+    PkgConfig::WEFT_ZLIB
+    ADAPTORS weft_gossip_adaptors weft_shuffle_adaptors weft_conf_adaptors
+    weft_clients_protocol_adaptors PkgConfig::WEFT_UV ${CMAKE_DL_LIBS}
+    $<TARGET_NAME_IF_EXISTS:PkgConfig::WEFT_HTTP>)
+# libmicrohttpd is loaded at run time, except in a static executable: the build needs only its
+# header.
+target_include_directories(weft_node_adaptors SYSTEM PUBLIC ${WEFT_HTTP_INCLUDE_DIRS})
 
 # The simulator of whole nodes is a library of its own, as strict as a core: it
 # drives the node's core where the adaptors over libuv would. Its own adaptors
@@ -136,38 +150,42 @@ target_link_libraries(weft_sim_adaptors
 
 # The console's files become arrays of bytes.
 foreach(file console.html console.js)
-    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS node/admin/${file})
-    file(READ node/admin/${file} bytes HEX)
+    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS node/http/${file})
+    file(READ node/http/${file} bytes HEX)
     string(REGEX REPLACE "(..)" "0x\\1," bytes "${bytes}")
     file(CONFIGURE OUTPUT ${file}.inc CONTENT "${bytes}\n" @ONLY)
 endforeach()
-set_source_files_properties(node/admin/route.c PROPERTIES
+set_source_files_properties(node/http/resource.c PROPERTIES
     INCLUDE_DIRECTORIES ${PROJECT_BINARY_DIR})
 
-set_source_files_properties(node/version.c PROPERTIES COMPILE_DEFINITIONS
+set_source_files_properties(node/core/version.c PROPERTIES COMPILE_DEFINITIONS
     "WEFT_VERSION=\"${PROJECT_VERSION}\"")
 
 # The commit is looked up now, for tools that read compile_commands.json, and by each
 # build; only the program is linked anew when it has changed.
 set(commit_header ${PROJECT_BINARY_DIR}/weft_commit.h)
 set(find_commit ${CMAKE_COMMAND} -D SOURCE=${PROJECT_SOURCE_DIR} -D HEADER=${commit_header}
-    -D COMMIT=${WEFT_COMMIT} -P ${PROJECT_SOURCE_DIR}/node/version.cmake)
+    -D COMMIT=${WEFT_COMMIT} -P ${PROJECT_SOURCE_DIR}/node/program/version.cmake)
 execute_process(COMMAND ${find_commit} COMMAND_ERROR_IS_FATAL ANY)
 add_custom_target(weft_commit COMMAND ${find_commit} BYPRODUCTS ${commit_header} VERBATIM)
-set_source_files_properties(node/cli/build_uv.c PROPERTIES
-    COMPILE_DEFINITIONS "WEFT_INIH_VERSION=\"${WEFT_INIH_VERSION}\""
+set_source_files_properties(node/program/build_uv.c PROPERTIES
+    COMPILE_DEFINITIONS
+    "WEFT_INIH_VERSION=\"${WEFT_INIH_VERSION}\";WEFT_LIBRARIES=\"${WEFT_LIBRARIES}\""
     COMPILE_OPTIONS "-include;${commit_header}")
 
-add_executable(weft node/main.c node/cli/cmd_version_posix.c node/cli/build_uv.c)
+file(GLOB program_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/node/program/*.c)
+add_executable(weft ${program_sources})
 set_target_properties(weft PROPERTIES
     C_STANDARD 11 C_STANDARD_REQUIRED ON C_EXTENSIONS OFF)
 target_compile_definitions(weft PRIVATE _POSIX_C_SOURCE=200809L _DEFAULT_SOURCE)
-target_link_libraries(weft PRIVATE weft_flags weft_node_adaptors)
+target_link_libraries(weft PRIVATE
+    weft_flags weft_node_adaptors weft_clients_adaptors weft_sim_adaptors)
 target_link_options(weft PRIVATE ${WEFT_LINK_WHOLE})
 add_dependencies(weft weft_commit)
 
-# A project that takes Weft in gets the program, and no tests, documents or installation.
-if(NOT PROJECT_IS_TOP_LEVEL)
+# A project that takes Weft in gets the program, and no tests, documents or installation. The
+# static executable is built alone, too.
+if(NOT PROJECT_IS_TOP_LEVEL OR WEFT_STATIC)
     return()
 endif()
 
@@ -176,11 +194,13 @@ set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME weft) # the others are those of conf/pa
 
 # libweft.so, of the objects that the program has too.
 if(NOT WEFT_SHARED)
-    add_library(libweft SHARED $<TARGET_OBJECTS:weft_client>)
+    add_library(libweft SHARED
+        $<TARGET_OBJECTS:weft_clients_c> $<TARGET_OBJECTS:weft_clients_c_adaptors>)
     set_target_properties(libweft PROPERTIES OUTPUT_NAME weft LINKER_LANGUAGE C
         VERSION ${PROJECT_VERSION} SOVERSION ${PROJECT_VERSION_MAJOR}
         LINK_DEPENDS ${PROJECT_SOURCE_DIR}/clients/c/libweft.map)
-    target_link_libraries(libweft PRIVATE weft_flags weft_node)
+    target_link_libraries(libweft PRIVATE weft_flags
+        weft_clients_protocol_adaptors weft_base_adaptors)
     target_link_options(libweft PRIVATE ${WEFT_LINK_WHOLE} LINKER:--as-needed
         LINKER:--version-script=${PROJECT_SOURCE_DIR}/clients/c/libweft.map)
     file(RELATIVE_PATH up /${CMAKE_INSTALL_LIBDIR}/pkgconfig /)
@@ -229,13 +249,13 @@ install(FILES docs/weft.bash RENAME weft
 install(FILES conf/weft.ini conf/a.ini conf/b.ini conf/c.ini
     conf/sim-racks.ini conf/sim-rolling.ini conf/sim-weather.ini
     conf/alerts.yml conf/grafana.json conf/kubernetes.yaml
+    docs/examples/totals.c docs/examples/totals.py
     DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples)
 install(FILES README.md SECURITY.md LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR} OPTIONAL)
 # Where the README's links lead.
-install(FILES docs/running.md docs/http.md docs/local.md docs/checkpoints.md docs/commits.md
-    docs/simulation.md docs/wire.md docs/development.md docs/console.png
-    DESTINATION ${CMAKE_INSTALL_DOCDIR}/docs OPTIONAL)
-install(DIRECTORY docs/sim DESTINATION ${CMAKE_INSTALL_DOCDIR}/docs OPTIONAL)
+install(DIRECTORY docs/ DESTINATION ${CMAKE_INSTALL_DOCDIR}/docs OPTIONAL
+    FILES_MATCHING PATTERN "*.md" PATTERN "*.png" PATTERN "*.svg"
+    PATTERN examples EXCLUDE)
 
 # What names other installed files is written when the prefix is certain.
 install(CODE "

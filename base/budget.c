@@ -9,7 +9,7 @@ enum {
 
 bool budget_take(struct budget *b, size_t bytes)
 {
-    if (bytes > b->max_bytes - b->used_bytes) {
+    if (b->used_bytes > b->max_bytes || bytes > b->max_bytes - b->used_bytes) {
         return false;
     }
     b->used_bytes += bytes;

@@ -1,4 +1,4 @@
-/* A byte budget that several owners share. */
+/* A byte budget that several owners share. `max_bytes` may be lowered below what is used. */
 #pragma once
 
 #include <stdbool.h>

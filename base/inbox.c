@@ -205,7 +205,7 @@ enum inbox_status inbox_next(struct inbox *in, struct frame *frame)
 bool inbox_reserve(struct inbox *in, struct block_pool *pool)
 {
     assert(in->long_bytes > 0 && !in->reserved);
-    in->reserved = make_room(in, pool, in->long_bytes);
+    in->reserved = make_room(in, pool, in->long_bytes + in->spare_bytes);
     return in->reserved;
 }
 

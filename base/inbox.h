@@ -39,6 +39,7 @@ struct inbox {
     struct block_pool *shorts; /* also for the first part of long frames */
     struct block_pool *shared; /* if `shorts` is exhausted; may be NULL */
     size_t max_payload;
+    size_t spare_bytes; /* behind a long frame, for an owner that takes its block */
     struct bytes rest; /* of the bytes fed, not used yet */
     struct block *partial; /* the frame that the last read cut off */
     size_t long_bytes; /* whole size of the announced frame; 0 = none */

@@ -39,6 +39,8 @@ enum {
     CONF_SEEDS_MAX = 64,
     CONF_PEERS_MAX = 256,
     CONF_ITEMS_MAX = CONF_PEERS_MAX, /* of any list */
+    CONF_TOKEN_MIN = 16,
+    CONF_TOKEN_BYTES = 257, /* the longest token of HTTP with its NUL */
 };
 
 enum conf_source {

@@ -82,7 +82,7 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
     {"shuffle", "window", CONF_SIZE, AT(shuffle.window_bytes), 256 * KIB, GIB, "2MiB", "",
      "The most data that one stream may have in flight to a sink that does not accept it."},
     {"shuffle", "memory_budget", CONF_SIZE, AT(shuffle.memory_budget_bytes), 17 * MIB, 1024 * GIB, "128MiB", "",
-     "The memory for the data of all connections together; at least max_frame + 16MiB. A source of this node reserves 0.5MiB of it, and each stream to a sink of this node 0.6MiB or more."},
+     "The memory for the data of all connections together; at least max_frame + 16MiB. Each stream to a sink of this node reserves 0.6MiB of it or more, and one record may have an eighth of it."},
     {"shuffle", "connect_timeout", CONF_DURATION, AT(shuffle.connect_timeout_ms), 100, 5 * MINUTE, "3s", "",
      "The time limit for a connect, for a handshake, and for a missing address to become known."},
     {"shuffle", "peer_timeout", CONF_DURATION, AT(shuffle.peer_timeout_ms), 3 * SECOND, HOUR, "30s", "",

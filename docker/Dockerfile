@@ -1,27 +1,21 @@
-# Weft's image: built in one stage, run in another that holds what it needs only.
+# Weft's image: the static executable, and nothing else that runs.
 #   docker build -t weft -f docker/Dockerfile .
 FROM debian:bookworm-slim AS build
 RUN apt-get update && apt-get install -y --no-install-recommends \
-        gcc libc6-dev cmake ninja-build pkg-config libuv1-dev \
-        libinih-dev libzstd-dev libxxhash-dev libjson-c-dev \
-        libsodium-dev libmicrohttpd-dev
-COPY . /weft
-RUN cmake -S /weft -B /build -G Ninja -DCMAKE_BUILD_TYPE=RelWithDebInfo \
-        -DCMAKE_INSTALL_PREFIX=/usr -DWEFT_TESTS=OFF \
-    && cmake --build /build \
-    && DESTDIR=/install cmake --install /build --component weft --strip
+        cmake dpkg-dev gcc libc6-dev ninja-build
+WORKDIR /weft
+COPY . .
+RUN conf/static/build "$(uname -m)" \
+    && install -D build/package/weft-*-linux-* /image/usr/bin/weft \
+    && install -D -m 644 -t /image/usr/share/doc/weft/examples conf/*.ini \
+    && install -d -m 0777 -o 999 -g 999 /image/run/weft /image/var/lib/weft
 
-FROM debian:bookworm-slim
-RUN apt-get update && apt-get install -y --no-install-recommends \
-        libuv1 libinih1 libzstd1 libxxhash0 libjson-c5 libsodium23 libmicrohttpd12 \
-    && rm -rf /var/lib/apt/lists/* /var/cache/apt/* \
-    && useradd --system --uid 999 --no-create-home --home-dir /run/weft weft \
-    && install -d -m 0777 -o weft -g weft /run/weft /var/lib/weft
-COPY --from=build /install/ /
+FROM scratch
+COPY --from=build /image/ /
 # A number, by which Kubernetes knows that it is not root. --user may name any other:
 # both directories, and new volumes in their place, are open to every user.
 USER 999:999
-ENV WEFT_NODE_SOCKET=/run/weft/weft.sock WEFT_NODE_DATA_DIR=/var/lib/weft
+ENV PATH=/usr/bin WEFT_NODE_SOCKET=/run/weft/weft.sock WEFT_NODE_DATA_DIR=/var/lib/weft
 # All that a node writes, so that the root file system can be read-only.
 VOLUME ["/run/weft", "/var/lib/weft"]
 EXPOSE 7741/udp 7742/tcp 7743/tcp

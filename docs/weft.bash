@@ -52,7 +52,7 @@ _weft() {
         choices=$(_weft_settings)
         compopt -o nospace
         ;;
-    -[cS] | --config | --socket | --timeout | --until | --only | --seed | --runs) ;;
+    -[cS] | --config | --socket | --timeout | --max-bytes | --until | --only | --seed | --runs) ;;
     *)
         if [[ $word == -* ]]; then
             choices=$(_weft_flags "${command[@]}")

@@ -98,6 +98,7 @@ int gossip_init(struct gossip *g, const struct gossip_options *options,
     g->self->is_self = true;
     g->self->is_hidden = options->is_passive;
     gossip_reach_start(&g->reach, now_ms);
+    gossip_suspects_init(&g->suspects);
     g->self->heartbeat++;
     return 0;
 }
@@ -120,9 +121,11 @@ void gossip_close(struct gossip *g)
 
 uint64_t gossip_deadline_ms(const struct gossip *g)
 {
-    uint64_t check_ms = gossip_failure_detector_deadline_ms(&g->members);
+    uint64_t due_ms = gossip_failure_detector_deadline_ms(&g->members);
 
-    return g->next_round_ms < check_ms ? g->next_round_ms : check_ms;
+    due_ms = g->next_round_ms < due_ms ? g->next_round_ms : due_ms;
+    return g->suspects.next_step_ms < due_ms ? g->suspects.next_step_ms
+                                             : due_ms;
 }
 
 /* For the others, the silence of this node started with its last round, an
@@ -157,6 +160,7 @@ void gossip_update_clock(struct gossip *g, uint64_t now_ms)
         gossip_paused(g, round_late_ms);
         gossip_failure_detector_discount_pause(
                 &g->members, now_ms - due_ms, g->options.interval_ms);
+        gossip_suspects_restart(g);
         g->next_round_ms = now_ms;
     }
 }
@@ -165,6 +169,7 @@ void gossip_update_clock(struct gossip *g, uint64_t now_ms)
 
 static void remove_member(struct gossip *g, struct gossip_member *m)
 {
+    gossip_suspects_forget(g, m);
     gossip_removed_put(&g->removed, &m->id, m->heartbeat);
     if (addr_is_target(&m->id.addr)) {
         gossip_versions_member_removed(&g->versions, m);
@@ -300,6 +305,8 @@ static void run_round(struct gossip *g)
                                : g->members.now_ms + g->options.interval_ms;
     g->counters.rounds++;
     gossip_reach_round(&g->reach);
+    gossip_versions_reassign(&g->versions, &g->members);
+    gossip_members_clear_cache(&g->members); /* they change below */
     pick_targets(g);
     try_removed_addr(g);
     g->self->heartbeat++;
@@ -318,6 +325,7 @@ void gossip_tick(struct gossip *g, uint64_t now_ms)
     } else {
         gossip_failure_detector_check(&g->members, true);
     }
+    gossip_suspects_tick(g);
 }
 
 /* --- actions ----------------------------------------------------------- */
@@ -435,6 +443,7 @@ void gossip_check(const struct gossip *g)
 {
     gossip_members_check(&g->members);
     gossip_versions_check(&g->versions);
+    gossip_suspects_check(g);
     assert(gossip_members_find(&g->members, &g->self->id) == g->self);
     assert(g->self->heartbeat > 0);
     assert(!g->self->is_live && !g->self->is_dead);

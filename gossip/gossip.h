@@ -39,6 +39,10 @@
  * (`was_declared_dead`), so that it can answer a member that was
  * paused.
  *
+ * Killed processes. The owner reports with gossip_port_closed that a member's system
+ * refuses connections. If no node receives a heartbeat from the member either, it is
+ * declared dead after one interval (gossip/suspects.h).
+ *
  * Removal. A member is removed after `dead_grace_ms` dead. Every
  * GOSSIP_REMOVED_TRY_MS the address of one of the latest removed members is
  * tried. So two partitions that have removed each other reunite without
@@ -85,6 +89,7 @@
 #include "gossip/reach.h"
 #include "gossip/receive.h"
 #include "gossip/send.h"
+#include "gossip/suspects.h"
 #include "gossip/targets.h"
 #include "gossip/versions.h"
 #include "gossip/wire/counters.h"
@@ -141,6 +146,7 @@ struct gossip {
     struct gossip_receiving receiving;
     struct gossip_sending sending;
     struct gossip_reach reach;
+    struct gossip_suspects suspects;
     struct gossip_counters counters;
     struct prng chance;
 
@@ -190,6 +196,11 @@ uint64_t gossip_deadline_ms(const struct gossip *g);
 
 /* The next action; false when there is none. */
 bool gossip_next(struct gossip *g, struct gossip_action *action);
+
+/* The member's system refuses connections to a port that is open as long as the process
+ * runs. */
+void gossip_port_closed(
+        struct gossip *g, uint64_t now_ms, const struct gossip_id *id);
 
 /* Ends passive mode; a round is due at once. */
 void gossip_announce(struct gossip *g, uint64_t now_ms);

@@ -276,6 +276,8 @@ static void apply_message(struct gossip *g, const struct gossip_message *m,
             gossip_reach_syn(&g->reach, g->members.now_ms);
         }
         apply_digest(g, m, from);
+        gossip_suspects_message(g, m, from);
+        gossip_suspects_asked(g, m->trailer.wanted, from);
         gossip_send_reply(g, m, GOSSIP_SYN_ACK, from);
         return;
     case GOSSIP_SYN_ACK:
@@ -285,6 +287,7 @@ static void apply_message(struct gossip *g, const struct gossip_message *m,
         }
         gossip_reach_answer(&g->reach, g->members.now_ms, from);
         apply_digest(g, m, from);
+        gossip_suspects_message(g, m, from);
         count_reply(g, m);
         apply_delta(g, m, from);
         gossip_send_reply(g, m, GOSSIP_ACK, from);

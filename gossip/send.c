@@ -470,6 +470,9 @@ static struct bytes write_span(struct gossip *g, struct gossip_pending_syn *syn)
             g->self->id.node_id.size <= GOSSIP_WANTED_MAX_BYTES) {
         trailer.wanted = g->self->id.node_id;
     }
+    if (syn->wanted.size > 0) {
+        trailer.wanted = syn->wanted;
+    }
     message = write_fitting_span(g, syn, &trailer);
     syn->is_open = !trailer.is_to_last && !syn->is_single &&
                    message.size + GOSSIP_SMALL_BYTES <= syn->left_bytes;
@@ -485,6 +488,7 @@ static bool is_at_latest_span(
 {
     return s->span.size > 0 && syn->index == s->span_start.index &&
            syn->is_single == s->span_start.is_single &&
+           syn->wanted.data == s->span_start.wanted.data &&
            syn->is_misaddressed == s->span_start.is_misaddressed &&
            syn->version == s->span_start.version &&
            syn->left_bytes == s->span_start.left_bytes;
@@ -495,7 +499,9 @@ static struct bytes next_span(struct gossip *g, struct gossip_pending_syn *syn)
     struct gossip_sending *s = &g->sending;
     const struct gossip_pending_syn start = *syn;
 
-    count_syn(g, syn->version, &syn->to);
+    if (syn->wanted.size == 0) {
+        count_syn(g, syn->version, &syn->to);
+    }
     if (is_at_latest_span(s, syn)) {
         *syn = s->span_end;
         syn->to = start.to;
@@ -522,19 +528,33 @@ static void choose_first_span(const struct gossip *g,
     }
 }
 
+/* Questions about a suspect may be unanswered because it is dead, which says nothing
+ * about the version that it reads. */
+static enum gossip_version choose_version(
+        struct gossip *g, const struct gossip_pending_syn *syn)
+{
+    enum gossip_version version;
+    bool is_new_refusal;
+
+    if (syn->wanted.size > 0) {
+        return gossip_versions_peek(&g->versions, &syn->to, g->members.now_ms);
+    }
+    version = gossip_versions_begin_syn(
+            &g->versions, &syn->to, g->members.now_ms, &is_new_refusal);
+    if (is_new_refusal) {
+        g->unanswered = syn->to;
+    }
+    return version;
+}
+
 static struct bytes open_exchange(
         struct gossip *g, struct gossip_pending_syn *syn)
 {
     enum gossip_form form =
             g->options.is_plain ? GOSSIP_FORM_WHOLE
                                 : gossip_versions_form(&g->versions, &syn->to);
-    bool is_new_refusal;
-    enum gossip_version version = gossip_versions_begin_syn(
-            &g->versions, &syn->to, g->members.now_ms, &is_new_refusal);
+    enum gossip_version version = choose_version(g, syn);
 
-    if (is_new_refusal) {
-        g->unanswered = syn->to;
-    }
     if (form == GOSSIP_FORM_WHOLE) {
         return write_whole_syn(g, version, &syn->to);
     }

@@ -34,17 +34,20 @@ enum {
     GOSSIP_BURST_BYTES = 32 * 1024, /* of one reply; a socket's receive buffer
             holds several */
     GOSSIP_EXCHANGE_BYTES = 64 * 1024, /* of the Syns of one exchange */
-    GOSSIP_PENDING_MAX = 32, /* Syns waiting to be sent */
+    GOSSIP_PENDING_MAX = 64, /* Syns waiting to be sent */
 };
 
 struct gossip;
 
 /* An exchange that begins with a Syn, or several, span after span. The caller sets the
- * first three fields. */
+ * first four fields. */
 struct gossip_pending_syn {
     struct addr to;
     uint32_t index; /* of the first member of the next span */
     bool is_single; /* no further spans follow */
+    struct bytes
+            wanted; /* the name of a suspect (gossip/suspects.h), or nothing; in its
+            member's memory */
     bool is_open; /* the first span was sent */
     bool is_misaddressed; /* no member advertises `to` */
     enum gossip_version version;

@@ -155,6 +155,40 @@ void gossip_versions_member_beating(
     }
 }
 
+static bool is_running(
+        const struct gossip_members *members, const struct gossip_member *m)
+{
+    return m != NULL && m->is_beating &&
+           gossip_members_newest(members, m->id.node_id) == m;
+}
+
+/* The member of the record does not run, and the address has others. */
+static bool is_vacant(const struct gossip_version_record *record,
+        const struct gossip_members *members)
+{
+    return record->member_count > (record->latest != NULL ? 1U : 0U) &&
+           !is_running(members, record->latest);
+}
+
+void gossip_versions_reassign(
+        struct gossip_versions *v, const struct gossip_members *members)
+{
+    bool has_vacant = false;
+
+    for (size_t i = 0; i < v->made && !has_vacant; i++) {
+        has_vacant = is_vacant(&v->records[i], members);
+    }
+    for (size_t i = 0; i < members->count && has_vacant; i++) {
+        const struct gossip_member *m = members->list[i];
+        struct gossip_version_record *record = find(v, &m->id.addr);
+
+        if (record != NULL && !m->is_self && is_vacant(record, members) &&
+                is_running(members, m)) {
+            take_over(record, m);
+        }
+    }
+}
+
 void gossip_versions_member_removed(
         struct gossip_versions *v, const struct gossip_member *member)
 {

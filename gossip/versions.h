@@ -13,7 +13,8 @@
  * member that runs there is a Weft node: it has published the key
  * weft:protocol. The member that runs at an address is the latest one added,
  * unless an earlier one is still beating. Then the later one takes over when
- * its own heartbeat rises.
+ * its own heartbeat rises. If that one stops, or has a newer generation, a member
+ * there that is still beating takes over in the next round.
  *
  * The next Syn after GOSSIP_MISSES_MAX V1 Syns without a V1 message from there is V0,
  * and V1 is refused for GOSSIP_REFUSED_MS.
@@ -106,6 +107,11 @@ void gossip_versions_member_beating(
         struct gossip_versions *v, const struct gossip_member *member);
 void gossip_versions_member_removed(
         struct gossip_versions *v, const struct gossip_member *member);
+
+/* Call once a round. The last heartbeats of an address's former member may arrive after
+ * the first ones of its present member, which then has to take over again. */
+void gossip_versions_reassign(
+        struct gossip_versions *v, const struct gossip_members *members);
 
 /* A message came from this address. To be called after its
  * members were added. */

@@ -1,7 +1,9 @@
 # One program of cmocka tests for each top-level folder, and one for simulated clusters.
-# The test in unit/shuffle/cut_test.c is called shuffle_cut_test, and so is its main():
+# The file unit/shuffle/cut_test.c is called shuffle_cut_test, as is its main() if it has one:
 #   shuffle_tests shuffle_cut_test
-# runs it. Test code is compiled without optimization, which takes a fifth of the time.
+# runs the tests that it defines with TEST (cmocka.h).
+# Most tests have no use for cmocka's parameter `state`, so no warning asks for it.
+# Test code is compiled without optimization, which takes a fifth of the time.
 pkg_check_modules(CMOCKA REQUIRED IMPORTED_TARGET cmocka)
 
 # `./dev test` runs four tests for each processor, for most of the end-to-end tests wait
@@ -30,9 +32,10 @@ function(weft_tests program)
         file(RELATIVE_PATH name ${CMAKE_CURRENT_SOURCE_DIR}/${ARG_FOLDER} ${source})
         string(REGEX REPLACE "\\.c$" "" name ${name})
         string(REPLACE "/" "_" name ${name})
-        string(APPEND names "TEST(${name})\n")
+        string(APPEND names "TEST_SOURCE(${name})\n")
         set_source_files_properties(${source} PROPERTIES
-            COMPILE_DEFINITIONS main=${name} COMPILE_OPTIONS -Wno-missing-prototypes)
+            COMPILE_DEFINITIONS "main=${name};TEST_FILE=\"${name}\""
+            COMPILE_OPTIONS "-Wno-missing-prototypes;-Wno-unused-parameter")
         add_test(NAME ${name} COMMAND ${program} ${name}
             WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
         computing_test(${name} 3000)
@@ -50,16 +53,18 @@ function(weft_tests program)
     target_link_options(${program} PRIVATE ${WEFT_LINK_PARTS})
 endfunction()
 
-foreach(folder base kv gossip shuffle conf node)
+foreach(folder base kv gossip shuffle conf clients node)
     file(GLOB_RECURSE sources CONFIGURE_DEPENDS
         ${CMAKE_CURRENT_SOURCE_DIR}/unit/${folder}/*_test.c)
     weft_tests(${folder}_tests FOLDER unit SOURCES ${sources} LIBRARIES
         $<TARGET_NAME_IF_EXISTS:weft_${folder}_adaptors>
         $<TARGET_NAME_IF_EXISTS:weft_${folder}>)
 endforeach()
+target_link_libraries(clients_tests PRIVATE weft_node)
 target_sources(conf_tests PRIVATE ${PROJECT_SOURCE_DIR}/docs/settings_text.c)
 file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*_test.c)
-weft_tests(sim_tests FOLDER sim SOURCES ${sources} LIBRARIES weft_sim_adaptors)
+weft_tests(sim_tests FOLDER sim SOURCES ${sources}
+    LIBRARIES weft_sim_adaptors weft_clients)
 set(commits sim/recv.c sim/directory.c sim/check_commits.c sim/progress.c
     sim/commits.c)
 target_sources(sim_tests PRIVATE ${commits})
@@ -83,7 +88,7 @@ add_executable(weft-sim
 set_target_properties(weft-sim PROPERTIES C_STANDARD 11 C_EXTENSIONS OFF)
 target_compile_definitions(weft-sim PRIVATE
     _POSIX_C_SOURCE=200809L _DEFAULT_SOURCE)
-target_link_libraries(weft-sim PRIVATE weft_flags weft_sim)
+target_link_libraries(weft-sim PRIVATE weft_flags weft_sim weft_clients)
 target_link_options(weft-sim PRIVATE ${WEFT_LINK_PARTS})
 # The small rows of all experiments; `./dev sim` has the others.
 add_test(NAME sim_experiments COMMAND weft-sim --small --seeds 1)
@@ -117,6 +122,8 @@ foreach(source ${fuzz_targets})
         ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/corpus/${corpus})
     computing_test(${name} 3000)
 endforeach()
+
+target_link_libraries(node_core_fuzz PRIVATE weft_sim weft_clients)
 
 # Benches are built by the target `bench` and run by bench/run.py, not by ctest.
 add_custom_target(bench)
@@ -173,6 +180,8 @@ if(TARGET weft)
     # What is found may be a script that looks for Python each time, as pyenv's does.
     execute_process(COMMAND ${Python3_EXECUTABLE} -c "import sys; print(sys.executable)"
         OUTPUT_VARIABLE python OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
+    set(WEFT_TESTED $<TARGET_FILE:weft> CACHE STRING
+        "The program of the end-to-end tests: a file called weft, as the static executable")
     add_library(suspended MODULE e2e/suspended.c) # loaded ahead of sanitizers
     target_compile_options(suspended PRIVATE -Wall -Wextra -Wconversion -Wshadow)
     set(client)
@@ -183,9 +192,24 @@ if(TARGET weft)
         target_include_directories(client PRIVATE ${PROJECT_SOURCE_DIR}/clients/c)
         target_link_libraries(client PRIVATE weft_flags libweft)
         set(client "CLIENT=$<TARGET_FILE:client>")
+        pkg_check_modules(SQLITE QUIET IMPORTED_TARGET sqlite3)
+        if(SQLITE_FOUND)
+            add_executable(totals ${PROJECT_SOURCE_DIR}/docs/examples/totals.c)
+            set_target_properties(totals PROPERTIES C_STANDARD 11 C_EXTENSIONS OFF)
+            target_include_directories(totals PRIVATE ${PROJECT_SOURCE_DIR}/clients/c)
+            target_link_libraries(totals PRIVATE weft_flags libweft PkgConfig::SQLITE)
+            list(APPEND client "TOTALS=$<TARGET_FILE:totals>")
+        endif()
         if(WEFT_SANITIZE)
             list(APPEND client "CLIENT_FLAGS=-fsanitize=address,undefined -static-libasan")
         endif()
+    endif()
+    # Nodes gossip to the ports of dead members, which the system may have given to a node of
+    # another test by then. So each class has a network of its own, where that is permitted.
+    set(own_network unshare --net sh -c "ip link set lo up && exec \"$@\"" sh)
+    execute_process(COMMAND ${own_network} true RESULT_VARIABLE refused OUTPUT_QUIET ERROR_QUIET)
+    if(NOT refused EQUAL 0)
+        set(own_network)
     endif()
     file(GLOB e2e_tests CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/e2e/*_test.py)
     set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${e2e_tests})
@@ -193,20 +217,22 @@ if(TARGET weft)
         get_filename_component(file ${source} NAME_WE)
         file(STRINGS ${source} lines REGEX "^class |^    def test_")
         foreach(line ${lines})
-            if(line MATCHES "^class ([A-Za-z]+)")
+            if(line MATCHES "^class ([A-Za-z]+).([A-Za-z]*)")
                 set(class ${CMAKE_MATCH_1})
                 set(name e2e_${file}_${class})
-            elseif(NOT TEST ${name})
+                set(base e2e_${file}_${CMAKE_MATCH_2}) # the class may inherit all its tests
+            endif()
+            if(NOT TEST ${name} AND (TEST ${base} OR line MATCHES "^    def"))
                 set(cost 1000)
                 if(class MATCHES "^(${LONGEST})$")
                     set(cost 2000)
                 elseif(class MATCHES "^(${LONG})$")
                     set(cost 1500)
                 endif()
-                add_test(NAME ${name} COMMAND ${python} -B -u ${source} ${class})
+                add_test(NAME ${name} COMMAND ${own_network} ${python} -B -u ${source} ${class})
                 set_tests_properties(${name} PROPERTIES COST ${cost}
                     TIMEOUT 600 SKIP_RETURN_CODE 77
-                    ENVIRONMENT "WEFT=$<TARGET_FILE:weft>;SUSPEND=$<TARGET_FILE:suspended>;${client}")
+                    ENVIRONMENT "WEFT=${WEFT_TESTED};SUSPEND=$<TARGET_FILE:suspended>;${client}")
                 if(class STREQUAL "AlertsOfRecords") # a node has to use a whole core
                     set_tests_properties(${name} PROPERTIES RUN_SERIAL TRUE)
                 endif()
@@ -220,6 +246,10 @@ add_test(NAME layers COMMAND Python3::Interpreter -B
     ${CMAKE_CURRENT_SOURCE_DIR}/layers/layers.py ${PROJECT_SOURCE_DIR})
 add_test(NAME layers_test COMMAND Python3::Interpreter -B
     ${CMAKE_CURRENT_SOURCE_DIR}/layers/layers_test.py)
+
+# The pages for people: their links, and the names in docs/architecture.md.
+add_test(NAME docs COMMAND Python3::Interpreter -B
+    ${CMAKE_CURRENT_SOURCE_DIR}/docs/pages_test.py)
 
 # What the reference's tests assert, and that ours are where the table says.
 add_test(NAME interop_reference COMMAND Python3::Interpreter -B

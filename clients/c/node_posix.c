@@ -5,14 +5,22 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
+#include "base/text/json_walk.h"
+#include "clients/c/fields.h"
 #include "clients/c/stream_posix.h"
-#include "node/text/json_walk.h"
+
+enum {
+    CONNECT_PAUSE_MS = 20, /* between two attempts */
+};
 
 struct weft_node {
     char *path; /* NULL = the default */
     int timeout_ms;
     struct client client; /* of the latest request */
+    pid_t process; /* that has begun it */
     bool is_endless; /* each answer is complete */
     bool is_answered; /* nothing more will come */
     struct error error;
@@ -43,10 +51,19 @@ struct weft_node *weft_node_open(const char *path)
     return n;
 }
 
+/* A watch would go on with a copy of its socket in a child. */
+static void end_request(struct weft_node *n)
+{
+    if (n->client.fd >= 0 && n->process == getpid()) {
+        (void)shutdown(n->client.fd, SHUT_RDWR);
+    }
+    client_close(&n->client);
+}
+
 void weft_node_close(struct weft_node *n)
 {
     if (n != NULL) {
-        client_close(&n->client);
+        end_request(n);
         free(n->path);
         free(n->text);
         free(n->key_text);
@@ -76,7 +93,8 @@ static int fail(struct weft_node *n, const char *reason)
 /* Ends the request before. */
 static int begin(struct weft_node *n, bool is_endless)
 {
-    client_close(&n->client);
+    end_request(n);
+    n->process = getpid();
     n->is_endless = is_endless;
     n->is_answered = false;
     n->keys = (struct json_walk){.failed = false};
@@ -89,6 +107,9 @@ static int begin(struct weft_node *n, bool is_endless)
 
 int weft_node_begin(struct weft_node *n, const char *request, int is_endless)
 {
+    if (n != NULL && request == NULL) {
+        return fail(n, "a request is JSON, and not NULL");
+    }
     if (n == NULL || begin(n, is_endless != 0) != WEFT_OK) {
         return WEFT_ERROR;
     }
@@ -117,28 +138,10 @@ struct weft_poll weft_node_poll(const struct weft_node *n)
     };
 }
 
-/* The field of an object; empty if there is none. */
-static struct bytes field(struct bytes object, const char *name)
-{
-    struct json_walk walk;
-    struct bytes found;
-    struct bytes value;
-
-    if (json_walk_enter(object, '{', &walk)) {
-        while (json_walk_next(&walk, &found, &value)) {
-            if (found.size == strlen(name) + 2 &&
-                    memcmp(found.data + 1, name, found.size - 2) == 0) {
-                return value;
-            }
-        }
-    }
-    return bytes_of(NULL, 0);
-}
-
 /* Keeps an answer, or its sentence if the node has rejected the request. */
 static int take(struct weft_node *n, const struct client_answer *answer)
 {
-    struct bytes error = field(answer->json, "error");
+    struct bytes error = fields_find(answer->json, "error");
     struct writer w = writer_of(n->error.text, sizeof(n->error.text) - 1);
     char *text;
 
@@ -188,6 +191,31 @@ int weft_node_answer(struct weft_node *n, const char **json)
     return rc;
 }
 
+int weft_node_wait(struct weft_node *n)
+{
+    const struct request request = {.command = REQUEST_HEALTH};
+    uint64_t deadline_ms = stream_deadline_ms(n == NULL ? 0 : n->timeout_ms);
+    struct client client;
+    const char *json;
+    int rc;
+
+    if (n == NULL) {
+        return WEFT_ERROR;
+    }
+    while ((rc = stream_connect(&client, n->path, &n->error)) != 0) {
+        if (rc != ERR_NOT_FOUND && rc != ERR_FULL) {
+            return WEFT_ERROR;
+        }
+        if (client_left_ms(deadline_ms) == 0) {
+            return WEFT_AGAIN;
+        }
+        (void)poll(NULL, 0, CONNECT_PAUSE_MS);
+    }
+    client_close(&client);
+    rc = begin_request(n, &request, false);
+    return rc == WEFT_OK ? weft_node_answer(n, &json) : rc;
+}
+
 /* --- requests with one answer --- */
 
 static const char *answer_of(struct weft_node *n, int rc)
@@ -224,23 +252,40 @@ static int perform(struct weft_node *n, const struct request *request)
     return rc == WEFT_OK ? weft_node_answer(n, &json) : rc;
 }
 
+/* False after the reason is set. JSON would change other bytes. */
+static bool is_text(struct weft_node *n, const char *text)
+{
+    if (n != NULL && (text == NULL || !bytes_is_utf8(bytes_text(text)))) {
+        (void)fail(n, "keys and values are UTF-8, and this is not");
+        return false;
+    }
+    return n != NULL;
+}
+
 int weft_node_set(struct weft_node *n, const char *key, const char *value)
 {
-    return perform(n, &(struct request){.command = REQUEST_KV_SET,
-                              .key = bytes_text(key),
-                              .value = bytes_text(value)});
+    return is_text(n, key) && is_text(n, value)
+                   ? perform(n, &(struct request){.command = REQUEST_KV_SET,
+                                        .key = bytes_text(key),
+                                        .value = bytes_text(value)})
+                   : WEFT_ERROR;
 }
 
 int weft_node_delete(struct weft_node *n, const char *key)
 {
-    return perform(n, &(struct request){.command = REQUEST_KV_DEL,
-                              .key = bytes_text(key)});
+    return is_text(n, key)
+                   ? perform(n, &(struct request){.command = REQUEST_KV_DEL,
+                                        .key = bytes_text(key)})
+                   : WEFT_ERROR;
 }
 
 /* --- keys --- */
 
 int weft_node_list(struct weft_node *n, const char *prefix)
 {
+    if (!is_text(n, prefix)) {
+        return WEFT_ERROR;
+    }
     return begin_request(n,
             &(struct request){.command = REQUEST_KV_LS,
                     .prefix = bytes_text(prefix),
@@ -250,6 +295,9 @@ int weft_node_list(struct weft_node *n, const char *prefix)
 
 int weft_node_watch(struct weft_node *n, const char *prefix)
 {
+    if (!is_text(n, prefix)) {
+        return WEFT_ERROR;
+    }
     return begin_request(n,
             &(struct request){
                     .command = REQUEST_KV_WATCH, .prefix = bytes_text(prefix)},
@@ -268,16 +316,6 @@ static const char *decode_text(struct writer *w, struct bytes value)
     return text;
 }
 
-static uint64_t decode_digits(struct bytes value)
-{
-    uint64_t number = 0;
-
-    if (value.size > 2) {
-        (void)bytes_to_u64(bytes_of(value.data + 1, value.size - 2), &number);
-    }
-    return number;
-}
-
 /* Decoded texts are not longer than the JSON. */
 static int decode_key(
         struct weft_node *n, struct bytes object, struct weft_key *key)
@@ -289,10 +327,12 @@ static int decode_key(
         return fail(n, CLIENT_NO_MEMORY);
     }
     n->key_text = memory;
-    key->node = decode_digits(field(object, "node"));
-    key->version = decode_digits(field(object, "version"));
-    key->key = decode_text(&w, field(object, "key"));
-    key->value = decode_text(&w, field(object, "value"));
+    key->node = 0;
+    key->version = 0;
+    (void)fields_digits(object, "node", &key->node);
+    (void)fields_digits(object, "version", &key->version);
+    key->key = decode_text(&w, fields_find(object, "key"));
+    key->value = decode_text(&w, fields_find(object, "value"));
     return key->key == NULL ? fail(n, "the node's answer cannot be read")
                             : WEFT_OK;
 }
@@ -323,12 +363,13 @@ int weft_node_next_key(struct weft_node *n, struct weft_key *key)
 int weft_node_get(struct weft_node *n, const char *key, uint64_t owner,
         struct weft_key *result)
 {
-    const struct request request = {
-            .command = REQUEST_KV_LS,
-            .prefix = bytes_text(key),
-            .node = owner,
-    };
-    int rc = begin_request(n, &request, false);
+    int rc = !is_text(n, key)
+                     ? WEFT_ERROR
+                     : begin_request(n,
+                               &(struct request){.command = REQUEST_KV_LS,
+                                       .prefix = bytes_text(key),
+                                       .node = owner},
+                               false);
 
     while (rc == WEFT_OK && (rc = weft_node_next_key(n, result)) == WEFT_OK &&
             strcmp(result->key, key) != 0) {

@@ -11,7 +11,9 @@
  */
 #include "clients/c/weft.h"
 
+#include <inttypes.h>
 #include <poll.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "clients/c/stream_posix.h"
@@ -20,6 +22,7 @@
 enum {
     SINK_WINDOW_BYTES = 1 << 20,
     SINK_GRANT_BYTES = SINK_WINDOW_BYTES / 4,
+    EPOCH_BYTES = 22, /* digits, a dot and a NUL */
 };
 
 struct weft_sink {
@@ -30,6 +33,7 @@ struct weft_sink {
     bool is_drained; /* no records follow */
     uint64_t records; /* in all frames before the end; valid with is_drained */
     uint64_t lost; /* sources */
+    struct error loss; /* the first of them */
     uint64_t acked_records; /* by the program */
     uint64_t acked_bytes;
     uint64_t granted_records; /* the same in the last GRANT */
@@ -52,6 +56,7 @@ static void put_grant(struct weft_sink *s)
             &(struct shuffle_wire_grant){
                     .taken = s->acked_records,
                     .limit = s->acked_bytes + SINK_WINDOW_BYTES,
+                    .record_max = SHUFFLE_RECORD_MAX,
             });
     client_put_payload(&s->stream.client, SHUFFLE_TAG_GRANT, &w);
     s->granted_records = s->acked_records;
@@ -114,7 +119,7 @@ void weft_sink_acknowledge(struct weft_sink *s, uint64_t records, uint64_t size)
 
 void weft_sink_flush(struct weft_sink *s)
 {
-    if (s != NULL) {
+    if (s != NULL && stream_check_process(&s->stream) == WEFT_OK) {
         grant_rest(s);
         client_flush(&s->stream.client);
     }
@@ -130,7 +135,7 @@ static struct shuffle_records batch_of(
 }
 
 static struct weft_sink *open_sink(const char *path, int fd, const char *stage,
-        uint32_t sources, enum weft_format format, bool is_committing)
+        const struct shuffle_wire_attach *attach)
 {
     struct weft_sink *s = calloc(1, sizeof(*s));
 
@@ -140,35 +145,131 @@ static struct weft_sink *open_sink(const char *path, int fd, const char *stage,
         }
         return NULL;
     }
-    s->format = format;
-    s->is_committing = is_committing;
+    s->format = (enum weft_format)attach->format;
+    s->is_committing = shuffle_role_commits(attach->role);
     s->batch = batch_of(s, bytes_of(NULL, 0));
-    stream_open(&s->stream, path, fd, stage,
-            &(struct shuffle_wire_attach){
-                    .role = is_committing ? SHUFFLE_ROLE_COMMITTING_SINK
-                                          : SHUFFLE_ROLE_SINK,
-                    .format = (uint8_t)format,
-                    .want = sources,
-            });
-    if (format == WEFT_LAMINAR) { /* its records have no other limit */
-        s->stream.client.frame_max = UINT32_MAX - 4;
-    }
+    stream_open(&s->stream, path, fd, stage, attach);
+    /* LaminarDB's records have no other limit. */
+    s->stream.client.frame_max =
+            s->format == WEFT_LAMINAR
+                    ? UINT32_MAX - 4
+                    : SHUFFLE_DATA_HEAD_BYTES + SHUFFLE_RECORD_MAX + 1;
     if (stream_result(&s->stream) == WEFT_OK) {
         put_grant(s);
     }
     return s;
 }
 
+static struct weft_sink *open_plain(const char *path, int fd, const char *stage,
+        uint32_t sources, enum weft_format format)
+{
+    return open_sink(path, fd, stage,
+            &(struct shuffle_wire_attach){.role = SHUFFLE_ROLE_SINK,
+                    .format = (uint8_t)format,
+                    .want = sources});
+}
+
+static struct weft_sink *open_worker(const char *path, int fd,
+        const char *stage, uint32_t sources, uint32_t workers)
+{
+    char digits[EPOCH_BYTES];
+
+    (void)snprintf(digits, sizeof(digits), "%" PRIu32, workers);
+    return open_sink(path, fd, stage,
+            &(struct shuffle_wire_attach){.role = SHUFFLE_ROLE_SINK,
+                    .format = WEFT_WHOLE,
+                    .want = sources,
+                    .name = bytes_text(digits)});
+}
+
+static struct weft_sink *open_committing(const char *path, int fd,
+        const char *stage, uint32_t sources, enum weft_format format,
+        uint64_t since)
+{
+    char epoch[EPOCH_BYTES] = "";
+
+    if (since != WEFT_NO_EPOCH) {
+        (void)snprintf(epoch, sizeof(epoch), "%" PRIu64, since);
+    }
+    return open_sink(path, fd, stage,
+            &(struct shuffle_wire_attach){.role = SHUFFLE_ROLE_COMMITTING_SINK,
+                    .format = (uint8_t)format,
+                    .want = sources,
+                    .name = bytes_text(epoch)});
+}
+
 struct weft_sink *weft_sink_open(
         const char *path, const char *stage, uint32_t sources)
 {
-    return open_sink(path, -1, stage, sources, WEFT_WHOLE, false);
+    return open_plain(path, -1, stage, sources, WEFT_WHOLE);
+}
+
+struct weft_sink *weft_sink_open_workers(
+        const char *path, const char *stage, uint32_t sources, uint32_t workers)
+{
+    return open_worker(path, -1, stage, sources, workers);
+}
+
+struct weft_sink *weft_sink_attach_workers(
+        int fd, const char *stage, uint32_t sources, uint32_t workers)
+{
+    return open_worker(NULL, fd, stage, sources, workers);
+}
+
+struct weft_sink *weft_sink_open_committing(
+        const char *path, const char *stage, uint32_t sources)
+{
+    return weft_sink_open_since(path, stage, sources, WEFT_NO_EPOCH);
+}
+
+struct weft_sink *weft_sink_open_since(
+        const char *path, const char *stage, uint32_t sources, uint64_t since)
+{
+    return open_committing(path, -1, stage, sources, WEFT_WHOLE, since);
+}
+
+struct weft_sink *weft_sink_open_as(const char *path, const char *stage,
+        uint32_t sources, enum weft_format format, int is_committing)
+{
+    return is_committing ? open_committing(path, -1, stage, sources, format,
+                                   WEFT_NO_EPOCH)
+                         : open_plain(path, -1, stage, sources, format);
 }
 
 struct weft_sink *weft_sink_attach(int fd, const char *stage, uint32_t sources,
         enum weft_format format, int is_committing)
 {
-    return open_sink(NULL, fd, stage, sources, format, is_committing != 0);
+    return is_committing ? weft_sink_attach_since(
+                                   fd, stage, sources, format, WEFT_NO_EPOCH)
+                         : open_plain(NULL, fd, stage, sources, format);
+}
+
+struct weft_sink *weft_sink_attach_since(int fd, const char *stage,
+        uint32_t sources, enum weft_format format, uint64_t since)
+{
+    return open_committing(NULL, fd, stage, sources, format, since);
+}
+
+/* The name is [EPOCH.][NUMBER]. */
+struct weft_sink *weft_sink_attach_shared(int fd, const char *stage,
+        uint32_t sources, uint32_t number, uint64_t since)
+{
+    char epoch[EPOCH_BYTES] = "";
+    char former[EPOCH_BYTES] = "";
+    char name[2 * EPOCH_BYTES];
+
+    if (since != WEFT_NO_EPOCH) {
+        (void)snprintf(epoch, sizeof(epoch), "%" PRIu64 ".", since);
+    }
+    if (number != 0) {
+        (void)snprintf(former, sizeof(former), "%" PRIu32, number);
+    }
+    (void)snprintf(name, sizeof(name), "%s%s", epoch, former);
+    return open_sink(NULL, fd, stage,
+            &(struct shuffle_wire_attach){.role = SHUFFLE_ROLE_WORKER,
+                    .format = WEFT_WHOLE,
+                    .want = sources,
+                    .name = bytes_text(name)});
 }
 
 void weft_sink_close(struct weft_sink *s)
@@ -178,7 +279,7 @@ void weft_sink_close(struct weft_sink *s)
             weft_sink_acknowledge(s, s->read_records, s->read_bytes);
         }
         weft_sink_flush(s);
-        client_close(&s->stream.client);
+        stream_close(&s->stream);
         free(s);
     }
 }
@@ -268,7 +369,10 @@ static void on_fail(struct weft_sink *s, struct bytes payload)
     }
     on_first_source(s);
     if (failed.code == SHUFFLE_FAIL_SOURCE_LOST) {
-        s->lost++;
+        if (s->lost++ == 0) {
+            (void)error_set(&s->loss, 0, "%.*s", (int)failed.text.size,
+                    (const char *)failed.text.data);
+        }
         (void)stream_notify(st, &(struct weft_event){.type = WEFT_SOURCE_LOST},
                 failed.text);
         return;
@@ -278,6 +382,18 @@ static void on_fail(struct weft_sink *s, struct bytes payload)
                     failed.text)) {
         (void)stream_fail(st, "%.*s", (int)failed.text.size,
                 (const char *)failed.text.data);
+    }
+}
+
+static void on_number(struct weft_sink *s, struct bytes payload)
+{
+    struct shuffle_wire_worker worker;
+
+    if (shuffle_wire_decode(SHUFFLE_TAG_WORKER, payload, &worker)) {
+        (void)stream_notify(&s->stream,
+                &(struct weft_event){
+                        .type = WEFT_NUMBER, .records = worker.number},
+                bytes_of(NULL, 0));
     }
 }
 
@@ -304,6 +420,9 @@ static bool on_frame(struct weft_sink *s, const struct frame *frame,
     case SHUFFLE_TAG_HEADER:
         (void)stream_notify(&s->stream,
                 &(struct weft_event){.type = WEFT_HEADER}, frame->payload);
+        break;
+    case SHUFFLE_TAG_WORKER:
+        on_number(s, frame->payload);
         break;
     default: /* not for a sink of this version */
         break;
@@ -356,6 +475,9 @@ int weft_sink_advance(struct weft_sink *s)
     if (s == NULL) {
         return WEFT_ERROR;
     }
+    if (stream_check_process(&s->stream) != WEFT_OK) {
+        return WEFT_ERROR;
+    }
     c = &s->stream.client;
     client_flush(c);
     if ((weft_sink_poll(s).events & POLLIN) != 0 && client_fill(c, NULL) != 0) {
@@ -386,7 +508,7 @@ int weft_sink_take(struct weft_sink *s, const void **records, size_t *size)
     uint64_t deadline_ms = 0;
     bool waits = false;
 
-    if (s == NULL) {
+    if (s == NULL || stream_check_process(&s->stream) != WEFT_OK) {
         return WEFT_ERROR;
     }
     s->holds_records = false;
@@ -445,6 +567,9 @@ static int next_batch(struct weft_sink *s)
         s->batch = batch_of(s, bytes_of(records, size));
     } else if (rc == WEFT_END) {
         rc = finish(s);
+        if (rc == WEFT_END && s->lost > 0) {
+            rc = error_set(&s->stream.error, WEFT_ERROR, "%s", s->loss.text);
+        }
     } else if (rc == WEFT_AGAIN) {
         weft_sink_flush(s);
     }

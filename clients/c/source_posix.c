@@ -11,9 +11,10 @@
 #include <poll.h>
 #include <stdlib.h>
 
+#include "base/text/format.h"
+#include "clients/c/linger_posix.h"
 #include "clients/c/packer.h"
 #include "clients/c/stream_posix.h"
-#include "node/text/format.h"
 
 enum {
     SOURCE_QUEUE_BYTES = 256 << 10, /* in closed frames */
@@ -21,9 +22,15 @@ enum {
 
 struct weft_source {
     struct stream stream;
+    struct linger linger;
     enum weft_format format;
     struct packer packer;
     uint64_t acked;
+    uint64_t committed; /* under its name, before it started */
+    bool awaits_answer; /* it has a name, and has received nothing yet */
+    bool has_name; /* `committed` is known */
+    bool has_ended; /* a source of that name, with these records */
+    size_t record_max; /* with its header, as the node says; 0 = no large one */
     bool is_draining; /* the input has ended */
     bool is_failing; /* the program has failed the source */
 };
@@ -37,44 +44,7 @@ struct item {
     uint32_t vnode;
 };
 
-/* --- life cycle --- */
-
-static struct weft_source *open_source(const char *path, int fd,
-        const char *stage, uint32_t sinks, enum weft_format format)
-{
-    struct weft_source *s = calloc(1, sizeof(*s));
-
-    if (s != NULL) {
-        s->format = format;
-        stream_open(&s->stream, path, fd, stage,
-                &(struct shuffle_wire_attach){.role = SHUFFLE_ROLE_SOURCE,
-                        .format = (uint8_t)format,
-                        .want = sinks});
-    } else if (fd >= 0) {
-        client_close(&(struct client){.fd = fd});
-    }
-    return s;
-}
-
-struct weft_source *weft_source_open(
-        const char *path, const char *stage, uint32_t sinks)
-{
-    return open_source(path, -1, stage, sinks, WEFT_KEYED);
-}
-
-struct weft_source *weft_source_attach(
-        int fd, const char *stage, uint32_t sinks, enum weft_format format)
-{
-    return open_source(NULL, fd, stage, sinks, format);
-}
-
-void weft_source_close(struct weft_source *s)
-{
-    if (s != NULL) {
-        client_close(&s->stream.client);
-        free(s);
-    }
-}
+/* --- state --- */
 
 const char *weft_source_error(const struct weft_source *s)
 {
@@ -172,6 +142,19 @@ static void on_end(
     }
 }
 
+/* Comes before the source starts. */
+static void on_grant(struct weft_source *s, struct bytes payload)
+{
+    struct shuffle_wire_grant grant;
+
+    if (shuffle_wire_decode(SHUFFLE_TAG_GRANT, payload, &grant)) {
+        s->record_max = grant.record_max;
+        s->committed = grant.taken;
+        s->has_ended |= grant.is_paused != 0;
+        s->has_name = true;
+    }
+}
+
 static void on_done(struct weft_source *s, struct bytes payload)
 {
     struct shuffle_wire_done done;
@@ -192,12 +175,16 @@ static void on_fail(struct weft_source *s, struct bytes payload)
 
 static void on_frame(struct weft_source *s, const struct frame *frame)
 {
+    s->awaits_answer = false;
     switch (frame->tag) {
     case SHUFFLE_TAG_STATE:
         on_state(s, frame->payload);
         break;
     case SHUFFLE_TAG_RESULT:
         on_result(s, frame->payload);
+        break;
+    case SHUFFLE_TAG_GRANT:
+        on_grant(s, frame->payload);
         break;
     case SHUFFLE_TAG_MARK:
         on_mark(s, frame->payload);
@@ -222,6 +209,10 @@ static void on_disconnect(struct weft_source *s)
 
     if (s->is_failing) {
         (void)stream_fail(&s->stream, "%s", s->stream.waiting.text);
+    } else if (s->awaits_answer) {
+        (void)stream_fail(&s->stream,
+                "the node has ended, or is of a release without pipes and "
+                "names for sources");
     } else {
         (void)stream_fail(&s->stream,
                 "the node ended before it had confirmed the %s records sent",
@@ -257,12 +248,10 @@ static void close_frame(struct weft_source *s)
     s->packer.capacity = 0;
 }
 
-int weft_source_advance(struct weft_source *s)
+static int advance(struct weft_source *s)
 {
-    if (s == NULL) {
-        return WEFT_ERROR;
-    }
-    if (stream_result(&s->stream) == WEFT_OK) {
+    if (stream_result(&s->stream) == WEFT_OK &&
+            stream_check_process(&s->stream) == WEFT_OK) {
         close_frame(s);
         client_flush(&s->stream.client);
         receive(s);
@@ -270,9 +259,9 @@ int weft_source_advance(struct weft_source *s)
     return stream_result(&s->stream);
 }
 
-struct weft_poll weft_source_poll(const struct weft_source *s)
+static struct weft_poll wanted(const struct weft_source *s)
 {
-    if (s == NULL || stream_result(&s->stream) != WEFT_OK) {
+    if (stream_result(&s->stream) != WEFT_OK) {
         return (struct weft_poll){.fd = -1};
     }
     return (struct weft_poll){
@@ -287,14 +276,14 @@ struct weft_poll weft_source_poll(const struct weft_source *s)
 /* Waits, sends and receives once. */
 static int step(struct weft_source *s, uint64_t deadline_ms)
 {
-    int rc = stream_wait(&s->stream, weft_source_poll(s), deadline_ms);
+    int rc = stream_wait(&s->stream, wanted(s), deadline_ms);
 
-    return rc == WEFT_OK ? weft_source_advance(s) : rc;
+    return rc == WEFT_OK ? advance(s) : rc;
 }
 
-int weft_source_is_ready(const struct weft_source *s)
+static bool is_ready(const struct weft_source *s)
 {
-    return s != NULL && s->stream.state == STREAM_RUNNING && !s->is_draining &&
+    return s->stream.state == STREAM_RUNNING && !s->is_draining &&
            !s->is_failing && !s->stream.client.is_cut_off &&
            client_queued(&s->stream.client) < SOURCE_QUEUE_BYTES;
 }
@@ -338,11 +327,24 @@ static int add_in_next_frame(struct weft_source *s, const struct item *item)
     return WEFT_OK;
 }
 
+size_t weft_source_record_max(const struct weft_source *s)
+{
+    size_t most = SHUFFLE_RECORD_COMMON_MAX;
+
+    if (s == NULL || s->stream.state == STREAM_ATTACHING) {
+        return SHUFFLE_BODY_MAX;
+    }
+    if (s->record_max > most) {
+        most = s->record_max;
+    }
+    most -= shuffle_record_head_bytes((uint8_t)s->format);
+    return most < SHUFFLE_BODY_MAX ? most : SHUFFLE_BODY_MAX;
+}
+
 /* Rejects a record, which leaves the source as it was. */
 static int check(struct weft_source *s, const struct item *item)
 {
-    size_t most =
-            SHUFFLE_RECORD_MAX - shuffle_record_head_bytes((uint8_t)s->format);
+    size_t most = weft_source_record_max(s);
     struct error *err = &s->stream.error;
 
     if (item->format != s->format) {
@@ -351,7 +353,7 @@ static int check(struct weft_source *s, const struct item *item)
     }
     if (s->format != WEFT_LAMINAR && item->body.size > most) {
         return error_set(err, WEFT_ERROR,
-                "a record of %zu bytes is too long: it may have %zu",
+                "a record of %zu bytes is too long: the sinks take %zu",
                 item->body.size, most);
     }
     if (s->is_draining || s->is_failing) {
@@ -366,32 +368,30 @@ static int add_when_ready(struct weft_source *s, const struct item *item)
     uint64_t deadline_ms;
     int rc;
 
-    if (s == NULL || stream_result(&s->stream) != WEFT_OK ||
-            check(s, item) != WEFT_OK) {
+    if (stream_result(&s->stream) != WEFT_OK || check(s, item) != WEFT_OK) {
         return WEFT_ERROR;
     }
     deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
-    while (!weft_source_is_ready(s)) {
+    while (!is_ready(s)) {
         rc = step(s, deadline_ms);
         if (rc != WEFT_OK) {
             return rc;
         }
     }
-    return add_in_next_frame(s, item);
+    return check(s, item) == WEFT_OK ? add_in_next_frame(s, item) : WEFT_ERROR;
 }
 
 static inline int put(struct weft_source *s, const struct item *item)
 {
-    return s != NULL && s->format == item->format && add(s, item)
-                   ? WEFT_OK
-                   : add_when_ready(s, item);
+    return s->format == item->format && add(s, item) ? WEFT_OK
+                                                     : add_when_ready(s, item);
 }
 
 static int send_whole(struct weft_source *s, struct bytes body)
 {
     struct item item = {.body = body};
 
-    if (s != NULL && s->format == WEFT_WHOLE) {
+    if (s->format == WEFT_WHOLE) {
         item.format = WEFT_WHOLE;
     } else {
         item.format = WEFT_KEYED;
@@ -400,79 +400,42 @@ static int send_whole(struct weft_source *s, struct bytes body)
     return put(s, &item);
 }
 
-/* Inline, because it runs for every record of weft_source_send_many. */
+/* Inline, because it runs for every record. */
 static inline int send_one(
         struct weft_source *s, const void *record, size_t size)
 {
     struct bytes body = bytes_of(record, size);
+    bool is_added =
+            s->format == WEFT_KEYED
+                    ? packer_add_keyed(&s->packer, body, bytes_line(body))
+                    : s->format == WEFT_WHOLE &&
+                              packer_add_whole(&s->packer, body);
 
-    return s != NULL && s->format == WEFT_WHOLE &&
-                           packer_add_whole(&s->packer, body)
-                   ? WEFT_OK
-                   : send_whole(s, body);
+    return is_added ? WEFT_OK : send_whole(s, body);
 }
 
-int weft_source_send(struct weft_source *s, const void *record, size_t size)
+static int flush(struct weft_source *s)
 {
-    return send_one(s, record, size);
-}
-
-int weft_source_send_many(struct weft_source *s,
-        const struct weft_record *records, size_t count, size_t *sent)
-{
-    int rc = WEFT_OK;
-
-    for (*sent = 0; *sent < count; ++*sent) {
-        rc = send_one(s, records[*sent].data, records[*sent].size);
-        if (rc != WEFT_OK) {
-            break;
-        }
-    }
-    return rc;
-}
-
-int weft_source_send_keyed(struct weft_source *s, const void *record,
-        size_t size, size_t key_at, size_t key_size)
-{
-    struct bytes body = bytes_of(record, size);
-
-    if (s != NULL && (key_at > size || key_size > size - key_at)) {
-        return error_set(&s->stream.error, WEFT_ERROR,
-                "the key is not inside its record");
-    }
-    return put(s, &(struct item){.format = WEFT_KEYED,
-                          .body = body,
-                          .key = {body.data + key_at, key_size}});
-}
-
-int weft_source_send_hashed(
-        struct weft_source *s, const void *record, size_t size, uint64_t hash)
-{
-    return put(s, &(struct item){.format = WEFT_HASHED,
-                          .body = bytes_of(record, size),
-                          .number = hash});
-}
-
-int weft_source_send_laminar(struct weft_source *s, const void *record,
-        size_t size, uint64_t peer, uint32_t vnode)
-{
-    return put(s, &(struct item){.format = WEFT_LAMINAR,
-                          .body = bytes_of(record, size),
-                          .number = peer,
-                          .vnode = vnode});
-}
-
-int weft_source_flush(struct weft_source *s)
-{
-    uint64_t deadline_ms;
-    int rc = s == NULL ? WEFT_ERROR : stream_result(&s->stream);
+    uint64_t deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
+    int rc = stream_result(&s->stream);
 
     if (rc != WEFT_OK) {
         return WEFT_ERROR;
     }
     close_frame(s);
-    deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
     while (rc == WEFT_OK && client_queued(&s->stream.client) > 0) {
+        rc = step(s, deadline_ms);
+    }
+    return rc;
+}
+
+static int wait_for_name(struct weft_source *s)
+{
+    uint64_t deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
+    int rc = stream_result(&s->stream);
+
+    while (rc == WEFT_OK && !s->has_name &&
+            s->stream.state == STREAM_ATTACHING) {
         rc = step(s, deadline_ms);
     }
     return rc;
@@ -493,13 +456,14 @@ static void put_drain(struct weft_source *s)
     s->is_draining = true;
 }
 
-int weft_source_finish(struct weft_source *s)
+static int finish(struct weft_source *s)
 {
-    uint64_t deadline_ms;
-    int rc = s == NULL ? WEFT_ERROR : stream_result(&s->stream);
+    uint64_t deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
+    int rc = stream_result(&s->stream);
 
-    if (rc == WEFT_OK) {
-        deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
+    if (rc == WEFT_OK && s->stream.state == STREAM_ATTACHING && s->has_ended) {
+        s->stream.state = STREAM_ENDED; /* no record has followed */
+        return WEFT_OK;
     }
     while (rc == WEFT_OK) {
         if (s->stream.state == STREAM_RUNNING && !s->is_draining &&
@@ -511,12 +475,12 @@ int weft_source_finish(struct weft_source *s)
     return rc == WEFT_END ? WEFT_OK : rc;
 }
 
-void weft_source_fail(struct weft_source *s, const char *reason)
+static void put_failure(struct weft_source *s, const char *reason)
 {
     uint8_t payload[SHUFFLE_FAIL_HEAD_BYTES + sizeof(s->stream.waiting.text)];
     struct writer w = writer_of(payload, sizeof(payload));
 
-    if (s == NULL || stream_result(&s->stream) != WEFT_OK) {
+    if (stream_result(&s->stream) != WEFT_OK) {
         return;
     }
     close_frame(s);
@@ -529,4 +493,223 @@ void weft_source_fail(struct weft_source *s, const char *reason)
             });
     client_put_payload(&s->stream.client, SHUFFLE_TAG_FAIL, &w);
     s->is_failing = true;
+}
+
+/* --- what the program calls, with the lock --- */
+
+/* To ask the system for the process takes longer than a record. So that is done once in
+ * LINGER_MS, and before the source sends or receives. */
+static inline bool enter(struct weft_source *s)
+{
+    if (s == NULL || (s->stream.timeout_ms != 0 && !s->linger.is_due &&
+                             stream_check_process(&s->stream) != WEFT_OK)) {
+        return false;
+    }
+    linger_lock(&s->linger);
+    return true;
+}
+
+static inline int leave(struct weft_source *s, int rc)
+{
+    if (s->stream.timeout_ms != 0 && !s->linger.is_due &&
+            (s->packer.records > s->packer.first ||
+                    client_queued(&s->stream.client) > 0)) {
+        linger_begin(&s->linger);
+    }
+    linger_unlock(&s->linger);
+    return rc;
+}
+
+int weft_source_send(struct weft_source *s, const void *record, size_t size)
+{
+    return enter(s) ? leave(s, send_one(s, record, size)) : WEFT_ERROR;
+}
+
+int weft_source_send_many(struct weft_source *s,
+        const struct weft_record *records, size_t count, size_t *sent)
+{
+    int rc = WEFT_OK;
+
+    *sent = 0;
+    if (!enter(s)) {
+        return WEFT_ERROR;
+    }
+    for (; *sent < count; ++*sent) {
+        rc = send_one(s, records[*sent].data, records[*sent].size);
+        if (rc != WEFT_OK) {
+            break;
+        }
+    }
+    return leave(s, rc);
+}
+
+static inline int send_item(struct weft_source *s, const struct item *item)
+{
+    return enter(s) ? leave(s, put(s, item)) : WEFT_ERROR;
+}
+
+int weft_source_send_keyed(struct weft_source *s, const void *record,
+        size_t size, size_t key_at, size_t key_size)
+{
+    struct bytes body = bytes_of(record, size);
+
+    if (s != NULL && (key_at > size || key_size > size - key_at)) {
+        return error_set(&s->stream.error, WEFT_ERROR,
+                "the key is not inside its record");
+    }
+    return send_item(s, &(struct item){.format = WEFT_KEYED,
+                                .body = body,
+                                .key = {body.data + key_at, key_size}});
+}
+
+int weft_source_send_hashed(
+        struct weft_source *s, const void *record, size_t size, uint64_t hash)
+{
+    return send_item(s, &(struct item){.format = WEFT_HASHED,
+                                .body = bytes_of(record, size),
+                                .number = hash});
+}
+
+int weft_source_send_laminar(struct weft_source *s, const void *record,
+        size_t size, uint64_t peer, uint32_t vnode)
+{
+    return send_item(s, &(struct item){.format = WEFT_LAMINAR,
+                                .body = bytes_of(record, size),
+                                .number = peer,
+                                .vnode = vnode});
+}
+
+int weft_source_committed(struct weft_source *s, uint64_t *records)
+{
+    int rc = enter(s) ? leave(s, wait_for_name(s)) : WEFT_ERROR;
+
+    *records = rc == WEFT_OK ? s->committed : 0;
+    return rc;
+}
+
+int weft_source_has_ended(const struct weft_source *s)
+{
+    return s != NULL && s->has_ended;
+}
+
+void weft_source_set_header(
+        struct weft_source *s, const void *header, size_t size)
+{
+    if (size <= SHUFFLE_HEADER_MAX && enter(s)) {
+        close_frame(s);
+        client_put(&s->stream.client, SHUFFLE_TAG_HEADER,
+                bytes_of(header, size), bytes_of(NULL, 0));
+        (void)leave(s, WEFT_OK);
+    }
+}
+
+int weft_source_flush(struct weft_source *s)
+{
+    return enter(s) ? leave(s, flush(s)) : WEFT_ERROR;
+}
+
+int weft_source_finish(struct weft_source *s)
+{
+    return enter(s) ? leave(s, finish(s)) : WEFT_ERROR;
+}
+
+void weft_source_fail(struct weft_source *s, const char *reason)
+{
+    if (enter(s)) {
+        put_failure(s, reason);
+        (void)leave(s, WEFT_OK);
+    }
+}
+
+int weft_source_advance(struct weft_source *s)
+{
+    return enter(s) ? leave(s, advance(s)) : WEFT_ERROR;
+}
+
+/* These two are for event loops, which have no thread. */
+struct weft_poll weft_source_poll(const struct weft_source *s)
+{
+    return s == NULL ? (struct weft_poll){.fd = -1} : wanted(s);
+}
+
+int weft_source_is_ready(const struct weft_source *s)
+{
+    return s != NULL && is_ready(s);
+}
+
+/* --- life cycle --- */
+
+/* For `linger`. */
+static bool send_rest(void *owner)
+{
+    struct weft_source *s = owner;
+
+    if (stream_result(&s->stream) == WEFT_OK) {
+        close_frame(s);
+        client_flush(&s->stream.client);
+    }
+    return stream_result(&s->stream) != WEFT_OK ||
+           client_queued(&s->stream.client) == 0;
+}
+
+static struct weft_source *open_source(const char *path, int fd,
+        const char *stage, uint32_t sinks, enum weft_format format,
+        const char *name)
+{
+    struct weft_source *s = calloc(1, sizeof(*s));
+
+    if (s != NULL) {
+        s->linger = (struct linger){.flush = send_rest, .owner = s};
+        s->format = format;
+        s->awaits_answer = name != NULL;
+        stream_open(&s->stream, path, fd, stage,
+                &(struct shuffle_wire_attach){.role = SHUFFLE_ROLE_SOURCE,
+                        .format = (uint8_t)format,
+                        .want = sinks,
+                        .name = bytes_text(name == NULL ? "" : name)});
+    } else if (fd >= 0) {
+        client_close(&(struct client){.fd = fd});
+    }
+    return s;
+}
+
+struct weft_source *weft_source_open(
+        const char *path, const char *stage, uint32_t sinks)
+{
+    return open_source(path, -1, stage, sinks, WEFT_KEYED, NULL);
+}
+
+struct weft_source *weft_source_open_named(
+        const char *path, const char *stage, uint32_t sinks, const char *name)
+{
+    return open_source(path, -1, stage, sinks, WEFT_KEYED, name);
+}
+
+struct weft_source *weft_source_open_as(const char *path, const char *stage,
+        uint32_t sinks, enum weft_format format)
+{
+    return open_source(path, -1, stage, sinks, format, NULL);
+}
+
+struct weft_source *weft_source_attach(
+        int fd, const char *stage, uint32_t sinks, enum weft_format format)
+{
+    return open_source(NULL, fd, stage, sinks, format, NULL);
+}
+
+struct weft_source *weft_source_attach_named(int fd, const char *stage,
+        uint32_t sinks, enum weft_format format, const char *name)
+{
+    return open_source(NULL, fd, stage, sinks, format, name);
+}
+
+void weft_source_close(struct weft_source *s)
+{
+    if (s != NULL) {
+        if (stream_check_process(&s->stream) == WEFT_OK) {
+            linger_close(&s->linger);
+        }
+        stream_close(&s->stream);
+        free(s);
+    }
 }

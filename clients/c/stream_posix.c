@@ -4,8 +4,10 @@
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
-#include "node/local/socket_path_posix.h"
+#include "clients/c/find_posix.h"
 #include "shuffle/wire/record.h"
 
 static_assert((int)WEFT_WHOLE == (int)SHUFFLE_FORMAT_WHOLE &&
@@ -18,16 +20,15 @@ static_assert((int)WEFT_WHOLE == (int)SHUFFLE_FORMAT_WHOLE &&
 
 int stream_connect(struct client *c, const char *path, struct error *err)
 {
-    const char *configured = getenv("WEFT_NODE_SOCKET");
-    char usual[SOCKET_PATH_BYTES];
+    char found[SOCKET_PATH_BYTES];
     int rc;
 
     *c = (struct client){.fd = -1, .out_fd = -1};
     if (path == NULL) {
-        path = usual;
-        if (socket_path(configured == NULL ? "" : configured, usual, err) !=
-                0) {
-            return ERR_INVALID;
+        path = found;
+        rc = find_socket(found, err);
+        if (rc != 0) {
+            return rc;
         }
     }
     rc = client_connect(c, path, err);
@@ -47,12 +48,17 @@ void stream_open(struct stream *st, const char *path, int fd, const char *stage,
 
     *st = (struct stream){
             .role = attach->role == SHUFFLE_ROLE_SOURCE ? "source" : "sink",
+            .process = getpid(),
             .timeout_ms = -1,
     };
     if (fd >= 0) {
         client_adopt(&st->client, fd);
     } else if (stream_connect(&st->client, path, &st->error) != 0) {
         st->state = STREAM_FAILED;
+        return;
+    }
+    if (stage == NULL) {
+        (void)stream_fail(st, "a stage has a name, and not NULL");
         return;
     }
     named.stage = bytes_text(stage);
@@ -64,6 +70,24 @@ void stream_open(struct stream *st, const char *path, int fd, const char *stage,
     }
     client_put_payload(&st->client, SHUFFLE_TAG_ATTACH, &w);
     (void)error_set(&st->waiting, 0, "the node has not answered yet");
+}
+
+void stream_close(struct stream *st)
+{
+    if (st->client.fd >= 0 && st->process == getpid()) {
+        (void)shutdown(st->client.fd, SHUT_RDWR);
+    }
+    client_close(&st->client);
+}
+
+int stream_check_process(struct stream *st)
+{
+    return st->process == getpid()
+                   ? WEFT_OK
+                   : stream_fail(st,
+                             "this %s belongs to the process that has opened "
+                             "it: open another one after the fork",
+                             st->role);
 }
 
 int stream_fail(struct stream *st, const char *format, ...)

@@ -4,9 +4,11 @@
  *       └── STATE 2 ─────────┴── FAIL, the node's end ──► FAILED */
 #pragma once
 
+#include <sys/types.h>
+
 #include "clients/c/marks.h"
 #include "clients/c/weft.h"
-#include "node/local/client_posix.h"
+#include "clients/protocol/client_posix.h"
 
 enum stream_state {
     STREAM_ATTACHING,
@@ -17,6 +19,7 @@ enum stream_state {
 
 struct stream {
     const char *role; /* "source" or "sink" */
+    pid_t process; /* that has opened it */
     struct client client;
     enum stream_state state;
     int timeout_ms; /* of each call; -1 = none */
@@ -27,6 +30,13 @@ struct stream {
     struct error waiting; /* what the stream waits for */
     struct error usual; /* the same while it runs, and nothing is known */
 };
+
+/* Ends the connection, also for copies of the socket in other processes; in a child of the
+ * stream's process, only its copy. */
+void stream_close(struct stream *st);
+
+/* WEFT_OK, or fails the stream in a child of its process, before it sends or receives. */
+int stream_check_process(struct stream *st);
 
 /* Begins at a connected socket, or, if `fd` is -1, at that of the node at `path`. Queues
  * an ATTACH. The stream has failed if there is no node. */

@@ -21,8 +21,8 @@
  *     }
  *     weft_sink_close(sink);
  *
- * Path. `path` is that of the node's socket. NULL stands for $WEFT_NODE_SOCKET, or for the
- * default path of this user.
+ * Path. `path` is that of the node's socket. NULL finds it as the command `weft` does: with
+ * $WEFT_NODE_SOCKET, $WEFT_CONFIG, or at the usual path.
  *
  * Errors. A function that returns int returns one of enum weft_result. The object's error
  * function then has a sentence with the reason. A source or sink that has failed stays
@@ -37,7 +37,12 @@
  * no timers.
  *
  * Threads. An object is used by one thread at a time. The library has no global state,
- * prints nothing, handles no signals, and never raises SIGPIPE. */
+ * prints nothing, handles no signals, and never raises SIGPIPE. A source without an event
+ * loop has a thread, which sends what the program does not flush. Batches have one too.
+ *
+ * Forks. A source or sink belongs to the process that has opened it. A child can only close
+ * its copy, which changes nothing for the parent. If it goes on after the parent, it has to
+ * close copies of batches: they lock their directory. */
 #ifndef WEFT_H
 #define WEFT_H
 
@@ -78,6 +83,20 @@ struct weft_source;
 struct weft_source *weft_source_open(
         const char *path, const char *stage, uint32_t sinks);
 
+/* The same for a source that continues: the cluster counts the committed records of each
+ * `name`, which is like that of a stage. The stage needs committing sinks
+ * (docs/programs.md). A name has one source at a time; others wait for it. */
+struct weft_source *weft_source_open_named(
+        const char *path, const char *stage, uint32_t sinks, const char *name);
+
+/* Waits until the source has its name, and sets the number of records that are committed under
+ * it. The program sends those behind them. */
+int weft_source_committed(struct weft_source *source, uint64_t *records);
+
+/* True after weft_source_committed if a source of that name has ended with these records. Its
+ * sinks may have ended too, and weft_source_finish needs none unless further records follow. */
+int weft_source_has_ended(const struct weft_source *source);
+
 /* Frees the source and closes its connection. Unless weft_source_finish has returned
  * WEFT_OK, the sinks are told that the source has failed. */
 void weft_source_close(struct weft_source *source);
@@ -88,9 +107,10 @@ const char *weft_source_error(const struct weft_source *source);
 /* Of each call, in milliseconds; -1 = none. */
 void weft_source_set_timeout(struct weft_source *source, int timeout_ms);
 
-/* Sends a copy of a record of up to 262,132 bytes. The whole record is its key, without a
- * carriage return at its end. Records are collected: weft_source_flush sends them at
- * once. At most 576 KiB wait in the program; then this function waits too. */
+/* Sends a copy of a record of up to 16 MiB. The whole record is its key, without a
+ * carriage return at its end. Records are collected for 10 ms, and weft_source_flush sends
+ * them at once. At most 576 KiB wait in the program, or one larger record; then this
+ * function waits too. */
 int weft_source_send(
         struct weft_source *source, const void *record, size_t size);
 
@@ -124,10 +144,30 @@ int weft_source_advance(struct weft_source *source);
 
 struct weft_sink;
 
-/* Attaches a sink to a stage. It ends after so many sources have ended; 0: never. A node
- * has one sink of a stage. Does not wait. */
+/* Attaches a sink to a stage. It ends after so many sources have ended; 0: never. Several
+ * sinks of one node share its keys. Does not wait. */
 struct weft_sink *weft_sink_open(
         const char *path, const char *stage, uint32_t sources);
+
+/* The same for one of a fixed number of sinks. The node takes records only while all are
+ * attached, so no key moves between them while a source runs. */
+struct weft_sink *weft_sink_open_workers(const char *path, const char *stage,
+        uint32_t sources, uint32_t workers);
+
+/* The same for a program that commits by itself, as weft_batches_open does. It writes its
+ * records to a safe place before it returns from WEFT_MARK, and they count after
+ * WEFT_COMMITTED. After WEFT_LEFT_OUT it opens another sink. */
+struct weft_sink *weft_sink_open_committing(
+        const char *path, const char *stage, uint32_t sources);
+
+/* The same for a program that is started again before its sources have ended. `since` is the
+ * latest epoch that was decided before its first start: `decided` in the answer to the request
+ * "outcome" (docs/local.md). Sources with names that have ended since then count. */
+struct weft_sink *weft_sink_open_since(
+        const char *path, const char *stage, uint32_t sources, uint64_t since);
+
+#define WEFT_NO_EPOCH                                                          \
+    ((uint64_t)-1) /* only sources that end from now on count */
 
 /* Frees the sink and closes its connection. Records that are not acknowledged are lost,
  * and their sources report so. */
@@ -137,8 +177,8 @@ void weft_sink_close(struct weft_sink *sink);
 const char *weft_sink_error(const struct weft_sink *sink);
 void weft_sink_set_timeout(struct weft_sink *sink, int timeout_ms);
 
-/* The next record, valid until the next call, which also acknowledges it. WEFT_END after
- * the last one. */
+/* The next record, valid until the next call, which also acknowledges it. After the last one
+ * WEFT_END, or WEFT_ERROR if a source was lost. */
 int weft_sink_next(struct weft_sink *sink, struct weft_record *record);
 
 /* The number of sources that have failed, and with them some of their records. */
@@ -148,6 +188,75 @@ uint64_t weft_sink_lost(const struct weft_sink *sink);
  * that does not call it needs weft_sink_advance. */
 struct weft_poll weft_sink_poll(const struct weft_sink *sink);
 int weft_sink_advance(struct weft_sink *sink);
+
+/* --- batches: each record counts once --- */
+
+/* The records of a stage in batches, each with those of one committed epoch, and with its
+ * number. A program stores its results and that number in one transaction:
+ *
+ *     batches = weft_batches_open(NULL, "orders", 1, "orders.batches", last);
+ *     while (weft_batches_next(batches, &number) == WEFT_OK) {
+ *         begin a transaction;
+ *         while ((rc = weft_batches_record(batches, &record)) == WEFT_OK) {
+ *             add the record to the results;
+ *         }
+ *         store the number, and commit if rc is WEFT_END;
+ *     }
+ *
+ * If the program or its node is killed, it begins again with the number that it has stored. A
+ * thread attaches the sink, writes the batches into the directory, and attaches again if the
+ * node restarts or leaves out the sink. */
+struct weft_batches;
+
+/* The sink ends after so many sources have ended; 0: never. `directory` is created if it is
+ * missing, and belongs to this stage and to one program at a time. Batches up to `after` were
+ * counted: they are removed. Does not wait for the node. */
+struct weft_batches *weft_batches_open(const char *path, const char *stage,
+        uint32_t sources, const char *directory, uint64_t after);
+
+/* Ends the thread. The latest batch stays in the directory. */
+void weft_batches_close(struct weft_batches *batches);
+
+/* As for sources. */
+const char *weft_batches_error(const struct weft_batches *batches);
+void weft_batches_set_timeout(struct weft_batches *batches, int timeout_ms);
+
+/* Limits the directory. At the limit, or on a full disk, the sink detaches until there is room:
+ * other sinks get its keys, or the sources wait. One batch may exceed the limit. */
+void weft_batches_set_max_bytes(
+        struct weft_batches *batches, uint64_t max_bytes);
+
+#define WEFT_BATCHES_MAX_BYTES ((uint64_t)4 << 30) /* the default */
+
+/* Removes the batch before, and waits for the next one. Numbers rise, with gaps. After the
+ * last batch WEFT_END, or WEFT_ERROR if a source was lost. */
+int weft_batches_next(struct weft_batches *batches, uint64_t *number);
+
+/* The same for all waiting batches at once, as long as they have the same CSV header.
+ * `number` is that of the last one. */
+int weft_batches_next_all(struct weft_batches *batches, uint64_t *number);
+
+/* The next record of the batch, as it was sent, valid until the next call. WEFT_END after the
+ * last one. */
+int weft_batches_record(
+        struct weft_batches *batches, struct weft_record *record);
+
+/* The header of CSV records, which is no record of the batch, or "" if there is none. Valid
+ * until the next batch. */
+const char *weft_batches_header(const struct weft_batches *batches);
+
+/* Begins the present batch again. */
+int weft_batches_repeat(struct weft_batches *batches);
+
+/* Removes the batches up to this number before the next one is needed. They must have been
+ * delivered. When it returns WEFT_OK, the disk has no copy of them. */
+int weft_batches_remove(struct weft_batches *batches, uint64_t number);
+
+/* The number of sources that have failed, and with them some of their records. */
+uint64_t weft_batches_lost(const struct weft_batches *batches);
+
+/* For event loops: readable when weft_batches_next has something to report. */
+struct weft_poll weft_batches_poll(const struct weft_batches *batches);
 
 /* --- checkpoints and other events of a source or sink --- */
 
@@ -173,7 +282,8 @@ enum weft_event_type {
     WEFT_LEFT_OUT, /* other sinks get the uncommitted records of a committing sink */
     WEFT_REPORT, /* of a source: `text` is JSON with a row for each sink node */
     WEFT_CONFIRMED, /* the node's final count of a source's acknowledged records */
-    WEFT_HEADER /* of a committing sink: `text` is the header of its CSV records */
+    WEFT_HEADER, /* of a committing sink: `text` is the header of its CSV records */
+    WEFT_NUMBER /* of a shared sink: `records` is its number on this node, from 1 on */
 };
 
 #define WEFT_NO_MARK ((uint64_t)-1)
@@ -206,6 +316,10 @@ struct weft_node *weft_node_open(const char *path);
 void weft_node_close(struct weft_node *node);
 const char *weft_node_error(const struct weft_node *node);
 void weft_node_set_timeout(struct weft_node *node, int timeout_ms);
+
+/* Waits for a node that is starting: WEFT_OK when it answers. The other functions fail if
+ * there is none. */
+int weft_node_wait(struct weft_node *node);
 
 /* Any request of docs/local.md, such as {"cmd":"info"}. This function and the next two
  * return the JSON of the answer, valid until the next call, or NULL after an error or the
@@ -260,19 +374,45 @@ enum weft_format {
     WEFT_HASHED = 4 /* with the XXH3-64 of a key outside of the record */
 };
 
-/* The same as the open functions at a connected socket, which then belongs to the
- * source or sink. A committing sink (docs/commits.md) writes its records to a safe place
- * before it returns from WEFT_MARK, and they count after WEFT_COMMITTED. */
+/* The same as the open functions with another format. */
+struct weft_source *weft_source_open_as(const char *path, const char *stage,
+        uint32_t sinks, enum weft_format format);
+struct weft_sink *weft_sink_open_as(const char *path, const char *stage,
+        uint32_t sources, enum weft_format format, int is_committing);
+
+/* The same at a connected socket, which then belongs to the source or sink. */
 struct weft_source *weft_source_attach(
         int fd, const char *stage, uint32_t sinks, enum weft_format format);
 struct weft_sink *weft_sink_attach(int fd, const char *stage, uint32_t sources,
         enum weft_format format, int is_committing);
+struct weft_sink *weft_sink_attach_workers(
+        int fd, const char *stage, uint32_t sources, uint32_t workers);
+struct weft_sink *weft_sink_attach_since(int fd, const char *stage,
+        uint32_t sources, enum weft_format format, uint64_t since);
+
+/* The same for a committing sink of WEFT_WHOLE, of which a node may have several: each gets
+ * the records of some keys. `number` is what it had before it was left out, or 0. Earlier
+ * nodes end the connection: docs/local.md, the request `outcome`. */
+struct weft_sink *weft_sink_attach_shared(int fd, const char *stage,
+        uint32_t sources, uint32_t number, uint64_t since);
+
+/* With a name, or NULL. */
+struct weft_source *weft_source_attach_named(int fd, const char *stage,
+        uint32_t sinks, enum weft_format format, const char *name);
+
+/* The header of its CSV records, for committing sinks. It is no record, and comes first. */
+void weft_source_set_header(
+        struct weft_source *source, const void *header, size_t size);
 
 /* For sources of WEFT_HASHED and WEFT_LAMINAR. */
 int weft_source_send_hashed(struct weft_source *source, const void *record,
         size_t size, uint64_t hash);
 int weft_source_send_laminar(struct weft_source *source, const void *record,
         size_t size, uint64_t peer, uint32_t vnode);
+
+/* The most bytes that a record may have: 16 MiB, unless a node of the stage takes less. It
+ * is known when the source has started. */
+size_t weft_source_record_max(const struct weft_source *source);
 
 /* True if a record can be sent without waiting. */
 int weft_source_is_ready(const struct weft_source *source);

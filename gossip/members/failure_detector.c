@@ -44,7 +44,8 @@ static void declare_live(struct gossip_members *t, struct gossip_member *m)
     gossip_members_add_event(t, m, GOSSIP_LIVE);
 }
 
-static void declare_dead(struct gossip_members *t, struct gossip_member *m)
+void gossip_failure_detector_declare_dead(
+        struct gossip_members *t, struct gossip_member *m)
 {
     bool is_silent = !m->phi.has_heartbeat ||
                      t->now_ms >= gossip_phi_deadline_ms(&m->phi);
@@ -77,7 +78,7 @@ void gossip_failure_detector_check(struct gossip_members *t, bool only_live)
 
         if (!m->is_self && (m->is_live || !only_live)) {
             if (!gossip_phi_is_alive(&m->phi, t->now_ms)) {
-                declare_dead(t, m);
+                gossip_failure_detector_declare_dead(t, m);
             } else if (!m->is_live) {
                 declare_live(t, m);
             }

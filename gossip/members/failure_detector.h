@@ -28,6 +28,10 @@ void gossip_failure_detector_heartbeat(
  * deadline has passed. */
 void gossip_failure_detector_check(struct gossip_members *t, bool only_live);
 
+/* There is other evidence that the member is dead. Two new heartbeats revive it. */
+void gossip_failure_detector_declare_dead(
+        struct gossip_members *t, struct gossip_member *m);
+
 /* This node did not receive for the last `pause_ms`. Checks resume after
  * `listen_ms`. */
 void gossip_failure_detector_discount_pause(

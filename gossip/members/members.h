@@ -41,6 +41,8 @@ enum gossip_event {
     GOSSIP_DEAD,
     GOSSIP_KEY, /* `entry` of `member` has a new version; also for this node */
     GOSSIP_IDENTITY_CLONED, /* a peer knows more of our state than we wrote */
+    GOSSIP_SUSPECTED, /* others ask about `member`, which does not answer: try to connect
+            to it, and call gossip_port_closed if that is refused */
     GOSSIP_REMOVED, /* the last event of `member` */
 
     GOSSIP_PAUSED, /* for `pause_ms`; `member` is this node */

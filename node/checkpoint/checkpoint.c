@@ -100,7 +100,7 @@ void checkpoint_sinks(struct checkpoint *c,
         const struct shuffle_member_sink *sinks, size_t count)
 {
     c->sinks_count = 0;
-    for (size_t i = 0; i < count && i < CHECKPOINT_STAGES_MAX; i++) {
+    for (size_t i = 0; i < count && i < CHECKPOINT_SINKS_MAX; i++) {
         assert(sinks[i].stage.size <= SHUFFLE_STAGE_MAX);
         assert(sinks[i].number > 0);
         memcpy(c->sink_names[i], sinks[i].stage.data, sinks[i].stage.size);
@@ -131,8 +131,6 @@ void checkpoint_announced(struct checkpoint *c, uint64_t now_us, uint64_t from,
     checkpoint_tick(c, now_us);
 }
 
-/* An ack of a LaminarDB member names only the epoch; the version of its key shows that
- * it was written after our attempt began. */
 static bool is_about_our_attempt(const struct checkpoint *c,
         const struct checkpoint_peer *peer, uint64_t version,
         const struct control_ack *ack)
@@ -140,15 +138,15 @@ static bool is_about_our_attempt(const struct checkpoint *c,
     const struct control_announcement *ours = &c->lead.attempt;
     size_t at = checkpoint_attempt_find(ours, peer->facts.id);
 
-    if (c->lead.state != LEADER_WAITING || at == ours->members_count ||
-            ack->epoch != ours->epoch) {
+    if (c->lead.state != LEADER_WAITING || at == ours->members_count) {
         return false;
     }
-    if (ack->is_weft) {
-        return ack->leader == c->options.id && ack->attempt == ours->attempt &&
-               ack->checkpoint_id == ours->checkpoint_id;
+    if (!ack->is_weft) {
+        return checkpoint_laminar_acks(c, peer, version, ack);
     }
-    return !peer->facts.speaks_weft && version > peer->ack_version;
+    return ack->leader == c->options.id && ack->epoch == ours->epoch &&
+           ack->attempt == ours->attempt &&
+           ack->checkpoint_id == ours->checkpoint_id;
 }
 
 void checkpoint_acked(struct checkpoint *c, uint64_t now_us, uint64_t from,

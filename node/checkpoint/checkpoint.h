@@ -76,6 +76,7 @@
 
 enum {
     CHECKPOINT_CLIENTS_MAX = 64, /* programs that wait for a checkpoint */
+    CHECKPOINT_SINKS_MAX = 1024, /* of this node */
     CHECKPOINT_TEXT_BYTES = 60 * 1024, /* one control record, with its NUL */
 
     CHECKPOINT_RETRY_MS = 1000, /* for requests without an answer */
@@ -339,8 +340,8 @@ struct checkpoint {
     struct checkpoint_stages leaving; /* stages of draining members */
     struct checkpoint_rotation rotation;
     struct shuffle_member_sink
-            sinks[CHECKPOINT_STAGES_MAX]; /* ascending stages */
-    uint8_t sink_names[CHECKPOINT_STAGES_MAX][SHUFFLE_STAGE_MAX];
+            sinks[CHECKPOINT_SINKS_MAX]; /* ascending stages */
+    uint8_t sink_names[CHECKPOINT_SINKS_MAX][SHUFFLE_STAGE_MAX];
     size_t sinks_count;
     struct checkpoint_drain drain;
 

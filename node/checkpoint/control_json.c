@@ -4,14 +4,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "node/text/json_walk.h"
-#include "node/text/write_json.h"
+#include "base/text/json_walk.h"
+#include "base/text/write_json.h"
 
 /* Each record is a table of fields in the order of the text. LaminarDB's fields have no
  * `phases`; Weft's have one bit per phase that they belong to. */
 
 enum {
-    FIELDS_MAX = 20,
+    FIELDS_MAX = 21,
     WORD_BYTES = 32, /* longer than any name or word below */
     PREPARE = 1 << CONTROL_PREPARE,
     COMMIT = 1 << CONTROL_COMMIT,
@@ -47,6 +47,7 @@ enum kind {
     STAGE,
     PLACE, /* {"epoch":"5","sinks":[…]} */
     PACKED_SINKS, /* [["1","1767225600000","3"]], packed as on the wire */
+    NAME, /* {"stage":"words","name":"import",…} */
     IDS, /* from here on lists */
     ASCENDING_IDS,
     GENERATIONS, /* digits, as many as members */
@@ -56,6 +57,7 @@ enum kind {
     PLACES, /* {"words":{"epoch":"5","sinks":[…]}} */
     REASONS, /* {"words":"waits for node 3"} */
     EPOCHS, /* {"words":"5"} */
+    NAMES,
 };
 
 /* By kind and enumerator. */
@@ -84,6 +86,7 @@ struct field {
 #define S(member) offsetof(struct control_commit, member)
 #define L(member) offsetof(struct control_placing, member)
 #define M(member) offsetof(struct shuffle_member_epochs, member)
+#define N(member) offsetof(struct shuffle_name, member)
 
 static const struct field ANNOUNCEMENT[] = {
         {"epoch", NUMBER, A(epoch), 0, 0},
@@ -152,6 +155,10 @@ static const struct field STEPS[] = {
         {"difference", DIGITS, S(difference), 0, 1 << CONTROL_WRITTEN},
         {"cut_epoch", DIGITS, S(cut_epoch), 0, STATE},
         {"behind", EPOCHS, S(behind), S(behind_count), STATE | OPTIONAL},
+        {"names", NAMES, S(names), S(names_count),
+                1 << CONTROL_ACCEPT | 1 << CONTROL_DECIDED |
+                        1 << CONTROL_WRITTEN | 1 << CONTROL_WANT | STATE |
+                        OPTIONAL},
         {"log", TEXT, S(log), 0, STATE},
         {"accepted", TEXT, S(accepted), 0, STATE},
         {"reason", TEXT, S(reason), 0,
@@ -179,7 +186,18 @@ static const struct field PLACE_FIELDS[] = {
         {"sinks", PACKED_SINKS, P(sinks.packed), 0, 0},
 };
 
+static const struct field NAME_FIELDS[] = {
+        {"stage", STAGE, N(stage), 0, 0},
+        {"name", STAGE, N(name), 0, 0},
+        {"node", DIGITS, N(node), 0, 0},
+        {"generation", DIGITS, N(generation), 0, 0},
+        {"number", DIGITS, N(number), 0, 0},
+        {"records", DIGITS, N(records), 0, 0},
+        {"ended", DIGITS, N(ended), 0, 0},
+};
+
 static_assert(COUNT_OF(ANNOUNCEMENT) <= FIELDS_MAX, "room for all values");
+static_assert(COUNT_OF(STEPS) <= FIELDS_MAX, "room for all values");
 
 /* --- memory --- */
 
@@ -273,6 +291,8 @@ static const struct list_type {
         [EPOCHS] = {sizeof(struct control_stage_epoch), STAGE, DIGITS,
                 offsetof(struct control_stage_epoch, epoch), CONTROL_STAGES_MAX,
                 DISTINCT},
+        [NAMES] = {sizeof(struct shuffle_name), NONE, NAME, 0,
+                CONTROL_NAMES_MAX, ANY_ORDER},
 };
 
 /* Values may be lists and objects of values. */
@@ -444,6 +464,8 @@ static bool read_value(struct control_memory *m, enum kind kind,
         return read_object(m, value, PLACE_FIELDS, COUNT_OF(PLACE_FIELDS), at);
     case PACKED_SINKS:
         return read_packed(m, value, at);
+    case NAME:
+        return read_object(m, value, NAME_FIELDS, COUNT_OF(NAME_FIELDS), at);
     case GENERATIONS:
         members = *count;
         return read_list(m, &LISTS[kind], value, at, count) &&
@@ -456,6 +478,7 @@ static bool read_value(struct control_memory *m, enum kind kind,
     case PLACES:
     case REASONS:
     case EPOCHS:
+    case NAMES:
         return read_list(m, &LISTS[kind], value, at, count);
     }
     return false;
@@ -507,6 +530,9 @@ static void put_value(
     case PACKED_SINKS:
         put_packed(w, *(const struct bytes *)at);
         break;
+    case NAME:
+        put_object(w, NAME_FIELDS, COUNT_OF(NAME_FIELDS), 0, at);
+        break;
     case IDS:
     case ASCENDING_IDS:
     case GENERATIONS:
@@ -516,6 +542,7 @@ static void put_value(
     case PLACES:
     case REASONS:
     case EPOCHS:
+    case NAMES:
         put_list(w, &LISTS[kind], at, count);
         break;
     }
@@ -729,13 +756,15 @@ static bool share_id(
     return false;
 }
 
-/* A Prepare lists its leader, and no member in `left_out`. */
+/* Checkpoints are numbered from 1. A Prepare lists its leader, and no member in
+ * `left_out`. */
 static bool is_consistent(const struct control_announcement *a)
 {
-    return a->phase != CONTROL_PREPARE ||
-           (share_id(&a->leader, 1, a->members, a->members_count) &&
-                   !share_id(a->left_out, a->left_out_count, a->members,
-                           a->members_count));
+    return a->checkpoint_id != 0 &&
+           (a->phase != CONTROL_PREPARE ||
+                   (share_id(&a->leader, 1, a->members, a->members_count) &&
+                           !share_id(a->left_out, a->left_out_count, a->members,
+                                   a->members_count)));
 }
 
 /* Reads LaminarDB's fields, and finds the values of the others. */

@@ -50,10 +50,12 @@
 #include "base/error.h"
 #include "shuffle/state/cut.h"
 #include "shuffle/state/members.h"
+#include "shuffle/state/names.h"
 #include "shuffle/state/waits.h"
 
 enum {
     CONTROL_STAGES_MAX = 256, /* in one list */
+    CONTROL_NAMES_MAX = 1024, /* the same of sources */
 };
 
 enum control_phase {
@@ -194,6 +196,10 @@ struct control_commit {
     const struct control_stage_epoch
             *behind; /* the same: stages that this cut left out */
     size_t behind_count;
+    const struct shuffle_name
+            *names; /* of sources: ACCEPT, DECIDED and WRITTEN have
+            those that change, PROMISE, REFUSE and STATE all, WANT one that is requested */
+    size_t names_count;
     struct bytes log; /* PROMISE, REFUSE, STATE: node/commit/log.h */
     struct bytes
             accepted; /* PROMISE, REFUSE, STATE: an ACCEPT record, or empty */

@@ -19,17 +19,6 @@ const char *checkpoint_step_name(enum checkpoint_step step)
     return names[step];
 }
 
-const char *checkpoint_outcome_name(enum shuffle_outcome_code outcome)
-{
-    static const char *const names[] = {
-            [SHUFFLE_OUTCOME_COMMITTED] = "committed",
-            [SHUFFLE_OUTCOME_ABORTED] = "aborted",
-            [SHUFFLE_OUTCOME_UNKNOWN] = "unknown",
-    };
-
-    return names[outcome];
-}
-
 void checkpoint_history_init(struct checkpoint_history *h)
 {
     h->used = 0;

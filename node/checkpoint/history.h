@@ -40,9 +40,6 @@ enum checkpoint_step {
 /* The step's name in JSON: "marked". */
 const char *checkpoint_step_name(enum checkpoint_step step);
 
-/* "committed", "aborted" or "unknown". */
-const char *checkpoint_outcome_name(enum shuffle_outcome_code outcome);
-
 /* An outcome as it is stored on disk. */
 struct checkpoint_decision {
     uint64_t leader;

@@ -158,9 +158,6 @@ void checkpoint_participant_give_up(struct checkpoint *c, uint64_t now_us,
         uint64_t failed, const char *format, ...)
         __attribute__((format(printf, 4, 5)));
 
-/* Deletes the published ack. */
-void checkpoint_participant_withdraw(struct checkpoint *c);
-
 /* Sends the ack again, if that node leads the running attempt. */
 void checkpoint_participant_resend(struct checkpoint *c, uint64_t leader);
 
@@ -221,6 +218,24 @@ uint64_t checkpoint_rotation_left_ms(const struct checkpoint *c, uint64_t most);
 /* An attempt has ended, or could not begin. */
 void checkpoint_rotation_ended(
         struct checkpoint *c, uint64_t now_us, bool is_committed);
+
+/* --- laminar.c: LaminarDB servers as the leader, and as members --- */
+
+/* The key `control:barrier` of one. */
+void checkpoint_laminar_announced(struct checkpoint *c, uint64_t now_us,
+        uint64_t from, uint64_t version, const struct control_announcement *a);
+
+/* Deletes our published ack. */
+void checkpoint_laminar_withdraw(struct checkpoint *c);
+
+/* True if the ack, which names no leader, is for our attempt. */
+bool checkpoint_laminar_acks(const struct checkpoint *c,
+        const struct checkpoint_peer *peer, uint64_t version,
+        const struct control_ack *ack);
+
+/* Ends the suspension after a minute: such members answer no probe. */
+void checkpoint_laminar_readmit(
+        struct checkpoint *c, uint64_t now_us, struct checkpoint_peer *peer);
 
 /* --- pause.c: process pauses --- */
 

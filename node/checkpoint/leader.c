@@ -110,7 +110,7 @@ static bool write_prepare(struct checkpoint *c,
     return reason[0] == '\0';
 }
 
-static void start(struct checkpoint *c, uint64_t now_us,
+static void start_attempt(struct checkpoint *c, uint64_t now_us,
         const struct control_announcement *prepare)
 {
     struct checkpoint_lead *lead = &c->lead;
@@ -193,7 +193,7 @@ void checkpoint_leader_begin(struct checkpoint *c, uint64_t now_us)
         c->lead.is_automatic = is_automatic;
         c->lead.previous_us = c->begun_us;
         c->rotation.begun_us = now_us;
-        start(c, now_us, &prepare);
+        start_attempt(c, now_us, &prepare);
         checkpoint_copy_text(&c->lead.prepare_text, c->text);
         update_peers(c);
         checkpoint_announce(c);

@@ -219,7 +219,7 @@ void checkpoint_elect_leader(struct checkpoint *c, uint64_t now_us)
         c->leaderless_us = now_us;
     } else if (!peer->facts.speaks_weft) {
         /* It would take our ack to another leader for one of its own epoch. */
-        checkpoint_participant_withdraw(c);
+        checkpoint_laminar_withdraw(c);
     }
 }
 
@@ -300,9 +300,8 @@ void checkpoint_probe(struct checkpoint *c, uint64_t now_us)
         }
         if (peer->facts.speaks_weft) {
             checkpoint_send_request(c, peer->facts.id, &probe);
-        } else if (now_us - peer->suspended_us >=
-                   checkpoint_us(CHECKPOINT_UNPROBED_MS)) {
-            checkpoint_readmit(c, peer);
+        } else {
+            checkpoint_laminar_readmit(c, now_us, peer);
         }
     }
     c->probe_due_us = now_us + checkpoint_us(CHECKPOINT_PROBE_MS);

@@ -61,7 +61,7 @@ static void add_entry(struct checkpoint *c, uint64_t now_us)
             entry->excluded, attempt->left_out, attempt->left_out_count);
 }
 
-static void start(struct checkpoint *c, uint64_t now_us,
+static void start_cut(struct checkpoint *c, uint64_t now_us,
         const struct control_announcement *prepare)
 {
     struct checkpoint_participant *p = &c->participant;
@@ -152,7 +152,7 @@ static void begin_cut(struct checkpoint *c, uint64_t now_us)
 void checkpoint_participant_begin(struct checkpoint *c, uint64_t now_us,
         const struct control_announcement *prepare)
 {
-    start(c, now_us, prepare);
+    start_cut(c, now_us, prepare);
     if (!checkpoint_attempt_lists(
                 prepare, c->options.id, c->options.generation)) {
         c->participant.state = PARTICIPANT_WATCHING;
@@ -246,8 +246,8 @@ static void send_reply(
     }
 }
 
-static void refuse(struct checkpoint *c, uint64_t now_us, const char *error,
-        const uint64_t *missing, size_t missing_count)
+static void reject_attempt(struct checkpoint *c, uint64_t now_us,
+        const char *error, const uint64_t *missing, size_t missing_count)
 {
     struct checkpoint_participant *p = &c->participant;
 
@@ -266,7 +266,7 @@ static void refuse_unreserved(struct checkpoint *c, uint64_t now_us)
     char error[CHECKPOINT_REASON_BYTES] = "";
 
     checkpoint_reservation_explain(c, c->participant.attempt.epoch, error);
-    refuse(c, now_us, error, NULL, 0);
+    reject_attempt(c, now_us, error, NULL, 0);
 }
 
 void checkpoint_participant_reply(struct checkpoint *c, uint64_t now_us)
@@ -314,7 +314,7 @@ static void cut_failed(
         c->unlisted_us = now_us;
         c->unlisted = peer;
     }
-    refuse(c, now_us, error, &peer, peer == 0 ? 0 : 1);
+    reject_attempt(c, now_us, error, &peer, peer == 0 ? 0 : 1);
 }
 
 static void take_event(struct checkpoint *c, uint64_t now_us,
@@ -377,7 +377,8 @@ void checkpoint_blockers(struct checkpoint *c, uint64_t now_us,
         checkpoint_reason_add(error, "node %" PRIu64 " is not done%s%s",
                 c->options.id, blockers->text[0] == '\0' ? "" : ": ",
                 blockers->text);
-        refuse(c, now_us, error, blockers->nodes, blockers->nodes_count);
+        reject_attempt(
+                c, now_us, error, blockers->nodes, blockers->nodes_count);
     }
     checkpoint_tick(c, now_us);
 }
@@ -421,16 +422,6 @@ static void notify_streams(struct checkpoint *c, uint64_t cut,
                                        .places_count = a->places_count}});
 }
 
-/* A LaminarDB leader that reuses the epoch would take the old ack for one to its new
- * attempt. */
-void checkpoint_participant_withdraw(struct checkpoint *c)
-{
-    free(c->participant.ack_text);
-    c->participant.ack_text = NULL;
-    checkpoint_emit(c, (struct checkpoint_action){
-                               .type = CHECKPOINT_PUBLISH_ACK, .text = ""});
-}
-
 void checkpoint_participant_end(struct checkpoint *c, uint64_t now_us,
         enum shuffle_outcome_code code, const struct control_announcement *a)
 {
@@ -446,7 +437,7 @@ void checkpoint_participant_end(struct checkpoint *c, uint64_t now_us,
         notify_streams(c, p->cut, entry, a);
     }
     if (!p->attempt.is_weft && p->ack_text != NULL) {
-        checkpoint_participant_withdraw(c);
+        checkpoint_laminar_withdraw(c);
     }
     checkpoint_requests_answer(c, entry);
 }
@@ -460,7 +451,7 @@ void checkpoint_participant_end_late(struct checkpoint *c, uint64_t now_us,
     checkpoint_log(c, false,
             "checkpoint of epoch %" PRIu64 " led by node %" PRIu64
             ", whose outcome was unknown, was %s",
-            entry->epoch, entry->leader, checkpoint_outcome_name(code));
+            entry->epoch, entry->leader, shuffle_outcome_name(code));
     notify_streams(c, cut, entry, a);
 }
 
@@ -484,7 +475,7 @@ void checkpoint_participant_give_up(struct checkpoint *c, uint64_t now_us,
     end.reason = bytes_text(reason);
     if (!was_acked && p->state != PARTICIPANT_WATCHING) {
         if (p->state != PARTICIPANT_REFUSED) {
-            refuse(c, now_us, reason, NULL, 0);
+            reject_attempt(c, now_us, reason, NULL, 0);
         }
         /* Nothing was committed without our ack, and now never will be. */
         checkpoint_participant_end(c, now_us, SHUFFLE_OUTCOME_ABORTED, &end);

@@ -1,7 +1,5 @@
 #include "node/checkpoint/internal.h"
 
-#include <stdlib.h>
-
 enum {
     ASKED_IN_TURN = 3, /* older unknown outcomes per round */
 };
@@ -47,8 +45,8 @@ void checkpoint_outcome_apply(struct checkpoint *c, uint64_t now_us,
                 "ignored a record of node %" PRIu64
                 ": it says that epoch %" PRIu64 " of leader %" PRIu64
                 " was %s, and it was %s",
-                from, a->epoch, a->leader, checkpoint_outcome_name(code),
-                checkpoint_outcome_name(entry->outcome));
+                from, a->epoch, a->leader, shuffle_outcome_name(code),
+                shuffle_outcome_name(entry->outcome));
     } else if (from == a->leader && a->reason.size > 0) {
         checkpoint_entry_explain(entry, a); /* we gave it a reason ourselves */
     }
@@ -286,8 +284,9 @@ static void send_ack(
 
 /* Refuses without taking part. The published ack stays as it is. The leader learns a
  * conflicting epoch first, so that its next one is above. */
-static void refuse(struct checkpoint *c, const struct control_announcement *a,
-        const char *reason, uint64_t conflict)
+static void reject_announcement(struct checkpoint *c,
+        const struct control_announcement *a, const char *reason,
+        uint64_t conflict)
 {
     struct control_ack ack = {
             .epoch = conflict,
@@ -332,7 +331,7 @@ static bool refuse_if_needed(struct checkpoint *c,
         conflict = find_conflict(c, a, reason);
     }
     if (reason[0] != '\0') {
-        refuse(c, a, reason, conflict);
+        reject_announcement(c, a, reason, conflict);
     }
     return reason[0] != '\0';
 }
@@ -421,88 +420,11 @@ static void receive_prepare(struct checkpoint *c, uint64_t now_us,
     }
 }
 
-/* --- LaminarDB leaders --- */
-
-static bool is_active(const struct checkpoint_peer *peer)
-{
-    return peer->facts.live && peer->facts.active;
-}
-
-/* Their Prepare names no members: all that are live and active here are listed. */
-static void begin_laminar(struct checkpoint *c, uint64_t now_us,
-        const struct checkpoint_peer *leader, uint64_t version,
-        const struct control_announcement *a)
-{
-    size_t max = c->peers_count + 1;
-    uint64_t *ids = checkpoint_allocate(2 * max, sizeof(*ids));
-    struct control_announcement prepare = *a;
-
-    prepare.members = ids;
-    prepare.generations = ids + max;
-    prepare.members_count =
-            checkpoint_list_members(c, is_active, ids, ids + max);
-    prepare.leader = leader->facts.id;
-    prepare.generation = leader->facts.generation;
-    prepare.attempt = version;
-    prepare.left_ms = c->options.align_timeout_ms;
-    checkpoint_participant_begin(c, now_us, &prepare);
-    free(ids);
-}
-
-static void receive_laminar_outcome(struct checkpoint *c, uint64_t now_us,
-        const struct control_announcement *a)
-{
-    const struct control_announcement *attempt = &c->participant.attempt;
-    bool is_commit = a->phase == CONTROL_COMMIT;
-    enum shuffle_outcome_code code =
-            is_commit ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED;
-    struct control_announcement outcome = {.epoch = a->epoch,
-            .reason = bytes_text(is_commit ? "" : "its leader aborted it")};
-    struct checkpoint_entry *entry = checkpoint_entry_of(c, attempt);
-
-    if (checkpoint_is_running(c)) {
-        checkpoint_participant_end(c, now_us, code, &outcome);
-    } else if (entry != NULL && entry->outcome == SHUFFLE_OUTCOME_UNKNOWN) {
-        checkpoint_participant_end_late(
-                c, now_us, entry, c->participant.cut, code, &outcome);
-    }
-}
-
-/* Only the keys of the current leader count; the version orders its records. */
-static void receive_laminar(struct checkpoint *c, uint64_t now_us,
-        uint64_t from, uint64_t version, const struct control_announcement *a)
-{
-    const struct checkpoint_peer *peer = checkpoint_find(c, from);
-    const struct control_announcement *last = &c->participant.attempt;
-    bool is_same_leader;
-
-    if (peer == NULL || peer->facts.speaks_weft || version == 0 ||
-            from != c->leader) {
-        return;
-    }
-    is_same_leader = !last->is_weft && last->leader == from &&
-                     last->generation == peer->facts.generation;
-    if (a->phase == CONTROL_COMMIT) {
-        checkpoint_raise_watermark(c, &a->min_watermark);
-    }
-    if (a->phase != CONTROL_PREPARE) {
-        if (is_same_leader && last->epoch == a->epoch &&
-                version > last->attempt) {
-            receive_laminar_outcome(c, now_us, a);
-        }
-    } else if (checkpoint_takes_part(c) && c->lead.state == LEADER_IDLE &&
-               !(is_same_leader && version <= last->attempt)) {
-        checkpoint_participant_give_up(
-                c, now_us, 0, "node %" PRIu64 " has begun another", from);
-        begin_laminar(c, now_us, peer, version, a);
-    }
-}
-
 void checkpoint_receive(struct checkpoint *c, uint64_t now_us, uint64_t from,
         uint64_t version, const struct control_announcement *a)
 {
     if (!a->is_weft) {
-        receive_laminar(c, now_us, from, version, a);
+        checkpoint_laminar_announced(c, now_us, from, version, a);
     } else if (a->phase == CONTROL_PREPARE) {
         receive_prepare(c, now_us, from, version, a);
     } else {

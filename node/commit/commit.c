@@ -24,8 +24,52 @@ static void free_value(struct commit_accepted *value)
     *value = (struct commit_accepted){.text = NULL};
 }
 
+static struct bytes keep_bytes(struct commit *c, struct bytes bytes)
+{
+    return bytes_of(
+            actions_keep(&c->actions, bytes.data, bytes.size), bytes.size);
+}
+
+static const struct control_commit *keep_record(
+        struct commit *c, const struct control_commit *r)
+{
+    struct control_commit copy = *r;
+    struct shuffle_cut_placement *places = actions_keep(
+            &c->actions, r->places, r->places_count * sizeof(*places));
+    struct shuffle_wait *without = actions_keep(
+            &c->actions, r->without, r->without_count * sizeof(*without));
+    struct shuffle_name *names = actions_keep(
+            &c->actions, r->names, r->names_count * sizeof(*names));
+
+    for (size_t i = 0; i < r->places_count; i++) {
+        places[i].stage = keep_bytes(c, places[i].stage);
+        places[i].sinks.packed = keep_bytes(c, places[i].sinks.packed);
+    }
+    for (size_t i = 0; i < r->without_count; i++) {
+        without[i].stage = keep_bytes(c, without[i].stage);
+        without[i].text = keep_bytes(c, without[i].text);
+    }
+    for (size_t i = 0; i < r->names_count; i++) {
+        names[i].stage = keep_bytes(c, names[i].stage);
+        names[i].name = keep_bytes(c, names[i].name);
+    }
+    copy.names = names;
+    copy.places = places;
+    copy.without = without;
+    copy.members = actions_keep(
+            &c->actions, r->members, r->members_count * sizeof(*r->members));
+    copy.behind_count = 0;
+    copy.log = bytes_of(NULL, 0);
+    copy.accepted = bytes_of(NULL, 0);
+    copy.reason = bytes_of(NULL, 0);
+    return actions_keep(&c->actions, &copy, sizeof(copy));
+}
+
 void commit_emit(struct commit *c, struct commit_action action)
 {
+    if (action.record != NULL) {
+        action.record = keep_record(c, action.record);
+    }
     if (action.text != NULL) {
         action.text =
                 actions_keep(&c->actions, action.text, strlen(action.text) + 1);
@@ -50,10 +94,7 @@ void commit_send(
 
 void commit_set_members(struct commit *c, const struct control_commit *r)
 {
-    if (write(c, r)) {
-        commit_emit(c, (struct commit_action){
-                               .type = COMMIT_MEMBERS, .text = c->text});
-    }
+    commit_emit(c, (struct commit_action){.type = COMMIT_MEMBERS, .record = r});
 }
 
 /* Writes this node's state to `c->text`. */
@@ -75,6 +116,8 @@ static bool write_state(struct commit *c, enum control_step step,
             .places_count = c->places_count,
             .cut_epoch = c->cut_epoch,
             .behind = behind,
+            .names = c->names.items,
+            .names_count = c->names.count,
             .accepted = bytes_text(
                     c->accepted.text == NULL ? "" : c->accepted.text),
             .reason = bytes_text(reason)};
@@ -135,7 +178,7 @@ struct control_commit commit_read_value(
 
 /* --- the disk --- */
 
-static void keep(struct commit *c, uint64_t now_ms)
+static void store_state(struct commit *c, uint64_t now_ms)
 {
     if (c->is_keeping || !c->has_changed || now_ms < c->keep_ms ||
             !write_state(c, CONTROL_STATE, 0, "")) {
@@ -159,7 +202,7 @@ static void answer_when_kept(struct commit *c, uint64_t now_ms, uint64_t to,
     c->answer_to = to;
     c->answer = answer;
     c->has_changed = true;
-    keep(c, now_ms);
+    store_state(c, now_ms);
 }
 
 static void send_written(struct commit *c)
@@ -169,9 +212,12 @@ static void send_written(struct commit *c)
             .by = c->promised.leader,
             .epoch = c->epoch,
             .attempt = c->attempt,
-            .difference = c->difference};
+            .difference = c->difference,
+            .names = c->counted.items,
+            .names_count = c->counted.count};
 
     if (c->cut != 0 && c->is_written) {
+        c->sign_ms = UINT64_MAX;
         commit_send(c, c->cut_by, &written);
     }
 }
@@ -276,7 +322,7 @@ static void set_decided(struct commit *c, uint64_t now_ms, uint64_t keeper)
         free_value(&c->accepted);
     }
     c->has_changed = true;
-    keep(c, now_ms);
+    store_state(c, now_ms);
 }
 
 /* The cut of the latest epoch included all stages but those in `without`. */
@@ -293,9 +339,17 @@ static void note_cut(struct commit *c, const struct control_commit *r)
 /* The placements of the earlier run are still in force. */
 static void confirm(struct commit *c)
 {
-    if (c->is_unsure && write_state(c, CONTROL_STATE, 0, "")) {
-        commit_emit(c, (struct commit_action){
-                               .type = COMMIT_DECIDED, .text = c->text});
+    struct shuffle_cut_placement places[COMMIT_STAGES_MAX];
+    const struct control_commit r = {
+            .places = places, .places_count = c->places_count};
+
+    for (size_t i = 0; i < c->places_count; i++) {
+        places[i] = (struct shuffle_cut_placement){
+                bytes_text(c->places[i].stage), c->places[i].sinks};
+    }
+    if (c->is_unsure) {
+        commit_emit(c,
+                (struct commit_action){.type = COMMIT_DECIDED, .record = &r});
     }
     c->is_unsure = false;
 }
@@ -318,10 +372,9 @@ void commit_apply(
         c->is_cut_off = false; /* the leader has this node's answer */
     }
     commit_set_places(c, r->places, r->places_count);
-    if (write(c, r)) {
-        action.text = c->text;
-    }
+    action.record = r;
     commit_emit(c, action);
+    commit_names_apply(c, r);
     set_decided(c, now_ms, r->keeper);
 }
 
@@ -357,10 +410,7 @@ static void end_missed(struct commit *c, uint64_t head, uint64_t own)
                     (struct shuffle_wait){.stage = bytes_text(place->stage)};
         }
     }
-    if (write(c, &r)) {
-        commit_emit(c,
-                (struct commit_action){.type = COMMIT_MISSED, .text = c->text});
-    }
+    commit_emit(c, (struct commit_action){.type = COMMIT_MISSED, .record = &r});
 }
 
 void commit_catch_up(
@@ -371,10 +421,17 @@ void commit_catch_up(
     struct commit_action action;
     uint64_t own;
 
-    if (r->epoch == head) {
+    if (r->epoch == head && c->has_joined) {
         confirm(c);
     }
     if (r->epoch <= head || !commit_log_merge(&c->log, r->log)) {
+        return;
+    }
+    if (!c->has_joined) {
+        take_places(c, r);
+        commit_names_replace(c, r);
+        c->is_unsure = true;
+        set_decided(c, now_ms, r->keeper);
         return;
     }
     outcome = c->cut == 0 ? SHUFFLE_OUTCOME_UNKNOWN
@@ -388,17 +445,16 @@ void commit_catch_up(
         end_missed(c, head, own);
         action = (struct commit_action){.type = COMMIT_DECIDED};
     }
-    if (write(c, r)) {
-        action.text = c->text;
-    }
+    action.record = r;
     commit_emit(c, action);
+    commit_names_replace(c, r);
     c->is_unsure = false;
     set_decided(c, now_ms, r->keeper);
 }
 
 /* --- messages of leaders --- */
 
-static void refuse(struct commit *c, uint64_t to, uint64_t attempt)
+static void send_refusal(struct commit *c, uint64_t to, uint64_t attempt)
 {
     commit_send_state(c, to, CONTROL_REFUSE, attempt, "");
 }
@@ -414,7 +470,7 @@ static void on_elect(struct commit *c, uint64_t now_ms, uint64_t from,
         const struct control_commit *r)
 {
     if (commit_compare_terms(commit_term_of(r), c->promised) < 0) {
-        refuse(c, from, 0);
+        send_refusal(c, from, 0);
         return;
     }
     c->promised = commit_term_of(r);
@@ -440,7 +496,7 @@ static void on_prepare(struct commit *c, uint64_t now_ms, uint64_t from,
     uint64_t cut = commit_cut_number(r->leader, r->generation, r->attempt);
 
     if (!is_next(c, r)) {
-        refuse(c, from, r->attempt);
+        send_refusal(c, from, r->attempt);
         return;
     }
     if (c->cut == cut) {
@@ -459,26 +515,23 @@ static void on_prepare(struct commit *c, uint64_t now_ms, uint64_t from,
     c->has_sinks = has_sinks(c, r);
     c->is_split = r->wait_ms != 0;
     c->sign_ms = c->is_split ? now_ms + SIGN_MS : UINT64_MAX;
-    if (write(c, r)) {
-        commit_emit(
-                c, (struct commit_action){.type = COMMIT_CUT, .text = c->text});
-    }
+    commit_emit(c, (struct commit_action){.type = COMMIT_CUT, .record = r});
 }
 
 /* WRITTEN waits until the log is stored: a restarted node without the latest epochs would
  * not know which nodes to ask for the outcome of its files. */
-void commit_written(
-        struct commit *c, uint64_t now_ms, uint64_t cut, uint64_t difference)
+void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut,
+        uint64_t difference, const struct shuffle_names *names)
 {
     if (cut == 0 || cut != c->cut) {
         return;
     }
     c->is_written = true;
     c->difference = difference;
+    commit_names_count(c, names);
     if (c->has_sinks && (c->has_changed || c->is_keeping)) {
         answer_when_kept(c, now_ms, c->cut_by, CONTROL_WRITTEN);
     } else {
-        c->sign_ms = UINT64_MAX;
         send_written(c);
     }
     commit_tick(c, now_ms);
@@ -517,7 +570,7 @@ static void on_accept(struct commit *c, uint64_t now_ms, uint64_t from,
         const struct control_commit *r)
 {
     if (!is_next(c, r) || !commit_copy_value(c, &c->accepted, r)) {
-        refuse(c, from, r->attempt);
+        send_refusal(c, from, r->attempt);
         return;
     }
     c->promised = commit_term_of(r);
@@ -536,7 +589,7 @@ static void on_decided(struct commit *c, uint64_t now_ms, uint64_t from,
     if (r->epoch == head + 1) {
         commit_apply(c, now_ms, r);
     } else if (r->epoch > head) {
-        refuse(c, from, 0);
+        send_refusal(c, from, 0);
     }
 }
 
@@ -639,6 +692,7 @@ static bool restore(struct commit *c, const char *stored)
         c->keeper = r.keeper;
         c->keeper_epoch = r.keeper_epoch != 0 ? r.keeper_epoch : r.epoch;
         take_places(c, &r);
+        commit_names_replace(c, &r);
         c->is_unsure = c->places_count > 0;
     }
     control_memory_close(&memory);
@@ -685,6 +739,9 @@ void commit_close(struct commit *c)
     shuffle_waits_clear(&c->told);
     commit_clear_places(c);
     shuffle_members_close(&c->own);
+    shuffle_names_clear(&c->names);
+    shuffle_names_clear(&c->counted);
+    shuffle_names_clear(&c->requested);
     free_value(&c->accepted);
     control_memory_close(&c->memory);
     free(c->text);
@@ -716,6 +773,11 @@ void commit_state(struct commit *c, uint64_t now_ms, bool active, bool draining)
 {
     commit_self(c)->active = active && c->options.keeps;
     commit_self(c)->draining = draining && c->options.keeps;
+    if (active && !c->has_joined) {
+        c->has_joined = true;
+        c->asked = 0;
+        c->ask_ms = c->is_unsure ? now_ms : c->ask_ms;
+    }
     members_changed(c, now_ms);
 }
 
@@ -743,7 +805,7 @@ static void learn_epochs(
         c->keeper = known->keeper;
         c->keeper_epoch = known->epoch;
         c->has_changed = true;
-        keep(c, now_ms);
+        store_state(c, now_ms);
     }
 }
 
@@ -758,7 +820,7 @@ void commit_member_changed(struct commit *c, uint64_t now_ms, uint64_t id)
     members_changed(c, now_ms);
 }
 
-static void want(
+void commit_want_record(
         struct commit *c, uint64_t now_ms, const struct control_commit *want)
 {
     uint64_t leader = commit_leader(c);
@@ -774,7 +836,7 @@ static void want(
 
 void commit_want_outcome(struct commit *c, uint64_t now_ms, uint64_t epoch)
 {
-    want(c, now_ms,
+    commit_want_record(c, now_ms,
             &(struct control_commit){.step = CONTROL_WANT, .epoch = epoch});
 }
 
@@ -792,7 +854,7 @@ void commit_want(struct commit *c, uint64_t now_ms, struct bytes stage,
         shuffle_wire_put_sink(&w, sink);
         lost.sinks.packed = writer_bytes(&w);
     }
-    want(c, now_ms, &record);
+    commit_want_record(c, now_ms, &record);
 }
 
 /* --- time and state --- */
@@ -804,13 +866,14 @@ static void ask(struct commit *c, uint64_t now_ms)
     uint64_t leader = commit_leader(c);
 
     c->ask_ms = UINT64_MAX;
-    if (leader == 0 || (!c->is_unsure && !commit_lacks_places(c))) {
+    if (!c->has_joined || leader == 0 ||
+            (!c->is_unsure && !commit_lacks_places(c))) {
         return;
     }
     if (leader == c->options.id) {
         c->is_wanted |= c->is_unsure; /* an election shows it */
     } else if (c->asked++ < ASKED_MAX || !c->is_unsure) {
-        refuse(c, leader, 0);
+        send_refusal(c, leader, 0);
         c->ask_ms = now_ms + ASK_MS;
     } else {
         confirm(c);
@@ -819,7 +882,8 @@ static void ask(struct commit *c, uint64_t now_ms)
 
 /* What others learn of this node through gossip, which also reaches those that have no
  * connection to it. The keeper is that on disk; or the next one, which this node has
- * accepted. */
+ * accepted. A disk that fails holds back only that there is no keeper: if the node forgot
+ * that epoch, no other might know it. */
 static void update_epochs(struct commit *c, uint64_t now_ms)
 {
     struct shuffle_member_epochs *own = &commit_self(c)->epochs;
@@ -830,7 +894,8 @@ static void update_epochs(struct commit *c, uint64_t now_ms)
     if (c->is_keeping && now_ms >= c->keep_begun_ms + KEEP_MOST_MS) {
         c->is_disk_failing = true;
     }
-    if (c->is_disk_failing || (!c->has_changed && !c->is_keeping)) {
+    if ((!c->has_changed && !c->is_keeping) ||
+            (c->is_disk_failing && (c->keeper != 0 || has_next))) {
         own->keeper = has_next ? c->accepted.keeper : c->keeper;
         own->epoch = has_next ? c->accepted.epoch : c->keeper_epoch;
     }
@@ -862,7 +927,7 @@ void commit_tick(struct commit *c, uint64_t now_ms)
     if (!c->options.keeps) {
         return;
     }
-    keep(c, now_ms);
+    store_state(c, now_ms);
     update_epochs(c, now_ms);
     report_disk(c, now_ms);
     commit_lead_tick(c, now_ms);

@@ -44,6 +44,9 @@
  * decided epochs gets them with the state; if one of them had a cut of a stage without this
  * node, its sources and sinks of that stage end, for others have taken their place.
  *
+ * Names. Epochs also record under which names sources continue, and how many of their records
+ * are committed (node/commit/names.c).
+ *
  * Only nodes with a `data_dir` take part. A stage is placed for the first time only when
  * every live node is one of them.
  *
@@ -67,12 +70,13 @@ enum {
 enum commit_action_type {
     COMMIT_SEND, /* peer, text: a CONTROL frame; the peer may be this node */
     COMMIT_KEEP, /* text: replace the stored state, then call commit_kept */
-    COMMIT_CUT, /* text: the PREPARE_CUT record; answer with commit_written */
-    COMMIT_DECIDED, /* cut, epoch, outcome: of this node's part, unless cut is 0; text: a
-            record with new placements, or NULL */
-    COMMIT_MISSED, /* end this node's sources and sinks of committing stages; text: the
-            BLOCKED record has those that go on */
-    COMMIT_MEMBERS, /* text: the BLOCKED record has those of the next cut */
+    COMMIT_CUT, /* record: PREPARE_CUT; answer with commit_written */
+    COMMIT_DECIDED, /* cut, epoch, outcome: of this node's part, unless cut is 0; record:
+            with new placements, or NULL */
+    COMMIT_MISSED, /* end this node's sources and sinks of committing stages; record:
+            BLOCKED, with those that go on */
+    COMMIT_MEMBERS, /* record: BLOCKED, with those of the next cut */
+    COMMIT_NAMED, /* record: a source has a name from now on; the second one had it before */
     COMMIT_LOG, /* text */
 };
 
@@ -82,7 +86,9 @@ struct commit_action {
     uint64_t cut;
     uint64_t epoch;
     enum shuffle_outcome_code outcome;
-    const char *text; /* valid until the next call */
+    const char *text; /* this and the next are valid until the next call */
+    const struct control_commit
+            *record; /* without log, accepted value and reason */
 };
 
 struct commit_options {
@@ -172,6 +178,7 @@ struct commit_lead {
     bool is_new; /* no epoch that it has proposed in this term is decided */
     bool is_own; /* it has proposed the value, and not found it in a promise */
     uint64_t difference;
+    struct shuffle_names names; /* with new counts, in the cut */
     struct commit_accepted
             value; /* to decide; ELECTING: found in the promises */
     uint64_t begun_ms; /* of a cut, or an election */
@@ -193,10 +200,13 @@ struct commit {
     uint64_t keeper;
     uint64_t keeper_epoch; /* the first with that keeper; or a later one */
     uint64_t cut_epoch; /* the latest with a cut */
+    struct shuffle_names names; /* of sources */
 
     struct commit_place places[COMMIT_STAGES_MAX];
     size_t places_count;
 
+    bool has_joined; /* others count on this node's part; its streams wait for that, as
+            epochs may be decided without it before */
     bool is_unsure; /* others may have decided epochs since the earlier run: its
             placements are not in force yet */
     size_t asked; /* times that the leader was asked whether they have */
@@ -222,6 +232,7 @@ struct commit {
     bool has_sinks; /* of stages that are cut */
     bool is_written;
     uint64_t difference; /* of the written part */
+    struct shuffle_names counted; /* its names with new counts */
     uint64_t cut_by; /* the leader to answer */
     bool is_split; /* that leader can leave out blocked stages */
     uint64_t
@@ -237,6 +248,8 @@ struct commit {
     uint64_t
             wanted_epoch; /* the latest that has to be decided, with or without a cut */
     bool must_plan; /* placements may have to change */
+    struct shuffle_names requested; /* that the next epoch can give */
+    bool must_count; /* a name is requested whose source may have ended: a cut shows it */
     struct commit_lost lost[COMMIT_LOST_MAX];
     size_t lost_count;
 
@@ -294,9 +307,10 @@ void commit_member_changed(struct commit *c, uint64_t now_ms, uint64_t id);
 bool commit_receive(struct commit *c, uint64_t now_ms, uint64_t from,
         struct control_memory *memory, struct bytes text);
 
-/* The cut's part on this node is on disk. */
-void commit_written(
-        struct commit *c, uint64_t now_ms, uint64_t cut, uint64_t difference);
+/* The cut's part on this node is on disk. `names` are those of present sources, with their
+ * records before the cut. */
+void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut,
+        uint64_t difference, const struct shuffle_names *names);
 
 /* The cut has failed here, since these stages cannot be cut now. */
 void commit_not_written(struct commit *c, uint64_t now_ms, uint64_t cut,
@@ -313,6 +327,15 @@ void commit_kept(struct commit *c, uint64_t now_ms, const char *error);
  * or NULL. Repeat it while it is needed. */
 void commit_want(struct commit *c, uint64_t now_ms, struct bytes stage,
         const struct shuffle_sink_id *sink);
+
+/* Asks for a name for a source of this node, and writes why it has to wait. Repeat it until
+ * COMMIT_NAMED. */
+void commit_want_name(struct commit *c, uint64_t now_ms,
+        const struct shuffle_name *wanted, char why[static SHUFFLE_WAIT_BYTES]);
+
+/* The number of sources with names that have ended behind that epoch. */
+uint64_t commit_names_ended(
+        const struct commit *c, struct bytes stage, uint64_t since);
 
 /* Asks for epochs up to that one, whose outcome a program needs. */
 void commit_want_outcome(struct commit *c, uint64_t now_ms, uint64_t epoch);

@@ -56,6 +56,10 @@ bool commit_copy_value(struct commit *c, struct commit_accepted *value,
 struct control_commit commit_read_value(
         struct commit *c, const struct commit_accepted *value);
 
+/* Sends WANT to the leader. */
+void commit_want_record(
+        struct commit *c, uint64_t now_ms, const struct control_commit *want);
+
 /* The next epoch is decided. */
 void commit_apply(
         struct commit *c, uint64_t now_ms, const struct control_commit *r);
@@ -142,6 +146,27 @@ void commit_blocked_decided(struct commit *c, uint64_t now_ms);
 /* Once a second: tells members which stages wait, and asks silent ones for an answer. */
 void commit_blocked_tick(struct commit *c, uint64_t now_ms);
 
+/* --- names.c: sources that continue --- */
+
+/* WANT: notes the names that can be given to sources of that node. */
+void commit_names_request(
+        struct commit *c, uint64_t from, const struct control_commit *r);
+
+/* Those that the next epoch gives; freed by the caller. */
+struct shuffle_names commit_names_give(struct commit *c);
+
+/* This node's part of a cut: the sources that have names here. */
+void commit_names_count(struct commit *c, const struct shuffle_names *present);
+
+/* The leader: takes the counts of a WRITTEN, and adds all to the value. False: that is not
+ * possible now. */
+void commit_names_collect(struct commit *c, const struct control_commit *r);
+bool commit_names_complete(struct commit *c);
+
+/* An epoch is decided, or another node's state has more of them. */
+void commit_names_apply(struct commit *c, const struct control_commit *r);
+void commit_names_replace(struct commit *c, const struct control_commit *r);
+
 /* --- waiting.c: why stages wait, for people --- */
 
 void commit_waiting_update(struct commit *c, uint64_t now_ms);
@@ -180,8 +205,7 @@ void commit_forget_lost(struct commit *c, uint64_t now_ms);
 size_t commit_list_stages(
         const struct commit *c, struct bytes names[static COMMIT_STAGES_MAX]);
 
-/* True if there is any; or one that is not placed. */
-bool commit_has_sinks(const struct commit *c);
+/* True if one of them is not placed. */
 bool commit_lacks_places(const struct commit *c);
 
 /* A live node that cannot commit; 0 = none. */

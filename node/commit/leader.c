@@ -25,6 +25,7 @@ void commit_lead_close(struct commit_lead *lead)
 {
     free(lead->voters);
     free(lead->value.text);
+    shuffle_names_clear(&lead->names);
     *lead = (struct commit_lead){.state = COMMIT_FOLLOWING};
 }
 
@@ -217,8 +218,10 @@ static void begin_cut(struct commit *c, uint64_t now_ms)
     enter(c, now_ms, COMMIT_CUTTING, false);
     c->lead.wait_ms = commit_blocked_wait_ms(c);
     c->lead.difference = 0;
+    shuffle_names_clear(&c->lead.names);
     c->lead.deadline_ms = now_ms + c->options.align_timeout_ms;
     c->is_wanted = false;
+    c->must_count = false;
     send_prepare(c, now_ms);
 }
 
@@ -242,7 +245,8 @@ static bool is_needed(struct commit *c, struct commit_plan *plan)
     commit_plan(c, plan);
     c->must_plan = plan->count > 0 || is_keeper_leaving(c) ||
                    (c->keeper != 0 && !plan->has_sinks);
-    return c->must_plan || c->is_wanted || is_outcome_wanted(c);
+    return c->must_plan || c->is_wanted || c->requested.count > 0 ||
+           is_outcome_wanted(c);
 }
 
 /* The first epoch of a term has no cut, and one without a stage to cut has none either. */
@@ -250,7 +254,9 @@ static bool must_cut(const struct commit *c, const struct commit_plan *plan)
 {
     return !c->lead.is_new &&
            (plan->count > 0 ? plan->has_cut
-                            : c->is_wanted && commit_blocked_leaves_any(c));
+                            : c->is_wanted &&
+                                      (c->must_count ||
+                                              commit_blocked_leaves_any(c)));
 }
 
 /* A keeper that no stage needs is relieved; where there is none, each epoch has one. */
@@ -266,9 +272,10 @@ static uint64_t next_keeper(
 static void propose(
         struct commit *c, uint64_t now_ms, const struct commit_plan *plan)
 {
-    bool has_cut = must_cut(c, plan);
-    bool is_useful =
-            has_cut || c->must_plan || c->lead.is_new || is_outcome_wanted(c);
+    struct shuffle_names names = commit_names_give(c);
+    bool has_cut = names.count == 0 && must_cut(c, plan);
+    bool is_useful = has_cut || c->must_plan || c->lead.is_new ||
+                     names.count > 0 || is_outcome_wanted(c);
     const struct control_commit r = {.step = CONTROL_ACCEPT,
             .round = c->lead.term.round,
             .by = c->lead.term.leader,
@@ -281,13 +288,17 @@ static void propose(
             .places = plan->places,
             .places_count = has_cut == plan->has_cut ? plan->count : 0,
             .without = c->without.items,
-            .without_count = has_cut ? c->without.count : 0};
+            .without_count = has_cut ? c->without.count : 0,
+            .names = names.items,
+            .names_count = names.count};
+    bool has_value = is_useful && commit_copy_value(c, &c->lead.value, &r);
 
+    shuffle_names_clear(&names);
     if (!is_useful) {
         c->is_wanted = false; /* no stage can be cut */
         return;
     }
-    if (!commit_copy_value(c, &c->lead.value, &r)) {
+    if (!has_value) {
         c->lead.begin_ms = now_ms + REPEAT_MS; /* too many sinks for a record */
         return;
     }
@@ -296,13 +307,13 @@ static void propose(
     if (has_cut) {
         begin_cut(c, now_ms);
     } else {
-        c->is_wanted = c->is_wanted && c->lead.is_new;
+        c->is_wanted = c->is_wanted && (c->lead.is_new || r.names_count > 0);
         begin_accepting(c, now_ms);
     }
 }
 
 /* The first epoch of a leader needs an election. */
-static void begin(struct commit *c, uint64_t now_ms)
+static void begin_epoch(struct commit *c, uint64_t now_ms)
 {
     struct commit_plan plan;
 
@@ -336,10 +347,11 @@ static void on_written(struct commit *c, uint64_t now_ms, uint64_t from,
         return;
     }
     lead->difference += r->difference;
+    commit_names_collect(c, r);
     if (lead->answers < lead->voters_count) {
         return;
     }
-    if (lead->difference == 0) {
+    if (lead->difference == 0 && commit_names_complete(c)) {
         begin_accepting(c, now_ms);
     } else {
         cancel(c, now_ms, RETRY_MS);
@@ -397,9 +409,15 @@ static bool is_coming(const struct commit *c, uint64_t from)
 static void on_want(struct commit *c, uint64_t now_ms, uint64_t from,
         const struct control_commit *r)
 {
-    c->is_wanted |= r->places_count == 0 && !is_coming(c, from);
+    commit_names_request(c, from, r);
+    c->is_wanted |=
+            r->places_count == 0 && r->names_count == 0 && !is_coming(c, from);
     if (r->epoch > c->wanted_epoch) {
         c->wanted_epoch = r->epoch;
+    }
+    if (r->epoch != 0 && r->epoch <= commit_log_head(&c->log)) {
+        commit_send_state(
+                c, from, CONTROL_STATE, 0, ""); /* it lacks that one */
     }
     for (size_t i = 0; i < r->places_count; i++) {
         const struct shuffle_cut_placement *lost = &r->places[i];
@@ -484,7 +502,8 @@ void commit_lead_members_changed(struct commit *c, uint64_t now_ms)
 
 static bool is_busy(const struct commit *c)
 {
-    return c->is_wanted || c->must_plan || is_outcome_wanted(c);
+    return c->is_wanted || c->must_plan || c->requested.count > 0 ||
+           is_outcome_wanted(c);
 }
 
 /* Asks again, also nodes that have come back since. Answers stay valid: what they report
@@ -555,7 +574,7 @@ void commit_lead_tick(struct commit *c, uint64_t now_ms)
     case COMMIT_FOLLOWING:
     case COMMIT_LEADING:
         if (is_busy(c) && now_ms >= lead->begin_ms) {
-            begin(c, now_ms);
+            begin_epoch(c, now_ms);
         }
         break;
     case COMMIT_CUTTING:

@@ -289,13 +289,6 @@ size_t commit_list_stages(
     return count;
 }
 
-bool commit_has_sinks(const struct commit *c)
-{
-    struct bytes names[COMMIT_STAGES_MAX];
-
-    return commit_list_stages(c, names) > 0;
-}
-
 bool commit_lacks_places(const struct commit *c)
 {
     struct bytes names[COMMIT_STAGES_MAX];

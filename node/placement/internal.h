@@ -18,9 +18,6 @@ void placement_emit(struct placement *p, enum placement_action_type type,
 
 /* --- list.c --- */
 
-struct placement_list *placement_find_list(
-        const struct placement *p, struct bytes stage);
-
 /* Begins a list unless one runs, and notes that the node wants its result. */
 void placement_list_for(struct placement *p, uint64_t now_ms,
         struct bytes stage, uint64_t node, uint64_t want);

@@ -8,7 +8,7 @@ enum {
     REJECTED_MAX_MS = 50, /* random delay before a rejected list is repeated */
 };
 
-struct placement_list *placement_find_list(
+static struct placement_list *find_list(
         const struct placement *p, struct bytes stage)
 {
     for (size_t i = 0; i < p->lists_count; i++) {
@@ -89,7 +89,7 @@ static void restart(
 void placement_list_for(struct placement *p, uint64_t now_ms,
         struct bytes stage, uint64_t node, uint64_t want)
 {
-    struct placement_list *list = placement_find_list(p, stage);
+    struct placement_list *list = find_list(p, stage);
     struct placement_member *member;
 
     if (list == NULL) {
@@ -138,7 +138,7 @@ static void note_in_force(
 void placement_list_answer(struct placement *p, uint64_t from,
         const struct control_placing *message)
 {
-    struct placement_list *list = placement_find_list(p, message->stage);
+    struct placement_list *list = find_list(p, message->stage);
     struct placement_member *member =
             list == NULL ? NULL : find_member(list, from);
 
@@ -157,7 +157,7 @@ void placement_list_answer(struct placement *p, uint64_t from,
 void placement_list_rejected(struct placement *p, uint64_t now_ms,
         const struct control_placing *message)
 {
-    struct placement_list *list = placement_find_list(p, message->stage);
+    struct placement_list *list = find_list(p, message->stage);
 
     if (list != NULL && message->ballot >= list->ballot) {
         restart(p, list, now_ms + prng_below(&p->prng, REJECTED_MAX_MS));

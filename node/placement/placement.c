@@ -30,7 +30,7 @@ void placement_close(struct placement *p)
 
 /* --- actions --- */
 
-static struct bytes keep(struct placement *p, struct bytes b)
+static struct bytes copy_bytes(struct placement *p, struct bytes b)
 {
     return b.size == 0 ? bytes_of(NULL, 0)
                        : bytes_of(actions_keep(&p->actions, b.data, b.size),
@@ -43,12 +43,12 @@ void placement_emit(struct placement *p, enum placement_action_type type,
     struct placement_action action = {
             .type = type, .peer = peer, .message = *message};
 
-    action.message.stage = keep(p, message->stage);
+    action.message.stage = copy_bytes(p, message->stage);
     if (message->places_count > 0) {
-        action.place =
-                (struct shuffle_cut_placement){.stage = action.message.stage,
-                        .sinks = {message->places[0].sinks.epoch,
-                                keep(p, message->places[0].sinks.packed)}};
+        action.place = (struct shuffle_cut_placement){
+                .stage = action.message.stage,
+                .sinks = {message->places[0].sinks.epoch,
+                        copy_bytes(p, message->places[0].sinks.packed)}};
     }
     *(struct placement_action *)actions_push(&p->actions) = action;
 }

@@ -56,6 +56,7 @@ static void check_cores(const struct world *w, struct world_node *n)
     if (is_due || is_small) {
         shuffle_streams_check(&n->core.streams);
         checkpoint_check(&n->core.checkpoint);
+        commit_check(&n->core.commit);
     }
 }
 
@@ -94,6 +95,9 @@ void world_check_node(struct world *w, struct world_node *n)
     check_bound(w, n, "bytes of buffered records",
             shuffle_streams_parked_bytes(st),
             (uint64_t)st->instreams_count * st->options.window_bytes);
+    if (w->has_forger) {
+        return;
+    }
     check_reached(w, n);
     world_check_checkpoints(w, n);
     if (w->options.nodes <= WORLD_SMALL_NODES) {

@@ -119,6 +119,9 @@ static void check_death(struct world *w, const struct world_node *n,
 void world_check_gossip(struct world *w, struct world_node *n,
         const struct gossip_action *event)
 {
+    if (w->has_forger) {
+        return;
+    }
     if (event->kind == GOSSIP_PAUSED) {
         n->late_reports++;
     } else if (event->kind == GOSSIP_DEAD) {

@@ -91,7 +91,7 @@ void world_free_events(struct world *w)
 {
     for (size_t i = 0; i < w->heap_count; i++) {
         free(w->heap[i].packet);
-        free(w->heap[i].write.commits);
+        free(w->heap[i].write.text);
     }
     free(w->heap);
 }

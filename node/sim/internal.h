@@ -8,14 +8,15 @@
 
 #include "base/frame.h"
 #include "base/prng.h"
+#include "base/text/xmalloc.h"
 #include "node/sim/world.h"
-#include "node/text/xmalloc.h"
 
 enum {
     WORLD_BEGIN_US = 1000000, /* so that 0 is never a valid time */
     WORLD_SOCKET_MAX = 200, /* datagrams in the receive buffer of a node */
     WORLD_LOCAL_BYTES = 208 * 1024, /* buffer of a local socket, each way */
     WORLD_READ_BYTES = 128 * 1024, /* of one read */
+    WORLD_SCRATCH_BYTES = 512 * 1024,
     WORLD_DECISIONS_MAX = 64, /* in a data_dir */
     WORLD_DELAY_US =
             60, /* maximum, from an input to the turn that processes it */
@@ -59,10 +60,11 @@ struct world_packet {
 
 /* To a data_dir. */
 struct world_write {
-    enum node_action_type type; /* NODE_KEEP_DECISION, _PROMISE or _COMMITS */
+    enum node_action_type
+            type; /* NODE_KEEP_DECISION, _RESERVATION, _COMMITS or _VALUES */
     struct checkpoint_decision decision;
     uint64_t epoch; /* reserved */
-    char *commits; /* owned */
+    char *text; /* owned */
 };
 
 struct world_event;
@@ -143,6 +145,7 @@ struct world_store {
     size_t decisions_written;
     uint64_t reserved_epoch;
     char *commits;
+    char *values;
     bool was_lost; /* once, with its contents */
 };
 
@@ -222,6 +225,8 @@ struct world_handlers {
             const struct shuffle_wire_mark *mark);
     void (*outcome)(struct world *w, struct world_program *c,
             const struct shuffle_wire_outcome *outcome);
+    /* Of a shared sink: its number on the node. */
+    void (*number)(struct world *w, struct world_program *c, uint32_t number);
     void (*ended)(struct world *w, struct world_program *c);
 };
 
@@ -232,7 +237,13 @@ struct world_program {
     size_t number; /* in the order of creation */
     char stage[WORLD_STAGE_BYTES];
     char text[WORLD_TEXT_BYTES]; /* the latest message or JSON */
-    uint64_t sent; /* records of a source */
+    uint64_t
+            sent; /* records of a source, with those committed under its name before */
+    char name[WORLD_STAGE_BYTES]; /* of a source; "" = none */
+    size_t origin; /* the first source with this name; or the program itself */
+    uint64_t base; /* records that were committed under the name before */
+    uint64_t
+            last; /* of an origin: the most that any source of the name has sent */
     uint64_t taken; /* records that a sink, or at its end a source, has acked */
     struct world_record *records; /* of a sink */
     size_t records_count;
@@ -313,6 +324,7 @@ struct world {
     uint64_t now_us;
     bool shares_ids; /* two nodes have the same id: no checks of checkpoints */
     bool repeats_ids; /* so do two processes, with the generation: none of keys */
+    bool has_forger; /* of any message: only cores and bounds are checked */
     struct world_node **nodes; /* by number */
     uint64_t *at; /* by address: the node there, or 0 */
     struct world_event *heap; /* the earliest first */
@@ -325,7 +337,7 @@ struct world {
     struct world_conn *conns;
     struct world_program **programs;
     size_t programs_count;
-    uint8_t *scratch; /* WORLD_READ_BYTES */
+    uint8_t *scratch; /* WORLD_SCRATCH_BYTES */
 
     /* How often a node was declared dead while it was up, not paused, and reachable for
      * the node that declared it. */
@@ -461,6 +473,8 @@ void world_write_store(struct world *w, const struct world_node *n,
 void world_set_clock(const struct world *w, struct world_node *n);
 /* Input has arrived: the next turn begins soon. */
 void world_wake(struct world *w, struct world_node *n);
+/* The program that is this client of the node, or NULL. */
+struct world_program *world_client(const struct world_node *n, uint32_t client);
 /* One step of the turn; false: the turn is over. */
 bool world_step_node(struct world *w, struct world_node *n);
 /* Performs the actions of a call into the core between two turns. */
@@ -468,6 +482,9 @@ void world_settle(struct world *w, struct world_node *n);
 
 /* --- programs.c --- */
 
+/* Connects a program to a node that is up. It has sent nothing yet. */
+struct world_program *world_add_program(struct world *w, enum world_role role,
+        uint64_t node, const char *stage);
 void world_schedule(struct world *w, struct world_program *c, uint64_t at_us);
 /* Removes the program from its node's clients. */
 void world_disconnect(struct world *w, struct world_program *c);
@@ -476,6 +493,8 @@ void world_cut_off(struct world *w, struct world_program *c);
 /* The program exits, and its system closes the socket. */
 void world_exit_program(struct world *w, struct world_program *c,
         enum world_program_state state, struct bytes text);
+void world_put_frame(struct world *w, struct world_program *c, uint8_t tag,
+        struct bytes payload);
 /* Sends a message of shuffle/wire/wire.h to the node. */
 void world_put(struct world *w, struct world_program *c, uint8_t tag,
         const void *message);

@@ -32,9 +32,7 @@ void world_wake(struct world *w, struct world_node *n)
     }
 }
 
-/* The program that is this client of the node, or NULL. */
-static struct world_program *client_of(
-        const struct world_node *n, uint32_t client)
+struct world_program *world_client(const struct world_node *n, uint32_t client)
 {
     struct world_program *c = n->first_client;
 
@@ -141,7 +139,7 @@ static void feed_link(struct world *w, struct world_node *n, void *about)
     case WORLD_END_REFUSED:
         end->state = WORLD_END_OVER;
         shuffle_pool_connect_failed(&n->core.pool, world_clock_ms(n), end->link,
-                "connection refused");
+                true, "connection refused");
         break;
     case WORLD_END_BACKLOG:
         accept_link(w, n, end);
@@ -306,18 +304,33 @@ static bool write_one_link(struct world *w, struct world_node *n)
     return true;
 }
 
+/* The buffer of the socket, or a larger frame that the program has begun to read. */
+static size_t room_of(const struct world_program *c)
+{
+    size_t most = WORLD_LOCAL_BYTES;
+    struct frame frame;
+    size_t size;
+
+    (void)frame_peek(world_bytes_view(&c->from_node), &frame, &size);
+    if (size > most) {
+        most = size;
+    }
+    return c->from_node.size < most ? most - c->from_node.size : 0;
+}
+
 static bool write_client(
         struct world *w, struct world_node *n, struct world_program *c)
 {
     struct bytes pieces[PIECES_MAX];
+    size_t room = room_of(c);
     size_t count;
     struct bytes bytes;
 
-    if (c->from_node.size >= WORLD_LOCAL_BYTES) {
+    if (room == 0) {
         return false;
     }
     count = node_client_output(&n->core, c->client, pieces, PIECES_MAX);
-    bytes = join(w, pieces, count, WORLD_LOCAL_BYTES - c->from_node.size);
+    bytes = join(w, pieces, count, room);
     if (bytes.size == 0) {
         return false;
     }
@@ -389,7 +402,7 @@ static void perform_pool(struct world *w, struct world_node *n,
 static void perform_local(struct world *w, struct world_node *n,
         const struct local_action *action)
 {
-    struct world_program *c = client_of(n, action->client);
+    struct world_program *c = world_client(n, action->client);
 
     if (c != NULL && action->type == LOCAL_READ) {
         c->is_read = action->on;
@@ -429,8 +442,9 @@ static void perform(
                 action->decision.is_committed ? "committed" : "aborted");
         world_write_store(w, n, action);
         break;
-    case NODE_KEEP_PROMISE:
+    case NODE_KEEP_RESERVATION:
     case NODE_KEEP_COMMITS:
+    case NODE_KEEP_VALUES:
         world_write_store(w, n, action);
         break;
     case NODE_KEEP_KEYS:

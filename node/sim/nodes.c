@@ -1,5 +1,5 @@
 /* Processes, hosts and disks of simulated nodes. */
-#include "node/identity.h"
+#include "node/core/identity.h"
 #include "node/sim/internal.h"
 
 enum {
@@ -90,6 +90,7 @@ void world_start_process(struct world *w, struct world_node *n)
     o->checkpoint.first_generation = n->store.first_generation;
     o->checkpoint.epoch_floor = n->store.reserved_epoch;
     o->commits = n->store.commits;
+    o->values = n->store.values;
     o->seed = prng_u64(&w->rng);
     if (node_init(&n->core, o, world_clock_ms(n), &err) != 0) {
         world_fail(w, n->number, "does not start: %s", err.text);
@@ -138,6 +139,7 @@ void world_restart(struct world *w, uint64_t node, bool with_data)
     }
     if (!with_data) {
         free(n->store.commits);
+        free(n->store.values);
         n->store = (struct world_store){.was_lost = true};
     }
     start(w, n);
@@ -302,26 +304,27 @@ void world_write_store(struct world *w, const struct world_node *n,
             .decision = action->decision,
             .epoch = action->epoch};
 
-    if (action->type == NODE_KEEP_COMMITS) {
+    if (action->type == NODE_KEEP_COMMITS || action->type == NODE_KEEP_VALUES) {
         size_t size = strlen(action->text) + 1;
 
-        write.commits = memcpy(xmalloc(size), action->text, size);
+        write.text = memcpy(xmalloc(size), action->text, size);
     }
     begin_write(w, n, &write);
 }
 
 static void store(struct world_store *s, struct world_write *write)
 {
-    char *commits = s->commits;
+    char **text = write->type == NODE_KEEP_VALUES ? &s->values : &s->commits;
+    char *former = *text;
 
     if (write->type == NODE_KEEP_DECISION) {
         s->decisions[s->decisions_written++ % WORLD_DECISIONS_MAX] =
                 write->decision;
-    } else if (write->type == NODE_KEEP_PROMISE) {
+    } else if (write->type == NODE_KEEP_RESERVATION) {
         s->reserved_epoch = write->epoch;
     } else {
-        s->commits = write->commits;
-        write->commits = commits;
+        *text = write->text;
+        write->text = former;
     }
 }
 
@@ -329,8 +332,9 @@ static void on_written(struct world *w, const struct world_event *event)
 {
     static void (*const kept[])(struct node *, uint64_t, const char *) = {
             [NODE_KEEP_DECISION] = node_decision_kept,
-            [NODE_KEEP_PROMISE] = node_promise_kept,
-            [NODE_KEEP_COMMITS] = node_commits_kept};
+            [NODE_KEEP_RESERVATION] = node_reservation_kept,
+            [NODE_KEEP_COMMITS] = node_commits_kept,
+            [NODE_KEEP_VALUES] = node_values_kept};
     struct world_node *n = w->nodes[event->node];
     struct world_write write = event->write;
     bool is_same_process = n->life == event->life;
@@ -345,7 +349,7 @@ static void on_written(struct world *w, const struct world_event *event)
             (n->is_up || world_random(w, 1) == 0)) {
         store(&n->store, &write);
     }
-    free(write.commits);
+    free(write.text);
     if (is_running) {
         world_set_clock(w, n);
         kept[write.type](&n->core, world_clock_ms(n),

@@ -34,19 +34,17 @@ void world_schedule(struct world *w, struct world_program *c, uint64_t at_us)
 
 static struct writer payload_of(const struct world *w)
 {
-    return writer_of(w->scratch, WORLD_READ_BYTES);
+    return writer_of(w->scratch, WORLD_SCRATCH_BYTES);
 }
 
-static void put_frame(struct world *w, struct world_program *c, uint8_t tag,
-        const struct writer *payload)
+void world_put_frame(struct world *w, struct world_program *c, uint8_t tag,
+        struct bytes payload)
 {
-    struct bytes bytes = writer_bytes(payload);
     uint8_t header[FRAME_HEADER_BYTES];
 
-    assert(!payload->failed);
-    frame_put_header(header, tag, bytes.size);
+    frame_put_header(header, tag, payload.size);
     world_bytes_add(&c->to_node, bytes_of(header, sizeof(header)));
-    world_bytes_add(&c->to_node, bytes);
+    world_bytes_add(&c->to_node, payload);
     wake_node(w, c);
 }
 
@@ -56,7 +54,8 @@ void world_put(struct world *w, struct world_program *c, uint8_t tag,
     struct writer payload = payload_of(w);
 
     shuffle_wire_encode(&payload, tag, message);
-    put_frame(w, c, tag, &payload);
+    assert(!payload.failed);
+    world_put_frame(w, c, tag, writer_bytes(&payload));
 }
 
 static void put_attach(
@@ -66,15 +65,17 @@ static void put_attach(
             .format =
                     c->keys > 0 ? SHUFFLE_FORMAT_HASHED : SHUFFLE_FORMAT_WHOLE,
             .want = want,
-            .stage = bytes_text(c->stage)};
+            .stage = bytes_text(c->stage),
+            .name = bytes_text(c->name)};
 
     world_put(w, c, SHUFFLE_TAG_ATTACH, &attach);
 }
 
 static void put_grant(struct world *w, struct world_program *c)
 {
-    const struct shuffle_wire_grant grant = {
-            .taken = c->taken, .limit = c->taken_bytes + c->window_bytes};
+    const struct shuffle_wire_grant grant = {.taken = c->taken,
+            .limit = c->taken_bytes + c->window_bytes,
+            .record_max = SHUFFLE_RECORD_MAX};
 
     world_put(w, c, SHUFFLE_TAG_GRANT, &grant);
 }
@@ -135,9 +136,11 @@ void world_cut_off(struct world *w, struct world_program *c)
 union message {
     struct shuffle_wire_state state;
     struct shuffle_wire_data data;
+    struct shuffle_wire_grant grant;
     struct shuffle_wire_mark mark;
     struct shuffle_wire_outcome outcome;
     struct shuffle_wire_header header;
+    struct shuffle_wire_worker worker;
     struct shuffle_wire_done done;
     struct shuffle_wire_fail fail;
     struct shuffle_wire_result result;
@@ -173,7 +176,7 @@ static void add_record(
     source = (size_t)words[0];
     if (source >= w->programs_count ||
             w->programs[source]->role != WORLD_SOURCE ||
-            words[1] >= w->programs[source]->sent) {
+            words[1] >= w->programs[source]->last) {
         world_fail(w, 0, "sink %zu was sent record %" PRIu64 " of program %zu",
                 c->number, words[1], source);
     }
@@ -205,6 +208,17 @@ static void on_data(
     put_grant(w, c);
 }
 
+/* Comes to a source before its state. */
+static void on_grant(
+        struct world *w, struct world_program *c, const union message *m)
+{
+    (void)w;
+    if (c->role == WORLD_SOURCE && c->state == WORLD_WAITING) {
+        c->base = m->grant.taken;
+        c->sent = c->base;
+    }
+}
+
 static void add_mark(struct world_program *c,
         const struct shuffle_wire_mark *mark, uint64_t records)
 {
@@ -219,7 +233,8 @@ static void on_mark(
         struct world *w, struct world_program *c, const union message *m)
 {
     const struct shuffle_wire_mark *mark = &m->mark;
-    uint64_t records = c->role == WORLD_SOURCE ? mark->next : c->taken;
+    uint64_t records =
+            c->role == WORLD_SOURCE ? c->base + mark->next : c->taken;
 
     world_trace(w, c->node,
             "%s %zu: mark of epoch %" PRIu64 " (%" PRIx64 ") at %" PRIu64
@@ -257,10 +272,18 @@ static void on_outcome(
     world_check_outcome(w, c, &m->outcome);
 }
 
+static void on_worker(
+        struct world *w, struct world_program *c, const union message *m)
+{
+    if (c->on.number != NULL) {
+        c->on.number(w, c, m->worker.number);
+    }
+}
+
 static void on_done(
         struct world *w, struct world_program *c, const union message *m)
 {
-    c->taken = m->done.taken;
+    c->taken = c->base + m->done.taken;
     world_exit_program(w, c, c->taken == c->sent ? WORLD_DONE : WORLD_FAILED,
             bytes_of(NULL, 0));
 }
@@ -277,7 +300,7 @@ static void on_fail(
         return;
     }
     if (c->role == WORLD_SOURCE) {
-        c->taken = fail->taken;
+        c->taken = c->base + fail->taken;
     }
     c->is_excluded = fail->code == SHUFFLE_FAIL_NODE_LOST;
     world_exit_program(w, c, WORLD_FAILED, fail->text);
@@ -308,9 +331,11 @@ static bool read_frame(struct world *w, struct world_program *c)
             struct world *, struct world_program *, const union message *) = {
             [SHUFFLE_TAG_STATE] = on_state,
             [SHUFFLE_TAG_DATA] = on_data,
+            [SHUFFLE_TAG_GRANT] = on_grant,
             [SHUFFLE_TAG_MARK] = on_mark,
             [SHUFFLE_TAG_OUTCOME] = on_outcome,
             [SHUFFLE_TAG_HEADER] = ignore,
+            [SHUFFLE_TAG_WORKER] = on_worker,
             [SHUFFLE_TAG_DONE] = on_done,
             [SHUFFLE_TAG_FAIL] = on_fail,
             [SHUFFLE_TAG_RESULT] = on_result,
@@ -344,7 +369,7 @@ static bool is_busy(const struct world *w, const struct world_program *c)
 
 static void write_record(struct writer *payload, const struct world_program *c)
 {
-    const uint64_t words[2] = {c->number, c->sent};
+    const uint64_t words[2] = {c->origin, c->sent};
 
     if (c->keys > 0) {
         uint64_t key = c->sent % c->keys;
@@ -368,18 +393,23 @@ static void send_batch(struct world *w, struct world_program *c)
 {
     uint64_t end = c->sent + 1 + world_random(w, BATCH_MAX - 1);
     struct writer payload = payload_of(w);
+    struct world_program *origin = w->programs[c->origin];
 
-    shuffle_wire_encode_data_head(&payload, 0, c->sent);
+    shuffle_wire_encode_data_head(&payload, 0, c->sent - c->base);
     do {
         write_record(&payload, c);
-        c->seen = grow(c->seen, (size_t)c->sent, sizeof(c->seen[0]));
-        c->seen[c->sent] = false;
+        if (c->name[0] == '\0') {
+            c->seen = grow(c->seen, (size_t)c->sent, sizeof(c->seen[0]));
+            c->seen[c->sent] = false;
+        }
         c->sent++;
+        origin->last = c->sent > origin->last ? c->sent : origin->last;
         c->next_us += c->pace_us;
     } while (has_due(w, c) && c->sent < end &&
              payload.size + SHUFFLE_HASHED_HEAD_BYTES + c->record_bytes <=
                      SHUFFLE_DATA_FRAME_MAX);
-    put_frame(w, c, SHUFFLE_TAG_DATA, &payload);
+    assert(!payload.failed);
+    world_put_frame(w, c, SHUFFLE_TAG_DATA, writer_bytes(&payload));
 }
 
 static void step_source(struct world *w, struct world_program *c)
@@ -389,7 +419,7 @@ static void step_source(struct world *w, struct world_program *c)
     }
     if (c->sent == c->records_max) {
         const struct shuffle_wire_mark mark = {
-                .next = c->sent, .flags = SHUFFLE_FLAG_DRAIN};
+                .next = c->sent - c->base, .flags = SHUFFLE_FLAG_DRAIN};
 
         c->has_drained = true;
         world_put(w, c, SHUFFLE_TAG_MARK, &mark);
@@ -425,7 +455,7 @@ static void on_step(struct world *w, const struct world_event *event)
 
 /* --- starting ---------------------------------------------------------------------------- */
 
-static struct world_program *start(
+struct world_program *world_add_program(
         struct world *w, enum world_role role, uint64_t node, const char *stage)
 {
     struct world_program *c = xcalloc(1, sizeof(*c));
@@ -444,28 +474,50 @@ static struct world_program *start(
     return c;
 }
 
+/* The first source of that name, which may be the program itself. */
+static size_t find_origin(const struct world *w, const struct world_program *c)
+{
+    size_t i = 0;
+
+    while (strcmp(w->programs[i]->name, c->name) != 0 ||
+            strcmp(w->programs[i]->stage, c->stage) != 0) {
+        i++;
+    }
+    return i;
+}
+
 size_t world_source(struct world *w, const struct world_source_options *o)
 {
-    struct world_program *c = start(w, WORLD_SOURCE, o->node, o->stage);
+    struct world_program *c =
+            world_add_program(w, WORLD_SOURCE, o->node, o->stage);
+
+    c->origin = c->number;
+    if (o->name != NULL) {
+        (void)snprintf(c->name, sizeof(c->name), "%s", o->name);
+        c->origin = find_origin(w, c);
+    }
 
     c->records_max = o->records > 0 ? o->records : UINT64_MAX;
     c->keys = o->keys;
     c->pace_us = o->pace_us;
     c->record_bytes =
             o->record_bytes > RECORD_BYTES ? o->record_bytes : RECORD_BYTES;
-    assert(c->record_bytes <= SHUFFLE_DATA_FRAME_MAX);
+    assert(c->record_bytes < WORLD_SCRATCH_BYTES - SHUFFLE_DATA_FRAME_MAX);
     put_attach(w, c, SHUFFLE_ROLE_SOURCE, o->sinks);
     return c->number;
 }
 
 size_t world_sink(struct world *w, const struct world_sink_options *o)
 {
-    struct world_program *c = start(w, WORLD_SINK, o->node, o->stage);
+    struct world_program *c =
+            world_add_program(w, WORLD_SINK, o->node, o->stage);
 
     c->pace_us = o->pace_us;
     c->window_bytes = o->window_bytes > 0 ? o->window_bytes : 64 * 1024;
-    put_attach(w, c,
-            o->commits ? SHUFFLE_ROLE_COMMITTING_SINK : SHUFFLE_ROLE_SINK,
+    if (o->number != 0) {
+        (void)snprintf(c->name, sizeof(c->name), "%u", o->number);
+    }
+    put_attach(w, c, o->commits ? SHUFFLE_ROLE_WORKER : SHUFFLE_ROLE_SINK,
             o->sources);
     put_grant(w, c);
     return c->number;
@@ -473,7 +525,7 @@ size_t world_sink(struct world *w, const struct world_sink_options *o)
 
 size_t world_call(struct world *w, uint64_t node, const char *json)
 {
-    struct world_program *c = start(w, WORLD_CALLER, node, "");
+    struct world_program *c = world_add_program(w, WORLD_CALLER, node, "");
     const struct shuffle_wire_call call = {.id = 1, .json = bytes_text(json)};
 
     world_put(w, c, SHUFFLE_TAG_CALL, &call);

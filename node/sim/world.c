@@ -29,7 +29,7 @@ struct world *world_new(const struct world_options *options)
     prng_init(&w->caller_rng, ~w->options.seed);
     w->nodes = xcalloc(nodes + 1, sizeof(w->nodes[0]));
     w->at = xcalloc(2 * nodes + 1, sizeof(w->at[0]));
-    w->scratch = xmalloc(WORLD_READ_BYTES);
+    w->scratch = xmalloc(WORLD_SCRATCH_BYTES);
     for (uint64_t i = 1; i <= nodes; i++) {
         world_create_node(w, i);
     }
@@ -64,6 +64,7 @@ void world_free(struct world *w)
     world_free_programs(w);
     for (uint64_t i = 1; i <= w->options.nodes; i++) {
         free(w->nodes[i]->store.commits);
+        free(w->nodes[i]->store.values);
         free(w->nodes[i]->input);
         free(w->nodes[i]);
     }
@@ -146,7 +147,7 @@ static const char *checkpoint_text(const struct node *core, char text[64])
         return "no checkpoint";
     }
     (void)snprintf(text, 64, "epoch %" PRIu64 " %s", e->epoch,
-            e->is_running ? "running" : checkpoint_outcome_name(e->outcome));
+            e->is_running ? "running" : shuffle_outcome_name(e->outcome));
     return text;
 }
 

@@ -45,7 +45,7 @@
 
 #include <stdio.h>
 
-#include "node/node.h"
+#include "node/core/node.h"
 
 enum {
     WORLD_NODES_MAX = 4096,
@@ -215,6 +215,7 @@ struct world_source_options {
     uint64_t pace_us; /* between two records; 0: as fast as the node reads */
     size_t record_bytes; /* at least 16, the default */
     uint64_t keys; /* different ones of its records; 0: each has its own */
+    const char *name; /* under which it continues; NULL: none */
 };
 
 struct world_sink_options {
@@ -224,6 +225,8 @@ struct world_sink_options {
     uint64_t pace_us; /* processing time of one record */
     size_t window_bytes; /* credit; 0: 64 KiB */
     bool commits; /* as `recv --commit-to`; the caller handles its records */
+    uint32_t
+            number; /* that it had before, with `commits`; else of workers; 0: none */
 };
 
 /* Each starts a program at a node that is up and returns its number. */

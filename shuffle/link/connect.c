@@ -306,7 +306,9 @@ static void end_failed_round(struct shuffle_pool *pool,
 {
     end_round(peer);
     shuffle_pool_emit_result(
-            pool, SHUFFLE_POOL_UNREACHABLE, peer->id, code, peer->why);
+            pool, SHUFFLE_POOL_UNREACHABLE, peer->id, code, peer->why)
+            ->action.is_port_closed = peer->is_port_closed;
+    peer->is_port_closed = false;
     shuffle_connect_drop_pending(pool, peer, code, peer->why);
     shuffle_peer_set_state(peer, next);
 }

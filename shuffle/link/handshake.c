@@ -99,7 +99,7 @@ void shuffle_pool_connected(
 }
 
 void shuffle_pool_connect_failed(struct shuffle_pool *pool, uint64_t now_ms,
-        uint32_t number, const char *why)
+        uint32_t number, bool is_port_closed, const char *why)
 {
     struct shuffle_link *link = shuffle_link_find(pool, number);
     struct shuffle_ending ending = {
@@ -107,6 +107,7 @@ void shuffle_pool_connect_failed(struct shuffle_pool *pool, uint64_t now_ms,
 
     pool->now_ms = now_ms;
     if (link != NULL) {
+        shuffle_link_peer(pool, link)->is_port_closed = is_port_closed;
         shuffle_link_end(pool, link, &ending);
     }
 }

@@ -105,9 +105,9 @@ static enum shuffle_drop check_payload(const struct frame *frame)
 
 static size_t payload_max(enum phase phase, uint8_t tag, size_t max_frame_bytes)
 {
-    return tag == SHUFFLE_TAG_VNODE_DATA || (phase & PHASES_OF_LONG_FRAMES) != 0
+    return (phase & PHASES_OF_LONG_FRAMES) != 0
                    ? max_frame_bytes
-                   : SHUFFLE_FRAME_MAX - 1;
+                   : shuffle_wire_payload_max(tag, max_frame_bytes);
 }
 
 /* ---- frames ---- */
@@ -172,6 +172,7 @@ static const struct rule {
         {SHUFFLE_TAG_OPEN, PHASE_FROM_WEFT, SHUFFLE_POOL_FRAME, NULL},
         {SHUFFLE_TAG_OPENED, PHASE_TO_WEFT, SHUFFLE_POOL_FRAME, NULL},
         {SHUFFLE_TAG_MARK, PHASE_FROM_WEFT, SHUFFLE_POOL_FRAME, NULL},
+        {SHUFFLE_TAG_NEED, PHASE_FROM_WEFT, SHUFFLE_POOL_FRAME, NULL},
         {SHUFFLE_TAG_DONE, PHASE_TO_WEFT, SHUFFLE_POOL_FRAME, NULL},
         {SHUFFLE_TAG_FAIL, PHASE_FROM_WEFT | PHASE_TO_WEFT, SHUFFLE_POOL_FRAME,
                 NULL},
@@ -292,6 +293,17 @@ static bool never_waits(const struct shuffle_link *link, uint8_t tag)
            tag != SHUFFLE_TAG_VNODE_DATA;
 }
 
+static bool reserve_at_once(
+        struct shuffle_pool *pool, struct shuffle_link *link)
+{
+    struct block_pool *granted = pool->options.granted;
+
+    return inbox_reserve(&link->in, pool->options.blocks) ||
+           inbox_reserve(&link->in, &pool->pieces) ||
+           (granted != NULL && link->in.long_tag == SHUFFLE_TAG_DATA &&
+                   inbox_reserve(&link->in, granted));
+}
+
 /* For a frame that may have to wait for its sink. */
 static bool reserve(const struct shuffle_pool *pool, struct shuffle_link *link)
 {
@@ -329,8 +341,7 @@ static void handle_long(struct shuffle_pool *pool, struct shuffle_link *link)
         return;
     }
     if (never_waits(link, tag)) {
-        if (!inbox_reserve(&link->in, pool->options.blocks) &&
-                !inbox_reserve(&link->in, &pool->pieces)) {
+        if (!reserve_at_once(pool, link)) {
             shuffle_link_close(pool, link, &shuffle_link_no_memory);
         }
         return;

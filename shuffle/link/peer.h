@@ -63,6 +63,7 @@ struct shuffle_peer {
     struct addr tried; /* the address of the latest attempt */
     struct addr failed; /* the address that made RESOLVE necessary */
     bool registered_failed; /* in the current round of attempts */
+    bool is_port_closed; /* the system at `tried` has refused the connection */
     uint64_t up_ms; /* since when it is LINKED */
     bool was_short; /* the latest link was lost within `connect_timeout` */
     uint64_t wanted_until_ms; /* 0 = not wanted */

@@ -71,6 +71,9 @@ struct shuffle_pool_options {
     uint64_t reconnect_min_ms;
     uint64_t reconnect_max_ms;
     struct block_pool *blocks; /* outlives the pool */
+    /* For DATA when `blocks` is exhausted: memory that the streams have granted for large
+     * records. May be NULL; outlives the links. */
+    struct block_pool *granted;
     /* Outlives the pool. Without keys, or NULL, nothing is encrypted. */
     const struct keyring *keys;
     bool is_insecure; /* also speaks to peers without a key */
@@ -90,8 +93,8 @@ enum shuffle_pool_action_type {
     SHUFFLE_POOL_RESOLVE, /* peer: read shuffle:addr and report it with _peer */
     SHUFFLE_POOL_UP, /* link, peer, outgoing, dialect */
     SHUFFLE_POOL_DOWN, /* as UP, with reason and text; for an outgoing link to a LaminarDB peer also the number of lost frames */
-    SHUFFLE_POOL_UNREACHABLE, /* peer, code, text */
-    SHUFFLE_POOL_FRAME, /* link, peer, tag, payload: 20 and 30 to 36 */
+    SHUFFLE_POOL_UNREACHABLE, /* peer, code, text, is_port_closed */
+    SHUFFLE_POOL_FRAME, /* link, peer, tag, payload: 20 and 30 to 37 */
     SHUFFLE_POOL_LAMINAR, /* link, peer, dialect, tag, payload: 02, 04, 05 */
     SHUFFLE_POOL_BARRIER_SENT, /* peer, checkpoint, code, text */
     SHUFFLE_POOL_REFUSED, /* address, key, code: a connection without the right key */
@@ -107,6 +110,7 @@ struct shuffle_pool_action {
     uint8_t tag;
     bool on;
     bool outgoing;
+    bool is_port_closed; /* the system there has refused the connection */
     enum shuffle_dialect dialect;
     enum shuffle_reason reason;
     int code; /* 0, ERR_NOT_FOUND, ERR_IO, ERR_FULL or ERR_INVALID; REFUSED: an enum shuffle_drop */
@@ -260,9 +264,10 @@ int shuffle_pool_accepted(struct shuffle_pool *pool, uint64_t now_ms,
 void shuffle_pool_connected(
         struct shuffle_pool *pool, uint64_t now_ms, uint32_t link);
 
-/* `why` is the system's error message. */
+/* `why` is the system's error message. `is_port_closed`: the peer's system has refused the
+ * connection. */
 void shuffle_pool_connect_failed(struct shuffle_pool *pool, uint64_t now_ms,
-        uint32_t link, const char *why);
+        uint32_t link, bool is_port_closed, const char *why);
 
 /* Where the next bytes of the link can be read without a copy (see base/inbox.h);
  * NULL: use any buffer, of at most SHUFFLE_SECURE_INPUT_BYTES. */

@@ -216,7 +216,7 @@ static size_t message_bytes(struct bytes input)
 }
 
 /* Moves up to `bytes` of the input behind the incomplete message. */
-static void keep(struct shuffle_secure *s, size_t bytes)
+static void add_to_partial(struct shuffle_secure *s, size_t bytes)
 {
     bytes = bytes < s->rest.size ? bytes : s->rest.size;
     block_append(s->partial, bytes_of(s->rest.data, bytes));
@@ -227,12 +227,12 @@ static void keep(struct shuffle_secure *s, size_t bytes)
 static bool complete_partial(struct shuffle_secure *s)
 {
     while (s->partial->size < SHUFFLE_SECURE_LENGTH_BYTES && s->rest.size > 0) {
-        keep(s, 1);
+        add_to_partial(s, 1);
     }
-    keep(s, message_bytes(block_bytes(s->partial)) == 0
-                    ? 0
-                    : message_bytes(block_bytes(s->partial)) -
-                              s->partial->size);
+    add_to_partial(s, message_bytes(block_bytes(s->partial)) == 0
+                              ? 0
+                              : message_bytes(block_bytes(s->partial)) -
+                                        s->partial->size);
     return s->partial->size >= SHUFFLE_SECURE_LENGTH_BYTES &&
            s->partial->size == message_bytes(block_bytes(s->partial));
 }
@@ -280,7 +280,7 @@ static enum shuffle_secure_status keep_rest(
         if (s->partial == NULL) {
             return SHUFFLE_SECURE_NO_MEMORY;
         }
-        keep(s, s->rest.size);
+        add_to_partial(s, s->rest.size);
     }
     return SHUFFLE_SECURE_MORE;
 }

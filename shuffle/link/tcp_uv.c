@@ -14,6 +14,10 @@
 
 enum {
     PIECES_MAX = 64, /* in one write */
+    HELD_MIN_BYTES = 4 << 10, /* of output that may be held back */
+    HELD_MAX_BYTES = 512 << 10,
+    HELD_ALL_BYTES =
+            1536 << 10, /* of all connections: it should stay in the cache */
 };
 
 /* One connection. It outlives its link until the close callback. */
@@ -28,6 +32,9 @@ struct shuffle_tcp_conn {
     bool is_connected;
     bool is_unread; /* paused by the pool */
     bool is_dirty; /* has output to write */
+    size_t held_bytes; /* of output that is held back; 0 = none */
+    uint64_t held_ms; /* since when */
+    uint32_t held_turn; /* the latest that added some */
     bool is_resting; /* is not read until the next turn */
     uint32_t turn; /* the loop turn of `turn_bytes` */
     size_t turn_bytes;
@@ -330,6 +337,34 @@ static bool is_read_to_its_end(const struct shuffle_tcp_conn *conn, int why)
     return !conn->is_unread && (why == UV_EPIPE || why == UV_ECONNRESET);
 }
 
+/* Records for several sinks add a little to many connections in each turn. Output that still
+ * grows is held back until it is worth a write, for a millisecond at most. A turn that adds
+ * nothing ends that. */
+static bool hold_back(struct shuffle_tcp_conn *conn, size_t bytes)
+{
+    struct shuffle_tcp *self = conn->self;
+    bool is_new = conn->held_bytes == 0;
+    bool has_grown = bytes > conn->held_bytes;
+
+    if (bytes < HELD_MIN_BYTES || bytes >= HELD_MAX_BYTES ||
+            self->held_bytes + bytes > HELD_ALL_BYTES ||
+            (!is_new && conn->held_ms != now_ms(self)) ||
+            (!has_grown && conn->held_turn != self->turn)) {
+        conn->held_bytes = 0;
+        return false;
+    }
+    if (is_new) {
+        conn->held_ms = now_ms(self);
+    }
+    if (has_grown) {
+        conn->held_bytes = bytes;
+        conn->held_turn = self->turn;
+    }
+    self->held_bytes += bytes;
+    mark_dirty(conn);
+    return true;
+}
+
 static void write_some(struct shuffle_tcp_conn *conn)
 {
     struct shuffle_tcp *self = conn->self;
@@ -339,7 +374,7 @@ static void write_some(struct shuffle_tcp_conn *conn)
             gather(conn, buffers, PIECES_MAX, SHUFFLE_TCP_WRITE_BYTES, &bytes);
     int written;
 
-    if (count == 0) {
+    if (count == 0 || hold_back(conn, bytes)) {
         return;
     }
     written = uv_try_write((uv_stream_t *)&conn->tcp, buffers, count);
@@ -369,6 +404,7 @@ static void serve_pending(struct shuffle_tcp *self, bool is_new_turn)
         return;
     }
     self->pending = NULL;
+    self->held_bytes = 0;
     while (conn != NULL) {
         struct shuffle_tcp_conn *next = conn->next_pending;
 
@@ -504,8 +540,8 @@ static void on_connected(uv_connect_t *request, int status)
         status = uv_tcp_nodelay(&conn->tcp, 1);
     }
     if (status != 0) {
-        shuffle_pool_connect_failed(
-                self->pool, now_ms(self), conn->link, uv_strerror(status));
+        shuffle_pool_connect_failed(self->pool, now_ms(self), conn->link,
+                status == UV_ECONNREFUSED, uv_strerror(status));
     } else {
         conn->is_connected = true;
         update_reading(conn);
@@ -527,8 +563,8 @@ static void connect_to(
     status = uv_tcp_connect(&conn->connecting, &conn->tcp,
             (const struct sockaddr *)&address, on_connected);
     if (status != 0) {
-        shuffle_pool_connect_failed(
-                self->pool, now_ms(self), link, uv_strerror(status));
+        shuffle_pool_connect_failed(self->pool, now_ms(self), link,
+                status == UV_ECONNREFUSED, uv_strerror(status));
     }
 }
 

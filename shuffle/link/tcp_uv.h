@@ -7,10 +7,11 @@
  * read buffer, which is free again when `on_turn` returns.
  *
  * Output: WRITE marks a connection; at the end of the loop turn each marked
- * connection writes up to 1 MiB with one `uv_try_write`. If the socket buffer is
- * full, a small `uv_write` reports when there is room. Input: a connection that has
- * brought 1 MiB in a turn, or any one after 8 MiB in all, is paused until the next
- * turn, so that timers and gossip are served.
+ * connection writes up to 1 MiB with one `uv_try_write`. Output below 512 KiB that grows
+ * with each turn waits for more, up to a millisecond. If the socket buffer is full, a
+ * small `uv_write` reports when there is room. Input: a connection that has brought 1 MiB
+ * in a turn, or any one after 8 MiB in all, is paused until the next turn, so that timers
+ * and gossip are served.
  *
  * The owner arms the timer for the pool's deadlines. Both ends set TCP_NODELAY. The
  * process must ignore SIGPIPE. */
@@ -49,6 +50,7 @@ struct shuffle_tcp {
     bool closing;
     uint32_t turn; /* counts loop turns */
     size_t turn_bytes; /* received in this turn */
+    size_t held_bytes; /* of output that waits for more */
     struct shuffle_tcp_conn *conns[SHUFFLE_LINKS_MAX]; /* by link slot */
     struct shuffle_tcp_conn *pending; /* to write, or to read again */
     uint8_t read_buffer[SHUFFLE_TCP_READ_BYTES];

@@ -38,6 +38,11 @@ static void state_timed_out(
                                   ? SHUFFLE_CLOSE_MS
                                   : pool->options.connect_timeout_ms;
 
+    if (link->state == SHUFFLE_LINK_CONNECTING) {
+        /* The timeout was a wait already, and the network may be back at any time. */
+        shuffle_link_peer(pool, link)->backoff_ms =
+                pool->options.reconnect_min_ms;
+    }
     if (late[link->state].what != NULL) {
         end_timed_out(pool, link, late[link->state].drop,
                 late[link->state].what, timeout_ms);
@@ -163,7 +168,15 @@ static bool tick_named(struct shuffle_pool *pool, struct shuffle_link *link)
     return false;
 }
 
-/* Keepalive while streams are open. The connecting node sends PING after a silence
+/* True if the peer should answer: streams are open, or it has sent nothing since we wrote.
+ * Control frames are answered on another connection, so this one may be dead. */
+static bool is_in_use(const struct shuffle_link *link)
+{
+    return link->streams_open > 0 ||
+           (link->outgoing && link->progress_ms > link->received_ms);
+}
+
+/* Keepalive while a connection is in use. The connecting node sends PING after a silence
  * in either direction, since a source that has sent everything may wait for a slow
  * sink. The accepting node only checks that data arrives, unless it has paused
  * reading itself. */
@@ -173,7 +186,7 @@ static void tick_silent(struct shuffle_pool *pool, struct shuffle_link *link)
     uint64_t quiet_ms = earlier(link->received_ms, link->progress_ms);
     bool awaits = !link->outgoing || link->ping_ms != 0;
 
-    if (link->state != SHUFFLE_LINK_UP || link->streams_open == 0 ||
+    if (link->state != SHUFFLE_LINK_UP || !is_in_use(link) ||
             link->dialect != SHUFFLE_WEFT_DIALECT ||
             (!link->outgoing && link->unread)) {
         return;

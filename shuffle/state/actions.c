@@ -45,7 +45,8 @@ static void lend(struct shuffle_streams_action *action, struct bytes copied)
     action->text = bytes_of(copied.data, copied.size - 1);
     action->rows = (const void *)copied.data;
     action->stage.data = copied.data;
-    action->sinks.packed = bytes_skip(copied, action->stage.size);
+    action->name = bytes_skip(copied, action->stage.size);
+    action->sinks.packed = action->name;
 }
 
 bool shuffle_actions_pop(

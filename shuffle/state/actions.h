@@ -31,6 +31,8 @@ enum shuffle_streams_action_type {
     SHUFFLE_STREAMS_COMMIT_WRITTEN, /* barrier, difference; not `on`: it has failed, see
             the list of blocked stages */
     SHUFFLE_STREAMS_COMMIT_WANTED, /* stage; `on`: sinks has one that is lost */
+    SHUFFLE_STREAMS_NAME_WANTED, /* stage, name, count: the number of its source; answer
+            with shuffle_streams_named, or _name_waits */
     SHUFFLE_STREAMS_COMMIT_BLOCKED, /* the list has changed, or is repeated */
     SHUFFLE_STREAMS_CUT, /* event, barrier, peer, text: progress of a cut */
 };
@@ -56,6 +58,7 @@ struct shuffle_streams_action {
     bool has_placement; /* false: delete the key */
     struct bytes payload;
     struct bytes stage;
+    struct bytes name; /* of a source */
     struct shuffle_wire_sinks sinks;
     const struct shuffle_summary_row *rows;
     size_t rows_count;

@@ -24,10 +24,9 @@
  *             missing, and the Barrier would claim that none are.
  *
  * One cut is announced at a time; another `begin` ends the one before it. MARKs
- * and Barriers may arrive before their Prepare. SHUFFLE_CUT_EARLY_MAX such cuts
- * are kept, each for `align_timeout` at most; a further one replaces the oldest
- * of the same member. MARKs and Barriers of a cut that is finished or was
- * discarded are ignored.
+ * and Barriers may arrive before their Prepare. They are kept for
+ * `align_timeout` at most, and until the same member sends those of another cut.
+ * MARKs and Barriers of a cut that is finished or was discarded are ignored.
  *
  * Nodes that take no part. An OPEN from such a node is deferred until the
  * outcome. An open stream from one is lost; a source with an open stream to one
@@ -54,7 +53,6 @@
 #include "shuffle/wire/wire.h"
 
 enum {
-    SHUFFLE_CUT_EARLY_MAX = 4, /* cuts that wait for Prepare */
     SHUFFLE_CUT_FINISHED_MAX = 64, /* remembered after their end */
     SHUFFLE_CUT_TEXT_BYTES = 256,
 };

@@ -83,7 +83,7 @@ static size_t texts_bytes(const struct shuffle_member *member)
     return bytes;
 }
 
-static struct bytes keep(struct writer *w, struct bytes b)
+static struct bytes copy_bytes(struct writer *w, struct bytes b)
 {
     size_t at = w->size;
 
@@ -107,12 +107,12 @@ static void copy_facts(
     w.size = sinks_bytes + places_bytes;
     for (size_t i = 0; i < member->sinks_count; i++) {
         sinks[i] = member->sinks[i];
-        sinks[i].stage = keep(&w, member->sinks[i].stage);
+        sinks[i].stage = copy_bytes(&w, member->sinks[i].stage);
     }
     for (size_t i = 0; i < member->places_count; i++) {
         places[i] = member->places[i];
-        places[i].stage = keep(&w, member->places[i].stage);
-        places[i].sinks.packed = keep(&w, member->places[i].sinks.packed);
+        places[i].stage = copy_bytes(&w, member->places[i].stage);
+        places[i].sinks.packed = copy_bytes(&w, member->places[i].sinks.packed);
     }
     entry->memory = memory;
     entry->facts = *member;
@@ -196,6 +196,13 @@ bool shuffle_members_is_dead(
 
     return entry == NULL || !entry->is_member || !entry->facts.live ||
            entry->facts.generation > generation;
+}
+
+bool shuffle_members_is_earlier(const struct shuffle_members *m, uint64_t id)
+{
+    const struct shuffle_member_entry *entry = shuffle_members_find(m, id);
+
+    return entry != NULL && entry->facts.speaks_weft && !entry->facts.can_place;
 }
 
 bool shuffle_members_is_usable(const struct shuffle_member_entry *entry)

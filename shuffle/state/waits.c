@@ -1,21 +1,57 @@
 #include "shuffle/state/waits.h"
 
+#include <assert.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/hash.h"
 #include "shuffle/state/members.h"
+
+enum {
+    FIRST_SLOTS = 16,
+};
+
+/* The slot of the stage, or the free one where it belongs. */
+static uint32_t *slot_of(const struct shuffle_waits *r, struct bytes stage)
+{
+    size_t at = (size_t)hash_xxh3(stage) % r->slots_count;
+
+    while (r->slots[at] != 0 &&
+            !bytes_equal(r->items[r->slots[at] - 1].stage, stage)) {
+        at = (at + 1) % r->slots_count;
+    }
+    return &r->slots[at];
+}
 
 const struct shuffle_wait *shuffle_waits_find(
         const struct shuffle_waits *r, struct bytes stage)
 {
-    for (size_t i = 0; i < r->count; i++) {
-        if (bytes_equal(r->items[i].stage, stage)) {
-            return &r->items[i];
+    uint32_t position;
+
+    if (r->count == 0) {
+        return NULL;
+    }
+    assert(r->items != NULL);
+    position = *slot_of(r, stage);
+    return position == 0 ? NULL : &r->items[position - 1];
+}
+
+/* Makes room for one more. */
+static void grow(struct shuffle_waits *r)
+{
+    if (2 * (r->count + 1) > r->slots_count) {
+        free(r->slots);
+        r->slots_count = r->slots_count == 0 ? FIRST_SLOTS : 2 * r->slots_count;
+        r->slots = shuffle_allocated(calloc(r->slots_count, sizeof(*r->slots)));
+        r->items = shuffle_allocated(
+                realloc(r->items, r->slots_count / 2 * sizeof(*r->items)));
+        for (size_t i = 0; i < r->count; i++) {
+            *slot_of(r, r->items[i].stage) = (uint32_t)i + 1;
         }
     }
-    return NULL;
+    assert(r->items != NULL && r->slots != NULL);
 }
 
 /* One allocation holds the bytes of both. */
@@ -26,8 +62,7 @@ static void add(struct shuffle_waits *r, struct bytes stage, struct bytes text)
     if (shuffle_waits_find(r, stage) != NULL) {
         return;
     }
-    r->items = shuffle_allocated(
-            realloc(r->items, (r->count + 1) * sizeof(*r->items)));
+    grow(r);
     copy = shuffle_allocated(malloc(stage.size + text.size + 1));
     memcpy(copy, stage.data, stage.size);
     if (text.size > 0) {
@@ -36,6 +71,7 @@ static void add(struct shuffle_waits *r, struct bytes stage, struct bytes text)
     r->items[r->count++] =
             (struct shuffle_wait){.stage = bytes_of(copy, stage.size),
                     .text = bytes_of(copy + stage.size, text.size)};
+    *slot_of(r, stage) = (uint32_t)r->count;
 }
 
 void shuffle_waits_add(
@@ -56,6 +92,7 @@ void shuffle_waits_clear(struct shuffle_waits *r)
         free((void *)(uintptr_t)r->items[i].stage.data);
     }
     free(r->items);
+    free(r->slots);
     *r = (struct shuffle_waits){.items = NULL};
 }
 

@@ -18,6 +18,8 @@ struct shuffle_wait {
 struct shuffle_waits {
     struct shuffle_wait *items; /* their bytes are owned */
     size_t count;
+    uint32_t *slots; /* hash table of positions in `items`, plus 1; 0 = free */
+    size_t slots_count; /* a power of two, at least twice `count`; or 0 */
 };
 
 /* Copies both; ignored if the stage has a reason already. */

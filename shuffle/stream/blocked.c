@@ -102,19 +102,13 @@ static void check_sink(
     }
 }
 
-static bool has_mark(
-        const struct shuffle_streams *st, const struct shuffle_instream *in)
-{
-    return in->state != SHUFFLE_IN_OPEN || in->cut == st->commit.cut;
-}
-
 /* A stream without a mark, or NULL: then the sink waits for its client alone. */
 static const struct shuffle_instream *find_unmarked(
         const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     const struct shuffle_instream *in = sink->streams;
 
-    while (in != NULL && has_mark(st, in)) {
+    while (in != NULL && shuffle_cut_is_aligned(&st->commit.cut, in)) {
         in = in->next;
     }
     return in;
@@ -162,8 +156,8 @@ bool shuffle_blocked_fails_cut(const struct shuffle_streams *st)
     const struct shuffle_waits *blocked = &st->commit.blocked;
 
     for (size_t i = 0; i < blocked->count; i++) {
-        if (shuffle_waits_find(&st->commit.without, blocked->items[i].stage) ==
-                NULL) {
+        if (shuffle_waits_find(
+                    &st->commit.cut.without, blocked->items[i].stage) == NULL) {
             return true;
         }
     }
@@ -186,7 +180,7 @@ void shuffle_blocked_flush(struct shuffle_streams *st)
     struct shuffle_waits before;
 
     if (commit->blocked.count == 0 && !commit->has_slow_sink &&
-            !shuffle_commit_is_running(st)) {
+            !shuffle_cut_is_running(&commit->cut)) {
         return;
     }
     if (st->now_ms >= commit->checked_ms + CHECK_MS) {

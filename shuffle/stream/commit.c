@@ -8,11 +8,13 @@
 
 #include "base/hash.h"
 #include "shuffle/stream/blocked.h"
+#include "shuffle/stream/named.h"
 #include "shuffle/stream/open_send.h"
 #include "shuffle/stream/pace.h"
 #include "shuffle/stream/route.h"
 #include "shuffle/stream/send.h"
 #include "shuffle/stream/streams.h"
+#include "shuffle/stream/window.h"
 
 enum {
     WANT_MIN_MS = 50, /* until an urgent request is repeated first */
@@ -28,10 +30,10 @@ void shuffle_commit_close(struct shuffle_commit *commit)
         commit->places = place->next;
         free(place);
     }
-    shuffle_waits_clear(&commit->without);
-    shuffle_waits_clear(&commit->moving);
+    shuffle_cut_close(&commit->cut);
     shuffle_waits_clear(&commit->blocked);
     shuffle_waits_clear(&commit->waiting);
+    shuffle_names_clear(&commit->names);
     free(commit->members);
 }
 
@@ -118,36 +120,18 @@ static uint64_t weight(const struct shuffle_source_id *source,
 
 /* ---- the cut ---- */
 
-bool shuffle_commit_is_running(const struct shuffle_streams *st)
-{
-    return st->commit.cut != 0 && !st->commit.is_answered;
-}
-
-bool shuffle_commit_is_cut(
-        const struct shuffle_streams *st, const struct shuffle_stage *stage)
-{
-    return st->commit.cut != 0 && shuffle_waits_find(&st->commit.without,
-                                          bytes_text(stage->name)) == NULL;
-}
-
-bool shuffle_commit_is_moving(
-        const struct shuffle_streams *st, const struct shuffle_stage *stage)
-{
-    return st->commit.cut != 0 && shuffle_waits_find(&st->commit.moving,
-                                          bytes_text(stage->name)) != NULL;
-}
-
 /* A cut that is not written has failed because of `blocked`. */
 static void answer(struct shuffle_streams *st, bool is_written)
 {
     struct shuffle_streams_action action = {
             .type = SHUFFLE_STREAMS_COMMIT_WRITTEN,
-            .barrier = {.checkpoint = st->commit.cut},
+            .barrier = {.checkpoint = st->commit.cut.checkpoint},
             .difference = st->commit.difference,
             .on = is_written};
 
-    if (shuffle_commit_is_running(st)) {
-        st->commit.is_answered = true;
+    if (shuffle_cut_is_running(&st->commit.cut)) {
+        st->commit.cut.phase =
+                is_written ? SHUFFLE_PHASE_WRITTEN : SHUFFLE_PHASE_FAILED;
         st->commit.reported_ms =
                 is_written ? st->commit.reported_ms : st->now_ms;
         shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
@@ -170,41 +154,22 @@ bool shuffle_commit_needs_mark(const struct shuffle_outstream *out)
     return !out->is_leaving || out->routed_records > out->committed_records;
 }
 
-/* A source that does not run yet has sent nothing, but some of its streams may be open. */
-static void mark_source(
-        struct shuffle_streams *st, struct shuffle_source *source)
+/* Adds the marks of our sources. Streams that open later have sent nothing before the cut. */
+static void count_sources(struct shuffle_streams *st)
 {
-    const struct shuffle_source_id id = {
-            st->options.id, st->options.generation, source->number};
+    for (const struct shuffle_source *s =
+                    shuffle_source_from(st->sources, true);
+            s != NULL; s = shuffle_source_from(s->next, true)) {
+        const struct shuffle_source_id id = {
+                st->options.id, st->options.generation, s->number};
 
-    source->cut_records = shuffle_route_cut(source);
-    source->is_cut_final =
-            source->is_drained && source->cut_records == source->read_records;
-    for (size_t i = 0; i < source->streams_count; i++) {
-        struct shuffle_outstream *out = source->streams[i];
+        for (size_t i = 0; i < s->streams_count; i++) {
+            const struct shuffle_outstream *out = s->streams[i];
 
-        if (out->was_open && out->state != SHUFFLE_OUT_DONE &&
-                shuffle_commit_needs_mark(out)) {
-            out->has_cut_mark = true;
-            st->commit.difference += weight(&id, &out->sink, out->cut_next);
-            shuffle_outstream_mark_cut(st, out);
+            if (out->has_cut_mark) {
+                st->commit.difference += weight(&id, &out->sink, out->cut_next);
+            }
         }
-    }
-    if (shuffle_source_is_established(source)) {
-        shuffle_notify_mark(st, source->client,
-                shuffle_cut_mark(st, true, source->cut_records),
-                &source->outcomes);
-    }
-}
-
-/* While its stage moves, what a source reads behind the cut waits for the placement. */
-static void hold(struct shuffle_streams *st, struct shuffle_source *source)
-{
-    if (source->state == SHUFFLE_SOURCE_RUNNING &&
-            shuffle_commit_is_moving(st, source->stage)) {
-        source->spill_held = source->spill_used;
-        source->is_held = true;
-        shuffle_route_resume(st, source);
     }
 }
 
@@ -223,8 +188,8 @@ static void set_members(
 void shuffle_streams_commit_members(struct shuffle_streams *st, uint64_t now_ms,
         const uint64_t *members, size_t count)
 {
-    st->now_ms = now_ms;
-    if (st->commit.cut == 0) {
+    shuffle_streams_begin(st, now_ms);
+    if (st->commit.cut.phase == SHUFFLE_PHASE_NONE) {
         set_members(&st->commit, members, count);
     }
 }
@@ -234,78 +199,59 @@ static void copy_order(
 {
     struct shuffle_commit *commit = &st->commit;
 
-    commit->cut = order->checkpoint;
-    commit->epoch = order->epoch;
+    commit->cut.phase = SHUFFLE_PHASE_WRITING;
+    commit->cut.checkpoint = order->checkpoint;
+    commit->cut.epoch = order->epoch;
     commit->begun_ms = st->now_ms;
     commit->wait_ms = order->wait_ms != 0 ? order->wait_ms
                                           : shuffle_commit_wait_max_ms(st);
     commit->is_split = order->wait_ms != 0;
     commit->difference = 0;
-    commit->is_answered = false;
-    shuffle_waits_set(&commit->without, order->without, order->without_count);
+    shuffle_waits_set(
+            &commit->cut.without, order->without, order->without_count);
     shuffle_waits_set_names(
-            &commit->moving, order->moving, order->moving_count);
+            &commit->cut.moving, order->moving, order->moving_count);
     set_members(commit, order->members, order->members_count);
 }
 
 void shuffle_streams_commit(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_commit_order *order)
 {
-    assert(order->checkpoint != 0 && st->commit.cut == 0);
-    st->now_ms = now_ms;
+    assert(order->checkpoint != 0);
+    assert(st->commit.cut.phase == SHUFFLE_PHASE_NONE);
+    shuffle_streams_begin(st, now_ms);
+    if (order->wait_ms == 0) {
+        shuffle_named_fail(st); /* the leader, or a member, has version 0.2 */
+    }
     copy_order(st, order);
     shuffle_blocked_find(st);
     if (shuffle_blocked_fails_cut(st)) {
         answer(st, false);
         return;
     }
-    for (struct shuffle_source *s = shuffle_source_from(st->sources, true);
-            s != NULL; s = shuffle_source_from(s->next, true)) {
-        if (s->leaves_ms == 0 && shuffle_commit_is_cut(st, s->stage)) {
-            mark_source(st, s);
-            hold(st, s);
-        }
-    }
-    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, true);
-            sink != NULL; sink = shuffle_sink_from(sink->next, true)) {
-        if (!sink->is_end_sent && shuffle_commit_is_cut(st, sink->stage)) {
-            sink->cut = SHUFFLE_SINK_CUT_PENDING;
-        }
-    }
+    shuffle_cut_mark_sources(st, &st->commit.cut);
+    count_sources(st);
+    shuffle_named_count(st);
+    shuffle_cut_begin_writing(st, &st->commit.cut);
     shuffle_streams_arm(st, late_ms(st));
-    st->is_unsettled = true;
+    shuffle_streams_unsettle(st);
 }
 
 /* ---- at the sinks ---- */
 
-static bool has_ended(const struct shuffle_commit *commit, uint64_t cut)
-{
-    for (size_t i = 0; i < SHUFFLE_COMMIT_ENDED_MAX; i++) {
-        if (commit->ended[i] == cut) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* A mark replaces that of an earlier cut, which was given up. */
 void shuffle_commit_marked(struct shuffle_streams *st,
         struct shuffle_instream *in, const struct shuffle_wire_mark *mark)
 {
-    if (has_ended(&st->commit, mark->checkpoint) ||
-            in->cut == mark->checkpoint || mark->next < in->received_records) {
+    if (shuffle_cut_find_finished(&st->commit.cut, mark->checkpoint) != NULL ||
+            mark->epoch <= in->sink->epoch ||
+            in->mark.checkpoint == mark->checkpoint ||
+            mark->next < in->received_records) {
         return; /* late, repeated, or behind what it should stop: the cut fails */
-    }
-    while (in->marks.count > 0) {
-        shuffle_marks_remove(&in->marks, in->marks.items[0].checkpoint);
     }
     if (mark->header.size > 0) {
         shuffle_sink_take_header(st, in->sink, mark->header);
     }
-    in->cut = mark->checkpoint;
-    in->cut_next = mark->next;
-    in->is_cut_final = (mark->flags & SHUFFLE_FLAG_DRAIN) != 0;
-    shuffle_marks_push(&in->marks, mark->checkpoint, mark->next);
+    shuffle_cut_park(in, mark);
 }
 
 bool shuffle_commit_count_sink(
@@ -313,14 +259,14 @@ bool shuffle_commit_count_sink(
 {
     const struct shuffle_sink_id id = shuffle_sink_id(st, sink);
 
-    if (!shuffle_commit_is_running(st)) {
+    if (!shuffle_cut_is_running(&st->commit.cut)) {
         return false;
     }
     sink->cut_records = sink->delivered_records;
     for (const struct shuffle_instream *in = sink->streams; in != NULL;
             in = in->next) {
-        if (in->cut == st->commit.cut) {
-            st->commit.difference -= weight(&in->source, &id, in->cut_next);
+        if (in->mark.checkpoint == st->commit.cut.checkpoint) {
+            st->commit.difference -= weight(&in->source, &id, in->mark.next);
         }
     }
     shuffle_pace_marked(st, sink);
@@ -330,7 +276,8 @@ bool shuffle_commit_count_sink(
 void shuffle_commit_sink_left(
         struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    if (sink->cut != SHUFFLE_SINK_CUT_NONE && shuffle_commit_is_running(st)) {
+    if (sink->cut != SHUFFLE_SINK_CUT_NONE &&
+            shuffle_cut_is_running(&st->commit.cut)) {
         shuffle_blocked_add(st, sink->stage,
                 "waits for a sink that replaces the one of node %" PRIu64,
                 st->options.id);
@@ -341,6 +288,63 @@ void shuffle_commit_sink_left(
 bool shuffle_commit_is_clean(const struct shuffle_sink *sink)
 {
     return sink->committed_records == sink->delivered_records;
+}
+
+/* ---- lost sources ---- */
+
+/* The sink has counted the stream's last records, so the cut may still include them. */
+static bool is_counted(
+        const struct shuffle_streams *st, const struct shuffle_instream *in)
+{
+    return shuffle_cut_is_undecided(&st->commit.cut) &&
+           in->mark.checkpoint == st->commit.cut.checkpoint &&
+           in->sink->cut != SHUFFLE_SINK_CUT_PENDING &&
+           in->delivered_records >= in->mark.next;
+}
+
+void shuffle_commit_source_lost(
+        struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    if (!is_counted(st, in)) {
+        shuffle_cut_remove_mark(in);
+    }
+    shuffle_window_drop(in);
+    st->commit.has_lost_source = true;
+    shuffle_streams_unsettle(st);
+}
+
+bool shuffle_commit_is_source_settled(const struct shuffle_instream *in)
+{
+    return in->mark.checkpoint == 0 &&
+           in->delivered_records == in->committed_records;
+}
+
+static bool must_go_back(const struct shuffle_sink *sink)
+{
+    const struct shuffle_instream *in = sink->streams;
+
+    while (in != NULL &&
+            (in->state != SHUFFLE_IN_LOST || in->mark.checkpoint != 0 ||
+                    shuffle_commit_is_source_settled(in))) {
+        in = in->next;
+    }
+    return in != NULL;
+}
+
+static void go_back(struct shuffle_streams *st)
+{
+    struct shuffle_sink *next;
+
+    if (!st->commit.has_lost_source) {
+        return;
+    }
+    st->commit.has_lost_source = false;
+    for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = next) {
+        next = sink->next;
+        if (sink->commits && must_go_back(sink)) {
+            shuffle_sink_go_back(st, sink);
+        }
+    }
 }
 
 /* ---- lost sinks ---- */
@@ -362,7 +366,7 @@ bool shuffle_commit_lose(
         shuffle_outstream_unlink(st, out);
         out->state = SHUFFLE_OUT_LOST;
         st->commit.repeat_ms = 0;
-        st->is_unsettled = true;
+        shuffle_streams_unsettle(st);
     }
     return true;
 }
@@ -416,6 +420,21 @@ static void move_source(struct shuffle_streams *st,
     }
 }
 
+/* A mark may belong to a cut of which this node gets neither Prepare nor outcome. Usually the
+ * next mark replaces it. But after a new placement the stage is not cut before the records of
+ * lost sinks have been sent again, and these would wait behind the mark. */
+static void remove_decided_marks(
+        struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    for (struct shuffle_instream *in = sink->streams; in != NULL;
+            in = in->next) {
+        if (in->mark.checkpoint != 0 && in->mark.epoch <= sink->epoch &&
+                !shuffle_cut_is_current(&st->commit.cut, in->mark.checkpoint)) {
+            shuffle_cut_remove_mark(in);
+        }
+    }
+}
+
 /* A sink that is left out gives its records up, unless its node is leaving: then all of
  * them are committed. */
 static void move_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
@@ -426,6 +445,7 @@ static void move_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
     if (is_placed) {
         shuffle_sink_place(
                 sink, sinks, shuffle_placement_id(st->options.vnodes, sinks));
+        remove_decided_marks(st, sink);
     } else if (sink->packed != NULL && st->drain_at_ms != 0 &&
                shuffle_commit_is_clean(sink)) {
         sink->is_removed = true;
@@ -483,8 +503,6 @@ static void end_source(struct shuffle_streams *st,
         } else if (is_over && !out->is_leaving) {
             withdraw(st, out);
         }
-        out->has_cut_mark = false;
-        out->is_cut_mark_sent = false;
         if (out->is_done && !shuffle_commit_needs_mark(out)) {
             shuffle_outstream_finish(st, out);
         }
@@ -493,19 +511,8 @@ static void end_source(struct shuffle_streams *st,
     if (shuffle_notify_outcome(
                 st, source->client, &source->outcomes, outcome, false) &&
             is_committed && source->is_cut_final) {
-        shuffle_source_leave(st, source);
+        shuffle_source_committed(st, source);
     }
-}
-
-static void end_stream(struct shuffle_instream *in, bool is_committed)
-{
-    if (is_committed && in->is_cut_final && in->state == SHUFFLE_IN_OPEN) {
-        in->has_end = true;
-        in->end_next = in->cut_next;
-        shuffle_instream_settle(in);
-    }
-    shuffle_marks_remove(&in->marks, in->cut);
-    in->cut = 0;
 }
 
 static void end_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
@@ -518,11 +525,16 @@ static void end_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
     }
     for (struct shuffle_instream *in = sink->streams; in != NULL;
             in = in->next) {
-        if (in->cut == outcome->checkpoint) {
-            end_stream(in, is_committed);
+        if (!is_committed || in->mark.checkpoint != outcome->checkpoint) {
+            continue;
+        }
+        in->committed_records = in->mark.next;
+        if (in->mark.is_final && in->state == SHUFFLE_IN_OPEN) {
+            in->has_end = true;
+            in->end_next = in->mark.next;
+            shuffle_instream_settle(in);
         }
     }
-    sink->cut = SHUFFLE_SINK_CUT_NONE;
     (void)shuffle_notify_outcome(
             st, sink->client, &sink->outcomes, outcome, false);
 }
@@ -532,32 +544,33 @@ static void end_cut(
 {
     const struct shuffle_wire_outcome wire = {outcome->checkpoint,
             outcome->epoch, (uint8_t)outcome->code, bytes_text("")};
+    struct shuffle_cut *cut = &st->commit.cut;
     struct shuffle_source *next;
 
-    assert(outcome->checkpoint == st->commit.cut);
+    assert(outcome->checkpoint == cut->checkpoint);
     for (struct shuffle_source *s = shuffle_source_from(st->sources, true);
             s != NULL; s = next) {
         next = shuffle_source_from(s->next, true);
-        if (shuffle_commit_is_cut(st, s->stage)) {
+        if (shuffle_cut_includes(cut, s->stage)) {
             end_source(st, s, &wire);
         }
     }
     for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, true);
             sink != NULL; sink = shuffle_sink_from(sink->next, true)) {
-        if (shuffle_commit_is_cut(st, sink->stage)) {
+        if (shuffle_cut_includes(cut, sink->stage)) {
             end_sink(st, sink, &wire);
         }
     }
-    st->commit.ended[st->commit.ended_count++ % SHUFFLE_COMMIT_ENDED_MAX] =
-            st->commit.cut;
-    st->commit.cut = 0;
+    shuffle_cut_end(st, cut, outcome->code == SHUFFLE_OUTCOME_COMMITTED);
+    st->commit.has_lost_source =
+            true; /* what waited for the outcome is settled now */
 }
 
 void shuffle_streams_commit_outcome(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_cut_outcome *outcome)
 {
-    st->now_ms = now_ms;
-    if (outcome->places_count > 0 || st->commit.without.count == 0) {
+    shuffle_streams_begin(st, now_ms);
+    if (outcome->places_count > 0 || st->commit.cut.without.count == 0) {
         st->commit.repeat_ms = 0; /* else it may have left out what waits */
     }
     if (outcome->checkpoint != 0) {
@@ -570,11 +583,7 @@ void shuffle_streams_commit_outcome(struct shuffle_streams *st, uint64_t now_ms,
     for (size_t i = 0; i < outcome->places_count; i++) {
         place(st, &outcome->places[i]);
     }
-    for (struct shuffle_source *s = shuffle_source_from(st->sources, true);
-            s != NULL; s = shuffle_source_from(s->next, true)) {
-        s->is_held = false;
-    }
-    st->is_unsettled = true;
+    shuffle_cut_release_sources(st, &st->commit.cut);
 }
 
 static bool is_spared(struct bytes stage, const struct shuffle_wait *spared,
@@ -594,11 +603,11 @@ void shuffle_streams_commit_missed(struct shuffle_streams *st, uint64_t now_ms,
     struct shuffle_source *next_source;
     struct shuffle_sink *next;
 
-    st->now_ms = now_ms;
-    for (struct shuffle_source *s = st->sources; s != NULL; s = next_source) {
-        next_source = s->next;
-        if (s->commits && shuffle_source_is_established(s) &&
-                s->leaves_ms == 0 &&
+    shuffle_streams_begin(st, now_ms);
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, true);
+            s != NULL; s = next_source) {
+        next_source = shuffle_source_from(s->next, true);
+        if (shuffle_source_is_established(s) && s->leaves_ms == 0 &&
                 !is_spared(bytes_text(s->stage->name), spared, spared_count)) {
             shuffle_source_fail(
                     st, s, "other nodes have committed an epoch without it");
@@ -622,7 +631,7 @@ void shuffle_streams_commit_waiting(struct shuffle_streams *st, uint64_t now_ms,
     if (!shuffle_waits_equal(&st->commit.waiting, waiting)) {
         shuffle_waits_set(&st->commit.waiting, waiting->items, waiting->count);
         st->has_facts = true;
-        st->is_unsettled = true;
+        shuffle_streams_unsettle(st);
     }
 }
 
@@ -717,16 +726,18 @@ static enum need most(enum need a, enum need b)
     return a > b ? a : b;
 }
 
-static enum need find_need(const struct shuffle_streams *st)
+/* A program that needs an epoch stays due. */
+static enum need find_need(struct shuffle_streams *st)
 {
     enum need need = NONE;
 
-    for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
-        need = most(need, need_of_source(st, s));
-    }
-    for (const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, true);
-            sink != NULL; sink = shuffle_sink_from(sink->next, true)) {
-        need = most(need, need_of_sink(st, sink));
+    for (const struct shuffle_program *p = shuffle_programs_due(st); p != NULL;
+            p = p->next_due) {
+        if (p->source != NULL) {
+            need = most(need, need_of_source(st, p->source));
+        } else if (p->sink->commits) {
+            need = most(need, need_of_sink(st, p->sink));
+        }
     }
     return need;
 }
@@ -748,14 +759,14 @@ static void want(struct shuffle_streams *st, struct bytes stage,
     shuffle_actions_push(&st->actions, &action, writer_bytes(&w));
 }
 
-static bool has_lost_sink(const struct shuffle_streams *st)
+static bool has_lost_sink(struct shuffle_streams *st)
 {
-    const struct shuffle_source *s = st->sources;
+    const struct shuffle_program *p = shuffle_programs_due(st);
 
-    while (s != NULL && find_lost(s) == NULL) {
-        s = s->next;
+    while (p != NULL && (p->source == NULL || find_lost(p->source) == NULL)) {
+        p = p->next_due;
     }
-    return s != NULL;
+    return p != NULL;
 }
 
 static void report_lost(struct shuffle_streams *st)
@@ -816,11 +827,12 @@ static void wait_for_sinks(struct shuffle_streams *st)
 
 void shuffle_commit_flush(struct shuffle_streams *st)
 {
+    go_back(st);
     shuffle_pace_flush(st);
     shuffle_blocked_flush(st);
-    if (!shuffle_commit_is_running(st)) {
+    if (!shuffle_cut_is_running(&st->commit.cut)) {
         ask(st);
-    } else if (shuffle_cut_is_written(st, true)) {
+    } else if (shuffle_cut_is_written(st, &st->commit.cut)) {
         answer(st, true);
     } else {
         wait_for_sinks(st);
@@ -829,10 +841,12 @@ void shuffle_commit_flush(struct shuffle_streams *st)
 
 void shuffle_commit_check(const struct shuffle_streams *st)
 {
+    bool is_cut = st->commit.cut.phase != SHUFFLE_PHASE_NONE;
+
     for (const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, true);
             sink != NULL; sink = shuffle_sink_from(sink->next, true)) {
         assert(sink->committed_records <= sink->delivered_records);
-        assert(sink->cut == SHUFFLE_SINK_CUT_NONE || st->commit.cut != 0);
+        assert(sink->cut == SHUFFLE_SINK_CUT_NONE || is_cut);
     }
     for (struct shuffle_source *s = shuffle_source_from(st->sources, true);
             s != NULL; s = shuffle_source_from(s->next, true)) {
@@ -840,7 +854,7 @@ void shuffle_commit_check(const struct shuffle_streams *st)
             const struct shuffle_outstream *out = s->streams[i];
 
             assert(out->committed_records <= out->routed_records);
-            assert(!out->has_cut_mark || st->commit.cut != 0);
+            assert(!out->has_cut_mark || is_cut);
         }
     }
 }

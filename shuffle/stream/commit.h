@@ -18,6 +18,10 @@
  * committed, and reports the loss until the stage is placed on other sinks. Then it sends
  * them there, before anything newer.
  *
+ * Lost sources. Only the beginning of a source is ever committed: what was before a cut. When
+ * its node is lost, each sink that has more of it is left out. Its program drops what is not
+ * committed and attaches again, and the other sources send their part once more.
+ *
  * The end. A source has ended when the last of its records is committed. Its last mark
  * says so to the sinks.
  *
@@ -27,21 +31,13 @@
  * cut are sent whatever they take. */
 #pragma once
 
-#include "shuffle/state/cut.h"
-#include "shuffle/state/waits.h"
-#include "shuffle/wire/wire.h"
+#include "shuffle/state/names.h"
+#include "shuffle/stream/cuts.h"
 
 enum {
     SHUFFLE_COMMIT_MS = 1000, /* between epochs while records flow */
-    SHUFFLE_COMMIT_ENDED_MAX = 8, /* cuts that are remembered */
+    SHUFFLE_COMMIT_SINKS_MAX = 256, /* of one node: an epoch lists all stages */
 };
-
-struct shuffle_instream;
-struct shuffle_outstream;
-struct shuffle_sink;
-struct shuffle_source;
-struct shuffle_stage;
-struct shuffle_streams;
 
 /* Placement in force of a committing stage. */
 struct shuffle_commit_place {
@@ -52,19 +48,13 @@ struct shuffle_commit_place {
 
 struct shuffle_commit {
     bool is_possible; /* this node takes part in commits */
-    uint64_t cut; /* the running one; 0 = none */
-    uint64_t epoch;
+    struct shuffle_cut cut;
     uint64_t begun_ms;
     uint64_t wait_ms; /* for sinks to write their part */
     uint64_t difference; /* of its marks, sent minus received */
-    bool is_answered;
     bool is_split; /* the leader leaves out blocked stages */
-    struct shuffle_waits without; /* stages that are not cut */
-    struct shuffle_waits moving; /* stages that get another placement */
     uint64_t *members; /* of the latest cut */
     size_t members_count;
-    uint64_t ended[SHUFFLE_COMMIT_ENDED_MAX]; /* a ring */
-    size_t ended_count;
     struct shuffle_commit_place *places;
     uint64_t wanted_ms; /* when an epoch was asked for last */
     uint64_t repeat_ms; /* between urgent requests; 0 = none was sent */
@@ -73,6 +63,9 @@ struct shuffle_commit {
     uint64_t checked_ms; /* when these were found last */
     uint64_t reported_ms;
     struct shuffle_waits waiting; /* stages that get no epochs, for programs */
+    struct shuffle_names
+            names; /* of sources, with their records before the cut */
+    bool has_lost_source; /* a sink may have records of it that it must drop */
 };
 
 /* What a cut asks of the streams. Everything is copied. */
@@ -122,18 +115,9 @@ void shuffle_streams_commit_waiting(struct shuffle_streams *st, uint64_t now_ms,
 const struct shuffle_wire_sinks *shuffle_commit_placement(
         const struct shuffle_streams *st, struct bytes stage);
 
-/* True while a cut is neither written nor given up; and if it includes the stage. */
-bool shuffle_commit_is_running(const struct shuffle_streams *st);
-bool shuffle_commit_is_cut(
-        const struct shuffle_streams *st, const struct shuffle_stage *stage);
-
 /* The longest time that a sink has for its part of a cut: a little less than
  * `align_timeout`. */
 uint64_t shuffle_commit_wait_max_ms(const struct shuffle_streams *st);
-
-/* True if the running cut gives the stage another placement. */
-bool shuffle_commit_is_moving(
-        const struct shuffle_streams *st, const struct shuffle_stage *stage);
 
 /* Writes why the stage gets no epochs now, and returns `text`; NULL if it gets them. */
 const char *shuffle_commit_why_waiting(const struct shuffle_streams *st,
@@ -147,6 +131,14 @@ bool shuffle_commit_needs_mark(const struct shuffle_outstream *out);
  * another sink. */
 bool shuffle_commit_lose(
         struct shuffle_streams *st, struct shuffle_outstream *out);
+
+/* The stream's source is lost. */
+void shuffle_commit_source_lost(
+        struct shuffle_streams *st, struct shuffle_instream *in);
+
+/* False: the next outcome decides whether the sink keeps what it has of a lost source, or it
+ * has to drop that. */
+bool shuffle_commit_is_source_settled(const struct shuffle_instream *in);
 
 /* MARK of a cut from a source. */
 void shuffle_commit_marked(struct shuffle_streams *st,

@@ -109,7 +109,8 @@ struct shuffle_instream *shuffle_instream_new(struct shuffle_streams *st,
         return NULL;
     }
     in = calloc(1, sizeof(*in));
-    if (in == NULL || !shuffle_window_open(st, in, sink->commits)) {
+    if (in == NULL || !shuffle_window_open(
+                              st, in, sink->commits || sink->streams == NULL)) {
         free(in);
         return NULL;
     }
@@ -118,16 +119,16 @@ struct shuffle_instream *shuffle_instream_new(struct shuffle_streams *st,
     in->format = open->format;
     in->credit_limit = in->window_bytes;
     in->expires_ms = UINT64_MAX;
-    shuffle_marks_init(&in->marks);
+    in->park_at = UINT64_MAX;
     memcpy(in->stage, open->stage.data, open->stage.size);
     in->next_of_source = shuffle_instream_of_source(st, &in->source);
     st->source_buckets[source_bucket(&in->source)] = in;
     st->instreams_count++;
     shuffle_sink_add(st, sink, in);
-    if (sink->commits && in->format != SHUFFLE_FORMAT_HASHED) {
+    if (in->format != SHUFFLE_FORMAT_HASHED) {
         shuffle_sink_take_header(st, sink, bytes_of(NULL, 0));
     }
-    shuffle_cut_stream_begins(st, in);
+    shuffle_barriers_stream_begins(st, in);
     return in;
 }
 
@@ -140,7 +141,9 @@ void shuffle_instream_settle(struct shuffle_instream *in)
             in->received_records == in->end_next) {
         in->state = SHUFFLE_IN_DRAINED;
         in->expires_ms = UINT64_MAX;
-        in->sink->ended++;
+        if (!in->sink->counts_names || !shuffle_source_has_name(&in->source)) {
+            in->sink->ended++;
+        }
     }
 }
 
@@ -183,7 +186,7 @@ void shuffle_instream_block(struct shuffle_streams *st,
             .records = block_bytes(block)};
     bool is_fine;
 
-    if (in->format != in->sink->format || block->owners > 1) {
+    if (in->format != shuffle_window_format(in) || block->owners > 1) {
         is_fine = shuffle_instream_data(st, in, &data);
         assert(is_fine);
         (void)is_fine;
@@ -200,6 +203,21 @@ void shuffle_instream_block(struct shuffle_streams *st,
     shuffle_instream_settle(in);
 }
 
+bool shuffle_instream_need(struct shuffle_streams *st,
+        struct shuffle_instream *in, const struct shuffle_wire_need *need)
+{
+    if (in->state != SHUFFLE_IN_OPEN || need->limit < in->received_bytes ||
+            need->limit - in->received_bytes >
+                    in->window_bytes +
+                            shuffle_window_record_max(st, in->sink)) {
+        return false;
+    }
+    in->needed_limit = need->limit;
+    shuffle_sink_serve(in);
+    shuffle_window_extend(st, in);
+    return true;
+}
+
 /* ---- acks and credit ---- */
 
 void shuffle_instream_report(struct shuffle_streams *st,
@@ -208,7 +226,8 @@ void shuffle_instream_report(struct shuffle_streams *st,
     const struct shuffle_wire_grant grant = {.stream = in->number,
             .taken = in->acked_records,
             .limit = in->credit_limit,
-            .is_paused = in->sink != NULL && shuffle_pace_pauses(in->sink)};
+            .is_paused = in->sink != NULL && shuffle_pace_pauses(in->sink),
+            .record_max = shuffle_window_record_max(st, in->sink)};
 
     shuffle_send(st, link, SHUFFLE_TAG_GRANT, &grant);
 }
@@ -234,6 +253,9 @@ void shuffle_instream_acked(struct shuffle_streams *st,
     assert(in->acked_records <= in->received_records);
     assert(in->acked_bytes <= in->received_bytes);
     in->is_grant_due = true;
+    if (in->extra_bytes > 0) {
+        shuffle_window_shrink(st, in);
+    }
     shuffle_sink_serve(in);
     if (in->link != 0 &&
             in->acked_bytes + in->window_bytes - in->credit_limit >=
@@ -247,12 +269,15 @@ void shuffle_instream_acked(struct shuffle_streams *st,
 static bool may_wait(const struct shuffle_instream *in)
 {
     return in->got_data && !in->is_grant_delayed &&
-           in->credit_limit - in->received_bytes >= SHUFFLE_RECORD_MAX;
+           in->credit_limit - in->received_bytes >= SHUFFLE_RECORD_COMMON_MAX;
 }
 
 void shuffle_instream_flush(
         struct shuffle_streams *st, struct shuffle_instream *in)
 {
+    if (in->needed_limit != 0) {
+        shuffle_window_extend(st, in);
+    }
     if (in->is_grant_due && in->link != 0 && !may_wait(in)) {
         grant(st, in);
     }
@@ -272,14 +297,14 @@ bool shuffle_instream_mark(struct shuffle_streams *st,
         return in->sink->commits;
     }
     if ((mark->flags & SHUFFLE_FLAG_DRAIN) == 0) {
-        shuffle_cut_stream_marked(st, in, mark);
+        shuffle_barriers_marked(st, in, mark);
         return true;
     }
     if (mark->next < in->received_records ||
             (in->has_end && mark->next != in->end_next)) {
         return false;
     }
-    if (!shuffle_cut_stream_ends(st, in, mark->next)) {
+    if (!shuffle_barriers_stream_ends(st, in, mark->next)) {
         return true;
     }
     in->has_end = true;
@@ -302,11 +327,13 @@ void shuffle_instream_fail(struct shuffle_streams *st,
 void shuffle_instream_lose(
         struct shuffle_streams *st, struct shuffle_instream *in)
 {
-    if (in->state == SHUFFLE_IN_OPEN) {
+    if (in->state == SHUFFLE_IN_OPEN && !shuffle_source_has_name(&in->source)) {
         in->sink->ended++;
     }
-    if (in->state != SHUFFLE_IN_LOST) {
-        shuffle_cut_stream_lost(st, in);
+    if (in->sink->commits) {
+        shuffle_commit_source_lost(st, in);
+    } else if (in->state != SHUFFLE_IN_LOST) {
+        shuffle_barriers_stream_lost(st, in);
     }
     unbind(st, in);
     in->state = SHUFFLE_IN_LOST;
@@ -386,7 +413,7 @@ static uint64_t remember_until(const struct shuffle_streams *st)
 static void detach(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     unbind(st, in);
-    shuffle_window_release(in);
+    shuffle_window_release(st, in);
     shuffle_sink_remove(in->sink, in);
     st->instreams_count--;
 }
@@ -463,9 +490,10 @@ void shuffle_instream_check(const struct shuffle_instream *in)
     assert(bytes == in->waiting_bytes);
     assert(in->acked_records <= in->delivered_records);
     assert(in->delivered_records + records == in->received_records);
-    assert(in->delivered_records <= in->marks.park_at);
+    assert(in->delivered_records <= in->park_at);
     assert(in->received_bytes <= in->credit_limit);
-    assert(in->credit_limit <= in->acked_bytes + in->window_bytes);
+    assert(in->credit_limit <=
+            in->acked_bytes + in->window_bytes + in->extra_bytes);
     assert(in->reserved_bytes >= 2 * in->window_bytes);
     assert(!in->has_end || in->received_records <= in->end_next);
     assert(in->state != SHUFFLE_IN_DRAINED ||

@@ -41,17 +41,17 @@ struct shuffle_instream {
     char stage[SHUFFLE_STAGE_MAX + 1];
     uint64_t placement_id; /* from the latest OPEN */
     uint8_t format;
+    bool may_lack_keys; /* an earlier release may have removed the hashes */
     bool has_end; /* MARK DRAIN has arrived */
     bool got_data; /* in this turn */
     bool is_grant_due;
     bool is_grant_delayed; /* by one turn already */
     uint64_t end_next; /* records before the end */
-    struct shuffle_marks marks; /* of cuts */
+    struct shuffle_mark mark; /* of the latest cut */
+    uint64_t park_at; /* records from there on wait; UINT64_MAX: none do */
 
     /* At a committing sink. */
-    uint64_t cut; /* of the latest mark; 0 = none */
-    uint64_t cut_next; /* records before it */
-    bool is_cut_final; /* no others will follow */
+    uint64_t committed_records;
     bool is_end_marked; /* it had ended when the sink got its latest own mark */
     bool is_shown; /* the client has handled the outcome of its last records */
 
@@ -64,8 +64,14 @@ struct shuffle_instream {
     size_t window_bytes;
     struct budget *budget; /* the shared one, or `commit_budget` */
     size_t reserved_bytes; /* of it */
+    uint64_t needed_limit; /* that the source waits for; 0 = none */
+    size_t extra_bytes; /* reserved beyond the window, for a large record */
+    struct budget *extra_budget; /* the shared one, or `record_budget` */
 
     struct block_list waiting; /* for the local sink's credit */
+    uint64_t
+            keyed_at; /* records from there on wait with keys; UINT64_MAX: none do */
+    bool is_tail_full; /* no more records are added to the last block */
     uint64_t waiting_bytes;
     uint64_t expires_ms; /* without a link, or remembered; UINT64_MAX = never */
     enum shuffle_fail_code fail_code; /* LOST, FAILED: sent to the source */
@@ -104,6 +110,10 @@ bool shuffle_instream_data(struct shuffle_streams *st,
  * part of the window. */
 void shuffle_instream_block(struct shuffle_streams *st,
         struct shuffle_instream *in, struct block *block);
+
+/* NEED. False: for a record that the sink does not take. */
+bool shuffle_instream_need(struct shuffle_streams *st,
+        struct shuffle_instream *in, const struct shuffle_wire_need *need);
 
 /* To DRAINED, if all records before the end have arrived. */
 void shuffle_instream_settle(struct shuffle_instream *in);

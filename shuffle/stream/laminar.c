@@ -106,6 +106,9 @@ bool shuffle_streams_laminar(struct shuffle_streams *st, uint64_t now_ms,
     struct writer w = writer_of(head, sizeof(head));
 
     st->now_ms = now_ms;
+    if (l->stage.sink != NULL) {
+        shuffle_program_make_due(st, &l->stage.sink->program);
+    }
     if (block == NULL) {
         l->is_out_of_memory = true;
         set_paused(st, l, true);
@@ -148,7 +151,7 @@ static void fail_source(struct shuffle_streams *st,
         struct shuffle_laminar_source *source, enum shuffle_fail_code code,
         const char *text)
 {
-    shuffle_cut_fail(st, 0, "a source of laminar has failed: %s", text);
+    shuffle_barriers_fail(st, 0, "a source of laminar has failed: %s", text);
     shuffle_notify_fail(st, source->client, source->sent_records, code, text);
     shuffle_notify_close(st, source->client);
     remove_source(&st->laminar, source);
@@ -317,7 +320,8 @@ void shuffle_streams_laminar_lost(struct shuffle_streams *st, uint64_t now_ms,
         uint64_t peer, const struct shuffle_laminar_loss *loss,
         const char *text)
 {
-    const struct shuffle_cut_peer *listed = shuffle_cut_peer(st, peer);
+    const struct shuffle_barriers_peer *listed =
+            shuffle_barriers_peer(st, peer);
     struct shuffle_laminar *l = &st->laminar;
     size_t i = 0;
 
@@ -330,7 +334,7 @@ void shuffle_streams_laminar_lost(struct shuffle_streams *st, uint64_t now_ms,
         }
     }
     if (listed != NULL && !listed->speaks_weft) {
-        shuffle_cut_link_down(st, peer);
+        shuffle_barriers_link_down(st, peer);
     }
 }
 
@@ -531,7 +535,8 @@ void shuffle_laminar_client_gone(struct shuffle_streams *st, uint32_t client)
     struct shuffle_laminar_source *source = shuffle_laminar_find(l, client);
 
     if (source != NULL) {
-        shuffle_cut_fail(st, 0, "a source of laminar on this node has left");
+        shuffle_barriers_fail(
+                st, 0, "a source of laminar on this node has left");
         remove_source(l, source);
     }
 }

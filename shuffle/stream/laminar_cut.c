@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-#include "shuffle/stream/cuts.h"
+#include "shuffle/stream/barriers.h"
 #include "shuffle/stream/send.h"
 #include "shuffle/stream/streams.h"
 
@@ -109,14 +109,14 @@ static bool has_barrier_of(
  * is aligned. */
 void shuffle_laminar_link_down(struct shuffle_streams *st, uint32_t link)
 {
+    const struct shuffle_cut *cut = &st->barriers.cut;
     struct shuffle_laminar *l = &st->laminar;
     struct shuffle_laminar_link *gone = find_link(l, link);
 
     if (gone == NULL) {
         return;
     }
-    if (shuffle_cut_is_announced(st) &&
-            has_barrier_of(gone, &st->cuts.current)) {
+    if (cut->phase != SHUFFLE_PHASE_NONE && has_barrier_of(gone, cut)) {
         gone->link = 0;
         gone->has_data = false;
         return;
@@ -133,15 +133,14 @@ void shuffle_laminar_link_down(struct shuffle_streams *st, uint32_t link)
 static bool is_finished(const struct shuffle_streams *st,
         const struct shuffle_wire_barrier *barrier)
 {
-    const struct shuffle_cuts *cuts = &st->cuts;
+    const struct shuffle_cut *cut = &st->barriers.cut;
 
-    for (size_t i = 0; i < SHUFFLE_CUT_FINISHED_MAX && i < cuts->finished_count;
+    for (size_t i = 0; i < SHUFFLE_CUT_FINISHED_MAX && i < cut->finished_count;
             i++) {
-        const struct shuffle_cut_finished *cut = &cuts->finished[i];
+        const struct shuffle_cut_finished *f = &cut->finished[i];
 
-        if (cut->announced == barrier->checkpoint &&
-                cut->epoch == barrier->epoch &&
-                (cut->is_committed || cut->checkpoint == cut->announced)) {
+        if (f->announced == barrier->checkpoint && f->epoch == barrier->epoch &&
+                (f->is_committed || f->checkpoint == f->announced)) {
             return true;
         }
     }
@@ -151,8 +150,8 @@ static bool is_finished(const struct shuffle_streams *st,
 void shuffle_laminar_barrier(struct shuffle_streams *st, uint32_t link,
         uint64_t peer, const struct shuffle_wire_barrier *barrier)
 {
-    const struct shuffle_cut *cut = &st->cuts.current;
-    bool is_current = shuffle_cut_is_announced(st) &&
+    const struct shuffle_cut *cut = &st->barriers.cut;
+    bool is_current = cut->phase != SHUFFLE_PHASE_NONE &&
                       barrier->checkpoint == cut->announced &&
                       barrier->epoch == cut->epoch;
     struct shuffle_laminar_link *from;
@@ -181,8 +180,8 @@ void shuffle_laminar_expire(struct shuffle_streams *st)
         uint64_t at_ms = link->since_ms + st->options.align_timeout_ms;
 
         if (!link->has_barrier ||
-                (shuffle_cut_is_announced(st) &&
-                        has_barrier_of(link, &st->cuts.current))) {
+                (st->barriers.cut.phase != SHUFFLE_PHASE_NONE &&
+                        has_barrier_of(link, &st->barriers.cut))) {
             continue;
         }
         if (st->now_ms >= at_ms) {
@@ -205,7 +204,7 @@ void shuffle_laminar_release(
         struct shuffle_laminar_link *link = &l->links[i];
 
         if (link->has_barrier &&
-                (has_barrier_of(link, &st->cuts.current) ? announced
+                (has_barrier_of(link, &st->barriers.cut) ? announced
                                                          : others)) {
             release(st, link);
         }
@@ -224,7 +223,7 @@ void shuffle_laminar_cut_mark(struct shuffle_streams *st)
         struct shuffle_laminar_source *source = &l->sources[i];
 
         shuffle_notify_mark(st, source->client,
-                shuffle_cut_mark(st, false, source->sent_records),
+                shuffle_cut_mark(&st->barriers.cut, source->sent_records),
                 &source->outcomes);
     }
 }
@@ -238,10 +237,11 @@ const struct shuffle_laminar_link *shuffle_laminar_next_blocker(
 
     for (; i < l->links_count; i++) {
         const struct shuffle_laminar_link *link = &l->links[i];
-        const struct shuffle_cut_peer *peer = shuffle_cut_peer(st, link->peer);
+        const struct shuffle_barriers_peer *peer =
+                shuffle_barriers_peer(st, link->peer);
 
         if (peer != NULL && !peer->speaks_weft && link->has_data &&
-                !has_barrier_of(link, &st->cuts.current)) {
+                !has_barrier_of(link, &st->barriers.cut)) {
             return link;
         }
     }

@@ -10,6 +10,7 @@
 #include "shuffle/stream/send.h"
 #include "shuffle/stream/sink.h"
 #include "shuffle/stream/streams.h"
+#include "shuffle/stream/window.h"
 #include "shuffle/wire/record.h"
 
 /* ---- deferred OPENs ---- */
@@ -23,8 +24,8 @@ void shuffle_open_accept_close(struct shuffle_deferred_opens *deferred)
     *deferred = (struct shuffle_deferred_opens){0};
 }
 
-static bool keep(struct shuffle_streams *st, uint32_t link, uint64_t peer,
-        uint32_t stream, struct bytes payload)
+static bool add_deferred(struct shuffle_streams *st, uint32_t link,
+        uint64_t peer, uint32_t stream, struct bytes payload)
 {
     struct shuffle_deferred_opens *deferred = &st->deferred;
     struct block *copy;
@@ -89,7 +90,7 @@ static bool is_same_source(
 
 /* Compares the number too: after a rotation the source may have an older stream
  * here that is still draining. */
-static struct shuffle_instream *find(
+static struct shuffle_instream *find_resumed(
         const struct shuffle_streams *st, const struct shuffle_wire_open *open)
 {
     struct shuffle_instream *in = shuffle_instream_of_source(st, &open->source);
@@ -122,8 +123,9 @@ static void free_withdrawn(struct shuffle_streams *st, uint32_t link,
 }
 
 /* `sink` has the other placement, for SHUFFLE_OPENED_OTHER_PLACEMENT; else NULL. */
-static void refuse(struct shuffle_streams *st, uint32_t link, uint32_t stream,
-        enum shuffle_opened_code code, const struct shuffle_sink *sink)
+static void refuse_open(struct shuffle_streams *st, uint32_t link,
+        uint32_t stream, enum shuffle_opened_code code,
+        const struct shuffle_sink *sink)
 {
     struct shuffle_wire_opened opened = {
             .stream = stream, .code = (uint8_t)code};
@@ -135,7 +137,7 @@ static void refuse(struct shuffle_streams *st, uint32_t link, uint32_t stream,
 }
 
 /* GRANT goes first: when OPENED arrives, the source compares what was acked
- * with what it sent. */
+ * with what it sent, and tells its program how large a record may be. */
 static void answer_ok(struct shuffle_streams *st, uint32_t link,
         const struct shuffle_instream *in)
 {
@@ -144,20 +146,20 @@ static void answer_ok(struct shuffle_streams *st, uint32_t link,
             .next = in->received_records,
             .limit = in->credit_limit};
 
-    if (in->received_records > 0) {
+    if (in->received_records > 0 ||
+            shuffle_window_record_max(st, in->sink) > 0) {
         shuffle_instream_report(st, in, link);
     }
     shuffle_send(st, link, SHUFFLE_TAG_OPENED, &opened);
 }
 
-/* A sink of whole records accepts keyed ones too, and a committing one those with a
- * hash. */
+/* A sink of whole records also accepts those with a key or a hash. */
 static bool takes_format(const struct shuffle_sink *sink, uint8_t format)
 {
     return format == sink->format ||
            (sink->format == SHUFFLE_FORMAT_WHOLE &&
                    (format == SHUFFLE_FORMAT_KEYED ||
-                           (format == SHUFFLE_FORMAT_HASHED && sink->commits)));
+                           format == SHUFFLE_FORMAT_HASHED));
 }
 
 /* The present sink, if the placement in OPEN names it and not a former one. */
@@ -176,32 +178,44 @@ static struct shuffle_sink *named_sink(
     return shuffle_sink_is_in(st, sink, &open->sinks) ? stage->sink : NULL;
 }
 
-static void begin(struct shuffle_streams *st, uint32_t link,
+/* True if one end is behind, or if the undecided cut moves the stage: it has no mark of a new
+ * stream, whose records would stay at the sink that loses their keys. */
+static bool is_outdated(const struct shuffle_streams *st,
+        const struct shuffle_sink *sink, const struct shuffle_wire_open *open)
+{
+    const struct shuffle_cut *cut = &st->commit.cut;
+
+    return sink->placement_id != open->placement_id ||
+           (shuffle_cut_is_undecided(cut) &&
+                   shuffle_cut_moves(cut, sink->stage));
+}
+
+static void accept_stream(struct shuffle_streams *st, uint32_t link,
         const struct shuffle_wire_open *open)
 {
     struct shuffle_sink *sink = named_sink(st, open);
     struct shuffle_instream *in;
 
     if (sink == NULL) {
-        refuse(st, link, open->stream, SHUFFLE_OPENED_NO_SINK, NULL);
+        refuse_open(st, link, open->stream, SHUFFLE_OPENED_NO_SINK, NULL);
         return;
     }
     if (!takes_format(sink, open->format)) {
-        refuse(st, link, open->stream, SHUFFLE_OPENED_FORMAT, NULL);
+        refuse_open(st, link, open->stream, SHUFFLE_OPENED_FORMAT, NULL);
         return;
     }
-    if (sink->commits && sink->placement_id != open->placement_id) {
-        refuse(st, link, open->stream, SHUFFLE_OPENED_FULL,
-                NULL); /* one end is behind */
+    if (sink->commits && is_outdated(st, sink, open)) {
+        refuse_open(st, link, open->stream, SHUFFLE_OPENED_FULL, NULL);
         return;
     }
     if (!sink->commits && !shuffle_sink_accepts(st, sink, open)) {
-        refuse(st, link, open->stream, SHUFFLE_OPENED_OTHER_PLACEMENT, sink);
+        refuse_open(
+                st, link, open->stream, SHUFFLE_OPENED_OTHER_PLACEMENT, sink);
         return;
     }
     in = shuffle_instream_new(st, open, sink);
     if (in == NULL) {
-        refuse(st, link, open->stream, SHUFFLE_OPENED_FULL, NULL);
+        refuse_open(st, link, open->stream, SHUFFLE_OPENED_FULL, NULL);
         return;
     }
     shuffle_instream_bind(st, in, link, open->stream);
@@ -226,19 +240,19 @@ static void resume(struct shuffle_streams *st, uint32_t link,
         return;
     }
     if (in->received_records > 0 || in->has_end) {
-        refuse(st, link, open->stream, SHUFFLE_OPENED_OTHER_PLACEMENT,
+        refuse_open(st, link, open->stream, SHUFFLE_OPENED_OTHER_PLACEMENT,
                 in->sink);
         return;
     }
     shuffle_instream_free(st, in);
-    begin(st, link, open);
+    accept_stream(st, link, open);
 }
 
 static void defer(struct shuffle_streams *st, uint32_t link, uint64_t peer,
         uint32_t stream, struct bytes payload)
 {
-    if (!keep(st, link, peer, stream, payload)) {
-        refuse(st, link, stream, SHUFFLE_OPENED_FULL, NULL);
+    if (!add_deferred(st, link, peer, stream, payload)) {
+        refuse_open(st, link, stream, SHUFFLE_OPENED_FULL, NULL);
     }
 }
 
@@ -247,11 +261,12 @@ static void defer(struct shuffle_streams *st, uint32_t link, uint64_t peer,
 static bool must_wait(const struct shuffle_streams *st, uint64_t peer,
         const struct shuffle_wire_open *open)
 {
-    bool is_installed = open->sinks.epoch != 0 &&
-                        open->sinks.epoch == st->cuts.current.epoch;
+    const struct shuffle_cut *cut = &st->barriers.cut;
+    bool is_installed =
+            open->sinks.epoch != 0 && open->sinks.epoch == cut->epoch;
 
-    return shuffle_cut_is_undecided(st) &&
-           (is_installed || !shuffle_cut_lists(st, peer));
+    return shuffle_cut_is_undecided(cut) &&
+           (is_installed || !shuffle_barriers_lists(st, peer));
 }
 
 static bool is_committing(const struct shuffle_stage *stage)
@@ -263,7 +278,7 @@ static void handle(struct shuffle_streams *st, uint32_t link, uint64_t peer,
         const struct shuffle_wire_open *open, struct bytes payload)
 {
     const struct shuffle_stage *stage = shuffle_stage_find(st, open->stage);
-    struct shuffle_instream *in = find(st, open);
+    struct shuffle_instream *in = find_resumed(st, open);
 
     if (!is_committing(stage) && must_wait(st, peer, open)) {
         defer(st, link, peer, open->stream, payload);
@@ -282,11 +297,11 @@ static void handle(struct shuffle_streams *st, uint32_t link, uint64_t peer,
         }
         shuffle_instream_report_end(st, in, link);
     } else if (stage != NULL && !is_committing(stage) &&
-               st->cuts.current.phase == SHUFFLE_PHASE_WRITTEN &&
-               shuffle_cut_rotates(st, stage)) {
+               st->barriers.cut.phase == SHUFFLE_PHASE_WRITTEN &&
+               shuffle_cut_moves(&st->barriers.cut, stage)) {
         defer(st, link, peer, open->stream, payload);
     } else {
-        begin(st, link, open);
+        accept_stream(st, link, open);
     }
 }
 

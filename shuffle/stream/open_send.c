@@ -7,11 +7,13 @@
 #include <string.h>
 
 #include "shuffle/stream/cuts.h"
+#include "shuffle/stream/named.h"
 #include "shuffle/stream/rotate.h"
 #include "shuffle/stream/route.h"
 #include "shuffle/stream/send.h"
 #include "shuffle/stream/source.h"
 #include "shuffle/stream/streams.h"
+#include "shuffle/stream/workers.h"
 
 enum {
     RETRY_MIN_MS = 50,
@@ -38,11 +40,14 @@ static void notify_missing_sinks(struct shuffle_streams *st,
 {
     size_t count = shuffle_wire_sinks_count(live);
     const char *stage = source->stage->name;
+    const struct shuffle_sink *own = source->stage->sink;
     char nodes[SHUFFLE_MESSAGE_BYTES];
     char text[2 * SHUFFLE_MESSAGE_BYTES];
 
-    if (count == 0 &&
-            shuffle_commit_why_waiting(st, source->stage, text) != NULL) {
+    if ((own != NULL && own->state == SHUFFLE_SINK_GATHERING &&
+                shuffle_workers_why_waiting(st, own, text)) ||
+            (count == 0 && shuffle_commit_why_waiting(
+                                   st, source->stage, text) != NULL)) {
         shuffle_open_send_notify(st, source, text);
         return;
     }
@@ -186,14 +191,13 @@ static void take_if_newer(const struct shuffle_wire_sinks *present,
 }
 
 /* The same for the sources of this node alone. */
-static void find_own_latest(const struct shuffle_streams *st,
-        const struct shuffle_stage *stage,
+static void find_own_latest(const struct shuffle_stage *stage,
         const struct shuffle_wire_sinks *present,
         struct shuffle_wire_sinks *sinks)
 {
-    for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
-        if (s->stage == stage && !s->commits &&
-                shuffle_source_is_established(s)) {
+    for (const struct shuffle_source *s = stage->sources; s != NULL;
+            s = s->next_of_stage) {
+        if (!s->commits && shuffle_source_is_established(s)) {
             struct shuffle_wire_sinks own =
                     shuffle_placement_sinks(&s->placement);
 
@@ -209,7 +213,7 @@ void shuffle_open_send_latest(const struct shuffle_streams *st,
 {
     struct bytes name = bytes_text(stage->name);
 
-    find_own_latest(st, stage, present, sinks);
+    find_own_latest(stage, present, sinks);
     for (size_t i = 0; i < st->members.count; i++) {
         const struct shuffle_member_entry *entry = &st->members.items[i];
         const struct shuffle_member_placement *place =
@@ -256,7 +260,7 @@ void shuffle_open_send_publish(
             .stage = bytes_text(stage->name)};
     struct writer w = writer_of(st->scratch, st->scratch_capacity);
 
-    find_own_latest(st, stage, NULL, &action.sinks);
+    find_own_latest(stage, NULL, &action.sinks);
     action.has_placement = action.sinks.packed.size > 0;
     writer_put(&w, action.stage);
     writer_put(&w, action.sinks.packed);
@@ -422,8 +426,8 @@ void shuffle_open_send_replace(struct shuffle_streams *st,
 /* ---- the first placement ---- */
 
 /* Sends OPEN to the sinks of the first placement. */
-static void begin(struct shuffle_streams *st, struct shuffle_source *source,
-        const struct shuffle_wire_sinks *sinks)
+static void open_first_streams(struct shuffle_streams *st,
+        struct shuffle_source *source, const struct shuffle_wire_sinks *sinks)
 {
     source->asked_ms = 0;
     shuffle_open_send_replace(st, source, sinks);
@@ -438,7 +442,7 @@ static void choose(struct shuffle_streams *st, struct shuffle_source *source,
     struct shuffle_wire_sinks sinks = {0};
 
     shuffle_open_send_latest(st, source->stage, live, &sinks);
-    begin(st, source, sinks.packed.size > 0 ? &sinks : live);
+    open_first_streams(st, source, sinks.packed.size > 0 ? &sinks : live);
 }
 
 /* Meanwhile the source's node connects to the sinks that it knows. */
@@ -498,6 +502,9 @@ void shuffle_open_send_try(
         shuffle_streams_arm(st, source->retry_ms);
         return;
     }
+    if (!shuffle_named_may_open(st, source)) {
+        return;
+    }
     placed = shuffle_commit_placement(st, stage);
     source->commits = placed != NULL;
     live = placed != NULL ? *placed : shuffle_open_send_sinks(st, stage, &none);
@@ -506,13 +513,19 @@ void shuffle_open_send_try(
         return;
     }
     if (placed != NULL) {
-        begin(st, source, &live);
+        open_first_streams(st, source, &live);
+        return;
+    }
+    if (source->name[0] != '\0') {
+        shuffle_open_send_notify(st, source,
+                "waits for sinks that commit, as a source with a name needs "
+                "them: weft recv --commit-to");
         return;
     }
     take_if_newer(&live, &source->hint_sinks, &sinks);
-    find_own_latest(st, source->stage, &live, &sinks);
+    find_own_latest(source->stage, &live, &sinks);
     if (sinks.packed.size > 0) {
-        begin(st, source, &sinks);
+        open_first_streams(st, source, &sinks);
     } else if (st->options.asks_for_placement) {
         ask(st, source, &live);
     } else {
@@ -537,7 +550,7 @@ void shuffle_open_send_placed(struct shuffle_streams *st,
             choose(st, source, &live);
         }
     } else if (shuffle_wire_sinks_count(sinks) >= source->want) {
-        begin(st, source, sinks);
+        open_first_streams(st, source, sinks);
     } else {
         source->retry_ms = next_retry_ms(st);
     }
@@ -557,6 +570,14 @@ static void establish(struct shuffle_streams *st, struct shuffle_source *source)
     shuffle_notify_attached(st, source);
     shuffle_cut_source_established(st, source);
     shuffle_route_resume(st, source);
+}
+
+/* Hundreds of sources may wait for memory: each tries again four times later than usual. */
+static void wait_for_memory(
+        struct shuffle_streams *st, struct shuffle_source *source)
+{
+    source->retry_ms += 3 * (source->retry_ms - st->now_ms);
+    shuffle_streams_arm(st, source->retry_ms);
 }
 
 /* A sink node has refused the stream. An established source fails, or tries again if that
@@ -587,8 +608,14 @@ static void handle_refusal(struct shuffle_streams *st,
             return;
         }
         if (opened->code != SHUFFLE_OPENED_FORMAT) {
-            shuffle_open_send_withdraw(
-                    st, source, "node %llu %s", node, why[opened->code]);
+            shuffle_open_send_withdraw(st, source, "node %llu %s%s", node,
+                    why[opened->code],
+                    source->commits && opened->code == SHUFFLE_OPENED_FULL
+                            ? ", or waits for the outcome of an epoch"
+                            : "");
+            if (opened->code == SHUFFLE_OPENED_FULL) {
+                wait_for_memory(st, source);
+            }
             return;
         }
         (void)snprintf(text, sizeof(text), "the sink of %s on node %llu %s",

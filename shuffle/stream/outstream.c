@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/frame.h"
 #include "shuffle/stream/send.h"
 #include "shuffle/stream/source.h"
 #include "shuffle/stream/streams.h"
@@ -12,6 +13,8 @@
 enum {
     COPY_MAX_BYTES = 16 << 10, /* of a frame that is sent in a smaller block */
     SPARE_MAX_BYTES = 4 << 20, /* that kept blocks leave to others */
+    FRAME_BYTES = FRAME_HEADER_BYTES +
+                  SHUFFLE_DATA_HEAD_BYTES, /* before the records */
 };
 
 static struct shuffle_outstream **bucket(
@@ -27,6 +30,7 @@ struct shuffle_outstream *shuffle_outstream_new(struct shuffle_streams *st,
     struct shuffle_outstream **first;
 
     *out = (struct shuffle_outstream){.source = source,
+            .format = source->format,
             .state = SHUFFLE_OUT_WANTED,
             .number = ++st->streams_count,
             .sink = *sink};
@@ -113,7 +117,7 @@ static void remove_unsent(struct shuffle_outstream *out)
 
 /* ---- blocks that are kept until they are acked, or committed ---- */
 
-static void keep(struct shuffle_streams *st, struct shuffle_outstream *out,
+static void keep_sent(struct shuffle_streams *st, struct shuffle_outstream *out,
         struct block *block, uint64_t first)
 {
     block->owners++;
@@ -209,8 +213,9 @@ bool shuffle_outstream_take_back(struct shuffle_streams *st,
     while (out->kept != NULL) {
         uint64_t first = out->kept->first_record;
         size_t end = out->kept->frame_start + out->kept->frame_size;
-        struct block *block =
-                share(st, out->kept, BLOCK_HEAD_BYTES, end - BLOCK_HEAD_BYTES);
+        size_t start = out->kept->frame_start +
+                       (out->sink.node == st->options.id ? 0 : FRAME_BYTES);
+        struct block *block = share(st, out->kept, start, end - start);
 
         if (block == NULL) {
             return false;
@@ -268,6 +273,19 @@ struct shuffle_outstream *shuffle_outstream_find(
     return out;
 }
 
+/* Plain sinks of earlier releases reject records with a hash. A node that has a link to the
+ * sink's node knows its release. */
+static void choose_format(
+        const struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    if (!out->is_format_sent && out->format == SHUFFLE_FORMAT_HASHED &&
+            !out->source->commits &&
+            shuffle_members_is_earlier(&st->members, out->sink.node)) {
+        out->format = SHUFFLE_FORMAT_WHOLE;
+    }
+    out->is_format_sent = true;
+}
+
 static void send_open(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     const struct shuffle_source *source = out->source;
@@ -275,7 +293,7 @@ static void send_open(struct shuffle_streams *st, struct shuffle_outstream *out)
             .stream = out->number,
             .source = {st->options.id, st->options.generation, source->number},
             .placement_id = source->placement.id,
-            .format = shuffle_source_onward_format(source),
+            .format = out->format,
             .stage = bytes_text(source->stage->name),
             .sinks = shuffle_placement_sinks(&source->placement),
     };
@@ -307,6 +325,7 @@ void shuffle_outstream_open(
         return;
     }
     set_link(st, out, link, SHUFFLE_OUT_OPENING);
+    choose_format(st, out);
     send_open(st, out);
 }
 
@@ -317,6 +336,7 @@ void shuffle_outstream_unlink(
     set_link(st, out, 0, SHUFFLE_OUT_WANTED);
     out->is_end_sent = false;
     out->is_cut_mark_sent = false;
+    out->needed_limit = 0;
 }
 
 void shuffle_outstream_finish(
@@ -375,10 +395,27 @@ static bool may_keep(
 static bool has_credit(const struct shuffle_streams *st,
         const struct shuffle_outstream *out, size_t bytes)
 {
+    size_t counted = bytes > SHUFFLE_RECORD_COMMON_MAX ? 0 : bytes;
+
     return out->state == SHUFFLE_OUT_OPEN &&
            bytes <= out->credit_limit - out->sent_bytes &&
-           out->sent_bytes + bytes - out->known_bytes <=
+           out->sent_bytes + counted - out->known_bytes <=
                    2 * st->options.window_bytes;
+}
+
+/* Asks for the credit that a large record lacks. */
+static void ask_for_credit(struct shuffle_streams *st,
+        struct shuffle_outstream *out, const struct block *block)
+{
+    struct shuffle_wire_need need = {
+            .stream = out->number, .limit = out->sent_bytes + block->size};
+
+    if (block->size > SHUFFLE_RECORD_COMMON_MAX &&
+            out->state == SHUFFLE_OUT_OPEN && need.limit > out->credit_limit &&
+            need.limit != out->needed_limit) {
+        out->needed_limit = need.limit;
+        shuffle_send(st, out->link, SHUFFLE_TAG_NEED, &need);
+    }
 }
 
 static bool may_send(const struct shuffle_streams *st,
@@ -387,7 +424,15 @@ static bool may_send(const struct shuffle_streams *st,
     return has_credit(st, out, bytes) && may_keep(st, out);
 }
 
-static void send_block(struct shuffle_streams *st,
+bool shuffle_outstream_lacks_memory(
+        const struct shuffle_streams *st, const struct shuffle_outstream *out)
+{
+    size_t bytes = out->full != NULL ? out->full->size : filling_bytes(out);
+
+    return has_credit(st, out, bytes) && !may_keep(st, out);
+}
+
+static void send_records(struct shuffle_streams *st,
         struct shuffle_outstream *out, struct block *block)
 {
     struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_BLOCK,
@@ -406,7 +451,7 @@ static void send_block(struct shuffle_streams *st,
         block_frame(block, SHUFFLE_TAG_DATA);
     }
     if (out->link != SHUFFLE_LINK_SELF || out->source->commits) {
-        keep(st, out, block, first);
+        keep_sent(st, out, block, first);
     }
     shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
 }
@@ -421,6 +466,7 @@ void shuffle_outstream_pump(
         return;
     }
     if (!may_send(st, out, block->size)) {
+        ask_for_credit(st, out, block);
         if (out->no_credit_ms == 0) {
             out->no_credit_ms =
                     st->now_ms + 1; /* 0 means that it does not wait */
@@ -437,7 +483,7 @@ void shuffle_outstream_pump(
         out->no_credit_ms = 0;
     }
     out->full = NULL;
-    send_block(st, out, block);
+    send_records(st, out, block);
 }
 
 /* True if nothing of the source is on its way, whose acks would free memory. */
@@ -467,17 +513,29 @@ static struct block *new_block(struct shuffle_streams *st,
     return block;
 }
 
+bool shuffle_outstream_finish_filling(
+        struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    if (out->filling != NULL && out->full == NULL) {
+        out->full = seal(out);
+        shuffle_outstream_pump(st, out);
+    }
+    return out->filling == NULL && out->full == NULL;
+}
+
 bool shuffle_outstream_make_room(
         struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes)
 {
     size_t capacity = bytes > SHUFFLE_PACK_BYTES ? bytes : SHUFFLE_PACK_BYTES;
 
+    if (bytes > SHUFFLE_RECORD_COMMON_MAX) {
+        return false;
+    }
     if (out->filling != NULL) {
         if (out->full != NULL) {
             return false;
         }
-        out->full = seal(out);
-        shuffle_outstream_pump(st, out);
+        (void)shuffle_outstream_finish_filling(st, out);
     }
     out->filling = new_block(st, out->source, capacity);
     if (out->filling == NULL) {
@@ -485,8 +543,21 @@ bool shuffle_outstream_make_room(
     }
     out->at = block_end(out->filling);
     out->end = out->at + capacity;
+    out->filling_ms = st->now_ms;
     add_unsent(out);
     return true;
+}
+
+void shuffle_outstream_add_large(struct shuffle_streams *st,
+        struct shuffle_outstream *out, struct block *block)
+{
+    assert(out->filling == NULL && out->full == NULL);
+    block->records = 1;
+    out->full = block;
+    out->routed_records++;
+    out->routed_bytes += block->size;
+    add_unsent(out);
+    shuffle_outstream_pump(st, out);
 }
 
 void shuffle_outstream_flush(
@@ -499,8 +570,21 @@ void shuffle_outstream_flush(
         return;
     }
     /* A slow source would otherwise hold 64 KiB for each of its frames. */
-    send_block(st, out,
+    send_records(st, out,
             block_shrink(st->options.blocks, seal(out), COPY_MAX_BYTES));
+}
+
+/* A turn brings each of many sinks only a few KiB. Whole frames save a copy, and most of the
+ * work for each frame at both ends. */
+static bool goes_on_filling(
+        const struct shuffle_streams *st, const struct shuffle_outstream *out)
+{
+    const struct shuffle_source *source = out->source;
+
+    return source->has_more && source->is_read &&
+           source->placement.sinks_count > 1 && out->filling != NULL &&
+           !out->has_cut_mark && !out->is_leaving &&
+           st->now_ms < out->filling_ms + SHUFFLE_FILLING_MS;
 }
 
 void shuffle_outstream_flush_all(
@@ -511,6 +595,10 @@ void shuffle_outstream_flush_all(
     for (struct shuffle_outstream *out = source->unsent; out != NULL;
             out = next) {
         next = out->next_unsent;
+        if (goes_on_filling(st, out)) {
+            shuffle_streams_arm(st, out->filling_ms + SHUFFLE_FILLING_MS);
+            continue;
+        }
         shuffle_outstream_flush(st, out);
         if (out->filling == NULL && out->full == NULL) {
             remove_unsent(out);
@@ -534,13 +622,15 @@ void shuffle_outstream_mark_cut(
         struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     const struct shuffle_source *source = out->source;
-    struct shuffle_wire_mark mark =
-            shuffle_cut_mark(st, source->commits, out->cut_next);
+    struct shuffle_wire_mark mark = shuffle_cut_mark(
+            shuffle_cut_of(st, source->commits), out->cut_next);
 
     mark.stream = out->number;
     if (source->commits) {
         mark.flags = SHUFFLE_FLAG_COMMIT |
-                     (source->is_cut_final ? SHUFFLE_FLAG_DRAIN : 0);
+                     (source->is_cut_final && source->given_up == NULL
+                                     ? SHUFFLE_FLAG_DRAIN
+                                     : 0);
         mark.header = bytes_of(source->header, source->header_bytes);
     }
     if (out->state == SHUFFLE_OUT_OPEN && out->has_cut_mark &&

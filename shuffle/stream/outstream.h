@@ -11,8 +11,9 @@
  * acked.
  *
  * Credit: the sink node grants a limit in record bytes since the start of the
- * stream. Two blocks hold what has not been sent: the one that is filling, and
- * a full one that waits for credit. */
+ * stream. For a large record, the stream asks for what is missing with NEED. Two
+ * blocks hold what has not been sent: the one that is filling, and a full one
+ * that waits for credit. */
 #pragma once
 
 #include "base/block.h"
@@ -23,6 +24,7 @@ struct block_list;
 enum {
     /* Records in a block of several; a whole frame takes 64 KiB. */
     SHUFFLE_PACK_BYTES = SHUFFLE_DATA_FRAME_MAX - SHUFFLE_DATA_HEAD_BYTES - 5,
+    SHUFFLE_FILLING_MS = 4,
 };
 
 /* Pseudo-links to our own node: towards its sinks, and back to its sources. */
@@ -54,6 +56,8 @@ struct shuffle_outstream {
     bool is_paused; /* its sink should get nothing new now */
     bool has_cut_mark; /* the announced cut has a MARK in it */
     bool is_cut_mark_sent; /* on the present link */
+    bool is_format_sent; /* in an OPEN, so it stays */
+    uint8_t format; /* of its records: that of the source, or that without hashes */
     enum shuffle_outstream_state state;
     uint32_t number;
     uint32_t link; /* 0 while WANTED */
@@ -66,6 +70,8 @@ struct shuffle_outstream {
     uint64_t acked_records;
     uint64_t progress_ms; /* latest rise of acked_records */
     uint64_t credit_limit; /* of sent_bytes */
+    uint64_t needed_limit; /* of the latest NEED on the present link */
+    uint32_t record_max; /* with its header; 0 = no large one */
 
     /* Acks count records. `known_bytes` is a lower bound of the acked bytes;
      * when `next_known_records` are acked it becomes `next_known_bytes`. */
@@ -76,6 +82,7 @@ struct shuffle_outstream {
     uint8_t *at; /* where the next record goes, in `filling` */
     uint8_t *end;
     uint32_t filling_records;
+    uint64_t filling_ms; /* of its first record */
     struct block *filling;
     struct block *full;
     struct block *kept; /* sent and not acked, the oldest first */
@@ -124,9 +131,18 @@ void shuffle_outstream_finish(
         struct shuffle_streams *st, struct shuffle_outstream *out);
 
 /* Makes room at `at` for a record of that size. False: no credit, or no
- * memory. */
+ * memory, or the record is large. */
 bool shuffle_outstream_make_room(struct shuffle_streams *st,
         struct shuffle_outstream *out, size_t bytes);
+
+/* Finishes the filling block. False: an earlier one waits for credit. */
+bool shuffle_outstream_finish_filling(
+        struct shuffle_streams *st, struct shuffle_outstream *out);
+
+/* Adds a large record, after _finish_filling. Takes over its block, which has nothing
+ * else. */
+void shuffle_outstream_add_large(struct shuffle_streams *st,
+        struct shuffle_outstream *out, struct block *block);
 
 /* The sink node has acked so many records since the start. False: more than
  * were sent. */
@@ -143,7 +159,8 @@ void shuffle_outstream_pump(
 void shuffle_outstream_flush(
         struct shuffle_streams *st, struct shuffle_outstream *out);
 
-/* The same for all streams of the source that have something to send. */
+/* The same for all streams of the source that have something to send. While a source with
+ * several sinks has more records, each block goes on filling for up to SHUFFLE_FILLING_MS. */
 void shuffle_outstream_flush_all(
         struct shuffle_streams *st, struct shuffle_source *source);
 
@@ -168,6 +185,10 @@ void shuffle_outstream_fail(struct shuffle_streams *st,
  * their epoch: half of the budget, as long as 4 MiB stay free, or two thirds of what nobody
  * has reserved. */
 size_t shuffle_outstream_kept_max(const struct shuffle_streams *st);
+
+/* True if the sink node gives credit for what is packed, and memory is short. */
+bool shuffle_outstream_lacks_memory(
+        const struct shuffle_streams *st, const struct shuffle_outstream *out);
 
 /* Bytes that are packed and not sent. */
 size_t shuffle_outstream_waiting_bytes(const struct shuffle_outstream *out);

@@ -12,7 +12,7 @@ bool shuffle_own_mark_send(
             sink->number, sink->delivered_records, st->now_ms};
     const struct shuffle_wire_mark mark = {.next = sink->delivered_records,
             .checkpoint = hash_words(parts, 5),
-            .epoch = st->commit.epoch + 1};
+            .epoch = st->commit.cut.epoch + 1};
 
     if (st->is_fenced || sink->own_mark != 0 || sink->echoes.count > 0 ||
             sink->outcomes.count > 0 || sink->cut != SHUFFLE_SINK_CUT_NONE) {

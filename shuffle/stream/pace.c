@@ -57,7 +57,8 @@ bool shuffle_pace_blocks(
     case SHUFFLE_SINK_READY:
         return false;
     case SHUFFLE_SINK_FILLING:
-        return (sink->pause_cut == 0 || sink->pause_cut != st->commit.cut) &&
+        return (sink->pause_cut == 0 ||
+                       sink->pause_cut != st->commit.cut.checkpoint) &&
                (!shuffle_commit_is_clean(sink) || !is_empty(sink));
     case SHUFFLE_SINK_EMPTYING:
     case SHUFFLE_SINK_SYNCING:
@@ -76,7 +77,7 @@ bool shuffle_pace_pauses(const struct shuffle_sink *sink)
 void shuffle_pace_marked(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     if (sink->pace == SHUFFLE_SINK_READY) {
-        sink->pause_cut = st->commit.cut;
+        sink->pause_cut = st->commit.cut.checkpoint;
         enter(st, sink, SHUFFLE_SINK_FILLING);
     }
 }
@@ -87,7 +88,8 @@ void shuffle_pace_echoed(struct shuffle_streams *st, struct shuffle_sink *sink)
     uint64_t took_ms = st->now_ms - st->commit.begun_ms;
 
     if (sink->pace == SHUFFLE_SINK_FILLING &&
-            sink->pause_cut == st->commit.cut && took_ms >= QUICK_MS) {
+            sink->pause_cut == st->commit.cut.checkpoint &&
+            took_ms >= QUICK_MS) {
         sink->turn_ms = st->now_ms + TURN_SHARE * took_ms;
     }
 }
@@ -149,12 +151,17 @@ static void check_time(struct shuffle_streams *st, struct shuffle_sink *sink)
 
 void shuffle_pace_flush(struct shuffle_streams *st)
 {
-    struct shuffle_sink *next;
+    struct shuffle_program *next;
 
     st->commit.has_slow_sink = false;
-    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, true);
-            sink != NULL; sink = next) {
-        next = shuffle_sink_from(sink->next, true);
+    for (struct shuffle_program *p = shuffle_programs_due(st); p != NULL;
+            p = next) {
+        struct shuffle_sink *sink = p->sink;
+
+        next = p->next_due;
+        if (sink == NULL || !sink->commits) {
+            continue;
+        }
         st->commit.has_slow_sink |= sink->pace != SHUFFLE_SINK_PROMPT;
         if (sink->pace == SHUFFLE_SINK_FILLING) {
             end_filling(st, sink);

@@ -67,7 +67,7 @@ static inline uint64_t key_hash(
 
 /* The hot path: copies each record to its owner's frame, up to the first one without
  * room. Inline, so that it is compiled for records that contain their key's hash and for
- * others. A committing source needs the hash again if the sink is lost. */
+ * others. */
 __attribute__((always_inline)) static inline void route_all(
         struct shuffle_streams *st, struct shuffle_source *source,
         struct shuffle_records *records, const bool is_hashed)
@@ -81,7 +81,7 @@ __attribute__((always_inline)) static inline void route_all(
                      : shuffle_records_next_keyed(records, &record)) {
         struct shuffle_outstream *out = source->streams[shuffle_placement_owner(
                 &source->placement, key_hash(&record, is_hashed))];
-        struct bytes onward = is_hashed && source->commits
+        struct bytes onward = is_hashed && out->format == SHUFFLE_FORMAT_HASHED
                                       ? bytes_of(at, (size_t)(records->at - at))
                                       : record.whole;
 
@@ -98,6 +98,13 @@ __attribute__((always_inline)) static inline void route_all(
     source->stage->bytes_in += bytes;
 }
 
+static void keep_header(struct shuffle_source *source, struct bytes header)
+{
+    source->header = shuffle_allocated(malloc(header.size + 1));
+    source->header_bytes = header.size;
+    memcpy(source->header, header.data, header.size);
+}
+
 /* A header is the first record, and has a vnode instead of a hash: it goes to each sink.
  * Marks repeat it, as a sink may join later. */
 static void note_header(const struct shuffle_streams *st,
@@ -106,13 +113,22 @@ static void note_header(const struct shuffle_streams *st,
     struct shuffle_record record;
 
     source->is_begun = true;
-    if (source->commits && shuffle_records_next(&records, &record) &&
+    if (source->commits && source->header == NULL &&
+            shuffle_records_next(&records, &record) &&
             key_hash(&record, true) < st->options.vnodes &&
             record.body.size <= SHUFFLE_HEADER_MAX) {
-        source->header = shuffle_allocated(malloc(record.body.size + 1));
-        source->header_bytes = record.body.size;
-        memcpy(source->header, record.body.data, record.body.size);
+        keep_header(source, record.body);
     }
+}
+
+bool shuffle_route_header(struct shuffle_source *source, struct bytes header)
+{
+    bool is_first = !source->is_begun && source->header == NULL;
+
+    if (is_first && header.size > 0 && header.size <= SHUFFLE_HEADER_MAX) {
+        keep_header(source, header);
+    }
+    return is_first;
 }
 
 static void route(struct shuffle_streams *st, struct shuffle_source *source,
@@ -138,7 +154,12 @@ static struct shuffle_records records_of(
 
 bool shuffle_route_is_spilled(const struct shuffle_source *source)
 {
-    return source->spill->size > source->spill_used;
+    return source->spill != NULL;
+}
+
+size_t shuffle_route_spilled_bytes(const struct shuffle_source *source)
+{
+    return source->spill == NULL ? 0 : source->spill->size - source->spill_used;
 }
 
 size_t shuffle_route_end(const struct shuffle_source *source)
@@ -146,16 +167,28 @@ size_t shuffle_route_end(const struct shuffle_source *source)
     if (source->opening_count > 0) {
         return source->spill_used;
     }
-    return source->is_held ? source->spill_held : source->spill->size;
+    if (source->is_held) {
+        return source->spill_held;
+    }
+    return source->spill == NULL ? 0 : source->spill->size;
+}
+
+/* Those that may be routed now. */
+static struct shuffle_records spilled_records(
+        const struct shuffle_source *source)
+{
+    const uint8_t *start =
+            source->spill == NULL ? NULL : block_bytes(source->spill).data;
+
+    return records_of(
+            source, bytes_of(start == NULL ? NULL : start + source->spill_used,
+                            shuffle_route_end(source) - source->spill_used));
 }
 
 /* Adds the spill's records to the counts of their streams. */
 static void count_spill(struct shuffle_source *source)
 {
-    struct bytes all = block_bytes(source->spill);
-    struct shuffle_records records = records_of(
-            source, bytes_of(all.data + source->spill_used,
-                            shuffle_route_end(source) - source->spill_used));
+    struct shuffle_records records = spilled_records(source);
     const bool is_hashed = source->format == SHUFFLE_FORMAT_HASHED;
     struct shuffle_record record;
 
@@ -239,23 +272,107 @@ static void mark_end(struct shuffle_streams *st, struct shuffle_source *source)
     }
 }
 
+/* Memory for records that no stream takes yet. It may exceed the budget, since they were
+ * read already. */
+static struct block *new_spill(struct shuffle_streams *st, size_t bytes)
+{
+    size_t capacity = bytes + SHUFFLE_CLIENT_READ_MAX;
+    struct block *block = block_new(st->options.blocks, capacity);
+
+    return block != NULL ? block
+                         : shuffle_allocated(block_new(&st->windows, capacity));
+}
+
+/* Of a record that keeps its hash. */
+static size_t hash_bytes(const struct shuffle_outstream *out)
+{
+    return out->format == SHUFFLE_FORMAT_HASHED
+                   ? SHUFFLE_HASHED_HEAD_BYTES - SHUFFLE_WHOLE_HEAD_BYTES
+                   : 0;
+}
+
+/* The next record and its owner, if it is large and its owner has room for it. */
+static struct shuffle_outstream *find_large(struct shuffle_streams *st,
+        struct shuffle_source *source, struct shuffle_records records,
+        struct shuffle_record *record)
+{
+    struct shuffle_outstream *out;
+
+    if (!shuffle_records_next(&records, record)) {
+        return NULL;
+    }
+    out = source->streams[shuffle_placement_owner(&source->placement,
+            key_hash(record, records.format == SHUFFLE_FORMAT_HASHED))];
+    if (record->whole.size + hash_bytes(out) <= SHUFFLE_RECORD_COMMON_MAX) {
+        return NULL;
+    }
+    if (record->whole.size > out->record_max) {
+        source->too_large = out;
+        st->has_facts = true;
+        return NULL;
+    }
+    return shuffle_outstream_finish_filling(st, out) ? out : NULL;
+}
+
+/* A large record is not copied: its stream gets the block, without what lies around it. */
+static void move_large(struct shuffle_streams *st,
+        struct shuffle_source *source, struct shuffle_outstream *out,
+        struct block *block, const struct shuffle_record *record)
+{
+    const uint8_t *start = block_bytes(block).data;
+    const uint8_t *end = record->whole.data + record->whole.size;
+
+    block->size = (size_t)(end - start);
+    block_skip(block, (size_t)(record->whole.data - start) - hash_bytes(out));
+    source->stage->records_in++;
+    source->stage->bytes_in += record->whole.size;
+    shuffle_outstream_add_large(st, out, block);
+}
+
+/* Routes a large record at the head of the spill. False: there is none, or no room. */
+static bool route_large(
+        struct shuffle_streams *st, struct shuffle_source *source)
+{
+    struct block *block = source->spill;
+    struct bytes all = block_bytes(block);
+    struct shuffle_record record;
+    struct shuffle_outstream *out =
+            find_large(st, source, spilled_records(source), &record);
+    size_t end;
+
+    if (out == NULL) {
+        return false;
+    }
+    end = (size_t)(record.whole.data + record.whole.size - all.data);
+    source->spill = NULL;
+    if (end < all.size) {
+        source->spill = new_spill(st, all.size - end);
+        block_append(source->spill, bytes_skip(all, end));
+    }
+    source->spill_used = 0;
+    source->spill_held = source->is_held ? source->spill_held - end : 0;
+    move_large(st, source, out, block, &record);
+    return true;
+}
+
 static void route_spill(
         struct shuffle_streams *st, struct shuffle_source *source)
 {
-    struct bytes all = block_bytes(source->spill);
-    size_t end = shuffle_route_end(source);
-    struct shuffle_records records = records_of(source,
-            bytes_of(all.data + source->spill_used, end - source->spill_used));
+    do {
+        struct shuffle_records records = spilled_records(source);
 
-    route(st, source, &records);
-    source->spill_used = (size_t)(records.at - all.data);
-    if (!shuffle_route_is_spilled(source)) {
-        source->spill->size = 0;
-        source->spill_used = 0;
-        source->spill_held = 0;
-        return;
-    }
-    if (source->spill_used < end) {
+        route(st, source, &records);
+        source->spill_used =
+                (size_t)(records.at - block_bytes(source->spill).data);
+        if (source->spill_used == source->spill->size) {
+            block_free(source->spill);
+            source->spill = NULL;
+            source->spill_used = 0;
+            source->spill_held = 0;
+            return;
+        }
+    } while (route_large(st, source) && source->spill != NULL);
+    if (source->spill_used < shuffle_route_end(source)) {
         shuffle_streams_arm(st, st->now_ms + MEMORY_RETRY_MS);
     }
 }
@@ -270,8 +387,16 @@ static void route_replay(
     while (source->replay.head != NULL && !is_held(source)) {
         struct block *block = source->replay.head;
         struct shuffle_records records = records_of(source, block_bytes(block));
+        struct shuffle_outstream *out;
+        struct shuffle_record record;
 
         route(st, source, &records);
+        out = find_large(st, source, records, &record);
+        if (out != NULL) {
+            move_large(
+                    st, source, out, block_list_pop(&source->replay), &record);
+            continue;
+        }
         block_skip(block, (size_t)(records.at - block_bytes(block).data));
         if (block->size > 0) {
             shuffle_streams_arm(st, st->now_ms + MEMORY_RETRY_MS);
@@ -307,28 +432,43 @@ void shuffle_route_resume(
     set_read(st, source);
 }
 
-/* Keeps what could not be routed. False: malformed, or more than one read can
- * bring. */
-static bool spill(struct shuffle_source *source, struct bytes rest)
+/* Keeps what could not be routed. `own` is the block that it ends, or NULL: then the spill
+ * may take it over. False: malformed. */
+static bool spill(struct shuffle_streams *st, struct shuffle_source *source,
+        struct bytes rest, struct block **own)
 {
+    struct block *before = source->spill;
     size_t count;
 
     if (rest.size == 0) {
         return true;
     }
     if (!shuffle_records_count(
-                rest, source->format, SHUFFLE_RECORD_MAX, &count) ||
-            rest.size > block_room(source->spill)) {
+                rest, source->format, SHUFFLE_RECORD_MAX, &count)) {
         return false;
     }
-    block_append(source->spill, rest);
     source->read_records += count;
+    if (before == NULL && *own != NULL && (*own)->pool == st->options.blocks) {
+        source->spill = *own;
+        *own = NULL;
+        block_skip(source->spill, source->spill->size - rest.size);
+        return true;
+    }
+    if (before == NULL || rest.size > block_room(before)) {
+        source->spill =
+                new_spill(st, rest.size + (before == NULL ? 0 : before->size));
+        if (before != NULL) {
+            block_append(source->spill, block_bytes(before));
+            block_free(before);
+        }
+    }
+    block_append(source->spill, rest);
     return true;
 }
 
 /* Routes the records of a frame, or keeps them; counts them as read. */
 static bool accept(struct shuffle_streams *st, struct shuffle_source *source,
-        struct bytes bytes)
+        struct bytes bytes, struct block **own)
 {
     struct shuffle_records records = records_of(source, bytes);
     uint64_t before = source->stage->records_in;
@@ -340,20 +480,34 @@ static bool accept(struct shuffle_streams *st, struct shuffle_source *source,
         source->read_records += source->stage->records_in - before;
     }
     return !records.failed &&
-           spill(source,
-                   bytes_of(records.at, (size_t)(records.end - records.at)));
+           spill(st, source,
+                   bytes_of(records.at, (size_t)(records.end - records.at)),
+                   own);
+}
+
+/* True if a frame of several records has no room for another one of their mean size. */
+static bool is_full(size_t bytes, uint64_t records)
+{
+    return records > 1 && bytes + bytes / records > SHUFFLE_PACK_BYTES;
 }
 
 bool shuffle_route_data(struct shuffle_streams *st,
-        struct shuffle_source *source, const struct shuffle_wire_data *data)
+        struct shuffle_source *source, const struct shuffle_wire_data *data,
+        struct block **own)
 {
     uint64_t before = source->read_records;
 
     if (data->first != before || data->records.size == 0 ||
-            source->is_drained || !accept(st, source, data->records)) {
+            source->is_drained || !accept(st, source, data->records, own)) {
         return false;
     }
-    set_read(st, source);
+    source->has_more =
+            is_full(data->records.size, source->read_records - before);
+    if (data->records.size > SHUFFLE_RECORD_COMMON_MAX) {
+        shuffle_route_resume(st, source);
+    } else {
+        set_read(st, source);
+    }
     return source->read_records == before + 1 ||
            data->records.size + SHUFFLE_DATA_HEAD_BYTES <
                    SHUFFLE_DATA_FRAME_MAX;

@@ -7,19 +7,26 @@
  * Backpressure: when a stream has a full frame and no credit, the client's
  * socket is not read. Records that were read already still go to the frames
  * that are filling. Those that find no room wait in the source's spill, in
- * order, until there is credit or memory. */
+ * order, until there is credit or memory. A large record always does: its block then
+ * becomes that of the stream, so that it is not copied. */
 #pragma once
 
 #include "shuffle/wire/wire.h"
 
+struct block;
 struct shuffle_source;
 struct shuffle_streams;
 
-/* DATA and MARK of the client. False: malformed, or not allowed now. */
+/* DATA and MARK of the client. `own` is the block that DATA lies in, or NULL; it becomes
+ * NULL when it is taken over. False: malformed, or not allowed now. */
 bool shuffle_route_data(struct shuffle_streams *st,
-        struct shuffle_source *source, const struct shuffle_wire_data *data);
+        struct shuffle_source *source, const struct shuffle_wire_data *data,
+        struct block **own);
 bool shuffle_route_mark(struct shuffle_streams *st,
         struct shuffle_source *source, const struct shuffle_wire_mark *mark);
+
+/* HEADER of the client: that of its CSV records, which is no record itself. */
+bool shuffle_route_header(struct shuffle_source *source, struct bytes header);
 
 /* Routes what is in the spill. When it is empty, marks the end if the client
  * has, or reads the client's socket again. */
@@ -28,6 +35,7 @@ void shuffle_route_resume(
 
 /* True while anything is in the spill. */
 bool shuffle_route_is_spilled(const struct shuffle_source *source);
+size_t shuffle_route_spilled_bytes(const struct shuffle_source *source);
 
 /* Offset in the spill up to which records may be routed now. Those behind the
  * mark of a cut that rotates the stage may not, and none may until all sinks of

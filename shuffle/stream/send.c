@@ -5,11 +5,21 @@
 #include <string.h>
 
 #include "shuffle/stream/source.h"
+#include "shuffle/stream/workers.h"
 #include "shuffle/wire/record.h"
 
 enum {
     NODES_NAMED_MAX = 6,
 };
+
+/* A source may have lost its program. */
+static void push_to_client(struct shuffle_streams *st,
+        const struct shuffle_streams_action *action, struct bytes copied)
+{
+    if (action->client != 0) {
+        shuffle_actions_push(&st->actions, action, copied);
+    }
+}
 
 static void push_frame(struct shuffle_streams *st,
         const struct shuffle_streams_action *to, const void *frame)
@@ -18,7 +28,11 @@ static void push_frame(struct shuffle_streams *st,
 
     shuffle_wire_encode(&w, to->tag, frame);
     assert(!w.failed);
-    shuffle_actions_push(&st->actions, to, writer_bytes(&w));
+    if (to->type == SHUFFLE_STREAMS_CLIENT_FRAME) {
+        push_to_client(st, to, writer_bytes(&w));
+    } else {
+        shuffle_actions_push(&st->actions, to, writer_bytes(&w));
+    }
 }
 
 void shuffle_send(struct shuffle_streams *st, uint32_t link,
@@ -49,6 +63,10 @@ void shuffle_notify(struct shuffle_streams *st, uint32_t client,
             .client = client,
             .tag = (uint8_t)tag};
 
+    if (client >= SHUFFLE_CLIENT_SHARED) {
+        shuffle_workers_notify(st, client, tag, frame);
+        return;
+    }
     push_frame(st, &action, frame);
 }
 
@@ -77,6 +95,24 @@ static void put_vnodes(struct writer *w, const struct shuffle_placement *place)
     }
 }
 
+/* GRANT has the largest record that all its sinks take, and again the number of records that
+ * are committed under the source's name. */
+static void notify_record_max(
+        struct shuffle_streams *st, const struct shuffle_source *source)
+{
+    struct shuffle_wire_grant grant = {
+            .taken = source->base_records, .record_max = st->record_max};
+
+    for (size_t i = 0; i < source->placement.sinks_count; i++) {
+        if (source->streams[i]->record_max < grant.record_max) {
+            grant.record_max = source->streams[i]->record_max;
+        }
+    }
+    if (grant.record_max > 0 || source->has_name) {
+        shuffle_notify(st, source->client, SHUFFLE_TAG_GRANT, &grant);
+    }
+}
+
 void shuffle_notify_attached(
         struct shuffle_streams *st, const struct shuffle_source *source)
 {
@@ -86,12 +122,13 @@ void shuffle_notify_attached(
             .tag = SHUFFLE_TAG_STATE};
     struct writer w = writer_of(st->scratch, st->scratch_capacity);
 
+    notify_record_max(st, source);
     writer_u8(&w, SHUFFLE_STATE_ATTACHED);
     if (source->format == SHUFFLE_FORMAT_HASHED) {
         put_vnodes(&w, &source->placement);
     }
     assert(!w.failed);
-    shuffle_actions_push(&st->actions, &action, writer_bytes(&w));
+    push_to_client(st, &action, writer_bytes(&w));
 }
 
 void shuffle_notify_mark(struct shuffle_streams *st, uint32_t client,
@@ -133,14 +170,28 @@ void shuffle_notify_fail(struct shuffle_streams *st, uint32_t client,
     shuffle_notify(st, client, SHUFFLE_TAG_FAIL, &fail);
 }
 
-void shuffle_notify_block(
-        struct shuffle_streams *st, uint32_t client, struct block *block)
+/* The unused part of a block is memory that no budget counts: a small rest is copied
+ * into a small block. */
+static struct block *right_size(struct block_pool *pool, struct block *block)
 {
-    struct shuffle_streams_action action = {
-            .type = SHUFFLE_STREAMS_CLIENT_BLOCK,
-            .client = client,
-            .block = block};
+    return block->capacity <= BLOCK_CLASS_MIN_BYTES
+                   ? block
+                   : block_shrink(pool, block, block->capacity / 2);
+}
 
+void shuffle_notify_records(struct shuffle_streams *st, uint32_t client,
+        uint64_t first, struct block *block)
+{
+    uint8_t head[SHUFFLE_DATA_HEAD_BYTES];
+    struct writer w = writer_of(head, sizeof(head));
+    struct shuffle_streams_action action = {
+            .type = SHUFFLE_STREAMS_CLIENT_BLOCK, .client = client};
+
+    block = right_size(&st->windows, block);
+    shuffle_wire_encode_data_head(&w, 0, first);
+    block_prepend(block, writer_bytes(&w));
+    block_frame(block, SHUFFLE_TAG_DATA);
+    action.block = block;
     shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
 }
 
@@ -149,7 +200,7 @@ void shuffle_notify_read(struct shuffle_streams *st, uint32_t client, bool on)
     struct shuffle_streams_action action = {
             .type = SHUFFLE_STREAMS_CLIENT_READ, .client = client, .on = on};
 
-    shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+    push_to_client(st, &action, bytes_of(NULL, 0));
 }
 
 void shuffle_notify_close(struct shuffle_streams *st, uint32_t client)
@@ -157,7 +208,11 @@ void shuffle_notify_close(struct shuffle_streams *st, uint32_t client)
     struct shuffle_streams_action action = {
             .type = SHUFFLE_STREAMS_CLIENT_CLOSE, .client = client};
 
-    shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+    if (client >= SHUFFLE_CLIENT_SHARED) {
+        shuffle_workers_notify_close(st, client);
+        return;
+    }
+    push_to_client(st, &action, bytes_of(NULL, 0));
 }
 
 void shuffle_notify_refused(

@@ -36,8 +36,9 @@ bool shuffle_notify_outcome(struct shuffle_streams *st, uint32_t client,
         const struct shuffle_wire_outcome *outcome, bool is_for_all);
 void shuffle_notify_fail(struct shuffle_streams *st, uint32_t client,
         uint64_t acked, enum shuffle_fail_code code, const char *text);
-void shuffle_notify_block(
-        struct shuffle_streams *st, uint32_t client, struct block *block);
+/* DATA whose first record has that number. Takes over the block. */
+void shuffle_notify_records(struct shuffle_streams *st, uint32_t client,
+        uint64_t first, struct block *block);
 void shuffle_notify_read(struct shuffle_streams *st, uint32_t client, bool on);
 void shuffle_notify_close(struct shuffle_streams *st, uint32_t client);
 

@@ -12,15 +12,18 @@
 #include "shuffle/stream/own_mark.h"
 #include "shuffle/stream/pace.h"
 #include "shuffle/stream/send.h"
+#include "shuffle/stream/shares.h"
 #include "shuffle/stream/source.h"
 #include "shuffle/stream/streams.h"
 #include "shuffle/stream/window.h"
+#include "shuffle/stream/workers.h"
 #include "shuffle/wire/record.h"
 
 enum {
     /* Until STATE 1 says that sources run without the sink: usually a checkpoint gives it
      * its share before. */
     LATE_NOTIFY_MS = 2000,
+    BACK_MS = 60000, /* that a sink which was left out has to attach again */
 };
 
 static void publish(struct shuffle_streams *st, const struct shuffle_sink *sink)
@@ -68,20 +71,70 @@ static bool is_late(const struct shuffle_streams *st, struct shuffle_sink *sink)
            !shuffle_sink_is_in(st, sink, &latest);
 }
 
+/* The sink takes records when all its workers have attached. */
+static void start_if_gathered(
+        struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (sink->state == SHUFFLE_SINK_GATHERING &&
+            shuffle_workers_missing(sink) == 0) {
+        sink->state = SHUFFLE_SINK_RUNNING;
+        publish(st, sink);
+        st->has_facts = true;
+    }
+}
+
+/* Checkpoints may place the stage without the sink meanwhile, which must not end it. */
+void shuffle_sink_gather(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (!shuffle_sink_is_run_over(sink)) {
+        publish(st, sink);
+        sink->state = SHUFFLE_SINK_GATHERING;
+        sink->adopted_epoch = 0;
+        sink->packed_bytes = 0;
+    }
+}
+
+/* Another sink of the stage on this node. */
+static void join(struct shuffle_streams *st, struct shuffle_sink *sink,
+        uint32_t client, const struct shuffle_wire_attach *attach)
+{
+    char text[SHUFFLE_MESSAGE_BYTES];
+    const char *why =
+            shuffle_workers_objection(st, sink, attach, text, sizeof(text));
+
+    if (why != NULL) {
+        shuffle_notify_refused(st, client, why);
+        return;
+    }
+    if (sink->workers == NULL) {
+        shuffle_workers_share(st, sink);
+    }
+    shuffle_workers_add(st, sink, client, attach);
+    start_if_gathered(st, sink);
+    shuffle_sink_update(st, sink);
+}
+
+/* The sources that have ended for a sink which was left out and attaches again. */
+static uint64_t ended_before(const struct shuffle_streams *st,
+        struct shuffle_stage *stage, const struct shuffle_wire_attach *attach)
+{
+    bool is_same = shuffle_role_commits(attach->role) && stage->left_ms != 0 &&
+                   attach->want == stage->left_want &&
+                   st->now_ms < stage->left_ms + BACK_MS;
+
+    stage->left_ms = 0;
+    return is_same ? stage->left_ended : 0;
+}
+
 void shuffle_sink_attach(struct shuffle_streams *st, uint32_t client,
         const struct shuffle_wire_attach *attach)
 {
     struct shuffle_stage *stage = shuffle_stage_of(st, attach->stage);
-    bool commits = attach->role == SHUFFLE_ROLE_COMMITTING_SINK;
-    char text[SHUFFLE_MESSAGE_BYTES];
-    struct shuffle_sink *sink;
+    bool commits = shuffle_role_commits(attach->role);
+    struct shuffle_sink *sink = stage->sink;
 
-    if (stage->sink != NULL) {
-        (void)snprintf(text, sizeof(text),
-                "node %llu has a sink of %s already, and takes one of each "
-                "stage",
-                (unsigned long long)st->options.id, stage->name);
-        shuffle_notify_refused(st, client, text);
+    if (sink != NULL) {
+        join(st, sink, client, attach);
         return;
     }
     if (commits && !st->commit.is_possible) {
@@ -96,11 +149,21 @@ void shuffle_sink_attach(struct shuffle_streams *st, uint32_t client,
     sink->want = attach->want;
     sink->format = attach->format;
     sink->commits = commits;
+    sink->ended = ended_before(st, stage, attach);
+    if (attach->role == SHUFFLE_ROLE_WORKER ||
+            shuffle_attach_workers(attach) > 1) {
+        shuffle_workers_open(sink);
+    }
+    sink->program =
+            (struct shuffle_program){.client = sink->client, .sink = sink};
+    shuffle_program_add(st, &sink->program);
     sink->next = st->sinks;
     st->sinks = sink;
     stage->sink = sink;
-    publish(st, sink);
-    st->has_facts = true;
+    if (sink->workers != NULL) {
+        shuffle_workers_add(st, sink, client, attach);
+    }
+    start_if_gathered(st, sink);
     sink->is_waiting = true; /* until it is told otherwise */
     shuffle_sink_update(st, sink);
 }
@@ -113,6 +176,9 @@ static const char *obstacle(struct shuffle_streams *st,
         return sink->had_source && !shuffle_stalled_is_long(st, sink->stage)
                        ? NULL
                        : shuffle_commit_why_waiting(st, sink->stage, text);
+    }
+    if (shuffle_workers_why_waiting(st, sink, text)) {
+        return text;
     }
     if (sink->state != SHUFFLE_SINK_RUNNING || !is_late(st, sink)) {
         sink->late_ms = 0;
@@ -155,12 +221,9 @@ void shuffle_sink_update(struct shuffle_streams *st, struct shuffle_sink *sink)
 struct shuffle_sink *shuffle_sink_find(
         const struct shuffle_streams *st, uint32_t client)
 {
-    struct shuffle_sink *sink = st->sinks;
+    const struct shuffle_program *program = shuffle_program_find(st, client);
 
-    while (sink != NULL && sink->client != client) {
-        sink = sink->next;
-    }
-    return sink;
+    return program == NULL ? NULL : program->sink;
 }
 
 struct shuffle_sink *shuffle_sink_from(struct shuffle_sink *first, bool commits)
@@ -177,6 +240,17 @@ void shuffle_sink_add(struct shuffle_streams *st, struct shuffle_sink *sink,
         struct shuffle_instream *in)
 {
     in->sink = sink;
+    in->keyed_at = UINT64_MAX;
+    in->may_lack_keys =
+            !sink->commits && in->format == SHUFFLE_FORMAT_WHOLE &&
+            shuffle_members_is_earlier(&st->members, in->source.node);
+    if (in->may_lack_keys) {
+        sink->keyless_count++;
+        st->has_facts = true;
+    }
+    if (sink->workers != NULL && sink->workers->needs_keys) {
+        shuffle_window_keep_keys(in);
+    }
     in->next = sink->streams;
     in->at = &sink->streams;
     sink->streams = in;
@@ -237,6 +311,7 @@ static void remove_due(struct shuffle_sink *sink, struct shuffle_instream *in)
 void shuffle_sink_remove(struct shuffle_sink *sink, struct shuffle_instream *in)
 {
     remove_due(sink, in);
+    sink->keyless_count -= in->may_lack_keys ? 1 : 0;
     *in->at = in->next;
     if (in->next != NULL) {
         in->next->at = in->at;
@@ -378,11 +453,11 @@ static void count_delivered(
     sink->stage->bytes_out += bytes;
 }
 
+/* `counted` is the size of the records in the stream, `bytes` what the client gets. */
 static void note_delivery(struct shuffle_sink *sink,
-        struct shuffle_instream *in, uint64_t records, size_t bytes)
+        struct shuffle_instream *in, uint64_t records, size_t counted,
+        size_t bytes)
 {
-    size_t counted = bytes + shuffle_window_extra_bytes(in, records);
-
     if (!joins(sink, in)) {
         assert(sink->deliveries_count < SHUFFLE_DELIVERIES_MAX);
         sink->deliveries_count++;
@@ -394,37 +469,15 @@ static void note_delivery(struct shuffle_sink *sink,
     count_delivered(sink, records, bytes);
 }
 
-/* The unused part of a block is memory that no budget counts: a small rest is copied
- * into a small block. */
-static struct block *right_size(struct block_pool *pool, struct block *block)
-{
-    return block->capacity <= BLOCK_CLASS_MIN_BYTES
-                   ? block
-                   : block_shrink(pool, block, block->capacity / 2);
-}
-
-static void send_block(struct shuffle_streams *st, struct shuffle_sink *sink,
-        struct block *block)
-{
-    uint8_t head[SHUFFLE_DATA_HEAD_BYTES];
-    struct writer w = writer_of(head, sizeof(head));
-
-    block = right_size(&st->windows, block);
-    shuffle_wire_encode_data_head(&w, 0, sink->delivered_records);
-    block_prepend(block, writer_bytes(&w));
-    block_frame(block, SHUFFLE_TAG_DATA);
-    shuffle_notify_block(st, sink->client, block);
-}
-
 /* Moves the records that credit and marks allow to a new block; NULL when there
  * are none. */
 static struct block *split(struct shuffle_streams *st,
-        const struct shuffle_sink *sink, struct block *block, uint64_t credit,
+        const struct shuffle_instream *in, struct block *block, uint64_t credit,
         uint64_t records_max)
 {
     uint32_t count;
-    size_t bytes = shuffle_records_prefix(
-            block_bytes(block), sink->format, records_max, credit, &count);
+    size_t bytes = shuffle_records_prefix(block_bytes(block),
+            shuffle_window_first_format(in), records_max, credit, &count);
     struct block *front = bytes == 0 ? NULL : block_new(&st->windows, bytes);
 
     if (front == NULL) {
@@ -437,13 +490,39 @@ static struct block *split(struct shuffle_streams *st,
     return front;
 }
 
+static uint64_t credit_of(const struct shuffle_sink *sink)
+{
+    return sink->credit_limit > sink->delivered_bytes
+                   ? sink->credit_limit - sink->delivered_bytes
+                   : 0;
+}
+
+/* A large record is delivered without credit when all before it are acked. */
+static bool is_large(const struct block *block)
+{
+    return block->records == 1 && block->size > SHUFFLE_RECORD_COMMON_MAX;
+}
+
+/* Returns the bytes that the client gets. */
+static size_t hand_over(struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_instream *in, struct block *block)
+{
+    size_t bytes = block->size;
+
+    if (sink->workers != NULL) {
+        return shuffle_shares_deliver(st, sink, in, block);
+    }
+    shuffle_notify_records(st, sink->client, sink->delivered_records, block);
+    return bytes;
+}
+
 /* Delivers one block of the stream; false when there is none, or no credit for
  * it. */
 static bool deliver(struct shuffle_streams *st, struct shuffle_sink *sink,
         struct shuffle_instream *in)
 {
-    uint64_t credit = sink->credit_limit - sink->delivered_bytes;
-    uint64_t unparked = in->marks.park_at - in->delivered_records;
+    uint64_t credit = credit_of(sink);
+    uint64_t unparked = in->park_at - in->delivered_records;
     struct block *block = in->waiting.head;
     size_t bytes;
     uint32_t records;
@@ -452,8 +531,11 @@ static bool deliver(struct shuffle_streams *st, struct shuffle_sink *sink,
                                  !joins(sink, in))) {
         return false;
     }
+    if (is_large(block) && sink->acked_records == sink->delivered_records) {
+        credit = block->size;
+    }
     if (block->size > credit || block->records > unparked) {
-        block = split(st, sink, block, credit, unparked);
+        block = split(st, in, block, credit, unparked);
         if (block == NULL) {
             return false;
         }
@@ -462,9 +544,10 @@ static bool deliver(struct shuffle_streams *st, struct shuffle_sink *sink,
     }
     bytes = block->size;
     records = block->records;
-    send_block(st, sink, block);
     in->waiting_bytes -= bytes;
-    note_delivery(sink, in, records, bytes);
+    note_delivery(sink, in, records,
+            bytes + shuffle_window_extra_bytes(in, records),
+            hand_over(st, sink, in, block));
     return true;
 }
 
@@ -507,7 +590,8 @@ static bool deliver_laminar(
         return false;
     }
     bytes = block->size;
-    send_block(st, sink, block_list_pop(&st->laminar.waiting));
+    shuffle_notify_records(st, sink->client, sink->delivered_records,
+            block_list_pop(&st->laminar.waiting));
     st->laminar.waiting_bytes -= bytes;
     count_delivered(sink, 1, bytes);
     return true;
@@ -521,8 +605,9 @@ static void deliver_all(struct shuffle_streams *st, struct shuffle_sink *sink)
         return;
     }
     do {
-        while (is_laminar ? deliver_laminar(st, sink)
-                          : deliver_round(st, sink)) {
+        while (!shuffle_shares_hold(sink) &&
+                (is_laminar ? deliver_laminar(st, sink)
+                            : deliver_round(st, sink))) {
         }
     } while (shuffle_cut_mark_sink(st, sink));
 }
@@ -532,7 +617,8 @@ void shuffle_sink_take_header(struct shuffle_streams *st,
 {
     uint64_t hash = header.size == 0 ? 0 : hash_xxh3(header);
 
-    if (sink->header_hash != hash && header.size <= SHUFFLE_HEADER_MAX) {
+    if (sink->commits && sink->header_hash != hash &&
+            header.size <= SHUFFLE_HEADER_MAX) {
         sink->header_hash = hash;
         shuffle_notify(st, sink->client, SHUFFLE_TAG_HEADER,
                 &(struct shuffle_wire_header){header});
@@ -581,6 +667,7 @@ bool shuffle_sink_granted(struct shuffle_streams *st, struct shuffle_sink *sink,
     if (grant->limit > sink->credit_limit) {
         sink->credit_limit = grant->limit;
     }
+    sink->record_max = grant->record_max;
     return acked(st, sink, grant->taken);
 }
 
@@ -590,9 +677,7 @@ bool shuffle_sink_echoed(struct shuffle_streams *st, struct shuffle_sink *sink,
     if (!shuffle_pending_echoes_match(&sink->echoes, mark)) {
         return false;
     }
-    if (mark->checkpoint == shuffle_cut_mark(st, sink->commits, 0).checkpoint) {
-        sink->cut = SHUFFLE_SINK_CUT_NONE;
-        st->is_unsettled = true;
+    if (shuffle_cut_echoed(st, sink, mark)) {
         shuffle_pace_echoed(st, sink);
     }
     if (shuffle_own_mark_echoed(st, sink, mark)) {
@@ -639,9 +724,19 @@ bool shuffle_sink_done(struct shuffle_streams *st, struct shuffle_sink *sink,
     return true;
 }
 
+/* The cut fails: what the client has not echoed may be lost. */
+static void leave_cut(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (sink->commits) {
+        shuffle_commit_sink_left(st, sink);
+    } else {
+        shuffle_barriers_sink_left(st, sink);
+    }
+}
+
 void shuffle_sink_abandon(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    shuffle_cut_sink_left(st, sink);
+    leave_cut(st, sink);
     end_streams(st, sink, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_SINK_LEFT);
     detach(st, sink);
 }
@@ -651,7 +746,7 @@ static void fail(struct shuffle_streams *st, struct shuffle_sink *sink,
 {
     shuffle_notify_fail(st, sink->client, sink->acked_records, code, text);
     shuffle_notify_close(st, sink->client);
-    shuffle_cut_sink_left(st, sink);
+    leave_cut(st, sink);
     end_streams(st, sink, SHUFFLE_IN_FAILED, code);
     detach(st, sink);
 }
@@ -674,6 +769,10 @@ void shuffle_sink_leave_out(
 
     (void)snprintf(text, sizeof(text), "the sink of %s on node %llu %s",
             sink->stage->name, (unsigned long long)st->options.id, why);
+    sink->stage->left_ended =
+            sink->ended - (sink->counts_names ? sink->named_ended : 0);
+    sink->stage->left_want = sink->want;
+    sink->stage->left_ms = st->now_ms + 1;
     fail(st, sink, SHUFFLE_FAIL_NODE_LOST, text);
 }
 
@@ -695,7 +794,7 @@ void shuffle_sink_declared_dead(
 void shuffle_sink_drain(
         struct shuffle_streams *st, struct shuffle_sink *sink, bool is_over)
 {
-    bool is_idle = sink->state == SHUFFLE_SINK_RUNNING &&
+    bool is_idle = sink->state != SHUFFLE_SINK_ENDING &&
                    sink->streams == NULL &&
                    sink->acked_records == sink->delivered_records &&
                    sink->cut == SHUFFLE_SINK_CUT_NONE &&
@@ -706,21 +805,63 @@ void shuffle_sink_drain(
     }
 }
 
-/* Reports a lost source to the client, behind the source's last record. */
+/* Reports a lost source to the client, behind the source's last record. `why` ends the
+ * sentence. */
 static void notify_lost(struct shuffle_streams *st, struct shuffle_sink *sink,
-        struct shuffle_instream *in)
+        const struct shuffle_instream *in, const char *why)
 {
     char count[SHUFFLE_COUNT_BYTES];
     char text[SHUFFLE_MESSAGE_BYTES];
 
     (void)snprintf(text, sizeof(text),
-            "source %u of node %llu was lost after %s %s", in->source.number,
+            "source %u of node %llu was lost after %s %s%s", in->source.number,
             (unsigned long long)in->source.node,
             shuffle_count_text(in->received_records, count),
-            shuffle_records_word(in->received_records));
-    shuffle_notify_fail(st, sink->client, in->received_records,
-            SHUFFLE_FAIL_SOURCE_LOST, text);
-    shuffle_instream_end(st, in, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_NODE_LOST);
+            shuffle_records_word(in->received_records), why);
+    if (!shuffle_source_has_name(
+                &in->source)) { /* else another one continues */
+        shuffle_notify_fail(st, sink->client, in->received_records,
+                SHUFFLE_FAIL_SOURCE_LOST, text);
+    }
+}
+
+void shuffle_sink_go_back(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    for (const struct shuffle_instream *in = sink->streams; in != NULL;
+            in = in->next) {
+        if (in->state == SHUFFLE_IN_LOST) {
+            notify_lost(st, sink, in, "");
+        }
+    }
+    shuffle_sink_leave_out(
+            st, sink, "goes back to the latest epoch: a source was lost");
+}
+
+void shuffle_sink_fail_streams(
+        struct shuffle_streams *st, struct shuffle_sink *sink, bool is_for_open)
+{
+    struct shuffle_instream *next;
+
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = next) {
+        bool has_more =
+                in->state == SHUFFLE_IN_OPEN || in->waiting.head != NULL;
+
+        next = in->next;
+        if (in->acked_records == in->delivered_records &&
+                !(is_for_open && has_more)) {
+            continue;
+        }
+        if (in->link != 0) {
+            shuffle_send_fail(st, in->link, in->number, in->acked_records,
+                    SHUFFLE_FAIL_SINK_LEFT,
+                    shuffle_fail_text(SHUFFLE_FAIL_SINK_LEFT));
+        }
+        shuffle_window_drop(in);
+        shuffle_instream_lose(st, in);
+        notify_lost(
+                st, sink, in, ", because another sink of this node has left");
+        shuffle_instream_end(st, in, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_SINK_LEFT);
+    }
 }
 
 /* The client has all records of the stream, and no more will come. Those of a committing sink
@@ -745,11 +886,16 @@ static void settle_streams(
         next = in->next_due;
         shuffle_instream_flush(st, in);
         if (in->state == SHUFFLE_IN_LOST && in->waiting.head == NULL) {
-            notify_lost(st, sink, in);
+            if (!sink->commits || shuffle_commit_is_source_settled(in)) {
+                notify_lost(st, sink, in, "");
+                shuffle_instream_end(
+                        st, in, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_NODE_LOST);
+            }
         } else if (in->state == SHUFFLE_IN_DRAINED &&
                    in->acked_records == in->end_next) {
             end_stream(st, sink, in);
-        } else if (in->waiting.head == NULL && !in->is_grant_due) {
+        } else if (in->waiting.head == NULL && !in->is_grant_due &&
+                   in->needed_limit == 0) {
             remove_due(sink, in);
         }
     }
@@ -804,6 +950,7 @@ static void end_run(struct shuffle_streams *st, struct shuffle_sink *sink)
 
 void shuffle_sink_flush(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
+    shuffle_shares_settle(st, sink);
     deliver_all(st, sink);
     settle_streams(st, sink);
     end_run(st, sink);
@@ -823,6 +970,8 @@ void shuffle_sink_close(struct shuffle_streams *st, struct shuffle_sink *sink)
         at = &(*at)->next;
     }
     *at = sink->next;
+    shuffle_workers_close(st, sink);
+    shuffle_program_remove(st, &sink->program);
     sink->stage->sink = NULL;
     free(sink->packed);
     free(sink);
@@ -842,7 +991,8 @@ void shuffle_sink_check(const struct shuffle_sink *sink)
         unconfirmed += sink->deliveries[slot].records;
     }
     assert(sink->acked_records + unconfirmed == sink->delivered_records);
-    assert(sink->delivered_bytes <= sink->credit_limit);
+    assert(sink->delivered_bytes <= sink->credit_limit ||
+            sink->acked_records < sink->delivered_records);
     for (const struct shuffle_instream *in = sink->streams; in != NULL;
             in = in->next) {
         assert(in->sink == sink);
@@ -852,4 +1002,5 @@ void shuffle_sink_check(const struct shuffle_sink *sink)
         shuffle_instream_check(in);
     }
     assert(!sink->is_end_sent || sink->state == SHUFFLE_SINK_ENDING);
+    shuffle_workers_check(sink);
 }

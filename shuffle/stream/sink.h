@@ -1,10 +1,11 @@
-/* A sink: the one local client that reads a stage on this node.
+/* A sink: the one local client that reads a stage on this node. Several programs may share
+ * it (shuffle/stream/workers.h).
  *
- *   attach ─► RUNNING ──no open stream, `want` sources ended──► ENDING
- *                                                                 │
- *                 (gone) ◄── DONE to every stream ◄── client's DONE
+ *   attach ─► GATHERING ◄► RUNNING ──no open stream, `want` sources ended──► ENDING
+ *                                                                              │
+ *                              (gone) ◄── DONE to every stream ◄── client's DONE
  *
- * The sink is published until it is ENDING. It takes records from its streams
+ * The sink is published while it is RUNNING. It takes records from its streams
  * round robin, a block at a time, within the credit that the client granted.
  * Each block is a *delivery*. The client acks records in the order of delivery,
  * so a FIFO of deliveries tells which stream an ack belongs to.
@@ -23,6 +24,7 @@
 
 #include "shuffle/state/marks.h"
 #include "shuffle/stream/instream.h"
+#include "shuffle/stream/programs.h"
 #include "shuffle/stream/stage.h"
 
 enum {
@@ -31,6 +33,7 @@ enum {
 };
 
 enum shuffle_sink_state {
+    SHUFFLE_SINK_GATHERING, /* fewer workers have attached than they expect */
     SHUFFLE_SINK_RUNNING,
     SHUFFLE_SINK_ENDING, /* MARK DRAIN follows when all is delivered */
 };
@@ -59,9 +62,11 @@ struct shuffle_delivery {
 
 struct shuffle_sink {
     struct shuffle_sink *next;
+    struct shuffle_program program;
     struct shuffle_stage *stage;
     enum shuffle_sink_state state;
     uint32_t client;
+    struct shuffle_workers *workers; /* that share it, or NULL */
     uint64_t number;
     uint32_t want; /* sources; 0 = follow */
     uint8_t format;
@@ -88,7 +93,11 @@ struct shuffle_sink {
     uint64_t next_status_ms; /* of STATE 1 */
     uint64_t late_ms; /* since when sources run without it; 0 = none does */
     uint64_t ended; /* sources that have drained or failed */
+    uint64_t named_ended; /* of these, with names; only if: */
+    bool counts_names; /* the node counts them, with and without a stream here */
+    uint64_t names_since; /* the epoch behind which they count */
     struct shuffle_instream *streams;
+    size_t keyless_count; /* streams with `may_lack_keys` */
     struct shuffle_instream *due; /* those with something to do in this turn */
     uint64_t epoch; /* of the placement in force */
     uint64_t placement_id;
@@ -99,7 +108,8 @@ struct shuffle_sink {
     uint64_t delivered_bytes; /* as the client's credit counts them */
     uint64_t acked_records;
     uint64_t progress_ms; /* latest rise of acked_records */
-    uint64_t credit_limit; /* of delivered_bytes */
+    uint64_t credit_limit; /* of delivered_bytes, but for large records */
+    uint32_t record_max; /* that its program takes; 0 = no large one */
     size_t deliveries_head;
     size_t deliveries_count;
     struct shuffle_delivery deliveries[SHUFFLE_DELIVERIES_MAX];
@@ -149,6 +159,18 @@ void shuffle_sink_place(struct shuffle_sink *sink,
  * on node 2 …". */
 void shuffle_sink_leave_out(
         struct shuffle_streams *st, struct shuffle_sink *sink, const char *why);
+
+/* The same for one that has uncommitted records of a lost source. */
+void shuffle_sink_go_back(
+        struct shuffle_streams *st, struct shuffle_sink *sink);
+
+/* A worker of a plain sink has left: fails the streams with unacked records, which may have been
+ * its own, and with `is_for_open` all that may bring more. The sink goes on. */
+void shuffle_sink_fail_streams(struct shuffle_streams *st,
+        struct shuffle_sink *sink, bool is_for_open);
+
+/* Back to GATHERING, unless the run is over. The sink has no open stream. */
+void shuffle_sink_gather(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* A delivery that is not acked in full, by its order. */
 struct shuffle_delivery *shuffle_sink_delivery(

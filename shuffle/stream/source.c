@@ -13,40 +13,34 @@
 #include "shuffle/wire/record.h"
 
 enum {
-    SPILL_BYTES = SHUFFLE_RECORD_MAX + SHUFFLE_CLIENT_READ_MAX,
     SHOWN_MS = 3000, /* that sinks have to show the last records */
+    ALONE_MAX = 256, /* committing sources whose programs have ended */
 };
 
 /* ---- attaching and detaching ---- */
 
-static struct block *new_spill(struct shuffle_streams *st)
-{
-    return budget_can_spare(st->options.budget, SPILL_BYTES)
-                   ? block_new(st->options.blocks, SPILL_BYTES)
-                   : NULL;
-}
-
 void shuffle_source_attach(struct shuffle_streams *st, uint32_t client,
         const struct shuffle_wire_attach *attach)
 {
-    struct block *spill = new_spill(st);
-    struct shuffle_source *source;
+    struct shuffle_source *source =
+            shuffle_allocated(calloc(1, sizeof(*source)));
 
-    if (spill == NULL) {
-        shuffle_notify_refused(st, client,
-                "the node has no memory for another source: see "
-                "shuffle.memory_budget");
-        return;
-    }
-    source = shuffle_allocated(calloc(1, sizeof(*source)));
     source->stage = shuffle_stage_of(st, attach->stage);
     source->client = client;
     source->number = ++st->sources_count;
+    if (attach->name.size > 0) {
+        source->number |= 1U << 31; /* shuffle_source_has_name */
+        memcpy(source->name, attach->name.data, attach->name.size);
+    }
     source->want = attach->want == 0 ? 1 : attach->want;
     source->format = attach->format;
-    source->spill = spill;
+    source->program =
+            (struct shuffle_program){.client = client, .source = source};
+    shuffle_program_add(st, &source->program);
     source->next = st->sources;
     st->sources = source;
+    source->next_of_stage = source->stage->sources;
+    source->stage->sources = source;
     source->stage->sources_count++;
     st->has_facts = true;
     shuffle_notify_read(st, client, false);
@@ -56,12 +50,9 @@ void shuffle_source_attach(struct shuffle_streams *st, uint32_t client,
 struct shuffle_source *shuffle_source_find(
         const struct shuffle_streams *st, uint32_t client)
 {
-    struct shuffle_source *source = st->sources;
+    const struct shuffle_program *program = shuffle_program_find(st, client);
 
-    while (source != NULL && source->client != client) {
-        source = source->next;
-    }
-    return source;
+    return program == NULL ? NULL : program->source;
 }
 
 struct shuffle_source *shuffle_source_from(
@@ -83,11 +74,17 @@ void shuffle_source_close(
         struct shuffle_streams *st, struct shuffle_source *source)
 {
     struct shuffle_source **at = &st->sources;
+    struct shuffle_source **at_stage = &source->stage->sources;
 
     while (*at != source) {
         at = &(*at)->next;
     }
     *at = source->next;
+    while (*at_stage != source) {
+        at_stage = &(*at_stage)->next_of_stage;
+    }
+    *at_stage = source->next_of_stage;
+    shuffle_program_remove(st, &source->program);
     shuffle_open_send_close(st, source);
     block_list_free(&source->replay);
     block_free(source->spill);
@@ -119,13 +116,6 @@ static uint64_t confirmed_records(const struct shuffle_outstream *out)
     return out->source->commits ? out->committed_records : out->acked_records;
 }
 
-uint8_t shuffle_source_onward_format(const struct shuffle_source *source)
-{
-    return source->format == SHUFFLE_FORMAT_HASHED && !source->commits
-                   ? SHUFFLE_FORMAT_WHOLE
-                   : source->format;
-}
-
 /* After a rotation a node may have several streams: the summary has one row a
  * node. */
 static void notify_summary(
@@ -134,9 +124,10 @@ static void notify_summary(
     struct shuffle_streams_action action = {
             .type = SHUFFLE_STREAMS_CLIENT_SUMMARY, .client = source->client};
     struct shuffle_summary_row *rows = (void *)st->scratch;
-    size_t head_bytes =
-            shuffle_record_head_bytes(shuffle_source_onward_format(source));
 
+    if (source->client == 0) {
+        return;
+    }
     for (size_t i = 0; i < source->streams_count; i++) {
         const struct shuffle_outstream *out = source->streams[i];
         size_t at = 0;
@@ -151,7 +142,9 @@ static void notify_summary(
         }
         rows[at].records += out->routed_records;
         rows[at].confirmed += confirmed_records(out);
-        rows[at].bytes += out->routed_bytes - out->routed_records * head_bytes;
+        rows[at].bytes +=
+                out->routed_bytes -
+                out->routed_records * shuffle_record_head_bytes(out->format);
     }
     shuffle_actions_push(&st->actions, &action,
             bytes_of(rows, action.rows_count * sizeof(*rows)));
@@ -178,7 +171,7 @@ static void end_failed(struct shuffle_streams *st,
                     ? SHUFFLE_FAIL_DRAINING
                     : SHUFFLE_FAIL_SOURCE_LOST;
 
-    shuffle_cut_source_failed(st, source, culprit, text);
+    shuffle_barriers_source_failed(st, source, culprit, text);
     for (size_t i = 0; i < source->streams_count; i++) {
         if (source->streams[i] != culprit) {
             shuffle_outstream_fail(st, source->streams[i], to_sinks, text);
@@ -273,6 +266,40 @@ static void fail_node(struct shuffle_streams *st, struct shuffle_outstream *out,
     fail(st, out->source, out, code, reason, out->routed_records);
 }
 
+/* The node commits what it has read, and fails the source then. */
+static void give_up(struct shuffle_streams *st, struct shuffle_source *source,
+        const char *why)
+{
+    if (!source->is_drained) {
+        source->given_up = why;
+        source->is_drained = true;
+        st->commit.repeat_ms = 0;
+        shuffle_streams_unsettle(st);
+    }
+}
+
+/* From now on the source has no program. */
+static void go_on_alone(
+        struct shuffle_streams *st, struct shuffle_source *source)
+{
+    shuffle_program_remove(st, &source->program);
+    source->client = 0;
+    source->program.client = 0;
+    shuffle_program_add(st, &source->program);
+}
+
+static bool can_go_on_alone(
+        const struct shuffle_streams *st, const struct shuffle_source *source)
+{
+    size_t count = 0;
+
+    for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        count += s->client == 0 ? 1 : 0;
+    }
+    return source->commits && shuffle_source_is_established(source) &&
+           count < ALONE_MAX;
+}
+
 void shuffle_source_abandon(
         struct shuffle_streams *st, struct shuffle_source *source)
 {
@@ -281,7 +308,12 @@ void shuffle_source_abandon(
                                           ? SHUFFLE_FAIL_SOURCE_LOST
                                           : SHUFFLE_FAIL_NOT_STARTED;
 
-    shuffle_cut_source_failed(st, source, NULL, why);
+    if (can_go_on_alone(st, source)) {
+        go_on_alone(st, source);
+        give_up(st, source, why);
+        return;
+    }
+    shuffle_barriers_source_failed(st, source, NULL, why);
     for (size_t i = 0; i < source->streams_count; i++) {
         shuffle_outstream_fail(st, source->streams[i], code, why);
     }
@@ -291,9 +323,14 @@ void shuffle_source_abandon(
 void shuffle_source_cancel(
         struct shuffle_streams *st, struct shuffle_source *source)
 {
+    static const char why[] = "its program has given up";
+
+    if (source->commits && shuffle_source_is_established(source)) {
+        give_up(st, source, why);
+        return;
+    }
     if (shuffle_source_is_established(source)) {
-        end_failed(st, source, NULL, SHUFFLE_FAIL_SOURCE_LOST,
-                "its program has given up");
+        end_failed(st, source, NULL, SHUFFLE_FAIL_SOURCE_LOST, why);
         return;
     }
     shuffle_notify_close(st, source->client);
@@ -422,9 +459,14 @@ static bool finish(struct shuffle_streams *st, struct shuffle_outstream *out)
     return true;
 }
 
-void shuffle_source_leave(
+void shuffle_source_committed(
         struct shuffle_streams *st, struct shuffle_source *source)
 {
+    if (source->given_up != NULL) {
+        end_failed(
+                st, source, NULL, SHUFFLE_FAIL_SOURCE_LOST, source->given_up);
+        return;
+    }
     source->state = SHUFFLE_SOURCE_DRAINING;
     source->leaves_ms = st->now_ms + SHOWN_MS;
     for (size_t i = 0; i < source->streams_count; i++) {
@@ -503,12 +545,30 @@ static bool check_stream(
     return false;
 }
 
+/* Its program knows the limit of the sinks with which it began. */
+static void fail_too_large(
+        struct shuffle_streams *st, struct shuffle_source *source)
+{
+    char reason[SHUFFLE_MESSAGE_BYTES];
+
+    (void)snprintf(reason, sizeof(reason),
+            "a record is too large for node %llu, which has a sink of %s "
+            "since then",
+            (unsigned long long)source->too_large->sink.node,
+            source->stage->name);
+    shuffle_source_fail(st, source, reason);
+}
+
 bool shuffle_source_check_nodes(
         struct shuffle_streams *st, struct shuffle_source *source)
 {
     if (source->leaves_ms != 0 &&
             (has_ended(source) || st->now_ms >= source->leaves_ms)) {
         complete(st, source);
+        return true;
+    }
+    if (source->too_large != NULL) {
+        fail_too_large(st, source);
         return true;
     }
     for (size_t i = 0; i < source->streams_count; i++) {
@@ -574,6 +634,7 @@ bool shuffle_source_granted(struct shuffle_streams *st,
     if (grant->limit > out->credit_limit) {
         out->credit_limit = grant->limit;
     }
+    out->record_max = grant->record_max;
     out->is_paused = grant->is_paused != 0;
     out->source->is_paused |= out->is_paused;
     shuffle_outstream_pump(st, out);
@@ -648,8 +709,11 @@ void shuffle_source_check(
     assert((source->placement.sinks_count > 0) ==
             (source->state != SHUFFLE_SOURCE_WAITING));
     assert(source->spill_used <= shuffle_route_end(source));
-    assert(shuffle_route_end(source) <= source->spill->size);
-    assert(!source->is_held || source->commits || shuffle_cut_is_announced(st));
+    assert(source->spill == NULL ||
+            (source->spill->size > source->spill_used &&
+                    shuffle_route_end(source) <= source->spill->size));
+    assert(!source->is_held || source->commits ||
+            st->barriers.cut.phase != SHUFFLE_PHASE_NONE);
     assert(source->streams_count >= source->placement.sinks_count);
     for (size_t i = 0; i < source->streams_count; i++) {
         const struct shuffle_outstream *out = source->streams[i];
@@ -657,7 +721,7 @@ void shuffle_source_check(
         assert(out->source == source);
         assert(out->is_leaving == (i >= source->placement.sinks_count));
         assert(!out->has_cut_mark || source->commits ||
-                shuffle_cut_is_announced(st));
+                st->barriers.cut.phase != SHUFFLE_PHASE_NONE);
         assert(!source->is_held || !out->has_cut_mark ||
                 out->routed_records <= out->cut_next);
         assert(shuffle_outstream_find(st, out->link, out->number) == out);

@@ -13,19 +13,22 @@
  * (shuffle/stream/rotate.h), the source is held: it keeps what it reads until
  * the new sinks have answered.
  *
+ * A committing source whose program ends before its input does goes on alone: the node commits
+ * what it has read, and then fails it.
+ *
  * A source can fail in any state. Its streams get FAIL, its client gets a
  * summary and FAIL, and it is freed at once.
  *
  * Records that were read and that no stream could take yet wait in the *spill*.
- * Its memory is allocated when the client attaches, so no record that was read
- * is lost for lack of memory. While anything is in the spill the client's
- * socket is not read. */
+ * It may exceed the budget, so no record that was read is lost for lack of
+ * memory. While anything is in the spill the client's socket is not read. */
 #pragma once
 
 #include "shuffle/state/marks.h"
 #include "shuffle/state/placement.h"
 #include "shuffle/state/waits.h"
 #include "shuffle/stream/outstream.h"
+#include "shuffle/stream/programs.h"
 #include "shuffle/stream/stage.h"
 
 enum shuffle_source_state {
@@ -37,18 +40,27 @@ enum shuffle_source_state {
 
 struct shuffle_source {
     struct shuffle_source *next;
+    struct shuffle_source *next_of_stage;
+    struct shuffle_program program;
     struct shuffle_stage *stage;
     enum shuffle_source_state state;
-    uint32_t client;
+    uint32_t client; /* 0 = its program has ended */
     uint32_t number;
+    char name[SHUFFLE_STAGE_MAX + 1]; /* shuffle/stream/named.h; "" = none */
+    bool has_name; /* the nodes have agreed that this source continues it */
+    uint64_t base_records; /* committed under the name before */
+    uint64_t name_ms; /* when the name is requested (again) */
+    uint64_t waits_ms; /* since when it waits for the name, plus 1; or 0 */
     uint32_t want; /* sinks to wait for */
     uint8_t format;
     bool is_read; /* what CLIENT_READ last asked for */
-    bool is_drained; /* the client's MARK has arrived */
+    bool is_drained; /* the client's MARK has arrived, or no more will come */
+    const char *given_up; /* why the input has no end; NULL = it may have one */
     bool commits; /* its sinks show records when they are committed */
     bool is_cut_final; /* the latest cut has all records of a drained client */
     bool is_held; /* by an undecided cut that rotates its stage */
     bool is_paused; /* by a slow sink */
+    bool has_more; /* its latest frame was full, so further records follow at once */
     struct shuffle_placement placement; /* no sinks while WAITING */
     /* One for each sink of `placement`, in its order; behind them the streams
      * of earlier placements, which drain and are part of the summary. */
@@ -66,9 +78,11 @@ struct shuffle_source {
     uint64_t leaves_ms; /* all is committed: when it ends at the latest; or 0 */
     struct block_list replay; /* records of lost sinks, before all others */
     bool has_replayed; /* since the latest epoch: such records wait already */
-    struct block *spill;
+    struct block *spill; /* NULL while it is empty */
     size_t spill_used; /* bytes of it that are routed */
     size_t spill_held; /* while held: offset of the cut */
+    /* This stream's sink does not take a large record, and the source must fail. */
+    struct shuffle_outstream *too_large;
     uint64_t retry_ms; /* of the next OPENs; 0 = at once */
     uint64_t asked_ms; /* when PLACE was emitted; 0 = it is not waited for */
     uint64_t next_status_ms; /* of STATE 1 */
@@ -97,9 +111,6 @@ struct shuffle_source *shuffle_source_from(
 
 /* RUNNING or DRAINING. */
 bool shuffle_source_is_established(const struct shuffle_source *source);
-
-/* The format in which its records are sent to the sinks. */
-uint8_t shuffle_source_onward_format(const struct shuffle_source *source);
 
 /* The client has gone. */
 void shuffle_source_abandon(
@@ -145,9 +156,9 @@ void shuffle_source_unreachable(struct shuffle_streams *st,
 bool shuffle_source_check_nodes(
         struct shuffle_streams *st, struct shuffle_source *source);
 
-/* All records of a committing source are committed: it ends when its sinks have shown them,
- * or after a while. */
-void shuffle_source_leave(
+/* All records of a committing source are committed. It ends when its sinks have shown them,
+ * or after a while; at once if its program has given it up. */
+void shuffle_source_committed(
         struct shuffle_streams *st, struct shuffle_source *source);
 
 /* The node is leaving. `is_over`: the time to finish has passed. */

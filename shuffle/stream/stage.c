@@ -4,17 +4,45 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/hash.h"
+#include "shuffle/stream/route.h"
 #include "shuffle/stream/streams.h"
+#include "shuffle/stream/workers.h"
+
+static size_t bucket(struct bytes name)
+{
+    return (size_t)hash_xxh3(name) % SHUFFLE_STAGE_BUCKETS;
+}
 
 struct shuffle_stage *shuffle_stage_find(
         const struct shuffle_streams *st, struct bytes name)
 {
-    for (struct shuffle_stage *s = st->stages; s != NULL; s = s->next) {
-        if (bytes_equal(bytes_text(s->name), name)) {
-            return s;
-        }
+    struct shuffle_stage *stage = st->stage_buckets[bucket(name)];
+
+    while (stage != NULL && !bytes_equal_text(name, stage->name)) {
+        stage = stage->next_in_bucket;
     }
-    return NULL;
+    return stage;
+}
+
+void shuffle_stage_add(struct shuffle_streams *st, struct shuffle_stage *stage)
+{
+    size_t at = bucket(bytes_text(stage->name));
+
+    stage->next_in_bucket = st->stage_buckets[at];
+    st->stage_buckets[at] = stage;
+}
+
+static void remove_idle_stage(
+        struct shuffle_streams *st, const struct shuffle_stage *stage)
+{
+    struct shuffle_stage **at =
+            &st->stage_buckets[bucket(bytes_text(stage->name))];
+
+    while (*at != stage) {
+        at = &(*at)->next_in_bucket;
+    }
+    *at = stage->next_in_bucket;
 }
 
 static bool is_unused(const struct shuffle_stage *stage)
@@ -41,6 +69,7 @@ static void make_room(struct shuffle_streams *st)
         struct shuffle_stage *gone = *unused;
 
         *unused = gone->next;
+        remove_idle_stage(st, gone);
         free(gone);
     }
 }
@@ -57,6 +86,7 @@ struct shuffle_stage *shuffle_stage_of(
     make_room(st);
     stage = shuffle_allocated(calloc(1, sizeof(*stage)));
     memcpy(stage->name, name.data, name.size);
+    shuffle_stage_add(st, stage);
     while ((*at)->next != NULL) {
         at = &(*at)->next;
     }
@@ -123,7 +153,7 @@ struct shuffle_sink_id shuffle_streams_sink(const struct shuffle_streams *st,
 static void add_source(const struct shuffle_streams *st,
         const struct shuffle_source *source, struct shuffle_stage_info *info)
 {
-    info->waiting_bytes += source->spill->size - source->spill_used;
+    info->waiting_bytes += shuffle_route_spilled_bytes(source);
     if (shuffle_source_is_established(source)) {
         info->placement = shuffle_placement_sinks(&source->placement);
     }
@@ -157,6 +187,14 @@ static void add_sink(
     }
 }
 
+/* The programs that read the stage here. */
+static size_t count_sinks(const struct shuffle_stage *stage)
+{
+    return stage->sink == NULL            ? 0
+           : stage->sink->workers == NULL ? 1
+                                          : stage->sink->workers->count;
+}
+
 /* False if the stage has never been used. */
 static bool add_laminar(
         const struct shuffle_laminar *l, struct shuffle_stage_info *info)
@@ -167,21 +205,19 @@ static bool add_laminar(
            info->records_out > 0 || info->waiting_bytes > 0;
 }
 
-bool shuffle_streams_stage_at(const struct shuffle_streams *st, size_t index,
-        struct shuffle_stage_info *info)
+bool shuffle_streams_next_stage(
+        const struct shuffle_streams *st, struct shuffle_stage_info *info)
 {
-    const struct shuffle_stage *stage = st->stages;
+    const struct shuffle_stage *stage =
+            info->stage == NULL ? st->stages : info->stage->next;
 
-    while (stage != NULL && index > 0) {
-        stage = stage->next;
-        index--;
-    }
     if (stage == NULL) {
         return false;
     }
-    *info = (struct shuffle_stage_info){.name = bytes_text(stage->name),
+    *info = (struct shuffle_stage_info){.stage = stage,
+            .name = bytes_text(stage->name),
             .sources = stage->sources_count,
-            .sinks = stage->sink != NULL,
+            .sinks = count_sinks(stage),
             .records_in = stage->records_in,
             .bytes_in = stage->bytes_in,
             .records_out = stage->records_out,
@@ -192,10 +228,9 @@ bool shuffle_streams_stage_at(const struct shuffle_streams *st, size_t index,
     if (stage->sink != NULL) {
         add_sink(stage->sink, info);
     }
-    for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
-        if (s->stage == stage) {
-            add_source(st, s, info);
-        }
+    for (const struct shuffle_source *s = stage->sources; s != NULL;
+            s = s->next_of_stage) {
+        add_source(st, s, info);
     }
     return stage != &st->laminar.stage || add_laminar(&st->laminar, info);
 }

@@ -9,17 +9,21 @@
 #include "shuffle/state/members.h"
 
 enum {
-    SHUFFLE_STAGES_MAX = 256,
+    SHUFFLE_STAGES_MAX = 1024,
+    SHUFFLE_STAGE_BUCKETS = 256,
 };
 
 struct shuffle_sink;
+struct shuffle_source;
 struct shuffle_streams;
 
 struct shuffle_stage {
     struct shuffle_stage *next;
+    struct shuffle_stage *next_in_bucket;
     char name[SHUFFLE_STAGE_MAX + 1];
     struct shuffle_sink *sink; /* the local one, or NULL */
-    uint32_t sources_count; /* attached here */
+    struct shuffle_source *sources; /* attached here, the latest first */
+    uint32_t sources_count;
     uint32_t established_count; /* of them */
     uint64_t records_in;
     uint64_t bytes_in;
@@ -28,11 +32,18 @@ struct shuffle_stage {
     uint64_t longest_without_credit_ms;
     uint64_t without_credit_ms; /* of all streams, once each has credit again */
     uint64_t lost_records; /* of failed sources, not acked */
+    /* A committing sink that was left out and attaches again goes on with its count. */
+    uint64_t left_ended; /* sources that had ended */
+    uint32_t left_want;
+    uint64_t left_ms; /* when it was left out, plus 1; 0 = it has attached */
 };
 
 /* NULL when no client has used it here. */
 struct shuffle_stage *shuffle_stage_find(
         const struct shuffle_streams *st, struct bytes name);
+
+/* Makes a new stage known by its name. */
+void shuffle_stage_add(struct shuffle_streams *st, struct shuffle_stage *stage);
 
 /* Finds or creates the stage. */
 struct shuffle_stage *shuffle_stage_of(
@@ -46,9 +57,10 @@ size_t shuffle_streams_sinks(const struct shuffle_streams *st, bool commits,
         struct shuffle_member_sink sinks[], size_t sinks_max);
 
 struct shuffle_stage_info {
+    const struct shuffle_stage *stage;
     struct bytes name; /* borrowed until the next verb */
     size_t sources; /* here */
-    size_t sinks; /* here: 0 or 1 */
+    size_t sinks; /* here; several may share a committing one */
     struct shuffle_wire_sinks placement; /* in force here; empty if none */
     uint64_t records_in; /* from local sources */
     uint64_t bytes_in;
@@ -62,9 +74,10 @@ struct shuffle_stage_info {
     uint64_t waits_for; /* the sink node with the most of them; 0 = none */
 };
 
-/* Stages in order of their creation, then `laminar`; false beyond the last. */
-bool shuffle_streams_stage_at(const struct shuffle_streams *st, size_t index,
-        struct shuffle_stage_info *info);
+/* Moves on to the next stage, in order of their creation, then `laminar`; from NULL to the
+ * first. False beyond the last. */
+bool shuffle_streams_next_stage(
+        const struct shuffle_streams *st, struct shuffle_stage_info *info);
 
 /* Records that present local sources have sent to the peer. */
 struct shuffle_flow {

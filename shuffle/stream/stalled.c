@@ -78,6 +78,21 @@ static bool find_rotation(const struct shuffle_source *source,
     return source->is_held || source->opening_count > 0;
 }
 
+/* A stage whose last sink has ended has no cut, which would report that. */
+static bool find_lost_sink(const struct shuffle_source *source,
+        char text[static SHUFFLE_WAIT_BYTES])
+{
+    for (size_t i = 0; i < source->streams_count; i++) {
+        if (source->streams[i]->state == SHUFFLE_OUT_LOST) {
+            (void)snprintf(text, SHUFFLE_WAIT_BYTES,
+                    "waits for a sink that replaces the one of node %llu",
+                    (unsigned long long)source->streams[i]->sink.node);
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Why an established source does not go on. */
 static bool find_obstacle(const struct shuffle_streams *st,
         struct shuffle_source *source, char text[static SHUFFLE_WAIT_BYTES])
@@ -85,7 +100,8 @@ static bool find_obstacle(const struct shuffle_streams *st,
     const struct shuffle_outstream *out = find_still(st, source);
 
     if (source->commits) {
-        return shuffle_commit_why_waiting(st, source->stage, text) != NULL;
+        return shuffle_commit_why_waiting(st, source->stage, text) != NULL ||
+               find_lost_sink(source, text);
     }
     if (out != NULL && out->state != SHUFFLE_OUT_OPEN) {
         (void)snprintf(text, SHUFFLE_WAIT_BYTES,
@@ -129,7 +145,7 @@ static void update_source(struct shuffle_streams *st,
         return;
     }
     source->found_ms = st->now_ms;
-    if (!source->commits) {
+    if (!source->commits || shuffle_waits_find(found, stage) == NULL) {
         shuffle_waits_add(found, stage, "%s", text);
     }
     if (source->still_ms == 0) {

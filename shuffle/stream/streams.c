@@ -5,18 +5,20 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "shuffle/stream/cuts.h"
+#include "shuffle/stream/barriers.h"
 #include "shuffle/stream/open_send.h"
 #include "shuffle/stream/open_accept.h"
 #include "shuffle/stream/rotate.h"
 #include "shuffle/stream/route.h"
 #include "shuffle/stream/send.h"
+#include "shuffle/stream/workers.h"
 #include "shuffle/wire/record.h"
 
 enum {
     /* A placement of SHUFFLE_SINKS_MAX, as rows or as OPEN has it. */
     SCRATCH_BYTES = 256 << 10,
     KEPT_BYTES = 4 << 20, /* of free blocks of windows */
+    RECORD_SHARE = 8, /* of the budget, that one record may take */
 };
 
 static_assert(SCRATCH_BYTES >= SHUFFLE_SINKS_MAX * SHUFFLE_SINK_BYTES +
@@ -39,6 +41,19 @@ struct shuffle_streams_options shuffle_streams_defaults(void)
     };
 }
 
+/* 0 if our sinks take no large record. */
+static uint32_t record_max(const struct shuffle_streams_options *options)
+{
+    size_t most = options->budget->max_bytes / RECORD_SHARE;
+
+    if (most > options->max_frame_bytes - SHUFFLE_DATA_HEAD_BYTES) {
+        most = options->max_frame_bytes - SHUFFLE_DATA_HEAD_BYTES;
+    }
+    return most >= SHUFFLE_BODY_MAX           ? SHUFFLE_RECORD_MAX
+           : most > SHUFFLE_RECORD_COMMON_MAX ? (uint32_t)most
+                                              : 0;
+}
+
 void shuffle_streams_init(struct shuffle_streams *st,
         const struct shuffle_streams_options *options, uint64_t now_ms)
 {
@@ -50,12 +65,17 @@ void shuffle_streams_init(struct shuffle_streams *st,
             .scratch_capacity = SCRATCH_BYTES,
             .window_budget = {.max_bytes = SIZE_MAX},
             .commit_budget = {.max_bytes = options->budget->max_bytes},
+            .record_budget = {.max_bytes = record_max(options)},
+            .record_max = record_max(options),
             .stages = &st->laminar.stage,
-            .commit = {.is_possible = options->can_commit},
+            .commit = {.cut = {.commits = true},
+                    .is_possible = options->can_commit},
             .laminar = {.stage = {.name = "laminar"}}};
+    shuffle_stage_add(st, &st->laminar.stage);
     prng_init(&st->prng, options->seed);
     shuffle_actions_init(&st->actions);
     block_pool_init(&st->windows, &st->window_budget, KEPT_BYTES);
+    block_pool_init(&st->granted, &st->granted_budget, 0);
     st->scratch = shuffle_allocated(malloc(SCRATCH_BYTES));
     st->inner = shuffle_allocated(malloc(SCRATCH_BYTES));
 }
@@ -71,15 +91,28 @@ void shuffle_streams_close(struct shuffle_streams *st)
     (void)shuffle_instream_expire(st, 0);
     shuffle_laminar_close(st);
     shuffle_open_accept_close(&st->deferred);
-    shuffle_cuts_close(&st->cuts);
+    shuffle_barriers_close(&st->barriers);
     shuffle_commit_close(&st->commit);
     shuffle_waits_clear(&st->waits);
     shuffle_actions_close(&st->actions);
     shuffle_members_close(&st->members);
     shuffle_stage_close_all(st);
     block_pool_close(&st->windows);
+    block_pool_close(&st->granted);
     free(st->scratch);
     free(st->inner);
+}
+
+void shuffle_streams_begin(struct shuffle_streams *st, uint64_t now_ms)
+{
+    st->now_ms = now_ms;
+    shuffle_programs_make_due(st);
+}
+
+void shuffle_streams_unsettle(struct shuffle_streams *st)
+{
+    st->is_unsettled = true;
+    shuffle_programs_make_due(st);
 }
 
 void shuffle_streams_arm(struct shuffle_streams *st, uint64_t at_ms)
@@ -128,6 +161,7 @@ static void apply_facts(struct shuffle_streams *st)
     struct shuffle_source *next_source;
 
     st->has_facts = false;
+    shuffle_programs_make_due(st);
     for (struct shuffle_source *s = st->sources; s != NULL; s = next_source) {
         next_source = s->next;
         if (!shuffle_source_check_nodes(st, s)) {
@@ -146,7 +180,7 @@ void shuffle_streams_member(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_member *member)
 {
     assert(member->id != st->options.id);
-    st->now_ms = now_ms;
+    shuffle_streams_begin(st, now_ms);
     shuffle_members_set(&st->members, member);
     st->has_facts = true;
 }
@@ -154,7 +188,7 @@ void shuffle_streams_member(struct shuffle_streams *st, uint64_t now_ms,
 void shuffle_streams_member_gone(
         struct shuffle_streams *st, uint64_t now_ms, uint64_t id)
 {
-    st->now_ms = now_ms;
+    shuffle_streams_begin(st, now_ms);
     shuffle_members_remove(&st->members, id);
     st->has_facts = true;
 }
@@ -172,11 +206,12 @@ void shuffle_streams_received_at(
 void shuffle_streams_placed(struct shuffle_streams *st, uint64_t now_ms,
         struct bytes stage, const struct shuffle_wire_sinks *sinks)
 {
-    st->now_ms = now_ms;
-    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
-        if (bytes_equal_text(stage, s->stage->name)) {
-            shuffle_open_send_placed(st, s, sinks);
-        }
+    const struct shuffle_stage *known = shuffle_stage_find(st, stage);
+
+    shuffle_streams_begin(st, now_ms);
+    for (struct shuffle_source *s = known == NULL ? NULL : known->sources;
+            s != NULL; s = s->next_of_stage) {
+        shuffle_open_send_placed(st, s, sinks);
     }
 }
 
@@ -211,7 +246,7 @@ static void lose_link(
 
     entry->link = 0;
     streams_down(st, link);
-    shuffle_cut_link_down(st, peer);
+    shuffle_barriers_link_down(st, peer);
 }
 
 void shuffle_streams_link_up(struct shuffle_streams *st, uint64_t now_ms,
@@ -220,7 +255,7 @@ void shuffle_streams_link_up(struct shuffle_streams *st, uint64_t now_ms,
     struct shuffle_member_entry *entry;
 
     assert(link != 0 && link < SHUFFLE_LINK_SELF_BACK);
-    st->now_ms = now_ms;
+    shuffle_streams_begin(st, now_ms);
     if (outgoing) {
         entry = shuffle_members_entry(&st->members, peer);
         if (entry->link != 0 && entry->link != link) {
@@ -248,6 +283,7 @@ void shuffle_streams_claimed(struct shuffle_streams *st, uint32_t link,
     while ((in = shuffle_instream_next(st, in)) != NULL) {
         if (in->source.node == peer && in->source.generation < generation &&
                 in->state == SHUFFLE_IN_OPEN) {
+            shuffle_program_make_due(st, &in->sink->program);
             shuffle_instream_lose(st, in);
         }
     }
@@ -263,7 +299,7 @@ void shuffle_streams_link_down(
             shuffle_members_link_down(&st->members, link);
     struct shuffle_instream *in = NULL;
 
-    st->now_ms = now_ms;
+    shuffle_streams_begin(st, now_ms);
     if (entry == NULL) {
         shuffle_open_accept_cancel(st, link, 0);
         shuffle_laminar_link_down(st, link);
@@ -294,7 +330,7 @@ static struct shuffle_outstream *stream_to(
 void shuffle_streams_connecting(struct shuffle_streams *st, uint64_t now_ms,
         uint64_t peer, const char *to)
 {
-    st->now_ms = now_ms;
+    shuffle_streams_begin(st, now_ms);
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         struct shuffle_outstream *out = stream_to(s, peer);
 
@@ -307,7 +343,7 @@ void shuffle_streams_connecting(struct shuffle_streams *st, uint64_t now_ms,
 void shuffle_streams_unreachable(struct shuffle_streams *st, uint64_t now_ms,
         uint64_t peer, const char *text)
 {
-    st->now_ms = now_ms;
+    shuffle_streams_begin(st, now_ms);
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         struct shuffle_outstream *out = stream_to(s, peer);
 
@@ -323,7 +359,7 @@ void shuffle_streams_unreachable(struct shuffle_streams *st, uint64_t now_ms,
 static bool decode(
         uint8_t tag, struct bytes payload, union shuffle_wire_frame *frame)
 {
-    return tag >= SHUFFLE_TAG_OPEN && tag <= SHUFFLE_TAG_FAIL &&
+    return tag >= SHUFFLE_TAG_OPEN && tag <= SHUFFLE_TAG_NEED &&
            shuffle_wire_decode(tag, payload, frame);
 }
 
@@ -339,15 +375,22 @@ static bool to_sink(struct shuffle_streams *st, uint32_t link, uint64_t peer,
         return false;
     }
     in = shuffle_instream_find(st, link, frame.stream);
+    if (in != NULL) {
+        shuffle_program_make_due(st, &in->sink->program);
+    } else if (tag == SHUFFLE_TAG_OPEN) {
+        shuffle_programs_make_due(st);
+    }
     switch (tag) {
     case SHUFFLE_TAG_OPEN:
         return in == NULL && shuffle_open_accept_receive(
                                      st, link, peer, &frame.open, payload);
     case SHUFFLE_TAG_DATA:
         return in == NULL || shuffle_instream_data(st, in, &frame.data);
+    case SHUFFLE_TAG_NEED:
+        return in == NULL || shuffle_instream_need(st, in, &frame.need);
     case SHUFFLE_TAG_MARK:
         if (in == NULL) {
-            shuffle_cut_stray_mark(st, peer, &frame.mark);
+            shuffle_barriers_stray_mark(st, peer, &frame.mark);
         }
         return in == NULL || shuffle_instream_mark(st, in, &frame.mark);
     case SHUFFLE_TAG_FAIL:
@@ -373,6 +416,9 @@ static bool to_source(struct shuffle_streams *st, uint32_t link, uint8_t tag,
         return false;
     }
     out = shuffle_outstream_find(st, link, frame.stream);
+    if (out != NULL) {
+        shuffle_program_make_due(st, &out->source->program);
+    }
     switch (tag) {
     case SHUFFLE_TAG_OPENED:
         return out == NULL || shuffle_source_opened(st, out, &frame.opened);
@@ -417,6 +463,7 @@ static void deliver_own(
         if (in == NULL) {
             block_free(action->block);
         } else {
+            shuffle_program_make_due(st, &in->sink->program);
             shuffle_instream_block(st, in, action->block);
         }
         return;
@@ -435,6 +482,63 @@ static void deliver_own(
 
 /* ---- local clients ---- */
 
+static size_t count_committing(const struct shuffle_streams *st)
+{
+    size_t count = 0;
+
+    for (const struct shuffle_sink *s = shuffle_sink_from(st->sinks, true);
+            s != NULL; s = shuffle_sink_from(s->next, true)) {
+        count++;
+    }
+    return count;
+}
+
+/* True if the program would be a committing sink that other nodes see. */
+static bool adds_committing(const struct shuffle_streams *st,
+        const struct shuffle_wire_attach *attach)
+{
+    const struct shuffle_stage *stage = shuffle_stage_find(st, attach->stage);
+
+    return shuffle_role_commits(attach->role) &&
+           (stage == NULL || stage->sink == NULL);
+}
+
+static bool is_number(struct bytes digits)
+{
+    uint64_t number;
+
+    return digits.size == 0 || bytes_to_u64(digits, &number);
+}
+
+static const char *object_to_name(const struct shuffle_streams *st,
+        const struct shuffle_wire_attach *attach)
+{
+    struct bytes since;
+    struct bytes number = shuffle_attach_number(attach, &since);
+
+    if (shuffle_role_commits(attach->role)) {
+        return is_number(since) && is_number(number)
+                       ? NULL
+                       : "a committing sink names the epoch since which "
+                         "sources "
+                         "count, and the number that it had, in digits";
+    }
+    if (attach->role == SHUFFLE_ROLE_SINK) {
+        uint64_t workers = shuffle_attach_workers(attach);
+
+        return workers >= 1 && workers <= SHUFFLE_WORKERS_MAX
+                       ? NULL
+                       : "a sink waits for 1 to 256 workers";
+    }
+    if (!shuffle_wire_is_stage(attach->name)) {
+        return "a source is named as a stage is: with 1 to 64 letters, digits, "
+               "dots, dashes and underscores";
+    }
+    return st->commit.is_possible ? NULL
+                                  : "this node has no disk for names of "
+                                    "sources: set node.data_dir";
+}
+
 /* NULL, or why the client may not attach; `text` is memory for the reason. */
 static const char *objection(const struct shuffle_streams *st,
         const struct shuffle_wire_attach *attach,
@@ -452,13 +556,29 @@ static const char *objection(const struct shuffle_streams *st,
                 "there is no record format %u: 1 to 4 exist", attach->format);
         return text;
     }
+    if (attach->name.size > 0 && object_to_name(st, attach) != NULL) {
+        return object_to_name(st, attach);
+    }
     if (attach->role != SHUFFLE_ROLE_SOURCE &&
             attach->format == SHUFFLE_FORMAT_HASHED) {
         return "record format 4 is for sources: a sink takes 1 or 2";
     }
-    if (attach->role == SHUFFLE_ROLE_COMMITTING_SINK &&
+    if (shuffle_role_commits(attach->role) &&
             attach->format == SHUFFLE_FORMAT_LAMINAR) {
         return "records of LaminarDB cannot be committed";
+    }
+    if ((attach->role == SHUFFLE_ROLE_WORKER ||
+                shuffle_attach_workers(attach) > 1) &&
+            attach->format != SHUFFLE_FORMAT_WHOLE) {
+        return "a sink that others may share takes records of format 1";
+    }
+    if (adds_committing(st, attach) &&
+            count_committing(st) >= SHUFFLE_COMMIT_SINKS_MAX) {
+        (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
+                "%d committing sinks are attached to this node already: end "
+                "one first, or use another node",
+                SHUFFLE_COMMIT_SINKS_MAX);
+        return text;
     }
     if ((attach->format == SHUFFLE_FORMAT_LAMINAR) !=
             bytes_equal_text(attach->stage, "laminar")) {
@@ -474,7 +594,7 @@ void shuffle_streams_attach(struct shuffle_streams *st, uint64_t now_ms,
     char text[SHUFFLE_MESSAGE_BYTES];
     const char *why = objection(st, attach, text);
 
-    st->now_ms = now_ms;
+    shuffle_streams_begin(st, now_ms);
     assert(client != 0 && shuffle_source_find(st, client) == NULL &&
             shuffle_sink_find(st, client) == NULL);
     if (why != NULL) {
@@ -488,13 +608,42 @@ void shuffle_streams_attach(struct shuffle_streams *st, uint64_t now_ms,
     }
 }
 
+void shuffle_streams_since(
+        struct shuffle_streams *st, uint32_t client, uint64_t since)
+{
+    const struct shuffle_program *program = shuffle_program_find(st, client);
+    struct shuffle_sink *sink = program == NULL ? NULL
+                                : program->worker != NULL
+                                        ? program->worker->sink
+                                        : program->sink;
+    bool is_first = sink != NULL &&
+                    (sink->workers == NULL || sink->workers->count == 1);
+
+    if (is_first && !sink->counts_names) {
+        sink->counts_names = true;
+        sink->names_since = since;
+    }
+}
+
+void shuffle_streams_ended(
+        struct shuffle_streams *st, uint32_t client, uint64_t sources)
+{
+    struct shuffle_sink *sink = shuffle_sink_find(st, client);
+
+    if (sink != NULL && sources > sink->named_ended) {
+        sink->ended += sources - sink->named_ended;
+        sink->named_ended = sources; /* names may be forgotten later */
+        shuffle_streams_unsettle(st);
+    }
+}
+
 static bool from_source(struct shuffle_streams *st,
         struct shuffle_source *source, uint8_t tag,
-        const union shuffle_wire_frame *frame)
+        const union shuffle_wire_frame *frame, struct block **own)
 {
     switch (tag) {
     case SHUFFLE_TAG_DATA:
-        return shuffle_route_data(st, source, &frame->data);
+        return shuffle_route_data(st, source, &frame->data, own);
     case SHUFFLE_TAG_MARK:
         return shuffle_route_mark(st, source, &frame->mark);
     case SHUFFLE_TAG_FAIL:
@@ -526,21 +675,34 @@ static bool from_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
     }
 }
 
+static bool from_program(struct shuffle_streams *st,
+        const struct shuffle_program *program, uint8_t tag,
+        const union shuffle_wire_frame *frame, struct block **own)
+{
+    return program->source != NULL
+                   ? from_source(st, program->source, tag, frame, own)
+                   : from_sink(st, program->sink, tag, frame);
+}
+
 bool shuffle_streams_client(struct shuffle_streams *st, uint64_t now_ms,
         uint32_t client, uint8_t tag, struct bytes payload, struct block *own)
 {
-    struct shuffle_source *source = shuffle_source_find(st, client);
-    struct shuffle_sink *sink = shuffle_sink_find(st, client);
+    struct shuffle_program *program = shuffle_program_find(st, client);
     struct shuffle_laminar_source *laminar =
-            shuffle_laminar_find(&st->laminar, client);
+            program == NULL ? shuffle_laminar_find(&st->laminar, client) : NULL;
     union shuffle_wire_frame frame;
     bool is_fine = decode(tag, payload, &frame) && frame.stream == 0;
 
     st->now_ms = now_ms;
-    if (source != NULL) {
-        is_fine = is_fine && from_source(st, source, tag, &frame);
-    } else if (sink != NULL) {
-        is_fine = is_fine && from_sink(st, sink, tag, &frame);
+    if (program != NULL && program->worker != NULL) {
+        is_fine = is_fine &&
+                  shuffle_worker_receive(st, program->worker, tag, &frame);
+    } else if (program != NULL && program->source != NULL &&
+               tag == SHUFFLE_TAG_HEADER) {
+        is_fine = shuffle_route_header(program->source, payload);
+    } else if (program != NULL) {
+        shuffle_program_make_due(st, program);
+        is_fine = is_fine && from_program(st, program, tag, &frame, &own);
     } else if (laminar != NULL) {
         is_fine = is_fine &&
                   shuffle_laminar_client(st, laminar, tag, &frame, &own);
@@ -556,8 +718,12 @@ void shuffle_streams_client_gone(
 {
     struct shuffle_source *source = shuffle_source_find(st, client);
     struct shuffle_sink *sink = shuffle_sink_find(st, client);
+    const struct shuffle_program *program = shuffle_program_find(st, client);
 
-    st->now_ms = now_ms;
+    shuffle_streams_begin(st, now_ms);
+    if (program != NULL && program->worker != NULL) {
+        shuffle_worker_gone(st, program->worker);
+    }
     if (source != NULL) {
         shuffle_source_abandon(st, source);
     }
@@ -571,19 +737,25 @@ void shuffle_streams_client_gone(
 
 static void flush_sources(struct shuffle_streams *st)
 {
-    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
-        shuffle_route_resume(st, s);
-        shuffle_outstream_flush_all(st, s);
+    for (struct shuffle_program *p = shuffle_programs_due(st); p != NULL;
+            p = p->next_due) {
+        if (p->source != NULL) {
+            shuffle_route_resume(st, p->source);
+            shuffle_outstream_flush_all(st, p->source);
+        }
     }
 }
 
 static void flush_sinks(struct shuffle_streams *st)
 {
-    struct shuffle_sink *next;
+    struct shuffle_program *next;
 
-    for (struct shuffle_sink *s = st->sinks; s != NULL; s = next) {
-        next = s->next;
-        shuffle_sink_flush(st, s);
+    for (struct shuffle_program *p = shuffle_programs_due(st); p != NULL;
+            p = next) {
+        next = p->next_due;
+        if (p->sink != NULL) {
+            shuffle_sink_flush(st, p->sink);
+        }
     }
 }
 
@@ -591,16 +763,17 @@ void shuffle_streams_flush(struct shuffle_streams *st, uint64_t now_ms)
 {
     st->now_ms = now_ms;
     st->is_unsettled = false;
-    shuffle_cut_clear_failed(st);
+    shuffle_barriers_clear_failed(st);
     if (st->has_facts) {
         apply_facts(st);
     }
     flush_sources(st);
-    shuffle_cut_align(st);
+    shuffle_barriers_align(st);
     flush_sinks(st);
     shuffle_laminar_flush(st);
-    shuffle_cut_finish(st);
+    shuffle_barriers_finish(st);
     shuffle_commit_flush(st);
+    shuffle_programs_settle(st);
 }
 
 static void drain_clients(struct shuffle_streams *st, bool is_over)
@@ -621,7 +794,7 @@ static void drain_clients(struct shuffle_streams *st, bool is_over)
 void shuffle_streams_drain(
         struct shuffle_streams *st, uint64_t now_ms, uint64_t until_ms)
 {
-    st->now_ms = now_ms;
+    shuffle_streams_begin(st, now_ms);
     if (st->drain_at_ms != 0) {
         return;
     }
@@ -636,9 +809,9 @@ void shuffle_streams_drain(
 void shuffle_streams_fence(
         struct shuffle_streams *st, uint64_t now_ms, bool is_fenced)
 {
-    st->now_ms = now_ms;
+    shuffle_streams_begin(st, now_ms);
     st->is_fenced = is_fenced;
-    st->is_unsettled = true;
+    shuffle_streams_unsettle(st);
 }
 
 void shuffle_streams_declared_dead(
@@ -646,7 +819,7 @@ void shuffle_streams_declared_dead(
 {
     char reason[SHUFFLE_MESSAGE_BYTES];
 
-    st->now_ms = now_ms;
+    shuffle_streams_begin(st, now_ms);
     st->is_fenced = false;
     (void)snprintf(reason, sizeof(reason), "node %llu %s",
             (unsigned long long)st->options.id, fate);
@@ -657,7 +830,7 @@ void shuffle_streams_declared_dead(
         shuffle_sink_declared_dead(st, st->sinks, fate);
     }
     shuffle_laminar_end(st, SHUFFLE_FAIL_NODE_LOST, reason);
-    st->is_unsettled = true;
+    shuffle_streams_unsettle(st);
 }
 
 bool shuffle_streams_is_idle(const struct shuffle_streams *st)
@@ -694,6 +867,7 @@ void shuffle_streams_tick(struct shuffle_streams *st, uint64_t now_ms)
         return;
     }
     st->deadline_ms = UINT64_MAX;
+    shuffle_programs_make_due(st);
     tick_drain(st);
     apply_facts(st);
     for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
@@ -701,7 +875,7 @@ void shuffle_streams_tick(struct shuffle_streams *st, uint64_t now_ms)
         shuffle_open_send_tick(st, s);
     }
     shuffle_streams_arm(st, shuffle_instream_expire(st, SHUFFLE_ENDED_MAX));
-    shuffle_cut_expire(st);
+    shuffle_barriers_expire(st);
     shuffle_laminar_expire(st);
     shuffle_streams_flush(st, st->now_ms);
 }
@@ -765,6 +939,7 @@ void shuffle_streams_check(const struct shuffle_streams *st)
     assert(streams == st->instreams_count);
     assert(ended <= SHUFFLE_ENDED_MAX);
     assert(reserved <= st->options.budget->used_bytes);
-    shuffle_cuts_check(st);
+    shuffle_barriers_check(st);
     shuffle_commit_check(st);
+    shuffle_programs_check(st);
 }

@@ -38,13 +38,14 @@
  * are not read until it is not. Frames that wait for their ack, or for their
  * epoch, take at most half of it, and less if that would leave little to others.
  *
- * Whatever others keep, each source goes on. Three things may therefore exceed the
- * budget: the only frame of a source; the records of a lost sink while they are sent
- * again; and the first windows of committing sinks.
+ * Whatever others keep, each source goes on. Five things may therefore exceed the
+ * budget: the only frame of a source; what one read of it has brought; the records of a
+ * lost sink while they are sent again; some first windows (shuffle/stream/window.h); and one
+ * large record.
  *
  * The node must free the blocks that it got with actions before
  * `shuffle_streams_close`. Counts are bounded by `streams_max` streams
- * at our sinks, 64 clients (by the node), and SHUFFLE_SINKS_MAX sinks in a
+ * at our sinks, 1,024 clients (by the node), and SHUFFLE_SINKS_MAX sinks in a
  * placement. */
 #pragma once
 
@@ -53,12 +54,13 @@
 #include "shuffle/state/actions.h"
 #include "shuffle/state/cut.h"
 #include "shuffle/state/members.h"
+#include "shuffle/stream/barriers.h"
 #include "shuffle/stream/commit.h"
-#include "shuffle/stream/cuts.h"
 #include "shuffle/stream/instream.h"
 #include "shuffle/stream/laminar.h"
 #include "shuffle/stream/open_accept.h"
 #include "shuffle/stream/outstream.h"
+#include "shuffle/stream/programs.h"
 #include "shuffle/stream/sink.h"
 #include "shuffle/stream/source.h"
 #include "shuffle/stream/stage.h"
@@ -67,7 +69,6 @@
 
 enum {
     SHUFFLE_FIRST_WINDOW_BYTES = 256 << 10,
-    SHUFFLE_CLIENT_READ_MAX = 256 << 10, /* that may follow CLIENT_READ off */
     SHUFFLE_DRAIN_MS = 6000, /* from SIGTERM to FAIL 4 */
     SHUFFLE_STATUS_MS = 10000, /* between two STATE 1 of one client */
     SHUFFLE_CONNECTING_MS = 1000, /* until STATE 1 names a pending connection */
@@ -136,7 +137,7 @@ void shuffle_streams_connecting(struct shuffle_streams *st, uint64_t now_ms,
 void shuffle_streams_unreachable(struct shuffle_streams *st, uint64_t now_ms,
         uint64_t peer, const char *text);
 
-/* A frame of tag 30 to 36 from a Weft peer, on a link that is up. False:
+/* A frame of tag 30 to 37 from a Weft peer, on a link that is up. False:
  * malformed, or not allowed now; close the link with a reason. */
 bool shuffle_streams_receive(struct shuffle_streams *st, uint64_t now_ms,
         uint32_t link, uint64_t peer, uint8_t tag, struct bytes payload);
@@ -214,6 +215,16 @@ void shuffle_streams_declared_dead(
 void shuffle_streams_attach(struct shuffle_streams *st, uint64_t now_ms,
         uint32_t client, const struct shuffle_wire_attach *attach);
 
+/* The run of this committing sink began behind that epoch: sources with names that have ended
+ * since then count, also before it attached, or without a record for it. If several programs share
+ * the sink, the first one decides. */
+void shuffle_streams_since(
+        struct shuffle_streams *st, uint32_t client, uint64_t since);
+
+/* So many have ended. */
+void shuffle_streams_ended(
+        struct shuffle_streams *st, uint32_t client, uint64_t sources);
+
 /* A frame of tag 32 to 36 from an attached client. `own` is the block that the
  * frame lies in, which is taken over, or NULL. After CLIENT_READ off, the rest
  * of the same read (up to SHUFFLE_CLIENT_READ_MAX) is still accepted. False:
@@ -257,6 +268,12 @@ void shuffle_streams_check(const struct shuffle_streams *st);
 
 /* --- for the other files of this folder --- */
 
+/* Begins a verb that may concern any source or sink. */
+void shuffle_streams_begin(struct shuffle_streams *st, uint64_t now_ms);
+
+/* The same in the middle of one: another turn follows, and all are due. */
+void shuffle_streams_unsettle(struct shuffle_streams *st);
+
 /* Asks for a tick at `at_ms`. */
 void shuffle_streams_arm(struct shuffle_streams *st, uint64_t at_ms);
 
@@ -282,8 +299,10 @@ struct shuffle_streams {
     struct actions actions;
     struct shuffle_members members;
     struct shuffle_stage *stages; /* in order of creation */
+    struct shuffle_stage *stage_buckets[SHUFFLE_STAGE_BUCKETS]; /* by name */
     struct shuffle_source *sources;
     struct shuffle_sink *sinks;
+    struct shuffle_programs programs; /* both of these */
     uint32_t sources_count; /* since our start: the latest one's number */
     uint64_t sinks_count; /* the same of sinks */
     uint32_t streams_count; /* the same of outgoing streams */
@@ -302,8 +321,14 @@ struct shuffle_streams {
     struct budget window_budget;
     struct block_pool windows;
     struct budget commit_budget; /* for first windows of committing sinks */
+    struct budget
+            record_budget; /* for one large record when the shared one is full */
+    struct budget granted_budget; /* of `granted` */
+    struct block_pool
+            granted; /* for large records that arrive, which are reserved */
+    uint32_t record_max; /* that our sinks take, with its header */
 
-    struct shuffle_cuts cuts;
+    struct shuffle_barriers barriers;
     struct shuffle_commit commit;
     struct shuffle_waits waits; /* stages that wait: shuffle/stream/stalled.h */
     struct shuffle_deferred_opens deferred;

@@ -7,6 +7,10 @@
 #include "shuffle/stream/sink.h"
 #include "shuffle/stream/streams.h"
 
+enum {
+    EXTEND_RETRY_MS = 50,
+};
+
 /* A record may lie in a block of twice its size, and the last block may be
  * nearly empty. */
 static size_t backing(size_t window)
@@ -30,15 +34,86 @@ static bool reserve(
 }
 
 bool shuffle_window_open(
-        struct shuffle_streams *st, struct shuffle_instream *in, bool commits)
+        struct shuffle_streams *st, struct shuffle_instream *in, bool is_urgent)
 {
     return reserve(in, st->options.budget, SHUFFLE_FIRST_WINDOW_BYTES) ||
-           (commits &&
+           (is_urgent &&
                    reserve(in, &st->commit_budget, SHUFFLE_FIRST_WINDOW_BYTES));
 }
 
-void shuffle_window_release(struct shuffle_instream *in)
+/* What a credit up to `limit` takes beyond the window. */
+static size_t extra_for(const struct shuffle_instream *in, uint64_t limit)
 {
+    uint64_t usual = in->acked_bytes + in->window_bytes;
+
+    return limit > usual ? (size_t)(limit - usual) : 0;
+}
+
+static void return_extra(
+        struct shuffle_streams *st, struct shuffle_instream *in, size_t left)
+{
+    if (in->extra_bytes > left) {
+        budget_give(in->extra_budget, in->extra_bytes - left);
+        in->extra_bytes = left;
+        st->granted_budget.max_bytes -= left == 0 ? st->record_max : 0;
+    }
+}
+
+uint32_t shuffle_window_record_max(
+        const struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    if (sink == NULL) {
+        return 0;
+    }
+    return sink->record_max < st->record_max ? sink->record_max
+                                             : st->record_max;
+}
+
+void shuffle_window_extend(
+        struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    size_t extra = extra_for(in, in->needed_limit);
+
+    if (in->needed_limit <= in->credit_limit) {
+        in->needed_limit = 0;
+        return;
+    }
+    if (in->extra_bytes > 0) {
+        return; /* until the large record before this one is acked */
+    }
+    in->extra_budget = budget_can_spare(st->options.budget, extra)
+                               ? st->options.budget
+                               : &st->record_budget;
+    if (!budget_take(in->extra_budget, extra)) {
+        shuffle_streams_arm(st, st->now_ms + EXTEND_RETRY_MS);
+        return;
+    }
+    in->extra_bytes = extra;
+    st->granted_budget.max_bytes += extra > 0 ? st->record_max : 0;
+    in->credit_limit = in->needed_limit;
+    in->needed_limit = 0;
+    if (in->link != 0) {
+        shuffle_instream_report(st, in, in->link);
+    }
+}
+
+void shuffle_window_shrink(
+        struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    return_extra(st, in, extra_for(in, in->credit_limit));
+}
+
+void shuffle_window_drop(struct shuffle_instream *in)
+{
+    block_list_free(&in->waiting);
+    in->waiting_bytes = 0;
+    in->received_records = in->delivered_records;
+}
+
+void shuffle_window_release(
+        struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    return_extra(st, in, 0);
     budget_give(in->budget, in->reserved_bytes);
     in->reserved_bytes = 0;
     block_list_free(&in->waiting);
@@ -65,11 +140,33 @@ void shuffle_window_grow(
     }
 }
 
+void shuffle_window_keep_keys(struct shuffle_instream *in)
+{
+    in->keyed_at = in->received_records;
+    in->is_tail_full = true;
+}
+
+uint8_t shuffle_window_format(const struct shuffle_instream *in)
+{
+    return in->keyed_at != UINT64_MAX ? in->format : in->sink->format;
+}
+
+/* Of the block that begins with this record. */
+static uint8_t format_at(const struct shuffle_instream *in, uint64_t record)
+{
+    return record >= in->keyed_at ? in->format : in->sink->format;
+}
+
+uint8_t shuffle_window_first_format(const struct shuffle_instream *in)
+{
+    return format_at(in, in->delivered_records);
+}
+
 size_t shuffle_window_extra_bytes(
         const struct shuffle_instream *in, uint64_t records)
 {
     size_t extra = shuffle_record_head_bytes(in->format) -
-                   shuffle_record_head_bytes(in->sink->format);
+                   shuffle_record_head_bytes(shuffle_window_first_format(in));
 
     return (size_t)records * extra;
 }
@@ -86,6 +183,12 @@ static size_t room_in(const struct block *tail)
     return room < left ? room : left;
 }
 
+static void add_block(struct shuffle_instream *in, struct block *block)
+{
+    block_list_push(&in->waiting, block);
+    in->is_tail_full = false;
+}
+
 /* The block for `bytes` more: the last one, or a new one. The first block of a
  * window is as large as the rest of the frame. A further one is full-sized,
  * since records are piling up. */
@@ -95,7 +198,7 @@ static struct block *tail_with_room(struct shuffle_streams *st,
     struct block *tail = in->waiting.tail;
     size_t capacity = rest;
 
-    if (tail != NULL && room_in(tail) >= bytes) {
+    if (tail != NULL && !in->is_tail_full && room_in(tail) >= bytes) {
         return tail;
     }
     if (tail != NULL || capacity > SHUFFLE_PACK_BYTES) {
@@ -103,7 +206,7 @@ static struct block *tail_with_room(struct shuffle_streams *st,
     }
     tail = block_new(&st->windows, bytes > capacity ? bytes : capacity);
     if (tail != NULL) {
-        block_list_push(&in->waiting, tail);
+        add_block(in, tail);
     }
     return tail;
 }
@@ -115,10 +218,11 @@ static void copy_as_is(struct shuffle_streams *st, struct shuffle_instream *in,
     struct shuffle_records next = t->records;
     struct shuffle_record record;
 
-    while (shuffle_records_next_keyed(&next, &record)) {
+    while (shuffle_records_next(&next, &record)) {
         const uint8_t *start = t->records.at;
+        size_t size = (size_t)(next.at - start);
         size_t rest = (size_t)(next.end - start);
-        struct block *tail = tail_with_room(st, in, record.whole.size, rest);
+        struct block *tail = tail_with_room(st, in, size, rest);
         uint32_t count;
         struct bytes run;
 
@@ -127,8 +231,7 @@ static void copy_as_is(struct shuffle_streams *st, struct shuffle_instream *in,
             return;
         }
         count = shuffle_records_skip(&t->records, UINT64_MAX,
-                record.whole.size > room_in(tail) ? record.whole.size
-                                                  : room_in(tail));
+                size > room_in(tail) ? size : room_in(tail));
         run = bytes_of(start, (size_t)(t->records.at - start));
         block_append(tail, run);
         tail->records += count;
@@ -150,7 +253,7 @@ static void note_header(struct shuffle_streams *st,
 
     if (reader_u64le(&hash) < st->options.vnodes) {
         shuffle_sink_take_header(st, in->sink, record->body);
-    } else if (is_first) {
+    } else if (is_first && !shuffle_source_has_name(&in->source)) {
         shuffle_sink_take_header(st, in->sink, bytes_of(NULL, 0));
     }
 }
@@ -187,14 +290,22 @@ static void copy_without_keys(struct shuffle_streams *st,
     }
 }
 
+static size_t largest(
+        const struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    uint32_t large = shuffle_window_record_max(st, sink);
+
+    return large == 0 ? SHUFFLE_RECORD_COMMON_MAX : large;
+}
+
 void shuffle_window_copy(struct shuffle_streams *st,
         struct shuffle_instream *in, struct bytes records,
         struct shuffle_window_intake *t)
 {
     *t = (struct shuffle_window_intake){
             .records = shuffle_records_of(
-                    records, in->format, SHUFFLE_RECORD_MAX)};
-    if (in->format == in->sink->format) {
+                    records, in->format, largest(st, in->sink))};
+    if (in->format == shuffle_window_format(in)) {
         copy_as_is(st, in, t);
     } else {
         copy_without_keys(st, in, t);
@@ -206,8 +317,8 @@ void shuffle_window_push(struct shuffle_instream *in, struct block *block)
 {
     struct block *tail = in->waiting.tail;
 
-    if (tail == NULL || block->size > room_in(tail)) {
-        block_list_push(&in->waiting, block);
+    if (tail == NULL || in->is_tail_full || block->size > room_in(tail)) {
+        add_block(in, block);
         return;
     }
     block_append(tail, block_bytes(block));
@@ -218,6 +329,7 @@ void shuffle_window_push(struct shuffle_instream *in, struct block *block)
 uint64_t shuffle_window_bytes_before(
         const struct shuffle_instream *in, uint64_t records)
 {
+    uint64_t first = in->delivered_records;
     uint64_t bytes = 0;
     uint32_t count;
 
@@ -225,8 +337,10 @@ uint64_t shuffle_window_bytes_before(
             b = b->next) {
         if (b->records > records) {
             return bytes + shuffle_records_prefix(block_bytes(b),
-                                   in->sink->format, records, SIZE_MAX, &count);
+                                   format_at(in, first), records, SIZE_MAX,
+                                   &count);
         }
+        first += b->records;
         bytes += b->size;
         records -= b->records;
     }

@@ -6,8 +6,9 @@
  *   4  hash u64, length u32, bytes                     XXH3-64 of the key
  *
  * `length` counts only `bytes`; all integers are little-endian (docs/wire.md,
- * "Streams"). A record of format 1, 2 or 4 has at most 256 KiB with its header. One
- * of format 3 is bounded by `max_frame`, like the frame 05 that carries it.
+ * "Streams"). A record of format 1, 2 or 4 has at most 16 MiB. A *large* one, above
+ * 256 KiB with its header, gets a frame and a block of its own, and memory before it is
+ * sent. One of format 3 is bounded by `max_frame`, like the frame 05 that carries it.
  *
  * In format 1 the key excludes a trailing carriage return and a leading byte-order
  * mark. Format 4 is for keys whose normalised text is not part of the record. Local
@@ -23,7 +24,10 @@
 #include "base/writer.h"
 
 enum {
-    SHUFFLE_RECORD_MAX = 256 << 10, /* of formats 1, 2 and 4, with the header */
+    /* Of formats 1, 2 and 4. */
+    SHUFFLE_BODY_MAX = 16 << 20,
+    SHUFFLE_RECORD_MAX = SHUFFLE_BODY_MAX + 12, /* with the longest header */
+    SHUFFLE_RECORD_COMMON_MAX = 256 << 10, /* above it, a record is large */
 };
 
 enum shuffle_format {

@@ -3,13 +3,15 @@
 #include <assert.h>
 #include <stddef.h>
 
+#include "shuffle/wire/record.h"
+
 /* True for the tags of Weft, and for Close. */
 static bool is_weft(uint8_t tag)
 {
     return (tag >= SHUFFLE_TAG_GREET && tag <= SHUFFLE_TAG_WELCOME) ||
            (tag >= SHUFFLE_TAG_CONTROL && tag <= SHUFFLE_TAG_PONG) ||
-           (tag >= SHUFFLE_TAG_OPEN && tag <= SHUFFLE_TAG_FAIL) ||
-           (tag >= SHUFFLE_TAG_CALL && tag <= SHUFFLE_TAG_HEADER) ||
+           (tag >= SHUFFLE_TAG_OPEN && tag <= SHUFFLE_TAG_NEED) ||
+           (tag >= SHUFFLE_TAG_CALL && tag <= SHUFFLE_TAG_WORKER) ||
            tag == SHUFFLE_TAG_CLOSE;
 }
 
@@ -22,6 +24,8 @@ size_t shuffle_wire_payload_max(uint8_t tag, size_t max_frame_bytes)
         return SHUFFLE_HELLO_BYTES;
     case SHUFFLE_TAG_VNODE_DATA:
         return max_frame_bytes;
+    case SHUFFLE_TAG_DATA:
+        return SHUFFLE_DATA_HEAD_BYTES + SHUFFLE_RECORD_MAX;
     default:
         return is_weft(tag) || shuffle_wire_is_skippable(tag)
                        ? SHUFFLE_FRAME_MAX - 1
@@ -31,12 +35,10 @@ size_t shuffle_wire_payload_max(uint8_t tag, size_t max_frame_bytes)
 
 size_t shuffle_wire_local_payload_max(uint8_t tag, size_t max_frame_bytes)
 {
-    if (tag == SHUFFLE_TAG_DATA) {
-        size_t single = max_frame_bytes + SHUFFLE_MAX_FRAME_EXTRA - 1;
+    size_t most = shuffle_wire_payload_max(tag, max_frame_bytes);
+    size_t laminar = max_frame_bytes + SHUFFLE_MAX_FRAME_EXTRA - 1;
 
-        return single > SHUFFLE_FRAME_MAX - 1 ? single : SHUFFLE_FRAME_MAX - 1;
-    }
-    return shuffle_wire_payload_max(tag, max_frame_bytes);
+    return tag == SHUFFLE_TAG_DATA && laminar > most ? laminar : most;
 }
 
 bool shuffle_wire_is_skippable(uint8_t tag)
@@ -78,6 +80,17 @@ void shuffle_wire_encode_data_head(
 {
     writer_u32le(w, stream);
     writer_u64le(w, first);
+}
+
+const char *shuffle_outcome_name(enum shuffle_outcome_code outcome)
+{
+    static const char *const names[] = {
+            [SHUFFLE_OUTCOME_COMMITTED] = "committed",
+            [SHUFFLE_OUTCOME_ABORTED] = "aborted",
+            [SHUFFLE_OUTCOME_UNKNOWN] = "unknown",
+    };
+
+    return names[outcome];
 }
 
 size_t shuffle_wire_sinks_count(const struct shuffle_wire_sinks *sinks)
@@ -195,6 +208,7 @@ enum field {
     U64,
     CODE, /* a U8 within bounds */
     FLAG, /* a U8 that is missing if it, and all behind it, is 0 */
+    LATER, /* a U32, the same */
     STRING, /* a length in one byte, and that many bytes */
     BYTES, /* the rest of the payload */
     TEXT, /* the rest of the payload, in UTF-8 */
@@ -246,7 +260,10 @@ static const struct item layouts[][10] = {
         [SHUFFLE_TAG_DATA] = {AT(U32, data, stream), AT(U64, data, first),
                 AT(BYTES, data, records)},
         [SHUFFLE_TAG_GRANT] = {AT(U32, grant, stream), AT(U64, grant, taken),
-                AT(U64, grant, limit), AT(FLAG, grant, is_paused), REST},
+                AT(U64, grant, limit), AT(FLAG, grant, is_paused),
+                AT(LATER, grant, record_max), REST},
+        [SHUFFLE_TAG_NEED] = {AT(U32, need, stream), AT(U64, need, limit),
+                REST},
         [SHUFFLE_TAG_MARK] = {AT(U32, mark, stream), AT(U64, mark, next),
                 AT(U64, mark, checkpoint), AT(U64, mark, epoch),
                 AT(U64, mark, flags), AT(BYTES, mark, header)},
@@ -259,10 +276,11 @@ static const struct item layouts[][10] = {
         [SHUFFLE_TAG_CALL] = {AT(U32, call, id), AT(BYTES, call, json)},
         [SHUFFLE_TAG_RESULT] = {AT(U32, result, id), AT(U8, result, exit),
                 CODE_AT(result, last, false, true), AT(BYTES, result, json)},
-        [SHUFFLE_TAG_ATTACH] = {CODE_AT(attach, role, SHUFFLE_ROLE_SOURCE,
-                                        SHUFFLE_ROLE_COMMITTING_SINK),
-                AT(U8, attach, format), AT(U32, attach, want),
-                AT(STRING, attach, stage)},
+        [SHUFFLE_TAG_ATTACH] =
+                {CODE_AT(attach, role, SHUFFLE_ROLE_SOURCE,
+                         SHUFFLE_ROLE_WORKER),
+                        AT(U8, attach, format), AT(U32, attach, want),
+                        AT(STRING, attach, stage), AT(BYTES, attach, name)},
         [SHUFFLE_TAG_STATE] = {CODE_AT(state, code, SHUFFLE_STATE_ATTACHED,
                                        SHUFFLE_STATE_REFUSED),
                 AT(TEXT, state, text)},
@@ -272,7 +290,15 @@ static const struct item layouts[][10] = {
                         SHUFFLE_OUTCOME_UNKNOWN),
                 AT(TEXT, outcome, text)},
         [SHUFFLE_TAG_HEADER] = {AT(BYTES, header, text)},
+        [SHUFFLE_TAG_WORKER] = {AT(U32, worker, number), REST},
 };
+
+/* True if the item is a LATER that is not 0. */
+static bool has_later(const struct item *item, const void *frame)
+{
+    return item->field == LATER &&
+           *(const uint32_t *)((const uint8_t *)frame + item->at) != 0;
+}
 
 void shuffle_wire_encode(struct writer *w, uint8_t tag, const void *frame)
 {
@@ -289,8 +315,13 @@ void shuffle_wire_encode(struct writer *w, uint8_t tag, const void *frame)
             writer_u8(w, *(const uint8_t *)value);
             break;
         case FLAG:
-            if (*(const uint8_t *)value != 0) {
+            if (*(const uint8_t *)value != 0 || has_later(i + 1, frame)) {
                 writer_u8(w, *(const uint8_t *)value);
+            }
+            break;
+        case LATER:
+            if (has_later(i, frame)) {
+                writer_u32le(w, *(const uint32_t *)value);
             }
             break;
         case U16:
@@ -332,6 +363,10 @@ static bool get_item(struct reader *r, const struct item *item, void *value)
         break;
     case FLAG:
         *code = r->rest.size == 0 ? 0 : reader_u8(r);
+        break;
+    case LATER:
+        *(uint32_t *)value =
+                r->rest.size < sizeof(uint32_t) ? 0 : reader_u32le(r);
         break;
     case U16:
         *(uint16_t *)value = reader_u16le(r);

@@ -36,18 +36,22 @@ enum shuffle_tag {
     SHUFFLE_TAG_MARK = 0x34,
     SHUFFLE_TAG_DONE = 0x35,
     SHUFFLE_TAG_FAIL = 0x36,
+    SHUFFLE_TAG_NEED = 0x37,
     SHUFFLE_TAG_CALL = 0x40,
     SHUFFLE_TAG_RESULT = 0x41,
     SHUFFLE_TAG_ATTACH = 0x42,
     SHUFFLE_TAG_STATE = 0x43,
     SHUFFLE_TAG_OUTCOME = 0x44,
     SHUFFLE_TAG_HEADER = 0x45,
+    SHUFFLE_TAG_WORKER = 0x46,
     SHUFFLE_TAG_CLOSE = 0xFF,
 };
 
 enum {
-    SHUFFLE_FRAME_MAX = 1 << 20, /* length field of all frames but 05 */
+    SHUFFLE_FRAME_MAX =
+            1 << 20, /* length field of all frames but 05 and DATA */
     SHUFFLE_DATA_FRAME_MAX = 64 << 10, /* of DATA with several records */
+    SHUFFLE_CLIENT_READ_MAX = 256 << 10, /* read at once from a local program */
     SHUFFLE_MAX_FRAME_EXTRA = 64, /* by which a 05 may exceed `max_frame` */
     SHUFFLE_SINKS_MAX = 4096, /* in one placement */
     SHUFFLE_STAGE_MAX = 64, /* bytes of a stage name */
@@ -63,13 +67,13 @@ enum {
     SHUFFLE_OPEN_HEAD_MAX = 33 + 1 + SHUFFLE_STAGE_MAX + 10,
     SHUFFLE_OPENED_BYTES = 21,
     SHUFFLE_DATA_HEAD_BYTES = 12,
-    SHUFFLE_GRANT_BYTES = 20,
+    SHUFFLE_GRANT_BYTES = 25,
     SHUFFLE_MARK_BYTES = 36, /* without a header */
     SHUFFLE_HEADER_MAX = 64 << 10, /* a longer one is a record like others */
     SHUFFLE_DONE_BYTES = 12,
     SHUFFLE_FAIL_HEAD_BYTES = 13,
     SHUFFLE_RESULT_HEAD_BYTES = 6,
-    SHUFFLE_ATTACH_MAX = 6 + 1 + 255,
+    SHUFFLE_ATTACH_MAX = 6 + 1 + 255 + SHUFFLE_STAGE_MAX,
 };
 
 /* The largest payload allowed for a tag; `max_frame_bytes` is the setting. 0 for an
@@ -90,7 +94,7 @@ bool shuffle_wire_is_stage(struct bytes name);
 void shuffle_wire_encode(struct writer *w, uint8_t tag, const void *frame);
 
 /* False for a malformed payload: missing fields, extra bytes, or impossible values.
- * The result borrows from the payload. PING, GRANT, MARK and DONE may be longer than
+ * The result borrows from the payload. PING, GRANT, MARK, DONE and ATTACH may be longer than
  * known here, so that fields can be added; the rest is ignored. */
 bool shuffle_wire_decode(uint8_t tag, struct bytes payload, void *frame);
 
@@ -151,6 +155,14 @@ struct shuffle_source_id {
     uint64_t generation;
     uint32_t number; /* counts the sources of this node since its start */
 };
+
+/* True if the source has a name. Its number has the highest bit then, which tells sinks that
+ * another source continues after it if it is lost. */
+static inline bool shuffle_source_has_name(
+        const struct shuffle_source_id *source)
+{
+    return source->number >> 31 != 0;
+}
 
 /* Identifies a sink in a placement. A program that attaches again is a new sink. */
 struct shuffle_sink_id {
@@ -215,6 +227,13 @@ struct shuffle_wire_grant {
     uint64_t taken; /* records that the sink has acknowledged */
     uint64_t limit; /* record bytes allowed since the start of the stream */
     uint8_t is_paused; /* records that the source reads from now on should wait */
+    uint32_t record_max; /* with its header; 0 = SHUFFLE_RECORD_COMMON_MAX */
+};
+
+/* The next record is above the limit: the stream needs this one to send it. */
+struct shuffle_wire_need {
+    uint32_t stream;
+    uint64_t limit;
 };
 
 struct shuffle_wire_mark {
@@ -253,6 +272,7 @@ union shuffle_wire_frame {
     struct shuffle_wire_opened opened;
     struct shuffle_wire_data data;
     struct shuffle_wire_grant grant;
+    struct shuffle_wire_need need;
     struct shuffle_wire_mark mark;
     struct shuffle_wire_done done;
     struct shuffle_wire_fail fail;
@@ -274,14 +294,52 @@ enum shuffle_role {
     SHUFFLE_ROLE_SOURCE = 1,
     SHUFFLE_ROLE_SINK = 2,
     SHUFFLE_ROLE_COMMITTING_SINK = 3, /* its records count once committed */
+    SHUFFLE_ROLE_WORKER = 4, /* the same, and may be one of several */
 };
+
+static inline bool shuffle_role_commits(uint8_t role)
+{
+    return role == SHUFFLE_ROLE_COMMITTING_SINK || role == SHUFFLE_ROLE_WORKER;
+}
 
 struct shuffle_wire_attach {
     uint8_t role; /* enum shuffle_role, checked by decode */
     uint8_t format;
     uint32_t want; /* sinks or sources to wait for; 0 for a sink: no end */
     struct bytes stage; /* not checked: the error message quotes it */
+    /* Under which a source continues. Of a committing sink an epoch, in digits: sources with
+     * names that have ended since count. Of a worker the number that it had before. Of a plain
+     * sink the number of workers that it waits for. Or empty. */
+    struct bytes name;
 };
+
+/* The parts of a committing sink's name, in digits, each of which may be missing: the epoch, and
+ * the number that one of several had before. */
+static inline struct bytes shuffle_attach_number(
+        const struct shuffle_wire_attach *attach, struct bytes *since)
+{
+    struct bytes number = attach->name;
+
+    if (attach->role != SHUFFLE_ROLE_WORKER) {
+        *since = attach->name;
+        return bytes_of(NULL, 0);
+    }
+    *since = bytes_cut(&number, '.');
+    return number;
+}
+
+/* How many plain sinks must share the stage on the node before it takes records. 0 if the
+ * name is no number. */
+static inline uint64_t shuffle_attach_workers(
+        const struct shuffle_wire_attach *attach)
+{
+    uint64_t count;
+
+    if (attach->role != SHUFFLE_ROLE_SINK || attach->name.size == 0) {
+        return 1;
+    }
+    return bytes_to_u64(attach->name, &count) ? count : 0;
+}
 
 enum shuffle_state_code {
     SHUFFLE_STATE_ATTACHED = 0,
@@ -311,6 +369,13 @@ struct shuffle_wire_outcome {
     struct bytes text; /* UTF-8 */
 };
 
+/* "committed", "aborted" or "unknown". */
+const char *shuffle_outcome_name(enum shuffle_outcome_code outcome);
+
 struct shuffle_wire_header {
     struct bytes text;
+};
+
+struct shuffle_wire_worker {
+    uint32_t number; /* from 1 on */
 };

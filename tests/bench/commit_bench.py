@@ -4,15 +4,18 @@ real nodes on loopback, `weft recv --commit-to`.
 
     tests/bench/commit_bench.py --weft build/release/weft [--rounds 9] [--json]
 
-The same lines go from one node to a sink on another, into committed files and, in turns,
-through a plain `recv` into one file, which is synced at the end. Then three sinks take
-lines at a steady rate, and one of them gets kill -9, or its node does: the time counts
-until all lines that were sent by then are in files.
+The same lines go from one node to a sink on another: into committed files, the same behind
+`weft pipe` with `cat`, and through a plain `recv` into one file, which is synced at the
+end. Two and four sinks share the keys of a node, in turns with one. Then three sinks take lines
+at a steady rate, and one of them gets kill -9, or its node does: the time counts until all lines
+that were sent by then are in files. At last the leader of three nodes gets kill -9, until the
+next checkpoint commits.
 """
 
 import glob
 import json
 import os
+import shutil
 import statistics
 import subprocess
 import threading
@@ -34,6 +37,8 @@ def text_file(directory):
     with open(path, "w", encoding="ascii") as f:
         for _ in range(LINES // BLOCK):
             f.write(block)
+        f.flush()
+        os.fsync(f.fileno())  # or the disk would write it during a round
     return path
 
 
@@ -46,6 +51,13 @@ def start(cluster, count):
         nodes.append(cluster.node(number, **{**SETTINGS, "node.data_dir": data_dir}).start())
     e2e.agree(nodes, range(1, count + 1))
     return nodes
+
+
+def wait_for_sink(node, stage, key):
+    """Until `node` knows the sink of node 2, so that the start of the programs is not measured."""
+    import cluster as e2e
+
+    e2e.wait_until("the sink is known", lambda: stage in json.loads(node.get(key, 2) or "{}"))
 
 
 def size_of(directory):
@@ -62,9 +74,15 @@ def bench_cost(cluster, rounds):
     def through(kind, turn):
         out = os.path.join(cluster.dir, f"{kind}{turn}")
         os.mkdir(out)
-        arguments = ["--commit-to", out] if kind == "committed" else []
+        arguments = [] if kind == "plain" else ["--commit-to", out]
+        last = f"{kind}{turn}"
+        if kind == "piped":
+            last += ".out"
+            nodes[1].spawn("pipe", f"{kind}{turn}", last, "--dir", out + ".pipe", "-q", "--", "cat")
         with open(os.path.join(out, ".plain"), "wb") as plain:
-            recv = nodes[1].spawn("recv", f"{kind}{turn}", *arguments, stdout=plain)
+            recv = nodes[1].spawn("recv", last, *arguments, stdout=plain)
+            for stage in {f"{kind}{turn}", last}:
+                wait_for_sink(nodes[0], stage, "weft:sinks" if kind == "plain" else "weft:commits")
             begin = time.monotonic()
             with open(path, "rb") as f:
                 sent = nodes[0].run("send", f"{kind}{turn}", "-o", "json", stdin=f, timeout=120)
@@ -77,14 +95,53 @@ def bench_cost(cluster, rounds):
             os.unlink(os.path.join(out, name))
         return took
 
-    found = {"committed": [], "plain": []}
+    found = {"committed": [], "piped": [], "plain": []}
     for turn in range(rounds + 1):  # the first one warms up
         for kind in sorted(found, reverse=turn % 2):
             found[kind].append(through(kind, turn))
-    committed, plain = ([LINES / 1e6 / s for s in found[k][1:]] for k in ("committed", "plain"))
-    rows.tell("lines of 100 B into committed files", statistics.median(committed), "M/s",
-              "one synced file", statistics.median(plain),
-              statistics.median(c / p for c, p in zip(committed, plain)))
+    rates = {kind: [LINES / 1e6 / s for s in took[1:]] for kind, took in found.items()}
+    for kind, what in (("committed", "into committed files"), ("piped", "through weft pipe")):
+        rows.tell(f"lines of 100 B {what}", statistics.median(rates[kind]), "M/s",
+                  "one synced file", statistics.median(rates["plain"]),
+                  statistics.median(c / p for c, p in zip(rates[kind], rates["plain"])))
+
+
+# --- several sinks of one node ---
+
+
+def bench_shared(cluster, rounds):
+    """Sinks that share the keys of a node, in turns with a single one."""
+    nodes = start(cluster, 2)
+    path = text_file(cluster.dir)
+
+    def through(count, turn):
+        stage = f"shared{count}-{turn}"
+        directories = [os.path.join(cluster.dir, f"{stage}-{n}") for n in range(count)]
+        recvs = [nodes[1].spawn("recv", stage, "--commit-to", d) for d in directories]
+        while {"name": stage, "sinks": count} not in [
+                {"name": s["name"], "sinks": s["sinks"]} for s in nodes[1].info()["stages"]]:
+            time.sleep(0.01)
+        begin = time.monotonic()
+        with open(path, "rb") as f:
+            sent = nodes[0].run("send", stage, "-o", "json", stdin=f, timeout=120)
+        assert [recv.wait() for recv in recvs] == [0] * count
+        took = time.monotonic() - begin
+        assert json.loads(sent.stdout)["confirmed"] == LINES, sent
+        sizes = [size_of(d) for d in directories]
+        assert sum(sizes) == LINES * LINE_BYTES and min(sizes) > 0
+        for directory in directories:
+            shutil.rmtree(directory)
+        return took
+
+    found = {1: [], 2: [], 4: []}
+    for turn in range(rounds + 1):  # the first one warms up
+        for count in sorted(found, reverse=turn % 2):
+            found[count].append(through(count, turn))
+    one, *others = ([LINES / 1e6 / s for s in took[1:]] for took in found.values())
+    for count, rates in zip((2, 4), others):
+        rows.tell(f"lines of 100 B into files of {count} sinks of a node", statistics.median(rates),
+                  "M/s", "one sink", statistics.median(one),
+                  statistics.median(r / o for r, o in zip(rates, one)))
 
 
 # --- what a failure takes ---
@@ -119,6 +176,12 @@ def committed(directories):
     return lines
 
 
+def tell_quantiles(what, took):
+    took.sort()
+    for quantile, at in (("p50", len(took) // 2), ("p99", -1)):
+        rows.tell(f"{what}, {quantile}", took[at], "ms")
+
+
 def bench_failures(cluster, rounds, what):
     nodes = start(cluster, 4)
     directories = [os.path.join(cluster.dir, f"files{n}") for n in range(3)]
@@ -140,16 +203,35 @@ def bench_failures(cluster, rounds, what):
             nodes[at].start()
         sinks[at] = nodes[at].spawn("recv", "steady", "--commit-to", directories[at], "-q")
     lines.send.kill()
-    took.sort()
-    for quantile, at in (("p50", len(took) // 2), ("p99", -1)):
-        rows.tell(f"kill -9 of a {what} until its lines are in files, {quantile}", took[at], "ms")
+    tell_quantiles(f"kill -9 of a {what} until its lines are in files", took)
+
+
+def bench_leader(cluster, rounds):
+    import cluster as e2e
+
+    nodes = start(cluster, 3)
+    took = []
+    for _ in range(rounds):
+        assert nodes[1].call("barrier")[0] == 0
+        time.sleep(3)
+        nodes[0].kill()
+        begin = time.monotonic()
+        while nodes[1].call("barrier")[0] != 0:
+            time.sleep(0.01)
+        took.append((time.monotonic() - begin) * 1e3)
+        nodes[0].seeds = cluster.seeds()
+        nodes[0].start()
+        e2e.agree(nodes, (1, 2, 3))
+    tell_quantiles("kill -9 of the leader until the next checkpoint", took)
 
 
 def main():
     arguments = rows.begin(__doc__.splitlines()[0])
     rows.run((lambda c: bench_cost(c, arguments.rounds),
+              lambda c: bench_shared(c, arguments.rounds),
               lambda c: bench_failures(c, arguments.rounds, "sink"),
-              lambda c: bench_failures(c, arguments.rounds, "node")))
+              lambda c: bench_failures(c, arguments.rounds, "node"),
+              lambda c: bench_leader(c, arguments.rounds)))
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
 /* Records in DATA frames from one process to another, beside raw sockets (bench_raw.h)
  * that carry one frame for each record. At both ends are streams, a pool and its adaptor;
  * of whole nodes, only the local sockets are missing. The source packs records, which are
- * routed by a key of 8 bytes to one sink, or to one of three, each on its own node. The
+ * routed by a key of 8 bytes to one sink, or to one of 3 or 16, each on its own node. The
  * sinks count and acknowledge each record. The sizes are those of records without their
  * headers. */
 #include <assert.h>
@@ -20,7 +20,7 @@ enum {
     TICK_MS = 10,
     SOURCE_ID = 1,
     SINK_ID = 2, /* the first one's */
-    SINKS_MAX = 3,
+    SINKS_MAX = 16,
     KEY_BYTES = 8,
     LIMIT_BYTES = 4 << 20, /* that the sink takes unconfirmed */
 };
@@ -271,7 +271,7 @@ static void close_node(struct node *node)
 static void attach(struct node *node, uint8_t role, uint32_t want)
 {
     struct shuffle_wire_attach attach = {
-            role, SHUFFLE_FORMAT_KEYED, want, bytes_text("words")};
+            role, SHUFFLE_FORMAT_KEYED, want, bytes_text("words"), {NULL, 0}};
 
     shuffle_streams_attach(&node->streams, uv_now(&loop), CLIENT, &attach);
     drain(node);
@@ -517,20 +517,24 @@ static void print_row(const struct bench_settings *settings, const char *name,
 
 static void run_size(const struct bench_settings *settings, size_t bytes)
 {
-    double one[BENCH_ROUNDS_MAX];
-    double three[BENCH_ROUNDS_MAX];
+    static const size_t sinks[] = {1, 3, SINKS_MAX};
+    double ours[3][BENCH_ROUNDS_MAX];
     double raw[BENCH_ROUNDS_MAX];
     char size[BENCH_NAME_BYTES];
-    char name[BENCH_NAME_BYTES + 16];
+    char name[BENCH_NAME_BYTES + 32];
 
+    (void)bench_name_size(size, "records", bytes);
     for (int i = 0; i < settings->rounds; i++) {
         raw[i] = rate_of(0, bytes, settings->ms);
-        one[i] = rate_of(1, bytes, settings->ms);
-        three[i] = rate_of(SINKS_MAX, bytes, settings->ms);
+        for (size_t k = 0; k < 3; k++) {
+            ours[k][i] = rate_of(sinks[k], bytes, settings->ms);
+        }
     }
-    print_row(settings, bench_name_size(size, "records", bytes), one, raw);
-    (void)snprintf(name, sizeof(name), "%s, %d sinks", size, SINKS_MAX);
-    print_row(settings, name, three, raw);
+    print_row(settings, size, ours[0], raw);
+    for (size_t k = 1; k < 3; k++) {
+        (void)snprintf(name, sizeof(name), "%s, %zu sinks", size, sinks[k]);
+        print_row(settings, name, ours[k], raw);
+    }
 }
 
 int main(int argc, char **argv)

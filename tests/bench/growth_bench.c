@@ -12,6 +12,7 @@ int main(int argc, char **argv)
     growth_gossip(&settings);
     growth_keys(&settings);
     growth_placement(&settings);
+    growth_programs(&settings);
     growth_streams(&settings);
     growth_stages(&settings);
     growth_records(&settings);

@@ -56,18 +56,20 @@ BENCHES = {
                    nodes("checkpoint")),
     "commit": ("each record in one file: its price, and what a failure takes",
                nodes("commit")),
+    "static": ("processor time and memory of the static executable, beside the dynamic one",
+               nodes("static")),
     "laminar": ("one process to another, beside LaminarDB's own shuffle",
                 nodes("laminar")),
 }
 
-# Those that run only by name: LaminarDB compiles for minutes.
-BY_NAME = {"laminar"}
+# Those that run only by name: LaminarDB compiles for minutes, and the other needs ./dev package.
+BY_NAME = {"laminar", "static"}
 
 # By a row's name: of its ratio where there is a baseline, else of its value.
 TARGETS = {
-    "frames of 64 B": (AT_LEAST, 0.6, 0.85),
-    "frames of 256 B": (AT_LEAST, 0.6, 0.9),
-    "frames of 1 KiB": (AT_LEAST, 0.6, 0.9),
+    "frames of 64 B": (AT_LEAST, 0.75, 0.85),
+    "frames of 256 B": (AT_LEAST, 0.85, 1.0),
+    "frames of 1 KiB": (AT_LEAST, 0.85, 1.0),
     "frames of 24 KiB": (AT_LEAST, 0.85, 1.15),
     "frames of 64 KiB": (AT_LEAST, 0.9, 1.6),
     "frames of 1024 KiB": (AT_LEAST, 0.85, 1.2),
@@ -78,10 +80,12 @@ TARGETS = {
     "frames of 1 KiB, LaminarDB": (AT_LEAST, 40, 60),
     "frames of 24 KiB, LaminarDB": (AT_LEAST, 4, 6),
     "frames of 64 KiB, LaminarDB": (AT_LEAST, 5, 8),
-    "records of 64 B": (AT_LEAST, 0.7, 0.85),
-    "records of 1 KiB": (AT_LEAST, 0.75, 0.95),
-    "records of 64 B, 3 sinks": (AT_LEAST, 0.4, 0.85),
-    "records of 1 KiB, 3 sinks": (AT_LEAST, 0.5, 0.95),
+    "records of 64 B": (AT_LEAST, 0.85, 0.95),
+    "records of 1 KiB": (AT_LEAST, 0.85, 0.95),
+    "records of 64 B, 3 sinks": (AT_LEAST, 0.7, 0.85),
+    "records of 1 KiB, 3 sinks": (AT_LEAST, 0.85, 0.95),
+    "records of 64 B, 16 sinks": (AT_LEAST, 0.45, 0.6),
+    "records of 1 KiB, 16 sinks": (AT_LEAST, 0.65, 0.75),
     "encrypted frames of 64 B": (AT_LEAST, 0.45, 0.55),
     "encrypted frames of 1 KiB": (AT_LEAST, 0.5, 0.6),
     "encrypted frames of 24 KiB": (AT_LEAST, 0.5, 0.6),
@@ -122,26 +126,33 @@ TARGETS = {
     "opening streams, growth to 4096": (AT_MOST, 1.15, 1.05),
     "memory of streams, growth to 4096": (AT_MOST, 1.15, 1.05),
     "record of a stream, growth to 4096": (AT_MOST, 0.2, 0.1),
-    "record of a source, growth to 64": (AT_MOST, 0.4, 0.2),
+    "record beside programs, growth to 1022": (AT_MOST, 0.1, 0.02),
+    "record of a source, growth to 1024": (AT_MOST, 0.2, 0.1),
     "record to a sink, growth to 1000": (AT_MOST, 0.2, 0.1),
     "starting a source, growth to 1000": (AT_MOST, 1.15, 1.05),
-    "record of a stage, growth to 64": (AT_MOST, 0.6, 0.3),
-    "checkpoint of stages, growth to 64": (AT_MOST, 1.15, 1.05),
-    "report of stages, growth to 256": (AT_MOST, 1.15, 1.05),
-    "list of sinks, growth to 256": (AT_MOST, 1.15, 1.05),
+    "record of a stage, growth to 512": (AT_MOST, 0.2, 0.1),
+    "checkpoint of stages, growth to 512": (AT_MOST, 1.15, 1.05),
+    "report of stages, growth to 1024": (AT_MOST, 1.15, 1.05),
+    "list of sinks, growth to 1024": (AT_MOST, 1.15, 1.05),
     "byte of a long record, growth to 262144": (AT_MOST, 0.05, 0),
     "byte from LaminarDB, growth to 16777216": (AT_MOST, 0.2, 0.05),
     "record behind a backlog, growth to 10000": (AT_MOST, 0.1, 0.05),
     "ack before a backlog, growth to 10000": (AT_MOST, 0.1, 0.05),
     "repeating a backlog, growth to 100000": (AT_MOST, 1.15, 1.05),
     "lines of 100 B, send to recv": (AT_LEAST, 1, 3),
-    "lines of 100 B into a pipe, two nodes": (AT_MOST, 1.85, 1.15),
+    "lines of 100 B into a pipe, two nodes": (AT_MOST, 1.15, 1.05),
     "Python client, lines of 100 B sent": (AT_LEAST, 0.5, 1),
     "Python client, lines of 100 B received": (AT_LEAST, 0.5, 1),
     "checkpoint, 3 idle nodes, p99": (AT_MOST, 5000, 1000),
     "lines of 3 nodes, a checkpoint each second": (AT_LEAST, 0.98, 0.995),
     "lines of 100 B into committed files": (AT_LEAST, 0.9, 0.95),
-    "kill -9 of a sink until its lines are in files, p99": (AT_MOST, 2000, 1000),
+    "lines of 100 B through weft pipe": (AT_LEAST, 0.33, 0.5),
+    "static: lines between two nodes": (AT_MOST, 1.15, 1.0),
+    "static: lines, encrypted": (AT_MOST, 1.15, 1.0),
+    "static: lines into committed files": (AT_MOST, 1.3, 1.0),
+    "kill -9 of a sink until its lines are in files, p99": (AT_MOST, 1000, 1000),
+    "kill -9 of a node until its lines are in files, p99": (AT_MOST, 1000, 1000),
+    "kill -9 of the leader until the next checkpoint, p99": (AT_MOST, 1000, 1000),
 }
 
 # Rows with a baseline whose target is an absolute value.
@@ -200,12 +211,12 @@ def verdict(row):
 
 
 def print_row(row):
-    line = f"  {row['name']:<42}{number(row['value']):>9} {row['unit']:<8}"
+    line = f"  {row['name']:<53}{number(row['value']):>9} {row['unit']:<8}"
     if row.get("ratio") is not None:
         beside = f"{row['beside']} {number(row['baseline'])}"
-        line += f"{row['ratio']:>7.2f} of {beside:<16}"
+        line += f"{row['ratio']:>7.2f} of {beside:<22}"
     else:
-        line += " " * 27
+        line += " " * 33
     if row["name"] in TARGETS:
         sign, must, superb = TARGETS[row["name"]]
         line += f"{sign} {must:<6g}{sign} {superb:<6g}{verdict(row)}"
@@ -266,7 +277,7 @@ def main():
     arguments = parse()
     start = time.monotonic()
     print_machine()
-    print(f"\n  {'':<42}{'weft':>9} {'':<8}{'ratio':>7}    {'':<16}"
+    print(f"\n  {'':<53}{'weft':>9} {'':<8}{'ratio':>7}    {'':<22}"
           f"{'must':<8}{'superb':<8}")
     results = [run(arguments.build, name, arguments.rounds)
                for name in arguments.names or [n for n in BENCHES if n not in BY_NAME]]

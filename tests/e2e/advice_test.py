@@ -6,7 +6,6 @@ import glob
 import json
 import os
 import re
-import secrets
 import shutil
 import signal
 import socket
@@ -15,8 +14,9 @@ import time
 import unittest
 import zipfile
 
-from cluster import WEFT, ClusterTest, agree, wait_until
+from cluster import WEFT, ClusterTest, agree, allow_files, wait_until
 from http_test import ask
+from proxy import free_port
 from released import ROOT
 
 DONE, NO, USAGE, NO_NODE, CONFIG = 0, 1, 2, 3, 78
@@ -53,6 +53,7 @@ SETTINGS = (
 
 # Advice whose words are put together from parts, or that other tests follow.
 ELSEWHERE = (
+    "open another one after the fork",  # client.c of c_test.py
     "bind to %s:%u",  # SETTINGS
     "; start one with `weft run",  # Commands.test_no_node
     ", or name its configuration with -c or $WEFT_CONFIG",
@@ -64,12 +65,16 @@ ELSEWHERE = (
     "allow 64 KiB of it (ulimit -l",  # tests/package/life
     "accepts no more connections now: try again",  # operator_test.py
     "raise it (ulimit -u",  # service_test.py
-    "no memory for another source: see shuffle.memory_budget",  # commit_files_test.py
     "use a connection for each",  # every call in cluster.py has its own
     "run this release of Weft there",  # interop/
     "set gossip.advertise and shuffle.advertise of each to an address of its own",  # members_test.py
     "needs a node of the same release: restart the node",  # commit_upgrade_test.py
     "send them to different stages",  # commit_files_test.py
+    "is damaged, or was not written for batches: move it away",  # batches_test.py
+    "rename it to %s if its records are missing, or remove it",  # batches_test.py
+    "for a new run, start again without the file",  # continued_runs_test.py
+    "is still being written; start again when it is complete",  # spool_test.py
+    "are committed; start again for the next files",
     "the system has no random numbers: give --seed N",  # sim_test.py
     "for the local socket: %s; set node.socket",  # as Starts.test_a_taken_path
 )
@@ -88,24 +93,7 @@ def shell(command):
     subprocess.run(["sh", "-euc", command], check=True, env={**os.environ, "weft": WEFT})
 
 
-def free_port():
-    with socket.socket() as s:
-        s.bind(("127.0.0.1", 0))
-        return s.getsockname()[1]
-
-
 class Advice(ClusterTest):
-    def path(self, name, text=None, mode=0o600):
-        path = os.path.join(self.cluster.dir, name)
-        if text is not None:
-            with open(path, "w", encoding="utf-8") as f:
-                f.write(text)
-            os.chmod(path, mode)
-        return path
-
-    def key_file(self, name="weft.key"):
-        return self.path(name, secrets.token_hex(32) + "\n")
-
     def fails_to_start(self, node, advice):
         """The node ends, and its last words contain the advice."""
         node.start(wait=False)
@@ -125,13 +113,6 @@ class Advice(ClusterTest):
         self.assertEqual(result.returncode, DONE, result.stderr.decode())
         return result.stdout.decode()
 
-
-    def spawn(self, node, *args):
-        """A command that goes on, until the test ends."""
-        program = node.spawn(*args)
-        self.addCleanup(program.communicate)
-        self.addCleanup(program.kill)
-        return program
 
 
 class Configurations(Advice):
@@ -405,9 +386,10 @@ class Commands(Advice):
         self.works(a, "kv", "set", "x", "-", input=b"//4=\n")
 
     def test_as_many_programs_as_a_node_takes(self):
+        allow_files(self, 2048)
         node = self.cluster.node(1).start()
         programs = []
-        for _ in range(64):
+        for _ in range(1024):
             s = socket.socket(socket.AF_UNIX)
             self.addCleanup(s.close)
             s.connect(node.socket)
@@ -517,7 +499,7 @@ class Records(Advice):
 
     def test_lines_that_do_not_fit(self):
         node = self.cluster.node(1).start()
-        long = b"a" * 300000 + b"\nloom\n"
+        long = b"a" * 17_000_000 + b"\nloom\n"
         sink = self.spawn(node, "recv", "words")
         self.refused(node, "--skip-long leaves such lines out", "send", "words", input=long)
         sink.wait(30)
@@ -572,26 +554,38 @@ class Records(Advice):
         node.stop()
         node.settings["node.data_dir"] = self.path("data")
         node.start()
-        for directory in (files, self.path("others")):
-            sink = self.spawn(node, "recv", "words", "--commit-to", directory)
-            wait_until("the sink is known", lambda: "words" in (node.get("weft:commits") or ""))
-            if directory == files:  # as if another cluster had written here
-                for epoch in range(1, 20):
-                    self.path(f"files/words-{epoch:012}-1", "madder\n")
-            sent = self.spawn(node, "send", "words", self.path("lines", "loom\n"))
-            if directory == files:
-                self.assertIn(b"choose another directory", sink.communicate(timeout=60)[1])
-                sent.kill()
+        sink = self.spawn(node, "recv", "words", "--commit-to", files)
+        wait_until("the sink is known", lambda: "words" in (node.get("weft:commits") or ""))
+        for epoch in range(1, 20):  # as if another cluster had written here
+            self.path(f"files/words-{epoch:012}-1", "madder\n")
+        sent = self.spawn(node, "send", "words", self.path("lines", "loom\n"))
+        self.assertIn(b"choose another directory", sink.communicate(timeout=60)[1])
+        sink = self.spawn(node, "recv", "words", "--commit-to", self.path("others"))
         self.assertEqual((sink.wait(60), sent.wait(60)), (DONE, DONE))
+        self.assertEqual([open(path, encoding="utf-8").read()
+                          for path in glob.glob(self.path("others/words-*"))], ["loom\n"])
+
+    def test_sinks_that_share_a_node(self):
+        node = self.cluster.node(1, **{"node.data_dir": self.path("data")}).start()
+        recv = ["recv", "words", "--commit-to", self.path("files"), "--sources"]
+        first = self.spawn(node, *recv, "2")
+        wait_until("it has a sink", lambda: node.info()["stages"])
+        self.refused(node, "another number of sources: use the same for all", *recv, "1")
+        second = self.spawn(node, *recv, "2")
+        for name in ("one", "two"):
+            self.works(node, "send", "words", self.path(name, "loom\n"), "--name", name)
+        self.assertEqual((first.wait(60), second.wait(60)), (DONE, DONE))
 
 
 class Keys(Advice):
-    def start_keyed(self, count, file):
-        nodes = [self.cluster.node(i, **{"security.key_file": file,
-                                         "node.data_dir": self.path(f"data{i}")}).start()
-                 for i in range(1, count + 1)]
-        agree(nodes, range(1, count + 1))
-        return nodes
+    def test_sinks_with_another_number_of_workers(self):
+        node = self.cluster.start(1)[0]
+        first = self.spawn(node, "recv", "words", "--workers", "2")
+        wait_until("it has a sink", lambda: node.info()["stages"])
+        self.refused(node, "another number of workers: use the same for all", "recv", "words")
+        second = self.spawn(node, "recv", "words", "--workers", "2")
+        self.works(node, "send", "words", self.path("words", "loom\n"))
+        self.assertEqual((first.wait(30), second.wait(30)), (0, 0))
 
     def test_a_node_that_missed_rotations(self):
         for missed in (1, 2):  # after the first, data_dir counts more than the key file
@@ -771,6 +765,42 @@ class OtherUsers(Advice):
         node.start()
         self.assertIn("encrypted with key", node.log())
         self.assertEqual(ask(node, "PUT", "/v1/kv/x", b"y", "0123456789abcdef").status, 200)
+
+    def test_commands_beside_a_service_with_credentials(self):
+        """Only the service sees the key that its open ports need."""
+        machine = ("mount -t tmpfs run /run && mkdir -p /run/systemd/system && "
+                   "mount -t tmpfs etc /etc && mkdir -p /etc/systemd/system /etc/weft && "
+                   "touch /etc/systemd/system/weft.service && "
+                   "printf '[gossip]\nbind = 0.0.0.0:7741\n[shuffle]\nbind = 0.0.0.0:7742\n' "
+                   "> /etc/weft/weft.ini && ")
+        credential = (f"mkdir -m 700 /etc/credstore && cp {self.key_file()} /etc/credstore/weft.key"
+                      " && chmod 600 /etc/credstore/weft.key && ")
+        alice = f"setpriv --reuid {OWNER} --regid {OWNER} --clear-groups "
+        for command, code in ((f"{self.weft} check-config", CONFIG),
+                              (f"{credential}{self.weft} check-config", DONE),
+                              (f"{credential}{self.weft} health", NO_NODE),
+                              (f"{credential}{alice}{self.weft} health", NO_NODE)):
+            result = subprocess.run(["unshare", "--mount", "sh", "-c", machine + command],
+                                    capture_output=True, timeout=60, check=False)
+            self.assertEqual(result.returncode, code, result)
+
+    def test_a_limit_on_memory(self):
+        """The files of both versions of control groups say 100 MiB."""
+        with open("/proc/self/cgroup", encoding="ascii") as f:
+            group = f.read().splitlines()[-1].split(":")[2]
+        folder = f"/sys/fs/cgroup/{group}"
+        limit = ("mount -t tmpfs groups /sys/fs/cgroup && "
+                 f"mkdir -p /sys/fs/cgroup/memory {folder} && "
+                 "echo 104857600 | tee /sys/fs/cgroup/memory/memory.limit_in_bytes "
+                 f"{folder}/memory.max > {folder}/memory.high && exec \"$@\"")
+        node = self.cluster.node(1, launcher=["unshare", "--mount", "sh", "-c", limit, "sh"])
+        node.start()
+        self.assertIn("limits this node to 100 MiB", node.log())
+        self.assertIn("set shuffle.memory_budget and kv.max_remote to fit", node.log())
+        node.stop()
+        node.settings.update({"shuffle.memory_budget": "90MiB", "kv.max_remote": "10MiB"})
+        node.start()
+        self.assertEqual(node.log().count("limits this node"), 1)
 
     def test_sockets_that_others_cannot_use(self):
         usual = f"/tmp/weft-{OWNER}"

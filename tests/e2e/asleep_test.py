@@ -213,33 +213,26 @@ class Asleep(ClusterTest, Stories):
             self.check_healthy([b])
         self.check_carries(a, b)
 
-    def test_a_short_sleep_costs_nothing(self):
-        """Two intervals of eight; the others wait for it."""
-        (a, b, c), there, back = self.flowing(**{"gossip.interval": "500ms"})
+    def costs_nothing(self, seconds, interval):
+        (a, b, c), there, back = self.flowing(**{"gossip.interval": interval})
         before = self.generation(a, 2)
-        self.sleep([b], 1)
+        self.sleep([b], seconds)
         self.assertEqual(a.live(), [1, 2, 3])
         self.wake([b])
         there.goes_on()
         back.goes_on()
         there.check_done()
         back.check_done()
-        self.assertEqual(self.generation(a, 2), before)
+        self.assertEqual([self.generation(n, 2) for n in (a, c)], [before, before])
         self.check_healthy([a, b, c])
+
+    def test_a_short_sleep_costs_nothing(self):
+        """Two intervals of eight; the others wait for it."""
+        self.costs_nothing(1, "500ms")
 
     def test_a_paused_node_asks_and_continues(self):
         """Long enough to ask the others, which have not declared it dead."""
-        (a, b, c), there, back = self.flowing(**{"gossip.interval": "1s"})
-        before = self.generation(a, 2)
-        self.sleep([b], 6.3)
-        self.assertEqual(a.live(), [1, 2, 3])
-        self.wake([b])
-        there.goes_on()
-        back.goes_on()
-        there.check_done()
-        back.check_done()
-        self.assertEqual(self.generation(c, 2), before)
-        self.check_healthy([a, b, c])
+        self.costs_nothing(6.3, "1s")
 
     def test_after_a_pause_of_all_nodes_none_is_dead(self):
         (a, b, c), there, back = self.flowing()

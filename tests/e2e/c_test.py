@@ -6,7 +6,7 @@ import signal
 import subprocess
 import unittest
 
-from cluster import Cluster, ClusterTest, wait_until
+from cluster import ClusterTest, SharedClusterTest, memory_kib, wait_until
 
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 CLIENT = os.environ.get("CLIENT", "build/release/tests/client")
@@ -16,16 +16,38 @@ FLAGS = os.environ.get("CLIENT_FLAGS", "").split()  # which libweft.so was built
 MEMORY_KIB = 16 * 1024  # that a source may take while its sink is full
 
 
-class Program:
-    """A program on the library; what it prints is in a file."""
+def build_example(directory, path, number=0):
+    """The program with this number in a README, as it is printed there."""
+    with open(os.path.join(ROOT, path), encoding="utf-8") as f:
+        examples = re.finditer(r"^    #include(.*\n    |.*\n\n    )*.*\n", f.read(), re.MULTILINE)
+        code = [found[0] for found in examples][number]
+    program = os.path.join(directory, path.replace("/", "-"))
+    with open(f"{program}.c", "w", encoding="utf-8") as f:
+        f.write(re.sub("^    ", "", code, flags=re.MULTILINE))
+    subprocess.run(["cc", "-Wall", "-Wextra", "-Werror", f"{program}.c", "-o", program,
+                    "-I", os.path.dirname(HEADER), "-L", LIBRARY, "-lweft",
+                    f"-Wl,-rpath,{LIBRARY}", *FLAGS], check=True)
+    return program
 
-    def __init__(self, test, node, name, *arguments):
+
+class Program:
+    """A program on the library; what it prints is in a file. The node's socket is its first
+    argument, or in a configuration file."""
+
+    def __init__(self, test, node, name, *arguments, configuration=None):
         self.path = os.path.join(node.dir, f"{name}-{'-'.join(map(str, arguments))[:40]}")
         self.test = test
+        environment = {k: v for k, v in os.environ.items() if not k.startswith("WEFT_")}
+        if configuration is not None:
+            environment["WEFT_CONFIG"] = f"{self.path}.ini"
+            with open(f"{self.path}.ini", "w", encoding="utf-8") as f:
+                f.write(configuration.format(node.socket))
+        else:
+            arguments = (node.socket, *arguments)
         with open(self.path, "wb") as out:
             self.process = subprocess.Popen(
-                [CLIENT, name, node.socket, *map(str, arguments)],
-                stdin=subprocess.PIPE, stdout=out, stderr=out)
+                [CLIENT, name, *map(str, arguments)],
+                stdin=subprocess.PIPE, stdout=out, stderr=out, env=environment)
         test.addCleanup(self.end)
 
     def write(self, text):
@@ -49,21 +71,7 @@ class Program:
         self.process.stdin.close()
 
 
-def resident_kib(pid):
-    with open(f"/proc/{pid}/status", encoding="ascii") as f:
-        return int(re.search(r"VmRSS:\s+(\d+)", f.read())[1])
-
-
-class CLibrary(unittest.TestCase):
-    @classmethod
-    def setUpClass(cls):
-        cls.cluster = Cluster()
-        cls.addClassCleanup(cls.cluster.close)
-        cls.nodes = cls.cluster.start(3)
-
-    def setUp(self):
-        print(f"\n  {self.id().split('.')[-1]}", flush=True)
-
+class CLibrary(SharedClusterTest):
     def test_each_record_reaches_the_owner_of_its_key(self):
         sinks = [Program(self, n, "sink", "owners", 1) for n in self.nodes]
         source = Program(self, self.nodes[0], "source", "owners", 3, 2)
@@ -108,16 +116,27 @@ class CLibrary(unittest.TestCase):
         wait_until("the sink is there", lambda: self.nodes[0].get("weft:sinks", 2))
         sink.process.send_signal(signal.SIGSTOP)
         source = Program(self, self.nodes[0], "full", "full", 1000)
-        before_kib = resident_kib(source.process.pid)
+        before_kib = memory_kib(source.process)
         wait_until("the source waits", lambda: len(source.lines()) == 2)
         state, sent = source.lines()[0].split()
         self.assertEqual((state, source.lines()[1]),
                          ("full", "the sinks have not taken the records yet"))
-        self.assertLess(resident_kib(source.process.pid) - before_kib, MEMORY_KIB)
+        self.assertLess(memory_kib(source.process) - before_kib, MEMORY_KIB)
         sink.process.send_signal(signal.SIGCONT)
         self.assertEqual(source.wait()[-1], f"acknowledged {sent}")
         sink.wait()
         self.assertEqual(len(sink.lines("record")), int(sent))
+
+    def test_record_is_sent_without_another_call(self):
+        sink = Program(self, self.nodes[1], "sink", "rare", 1)
+        source = Program(self, self.nodes[0], "rare", "rare",
+                         configuration="[Node]\r\n  Socket = '{}' ; its path\r\n[shuffle]\n")
+        wait_until("the records arrive", lambda: sink.lines("record") == ["one", "two"])
+        source.write(b"\n")
+        lines = source.wait()
+        self.assertIn("belongs to the process that has opened it", lines[0])
+        self.assertEqual(lines[1:], ["acknowledged 2"])
+        self.assertEqual(sink.wait()[-1], "record two")
 
     def test_killed_program_is_reported_at_the_other_end(self):
         sink = Program(self, self.nodes[1], "sink", "killed", 1)
@@ -146,23 +165,12 @@ class CLibrary(unittest.TestCase):
             'there is no command "nonsense"'])
 
     def test_examples_of_the_readmes_run_as_printed(self):
-        sink = self.build_example("README.md")
-        source = self.build_example("clients/c/README.md")
+        sink = build_example(self.cluster.dir, "README.md")
+        source = build_example(self.cluster.dir, "clients/c/README.md")
         environment = {**os.environ, "WEFT_NODE_SOCKET": self.nodes[0].socket}
         reading = subprocess.Popen([sink], env=environment, stdout=subprocess.PIPE)
         subprocess.run([source], env=environment, check=True, timeout=60)
         self.assertEqual(reading.communicate(timeout=60)[0], b"loom\n")
-
-    def build_example(self, path):
-        with open(os.path.join(ROOT, path), encoding="utf-8") as f:
-            code = re.search(r"^    #include(.*\n    |.*\n\n    )*.*\n", f.read(), re.MULTILINE)[0]
-        program = os.path.join(self.cluster.dir, path.replace("/", "-"))
-        with open(f"{program}.c", "w", encoding="utf-8") as f:
-            f.write(re.sub("^    ", "", code, flags=re.MULTILINE))
-        subprocess.run(["cc", "-Wall", "-Wextra", "-Werror", f"{program}.c", "-o", program,
-                        "-I", os.path.dirname(HEADER), "-L", LIBRARY, "-lweft",
-                        f"-Wl,-rpath,{LIBRARY}", *FLAGS], check=True)
-        return program
 
 
 class Header(unittest.TestCase):
@@ -185,6 +193,17 @@ class Header(unittest.TestCase):
 
 
 class CLibraryAtFailingNodes(ClusterTest):
+    def test_committing_sink_is_opened_by_name(self):
+        node = self.cluster.node(1, **{"node.data_dir": os.path.join(self.cluster.dir, "data")})
+        node.start()
+        sink = Program(self, node, "committing", "orders", configuration="[node]\nsocket={}\n")
+        source = Program(self, node, "source", "orders", 1, 0)
+        source.write(b"x\n")
+        self.assertEqual(source.wait()[-1], "acknowledged 1")
+        lines = sink.wait()
+        self.assertEqual(lines[0], "record x")
+        self.assertTrue([line for line in lines if line.startswith("committed")], lines)
+
     def test_requests_go_on_with_a_restarted_node(self):
         node = self.cluster.node(1).start()
         program = Program(self, node, "members")

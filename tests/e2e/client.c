@@ -5,6 +5,11 @@
  *   client sink SOCKET STAGE SOURCES             records, one after the other
  *   client sinks SOCKET STAGE...                 records of many sinks in one thread
  *   client full SOCKET STAGE BYTES               records until the source would wait
+ *   client rare STAGE                            a record a second, and a child of a fork
+ *   client committing STAGE                      records that count when they are committed
+ *   client batches SOCKET STAGE SOURCES DIRECTORY FILE
+ *                                                records into FILE, each once, whenever the
+ *                                                program or its node is killed; $MAX_BYTES
  *   client members SOCKET                        how many, for each line of standard input
  *   client keys SOCKET                           sets, lists, watches and deletes */
 #include <assert.h>
@@ -12,6 +17,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <weft.h>
@@ -219,6 +225,126 @@ static int run_full(char **arguments)
     return rc;
 }
 
+/* --- without an event loop, at the node that the environment names --- */
+
+static int run_rare(char **arguments)
+{
+    struct weft_source *source = weft_source_open(NULL, arguments[0], 1);
+    int rc = weft_source_send(source, "one", 3);
+    pid_t child;
+
+    assert(rc == WEFT_OK && weft_source_send(source, "two", 3) == WEFT_OK);
+    (void)getchar(); /* they must arrive meanwhile */
+    child = fork();
+    if (child == 0) {
+        assert(weft_source_send(source, "three", 5) == WEFT_ERROR);
+        printf("%s\n", weft_source_error(source));
+        (void)fflush(stdout);
+        weft_source_close(source);
+        _exit(0);
+    }
+    assert(waitpid(child, NULL, 0) == child);
+    rc = weft_source_finish(source);
+    printf("acknowledged %llu\n",
+            (unsigned long long)weft_source_acknowledged(source));
+    weft_source_close(source);
+    return rc;
+}
+
+static int run_committing(char **arguments)
+{
+    struct weft_sink *sink = weft_sink_open_committing(NULL, arguments[0], 1);
+    struct weft_record record;
+    int rc;
+
+    weft_sink_on_event(sink, show_event, NULL);
+    while ((rc = weft_sink_next(sink, &record)) == WEFT_OK) {
+        show_record(&record);
+    }
+    if (rc == WEFT_ERROR) {
+        (void)fail(weft_sink_error(sink));
+    }
+    weft_sink_close(sink);
+    return rc == WEFT_ERROR;
+}
+
+/* --- batches --- */
+
+/* The results: a file of records, and another one with their size and the number of the last
+ * batch. Renaming the second one is the transaction. */
+struct results {
+    FILE *records;
+    char path[512]; /* of the second file */
+    unsigned long long number;
+    long size;
+};
+
+static void open_results(struct results *r, const char *path)
+{
+    FILE *last;
+
+    (void)snprintf(r->path, sizeof(r->path), "%s.last", path);
+    last = fopen(r->path, "r");
+    if (last != NULL) {
+        assert(fscanf(last, "%llu %ld", &r->number, &r->size) == 2);
+        (void)fclose(last);
+    }
+    r->records = fopen(path, "ab");
+    assert(r->records != NULL);
+    assert(ftruncate(fileno(r->records), r->size) == 0);
+}
+
+static void commit_results(struct results *r, uint64_t number)
+{
+    char path[sizeof(r->path) + 4];
+    FILE *last;
+
+    assert(fflush(r->records) == 0 && fsync(fileno(r->records)) == 0);
+    (void)snprintf(path, sizeof(path), "%s.new", r->path);
+    last = fopen(path, "w");
+    assert(last != NULL);
+    (void)fprintf(
+            last, "%llu %ld", (unsigned long long)number, ftell(r->records));
+    assert(fflush(last) == 0 && fsync(fileno(last)) == 0);
+    (void)fclose(last);
+    assert(rename(path, r->path) == 0);
+}
+
+static int run_batches(char **arguments)
+{
+    const char *max_bytes = getenv("MAX_BYTES");
+    struct results results = {.number = 0};
+    struct weft_batches *batches;
+    struct weft_record record;
+    uint64_t number;
+    int rc;
+
+    open_results(&results, arguments[4]);
+    batches = weft_batches_open(arguments[0], arguments[1],
+            (uint32_t)atoi(arguments[2]), arguments[3], results.number);
+    if (max_bytes != NULL) {
+        weft_batches_set_max_bytes(batches, strtoull(max_bytes, NULL, 10));
+    }
+    while ((rc = weft_batches_next(batches, &number)) == WEFT_OK) {
+        printf("batch %llu\n", (unsigned long long)number);
+        (void)fflush(stdout);
+        while ((rc = weft_batches_record(batches, &record)) == WEFT_OK) {
+            (void)fwrite(record.data, 1, record.size, results.records);
+            (void)fputc('\n', results.records);
+        }
+        if (rc != WEFT_END) {
+            break;
+        }
+        commit_results(&results, number);
+    }
+    if (rc == WEFT_ERROR) {
+        (void)fail(weft_batches_error(batches));
+    }
+    weft_batches_close(batches);
+    (void)fclose(results.records);
+    return rc == WEFT_ERROR;
+}
+
 /* --- requests --- */
 
 static int run_members(char **arguments)
@@ -227,6 +353,7 @@ static int run_members(char **arguments)
     char line[8];
 
     weft_node_set_timeout(node, 10000);
+    assert(weft_node_wait(node) == WEFT_OK);
     while (fgets(line, sizeof(line), stdin) != NULL) {
         const char *json = weft_node_members(node, 1);
 
@@ -272,6 +399,9 @@ static int run_keys(char **arguments)
     assert(weft_node_delete(node, "c:a b") == WEFT_OK);
     show_key(weft_node_next_key(watch, &key), &key);
 
+    assert(weft_node_set(node, "c:a", NULL) == WEFT_ERROR);
+    assert(weft_node_set(node, "c:a", "\xff") == WEFT_ERROR);
+    assert(weft_node_get(node, "c:a", 0, &key) == WEFT_OK && *key.value == 0);
     assert(weft_node_set(node, "node:name", "x") == WEFT_ERROR);
     printf("%s\n", weft_node_error(node));
     assert(weft_node_call(node, "{\"cmd\":\"nonsense\"}") == NULL);
@@ -291,6 +421,9 @@ int main(int count, char **arguments)
             {"sink", run_sink},
             {"sinks", run_sinks},
             {"full", run_full},
+            {"rare", run_rare},
+            {"committing", run_committing},
+            {"batches", run_batches},
             {"members", run_members},
             {"keys", run_keys},
     };

@@ -12,6 +12,8 @@ import contextlib
 import json
 import os
 import random
+import resource
+import secrets
 import shutil
 import signal
 import socket
@@ -87,7 +89,7 @@ class Node:
             return f.read()
 
     def command(self, *args):
-        return [self.weft, *args, "-S", self.socket]
+        return [self.weft, "-S", self.socket, *args]
 
     def run(self, *args, timeout=30, **kwargs):
         """A command at this node; never raises for its exit code."""
@@ -166,6 +168,12 @@ class Node:
         """As the kernel has it: R, S, T …; Z when it has ended."""
         with open(f"/proc/{self.process.pid}/stat", encoding="ascii") as f:
             return f.read().rsplit(")", 1)[1].split()[0]
+
+    def memory_kib(self):
+        return memory_kib(self.process)
+
+    def descriptors(self):
+        return len(os.listdir(f"/proc/{self.process.pid}/fd"))
 
     def signal(self, number):
         self.process.send_signal(number)
@@ -264,9 +272,22 @@ def live(members):
     return sorted(int(i) for i, m in members.items() if m["live"] and m["state"] == "active")
 
 
+def memory_kib(process):
+    """What the process has in memory."""
+    with open(f"/proc/{process.pid}/status", encoding="ascii") as f:
+        return next(int(line.split()[1]) for line in f if line.startswith("VmRSS:"))
+
+
 def everything():
     """What all nodes of all clusters say."""
     return "\n".join(cluster.account() for cluster in Cluster.here)
+
+
+def allow_files(test, count):
+    """Lets the test open so many files and sockets, if the system does."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(count, hard)), hard))
+    test.addCleanup(resource.setrlimit, resource.RLIMIT_NOFILE, (soft, hard))
 
 
 def wait_until(what, condition, timeout=30.0, every=0.05, quiet=False):
@@ -323,3 +344,49 @@ class ClusterTest(unittest.TestCase):
         print(f"\n  {self.id().split('.')[-1]}", flush=True)
         self.cluster = Cluster()
         self.addCleanup(self.cluster.close)
+
+    def path(self, name, text=None, mode=0o600):
+        """A path in the cluster's directory, and a file there if there is a text for it."""
+        path = os.path.join(self.cluster.dir, name)
+        if text is not None:
+            with open(path, "wb", opener=lambda p, f: os.open(p, f, mode)) as f:
+                f.write(text if isinstance(text, bytes) else text.encode())
+            os.chmod(path, mode)
+        return path
+
+    def key_file(self, name="weft.key", key=None):
+        return self.path(name, f"{key or secrets.token_hex(32)}\n")
+
+    def keyed(self, number, key_file, **others):
+        """Settings with a data_dir, which a node needs to store changed keys."""
+        return {"security.key_file": key_file, "node.data_dir": self.path(f"data{number}"),
+                **others}
+
+    def start_keyed(self, count, key_file=None, **others):
+        key_file = key_file or self.key_file()
+        nodes = [self.cluster.node(i, **self.keyed(i, key_file, **others)).start()
+                 for i in range(1, count + 1)]
+        agree(nodes, range(1, count + 1))
+        return nodes
+
+    def spawn(self, node, *args, **kwargs):
+        """A command that goes on, until the test ends."""
+        program = node.spawn(*args, **kwargs)
+        self.addCleanup(program.communicate)
+        self.addCleanup(program.kill)
+        return program
+
+
+class SharedClusterTest(unittest.TestCase):
+    """Tests that hurt no node: one cluster of three for all of them."""
+
+    settings = {}
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = Cluster()
+        cls.addClassCleanup(cls.cluster.close)
+        cls.nodes = cls.cluster.start(3, **cls.settings)
+
+    def setUp(self):
+        print(f"\n  {self.id().split('.')[-1]}", flush=True)

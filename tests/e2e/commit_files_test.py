@@ -20,10 +20,15 @@ def final_names(directory):
     return sorted(name for name in os.listdir(directory) if not name.startswith("."))
 
 
+def unfinished_names(directory):
+    """Without the file that says where a run has begun."""
+    return sorted(name for name in os.listdir(directory)
+                  if name.startswith(".") and not name.endswith(".since"))
+
+
 def marked_names(directory):
     """Unfinished files whose epoch has a number."""
-    return sorted(name for name in os.listdir(directory)
-                  if name.startswith(".") and "-000000000000-" not in name)
+    return [name for name in unfinished_names(directory) if "-000000000000-" not in name]
 
 
 def lines_in(directory):
@@ -78,8 +83,7 @@ class Files(ClusterTest, Stories):
         for directory in dirs:
             kept = flow.numbers(lines_in(directory))
             numbers += kept
-            left = [name for name in os.listdir(directory) if name.startswith(".")]
-            self.assertEqual(left, [])
+            self.assertEqual(unfinished_names(directory), [])
         self.assertEqual(len(numbers), len(set(numbers)), "lines are in two files")
         records = flow.report()["records"]
         self.assertGreater(records, 0)
@@ -93,8 +97,39 @@ class Files(ClusterTest, Stories):
 
     def ends(self, flow, sinks):
         self.assertEqual(flow.finish(), DONE, flow.said())
-        for sink in sinks:
-            self.assertEqual(sink.wait(), DONE, sink.said())
+        self.end_well(*sinks)
+
+
+    def random_ends(self, places, dirs):
+        """Each of `places` is the node of a sink, with its directory in `dirs`."""
+        chance = seeded()
+        sinks = [self.sink(*sink) for sink in zip(places, dirs)]
+        self.placed(*sorted(set(places)))
+        flow = self.flow(3)
+        end = time.monotonic() + RANDOM_S
+        while time.monotonic() < end:
+            time.sleep(chance.random() * 1.5)
+            at = chance.randrange(len(sinks))
+            what = chance.choice(["kill", "kill", "stop", "node"])
+            print(f"    {what} {at + 1}", flush=True)
+            if what == "stop":
+                sinks[at].process.send_signal(signal.SIGSTOP)
+                time.sleep(chance.random() * 5)
+                sinks[at].process.send_signal(signal.SIGCONT)
+                continue
+            ended = [at]
+            if what == "node":
+                self.restart(self.nodes[places[at] - 1])
+                ended = [i for i, place in enumerate(places) if place == places[at]]
+            for i in ended:
+                sinks[i].process.kill()
+                sinks[i].wait()
+                sinks[i] = self.sink(places[i], dirs[i])
+        agree(self.nodes, (1, 2, 3))
+        for directory in dirs:
+            self.commits(directory, len(final_names(directory)) if os.path.isdir(directory) else 0)
+        self.ends(flow, sinks)
+        self.check(flow, sorted(set(dirs)))
 
 
 class CommittedFiles(Files):
@@ -270,8 +305,7 @@ class CsvFiles(Files):
             self.assertIsNone(sink.process.poll(), sink.said())
         for flow in flows:
             flow.enough.set()
-        for program in (*flows, *sinks):
-            self.assertEqual(program.wait(), DONE, program.said())
+        self.end_well(*flows, *sinks)
         self.check_tables(flows, self.dirs)
 
     def test_a_sink_goes_on_with_other_sources(self):
@@ -295,35 +329,11 @@ class CsvFiles(Files):
 
 
 class RandomEnds(Files):
-    def test_sinks_and_their_nodes_end_at_any_time(self):
-        """Node 3 has the source. The sinks on nodes 1 and 2 are killed or stopped, or
-        their nodes are, and start again."""
-        chance = seeded()
-        sinks = [self.sink(n) for n in (1, 2)]
-        self.placed(1, 2)
-        flow = self.flow(3)
-        end = time.monotonic() + RANDOM_S
-        while time.monotonic() < end:
-            time.sleep(chance.random() * 1.5)
-            at = chance.randrange(2)
-            what = chance.choice(["kill", "kill", "stop", "node"])
-            print(f"    {what} {at + 1}", flush=True)
-            if what == "stop":
-                sinks[at].process.send_signal(signal.SIGSTOP)
-                time.sleep(chance.random() * 5)
-                sinks[at].process.send_signal(signal.SIGCONT)
-                continue
-            if what == "node":
-                self.restart(self.nodes[at])
-            sinks[at].process.kill()
-            sinks[at].wait()
-            sinks[at] = self.sink(at + 1)
-        agree(self.nodes, (1, 2, 3))
-        for directory in self.dirs[:2]:
-            self.commits(directory, len(final_names(directory)))
-        self.ends(flow, sinks)
-        self.check(flow, self.dirs[:2])
+    """Node 3 has the source. The sinks on other nodes are killed or stopped, or their nodes
+    are, and start again."""
 
+    def test_sinks_and_their_nodes_end_at_any_time(self):
+        self.random_ends([1, 2], self.dirs[:2])
 
 class RandomEndsWithMajority(RandomEnds):
     settings = {**FAST, "checkpoint.expect": 3}
@@ -340,21 +350,6 @@ class LittleMemory(Files):
         self.assertEqual(sent.returncode, DONE, everything())
         self.assertEqual(sink.wait(), DONE, sink.said())
         self.assertEqual(lines_in(self.dirs[0]), lines)
-
-
-    def test_a_larger_budget_has_room_for_more_sources(self):
-        node = self.nodes[0]
-        refused = []
-        sources = [self.source(node) for _ in range(16)]
-        wait_until("a source is refused", lambda: refused.extend(
-            s for s in sources if s.process.poll() is not None) or refused)
-        self.assertIn("see shuffle.memory_budget", refused[0].said())
-        node.stop()
-        node.settings["shuffle.memory_budget"] = "64MiB"
-        node.start()
-        sources = [self.source(node) for _ in range(16)]
-        for source in sources:
-            wait_until("a source waits for a sink", lambda s=source: "no node has one" in s.said())
 
 
 class UnusableDirectories(Files):

@@ -19,6 +19,7 @@ import time
 import unittest
 
 from cluster import REPEAT, ClusterTest, agree, seeded, wait_until
+from frames import HELLO, addr_of, frame, hello
 from proxy import reset
 
 DATAGRAMS = 24000 * REPEAT
@@ -39,34 +40,13 @@ SETTINGS = {
 BOUND_KIB = (32 + 4 + 16 + 12) * 1024
 AGAIN_KIB = 8 * 1024  # a second storm of the same kind may add this much
 
-HELLO, GREET, WELCOME, SKIPPED = 0x04, 0x10, 0x11, 0x80
+GREET, PING, UNASSIGNED, SKIPPED = 0x10, 0x21, 0x60, 0x80
 TAGS = [0x02, 0x04, 0x05, 0x10, 0x11, 0x20, 0x21, 0x22, *range(0x30, 0x37), 0x80, 0xFF]
-
-
-def addr_of(text):
-    host, port = text.rsplit(":", 1)
-    return host, int(port)
-
-
-def frame(tag, payload):
-    return struct.pack(">IB", 1 + len(payload), tag) + payload
-
-
-def hello(node_id):
-    return frame(HELLO, struct.pack("<Q", node_id))
 
 
 def greet(node_id, peer_id):
     return frame(GREET, struct.pack("<HHQQQQHI", 1, 1, node_id, 5, peer_id, 0, 1, 256)
                  + bytes([7]) + b"default")
-
-
-def rss_kib(node):
-    with open(f"/proc/{node.process.pid}/status", encoding="ascii") as f:
-        for line in f:
-            if line.startswith("VmRSS:"):
-                return int(line.split()[1])
-    raise AssertionError("no VmRSS")
 
 
 def unread_bytes(udp_port):
@@ -225,6 +205,18 @@ class Hostile(ClusterTest):
                     reset(s)
         return sent
 
+    def frames_of_rare_reasons(self):
+        """Chance alone leaves these out now and then."""
+        greeted = hello(FAKE_PEER) + greet(FAKE_PEER, 2)
+        for beginning in (greeted + frame(UNASSIGNED), greeted + frame(PING),
+                          frame(HELLO, bytes(7))):
+            with self.connect() as s:
+                s.settimeout(30)
+                s.sendall(beginning)
+                with contextlib.suppress(ConnectionResetError):
+                    while s.recv(4096):
+                        pass
+
     def silent_ones(self):
         """Connections that say nothing, half of something, or far too much."""
         beginnings = [
@@ -273,7 +265,7 @@ class Hostile(ClusterTest):
         program.stderr.close()
 
     def check_alive(self, rss_before, bound_kib):
-        grown = rss_kib(self.b) - rss_before
+        grown = self.b.memory_kib() - rss_before
         print(f"    memory: {rss_before} KiB, and {grown} KiB more", flush=True)
         self.assertIsNone(self.b.process.poll(), self.b.log())
         self.assertLess(grown, bound_kib)
@@ -284,15 +276,16 @@ class Hostile(ClusterTest):
     def test_a_storm_of_datagrams_and_frames(self):
         valid = self.valid_messages()
         self.carry(1000)
-        rss = rss_kib(self.b)
+        rss = self.b.memory_kib()
         before = self.received()
         sent = frames = 0
+        self.frames_of_rare_reasons()
         for half in range(2):
             sent += self.storm(DATAGRAMS // 2, valid)
             frames += self.frames(FRAMES // 2)
             self.carry(1000)
             self.check_alive(rss, BOUND_KIB if half == 0 else AGAIN_KIB)
-            rss = rss_kib(self.b)
+            rss = self.b.memory_kib()
         came = self.received() - before
         print(f"    {sent} datagrams sent, {came} read; {frames} frames", flush=True)
         self.assertGreater(came, DATAGRAMS * 9 // 10)
@@ -307,7 +300,7 @@ class Hostile(ClusterTest):
 
     def test_connections_that_say_nothing_or_too_much(self):
         self.carry(1000)
-        rss = rss_kib(self.b)
+        rss = self.b.memory_kib()
         held = self.silent_ones()
         self.carry(20000)
         self.check_alive(rss, BOUND_KIB)

@@ -195,6 +195,21 @@ class Cables(HostsTest):
         self.assertIn(b"10.77.0.1:7742", told)
 
 
+class Firewalls(HostsTest):
+    def test_a_node_says_when_its_port_is_closed(self):
+        """Also after others have connected to it."""
+        a, b, _ = self.nodes
+        wait_until("a peer has connected", lambda: any(
+            peer["direction"] == "in" for peer in a.info()["shuffle"]["peers"]))
+        self.hosts.rules(1, "tcp dport 7742 drop")
+        wait_until("it is unhealthy", lambda: a.call("health")[0] == 1, timeout=120)
+        self.assertIn("no other node connects to this one at 10.77.0.1:7742",
+                      a.call("health")[1]["reason"])
+        self.assertEqual(b.call("health")[0], 0)
+        self.hosts.rules(1)
+        wait_until("it is healthy again", lambda: a.call("health")[0] == 0, timeout=120)
+
+
 class VanishedClients(HostsTest):
     def open_streams(self, node):
         """HTTP connections that the kernel holds for the node."""

@@ -1,21 +1,23 @@
 """The admin HTTP server of real nodes, asked as browsers, probes and Prometheus do."""
 
 import contextlib
+import gzip
 import http.client
 import json
 import os
 import re
 import socket
+import subprocess
 import time
 import unittest
 import urllib.parse
 
-from cluster import Cluster, ClusterTest, agree, wait_until
+from cluster import WEFT, Cluster, ClusterTest, SharedClusterTest, agree, wait_until
 from metrics import ROOT, Prometheus, promtool
 from nginx import Nginx
 
 TOKEN = "0123456789abcdef"
-STREAMS, CONNECTIONS = 16, 48  # node/admin/http_uv.h
+STREAMS, CONNECTIONS = 16, 48  # node/http/http_uv.h
 READ_SECONDS = 10
 
 
@@ -28,7 +30,9 @@ class Answer:
     def __init__(self, response):
         self.status = response.status
         self.headers = response.headers
-        self.text = response.read().decode()
+        self.body = response.read()
+        self.is_packed = self.headers["Content-Encoding"] == "gzip"
+        self.text = (gzip.decompress(self.body) if self.is_packed else self.body).decode()
 
     def json(self):
         return json.loads(self.text)
@@ -87,16 +91,13 @@ def served(cluster, **settings):
     return {"admin.bind": "127.0.0.1:0", "admin.token_file": token_file(cluster.dir), **settings}
 
 
-class HttpAnswers(unittest.TestCase):
+class HttpAnswers(SharedClusterTest):
     @classmethod
     def setUpClass(cls):
         cls.cluster = Cluster()
         cls.addClassCleanup(cls.cluster.close)
         cls.nodes = cls.cluster.start(3, **served(cls.cluster))
         cls.node = cls.nodes[0]
-
-    def setUp(self):
-        print(f"\n  {self.id().split('.')[-1]}", flush=True)
 
     def test_probes_of_an_active_node_need_no_token(self):
         for path in ("/livez", "/readyz"):
@@ -159,7 +160,16 @@ class HttpAnswers(unittest.TestCase):
                 (400, "PUT", "/v1/kv/%ff", b"x"),
                 (400, "PUT", "/v1/kv/x", b"x" * 40000),
                 (413, "PUT", "/v1/kv/x", b"x" * 100000),
-                (400, "GET", "/v1/kv/x?node=none", None)):
+                (400, "GET", "/v1/kv/x?node=none", None),
+                (400, "GET", "/v1/kv?node=", None),
+                (400, "GET", "/v1/kv?prefix=%ff", None),
+                (400, "GET", "/v1/info?node=0", None),
+                (404, "GET", "/v1/info?node=99", None),
+                (404, "GET", "/v1/kv?node=99", None),
+                (404, "GET", "/v1/kv/x?node=99", None),
+                (400, "PUT", "/v1/kv/x?node=2", b"x"),
+                (400, "DELETE", "/v1/kv/x?node=2", None),
+                (400, "POST", "/v1/leave?node=2", None)):
             with self.subTest(path=path, status=status):
                 answer = ask(self.node, method, path, body, TOKEN)
                 self.assertEqual(answer.status, status, answer.text)
@@ -218,6 +228,22 @@ class HttpAnswers(unittest.TestCase):
         self.assertLess(abs(time.time() - started), 300)
         self.assertRegex(answer.text, r"\nprocess_resident_memory_bytes [1-9]\d{5}")
         self.assertRegex(answer.text, r"\nprocess_open_fds [1-9]")
+
+    def test_large_answer_is_compressed_if_the_client_takes_that(self):
+        for i in range(100):
+            self.node.set(f"large/{i}", f"{i * i} " * 50)
+        packed = {"Accept-Encoding": "gzip, deflate"}
+        large = "/v1/kv?node=1&prefix=large/"
+        plain = ask(self.node, "GET", large)
+        answer = ask(self.node, "GET", large, **packed)
+        self.assertEqual(len(answer.json()), 100)
+        self.assertEqual(answer.text, plain.text)
+        self.assertTrue(answer.is_packed)
+        self.assertLess(len(answer.body) * 5, len(plain.body))
+        self.assertFalse(plain.is_packed)
+        self.assertTrue(ask(self.node, "GET", "/metrics", **packed).is_packed)
+        self.assertFalse(ask(self.node, "GET", "/v1/kv/large/1", **packed).is_packed)
+        self.assertEqual(ask(self.node, "HEAD", large, **packed).body, b"")
 
 
 class HttpOfChangingNodes(ClusterTest):
@@ -344,6 +370,8 @@ class HttpSettings(ClusterTest):
         self.assertIn("no admin HTTP: 127.0.0.1:7743 is taken", both[1].log())
 
     def test_node_without_libmicrohttpd_runs_and_names_it(self):
+        if b"\nmusl " in subprocess.check_output([WEFT, "version", "--verbose"]):
+            self.skipTest("the static executable has libmicrohttpd in it")
         with open(os.path.join(self.cluster.dir, "libmicrohttpd.so.12"), "wb"):
             pass  # an empty file hides the library
         node = self.cluster.node(1, launcher=["env", f"LD_LIBRARY_PATH={self.cluster.dir}"],

@@ -14,7 +14,7 @@ import unittest
 from capture import Capture
 from cluster import CALL, REPEAT, ClusterTest, agree, wait_until
 from flow import Flow, whole
-from hostile_test import addr_of, frame, hello, rss_kib
+from frames import addr_of, frame, hello
 from programs import DONE, Stories
 from released import has_commit, released_weft
 
@@ -26,24 +26,6 @@ GROWTH_KIB = 16 * 1024
 
 
 class Keys(ClusterTest, Stories):
-    def key_file(self, name="weft.key", key=None):
-        path = os.path.join(self.cluster.dir, name)
-        with open(path, "w", encoding="ascii", opener=lambda p, f: os.open(p, f, 0o600)) as f:
-            f.write(f"{key or secrets.token_hex(32)}\n")
-        return path
-
-    def settings(self, number, key_file, **others):
-        """With a data_dir, which a node needs to store changed keys."""
-        return {"security.key_file": key_file,
-                "node.data_dir": os.path.join(self.cluster.dir, f"data-{number}"), **others}
-
-    def start_keyed(self, count, key_file=None, **others):
-        key_file = key_file or self.key_file()
-        nodes = [self.cluster.node(i, **self.settings(i, key_file, **others)).start()
-                 for i in range(1, count + 1)]
-        agree(nodes, range(1, count + 1))
-        return nodes
-
     def dropped(self, node, transport):
         info = node.info()
         found = info["gossip"]["encryption"] if transport == "gossip" else info["shuffle"]
@@ -79,8 +61,8 @@ class Outside(Keys):
         file = self.key_file()
         a, b = self.start_keyed(2, file)
         outsiders = {
-            "unknown_key": self.cluster.node(3, **self.settings(3, self.key_file("other.key"))),
-            "other_cluster": self.cluster.node(4, **self.settings(4, file),
+            "unknown_key": self.cluster.node(3, **self.keyed(3, self.key_file("other.key"))),
+            "other_cluster": self.cluster.node(4, **self.keyed(4, file),
                                                **{"cluster.name": "loom"}),
             "unencrypted": self.cluster.node(5),
         }
@@ -109,7 +91,7 @@ class Outside(Keys):
             mirror.bind(("127.0.0.1", 0))
             mirror.settimeout(10)
             seed = "%s:%d" % mirror.getsockname()
-            node = self.cluster.node(1, seeds=[seed], **self.settings(1, self.key_file())).start()
+            node = self.cluster.node(1, seeds=[seed], **self.keyed(1, self.key_file())).start()
             for _ in range(5):
                 datagram, sender = mirror.recvfrom(1 << 16)
                 mirror.sendto(datagram, sender)
@@ -140,7 +122,7 @@ class Attacked(Keys):
         agree(self.nodes, [1, 2, 3])
         for node in self.nodes:
             self.assertEqual(node.info()["gossip"]["deaths"], 0)
-        self.assertLess(rss_kib(self.a) - before_kib, GROWTH_KIB)
+        self.assertLess(self.a.memory_kib() - before_kib, GROWTH_KIB)
 
     def replay(self, datagrams):
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as s:
@@ -153,7 +135,7 @@ class Attacked(Keys):
         capture.stop()
         datagrams = capture.datagrams_to(self.gossip[1])
         self.assertGreater(len(datagrams), 20)
-        before, known = rss_kib(self.a), self.dropped(self.a, "gossip")["replayed"]
+        before, known = self.a.memory_kib(), self.dropped(self.a, "gossip")["replayed"]
         self.replay(datagrams)
         wait_until("replays are counted",
                    lambda: self.dropped(self.a, "gossip")["replayed"] > known)
@@ -171,7 +153,7 @@ class Attacked(Keys):
         agree(self.nodes, [1, 2, 3])
 
     def test_half_open_connections_and_junk_are_bounded(self):
-        before = rss_kib(self.a)
+        before = self.a.memory_kib()
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
             for i in range(HALF_OPEN):
                 with socket.create_connection(self.shuffle) as s:
@@ -291,15 +273,17 @@ class InMemory(Keys):
             self.skipTest("only root may read the memory of a node with a key")
 
     def stored_key(self):
-        with open(os.path.join(self.cluster.dir, "data-1", "keys"), encoding="ascii") as f:
+        with open(self.path("data1/keys"), encoding="ascii") as f:
             return bytes.fromhex(f.read())
 
     def is_in_no_core_file(self, *keys):
+        """A key that another node is to get may wait for a connection first."""
         parts = [part for key in keys for part in parts_of(key)]
         for node in self.nodes:
-            found = [part for is_dumped, data in memory(node) if is_dumped
-                     for part in parts if part in data]
-            self.assertEqual(found, [], f"node {node.number}")
+            wait_until(f"no part of a key is in the memory of node {node.number}",
+                       lambda node=node: not any(
+                           part in data for is_dumped, data in memory(node) if is_dumped
+                           for part in parts), timeout=2, quiet=True)
 
     def test_a_rotation_leaves_no_copy_of_a_key(self):
         for node in self.nodes:

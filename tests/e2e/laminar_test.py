@@ -13,18 +13,11 @@ import time
 import unittest
 
 from cluster import ClusterTest, wait_until
+from frames import addr_of, frame, hello
 
 PEER = 42
 QUEUED_BYTES = 400 << 10  # less than a full queue of frames of 60 KB, which is 512 KiB
-HELLO, VNODE_DATA, CLOSE = 0x04, 0x05, 0xFF
-
-
-def frame(tag, payload=b""):
-    return struct.pack(">IB", 1 + len(payload), tag) + payload
-
-
-def hello(node_id):
-    return frame(HELLO, struct.pack("<Q", node_id))
+VNODE_DATA, CLOSE = 0x05, 0xFF
 
 
 def arrow(body):
@@ -86,8 +79,7 @@ class PeerOfPaper(ClusterTest):
         return self.cluster.node(1, **settings).start(), listener
 
     def connect(self, node):
-        host, port = node.info()["shuffle"]["addr"].rsplit(":", 1)
-        s = socket.create_connection((host, int(port)))
+        s = socket.create_connection(addr_of(node.info()["shuffle"]["addr"]))
         self.addCleanup(s.close)
         return s
 

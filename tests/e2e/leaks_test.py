@@ -34,15 +34,6 @@ def is_sanitized():
         return b"__asan_init" in f.read()
 
 
-def descriptors(node):
-    return len(os.listdir(f"/proc/{node.process.pid}/fd"))
-
-
-def memory_kib(node):
-    with open(f"/proc/{node.process.pid}/status", encoding="ascii") as f:
-        return next(int(line.split()[1]) for line in f if line.startswith("VmRSS:"))
-
-
 class Leaks(ClusterTest, Healing):
     SETTINGS = {**FAST, "gossip.dead_grace": "2s", "shuffle.window": "256KiB"}
 
@@ -59,7 +50,7 @@ class Leaks(ClusterTest, Healing):
         self.rounds(one_round, ROUNDS)
         after = self.settled()
         wait_until("descriptors are given back",
-                   lambda: descriptors(self.watched) <= before[0], 60)
+                   lambda: self.watched.descriptors() <= before[0], 60)
         grown = after[1] - before[1]
         print(f"    {ROUNDS} rounds, {time.monotonic() - start:.1f} s: {before[0]} descriptors; "
               f"{before[1]} KiB, and {grown} KiB more", flush=True)
@@ -76,11 +67,11 @@ class Leaks(ClusterTest, Healing):
         self.all_take_part([n for n in self.cluster.nodes if n.process.poll() is None])
         since, latest = time.monotonic(), None
         while time.monotonic() - since < 1:
-            now = descriptors(self.watched)
+            now = self.watched.descriptors()
             if now != latest:
                 since, latest = time.monotonic(), now
             time.sleep(0.1)
-        return latest, memory_kib(self.watched)
+        return latest, self.watched.memory_kib()
 
 
 class OfKilledPeers(Leaks):

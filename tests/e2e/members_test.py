@@ -1,5 +1,6 @@
 """Membership: nodes join, die, are stopped, continue, and return."""
 
+import os
 import signal
 import socket
 import unittest
@@ -31,6 +32,45 @@ class Members(ClusterTest):
         self.assertEqual(a.run("kv", "del", "colour").returncode, 0)
         wait_until("it is gone", lambda: b.get("colour", 1) is None and c.get("colour", 1) is None)
         self.assertEqual(a.run("kv", "del", "colour").returncode, 1)
+
+    def test_kept_keys_survive_a_kill(self):
+        values = {"colour": "madder", "empty": "", "text": "a\"b\\\n\u00e9\u2028\x01", "long": "x" * 8192}
+        data_dir = os.path.join(self.cluster.dir, "data")
+        node = self.cluster.node(1, **{"node.data_dir": data_dir}).start()
+        for key, value in values.items():
+            result = node.run("kv", "set", key, value, "--keep")
+            self.assertEqual(result.returncode, 0, result.stderr)
+        node.run("kv", "set", "passing", "cloud")
+        node.kill()
+        node.start()
+        self.assertEqual({key: node.get(key) for key in values}, values)
+        self.assertIsNone(node.get("passing"))
+        self.assertEqual(node.run("kv", "del", "long").returncode, 0)
+        self.assertEqual(node.run("kv", "set", "colour", "blue").returncode, 0)
+        node.kill()
+        node.start()
+        self.assertEqual([node.get(key) for key in values], [None, "", values["text"], None])
+
+    def test_a_damaged_file_of_kept_keys_stays_as_it_is(self):
+        data_dir = os.path.join(self.cluster.dir, "data")
+        file = os.path.join(data_dir, "values")
+        node = self.cluster.node(1, **{"node.data_dir": data_dir}).start()
+        self.assertEqual(node.run("kv", "set", "colour", "madder", "--keep").returncode, 0)
+        self.assertEqual(node.stop(), 0)
+        os.truncate(file, os.path.getsize(file) - 3)
+        with self.assertRaises(AssertionError):
+            node.start()
+        self.assertIn("the file values is not a node's: move it away", node.log())
+        os.rename(file, file + ".old")
+        node.start()
+        self.assertIsNone(node.get("colour"))
+
+    def test_keys_that_cannot_be_kept_are_refused(self):
+        node = self.cluster.node(1).start()
+        result = node.run("kv", "set", "colour", "madder", "--keep")
+        self.assertEqual(result.returncode, 1)
+        self.assertIn(b"set node.data_dir", result.stderr)
+        self.assertIsNone(node.get("colour"))
 
     def test_watch_tells_what_is_there_and_what_changes(self):
         a, b = self.cluster.start(2)

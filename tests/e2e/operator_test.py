@@ -45,14 +45,8 @@ class MixedUpOperator(ClusterTest):
             self.assertIn(word, said)
         return said
 
-    def file(self, text):
-        path = os.path.join(self.cluster.dir, "weft.ini")
-        with open(path, "w", encoding="utf-8") as f:
-            f.write(text)
-        return path
-
     def test_a_wrong_key_names_the_nearest(self):
-        path = self.file("[gossip]\nintervall = 1s\n")
+        path = self.path("weft.ini", "[gossip]\nintervall = 1s\n")
         self.refused(CONFIG, [f"{path}:2", "intervall", "interval"], "check-config", path)
         self.refused(CONFIG, ["intervall"], "run", "-c", path)
 
@@ -60,7 +54,7 @@ class MixedUpOperator(ClusterTest):
         self.refused(CONFIG, ["gossip.interval", "5y"], "run", "-s", "gossip.interval=5y")
 
     def test_every_mistake_in_a_file_is_told(self):
-        path = self.file("[gossip]\ninterval = 0\nfanout = none\n[nodes]\nid = 1\n")
+        path = self.path("weft.ini", "[gossip]\ninterval = 0\nfanout = none\n[nodes]\nid = 1\n")
         self.refused(CONFIG, [f"{path}:2", f"{path}:3", f"{path}:4"], "check-config", path)
 
     def test_an_unreadable_file(self):
@@ -290,7 +284,8 @@ class MixedUpOperator(ClusterTest):
                 preexec_fn=lambda n=limit: resource.setrlimit(resource.RLIMIT_NOFILE, (n, n)),
             )
             self.assertEqual(result.returncode, NO, result)
-            self.assertIn("too many open files", result.stderr.decode().lower())
+            self.assertRegex(result.stderr.decode().lower(),
+                             "too many open files|no file descriptors available") # glibc, musl
 
     def test_a_node_out_of_descriptors_waits_and_goes_on(self):
         node = self.cluster.node(1).start()

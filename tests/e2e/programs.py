@@ -5,9 +5,8 @@ import json
 import os
 import re
 import subprocess
-import unittest
 
-from cluster import Cluster, everything, wait_until
+from cluster import SharedClusterTest, everything, wait_until
 
 DONE, NO, TIMED_OUT = 0, 1, 5
 FAST = {"shuffle.connect_timeout": "1s", "shuffle.reconnect_max": "1s"}
@@ -36,11 +35,13 @@ def joined(lines):
 class Program:
     """A `weft recv` or `weft send` that goes on, its output kept in files."""
 
-    def __init__(self, test, node, *args, stdin=subprocess.DEVNULL, stdout=None):
+    def __init__(self, test, node, *args, stdin=subprocess.DEVNULL, stdout=None,
+                 stderr=None):
         name = os.path.join(test.cluster.dir, f"p{test.programs()}")
         self.out_path, self.err_path = name + ".out", name + ".err"
         with open(self.out_path, "wb") as out, open(self.err_path, "wb") as err:
-            self.process = node.spawn(*args, stdin=stdin, stdout=stdout or out, stderr=err)
+            self.process = node.spawn(*args, stdin=stdin, stdout=stdout or out,
+                                      stderr=stderr or err)
         self.stdin = self.process.stdin
         test.addCleanup(self.end)
 
@@ -104,6 +105,11 @@ class Stories:
     def send(self, node, data, *args, stage=None, timeout=120):
         return node.run("send", stage or self.stage(), *args, input=data, timeout=timeout)
 
+    def end_well(self, *programs):
+        """They end by themselves, in this order, with success."""
+        for program in programs:
+            self.assertEqual(program.wait(), DONE, program.said())
+
     def sinks_on(self, node, on, stage=None, key="weft:sinks"):
         """`node` knows a sink of the stage on each of the nodes `on`."""
         stage = stage or self.stage()
@@ -132,16 +138,7 @@ class Stories:
         return [(int(f[1]), number(f[2])) for f in LOST.findall(text)]
 
 
-class Shared(unittest.TestCase, Stories):
-    """Stories that hurt no node: one cluster of three for all of them."""
+class Shared(SharedClusterTest, Stories):
+    """Stories in a shared cluster."""
 
     settings = FAST
-
-    @classmethod
-    def setUpClass(cls):
-        cls.cluster = Cluster()
-        cls.addClassCleanup(cls.cluster.close)
-        cls.nodes = cls.cluster.start(3, **cls.settings)
-
-    def setUp(self):
-        print(f"\n  {self.id().split('.')[-1]}", flush=True)

@@ -9,7 +9,7 @@ import threading
 import time
 import unittest
 
-from cluster import Cluster, ClusterTest, agree, wait_until
+from cluster import ClusterTest, SharedClusterTest, agree, wait_until
 
 CLIENT = os.path.join(os.path.dirname(__file__), "..", "..", "clients", "python")
 sys.path.insert(0, os.path.join(CLIENT, "src"))
@@ -36,16 +36,18 @@ class Reader(threading.Thread):
             self.error = error
 
 
-class PythonClient(unittest.TestCase):
+def close_meanwhile(source):
+    """Its last records are acknowledged when the sink's loop goes on."""
+    thread = threading.Thread(target=source.close)
+    thread.start()
+    return thread
+
+
+class PythonClient(SharedClusterTest):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster()
-        cls.addClassCleanup(cls.cluster.close)
-        cls.nodes = cls.cluster.start(3)
+        super().setUpClass()
         cls.node = weft.connect(cls.nodes[0].socket)
-
-    def setUp(self):
-        print(f"\n  {self.id().split('.')[-1]}", flush=True)
 
     def test_each_record_reaches_the_owner_of_its_key(self):
         readers = [Reader(self, n, "owners") for n in self.nodes]
@@ -62,10 +64,10 @@ class PythonClient(unittest.TestCase):
 
     def test_records_of_any_size_and_content_arrive(self):
         reader = Reader(self, self.nodes[1], "sizes")
-        records = [b"", b"\n", b"\x00\xff", b"x" * 70000, b"y" * (256 * 1024 - 12), b"z"]
+        records = [b"", b"\n", b"\x00\xff", b"x" * 70000, b"y" * (16 << 20), b"z"]
         with self.node.source("sizes", timeout=30) as source:
-            with self.assertRaisesRegex(ValueError, "at most"):
-                source.send(b"x" * 256 * 1024)
+            with self.assertRaisesRegex(ValueError, "the sinks take 16,777,216"):
+                source.send(b"x" * ((16 << 20) + 1))
             source.send_many(records)
         reader.join(30)
         self.assertEqual(reader.records, records)
@@ -98,6 +100,162 @@ class PythonClient(unittest.TestCase):
         with self.assertRaisesRegex(weft.WeftError, "node's own"):
             self.node.kv.set("node:name", "x")
 
+    def test_value_that_is_no_text_is_refused(self):
+        self.node.kv.set("python:kept", "old")
+        for value in (5, 1.5, True, None, b"x", [], "\ud800"):
+            with self.assertRaises((TypeError, ValueError)):
+                self.node.kv.set("python:kept", value)
+            with self.assertRaises((TypeError, ValueError, weft.WeftError)):
+                self.node.call("kv_set", key="python:kept", value=value)
+        self.assertEqual(self.node.kv.get("python:kept"), "old")
+
+    def test_loop_that_was_left_is_continued(self):
+        sink = self.node.sink("left")
+        source = self.node.source("left", timeout=30)
+        source.send_many(str(i) for i in range(10))
+        closing = close_meanwhile(source)
+        first = [next(sink), next(iter(sink))]
+        for record in sink:
+            first.append(record)
+            break
+        rest = [record for batch in sink.batches() for record in batch]
+        self.assertEqual(first + rest, [b"%d" % i for i in range(10)])
+        self.assertEqual(list(sink), [])
+        closing.join(30)
+
+    def test_timeout_loses_and_doubles_nothing(self):
+        sink = self.node.sink("timeouts", timeout=0.1)
+        for _ in range(2):
+            with self.assertRaisesRegex(TimeoutError, "no record has arrived"):
+                next(sink)
+        source, sent = self.node.source("timeouts", timeout=30), 0
+        with self.assertRaisesRegex(TimeoutError, "the sinks have not taken"):
+            while True:
+                source.send(b"%d %5000d" % (sent, 0), timeout=0.2)
+                sent += 1
+        for call in (source.flush, source.close):
+            with self.assertRaises(TimeoutError):
+                call(timeout=0.1)
+        self.assertEqual(source.sent, sent)
+        sink.timeout = 30
+        closing = close_meanwhile(source)
+        self.assertEqual([int(record.split()[0]) for record in sink], list(range(sent)))
+        closing.join(30)
+        self.assertEqual(source.acknowledged, sent)
+
+    def test_rare_record_is_sent_at_once(self):
+        sink = self.node.sink("rare", timeout=5)
+        source = self.node.source("rare", timeout=30)
+        source.send("one")
+        self.assertEqual(next(sink), b"one")
+
+        def readings():
+            yield from ("two", "three")
+            self.assertEqual([next(sink), next(sink)], [b"two", b"three"])
+
+        source.send_many(readings())
+        closing = close_meanwhile(source)
+        self.assertEqual(list(sink), [])
+        closing.join(30)
+
+    def test_threads_share_streams(self):
+        sink = self.node.sink("threads")
+        got = [[] for _ in range(3)]
+        readers = [threading.Thread(target=records.extend, args=(sink,)) for records in got]
+        with self.node.source("threads", timeout=30) as source:
+            writers = [threading.Thread(
+                target=lambda n=n: [source.send(f"{n},{i}") for i in range(2000)])
+                for n in range(3)]
+            for thread in readers + writers:
+                thread.start()
+            for thread in writers:
+                thread.join(30)
+        for thread in readers:
+            thread.join(30)
+        self.assertEqual(len(set(sum(got, []))), 6000)
+        self.assertEqual(sum(map(len, got)), 6000)
+
+    def test_child_process_leaves_streams_to_its_parent(self):
+        sink = self.node.sink("forks")
+        source = self.node.source("forks", timeout=30)
+        source.send_many(["one", "two"])
+        source.flush()
+        first, (reading, writing) = next(sink), os.pipe()
+        child = os.fork()
+        if child == 0:
+            for call in (lambda: source.send("x"), source.close, lambda: next(sink)):
+                try:
+                    call()
+                except weft.WeftError as error:
+                    os.write(writing, b"%d" % ("belongs to the process" in str(error)))
+            os.write(writing, self.node.info()["id"].encode())
+            time.sleep(60)  # while the parent closes its streams
+            os._exit(0)
+        try:
+            self.assertEqual(b"".join(os.read(reading, 1) for _ in range(4)), b"1111")
+            closing = close_meanwhile(source)
+            self.assertEqual([first, *sink], [b"one", b"two"])
+            closing.join(30)
+        finally:
+            os.kill(child, 9)
+            os.waitpid(child, 0)
+            os.close(reading)
+            os.close(writing)
+
+    def test_closed_sink_makes_room_for_another(self):
+        reader = Reader(self, self.nodes[0], "closed")
+        wait_until("the sink waits", lambda: any(
+            s["name"] == "closed" and s["sinks"] for s in self.node.info()["stages"]))
+        reader.sink.close()
+        reader.join(30)
+        self.assertRegex(str(reader.error), "the sink is closed")
+        next_one = Reader(self, self.nodes[0], "closed")
+        with self.node.source("closed", timeout=30) as source:
+            source.send("x")
+        next_one.join(30)
+        self.assertEqual(next_one.records, [b"x"])
+
+    def test_asyncio_has_the_same_functions(self):
+        for name in weft.__all__:
+            ours, theirs = getattr(weft, name), getattr(weft.aio, name, None)
+            if theirs is not None and isinstance(ours, type):
+                missing = {m for m in vars(ours) if m[0] != "_"} - set(vars(theirs))
+                self.assertLessEqual(missing, {"close"} if name == "Changes" else set(), name)
+
+    def test_cancelled_asyncio_calls_leave_nothing_behind(self):
+        async def story():
+            node = await weft.aio.connect(self.nodes[0].socket)
+
+            async def put():
+                async with node.source("cancelled") as source:
+                    await source.send("never")
+
+            for _ in range(3):
+                with self.assertRaises(asyncio.TimeoutError):
+                    await asyncio.wait_for(put(), 0.2)
+            sink, got = node.sink("cancelled"), []
+
+            async def read():
+                while True:
+                    try:
+                        got.append(await asyncio.wait_for(sink.__anext__(), 0.01))
+                    except asyncio.TimeoutError:
+                        pass
+                    except StopAsyncIteration:
+                        return
+
+            reading = asyncio.create_task(read())
+            async with node.source("cancelled", timeout=30) as source:
+                for i in range(20):
+                    await source.send(str(i))
+                    await asyncio.sleep(0.015)
+            await reading
+            await node.kv.set("aio", "x")
+            self.assertEqual(await node.kv.get("aio"), "x")
+            return got
+
+        self.assertEqual(asyncio.run(story()), [b"%d" % i for i in range(20)])
+
     def test_asyncio_does_the_same(self):
         async def story():
             node = await weft.aio.connect(self.nodes[0].socket)
@@ -127,7 +285,9 @@ class PythonClient(unittest.TestCase):
 
     def test_example_of_the_readme_runs_as_printed(self):
         with open(os.path.join(CLIENT, "README.md"), encoding="utf-8") as f:
-            code = "".join(line[4:] for line in f if re.match("    (?!pip )", line) or line == "\n")
+            code = re.search(r"^    import weft\n\n    node(.*\n    |.*\n\n    )*.*\n", f.read(),
+                             re.MULTILINE)[0]
+        code = re.sub("^    ", "", code, flags=re.MULTILINE)
         folder = os.path.join(self.cluster.dir, "example")
         os.mkdir(folder)
         with open(os.path.join(folder, "text"), "w", encoding="ascii") as f:
@@ -154,6 +314,39 @@ class PythonClientOfFailingNodes(ClusterTest):
         node.start()
         self.assertEqual(client.info()["id"], "1")
 
+    def test_connect_waits_for_a_node_that_is_starting(self):
+        node = self.cluster.node(1)
+        with self.assertRaisesRegex(weft.NoNodeError, "no node answers"):
+            weft.connect(node.socket, wait=0)
+        starting = threading.Timer(0.5, node.start)
+        starting.start()
+        self.assertEqual(weft.connect(node.socket).info()["id"], "1")
+        starting.join()
+
+    def test_node_is_found_by_its_configuration(self):
+        node = self.cluster.node(1).start()
+        file = os.path.join(self.cluster.dir, "weft.ini")
+        with open(file, "w", encoding="utf-8") as f:
+            f.write(f'[cluster]\nname = x\n\n[Node]\n  socket = "{node.socket}"  ; its path\n')
+        program = "import weft; print(weft.connect().path)"
+        for variable, value in (("WEFT_CONFIG", file), ("WEFT_NODE_SOCKET", node.socket)):
+            environment = {**os.environ, "PYTHONPATH": os.path.join(os.path.abspath(CLIENT), "src")}
+            for name in ("WEFT_CONFIG", "WEFT_NODE_SOCKET"):
+                environment.pop(name, None)
+            environment[variable] = value
+            found = subprocess.run([sys.executable, "-c", program], env=environment, check=True,
+                                   stdout=subprocess.PIPE, timeout=60, text=True)
+            self.assertEqual(found.stdout, node.socket + "\n")
+
+    def test_kept_key_survives_a_restart(self):
+        node = self.cluster.node(1, **{"node.data_dir": os.path.join(self.cluster.dir, "data")})
+        keys = weft.connect(node.start().socket).kv
+        keys.set("kept", "x", keep=True)
+        keys.set("other", "x")
+        node.kill()
+        node.start()
+        self.assertEqual((keys.get("kept"), keys.get("other")), ("x", None))
+
     def test_killed_node_fails_its_streams(self):
         nodes = self.cluster.start(2)
         reader = Reader(self, nodes[1], "killed", sources=0)
@@ -178,7 +371,8 @@ class PythonClientOfFailingNodes(ClusterTest):
                 wait_until("the record arrives", lambda: reader.records == [b"x"])
                 raise RuntimeError
         reader.join(30)
-        self.assertEqual(len(reader.sink.lost), 1, reader.error)
+        self.assertRegex(str(reader.error), "source 1 of node 1 was lost after 1 record")
+        self.assertEqual(len(reader.sink.lost), 1)
         agree(nodes, (1, 2))
 
 

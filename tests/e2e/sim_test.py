@@ -24,7 +24,7 @@ seed = 5
 [load]
 keys = 1
 [events]
-at = 20s kill 2
+at = 20s lose 2
 at = 40s restart 2
 """
 
@@ -108,7 +108,7 @@ class SimTest(unittest.TestCase):
     def test_text_tells_the_first_run_and_then_all(self):
         text = self.sim(self.file(SMALL)).stdout
         self.assertIn("3 nodes for 1m 00s, gossip every 500 ms; 3 runs, seeds 5 to 7", text)
-        self.assertRegex(text, r"0:20\.000  kill 2\n")
+        self.assertRegex(text, r"0:20\.000  lose 2\n")
         self.assertRegex(text, r"node 2 is declared dead by nodes 1,3: first by node \d after \d\.\d s")
         self.assertRegex(text, r"until all nodes know of a death( +\d\.\d s){3} +3\n")
         self.assertNotIn("checkpoint", text)

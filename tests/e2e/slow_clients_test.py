@@ -10,17 +10,22 @@ import socket
 import struct
 import time
 
-from cluster import CALL, ClusterTest, agree, wait_until
-from hostile_test import FAKE_PEER, addr_of, greet, hello
+from cluster import CALL, ClusterTest, agree, allow_files, wait_until
+from frames import addr_of, hello
+from hostile_test import FAKE_PEER, greet
 from http_test import CONNECTIONS, READ_SECONDS, TOKEN, ask, port_of, served
 
 LINKS = 128  # of one host: shuffle/link/pool.c
-LOCAL_CLIENTS, FIRST_FRAME_SECONDS = 72, 5  # node/local/local.h
+LOCAL_CLIENTS, FIRST_FRAME_SECONDS = 1032, 5  # node/core/local.h
 PEER_SECONDS = 5  # the setting
 DRIBBLES = 4  # bytes, one a second
 
 
 class SlowClients(ClusterTest):
+    def setUp(self):
+        super().setUp()
+        allow_files(self, 4 * LOCAL_CLIENTS)
+
     def connect(self, address):
         """A connection. The queue for them may be full for a moment."""
         s = socket.socket(socket.AF_UNIX if isinstance(address, str) else socket.AF_INET)

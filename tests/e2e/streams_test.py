@@ -19,23 +19,15 @@ import threading
 import time
 import unittest
 
-from cluster import REPEAT, ClusterTest, agree, seeded, wait_until
+from cluster import REPEAT, ClusterTest, agree, memory_kib, seeded, wait_until
+from frames import frame
 from programs import (
     DONE, FAST, NO, TIMED_OUT, Shared, Stories, joined, lines_of, words,
 )
 from proxy import TcpProxy, free_port
 
-RECORD_MAX = 256 * 1024 - 4  # a line beside its length word
+RECORD_MAX = 16 * 1024 * 1024
 GRANT, MARK, DONE_TAG, ATTACH = 0x33, 0x34, 0x35, 0x42
-
-
-def frame(tag, payload):
-    return struct.pack(">IB", 1 + len(payload), tag) + payload
-
-
-def rss_kib(pid):
-    with open(f"/proc/{pid}/status", encoding="ascii") as f:
-        return int(re.search(r"VmRSS:\s+(\d+)", f.read()).group(1))
 
 
 class EveryLineOnce(Shared):
@@ -46,8 +38,7 @@ class EveryLineOnce(Shared):
         senders = [self.source(n, "--sinks", "3", *args) for n in sources]
         for sender, part in zip(senders, parts):
             threading.Thread(target=self.feed, args=(sender, part)).start()
-        for program in senders + sinks:
-            self.assertEqual(program.wait(), DONE, program.said())
+        self.end_well(*senders, *sinks)
         return [sink.lines() for sink in sinks]
 
     @staticmethod
@@ -125,8 +116,7 @@ class KeysInFiles(Shared):
         sinks = [self.recv(n, stage=stage) for n in self.nodes]
         result = self.send(self.nodes[0], data, "--sinks", "3", *args, stage=stage)
         self.assertEqual(result.returncode, DONE, result.stderr)
-        for sink in sinks:
-            self.assertEqual(sink.wait(), DONE, sink.said())
+        self.end_well(*sinks)
         return [sink.out().decode(errors="replace") for sink in sinks], result.stderr.decode()
 
     def owners(self, outputs):
@@ -274,8 +264,7 @@ class Waiting(Shared):
         source.stdin.close()
         third = self.recv(self.nodes[2])
         self.assertEqual(source.wait(), DONE, source.said())
-        for sink in (first, second, third):
-            self.assertEqual(sink.wait(), DONE, sink.said())
+        self.end_well(first, second, third)
         self.assertEqual(sorted(first.lines() + second.lines() + third.lines()), [b"a", b"b"])
 
     def test_no_sink_in_time(self):
@@ -297,16 +286,6 @@ class Waiting(Shared):
         self.assertEqual(source.wait(), DONE)
         self.assertEqual(sink.wait(), DONE, sink.said())
         self.assertEqual(sink.lines(), [b"a", b"b"])
-
-    def test_a_second_sink_of_a_stage_is_refused(self):
-        first = self.recv(self.nodes[1])
-        self.sinks_on(self.nodes[0], self.nodes[1:2])
-        second = self.nodes[1].run("recv", self.stage())
-        self.assertEqual(second.returncode, NO)
-        self.assertIn("has a sink of", second.stderr.decode())
-        self.assertEqual(self.send(self.nodes[0], b"a\n").returncode, DONE)
-        self.assertEqual(first.wait(), DONE)
-        self.assertEqual(first.lines(), [b"a"])
 
     def test_a_sink_that_comes_late_gets_its_share(self):
         early = self.recv(self.nodes[1])
@@ -352,8 +331,7 @@ class Waiting(Shared):
         for source in sources:
             source.write([b"a"])
             source.stdin.close()
-        for source in sources:
-            self.assertEqual(source.wait(), DONE, source.said())
+        self.end_well(*sources)
         self.assertEqual(sink.lines(), [b"a"] * 3)
 
     def test_a_follower_takes_one_source_after_another(self):
@@ -498,24 +476,23 @@ class EndsOfPrograms(Shared):
         slow.stdin.close()
         self.sinks_on(self.nodes[0], self.nodes[1:2])
         before = {
-            "recv": rss_kib(receiver.process.pid),
-            "the sink's node": rss_kib(self.nodes[1].process.pid),
-            "the source's node": rss_kib(self.nodes[0].process.pid),
+            "recv": memory_kib(receiver.process),
+            "the sink's node": self.nodes[1].memory_kib(),
+            "the source's node": self.nodes[0].memory_kib(),
         }
         source = self.source(self.nodes[0])
         threading.Thread(target=EveryLineOnce.feed, args=(source, lines)).start()
         time.sleep(3.5)
         after = {
-            "recv": rss_kib(receiver.process.pid),
-            "the sink's node": rss_kib(self.nodes[1].process.pid),
-            "the source's node": rss_kib(self.nodes[0].process.pid),
+            "recv": memory_kib(receiver.process),
+            "the sink's node": self.nodes[1].memory_kib(),
+            "the source's node": self.nodes[0].memory_kib(),
         }
         for name, kib in after.items():
             print(f"    {name}: {before[name]} KiB, then {kib} KiB", flush=True)
             self.assertLess(kib - before[name], 16 * 1024, name)
         self.assertIsNone(source.process.poll())
-        self.assertEqual(source.wait(), DONE, source.said())
-        self.assertEqual(receiver.wait(), DONE, receiver.said())
+        self.end_well(source, receiver)
         self.assertEqual(slow.wait(30), 0)
         with open(out, "rb") as f:
             self.assertEqual(lines_of(f.read()), lines)
@@ -612,8 +589,7 @@ class BrokenConnections(ClusterTest, Stories):
                 "the stream goes on", lambda: len(sink.lines()) == 1500 + 500 * round_
             )
         source.stdin.close()
-        self.assertEqual(source.wait(), DONE, source.said())
-        self.assertEqual(sink.wait(), DONE, sink.said())
+        self.end_well(source, sink)
         self.assertEqual(sink.lines(), words(1000) + 3 * words(500))
 
     def test_what_was_not_confirmed_is_sent_again(self):
@@ -627,8 +603,7 @@ class BrokenConnections(ClusterTest, Stories):
         proxy.break_all()
         proxy.release()
         source.stdin.close()
-        self.assertEqual(source.wait(), DONE, source.said())
-        self.assertEqual(sink.wait(), DONE, sink.said())
+        self.end_well(source, sink)
         self.assertEqual(sink.lines(), words(1000) + words(700))
 
     def test_a_sink_that_cannot_be_reached_any_more(self):
@@ -663,8 +638,7 @@ class BrokenConnections(ClusterTest, Stories):
         self.assertGreater(time.monotonic() - start, 2)
         proxy.release()
         source.stdin.close()
-        self.assertEqual(source.wait(), DONE, source.said())
-        self.assertEqual(sink.wait(), DONE, sink.said())
+        self.end_well(source, sink)
         self.assertEqual(sink.lines(), words(1000) + words(300))
 
     def test_an_idle_stream_outlives_the_silence(self):
@@ -672,8 +646,7 @@ class BrokenConnections(ClusterTest, Stories):
         time.sleep(7)
         source.write(words(300))
         source.stdin.close()
-        self.assertEqual(source.wait(), DONE, source.said())
-        self.assertEqual(sink.wait(), DONE, sink.said())
+        self.end_well(source, sink)
         self.assertEqual(proxy.accepted, 1)
 
     def test_a_peer_that_accepts_and_says_nothing(self):
@@ -759,8 +732,7 @@ class EndsOfNodes(ClusterTest, Stories):
         source.write(words(500))
         source.stdin.close()
         self.assertEqual(source.wait(), DONE, source.said())
-        for sink in sinks:
-            self.assertEqual(sink.wait(), DONE, sink.said())
+        self.end_well(*sinks)
         self.assertEqual(sum(len(s.lines()) for s in sinks), 1500)
 
     def draining(self, a, b):
@@ -789,8 +761,7 @@ class EndsOfNodes(ClusterTest, Stories):
         stopper = self.draining(a, b)
         source.write(words(500))
         source.stdin.close()
-        self.assertEqual(source.wait(), DONE, source.said())
-        self.assertEqual(leaving.wait(), DONE, leaving.said())
+        self.end_well(source, leaving)
         self.assertEqual(len(leaving.lines()), 1500)
         start = time.monotonic()
         stopper.join()
@@ -908,8 +879,7 @@ class UnderLoad(ClusterTest, Stories):
         self.assertLess(time.monotonic() - start, 8.5)
         self.enough.set()
         self.assertEqual(source.wait(), DONE, source.said())
-        for sink in sinks:
-            self.assertEqual(sink.wait(), DONE, sink.said())
+        self.end_well(*sinks)
         kept = [line for sink in sinks for line in sink.lines()]
         self.assertEqual(len(kept), json.loads(source.out())["confirmed"])
         self.assertEqual(len(set(kept)), len(kept))

@@ -80,18 +80,6 @@ class OnTerminal(ClusterTest):
         self.addCleanup(terminal.end)
         return terminal
 
-    def spawn(self, node, *args, **kwargs):
-        process = node.spawn(*args, **kwargs)
-        self.addCleanup(process.communicate)
-        self.addCleanup(process.kill)
-        return process
-
-    def file(self, text, name="words"):
-        path = os.path.join(self.cluster.dir, name)
-        with open(path, "wb") as f:
-            f.write(text)
-        return path
-
     def test_nothing_wipes_what_is_typed(self):
         node = self.cluster.node(1).start()
         terminal = self.terminal(*node.command("send", "keys"))
@@ -109,7 +97,7 @@ class OnTerminal(ClusterTest):
 
     def test_a_command_in_the_background_leaves_the_line_alone(self):
         node = self.cluster.node(1).start()
-        path = self.file(b"x\n")
+        path = self.path("words", b"x\n")
         command = " ".join(node.command("send", "keys", path))
         terminal = self.terminal("bash", "-c", f"set -m; {command} & sleep 4; kill $!; wait $!")
         self.assertEqual(terminal.end(), 128 + signal.SIGTERM, terminal.text)
@@ -120,7 +108,7 @@ class OnTerminal(ClusterTest):
         nodes = [self.cluster.node(i, **{"node.name": f"loom{i}"}).start() for i in (1, 2)]
         agree(nodes, (1, 2))
         sink = self.spawn(nodes[1], "recv", "slow")  # its output is not read
-        path = self.file(b"".join(b"%060d\n" % i for i in range(200000)))
+        path = self.path("words", b"".join(b"%060d\n" % i for i in range(200000)))
         terminal = self.terminal(*nodes[0].command("send", "slow", path))
         terminal.shows(r"[1-9][\d,]* records, .*, 0/s, waits for node 2 \(loom2\)")
         self.assertEqual(nodes[0].info()["stages"][0]["waits_for"], "2")
@@ -130,7 +118,7 @@ class OnTerminal(ClusterTest):
 
     def test_ctrl_c_ends_a_loop(self):
         node = self.cluster.node(1).start()
-        path = self.file(b"x\n")
+        path = self.path("words", b"x\n")
         for args in (["send", "nosink", path], ["recv", "words"], ["kv", "watch"],
                      ["members", "--wait", "2"]):
             with self.subTest(args):
@@ -169,7 +157,7 @@ class OnTerminal(ClusterTest):
                 self.assertRegex(said, "^weft: interrupted; [01] of 1 records are confirmed\n$")
 
     def test_a_simulation_leaves_no_process_behind(self):
-        path = self.file(b"[scenario]\nnodes = 300\nduration = 60m\n")
+        path = self.path("words", b"[scenario]\nnodes = 300\nduration = 60m\n")
         sim = subprocess.Popen([WEFT, "sim", path, "--runs", "2"], stderr=subprocess.DEVNULL)
         self.addCleanup(sim.wait)
         self.addCleanup(sim.kill)
@@ -180,7 +168,7 @@ class OnTerminal(ClusterTest):
 
     def test_the_end_says_how_much_was_sent(self):
         node = self.cluster.node(1).start()
-        path = self.file(b"a\nbc\n")
+        path = self.path("words", b"a\nbc\n")
         for args, pattern in (([], r"weft: 2 records, 3 B in [\d.]+ m?s, [\d,]+/s\r\n$"),
                               (["-q"], "^$")):
             with self.subTest(args):
@@ -211,19 +199,19 @@ class OnTerminal(ClusterTest):
 
     def test_long_lines_are_skipped_when_that_is_asked_for(self):
         node = self.cluster.node(1).start()
-        path = self.file(b"a\n" + b"x" * 5_000_000 + b"\nb\n")
+        path = self.path("words", b"a\n" + b"x" * 17_000_000 + b"\nb\n")
         sink = self.spawn(node, "recv", "words")
         result = node.run("send", "words", path, "--skip-long", "-q", "-o", "json")
         self.assertEqual(result.returncode, 0, result)
-        self.assertEqual(result.stderr, b"weft: 1 line was longer than 262,140 bytes, and left out\n")
+        self.assertEqual(result.stderr, b"weft: 1 line was longer than 16,777,216 bytes, and left out\n")
         report = json.loads(result.stdout)
         self.assertEqual((report["records"], report["skipped"]), (2, 1))
         self.assertEqual(sink.communicate(timeout=30)[0], b"a\nb\n")
 
     def test_a_compressed_file_is_refused_before_anything_is_sent(self):
         node = self.cluster.node(1).start()
-        text = self.file(b"a\n")
-        packed = self.file(gzip.compress(b"a\n"), "words.gz")
+        text = self.path("words", b"a\n")
+        packed = self.path("words.gz", gzip.compress(b"a\n"))
         result = node.run("send", "words", text, packed)  # and waits for no sink
         self.assertEqual(result.returncode, 1, result)
         command = f"weft send words {text} <(gzip -dc {packed}) --socket {node.socket}"

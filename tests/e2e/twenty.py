@@ -82,12 +82,16 @@ class Container(Node):
         docker("start", self.name)
         wait_until(f"{self.name} answers", self.answers, HEALING_S, quiet=True)
 
+    def shell(self, script):
+        """The image has no shell; another container sees the same processes."""
+        return docker("run", "--rm", "--pid", f"container:{self.name}", "--user", "999:999",
+                      "debian:bookworm-slim", "sh", "-c", script)
+
     def descriptors(self):
-        return int(docker("exec", self.name, "sh", "-c", "ls /proc/1/fd | wc -l"))
+        return int(self.shell("ls /proc/1/fd | wc -l"))
 
     def memory_kib(self):
-        return int(docker("exec", self.name, "sed", "-n", r"s/^VmRSS:[^0-9]*\([0-9]*\).*/\1/p",
-                          "/proc/1/status"))
+        return int(self.shell(r"sed -n 's/^VmRSS:[^0-9]*\([0-9]*\).*/\1/p' /proc/1/status"))
 
     def account(self):
         account = [f"--- {self.name}, node {self.number}: {self.state()}"]

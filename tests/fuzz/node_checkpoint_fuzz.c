@@ -7,8 +7,7 @@
  * In half of the runs another node sends made-up records in the name of any member,
  * with numbers near the valid ones. Outcomes may contradict then, but no core may
  * fail or exceed its bounds. */
-#include "tests/fuzz/fuzz.h"
-#include "tests/unit/node/checkpoint/harness.h"
+#include "tests/unit/node/checkpoint/faults.h"
 
 enum {
     STEPS_MAX = 60,
@@ -19,6 +18,7 @@ enum {
 struct fuzz {
     struct harness h;
     struct reader r;
+    struct choices choices; /* from it */
     char text[CHECKPOINT_TEXT_BYTES];
     uint64_t ids[H_MEMBERS_MAX];
     uint64_t generations[H_MEMBERS_MAX];
@@ -29,120 +29,10 @@ struct fuzz {
     uint8_t packed[2 * SHUFFLE_SINK_BYTES];
 };
 
-static const char *const names[] = {"words", "lines", "pairs"};
-
 static struct h_node *any_node(struct fuzz *f, size_t *i)
 {
     *i = fuzz_below(&f->r, f->h.nodes_count);
     return f->h.nodes[*i];
-}
-
-static struct bytes any_stage(struct fuzz *f)
-{
-    return bytes_text(names[fuzz_below(&f->r, 3)]);
-}
-
-static uint64_t any_ms(struct fuzz *f)
-{
-    static const uint64_t ms[] = {0, 1, 10, 100, 500, 1000, 2000, 2500};
-
-    return ms[fuzz_below(&f->r, 8)];
-}
-
-/* --- faults of nodes --- */
-
-static void kill_or_restart(struct fuzz *f)
-{
-    size_t i;
-
-    if (!any_node(f, &i)->is_up) {
-        h_restart(&f->h, i);
-        return;
-    }
-    h_kill(&f->h, i);
-    if (fuzz_below(&f->r, 4) == 0) {
-        h_wipe(&f->h, i);
-    }
-}
-
-static void pause_node(struct fuzz *f)
-{
-    size_t i;
-    struct h_node *n = any_node(f, &i);
-
-    if (h_runs(n)) {
-        n->pause_after = 1 + (unsigned)fuzz_below(&f->r, 12);
-        n->pause_us = 4 * any_ms(f) * H_MS;
-    }
-}
-
-static void change_streams(struct fuzz *f)
-{
-    size_t i;
-    struct h_node *n = any_node(f, &i);
-    struct bytes some[2] = {any_stage(f), any_stage(f)};
-    struct shuffle_member_sink sink = {
-            .stage = some[0], .number = 1 + fuzz_below(&f->r, 9)};
-
-    n->cut_us = any_ms(f) * H_MS;
-    n->is_stuck = fuzz_below(&f->r, 8) == 0;
-    n->cut_fails_with = fuzz_below(&f->r, 8) == 0 ? "a stream was lost" : NULL;
-    n->blockers = "a barrier";
-    n->blocking[0] = f->h.nodes[fuzz_below(&f->r, f->h.nodes_count)]->id;
-    n->blocking_count = fuzz_below(&f->r, 2);
-    n->store_us = fuzz_below(&f->r, 20) * H_MS;
-    n->store_fails_with = fuzz_below(&f->r, 8) == 0 ? "no space left" : NULL;
-    if (h_runs(n)) {
-        checkpoint_sinks(&n->cp, &sink, 1);
-        checkpoint_rotate(&n->cp, f->h.now_us, some, fuzz_below(&f->r, 3));
-        h_drain(&f->h, i);
-    }
-}
-
-static void ask(struct fuzz *f)
-{
-    size_t i;
-    struct h_node *n = any_node(f, &i);
-
-    if (h_runs(n) && n->answers_count < H_ANSWERS_MAX / 2 &&
-            n->cp.clients_count < 8) {
-        checkpoint_request(
-                &n->cp, f->h.now_us, (uint32_t)fuzz_below(&f->r, 20));
-        h_drain(&f->h, i);
-    }
-}
-
-static void drain(struct fuzz *f)
-{
-    size_t i;
-    struct h_node *n = any_node(f, &i);
-
-    if (h_runs(n)) {
-        checkpoint_drain(&n->cp, f->h.now_us);
-        h_drain(&f->h, i);
-    }
-}
-
-static void cut_off(struct fuzz *f)
-{
-    size_t from = fuzz_below(&f->r, H_NODES_MAX + 1);
-    size_t to = fuzz_below(&f->r, f->h.nodes_count);
-
-    if (from >= f->h.nodes_count) {
-        h_split(&f->h, (unsigned)fuzz_below(&f->r, 1U << f->h.nodes_count));
-    } else {
-        f->h.cut_off[from][to] = !f->h.cut_off[from][to];
-    }
-}
-
-static void change_network(struct fuzz *f)
-{
-    size_t i;
-
-    f->h.lose = (unsigned)fuzz_below(&f->r, 4) * 100;
-    f->h.repeat = (unsigned)fuzz_below(&f->r, 4) * 100;
-    f->h.delay_us = any_ms(f) * H_MS / 4;
-    any_node(f, &i)->slow_us = any_ms(f) * H_MS;
 }
 
 /* --- made-up records --- */
@@ -203,7 +93,7 @@ static void some_place(struct fuzz *f, struct control_announcement *a)
     struct shuffle_sink_id sink = {any_id(f), fuzz_number(&f->r), 1};
 
     shuffle_wire_put_sink(&w, &sink);
-    f->place = (struct shuffle_cut_placement){.stage = any_stage(f),
+    f->place = (struct shuffle_cut_placement){.stage = fault_stage(f->choices),
             .sinks = {near(f, a->epoch), writer_bytes(&w)}};
     a->places = &f->place;
     a->places_count = 1;
@@ -228,7 +118,7 @@ static struct control_announcement made_up_announcement(
     a.members = f->ids;
     a.generations = f->generations;
     a.members_count = some_members(f);
-    f->stages[0] = any_stage(f);
+    f->stages[0] = fault_stage(f->choices);
     a.rotate = f->stages;
     a.rotate_count = fuzz_below(&f->r, 2);
     f->asked = (struct control_asked){any_id(f), fuzz_number(&f->r)};
@@ -280,7 +170,7 @@ static void acknowledge(struct fuzz *f)
     ack.local_watermark.is_set = fuzz_is(&f->r);
     ack.local_watermark.ms = (int64_t)fuzz_number(&f->r);
     f->sinks[0] = (struct shuffle_member_sink){
-            any_stage(f), fuzz_number(&f->r), false};
+            fault_stage(f->choices), fuzz_number(&f->r), false};
     ack.sinks_count = fuzz_below(&f->r, 2);
     ack.missing_count = some_members(f);
     if (h_runs(n) && from != n->id &&
@@ -304,12 +194,11 @@ static void demand(struct fuzz *f)
     uint64_t from = any_id(f);
 
     request.generation = near(f, generation_of(f, request.leader));
-    f->stages[0] = any_stage(f);
+    f->stages[0] = fault_stage(f->choices);
     if (h_runs(n) && from != n->id &&
             control_write_request(&request, f->text, sizeof(f->text)) == 0 &&
             control_read_request(&f->h.memory, bytes_text(f->text), &request)) {
-        checkpoint_requested(&n->cp, f->h.now_us, from, &request);
-        h_drain(&f->h, i);
+        h_requested(&f->h, i, from, &request);
     }
 }
 
@@ -339,49 +228,19 @@ static void tell_of(struct fuzz *f)
 
 /* --- a run --- */
 
-static void step(struct fuzz *f, bool has_fakes)
+static void step(struct fuzz *f)
 {
-    switch (fuzz_below(&f->r, has_fakes ? 16 : 10)) {
-    case 0:
-    case 1:
-        h_run(&f->h, any_ms(f));
-        break;
-    case 2:
-        kill_or_restart(f);
-        break;
-    case 3:
-        pause_node(f);
-        break;
-    case 4:
-        change_streams(f);
-        break;
-    case 5:
-    case 6:
-        ask(f);
-        break;
-    case 7:
-        cut_off(f);
-        break;
-    case 8:
-        change_network(f);
-        break;
-    case 9:
-        drain(f);
-        break;
-    case 10:
-    case 11:
-        announce(f);
-        break;
-    case 12:
-    case 13:
-        acknowledge(f);
-        break;
-    case 14:
-        demand(f);
-        break;
-    case 15:
-        tell_of(f);
-        break;
+    static void (*const fakes[])(struct fuzz *) = {
+            announce, announce, acknowledge, acknowledge, demand, tell_of};
+    static const uint64_t ms[] = {0, 1, 10, 100, 500, 1000, 2000, 2500};
+    size_t choice = fuzz_below(&f->r, f->h.has_fake_records ? 16 : 10);
+
+    if (choice < 2) {
+        h_run(&f->h, ms[fuzz_below(&f->r, 8)]);
+    } else if (choice < 10) {
+        fault_any(&f->h, f->choices);
+    } else {
+        fakes[choice - 10](f);
     }
     h_run(&f->h, 1);
 }
@@ -399,61 +258,24 @@ static void assert_bounds(const struct harness *h)
     }
 }
 
-static void assert_all_is_well(struct harness *h)
-{
-    uint64_t leader = checkpoint_leader(&h->nodes[0]->cp);
-
-    for (size_t i = 0; i < h->nodes_count; i++) {
-        const struct h_node *n = h->nodes[i];
-        const struct checkpoint_entry *latest = h_latest(h, i);
-
-        if (latest->is_running) {
-            latest = checkpoint_history_at(&n->cp.history, 1);
-        }
-        assert(checkpoint_leader(&n->cp) == leader);
-        assert(latest->outcome == SHUFFLE_OUTCOME_COMMITTED);
-        assert(latest->leader == leader);
-        assert(latest->members_count == h->nodes_count);
-        assert(n->cp.contradictions == 0);
-        assert(n->cp.clients_count == 0);
-    }
-}
-
-static void start(struct fuzz *f, bool has_fakes)
-{
-    size_t count = 2 + fuzz_below(&f->r, 3);
-    bool keeps = fuzz_is(&f->r);
-
-    h_init(&f->h, reader_u8(&f->r));
-    f->h.is_watched = !has_fakes;
-    f->h.has_fake_records = has_fakes;
-    for (size_t i = 0; i < count; i++) {
-        h_add(&f->h, 10 * (i + 1));
-        f->h.nodes[i]->options.interval_ms = 1000;
-        f->h.nodes[i]->options.keeps = keeps;
-        h_boot(&f->h, i);
-    }
-    h_gossip_all(&f->h);
-}
-
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct fuzz *f = calloc(1, sizeof(*f));
-    bool has_fakes;
 
     assert(f != NULL);
     fuzz_fail_aloud();
     f->r = reader_of(bytes_of(data, size));
-    has_fakes = fuzz_is(&f->r);
-    start(f, has_fakes);
+    f->choices.input = &f->r;
+    h_init(&f->h, reader_u8(&f->r));
+    f->h.has_fake_records = fuzz_is(&f->r);
+    f->h.is_watched = !f->h.has_fake_records;
+    fault_start(&f->h, f->choices, 2 + fuzz_below(&f->r, 3));
     for (size_t i = 0; i < STEPS_MAX && fuzz_goes_on(&f->r); i++) {
-        step(f, has_fakes);
+        step(f);
         assert_bounds(&f->h);
     }
-    if (!has_fakes) {
-        h_heal(&f->h);
-        h_run(&f->h, 30000);
-        assert_all_is_well(&f->h);
+    if (!f->h.has_fake_records) {
+        fault_end(&f->h);
     }
     h_close(&f->h);
     free(f);

@@ -4,9 +4,9 @@
 
 #include <json-c/json.h>
 
+#include "base/text/json_walk.h"
+#include "base/text/read_json.h"
 #include "node/checkpoint/control_json.h"
-#include "node/text/read_json.h"
-#include "node/text/json_walk.h"
 #include "tests/fuzz/fuzz.h"
 
 enum {

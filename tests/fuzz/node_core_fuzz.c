@@ -1,4 +1,4 @@
-/* One or two whole nodes and a simulated peer that knows the protocol: it gossips
+/* One or two simulated nodes and a peer that knows the protocol: it gossips
  * keys, connects, greets, opens streams, starts and answers checkpoints, or sends
  * arbitrary bytes, while local programs attach and send all kinds of requests. The
  * input chooses the order.
@@ -6,13 +6,13 @@
  * After each step, all cores check their invariants, memory is within its budgets,
  * and each answer to a program is JSON that `weft` can show. */
 #include "tests/fuzz/fuzz.h"
-#include "tests/unit/node/world.h"
+#include "tests/sim/harness.h"
 
 #include <json-c/json.h>
 
+#include "base/text/read_json.h"
+#include "clients/commands/show.h"
 #include "gossip/wire/encode.h"
-#include "node/cli/show.h"
-#include "node/text/read_json.h"
 #include "shuffle/link/internal.h"
 #include "shuffle/state/placement.h"
 #include "shuffle/wire/record.h"
@@ -21,13 +21,15 @@ enum {
     STEPS_MAX = 100,
     STRANGER = 3,
     GENERATION = 500, /* of the simulated peer */
+    NODE_GENERATION = 1000,
     LINKS = 4,
     FRAME_BYTES = 8192,
     BUDGET_BYTES = 96 << 20,
 };
 
 struct fuzz {
-    struct world w;
+    struct world *w;
+    size_t count; /* of the nodes that run */
     struct reader r;
     struct gossip_encoder encoder;
     uint8_t datagram[GOSSIP_DATAGRAM_BYTES];
@@ -38,17 +40,18 @@ struct fuzz {
     FILE *nowhere;
     char text[FRAME_BYTES];
     uint8_t frame[FRAME_BYTES];
-    uint8_t answer[64 * 1024];
 };
-
-static struct addr stranger_addr(uint16_t port)
-{
-    return addr_ipv4(10, 0, 0, STRANGER, port);
-}
 
 static struct world_node *first(struct fuzz *f)
 {
-    return f->w.nodes[0];
+    return world_node_at(f->w, 1);
+}
+
+/* The time for a call into the core of a node. */
+static uint64_t now_ms(struct fuzz *f, struct world_node *n)
+{
+    world_set_clock(f->w, n);
+    return world_clock_ms(n);
 }
 
 /* --- gossip of the simulated peer --- */
@@ -57,19 +60,21 @@ static struct gossip_id stranger_id(void)
 {
     return (struct gossip_id){.node_id = bytes_text("node-3"),
             .generation = GENERATION,
-            .addr = stranger_addr(7741)};
+            .addr = world_gossip_addr(STRANGER)};
 }
 
 static void say_datagram(struct fuzz *f, struct bytes datagram)
 {
-    struct addr from = stranger_addr(7741);
+    struct addr from = world_gossip_addr(STRANGER);
     uint8_t *copy = fuzz_copy(datagram);
 
-    for (size_t i = 0; i < f->w.count; i++) {
-        if (f->w.nodes[i]->is_up && !f->w.nodes[i]->has_stopped) {
-            node_datagram(&f->w.nodes[i]->node, f->w.now_ms, &from,
+    for (uint64_t i = 1; i < STRANGER; i++) {
+        struct world_node *n = world_node_at(f->w, i);
+
+        if (n->is_up) {
+            node_datagram(&n->core, now_ms(f, n), &from,
                     bytes_of(copy, datagram.size));
-            world_drain(&f->w, f->w.nodes[i]);
+            world_settle(f->w, n);
         }
     }
     free(copy);
@@ -92,12 +97,12 @@ static void beat_as_twin(struct fuzz *f)
 {
     struct gossip_digest_entry line = {
             .id = {.node_id = bytes_text("node-1"),
-                    .generation = 999 + fuzz_below(&f->r, 4),
-                    .addr = stranger_addr(7741)},
+                    .generation = NODE_GENERATION - 1 + fuzz_below(&f->r, 4),
+                    .addr = world_gossip_addr(STRANGER)},
             .heartbeat = ++f->heartbeat};
 
     if (fuzz_is(&f->r)) {
-        line.id.addr = addr_ipv4(10, 0, 0, 1, 7741);
+        line.id.addr = world_gossip_addr(1);
         line.max_version = fuzz_number(&f->r);
     }
     gossip_encode_begin(&f->encoder, GOSSIP_V1, GOSSIP_SYN, bytes_text("weft"),
@@ -146,7 +151,7 @@ static uint64_t generation_of(struct fuzz *f, uint64_t id)
     if (fuzz_below(&f->r, 8) == 7) {
         return fuzz_number(&f->r);
     }
-    return id == STRANGER ? GENERATION : 1000;
+    return id == STRANGER ? GENERATION : NODE_GENERATION;
 }
 
 static uint64_t near(struct fuzz *f, uint64_t known)
@@ -159,7 +164,7 @@ static uint64_t near(struct fuzz *f, uint64_t known)
 static const char *announcement(struct fuzz *f)
 {
     static const uint64_t all[] = {1, 2, STRANGER};
-    const struct checkpoint *c = &first(f)->node.checkpoint;
+    const struct checkpoint *c = &first(f)->core.checkpoint;
     const struct bytes words = bytes_text("words");
     uint64_t ids[3];
     uint64_t generations[3];
@@ -204,7 +209,7 @@ static const char *announcement(struct fuzz *f)
 static const char *acknowledgement(struct fuzz *f)
 {
     const struct control_announcement *at =
-            &first(f)->node.checkpoint.lead.attempt;
+            &first(f)->core.checkpoint.lead.attempt;
     struct shuffle_member_sink sink = {bytes_text("words"), near(f, 0), false};
     struct control_ack ack = {
             .epoch = near(f, at->epoch) - fuzz_below(&f->r, 2),
@@ -231,7 +236,7 @@ static const char *request(struct fuzz *f)
             .stages_count = fuzz_below(&f->r, 2),
             .asked = near(f, 0),
             .leader = any_id(f),
-            .epoch = near(f, first(f)->node.checkpoint.epoch)};
+            .epoch = near(f, first(f)->core.checkpoint.epoch)};
 
     request.generation = generation_of(f, request.leader);
     return control_write_request(&request, f->text, sizeof(f->text)) == 0
@@ -290,10 +295,10 @@ static void say_bytes(struct fuzz *f, size_t link, struct bytes bytes)
 {
     struct world_node *n = first(f);
 
-    if (f->links[link] != 0) {
+    if (f->links[link] != 0 && n->is_up) {
         shuffle_pool_received(
-                &n->node.pool, f->w.now_ms, f->links[link], bytes);
-        world_drain(&f->w, n);
+                &n->core.pool, now_ms(f, n), f->links[link], bytes);
+        world_settle(f->w, n);
     }
 }
 
@@ -316,7 +321,7 @@ static void say_greeting(struct fuzz *f, size_t link, uint8_t tag)
             .own_id = STRANGER,
             .own_generation = GENERATION,
             .peer_id = 1,
-            .peer_generation = 1000,
+            .peer_generation = NODE_GENERATION,
             .hash = 1,
             .vnodes = 256,
             .cluster = bytes_text("weft")};
@@ -329,16 +334,16 @@ static void say_greeting(struct fuzz *f, size_t link, uint8_t tag)
 
 static void connect_to(struct fuzz *f, size_t link, bool greets)
 {
-    struct addr from = stranger_addr(50000);
+    struct addr from = world_shuffle_addr(STRANGER);
     uint8_t payload[8];
     struct writer w = writer_of(payload, sizeof(payload));
 
     if (f->links[link] != 0 ||
-            shuffle_pool_accepted(&first(f)->node.pool, f->w.now_ms, &from,
-                    &f->links[link]) != 0) {
+            shuffle_pool_accepted(&first(f)->core.pool, now_ms(f, first(f)),
+                    &from, &f->links[link]) != 0) {
         return;
     }
-    world_drain(&f->w, first(f));
+    world_settle(f->w, first(f));
     writer_u64le(&w, STRANGER);
     say_frame(f, link, SHUFFLE_TAG_HELLO, writer_bytes(&w));
     if (greets) {
@@ -346,29 +351,25 @@ static void connect_to(struct fuzz *f, size_t link, bool greets)
     }
 }
 
-/* Accepts the node's attempts to connect to the peer. */
+/* Takes the node's attempts to connect to the peer out of the simulated network, and
+ * accepts them. */
 static void answer_attempts(struct fuzz *f)
 {
-    struct addr addr = stranger_addr(7742);
-    struct world_attempt **at = &f->w.attempts;
+    struct world_node *n = first(f);
 
-    while (*at != NULL) {
-        struct world_attempt *a = *at;
-        size_t link = 0;
+    for (size_t link = 0; link < LINKS; link++) {
+        struct world_endpoint *end = n->ends;
 
-        while (link < LINKS && f->links[link] != 0) {
-            link++;
+        while (end != NULL && (end->state != WORLD_END_CALLING ||
+                                      world_other(end)->address != STRANGER)) {
+            end = end->next;
         }
-        if (a->from != first(f) || !addr_equal(&a->to, &addr) ||
-                link == LINKS || !a->from->is_up || a->from->has_stopped) {
-            at = &a->next;
-            continue;
+        if (end != NULL && f->links[link] == 0) {
+            f->links[link] = end->link;
+            world_lose_end(f->w, end);
+            shuffle_pool_connected(&n->core.pool, now_ms(f, n), f->links[link]);
+            world_settle(f->w, n);
         }
-        *at = a->next;
-        f->links[link] = a->link;
-        shuffle_pool_connected(&first(f)->node.pool, f->w.now_ms, a->link);
-        world_drain(&f->w, first(f));
-        free(a);
     }
 }
 
@@ -376,7 +377,8 @@ static struct bytes open_of(struct fuzz *f, struct writer *w)
 {
     uint8_t packed[2 * SHUFFLE_SINK_BYTES];
     struct writer sinks = writer_of(packed, sizeof(packed));
-    struct shuffle_sink_id ours = {1, 1000, 1 + fuzz_below(&f->r, 2)};
+    struct shuffle_sink_id ours = {
+            1, NODE_GENERATION, 1 + fuzz_below(&f->r, 2)};
     struct shuffle_sink_id theirs = {STRANGER, GENERATION, 1};
     struct shuffle_wire_open open = {
             .stream = 1 + (uint32_t)fuzz_below(&f->r, 3),
@@ -407,7 +409,7 @@ static struct bytes data_of(struct fuzz *f, struct writer *w)
 
 static struct bytes mark_of(struct fuzz *f, struct writer *w)
 {
-    const struct checkpoint *c = &first(f)->node.checkpoint;
+    const struct checkpoint *c = &first(f)->core.checkpoint;
     struct shuffle_wire_mark mark = {
             .stream = 1 + (uint32_t)fuzz_below(&f->r, 3),
             .next = fuzz_below(&f->r, 8),
@@ -421,7 +423,7 @@ static struct bytes mark_of(struct fuzz *f, struct writer *w)
 
 static struct bytes numbers_of(struct fuzz *f, uint8_t tag, struct writer *w)
 {
-    const struct checkpoint *c = &first(f)->node.checkpoint;
+    const struct checkpoint *c = &first(f)->core.checkpoint;
     uint32_t stream = 1 + (uint32_t)fuzz_below(&f->r, 3);
 
     if (tag == SHUFFLE_TAG_GRANT) {
@@ -526,26 +528,26 @@ static void say(struct fuzz *f, size_t link)
 static void hang_up(struct fuzz *f, size_t link)
 {
     if (f->links[link] != 0) {
-        shuffle_pool_closed(
-                &first(f)->node.pool, f->w.now_ms, f->links[link], NULL);
+        shuffle_pool_closed(&first(f)->core.pool, now_ms(f, first(f)),
+                f->links[link], NULL);
         f->links[link] = 0;
-        world_drain(&f->w, first(f));
+        world_settle(f->w, first(f));
     }
 }
 
 /* Reads the node's output to the peer; closed links are no longer used. */
 static void read_links(struct fuzz *f)
 {
-    struct shuffle_pool *pool = &first(f)->node.pool;
+    struct shuffle_pool *pool = &first(f)->core.pool;
     struct bytes pieces[8];
 
-    for (size_t i = 0; i < LINKS; i++) {
+    for (size_t i = 0; i < LINKS && first(f)->is_up; i++) {
         size_t count;
 
         if (f->links[i] != 0 && shuffle_link_find(pool, f->links[i]) == NULL) {
             f->links[i] = 0;
         }
-        while (f->links[i] != 0 &&
+        while (f->links[i] != 0 && first(f)->is_up &&
                 (count = shuffle_pool_output(
                          pool, f->links[i], pieces, 8, 1 << 16)) > 0) {
             size_t bytes = 0;
@@ -554,13 +556,23 @@ static void read_links(struct fuzz *f)
                 fuzz_touch(pieces[k]);
                 bytes += pieces[k].size;
             }
-            shuffle_pool_written(pool, f->w.now_ms, f->links[i], bytes);
-            world_drain(&f->w, first(f));
+            shuffle_pool_written(pool, now_ms(f, first(f)), f->links[i], bytes);
+            world_settle(f->w, first(f));
         }
     }
 }
 
 /* --- local programs --- */
+
+/* The simulator only carries its bytes. */
+static struct world_program *add_program(struct fuzz *f, struct world_node *n)
+{
+    struct world_program *c =
+            world_add_program(f->w, WORLD_CALLER, n->number, "");
+
+    c->hangs = true;
+    return c;
+}
 
 static void call(struct fuzz *f, struct world_node *n)
 {
@@ -574,9 +586,11 @@ static void call(struct fuzz *f, struct world_node *n)
             "{\"cmd\":\"kv_del\",\"key\":\"a\"}",
             "{\"cmd\":\"kv_ls\",\"all\":true,\"dead\":true}",
             "{\"cmd\":\"kv_watch\",\"prefix\":\"\"}"};
+    const struct shuffle_wire_call call = {.id = 1,
+            .json = bytes_text(calls[fuzz_below(
+                    &f->r, sizeof(calls) / sizeof(calls[0]))])};
 
-    (void)world_call(&f->w, n, 1,
-            calls[fuzz_below(&f->r, sizeof(calls) / sizeof(calls[0]))]);
+    world_put(f->w, add_program(f, n), SHUFFLE_TAG_CALL, &call);
 }
 
 static void attach(struct fuzz *f, struct world_node *n)
@@ -588,12 +602,8 @@ static void attach(struct fuzz *f, struct world_node *n)
                     is_laminar ? SHUFFLE_FORMAT_LAMINAR : SHUFFLE_FORMAT_WHOLE,
             .want = 1 + (uint32_t)fuzz_below(&f->r, 2),
             .stage = bytes_text(is_laminar ? "laminar" : "words")};
-    uint8_t payload[SHUFFLE_ATTACH_MAX];
-    struct writer w = writer_of(payload, sizeof(payload));
 
-    shuffle_wire_encode(&w, SHUFFLE_TAG_ATTACH, &attach);
-    world_client_send(&f->w, n, world_client(&f->w, n), SHUFFLE_TAG_ATTACH,
-            writer_bytes(&w));
+    world_put(f->w, add_program(f, n), SHUFFLE_TAG_ATTACH, &attach);
 }
 
 /* A record in the words of the stage: for a key, or for a LaminarDB peer. */
@@ -610,7 +620,7 @@ static void put_record(struct fuzz *f, struct writer *w)
     writer_put(w, body);
 }
 
-static void say_locally(struct fuzz *f, struct world_node *n, uint32_t client)
+static void say_locally(struct fuzz *f, struct world_program *c)
 {
     uint8_t payload[512];
     struct writer w = writer_of(payload, sizeof(payload));
@@ -622,50 +632,35 @@ static void say_locally(struct fuzz *f, struct world_node *n, uint32_t client)
     case 0:
         shuffle_wire_encode_data_head(&w, 0, fuzz_below(&f->r, 8));
         put_record(f, &w);
-        world_client_send(&f->w, n, client, SHUFFLE_TAG_DATA, writer_bytes(&w));
+        world_put_frame(f->w, c, SHUFFLE_TAG_DATA, writer_bytes(&w));
         break;
     case 1:
-        world_client_send(&f->w, n, client, SHUFFLE_TAG_MARK, mark_of(f, &w));
+        world_put_frame(f->w, c, SHUFFLE_TAG_MARK, mark_of(f, &w));
         break;
     case 2:
-        world_client_send(&f->w, n, client, tag, numbers_of(f, tag, &w));
+        world_put_frame(f->w, c, tag, numbers_of(f, tag, &w));
         break;
     case 3:
-        node_client_received(
-                &n->node, f->w.now_ms, client, fuzz_bytes(&f->r, 64));
-        world_drain(&f->w, n);
+        world_bytes_add(&c->to_node, fuzz_bytes(&f->r, 64));
+        world_wake(f->w, world_node_at(f->w, c->node));
         break;
     }
 }
 
 static void play_program(struct fuzz *f, struct world_node *n)
 {
-    uint32_t client = (uint32_t)fuzz_below(&f->r, 6);
+    struct world_program *c = world_client(n, (uint32_t)fuzz_below(&f->r, 6));
+    bool has_room = n->is_up && world_client(n, LOCAL_CLIENTS_MAX / 2) == NULL;
+    size_t choice = fuzz_below(&f->r, 6);
 
-    switch (fuzz_below(&f->r, 6)) {
-    case 0:
-    case 1:
-        if (!n->clients[LOCAL_CLIENTS_MAX / 2].is_connected) {
-            call(f, n);
-        }
-        break;
-    case 2:
-        if (!n->clients[LOCAL_CLIENTS_MAX / 2].is_connected) {
-            attach(f, n);
-        }
-        break;
-    case 3:
-        if (n->clients[client].is_connected) {
-            n->clients[client].is_connected = false;
-            node_client_gone(&n->node, f->w.now_ms, client);
-            world_drain(&f->w, n);
-        }
-        break;
-    default:
-        if (n->clients[client].is_connected && n->clients[client].is_read) {
-            say_locally(f, n, client);
-        }
-        break;
+    if (choice < 2 && has_room) {
+        call(f, n);
+    } else if (choice == 2 && has_room) {
+        attach(f, n);
+    } else if (choice == 3 && c != NULL) {
+        world_kill_program(f->w, c->number);
+    } else if (choice > 3 && c != NULL && c->is_read) {
+        say_locally(f, c);
     }
 }
 
@@ -689,59 +684,66 @@ static void show(struct fuzz *f, struct bytes json)
     rewind(f->nowhere);
 }
 
-static void read_answers(struct fuzz *f, struct world_node *n)
+static void read_answers(struct fuzz *f, struct world_program *c)
 {
-    for (uint32_t client = 0; client < LOCAL_CLIENTS_MAX; client++) {
-        struct shuffle_wire_result result;
-        uint8_t tag;
-        size_t size;
+    struct shuffle_wire_result result;
+    struct frame frame;
+    size_t size;
 
-        while (world_client_frame(n, client, &tag, f->answer, &size)) {
-            if (tag == SHUFFLE_TAG_RESULT) {
-                assert(shuffle_wire_decode(SHUFFLE_TAG_RESULT,
-                        bytes_of(f->answer, size), &result));
-                show(f, result.json);
-            }
+    while (frame_peek(world_bytes_view(&c->from_node), &frame, &size) ==
+            FRAME_WHOLE) {
+        if (frame.tag == SHUFFLE_TAG_RESULT) {
+            assert(shuffle_wire_decode(frame.tag, frame.payload, &result));
+            show(f, result.json);
         }
+        world_bytes_drop(&c->from_node, size);
     }
 }
 
 /* --- a run --- */
 
-static void check(struct fuzz *f, struct world_node *n)
+static void check(struct world_node *n)
 {
     struct error reason;
 
     if (!n->is_up) {
         return;
     }
-    gossip_check(&n->node.gossip);
-    shuffle_pool_check(&n->node.pool);
-    shuffle_streams_check(&n->node.streams);
-    checkpoint_check(&n->node.checkpoint);
-    assert(n->node.budget.used_bytes <= BUDGET_BYTES);
-    assert(n->node.own.count <= 2 * NODE_OWN_MAX);
-    (void)node_is_healthy(&n->node, &reason);
-    read_answers(f, n);
-    n->log_bytes = 0;
+    gossip_check(&n->core.gossip);
+    shuffle_pool_check(&n->core.pool);
+    shuffle_streams_check(&n->core.streams);
+    checkpoint_check(&n->core.checkpoint);
+    assert(n->core.budget.used_bytes <= BUDGET_BYTES);
+    assert(n->core.own.count <= 2 * NODE_OWN_MAX);
+    (void)node_is_healthy(&n->core, &reason);
 }
 
 static void settle(struct fuzz *f, uint64_t ms)
 {
     for (int i = 0; i < 2; i++) {
-        world_run(&f->w, i == 0 ? 0 : ms);
+        world_run(f->w, i == 0 ? 1 : ms);
         answer_attempts(f);
         read_links(f);
     }
-    for (size_t i = 0; i < f->w.count; i++) {
-        check(f, f->w.nodes[i]);
+    for (uint64_t i = 1; i < STRANGER; i++) {
+        check(world_node_at(f->w, i));
+    }
+    for (size_t i = 0; i < world_programs(f->w); i++) {
+        read_answers(f, world_program(f->w, i));
+    }
+}
+
+static void stop(struct fuzz *f, const struct world_node *n)
+{
+    if (n->is_up) {
+        world_apply(f->w, n->number, WORLD_STOP);
     }
 }
 
 static void step(struct fuzz *f)
 {
     static const uint64_t ms[] = {0, 1, 100, 500, 500, 2000, 9000};
-    struct world_node *n = f->w.nodes[fuzz_below(&f->r, f->w.count)];
+    struct world_node *n = world_node_at(f->w, 1 + fuzz_below(&f->r, f->count));
     size_t link = fuzz_below(&f->r, LINKS);
     uint64_t pause_ms = 0;
 
@@ -767,8 +769,7 @@ static void step(struct fuzz *f)
         break;
     case 8:
         if (fuzz_below(&f->r, 8) == 7) {
-            node_stop(&n->node, f->w.now_ms);
-            world_drain(&f->w, n);
+            stop(f, n);
         } else if (fuzz_below(&f->r, 2) == 1) {
             hang_up(f, link);
         }
@@ -780,21 +781,27 @@ static void step(struct fuzz *f)
     settle(f, pause_ms);
 }
 
+/* The peer is the third host of the world. It has no process there, so its system
+ * refuses connections; those to a lost host wait for answer_attempts. */
 static void start(struct fuzz *f)
 {
-    size_t count = 1 + fuzz_below(&f->r, 2);
+    uint8_t how = reader_u8(&f->r);
 
-    world_init(&f->w);
-    for (size_t i = 0; i < count; i++) {
-        struct node_options o = world_options(1 + i);
-
-        o.has_seeds = count > 1;
-        o.memory_budget_bytes = BUDGET_BYTES;
-        o.checkpoint.interval_ms = 500 * fuzz_below(&f->r, 2);
-        (void)world_start(&f->w, &o);
+    f->count = 1 + how % 2;
+    f->w = world_open(&(struct world_options){.nodes = STRANGER});
+    f->w->has_forger = true;
+    world_node_at(f->w, STRANGER)->is_lost = (how & 0x80) != 0;
+    for (uint64_t i = 1; i <= STRANGER; i++) {
+        world_hold(f->w, i);
     }
-    for (size_t i = 0; i < count && count > 1; i++) {
-        world_seed(&f->w, f->w.nodes[i], f->w.nodes[1 - i]);
+    for (uint64_t i = 1; i <= f->count; i++) {
+        struct world_node *n = world_node_at(f->w, i);
+
+        n->settings.generation = NODE_GENERATION;
+        n->settings.memory_budget_bytes = BUDGET_BYTES;
+        n->settings.checkpoint.interval_ms = 500 * fuzz_below(&f->r, 2);
+        world_set_seed(f->w, i, f->count + 1 - i);
+        world_start_process(f->w, n);
     }
     settle(f, 2500);
     introduce(f);
@@ -805,17 +812,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct fuzz *f = calloc(1, sizeof(*f));
 
     assert(f != NULL && gossip_encoder_init(&f->encoder) == 0);
-    fuzz_fail_aloud();
     f->nowhere = fopen("/dev/null", "w");
     assert(f->nowhere != NULL);
     f->r = reader_of(bytes_of(data, size));
     start(f);
-    for (size_t i = 0;
-            i < STEPS_MAX && fuzz_goes_on(&f->r) && !first(f)->has_stopped;
+    for (size_t i = 0; i < STEPS_MAX && fuzz_goes_on(&f->r) && first(f)->is_up;
             i++) {
         step(f);
     }
-    world_close(&f->w);
+    world_free(f->w);
     (void)fclose(f->nowhere);
     gossip_encoder_close(&f->encoder);
     free(f);

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/writer.h"
-#include "node/local/local.h"
+#include "node/core/local.h"
 #include "tests/fuzz/fuzz.h"
 
 enum {

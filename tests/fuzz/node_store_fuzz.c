@@ -7,7 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "node/process/store_posix.h"
+#include "node/daemon/store_posix.h"
 #include "tests/fuzz/fuzz.h"
 
 enum {

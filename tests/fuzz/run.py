@@ -59,6 +59,8 @@ def parse_arguments():
                         metavar="DIR", help="where the targets were built")
     parser.add_argument("--keep", action="store_true",
                         help="reduce what was found into tests/fuzz/corpus")
+    parser.add_argument("--seed", type=int, default=0, metavar="N",
+                        help="try the same inputs in each run; by default others")
     parser.add_argument("words", nargs="*", metavar="SECONDS|TARGET",
                         help="first how long, 10 by default; then of which, "
                              "all by default")
@@ -88,7 +90,7 @@ def search_all(options, targets):
     share one target and what it finds."""
     cores = len(os.sched_getaffinity(0))
     workers = max(1, cores // len(targets))
-    searches = [Search(options.build, target, options.seconds, workers)
+    searches = [Search(options.build, target, options.seconds, workers, options.seed)
                 for target in targets]
     with concurrent.futures.ThreadPoolExecutor(cores) as pool:
         for search in pool.map(Search.run, searches):
@@ -99,23 +101,24 @@ def search_all(options, targets):
 class Search:
     """One target's turn."""
 
-    def __init__(self, build, target, seconds, workers):
+    def __init__(self, build, target, seconds, workers, seed):
         self.target = target
         self.program = program_of(build, target)
         self.seconds = seconds
         self.workers = workers
+        self.seed = seed
         self.outputs = []
         self.is_broken = False
 
     def run(self):
         for directory in (FOUND, BROKEN):
             (directory / self.target).mkdir(parents=True, exist_ok=True)
-        started = [self.start() for _ in range(self.workers)]
+        started = [self.start(worker) for worker in range(self.workers)]
         self.outputs = [self.wait_for(process) for process in started]
         self.is_broken = any(process.returncode for process in started)
         return self
 
-    def start(self):
+    def start(self, worker):
         dictionary = HERE / "dict" / f"{self.target}.dict"
         return subprocess.Popen(
             [self.program,
@@ -125,7 +128,8 @@ class Search:
              "-len_control=0",  # a long list of choices is as good as a short one
              "-timeout=20",
              "-rss_limit_mb=3000",
-             "-reload=1",
+             f"-seed={self.seed + worker if self.seed else 0}",
+             f"-reload={0 if self.seed else 1}",
              "-print_final_stats=1",
              *([f"-dict={dictionary}"] if dictionary.exists() else []),
              FOUND / self.target,

@@ -6,8 +6,7 @@
  * nodes have written, the sinks have exactly the records that the sources'
  * MARKs counted. In the end everything heals, every record has arrived once or
  * is counted as lost, and no memory is leaked. */
-#include "tests/fuzz/fuzz.h"
-#include "tests/unit/shuffle/streams_harness.h"
+#include "tests/unit/shuffle/streams_faults.h"
 
 enum {
     STEPS_MAX = 80,
@@ -31,116 +30,6 @@ struct fuzz {
     struct reader r;
     struct attempt attempt;
 };
-
-static const char *const stages[] = {"words", "lines"};
-
-/* --- clients, links, nodes --- */
-
-static size_t any_pace(struct fuzz *f)
-{
-    static const size_t paces[] = {0, 1, 7, 100, 1000, SIZE_MAX};
-
-    return paces[fuzz_below(&f->r, 6)];
-}
-
-static void come(struct fuzz *f)
-{
-    static const uint64_t totals[] = {0, 1, 50, 3000};
-    struct harness *h = f->h;
-    size_t node = fuzz_below(&f->r, h->nodes_count);
-    const char *stage = stages[fuzz_below(&f->r, 2)];
-    size_t c;
-
-    if (!h->nodes[node].alive || h->clients_count >= H_CLIENTS_MAX - 2 ||
-            h->nodes[node].st.drain_at_ms != 0) {
-        return;
-    }
-    if (fuzz_is(&f->r)) {
-        if (h_has_sink(h, node, stage)) {
-            return;
-        }
-        c = h_recv(h, node, stage, (uint32_t)fuzz_below(&f->r, 2));
-    } else {
-        c = h_send(h, node, stage, 1 + (uint32_t)fuzz_below(&f->r, 2),
-                totals[fuzz_below(&f->r, 4)]);
-        h->clients[c].record_bytes = 20 + fuzz_below(&f->r, 300);
-    }
-    h->clients[c].pace = any_pace(f);
-}
-
-/* A client ends: it closes its socket, or sends FAIL as on Ctrl-C. */
-static void go(struct fuzz *f)
-{
-    static const struct shuffle_wire_fail gives_up = {
-            .code = SHUFFLE_FAIL_SOURCE_LOST};
-    struct harness *h = f->h;
-    size_t c = fuzz_below(&f->r, H_CLIENTS_MAX);
-    uint8_t payload[SHUFFLE_FAIL_HEAD_BYTES];
-    struct writer w = writer_of(payload, sizeof(payload));
-
-    if (c >= h->clients_count) {
-        return;
-    }
-    if (fuzz_is(&f->r) || !h->clients[c].attached) {
-        h_leave(h, c);
-        return;
-    }
-    shuffle_wire_encode(&w, SHUFFLE_TAG_FAIL, &gives_up);
-    h_client_frame(h, &h->clients[c], SHUFFLE_TAG_FAIL, writer_bytes(&w));
-    h_drain(h, h->clients[c].node);
-}
-
-static void change_pace(struct fuzz *f)
-{
-    size_t c = fuzz_below(&f->r, H_CLIENTS_MAX);
-
-    if (c < f->h->clients_count) {
-        f->h->clients[c].pace = any_pace(f);
-    }
-}
-
-static void disturb_link(struct fuzz *f)
-{
-    size_t from = fuzz_below(&f->r, f->h->nodes_count);
-    size_t to = fuzz_below(&f->r, f->h->nodes_count);
-    struct h_link *link = &f->h->links[from][to];
-
-    switch (fuzz_below(&f->r, 3)) {
-    case 0:
-        h_link_gone(f->h, from, to);
-        break;
-    case 1:
-        link->frozen = !link->frozen;
-        break;
-    case 2:
-        link->blocked = !link->blocked;
-        break;
-    }
-}
-
-/* At most one node is dead at a time. */
-static void disturb_node(struct fuzz *f)
-{
-    struct harness *h = f->h;
-    size_t n = fuzz_below(&f->r, h->nodes_count);
-
-    for (size_t i = 0; i < h->nodes_count; i++) {
-        if (!h->nodes[i].alive) {
-            if (fuzz_is(&f->r)) {
-                h->nodes[i].live = false;
-            } else {
-                h_start(h, i);
-            }
-            return;
-        }
-    }
-    if (fuzz_is(&f->r)) {
-        h_stop(h, n);
-    } else {
-        shuffle_streams_drain(
-                &h->nodes[n].st, h->now_ms, h->now_ms + SHUFFLE_DRAIN_MS);
-    }
-}
 
 /* --- checkpoints --- */
 
@@ -174,7 +63,7 @@ static void start_attempt(struct fuzz *f)
     }
     *a = (struct attempt){.epoch = a->epoch + 1, .is_open = true};
     if ((mask & 0x80) != 0) {
-        a->rotate = stages[mask >> 6 & 1];
+        a->rotate = h_stage(mask >> 6 & 1);
     }
     for (size_t n = 0; n < f->h->nodes_count; n++) {
         /* most attempts list all nodes */
@@ -269,25 +158,29 @@ static void go_on_with_attempt(struct fuzz *f)
 static void step(struct fuzz *f)
 {
     static const uint64_t steps[] = {1, 2, 5, 20, 50, 600};
+    static const uint64_t totals[] = {0, 1, 50, 3000};
+    const struct choices c = {.input = &f->r};
+    size_t size;
 
     switch (fuzz_below(&f->r, 16)) {
     case 0:
     case 1:
     case 2:
-        come(f);
+        size = fuzz_below(&f->r, 4);
+        h_add_client(f->h, c, (uint32_t)size % 2, totals[size]);
         break;
     case 3:
-        go(f);
+        h_end_client(f->h, c);
         break;
     case 4:
-        change_pace(f);
+        h_change_pace(f->h, c);
         break;
     case 5:
     case 6:
-        disturb_link(f);
+        h_disturb_link(f->h, c);
         break;
     case 7:
-        disturb_node(f);
+        h_disturb_node(f->h, c);
         break;
     case 8:
     case 9:
@@ -305,31 +198,8 @@ static void heal(struct fuzz *f)
 {
     struct harness *h = f->h;
 
-    for (size_t a = 0; a < h->nodes_count; a++) {
-        if (!h->nodes[a].alive || h->nodes[a].st.drain_at_ms != 0) {
-            h_stop(h, a);
-            h_start(h, a);
-        }
-        for (size_t b = 0; b < h->nodes_count; b++) {
-            h->links[a][b].frozen = false;
-            h->links[a][b].blocked = false;
-        }
-    }
-    for (size_t c = 0; c < h->clients_count; c++) {
-        h->clients[c].pace = SIZE_MAX;
-    }
-    for (size_t i = 0; i < 2; i++) {
-        size_t n = 0;
-
-        while (n < h->nodes_count && !h_has_sink(h, n, stages[i])) {
-            n++;
-        }
-        if (n == h->nodes_count) {
-            h_recv(h, 0, stages[i], 0);
-        }
-    }
-    f->r.rest.size =
-            0; /* from here on the input chooses nothing: no `unknown` */
+    h_heal(h);
+    f->r.rest.size = 0; /* the input chooses no more outcomes */
     decide(f);
     for (size_t n = 0; n < h->nodes_count; n++) {
         deliver_outcome(f, n);
@@ -350,45 +220,6 @@ static bool is_over(const struct harness *h)
     return true;
 }
 
-/* The node's last report is true, whatever had happened. */
-static void check_source(struct harness *h, size_t c)
-{
-    const struct h_client *client = &h->clients[c];
-    uint64_t out = h_arrived_records(h, c);
-
-    if (client->done) {
-        assert(client->fails == 0);
-        assert(out == client->total);
-        assert(h_rows_confirmed(client) == client->total);
-        return;
-    }
-    assert(out <= client->sent);
-    if (client->fails > 0) {
-        assert(h_rows_records(client) <= client->sent);
-        assert(h_rows_confirmed(client) <= out);
-        assert(client->fail_taken == h_rows_confirmed(client));
-    }
-}
-
-static void check_end(struct harness *h)
-{
-    assert(is_over(h));
-    for (size_t c = 0; c < h->clients_count; c++) {
-        if (!h->clients[c].is_sink) {
-            check_source(h, c);
-            h_leave(h, c);
-            h_drain(h, h->clients[c].node);
-        }
-    }
-    h_run(h, 200);
-    for (size_t n = 0; n < h->nodes_count; n++) {
-        assert(h->nodes[n].st.sources == NULL);
-        assert(h->nodes[n].st.instreams_count == 0);
-        assert(h->nodes[n].budget.used_bytes == 0);
-        assert(shuffle_streams_parked_bytes(&h->nodes[n].st) == 0);
-    }
-}
-
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct fuzz f = {.r = reader_of(bytes_of(data, size))};
@@ -405,7 +236,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (uint64_t ms = 0; ms < HEAL_MS && !is_over(f.h); ms += 100) {
         h_run(f.h, 100);
     }
-    check_end(f.h);
+    assert(is_over(f.h));
+    h_end_sources(f.h);
+    h_check_idle(f.h, 200);
     h_end(f.h);
     return 0;
 }

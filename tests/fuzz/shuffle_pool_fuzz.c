@@ -45,16 +45,6 @@ static void close_pool(struct fixture *f)
     assert(f->budget.used_bytes == 0);
 }
 
-/* Reads all borrowed bytes, so that the sanitizer detects invalid ones. */
-static void touch(struct bytes b)
-{
-    volatile uint8_t sum = 0;
-
-    for (size_t i = 0; i < b.size; i++) {
-        sum = (uint8_t)(sum + b.data[i]);
-    }
-}
-
 static void drain(struct fixture *f)
 {
     struct shuffle_pool_action action;
@@ -64,7 +54,7 @@ static void drain(struct fixture *f)
             f->outgoing = action.link;
         } else if (action.type == SHUFFLE_POOL_FRAME ||
                    action.type == SHUFFLE_POOL_LAMINAR) {
-            touch(action.payload);
+            fuzz_touch(action.payload);
         }
     }
     shuffle_pool_check(&f->pool);
@@ -79,7 +69,7 @@ static void write_out(struct fixture *f, uint32_t link)
     size_t bytes = 0;
 
     for (size_t i = 0; i < count; i++) {
-        touch(pieces[i]);
+        fuzz_touch(pieces[i]);
         bytes += pieces[i].size;
     }
     shuffle_pool_written(&f->pool, f->now_ms, link, bytes);

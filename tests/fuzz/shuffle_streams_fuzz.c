@@ -57,8 +57,10 @@ static void say_member(struct fixture *f, bool live)
 
 static void attach(struct fixture *f, uint32_t client, uint8_t role)
 {
-    const struct shuffle_wire_attach attach = {
-            role, SHUFFLE_FORMAT_WHOLE, 1, bytes_text("words")};
+    const struct shuffle_wire_attach attach = {.role = role,
+            .format = SHUFFLE_FORMAT_WHOLE,
+            .want = 1,
+            .stage = bytes_text("words")};
 
     if (shuffle_source_find(&f->st, client) == NULL &&
             shuffle_sink_find(&f->st, client) == NULL) {
@@ -151,7 +153,9 @@ static void begin_cut(struct fixture *f, struct bytes bytes)
     order.epoch = order.checkpoint;
     order.members_count = how % 3;
     order.rotate_count = how / 3 % 2;
-    shuffle_streams_cut(&f->st, f->now_ms, &order);
+    if (order.checkpoint != 0) {
+        shuffle_streams_cut(&f->st, f->now_ms, &order);
+    }
 }
 
 static void end_cut(struct fixture *f, struct bytes bytes)

@@ -32,7 +32,9 @@ def three_senders_into_two_wefts(world):
     for recv in recvs:
         expect_in_order(recv, laminars)
     for laminar in laminars:
-        expect("flooded", laminar.ask("flooded"), {"sent": 200, "failure": None})
+        # It counts a record after the write, when we may have read it already.
+        all_sent = {"sent": 2 * EACH, "failure": None}
+        eventually("all is sent", lambda: laminar.ask("flooded") == all_sent)
 
 
 def expect_in_order(recv, laminars):

@@ -47,7 +47,7 @@ def missing(theirs, path, names):
         return
     text = source.read_text(encoding="utf-8")
     for name in names:
-        if not re.search(rf"^(static void|def) {name}\(", text, re.MULTILINE):
+        if not re.search(rf"^(\w*TEST\w*\(\s*|static void |def ){name}\b", text, re.MULTILINE):
             yield f"{theirs}: tests/{path} has no test {name}"
 
 

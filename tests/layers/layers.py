@@ -15,8 +15,7 @@ import pathlib
 import re
 import sys
 
-# An arrow means "may include", and includes what its end may include. The program's
-# main() may include everything.
+# An arrow means "may include", and includes what its end may include.
 ARROWS = {
     "base": [],
     "kv": ["base"],
@@ -27,34 +26,36 @@ ARROWS = {
     "shuffle/state": ["shuffle/wire"],
     "shuffle/stream": ["shuffle/state"],
     "shuffle/link": ["shuffle/wire"],
+    "base/text": ["base"],
     "conf": ["base"],
-    "node/text": ["base"],
-    "node/checkpoint": ["node/text", "shuffle/state"],
+    "conf/static": [],
+    "clients/protocol": ["base/text", "conf", "shuffle/wire"],
+    "clients/c": ["clients/protocol"],
+    "clients/commands": ["clients/protocol"],
+    "clients/records": ["clients/commands", "clients/c"],
+    "node/checkpoint": ["base/text", "shuffle/state"],
     "node/commit": ["node/checkpoint"],
     "node/placement": ["node/checkpoint"],
-    "node/local": ["node/text", "conf", "shuffle/wire"],
-    "node": ["node/checkpoint", "node/commit", "node/placement", "node/local", "gossip", "shuffle/stream", "shuffle/link"],
-    "node/admin": ["node"],
-    "node/process": ["node/admin"],
-    "node/sim": ["node"],
+    "node/core": ["node/checkpoint", "node/commit", "node/placement", "clients/protocol", "gossip", "shuffle/stream", "shuffle/link"],
+    "node/http": ["node/core"],
+    "node/daemon": ["node/http"],
+    "node/sim": ["node/core"],
     "node/sim/scenario": ["node/sim"],
-    "node/cli": ["node/process", "node/sim/scenario"],
-    "clients/c": ["node/local"],
-    "node/records": ["node/cli", "clients/c"],
+    "node/program": ["node/daemon", "node/sim/scenario", "clients/records"],
 }
-MAIN = "node/main.c"
 
 # Each outside library, and the only files that may include it; one asks them all
 # for their versions.
 LIBRARIES = {
     r"uv\.h": r".*_uv\.[ch]",
     r"ini\.h": r"conf/ini\.c",
-    r"json-c/.*|json\.h": r".*_json\.[ch]|node/cli/build_uv\.c",
-    r"sodium\.h|sodium/.*": r".*_sodium\.[ch]|node/cli/build_uv\.c",
-    r"microhttpd\.h": r"node/admin/microhttpd_posix\.h",
-    r"zstd.*\.h": r"gossip/wire/blocks\.c|node/cli/build_uv\.c",
+    r"json-c/.*|json\.h": r".*_json\.[ch]|node/program/build_uv\.c",
+    r"sodium\.h|sodium/.*": r".*_sodium\.[ch]|node/program/build_uv\.c",
+    r"microhttpd\.h": r"node/http/microhttpd_posix\.h",
+    r"zstd.*\.h": r"gossip/wire/blocks\.c|node/program/build_uv\.c",
+    r"zlib\.h": r"node/http/gzip\.[ch]|node/program/build_uv\.c",
     r"arpa/inet\.h": r"base/addr\.c|.*_(posix|uv)\.c",
-    r"xxhash\.h|xxh3\.h": r"base/hash\.c|node/cli/build_uv\.c",
+    r"xxhash\.h|xxh3\.h": r"base/hash\.c|node/program/build_uv\.c",
 }
 
 # What a core may have of ISO C. Not here: errno, locale, setjmp, signal,
@@ -65,7 +66,7 @@ CORE_HEADERS = {
     "stdlib.h", "stdnoreturn.h", "string.h",
 }
 
-ADAPTOR = re.compile(r".*[/_](uv|ini|json|sodium|posix)\.[ch]|node/main\.c")
+ADAPTOR = re.compile(r".*[/_](uv|ini|json|sodium|posix)\.[ch]")
 SYSTEM_ADAPTOR = re.compile(r".*_(uv|ini|sodium|posix)\.h")
 INCLUDE = re.compile(r"\s*#\s*include\b\s*(.*)")
 COMMENT = re.compile(r"/\*.*?\*/", re.DOTALL)
@@ -95,7 +96,7 @@ def check_ours(path, target, root):
         return None
     if not (root / target).is_file() or target_folder not in ARROWS:
         return f'"{target}" is not a header, named from the root'
-    if path != MAIN and target_folder not in ALLOWED[folder]:
+    if target_folder not in ALLOWED[folder]:
         return f"{folder} may not include {target_folder}"
     if SYSTEM_ADAPTOR.fullmatch(target) and not ADAPTOR.fullmatch(path):
         return f"a core may not include the adaptor {target}"

@@ -23,14 +23,14 @@ CLEAN = {
     "shuffle/stream/streams.h": '#include "shuffle/wire/wire.h"',
     "conf/conf.h": '#include "base/bytes.h"',
     "conf/ini.c": '#include "conf/conf.h"\n#include <ini.h>',
-    "node/node.h": '#include "gossip/gossip.h"\n#include "shuffle/stream/streams.h"\n'
+    "node/core/node.h": '#include "gossip/gossip.h"\n#include "shuffle/stream/streams.h"\n'
                    '#include "conf/conf.h"\n#include "kv/kv.h"',
-    "node/node_json.c": "#include <json-c/json.h>",
-    "node/sim/world.h": '#include "node/node.h"',
+    "node/core/node_json.c": "#include <json-c/json.h>",
+    "node/sim/world.h": '#include "node/core/node.h"',
     "node/sim/world.c": '#include "node/sim/world.h"\n#include <stdio.h>',
-    "node/cli/cmd_sim_posix.c": '#include "node/sim/world.h"\n#include <unistd.h>',
-    "node/records/send_posix.h": "",
-    "node/main.c": '#include "node/records/send_posix.h"\n#include <signal.h>',
+    "node/program/cmd_sim_posix.c": '#include "node/sim/world.h"\n#include <unistd.h>',
+    "clients/records/send_posix.h": "",
+    "node/program/main_posix.c": '#include "clients/records/send_posix.h"\n#include <signal.h>',
     "tests/unit/any_test.c": '#include "no/such.h"\n#include <uv.h>',
 }
 
@@ -41,7 +41,7 @@ PLANTED = [
     ("kv/x.h", '#include "conf/conf.h"', "kv may not include conf"),
     ("gossip/x.c", '#include "shuffle/wire/wire.h"',
      "gossip may not include shuffle/wire"),
-    ("gossip/x.c", '#include "node/node.h"', "gossip may not include node"),
+    ("gossip/x.c", '#include "node/core/node.h"', "gossip may not include node/core"),
     ("gossip/wire/x.c", '#include "gossip/gossip.h"', "gossip/wire may not include gossip"),
     ("shuffle/wire/x.c", '#include "shuffle/stream/streams.h"',
      "shuffle/wire may not include shuffle/stream"),
@@ -55,8 +55,8 @@ PLANTED = [
     ("gossip/x.c", "#include <uv.h>", "<uv.h> belongs to "),
     ("gossip/x_json.c", "#include <uv.h>", "<uv.h> belongs to "),
     ("conf/x_ini.c", "#include <ini.h>", "<ini.h> belongs to "),
-    ("node/x.c", "#include <json-c/json.h>", "<json-c/json.h> belongs to "),
-    ("node/x.c", "#include <sodium.h>", "<sodium.h> belongs to "),
+    ("node/core/x.c", "#include <json-c/json.h>", "<json-c/json.h> belongs to "),
+    ("node/core/x.c", "#include <sodium.h>", "<sodium.h> belongs to "),
     ("gossip/x.c", "#include <zstd.h>", "<zstd.h> belongs to "),
     ("gossip/x.c", "#include <zstd_errors.h>", "<zstd_errors.h> belongs to "),
     ("base/x.c", "#include <xxhash.h>", "<xxhash.h> belongs to "),
@@ -67,10 +67,10 @@ PLANTED = [
     ("gossip/x.c", "#include <errno.h>", "a core may not include <errno.h>"),
     ("gossip/x.c", '#include "base/addr_posix.h"',
      "a core may not include the adaptor base/addr_posix.h"),
-    ("node/x.c", '#include "node/sim/world.h"',
-     "node may not include node/sim"),
-    ("node/process/x_uv.c", '#include "node/sim/world.h"',
-     "node/process may not include node/sim"),
+    ("node/core/x.c", '#include "node/sim/world.h"',
+     "node/core may not include node/sim"),
+    ("node/daemon/x_uv.c", '#include "node/sim/world.h"',
+     "node/daemon may not include node/sim"),
     ("node/sim/x.c", "#include <time.h>", "a core may not include <time.h>"),
     ("gossip/x.c", '#include "gossip.h"',
      '"gossip.h" is not a header, named from the root'),
@@ -111,10 +111,10 @@ class Layers(unittest.TestCase):
                          ["gossip/new/x.c:1: gossip/new has no arrows"])
 
     def test_a_function_that_another_folder_declares_is_found(self):
-        tree = self.tree({"node/x.c": '#include "shuffle/wire/wire.h"\nint far(void)\n{\n}',
+        tree = self.tree({"node/core/x.c": '#include "shuffle/wire/wire.h"\nint far(void)\n{\n}',
                           "shuffle/wire/far.h": "int far(void);"})
         self.assertEqual(list(layers.violations(tree)),
-                         ["shuffle/wire/far.h:1: far is defined in node/x.c"])
+                         ["shuffle/wire/far.h:1: far is defined in node/core/x.c"])
 
 
 if __name__ == "__main__":

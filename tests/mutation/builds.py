@@ -10,6 +10,7 @@ import json
 import math
 import os
 import pathlib
+import re
 import shlex
 import shutil
 import subprocess
@@ -104,7 +105,8 @@ class Build:
 
     def link(self, path, where):
         """Links the library of the file's folder with what was compiled last."""
-        library = f"libweft_{path.split('/', maxsplit=1)[0]}.so"
+        name = re.match("clients/(c|protocol)(?=/)|[a-z]+", path)[0]
+        library = f"libweft_{name.replace('/', '_')}.so"
         if library not in self.links:
             listed = must(["ninja", "-C", self.build, "-t", "commands", library])
             self.links[library] = shlex.split(listed.strip().split("\n")[-1])

@@ -36,14 +36,15 @@ HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 WORK = ROOT / "build/mutation"
 KNOWN = WORK / "known.json"
-ADAPTOR = re.compile(r"[/_](uv|ini|sodium|posix)\.c$|/main\.c$")
+ADAPTOR = re.compile(r"[/_](uv|ini|sodium|posix)\.c$|^node/sim/")
 # The tests that may detect a change in a folder: its own, and those of folders that use it.
 ABOVE = {
-    "base": ["base", "kv", "gossip", "shuffle", "conf", "node"],
+    "base": ["base", "kv", "gossip", "shuffle", "conf", "clients", "node"],
     "kv": ["kv", "gossip", "node"],
     "gossip": ["gossip", "node"],
-    "shuffle": ["shuffle", "node"],
-    "conf": ["conf", "node"],
+    "shuffle": ["shuffle", "clients", "node"],
+    "conf": ["conf", "clients", "node"],
+    "clients": ["clients", "node"],
     "node": ["node"],
 }
 FOLDERS = list(ABOVE)
@@ -166,8 +167,8 @@ class Judge:
 
 
 def cores(folders):
-    return [name for folder in folders for path in sorted((ROOT / folder).glob("*.c"))
-            if not ADAPTOR.search("/" + (name := str(path.relative_to(ROOT))))]
+    return [name for folder in folders for path in sorted((ROOT / folder).rglob("*.c"))
+            if not ADAPTOR.search(name := str(path.relative_to(ROOT)))]
 
 
 def candidates(options, src):

@@ -84,6 +84,7 @@ void world_check_log(struct world *w, struct world_node *n)
 struct place {
     uint64_t epoch; /* 0: nowhere */
     uint64_t node;
+    const struct world_recv *recv; /* one of the node's */
     size_t position; /* in the file */
 };
 
@@ -128,18 +129,26 @@ static void add_places(struct world *w, const struct world_program *source,
     for (size_t i = 0; i < entries->count; i++) {
         const struct world_file *f = entries->items[i].file;
         struct place place = {.epoch = epoch_of(w, r, entries->items[i].name),
-                .node = r->node};
+                .node = r->node,
+                .recv = r};
 
         while (place.epoch != 0 &&
                 place.position < (on_disk ? f->synced : f->count)) {
             const struct world_record *record = &f->records[place.position];
 
-            if (record->source == source->number) {
+            if (record->source == source->origin) {
                 add_place(w, source, places, record->number, &place);
             }
             place.position++;
         }
     }
+}
+
+/* How many records the source has sent, and others of its name. */
+static uint64_t last_of(
+        const struct world *w, const struct world_program *source)
+{
+    return w->programs[source->origin]->last;
 }
 
 /* The records of a key are in order, and in one file of an epoch. */
@@ -149,11 +158,11 @@ static void check_order(struct world *w, const struct world_program *source,
     for (uint64_t key = 0; key < source->keys; key++) {
         struct place last = {.epoch = 0};
 
-        for (uint64_t i = key; i < source->sent; i += source->keys) {
+        for (uint64_t i = key; i < last_of(w, source); i += source->keys) {
             const struct place *place = &places[i];
             bool is_later =
                     place->epoch > last.epoch ||
-                    (place->epoch == last.epoch && place->node == last.node &&
+                    (place->epoch == last.epoch && place->recv == last.recv &&
                             place->position > last.position);
 
             if (place->epoch != 0 && !is_later) {
@@ -175,7 +184,7 @@ static struct place *find_places(
         struct world *w, const struct world_program *source, bool on_disk)
 {
     const struct recvs *all = recvs_of(w);
-    struct place *places = xcalloc(source->sent + 1, sizeof(*places));
+    struct place *places = xcalloc(last_of(w, source) + 1, sizeof(*places));
 
     for (size_t i = 0; i < all->count; i++) {
         if (strcmp(all->items[i]->stage, source->stage) == 0) {
@@ -191,7 +200,8 @@ void world_check_files(struct world *w, const char *stage)
     for (size_t i = 0; i < w->programs_count; i++) {
         const struct world_program *c = w->programs[i];
 
-        if (c->role == WORLD_SOURCE && strcmp(c->stage, stage) == 0) {
+        if (c->role == WORLD_SOURCE && c->origin == c->number &&
+                strcmp(c->stage, stage) == 0) {
             free(find_places(w, c, false));
         }
     }
@@ -217,7 +227,7 @@ void world_check_name(
 static void check_cut(struct world *w, const struct world_program *source,
         const struct place *places, const struct world_mark *mark)
 {
-    for (uint64_t i = 0; i < source->sent; i++) {
+    for (uint64_t i = 0; i < last_of(w, source); i++) {
         bool is_before = i < mark->records;
         bool is_in = places[i].epoch != 0 && places[i].epoch <= mark->epoch;
 
@@ -261,14 +271,31 @@ static void on_outcome(struct world *w, struct world_program *source,
     }
 }
 
+/* What is committed of a source is its beginning. Returns how many records that are. */
+static uint64_t check_beginning(struct world *w,
+        const struct world_program *source, const struct place *places)
+{
+    uint64_t committed = 0;
+
+    while (committed < last_of(w, source) && places[committed].epoch != 0) {
+        committed++;
+    }
+    for (uint64_t i = committed; i < last_of(w, source); i++) {
+        if (places[i].epoch != 0) {
+            world_fail(w, 0,
+                    "record %" PRIu64
+                    " of source %zu is committed, and %" PRIu64 " is not",
+                    i, source->number, committed);
+        }
+    }
+    return committed;
+}
+
 static void on_end(struct world *w, struct world_program *source)
 {
     struct place *places = find_places(w, source, true);
-    uint64_t committed = 0;
+    uint64_t committed = check_beginning(w, source, places);
 
-    for (uint64_t i = 0; i < source->sent; i++) {
-        committed += places[i].epoch != 0 ? 1 : 0;
-    }
     for (size_t i = 0; i < source->marks_count; i++) {
         if (is_committed(
                     w, source->marks[i].epoch, source->marks[i].checkpoint)) {

@@ -1,28 +1,12 @@
 /* Checkpoints of whole nodes with one fault at a chosen moment of an attempt. The
- * invariants of node/sim/world_check.c hold throughout. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <string.h>
-
-#include <cmocka.h>
-
-#include "tests/sim/harness.h"
+ * invariants of node/sim/check.c hold throughout. */
 #include "tests/repeat.h"
+#include "tests/sim/words.h"
 
 enum {
-    ALIGN_MS = 3000,
     END_MS = ALIGN_MS + 2000, /* P9 */
     SEEDS = 2,
 };
-
-static void tune(struct node_options *o)
-{
-    o->checkpoint.align_timeout_ms = ALIGN_MS;
-    o->streams.align_timeout_ms = ALIGN_MS;
-}
 
 /* Three nodes: a source at the leader, node 1, and a sink at each of the others.
  * `strike` causes the fault once. */
@@ -46,31 +30,19 @@ static void on_verb(void *owner, uint64_t id)
 
 static void begin(struct flow *f, uint64_t seed, double keep_fails)
 {
+    struct world_options options = with_disks(3, seed);
+
+    options.keep_fails = keep_fails;
+    options.hook = on_verb;
+    options.owner = f;
     *f = (struct flow){.w = NULL};
-    f->w = world_open(&(struct world_options){.nodes = 3,
-            .seed = seed,
-            .link = {.delay_us = 200, .jitter_us = 300},
-            .keeps = true,
-            .keep_us = 3000,
-            .keep_fails = keep_fails,
-            .like = harness_settings(500, tune),
-            .hook = on_verb,
-            .owner = f});
-    assert_true(world_within(f->w, world_agrees, 0, 30000));
+    f->w = agreed(&options);
     for (uint64_t id = 2; id <= 3; id++) {
-        f->sinks[id - 2] = world_sink(f->w,
-                &(struct world_sink_options){.node = id, .stage = "words"});
+        f->sinks[id - 2] = sink_at(f->w, id);
     }
-    f->source = world_source(f->w,
-            &(struct world_source_options){
-                    .node = 1, .stage = "words", .sinks = 2, .pace_us = 500});
+    f->source = source_at(f->w, 1, 2, 500);
     assert_true(world_within(f->w, world_is_running, f->source, 5000));
     world_run(f->w, 300);
-}
-
-static bool says(struct world *w, size_t program, const char *words)
-{
-    return strstr(world_program(w, program)->text, words) != NULL;
 }
 
 /* Runs a checkpoint, and expects that outcome. */
@@ -88,8 +60,7 @@ static size_t call(struct flow *f, const char *outcome)
 static void end_well(struct flow *f)
 {
     world_end_source(f->w, f->source);
-    assert_true(world_within(f->w, world_is_over, f->source, 10000));
-    assert_int_equal(world_program(f->w, f->source)->state, WORLD_DONE);
+    expect_exit(f->w, f->source, WORLD_DONE, 10000);
     world_check_end(f->w);
     world_free(f->w);
 }
@@ -148,18 +119,15 @@ static void lose_a_stream(
     world_free(f.w);
 }
 
-static void a_connection_lost_after_its_mark_fails_no_later_checkpoint(
-        void **context)
+TEST(a_connection_lost_after_its_mark_fails_no_later_checkpoint)
 {
-    (void)context;
     for (uint64_t seed = 1; seed <= repeated(SEEDS); seed++) {
         lose_a_stream(seed, break_when_marked);
     }
 }
 
-static void a_sink_lost_after_its_mark_fails_no_later_checkpoint(void **context)
+TEST(a_sink_lost_after_its_mark_fails_no_later_checkpoint)
 {
-    (void)context;
     for (uint64_t seed = 1; seed <= repeated(SEEDS); seed++) {
         lose_a_stream(20 + seed, leave_when_marked);
     }
@@ -177,26 +145,20 @@ static bool has_decided(struct world *w, uint64_t about)
 
 /* The next attempt begins before gossip brings the outcome. Records that node 3
  * holds back for the new placement must not follow the old one. */
-static void a_lost_commit_is_sent_before_the_next_prepare(void **context)
+TEST(a_lost_commit_is_sent_before_the_next_prepare)
 {
-    struct world *w = world_open(&(struct world_options){.nodes = 3,
+    struct world *w = agreed(&(struct world_options){.nodes = 3,
             .seed = 60,
             .link = {.delay_us = 5000},
-            .like = harness_settings(500, tune)});
+            .like = harness_settings(500, align_soon)});
     size_t source;
     size_t barrier;
 
-    (void)context;
-    assert_true(world_within(w, world_agrees, 0, 30000));
-    (void)world_sink(
-            w, &(struct world_sink_options){.node = 2, .stage = "words"});
-    source = world_source(w,
-            &(struct world_source_options){
-                    .node = 3, .stage = "words", .sinks = 1, .pace_us = 500});
+    (void)sink_at(w, 2);
+    source = source_at(w, 3, 1, 500);
     assert_true(world_within(w, world_is_running, source, 5000));
     (void)world_barrier(w, 1);
-    (void)world_sink(
-            w, &(struct world_sink_options){.node = 1, .stage = "words"});
+    (void)sink_at(w, 1);
     world_run(w, 5000);
     (void)world_barrier(w, 1);
     while (!has_decided(w, 2)) {
@@ -207,8 +169,7 @@ static void a_lost_commit_is_sent_before_the_next_prepare(void **context)
     barrier = world_barrier(w, 1);
     assert_true(world_within(w, world_is_over, barrier, END_MS));
     world_end_source(w, source);
-    assert_true(world_within(w, world_is_over, source, 10000));
-    assert_int_equal(world_program(w, source)->state, WORLD_DONE);
+    expect_exit(w, source, WORLD_DONE, 10000);
     world_check_end(w);
     world_free(w);
 }
@@ -242,11 +203,10 @@ static void contradict(struct flow *f, uint64_t id)
     }
 }
 
-static void a_prepare_with_changed_contents_changes_nothing(void **context)
+TEST(a_prepare_with_changed_contents_changes_nothing)
 {
     struct flow f;
 
-    (void)context;
     begin(&f, 40, 0.0);
     f.strike = contradict;
     (void)call(&f, "\"outcome\":\"committed\"");
@@ -258,12 +218,10 @@ static void a_prepare_with_changed_contents_changes_nothing(void **context)
 
 /* Half of all writes fail, of reservations and decisions. The world checks that
  * answers and disks agree. */
-static void a_failed_write_aborts_and_the_next_checkpoint_commits(
-        void **context)
+TEST(a_failed_write_aborts_and_the_next_checkpoint_commits)
 {
     unsigned outcomes = 0;
 
-    (void)context;
     for (uint64_t seed = 1; seed <= repeated(SEEDS); seed++) {
         struct flow f;
 
@@ -284,12 +242,11 @@ static void a_failed_write_aborts_and_the_next_checkpoint_commits(
 }
 
 /* The outcome is announced when the disk answers. */
-static void a_hanging_disk_leaves_the_outcome_unknown_in_time(void **context)
+TEST(a_hanging_disk_leaves_the_outcome_unknown_in_time)
 {
     struct flow f;
     size_t commits;
 
-    (void)context;
     begin(&f, 80, 0.0);
     (void)call(&f, "\"outcome\":\"committed\"");
     commits = world_commits(f.w);
@@ -314,9 +271,8 @@ static void kill_when_acked(struct flow *f, uint64_t id)
 }
 
 /* The list of ids is the same before and after the restart, the generation is not. */
-static void a_restarted_member_takes_part_in_the_next_checkpoint(void **context)
+TEST(a_restarted_member_takes_part_in_the_next_checkpoint)
 {
-    (void)context;
     for (uint64_t seed = 1; seed <= repeated(SEEDS); seed++) {
         struct flow f;
 
@@ -355,11 +311,10 @@ static bool knows_a_commit(struct world *w, uint64_t id)
 }
 
 /* Node 3 is cut off from the leader, which then dies; node 2 has the outcome. */
-static void an_outcome_from_another_member_counts(void **context)
+TEST(an_outcome_from_another_member_counts)
 {
     struct flow f;
 
-    (void)context;
     begin(&f, 120, 0.0);
     f.strike = cut_when_decided;
     (void)world_barrier(f.w, 1);
@@ -374,13 +329,11 @@ static void an_outcome_from_another_member_counts(void **context)
 
 /* Gossip through node 2 keeps node 3 live for the leader; nothing else passes
  * between them. */
-static void an_unreachable_live_member_is_suspended_and_readmitted(
-        void **context)
+TEST(an_unreachable_live_member_is_suspended_and_readmitted)
 {
     struct flow f;
     bool committed = false;
 
-    (void)context;
     begin(&f, 140, 0.0);
     world_set_cut(f.w, 1, 3, true);
     world_set_cut(f.w, 3, 1, true);
@@ -406,7 +359,7 @@ static void an_unreachable_live_member_is_suspended_and_readmitted(
 
 /* Node 1 is cut off after it sent half a record to node 3. Records of node 2 do not
  * wait for the rest, and are not mixed with it. */
-static void half_a_record_does_not_block_other_nodes(void **context)
+TEST(half_a_record_does_not_block_other_nodes)
 {
     const struct world_link slow = {
             .delay_us = 200, .jitter_us = 300, .bytes_per_s = 100000};
@@ -414,7 +367,6 @@ static void half_a_record_does_not_block_other_nodes(void **context)
     size_t other;
     uint64_t taken;
 
-    (void)context;
     begin(&f, 160, 0.0);
     (void)world_sink(
             f.w, &(struct world_sink_options){.node = 3, .stage = "lines"});
@@ -433,33 +385,9 @@ static void half_a_record_does_not_block_other_nodes(void **context)
     world_run(f.w, 1000);
     assert_true(world_program(f.w, other)->sent > taken + 500);
     world_end_source(f.w, other);
-    assert_true(world_within(f.w, world_is_over, other, 5000));
-    assert_int_equal(world_program(f.w, other)->state, WORLD_DONE);
+    expect_exit(f.w, other, WORLD_DONE, 5000);
     world_heal(f.w);
     (void)call(&f, "\"outcome\":\"committed\"");
     world_check_end(f.w);
     world_free(f.w);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(
-                    a_connection_lost_after_its_mark_fails_no_later_checkpoint),
-            cmocka_unit_test(
-                    a_sink_lost_after_its_mark_fails_no_later_checkpoint),
-            cmocka_unit_test(a_lost_commit_is_sent_before_the_next_prepare),
-            cmocka_unit_test(a_prepare_with_changed_contents_changes_nothing),
-            cmocka_unit_test(
-                    a_failed_write_aborts_and_the_next_checkpoint_commits),
-            cmocka_unit_test(a_hanging_disk_leaves_the_outcome_unknown_in_time),
-            cmocka_unit_test(
-                    a_restarted_member_takes_part_in_the_next_checkpoint),
-            cmocka_unit_test(an_outcome_from_another_member_counts),
-            cmocka_unit_test(
-                    an_unreachable_live_member_is_suspended_and_readmitted),
-            cmocka_unit_test(half_a_record_does_not_block_other_nodes),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

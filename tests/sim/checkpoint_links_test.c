@@ -1,19 +1,10 @@
 /* Connections of the leader are lost repeatedly while checkpoints run and sinks
  * come. The leader has no streams, and streams of other nodes must not fail. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-
-#include <cmocka.h>
-
 #include "base/prng.h"
-#include "tests/sim/harness.h"
 #include "tests/repeat.h"
+#include "tests/sim/words.h"
 
 enum {
-    ALIGN_MS = 3000,
     SEEDS = 1,
     NODES = 5,
     EVENTS = 120,
@@ -22,9 +13,8 @@ enum {
 
 static void tune(struct node_options *o)
 {
-    o->checkpoint.align_timeout_ms = ALIGN_MS;
+    align_soon(o);
     o->checkpoint.patience = 0; /* unreachable members are not suspended */
-    o->streams.align_timeout_ms = ALIGN_MS;
 }
 
 struct run {
@@ -83,8 +73,7 @@ static void a_seed(uint64_t seed)
     printf("seed %llu\n", (unsigned long long)seed);
     prng_init(&r.chance, seed);
     assert_true(world_within(r.w, world_agrees, 0, 30000));
-    (void)world_sink(
-            r.w, &(struct world_sink_options){.node = 2, .stage = "words"});
+    (void)sink_at(r.w, 2);
     world_run(r.w, 2000);
     for (int i = 0; i < EVENTS; i++) {
         happen(&r);
@@ -99,28 +88,22 @@ static void a_seed(uint64_t seed)
     world_free(r.w);
 }
 
-static void lost_connections_of_the_leader_fail_no_stream(void **context)
+TEST(lost_connections_of_the_leader_fail_no_stream)
 {
-    (void)context;
     for (uint64_t seed = 1; seed <= repeated(SEEDS); seed++) {
         a_seed(seed);
     }
 }
 
 /* Node 3 works, and its connection from the leader is new. */
-static void one_lost_connection_suspends_no_member(void **context)
+TEST(one_lost_connection_suspends_no_member)
 {
-    struct world *w = world_open(&(struct world_options){
+    struct world *w = agreed(&(struct world_options){
             .nodes = 3, .seed = 1, .link = {.delay_us = 200}});
     size_t source;
 
-    (void)context;
-    assert_true(world_within(w, world_agrees, 0, 30000));
-    (void)world_sink(
-            w, &(struct world_sink_options){.node = 2, .stage = "words"});
-    source = world_source(w,
-            &(struct world_source_options){
-                    .node = 3, .stage = "words", .sinks = 1, .pace_us = 100});
+    (void)sink_at(w, 2);
+    source = source_at(w, 3, 1, 100);
     assert_true(world_within(w, world_is_running, source, 5000));
     (void)world_barrier(w, 1);
     world_run(w, 500);
@@ -131,17 +114,6 @@ static void one_lost_connection_suspends_no_member(void **context)
     }
     world_run(w, 1000);
     world_end_source(w, source);
-    assert_true(world_within(w, world_is_over, source, 10000));
-    assert_int_equal(world_program(w, source)->state, WORLD_DONE);
+    expect_exit(w, source, WORLD_DONE, 10000);
     world_free(w);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(lost_connections_of_the_leader_fail_no_stream),
-            cmocka_unit_test(one_lost_connection_suspends_no_member),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,76 +1,36 @@
 /* Whole nodes lose a member or the leader within a very short moment of an attempt,
  * which random faults would miss. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <string.h>
-
-#include <cmocka.h>
-
-#include "tests/sim/harness.h"
-
-enum {
-    ALIGN_MS = 3000,
-};
-
-static void tune(struct node_options *o)
-{
-    o->checkpoint.align_timeout_ms = ALIGN_MS;
-    o->streams.align_timeout_ms = ALIGN_MS;
-}
+#include "tests/sim/words.h"
 
 /* Three nodes of which the first leads. The hook is called after each event. */
 static struct world *cluster(
         uint64_t seed, void (*hook)(void *owner, uint64_t id), void *owner)
 {
-    struct world *w = world_open(&(struct world_options){.nodes = 3,
-            .seed = seed,
-            .link = {.delay_us = 200, .jitter_us = 300},
-            .keeps = true,
-            .keep_us = 3000,
-            .like = harness_settings(500, tune),
-            .hook = hook,
-            .owner = owner});
+    struct world_options options = with_disks(3, seed);
 
-    assert_true(world_within(w, world_agrees, 0, 30000));
-    return w;
+    options.hook = hook;
+    options.owner = owner;
+    return agreed(&options);
 }
 
-static size_t sink_at(struct world *w, uint64_t node)
+static size_t running_source(struct world *w, uint64_t node, uint32_t sinks)
 {
-    return world_sink(
-            w, &(struct world_sink_options){.node = node, .stage = "words"});
-}
-
-static size_t source_at(struct world *w, uint64_t node, uint32_t sinks)
-{
-    size_t source = world_source(w, &(struct world_source_options){.node = node,
-                                            .stage = "words",
-                                            .sinks = sinks,
-                                            .pace_us = 500});
+    size_t source = source_at(w, node, sinks, 500);
 
     assert_true(world_within(w, world_is_running, source, 5000));
     return source;
 }
 
-static bool says(struct world *w, size_t program, const char *words)
-{
-    return strstr(world_program(w, program)->text, words) != NULL;
-}
-
 /* All other members have acked, and the sink at node 3 is paused. The lost
  * connection ends the attempt. */
-static void a_member_killed_before_its_ack_aborts_at_once(void **context)
+TEST(a_member_killed_before_its_ack_aborts_at_once)
 {
     struct world *w = cluster(1, NULL, NULL);
     size_t sink = sink_at(w, 3);
     size_t call;
 
-    (void)context;
     (void)sink_at(w, 2);
-    (void)source_at(w, 1, 2);
+    (void)running_source(w, 1, 2);
     world_run(w, 300);
     world_hang_program(w, sink, true);
     call = world_barrier(w, 1);
@@ -111,17 +71,16 @@ static bool has_heard(struct world *w, uint64_t id)
 
 /* Node 2 uses the new placement. It tells node 3 that the attempt was committed,
  * but has no placement for it. */
-static void a_late_commit_without_placements_fails_sources(void **context)
+TEST(a_late_commit_without_placements_fails_sources)
 {
     struct gap gap = {.w = NULL};
     struct world *w = cluster(2, cut_when_decided, &gap);
     size_t stays;
     size_t fails;
 
-    (void)context;
     (void)sink_at(w, 2);
-    stays = source_at(w, 2, 1);
-    fails = source_at(w, 3, 1);
+    stays = running_source(w, 2, 1);
+    fails = running_source(w, 3, 1);
     world_run(w, 3000);
     gap = (struct gap){.w = w, .is_armed = true};
     (void)sink_at(w, 3); /* gets its share at a checkpoint */
@@ -129,19 +88,8 @@ static void a_late_commit_without_placements_fails_sources(void **context)
     assert_false(gap.is_armed);
     assert_false(has_heard(w, 3));
     world_apply(w, 1, WORLD_LOSE);
-    assert_true(world_within(w, world_is_over, fails, 20000));
-    assert_int_equal(world_program(w, fails)->state, WORLD_FAILED);
+    expect_exit(w, fails, WORLD_FAILED, 20000);
     assert_true(says(w, fails, "this node had gone on without it"));
     assert_true(world_is_running(w, stays));
     world_free(w);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(a_member_killed_before_its_ack_aborts_at_once),
-            cmocka_unit_test(a_late_commit_without_placements_fails_sources),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,17 +5,8 @@
  * between two actions, cut off, stopped and restarted, connections are lost, and
  * programs start, pause and end. Then all faults end, and a checkpoint must commit
  * on all nodes. node/sim/world_check.c asserts the invariants meanwhile. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "base/prng.h"
+#include "tests/cmocka.h"
 #include "tests/repeat.h"
 #include "tests/sim/trouble.h"
 
@@ -322,22 +313,12 @@ static void run_seed(uint64_t seed)
     world_free(r.w);
 }
 
-static void random_faults_break_no_checkpoint_invariant(void **context)
+TEST(random_faults_break_no_checkpoint_invariant)
 {
     struct seeds s = seeds_from(1, SEEDS);
 
-    (void)context;
     (void)unsetenv("WEFT_SEED"); /* each world reads it itself */
     while (seeds_next(&s)) {
         run_seed(s.seed);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(random_faults_break_no_checkpoint_invariant),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,40 +1,24 @@
 /* Epochs on both sides of a split cluster whose members restart on the other side. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <string.h>
-
-#include <cmocka.h>
-
-#include "tests/sim/harness.h"
 #include "tests/repeat.h"
+#include "tests/sim/words.h"
 
 enum {
-    ALIGN_MS = 3000,
     DETECTION_MS = 12 * 500, /* P2 */
     SEEDS = 3,
 };
 
 static void tune(struct node_options *o)
 {
-    o->checkpoint.align_timeout_ms = ALIGN_MS;
+    align_soon(o);
     o->checkpoint.expect = 3;
-    o->streams.align_timeout_ms = ALIGN_MS;
 }
 
 static struct world *cluster(uint64_t seed)
 {
-    struct world *w = world_open(&(struct world_options){.nodes = 3,
-            .seed = seed,
-            .link = {.delay_us = 200, .jitter_us = 300},
-            .keeps = true,
-            .keep_us = 3000,
-            .like = harness_settings(500, tune)});
+    struct world_options options = with_disks(3, seed);
 
-    assert_true(world_within(w, world_agrees, 0, 30000));
-    return w;
+    options.like = harness_settings(500, tune);
+    return agreed(&options);
 }
 
 static bool commits(struct world *w, uint64_t at)
@@ -49,9 +33,8 @@ static bool commits(struct world *w, uint64_t at)
 /* Nodes 2 and 3 commit an epoch. Node 3 restarts on the side of node 1, which leads
  * and knows nothing of that. Only the disk of node 3 prevents the same epoch; the
  * world checks it. */
-static void no_epoch_is_committed_on_both_sides(void **context)
+TEST(no_epoch_is_committed_on_both_sides)
 {
-    (void)context;
     for (uint64_t seed = 1; seed <= repeated(SEEDS); seed++) {
         struct world *w = cluster(seed);
         size_t before;
@@ -75,9 +58,8 @@ static void no_epoch_is_committed_on_both_sides(void **context)
 
 /* Nodes publish their reservation before they are listed, so that no attempt is
  * refused. */
-static void no_checkpoint_fails_after_a_restart(void **context)
+TEST(no_checkpoint_fails_after_a_restart)
 {
-    (void)context;
     for (uint64_t id = 1; id <= 3; id++) {
         struct world *w = cluster(20 + id);
 
@@ -90,14 +72,4 @@ static void no_checkpoint_fails_after_a_restart(void **context)
         assert_true(world_committed_epoch(w) > 1024);
         world_free(w);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(no_epoch_is_committed_on_both_sides),
-            cmocka_unit_test(no_checkpoint_fails_after_a_restart),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

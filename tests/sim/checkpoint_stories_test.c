@@ -1,57 +1,21 @@
 /* Checkpoints of whole nodes under one fault, at every step of an attempt: a node
  * is killed, paused, cut off or slowed. The invariants of node/sim/world_check.c
  * hold throughout. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <string.h>
-
-#include <cmocka.h>
-
-#include "tests/sim/harness.h"
 #include "tests/repeat.h"
+#include "tests/sim/words.h"
 
 enum {
-    ALIGN_MS = 3000,
     DETECTION_MS = 12 * 500, /* P2 */
     FAILOVER_MS = DETECTION_MS + 2000, /* P13 */
     STEPS = 40, /* actions of a node during an attempt */
     STRIDE = 20, /* steps between two runs; each run starts at another one */
 };
 
-static void tune(struct node_options *o)
-{
-    o->checkpoint.align_timeout_ms = ALIGN_MS;
-    o->streams.align_timeout_ms = ALIGN_MS;
-}
-
 static struct world *cluster(size_t nodes, uint64_t seed)
 {
-    struct world *w = world_open(&(struct world_options){.nodes = nodes,
-            .seed = seed,
-            .link = {.delay_us = 200, .jitter_us = 300},
-            .keeps = true,
-            .keep_us = 3000,
-            .like = harness_settings(500, tune)});
+    const struct world_options options = with_disks(nodes, seed);
 
-    assert_true(world_within(w, world_agrees, 0, 30000));
-    return w;
-}
-
-static size_t sink_at(struct world *w, uint64_t node)
-{
-    return world_sink(
-            w, &(struct world_sink_options){.node = node, .stage = "words"});
-}
-
-static size_t source_at(struct world *w, uint64_t node, uint32_t sinks)
-{
-    return world_source(w, &(struct world_source_options){.node = node,
-                                   .stage = "words",
-                                   .sinks = sinks,
-                                   .pace_us = 500});
+    return agreed(&options);
 }
 
 /* Three nodes: a source at the first, a sink at each of the others, and records
@@ -68,7 +32,7 @@ static struct flow flow_of(uint64_t seed)
 
     f.sinks[0] = sink_at(f.w, 2);
     f.sinks[1] = sink_at(f.w, 3);
-    f.source = source_at(f.w, 1, 2);
+    f.source = source_at(f.w, 1, 2, 500);
     assert_true(world_within(f.w, world_is_running, f.source, 5000));
     world_run(f.w, 300);
     return f;
@@ -102,17 +66,15 @@ static bool commits_within(struct world *w, uint64_t at, uint64_t ms)
 static void source_ends_well(struct flow *f)
 {
     world_end_source(f->w, f->source);
-    assert_true(world_within(f->w, world_is_over, f->source, 10000));
-    assert_int_equal(world_program(f->w, f->source)->state, WORLD_DONE);
+    expect_exit(f->w, f->source, WORLD_DONE, 10000);
     world_check_end(f->w);
 }
 
-static void a_checkpoint_takes_round_trips(void **context)
+TEST(a_checkpoint_takes_round_trips)
 {
     struct flow f = flow_of(1);
     size_t call = world_barrier(f.w, 2);
 
-    (void)context;
     assert_true(world_within(f.w, world_is_over, call, 60));
     assert_true(is_committed(f.w, call));
     assert_int_equal(world_program(f.w, f.source)->marks_count, 1);
@@ -162,21 +124,18 @@ static void expect_recovery(struct flow *f, uint64_t victim)
     assert_true(commits_within(f->w, victim, 2 * ALIGN_MS));
 }
 
-static void checkpoints_continue_after_the_leader_is_killed(void **context)
+TEST(checkpoints_continue_after_the_leader_is_killed)
 {
-    (void)context;
     strike_at_every_step(WORLD_STRIKE_KILL, 1, expect_recovery);
 }
 
-static void checkpoints_continue_after_the_leaders_host_is_lost(void **context)
+TEST(checkpoints_continue_after_the_leaders_host_is_lost)
 {
-    (void)context;
     strike_at_every_step(WORLD_STRIKE_LOSE, 1, expect_recovery);
 }
 
-static void checkpoints_continue_after_a_member_is_killed(void **context)
+TEST(checkpoints_continue_after_a_member_is_killed)
 {
-    (void)context;
     strike_at_every_step(WORLD_STRIKE_KILL, 3, expect_recovery);
 }
 
@@ -190,27 +149,23 @@ static void expect_late_recovery(struct flow *f, uint64_t victim)
     assert_true(commits_within(f->w, victim, 3 * ALIGN_MS + 10000));
 }
 
-static void checkpoints_continue_while_the_leader_is_isolated(void **context)
+TEST(checkpoints_continue_while_the_leader_is_isolated)
 {
-    (void)context;
     strike_at_every_step(WORLD_STRIKE_CUT, 1, expect_late_recovery);
 }
 
-static void checkpoints_continue_while_a_member_is_isolated(void **context)
+TEST(checkpoints_continue_while_a_member_is_isolated)
 {
-    (void)context;
     strike_at_every_step(WORLD_STRIKE_CUT, 3, expect_late_recovery);
 }
 
-static void checkpoints_continue_while_the_leader_is_paused(void **context)
+TEST(checkpoints_continue_while_the_leader_is_paused)
 {
-    (void)context;
     strike_at_every_step(WORLD_STRIKE_PAUSE, 1, expect_late_recovery);
 }
 
-static void checkpoints_continue_while_a_member_is_paused(void **context)
+TEST(checkpoints_continue_while_a_member_is_paused)
 {
-    (void)context;
     strike_at_every_step(WORLD_STRIKE_PAUSE, 2, expect_late_recovery);
 }
 
@@ -223,9 +178,8 @@ static void expect_no_loss(struct flow *f, uint64_t victim)
     source_ends_well(f);
 }
 
-static void a_short_pause_loses_no_stream(void **context)
+TEST(a_short_pause_loses_no_stream)
 {
-    (void)context;
     for (uint64_t victim = 1; victim <= 3; victim++) {
         strike_at_every_step(WORLD_STRIKE_PAUSE, victim, expect_no_loss);
     }
@@ -233,9 +187,8 @@ static void a_short_pause_loses_no_stream(void **context)
 
 /* --- stopping a node --- */
 
-static void a_stopping_member_loses_no_record(void **context)
+TEST(a_stopping_member_loses_no_record)
 {
-    (void)context;
     for (uint64_t id = 2; id <= 3; id++) {
         struct flow f = flow_of(20 + id);
 
@@ -251,15 +204,14 @@ static void a_stopping_member_loses_no_record(void **context)
 }
 
 /* The leader moves its own stages away first. */
-static void a_stopping_leader_loses_no_record(void **context)
+TEST(a_stopping_leader_loses_no_record)
 {
     struct world *w = cluster(3, 30);
     struct flow f = {.w = w};
 
-    (void)context;
     f.sinks[0] = sink_at(w, 1);
     f.sinks[1] = sink_at(w, 2);
-    f.source = source_at(w, 3, 2);
+    f.source = source_at(w, 3, 2, 500);
     assert_true(world_within(w, world_is_running, f.source, 5000));
     world_run(w, 300);
     world_apply(w, 1, WORLD_STOP);
@@ -272,15 +224,14 @@ static void a_stopping_leader_loses_no_record(void **context)
     world_free(w);
 }
 
-static void a_new_sink_gets_its_share_without_a_request(void **context)
+TEST(a_new_sink_gets_its_share_without_a_request)
 {
     struct world *w = cluster(3, 31);
     struct flow f = {.w = w};
     size_t late;
 
-    (void)context;
     f.sinks[0] = sink_at(w, 2);
-    f.source = source_at(w, 1, 1);
+    f.source = source_at(w, 1, 1, 500);
     assert_true(world_within(w, world_is_running, f.source, 5000));
     late = sink_at(w, 3);
     world_run(w, 2500);
@@ -291,30 +242,28 @@ static void a_new_sink_gets_its_share_without_a_request(void **context)
 
 /* --- slow programs --- */
 
-static void a_paused_sink_is_named_in_the_abort(void **context)
+TEST(a_paused_sink_is_named_in_the_abort)
 {
     struct flow f = flow_of(40);
     size_t call;
 
-    (void)context;
     world_hang_program(f.w, f.sinks[1], true);
     call = world_barrier(f.w, 1);
     assert_true(world_within(f.w, world_is_over, call, ALIGN_MS + 2000));
     assert_false(is_committed(f.w, call));
-    assert_non_null(strstr(world_program(f.w, call)->text, "words"));
-    assert_non_null(strstr(world_program(f.w, call)->text, "node 3"));
+    assert_contains(world_program(f.w, call)->text, "words");
+    assert_contains(world_program(f.w, call)->text, "node 3");
     world_hang_program(f.w, f.sinks[1], false);
     assert_true(commits_within(f.w, 1, 2000));
     source_ends_well(&f);
     world_free(f.w);
 }
 
-static void a_full_stream_does_not_delay_the_mark(void **context)
+TEST(a_full_stream_does_not_delay_the_mark)
 {
     struct world *w = cluster(2, 41);
     struct flow f = {.w = w};
 
-    (void)context;
     f.sinks[0] = world_sink(w, &(struct world_sink_options){.node = 2,
                                        .stage = "words",
                                        .pace_us = 500,
@@ -334,20 +283,18 @@ static void a_full_stream_does_not_delay_the_mark(void **context)
 
 static void expect_three(struct node_options *o)
 {
-    tune(o);
+    align_soon(o);
     o->checkpoint.expect = 3;
 }
 
-static void the_smaller_half_commits_nothing(void **context)
+TEST(the_smaller_half_commits_nothing)
 {
-    struct world *w = world_open(&(struct world_options){.nodes = 3,
+    struct world *w = agreed(&(struct world_options){.nodes = 3,
             .seed = 50,
             .link = {.delay_us = 200, .jitter_us = 300},
             .like = harness_settings(500, expect_three)});
     uint64_t epoch;
 
-    (void)context;
-    assert_true(world_within(w, world_agrees, 0, 30000));
     assert_true(commits_within(w, 1, 2000));
     world_partition(w, 1);
     world_run(w, 2 * DETECTION_MS);
@@ -361,11 +308,10 @@ static void the_smaller_half_commits_nothing(void **context)
     world_free(w);
 }
 
-static void a_healed_partition_has_one_leader(void **context)
+TEST(a_healed_partition_has_one_leader)
 {
     struct world *w = cluster(4, 51);
 
-    (void)context;
     assert_true(commits_within(w, 1, 2000));
     world_partition(w, 2);
     world_run(w, 2 * DETECTION_MS);
@@ -380,11 +326,10 @@ static void a_healed_partition_has_one_leader(void **context)
 }
 
 /* The other nodes have removed the dead leader by the time node 2 is resumed. */
-static void a_leader_that_died_during_a_long_pause_is_replaced(void **context)
+TEST(a_leader_that_died_during_a_long_pause_is_replaced)
 {
     struct world *w = cluster(4, 1);
 
-    (void)context;
     world_apply(w, 2, WORLD_PAUSE);
     world_run(w, 5000);
     world_apply(w, 1, WORLD_KILL);
@@ -396,31 +341,4 @@ static void a_leader_that_died_during_a_long_pause_is_replaced(void **context)
     }
     world_check_end(w);
     world_free(w);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(a_checkpoint_takes_round_trips),
-            cmocka_unit_test(checkpoints_continue_after_the_leader_is_killed),
-            cmocka_unit_test(
-                    checkpoints_continue_after_the_leaders_host_is_lost),
-            cmocka_unit_test(checkpoints_continue_after_a_member_is_killed),
-            cmocka_unit_test(checkpoints_continue_while_the_leader_is_isolated),
-            cmocka_unit_test(checkpoints_continue_while_a_member_is_isolated),
-            cmocka_unit_test(checkpoints_continue_while_the_leader_is_paused),
-            cmocka_unit_test(checkpoints_continue_while_a_member_is_paused),
-            cmocka_unit_test(a_short_pause_loses_no_stream),
-            cmocka_unit_test(a_stopping_member_loses_no_record),
-            cmocka_unit_test(a_stopping_leader_loses_no_record),
-            cmocka_unit_test(a_new_sink_gets_its_share_without_a_request),
-            cmocka_unit_test(a_paused_sink_is_named_in_the_abort),
-            cmocka_unit_test(a_full_stream_does_not_delay_the_mark),
-            cmocka_unit_test(the_smaller_half_commits_nothing),
-            cmocka_unit_test(a_healed_partition_has_one_leader),
-            cmocka_unit_test(
-                    a_leader_that_died_during_a_long_pause_is_replaced),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,16 @@
 #include "tests/sim/commits.h"
 
 enum {
+    LARGE_BYTES = 300 << 10, /* of a record without credit */
     GAP_MS =
             3000, /* between two epochs: random disks and links take their time */
+    MARK_GAP_MS = 3800, /* the same if an epoch has to wait for a mark */
     SLOW_MS = 3000, /* that slow sinks need for their part of an epoch */
     SOURCES_MAX = 2, /* of a stage at one time */
     KEYS_MAX = 20,
+    PLACES_MAX = 3,
     LAST_RECORDS = 100,
+    EARLY = 100, /* one of so many looks finds a named source running, and starts another */
     ENDING_MS = 120000,
 
     PEER_TIMEOUT_MS = 4000,
@@ -53,6 +57,9 @@ static bool has_little_memory(const struct commits *c)
 /* Large records fill a little budget within seconds. */
 static size_t any_record_bytes(struct commits *c)
 {
+    if (!has_little_memory(c) && below(c, 8) == 0) {
+        return LARGE_BYTES;
+    }
     return (size_t)(has_little_memory(c) ? 1024 : 16) << below(c, 6);
 }
 
@@ -60,32 +67,46 @@ static size_t any_record_bytes(struct commits *c)
 
 /* The command, running or not; NULL: none was started. */
 static struct world_recv *recv_at(const struct commits *c,
-        const struct commits_stage *stage, uint64_t node)
+        const struct commits_stage *stage, uint64_t node, size_t place)
 {
     for (size_t i = 0; i < c->all.count; i++) {
         struct world_recv *r = c->all.items[i];
 
-        if (r->node == node && strcmp(r->stage, stage->name) == 0) {
+        if (r->node == node && r->place == place &&
+                strcmp(r->stage, stage->name) == 0) {
             return r;
         }
     }
     return NULL;
 }
 
+static bool is_running(const struct commits *c,
+        const struct commits_stage *stage, uint64_t node, size_t place)
+{
+    const struct world_recv *r = recv_at(c, stage, node, place);
+
+    return r != NULL && r->is_running;
+}
+
 static bool has_recv(const struct commits *c, const struct commits_stage *stage,
         uint64_t node)
 {
-    const struct world_recv *r = recv_at(c, stage, node);
+    size_t place = 0;
 
-    return r != NULL && r->is_running;
+    while (place < stage->places[node] && !is_running(c, stage, node, place)) {
+        place++;
+    }
+    return place < stage->places[node];
 }
 
 static void start_recvs(struct commits *c, const struct commits_stage *stage)
 {
     for (uint64_t node = 1; node <= c->trouble.nodes; node++) {
-        if (stage->has_sink[node] && world_node(c->w, node) != NULL &&
-                !has_recv(c, stage, node)) {
-            (void)world_recv(c->w, node, stage->name);
+        for (size_t place = 0; place < stage->places[node]; place++) {
+            if (stage->has_sink[node] && world_node(c->w, node) != NULL &&
+                    !is_running(c, stage, node, place)) {
+                (void)world_recv_beside(c->w, node, stage->name, place);
+            }
         }
     }
 }
@@ -94,13 +115,15 @@ static void start_recvs(struct commits *c, const struct commits_stage *stage)
 static size_t start_source(struct commits *c, const struct commits_stage *stage,
         uint64_t node, uint64_t records)
 {
+    size_t bytes = any_record_bytes(c);
+    uint64_t pace_us = bytes < LARGE_BYTES ? 4000 : 200000;
     size_t source =
             world_source(c->w, &(struct world_source_options){.node = node,
                                        .stage = stage->name,
                                        .sinks = 1,
                                        .records = records,
-                                       .pace_us = UINT64_C(4000) << below(c, 4),
-                                       .record_bytes = any_record_bytes(c),
+                                       .pace_us = pace_us << below(c, 4),
+                                       .record_bytes = bytes,
                                        .keys = 1 + below(c, KEYS_MAX)});
 
     world_recv_check_source(c->w, source);
@@ -132,14 +155,42 @@ static bool is_source_of(const struct world *w, size_t program,
            strcmp(world_program(w, program)->stage, stage->name) == 0;
 }
 
+static bool is_import_done(
+        const struct commits *c, const struct commits_stage *stage)
+{
+    return stage->import.records == 0 ||
+           (stage->imports > 0 &&
+                   world_program(c->w, stage->imports - 1)->state ==
+                           WORLD_DONE);
+}
+
+/* Unless it runs; sometimes although it does: then it waits for its name. */
+static void start_import(struct commits *c, struct commits_stage *stage)
+{
+    struct world_source_options options = stage->import;
+    bool runs = stage->imports > 0 && is_source(c->w, stage->imports - 1);
+
+    options.node = trouble_any_node(&c->trouble);
+    if (is_import_done(c, stage) || (runs && below(c, EARLY) > 0) ||
+            world_node(c->w, options.node) == NULL) {
+        return;
+    }
+    stage->imports = world_source(c->w, &options) + 1;
+    world_recv_check_source(c->w, stage->imports - 1);
+}
+
 static void start_programs(struct commits *c, struct commits_stage *stage)
 {
     uint64_t node = any_source_node(c, stage);
     uint64_t running = 0;
 
     start_recvs(c, stage);
+    start_import(c, stage);
     for (size_t i = 0; i < world_programs(c->w); i++) {
-        running += is_source_of(c->w, i, stage) ? 1 : 0;
+        running += is_source_of(c->w, i, stage) &&
+                                   world_program(c->w, i)->name[0] == '\0'
+                           ? 1
+                           : 0;
     }
     if (running < stage->sources && world_node(c->w, node) != NULL) {
         (void)start_source(
@@ -187,10 +238,20 @@ static struct commits_stage any_stage(struct commits *c, const char *name)
 
     for (uint64_t node = 1; node <= c->trouble.nodes; node++) {
         stage.has_sink[node] = below(c, share) == 0;
+        stage.places[node] =
+                below(c, 2) == 0 ? 1 : 1 + (size_t)below(c, PLACES_MAX);
         stage.has_source[node] = below(c, share) == 0;
     }
     stage.has_sink[trouble_any_node(&c->trouble)] = true;
     stage.has_source[trouble_any_node(&c->trouble)] = true;
+    if (below(c, 2) == 0) {
+        stage.import = (struct world_source_options){.stage = name,
+                .name = "import",
+                .sinks = 1,
+                .records = 1 + below(c, 8000),
+                .pace_us = UINT64_C(1000) << below(c, 3),
+                .keys = 1 + below(c, KEYS_MAX)};
+    }
     return stage;
 }
 
@@ -217,7 +278,8 @@ static void disturb_recv(struct commits *c)
 {
     struct commits_stage *stage = &c->stages[below(c, c->stages_count)];
     uint64_t node = trouble_any_node(&c->trouble);
-    struct world_recv *r = recv_at(c, stage, node);
+    struct world_recv *r =
+            recv_at(c, stage, node, (size_t)below(c, stage->places[node]));
     uint64_t kind = below(c, 9);
 
     if (kind == 0) { /* the operator starts or removes a sink */
@@ -244,7 +306,9 @@ static void disturb_source(struct commits *c)
         world_kill_program(c->w, program);
         break;
     case 1:
-        world_end_source(c->w, program);
+        if (world_program(c->w, program)->name[0] == '\0') {
+            world_end_source(c->w, program);
+        }
         break;
     default:
         world_hang_program(c->w, program, below(c, 2) == 0);
@@ -339,13 +403,11 @@ static void hurt_stage(struct commits *c)
     uint64_t kind = below(c, 3);
 
     stage->is_watched = false;
-    if (kind == 2) {
-        c->gap_ms = SLOW_MS + GAP_MS; /* now and then, one waits for it */
-    }
-    for (uint64_t node = 1; node <= c->trouble.nodes; node++) {
-        struct world_recv *r = recv_at(c, stage, node);
+    c->gap_ms = MARK_GAP_MS;
+    for (size_t i = 0; i < c->all.count; i++) {
+        struct world_recv *r = c->all.items[i];
 
-        if (r != NULL) {
+        if (strcmp(r->stage, stage->name) == 0) {
             world_recv_hang(c->w, r, kind == 0);
             r->write_us = kind == 1 ? SLOW_MS * 1000 : 0;
             r->mark_us = kind == 2 ? SLOW_MS * 1000 : 0;
@@ -425,13 +487,26 @@ static void end_programs(struct commits *c)
 {
     for (size_t i = 0; i < c->stages_count; i++) {
         start_recvs(c, &c->stages[i]);
+        start_import(c, &c->stages[i]);
     }
     for (size_t i = 0; i < world_programs(c->w); i++) {
         if (is_source(c->w, i)) {
             world_set_pace(c->w, i, 0);
-            world_end_source(c->w, i);
+            if (world_program(c->w, i)->name[0] == '\0') {
+                world_end_source(c->w, i);
+            }
         }
     }
+}
+
+static bool are_imports_done(const struct commits *c)
+{
+    for (size_t i = 0; i < c->stages_count; i++) {
+        if (!is_import_done(c, &c->stages[i])) {
+            return false;
+        }
+    }
+    return true;
 }
 
 static void settle(struct commits *c, const char *what)
@@ -444,7 +519,7 @@ static void settle(struct commits *c, const char *what)
             world_print_nodes(c->w);
             world_fail(c->w, 0, "not within %d s: %s", ENDING_MS / 1000, what);
         }
-    } while (!world_within(c->w, are_settled, 0, 1000));
+    } while (!world_within(c->w, are_settled, 0, 1000) || !are_imports_done(c));
 }
 
 /* Less than half of the nodes, which stay down for now. */

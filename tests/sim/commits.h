@@ -1,4 +1,4 @@
-/* Committing stages under random faults: each has sources with keys, and
+/* Committing stages under random faults: each has sources with keys, and one or several
  * `recv --commit-to`, on nodes of its own. A service manager starts them again when they
  * have ended. tests/sim/check_commits.c checks the records meanwhile.
  *
@@ -11,6 +11,9 @@
  *   commits_end(&c);
  *   world_free(w);
  *   recvs_close(&c.all);
+ *
+ * Names. Half of the stages also have a source with a name. The test starts it again on any
+ * node when it has failed, and now and then too early.
  *
  * Progress. In a calm period no fault is active, or one that no watched stage has a part
  * in. Then the records of each watched stage are committed about every second
@@ -30,8 +33,12 @@ enum {
 struct commits_stage {
     const char *name;
     bool has_sink[WORLD_SMALL_NODES + 1]; /* by node; the operator changes it */
+    size_t places[WORLD_SMALL_NODES + 1]; /* sinks of a node that has any */
     bool has_source[WORLD_SMALL_NODES + 1]; /* at some time */
-    uint64_t sources; /* at one time */
+    uint64_t sources; /* at one time, without names */
+    struct world_source_options
+            import; /* one that continues; no records: none */
+    size_t imports; /* the latest program of that name, plus 1 */
     struct progress progress;
     bool is_watched;
 };

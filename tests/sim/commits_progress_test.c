@@ -7,12 +7,7 @@
  *   node 4   the only sink of events
  *   node 5   the source of events
  *   node 6   runs no programs */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
+#include "tests/cmocka.h"
 #include "tests/sim/commits.h"
 #include "tests/sim/progress.h"
 
@@ -46,7 +41,9 @@ struct cluster {
 
 /* --- the cluster ----------------------------------------------------------------- */
 
-static int set_up(void **context, uint32_t expect)
+static uint32_t expect; /* nodes that the cluster expects, or 0 */
+
+static int set_up(void **context)
 {
     struct cluster *c = xcalloc(1, sizeof(*c));
 
@@ -54,16 +51,6 @@ static int set_up(void **context, uint32_t expect)
     c->gap_ms = PROGRESS_GAP_MS;
     *context = c;
     return 0;
-}
-
-static int with_expect(void **context)
-{
-    return set_up(context, NODES);
-}
-
-static int without_expect(void **context)
-{
-    return set_up(context, 0);
 }
 
 static int tear_down(void **context)
@@ -75,6 +62,8 @@ static int tear_down(void **context)
     free(c);
     return 0;
 }
+
+#define FIXTURE_TEST(name) TEST_WITH(name, set_up, tear_down)
 
 static void start_nodes(struct cluster *c)
 {
@@ -179,7 +168,6 @@ static void watch(struct cluster *c, uint64_t ms)
 
 static bool are_sources_over(struct world *w, uint64_t unused)
 {
-    (void)unused;
     for (size_t i = 0; i < world_programs(w); i++) {
         if (world_program(w, i)->role == WORLD_SOURCE && !world_is_over(w, i)) {
             return false;
@@ -190,7 +178,6 @@ static bool are_sources_over(struct world *w, uint64_t unused)
 
 static bool are_files_named(struct world *w, uint64_t unused)
 {
-    (void)unused;
     for (size_t i = 0; i < recvs_of(w)->count; i++) {
         if (!world_recv_is_settled(recvs_of(w)->items[i])) {
             return false;
@@ -259,17 +246,17 @@ static void expect_first_epoch(struct cluster *c)
 
 /* --- nodes without a part -------------------------------------------------------- */
 
-static void healthy_cluster_commits_every_second(void **context)
+FIXTURE_TEST(healthy_cluster_commits_every_second)
 {
-    struct cluster *c = *context;
+    struct cluster *c = *state;
 
     begin(c);
     expect_progress(c);
 }
 
-static void node_that_never_had_tcp_does_not_delay_commits(void **context)
+FIXTURE_TEST(node_that_never_had_tcp_does_not_delay_commits)
 {
-    struct cluster *c = *context;
+    struct cluster *c = *state;
 
     start_nodes(c);
     world_isolate_tcp(c->w, IDLE);
@@ -278,18 +265,18 @@ static void node_that_never_had_tcp_does_not_delay_commits(void **context)
     expect_first_epoch(c);
 }
 
-static void idle_node_without_tcp_does_not_delay_commits(void **context)
+FIXTURE_TEST(idle_node_without_tcp_does_not_delay_commits)
 {
-    struct cluster *c = *context;
+    struct cluster *c = *state;
 
     begin(c);
     world_isolate_tcp(c->w, IDLE);
     expect_progress(c);
 }
 
-static void host_lost_before_the_first_epoch_does_not_delay_it(void **context)
+FIXTURE_TEST(host_lost_before_the_first_epoch_does_not_delay_it)
 {
-    struct cluster *c = *context;
+    struct cluster *c = *state;
 
     start_nodes(c);
     join(c);
@@ -298,27 +285,27 @@ static void host_lost_before_the_first_epoch_does_not_delay_it(void **context)
     expect_first_epoch(c);
 }
 
-static void failing_disk_of_an_idle_node_does_not_delay_commits(void **context)
+FIXTURE_TEST(failing_disk_of_an_idle_node_does_not_delay_commits)
 {
-    struct cluster *c = *context;
+    struct cluster *c = *state;
 
     begin(c);
     world_fail_disk(c->w, IDLE, true);
     expect_progress(c);
 }
 
-static void hanging_disk_of_an_idle_node_does_not_delay_commits(void **context)
+FIXTURE_TEST(hanging_disk_of_an_idle_node_does_not_delay_commits)
 {
-    struct cluster *c = *context;
+    struct cluster *c = *state;
 
     begin(c);
     world_hang_disk(c->w, IDLE, true);
     expect_progress(c);
 }
 
-static void restarts_of_an_idle_node_do_not_delay_commits(void **context)
+FIXTURE_TEST(restarts_of_an_idle_node_do_not_delay_commits)
 {
-    struct cluster *c = *context;
+    struct cluster *c = *state;
 
     begin(c);
     c->progress = progress_of(c->w, orders);
@@ -333,27 +320,27 @@ static void restarts_of_an_idle_node_do_not_delay_commits(void **context)
 
 /* --- other stages ---------------------------------------------------------------- */
 
-static void killed_sink_of_another_stage_does_not_delay_commits(void **context)
+FIXTURE_TEST(killed_sink_of_another_stage_does_not_delay_commits)
 {
-    struct cluster *c = *context;
+    struct cluster *c = *state;
 
     begin(c);
     world_recv_kill(c->w, c->events);
     expect_progress(c);
 }
 
-static void paused_sink_of_another_stage_does_not_delay_commits(void **context)
+FIXTURE_TEST(paused_sink_of_another_stage_does_not_delay_commits)
 {
-    struct cluster *c = *context;
+    struct cluster *c = *state;
 
     begin(c);
     world_recv_hang(c->w, c->events, true);
     expect_progress(c);
 }
 
-static void slow_disk_of_another_stage_does_not_delay_commits(void **context)
+FIXTURE_TEST(slow_disk_of_another_stage_does_not_delay_commits)
 {
-    struct cluster *c = *context;
+    struct cluster *c = *state;
     uint64_t before;
 
     begin(c);
@@ -368,9 +355,9 @@ static void slow_disk_of_another_stage_does_not_delay_commits(void **context)
 
 /* Epochs with a stage whose program needs long for each mark take that long, but there are
  * few of them. */
-static void slow_program_of_another_stage_delays_few_commits(void **context)
+FIXTURE_TEST(slow_program_of_another_stage_delays_few_commits)
 {
-    struct cluster *c = *context;
+    struct cluster *c = *state;
     uint64_t before;
     uint64_t events_before;
 
@@ -387,9 +374,9 @@ static void slow_program_of_another_stage_delays_few_commits(void **context)
     end(c);
 }
 
-static void lost_source_of_another_stage_does_not_delay_commits(void **context)
+FIXTURE_TEST(lost_source_of_another_stage_does_not_delay_commits)
 {
-    struct cluster *c = *context;
+    struct cluster *c = *state;
 
     begin(c);
     world_apply(c->w, EVENTS_SOURCE, WORLD_LOSE);
@@ -412,9 +399,9 @@ static void start_large_source(
 
 /* No epoch is decided for so long that the source's node sends no further records: those
  * that it has read lie before the next cut. */
-static void source_that_was_stopped_by_full_memory_goes_on(void **context)
+FIXTURE_TEST(source_that_was_stopped_by_full_memory_goes_on)
 {
-    struct cluster *c = *context;
+    struct cluster *c = *state;
 
     commits_limit_memory(&c->settings, 2 * MEMORY_BYTES);
     start_nodes(c);
@@ -428,9 +415,9 @@ static void source_that_was_stopped_by_full_memory_goes_on(void **context)
     expect_progress(c);
 }
 
-static void sink_returns_to_a_node_with_full_memory(void **context)
+FIXTURE_TEST(sink_returns_to_a_node_with_full_memory)
 {
-    struct cluster *c = *context;
+    struct cluster *c = *state;
     struct world_recv *sink;
 
     commits_limit_memory(&c->settings, MEMORY_BYTES);
@@ -446,9 +433,9 @@ static void sink_returns_to_a_node_with_full_memory(void **context)
 }
 
 /* Each of two nodes has the sink for the records that fill the other. */
-static void sinks_return_to_two_nodes_with_full_memory(void **context)
+FIXTURE_TEST(sinks_return_to_two_nodes_with_full_memory)
 {
-    struct cluster *c = *context;
+    struct cluster *c = *state;
     struct world_recv *sink;
 
     commits_limit_memory(&c->settings, MEMORY_BYTES);
@@ -469,9 +456,9 @@ static void sinks_return_to_two_nodes_with_full_memory(void **context)
 
 /* The leader has another address for a moment, and does not notice it. A connection that
  * it opens meanwhile is dead afterwards, and no packet says so. */
-static void connection_that_dies_in_silence_is_replaced(void **context)
+FIXTURE_TEST(connection_that_dies_in_silence_is_replaced)
 {
-    struct cluster *c = *context;
+    struct cluster *c = *state;
 
     begin(c);
     world_break(c->w, LEADER, 2);
@@ -505,9 +492,9 @@ static void restart_idle_node(struct cluster *c)
     assert_true(world_within(c->w, world_agrees, 0, 20000));
 }
 
-static void restarted_node_finds_a_busy_stage(void **context)
+FIXTURE_TEST(restarted_node_finds_a_busy_stage)
 {
-    struct cluster *c = *context;
+    struct cluster *c = *state;
 
     begin(c);
     restart_idle_node(c);
@@ -516,9 +503,9 @@ static void restarted_node_finds_a_busy_stage(void **context)
 }
 
 /* No epoch is decided after the start of the node, and tells it of the sinks. */
-static void restarted_node_finds_a_quiet_stage(void **context)
+FIXTURE_TEST(restarted_node_finds_a_quiet_stage)
 {
-    struct cluster *c = *context;
+    struct cluster *c = *state;
 
     start_nodes(c);
     join(c);
@@ -530,9 +517,9 @@ static void restarted_node_finds_a_quiet_stage(void **context)
 }
 
 /* Some of them start while a cut runs. */
-static void new_sources_do_not_delay_commits(void **context)
+FIXTURE_TEST(new_sources_do_not_delay_commits)
 {
-    struct cluster *c = *context;
+    struct cluster *c = *state;
 
     begin(c);
     c->progress = progress_of(c->w, orders);
@@ -544,18 +531,18 @@ static void new_sources_do_not_delay_commits(void **context)
     end(c);
 }
 
-static void leader_that_leaves_hands_over(void **context)
+FIXTURE_TEST(leader_that_leaves_hands_over)
 {
-    struct cluster *c = *context;
+    struct cluster *c = *state;
 
     begin(c);
     world_apply(c->w, LEADER, WORLD_STOP);
     expect_progress(c);
 }
 
-static void leader_that_leaves_with_a_sink_hands_over(void **context)
+FIXTURE_TEST(leader_that_leaves_with_a_sink_hands_over)
 {
-    struct cluster *c = *context;
+    struct cluster *c = *state;
 
     begin(c);
     (void)world_recv(c->w, LEADER, orders);
@@ -564,41 +551,14 @@ static void leader_that_leaves_with_a_sink_hands_over(void **context)
     expect_progress(c);
 }
 
-#define CASE(f) cmocka_unit_test_setup_teardown(f, prepare, tear_down)
-
-static int run(const char *name, CMFixtureFunction prepare)
-{
-    const struct CMUnitTest tests[] = {
-            CASE(healthy_cluster_commits_every_second),
-            CASE(node_that_never_had_tcp_does_not_delay_commits),
-            CASE(idle_node_without_tcp_does_not_delay_commits),
-            CASE(host_lost_before_the_first_epoch_does_not_delay_it),
-            CASE(failing_disk_of_an_idle_node_does_not_delay_commits),
-            CASE(hanging_disk_of_an_idle_node_does_not_delay_commits),
-            CASE(restarts_of_an_idle_node_do_not_delay_commits),
-            CASE(killed_sink_of_another_stage_does_not_delay_commits),
-            CASE(paused_sink_of_another_stage_does_not_delay_commits),
-            CASE(slow_disk_of_another_stage_does_not_delay_commits),
-            CASE(slow_program_of_another_stage_delays_few_commits),
-            CASE(lost_source_of_another_stage_does_not_delay_commits),
-            CASE(source_that_was_stopped_by_full_memory_goes_on),
-            CASE(sink_returns_to_a_node_with_full_memory),
-            CASE(sinks_return_to_two_nodes_with_full_memory),
-            CASE(connection_that_dies_in_silence_is_replaced),
-            CASE(restarted_node_finds_a_busy_stage),
-            CASE(restarted_node_finds_a_quiet_stage),
-            CASE(new_sources_do_not_delay_commits),
-            CASE(leader_that_leaves_hands_over),
-            CASE(leader_that_leaves_with_a_sink_hands_over),
-    };
-
-    print_message("%s\n", name);
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
-
 int main(void)
 {
-    int failed = run("without expect", without_expect);
+    int failed;
 
-    return failed + run("with expect", with_expect);
+    expect = 0;
+    print_message("without expect\n");
+    failed = tests_run(NULL, NULL);
+    expect = NODES;
+    print_message("with expect\n");
+    return failed + tests_run(NULL, NULL);
 }

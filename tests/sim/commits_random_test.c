@@ -1,14 +1,10 @@
 /* Exactly-once files under random faults (tests/sim/commits.h), in clusters of 1 to 6
  * nodes: half of them with `expect`, the others with a leader whose disk decides alone.
  * And one fault at the worst moment. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
+#include "tests/cmocka.h"
 #include "tests/repeat.h"
 #include "tests/sim/commits.h"
+#include "tests/sim/expect.h"
 
 enum {
     SEEDS = 4,
@@ -49,12 +45,17 @@ static void run_seed(uint64_t seed)
     recvs_close(&c.all);
 }
 
-static void random_faults_leave_each_record_in_one_file(void **context)
+TEST(random_faults_leave_each_record_in_one_file)
 {
-    (void)context;
     for (struct seeds s = seeds_from(1, SEEDS); seeds_next(&s);) {
         run_seed(s.seed);
     }
+}
+
+/* Node 3 gets a mark but not its Prepare, and the epoch places the stage without node 2. */
+TEST(mark_of_a_missed_cut_does_not_hold_up_a_stage)
+{
+    run_seed(2005);
 }
 
 /* --- a lost decision --- */
@@ -71,7 +72,7 @@ static bool is_placed(struct world *w, uint64_t node)
 
 /* The leader has decided an epoch with a new sink, and its connections break before the
  * others know. Their sinks have the former placement then, and refuse a new source. */
-static void lost_decision_does_not_hold_up_a_source(void **context)
+TEST(lost_decision_does_not_hold_up_a_source)
 {
     struct node_options settings = commits_settings(3, 4000);
     struct recvs all;
@@ -83,7 +84,6 @@ static void lost_decision_does_not_hold_up_a_source(void **context)
     uint64_t before;
     size_t source;
 
-    (void)context;
     recvs_open(&all, w);
     assert_true(world_within(w, world_agrees, 0, 10000));
     (void)world_recv(w, 2, "orders");
@@ -101,20 +101,9 @@ static void lost_decision_does_not_hold_up_a_source(void **context)
             &(struct world_source_options){
                     .node = 1, .stage = "orders", .sinks = 2, .records = 100});
     world_recv_check_source(w, source);
-    assert_true(world_within(w, world_is_over, source, 10000));
-    assert_int_equal(world_program(w, source)->state, WORLD_DONE);
+    expect_exit(w, source, WORLD_DONE, 10000);
     world_run(w, 1000); /* in which the sinks name their files */
     recvs_check_end(&all);
     world_free(w);
     recvs_close(&all);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(lost_decision_does_not_hold_up_a_source),
-            cmocka_unit_test(random_faults_leave_each_record_in_one_file),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -42,8 +42,6 @@ struct experiment_row {
     bool is_slow; /* takes minutes: not part of --quick */
 };
 
-#define EXPERIMENT_ROWS(rows) (sizeof(rows) / sizeof((rows)[0]))
-
 struct trial;
 
 struct experiment {
@@ -56,6 +54,10 @@ struct experiment {
     const struct experiment_row *rows;
     size_t rows_count;
 };
+
+/* Both fields of the table. */
+#define EXPERIMENT_ROWS(table)                                                 \
+    .rows = (table), .rows_count = sizeof(table) / sizeof((table)[0])
 
 /* Each list ends with an experiment without a name. */
 extern const struct experiment key_experiments[]; /* P1, P5 */

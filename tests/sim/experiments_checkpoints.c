@@ -102,11 +102,11 @@ static void run_progress(struct trial *t)
 }
 
 static const struct experiment_row rows_of_progress[] = {
-        {.nodes = 3, .bound = ALIGN_MS + 2000, .trials = 4},
-        {.nodes = 10, .bound = ALIGN_MS + 2000, .trials = 3},
-        {.nodes = 30, .bound = ALIGN_MS + 2000, .trials = 2},
-        {.nodes = 100, .bound = ALIGN_MS + 2000, .trials = 1, .is_slow = true},
-        {.nodes = 10, .loss = 0.3, .bound = ALIGN_MS + 2000, .trials = 3},
+        {NULL, 3, 0, 0, ALIGN_MS + 2000, 4, false},
+        {NULL, 10, 0, 0, ALIGN_MS + 2000, 3, false},
+        {NULL, 30, 0, 0, ALIGN_MS + 2000, 2, false},
+        {NULL, 100, 0, 0, ALIGN_MS + 2000, 1, true},
+        {NULL, 10, 0.3, 0, ALIGN_MS + 2000, 3, false},
 };
 
 /* --- failover ------------------------------------------------------------------------- */
@@ -138,8 +138,8 @@ static void run_failover(struct trial *t)
 
 /* 12 intervals for the detection, and 2 s. */
 static const struct experiment_row rows_of_failover[] = {
-        {.nodes = 3, .bound = 8000, .trials = 4},
-        {.nodes = 10, .bound = 8000, .trials = 3},
+        {NULL, 3, 0, 0, 8000, 4, false},
+        {NULL, 10, 0, 0, 8000, 3, false},
 };
 
 /* --- a leader that stands still between any two of its actions -------------------------- */
@@ -167,9 +167,9 @@ static void run_paused_leader(struct trial *t)
 }
 
 static const struct experiment_row rows_of_a_paused_leader[] = {
-        {.what = "2 s", .nodes = 3, .ms = 2000, .trials = 3},
-        {.what = "10 s", .nodes = 3, .ms = 10000, .trials = 3},
-        {.what = "20 s", .nodes = 5, .ms = 20000, .trials = 2, .is_slow = true},
+        {"2 s", 3, 0, 2000, 0, 3, false},
+        {"10 s", 3, 0, 10000, 0, 3, false},
+        {"20 s", 5, 0, 20000, 0, 2, true},
 };
 
 /* --- two sides -------------------------------------------------------------------------------- */
@@ -205,8 +205,8 @@ static void run_two_sides(struct trial *t)
 }
 
 static const struct experiment_row rows_of_two_sides[] = {
-        {.what = "2 and 3, expect = 5", .nodes = 5, .ms = 10000, .trials = 4},
-        {.what = "at once", .nodes = 5, .ms = 1, .trials = 4},
+        {"2 and 3, expect = 5", 5, 0, 10000, 0, 4, false},
+        {"at once", 5, 0, 1, 0, 4, false},
 };
 
 const struct experiment checkpoint_experiments[] = {
@@ -216,8 +216,7 @@ const struct experiment checkpoint_experiments[] = {
                 .unit = "ms",
                 .share = 1.0,
                 .run = run_progress,
-                .rows = rows_of_progress,
-                .rows_count = EXPERIMENT_ROWS(rows_of_progress)},
+                EXPERIMENT_ROWS(rows_of_progress)},
         {.name = "failover",
                 .promise = "P13",
                 .claim = "after a kill -9 of any node the next checkpoint "
@@ -225,20 +224,17 @@ const struct experiment checkpoint_experiments[] = {
                 .unit = "ms",
                 .share = 1.0,
                 .run = run_failover,
-                .rows = rows_of_failover,
-                .rows_count = EXPERIMENT_ROWS(rows_of_failover)},
+                EXPERIMENT_ROWS(rows_of_failover)},
         {.name = "paused-leader",
                 .promise = "P8",
                 .claim = "a leader may be paused between any two actions",
                 .run = run_paused_leader,
-                .rows = rows_of_a_paused_leader,
-                .rows_count = EXPERIMENT_ROWS(rows_of_a_paused_leader)},
+                EXPERIMENT_ROWS(rows_of_a_paused_leader)},
         {.name = "two-sides",
                 .promise = "P8",
                 .claim = "with `expect`, half or less of the cluster commits "
                          "nothing",
                 .run = run_two_sides,
-                .rows = rows_of_two_sides,
-                .rows_count = EXPERIMENT_ROWS(rows_of_two_sides)},
+                EXPERIMENT_ROWS(rows_of_two_sides)},
         {.name = NULL},
 };

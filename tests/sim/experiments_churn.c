@@ -48,20 +48,9 @@ static void run_churn(struct trial *t)
 }
 
 static const struct experiment_row rows_of_churn[] = {
-        {.what = "20 % a minute",
-                .nodes = 10,
-                .ms = 10 * MINUTE_MS,
-                .trials = 3},
-        {.what = "20 % a minute",
-                .nodes = 50,
-                .ms = 5 * MINUTE_MS,
-                .trials = 1,
-                .is_slow = true},
-        {.what = "20 % a minute",
-                .nodes = 20,
-                .loss = 0.3,
-                .ms = 5 * MINUTE_MS,
-                .trials = 2},
+        {"20 % a minute", 10, 0, 10 * MINUTE_MS, 0, 3, false},
+        {"20 % a minute", 50, 0, 5 * MINUTE_MS, 0, 1, true},
+        {"20 % a minute", 20, 0.3, 5 * MINUTE_MS, 0, 2, false},
 };
 
 /* --- all at once ------------------------------------------------------------------ */
@@ -89,10 +78,10 @@ static void run_mass_restart(struct trial *t)
 }
 
 static const struct experiment_row rows_of_restarts[] = {
-        {.nodes = 3, .bound = 14, .trials = 4},
-        {.nodes = 30, .bound = 14, .trials = 3},
-        {.nodes = 100, .bound = 14, .trials = 1},
-        {.nodes = 30, .loss = 0.3, .bound = 24, .trials = 3},
+        {NULL, 3, 0, 0, 14, 4, false},
+        {NULL, 30, 0, 0, 14, 3, false},
+        {NULL, 100, 0, 0, 14, 1, false},
+        {NULL, 30, 0.3, 0, 24, 3, false},
 };
 
 /* --- clocks ------------------------------------------------------------------------- */
@@ -122,14 +111,9 @@ static void run_clocks(struct trial *t)
 }
 
 static const struct experiment_row rows_of_clocks[] = {
-        {.what = "an hour, both ways",
-                .nodes = 5,
-                .ms = 60 * MINUTE_MS,
-                .trials = 4},
-        {.what = "a year, both ways",
-                .nodes = 5,
-                .ms = (uint64_t)365 * 24 * 60 * MINUTE_MS,
-                .trials = 4},
+        {"an hour, both ways", 5, 0, 60 * MINUTE_MS, 0, 4, false},
+        {"a year, both ways", 5, 0, (uint64_t)365 * 24 * 60 * MINUTE_MS, 0, 4,
+                false},
 };
 
 /* --- identities --------------------------------------------------------------- */
@@ -154,8 +138,8 @@ static void run_duplicate_ids(struct trial *t)
 }
 
 static const struct experiment_row rows_of_twins[] = {
-        {.nodes = 3, .trials = 4},
-        {.nodes = 20, .trials = 2},
+        {NULL, 3, 0, 0, 0, 4, false},
+        {NULL, 20, 0, 0, 0, 2, false},
 };
 
 /* Two clusters on one network. Nodes of one get addresses that members of the other
@@ -191,8 +175,8 @@ static void run_reused_addresses(struct trial *t)
 }
 
 static const struct experiment_row rows_of_addresses[] = {
-        {.nodes = 6, .trials = 4},
-        {.nodes = 20, .trials = 2},
+        {NULL, 6, 0, 0, 0, 4, false},
+        {NULL, 20, 0, 0, 0, 2, false},
 };
 
 /* --- the dead ----------------------------------------------------------------------------- */
@@ -230,17 +214,8 @@ static void run_many_dead(struct trial *t)
 }
 
 static const struct experiment_row rows_of_the_dead[] = {
-        {.what = "1,200 dead",
-                .nodes = 20,
-                .bound = 4,
-                .trials = 1,
-                .is_slow = true},
-        {.what = "1,200 dead",
-                .nodes = 20,
-                .loss = 0.3,
-                .bound = 12,
-                .trials = 1,
-                .is_slow = true},
+        {"1,200 dead", 20, 0, 0, 4, 1, true},
+        {"1,200 dead", 20, 0.3, 0, 12, 1, true},
 };
 
 const struct experiment churn_experiments[] = {
@@ -252,47 +227,41 @@ const struct experiment churn_experiments[] = {
                 .unit = "intervals",
                 .share = 0.99,
                 .run = run_churn,
-                .rows = rows_of_churn,
-                .rows_count = EXPERIMENT_ROWS(rows_of_churn)},
+                EXPERIMENT_ROWS(rows_of_churn)},
         {.name = "mass-restart",
                 .promise = "P4",
                 .claim = "nodes that start at the same time find each other",
                 .unit = "intervals",
                 .share = 0.99,
                 .run = run_mass_restart,
-                .rows = rows_of_restarts,
-                .rows_count = EXPERIMENT_ROWS(rows_of_restarts)},
+                EXPERIMENT_ROWS(rows_of_restarts)},
         {.name = "clocks",
                 .promise = "P3",
                 .claim = "wall clocks may jump",
                 .unit = "",
                 .share = 0.99,
                 .run = run_clocks,
-                .rows = rows_of_clocks,
-                .rows_count = EXPERIMENT_ROWS(rows_of_clocks)},
+                EXPERIMENT_ROWS(rows_of_clocks)},
         {.name = "twins",
                 .promise = "P3",
                 .claim = "of two nodes with one id, one ends",
                 .unit = "",
                 .share = 0.99,
                 .run = run_duplicate_ids,
-                .rows = rows_of_twins,
-                .rows_count = EXPERIMENT_ROWS(rows_of_twins)},
+                EXPERIMENT_ROWS(rows_of_twins)},
         {.name = "addresses",
                 .promise = "P12",
                 .claim = "clusters that meet by reused addresses stay apart",
                 .unit = "",
                 .share = 0.99,
                 .run = run_reused_addresses,
-                .rows = rows_of_addresses,
-                .rows_count = EXPERIMENT_ROWS(rows_of_addresses)},
+                EXPERIMENT_ROWS(rows_of_addresses)},
         {.name = "many-dead",
                 .promise = "P1",
                 .claim = "1,200 dead members do not evict live ones",
                 .unit = "intervals",
                 .share = 0.99,
                 .run = run_many_dead,
-                .rows = rows_of_the_dead,
-                .rows_count = EXPERIMENT_ROWS(rows_of_the_dead)},
+                EXPERIMENT_ROWS(rows_of_the_dead)},
         {.name = NULL},
 };

@@ -40,13 +40,9 @@ static void run_with_keeper(struct trial *t)
 }
 
 static const struct experiment_row rows[] = {
-        {.what = "20 s of faults", .nodes = 3, .ms = 20000, .trials = 20},
-        {.what = "20 s of faults",
-                .nodes = 5,
-                .loss = 0.1,
-                .ms = 20000,
-                .trials = 20},
-        {.what = "a minute of faults", .nodes = 7, .ms = 60000, .trials = 10},
+        {"20 s of faults", 3, 0, 20000, 0, 20, false},
+        {"20 s of faults", 5, 0.1, 20000, 0, 20, false},
+        {"a minute of faults", 7, 0, 60000, 0, 10, false},
 };
 
 const struct experiment commit_experiments[] = {
@@ -55,14 +51,12 @@ const struct experiment commit_experiments[] = {
                 .claim = "with `expect`, each record of a stage with "
                          "--commit-to is in one file, in order",
                 .run = run_with_majority,
-                .rows = rows,
-                .rows_count = EXPERIMENT_ROWS(rows)},
+                EXPERIMENT_ROWS(rows)},
         {.name = "files-keeper",
                 .promise = "P14",
                 .claim = "without `expect` too, but the nodes wait for a "
                          "leader that is lost",
                 .run = run_with_keeper,
-                .rows = rows,
-                .rows_count = EXPERIMENT_ROWS(rows)},
+                EXPERIMENT_ROWS(rows)},
         {.name = NULL},
 };

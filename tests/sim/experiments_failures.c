@@ -8,7 +8,7 @@
 
 enum {
     VICTIMS = 3, /* of one trial in a large cluster */
-    HASTY_INTERVALS = 6, /* no death is known everywhere sooner */
+    HASTY_INTERVALS = 6, /* no silence is taken for a death everywhere sooner */
     ABSENCES = 20, /* of one trial */
     MINUTE_MS = 60000,
     HOUR_MS = 60 * MINUTE_MS,
@@ -28,9 +28,11 @@ struct strike {
     void (*strikes)(struct world *w, uint64_t node);
     void (*mends)(struct world *w, uint64_t node);
     bool goes_on; /* and runs its failure detector */
+    bool closes_ports; /* its system refuses connections, which proves its death */
 };
 
-static void measure_death(struct trial *t, struct world *w, uint64_t victim)
+static void measure_death(struct trial *t, struct world *w, uint64_t victim,
+        const struct strike *strike)
 {
     uint64_t start_ms = world_now_ms(w);
     double took;
@@ -39,7 +41,7 @@ static void measure_death(struct trial *t, struct world *w, uint64_t victim)
                 "every survivor finds it dead")) {
         took = trial_intervals(w, world_now_ms(w) - start_ms);
         trial_measure(t, took);
-        (void)trial_claim(t, took > HASTY_INTERVALS,
+        (void)trial_claim(t, strike->closes_ports || took > HASTY_INTERVALS,
                 "a silence of %.1f intervals was a death to all", took);
     }
 }
@@ -59,7 +61,7 @@ static void run_deaths(struct trial *t, const struct strike *strike)
 
     for (uint64_t victim = 2; victim < 2 + victims; victim++) {
         strike->strikes(w, victim);
-        measure_death(t, w, victim);
+        measure_death(t, w, victim, strike);
         world_run_intervals(
                 w, 5); /* the victim has declared others dead, too */
         (void)trial_claim(t, !strike->goes_on || is_alone(w, victim),
@@ -85,28 +87,41 @@ static void restart(struct world *w, uint64_t node)
 
 static void run_crashes(struct trial *t)
 {
-    run_deaths(t, &(struct strike){kill_process, restart, false});
+    run_deaths(t, &(struct strike){kill_process, restart, false, true});
 }
 
 static void run_one_way_loss(struct trial *t)
 {
-    run_deaths(t, &(struct strike){world_isolate, world_rejoin, true});
+    run_deaths(t, &(struct strike){world_isolate, world_rejoin, true, false});
 }
 
 static void run_stops(struct trial *t)
 {
-    run_deaths(t, &(struct strike){harness_pause, harness_resume, false});
+    run_deaths(
+            t, &(struct strike){harness_pause, harness_resume, false, false});
 }
 
 static const struct experiment_row rows_of_deaths[] = {
-        {.nodes = 3, .bound = 12, .trials = 6},
-        {.nodes = 10, .bound = 12, .trials = 4},
-        {.nodes = 30, .bound = 12, .trials = 3},
-        {.nodes = 100, .bound = 12, .trials = 1},
-        {.nodes = 3, .loss = 0.1, .bound = 12, .trials = 6},
-        {.nodes = 10, .loss = 0.1, .bound = 12, .trials = 4},
-        {.nodes = 30, .loss = 0.1, .bound = 12, .trials = 3},
-        {.nodes = 100, .loss = 0.1, .bound = 12, .trials = 2, .is_slow = true},
+        {NULL, 3, 0, 0, 12, 6, false},
+        {NULL, 10, 0, 0, 12, 4, false},
+        {NULL, 30, 0, 0, 12, 3, false},
+        {NULL, 100, 0, 0, 12, 1, false},
+        {NULL, 3, 0.1, 0, 12, 6, false},
+        {NULL, 10, 0.1, 0, 12, 4, false},
+        {NULL, 30, 0.1, 0, 12, 3, false},
+        {NULL, 100, 0.1, 0, 12, 2, true},
+};
+
+/* With loss, a question or its answer may have to be repeated. */
+static const struct experiment_row rows_of_crashes[] = {
+        {NULL, 3, 0, 0, 2, 6, false},
+        {NULL, 10, 0, 0, 2, 4, false},
+        {NULL, 30, 0, 0, 2.5, 3, false},
+        {NULL, 100, 0, 0, 3, 1, false},
+        {NULL, 3, 0.1, 0, 3, 6, false},
+        {NULL, 10, 0.1, 0, 3, 4, false},
+        {NULL, 30, 0.1, 0, 3, 3, false},
+        {NULL, 100, 0.1, 0, 4, 2, true},
 };
 
 /* --- accuracy -------------------------------------------------------------------- */
@@ -122,39 +137,13 @@ static void run_hour(struct trial *t)
 }
 
 static const struct experiment_row rows_of_hours[] = {
-        {.what = "an hour",
-                .nodes = 3,
-                .loss = 0.3,
-                .ms = HOUR_MS,
-                .trials = 2},
-        {.what = "10 min", .nodes = 10, .ms = HOUR_MS / 6, .trials = 2},
-        {.what = "10 min",
-                .nodes = 10,
-                .loss = 0.1,
-                .ms = HOUR_MS / 6,
-                .trials = 2},
-        {.what = "10 min",
-                .nodes = 10,
-                .loss = 0.3,
-                .ms = HOUR_MS / 6,
-                .trials = 2},
-        {.what = "an hour",
-                .nodes = 10,
-                .ms = HOUR_MS,
-                .trials = 2,
-                .is_slow = true},
-        {.what = "an hour",
-                .nodes = 10,
-                .loss = 0.1,
-                .ms = HOUR_MS,
-                .trials = 2,
-                .is_slow = true},
-        {.what = "an hour",
-                .nodes = 50,
-                .loss = 0.3,
-                .ms = HOUR_MS,
-                .trials = 1,
-                .is_slow = true},
+        {"an hour", 3, 0.3, HOUR_MS, 0, 2, false},
+        {"10 min", 10, 0, HOUR_MS / 6, 0, 2, false},
+        {"10 min", 10, 0.1, HOUR_MS / 6, 0, 2, false},
+        {"10 min", 10, 0.3, HOUR_MS / 6, 0, 2, false},
+        {"an hour", 10, 0, HOUR_MS, 0, 2, true},
+        {"an hour", 10, 0.1, HOUR_MS, 0, 2, true},
+        {"an hour", 50, 0.3, HOUR_MS, 0, 1, true},
 };
 
 /* A short pause causes no false death. */
@@ -179,11 +168,11 @@ static void run_short_pauses(struct trial *t)
 }
 
 static const struct experiment_row rows_of_naps[] = {
-        {.what = "5 intervals", .nodes = 2, .trials = 6},
-        {.what = "5 intervals", .nodes = 3, .trials = 6},
-        {.what = "5 intervals", .nodes = 5, .trials = 6},
-        {.what = "5 intervals", .nodes = 10, .trials = 4},
-        {.what = "5 intervals", .nodes = 50, .trials = 1},
+        {"5 intervals", 2, 0, 0, 0, 6, false},
+        {"5 intervals", 3, 0, 0, 0, 6, false},
+        {"5 intervals", 5, 0, 0, 0, 6, false},
+        {"5 intervals", 10, 0, 0, 0, 4, false},
+        {"5 intervals", 50, 0, 0, 0, 1, false},
 };
 
 /* A pause of the host pauses all nodes. */
@@ -205,15 +194,9 @@ static void run_common_sleep(struct trial *t)
 }
 
 static const struct experiment_row rows_of_sleep[] = {
-        {.what = "10 s, all at once", .nodes = 3, .ms = 10000, .trials = 6},
-        {.what = "5 min, all at once",
-                .nodes = 10,
-                .ms = 5 * MINUTE_MS,
-                .trials = 4},
-        {.what = "1 h, all at once",
-                .nodes = 30,
-                .ms = 60 * MINUTE_MS,
-                .trials = 2},
+        {"10 s, all at once", 3, 0, 10000, 0, 6, false},
+        {"5 min, all at once", 10, 0, 5 * MINUTE_MS, 0, 4, false},
+        {"1 h, all at once", 30, 0, 60 * MINUTE_MS, 0, 2, false},
 };
 
 /* After a pause of any length, a node declares no other node dead. */
@@ -233,9 +216,9 @@ static void run_late_observer(struct trial *t)
 }
 
 static const struct experiment_row rows_of_late_observers[] = {
-        {.what = "a minute", .nodes = 2, .ms = MINUTE_MS, .trials = 6},
-        {.what = "a minute", .nodes = 3, .ms = MINUTE_MS, .trials = 6},
-        {.what = "a minute", .nodes = 10, .ms = MINUTE_MS, .trials = 4},
+        {"a minute", 2, 0, MINUTE_MS, 0, 6, false},
+        {"a minute", 3, 0, MINUTE_MS, 0, 6, false},
+        {"a minute", 10, 0, MINUTE_MS, 0, 4, false},
 };
 
 /* --- reports after a pause --------------------------------------------------- */
@@ -297,10 +280,10 @@ static void run_absences(struct trial *t)
 }
 
 static const struct experiment_row rows_of_absences[] = {
-        {.what = "up to 12 intervals", .nodes = 2, .trials = 3},
-        {.what = "up to 12 intervals", .nodes = 3, .trials = 3},
-        {.what = "up to 12 intervals", .nodes = 5, .trials = 3},
-        {.what = "up to 12 intervals", .nodes = 10, .trials = 2},
+        {"up to 12 intervals", 2, 0, 0, 0, 3, false},
+        {"up to 12 intervals", 3, 0, 0, 0, 3, false},
+        {"up to 12 intervals", 5, 0, 0, 0, 3, false},
+        {"up to 12 intervals", 10, 0, 0, 0, 2, false},
 };
 
 /* --- the measure itself ------------------------------------------------------------ */
@@ -345,82 +328,46 @@ static void run_low_phi(struct trial *t)
 }
 
 static const struct experiment_row rows_of_haste[] = {
-        {.what = "phi 2", .nodes = 3, .loss = 0.3, .ms = HASTE_MS, .trials = 2},
-        {.what = "phi 2",
-                .nodes = 10,
-                .loss = 0.3,
-                .ms = HASTE_MS,
-                .trials = 2},
-        {.what = "phi 2",
-                .nodes = 30,
-                .loss = 0.3,
-                .ms = HASTE_MS,
-                .trials = 2,
-                .is_slow = true},
-        {.what = "phi 3", .nodes = 3, .loss = 0.3, .ms = HASTE_MS, .trials = 2},
-        {.what = "phi 3",
-                .nodes = 10,
-                .loss = 0.3,
-                .ms = HASTE_MS,
-                .trials = 2},
-        {.what = "phi 3",
-                .nodes = 30,
-                .loss = 0.3,
-                .ms = HASTE_MS,
-                .trials = 2,
-                .is_slow = true},
-        {.what = "phi 4", .nodes = 3, .loss = 0.3, .ms = HASTE_MS, .trials = 2},
-        {.what = "phi 4",
-                .nodes = 10,
-                .loss = 0.3,
-                .ms = HASTE_MS,
-                .trials = 2},
-        {.what = "phi 4",
-                .nodes = 30,
-                .loss = 0.3,
-                .ms = HASTE_MS,
-                .trials = 2,
-                .is_slow = true},
-        {.what = "phi 8", .nodes = 3, .loss = 0.3, .ms = HASTE_MS, .trials = 2},
-        {.what = "phi 8",
-                .nodes = 10,
-                .loss = 0.3,
-                .ms = HASTE_MS,
-                .trials = 2},
-        {.what = "phi 8",
-                .nodes = 30,
-                .loss = 0.3,
-                .ms = HASTE_MS,
-                .trials = 2},
+        {"phi 2", 3, 0.3, HASTE_MS, 0, 2, false},
+        {"phi 2", 10, 0.3, HASTE_MS, 0, 2, false},
+        {"phi 2", 30, 0.3, HASTE_MS, 0, 2, true},
+        {"phi 3", 3, 0.3, HASTE_MS, 0, 2, false},
+        {"phi 3", 10, 0.3, HASTE_MS, 0, 2, false},
+        {"phi 3", 30, 0.3, HASTE_MS, 0, 2, true},
+        {"phi 4", 3, 0.3, HASTE_MS, 0, 2, false},
+        {"phi 4", 10, 0.3, HASTE_MS, 0, 2, false},
+        {"phi 4", 30, 0.3, HASTE_MS, 0, 2, true},
+        {"phi 8", 3, 0.3, HASTE_MS, 0, 2, false},
+        {"phi 8", 10, 0.3, HASTE_MS, 0, 2, false},
+        {"phi 8", 30, 0.3, HASTE_MS, 0, 2, false},
 };
 
 const struct experiment failure_experiments[] = {
         {.name = "crash",
                 .promise = "P2",
-                .claim = "a node whose process has died is dead on every "
-                         "survivor within 12 intervals",
+                .claim = "a node whose process was killed is dead on every "
+                         "survivor within 2 intervals, or 4 with many nodes "
+                         "and loss",
                 .unit = "intervals",
                 .share = 1.0,
                 .run = run_crashes,
-                .rows = rows_of_deaths,
-                .rows_count = EXPERIMENT_ROWS(rows_of_deaths)},
+                EXPERIMENT_ROWS(rows_of_crashes)},
         {.name = "blackhole",
                 .promise = "P2",
-                .claim = "so is one whose packets all vanish, and so are "
-                         "the others to it",
+                .claim = "one whose packets all vanish is dead on every "
+                         "survivor within 12 intervals, and so are the "
+                         "others to it",
                 .unit = "intervals",
                 .share = 1.0,
                 .run = run_one_way_loss,
-                .rows = rows_of_deaths,
-                .rows_count = EXPERIMENT_ROWS(rows_of_deaths)},
+                EXPERIMENT_ROWS(rows_of_deaths)},
         {.name = "stop",
                 .promise = "P2",
                 .claim = "so is one that is stopped and answers nothing",
                 .unit = "intervals",
                 .share = 1.0,
                 .run = run_stops,
-                .rows = rows_of_deaths,
-                .rows_count = EXPERIMENT_ROWS(rows_of_deaths)},
+                EXPERIMENT_ROWS(rows_of_deaths)},
         {.name = "accuracy",
                 .promise = "P3",
                 .claim = "no live node is declared dead in an hour, despite "
@@ -428,41 +375,35 @@ const struct experiment failure_experiments[] = {
                 .unit = "false deaths",
                 .share = 1.0,
                 .run = run_hour,
-                .rows = rows_of_hours,
-                .rows_count = EXPERIMENT_ROWS(rows_of_hours)},
+                EXPERIMENT_ROWS(rows_of_hours)},
         {.name = "nap",
                 .promise = "P3",
                 .claim = "a pause of five intervals is no death",
                 .run = run_short_pauses,
-                .rows = rows_of_naps,
-                .rows_count = EXPERIMENT_ROWS(rows_of_naps)},
+                EXPERIMENT_ROWS(rows_of_naps)},
         {.name = "sleep",
                 .promise = "P3",
                 .claim = "a simultaneous pause of all nodes causes no death",
                 .run = run_common_sleep,
-                .rows = rows_of_sleep,
-                .rows_count = EXPERIMENT_ROWS(rows_of_sleep)},
+                EXPERIMENT_ROWS(rows_of_sleep)},
         {.name = "late",
                 .promise = "P3",
                 .claim = "after a long pause a node declares no other dead",
                 .run = run_late_observer,
-                .rows = rows_of_late_observers,
-                .rows_count = EXPERIMENT_ROWS(rows_of_late_observers)},
+                EXPERIMENT_ROWS(rows_of_late_observers)},
         {.name = "done",
                 .promise = "P3",
                 .claim = "a node that was declared dead during a pause is told",
                 .unit = "deaths",
                 .share = 1.0,
                 .run = run_absences,
-                .rows = rows_of_absences,
-                .rows_count = EXPERIMENT_ROWS(rows_of_absences)},
+                EXPERIMENT_ROWS(rows_of_absences)},
         {.name = "haste",
                 .promise = "P3",
                 .claim = "phi 2 declares live nodes dead, and phi 8 does not",
                 .unit = "deaths an hour",
                 .share = 1.0,
                 .run = run_low_phi,
-                .rows = rows_of_haste,
-                .rows_count = EXPERIMENT_ROWS(rows_of_haste)},
+                EXPERIMENT_ROWS(rows_of_haste)},
         {.name = NULL},
 };

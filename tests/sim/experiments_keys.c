@@ -43,16 +43,16 @@ static void run_convergence(struct trial *t)
 }
 
 static const struct experiment_row rows_of_convergence[] = {
-        {.nodes = 3, .bound = 3, .trials = 8},
-        {.nodes = 10, .bound = 3, .trials = 6},
-        {.nodes = 30, .bound = 3, .trials = 4},
-        {.nodes = 100, .bound = 3, .trials = 2},
-        {.nodes = 1000, .trials = 1, .is_slow = true},
-        {.nodes = 3, .loss = 0.3, .bound = 8, .trials = 8},
-        {.nodes = 10, .loss = 0.3, .bound = 8, .trials = 6},
-        {.nodes = 30, .loss = 0.3, .bound = 8, .trials = 4},
-        {.nodes = 100, .loss = 0.3, .bound = 8, .trials = 2},
-        {.nodes = 1000, .loss = 0.3, .trials = 1, .is_slow = true},
+        {NULL, 3, 0, 0, 3, 8, false},
+        {NULL, 10, 0, 0, 3, 6, false},
+        {NULL, 30, 0, 0, 3, 4, false},
+        {NULL, 100, 0, 0, 3, 2, false},
+        {NULL, 1000, 0, 0, 0, 1, true},
+        {NULL, 3, 0.3, 0, 8, 8, false},
+        {NULL, 10, 0.3, 0, 8, 6, false},
+        {NULL, 30, 0.3, 0, 8, 4, false},
+        {NULL, 100, 0.3, 0, 8, 2, false},
+        {NULL, 1000, 0.3, 0, 0, 1, true},
 };
 
 /* --- monotonicity ------------------------------------------------------------ */
@@ -107,9 +107,9 @@ static void run_disorder(struct trial *t)
 }
 
 static const struct experiment_row rows_of_disorder[] = {
-        {.nodes = 4, .loss = 0.2, .trials = 6},
-        {.nodes = 8, .loss = 0.2, .trials = 6},
-        {.nodes = 20, .loss = 0.1, .trials = 2},
+        {NULL, 4, 0.2, 0, 0, 6, false},
+        {NULL, 8, 0.2, 0, 0, 6, false},
+        {NULL, 20, 0.1, 0, 0, 2, false},
 };
 
 const struct experiment key_experiments[] = {
@@ -120,15 +120,13 @@ const struct experiment key_experiments[] = {
                 .unit = "intervals",
                 .share = 0.99,
                 .run = run_convergence,
-                .rows = rows_of_convergence,
-                .rows_count = EXPERIMENT_ROWS(rows_of_convergence)},
+                EXPERIMENT_ROWS(rows_of_convergence)},
         {.name = "disorder",
                 .promise = "P5",
                 .claim =
                         "no key goes back to an older version, and no deletion "
                         "returns",
                 .run = run_disorder,
-                .rows = rows_of_disorder,
-                .rows_count = EXPERIMENT_ROWS(rows_of_disorder)},
+                EXPERIMENT_ROWS(rows_of_disorder)},
         {.name = NULL},
 };

@@ -69,10 +69,10 @@ static void run_packets_alone(struct trial *t)
 }
 
 static const struct experiment_row rows_of_packets[] = {
-        {.nodes = 3, .bound = 20, .trials = 4},
-        {.nodes = 30, .bound = 20, .trials = 2},
-        {.nodes = 200, .bound = 20, .trials = 1, .is_slow = true},
-        {.nodes = 10, .loss = 0.1, .bound = 60, .trials = 2},
+        {NULL, 3, 0, 0, 20, 4, false},
+        {NULL, 30, 0, 0, 20, 2, false},
+        {NULL, 200, 0, 0, 20, 1, true},
+        {NULL, 10, 0.1, 0, 60, 2, false},
 };
 
 const struct experiment packet_experiments[] = {
@@ -84,15 +84,13 @@ const struct experiment packet_experiments[] = {
                 .unit = "intervals",
                 .share = 1,
                 .run = run_packets,
-                .rows = rows_of_packets,
-                .rows_count = EXPERIMENT_ROWS(rows_of_packets)},
+                EXPERIMENT_ROWS(rows_of_packets)},
         {.name = "packets-alone",
                 .promise = "P1",
                 .claim = "and where no TCP connection is let through either",
                 .unit = "intervals",
                 .share = 1,
                 .run = run_packets_alone,
-                .rows = rows_of_packets,
-                .rows_count = EXPERIMENT_ROWS(rows_of_packets)},
+                EXPERIMENT_ROWS(rows_of_packets)},
         {.name = NULL},
 };

@@ -135,8 +135,8 @@ static void run_breaks(struct trial *t)
 }
 
 static const struct experiment_row rows_of_breaks[] = {
-        {.what = "resets for a minute", .nodes = 2, .ms = 60000, .trials = 4},
-        {.what = "resets for a minute", .nodes = 6, .ms = 60000, .trials = 4},
+        {"resets for a minute", 2, 0, 60000, 0, 4, false},
+        {"resets for a minute", 6, 0, 60000, 0, 4, false},
 };
 
 /* --- nodes that die ----------------------------------------------------------------- */
@@ -164,13 +164,9 @@ static void run_lost(struct trial *t)
 }
 
 static const struct experiment_row rows_of_the_lost[] = {
-        {.what = "a death each 10 s", .nodes = 4, .ms = 120000, .trials = 4},
-        {.what = "a death each 10 s", .nodes = 10, .ms = 120000, .trials = 2},
-        {.what = "a death each 10 s",
-                .nodes = 6,
-                .loss = 0.3,
-                .ms = 120000,
-                .trials = 2},
+        {"a death each 10 s", 4, 0, 120000, 0, 4, false},
+        {"a death each 10 s", 10, 0, 120000, 0, 2, false},
+        {"a death each 10 s", 6, 0.3, 120000, 0, 2, false},
 };
 
 /* --- a sink that is slow ---------------------------------------------------------------- */
@@ -215,7 +211,7 @@ static void run_slow(struct trial *t)
 
 /* 20,000 records of 10 us each, and some round trips. */
 static const struct experiment_row rows_of_the_slow[] = {
-        {.what = "10 records a second", .nodes = 2, .bound = 2000, .trials = 4},
+        {"10 records a second", 2, 0, 0, 2000, 4, false},
 };
 
 /* --- SIGTERM -------------------------------------------------------------------------------- */
@@ -252,14 +248,8 @@ static void run_leaving(struct trial *t)
 }
 
 static const struct experiment_row rows_of_leaving[] = {
-        {.what = "one of the sinks' nodes",
-                .nodes = 4,
-                .bound = 8500,
-                .trials = 6},
-        {.what = "one of the sinks' nodes",
-                .nodes = 10,
-                .bound = 8500,
-                .trials = 3},
+        {"one of the sinks' nodes", 4, 0, 0, 8500, 6, false},
+        {"one of the sinks' nodes", 10, 0, 0, 8500, 3, false},
 };
 
 const struct experiment record_experiments[] = {
@@ -268,23 +258,20 @@ const struct experiment record_experiments[] = {
                 .claim = "a connection that breaks loses no record and ends "
                          "no source",
                 .run = run_breaks,
-                .rows = rows_of_breaks,
-                .rows_count = EXPERIMENT_ROWS(rows_of_breaks)},
+                EXPERIMENT_ROWS(rows_of_breaks)},
         {.name = "deaths",
                 .promise = "P6",
                 .claim = "when a node dies, each other source is notified of "
                          "its losses",
                 .run = run_lost,
-                .rows = rows_of_the_lost,
-                .rows_count = EXPERIMENT_ROWS(rows_of_the_lost)},
+                EXPERIMENT_ROWS(rows_of_the_lost)},
         {.name = "slow-sink",
                 .promise = "P6",
                 .claim = "a slow sink does not delay other stages",
                 .unit = "ms",
                 .share = 1.0,
                 .run = run_slow,
-                .rows = rows_of_the_slow,
-                .rows_count = EXPERIMENT_ROWS(rows_of_the_slow)},
+                EXPERIMENT_ROWS(rows_of_the_slow)},
         {.name = "leave",
                 .promise = "P11",
                 .claim = "a node drains within 8 s of SIGTERM, and no source "
@@ -292,7 +279,6 @@ const struct experiment record_experiments[] = {
                 .unit = "ms",
                 .share = 1.0,
                 .run = run_leaving,
-                .rows = rows_of_leaving,
-                .rows_count = EXPERIMENT_ROWS(rows_of_leaving)},
+                EXPERIMENT_ROWS(rows_of_leaving)},
         {.name = NULL},
 };

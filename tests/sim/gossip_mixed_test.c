@@ -3,14 +3,7 @@
  * An old node (chitchat before 0.12) is simulated by a Weft node on v0 behind a
  * network that drops V1 to it. Old nodes and newer chitchat nodes lack the key
  * that identifies a Weft node. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
-#include <string.h>
-
-#include <cmocka.h>
-
+#include "tests/cmocka.h"
 #include "tests/repeat.h"
 #include "tests/sim/harness.h"
 
@@ -121,11 +114,10 @@ static uint64_t syns_sent(
     return world_node(w, node)->gossip.counters.sent_syns[version];
 }
 
-static void s19_140_nodes_of_every_protocol_see_each_other_live(void **context)
+TEST(nodes_of_every_protocol_see_each_other_live)
 {
     struct world *w = mixed(EVERY_KIND, EVERY_KIND_COUNT, 0.0, 140);
 
-    (void)context;
     assert_true(world_within(w, world_agrees, 0, 10000));
     assert_true(world_within(w, world_converged, 0, 5000));
     for (uint64_t node = 1; node <= EVERY_KIND_COUNT; node++) {
@@ -137,11 +129,10 @@ static void s19_140_nodes_of_every_protocol_see_each_other_live(void **context)
     world_free(w);
 }
 
-static void mixed_protocols_stay_live_for_eleven_minutes(void **context)
+TEST(mixed_protocols_stay_live_for_eleven_minutes)
 {
     static const double LOSSES[] = {0.3, 0.1, 0.0};
 
-    (void)context;
     for (size_t k = 0; k < (repeat_is_long() ? 3 : 1); k++) {
         struct world *w =
                 mixed(EVERY_KIND, EVERY_KIND_COUNT, LOSSES[k], 1400 + k);
@@ -184,10 +175,8 @@ static struct world *run_random_faults(const enum kind *kinds, uint64_t seed)
 }
 
 /* The clusters send equal datagrams at all times. */
-static void one_auto_node_among_old_ones_sends_the_same_bytes_as_v0(
-        void **context)
+TEST(one_auto_node_among_old_ones_sends_the_same_bytes_as_v0)
 {
-    (void)context;
     for (uint64_t place = 1; place <= 6; place++) {
         uint64_t prints[2];
 
@@ -207,13 +196,12 @@ static void one_auto_node_among_old_ones_sends_the_same_bytes_as_v0(
 
 /* Several nodes exchange V1 with each other, and old nodes see no
  * difference. */
-static void several_auto_nodes_send_v0_to_old_ones(void **context)
+TEST(several_auto_nodes_send_v0_to_old_ones)
 {
     uint64_t prints[2];
     uint64_t received[2][6];
     uint64_t v1_syns = 0;
 
-    (void)context;
     for (size_t k = 0; k < 2; k++) {
         enum kind weft = k == 0 ? WEFT_V0 : WEFT_AUTO;
         enum kind kinds[6] = {OLD, weft, weft, OLD, weft, OLD};
@@ -236,9 +224,8 @@ static void several_auto_nodes_send_v0_to_old_ones(void **context)
 }
 
 /* Upgrades, and some downgrades. */
-static void cluster_converges_after_any_replacement(void **context)
+TEST(cluster_converges_after_any_replacement)
 {
-    (void)context;
     for (uint64_t seed = 0; seed < repeated(UPGRADES); seed++) {
         enum kind kinds[7] = {OLD, OLD, OLD, OLD, OLD, OLD, OLD};
         struct world *w = mixed(kinds, 7, 0.1, 1410 + seed);
@@ -258,11 +245,10 @@ static void cluster_converges_after_any_replacement(void **context)
 }
 
 /* The new node knows no other, so only our own Syns can find it. */
-static void s19_141_older_program_at_an_address_is_live_soon(void **context)
+TEST(older_program_at_an_address_is_live_soon)
 {
     static const enum kind KINDS_OF_PEERS[] = {WEFT_V0, WEFT_V1, WEFT_AUTO};
 
-    (void)context;
     for (size_t i = 0; i < 3; i++) {
         enum kind kinds[2] = {WEFT_AUTO, KINDS_OF_PEERS[i]};
         struct world *w = mixed(kinds, 2, 0.0, 1411 + i);
@@ -280,20 +266,4 @@ static void s19_141_older_program_at_an_address_is_live_soon(void **context)
                 world_dropped_v1(w, 1, 2) <= 3 + 1); /* and one duplicated */
         world_free(w);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest cases[] = {
-            cmocka_unit_test(
-                    s19_140_nodes_of_every_protocol_see_each_other_live),
-            cmocka_unit_test(mixed_protocols_stay_live_for_eleven_minutes),
-            cmocka_unit_test(
-                    one_auto_node_among_old_ones_sends_the_same_bytes_as_v0),
-            cmocka_unit_test(several_auto_nodes_send_v0_to_old_ones),
-            cmocka_unit_test(cluster_converges_after_any_replacement),
-            cmocka_unit_test(s19_141_older_program_at_an_address_is_live_soon),
-    };
-
-    return cmocka_run_group_tests(cases, NULL, NULL);
 }

@@ -1,14 +1,5 @@
-/* Small clusters of whole nodes in virtual time, after chitchat's own tests.
- * The numbers are those of the checklist of observable behaviours in
- * docs/wire.md. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
-#include <string.h>
-
-#include <cmocka.h>
-
+/* Small clusters of whole nodes in virtual time, after chitchat's own tests. */
+#include "tests/cmocka.h"
 #include "tests/repeat.h"
 #include "tests/sim/harness.h"
 #include "tests/unit/gossip/calls.h"
@@ -78,20 +69,18 @@ static void tombstones_5s(struct node_options *options)
     options->gossip.tombstone_grace_ms = 5000;
 }
 
-static void s19_77_five_nodes_see_each_other(void **context)
+TEST(five_nodes_see_each_other)
 {
     struct world *w = cluster(5, 500, 77, NULL);
 
-    (void)context;
     assert_true(world_within(w, world_agrees, 0, 5000));
     world_free(w);
 }
 
-static void s19_78_node_that_leaves_and_returns_is_live_again(void **context)
+TEST(node_that_leaves_and_returns_is_live_again)
 {
     struct world *w = settled(6, 500, 78, NULL);
 
-    (void)context;
     world_apply(w, 6, WORLD_LOSE);
     assert_true(world_within(w, world_agrees_down, 6, 10000));
     /* With the same identity, it is live only after its heartbeat exceeds the
@@ -105,11 +94,10 @@ static void s19_78_node_that_leaves_and_returns_is_live_again(void **context)
     world_free(w);
 }
 
-static void s19_79_new_node_gets_the_keys_of_a_dead_one(void **context)
+TEST(new_node_gets_the_keys_of_a_dead_one)
 {
     struct world *w = cluster(3, 500, 79, NULL);
 
-    (void)context;
     world_hold(w, 3);
     world_set_seed(w, 3, 2);
     assert_true(world_within(w, world_agrees, 0, 10000));
@@ -126,11 +114,10 @@ static void s19_79_new_node_gets_the_keys_of_a_dead_one(void **context)
     world_free(w);
 }
 
-static void s19_80_dead_node_is_removed_after_the_grace_period(void **context)
+TEST(dead_node_is_removed_after_the_grace_period)
 {
     struct world *w = settled(6, 500, 80, grace_10s);
 
-    (void)context;
     world_apply(w, 4, WORLD_LOSE);
     assert_true(world_within(w, world_agrees_down, 4, 10000));
     for (uint64_t i = 1; i <= 6; i++) {
@@ -144,11 +131,10 @@ static void s19_80_dead_node_is_removed_after_the_grace_period(void **context)
 }
 
 /* A node whose seed does not answer becomes active alone after ten seconds. */
-static void s19_82_single_node_finds_a_second_one(void **context)
+TEST(single_node_finds_a_second_one)
 {
     struct world *w = cluster(2, 500, 82, NULL);
 
-    (void)context;
     world_hold(w, 2);
     world_run(w, 11000);
     assert_int_equal(gossip_of(w, 1)->members.count, 1);
@@ -159,11 +145,10 @@ static void s19_82_single_node_finds_a_second_one(void **context)
     world_free(w);
 }
 
-static void s19_91_two_nodes_exchange_keys_within_two_intervals(void **context)
+TEST(two_nodes_exchange_keys_within_two_intervals)
 {
     struct world *w = settled(2, 500, 91, NULL);
 
-    (void)context;
     world_set(w, 1, "a", "1");
     world_set(w, 2, "b", "2");
     world_run_intervals(w, 2);
@@ -173,11 +158,10 @@ static void s19_91_two_nodes_exchange_keys_within_two_intervals(void **context)
     world_free(w);
 }
 
-static void s19_92_ttl_expires_on_every_node(void **context)
+TEST(ttl_expires_on_every_node)
 {
     struct world *w = settled(2, 100, 92, tombstones_1s);
 
-    (void)context;
     (void)world_call(w, 1,
             "{\"cmd\":\"kv_set\",\"key\":\"key\",\"value\":\"v\","
             "\"ttl\":true}");
@@ -190,11 +174,10 @@ static void s19_92_ttl_expires_on_every_node(void **context)
     world_free(w);
 }
 
-static void s19_93_partition_stops_replication(void **context)
+TEST(partition_stops_replication)
 {
     struct world *w = settled(2, 100, 93, NULL);
 
-    (void)context;
     world_isolate(w, 2);
     world_set(w, 1, "key", "v");
     world_run(w, 5000);
@@ -202,23 +185,21 @@ static void s19_93_partition_stops_replication(void **context)
     world_free(w);
 }
 
-static void s19_94_98_collected_deletion_reaches_a_node_that_missed_it(
-        void **context)
+TEST(collected_deletion_reaches_a_node_that_missed_it)
 {
     struct world *w = settled(2, 100, 94, tombstones_1s);
-    const struct kv_state *state = &gossip_of(w, 1)->self->state;
+    const struct kv_state *kv = &gossip_of(w, 1)->self->state;
     uint64_t deleted_version;
 
-    (void)context;
     world_set(w, 1, "gone", "v");
     world_set(w, 1, "kept", "v");
     world_run(w, 500);
     assert_sees(w, 2, 1, "gone", "v");
     world_isolate(w, 2);
     world_delete(w, 1, "gone");
-    deleted_version = state->max_version;
+    deleted_version = kv->max_version;
     world_run(w, 3000);
-    assert_int_equal(state->last_gc_version, deleted_version);
+    assert_int_equal(kv->last_gc_version, deleted_version);
     assert_sees(w, 2, 1, "gone", "v");
     assert_int_equal(gossip_of(w, 2)->counters.resets, 0);
     world_rejoin(w, 2);
@@ -235,11 +216,10 @@ static void join(struct world *w, uint64_t a, uint64_t b)
     world_set_cut(w, b, a, false);
 }
 
-static void s19_95_deleted_key_disappears_through_a_third_node(void **context)
+TEST(deleted_key_disappears_through_a_third_node)
 {
     struct world *w = cluster(4, 100, 95, tombstones_1s);
 
-    (void)context;
     world_hold(w, 4);
     assert_true(world_within(w, world_agrees, 0, 10000));
     world_set(w, 1, "gone", "v");
@@ -308,12 +288,11 @@ static void assert_entries(struct world *w, size_t of_each)
 }
 
 /* Tombstones are collected too; only each node's initial keys are left. */
-static void s19_96_4000_keys_are_written_and_deleted_everywhere(void **context)
+TEST(thousands_of_keys_are_written_and_deleted_everywhere)
 {
     struct world *w = settled(20, 500, 96, tombstones_5s);
     size_t before = gossip_of(w, 1)->self->state.entries;
 
-    (void)context;
     write_keys(w);
     assert_true(world_within(w, world_converged, 0, 10000));
     assert_entries(w, before + KEYS);
@@ -323,11 +302,10 @@ static void s19_96_4000_keys_are_written_and_deleted_everywhere(void **context)
     world_free(w);
 }
 
-static void s19_97_new_nodes_do_not_restore_removed_members(void **context)
+TEST(new_nodes_do_not_restore_removed_members)
 {
     struct world *w = cluster(12, 100, 97, grace_10s);
 
-    (void)context;
     for (uint64_t i = 6; i <= 12; i++) {
         world_hold(w, i);
     }
@@ -350,11 +328,10 @@ static void s19_97_new_nodes_do_not_restore_removed_members(void **context)
     world_free(w);
 }
 
-static void s19_99_five_nodes_with_one_seed_form_a_cluster(void **context)
+TEST(five_nodes_with_one_seed_form_a_cluster)
 {
     struct world *w = cluster(5, 500, 99, NULL);
 
-    (void)context;
     world_run(w, 5000);
     assert_true(world_agrees(w, 0));
     for (uint64_t i = 1; i <= 5; i++) {
@@ -369,11 +346,10 @@ static void s19_99_five_nodes_with_one_seed_form_a_cluster(void **context)
     world_free(w);
 }
 
-static void s19_100_new_generation_appears_beside_the_old_one(void **context)
+TEST(new_generation_appears_beside_the_old_one)
 {
     struct world *w = settled(4, 500, 100, grace_10s);
 
-    (void)context;
     world_run(w, 5000);
     replace(w, 3);
     assert_true(world_within(w, world_agrees_up, 3, 5000));
@@ -431,14 +407,13 @@ static void assert_stop_is_found(
 /* chitchat's performance tests: an interval and a prior of 300 ms. Steady
  * traffic stays below a bound, and a stopped node is detected within ten
  * seconds. */
-static void s19_111_113_large_clusters_detect_death_quickly(void **context)
+TEST(large_clusters_detect_death_quickly)
 {
     static const struct {
         size_t nodes;
         double kilobytes;
     } ROWS[] = {{10, 15}, {20, 25}, {40, 50}, {100, 120}};
 
-    (void)context;
     /* This one takes as long as all other tests of this file. */
     for (size_t i = 0; i < (repeat_is_long() ? 4 : 3); i++) {
         struct world *w = settled(ROWS[i].nodes, 300, 1110 + i, NULL);
@@ -454,11 +429,10 @@ static void s19_111_113_large_clusters_detect_death_quickly(void **context)
     }
 }
 
-static void s19_112_half_of_datagrams_lost_declares_no_node_dead(void **context)
+TEST(half_of_datagrams_lost_declares_no_node_dead)
 {
     struct world *w = settled(10, 300, 112, NULL);
 
-    (void)context;
     world_run(w, 5000);
     lose(w, 0.5);
     world_run(w, 30000);
@@ -471,11 +445,10 @@ static void s19_112_half_of_datagrams_lost_declares_no_node_dead(void **context)
 
 /* A node that some members cannot receive from stays live through the
  * others. */
-static void one_way_link_in_a_cluster_declares_no_node_dead(void **context)
+TEST(one_way_link_in_a_cluster_declares_no_node_dead)
 {
     struct world *w = settled(4, 500, 500, NULL);
 
-    (void)context;
     world_run(w, 10000);
     world_set_cut(w, 2, 3, true);
     world_run(w, 60000);
@@ -488,11 +461,10 @@ static void one_way_link_in_a_cluster_declares_no_node_dead(void **context)
 }
 
 /* Only the node that receives nothing declares the other dead. */
-static void one_way_link_between_two_nodes_is_detected_by_one(void **context)
+TEST(one_way_link_between_two_nodes_is_detected_by_one)
 {
     struct world *w = settled(2, 500, 501, NULL);
 
-    (void)context;
     world_run(w, 10000);
     world_set_cut(w, 2, 1, true);
     world_run(w, 6000);
@@ -550,9 +522,8 @@ static void short_graces(struct node_options *options)
 
 /* After any sequence of faults the healed cluster agrees on members and
  * keys. */
-static void cluster_converges_after_random_faults(void **context)
+TEST(cluster_converges_after_random_faults)
 {
-    (void)context;
     for (uint64_t seed = 0; seed < repeated(1); seed++) {
         struct world *w = world_open(&(struct world_options){.nodes = 8,
                 .seed = 600 + seed,
@@ -571,37 +542,4 @@ static void cluster_converges_after_random_faults(void **context)
         world_check_end(w);
         world_free(w);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest cases[] = {
-            cmocka_unit_test(s19_77_five_nodes_see_each_other),
-            cmocka_unit_test(s19_78_node_that_leaves_and_returns_is_live_again),
-            cmocka_unit_test(s19_79_new_node_gets_the_keys_of_a_dead_one),
-            cmocka_unit_test(
-                    s19_80_dead_node_is_removed_after_the_grace_period),
-            cmocka_unit_test(s19_82_single_node_finds_a_second_one),
-            cmocka_unit_test(
-                    s19_91_two_nodes_exchange_keys_within_two_intervals),
-            cmocka_unit_test(s19_92_ttl_expires_on_every_node),
-            cmocka_unit_test(s19_93_partition_stops_replication),
-            cmocka_unit_test(
-                    s19_94_98_collected_deletion_reaches_a_node_that_missed_it),
-            cmocka_unit_test(
-                    s19_95_deleted_key_disappears_through_a_third_node),
-            cmocka_unit_test(
-                    s19_96_4000_keys_are_written_and_deleted_everywhere),
-            cmocka_unit_test(s19_97_new_nodes_do_not_restore_removed_members),
-            cmocka_unit_test(s19_99_five_nodes_with_one_seed_form_a_cluster),
-            cmocka_unit_test(s19_100_new_generation_appears_beside_the_old_one),
-            cmocka_unit_test(s19_111_113_large_clusters_detect_death_quickly),
-            cmocka_unit_test(
-                    s19_112_half_of_datagrams_lost_declares_no_node_dead),
-            cmocka_unit_test(one_way_link_in_a_cluster_declares_no_node_dead),
-            cmocka_unit_test(one_way_link_between_two_nodes_is_detected_by_one),
-            cmocka_unit_test(cluster_converges_after_random_faults),
-    };
-
-    return cmocka_run_group_tests(cases, NULL, NULL);
 }

@@ -738,6 +738,11 @@ static inline void harness_notice_move(
     node_address_changed(&n->core, world_clock_ms(n), &n->settings.gossip_addr,
             &shuffle_addr);
     world_settle(w, n);
+    for (uint64_t i = 1; i <= w->options.nodes; i++) {
+        if (w->nodes[i]->is_up) { /* the names of seeds are looked up again */
+            world_send_seeds(w, w->nodes[i]);
+        }
+    }
 }
 
 /* The same; the process notices it within a second in which it runs. */

@@ -3,14 +3,7 @@
  *
  * node/sim/check_owners.c asserts after each step that no key has two owners. At the end
  * all sinks have a share. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-
-#include <cmocka.h>
-
+#include "tests/cmocka.h"
 #include "tests/repeat.h"
 #include "tests/sim/harness.h"
 
@@ -131,17 +124,24 @@ static void take_turn(struct world *w, uint64_t nodes)
     world_run(w, below(w, 4) == 0 ? below(w, 3000) : below(w, 30));
 }
 
-/* Every source sends to all present sinks. */
+static bool has_sink(struct world *w, uint64_t node)
+{
+    for (size_t i = 0; i < world_programs(w); i++) {
+        if (world_program(w, i)->role == WORLD_SINK &&
+                world_program(w, i)->node == node && world_is_running(w, i)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Every source sends to all nodes with sinks. */
 static bool have_all_a_share(struct world *w, uint64_t unused)
 {
     size_t sinks = 0;
 
-    (void)unused;
-    for (size_t i = 0; i < world_programs(w); i++) {
-        sinks += world_program(w, i)->role == WORLD_SINK &&
-                                 world_is_running(w, i)
-                         ? 1
-                         : 0;
+    for (uint64_t node = 1; node <= w->options.nodes; node++) {
+        sinks += has_sink(w, node) ? 1 : 0;
     }
     for (uint64_t node = 1; node <= w->options.nodes; node++) {
         const struct shuffle_source *s =
@@ -175,19 +175,9 @@ static void a_seed(uint64_t seed)
     world_free(w);
 }
 
-static void no_key_has_two_owners(void **context)
+TEST(no_key_has_two_owners)
 {
-    (void)context;
     for (struct seeds s = seeds_from(1, SEEDS); seeds_next(&s);) {
         a_seed(s.seed);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(no_key_has_two_owners),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,6 @@
 /* Which sinks the sources of a plain stage use, and when that changes. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-
-#include <cmocka.h>
-
 #include "tests/repeat.h"
-#include "tests/sim/harness.h"
+#include "tests/sim/words.h"
 
 enum {
     NODES = 4,
@@ -28,20 +20,6 @@ static struct world *cluster(uint64_t seed, uint64_t nodes)
     return w;
 }
 
-static size_t sink_at(struct world *w, uint64_t node)
-{
-    return world_sink(
-            w, &(struct world_sink_options){.node = node, .stage = "words"});
-}
-
-static size_t source_at(struct world *w, uint64_t node)
-{
-    return world_source(w, &(struct world_source_options){.node = node,
-                                   .stage = "words",
-                                   .sinks = 1,
-                                   .pace_us = 10000});
-}
-
 /* The sinks that the only source of that node uses. */
 static size_t count_sinks(struct world *w, uint64_t node)
 {
@@ -59,7 +37,7 @@ static bool has_two_sinks(struct world *w, uint64_t node)
 
 static uint64_t first_record_ms(struct world *w, uint64_t node)
 {
-    size_t source = source_at(w, node);
+    size_t source = source_at(w, node, 1, 10000);
     uint64_t start_ms = world_now_ms(w);
 
     while (world_program(w, source)->state != WORLD_RUNNING) {
@@ -74,15 +52,14 @@ static uint64_t attempts_of(struct world *w, uint64_t leader)
     return world_node(w, leader)->checkpoint.attempts;
 }
 
-static void sources_that_start_with_their_sinks_share_all(void **context)
+TEST(sources_that_start_with_their_sinks_share_all)
 {
-    (void)context;
     for (struct seeds s = seeds_from(1, SEEDS); seeds_next(&s);) {
         struct world *w = cluster(s.seed, 3);
 
         for (uint64_t node = 1; node <= 3; node++) {
             (void)sink_at(w, node);
-            (void)source_at(w, node);
+            (void)source_at(w, node, 1, 10000);
         }
         world_run(w, 10000);
         for (uint64_t node = 1; node <= 3; node++) {
@@ -93,11 +70,10 @@ static void sources_that_start_with_their_sinks_share_all(void **context)
 }
 
 /* The first one also connects the nodes. */
-static void first_record_takes_a_few_round_trips(void **context)
+TEST(first_record_takes_a_few_round_trips)
 {
     struct world *w = cluster(1, NODES);
 
-    (void)context;
     (void)sink_at(w, 2);
     world_run(w, 5000);
     assert_in_range(first_record_ms(w, 3), 1, 16 * DELAY_MS);
@@ -107,11 +83,10 @@ static void first_record_takes_a_few_round_trips(void **context)
     world_free(w);
 }
 
-static void source_does_not_wait_for_a_killed_leader(void **context)
+TEST(source_does_not_wait_for_a_killed_leader)
 {
     struct world *w = cluster(1, NODES);
 
-    (void)context;
     (void)sink_at(w, 2);
     world_run(w, 5000);
     world_apply(w, 1, WORLD_KILL);
@@ -120,11 +95,10 @@ static void source_does_not_wait_for_a_killed_leader(void **context)
 }
 
 /* Its system sends no resets. Only the first source waits. */
-static void source_waits_two_seconds_for_a_lost_leader(void **context)
+TEST(source_waits_two_seconds_for_a_lost_leader)
 {
     struct world *w = cluster(1, NODES);
 
-    (void)context;
     (void)sink_at(w, 2);
     world_run(w, 5000);
     world_apply(w, 1, WORLD_LOSE);
@@ -136,15 +110,14 @@ static void source_waits_two_seconds_for_a_lost_leader(void **context)
 }
 
 /* Until its node is declared dead, it could come back. */
-static void source_uses_the_other_sinks_when_one_is_dead(void **context)
+TEST(source_uses_the_other_sinks_when_one_is_dead)
 {
     struct world *w = cluster(1, NODES);
 
-    (void)context;
     (void)sink_at(w, 2);
     (void)sink_at(w, 4);
     world_run(w, 5000);
-    (void)source_at(w, 1);
+    (void)source_at(w, 1, 1, 10000);
     world_run(w, 1000);
     assert_int_equal(count_sinks(w, 1), 2);
     world_apply(w, 4, WORLD_LOSE);
@@ -159,18 +132,17 @@ static void source_uses_the_other_sinks_when_one_is_dead(void **context)
     world_free(w);
 }
 
-static void later_sink_gets_its_share_in_a_second(void **context)
+TEST(later_sink_gets_its_share_in_a_second)
 {
     uint64_t longest_ms = 0;
 
-    (void)context;
     for (struct seeds s = seeds_from(1, SEEDS); seeds_next(&s);) {
         struct world *w = cluster(s.seed, NODES);
         uint64_t start_ms;
 
         (void)sink_at(w, 2);
         world_run(w, 2000);
-        (void)source_at(w, 3);
+        (void)source_at(w, 3, 1, 10000);
         world_run(w, 2000);
         assert_int_equal(count_sinks(w, 3), 1);
         start_ms = world_now_ms(w);
@@ -188,16 +160,15 @@ static void later_sink_gets_its_share_in_a_second(void **context)
 }
 
 /* The sink does not read, so no checkpoint can end. It is no failure of its node. */
-static void stopped_sink_causes_few_checkpoints(void **context)
+TEST(stopped_sink_causes_few_checkpoints)
 {
     struct world *w = cluster(1, NODES);
     size_t sink = sink_at(w, 2);
     size_t source;
     uint64_t attempts;
 
-    (void)context;
     world_run(w, 2000);
-    source = source_at(w, 3);
+    source = source_at(w, 3, 1, 10000);
     world_run(w, 1000);
     world_hang_program(w, sink, true);
     world_run(w, 1000);
@@ -214,11 +185,10 @@ static void stopped_sink_causes_few_checkpoints(void **context)
     world_free(w);
 }
 
-static void sinks_without_sources_cause_no_checkpoint(void **context)
+TEST(sinks_without_sources_cause_no_checkpoint)
 {
     struct world *w = cluster(1, NODES);
 
-    (void)context;
     for (uint64_t node = 1; node <= NODES; node++) {
         (void)sink_at(w, node);
         world_run(w, 3000);
@@ -226,20 +196,4 @@ static void sinks_without_sources_cause_no_checkpoint(void **context)
     world_run(w, MINUTE_MS);
     assert_int_equal(attempts_of(w, 1), 0);
     world_free(w);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(sources_that_start_with_their_sinks_share_all),
-            cmocka_unit_test(first_record_takes_a_few_round_trips),
-            cmocka_unit_test(source_does_not_wait_for_a_killed_leader),
-            cmocka_unit_test(source_waits_two_seconds_for_a_lost_leader),
-            cmocka_unit_test(source_uses_the_other_sinks_when_one_is_dead),
-            cmocka_unit_test(later_sink_gets_its_share_in_a_second),
-            cmocka_unit_test(stopped_sink_causes_few_checkpoints),
-            cmocka_unit_test(sinks_without_sources_cause_no_checkpoint),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

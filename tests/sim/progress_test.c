@@ -1,13 +1,7 @@
 /* No stage stands still: with little memory, whatever other programs at the same nodes keep,
  * and when sources attach while an epoch is being decided. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "tests/repeat.h"
-#include "tests/sim/harness.h"
+#include "tests/sim/expect.h"
 #include "tests/sim/recv.h"
 
 enum {
@@ -198,21 +192,18 @@ static void run_seed(uint64_t seed)
     end(&r);
 }
 
-static void every_stage_goes_on_with_little_memory(void **context)
+TEST(every_stage_goes_on_with_little_memory)
 {
-    (void)context;
     for (struct seeds s = seeds_from(1, SEEDS); seeds_next(&s);) {
         run_seed(s.seed);
     }
 }
 
 /* Node 1 has no other part in the epochs, and has answered before its source attaches. */
-static void source_that_attaches_during_an_epoch_does_not_delay_it(
-        void **context)
+TEST(source_that_attaches_during_an_epoch_does_not_delay_it)
 {
     struct run r;
 
-    (void)context;
     begin(&r, &(struct world_options){.nodes = 2,
                       .seed = 1,
                       .link = {.delay_us = 200},
@@ -227,20 +218,8 @@ static void source_that_attaches_during_an_epoch_does_not_delay_it(
     start_source(&r, 0);
     for (size_t i = 0; i < 20; i++) {
         start_source(&r, 1);
-        assert_true(world_within(r.w, world_is_over, r.programs[1], 3000));
-        assert_int_equal(world_program(r.w, r.programs[1])->state, WORLD_DONE);
+        expect_exit(r.w, r.programs[1], WORLD_DONE, 3000);
     }
     world_free(r.w);
     recvs_close(&r.all);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(
-                    source_that_attaches_during_an_epoch_does_not_delay_it),
-            cmocka_unit_test(every_stage_goes_on_with_little_memory),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -187,6 +187,15 @@ static void on_outcome(struct world *w, struct world_program *c,
     }
 }
 
+static void on_number(struct world *w, struct world_program *c, uint32_t number)
+{
+    struct world_recv *r = c->owner;
+
+    r->number = number;
+    commit_files_set_worker(&r->files, number);
+    schedule(w, r, STEP_US); /* for the pass that this needs */
+}
+
 /* One of its connections has ended. */
 static void on_end(struct world *w, struct world_program *c)
 {
@@ -202,12 +211,14 @@ static void attach(struct world *w, struct world_recv *r)
     r->sink = world_program(
             w, world_sink(w, &(struct world_sink_options){.node = r->node,
                                      .stage = r->stage,
-                                     .commits = true}));
+                                     .commits = true,
+                                     .number = r->number}));
     r->sink->owner = r;
     r->sink->on = (struct world_handlers){.step = on_step,
             .record = on_record,
             .mark = on_mark,
             .outcome = on_outcome,
+            .number = on_number,
             .ended = on_end};
 }
 
@@ -366,11 +377,17 @@ static void on_turn(struct world *w, const struct world_event *event)
 
 struct world_recv *world_recv(struct world *w, uint64_t node, const char *stage)
 {
+    return world_recv_beside(w, node, stage, 0);
+}
+
+struct world_recv *world_recv_beside(
+        struct world *w, uint64_t node, const char *stage, size_t place)
+{
     struct recvs *all = recvs_of(w);
     struct world_recv *r = NULL;
 
     for (size_t i = 0; i < all->count && r == NULL; i++) {
-        if (all->items[i]->node == node &&
+        if (all->items[i]->node == node && all->items[i]->place == place &&
                 strcmp(all->items[i]->stage, stage) == 0) {
             r = all->items[i];
         }
@@ -378,6 +395,7 @@ struct world_recv *world_recv(struct world *w, uint64_t node, const char *stage)
     if (r == NULL) {
         r = xcalloc(1, sizeof(*r));
         r->node = node;
+        r->place = place;
         (void)snprintf(r->stage, sizeof(r->stage), "%s", stage);
         all->items = grow(all->items, all->count, sizeof(struct world_recv *));
         all->items[all->count++] = r;
@@ -385,6 +403,7 @@ struct world_recv *world_recv(struct world *w, uint64_t node, const char *stage)
     assert(!r->is_running);
     r->is_running = true;
     r->hangs = false;
+    r->number = 0;
     r->at_us = UINT64_MAX;
     begin(w, r);
     return r;

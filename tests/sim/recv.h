@@ -1,4 +1,4 @@
-/* `weft recv --commit-to` on a simulated host: the steps of node/local/commit_files.h in a
+/* `weft recv --commit-to` on a simulated host: the steps of clients/c/commit_files.h in a
  * directory that a crash of the host sets back.
  *
  *   request ──► files of earlier runs ──► sink ──► end
@@ -27,6 +27,7 @@
 
 struct world_recv {
     uint64_t node;
+    size_t place; /* among those of the same node and stage */
     char stage[WORLD_STAGE_BYTES];
     struct world_directory directory;
 
@@ -41,6 +42,7 @@ struct world_recv {
     /* The sink. */
     struct world_program *sink; /* NULL: not attached */
     struct commit_files files;
+    uint32_t number; /* on its node; 0: none yet */
     struct shuffle_wire_mark mark; /* to return to the node */
 
     /* Files of earlier runs, in the order of their names. */
@@ -83,6 +85,9 @@ static inline struct recvs *recvs_of(const struct world *w)
  * had before. It must have ended there. */
 struct world_recv *world_recv(
         struct world *w, uint64_t node, const char *stage);
+/* The same for one of several, each with its directory. */
+struct world_recv *world_recv_beside(
+        struct world *w, uint64_t node, const char *stage, size_t place);
 void world_recv_kill(struct world *w, struct world_recv *r);
 void world_recv_hang(struct world *w, struct world_recv *r, bool hangs);
 

@@ -1,16 +1,9 @@
 /* A scenario, its settings and its report. */
 #pragma once
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-
-#include <cmocka.h>
-
-#include "node/node_options.h"
+#include "node/core/node_options.h"
 #include "node/sim/scenario/scenario.h"
+#include "tests/cmocka.h"
 
 struct fixture {
     struct scenario scenario;

@@ -97,11 +97,10 @@ static void expect_moment(const struct run_fixture *f, const char *words,
 
 /* --- members ------------------------------------------------------------------- */
 
-static void nothing_happens_to_a_cluster_that_is_left_alone(void **state)
+TEST(nothing_happens_to_a_cluster_that_is_left_alone)
 {
     struct run_fixture f;
 
-    (void)state;
     run(&f, "", 1);
     expect_moment(&f, "3 nodes start", 0, 0);
     expect_moment(&f, "all 3 nodes agree on the members", 1, 10000);
@@ -117,47 +116,43 @@ static void nothing_happens_to_a_cluster_that_is_left_alone(void **state)
     end(&f);
 }
 
-/* phi 8 at 500 ms. */
-static void a_death_is_known_to_all_in_time(void **state)
+/* An interval of 500 ms after its port was closed. */
+TEST(a_death_is_known_to_all_in_time)
 {
     struct run_fixture f;
 
-    (void)state;
     run(&f, "[events]\nat = 1m kill 3\nat = 90s restart 3\n", 2);
-    expect_between(sample(&f, SCENARIO_DEAD_KNOWN), 3000, 8000);
+    expect_between(sample(&f, SCENARIO_DEAD_KNOWN), 500, 1500);
     expect_moment(&f, "kill 3", 60000, 60000);
-    expect_moment(&f, "node 3 is declared dead by nodes 1-2", 63000, 68000);
-    expect_moment(&f, "all 2 nodes agree on the members again", 63000, 68000);
+    expect_moment(&f, "node 3 is declared dead by nodes 1-2", 60500, 61500);
+    expect_moment(&f, "all 2 nodes agree on the members again", 60500, 61500);
     expect_moment(&f, "all 3 nodes agree on the members again", 90000, 100000);
     end(&f);
 }
 
-static void a_death_that_is_over_too_soon_has_no_time(void **state)
+TEST(a_death_that_is_over_too_soon_has_no_time)
 {
     struct run_fixture f;
 
-    (void)state;
-    run(&f, "[events]\nat = 1m kill 3\nat = 61s restart 3\n", 3);
+    run(&f, "[events]\nat = 1m kill 3\nat = 60200ms restart 3\n", 3);
     assert_int_equal(count(&f, SCENARIO_DEAD_KNOWN), 0);
     end(&f);
 }
 
-static void a_death_at_the_end_is_never_known(void **state)
+TEST(a_death_at_the_end_is_never_known)
 {
     struct run_fixture f;
 
-    (void)state;
     run(&f, "[events]\nat = 119s lose 3\n", 4);
     assert_int_equal(sample(&f, SCENARIO_DEAD_KNOWN), SCENARIO_NEVER);
     expect_moment(&f, "the nodes do not agree on the members", 120000, 120000);
     end(&f);
 }
 
-static void a_cluster_is_one_again_after_a_healing(void **state)
+TEST(a_cluster_is_one_again_after_a_healing)
 {
     struct run_fixture f;
 
-    (void)state;
     run(&f,
             "[groups]\na = 1\nb = 2-3\n[events]\nat = 30s cut a b\n"
             "at = 1m heal\n",
@@ -171,11 +166,10 @@ static void a_cluster_is_one_again_after_a_healing(void **state)
     end(&f);
 }
 
-static void a_healing_that_is_cut_short_never_came(void **state)
+TEST(a_healing_that_is_cut_short_never_came)
 {
     struct run_fixture f;
 
-    (void)state;
     run(&f,
             "[events]\nat = 30s isolate 1\nat = 1m rejoin 1\n"
             "at = 60100ms isolate 1\n",
@@ -185,21 +179,19 @@ static void a_healing_that_is_cut_short_never_came(void **state)
 }
 
 /* Node 1 receives nothing, but the others receive from it. */
-static void a_cut_may_be_one_way(void **state)
+TEST(a_cut_may_be_one_way)
 {
     struct run_fixture f;
 
-    (void)state;
     run(&f, "[events]\nat = 30s cut 2-3 > 1\n", 7);
     expect_moment(&f, "nodes 2-3 are declared dead by node 1", 33000, 40000);
     end(&f);
 }
 
-static void a_node_that_leaves_is_not_declared_dead(void **state)
+TEST(a_node_that_leaves_is_not_declared_dead)
 {
     struct run_fixture f;
 
-    (void)state;
     run(&f, "[events]\nat = 1m leave 3\n", 8);
     expect_moment(&f, "node 3 has drained and exited", 60000, 69000);
     assert_int_equal(count(&f, SCENARIO_DEAD_KNOWN), 0);
@@ -208,11 +200,10 @@ static void a_node_that_leaves_is_not_declared_dead(void **state)
     end(&f);
 }
 
-static void impossible_events_are_reported_and_skipped(void **state)
+TEST(impossible_events_are_reported_and_skipped)
 {
     struct run_fixture f;
 
-    (void)state;
     run(&f,
             "[events]\nat = 30s kill 3\nat = 31s pause 3\n"
             "at = 32s restart 2\n",
@@ -223,11 +214,10 @@ static void impossible_events_are_reported_and_skipped(void **state)
 }
 
 /* Paused nodes are declared dead, and that is not counted as false. */
-static void the_other_events_have_their_effects(void **state)
+TEST(the_other_events_have_their_effects)
 {
     struct run_fixture f;
 
-    (void)state;
     run(&f,
             "[events]\nat = 20s pause 3\nat = 40s resume 3\n"
             "at = 50s freeze 2\nat = 70s thaw 2\nat = 80s clock 1 +1h\n"
@@ -236,17 +226,16 @@ static void the_other_events_have_their_effects(void **state)
             10);
     expect_moment(&f, "node 3 is declared dead", 23000, 30000);
     expect_moment(&f, "node 2 is declared dead", 53000, 60000);
-    expect_moment(&f, "node 1 is declared dead", 84000, 90000);
+    expect_moment(&f, "node 1 is declared dead", 81500, 83000);
     expect_moment(&f, "the first checkpoint is committed", 110000, 119000);
     assert_int_equal(sample(&f, SCENARIO_FALSE_DEATHS), 0);
     end(&f);
 }
 
-static void churn_kills_the_given_share(void **state)
+TEST(churn_kills_the_given_share)
 {
     struct run_fixture f;
 
-    (void)state;
     run(&f, "[events]\nat = 10s churn all 100% 1m\n", 11);
     assert_int_equal(count_moments(&f, "churn: kill"), 2);
     assert_int_equal(count_moments(&f, "churn: restart"), 2);
@@ -262,32 +251,29 @@ static const char cut_of_20_s[] = "[load]\nkeys = 2\nevery = 1s\n"
                                   "[events]\nat = 30s isolate 1\n"
                                   "at = 50s rejoin 1\n";
 
-static void keys_are_stale_for_as_long_as_a_cut(void **state)
+TEST(keys_are_stale_for_as_long_as_a_cut)
 {
     struct run_fixture f;
 
-    (void)state;
     run(&f, cut_of_20_s, 12);
     expect_between(sample(&f, SCENARIO_STALE), 19000, 25000);
     expect_moment(&f, "was stale for", 50000, 56000);
     end(&f);
 }
 
-static void keys_are_stale_for_a_moment_without_a_cut(void **state)
+TEST(keys_are_stale_for_a_moment_without_a_cut)
 {
     struct run_fixture f;
 
-    (void)state;
     run(&f, "[load]\nkeys = 2\nevery = 1s\n", 13);
     expect_between(sample(&f, SCENARIO_STALE), 1, 4000);
     end(&f);
 }
 
-static void the_longest_time_without_a_checkpoint_is_found(void **state)
+TEST(the_longest_time_without_a_checkpoint_is_found)
 {
     struct run_fixture f;
 
-    (void)state;
     run(&f,
             "[checkpoint]\ninterval = 5s\nexpect = 3\n"
             "[events]\nat = 30s isolate 1-2\nat = 31s isolate 1\n"
@@ -300,11 +286,10 @@ static void the_longest_time_without_a_checkpoint_is_found(void **state)
 }
 
 /* 10 records per second for nearly two minutes. */
-static void records_are_confirmed(void **state)
+TEST(records_are_confirmed)
 {
     struct run_fixture f;
 
-    (void)state;
     run(&f, "[load]\nstage = words 1 2-3 10/s 100\n", 15);
     expect_between(sample(&f, SCENARIO_CONFIRMED), 1000, 1200);
     assert_int_equal(sample(&f, SCENARIO_LOST), 0);
@@ -312,11 +297,10 @@ static void records_are_confirmed(void **state)
     end(&f);
 }
 
-static void records_are_lost_with_their_sink_and_that_is_reported(void **state)
+TEST(records_are_lost_with_their_sink_and_that_is_reported)
 {
     struct run_fixture f;
 
-    (void)state;
     run(&f,
             "[load]\nstage = words 1 2-3 100/s 100\n"
             "[events]\nat = 30s lose 3\nat = 1m restart 3\n",
@@ -327,11 +311,10 @@ static void records_are_lost_with_their_sink_and_that_is_reported(void **state)
     end(&f);
 }
 
-static void records_of_a_source_that_dies_are_unreported(void **state)
+TEST(records_of_a_source_that_dies_are_unreported)
 {
     struct run_fixture f;
 
-    (void)state;
     run(&f,
             "[load]\nstage = words 1 2 10/s 100\n"
             "[events]\nat = 30s kill 1\nat = 40s restart 1\n",
@@ -359,12 +342,11 @@ static void expect_same(
     }
 }
 
-static void the_same_seed_gives_the_same_result(void **state)
+TEST(the_same_seed_gives_the_same_result)
 {
     struct run_fixture a;
     struct run_fixture b;
 
-    (void)state;
     run(&a, cut_of_20_s, 18);
     run(&b, cut_of_20_s, 18);
     expect_same(&a.result, &b.result);
@@ -372,12 +354,11 @@ static void the_same_seed_gives_the_same_result(void **state)
     end(&b);
 }
 
-static void an_incomplete_result_is_rejected(void **state)
+TEST(an_incomplete_result_is_rejected)
 {
     struct run_fixture f;
     long size;
 
-    (void)state;
     run(&f, cut_of_20_s, 19);
     size = ftell(f.file);
     for (long cut = size; cut > 0; cut = cut * 7 / 8) {
@@ -389,32 +370,4 @@ static void an_incomplete_result_is_rejected(void **state)
         scenario_result_close(&other);
     }
     end(&f);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(nothing_happens_to_a_cluster_that_is_left_alone),
-            cmocka_unit_test(a_death_is_known_to_all_in_time),
-            cmocka_unit_test(a_death_that_is_over_too_soon_has_no_time),
-            cmocka_unit_test(a_death_at_the_end_is_never_known),
-            cmocka_unit_test(a_cluster_is_one_again_after_a_healing),
-            cmocka_unit_test(a_healing_that_is_cut_short_never_came),
-            cmocka_unit_test(a_cut_may_be_one_way),
-            cmocka_unit_test(a_node_that_leaves_is_not_declared_dead),
-            cmocka_unit_test(impossible_events_are_reported_and_skipped),
-            cmocka_unit_test(the_other_events_have_their_effects),
-            cmocka_unit_test(churn_kills_the_given_share),
-            cmocka_unit_test(keys_are_stale_for_as_long_as_a_cut),
-            cmocka_unit_test(keys_are_stale_for_a_moment_without_a_cut),
-            cmocka_unit_test(the_longest_time_without_a_checkpoint_is_found),
-            cmocka_unit_test(records_are_confirmed),
-            cmocka_unit_test(
-                    records_are_lost_with_their_sink_and_that_is_reported),
-            cmocka_unit_test(records_of_a_source_that_dies_are_unreported),
-            cmocka_unit_test(the_same_seed_gives_the_same_result),
-            cmocka_unit_test(an_incomplete_result_is_rejected),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -38,12 +38,11 @@ static const char full[] = "[scenario]\n"
                            "[checkpoint]\n"
                            "interval = 10s\n";
 
-static void all_sections_are_parsed(void **state)
+TEST(all_sections_are_parsed)
 {
     struct fixture *f = fixture_open();
     const struct scenario *s = &f->scenario;
 
-    (void)state;
     fixture_parse(f, full);
     fixture_expect(f, "");
     assert_int_equal(s->nodes, 12);
@@ -66,12 +65,11 @@ static void all_sections_are_parsed(void **state)
 }
 
 /* The sections of links are the first three. */
-static void events_are_parsed(void **state)
+TEST(events_are_parsed)
 {
     struct fixture *f = fixture_open();
     const struct scenario_event *e = f->scenario.events + 3;
 
-    (void)state;
     fixture_parse(f, full);
     assert_int_equal(f->scenario.events_count, 8);
     assert_int_equal(e[0].verb, SCENARIO_JOIN);
@@ -100,12 +98,11 @@ static struct world_link link_of(
     return link;
 }
 
-static void a_later_link_section_overrides_the_elements_it_sets(void **state)
+TEST(a_later_link_section_overrides_the_elements_it_sets)
 {
     struct fixture *f = fixture_open();
     struct world_link link;
 
-    (void)state;
     fixture_parse(f, full);
     link = link_of(&f->scenario, 9, 3);
     assert_int_equal(link.delay_us, 2000);
@@ -119,12 +116,11 @@ static void a_later_link_section_overrides_the_elements_it_sets(void **state)
     fixture_close(f);
 }
 
-static void other_spellings_are_accepted(void **state)
+TEST(other_spellings_are_accepted)
 {
     struct fixture *f = fixture_open();
     const struct scenario *s = &f->scenario;
 
-    (void)state;
     fixture_parse(f, "\xef\xbb\xbf[ Scenario ]\r\n"
                      "  Nodes = 4 ; few\r\n"
                      "  DURATION = \"1m 30s\"\r\n"
@@ -334,9 +330,8 @@ static const struct {
                 "kv.max_value, which is 8192\n"},
 };
 
-static void every_error_is_reported_with_its_line(void **state)
+TEST(every_error_is_reported_with_its_line)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof(mistakes) / sizeof(mistakes[0]); i++) {
         struct fixture *f = fixture_open();
 
@@ -347,15 +342,14 @@ static void every_error_is_reported_with_its_line(void **state)
     }
 }
 
-static void keys_beyond_the_state_limit_are_rejected(void **state)
+TEST(keys_beyond_the_state_limit_are_rejected)
 {
     struct fixture *f = fixture_open();
 
-    (void)state;
     fixture_parse(f, HEAD "[load]\nvalue = 8KiB\nkeys = 130\n");
     assert_int_equal(f->report.mistakes, 1);
-    assert_non_null(strstr(conf_report_text(&f->report),
-            "t.ini:6: load.keys: 130 keys take "));
+    assert_contains(
+            conf_report_text(&f->report), "t.ini:6: load.keys: 130 keys take ");
     fixture_close(f);
 }
 
@@ -379,14 +373,13 @@ static void expect_bound(const char *head, const char *line, size_t most,
     (void)fclose(out);
     fixture_parse(f, text);
     assert_int_equal(f->report.mistakes, 1);
-    assert_non_null(strstr(conf_report_text(&f->report), sentence));
+    assert_contains(conf_report_text(&f->report), sentence);
     free(text);
     fixture_close(f);
 }
 
-static void lists_beyond_their_limit_are_rejected(void **state)
+TEST(lists_beyond_their_limit_are_rejected)
 {
-    (void)state;
     expect_bound("[groups]\n", " = 1", SCENARIO_GROUPS_MAX - 1, true,
             "there may be 65 groups with all");
     expect_bound("", "[link 1 2]", SCENARIO_EVENTS_MAX, false,
@@ -399,12 +392,11 @@ static void lists_beyond_their_limit_are_rejected(void **state)
 
 /* --- settings of three sources -------------------------------------------------- */
 
-static void flags_override_the_scenario_and_that_the_operator(void **state)
+TEST(flags_override_the_scenario_and_that_the_operator)
 {
     struct fixture *f = fixture_open();
     const char *sets[] = {"gossip.phi=9"};
 
-    (void)state;
     conf_set(&f->conf, "gossip.interval=1s", &f->report);
     conf_set(&f->conf, "gossip.fanout=5", &f->report);
     conf_set(&f->conf, "gossip.phi=7", &f->report);
@@ -418,11 +410,10 @@ static void flags_override_the_scenario_and_that_the_operator(void **state)
 }
 
 /* For example an address that is open to the network. */
-static void operator_settings_without_effect_are_ignored(void **state)
+TEST(operator_settings_without_effect_are_ignored)
 {
     struct fixture *f = fixture_open();
 
-    (void)state;
     conf_set(&f->conf, "gossip.bind=0.0.0.0:7741", &f->report);
     conf_set(&f->conf, "cluster.seed=10.0.0.1:7741", &f->report);
     fixture_parse(f, HEAD);
@@ -431,12 +422,11 @@ static void operator_settings_without_effect_are_ignored(void **state)
     fixture_close(f);
 }
 
-static void flags_without_effect_are_rejected(void **state)
+TEST(flags_without_effect_are_rejected)
 {
     struct fixture *f = fixture_open();
     const char *sets[] = {"log.level=debug", "gossip.interval=0"};
 
-    (void)state;
     fixture_read(f, HEAD);
     scenario_settle(&f->scenario, sets, 2);
     fixture_expect(f,
@@ -444,23 +434,4 @@ static void flags_without_effect_are_rejected(void **state)
             "1m\n"
             "flag: log.level: has no effect in a simulation: remove it\n");
     fixture_close(f);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(all_sections_are_parsed),
-            cmocka_unit_test(other_spellings_are_accepted),
-            cmocka_unit_test(events_are_parsed),
-            cmocka_unit_test(
-                    a_later_link_section_overrides_the_elements_it_sets),
-            cmocka_unit_test(every_error_is_reported_with_its_line),
-            cmocka_unit_test(keys_beyond_the_state_limit_are_rejected),
-            cmocka_unit_test(lists_beyond_their_limit_are_rejected),
-            cmocka_unit_test(flags_override_the_scenario_and_that_the_operator),
-            cmocka_unit_test(operator_settings_without_effect_are_ignored),
-            cmocka_unit_test(flags_without_effect_are_rejected),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,15 +1,6 @@
 /* Nodes that get another address while records flow and checkpoints run. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "tests/repeat.h"
-#include "tests/sim/harness.h"
+#include "tests/sim/expect.h"
 
 enum {
     NODES = 3,
@@ -88,9 +79,8 @@ static void end(struct load *l)
     world_free(l->w);
 }
 
-static void records_survive_changes_of_address(void **context)
+TEST(records_survive_changes_of_address)
 {
-    (void)context;
     for (struct seeds s = seeds_from(1, 3); seeds_next(&s);) {
         struct load l = begin(s.seed);
 
@@ -101,11 +91,104 @@ static void records_survive_changes_of_address(void **context)
     }
 }
 
-int main(void)
+/* The process notices it at once. */
+static void move_to(struct world *w, uint64_t node, uint64_t address)
 {
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(records_survive_changes_of_address),
-    };
+    world_move(w, node, address);
+    harness_notice_move(w, &(struct world_event){.node = node,
+                                   .life = world_node_at(w, node)->life});
+}
 
-    return cmocka_run_group_tests(tests, NULL, NULL);
+TEST(checkpoints_commit_after_changes_of_address)
+{
+    struct load l = begin(1);
+
+    for (uint64_t node = 1; node <= NODES; node++) { /* 1 leads */
+        size_t barrier;
+
+        move_to(l.w, node, NODES + node);
+        assert_int_equal(world_node(l.w, node)->state, NODE_ACTIVE);
+        assert_true(world_within(l.w, world_agrees, 0, 10000));
+        barrier = world_barrier(l.w, 2);
+        assert_true(world_within(l.w, world_is_over, barrier, 1000));
+        assert_contains(
+                world_program(l.w, barrier)->text, "\"outcome\":\"committed\"");
+    }
+    end(&l);
+}
+
+/* A source on node 1 with a sink on node 2. Node 3 is there, too. */
+static struct world *begin_stream(size_t *source)
+{
+    struct world *w =
+            agreed(&(struct world_options){.nodes = NODES, .seed = 2});
+
+    (void)world_sink(
+            w, &(struct world_sink_options){.node = 2, .stage = "words"});
+    *source = world_source(w,
+            &(struct world_source_options){
+                    .node = 1, .stage = "words", .sinks = 1, .pace_us = 5000});
+    world_run(w, 1000);
+    assert_int_equal(world_program(w, *source)->state, WORLD_RUNNING);
+    return w;
+}
+
+static void end_stream(struct world *w, size_t source, uint64_t most_ms)
+{
+    expect_exit(w, source, WORLD_FAILED, most_ms);
+    assert_true(world_within(w, world_agrees, 0, 15000));
+    assert_int_equal(
+            world_node(w, 2)->session, world_node(w, 2)->options.generation);
+    world_free(w);
+}
+
+/* It takes the new generation for another process, and its sources fail; so must ours. */
+TEST(beside_an_earlier_release_a_node_rejoins)
+{
+    size_t source;
+    struct world *w = begin_stream(&source);
+
+    world_delete(w, 3, "weft:session");
+    world_run(w, 2000);
+    move_to(w, 2, NODES + 1);
+    assert_int_equal(world_node(w, 2)->state, NODE_JOINING);
+    end_stream(w, source, 1000);
+}
+
+TEST(an_earlier_release_that_joins_later_ends_the_session)
+{
+    size_t source;
+    struct world *w = begin_stream(&source);
+
+    move_to(w, 2, NODES + 1);
+    world_run(w, 8000);
+    assert_int_equal(world_program(w, source)->state, WORLD_RUNNING);
+    world_delete(w, 3, "weft:session");
+    end_stream(w, source, 5000);
+}
+
+/* A laptop wakes up in another network: the others may have declared it dead. */
+TEST(a_node_that_was_suspended_rejoins)
+{
+    size_t source;
+    struct world *w = begin_stream(&source);
+    struct world_node *n = world_node_at(w, 2);
+
+    node_suspended(&n->core, 60000);
+    node_clock(&n->core, n->loop_us);
+    move_to(w, 2, NODES + 1);
+    assert_int_equal(n->core.state, NODE_JOINING);
+    end_stream(w, source, 3000);
+}
+
+/* The session of a new process is another one. */
+TEST(a_restart_at_another_address_ends_all_streams)
+{
+    size_t source;
+    struct world *w = begin_stream(&source);
+
+    world_apply(w, 2, WORLD_KILL);
+    world_move(w, 2, NODES + 1);
+    world_restart(w, 2, true);
+    end_stream(w, source, 5000);
 }

@@ -1,11 +1,5 @@
 /* The simulated directory of `recv --commit-to`. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "tests/cmocka.h"
 #include "tests/sim/directory.h"
 #include "tests/sim/harness.h"
 
@@ -22,12 +16,11 @@ static void write_records(struct world_directory *d, const char *name)
     }
 }
 
-static void what_is_synced_survives_a_crash(void **state)
+TEST(what_is_synced_survives_a_crash)
 {
     struct world *w = world_open(&(struct world_options){.nodes = 1});
     struct world_directory d = {.files_count = 0};
 
-    (void)state;
     world_directory_change(&d, "", "a");
     write_records(&d, "a");
     world_directory_find(&d, "a")->synced = RECORDS;
@@ -41,13 +34,12 @@ static void what_is_synced_survives_a_crash(void **state)
 }
 
 /* The names are set back to any moment since the last sync, and records to any number. */
-static void the_rest_is_sometimes_lost(void **state)
+TEST(the_rest_is_sometimes_lost)
 {
     struct world *w = world_open(&(struct world_options){.nodes = 1});
     size_t renamed = 0;
     size_t records = 0;
 
-    (void)state;
     for (size_t i = 0; i < CRASHES; i++) {
         struct world_directory d = {.files_count = 0};
 
@@ -66,11 +58,10 @@ static void the_rest_is_sometimes_lost(void **state)
     world_free(w);
 }
 
-static void a_renamed_file_replaces_another(void **state)
+TEST(a_renamed_file_replaces_another)
 {
     struct world_directory d = {.files_count = 0};
 
-    (void)state;
     world_directory_change(&d, "", "a");
     world_directory_change(&d, "", "b");
     write_records(&d, "a");
@@ -80,15 +71,4 @@ static void a_renamed_file_replaces_another(void **state)
     world_directory_change(&d, "b", "");
     assert_int_equal(d.now.count, 0);
     world_directory_free(&d);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(what_is_synced_survives_a_crash),
-            cmocka_unit_test(the_rest_is_sometimes_lost),
-            cmocka_unit_test(a_renamed_file_replaces_another),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,16 +1,9 @@
 /* The simulator's observations: keys, probes and counters, and its checks. */
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
+#include "tests/cmocka.h"
 #include "tests/sim/harness.h"
 
 static const struct world_link quick = {.delay_us = 200, .jitter_us = 300};
@@ -35,11 +28,10 @@ static struct world *cluster(size_t nodes, uint64_t seed)
 
 /* --- keys and probes ------------------------------------------------------------ */
 
-static void a_key_is_read_everywhere_until_it_is_deleted(void **context)
+TEST(a_key_is_read_everywhere_until_it_is_deleted)
 {
     struct world *w = cluster(4, 1);
 
-    (void)context;
     world_set(w, 2, "job", "words");
     assert_string_equal(world_get(w, 2, 2, "job"), "words");
     assert_null(world_get(w, 4, 2, "job"));
@@ -54,12 +46,11 @@ static void a_key_is_read_everywhere_until_it_is_deleted(void **context)
     world_free(w);
 }
 
-static void a_probe_waits_for_all_nodes_that_are_up(void **context)
+TEST(a_probe_waits_for_all_nodes_that_are_up)
 {
     struct world *w = cluster(5, 2);
     uint64_t took_ms;
 
-    (void)context;
     world_probe(w, 1);
     assert_false(world_probe_has_arrived(w, 0));
     assert_true(world_probe_ms(w, 1.0) == UINT64_MAX);
@@ -80,12 +71,11 @@ static void a_probe_waits_for_all_nodes_that_are_up(void **context)
 
 /* --- counts ------------------------------------------------------------------------ */
 
-static void false_deaths_are_those_of_reachable_nodes(void **context)
+TEST(false_deaths_are_those_of_reachable_nodes)
 {
     struct world_link losing = quick;
     struct world *w = cluster(3, 3);
 
-    (void)context;
     world_apply(w, 3, WORLD_LOSE);
     world_isolate(w, 2);
     world_run(w, 30000);
@@ -103,11 +93,10 @@ static void false_deaths_are_those_of_reachable_nodes(void **context)
     world_free(w);
 }
 
-static void a_dead_member_is_removed_and_not_added_again(void **context)
+TEST(a_dead_member_is_removed_and_not_added_again)
 {
     struct world *w = cluster(4, 4);
 
-    (void)context;
     world_apply(w, 4, WORLD_LOSE);
     assert_true(world_within(w, world_agrees_down, 4, 20000));
     assert_false(world_agrees_removed(w, 4));
@@ -120,11 +109,10 @@ static void a_dead_member_is_removed_and_not_added_again(void **context)
 }
 
 /* Both sides remove each other, and add the same processes again. */
-static void a_removed_process_that_is_added_again_is_counted(void **context)
+TEST(a_removed_process_that_is_added_again_is_counted)
 {
     struct world *w = cluster(4, 5);
 
-    (void)context;
     world_partition(w, 2);
     world_run(w, 60000);
     assert_false(world_knows(w, 1, 3));
@@ -134,13 +122,12 @@ static void a_removed_process_that_is_added_again_is_counted(void **context)
     world_free(w);
 }
 
-static void traffic_is_counted_where_it_is_sent(void **context)
+TEST(traffic_is_counted_where_it_is_sent)
 {
     struct world *w = cluster(3, 6);
     struct world_traffic all = world_traffic(w, 0);
     struct world_traffic sum = {.packets = 0};
 
-    (void)context;
     for (uint64_t node = 1; node <= 3; node++) {
         const struct world_traffic one = world_traffic(w, node);
         const struct gossip_counters *c = &world_node(w, node)->gossip.counters;
@@ -155,12 +142,11 @@ static void traffic_is_counted_where_it_is_sent(void **context)
     world_free(w);
 }
 
-static void equal_runs_deliver_equal_datagrams(void **context)
+TEST(equal_runs_deliver_equal_datagrams)
 {
     struct world *a = cluster(3, 7);
     struct world *b = cluster(3, 7);
 
-    (void)context;
     assert_true(world_received(a, 2) == world_received(b, 2));
     assert_true(world_received(a, 2) != world_received(a, 3));
     world_run(b, 1000);
@@ -212,8 +198,8 @@ static void assert_found_out(
     if (strstr(text, sentence) == NULL) {
         print_message("said: %s\n", text);
     }
-    assert_non_null(strstr(text, sentence));
-    assert_non_null(strstr(text, "seed 8 broke an invariant"));
+    assert_contains(text, sentence);
+    assert_contains(text, "seed 8 broke an invariant");
 }
 
 /* Node 2's copy of node 1, which only node 1 may change. */
@@ -274,7 +260,7 @@ static void pass_the_budget(struct world *w)
     n->budget.used_bytes = n->budget.max_bytes + 1;
 }
 
-static void violated_invariants_abort_with_the_seed(void **context)
+TEST(violated_invariants_abort_with_the_seed)
 {
     const struct {
         void (*spoil)(struct world *w);
@@ -286,24 +272,7 @@ static void violated_invariants_abort_with_the_seed(void **context)
             {pass_the_budget, "bytes in its memory budget"},
     };
 
-    (void)context;
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         assert_found_out(rows[i].spoil, rows[i].sentence);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(a_key_is_read_everywhere_until_it_is_deleted),
-            cmocka_unit_test(a_probe_waits_for_all_nodes_that_are_up),
-            cmocka_unit_test(false_deaths_are_those_of_reachable_nodes),
-            cmocka_unit_test(a_dead_member_is_removed_and_not_added_again),
-            cmocka_unit_test(a_removed_process_that_is_added_again_is_counted),
-            cmocka_unit_test(traffic_is_counted_where_it_is_sent),
-            cmocka_unit_test(equal_runs_deliver_equal_datagrams),
-            cmocka_unit_test(violated_invariants_abort_with_the_seed),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

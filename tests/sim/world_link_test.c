@@ -1,12 +1,5 @@
 /* Links of the simulated network: each element has its effect, and no other. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
-
-#include <cmocka.h>
-
-#include "tests/sim/harness.h"
+#include "tests/sim/expect.h"
 
 enum {
     DATAGRAMS = 100000,
@@ -74,12 +67,11 @@ static struct fates send_many(const struct world_link *link, size_t size)
     return f;
 }
 
-static void a_plain_link_delays_and_does_nothing_else(void **context)
+TEST(a_plain_link_delays_and_does_nothing_else)
 {
     struct fates f =
             send_many(&(struct world_link){.delay_us = DELAY_US}, BYTES);
 
-    (void)context;
     assert_int_equal(f.lost, 0);
     assert_int_equal(f.doubled, 0);
     assert_int_equal(f.overtaken, 0);
@@ -87,72 +79,66 @@ static void a_plain_link_delays_and_does_nothing_else(void **context)
     assert_int_equal(f.most_us, DELAY_US);
 }
 
-static void jitter_is_even_and_reorders(void **context)
+TEST(jitter_is_even_and_reorders)
 {
     struct fates f = send_many(
             &(struct world_link){.delay_us = DELAY_US, .jitter_us = 10000},
             BYTES);
 
-    (void)context;
     assert_in_range(f.least_us, DELAY_US, DELAY_US + 10);
     assert_in_range(f.most_us, DELAY_US + 9990, DELAY_US + 10000);
     assert_in_range(f.sum_us / DATAGRAMS, DELAY_US + 4950, DELAY_US + 5050);
     assert_true(f.overtaken > DATAGRAMS / 2);
 }
 
-static void independent_losses_have_the_given_rate(void **context)
+TEST(independent_losses_have_the_given_rate)
 {
     struct fates f = send_many(&(struct world_link){.loss = 0.3}, BYTES);
 
-    (void)context;
     assert_in_range(f.lost, 29000, 31000);
     /* A run of them is 1 / (1 - 0.3) long. */
     assert_in_range(f.lost * 100 / f.bursts, 138, 148);
 }
 
-static void bursts_have_the_given_mean_length(void **context)
+TEST(bursts_have_the_given_mean_length)
 {
     struct fates f =
             send_many(&(struct world_link){.loss = 0.1, .burst = 20.0}, BYTES);
 
-    (void)context;
     assert_in_range(f.lost, 8500, 11500);
     assert_in_range(f.lost / f.bursts, 17, 23);
 }
 
-static void the_given_share_is_doubled(void **context)
+TEST(the_given_share_is_doubled)
 {
     struct fates f = send_many(&(struct world_link){.doubled = 0.2}, BYTES);
 
-    (void)context;
     assert_int_equal(f.lost, 0);
     assert_in_range(f.doubled, 19000, 21000);
 }
 
-static void the_given_share_is_delayed_by_the_given_time(void **context)
+TEST(the_given_share_is_delayed_by_the_given_time)
 {
     struct fates f = send_many(&(struct world_link){.delay_us = DELAY_US,
                                        .reordered = 0.25,
                                        .reorder_us = 5500},
             BYTES);
 
-    (void)context;
     assert_int_equal(f.most_us, DELAY_US + 5500);
     assert_in_range(
             (f.sum_us - (uint64_t)DATAGRAMS * DELAY_US) / 5500, 24000, 26000);
     assert_true(f.overtaken > DATAGRAMS / 2); /* five by each */
 }
 
-static void datagrams_above_the_maximum_are_lost(void **context)
+TEST(datagrams_above_the_maximum_are_lost)
 {
     const struct world_link link = {.datagram_max_bytes = BYTES};
 
-    (void)context;
     assert_int_equal(send_many(&link, BYTES).lost, 0);
     assert_int_equal(send_many(&link, BYTES + 1).lost, DATAGRAMS);
 }
 
-static void datagrams_queue_for_their_bandwidth(void **context)
+TEST(datagrams_queue_for_their_bandwidth)
 {
     /* Half of the 1,000 bytes per millisecond fit. */
     const struct world_link half = {
@@ -160,7 +146,6 @@ static void datagrams_queue_for_their_bandwidth(void **context)
     const struct world_link enough = {.datagram_bytes_per_s = 1000000};
     struct fates f = send_many(&half, BYTES);
 
-    (void)context;
     assert_in_range(f.lost, DATAGRAMS / 2 - 100, DATAGRAMS / 2 + 100);
     assert_in_range(f.most_us, 18000, 20000); /* ten datagrams wait */
     f = send_many(&enough, BYTES);
@@ -172,11 +157,8 @@ static void datagrams_queue_for_their_bandwidth(void **context)
 
 static struct world *cluster(size_t nodes, uint64_t seed)
 {
-    struct world *w = world_open(&(struct world_options){
+    return agreed(&(struct world_options){
             .nodes = nodes, .seed = seed, .link = quick});
-
-    assert_true(world_within(w, world_agrees, 0, 30000));
-    return w;
 }
 
 static uint64_t datagrams_in(struct world *w, uint64_t node)
@@ -184,13 +166,12 @@ static uint64_t datagrams_in(struct world *w, uint64_t node)
     return world_node(w, node)->gossip.counters.received_packets;
 }
 
-static void a_cut_is_one_way(void **context)
+TEST(a_cut_is_one_way)
 {
     struct world *w = cluster(2, 2);
     uint64_t heard_by_1;
     uint64_t heard_by_2;
 
-    (void)context;
     world_set_cut(w, 1, 2, true);
     assert_true(world_is_cut_between(w, 1, 2));
     assert_false(world_is_cut_between(w, 2, 1));
@@ -206,11 +187,10 @@ static void a_cut_is_one_way(void **context)
     world_free(w);
 }
 
-static void setting_a_link_keeps_its_cut(void **context)
+TEST(setting_a_link_keeps_its_cut)
 {
     struct world *w = cluster(2, 3);
 
-    (void)context;
     world_set_cut(w, 1, 2, true);
     world_set_link(w, 1, 2, &quick);
     assert_true(world_is_cut(w, 1));
@@ -221,11 +201,10 @@ static void setting_a_link_keeps_its_cut(void **context)
     world_free(w);
 }
 
-static void a_partition_splits_and_heals(void **context)
+TEST(a_partition_splits_and_heals)
 {
     struct world *w = cluster(5, 4);
 
-    (void)context;
     world_partition(w, 2);
     world_run(w, 20000);
     assert_true(world_is_live(w, 1, 2));
@@ -242,14 +221,13 @@ static void send_whole_messages(struct node_options *options)
     options->gossip.is_plain = true;
 }
 
-static void large_datagrams_vanish_and_small_ones_do_not(void **context)
+TEST(large_datagrams_vanish_and_small_ones_do_not)
 {
     const struct world_link link = {
             .delay_us = 200, .jitter_us = 300, .datagram_max_bytes = 1400};
     char value[8000] = {0};
     struct world *w;
 
-    (void)context;
     w = world_open(&(struct world_options){.nodes = 2,
             .seed = 5,
             .link = link,
@@ -279,12 +257,11 @@ static size_t stream(struct world *w, uint64_t records, size_t record_bytes)
                                    .record_bytes = record_bytes});
 }
 
-static void tcp_cut_lets_gossip_pass(void **context)
+TEST(tcp_cut_lets_gossip_pass)
 {
     struct world *w = cluster(2, 8);
     size_t source;
 
-    (void)context;
     world_isolate_tcp(w, 2);
     assert_true(world_is_tcp_cut_between(w, 1, 2));
     assert_false(world_is_cut_between(w, 1, 2));
@@ -294,36 +271,32 @@ static void tcp_cut_lets_gossip_pass(void **context)
     assert_int_equal(world_program(w, source)->taken, 0);
     world_rejoin(w, 2);
     assert_false(world_is_cut(w, 2));
-    assert_true(world_within(w, world_is_over, source, 30000));
-    assert_int_equal(world_program(w, source)->state, WORLD_DONE);
+    expect_exit(w, source, WORLD_DONE, 30000);
     world_free(w);
 }
 
-static void a_connection_is_as_fast_as_its_link(void **context)
+TEST(a_connection_is_as_fast_as_its_link)
 {
     struct world_link slow = quick;
     struct world *w = cluster(2, 6);
     uint64_t began_ms;
     size_t source;
 
-    (void)context;
     slow.bytes_per_s = 100000;
     world_set_link(w, 1, 2, &slow);
     source = stream(w, 1000, 1000); /* a megabyte */
     began_ms = world_now_ms(w);
-    assert_true(world_within(w, world_is_over, source, 60000));
-    assert_int_equal(world_program(w, source)->state, WORLD_DONE);
+    expect_exit(w, source, WORLD_DONE, 60000);
     assert_in_range(world_now_ms(w) - began_ms, 9500, 14000);
     world_free(w);
 }
 
-static void connects_are_refused_and_tried_again(void **context)
+TEST(connects_are_refused_and_tried_again)
 {
     struct world_link refusing = quick;
     struct world *w = cluster(2, 7);
     size_t source;
 
-    (void)context;
     refusing.refused = 1.0;
     world_set_links(w, &refusing);
     world_break(w, 1, 2);
@@ -333,27 +306,4 @@ static void connects_are_refused_and_tried_again(void **context)
     world_set_links(w, &quick);
     assert_true(world_within(w, world_is_over, source, 30000));
     world_free(w);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(a_plain_link_delays_and_does_nothing_else),
-            cmocka_unit_test(jitter_is_even_and_reorders),
-            cmocka_unit_test(independent_losses_have_the_given_rate),
-            cmocka_unit_test(bursts_have_the_given_mean_length),
-            cmocka_unit_test(the_given_share_is_doubled),
-            cmocka_unit_test(the_given_share_is_delayed_by_the_given_time),
-            cmocka_unit_test(datagrams_above_the_maximum_are_lost),
-            cmocka_unit_test(datagrams_queue_for_their_bandwidth),
-            cmocka_unit_test(a_cut_is_one_way),
-            cmocka_unit_test(setting_a_link_keeps_its_cut),
-            cmocka_unit_test(a_partition_splits_and_heals),
-            cmocka_unit_test(large_datagrams_vanish_and_small_ones_do_not),
-            cmocka_unit_test(tcp_cut_lets_gossip_pass),
-            cmocka_unit_test(a_connection_is_as_fast_as_its_link),
-            cmocka_unit_test(connects_are_refused_and_tried_again),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

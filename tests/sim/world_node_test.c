@@ -1,13 +1,7 @@
 /* Faults and identities of simulated nodes. */
 #include <inttypes.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
 
-#include <cmocka.h>
-
-#include "tests/sim/harness.h"
+#include "tests/sim/expect.h"
 
 enum {
     HOUR_MS = 3600 * 1000,
@@ -31,11 +25,10 @@ static struct world *cluster(size_t nodes, uint64_t seed)
 
 /* --- coming and going --------------------------------------------------------- */
 
-static void a_held_node_starts_with_restart(void **context)
+TEST(a_held_node_starts_with_restart)
 {
     struct world *w = unsettled(3, 1);
 
-    (void)context;
     world_hold(w, 3);
     assert_true(world_within(w, world_agrees, 0, 30000));
     assert_true(world_is_down(w, 3));
@@ -46,12 +39,11 @@ static void a_held_node_starts_with_restart(void **context)
     world_free(w);
 }
 
-static void a_restart_is_another_generation(void **context)
+TEST(a_restart_is_another_generation)
 {
     struct world *w = cluster(3, 2);
     uint64_t generation = world_generation(w, 2);
 
-    (void)context;
     world_apply(w, 2, WORLD_KILL);
     world_restart(w, 2, true);
     assert_true(world_generation(w, 2) > generation);
@@ -60,12 +52,11 @@ static void a_restart_is_another_generation(void **context)
 }
 
 /* It sends a record every ten seconds, and must not wait for the next. */
-static void a_slow_source_fails_at_once_when_its_node_dies(void **context)
+TEST(a_slow_source_fails_at_once_when_its_node_dies)
 {
     struct world *w = cluster(2, 5);
     size_t source;
 
-    (void)context;
     (void)world_sink(
             w, &(struct world_sink_options){.node = 2, .stage = "words"});
     world_run(w, 2000);
@@ -81,12 +72,11 @@ static void a_slow_source_fails_at_once_when_its_node_dies(void **context)
     world_free(w);
 }
 
-static void a_restart_with_the_same_generation_has_no_keys(void **context)
+TEST(a_restart_with_the_same_generation_has_no_keys)
 {
     struct world *w = cluster(3, 3);
     uint64_t generation = world_generation(w, 2);
 
-    (void)context;
     world_set(w, 2, "job", "words");
     world_run(w, 3000);
     world_apply(w, 2, WORLD_KILL);
@@ -103,11 +93,10 @@ static void a_restart_with_the_same_generation_has_no_keys(void **context)
 
 /* --- standing still ------------------------------------------------------------- */
 
-static void pausing_all_nodes_causes_no_false_death(void **context)
+TEST(pausing_all_nodes_causes_no_false_death)
 {
     struct world *w = cluster(5, 4);
 
-    (void)context;
     world_pause_all(w);
     assert_true(world_is_paused(w, 1) && world_is_paused(w, 5));
     world_run(w, 60000);
@@ -125,14 +114,12 @@ static uint64_t clock_of(struct world *w, uint64_t node)
     return world_node(w, node)->now_ms;
 }
 
-static void the_clock_of_a_paused_node_runs_and_of_a_frozen_node_stops(
-        void **context)
+TEST(the_clock_of_a_paused_node_runs_and_of_a_frozen_node_stops)
 {
     struct world *w = cluster(4, 5);
     uint64_t paused_ms = clock_of(w, 2);
     uint64_t frozen_ms = clock_of(w, 3);
 
-    (void)context;
     world_apply(w, 2, WORLD_PAUSE);
     world_apply(w, 3, WORLD_FREEZE);
     assert_true(world_is_paused(w, 3));
@@ -151,12 +138,11 @@ static void the_clock_of_a_paused_node_runs_and_of_a_frozen_node_stops(
     world_free(w);
 }
 
-static void a_frozen_node_receives_nothing_until_it_is_thawed(void **context)
+TEST(a_frozen_node_receives_nothing_until_it_is_thawed)
 {
     struct world *w = cluster(2, 6);
     size_t source;
 
-    (void)context;
     (void)world_sink(w, &(struct world_sink_options){
                                 .node = 2, .stage = "words", .sources = 1});
     source = world_source(w, &(struct world_source_options){.node = 1,
@@ -168,19 +154,17 @@ static void a_frozen_node_receives_nothing_until_it_is_thawed(void **context)
     world_apply(w, 2, WORLD_FREEZE);
     world_run(w, 2000);
     world_apply(w, 2, WORLD_THAW);
-    assert_true(world_within(w, world_is_over, source, 20000));
-    assert_int_equal(world_program(w, source)->state, WORLD_DONE);
+    expect_exit(w, source, WORLD_DONE, 20000);
     world_free(w);
 }
 
 /* --- identities ----------------------------------------------------------------- */
 
-static void a_stepped_wall_clock_changes_the_next_generation(void **context)
+TEST(a_stepped_wall_clock_changes_the_next_generation)
 {
     struct world *w = cluster(3, 7);
     uint64_t generation = world_generation(w, 2);
 
-    (void)context;
     world_step_clock(w, 2, HOUR_MS);
     world_run(w, 5000);
     assert_true(world_agrees(w, 0)); /* nothing else uses the wall clock */
@@ -201,11 +185,10 @@ static void a_stepped_wall_clock_changes_the_next_generation(void **context)
     world_free(w);
 }
 
-static void the_second_node_with_an_id_exits(void **context)
+TEST(the_second_node_with_an_id_exits)
 {
     struct world *w = unsettled(4, 8);
 
-    (void)context;
     world_hold(w, 4);
     assert_true(world_within(w, world_agrees, 0, 30000));
     world_set_id(w, 4, 2);
@@ -218,12 +201,11 @@ static void the_second_node_with_an_id_exits(void **context)
 
 /* --- where ------------------------------------------------------------------------- */
 
-static void a_node_can_restart_at_another_address(void **context)
+TEST(a_node_can_restart_at_another_address)
 {
     const struct addr expected = addr_ipv4(10, 0, 0, 5, 7741);
     struct world *w = cluster(3, 9);
 
-    (void)context;
     world_apply(w, 2, WORLD_KILL);
     world_move(w, 2, 5);
     world_restart(w, 2, true);
@@ -233,11 +215,10 @@ static void a_node_can_restart_at_another_address(void **context)
     world_free(w);
 }
 
-static void an_unnoticed_move_is_survived_after_moving_back(void **context)
+TEST(an_unnoticed_move_is_survived_after_moving_back)
 {
     struct world *w = cluster(3, 10);
 
-    (void)context;
     world_move(w, 2, 5);
     world_run(w, 30000);
     /* Replies reach the new address, but the advertised one leads nowhere. */
@@ -250,13 +231,12 @@ static void an_unnoticed_move_is_survived_after_moving_back(void **context)
     world_free(w);
 }
 
-static void a_noticed_move_raises_the_generation(void **context)
+TEST(a_noticed_move_raises_the_generation)
 {
     const struct addr expected = addr_ipv4(10, 0, 0, 6, 7741);
     struct world *w = cluster(3, 11);
     uint64_t generation = world_generation(w, 3);
 
-    (void)context;
     world_move_noticed(w, 3, 6);
     world_run(w, 1500);
     assert_true(world_generation(w, 3) > generation);
@@ -267,11 +247,10 @@ static void a_noticed_move_raises_the_generation(void **context)
 }
 
 /* It has no seed, and has declared the others dead or removed them. */
-static void a_node_that_moves_after_an_outage_rejoins(void **context)
+TEST(a_node_that_moves_after_an_outage_rejoins)
 {
     static const uint64_t outages_ms[] = {15000, HOUR_MS};
 
-    (void)context;
     for (size_t i = 0; i < 2; i++) {
         struct world *w = unsettled(3, 16 + i);
 
@@ -291,11 +270,10 @@ static void a_node_that_moves_after_an_outage_rejoins(void **context)
 }
 
 /* Node 4 of the other cluster gets the address of the dead node 3. */
-static void clusters_stay_separate_when_an_address_is_reused(void **context)
+TEST(clusters_stay_separate_when_an_address_is_reused)
 {
     struct world *w = unsettled(5, 12);
 
-    (void)context;
     for (uint64_t node = 4; node <= 5; node++) {
         world_set_cluster(w, node, "other");
         world_set_seed(w, node, 5);
@@ -315,11 +293,10 @@ static void clusters_stay_separate_when_an_address_is_reused(void **context)
     world_free(w);
 }
 
-static void a_node_with_an_own_seed_uses_no_other(void **context)
+TEST(a_node_with_an_own_seed_uses_no_other)
 {
     struct world *w = unsettled(3, 13);
 
-    (void)context;
     world_set_seed(w, 1, 1);
     world_set_seed(w, 2, 1);
     world_set_seed(w, 3, 3); /* none */
@@ -331,11 +308,10 @@ static void a_node_with_an_own_seed_uses_no_other(void **context)
     world_free(w);
 }
 
-static void a_node_without_v1_drops_v1_datagrams(void **context)
+TEST(a_node_without_v1_drops_v1_datagrams)
 {
     struct world *w = unsettled(3, 14);
 
-    (void)context;
     world_set_protocol(w, 1, GOSSIP_PROTOCOL_V1, true);
     world_set_protocol(w, 2, GOSSIP_PROTOCOL_V0, false);
     world_set_protocol(w, 3, GOSSIP_PROTOCOL_V0, true);
@@ -346,14 +322,12 @@ static void a_node_without_v1_drops_v1_datagrams(void **context)
     world_free(w);
 }
 
-static void a_hung_disk_delays_checkpoints_until_it_is_released(void **context)
+TEST(a_hung_disk_delays_checkpoints_until_it_is_released)
 {
-    struct world *w = world_open(&(struct world_options){
+    struct world *w = agreed(&(struct world_options){
             .nodes = 2, .seed = 15, .link = quick, .keeps = true});
     size_t call;
 
-    (void)context;
-    assert_true(world_within(w, world_agrees, 0, 30000));
     world_hang_disk(w, 1, true);
     call = world_barrier(w, 2);
     world_run(w, 3000);
@@ -365,12 +339,11 @@ static void a_hung_disk_delays_checkpoints_until_it_is_released(void **context)
 
 /* --- sizes -------------------------------------------------------------------------- */
 
-static void node_260_has_address_10_0_1_4(void **context)
+TEST(node_260_has_address_10_0_1_4)
 {
     const struct addr expected = addr_ipv4(10, 0, 1, 4, 7741);
     struct world *w = unsettled(260, 16);
 
-    (void)context;
     for (uint64_t node = 21; node < 260; node++) {
         world_hold(w, node); /* twenty, and the last */
     }
@@ -378,32 +351,4 @@ static void node_260_has_address_10_0_1_4(void **context)
     assert_true(addr_equal(
             &node_member(world_node(w, 1), 260)->id.addr, &expected));
     world_free(w);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(a_held_node_starts_with_restart),
-            cmocka_unit_test(a_restart_is_another_generation),
-            cmocka_unit_test(a_slow_source_fails_at_once_when_its_node_dies),
-            cmocka_unit_test(a_restart_with_the_same_generation_has_no_keys),
-            cmocka_unit_test(pausing_all_nodes_causes_no_false_death),
-            cmocka_unit_test(
-                    the_clock_of_a_paused_node_runs_and_of_a_frozen_node_stops),
-            cmocka_unit_test(a_frozen_node_receives_nothing_until_it_is_thawed),
-            cmocka_unit_test(a_stepped_wall_clock_changes_the_next_generation),
-            cmocka_unit_test(the_second_node_with_an_id_exits),
-            cmocka_unit_test(a_node_can_restart_at_another_address),
-            cmocka_unit_test(an_unnoticed_move_is_survived_after_moving_back),
-            cmocka_unit_test(a_noticed_move_raises_the_generation),
-            cmocka_unit_test(a_node_that_moves_after_an_outage_rejoins),
-            cmocka_unit_test(clusters_stay_separate_when_an_address_is_reused),
-            cmocka_unit_test(a_node_with_an_own_seed_uses_no_other),
-            cmocka_unit_test(a_node_without_v1_drops_v1_datagrams),
-            cmocka_unit_test(
-                    a_hung_disk_delays_checkpoints_until_it_is_released),
-            cmocka_unit_test(node_260_has_address_10_0_1_4),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

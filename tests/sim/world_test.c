@@ -1,26 +1,15 @@
 /* The simulator: replay, streams under faults, and the trace. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
-#include "tests/sim/harness.h"
+#include "tests/sim/expect.h"
 
 static const struct world_link quick = {.delay_us = 200, .jitter_us = 300};
 
 static struct world *cluster(size_t nodes, uint64_t seed)
 {
-    struct world *w = world_open(&(struct world_options){
+    return agreed(&(struct world_options){
             .nodes = nodes, .seed = seed, .link = quick});
-
-    assert_true(world_within(w, world_agrees, 0, 30000));
-    return w;
 }
 
 static size_t sink_at(struct world *w, uint64_t node, uint32_t sources)
@@ -39,19 +28,16 @@ static size_t source_at(
                                    .records = records});
 }
 
-static void every_record_comes_once(void **context)
+TEST(every_record_comes_once)
 {
     struct world *w = cluster(3, 1);
     size_t sinks[] = {sink_at(w, 2, 1), sink_at(w, 3, 1)};
     size_t source = source_at(w, 1, 2, 5000);
 
-    (void)context;
-    assert_true(world_within(w, world_is_over, source, 20000));
-    assert_int_equal(world_program(w, source)->state, WORLD_DONE);
+    expect_exit(w, source, WORLD_DONE, 20000);
     assert_int_equal(world_program(w, source)->taken, 5000);
     for (size_t i = 0; i < 2; i++) {
-        assert_true(world_within(w, world_is_over, sinks[i], 1000));
-        assert_int_equal(world_program(w, sinks[i])->state, WORLD_DONE);
+        expect_exit(w, sinks[i], WORLD_DONE, 1000);
         assert_true(world_program(w, sinks[i])->taken > 1000);
     }
     assert_int_equal(world_program(w, sinks[0])->taken +
@@ -60,7 +46,7 @@ static void every_record_comes_once(void **context)
     world_free(w);
 }
 
-static void a_slow_sink_slows_its_source(void **context)
+TEST(a_slow_sink_slows_its_source)
 {
     struct world *w = cluster(2, 2);
     size_t sink = world_sink(w, &(struct world_sink_options){.node = 2,
@@ -73,30 +59,26 @@ static void a_slow_sink_slows_its_source(void **context)
                                             .sinks = 1,
                                             .record_bytes = 1000});
 
-    (void)context;
     world_run(w, 10000);
     assert_in_range(world_program(w, sink)->taken, 7000, 10000);
     assert_true(world_program(w, source)->sent <
                 world_program(w, sink)->taken + 4000);
     world_set_pace(w, sink, 0);
     world_end_source(w, source);
-    assert_true(world_within(w, world_is_over, source, 5000));
-    assert_int_equal(world_program(w, source)->state, WORLD_DONE);
+    expect_exit(w, source, WORLD_DONE, 5000);
     world_free(w);
 }
 
-static void the_streams_of_a_killed_node_fail(void **context)
+TEST(the_streams_of_a_killed_node_fail)
 {
     struct world *w = cluster(3, 3);
     size_t sink = sink_at(w, 3, 1);
     size_t source = source_at(w, 1, 1, 0);
 
-    (void)context;
     assert_true(world_within(w, world_is_running, source, 5000));
     world_run(w, 1000);
     world_apply(w, 3, WORLD_KILL);
-    assert_true(world_within(w, world_is_over, source, 15000));
-    assert_int_equal(world_program(w, source)->state, WORLD_FAILED);
+    expect_exit(w, source, WORLD_FAILED, 15000);
     assert_true(world_within(w, world_is_over, sink, 10));
     assert_true(world_within(w, world_agrees_down, 3, 15000));
     world_restart(w, 3, false);
@@ -104,29 +86,26 @@ static void the_streams_of_a_killed_node_fail(void **context)
     world_free(w);
 }
 
-static void the_streams_of_a_lost_host_fail_after_a_timeout(void **context)
+TEST(the_streams_of_a_lost_host_fail_after_a_timeout)
 {
     struct world *w = cluster(3, 4);
     size_t source;
 
-    (void)context;
     (void)sink_at(w, 3, 1);
     source = source_at(w, 1, 1, 0);
     assert_true(world_within(w, world_is_running, source, 5000));
     world_apply(w, 3, WORLD_LOSE);
     world_run(w, 1000);
     assert_true(world_is_running(w, source));
-    assert_true(world_within(w, world_is_over, source, 20000));
-    assert_int_equal(world_program(w, source)->state, WORLD_FAILED);
+    expect_exit(w, source, WORLD_FAILED, 20000);
     world_free(w);
 }
 
-static void a_short_cut_loses_nothing(void **context)
+TEST(a_short_cut_loses_nothing)
 {
     struct world *w = cluster(3, 5);
     size_t source;
 
-    (void)context;
     (void)sink_at(w, 2, 1);
     (void)sink_at(w, 3, 1);
     source = world_source(w, &(struct world_source_options){.node = 1,
@@ -138,17 +117,15 @@ static void a_short_cut_loses_nothing(void **context)
     world_isolate(w, 3);
     world_run(w, 3000);
     world_rejoin(w, 3);
-    assert_true(world_within(w, world_is_over, source, 20000));
-    assert_int_equal(world_program(w, source)->state, WORLD_DONE);
+    expect_exit(w, source, WORLD_DONE, 20000);
     world_free(w);
 }
 
-static void a_pause_within_a_turn_loses_nothing(void **context)
+TEST(a_pause_within_a_turn_loses_nothing)
 {
     struct world *w = cluster(3, 6);
     size_t source;
 
-    (void)context;
     (void)sink_at(w, 2, 1);
     source = world_source(w, &(struct world_source_options){.node = 1,
                                      .stage = "words",
@@ -165,16 +142,14 @@ static void a_pause_within_a_turn_loses_nothing(void **context)
         world_apply(w, id, WORLD_RESUME);
         world_run(w, 50);
     }
-    assert_true(world_within(w, world_is_over, source, 20000));
-    assert_int_equal(world_program(w, source)->state, WORLD_DONE);
+    expect_exit(w, source, WORLD_DONE, 20000);
     world_free(w);
 }
 
-static void a_node_exits_within_eight_seconds_of_sigterm(void **context)
+TEST(a_node_exits_within_eight_seconds_of_sigterm)
 {
     struct world *w = cluster(3, 7);
 
-    (void)context;
     world_apply(w, 2, WORLD_STOP);
     assert_true(world_within(w, world_is_down, 2, 8000));
     assert_true(world_within(w, world_agrees, 0, 12 * 500));
@@ -206,9 +181,8 @@ static uint64_t fingerprint_of(uint64_t seed)
     return fingerprint;
 }
 
-static void equal_seeds_give_equal_runs(void **context)
+TEST(equal_seeds_give_equal_runs)
 {
-    (void)context;
     assert_true(fingerprint_of(8) == fingerprint_of(8));
     assert_true(fingerprint_of(8) != fingerprint_of(9) ||
                 getenv("WEFT_SEED") != NULL);
@@ -256,11 +230,10 @@ static bool says(const char *text, const char *what)
     return strstr(text, what) != NULL;
 }
 
-static void a_run_with_an_end_prints_each_node_there(void **context)
+TEST(a_run_with_an_end_prints_each_node_there)
 {
     char text[8192];
 
-    (void)context;
     assert_int_equal(setenv("WEFT_UNTIL", "4000", 1), 0);
     read_run(&(struct world_options){.nodes = 3, .seed = 10, .link = quick},
             text, sizeof(text));
@@ -272,11 +245,10 @@ static void a_run_with_an_end_prints_each_node_there(void **context)
     assert_false(says(text, "20000.000 ms"));
 }
 
-static void without_an_end_a_run_goes_on(void **context)
+TEST(without_an_end_a_run_goes_on)
 {
     char text[8192];
 
-    (void)context;
     read_run(&(struct world_options){.nodes = 3, .seed = 10, .link = quick},
             text, sizeof(text));
     assert_true(says(text, " 20000.000 ms  node 1 is down\n"));
@@ -284,11 +256,10 @@ static void without_an_end_a_run_goes_on(void **context)
     assert_true(says(text, "node 3 is active, "));
 }
 
-static void faults_and_trace_are_restricted_to_chosen_nodes(void **context)
+TEST(faults_and_trace_are_restricted_to_chosen_nodes)
 {
     char text[65536];
 
-    (void)context;
     read_run(&(struct world_options){.nodes = 3,
                      .seed = 10,
                      .link = quick,
@@ -302,11 +273,10 @@ static void faults_and_trace_are_restricted_to_chosen_nodes(void **context)
     assert_false(says(text, "node 3 starts"));
 }
 
-static void tracing_does_not_change_the_run(void **context)
+TEST(tracing_does_not_change_the_run)
 {
     uint64_t fingerprints[2];
 
-    (void)context;
     for (size_t i = 0; i < 2; i++) {
         FILE *out = tmpfile();
         struct world *w;
@@ -324,24 +294,4 @@ static void tracing_does_not_change_the_run(void **context)
         (void)fclose(out);
     }
     assert_true(fingerprints[0] == fingerprints[1]);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(every_record_comes_once),
-            cmocka_unit_test(a_slow_sink_slows_its_source),
-            cmocka_unit_test(the_streams_of_a_killed_node_fail),
-            cmocka_unit_test(the_streams_of_a_lost_host_fail_after_a_timeout),
-            cmocka_unit_test(a_short_cut_loses_nothing),
-            cmocka_unit_test(a_pause_within_a_turn_loses_nothing),
-            cmocka_unit_test(a_node_exits_within_eight_seconds_of_sigterm),
-            cmocka_unit_test(equal_seeds_give_equal_runs),
-            cmocka_unit_test(a_run_with_an_end_prints_each_node_there),
-            cmocka_unit_test(without_an_end_a_run_goes_on),
-            cmocka_unit_test(faults_and_trace_are_restricted_to_chosen_nodes),
-            cmocka_unit_test(tracing_does_not_change_the_run),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

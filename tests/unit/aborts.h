@@ -1,15 +1,11 @@
 /* Runs code that must fail an assertion, in a process of its own. */
 #pragma once
 
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include "tests/cmocka.h"
 
 static inline void assert_aborts(void (*wrong)(void))
 {

@@ -2,10 +2,8 @@
 #pragma once
 
 #include <stdbool.h>
-#include <stdio.h>
-#include <string.h>
 
-#include <cmocka.h>
+#include "tests/cmocka.h"
 
 enum {
     TYPO_BYTES = 80,

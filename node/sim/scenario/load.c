@@ -6,8 +6,8 @@
  *
  * Records. Sources and sinks are restarted like services of systemd: one second after a
  * failure, and when their node is active again. */
+#include "base/text/format.h"
 #include "node/sim/scenario/run_internal.h"
-#include "node/text/format.h"
 
 enum {
     SOURCES_DELAY_MS =

@@ -1,7 +1,7 @@
 /* Observes members, leaders and checkpoints. Reports about several nodes are collected
  * and combined into one sentence. */
+#include "base/text/format.h"
 #include "node/sim/scenario/run_internal.h"
-#include "node/text/format.h"
 
 static uint64_t since(uint64_t ms, uint64_t earlier_ms)
 {

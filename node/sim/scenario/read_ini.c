@@ -3,12 +3,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text/xmalloc.h"
 #include "conf/table.h"
 #include "conf/text.h"
 #include "conf/value.h"
 #include "kv/state.h"
 #include "node/sim/scenario/parse.h"
-#include "node/text/xmalloc.h"
 
 enum {
     KEY_BYTES = 16, /* of the name of a key, at most */

@@ -9,8 +9,8 @@
 
 #include <stdio.h>
 
+#include "base/text/columns.h"
 #include "node/sim/scenario/scenario.h"
-#include "node/text/columns.h"
 
 #define SCENARIO_NEVER INT64_MAX /* a sample that did not happen in time */
 

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "node/text/format.h"
-#include "node/text/write_json.h"
+#include "base/text/format.h"
+#include "base/text/write_json.h"
 
 enum {
     LINES_MAX = 60, /* of the first run */

@@ -31,6 +31,7 @@ double growth_memory_bytes(void);
 /* The subjects. */
 void growth_gossip(const struct bench_settings *settings);
 void growth_keys(const struct bench_settings *settings);
+void growth_programs(const struct bench_settings *settings);
 void growth_placement(const struct bench_settings *settings);
 void growth_stages(const struct bench_settings *settings);
 void growth_streams(const struct bench_settings *settings);

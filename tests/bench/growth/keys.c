@@ -9,7 +9,7 @@
 
 #include "base/frame.h"
 #include "bench/bench_gossip.h"
-#include "node/node.h"
+#include "node/core/node.h"
 
 enum {
     STATE_BYTES = 64 << 20, /* the highest kv.max_node_state */

@@ -193,7 +193,7 @@ static void attach(struct growth_node *n, uint32_t client, uint8_t role,
 {
     struct growth_client *c = &n->clients[client];
     struct shuffle_wire_attach attach = {
-            role, SHUFFLE_FORMAT_WHOLE, want, bytes_text(stage)};
+            role, SHUFFLE_FORMAT_WHOLE, want, bytes_text(stage), {NULL, 0}};
 
     assert(client < GROWTH_CLIENTS_MAX);
     if (bytes_equal_text(attach.stage, "laminar")) {

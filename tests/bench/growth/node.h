@@ -6,7 +6,7 @@
 
 enum {
     GROWTH_SELF = 1, /* the node's id */
-    GROWTH_CLIENTS_MAX = 2048,
+    GROWTH_CLIENTS_MAX = 4096,
 };
 
 struct growth_node {

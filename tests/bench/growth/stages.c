@@ -1,5 +1,5 @@
-/* Stages of one node, each with a source and a sink there. A node has up to 64 programs:
- * each turn looks at all of them. It reports up to 256 stages. */
+/* Stages of one node, each with a source and a sink there. A node has up to 1,024
+ * programs, and reports as many stages. */
 #include "bench/growth/growth.h"
 
 #include <assert.h>
@@ -70,12 +70,12 @@ static double checkpoint_us(size_t stages)
 static double info_us(size_t stages)
 {
     struct growth_node *n = new_node(stages);
-    struct shuffle_stage_info info;
+    struct shuffle_stage_info info = {.stage = NULL};
     double start_us = growth_cpu_us();
     size_t count = 0;
     double us;
 
-    while (shuffle_streams_stage_at(&n->st, count, &info)) {
+    while (shuffle_streams_next_stage(&n->st, &info)) {
         count++;
     }
     us = growth_cpu_us() - start_us;
@@ -101,10 +101,10 @@ static double sinks_us(size_t stages)
 void growth_stages(const struct bench_settings *settings)
 {
     growth_print(settings, &(struct growth){"record of a stage", "on one node",
-                                   "us CPU", {1, 4, 16, 64}, record_us});
+                                   "us CPU", {1, 8, 64, 512}, record_us});
     growth_print(
             settings, &(struct growth){"checkpoint of stages", "on one node",
-                              "us CPU", {1, 4, 16, 64}, checkpoint_us});
+                              "us CPU", {1, 8, 64, 512}, checkpoint_us});
     growth_print(settings, &(struct growth){"report of stages", "on one node",
                                    "us CPU", {1, 10, 64, STAGES_MAX}, info_us});
     growth_print(

@@ -186,7 +186,7 @@ void growth_streams(const struct bench_settings *settings)
             &(struct growth){"record of a stream", "at one sink", "us CPU",
                     {16, 64, 256, 1024, 4096}, receiving_us});
     growth_print(settings, &(struct growth){"record of a source", "on one node",
-                                   "us CPU", {1, 4, 16, 64}, sources_us});
+                                   "us CPU", {1, 8, 64, 1024}, sources_us});
     growth_print(settings, &(struct growth){"record to a sink", "of one stage",
                                    "us CPU", {1, 10, 100, 1000}, sinks_us});
     growth_print(settings, &(struct growth){"starting a source", "sinks",

@@ -1,11 +1,5 @@
 #include "base/actions.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <string.h>
-
-#include <cmocka.h>
+#include "tests/cmocka.h"
 
 struct item {
     unsigned number;
@@ -38,9 +32,8 @@ static void assert_pops(struct actions *q, unsigned number)
 }
 
 /* The ring grows while it is wrapped around, wherever its head is then. */
-static void actions_keep_their_order_while_the_queue_grows(void **state)
+TEST(actions_keep_their_order_while_the_queue_grows)
 {
-    (void)state;
     for (unsigned popped = 0; popped < 40; popped++) {
         struct actions q = begin();
         unsigned next = 0;
@@ -63,14 +56,12 @@ static void actions_keep_their_order_while_the_queue_grows(void **state)
     }
 }
 
-static void what_they_point_at_is_aligned_and_stays_until_more_is_kept(
-        void **state)
+TEST(what_they_point_at_is_aligned_and_stays_until_more_is_kept)
 {
     struct actions q = begin();
     uint64_t number = 42;
     const uint64_t *kept;
 
-    (void)state;
     (void)actions_keep(&q, "abc", 3);
     kept = actions_keep(&q, &number, sizeof(number));
     assert_int_equal((uintptr_t)kept % 8, 0);
@@ -80,14 +71,13 @@ static void what_they_point_at_is_aligned_and_stays_until_more_is_kept(
     actions_close(&q);
 }
 
-static void an_action_may_refer_to_several_buffers_of_any_size(void **state)
+TEST(an_action_may_refer_to_several_buffers_of_any_size)
 {
     static const char large[100000] = "large";
     struct actions q = begin();
     const char *first;
     const char *second;
 
-    (void)state;
     push(&q, 0);
     assert_pops(&q, 0);
     first = actions_keep(&q, "a", 1);
@@ -98,12 +88,11 @@ static void an_action_may_refer_to_several_buffers_of_any_size(void **state)
     actions_close(&q);
 }
 
-static void a_steady_flow_reuses_memory(void **state)
+TEST(a_steady_flow_reuses_memory)
 {
     struct actions q = begin();
     const void *kept;
 
-    (void)state;
     push(&q, 0);
     kept = q.kept;
     assert_pops(&q, 0);
@@ -113,18 +102,4 @@ static void a_steady_flow_reuses_memory(void **state)
     }
     assert_ptr_equal(q.kept, kept);
     actions_close(&q);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(actions_keep_their_order_while_the_queue_grows),
-            cmocka_unit_test(
-                    what_they_point_at_is_aligned_and_stays_until_more_is_kept),
-            cmocka_unit_test(
-                    an_action_may_refer_to_several_buffers_of_any_size),
-            cmocka_unit_test(a_steady_flow_reuses_memory),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

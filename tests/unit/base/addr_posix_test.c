@@ -1,13 +1,5 @@
 #include "base/addr_posix.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <string.h>
-
-#include <cmocka.h>
+#include "tests/cmocka.h"
 
 #include <errno.h>
 #include <linux/filter.h>
@@ -26,13 +18,12 @@ static struct addr addr_of(const char *text)
     return addr;
 }
 
-static void an_address_round_trips_through_sockaddr(void **state)
+TEST(an_address_round_trips_through_sockaddr)
 {
     static const char *const texts[] = {"0.0.0.0:0", "127.0.0.1:7741",
             "255.1.2.3:65535", "[::]:0", "[2001:db8::1]:7742",
             "[::ffff:10.0.0.1]:1"};
 
-    (void)state;
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         struct addr addr = addr_of(texts[i]);
         struct sockaddr_storage storage;
@@ -49,31 +40,29 @@ static void an_address_round_trips_through_sockaddr(void **state)
     }
 }
 
-static void the_port_is_in_network_order(void **state)
+TEST(the_port_is_in_network_order)
 {
     struct addr addr = addr_ipv4(10, 0, 0, 1, 0x1234);
     struct sockaddr_storage storage;
     struct sockaddr_in in;
 
-    (void)state;
     (void)addr_posix_to_sockaddr(&addr, &storage);
     memcpy(&in, &storage, sizeof(in));
     assert_memory_equal(&in.sin_port, "\x12\x34", 2);
     assert_memory_equal(&in.sin_addr, "\x0a\0\0\x01", 4);
 }
 
-static void scope_ids_and_other_families_are_rejected(void **state)
+TEST(scope_ids_and_other_families_are_rejected)
 {
     struct sockaddr_in6 scoped = {.sin6_family = AF_INET6, .sin6_scope_id = 2};
     struct sockaddr other = {.sa_family = AF_UNIX};
     struct addr addr;
 
-    (void)state;
     assert_false(addr_posix_from_sockaddr((struct sockaddr *)&scoped, &addr));
     assert_false(addr_posix_from_sockaddr(&other, &addr));
 }
 
-static void mapping_and_unmapping_are_inverse(void **state)
+TEST(mapping_and_unmapping_are_inverse)
 {
     struct addr v4 = addr_of("10.0.0.2:80");
     struct addr v6 = addr_of("[2001:db8::2]:80");
@@ -82,7 +71,6 @@ static void mapping_and_unmapping_are_inverse(void **state)
     struct addr back = addr_unmap(&mapped);
     struct addr same = addr_map(&v6);
 
-    (void)state;
     assert_true(addr_equal(&mapped, &expected));
     assert_true(addr_equal(&back, &v4));
     assert_true(addr_equal(&same, &v6));
@@ -126,12 +114,11 @@ static bool listens(const char *at, enum addr_family family)
     return both;
 }
 
-static void a_system_without_ipv6_serves_ipv4_at_the_wildcard(void **state)
+TEST(a_system_without_ipv6_serves_ipv4_at_the_wildcard)
 {
     pid_t child;
     int status;
 
-    (void)state;
     assert_true(listens("[::]:0", ADDR_IPV6));
     child = fork();
     if (child == 0) {
@@ -142,17 +129,4 @@ static void a_system_without_ipv6_serves_ipv4_at_the_wildcard(void **state)
     }
     assert_int_equal(waitpid(child, &status, 0), child);
     assert_int_equal(status, 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(an_address_round_trips_through_sockaddr),
-            cmocka_unit_test(the_port_is_in_network_order),
-            cmocka_unit_test(scope_ids_and_other_families_are_rejected),
-            cmocka_unit_test(mapping_and_unmapping_are_inverse),
-            cmocka_unit_test(a_system_without_ipv6_serves_ipv4_at_the_wildcard),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,8 @@
 /* docs/wire.md, "Addresses as text". */
 #include "base/addr.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "base/prng.h"
+#include "tests/cmocka.h"
 
 struct row {
     const char *text;
@@ -83,12 +77,11 @@ static const struct row rows[] = {
         {"[", NULL},
 };
 
-static void texts_are_parsed_or_rejected(void **state)
+TEST(texts_are_parsed_or_rejected)
 {
     char text[ADDR_TEXT_BYTES];
     struct addr addr;
 
-    (void)state;
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         bool is_one = addr_parse(bytes_text(rows[i].text), &addr);
 
@@ -100,12 +93,11 @@ static void texts_are_parsed_or_rejected(void **state)
     }
 }
 
-static void a_rejected_text_does_not_change_the_address(void **state)
+TEST(a_rejected_text_does_not_change_the_address)
 {
     struct addr before = addr_ipv4(10, 0, 0, 2, 7742);
     struct addr addr = before;
 
-    (void)state;
     assert_false(addr_parse(bytes_text("10.0.0.3:x"), &addr));
     assert_false(addr_parse_host(bytes_text("10.0.0.3:80"), &addr));
     assert_true(addr_equal(&addr, &before));
@@ -124,12 +116,11 @@ static struct addr any_addr(struct prng *p)
     return addr;
 }
 
-static void formatted_addresses_parse_to_the_same_address(void **state)
+TEST(formatted_addresses_parse_to_the_same_address)
 {
     struct prng p;
     char text[ADDR_TEXT_BYTES];
 
-    (void)state;
     prng_init(&p, 1);
     for (int i = 0; i < 20000; i++) {
         struct addr addr = any_addr(&p);
@@ -141,14 +132,13 @@ static void formatted_addresses_parse_to_the_same_address(void **state)
     }
 }
 
-static void a_host_is_parsed_without_port_and_brackets(void **state)
+TEST(a_host_is_parsed_without_port_and_brackets)
 {
     static const char *const wrong[] = {"", "10.0.0.2:80", "[::1]", "::1%2",
             "localhost", "10.0.0", "1.2.3.4::"};
     char text[ADDR_TEXT_BYTES];
     struct addr addr;
 
-    (void)state;
     assert_true(addr_parse_host(bytes_text("10.0.0.2"), &addr));
     assert_string_equal(addr_format(&addr, text), "10.0.0.2:0");
     assert_true(addr_parse_host(bytes_text("2001:db8::1"), &addr));
@@ -167,7 +157,7 @@ struct kind {
     bool is_target;
 };
 
-static void address_kinds_are_distinguished(void **state)
+TEST(address_kinds_are_distinguished)
 {
     static const struct kind kinds[] = {
             {"10.0.0.2:7742", false, false, false, true},
@@ -190,7 +180,6 @@ static void address_kinds_are_distinguished(void **state)
             {"[fe80::1]:1", false, false, false, true},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
         struct addr addr;
 
@@ -205,7 +194,7 @@ static void address_kinds_are_distinguished(void **state)
             addr_is_target(&(struct addr){.family = ADDR_NONE, .port = 1}));
 }
 
-static void addresses_have_a_total_order(void **state)
+TEST(addresses_have_a_total_order)
 {
     static const char *const sorted[] = {"1.2.3.4:80", "1.2.3.4:81",
             "1.2.3.5:1", "255.0.0.1:1", "[::1]:1", "[::1]:2", "[2001::]:1"};
@@ -214,7 +203,6 @@ static void addresses_have_a_total_order(void **state)
     };
     struct addr addrs[COUNT];
 
-    (void)state;
     for (size_t i = 0; i < COUNT; i++) {
         assert_true(addr_parse(bytes_text(sorted[i]), &addrs[i]));
     }
@@ -229,18 +217,4 @@ static void addresses_have_a_total_order(void **state)
     }
     assert_true(addr_same_host(&addrs[0], &addrs[1]));
     assert_false(addr_same_host(&addrs[1], &addrs[2]));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(texts_are_parsed_or_rejected),
-            cmocka_unit_test(a_rejected_text_does_not_change_the_address),
-            cmocka_unit_test(formatted_addresses_parse_to_the_same_address),
-            cmocka_unit_test(a_host_is_parsed_without_port_and_brackets),
-            cmocka_unit_test(address_kinds_are_distinguished),
-            cmocka_unit_test(addresses_have_a_total_order),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,7 @@
 #include "base/block.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "base/frame.h"
+#include "tests/cmocka.h"
 
 struct fixture {
     struct budget budget;
@@ -32,7 +27,9 @@ static int tear_down(void **state)
     return 0;
 }
 
-static void prepended_and_appended_bytes_are_in_order(void **state)
+#define FIXTURE_TEST(name) TEST_WITH(name, set_up, tear_down)
+
+FIXTURE_TEST(prepended_and_appended_bytes_are_in_order)
 {
     struct fixture *f = *state;
     struct block *b = block_new(&f->pool, 100);
@@ -48,7 +45,7 @@ static void prepended_and_appended_bytes_are_in_order(void **state)
     block_free(b);
 }
 
-static void a_frame_contains_head_and_body(void **state)
+FIXTURE_TEST(a_frame_contains_head_and_body)
 {
     struct fixture *f = *state;
     struct block *b = block_new(&f->pool, 100);
@@ -65,7 +62,7 @@ static void a_frame_contains_head_and_body(void **state)
     block_free(b);
 }
 
-static void blocks_in_use_count_against_the_budget(void **state)
+FIXTURE_TEST(blocks_in_use_count_against_the_budget)
 {
     struct fixture *f = *state;
     struct block *large = block_new(&f->pool, 60 * 1024);
@@ -82,7 +79,7 @@ static void blocks_in_use_count_against_the_budget(void **state)
     block_free(NULL);
 }
 
-static void block_counts_against_the_budget_that_it_is_charged_to(void **state)
+FIXTURE_TEST(block_counts_against_the_budget_that_it_is_charged_to)
 {
     struct fixture *f = *state;
     struct budget other = {.max_bytes = 8 * 1024};
@@ -98,7 +95,7 @@ static void block_counts_against_the_budget_that_it_is_charged_to(void **state)
     block_free(b);
 }
 
-static void a_block_list_is_first_in_first_out(void **state)
+FIXTURE_TEST(a_block_list_is_first_in_first_out)
 {
     struct fixture *f = *state;
     struct block *a = block_new(&f->pool, 1);
@@ -123,7 +120,7 @@ static void a_block_list_is_first_in_first_out(void **state)
     block_free(c);
 }
 
-static void a_short_block_is_wiped_when_its_last_owner_frees_it(void **state)
+FIXTURE_TEST(a_short_block_is_wiped_when_its_last_owner_frees_it)
 {
     struct fixture *f = *state;
     struct block *b = block_new(&f->pool, 100);
@@ -142,20 +139,4 @@ static void a_short_block_is_wiped_when_its_last_owner_frees_it(void **state)
         assert_int_equal(again->memory[i], 0);
     }
     block_free(again);
-}
-
-#define CASE(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            CASE(prepended_and_appended_bytes_are_in_order),
-            CASE(a_frame_contains_head_and_body),
-            CASE(blocks_in_use_count_against_the_budget),
-            CASE(block_counts_against_the_budget_that_it_is_charged_to),
-            CASE(a_block_list_is_first_in_first_out),
-            CASE(a_short_block_is_wiped_when_its_last_owner_frees_it),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

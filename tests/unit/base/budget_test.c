@@ -1,17 +1,10 @@
 #include "base/budget.h"
+#include "tests/cmocka.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-static void a_budget_is_taken_whole_or_not_at_all(void **state)
+TEST(a_budget_is_taken_whole_or_not_at_all)
 {
     struct budget b = {.max_bytes = 100};
 
-    (void)state;
     assert_true(budget_take(&b, 60));
     assert_false(budget_take(&b, 41));
     assert_int_equal(b.used_bytes, 60);
@@ -24,11 +17,10 @@ static void a_budget_is_taken_whole_or_not_at_all(void **state)
     assert_true(budget_take(&b, 100));
 }
 
-static void long_lived_allocations_leave_a_reserve(void **state)
+TEST(long_lived_allocations_leave_a_reserve)
 {
     struct budget b = {.max_bytes = 3200, .used_bytes = 1000};
 
-    (void)state;
     assert_true(budget_can_spare(&b, 2100));
     assert_false(budget_can_spare(&b, 2101));
     assert_false(budget_can_spare(&b, SIZE_MAX));
@@ -37,14 +29,4 @@ static void long_lived_allocations_leave_a_reserve(void **state)
     b = (struct budget){.max_bytes = (size_t)128 << 20};
     assert_true(budget_can_spare(&b, (size_t)126 << 20));
     assert_false(budget_can_spare(&b, ((size_t)126 << 20) + 1));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(a_budget_is_taken_whole_or_not_at_all),
-            cmocka_unit_test(long_lived_allocations_leave_a_reserve),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,19 +1,12 @@
 #include "base/bytes.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <string.h>
-
-#include <cmocka.h>
+#include "tests/cmocka.h"
 
 struct text {
     const char *name;
     const char *bytes;
 };
 
-static void well_formed_utf8_is_accepted(void **state)
+TEST(well_formed_utf8_is_accepted)
 {
     static const struct text right[] = {{"nothing", ""}, {"ascii", "weft"},
             {"the first of two bytes", "\xc2\x80"},
@@ -25,7 +18,6 @@ static void well_formed_utf8_is_accepted(void **state)
             {"the first of four", "\xf0\x90\x80\x80"},
             {"the last of all", "\xf4\x8f\xbf\xbf"}};
 
-    (void)state;
     for (size_t i = 0; i < sizeof(right) / sizeof(right[0]); i++) {
         print_message("%s\n", right[i].name);
         assert_true(bytes_is_utf8(bytes_text(right[i].bytes)));
@@ -34,7 +26,7 @@ static void well_formed_utf8_is_accepted(void **state)
     assert_true(bytes_is_utf8(bytes_of(NULL, 0)));
 }
 
-static void malformed_utf8_is_rejected(void **state)
+TEST(malformed_utf8_is_rejected)
 {
     static const struct text wrong[] = {{"a lone continuation", "\x80"},
             {"overlong in two bytes", "\xc1\xbf"},
@@ -49,21 +41,19 @@ static void malformed_utf8_is_rejected(void **state)
             {"cut after three of four", "\xf0\x9f\x92"},
             {"no continuation", "\xc2x"}, {"one short", "\xe2\x82x"}};
 
-    (void)state;
     for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
         print_message("%s\n", wrong[i].name);
         assert_false(bytes_is_utf8(bytes_text(wrong[i].bytes)));
     }
 }
 
-static void only_canonical_digits_are_a_number(void **state)
+TEST(only_canonical_digits_are_a_number)
 {
     static const char *const wrong[] = {"", "00", "01", "+1", "-1", " 1", "1 ",
             "1x", "0x1", "18446744073709551616", "28446744073709551615",
             "100000000000000000000"};
     uint64_t value = 7;
 
-    (void)state;
     assert_true(bytes_to_u64(bytes_text("0"), &value));
     assert_int_equal(value, 0);
     assert_true(bytes_to_u64(bytes_text("18446744073709551615"), &value));
@@ -75,14 +65,13 @@ static void only_canonical_digits_are_a_number(void **state)
     }
 }
 
-static void a_prefix_comes_before_the_longer(void **state)
+TEST(a_prefix_comes_before_the_longer)
 {
     static const char *const sorted[] = {"", "a", "ab", "b", "\x7f", "\xff"};
     enum {
         COUNT = sizeof(sorted) / sizeof(sorted[0])
     };
 
-    (void)state;
     for (size_t i = 0; i < COUNT; i++) {
         for (size_t j = 0; j < COUNT; j++) {
             int order =
@@ -96,12 +85,11 @@ static void a_prefix_comes_before_the_longer(void **state)
     }
 }
 
-static void empty_bytes_may_have_a_null_pointer(void **state)
+TEST(empty_bytes_may_have_a_null_pointer)
 {
     struct bytes nothing = bytes_of(NULL, 0);
     struct bytes text = bytes_text("weft");
 
-    (void)state;
     assert_true(bytes_equal(nothing, bytes_text("")));
     assert_int_equal(bytes_compare(nothing, bytes_text("")), 0);
     assert_true(bytes_starts_with(text, nothing));
@@ -110,11 +98,10 @@ static void empty_bytes_may_have_a_null_pointer(void **state)
     assert_int_equal(bytes_skip(text, 4).size, 0);
 }
 
-static void a_prefix_is_found(void **state)
+TEST(a_prefix_is_found)
 {
     struct bytes text = bytes_text("weft:sinks");
 
-    (void)state;
     assert_true(bytes_starts_with(text, bytes_text("weft:")));
     assert_true(bytes_starts_with(text, text));
     assert_false(bytes_starts_with(text, bytes_text("weft:sinks2")));
@@ -122,11 +109,10 @@ static void a_prefix_is_found(void **state)
     assert_true(bytes_equal_text(bytes_skip(text, 5), "sinks"));
 }
 
-static void a_cut_text_ends_with_a_whole_character(void **state)
+TEST(a_cut_text_ends_with_a_whole_character)
 {
     struct bytes text = bytes_text("a\xE2\x82\xAC"); /* a, euro sign */
 
-    (void)state;
     assert_int_equal(bytes_whole(text).size, 4);
     assert_int_equal(bytes_whole(bytes_of(text.data, 3)).size, 1);
     assert_int_equal(bytes_whole(bytes_of(text.data, 2)).size, 1);
@@ -134,31 +120,14 @@ static void a_cut_text_ends_with_a_whole_character(void **state)
     assert_int_equal(bytes_whole(bytes_of(NULL, 0)).size, 0);
 }
 
-static void a_text_is_cut_at_a_character(void **state)
+TEST(a_text_is_cut_at_a_character)
 {
     struct bytes text = bytes_text("7 41\n");
 
-    (void)state;
     assert_true(bytes_equal_text(bytes_cut(&text, ' '), "7"));
     assert_int_equal(bytes_cut(&text, ' ').size, 0);
     assert_true(bytes_equal_text(text, "41\n"));
     assert_true(bytes_equal_text(bytes_cut(&text, '\n'), "41"));
     assert_int_equal(text.size, 0);
     assert_int_equal(bytes_cut(&text, '\n').size, 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(well_formed_utf8_is_accepted),
-            cmocka_unit_test(malformed_utf8_is_rejected),
-            cmocka_unit_test(a_text_is_cut_at_a_character),
-            cmocka_unit_test(a_cut_text_ends_with_a_whole_character),
-            cmocka_unit_test(only_canonical_digits_are_a_number),
-            cmocka_unit_test(a_prefix_comes_before_the_longer),
-            cmocka_unit_test(empty_bytes_may_have_a_null_pointer),
-            cmocka_unit_test(a_prefix_is_found),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,5 @@
 #include "base/edit.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <string.h>
-
-#include <cmocka.h>
+#include "tests/cmocka.h"
 
 struct row {
     const char *a;
@@ -14,7 +7,7 @@ struct row {
     size_t distance;
 };
 
-static void distance_is_the_number_of_edits(void **state)
+TEST(distance_is_the_number_of_edits)
 {
     static const struct row rows[] = {{"", "", 0}, {"", "weft", 4},
             {"weft", "weft", 0}, {"weft", "left", 1}, {"weft", "wft", 1},
@@ -22,7 +15,6 @@ static void distance_is_the_number_of_edits(void **state)
             {"kitten", "sitting", 3}, {"flaw", "lawn", 2}, {"abc", "xyz", 3},
             {"Weft", "weft", 0}, {"max-value", "max_value", 0}};
 
-    (void)state;
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         print_message("%s, %s\n", rows[i].a, rows[i].b);
         assert_int_equal(edit_distance(rows[i].a, rows[i].b), rows[i].distance);
@@ -30,7 +22,7 @@ static void distance_is_the_number_of_edits(void **state)
     }
 }
 
-static void the_nearest_name_is_suggested_if_unique(void **state)
+TEST(the_nearest_name_is_suggested_if_unique)
 {
     static const char *const names[] = {
             "get", "set", "members", "reconnect_min", "reconnect_max", "to"};
@@ -42,7 +34,6 @@ static void the_nearest_name_is_suggested_if_unique(void **state)
             {"reconnect_man", NULL}, {"reconnect_mn", "reconnect_min"},
             {"reconnect", NULL}, {"ot", NULL}, {"", NULL}};
 
-    (void)state;
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         const char *nearest = edit_nearest(
                 rows[i].word, names, sizeof(names) / sizeof(names[0]));
@@ -57,12 +48,11 @@ static void the_nearest_name_is_suggested_if_unique(void **state)
     }
 }
 
-static void long_names_are_compared_by_their_first_part(void **state)
+TEST(long_names_are_compared_by_their_first_part)
 {
     char a[200];
     char b[200];
 
-    (void)state;
     memset(a, 'x', sizeof(a));
     memset(b, 'x', sizeof(b));
     a[sizeof(a) - 1] = '\0';
@@ -72,15 +62,4 @@ static void long_names_are_compared_by_their_first_part(void **state)
     b[EDIT_WORD_BYTES - 1] = 'y';
     assert_int_equal(edit_distance(a, b), 1);
     assert_int_equal(edit_distance(a, ""), EDIT_WORD_BYTES);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(distance_is_the_number_of_edits),
-            cmocka_unit_test(the_nearest_name_is_suggested_if_unique),
-            cmocka_unit_test(long_names_are_compared_by_their_first_part),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,39 +1,29 @@
 #include "base/error.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <string.h>
-
-#include <cmocka.h>
+#include "tests/cmocka.h"
 
 static int refuse(struct error *err, int value)
 {
     return error_set(err, ERR_INVALID, "%d is not allowed", value);
 }
 
-static void error_set_returns_its_code(void **state)
+TEST(error_set_returns_its_code)
 {
     struct error err;
 
-    (void)state;
     assert_int_equal(refuse(&err, 7), ERR_INVALID);
     assert_string_equal(err.text, "7 is not allowed");
 }
 
-static void the_error_argument_may_be_null(void **state)
+TEST(the_error_argument_may_be_null)
 {
-    (void)state;
     assert_int_equal(refuse(NULL, 7), ERR_INVALID);
     assert_int_equal(error_prefix(NULL, ERR_IO, "x"), ERR_IO);
 }
 
-static void prefixes_are_put_in_front(void **state)
+TEST(prefixes_are_put_in_front)
 {
     struct error err;
 
-    (void)state;
     (void)refuse(&err, 7);
     assert_int_equal(
             error_prefix(&err, ERR_IO, "%s:%d: ", "weft.ini", 12), ERR_IO);
@@ -42,12 +32,11 @@ static void prefixes_are_put_in_front(void **state)
     assert_string_equal(err.text, "node: weft.ini:12: 7 is not allowed");
 }
 
-static void long_messages_are_cut(void **state)
+TEST(long_messages_are_cut)
 {
     char words[600];
     struct error err;
 
-    (void)state;
     memset(words, 'x', sizeof(words));
     words[sizeof(words) - 1] = '\0';
     (void)error_set(&err, ERR_IO, "%s", words);
@@ -57,16 +46,4 @@ static void long_messages_are_cut(void **state)
     assert_memory_equal(err.text, "here: xxx", 9);
     (void)error_prefix(&err, ERR_IO, "%s", words);
     assert_int_equal(strlen(err.text), sizeof(err.text) - 1);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(error_set_returns_its_code),
-            cmocka_unit_test(the_error_argument_may_be_null),
-            cmocka_unit_test(prefixes_are_put_in_front),
-            cmocka_unit_test(long_messages_are_cut),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

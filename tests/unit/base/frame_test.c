@@ -1,33 +1,25 @@
 /* docs/wire.md, "Frames". */
 #include "base/frame.h"
+#include "tests/cmocka.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-static void a_header_is_length_and_tag(void **state)
+TEST(a_header_is_length_and_tag)
 {
     static const uint8_t empty[] = {0, 0, 0, 1, 0x21};
     static const uint8_t large[] = {0x04, 0, 0, 0x01, 0x05};
     uint8_t header[FRAME_HEADER_BYTES];
 
-    (void)state;
     frame_put_header(header, 0x21, 0);
     assert_memory_equal(header, empty, sizeof(empty));
     frame_put_header(header, 0x05, 64 << 20);
     assert_memory_equal(header, large, sizeof(large));
 }
 
-static void a_whole_frame_is_found_at_the_front(void **state)
+TEST(a_whole_frame_is_found_at_the_front)
 {
     static const uint8_t input[] = {0, 0, 0, 3, 0x20, 'a', 'b', 0, 0};
     struct frame frame;
     size_t frame_bytes;
 
-    (void)state;
     assert_int_equal(
             frame_peek(bytes_of(input, sizeof(input)), &frame, &frame_bytes),
             FRAME_WHOLE);
@@ -37,13 +29,12 @@ static void a_whole_frame_is_found_at_the_front(void **state)
     assert_ptr_equal(frame.payload.data, input + 5);
 }
 
-static void a_frame_may_be_empty(void **state)
+TEST(a_frame_may_be_empty)
 {
     static const uint8_t input[] = {0, 0, 0, 1, 0xff};
     struct frame frame;
     size_t frame_bytes;
 
-    (void)state;
     assert_int_equal(
             frame_peek(bytes_of(input, sizeof(input)), &frame, &frame_bytes),
             FRAME_WHOLE);
@@ -52,11 +43,10 @@ static void a_frame_may_be_empty(void **state)
     assert_int_equal(frame.payload.size, 0);
 }
 
-static void a_partial_frame_reports_known_fields(void **state)
+TEST(a_partial_frame_reports_known_fields)
 {
     static const uint8_t input[] = {0, 0, 0, 3, 0x20, 'a', 'b'};
 
-    (void)state;
     for (size_t size = 0; size < sizeof(input); size++) {
         struct frame frame;
         size_t frame_bytes;
@@ -71,43 +61,27 @@ static void a_partial_frame_reports_known_fields(void **state)
     }
 }
 
-static void the_largest_length_is_reported(void **state)
+TEST(the_largest_length_is_reported)
 {
     static const uint8_t input[] = {0xff, 0xff, 0xff, 0xff, 0x05};
     struct frame frame;
     size_t frame_bytes;
 
-    (void)state;
     assert_int_equal(
             frame_peek(bytes_of(input, sizeof(input)), &frame, &frame_bytes),
             FRAME_PARTIAL);
     assert_int_equal(frame_bytes, (size_t)UINT32_MAX + 4);
 }
 
-static void a_length_of_zero_is_invalid(void **state)
+TEST(a_length_of_zero_is_invalid)
 {
     static const uint8_t input[] = {0, 0, 0, 0, 0x05};
     struct frame frame;
     size_t frame_bytes;
 
-    (void)state;
     for (size_t size = 4; size <= sizeof(input); size++) {
         assert_int_equal(
                 frame_peek(bytes_of(input, size), &frame, &frame_bytes),
                 FRAME_EMPTY);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(a_header_is_length_and_tag),
-            cmocka_unit_test(a_whole_frame_is_found_at_the_front),
-            cmocka_unit_test(a_frame_may_be_empty),
-            cmocka_unit_test(a_partial_frame_reports_known_fields),
-            cmocka_unit_test(the_largest_length_is_reported),
-            cmocka_unit_test(a_length_of_zero_is_invalid),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,19 +1,13 @@
 /* docs/wire.md, "Placement": the published values. */
 #include "base/hash.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
+#include "tests/cmocka.h"
 
 struct row {
     const char *key;
     uint64_t hash;
 };
 
-static void hashes_match_the_published_values(void **state)
+TEST(hashes_match_the_published_values)
 {
     static const struct row rows[] = {
             {"", UINT64_C(0x2d06800538d394c2)},
@@ -22,7 +16,6 @@ static void hashes_match_the_published_values(void **state)
             {"user-42", UINT64_C(0x50fe4b21cf7b09cd)},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         print_message("\"%s\"\n", rows[i].key);
         assert_int_equal(hash_xxh3(bytes_text(rows[i].key)), rows[i].hash);
@@ -30,22 +23,11 @@ static void hashes_match_the_published_values(void **state)
     assert_int_equal(hash_xxh3(bytes_of(NULL, 0)), rows[0].hash);
 }
 
-static void numbers_are_hashed_as_little_endian_words(void **state)
+TEST(numbers_are_hashed_as_little_endian_words)
 {
     static const uint64_t words[] = {1, UINT64_C(0x0807060504030201)};
     static const uint8_t bytes[] = {
             1, 0, 0, 0, 0, 0, 0, 0, 1, 2, 3, 4, 5, 6, 7, 8};
 
-    (void)state;
     assert_int_equal(hash_words(words, 2), hash_xxh3(bytes_of(bytes, 16)));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(hashes_match_the_published_values),
-            cmocka_unit_test(numbers_are_hashed_as_little_endian_words),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,5 @@
 #include "base/inbox.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
+#include "tests/cmocka.h"
 
 enum {
     MAX_PAYLOAD = 64 * 1024 * 1024,
@@ -68,14 +61,13 @@ static void expect(struct fixture *f, enum inbox_status status)
     assert_int_equal(inbox_next(&f->in, &frame), status);
 }
 
-static void complete_frames_are_not_copied(void **state)
+TEST(complete_frames_are_not_copied)
 {
     struct fixture *f = begin(1 << 20, 0);
     uint8_t input[64];
     size_t size = put_frame(input, 1, 3);
     struct frame frame;
 
-    (void)state;
     size += put_frame(input + size, 2, 0);
     inbox_feed(&f->in, bytes_of(input, size));
     assert_int_equal(inbox_next(&f->in, &frame), INBOX_FRAME);
@@ -86,12 +78,11 @@ static void complete_frames_are_not_copied(void **state)
     end(f);
 }
 
-static void a_frame_split_at_any_byte_is_reassembled(void **state)
+TEST(a_frame_split_at_any_byte_is_reassembled)
 {
     uint8_t input[64];
     size_t size = put_frame(input, 7, 20);
 
-    (void)state;
     size += put_frame(input + size, 8, 1);
     for (size_t cut = 0; cut <= size; cut++) {
         struct fixture *f = begin(1 << 20, 0);
@@ -113,13 +104,12 @@ static void a_frame_split_at_any_byte_is_reassembled(void **state)
     }
 }
 
-static void single_bytes_give_the_same_frames(void **state)
+TEST(single_bytes_give_the_same_frames)
 {
     struct fixture *f = begin(1 << 20, 0);
     uint8_t input[5005];
     size_t size = put_frame(input, 9, 5000);
 
-    (void)state;
     for (size_t i = 0; i + 1 < size; i++) {
         inbox_feed(&f->in, bytes_of(input + i, 1));
         expect(f, INBOX_MORE);
@@ -131,9 +121,8 @@ static void single_bytes_give_the_same_frames(void **state)
     end(f);
 }
 
-static void a_length_of_zero_is_invalid(void **state)
+TEST(a_length_of_zero_is_invalid)
 {
-    (void)state;
     for (size_t cut = 0; cut <= 4; cut++) {
         struct fixture *f = begin(1 << 20, 0);
 
@@ -147,24 +136,22 @@ static void a_length_of_zero_is_invalid(void **state)
     }
 }
 
-static void one_byte_above_64_mib_is_rejected_before_the_tag(void **state)
+TEST(one_byte_above_64_mib_is_rejected_before_the_tag)
 {
     struct fixture *f = begin(1 << 20, 0);
 
-    (void)state;
     inbox_feed(&f->in, bytes_of("\x04\0\0\x02", 4));
     expect(f, INBOX_TOO_LONG);
     end(f);
 }
 
-static void exactly_64_mib_is_received(void **state)
+TEST(exactly_64_mib_is_received)
 {
     struct fixture *f = begin(1 << 20, (size_t)MAX_PAYLOAD + 64);
     static uint8_t piece[128 * 1024];
     size_t left = (size_t)MAX_PAYLOAD + FRAME_HEADER_BYTES;
     struct frame frame;
 
-    (void)state;
     frame_put_header(piece, 5, MAX_PAYLOAD);
     inbox_feed(&f->in, bytes_of(piece, sizeof(piece)));
     expect(f, INBOX_LONG);
@@ -190,14 +177,13 @@ static void exactly_64_mib_is_received(void **state)
     end(f);
 }
 
-static void a_long_frame_waits_for_memory_without_loss(void **state)
+TEST(a_long_frame_waits_for_memory_without_loss)
 {
     struct fixture *f = begin(1 << 20, 300 * 1024);
     static uint8_t input[200 * 1024 + 5];
     size_t size = put_frame(input, 5, 200 * 1024);
     struct block *other = block_new(&f->longs, 256 * 1024);
 
-    (void)state;
     inbox_feed(&f->in, bytes_of(input, 60000));
     expect(f, INBOX_LONG);
     assert_false(inbox_reserve(&f->in, &f->longs));
@@ -213,7 +199,7 @@ static void a_long_frame_waits_for_memory_without_loss(void **state)
     end(f);
 }
 
-static void the_rest_of_a_long_frame_is_read_in_place(void **state)
+TEST(the_rest_of_a_long_frame_is_read_in_place)
 {
     struct fixture *f = begin(1 << 20, 1 << 20);
     static uint8_t input[300 * 1024 + 5];
@@ -221,7 +207,6 @@ static void the_rest_of_a_long_frame_is_read_in_place(void **state)
     size_t room_bytes = 0;
     uint8_t *room;
 
-    (void)state;
     assert_null(inbox_room(&f->in, &room_bytes));
     inbox_feed(&f->in, bytes_of(input, 1000));
     expect(f, INBOX_LONG);
@@ -241,11 +226,10 @@ static void the_rest_of_a_long_frame_is_read_in_place(void **state)
     end(f);
 }
 
-static void an_announced_length_allocates_nothing(void **state)
+TEST(an_announced_length_allocates_nothing)
 {
     struct fixture *f = begin(1 << 20, 1 << 20);
 
-    (void)state;
     inbox_feed(&f->in, bytes_of("\x00\x0f\0\0", 4));
     expect(f, INBOX_MORE);
     assert_int_equal(f->long_budget.used_bytes, 0);
@@ -253,12 +237,11 @@ static void an_announced_length_allocates_nothing(void **state)
     end(f);
 }
 
-static void a_short_frame_allocates_as_it_grows(void **state)
+TEST(a_short_frame_allocates_as_it_grows)
 {
     struct fixture *f = begin(1 << 20, 0);
     static uint8_t input[60005];
 
-    (void)state;
     put_frame(input, 9, 60000);
     inbox_feed(&f->in, bytes_of(input, 100));
     expect(f, INBOX_MORE);
@@ -273,13 +256,12 @@ static void a_short_frame_allocates_as_it_grows(void **state)
     end(f);
 }
 
-static void the_shared_pool_is_used_when_the_own_is_exhausted(void **state)
+TEST(the_shared_pool_is_used_when_the_own_is_exhausted)
 {
     struct fixture *f = begin(4096, 16384);
     uint8_t input[6005];
     struct block *other = block_new(&f->shorts, 10);
 
-    (void)state;
     put_frame(input, 5, 6000);
     inbox_feed(&f->in, bytes_of(input, 100));
     expect(f, INBOX_MORE);
@@ -291,13 +273,12 @@ static void the_shared_pool_is_used_when_the_own_is_exhausted(void **state)
     end(f);
 }
 
-static void without_memory_for_a_short_frame_the_inbox_fails(void **state)
+TEST(without_memory_for_a_short_frame_the_inbox_fails)
 {
     struct fixture *f = begin(4096, 0);
     uint8_t input[6000];
     struct block *other = block_new(&f->shorts, 10);
 
-    (void)state;
     put_frame(input, 5, 5000);
     inbox_feed(&f->in, bytes_of(input, 100));
     expect(f, INBOX_NO_MEMORY);
@@ -306,13 +287,11 @@ static void without_memory_for_a_short_frame_the_inbox_fails(void **state)
     end(f);
 }
 
-static void what_a_long_frame_has_brought_is_kept_or_the_inbox_is_done(
-        void **state)
+TEST(what_a_long_frame_has_brought_is_kept_or_the_inbox_is_done)
 {
     struct fixture *f = begin(4096, 0);
     static uint8_t input[200 * 1024];
 
-    (void)state;
     put_frame(input, 5, sizeof(input) - 5);
     inbox_feed(&f->in, bytes_of(input, 5000));
     expect(f, INBOX_LONG);
@@ -321,40 +300,16 @@ static void what_a_long_frame_has_brought_is_kept_or_the_inbox_is_done(
     end(f);
 }
 
-static void a_full_data_frame_is_short(void **state)
+TEST(a_full_data_frame_is_short)
 {
     struct fixture *f = begin(1 << 20, 0);
     static uint8_t input[64 * 1024 + 17];
     size_t size = put_frame(input, 0x32, 64 * 1024 + 12);
 
-    (void)state;
     inbox_feed(&f->in, bytes_of(input, 6));
     expect(f, INBOX_MORE);
     inbox_feed(&f->in, bytes_of(input + 6, size - 6));
     expect_frame(f, 0x32, 64 * 1024 + 12);
     expect(f, INBOX_MORE);
     end(f);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(complete_frames_are_not_copied),
-            cmocka_unit_test(a_frame_split_at_any_byte_is_reassembled),
-            cmocka_unit_test(single_bytes_give_the_same_frames),
-            cmocka_unit_test(a_length_of_zero_is_invalid),
-            cmocka_unit_test(one_byte_above_64_mib_is_rejected_before_the_tag),
-            cmocka_unit_test(exactly_64_mib_is_received),
-            cmocka_unit_test(a_long_frame_waits_for_memory_without_loss),
-            cmocka_unit_test(the_rest_of_a_long_frame_is_read_in_place),
-            cmocka_unit_test(an_announced_length_allocates_nothing),
-            cmocka_unit_test(a_short_frame_allocates_as_it_grows),
-            cmocka_unit_test(the_shared_pool_is_used_when_the_own_is_exhausted),
-            cmocka_unit_test(without_memory_for_a_short_frame_the_inbox_fails),
-            cmocka_unit_test(
-                    what_a_long_frame_has_brought_is_kept_or_the_inbox_is_done),
-            cmocka_unit_test(a_full_data_frame_is_short),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,6 @@
 /* Keys: the file, the derived keys and the order. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "base/keyring.h"
+#include "tests/cmocka.h"
 
 #define KEY_A "00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff"
 #define KEY_B "ffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff"
@@ -22,7 +15,7 @@ static struct keyring make_ring(const char *cluster, const char *text)
     return ring;
 }
 
-static void a_file_is_read_as_people_save_it(void **state)
+TEST(a_file_is_read_as_people_save_it)
 {
     static const char *const files[] = {
             KEY_A "\n" KEY_B "\n",
@@ -33,7 +26,6 @@ static void a_file_is_read_as_people_save_it(void **state)
             "\n" KEY_B "\n" KEY_A,
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
         struct keyring ring = make_ring("weft", files[i]);
 
@@ -44,7 +36,7 @@ static void a_file_is_read_as_people_save_it(void **state)
     }
 }
 
-static void a_mistake_is_named_without_the_key(void **state)
+TEST(a_mistake_is_named_without_the_key)
 {
     static const char *const lines[] = {
             "00112233445566778899aabbccddeeff", /* half a key */
@@ -55,7 +47,6 @@ static void a_mistake_is_named_without_the_key(void **state)
             "g0112233445566778899aabbccddeeff00112233445566778899aabbccddeeff",
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {
         struct keyring ring = make_ring("weft", "");
         struct error err;
@@ -64,20 +55,19 @@ static void a_mistake_is_named_without_the_key(void **state)
         (void)snprintf(text, sizeof(text), "%s\n%s\n", KEY_B, lines[i]);
         assert_int_equal(
                 keyring_parse(&ring, bytes_text(text), &err), ERR_INVALID);
-        assert_non_null(strstr(err.text, "line 2 is not a key"));
+        assert_contains(err.text, "line 2 is not a key");
         assert_null(strstr(err.text, "0011223344"));
         assert_int_equal(ring.count, 0);
         keyring_close(&ring);
     }
 }
 
-static void a_ring_holds_eight_keys(void **state)
+TEST(a_ring_holds_eight_keys)
 {
     struct keyring ring = make_ring("weft", "");
     uint8_t secret[KEYRING_KEY_BYTES] = {0};
     struct error err;
 
-    (void)state;
     for (uint8_t i = 0; i < KEYRING_MAX; i++) {
         secret[0] = i;
         assert_int_equal(keyring_add(&ring, secret, &err), 0);
@@ -89,13 +79,12 @@ static void a_ring_holds_eight_keys(void **state)
     keyring_close(&ring);
 }
 
-static void each_purpose_and_cluster_has_its_own_values(void **state)
+TEST(each_purpose_and_cluster_has_its_own_values)
 {
     struct keyring ring = make_ring("weft", KEY_A "\n" KEY_B);
     struct keyring other = make_ring("loom", KEY_A);
     const struct keyring_key *key = &ring.keys[0];
 
-    (void)state;
     assert_memory_not_equal(key->gossip, key->shuffle, KEYRING_KEY_BYTES);
     assert_memory_not_equal(key->gossip, key->secret, KEYRING_KEY_BYTES);
     assert_memory_not_equal(
@@ -108,13 +97,12 @@ static void each_purpose_and_cluster_has_its_own_values(void **state)
     keyring_close(&other);
 }
 
-static void a_key_becomes_the_primary_one_or_goes(void **state)
+TEST(a_key_becomes_the_primary_one_or_goes)
 {
     struct keyring ring = make_ring("weft", KEY_A "\n" KEY_B);
     uint64_t a = ring.keys[0].id;
     uint64_t b = ring.keys[1].id;
 
-    (void)state;
     keyring_use(&ring, b);
     assert_true(ring.count == 2 && ring.keys[0].id == b);
     keyring_use(&ring, b);
@@ -126,7 +114,7 @@ static void a_key_becomes_the_primary_one_or_goes(void **state)
     keyring_close(&ring);
 }
 
-static void a_ring_and_a_fingerprint_survive_as_text(void **state)
+TEST(a_ring_and_a_fingerprint_survive_as_text)
 {
     struct keyring ring = make_ring("weft", KEY_B "\n" KEY_A);
     char text[KEYRING_MAX * KEYRING_KEY_TEXT_BYTES];
@@ -134,7 +122,6 @@ static void a_ring_and_a_fingerprint_survive_as_text(void **state)
     struct keyring copy;
     uint64_t id;
 
-    (void)state;
     text[keyring_format(&ring, text)] = '\0';
     copy = make_ring("weft", text);
     assert_int_equal(copy.count, 2);
@@ -148,32 +135,16 @@ static void a_ring_and_a_fingerprint_survive_as_text(void **state)
     keyring_close(&copy);
 }
 
-static void generated_keys_differ(void **state)
+TEST(generated_keys_differ)
 {
     char a[KEYRING_KEY_TEXT_BYTES];
     char b[KEYRING_KEY_TEXT_BYTES];
     struct keyring ring;
 
-    (void)state;
     (void)keyring_generate(a);
     (void)keyring_generate(b);
     assert_string_not_equal(a, b);
     ring = make_ring("weft", a);
     assert_int_equal(ring.count, 1);
     keyring_close(&ring);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(a_file_is_read_as_people_save_it),
-            cmocka_unit_test(a_mistake_is_named_without_the_key),
-            cmocka_unit_test(a_ring_holds_eight_keys),
-            cmocka_unit_test(each_purpose_and_cluster_has_its_own_values),
-            cmocka_unit_test(a_key_becomes_the_primary_one_or_goes),
-            cmocka_unit_test(a_ring_and_a_fingerprint_survive_as_text),
-            cmocka_unit_test(generated_keys_differ),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,8 @@
 #include "base/outbox.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "base/error.h"
 #include "base/frame.h"
+#include "tests/cmocka.h"
 
 struct fixture {
     struct budget budget;
@@ -84,12 +78,11 @@ static const char *wire_order(const struct fixture *f)
     return order;
 }
 
-static void small_frames_share_one_piece(void **state)
+TEST(small_frames_share_one_piece)
 {
     struct fixture *f = begin(1 << 20, 1 << 20);
     struct bytes pieces[4];
 
-    (void)state;
     for (int i = 0; i < 100; i++) {
         assert_int_equal(push(f, OUTBOX_BULK, "abc"), 0);
     }
@@ -102,11 +95,10 @@ static void small_frames_share_one_piece(void **state)
     end(f);
 }
 
-static void a_frame_is_length_tag_head_body(void **state)
+TEST(a_frame_is_length_tag_head_body)
 {
     struct fixture *f = begin(1 << 20, 1 << 20);
 
-    (void)state;
     assert_int_equal(push_to(&f->q, OUTBOX_BULK, 0x05,
                              bytes_of("\x2a\0\0\0", 4), bytes_text("xy")),
             0);
@@ -125,11 +117,10 @@ static bool append(struct fixture *f, size_t body_bytes)
             &f->q, 5, bytes_text("head"), bytes_of(body, body_bytes));
 }
 
-static void appending_equals_pushing(void **state)
+TEST(appending_equals_pushing)
 {
     struct fixture *f = begin(1 << 20, 1 << 20);
 
-    (void)state;
     assert_false(append(f, 1)); /* there is nothing to append it to */
     assert_true(outbox_is_empty(&f->q));
     push_to(&f->q, OUTBOX_BULK, 5, bytes_text("head"), bytes_text("bb"));
@@ -149,13 +140,12 @@ static void appending_equals_pushing(void **state)
     end(f);
 }
 
-static void appending_respects_the_bounds(void **state)
+TEST(appending_respects_the_bounds)
 {
     struct fixture *f = begin(1 << 20, 1 << 20);
     const size_t most = OUTBOX_COPY_MAX_BYTES - FRAME_HEADER_BYTES - 4;
     size_t frames = 1;
 
-    (void)state;
     push(f, OUTBOX_BULK, "first");
     assert_false(append(f, most + 1));
     while (append(f, most)) {
@@ -170,12 +160,11 @@ static void appending_respects_the_bounds(void **state)
     end(f);
 }
 
-static void a_large_frame_is_gathered_whole(void **state)
+TEST(a_large_frame_is_gathered_whole)
 {
     struct fixture *f = begin(1 << 20, 1 << 20);
     static uint8_t body[64 * 1024];
 
-    (void)state;
     memset(body, 'L', sizeof(body));
     push(f, OUTBOX_BULK, "a");
     assert_int_equal(push_to(&f->q, OUTBOX_BULK, 0x05, bytes_text("head"),
@@ -188,11 +177,10 @@ static void a_large_frame_is_gathered_whole(void **state)
     end(f);
 }
 
-static void urgent_frames_overtake_waiting_ones(void **state)
+TEST(urgent_frames_overtake_waiting_ones)
 {
     struct fixture *f = begin(1 << 20, 1 << 20);
 
-    (void)state;
     push(f, OUTBOX_BULK, "1");
     push(f, OUTBOX_BULK, "2");
     push(f, OUTBOX_URGENT, "a");
@@ -202,9 +190,8 @@ static void urgent_frames_overtake_waiting_ones(void **state)
     end(f);
 }
 
-static void a_partly_written_frame_is_finished_first(void **state)
+TEST(a_partly_written_frame_is_finished_first)
 {
-    (void)state;
     for (size_t cut = 1; cut < 11; cut++) {
         struct fixture *f = begin(1 << 20, 1 << 20);
 
@@ -219,13 +206,12 @@ static void a_partly_written_frame_is_finished_first(void **state)
     }
 }
 
-static void gathering_again_repeats_unwritten_bytes(void **state)
+TEST(gathering_again_repeats_unwritten_bytes)
 {
     struct fixture *f = begin(1 << 20, 1 << 20);
     struct bytes first[4];
     struct bytes again[4];
 
-    (void)state;
     push(f, OUTBOX_BULK, "1");
     assert_int_equal(outbox_gather(&f->q, first, 4, 1 << 20), 1);
     push(f, OUTBOX_URGENT, "a");
@@ -235,13 +221,12 @@ static void gathering_again_repeats_unwritten_bytes(void **state)
     end(f);
 }
 
-static void a_gather_respects_its_byte_limit(void **state)
+TEST(a_gather_respects_its_byte_limit)
 {
     struct fixture *f = begin(1 << 20, 1 << 20);
     struct bytes pieces[4];
     static uint8_t body[4000];
 
-    (void)state;
     for (int i = 0; i < 3; i++) {
         push_to(&f->q, OUTBOX_BULK, 5, bytes_text(""),
                 bytes_of(body, sizeof(body)));
@@ -252,12 +237,11 @@ static void a_gather_respects_its_byte_limit(void **state)
     end(f);
 }
 
-static void blocks_do_not_count_against_the_bound(void **state)
+TEST(blocks_do_not_count_against_the_bound)
 {
     struct fixture *f = begin(1 << 20, 16);
     struct block *b = block_new(&f->pool, 200);
 
-    (void)state;
     block_append(b, bytes_text("B"));
     block_grow(b, 199);
     block_frame(b, 0x32);
@@ -270,11 +254,10 @@ static void blocks_do_not_count_against_the_bound(void **state)
     end(f);
 }
 
-static void an_empty_queue_accepts_any_frame(void **state)
+TEST(an_empty_queue_accepts_any_frame)
 {
     struct fixture *f = begin(1 << 20, 4);
 
-    (void)state;
     assert_int_equal(push(f, OUTBOX_BULK, "long enough"), 0);
     assert_int_equal(push(f, OUTBOX_BULK, "m"), ERR_FULL);
     write_some(f, SIZE_MAX);
@@ -282,11 +265,10 @@ static void an_empty_queue_accepts_any_frame(void **state)
     end(f);
 }
 
-static void a_frame_above_the_bound_is_rejected(void **state)
+TEST(a_frame_above_the_bound_is_rejected)
 {
     struct fixture *f = begin(1 << 20, 16);
 
-    (void)state;
     assert_int_equal(push(f, OUTBOX_BULK, "abc"), 0);
     assert_int_equal(push(f, OUTBOX_BULK, "abc"), 0);
     assert_int_equal(push(f, OUTBOX_BULK, "abc"), ERR_FULL);
@@ -297,12 +279,11 @@ static void a_frame_above_the_bound_is_rejected(void **state)
     end(f);
 }
 
-static void without_memory_a_frame_is_rejected(void **state)
+TEST(without_memory_a_frame_is_rejected)
 {
     struct fixture *f = begin(64 * 1024, 1 << 20);
     static uint8_t body[4096];
 
-    (void)state;
     assert_int_equal(push(f, OUTBOX_BULK, "abc"), 0);
     assert_int_equal(push_to(&f->q, OUTBOX_BULK, 5, bytes_text(""),
                              bytes_of(body, sizeof(body))),
@@ -322,12 +303,11 @@ static int push_own(struct fixture *f, const char *head, struct block *own)
     return outbox_push(&f->q, &frame);
 }
 
-static void an_owned_block_is_sent_as_one_frame(void **state)
+TEST(an_owned_block_is_sent_as_one_frame)
 {
     struct fixture *f = begin(4096, 100); /* no room for a copy */
     struct block *own = block_new(&f->pool, 4096);
 
-    (void)state;
     block_append(own, bytes_text("xbody"));
     block_skip(own, 1);
     assert_int_equal(push_own(f, "head", own), 0);
@@ -339,12 +319,11 @@ static void an_owned_block_is_sent_as_one_frame(void **state)
     end(f);
 }
 
-static void a_rejected_block_is_unchanged(void **state)
+TEST(a_rejected_block_is_unchanged)
 {
     struct fixture *f = begin(1 << 20, 20);
     struct block *own = block_new(&f->pool, 4096);
 
-    (void)state;
     block_append(own, bytes_text("body"));
     assert_int_equal(push(f, OUTBOX_BULK, "before"), 0);
     assert_int_equal(push_own(f, "head", own), ERR_FULL);
@@ -356,12 +335,11 @@ static void a_rejected_block_is_unchanged(void **state)
     end(f);
 }
 
-static void frames_taken_from_another_outbox_are_appended(void **state)
+TEST(frames_taken_from_another_outbox_are_appended)
 {
     struct fixture *f = begin(1 << 20, 1 << 20);
     struct outbox other;
 
-    (void)state;
     outbox_init(&other, &f->pool, &f->pool, 1 << 20);
     push(f, OUTBOX_BULK, "1");
     push_to(&other, OUTBOX_BULK, 5, bytes_text(""), bytes_text("2"));
@@ -375,14 +353,13 @@ static void frames_taken_from_another_outbox_are_appended(void **state)
     end(f);
 }
 
-static void bulk_does_not_starve_control(void **state)
+TEST(bulk_does_not_starve_control)
 {
     struct fixture *f = begin(64 * 1024, 1 << 20);
     struct budget aside = {.max_bytes = 128 * 1024};
     struct block_pool control;
     static uint8_t body[1000];
 
-    (void)state;
     block_pool_init(&control, &aside, 1 << 20);
     outbox_init(&f->q, &f->pool, &control, 1 << 20);
     while (push_to(&f->q, OUTBOX_BULK, 5, bytes_text(""),
@@ -404,14 +381,13 @@ static void bulk_does_not_starve_control(void **state)
 }
 
 /* An OPEN with up to 96 KiB of sinks, behind a full queue. */
-static void control_has_room_behind_a_full_queue(void **state)
+TEST(control_has_room_behind_a_full_queue)
 {
     struct fixture *f = begin(8 << 20, 512 << 10);
     static uint8_t body[96 * 1024];
     size_t before;
     int count = 0;
 
-    (void)state;
     while (push_to(&f->q, OUTBOX_BULK, 5, bytes_text(""),
                    bytes_of(body, sizeof(body))) == 0) {
     }
@@ -428,7 +404,7 @@ static void control_has_room_behind_a_full_queue(void **state)
 
 /* A Prepare and a barrier are queued for all peers at once, most of which are still
  * connecting. */
-static void control_frames_for_many_peers_take_little_memory(void **state)
+TEST(control_frames_for_many_peers_take_little_memory)
 {
     enum {
         PEERS = 500
@@ -436,7 +412,6 @@ static void control_frames_for_many_peers_take_little_memory(void **state)
     struct fixture *f = begin(PEERS * OUTBOX_CONTROL_CHUNK_BYTES, 1 << 20);
     static struct outbox peers[PEERS];
 
-    (void)state;
     for (size_t i = 0; i < PEERS; i++) {
         outbox_init(&peers[i], &f->pool, &f->pool, 1 << 20);
         assert_int_equal(push_to(&peers[i], OUTBOX_URGENT, 0x20, bytes_text(""),
@@ -449,12 +424,11 @@ static void control_frames_for_many_peers_take_little_memory(void **state)
     end(f);
 }
 
-static void a_steady_flow_allocates_nothing(void **state)
+TEST(a_steady_flow_allocates_nothing)
 {
     struct fixture *f = begin(1 << 20, 1 << 20);
     struct block *first;
 
-    (void)state;
     push(f, OUTBOX_BULK, "1");
     first = f->q.open[0];
     for (int i = 0; i < 50; i++) {
@@ -465,13 +439,12 @@ static void a_steady_flow_allocates_nothing(void **state)
     end(f);
 }
 
-static void a_pool_keeps_at_most_its_limit(void **state)
+TEST(a_pool_keeps_at_most_its_limit)
 {
     struct budget budget = {.max_bytes = 1 << 20};
     struct block_pool pool;
     struct block *blocks[4];
 
-    (void)state;
     block_pool_init(&pool, &budget, 128 * 1024);
     for (int i = 0; i < 4; i++) {
         blocks[i] = block_new(&pool, 64 * 1024);
@@ -484,33 +457,4 @@ static void a_pool_keeps_at_most_its_limit(void **state)
     assert_int_equal(budget.used_bytes, 0);
     assert_null(block_new(&pool, (1 << 20) + 1));
     block_pool_close(&pool);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(small_frames_share_one_piece),
-            cmocka_unit_test(a_frame_is_length_tag_head_body),
-            cmocka_unit_test(appending_equals_pushing),
-            cmocka_unit_test(appending_respects_the_bounds),
-            cmocka_unit_test(a_large_frame_is_gathered_whole),
-            cmocka_unit_test(urgent_frames_overtake_waiting_ones),
-            cmocka_unit_test(a_partly_written_frame_is_finished_first),
-            cmocka_unit_test(gathering_again_repeats_unwritten_bytes),
-            cmocka_unit_test(a_gather_respects_its_byte_limit),
-            cmocka_unit_test(blocks_do_not_count_against_the_bound),
-            cmocka_unit_test(an_empty_queue_accepts_any_frame),
-            cmocka_unit_test(a_frame_above_the_bound_is_rejected),
-            cmocka_unit_test(without_memory_a_frame_is_rejected),
-            cmocka_unit_test(an_owned_block_is_sent_as_one_frame),
-            cmocka_unit_test(a_rejected_block_is_unchanged),
-            cmocka_unit_test(frames_taken_from_another_outbox_are_appended),
-            cmocka_unit_test(bulk_does_not_starve_control),
-            cmocka_unit_test(control_has_room_behind_a_full_queue),
-            cmocka_unit_test(control_frames_for_many_peers_take_little_memory),
-            cmocka_unit_test(a_steady_flow_allocates_nothing),
-            cmocka_unit_test(a_pool_keeps_at_most_its_limit),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

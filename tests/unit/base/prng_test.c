@@ -1,15 +1,10 @@
 #include "base/prng.h"
+#include "tests/cmocka.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdbool.h>
 
-#include <cmocka.h>
-
 /* The first published numbers of the generator for the state 1, 2, 3, 4. */
-static void the_generator_is_xoshiro256_starstar(void **state)
+TEST(the_generator_is_xoshiro256_starstar)
 {
     static const uint64_t expected[] = {11520, 0, 1509978240,
             1215971899390074240, 1216172134540287360, 607988272756665600,
@@ -17,21 +12,19 @@ static void the_generator_is_xoshiro256_starstar(void **state)
             UINT64_C(10595114339597558777), 2904607092377533576};
     struct prng p = {.state = {1, 2, 3, 4}};
 
-    (void)state;
     for (size_t i = 0; i < sizeof(expected) / sizeof(expected[0]); i++) {
         assert_int_equal(prng_u64(&p), expected[i]);
     }
 }
 
 /* The published example of splitmix64 uses seed 1234567. */
-static void seeds_are_expanded_by_splitmix64(void **state)
+TEST(seeds_are_expanded_by_splitmix64)
 {
     static const uint64_t expected[] = {6457827717110365317,
             3203168211198807973, UINT64_C(9817491932198370423),
             4593380528125082431};
     struct prng p;
 
-    (void)state;
     prng_init(&p, 1234567);
     for (size_t i = 0; i < 4; i++) {
         assert_int_equal(p.state[i], expected[i]);
@@ -41,14 +34,13 @@ static void seeds_are_expanded_by_splitmix64(void **state)
     assert_int_equal(prng_u64(&p), UINT64_C(0xbf6e1f784956452a));
 }
 
-static void equal_seeds_give_equal_sequences(void **state)
+TEST(equal_seeds_give_equal_sequences)
 {
     struct prng a;
     struct prng b;
     struct prng c;
     bool differ = false;
 
-    (void)state;
     prng_init(&a, 42);
     prng_init(&b, 42);
     prng_init(&c, 43);
@@ -63,7 +55,7 @@ static void equal_seeds_give_equal_sequences(void **state)
 
 /* Chi-squared over six faces: a fair die exceeds 20.5 once in a thousand runs, and
  * this run is always the same. */
-static void a_die_is_fair(void **state)
+TEST(a_die_is_fair)
 {
     enum {
         FACES = 6,
@@ -73,7 +65,6 @@ static void a_die_is_fair(void **state)
     double chi_squared = 0;
     struct prng p;
 
-    (void)state;
     prng_init(&p, 7742);
     for (int i = 0; i < THROWS; i++) {
         counts[prng_below(&p, FACES)]++;
@@ -88,7 +79,7 @@ static void a_die_is_fair(void **state)
 
 /* With a bound of 3 * 2^62, a plain remainder would return the lower third twice as
  * often. */
-static void a_bound_that_does_not_divide_2_64_is_fair(void **state)
+TEST(a_bound_that_does_not_divide_2_64_is_fair)
 {
     enum {
         DRAWS = 30000
@@ -97,7 +88,6 @@ static void a_bound_that_does_not_divide_2_64_is_fair(void **state)
     int low = 0;
     struct prng p;
 
-    (void)state;
     prng_init(&p, 1);
     for (int i = 0; i < DRAWS; i++) {
         uint64_t number = prng_below(&p, 3 * third);
@@ -108,11 +98,10 @@ static void a_bound_that_does_not_divide_2_64_is_fair(void **state)
     assert_in_range(low, DRAWS / 3 - 300, DRAWS / 3 + 300);
 }
 
-static void extreme_bounds_are_respected(void **state)
+TEST(extreme_bounds_are_respected)
 {
     struct prng p;
 
-    (void)state;
     prng_init(&p, 5);
     for (int i = 0; i < 1000; i++) {
         assert_int_equal(prng_below(&p, 1), 0);
@@ -120,18 +109,4 @@ static void extreme_bounds_are_respected(void **state)
         assert_true(prng_unit(&p) >= 0.0);
         assert_true(prng_unit(&p) < 1.0);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(the_generator_is_xoshiro256_starstar),
-            cmocka_unit_test(seeds_are_expanded_by_splitmix64),
-            cmocka_unit_test(equal_seeds_give_equal_sequences),
-            cmocka_unit_test(a_die_is_fair),
-            cmocka_unit_test(a_bound_that_does_not_divide_2_64_is_fair),
-            cmocka_unit_test(extreme_bounds_are_respected),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

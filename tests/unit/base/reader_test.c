@@ -1,15 +1,8 @@
 /* The reader and the writer. */
 #include "base/reader.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "base/writer.h"
+#include "tests/cmocka.h"
 
 /* One field of every kind. */
 static const uint8_t fields[] = {0x01, 0x03, 0x02, 0x07, 0x06, 0x05, 0x04, 0x08,
@@ -40,11 +33,10 @@ static void write_fields(struct writer *w)
     writer_put(w, bytes_text("de"));
 }
 
-static void fields_are_read_in_their_order(void **state)
+TEST(fields_are_read_in_their_order)
 {
     struct reader r = reader_of(bytes_of(fields, sizeof(fields)));
 
-    (void)state;
     expect_fields(&r);
     assert_false(r.failed);
     assert_int_equal(r.rest.size, 0);
@@ -63,9 +55,8 @@ static void read_all(struct reader *r)
     (void)reader_take(r, 2);
 }
 
-static void a_short_input_fails_once_and_stays_failed(void **state)
+TEST(a_short_input_fails_once_and_stays_failed)
 {
-    (void)state;
     for (size_t size = 0; size < sizeof(fields); size++) {
         struct reader r = reader_of(bytes_of(fields, size));
 
@@ -79,12 +70,11 @@ static void a_short_input_fails_once_and_stays_failed(void **state)
     }
 }
 
-static void a_length_beyond_the_end_fails(void **state)
+TEST(a_length_beyond_the_end_fails)
 {
     static const uint8_t wide[] = {0xff, 0xff, 'a'};
     struct reader r = reader_of(bytes_of(wide, sizeof(wide)));
 
-    (void)state;
     assert_int_equal(reader_string16(&r).size, 0);
     assert_true(r.failed);
     r = reader_of(bytes_of(wide, sizeof(wide)));
@@ -92,32 +82,29 @@ static void a_length_beyond_the_end_fails(void **state)
     assert_true(r.failed);
 }
 
-static void an_empty_input_is_read(void **state)
+TEST(an_empty_input_is_read)
 {
     struct reader r = reader_of(bytes_of(NULL, 0));
 
-    (void)state;
     assert_int_equal(reader_take(&r, 0).size, 0);
     assert_false(r.failed);
     assert_int_equal(reader_u8(&r), 0);
     assert_true(r.failed);
 }
 
-static void fields_are_written_in_their_order(void **state)
+TEST(fields_are_written_in_their_order)
 {
     uint8_t out[sizeof(fields)];
     struct writer w = writer_of(out, sizeof(out));
 
-    (void)state;
     write_fields(&w);
     assert_false(w.failed);
     assert_true(
             bytes_equal(writer_bytes(&w), bytes_of(fields, sizeof(fields))));
 }
 
-static void fields_that_do_not_fit_are_not_written(void **state)
+TEST(fields_that_do_not_fit_are_not_written)
 {
-    (void)state;
     for (size_t capacity = 0; capacity < sizeof(fields); capacity++) {
         uint8_t out[sizeof(fields)];
         struct writer w = writer_of(out, capacity);
@@ -134,13 +121,12 @@ static void fields_that_do_not_fit_are_not_written(void **state)
     }
 }
 
-static void strings_are_written_completely_or_not_at_all(void **state)
+TEST(strings_are_written_completely_or_not_at_all)
 {
     static const uint8_t text[UINT16_MAX + 1];
     static uint8_t out[UINT16_MAX + 8];
     struct writer w = writer_of(out, 4);
 
-    (void)state;
     writer_string16(&w, bytes_of(text, 3));
     assert_true(w.failed);
     assert_int_equal(w.size, 0);
@@ -158,19 +144,4 @@ static void strings_are_written_completely_or_not_at_all(void **state)
     writer_string16(&w, bytes_of(text, UINT16_MAX));
     assert_false(w.failed);
     assert_int_equal(w.size, UINT16_MAX + 2);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(fields_are_read_in_their_order),
-            cmocka_unit_test(a_short_input_fails_once_and_stays_failed),
-            cmocka_unit_test(a_length_beyond_the_end_fails),
-            cmocka_unit_test(an_empty_input_is_read),
-            cmocka_unit_test(fields_are_written_in_their_order),
-            cmocka_unit_test(fields_that_do_not_fit_are_not_written),
-            cmocka_unit_test(strings_are_written_completely_or_not_at_all),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,7 @@
 #include "base/sort.h"
+#include "tests/cmocka.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <string.h>
-
-#include <cmocka.h>
-
-static void position_is_the_first_that_is_not_below_the_key(void **state)
+TEST(position_is_the_first_that_is_not_below_the_key)
 {
     const struct {
         uint64_t id;
@@ -18,7 +11,6 @@ static void position_is_the_first_that_is_not_below_the_key(void **state)
     const size_t positions[] = {0, 0, 1, 1, 3, 3};
     const size_t size = sizeof(items[0]);
 
-    (void)state;
     for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
         assert_int_equal(
                 sort_position(&keys[i], items, 4, size, sort_compare_id),
@@ -28,13 +20,4 @@ static void position_is_the_first_that_is_not_below_the_key(void **state)
             sort_position(&keys[4], items, 3, size, sort_compare_id), 3);
     assert_int_equal(
             sort_position(&keys[0], NULL, 0, size, sort_compare_id), 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest cases[] = {
-            cmocka_unit_test(position_is_the_first_that_is_not_below_the_key),
-    };
-
-    return cmocka_run_group_tests(cases, NULL, NULL);
 }

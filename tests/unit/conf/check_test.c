@@ -6,14 +6,13 @@ static void flag(struct fixture *f, const char *assignment)
     conf_set(&f->conf, assignment, &f->report);
 }
 
-static void a_flag_overrides_file_and_environment(void **state)
+FIXTURE_TEST(a_flag_overrides_file_and_environment)
 {
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
     char name[] = "WEFT_NODE_NAME=beta";
     char seed[] = "WEFT_CLUSTER_SEED=b:1";
     char *variables[] = {name, seed, NULL};
 
-    (void)state;
     fixture_parse(f, "[node]\nname = alpha\n[cluster]\nseed = a:1\n");
     conf_read_env(&f->conf, variables, &f->report);
     flag(f, "node.name=gamma");
@@ -26,15 +25,13 @@ static void a_flag_overrides_file_and_environment(void **state)
     assert_string_equal(f->conf.cluster.seed.items[0].host, "c");
     flag(f, "cluster.seed=");
     assert_int_equal(f->conf.cluster.seed.count, 0);
-    fixture_close(f);
 }
 
-static void a_malformed_flag_is_a_mistake(void **state)
+FIXTURE_TEST(a_malformed_flag_is_a_mistake)
 {
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
     char long_name[400] = "node.";
 
-    (void)state;
     flag(f, "node.name");
     flag(f, "name=alpha");
     flag(f, "name=a.b");
@@ -57,14 +54,12 @@ static void a_malformed_flag_is_a_mistake(void **state)
             "gossip.fanout\n"
             "flag: gossip.fanout: \"0\" must be a whole number between 1 and "
             "16\n");
-    fixture_close(f);
 }
 
-static void an_open_port_is_rejected_unless_allowed(void **state)
+FIXTURE_TEST(an_open_port_is_rejected_unless_allowed)
 {
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
 
-    (void)state;
     fixture_parse(f, "[gossip]\nbind = 0.0.0.0:7741\n");
     flag(f, "shuffle.bind=[2001:db8::1]:7742");
     conf_check(&f->conf, &f->report);
@@ -88,15 +83,13 @@ static void an_open_port_is_rejected_unless_allowed(void **state)
     flag(f, "security.insecure=yes");
     conf_check(&f->conf, &f->report);
     fixture_expect(f, "");
-    fixture_close(f);
 }
 
-static void a_loopback_port_needs_no_permission(void **state)
+TEST(a_loopback_port_needs_no_permission)
 {
     static const char *const binds[] = {"gossip.bind=127.0.0.1:0",
             "gossip.bind=127.3.2.1:7741", "gossip.bind=[::1]:7741"};
 
-    (void)state;
     for (size_t i = 0; i < sizeof(binds) / sizeof(binds[0]); i++) {
         struct fixture *f = fixture_open();
 
@@ -113,11 +106,10 @@ struct rule {
     const char *report;
 };
 
-static void a_loopback_address_with_remote_seeds_is_a_mistake(void **state)
+FIXTURE_TEST(a_loopback_address_with_remote_seeds_is_a_mistake)
 {
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
 
-    (void)state;
     fixture_parse(f, "[cluster]\nseed = here:1\nseed = 127.0.0.1:7\n");
     conf_check(&f->conf, &f->report);
     fixture_expect(f, "");
@@ -141,10 +133,9 @@ static void a_loopback_address_with_remote_seeds_is_a_mistake(void **state)
     flag(f, "shuffle.advertise=10.5.0.9:7742"); /* a proxy forwards them */
     conf_check(&f->conf, &f->report);
     fixture_expect(f, "");
-    fixture_close(f);
 }
 
-static void a_limit_above_its_budget_is_a_mistake(void **state)
+TEST(a_limit_above_its_budget_is_a_mistake)
 {
     static const struct rule rules[] = {
             {"shuffle.memory_budget=80MiB", "shuffle.memory_budget=64MiB",
@@ -161,7 +152,6 @@ static void a_limit_above_its_budget_is_a_mistake(void **state)
                     "for shuffle.reconnect_max is 10s\n"},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++) {
         struct fixture *f = fixture_open();
 
@@ -176,7 +166,7 @@ static void a_limit_above_its_budget_is_a_mistake(void **state)
     }
 }
 
-static void a_conflict_is_reported_at_the_latest_origin(void **state)
+TEST(a_conflict_is_reported_at_the_latest_origin)
 {
     static const struct {
         const char *text;
@@ -189,7 +179,6 @@ static void a_conflict_is_reported_at_the_latest_origin(void **state)
                     "t.ini:3: shuffle.max_frame: "},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
         struct fixture *f = fixture_open();
 
@@ -202,47 +191,26 @@ static void a_conflict_is_reported_at_the_latest_origin(void **state)
     }
 }
 
-static void a_repeated_peer_and_the_own_id_are_mistakes(void **state)
+FIXTURE_TEST(a_repeated_peer_and_the_own_id_are_mistakes)
 {
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
 
-    (void)state;
     fixture_parse(f,
             "[node]\nid = 7\n[shuffle]\npeer = 8@10.0.0.8:1\n"
             "peer = 9@10.0.0.9:1\npeer = 8@10.0.0.8:2\npeer = 7@10.0.0.7:1\n");
     conf_check(&f->conf, &f->report);
     fixture_expect(f, "t.ini:6: shuffle.peer: node 8 is given twice\n"
                       "t.ini:7: shuffle.peer: node 7 is this node itself\n");
-    fixture_close(f);
 }
 
-static void an_empty_min_mean_is_the_interval(void **state)
+FIXTURE_TEST(an_empty_min_mean_is_the_interval)
 {
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
 
-    (void)state;
     flag(f, "gossip.interval=100ms");
     conf_check(&f->conf, &f->report);
     assert_int_equal(f->conf.gossip.min_mean_ms, 100);
     flag(f, "gossip.min_mean=70ms");
     conf_check(&f->conf, &f->report);
     assert_int_equal(f->conf.gossip.min_mean_ms, 70);
-    fixture_close(f);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(a_flag_overrides_file_and_environment),
-            cmocka_unit_test(a_malformed_flag_is_a_mistake),
-            cmocka_unit_test(an_open_port_is_rejected_unless_allowed),
-            cmocka_unit_test(a_loopback_port_needs_no_permission),
-            cmocka_unit_test(a_loopback_address_with_remote_seeds_is_a_mistake),
-            cmocka_unit_test(a_limit_above_its_budget_is_a_mistake),
-            cmocka_unit_test(a_conflict_is_reported_at_the_latest_origin),
-            cmocka_unit_test(a_repeated_peer_and_the_own_id_are_mistakes),
-            cmocka_unit_test(an_empty_min_mean_is_the_interval),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

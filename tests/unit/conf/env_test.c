@@ -20,9 +20,8 @@ static struct fixture *read_env(
 }
 
 /* The setting is visible in the message of a mistake. */
-static void every_setting_has_its_variable(void **state)
+TEST(every_setting_has_its_variable)
 {
-    (void)state;
     for (size_t i = 0; i < CONF_SETTINGS; i++) {
         const struct conf_setting *setting = &conf_table[i];
         char name[CONF_VARIABLE_BYTES];
@@ -50,14 +49,13 @@ static void every_setting_has_its_variable(void **state)
     }
 }
 
-static void the_environment_overrides_the_file(void **state)
+FIXTURE_TEST(the_environment_overrides_the_file)
 {
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
     char name[] = "WEFT_NODE_NAME=beta";
     char seed[] = "WEFT_CLUSTER_SEED=b:1  c:2 ";
     char *variables[] = {name, seed, NULL};
 
-    (void)state;
     fixture_parse(f, "[node]\nid = 7\nname = alpha\n[cluster]\nseed = a:1\n");
     conf_read_env(&f->conf, variables, &f->report);
     fixture_expect(f, "");
@@ -66,29 +64,25 @@ static void the_environment_overrides_the_file(void **state)
     assert_int_equal(f->conf.cluster.seed.count, 2);
     assert_string_equal(f->conf.cluster.seed.items[0].host, "b");
     assert_string_equal(f->conf.cluster.seed.items[1].host, "c");
-    fixture_close(f);
 }
 
-static void an_empty_variable_empties_a_list(void **state)
+FIXTURE_TEST(an_empty_variable_empties_a_list)
 {
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
     char seed[] = "WEFT_CLUSTER_SEED=";
     char *variables[] = {seed, NULL};
 
-    (void)state;
     fixture_parse(f, "[cluster]\nseed = a:1\nseed = b:1\n");
     conf_read_env(&f->conf, variables, &f->report);
     fixture_expect(f, "");
     assert_int_equal(f->conf.cluster.seed.count, 0);
-    fixture_close(f);
 }
 
-static void an_unknown_variable_is_a_mistake_with_the_nearest(void **state)
+TEST(an_unknown_variable_is_a_mistake_with_the_nearest)
 {
     struct fixture *f = read_env(
             "WEFT_GOSIP_BIND=127.0.0.1:1", "WEFT_CONFG=x", "WEFT_SEED=a:1");
 
-    (void)state;
     fixture_expect(f,
             "env WEFT_GOSIP_BIND: there is no such setting; the nearest is "
             "WEFT_GOSSIP_BIND\n"
@@ -107,12 +101,11 @@ static void an_unknown_variable_is_a_mistake_with_the_nearest(void **state)
     fixture_close(f);
 }
 
-static void quotes_and_space_around_a_value_are_removed(void **state)
+TEST(quotes_and_space_around_a_value_are_removed)
 {
     struct fixture *f = read_env("WEFT_NODE_NAME=\"alpha\"\r",
             "WEFT_GOSSIP_INTERVAL= 0.25s ", "WEFT_CLUSTER_SEED='a:1 b:2,c:3'");
 
-    (void)state;
     fixture_expect(f, "");
     assert_string_equal(f->conf.node.name, "alpha");
     assert_int_equal(f->conf.gossip.interval_ms, 250);
@@ -120,12 +113,11 @@ static void quotes_and_space_around_a_value_are_removed(void **state)
     fixture_close(f);
 }
 
-static void a_wrong_value_names_its_variable(void **state)
+TEST(a_wrong_value_names_its_variable)
 {
     struct fixture *f = read_env(
             "WEFT_LOG_LEVEL=loud", "WEFT_CLUSTER_SEED=a:1 b", "PATH=/bin");
 
-    (void)state;
     fixture_expect(f,
             "env WEFT_LOG_LEVEL: log.level: \"loud\" must be debug, info, warn "
             "or error\n"
@@ -135,7 +127,7 @@ static void a_wrong_value_names_its_variable(void **state)
     fixture_close(f);
 }
 
-static void variables_of_kubernetes_are_ignored(void **state)
+TEST(variables_of_kubernetes_are_ignored)
 {
     static const char *const names[] = {"WEFT_SERVICE_HOST=10.0.0.1",
             "WEFT_SERVICE_PORT=7741", "WEFT_SERVICE_PORT_GOSSIP=7741",
@@ -150,7 +142,6 @@ static void variables_of_kubernetes_are_ignored(void **state)
             "WEFT_NODE_ID_PORT_X=1", "WEFT_X=_SERVICE_", "WEFT_Y=_PORT=://"};
     struct fixture *f;
 
-    (void)state;
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         print_message("%s\n", names[i]);
         f = read_env(names[i], NULL, NULL);
@@ -160,8 +151,8 @@ static void variables_of_kubernetes_are_ignored(void **state)
     for (size_t i = 0; i < sizeof(mistakes) / sizeof(mistakes[0]); i++) {
         print_message("%s\n", mistakes[i]);
         f = read_env(mistakes[i], NULL, NULL);
-        assert_non_null(strstr(
-                conf_report_text(&f->report), "there is no such setting"));
+        assert_contains(
+                conf_report_text(&f->report), "there is no such setting");
         fixture_close(f);
     }
 }
@@ -191,11 +182,10 @@ static struct fixture *read_env_file(const char *variable, const char *text)
     return f;
 }
 
-static void a_variable_may_name_a_file_with_the_value(void **state)
+TEST(a_variable_may_name_a_file_with_the_value)
 {
     struct fixture *f = read_env_file("WEFT_NODE_NAME_FILE", "alpha\n");
 
-    (void)state;
     fixture_expect(f, "");
     assert_string_equal(f->conf.node.name, "alpha");
     fixture_close(f);
@@ -208,8 +198,8 @@ static void a_variable_may_name_a_file_with_the_value(void **state)
 
     f = read_env_file("WEFT_NODE_NAME_FILE", "\xff\xfe");
     assert_int_equal(f->report.mistakes, 1);
-    assert_non_null(strstr(
-            conf_report_text(&f->report), "is in UTF-16: save it as UTF-8"));
+    assert_contains(
+            conf_report_text(&f->report), "is in UTF-16: save it as UTF-8");
     fixture_close(f);
 
     f = read_env_file("WEFT_CLUSTER_SEED_FILE", "a:1 # one\nb:2 c:3\n");
@@ -224,44 +214,24 @@ static void a_variable_may_name_a_file_with_the_value(void **state)
     fixture_close(f);
 }
 
-static void a_missing_file_is_a_mistake(void **state)
+TEST(a_missing_file_is_a_mistake)
 {
     struct fixture *f =
             read_env("WEFT_NODE_NAME_FILE=/nowhere/name", NULL, NULL);
 
-    (void)state;
     fixture_expect(f,
             "env WEFT_NODE_NAME_FILE: node.name: \"/nowhere/name\" cannot be "
             "opened: No such file or directory\n");
     fixture_close(f);
 }
 
-static void a_value_together_with_a_file_is_a_mistake(void **state)
+TEST(a_value_together_with_a_file_is_a_mistake)
 {
     struct fixture *f = read_env(
             "WEFT_NODE_NAME_FILE=/nowhere/name", "WEFT_NODE_NAME=alpha", NULL);
 
-    (void)state;
     fixture_expect(f,
             "env WEFT_NODE_NAME_FILE: node.name: WEFT_NODE_NAME is set as "
             "well: unset one of them\n");
     fixture_close(f);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(every_setting_has_its_variable),
-            cmocka_unit_test(the_environment_overrides_the_file),
-            cmocka_unit_test(an_empty_variable_empties_a_list),
-            cmocka_unit_test(an_unknown_variable_is_a_mistake_with_the_nearest),
-            cmocka_unit_test(quotes_and_space_around_a_value_are_removed),
-            cmocka_unit_test(a_wrong_value_names_its_variable),
-            cmocka_unit_test(variables_of_kubernetes_are_ignored),
-            cmocka_unit_test(a_variable_may_name_a_file_with_the_value),
-            cmocka_unit_test(a_missing_file_is_a_mistake),
-            cmocka_unit_test(a_value_together_with_a_file_is_a_mistake),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

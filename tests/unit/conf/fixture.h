@@ -1,18 +1,9 @@
 /* Settings under test with their report. */
 #pragma once
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "conf/conf.h"
 #include "conf/value.h"
+#include "tests/cmocka.h"
 
 struct fixture {
     struct conf conf;
@@ -34,6 +25,21 @@ static inline void fixture_close(struct fixture *f)
     conf_report_close(&f->report);
     free(f);
 }
+
+/* A test that is listed with FIXTURE_TEST gets a new fixture as `*state`. */
+static inline int fixture_set_up(void **state)
+{
+    *state = fixture_open();
+    return 0;
+}
+
+static inline int fixture_tear_down(void **state)
+{
+    fixture_close(*state);
+    return 0;
+}
+
+#define FIXTURE_TEST(name) TEST_WITH(name, fixture_set_up, fixture_tear_down)
 
 /* Reads `size` bytes as the file `t.ini`. */
 static inline void fixture_parse_bytes(

@@ -1,22 +1,12 @@
 #include "conf/table.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "tests/unit/typos.h"
 
-static void a_mistyped_key_is_never_hinted_at_another(void **state)
+TEST(a_mistyped_key_is_never_hinted_at_another)
 {
     size_t hints = 0;
     size_t all = 0;
 
-    (void)state;
     for (size_t i = 0; i < CONF_SETTINGS; i++) {
         const struct conf_setting *setting = &conf_table[i];
         char meant[TYPO_BYTES];
@@ -38,11 +28,10 @@ static void a_mistyped_key_is_never_hinted_at_another(void **state)
     assert_true(hints > all * 9 / 10);
 }
 
-static void a_mistyped_section_is_never_hinted_at_another(void **state)
+TEST(a_mistyped_section_is_never_hinted_at_another)
 {
     size_t hints = 0;
 
-    (void)state;
     for (size_t i = 0; i < CONF_SETTINGS; i++) {
         char meant[TYPO_BYTES];
         char typed[TYPO_BYTES];
@@ -63,11 +52,10 @@ static void a_mistyped_section_is_never_hinted_at_another(void **state)
     assert_true(hints > 0);
 }
 
-static void a_mistyped_variable_is_never_hinted_at_another(void **state)
+TEST(a_mistyped_variable_is_never_hinted_at_another)
 {
     size_t hints = 0;
 
-    (void)state;
     for (size_t i = 0; i < CONF_SETTINGS; i++) {
         char meant[CONF_VARIABLE_BYTES];
         char typed[TYPO_BYTES] = "WEFT_";
@@ -85,15 +73,4 @@ static void a_mistyped_variable_is_never_hinted_at_another(void **state)
         }
     }
     assert_true(hints > 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(a_mistyped_key_is_never_hinted_at_another),
-            cmocka_unit_test(a_mistyped_section_is_never_hinted_at_another),
-            cmocka_unit_test(a_mistyped_variable_is_never_hinted_at_another),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

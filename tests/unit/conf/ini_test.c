@@ -4,13 +4,12 @@
 
 #include "conf/ini.h"
 
-static void the_defaults_are_those_of_the_manual(void **state)
+FIXTURE_TEST(the_defaults_are_those_of_the_manual)
 {
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
     struct addr gossip = addr_ipv4(127, 0, 0, 1, 7741);
     struct addr shuffle = addr_ipv4(127, 0, 0, 1, 7742);
 
-    (void)state;
     assert_string_equal(f->conf.cluster.name, "default");
     assert_true(addr_equal(&f->conf.gossip.bind, &gossip));
     assert_true(addr_equal(&f->conf.shuffle.bind, &shuffle));
@@ -23,14 +22,12 @@ static void the_defaults_are_those_of_the_manual(void **state)
     conf_check(&f->conf, &f->report);
     fixture_expect(f, "");
     assert_int_equal(f->conf.gossip.min_mean_ms, 500);
-    fixture_close(f);
 }
 
-static void a_file_is_read_with_its_lines(void **state)
+FIXTURE_TEST(a_file_is_read_with_its_lines)
 {
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
 
-    (void)state;
     fixture_parse(f, "# a comment\n"
                      "  ; and an indented one\n"
                      "[node]\n"
@@ -48,18 +45,15 @@ static void a_file_is_read_with_its_lines(void **state)
     assert_string_equal(f->conf.node.data_dir, "/x = y");
     assert_int_equal(f->conf.cluster.seed.count, 2);
     assert_int_equal(f->conf.cluster.seed.items[1].line, 9);
-    fixture_close(f);
 }
 
-static void windows_line_ends_are_accepted(void **state)
+FIXTURE_TEST(windows_line_ends_are_accepted)
 {
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
 
-    (void)state;
     fixture_parse(f, "[node]\r\nid = 7\r\n\r\nname = alpha\r\n");
     fixture_expect(f, "");
     assert_string_equal(f->conf.node.name, "alpha");
-    fixture_close(f);
 }
 
 struct trap {
@@ -167,9 +161,8 @@ static const struct trap traps[] = {
         {"UTF-16", "\xff\xfe[", "t.ini: is in UTF-16: save it as UTF-8\n"},
 };
 
-static void a_line_that_inih_would_misread_is_rejected(void **state)
+TEST(a_line_that_inih_would_misread_is_rejected)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof(traps) / sizeof(traps[0]); i++) {
         struct fixture *f = fixture_open();
 
@@ -181,7 +174,7 @@ static void a_line_that_inih_would_misread_is_rejected(void **state)
 }
 
 /* Each is `id = 7` and `name = alpha` under [node]. */
-static void common_variations_of_a_file_are_accepted(void **state)
+TEST(common_variations_of_a_file_are_accepted)
 {
     static const char *const texts[] = {
             "\xef\xbb\xbf[node]\nid = 7\nname = alpha\n",
@@ -193,7 +186,6 @@ static void common_variations_of_a_file_are_accepted(void **state)
             "[node]\n\xc2\xa0id\xc2\xa0=\xc2\xa0 7\nname = alpha\xc2\xa0\n",
             "# B\xfcro\x01\n[node]\nid = 7\nname = alpha\n"};
 
-    (void)state;
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         struct fixture *f = fixture_open();
 
@@ -206,11 +198,10 @@ static void common_variations_of_a_file_are_accepted(void **state)
     }
 }
 
-static void a_list_on_one_line_is_split(void **state)
+FIXTURE_TEST(a_list_on_one_line_is_split)
 {
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
 
-    (void)state;
     fixture_parse(f, "[cluster]\nseed = a:1, b:2 # two\nseed = \"c:3 d:4\"\n"
                      "seed = \"e:5\",'f:6'\n");
     fixture_expect(f, "");
@@ -219,11 +210,10 @@ static void a_list_on_one_line_is_split(void **state)
     assert_string_equal(f->conf.cluster.seed.items[3].host, "d");
     assert_int_equal(f->conf.cluster.seed.items[5].port, 6);
     assert_int_equal(f->conf.cluster.seed.items[5].line, 4);
-    fixture_close(f);
 }
 
 /* "[x]" with and without the marks, in both byte orders. */
-static void a_wide_encoding_is_one_mistake(void **state)
+TEST(a_wide_encoding_is_one_mistake)
 {
     static const struct {
         const char *text;
@@ -235,28 +225,25 @@ static void a_wide_encoding_is_one_mistake(void **state)
             {"\xff\xfe\0\0[\0\0\0", 8, "UTF-32"},
             {"\0\0\xfe\xff\0\0\0[", 8, "UTF-32"}};
 
-    (void)state;
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         struct fixture *f = fixture_open();
 
         fixture_parse_bytes(f, rows[i].text, rows[i].size);
         assert_int_equal(f->report.mistakes, 1);
-        assert_non_null(strstr(conf_report_text(&f->report), rows[i].name));
+        assert_contains(conf_report_text(&f->report), rows[i].name);
         fixture_close(f);
     }
 }
 
-static void a_nul_byte_is_rejected(void **state)
+FIXTURE_TEST(a_nul_byte_is_rejected)
 {
     static const char text[] = "[node]\nname = a\0b\nid = 7\n";
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
 
-    (void)state;
     fixture_parse_bytes(f, text, sizeof(text) - 1);
     fixture_expect(f,
             "t.ini:2: the line holds the control character 0x00: remove it\n");
     assert_int_equal(f->conf.node.id, 7);
-    fixture_close(f);
 }
 
 /* "[node]", then a setting of exactly `size` bytes. */
@@ -272,11 +259,10 @@ static void parse_long_line(
     fixture_parse_bytes(f, text, used + size + strlen(line_end));
 }
 
-static void a_line_of_199_bytes_is_the_longest(void **state)
+TEST(a_line_of_199_bytes_is_the_longest)
 {
     static const char *const line_ends[] = {"", "\n", "\r\n"};
 
-    (void)state;
     for (size_t i = 0; i < 3; i++) {
         struct fixture *f = fixture_open();
 
@@ -306,11 +292,10 @@ static void parse_long_lines(struct fixture *f, int size, const char *line_end)
     fixture_parse_bytes(f, text, (size_t)used);
 }
 
-static void a_line_near_the_limit_does_not_affect_the_next(void **state)
+TEST(a_line_near_the_limit_does_not_affect_the_next)
 {
     static const char *const line_ends[] = {"\n", "\r\n"};
 
-    (void)state;
     for (int i = 0; i < 8; i++) {
         int size = 198 + i / 2;
         bool fits = size <= CONF_LINE_MAX;
@@ -326,11 +311,10 @@ static void a_line_near_the_limit_does_not_affect_the_next(void **state)
     }
 }
 
-static void an_empty_file_sets_nothing(void **state)
+TEST(an_empty_file_sets_nothing)
 {
     static const char *const texts[] = {"", "\n", "\r\n", "\n\n"};
 
-    (void)state;
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         struct fixture *f = fixture_open();
 
@@ -341,12 +325,11 @@ static void an_empty_file_sets_nothing(void **state)
 }
 
 /* inih would read the bytes after the 199th as a new line. */
-static void a_comment_may_have_any_length(void **state)
+TEST(a_comment_may_have_any_length)
 {
     char text[1024];
     int size;
 
-    (void)state;
     for (int length = 190; length < 210; length++) {
         struct fixture *f = fixture_open();
 
@@ -360,9 +343,8 @@ static void a_comment_may_have_any_length(void **state)
     }
 }
 
-static void every_legal_text_fits_on_a_line(void **state)
+TEST(every_legal_text_fits_on_a_line)
 {
-    (void)state;
     for (size_t i = 0; i < CONF_SETTINGS; i++) {
         const struct conf_setting *setting = &conf_table[i];
         size_t key = strlen(setting->key) + strlen(" = ");
@@ -376,11 +358,10 @@ static void every_legal_text_fits_on_a_line(void **state)
     }
 }
 
-static void every_mistake_is_reported(void **state)
+FIXTURE_TEST(every_mistake_is_reported)
 {
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
 
-    (void)state;
     fixture_parse(f, "[node]\nid = 0\nname = a\n  b\n[nod]\nid = x\n"
                      "[kv]\nmax_value = 1\nmax_remote = 1GiB ; much\n");
     assert_int_equal(f->report.mistakes, 4);
@@ -391,15 +372,13 @@ static void every_mistake_is_reported(void **state)
             "t.ini:5: [nod]: there is no such section; the nearest is [node]\n"
             "t.ini:8: kv.max_value: \"1\" must be a size between 1KiB and "
             "32KiB\n");
-    fixture_close(f);
 }
 
-static void a_thousand_mistakes_are_all_reported(void **state)
+FIXTURE_TEST(a_thousand_mistakes_are_all_reported)
 {
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
     size_t lines = 0;
 
-    (void)state;
     for (int i = 0; i < 1000; i++) {
         fixture_parse(f, "[nod]\n");
     }
@@ -408,16 +387,14 @@ static void a_thousand_mistakes_are_all_reported(void **state)
     }
     assert_int_equal(lines, 1000);
     assert_int_equal(f->report.mistakes, 1000);
-    fixture_close(f);
 }
 
-static void a_file_on_disk_is_read(void **state)
+FIXTURE_TEST(a_file_on_disk_is_read)
 {
     char path[] = "/tmp/weft-conf-XXXXXX";
     int fd = mkstemp(path);
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
 
-    (void)state;
     assert_true(fd >= 0);
     assert_int_equal(write(fd, "[node]\nid = 7\n", 14), 14);
     assert_int_equal(close(fd), 0);
@@ -426,14 +403,12 @@ static void a_file_on_disk_is_read(void **state)
     fixture_expect(f, "");
     assert_int_equal(f->conf.node.id, 7);
     assert_string_equal(f->conf.file, path);
-    fixture_close(f);
 }
 
-static void an_unreadable_file_is_one_mistake(void **state)
+TEST(an_unreadable_file_is_one_mistake)
 {
     struct fixture *f = fixture_open();
 
-    (void)state;
     conf_read_file(&f->conf, "/nowhere/weft.ini", &f->report);
     fixture_expect(f,
             "/nowhere/weft.ini: cannot be opened: No such file or directory\n");
@@ -448,29 +423,4 @@ static void an_unreadable_file_is_one_mistake(void **state)
     conf_read_file(&f->conf, "/dev/zero", &f->report);
     fixture_expect(f, "/dev/zero: is larger than 1048576 bytes\n");
     fixture_close(f);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(the_defaults_are_those_of_the_manual),
-            cmocka_unit_test(a_file_is_read_with_its_lines),
-            cmocka_unit_test(windows_line_ends_are_accepted),
-            cmocka_unit_test(a_line_that_inih_would_misread_is_rejected),
-            cmocka_unit_test(common_variations_of_a_file_are_accepted),
-            cmocka_unit_test(a_list_on_one_line_is_split),
-            cmocka_unit_test(a_wide_encoding_is_one_mistake),
-            cmocka_unit_test(a_nul_byte_is_rejected),
-            cmocka_unit_test(a_line_of_199_bytes_is_the_longest),
-            cmocka_unit_test(a_line_near_the_limit_does_not_affect_the_next),
-            cmocka_unit_test(an_empty_file_sets_nothing),
-            cmocka_unit_test(a_comment_may_have_any_length),
-            cmocka_unit_test(every_legal_text_fits_on_a_line),
-            cmocka_unit_test(every_mistake_is_reported),
-            cmocka_unit_test(a_thousand_mistakes_are_all_reported),
-            cmocka_unit_test(a_file_on_disk_is_read),
-            cmocka_unit_test(an_unreadable_file_is_one_mistake),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

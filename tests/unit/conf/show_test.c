@@ -53,13 +53,12 @@ static struct fixture *from_every_source(void)
     return f;
 }
 
-static void shown_settings_parse_to_the_same_values(void **state)
+TEST(shown_settings_parse_to_the_same_values)
 {
     struct fixture *f = from_every_source();
     struct fixture *again = fixture_open();
     char *text = shown(&f->conf);
 
-    (void)state;
     fixture_parse(again, text);
     fixture_expect(again, "");
     fixture_expect_same(&f->conf, &again->conf);
@@ -68,7 +67,7 @@ static void shown_settings_parse_to_the_same_values(void **state)
     fixture_close(f);
 }
 
-static void each_value_is_shown_with_its_origin(void **state)
+TEST(each_value_is_shown_with_its_origin)
 {
     static const char *const expected[] = {
             "[node]\n# t.ini:2\nid = 18446744073709551615\n",
@@ -86,10 +85,9 @@ static void each_value_is_shown_with_its_origin(void **state)
     struct fixture *f = from_every_source();
     char *text = shown(&f->conf);
 
-    (void)state;
     for (size_t i = 0; i < sizeof(expected) / sizeof(expected[0]); i++) {
         print_message("%s", expected[i]);
-        assert_non_null(strstr(text, expected[i]));
+        assert_contains(text, expected[i]);
     }
     free(text);
     fixture_close(f);
@@ -110,27 +108,24 @@ static void switch_on(char *text)
     *to = '\0';
 }
 
-static void the_sample_file_sets_nothing(void **state)
+FIXTURE_TEST(the_sample_file_sets_nothing)
 {
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
     struct fixture *untouched = fixture_open();
     char *text = documented(settings_print_sample);
 
-    (void)state;
     fixture_parse(f, text);
     fixture_expect(f, "");
     fixture_expect_same(&f->conf, &untouched->conf);
     free(text);
     fixture_close(untouched);
-    fixture_close(f);
 }
 
-static void every_setting_of_the_sample_is_valid(void **state)
+FIXTURE_TEST(every_setting_of_the_sample_is_valid)
 {
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
     char *text = documented(settings_print_sample);
 
-    (void)state;
     switch_on(text);
     fixture_parse(f, text);
     conf_check(&f->conf, &f->report);
@@ -140,17 +135,15 @@ static void every_setting_of_the_sample_is_valid(void **state)
         assert_int_equal(f->conf.origins[i].source, CONF_FILE);
     }
     free(text);
-    fixture_close(f);
 }
 
-static void the_sample_in_the_repository_is_current(void **state)
+TEST(the_sample_in_the_repository_is_current)
 {
     static char on_disk[TEXT_BYTES];
     FILE *file = fopen("conf/weft.ini", "rb");
     char *text = documented(settings_print_sample);
     size_t size;
 
-    (void)state;
     assert_non_null(file); /* tests run in the root of the repository */
     size = fread(on_disk, 1, sizeof(on_disk) - 1, file);
     assert_int_equal(fclose(file), 0);
@@ -159,13 +152,12 @@ static void the_sample_in_the_repository_is_current(void **state)
     free(text);
 }
 
-static void the_example_configurations_form_one_cluster(void **state)
+TEST(the_example_configurations_form_one_cluster)
 {
     static const char *const paths[] = {
             "conf/a.ini", "conf/b.ini", "conf/c.ini"};
     struct fixture *f[3];
 
-    (void)state;
     for (size_t i = 0; i < 3; i++) {
         f[i] = fixture_open();
         conf_read_file(&f[i]->conf, paths[i], &f[i]->report);
@@ -192,11 +184,10 @@ static void the_example_configurations_form_one_cluster(void **state)
     }
 }
 
-static void the_manual_contains_every_setting(void **state)
+TEST(the_manual_contains_every_setting)
 {
     char *reference = documented(settings_print_manual);
 
-    (void)state;
     for (size_t i = 0; i < CONF_SETTINGS; i++) {
         char help[1024];
         char item[64];
@@ -207,18 +198,17 @@ static void the_manual_contains_every_setting(void **state)
         }
         (void)snprintf(item, sizeof(item), ".It Ic %s\n", conf_table[i].key);
         print_message("%s.%s\n", conf_table[i].section, conf_table[i].key);
-        assert_non_null(strstr(reference, item));
-        assert_non_null(strstr(reference, help));
+        assert_contains(reference, item);
+        assert_contains(reference, help);
     }
     free(reference);
 }
 
-static void lists_in_the_manual_are_closed(void **state)
+TEST(lists_in_the_manual_are_closed)
 {
     char *reference = documented(settings_print_manual);
     bool is_open = false;
 
-    (void)state;
     for (const char *at = reference; (at = strstr(at, "\n.")) != NULL; at++) {
         if (strncmp(at, "\n.Bl ", 5) == 0 || strncmp(at, "\n.El\n", 5) == 0) {
             assert_int_equal(is_open, at[2] == 'E');
@@ -227,20 +217,4 @@ static void lists_in_the_manual_are_closed(void **state)
     }
     assert_false(is_open);
     free(reference);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(shown_settings_parse_to_the_same_values),
-            cmocka_unit_test(each_value_is_shown_with_its_origin),
-            cmocka_unit_test(the_sample_file_sets_nothing),
-            cmocka_unit_test(every_setting_of_the_sample_is_valid),
-            cmocka_unit_test(the_sample_in_the_repository_is_current),
-            cmocka_unit_test(the_example_configurations_form_one_cluster),
-            cmocka_unit_test(the_manual_contains_every_setting),
-            cmocka_unit_test(lists_in_the_manual_are_closed),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,20 +1,14 @@
 #include "conf/text.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "base/prng.h"
+#include "tests/cmocka.h"
 
 struct number {
     const char *text;
     uint64_t value;
 };
 
-static void durations_and_sizes_are_read_in_their_units(void **state)
+TEST(durations_and_sizes_are_read_in_their_units)
 {
     static const struct number durations[] = {{"0", 0}, {"0ms", 0},
             {"250ms", 250}, {"5s", 5000}, {"10m", 600000}, {"1h", 3600000},
@@ -24,7 +18,6 @@ static void durations_and_sizes_are_read_in_their_units(void **state)
             {"2TiB", 2199023255552}, {"18446744073709551615", UINT64_MAX}};
     uint64_t value;
 
-    (void)state;
     for (size_t i = 0; i < sizeof(durations) / sizeof(durations[0]); i++) {
         print_message("%s\n", durations[i].text);
         assert_true(
@@ -38,7 +31,7 @@ static void durations_and_sizes_are_read_in_their_units(void **state)
     }
 }
 
-static void usual_spellings_of_units_are_read(void **state)
+TEST(usual_spellings_of_units_are_read)
 {
     static const struct number durations[] = {{"500 ms", 500}, {"500MS", 500},
             {"0.5s", 500}, {".5s", 500}, {"0.25 sec", 250}, {"1.5min", 90000},
@@ -51,7 +44,6 @@ static void usual_spellings_of_units_are_read(void **state)
             {"17B", 17}};
     uint64_t value;
 
-    (void)state;
     for (size_t i = 0; i < sizeof(durations) / sizeof(durations[0]); i++) {
         print_message("%s\n", durations[i].text);
         assert_true(
@@ -65,7 +57,7 @@ static void usual_spellings_of_units_are_read(void **state)
     }
 }
 
-static void an_invalid_duration_is_rejected(void **state)
+TEST(an_invalid_duration_is_rejected)
 {
     static const char *const texts[] = {"", "5", "s", "ms", " 5s", "-5s", "+5s",
             "05s", "0x5s", "5ms5", "5s5s", "30s1m", "1h30", "5.s", ".s", "1,5s",
@@ -74,35 +66,32 @@ static void an_invalid_duration_is_rejected(void **state)
             "18446744073709551615s", "5124095576030432h"};
     uint64_t value;
 
-    (void)state;
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         print_message("\"%s\"\n", texts[i]);
         assert_false(conf_text_to_duration(bytes_text(texts[i]), &value));
     }
 }
 
-static void an_invalid_size_is_rejected(void **state)
+TEST(an_invalid_size_is_rejected)
 {
     static const char *const texts[] = {"", "KiB", "1KB", "64 mb", "-1", "01",
             "1KiB 1", "1 K iB", "1,5KiB", "0.1", "18446744073709551616",
             "16777216TiB", "18014398509481984KiB"};
     uint64_t value;
 
-    (void)state;
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         print_message("\"%s\"\n", texts[i]);
         assert_false(conf_text_to_size(bytes_text(texts[i]), &value));
     }
 }
 
-static void ratios_are_plain_decimals(void **state)
+TEST(ratios_are_plain_decimals)
 {
     static const char *const wrong[] = {"", ".", ".5", "5.", "-1", "+1", "1e3",
             "0x8", "inf", "nan", "1.2.3", "1,5", " 1", "1 ",
             "11111111111111111111111111111111"};
     double ratio;
 
-    (void)state;
     assert_true(conf_text_to_ratio(bytes_text("8"), &ratio));
     assert_true(ratio == 8.0);
     assert_true(conf_text_to_ratio(bytes_text("8.25"), &ratio));
@@ -113,11 +102,10 @@ static void ratios_are_plain_decimals(void **state)
     }
 }
 
-static void the_largest_whole_unit_is_written(void **state)
+TEST(the_largest_whole_unit_is_written)
 {
     char text[CONF_TEXT_BYTES];
 
-    (void)state;
     assert_string_equal(conf_text_duration(0, text), "0ms");
     assert_string_equal(conf_text_duration(999, text), "999ms");
     assert_string_equal(conf_text_duration(90000, text), "90s");
@@ -131,12 +119,11 @@ static void the_largest_whole_unit_is_written(void **state)
     assert_string_equal(conf_text_ratio(0.1, text), "0.1");
 }
 
-static void a_size_in_kilobytes_has_two_meanings(void **state)
+TEST(a_size_in_kilobytes_has_two_meanings)
 {
     uint64_t binary;
     uint64_t decimal;
 
-    (void)state;
     assert_true(conf_text_to_both_sizes(bytes_text("64KB"), &binary, &decimal));
     assert_int_equal(binary, 65536);
     assert_int_equal(decimal, 64000);
@@ -159,11 +146,10 @@ static uint64_t any_number(struct prng *p)
     return (prng_u64(p) >> prng_below(p, 64)) / factor * factor;
 }
 
-static void a_bare_number_gets_the_smallest_unit_that_fits(void **state)
+TEST(a_bare_number_gets_the_smallest_unit_that_fits)
 {
     char written[CONF_TEXT_BYTES];
 
-    (void)state;
     assert_true(conf_text_add_unit(bytes_text("500"), 50, 60000, written));
     assert_string_equal(written, "500ms");
     assert_true(conf_text_add_unit(bytes_text("5"), 50, 60000, written));
@@ -172,12 +158,11 @@ static void a_bare_number_gets_the_smallest_unit_that_fits(void **state)
     assert_false(conf_text_add_unit(bytes_text("5s"), 50, 60000, written));
 }
 
-static void formatted_numbers_parse_to_the_same_value(void **state)
+TEST(formatted_numbers_parse_to_the_same_value)
 {
     struct prng p;
     char text[CONF_TEXT_BYTES];
 
-    (void)state;
     prng_init(&p, 7741);
     for (int i = 0; i < 10000; i++) {
         uint64_t number = any_number(&p);
@@ -195,21 +180,4 @@ static void formatted_numbers_parse_to_the_same_value(void **state)
         assert_true(conf_text_to_ratio(bytes_text(text), &again));
         assert_true(again == ratio);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(durations_and_sizes_are_read_in_their_units),
-            cmocka_unit_test(usual_spellings_of_units_are_read),
-            cmocka_unit_test(an_invalid_duration_is_rejected),
-            cmocka_unit_test(an_invalid_size_is_rejected),
-            cmocka_unit_test(ratios_are_plain_decimals),
-            cmocka_unit_test(the_largest_whole_unit_is_written),
-            cmocka_unit_test(a_size_in_kilobytes_has_two_meanings),
-            cmocka_unit_test(a_bare_number_gets_the_smallest_unit_that_fits),
-            cmocka_unit_test(formatted_numbers_parse_to_the_same_value),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -40,11 +40,10 @@ static int try_number(
             &f->conf, setting, written(setting, number, text), 0, NULL);
 }
 
-static void a_number_outside_its_bounds_is_rejected(void **state)
+FIXTURE_TEST(a_number_outside_its_bounds_is_rejected)
 {
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
 
-    (void)state;
     for (size_t i = 0; i < CONF_SETTINGS; i++) {
         const struct conf_setting *setting = &conf_table[i];
 
@@ -62,17 +61,15 @@ static void a_number_outside_its_bounds_is_rejected(void **state)
                     try_number(f, setting, setting->max + 1), ERR_INVALID);
         }
     }
-    fixture_close(f);
 }
 
 /* 0 means no interval, and needs no unit. */
-static void an_interval_of_zero_is_accepted(void **state)
+FIXTURE_TEST(an_interval_of_zero_is_accepted)
 {
     const struct conf_setting *setting = conf_find("checkpoint", "interval");
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
     char text[CONF_VALUE_BYTES];
 
-    (void)state;
     assert_int_equal(parse(f, "checkpoint", "interval", "50ms"), 0);
     assert_int_equal(f->conf.checkpoint.interval_ms, 50);
     assert_int_equal(parse(f, "checkpoint", "interval", "1ms"), ERR_INVALID);
@@ -88,15 +85,13 @@ static void an_interval_of_zero_is_accepted(void **state)
     assert_int_equal(f->conf.checkpoint.interval_ms, 0);
     assert_string_equal(conf_value_phrase(setting, text),
             "0, or a duration between 50ms and 24h");
-    fixture_close(f);
 }
 
-static void a_text_outside_its_bounds_is_rejected(void **state)
+FIXTURE_TEST(a_text_outside_its_bounds_is_rejected)
 {
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
     char text[CONF_VALUE_BYTES];
 
-    (void)state;
     for (size_t i = 0; i < CONF_SETTINGS; i++) {
         const struct conf_setting *setting = &conf_table[i];
         struct bytes longest = bytes_of(text, setting->max);
@@ -115,19 +110,17 @@ static void a_text_outside_its_bounds_is_rejected(void **state)
                 conf_value_parse(&f->conf, setting, bytes_of(text, 0), 0, NULL),
                 conf_may_be_empty(setting) ? 0 : ERR_INVALID);
     }
-    fixture_close(f);
 }
 
-static void a_text_that_no_file_can_hold_is_rejected(void **state)
+FIXTURE_TEST(a_text_that_no_file_can_hold_is_rejected)
 {
     static const char *const wrong[] = {"a ;b", "a\t#b", ";x", "#x", "a\nb",
             "a\x7f", "\xff", "a\tb", "\"a #b\"", "\"a", "\"a\" b",
             "\"a\" \"b\"", "\xe2\x80\x9cx"};
     static const char *const right[] = {
             "a;b", "a#b", "a = b", "[x]", "na\xc3\xafve", "a b"};
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
 
-    (void)state;
     for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
         print_message("%zu: %s\n", i, wrong[i]);
         assert_int_equal(parse(f, "node", "name", wrong[i]), ERR_INVALID);
@@ -137,7 +130,6 @@ static void a_text_that_no_file_can_hold_is_rejected(void **state)
         assert_int_equal(parse(f, "node", "name", right[i]), 0);
         assert_string_equal(f->conf.node.name, right[i]);
     }
-    fixture_close(f);
 }
 
 struct spelling {
@@ -145,7 +137,7 @@ struct spelling {
     const char *value;
 };
 
-static void space_and_quotes_around_a_text_are_removed(void **state)
+FIXTURE_TEST(space_and_quotes_around_a_text_are_removed)
 {
     static const struct spelling rows[] = {{" x ", "x"}, {"x\r\n", "x"},
             {"\xef\xbb\xbfx", "x"}, {"\xc2\xa0x\xe2\x80\x8b", "x"},
@@ -154,38 +146,33 @@ static void space_and_quotes_around_a_text_are_removed(void **state)
             {"\xe2\x80\x9cx\xe2\x80\x9d", "x"},
             {"\xe2\x80\x9ex\xe2\x80\x9c", "x"}, {"\xc2\xabx\xc2\xbb", "x"},
             {"o'hara", "o'hara"}, {"5\" disk", "5\" disk"}};
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
 
-    (void)state;
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         print_message("%s\n", rows[i].text);
         assert_int_equal(parse(f, "node", "name", rows[i].text), 0);
         assert_string_equal(f->conf.node.name, rows[i].value);
     }
-    fixture_close(f);
 }
 
-static void a_comment_ends_any_value_but_a_text(void **state)
+FIXTURE_TEST(a_comment_ends_any_value_but_a_text)
 {
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
 
-    (void)state;
     assert_int_equal(parse(f, "gossip", "interval", "250ms ; fast"), 0);
     assert_int_equal(f->conf.gossip.interval_ms, 250);
     assert_int_equal(parse(f, "gossip", "fanout", "5\t# many"), 0);
     assert_int_equal(f->conf.gossip.fanout, 5);
     assert_int_equal(parse(f, "gossip", "fanout", "6;7"), ERR_INVALID);
     assert_int_equal(parse(f, "gossip", "fanout", "6 # a\n7"), ERR_INVALID);
-    fixture_close(f);
 }
 
-static void a_path_that_needs_a_shell_is_rejected(void **state)
+FIXTURE_TEST(a_path_that_needs_a_shell_is_rejected)
 {
     static const char *const wrong[] = {
             "~", "~/weft", "~ann/weft", "$HOME/weft", "\"~/weft\""};
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
 
-    (void)state;
     for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
         print_message("%s\n", wrong[i]);
         assert_int_equal(parse(f, "node", "data_dir", wrong[i]), ERR_INVALID);
@@ -193,14 +180,12 @@ static void a_path_that_needs_a_shell_is_rejected(void **state)
     }
     assert_int_equal(parse(f, "node", "data_dir", "/var/~weft"), 0);
     assert_int_equal(parse(f, "node", "name", "~"), 0);
-    fixture_close(f);
 }
 
-static void a_rejected_text_leaves_the_value_unchanged(void **state)
+FIXTURE_TEST(a_rejected_text_leaves_the_value_unchanged)
 {
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
 
-    (void)state;
     for (size_t i = 0; i < CONF_SETTINGS; i++) {
         struct fixture *untouched = fixture_open();
 
@@ -211,20 +196,18 @@ static void a_rejected_text_leaves_the_value_unchanged(void **state)
         fixture_expect_same(&f->conf, &untouched->conf);
         fixture_close(untouched);
     }
-    fixture_close(f);
 }
 
-static void a_bind_address_is_numeric(void **state)
+FIXTURE_TEST(a_bind_address_is_numeric)
 {
     static const char *const right[] = {
             "127.0.0.1:7741", "0.0.0.0:0", "[::]:7741", "[::1]:1"};
     static const char *const wrong[] = {"", "localhost:7741", "7741",
             "127.0.0.1", "::1", "127.0.0.1:65536", "224.0.0.1:7741",
             "[ff02::1]:7741", "[fe80::1%2]:7741", "auto"};
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
     char text[CONF_VALUE_BYTES];
 
-    (void)state;
     for (size_t i = 0; i < sizeof(right) / sizeof(right[0]); i++) {
         assert_int_equal(parse(f, "gossip", "bind", right[i]), 0);
         assert_string_equal(conf_value_format(&f->conf,
@@ -235,10 +218,9 @@ static void a_bind_address_is_numeric(void **state)
         print_message("%s\n", wrong[i]);
         assert_int_equal(parse(f, "gossip", "bind", wrong[i]), ERR_INVALID);
     }
-    fixture_close(f);
 }
 
-static void an_advertised_address_is_one_that_others_can_reach(void **state)
+FIXTURE_TEST(an_advertised_address_is_one_that_others_can_reach)
 {
     static const char *const right[] = {"auto", "10.0.0.2", "10.0.0.2:7741",
             "2001:db8::1", "[2001:db8::1]:7741", "::ffff:10.0.0.1"};
@@ -246,10 +228,9 @@ static void an_advertised_address_is_one_that_others_can_reach(void **state)
             "10.0.0.2:0", "::", "[::]:1", "fe80::1%2", "[fe80::1%2]:1", "[::1]",
             "224.0.0.1", "alpha", "alpha:7741"};
     const struct conf_setting *setting = conf_find("shuffle", "advertise");
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
     char text[CONF_VALUE_BYTES];
 
-    (void)state;
     for (size_t i = 0; i < sizeof(right) / sizeof(right[0]); i++) {
         print_message("%s\n", right[i]);
         assert_int_equal(parse(f, "shuffle", "advertise", right[i]), 0);
@@ -261,10 +242,9 @@ static void an_advertised_address_is_one_that_others_can_reach(void **state)
         assert_int_equal(
                 parse(f, "shuffle", "advertise", wrong[i]), ERR_INVALID);
     }
-    fixture_close(f);
 }
 
-static void a_seed_is_a_name_or_an_address_with_a_port(void **state)
+FIXTURE_TEST(a_seed_is_a_name_or_an_address_with_a_port)
 {
     static const char *const right[] = {"weft-a:7741", "a.b_c.example:1",
             "10.0.0.2:65535", "[2001:db8::1]:7741", "127.0.0.1:7741"};
@@ -273,10 +253,9 @@ static void a_seed_is_a_name_or_an_address_with_a_port(void **state)
             "-a:1", ".a:1", "10.0.0:1", "10.0.0.256:1", "0.0.0.0:7741",
             "[::]:7741", "http://a:1", "[fe80::1%2]:7741", "alpha:+1"};
     const struct conf_setting *setting = conf_find("cluster", "seed");
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
     char text[CONF_VALUE_BYTES];
 
-    (void)state;
     for (size_t i = 0; i < sizeof(right) / sizeof(right[0]); i++) {
         print_message("%s\n", right[i]);
         assert_int_equal(parse(f, "cluster", "seed", right[i]), 0);
@@ -289,15 +268,13 @@ static void a_seed_is_a_name_or_an_address_with_a_port(void **state)
         assert_int_equal(parse(f, "cluster", "seed", wrong[i]), ERR_INVALID);
     }
     assert_int_equal(f->conf.cluster.seed.count, 5);
-    fixture_close(f);
 }
 
-static void a_seed_with_a_too_long_name_is_rejected(void **state)
+FIXTURE_TEST(a_seed_with_a_too_long_name_is_rejected)
 {
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
     char text[CONF_HOST_BYTES + 8];
 
-    (void)state;
     memset(text, 'a', sizeof(text));
     memcpy(text + CONF_HOST_BYTES - 1, ":1", 3);
     assert_int_equal(parse(f, "cluster", "seed", text), 0);
@@ -306,19 +283,17 @@ static void a_seed_with_a_too_long_name_is_rejected(void **state)
     memset(text, 'a', sizeof(text));
     memcpy(text + CONF_HOST_BYTES, ":1", 3);
     assert_int_equal(parse(f, "cluster", "seed", text), ERR_INVALID);
-    fixture_close(f);
 }
 
-static void a_peer_is_an_id_and_a_numeric_address(void **state)
+FIXTURE_TEST(a_peer_is_an_id_and_a_numeric_address)
 {
     static const char *const wrong[] = {"42", "42@", "@10.0.0.2:1",
             "0@10.0.0.2:1", "042@10.0.0.2:1", "x@10.0.0.2:1", "42@alpha:1",
             "42@10.0.0.2", "42@10.0.0.2:0", "42@0.0.0.0:1",
             "18446744073709551616@10.0.0.2:1"};
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
     struct addr expected = addr_ipv4(10, 0, 0, 2, 7742);
 
-    (void)state;
     assert_int_equal(
             parse(f, "shuffle", "peer", "18446744073709551615@10.0.0.2:7742"),
             0);
@@ -328,14 +303,12 @@ static void a_peer_is_an_id_and_a_numeric_address(void **state)
         print_message("%s\n", wrong[i]);
         assert_int_equal(parse(f, "shuffle", "peer", wrong[i]), ERR_INVALID);
     }
-    fixture_close(f);
 }
 
-static void a_list_above_its_bound_is_rejected(void **state)
+FIXTURE_TEST(a_list_above_its_bound_is_rejected)
 {
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
 
-    (void)state;
     for (int i = 0; i < CONF_SEEDS_MAX; i++) {
         assert_int_equal(parse(f, "cluster", "seed", "a:1"), 0);
     }
@@ -344,10 +317,9 @@ static void a_list_above_its_bound_is_rejected(void **state)
         assert_int_equal(parse(f, "shuffle", "peer", "1@10.0.0.2:1"), 0);
     }
     assert_int_equal(parse(f, "shuffle", "peer", "1@10.0.0.2:1"), ERR_FULL);
-    fixture_close(f);
 }
 
-static void a_choice_is_one_of_its_words(void **state)
+FIXTURE_TEST(a_choice_is_one_of_its_words)
 {
     static const struct {
         const char *section, *key, *text, *value;
@@ -368,9 +340,8 @@ static void a_choice_is_one_of_its_words(void **state)
             {"log", "format", "JSON", "json"}};
     static const char *const wrong[] = {
             "", "2", "maybe", "yes no", "no ", "v2", "trace"};
-    struct fixture *f = fixture_open();
+    struct fixture *f = *state;
 
-    (void)state;
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         char text[CONF_VALUE_BYTES];
 
@@ -389,29 +360,4 @@ static void a_choice_is_one_of_its_words(void **state)
     }
     assert_int_equal(parse(f, "security", "insecure", "2"), ERR_INVALID);
     assert_int_equal(parse(f, "security", "insecure", ""), ERR_INVALID);
-    fixture_close(f);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(a_number_outside_its_bounds_is_rejected),
-            cmocka_unit_test(an_interval_of_zero_is_accepted),
-            cmocka_unit_test(a_text_outside_its_bounds_is_rejected),
-            cmocka_unit_test(a_text_that_no_file_can_hold_is_rejected),
-            cmocka_unit_test(space_and_quotes_around_a_text_are_removed),
-            cmocka_unit_test(a_comment_ends_any_value_but_a_text),
-            cmocka_unit_test(a_path_that_needs_a_shell_is_rejected),
-            cmocka_unit_test(a_rejected_text_leaves_the_value_unchanged),
-            cmocka_unit_test(a_bind_address_is_numeric),
-            cmocka_unit_test(
-                    an_advertised_address_is_one_that_others_can_reach),
-            cmocka_unit_test(a_seed_is_a_name_or_an_address_with_a_port),
-            cmocka_unit_test(a_seed_with_a_too_long_name_is_rejected),
-            cmocka_unit_test(a_peer_is_an_id_and_a_numeric_address),
-            cmocka_unit_test(a_list_above_its_bound_is_rejected),
-            cmocka_unit_test(a_choice_is_one_of_its_words),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,17 +1,10 @@
-/* Block streams: sizes, bounds and errors. The numbers are those of "Gossip:
- * checklist of the codec" in docs/wire.md. */
+/* Block streams: sizes, bounds and errors. */
 #include "gossip/wire/blocks.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-
-#include <cmocka.h>
 #include <zstd.h>
 
 #include "base/prng.h"
+#include "tests/cmocka.h"
 #include "tests/unit/gossip/bytes.h"
 
 enum {
@@ -109,7 +102,7 @@ static enum gossip_drop read_hex(struct fixture *f, const char *hex)
     return why;
 }
 
-static void line_5_three_of_256_block_tags_are_valid(void **state)
+TEST(three_of_256_block_tags_are_valid)
 {
     size_t known = 0;
 
@@ -126,7 +119,7 @@ static void line_5_three_of_256_block_tags_are_valid(void **state)
     assert_int_equal(known, 3);
 }
 
-static void line_14_empty_stream_is_its_end_tag(void **state)
+TEST(empty_stream_is_its_end_tag)
 {
     struct fixture *f = *state;
     struct bytes stream;
@@ -147,7 +140,7 @@ static size_t sentence(char *text, size_t capacity, int i)
     return (size_t)size;
 }
 
-static void line_22_text_compresses_to_a_third(void **state)
+TEST(text_compresses_to_a_third)
 {
     struct fixture *f = *state;
     struct bytes stream;
@@ -174,7 +167,7 @@ static void line_22_text_compresses_to_a_third(void **state)
     assert_int_equal(r.rest.size, 0);
 }
 
-static void line_23_raw_and_compressed_blocks_are_read_together(void **state)
+TEST(raw_and_compressed_blocks_are_read_together)
 {
     struct fixture *f = *state;
     struct prng chance;
@@ -215,7 +208,7 @@ static void line_23_raw_and_compressed_blocks_are_read_together(void **state)
     assert_int_equal(r.rest.size, 0);
 }
 
-static void line_24_one_small_string_has_the_predicted_size(void **state)
+TEST(one_small_string_has_the_predicted_size)
 {
     struct fixture *f = *state;
 
@@ -224,7 +217,7 @@ static void line_24_one_small_string_has_the_predicted_size(void **state)
     assert_int_equal(gossip_blocks_finish(&f->writer).size, 12);
 }
 
-static void line_25_two_small_strings_become_blocks_of_10_and_9(void **state)
+TEST(two_small_strings_become_blocks_of_10_and_9)
 {
     struct fixture *f = *state;
     struct bytes stream;
@@ -240,7 +233,7 @@ static void line_25_two_small_strings_become_blocks_of_10_and_9(void **state)
     assert_int_equal(stream.data[14], 9);
 }
 
-static void line_26_empty_string_is_an_item(void **state)
+TEST(empty_string_is_an_item)
 {
     struct fixture *f = *state;
     struct bytes stream;
@@ -279,7 +272,7 @@ static void round_trip(struct fixture *f, struct prng *chance)
     assert_true(bytes_equal(read_back(f, stream), writer_bytes(&expected)));
 }
 
-static void line_27_random_lists_round_trip_within_their_bound(void **state)
+TEST(random_lists_round_trip_within_their_bound)
 {
     struct prng chance;
     const uint64_t seed = 27;
@@ -291,8 +284,7 @@ static void line_27_random_lists_round_trip_within_their_bound(void **state)
     }
 }
 
-static void item_beyond_the_budget_is_rejected_before_it_is_written(
-        void **state)
+TEST(item_beyond_the_budget_is_rejected_before_it_is_written)
 {
     struct fixture *f = *state;
     struct prng chance;
@@ -307,7 +299,7 @@ static void item_beyond_the_budget_is_rejected_before_it_is_written(
     assert_true(gossip_blocks_finish(&f->writer).size <= 44);
 }
 
-static void line_44_stream_is_cut_every_16384_bytes(void **state)
+TEST(stream_is_cut_every_16384_bytes)
 {
     static const struct {
         const char *name;
@@ -361,7 +353,7 @@ static void put_zeros(struct writer *w, size_t blocks, size_t plain_bytes)
 
 /* With its own allocator, zstd frees memory after 128 small blocks and
  * allocates it again for a large one. */
-static void writing_a_stream_allocates_no_memory(void **state)
+TEST(writing_a_stream_allocates_no_memory)
 {
     static const uint8_t zeros[GOSSIP_BLOCK_BYTES - 2];
     struct fixture *f = *state;
@@ -380,7 +372,7 @@ static void writing_a_stream_allocates_no_memory(void **state)
     }
 }
 
-static void stream_is_read_up_to_its_bound(void **state)
+TEST(stream_is_read_up_to_its_bound)
 {
     static const struct {
         const char *name;
@@ -414,7 +406,7 @@ static void stream_is_read_up_to_its_bound(void **state)
     }
 }
 
-static void frame_without_content_size_stays_within_the_bound(void **state)
+TEST(frame_without_content_size_stays_within_the_bound)
 {
     static uint8_t zeros[65535];
     struct fixture *f = *state;
@@ -443,25 +435,5 @@ static void frame_without_content_size_stays_within_the_bound(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(line_5_three_of_256_block_tags_are_valid),
-            cmocka_unit_test(line_14_empty_stream_is_its_end_tag),
-            cmocka_unit_test(line_22_text_compresses_to_a_third),
-            cmocka_unit_test(
-                    line_23_raw_and_compressed_blocks_are_read_together),
-            cmocka_unit_test(line_24_one_small_string_has_the_predicted_size),
-            cmocka_unit_test(
-                    line_25_two_small_strings_become_blocks_of_10_and_9),
-            cmocka_unit_test(line_26_empty_string_is_an_item),
-            cmocka_unit_test(
-                    line_27_random_lists_round_trip_within_their_bound),
-            cmocka_unit_test(
-                    item_beyond_the_budget_is_rejected_before_it_is_written),
-            cmocka_unit_test(line_44_stream_is_cut_every_16384_bytes),
-            cmocka_unit_test(writing_a_stream_allocates_no_memory),
-            cmocka_unit_test(stream_is_read_up_to_its_bound),
-            cmocka_unit_test(frame_without_content_size_stays_within_the_bound),
-    };
-
-    return cmocka_run_group_tests(tests, setup, teardown);
+    return tests_run(setup, teardown);
 }

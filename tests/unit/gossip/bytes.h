@@ -13,6 +13,7 @@
 #include "base/writer.h"
 #include "gossip/wire/blocks.h"
 #include "gossip/wire/message.h"
+#include "tests/unit/hex.h"
 
 enum {
     BUILD_BYTES = 2 * 1024 * 1024,
@@ -28,24 +29,6 @@ static inline uint8_t *exact_copy(struct bytes b)
         memcpy(copy, b.data, b.size);
     }
     return copy;
-}
-
-static inline uint8_t hex_digit(char c)
-{
-    const char *digits = "0123456789abcdef";
-    const char *at = strchr(digits, c);
-
-    assert(c != '\0' && at != NULL);
-    return (uint8_t)(at - digits);
-}
-
-static inline void put_hex(struct writer *w, const char *hex)
-{
-    assert(strlen(hex) % 2 == 0);
-    for (; *hex != '\0'; hex += 2) {
-        writer_u8(w, (uint8_t)(hex_digit(hex[0]) << 4 | hex_digit(hex[1])));
-    }
-    assert(!w->failed);
 }
 
 static inline void put_raw_block(struct writer *w, struct bytes plain)

@@ -250,14 +250,13 @@ static void assert_all_at(struct run *r, uint64_t version)
     }
 }
 
-static void random_copies_are_older_states_and_converge(void **context)
+TEST(random_copies_are_older_states_and_converge)
 {
     struct seeds s = seeds_from(1, RUNS);
     struct run *r = calloc(1, sizeof(*r));
     size_t without_owner = 0;
     size_t resets = 0;
 
-    (void)context;
     assert_non_null(r);
     while (seeds_next(&s)) {
         uint64_t best;
@@ -280,13 +279,4 @@ static void random_copies_are_older_states_and_converge(void **context)
     print_message("%zu runs ended without the owner too; %zu resets\n",
             without_owner, resets);
     assert_true(s.is_replay || (without_owner > RUNS / 4 && resets > RUNS));
-}
-
-int main(void)
-{
-    const struct CMUnitTest cases[] = {
-            cmocka_unit_test(random_copies_are_older_states_and_converge),
-    };
-
-    return cmocka_run_group_tests(cases, NULL, NULL);
 }

@@ -2,15 +2,8 @@
  * malformed", with the reason that is counted. */
 #include "gossip/wire/decode.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-
-#include <cmocka.h>
-
 #include "base/prng.h"
+#include "tests/cmocka.h"
 #include "tests/unit/gossip/bytes.h"
 
 /* Ids, their counters, and the end of a Syn, in hexadecimal. */
@@ -98,7 +91,7 @@ static void assert_reason(const char *name, enum gossip_drop why, int expected)
 
 /* ---- whole datagrams ---- */
 
-static void headers_and_digests_of_every_row(void **state)
+TEST(headers_and_digests_of_every_row)
 {
     static const struct {
         const char *name;
@@ -267,7 +260,7 @@ static void headers_and_digests_of_every_row(void **state)
     }
 }
 
-static void line_38_two_of_256_versions_are_valid(void **state)
+TEST(two_of_256_versions_are_valid)
 {
     for (unsigned version = 0; version < 256; version++) {
         char hex[16];
@@ -278,7 +271,7 @@ static void line_38_two_of_256_versions_are_valid(void **state)
     }
 }
 
-static void four_of_256_types_are_valid(void **state)
+TEST(four_of_256_types_are_valid)
 {
     for (unsigned type = 0; type < 256; type++) {
         char hex[16];
@@ -289,8 +282,7 @@ static void four_of_256_types_are_valid(void **state)
 }
 
 /* A, B, and B again with other numbers, in both versions. */
-static void lines_9_S11_D12_last_entry_of_a_duplicate_member_counts(
-        void **state)
+TEST(S11_D12_last_entry_of_a_duplicate_member_counts)
 {
     static const struct {
         const char *name;
@@ -543,7 +535,7 @@ static enum gossip_drop decode_stream(struct fixture *f,
     return decode(f, writer_bytes(&w));
 }
 
-static void block_streams_of_every_row(void **state)
+TEST(block_streams_of_every_row)
 {
     static const struct {
         const char *name;
@@ -590,7 +582,7 @@ static void block_streams_of_every_row(void **state)
     }
 }
 
-static void B13_stream_of_empty_blocks_is_empty(void **state)
+TEST(stream_of_empty_blocks_is_empty)
 {
     struct fixture *f = *state;
 
@@ -612,7 +604,7 @@ static void B13_stream_of_empty_blocks_is_empty(void **state)
     assert_int_equal(f->m.digest_count, 0);
 }
 
-static void B12_bytes_after_the_end_tag_are_ignored(void **state)
+TEST(bytes_after_the_end_tag_are_ignored)
 {
     struct fixture *f = *state;
 
@@ -639,7 +631,7 @@ static enum gossip_drop decode_ops(struct fixture *f, const char *ops)
     return decode(f, writer_bytes(&w));
 }
 
-static void operations_of_every_row(void **state)
+TEST(operations_of_every_row)
 {
     static const struct {
         const char *name;
@@ -728,7 +720,7 @@ static void operations_of_every_row(void **state)
     }
 }
 
-static void line_6_three_of_256_operation_tags_are_valid(void **state)
+TEST(three_of_256_operation_tags_are_valid)
 {
     size_t known = 0;
 
@@ -741,7 +733,7 @@ static void line_6_three_of_256_operation_tags_are_valid(void **state)
     assert_int_equal(known, 3);
 }
 
-static void line_7_three_of_256_statuses_are_valid(void **state)
+TEST(three_of_256_statuses_are_valid)
 {
     size_t known = 0;
 
@@ -754,7 +746,7 @@ static void line_7_three_of_256_statuses_are_valid(void **state)
     assert_int_equal(known, 3);
 }
 
-static void O8_node_without_operations_has_max_version_0(void **state)
+TEST(node_without_operations_has_max_version_0)
 {
     struct fixture *f = *state;
 
@@ -770,7 +762,7 @@ static void O8_node_without_operations_has_max_version_0(void **state)
 
 /* ---- beyond the decompression bound ---- */
 
-static void X1_X8_decompression_stops_at_the_bound(void **state)
+TEST(decompression_stops_at_the_bound)
 {
     static const struct {
         const char *name;
@@ -819,7 +811,7 @@ static enum gossip_drop decode_large(struct fixture *f, struct writer *plain)
     return decode(f, writer_bytes(&w));
 }
 
-static void X1_long_delta_is_cut_after_a_complete_operation(void **state)
+TEST(long_delta_is_cut_after_a_complete_operation)
 {
     struct fixture *f = *state;
     struct writer plain = writer_of(f->plain, sizeof(f->plain));
@@ -838,7 +830,7 @@ static void X1_long_delta_is_cut_after_a_complete_operation(void **state)
     assert_int_equal(f->m.nodes[0].entry_count, f->m.entry_count);
 }
 
-static void X1_error_before_the_cut_drops_the_message(void **state)
+TEST(error_before_the_cut_drops_the_message)
 {
     struct fixture *f = *state;
     struct writer plain = writer_of(f->plain, sizeof(f->plain));
@@ -850,7 +842,7 @@ static void X1_error_before_the_cut_drops_the_message(void **state)
     assert_false(f->m.is_truncated);
 }
 
-static void X1_error_after_the_cut_is_ignored(void **state)
+TEST(error_after_the_cut_is_ignored)
 {
     struct fixture *f = *state;
     struct writer plain = writer_of(f->plain, sizeof(f->plain));
@@ -875,7 +867,7 @@ static void pad_ops(struct writer *plain, size_t until)
     assert_int_equal(plain->size, until);
 }
 
-static void X1_delta_of_exactly_the_bound_is_complete(void **state)
+TEST(delta_of_exactly_the_bound_is_complete)
 {
     struct fixture *f = *state;
     struct writer plain = writer_of(f->plain, sizeof(f->plain));
@@ -887,7 +879,7 @@ static void X1_delta_of_exactly_the_bound_is_complete(void **state)
     assert_int_equal(f->m.entry_count, 128);
 }
 
-static void X1_node_without_remaining_entries_is_cut(void **state)
+TEST(node_without_remaining_entries_is_cut)
 {
     struct fixture *f = *state;
     struct writer plain = writer_of(f->plain, sizeof(f->plain));
@@ -924,7 +916,7 @@ static enum gossip_drop decode_digest_of(struct fixture *f, size_t plain_bytes)
     return decode(f, writer_bytes(&w));
 }
 
-static void line_49_digest_is_decompressed_up_to_its_bound(void **state)
+TEST(digest_is_decompressed_up_to_its_bound)
 {
     struct fixture *f = *state;
 
@@ -935,7 +927,7 @@ static void line_49_digest_is_decompressed_up_to_its_bound(void **state)
 }
 
 /* 25,575 entries in the worst order for the sort. */
-static void X9_largest_digest_is_sorted_from_any_order(void **state)
+TEST(largest_digest_is_sorted_from_any_order)
 {
     struct fixture *f = *state;
     struct writer w = build(f, "53b00100");
@@ -969,7 +961,7 @@ static void put_node_of(struct writer *plain, uint64_t generation)
     put_hex(plain, "040a0000010a1f" ZERO ZERO);
 }
 
-static void O4_duplicate_is_found_among_the_most_nodes(void **state)
+TEST(duplicate_is_found_among_the_most_nodes)
 {
     struct fixture *f = *state;
 
@@ -988,7 +980,7 @@ static void O4_duplicate_is_found_among_the_most_nodes(void **state)
     }
 }
 
-static void largest_number_of_entries_is_decoded(void **state)
+TEST(largest_number_of_entries_is_decoded)
 {
     struct fixture *f = *state;
     struct writer w = build(f, "53b00002");
@@ -1009,7 +1001,7 @@ static void largest_number_of_entries_is_decoded(void **state)
 
 /* The largest number of entries, and the beginning of one more, which is read
  * too. */
-static void one_entry_beyond_the_largest_number_is_cut(void **state)
+TEST(one_entry_beyond_the_largest_number_is_cut)
 {
     struct fixture *f = *state;
     struct writer w = build(f, "53b00002");
@@ -1033,8 +1025,7 @@ static void one_entry_beyond_the_largest_number_is_cut(void **state)
     assert_int_equal(decode(f, writer_bytes(&w)), GOSSIP_DROP_DIGEST);
 }
 
-static void line_35_random_bodies_neither_crash_nor_leave_a_message(
-        void **state)
+TEST(random_bodies_neither_crash_nor_leave_a_message)
 {
     struct fixture *f = *state;
     struct prng chance;
@@ -1057,9 +1048,8 @@ static void line_35_random_bodies_neither_crash_nor_leave_a_message(
     }
 }
 
-static void every_drop_reason_has_a_unique_name(void **state)
+TEST(every_drop_reason_has_a_unique_name)
 {
-    (void)state;
     for (int i = 0; i < GOSSIP_DROP_COUNT; i++) {
         for (int j = 0; j < i; j++) {
             assert_string_not_equal(gossip_drop_name((enum gossip_drop)i),
@@ -1070,34 +1060,5 @@ static void every_drop_reason_has_a_unique_name(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(headers_and_digests_of_every_row),
-            cmocka_unit_test(line_38_two_of_256_versions_are_valid),
-            cmocka_unit_test(four_of_256_types_are_valid),
-            cmocka_unit_test(
-                    lines_9_S11_D12_last_entry_of_a_duplicate_member_counts),
-            cmocka_unit_test(block_streams_of_every_row),
-            cmocka_unit_test(B12_bytes_after_the_end_tag_are_ignored),
-            cmocka_unit_test(B13_stream_of_empty_blocks_is_empty),
-            cmocka_unit_test(operations_of_every_row),
-            cmocka_unit_test(line_6_three_of_256_operation_tags_are_valid),
-            cmocka_unit_test(line_7_three_of_256_statuses_are_valid),
-            cmocka_unit_test(O8_node_without_operations_has_max_version_0),
-            cmocka_unit_test(X1_X8_decompression_stops_at_the_bound),
-            cmocka_unit_test(X1_long_delta_is_cut_after_a_complete_operation),
-            cmocka_unit_test(X1_error_before_the_cut_drops_the_message),
-            cmocka_unit_test(X1_error_after_the_cut_is_ignored),
-            cmocka_unit_test(X1_delta_of_exactly_the_bound_is_complete),
-            cmocka_unit_test(X1_node_without_remaining_entries_is_cut),
-            cmocka_unit_test(line_49_digest_is_decompressed_up_to_its_bound),
-            cmocka_unit_test(X9_largest_digest_is_sorted_from_any_order),
-            cmocka_unit_test(O4_duplicate_is_found_among_the_most_nodes),
-            cmocka_unit_test(largest_number_of_entries_is_decoded),
-            cmocka_unit_test(one_entry_beyond_the_largest_number_is_cut),
-            cmocka_unit_test(
-                    line_35_random_bodies_neither_crash_nor_leave_a_message),
-            cmocka_unit_test(every_drop_reason_has_a_unique_name),
-    };
-
-    return cmocka_run_group_tests(tests, setup, teardown);
+    return tests_run(setup, teardown);
 }

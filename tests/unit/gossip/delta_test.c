@@ -1,5 +1,4 @@
-/* Ranking and writing of deltas. The numbers in the names are those of the
- * checklist of observable behaviours in docs/wire.md. */
+/* Ranking and writing of deltas. */
 #include "tests/unit/gossip/fixture.h"
 
 enum {
@@ -53,6 +52,8 @@ static int teardown(void **context)
     return 0;
 }
 
+#define FIXTURE_TEST(name) TEST_WITH(name, setup, teardown)
+
 static struct gossip_member *add(struct table *t, size_t number)
 {
     char name[32];
@@ -102,14 +103,14 @@ static void assert_takes_nothing(struct table *t)
     assert_false(take(&t->ranking, &candidate));
 }
 
-static void s19_3_equal_digest_gives_no_candidates(void **context)
+FIXTURE_TEST(equal_digest_gives_no_candidates)
 {
-    assert_takes_nothing(*context);
+    assert_takes_nothing(*state);
 }
 
-static void s19_4_max_version_without_entries_is_offered(void **context)
+FIXTURE_TEST(max_version_without_entries_is_offered)
 {
-    struct table *t = *context;
+    struct table *t = *state;
     struct gossip_member *m = add(t, 1);
 
     kv_state_raise_max_version(&m->state, 2);
@@ -117,9 +118,9 @@ static void s19_4_max_version_without_entries_is_offered(void **context)
     assert_takes(t, m);
 }
 
-static void s19_5_unknown_members_rank_by_max_version(void **context)
+FIXTURE_TEST(unknown_members_rank_by_max_version)
 {
-    struct table *t = *context;
+    struct table *t = *state;
     struct gossip_member *three = add(t, 1);
     struct gossip_member *one = add(t, 2);
     struct gossip_candidate candidate;
@@ -135,9 +136,9 @@ static void s19_5_unknown_members_rank_by_max_version(void **context)
     assert_int_equal(candidate.rank, 3);
 }
 
-static void s19_6_member_without_new_entries_is_not_offered(void **context)
+FIXTURE_TEST(member_without_new_entries_is_not_offered)
 {
-    struct table *t = *context;
+    struct table *t = *state;
     struct gossip_member *empty = add(t, 1);
     struct gossip_member *one = add(t, 2);
 
@@ -147,9 +148,9 @@ static void s19_6_member_without_new_entries_is_not_offered(void **context)
     assert_takes_nothing(t);
 }
 
-static void s19_7_entries_are_counted_above_the_floor(void **context)
+FIXTURE_TEST(entries_are_counted_above_the_floor)
 {
-    struct table *t = *context;
+    struct table *t = *state;
     struct gossip_member *m = add(t, 1);
     struct gossip_candidate candidate;
 
@@ -162,9 +163,9 @@ static void s19_7_entries_are_counted_above_the_floor(void **context)
     assert_int_equal(candidate.floor, 1);
 }
 
-static void s19_8_candidates_are_in_ranking_order(void **context)
+FIXTURE_TEST(candidates_are_in_ranking_order)
 {
-    struct table *t = *context;
+    struct table *t = *state;
     struct gossip_member *m[6];
 
     for (size_t i = 0; i < 6; i++) {
@@ -190,9 +191,9 @@ static void s19_8_candidates_are_in_ranking_order(void **context)
     assert_takes_nothing(t);
 }
 
-static void equal_candidates_are_in_random_order(void **context)
+FIXTURE_TEST(equal_candidates_are_in_random_order)
 {
-    struct table *t = *context;
+    struct table *t = *state;
     struct gossip_member *m[4];
     size_t first[4] = {0};
 
@@ -298,10 +299,9 @@ static void fill(struct table *t, struct gossip_member *n[static 2])
     kv_state_delete(&n[1]->state, bytes_text("d"), 10000);
 }
 
-static void s19_41_syn_ack_sends_most_new_entries_first_in_version_order(
-        void **context)
+FIXTURE_TEST(syn_ack_sends_most_new_entries_first_in_version_order)
 {
-    struct table *t = *context;
+    struct table *t = *state;
     struct gossip_member *n[] = {add(t, 1), add(t, 2)};
     struct gossip_digest_entry lines[] = {
             digest_entry_of(n[0], 0, 1), digest_entry_of(n[1], 0, 2)};
@@ -310,9 +310,9 @@ static void s19_41_syn_ack_sends_most_new_entries_first_in_version_order(
     assert_grows_to(t, lines, 2, "node-2:c@3 node-2:d@5- node-1:b@2 ");
 }
 
-static void s19_42_syn_ack_sends_unknown_members_first(void **context)
+FIXTURE_TEST(syn_ack_sends_unknown_members_first)
 {
-    struct table *t = *context;
+    struct table *t = *state;
     struct gossip_member *n[] = {add(t, 1), add(t, 2)};
     struct gossip_digest_entry lines[] = {digest_entry_of(n[1], 0, 3)};
 
@@ -322,9 +322,9 @@ static void s19_42_syn_ack_sends_unknown_members_first(void **context)
 
 /* A peer may seem to lack the same keys in every exchange; they fill each
  * SynAck. */
-static void ack_sends_fewest_new_entries_first(void **context)
+FIXTURE_TEST(ack_sends_fewest_new_entries_first)
 {
-    struct table *t = *context;
+    struct table *t = *state;
     struct gossip_member *n[] = {add(t, 1), add(t, 2), add(t, 3)};
     struct gossip_digest_entry lines[] = {
             digest_entry_of(n[1], 0, 2), digest_entry_of(n[2], 0, 1)};
@@ -337,9 +337,9 @@ static void ack_sends_fewest_new_entries_first(void **context)
             "node-3:y@2 node-2:c@3 node-2:d@5- node-1:a@1 node-1:b@2 ");
 }
 
-static void s19_43_scheduled_member_is_not_offered(void **context)
+FIXTURE_TEST(scheduled_member_is_not_offered)
 {
-    struct table *t = *context;
+    struct table *t = *state;
     struct gossip_member *n[] = {add(t, 1), add(t, 2)};
 
     fill(t, n);
@@ -348,9 +348,9 @@ static void s19_43_scheduled_member_is_not_offered(void **context)
     assert_grows_to(t, NULL, 0, "node-1:a@1 node-1:b@2 ");
 }
 
-static void dead_member_unknown_to_the_peer_is_sent_last(void **context)
+FIXTURE_TEST(dead_member_unknown_to_the_peer_is_sent_last)
 {
-    struct table *t = *context;
+    struct table *t = *state;
     struct gossip_member *n[] = {add(t, 1), add(t, 2), add(t, 3)};
     struct gossip_digest_entry lines[] = {digest_entry_of(n[2], 0, 1)};
 
@@ -372,9 +372,9 @@ static void assert_node(const struct gossip_node_delta *node,
     assert_int_equal(node->from_excluded, from);
 }
 
-static void s19_44_floor_is_the_max_version_of_the_peer(void **context)
+FIXTURE_TEST(floor_is_the_max_version_of_the_peer)
 {
-    struct table *t = *context;
+    struct table *t = *state;
     struct gossip_member *n[] = {add(t, 1), add(t, 2)};
     struct gossip_digest_entry lines[] = {digest_entry_of(n[0], 0, 1)};
     struct gossip_message m;
@@ -388,9 +388,9 @@ static void s19_44_floor_is_the_max_version_of_the_peer(void **context)
     assert_int_equal(m.entries[m.nodes[1].first_entry].version, 2);
 }
 
-static void s19_45_tombstone_is_sent(void **context)
+FIXTURE_TEST(tombstone_is_sent)
 {
-    struct table *t = *context;
+    struct table *t = *state;
     struct gossip_member *n[] = {add(t, 1)};
     struct gossip_digest_entry lines[] = {digest_entry_of(n[0], 0, 1)};
     char text[128];
@@ -405,10 +405,9 @@ static void s19_45_tombstone_is_sent(void **context)
     assert_string_equal(text, "node-1:b@2 node-1:a@3- ");
 }
 
-static void s19_46_copy_that_missed_a_collected_tombstone_is_reset(
-        void **context)
+FIXTURE_TEST(copy_that_missed_a_collected_tombstone_is_reset)
 {
-    struct table *t = *context;
+    struct table *t = *state;
     struct gossip_member *n[] = {add(t, 1)};
     struct gossip_digest_entry lines[] = {digest_entry_of(n[0], 0, 1)};
     char text[128];
@@ -436,7 +435,7 @@ static void s19_46_copy_that_missed_a_collected_tombstone_is_reset(
 
 /* A reset peer continues with any copy that has reached its last_gc. A copy
  * with a lower last_gc states the peer's. */
-static void reset_peer_gets_its_own_last_gc(void **context)
+FIXTURE_TEST(reset_peer_gets_its_own_last_gc)
 {
     static const struct {
         const char *name;
@@ -446,7 +445,7 @@ static void reset_peer_gets_its_own_last_gc(void **context)
             {"all the way up", 3, 3, 0},
             {"which is none", 0, 1, 0},
     };
-    struct table *t = *context;
+    struct table *t = *state;
     struct gossip_member *n[] = {add(t, 1)};
 
     for (const char *key = "abcd"; *key != '\0'; key++) {
@@ -464,9 +463,9 @@ static void reset_peer_gets_its_own_last_gc(void **context)
 
 /* Two copies missed a deletion. One was reset since. The other one still has
  * the key and must not send it. */
-static void reset_peer_gets_nothing_from_an_incomplete_copy(void **context)
+FIXTURE_TEST(reset_peer_gets_nothing_from_an_incomplete_copy)
 {
-    struct table *t = *context;
+    struct table *t = *state;
     struct gossip_member *n[] = {add(t, 1)};
     struct gossip_digest_entry lines[] = {digest_entry_of(n[0], 3, 1)};
 
@@ -478,10 +477,9 @@ static void reset_peer_gets_nothing_from_an_incomplete_copy(void **context)
     assert_int_equal(delta_for(t, lines, 1, 1000).node_count, 1);
 }
 
-static void s19_47_max_version_is_sent_after_all_entries_were_collected(
-        void **context)
+FIXTURE_TEST(max_version_is_sent_after_all_entries_were_collected)
 {
-    struct table *t = *context;
+    struct table *t = *state;
     struct gossip_member *n[] = {add(t, 1)};
     struct gossip_digest_entry lines[] = {digest_entry_of(n[0], 0, 1)};
     struct gossip_message m;
@@ -496,9 +494,9 @@ static void s19_47_max_version_is_sent_after_all_entries_were_collected(
     assert_int_equal(m.nodes[0].max_version, 2);
 }
 
-static void reset_is_not_sent_without_room_for_an_entry(void **context)
+FIXTURE_TEST(reset_is_not_sent_without_room_for_an_entry)
 {
-    struct table *t = *context;
+    struct table *t = *state;
     struct gossip_member *n[] = {add(t, 1)};
     char value[61];
 
@@ -514,9 +512,9 @@ static void reset_is_not_sent_without_room_for_an_entry(void **context)
 }
 
 /* A smaller entry does not overtake the next one in order. */
-static void entry_that_fits_an_empty_delta_ends_a_full_one(void **context)
+FIXTURE_TEST(entry_that_fits_an_empty_delta_ends_a_full_one)
 {
-    struct table *t = *context;
+    struct table *t = *state;
     struct gossip_member *n[] = {add(t, 1), add(t, 2)};
     struct gossip_digest_entry lines[] = {
             digest_entry_of(n[0], 0, 1), digest_entry_of(n[1], 0, 1)};
@@ -541,9 +539,9 @@ static void put_large(struct gossip_member *m, const char *key, size_t size)
 }
 
 /* Weft writes no such entry, but other nodes may. */
-static void s19_49_oversized_entry_ends_only_its_own_node_delta(void **context)
+FIXTURE_TEST(oversized_entry_ends_only_its_own_node_delta)
 {
-    struct table *t = *context;
+    struct table *t = *state;
     struct gossip_member *n[] = {add(t, 1), add(t, 2), add(t, 3)};
     struct gossip_digest_entry lines[] = {digest_entry_of(n[0], 0, 1),
             digest_entry_of(n[1], 0, 1), digest_entry_of(n[2], 0, 1)};
@@ -568,9 +566,9 @@ static void s19_49_oversized_entry_ends_only_its_own_node_delta(void **context)
     assert_string_equal(text, "node-2:b@2 node-3:b@2 node-3:c@3 node-1:b@2 ");
 }
 
-static void oversized_name_does_not_block_other_members(void **context)
+FIXTURE_TEST(oversized_name_does_not_block_other_members)
 {
-    struct table *t = *context;
+    struct table *t = *state;
     char *name = malloc(65500);
     struct gossip_id id = id_of_node(2, (char[32]){0});
     struct gossip_member *m = add(t, 1);
@@ -589,35 +587,4 @@ static void oversized_name_does_not_block_other_members(void **context)
     delta = delta_for(t, NULL, 0, GOSSIP_DATAGRAM_BYTES - GOSSIP_HEADER_BYTES);
     describe(&delta, text, sizeof(text));
     assert_string_equal(text, "node-1:a@1 node-1:b@2 ");
-}
-
-int main(void)
-{
-#define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-    const struct CMUnitTest cases[] = {
-            CASE(s19_3_equal_digest_gives_no_candidates),
-            CASE(s19_4_max_version_without_entries_is_offered),
-            CASE(s19_5_unknown_members_rank_by_max_version),
-            CASE(s19_6_member_without_new_entries_is_not_offered),
-            CASE(s19_7_entries_are_counted_above_the_floor),
-            CASE(s19_8_candidates_are_in_ranking_order),
-            CASE(equal_candidates_are_in_random_order),
-            CASE(s19_41_syn_ack_sends_most_new_entries_first_in_version_order),
-            CASE(s19_42_syn_ack_sends_unknown_members_first),
-            CASE(ack_sends_fewest_new_entries_first),
-            CASE(s19_43_scheduled_member_is_not_offered),
-            CASE(dead_member_unknown_to_the_peer_is_sent_last),
-            CASE(s19_44_floor_is_the_max_version_of_the_peer),
-            CASE(s19_45_tombstone_is_sent),
-            CASE(s19_46_copy_that_missed_a_collected_tombstone_is_reset),
-            CASE(reset_peer_gets_its_own_last_gc),
-            CASE(reset_peer_gets_nothing_from_an_incomplete_copy),
-            CASE(s19_47_max_version_is_sent_after_all_entries_were_collected),
-            CASE(reset_is_not_sent_without_room_for_an_entry),
-            CASE(entry_that_fits_an_empty_delta_ends_a_full_one),
-            CASE(s19_49_oversized_entry_ends_only_its_own_node_delta),
-            CASE(oversized_name_does_not_block_other_members),
-    };
-
-    return cmocka_run_group_tests(cases, NULL, NULL);
 }

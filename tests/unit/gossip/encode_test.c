@@ -1,20 +1,10 @@
 /* Budgets: an item is written completely or not at all, and no message exceeds
- * its datagram. The numbers are those of "Gossip: checklist of the codec" in
- * docs/wire.md. */
+ * its datagram. */
 #include "gossip/wire/encode.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
 
 #include "base/prng.h"
 #include "gossip/wire/decode.h"
+#include "tests/cmocka.h"
 
 enum {
     VALUES_BYTES = 256 * 1024,
@@ -144,7 +134,7 @@ static struct bytes finish_and_decode(struct fixture *f)
     return datagram;
 }
 
-static void lines_15_to_20_operations_that_fit_small_budgets(void **state)
+TEST(operations_that_fit_small_budgets)
 {
     static const struct {
         const char *name;
@@ -155,13 +145,13 @@ static void lines_15_to_20_operations_that_fit_small_budgets(void **state)
         size_t nodes;
         size_t entries;
     } rows[] = {
-            {"line 15", 198, "Nx", 2, 57, 1, 0},
-            {"line 16", 198, "NktMkt", 6, 198, 2, 4},
-            {"line 17", 140, "NkkM", 4, 140, 2, 2},
-            {"line 17, a byte less", 139, "NkkM", 3, 96, 1, 2},
-            {"line 18", 155, "NkkM", 4, 140, 2, 2},
-            {"line 19", 100, "NkkM", 3, 96, 1, 2},
-            {"line 20", 100, "NkK", 2, 72, 1, 1},
+            {"a max version alone", 198, "Nx", 2, 57, 1, 0},
+            {"two nodes", 198, "NktMkt", 6, 198, 2, 4},
+            {"the second node does not fit", 140, "NkkM", 4, 140, 2, 2},
+            {"nor does the max version", 139, "NkkM", 3, 96, 1, 2},
+            {"a few bytes more", 155, "NkkM", 4, 140, 2, 2},
+            {"the second entry does not fit", 100, "NkkM", 3, 96, 1, 2},
+            {"the entry is too long", 100, "NkK", 2, 72, 1, 1},
     };
     struct fixture *f = *state;
 
@@ -179,7 +169,7 @@ static void lines_15_to_20_operations_that_fit_small_budgets(void **state)
     assert_int_equal(f->m.nodes[0].max_version, 2);
 }
 
-static void line_15_node_without_entries_states_its_max_version(void **state)
+TEST(node_without_entries_states_its_max_version)
 {
     struct fixture *f = *state;
 
@@ -191,7 +181,7 @@ static void line_15_node_without_entries_states_its_max_version(void **state)
 }
 
 /* A Node from 0 with a last_gc is a reset: the receiver clears its copy. */
-static void reset_is_written_only_with_an_entry(void **state)
+TEST(reset_is_written_only_with_an_entry)
 {
     static const struct {
         const char *name;
@@ -226,7 +216,7 @@ static void reset_is_written_only_with_an_entry(void **state)
     }
 }
 
-static void reset_may_be_written_with_set_max_version(void **state)
+TEST(reset_may_be_written_with_set_max_version)
 {
     struct fixture *f = *state;
     struct gossip_id id = id_27("node-10001");
@@ -279,7 +269,7 @@ static size_t fill_delta(struct fixture *f, size_t value_bytes)
     }
 }
 
-static void lines_37_46_fullest_messages_fit_a_datagram(void **state)
+TEST(fullest_messages_fit_a_datagram)
 {
     static const struct {
         const char *name;
@@ -327,7 +317,7 @@ static void lines_37_46_fullest_messages_fit_a_datagram(void **state)
 }
 
 /* The predicted size is that of the uncompressed message. */
-static void line_37_delta_keeps_its_budget_to_the_byte(void **state)
+TEST(delta_keeps_its_budget_to_the_byte)
 {
     struct fixture *f = *state;
     struct gossip_id id = id_27("node-10001");
@@ -348,7 +338,7 @@ static void line_37_delta_keeps_its_budget_to_the_byte(void **state)
     assert_int_equal(refused, 1);
 }
 
-static void line_37_digest_fills_a_datagram_to_the_last_byte(void **state)
+TEST(digest_fills_a_datagram_to_the_last_byte)
 {
     struct fixture *f = *state;
     struct gossip_digest_entry entry = {
@@ -366,7 +356,7 @@ static void line_37_digest_fills_a_datagram_to_the_last_byte(void **state)
 
 /* Names that compress to almost nothing let a digest reach the decompression
  * bound. */
-static void line_49_digest_is_written_up_to_its_plain_bound(void **state)
+TEST(digest_is_written_up_to_its_plain_bound)
 {
     struct fixture *f = *state;
     char name[1000];
@@ -383,7 +373,7 @@ static void line_49_digest_is_written_up_to_its_plain_bound(void **state)
     assert_int_equal(f->m.digest_count, GOSSIP_PLAIN_MAX_BYTES / 1041);
 }
 
-static void line_47_delta_gets_the_rest_of_the_datagram(void **state)
+TEST(delta_gets_the_rest_of_the_datagram)
 {
     struct fixture *f = *state;
     struct gossip_digest_entry entry = {
@@ -420,7 +410,7 @@ static size_t budget_after_digest(struct fixture *f, size_t left_bytes)
     return gossip_encode_delta(&f->encoder);
 }
 
-static void lines_21_48_delta_below_100_bytes_stays_empty(void **state)
+TEST(delta_below_100_bytes_stays_empty)
 {
     struct fixture *f = *state;
     struct gossip_id id = id_27("node-10001");
@@ -437,7 +427,7 @@ static void lines_21_48_delta_below_100_bytes_stays_empty(void **state)
 }
 
 /* The predicted size of a long operation includes all its blocks. */
-static void entry_longer_than_a_block_stays_within_the_bound(void **state)
+TEST(entry_longer_than_a_block_stays_within_the_bound)
 {
     struct fixture *f = *state;
     struct gossip_id id = id_27("node-10001");
@@ -456,7 +446,7 @@ static void entry_longer_than_a_block_stays_within_the_bound(void **state)
     assert_int_equal(taken, 65431 - 65380 + 1);
 }
 
-static void string_longer_than_65535_bytes_is_rejected(void **state)
+TEST(string_longer_than_65535_bytes_is_rejected)
 {
     struct fixture *f = *state;
     struct gossip_id id = id_27("node-10001");
@@ -473,7 +463,7 @@ static void string_longer_than_65535_bytes_is_rejected(void **state)
     assert_int_equal(f->m.entry_count, 0);
 }
 
-static void unfinished_message_can_be_replaced(void **state)
+TEST(unfinished_message_can_be_replaced)
 {
     struct fixture *f = *state;
     struct gossip_id id = id_27("node-10001");
@@ -489,22 +479,5 @@ static void unfinished_message_can_be_replaced(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(lines_15_to_20_operations_that_fit_small_budgets),
-            cmocka_unit_test(
-                    line_15_node_without_entries_states_its_max_version),
-            cmocka_unit_test(reset_is_written_only_with_an_entry),
-            cmocka_unit_test(reset_may_be_written_with_set_max_version),
-            cmocka_unit_test(lines_37_46_fullest_messages_fit_a_datagram),
-            cmocka_unit_test(line_37_delta_keeps_its_budget_to_the_byte),
-            cmocka_unit_test(line_37_digest_fills_a_datagram_to_the_last_byte),
-            cmocka_unit_test(line_49_digest_is_written_up_to_its_plain_bound),
-            cmocka_unit_test(line_47_delta_gets_the_rest_of_the_datagram),
-            cmocka_unit_test(lines_21_48_delta_below_100_bytes_stays_empty),
-            cmocka_unit_test(entry_longer_than_a_block_stays_within_the_bound),
-            cmocka_unit_test(string_longer_than_65535_bytes_is_rejected),
-            cmocka_unit_test(unfinished_message_can_be_replaced),
-    };
-
-    return cmocka_run_group_tests(tests, setup, teardown);
+    return tests_run(setup, teardown);
 }

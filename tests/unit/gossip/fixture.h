@@ -2,15 +2,7 @@
  * each core through its header. */
 #pragma once
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
+#include "tests/cmocka.h"
 #include "tests/unit/gossip/calls.h"
 
 enum {
@@ -23,7 +15,6 @@ struct logged {
     char member[32];
     char key[64];
     char value[64];
-    bool is_deletion;
 };
 
 struct node {
@@ -35,6 +26,7 @@ struct node {
     struct addr last_to;
     uint8_t last[GOSSIP_DATAGRAM_BYTES]; /* the latest datagram it sent */
     size_t last_size;
+    struct gossip_decoder decoder; /* for last_sent */
 };
 
 struct world {
@@ -42,6 +34,7 @@ struct world {
     size_t count;
     uint64_t now_ms;
     bool is_cut; /* no datagram is delivered */
+    uint64_t heartbeat; /* the largest that receive_heartbeat has reported */
 };
 
 static inline struct addr addr_of_node(size_t number)
@@ -94,19 +87,44 @@ static inline struct gossip *world_add(
     if (gossip_init(&node->g, &options, w->now_ms, &err) != 0) {
         fail_msg("%s", err.text);
     }
+    assert_int_equal(gossip_decoder_init(&node->decoder), 0);
     w->nodes[w->count++] = node;
     return &node->g;
 }
 
+/* Ends the node that was added last. */
+static inline void world_remove(struct world *w)
+{
+    struct node *node = w->nodes[--w->count];
+
+    gossip_check(&node->g);
+    gossip_close(&node->g);
+    gossip_decoder_close(&node->decoder);
+    free(node);
+}
+
 static inline void world_close(struct world *w)
 {
-    for (size_t i = 0; i < w->count; i++) {
-        gossip_check(&w->nodes[i]->g);
-        gossip_close(&w->nodes[i]->g);
-        free(w->nodes[i]);
+    while (w->count > 0) {
+        world_remove(w);
     }
-    w->count = 0;
 }
+
+/* A test that is listed with WORLD_TEST gets an empty world as `*context`. */
+static inline int world_set_up(void **context)
+{
+    *context = calloc(1, sizeof(struct world));
+    return *context == NULL ? -1 : 0;
+}
+
+static inline int world_tear_down(void **context)
+{
+    world_close(*context);
+    free(*context);
+    return 0;
+}
+
+#define WORLD_TEST(name) TEST_WITH(name, world_set_up, world_tear_down)
 
 static inline struct node *node_of(struct world *w, const struct gossip *g)
 {
@@ -141,7 +159,6 @@ static inline void log_event(
     if (action->entry != NULL) {
         copy_text(l->key, sizeof(l->key), action->entry->node.key);
         copy_text(l->value, sizeof(l->value), action->entry->value);
-        l->is_deletion = action->entry->status == KV_DELETE;
     }
 }
 
@@ -267,6 +284,14 @@ static inline void script_digest_entry(struct script *s, size_t number,
     assert_true(gossip_encode_digest_entry(&s->encoder, &digest_entry));
 }
 
+/* The same for any identity, without keys. */
+static inline void script_id(
+        struct script *s, struct gossip_id id, uint64_t heartbeat)
+{
+    assert_true(gossip_encode_digest_entry(&s->encoder,
+            &(struct gossip_digest_entry){.id = id, .heartbeat = heartbeat}));
+}
+
 static inline void script_node(struct script *s, size_t number,
         uint64_t last_gc, uint64_t from_excluded)
 {
@@ -304,18 +329,18 @@ static inline void receive_heartbeat(
 {
     struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN);
 
+    w->heartbeat = heartbeat > w->heartbeat ? heartbeat : w->heartbeat;
     script_digest_entry(s, number, heartbeat, 0, 0);
     script_deliver(s, w, g, 9999);
 }
 
-/* The latest datagram of a node, decoded; borrowed from `decoder`. */
-static inline struct gossip_message last_sent(
-        struct node *node, struct gossip_decoder *decoder)
+/* The latest datagram of a node, decoded; borrowed until the next call. */
+static inline struct gossip_message last_sent(struct node *node)
 {
     struct gossip_message m;
     enum gossip_drop why;
 
-    assert_int_equal(gossip_decode(decoder,
+    assert_int_equal(gossip_decode(&node->decoder,
                              bytes_of(node->last, node->last_size), &m, &why),
             0);
     return m;

@@ -1,11 +1,9 @@
-/* Key-value state over gossip, and its watches. The numbers after s19 are those
- * of the checklist of observable behaviours in docs/wire.md, those after c14 of
- * "Keys of nodes". */
+/* Key-value state over gossip, and its watches. */
 #include "gossip/kv.h"
 #include "gossip/wire/id.h"
 #include "tests/unit/gossip/fixture.h"
 
-static void c14_1_node_ids_map_to_names(void **context)
+TEST(node_ids_map_to_names)
 {
     static const struct {
         uint64_t node_id;
@@ -13,7 +11,6 @@ static void c14_1_node_ids_map_to_names(void **context)
     } ROWS[] = {{1, "node-1"}, {42, "node-42"},
             {UINT64_MAX, "node-18446744073709551615"}};
 
-    (void)context;
     for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
         char name[GOSSIP_NODE_NAME_BYTES];
         uint64_t node_id;
@@ -25,36 +22,47 @@ static void c14_1_node_ids_map_to_names(void **context)
     }
 }
 
-static void c14_2_4_only_canonical_names_have_a_node_id(void **context)
+TEST(only_canonical_names_have_a_node_id)
 {
     static const char *const NAMES[] = {"foo", "node-007", "node-+7", "node-",
             "Node-7", "node-18446744073709551616", "node-0", "node- 7",
             "node-7 ", "node--7", "", "node-7x"};
     uint64_t node_id;
 
-    (void)context;
     for (size_t i = 0; i < sizeof(NAMES) / sizeof(NAMES[0]); i++) {
         printf("\"%s\"\n", NAMES[i]);
         assert_false(gossip_node_id_parse(bytes_text(NAMES[i]), &node_id));
     }
 }
 
-/* Lists a generation of node 2, with or without the key. */
+static struct gossip_id id_with(const char *name, uint64_t generation)
+{
+    return (struct gossip_id){.node_id = bytes_text(name),
+            .generation = generation,
+            .addr = addr_of_node(2)};
+}
+
+/* Lists a generation of a node with a key. */
 static void send_key(struct world *w, struct gossip *g, const char *name,
         uint64_t generation, const char *key, const char *value)
 {
     struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN_ACK);
-    struct gossip_id id = {.node_id = bytes_text(name),
-            .generation = generation,
-            .addr = addr_of_node(2)};
-    const struct gossip_digest_entry lines[] = {
-            {.id = g->self->id}, {.id = id, .heartbeat = 1}};
+    struct gossip_id id = id_with(name, generation);
 
-    assert_true(gossip_encode_digest_entry(&s->encoder, &lines[0]));
-    assert_true(gossip_encode_digest_entry(&s->encoder, &lines[1]));
+    script_id(s, g->self->id, 0);
+    script_id(s, id, 1);
     gossip_encode_delta(&s->encoder);
     assert_true(gossip_encode_node(&s->encoder, &id, 0, 0));
     script_entry(s, key, value, 1, KV_SET);
+    script_deliver(s, w, g, 9);
+}
+
+static void send_heartbeat(struct world *w, struct gossip *g, const char *name,
+        uint64_t generation, uint64_t heartbeat)
+{
+    struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN);
+
+    script_id(s, id_with(name, generation), heartbeat);
     script_deliver(s, w, g, 9);
 }
 
@@ -63,17 +71,18 @@ static void make_live(struct world *w, struct gossip *g, const char *name,
         uint64_t generation)
 {
     for (uint64_t heartbeat = 2; heartbeat < 6; heartbeat++) {
-        struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN);
-        struct gossip_digest_entry digest_entry = {
-                .id = {.node_id = bytes_text(name),
-                        .generation = generation,
-                        .addr = addr_of_node(2)},
-                .heartbeat = heartbeat};
-
-        assert_true(gossip_encode_digest_entry(&s->encoder, &digest_entry));
-        script_deliver(s, w, g, 9);
+        send_heartbeat(w, g, name, generation, heartbeat);
         tick(w, g, w->now_ms + 1000);
     }
+}
+
+static void assert_read(
+        const struct gossip *g, uint64_t node_id, const char *value)
+{
+    struct bytes read;
+
+    assert_true(gossip_kv_read(g, node_id, bytes_text("key"), &read));
+    assert_true(bytes_equal_text(read, value));
 }
 
 static bool scans(const struct gossip *g, uint64_t node_id, const char *value)
@@ -92,92 +101,62 @@ static bool scans(const struct gossip *g, uint64_t node_id, const char *value)
     return count == 1;
 }
 
-static void c14_5_value_of_an_older_generation_is_not_read(void **context)
+WORLD_TEST(value_of_an_older_generation_is_not_read)
 {
-    struct world w = {0};
-    struct gossip *g = world_add(&w, 1, reference_options());
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, reference_options());
     struct bytes value;
 
-    (void)context;
-    send_key(&w, g, "node-2", 5, "key", "old");
-    send_key(&w, g, "node-2", 6, "other", "x");
-    make_live(&w, g, "node-2", 5);
-    make_live(&w, g, "node-2", 6);
+    send_key(w, g, "node-2", 5, "key", "old");
+    send_key(w, g, "node-2", 6, "other", "x");
+    make_live(w, g, "node-2", 5);
+    make_live(w, g, "node-2", 6);
     assert_false(gossip_kv_read(g, 2, bytes_text("key"), &value));
     assert_false(scans(g, 2, "old"));
     assert_true(gossip_kv_read(g, 2, bytes_text("other"), &value));
-    world_close(&w);
 }
 
-static void c14_6_newest_live_generation_is_read(void **context)
+WORLD_TEST(newest_live_generation_is_read)
 {
-    struct world w = {0};
-    struct gossip *g = world_add(&w, 1, reference_options());
-    struct bytes value;
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, reference_options());
 
-    (void)context;
-    send_key(&w, g, "node-2", 5, "key", "old");
-    send_key(&w, g, "node-2", 6, "key", "new");
-    make_live(&w, g, "node-2", 5);
-    make_live(&w, g, "node-2", 6);
-    assert_true(gossip_kv_read(g, 2, bytes_text("key"), &value));
-    assert_true(bytes_equal_text(value, "new"));
+    send_key(w, g, "node-2", 5, "key", "old");
+    send_key(w, g, "node-2", 6, "key", "new");
+    make_live(w, g, "node-2", 5);
+    make_live(w, g, "node-2", 6);
+    assert_read(g, 2, "new");
     assert_true(scans(g, 2, "new"));
-    world_close(&w);
 }
 
-static void c14_7_dead_node_is_read_but_not_scanned(void **context)
+WORLD_TEST(dead_node_is_read_but_not_scanned)
 {
-    struct world w = {0};
-    struct gossip *g = world_add(&w, 1, reference_options());
-    struct bytes value;
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, reference_options());
 
-    (void)context;
-    send_key(&w, g, "node-2", 5, "key", "v");
-    tick(&w, g, 0);
-    assert_true(gossip_kv_read(g, 2, bytes_text("key"), &value));
+    send_key(w, g, "node-2", 5, "key", "v");
+    tick(w, g, 0);
+    assert_read(g, 2, "v");
     assert_false(scans(g, 2, "v"));
-    make_live(&w, g, "node-2", 5);
+    make_live(w, g, "node-2", 5);
     assert_true(scans(g, 2, "v"));
-    world_close(&w);
 }
 
 /* Generations 4 and 5 are scheduled for removal. Generation 3 has started
  * since, with a slower clock. */
-static void scheduled_generation_is_read_until_an_older_one_appears(
-        void **context)
+WORLD_TEST(scheduled_generation_is_read_until_an_older_one_appears)
 {
-    struct world w = {0};
+    struct world *w = *state;
     struct gossip_options o = reference_options();
-    struct gossip *g = world_add(&w, 1, o);
-    struct bytes value;
+    struct gossip *g = world_add(w, 1, o);
 
-    (void)context;
-    send_key(&w, g, "node-2", 4, "key", "before");
-    send_key(&w, g, "node-2", 5, "key", "last");
-    tick(&w, g, 0);
-    tick(&w, g, o.dead_grace_ms / 2 + 1);
-    assert_true(gossip_kv_read(g, 2, bytes_text("key"), &value));
-    assert_true(bytes_equal_text(value, "last"));
-    send_key(&w, g, "node-2", 3, "key", "now");
-    assert_true(gossip_kv_read(g, 2, bytes_text("key"), &value));
-    assert_true(bytes_equal_text(value, "now"));
-    world_close(&w);
-}
-
-/* One heartbeat of a generation of node 2, from a single datagram. */
-static void send_heartbeat(struct world *w, struct gossip *g,
-        uint64_t generation, uint64_t heartbeat)
-{
-    struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN);
-    struct gossip_digest_entry digest_entry = {
-            .id = {.node_id = bytes_text("node-2"),
-                    .generation = generation,
-                    .addr = addr_of_node(2)},
-            .heartbeat = heartbeat};
-
-    assert_true(gossip_encode_digest_entry(&s->encoder, &digest_entry));
-    script_deliver(s, w, g, 9);
+    send_key(w, g, "node-2", 4, "key", "before");
+    send_key(w, g, "node-2", 5, "key", "last");
+    tick(w, g, 0);
+    tick(w, g, o.dead_grace_ms / 2 + 1);
+    assert_read(g, 2, "last");
+    send_key(w, g, "node-2", 3, "key", "now");
+    assert_read(g, 2, "now");
 }
 
 static uint64_t newest_of(const struct gossip *g)
@@ -186,123 +165,105 @@ static uint64_t newest_of(const struct gossip *g)
             ->id.generation;
 }
 
-static void unconfirmed_generation_does_not_replace_a_live_one(void **context)
+WORLD_TEST(unconfirmed_generation_does_not_replace_a_live_one)
 {
     static const uint64_t GENERATIONS[] = {
             6, UINT64_C(1) << 62, UINT64_MAX - 1, UINT64_MAX};
-    struct world w = {0};
-    struct gossip *g = world_add(&w, 1, reference_options());
-    struct bytes value;
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, reference_options());
 
-    (void)context;
-    send_key(&w, g, "node-2", 5, "key", "v");
-    make_live(&w, g, "node-2", 5);
+    send_key(w, g, "node-2", 5, "key", "v");
+    make_live(w, g, "node-2", 5);
     for (size_t i = 0; i < 4; i++) {
-        send_heartbeat(&w, g, GENERATIONS[i], 9);
+        send_heartbeat(w, g, "node-2", GENERATIONS[i], 9);
         assert_int_equal(newest_of(g), 5);
-        tick(&w, g, w.now_ms + 1000);
+        tick(w, g, w->now_ms + 1000);
         assert_int_equal(newest_of(g), 5);
     }
-    assert_true(gossip_kv_read(g, 2, bytes_text("key"), &value));
+    assert_read(g, 2, "v");
     assert_true(scans(g, 2, "v"));
-    world_close(&w);
 }
 
-static void unconfirmed_generation_does_not_hide_keys_of_a_dead_one(
-        void **context)
+WORLD_TEST(unconfirmed_generation_does_not_hide_keys_of_a_dead_one)
 {
-    struct world w = {0};
-    struct gossip *g = world_add(&w, 1, reference_options());
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, reference_options());
 
-    (void)context;
-    send_key(&w, g, "node-2", 5, "key", "v");
-    make_live(&w, g, "node-2", 5);
-    tick(&w, g, w.now_ms + 100000);
-    send_heartbeat(&w, g, 6, 9);
-    tick(&w, g, w.now_ms + 1000);
+    send_key(w, g, "node-2", 5, "key", "v");
+    make_live(w, g, "node-2", 5);
+    tick(w, g, w->now_ms + 100000);
+    send_heartbeat(w, g, "node-2", 6, 9);
+    tick(w, g, w->now_ms + 1000);
     assert_int_equal(newest_of(g), 5);
     assert_false(gossip_member_is_live(
             gossip_members_newest(&g->members, bytes_text("node-2"))));
-    world_close(&w);
 }
 
-static void restarted_node_is_read_from_its_first_rising_heartbeat(
-        void **context)
+WORLD_TEST(restarted_node_is_read_from_its_first_rising_heartbeat)
 {
-    struct world w = {0};
-    struct gossip *g = world_add(&w, 1, reference_options());
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, reference_options());
 
-    (void)context;
-    send_key(&w, g, "node-2", 5, "key", "v");
-    make_live(&w, g, "node-2", 5);
-    send_heartbeat(&w, g, 6, 1);
+    send_key(w, g, "node-2", 5, "key", "v");
+    make_live(w, g, "node-2", 5);
+    send_heartbeat(w, g, "node-2", 6, 1);
     assert_int_equal(newest_of(g), 5);
     assert_true(scans(g, 2, "v"));
-    send_heartbeat(&w, g, 6, 2);
+    send_heartbeat(w, g, "node-2", 6, 2);
     assert_int_equal(newest_of(g), 6);
     assert_int_equal(gossip_live_count(g), 1); /* still the old one */
     assert_false(scans(g, 2, "v"));
-    world_close(&w);
 }
 
 /* An unknown sender may raise the heartbeat, too, but not for long. */
-static void silent_generation_is_replaced_by_the_live_one(void **context)
+WORLD_TEST(silent_generation_is_replaced_by_the_live_one)
 {
-    struct world w = {0};
-    struct gossip *g = world_add(&w, 1, reference_options());
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, reference_options());
     size_t beating;
 
-    (void)context;
-    send_key(&w, g, "node-2", 5, "key", "v");
-    make_live(&w, g, "node-2", 5);
-    send_heartbeat(&w, g, 6, 1);
-    send_heartbeat(&w, g, 6, 2);
-    beating = logged_count(node_of(&w, g), GOSSIP_BEATING);
+    send_key(w, g, "node-2", 5, "key", "v");
+    make_live(w, g, "node-2", 5);
+    send_heartbeat(w, g, "node-2", 6, 1);
+    send_heartbeat(w, g, "node-2", 6, 2);
+    beating = logged_count(node_of(w, g), GOSSIP_BEATING);
     for (uint64_t i = 0; i < 41; i++) { /* 8 times the prior of 5 s */
         assert_int_equal(newest_of(g), 6);
-        send_heartbeat(&w, g, 5, 100 + i);
-        tick(&w, g, w.now_ms + 1000);
+        send_heartbeat(w, g, "node-2", 5, 100 + i);
+        tick(w, g, w->now_ms + 1000);
     }
     assert_int_equal(newest_of(g), 5);
-    assert_int_equal(logged_count(node_of(&w, g), GOSSIP_BEATING), beating + 1);
-    world_close(&w);
+    assert_int_equal(logged_count(node_of(w, g), GOSSIP_BEATING), beating + 1);
 }
 
-static void c14_8_own_write_is_read_and_repeated_write_is_a_no_op(
-        void **context)
+WORLD_TEST(own_write_is_read_and_repeated_write_is_a_no_op)
 {
-    struct world w = {0};
-    struct gossip *g = world_add(&w, 1, reference_options());
-    struct bytes value;
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, reference_options());
 
-    (void)context;
     for (int i = 0; i < 2; i++) {
         assert_int_equal(
                 gossip_kv_set(g, bytes_text("key"), bytes_text("v"), NULL), 0);
-        assert_true(gossip_kv_read(g, 1, bytes_text("key"), &value));
-        assert_true(bytes_equal_text(value, "v"));
+        assert_read(g, 1, "v");
         assert_int_equal(g->self->state.max_version, 1);
     }
     assert_true(scans(g, 1, "v"));
-    world_close(&w);
 }
 
-static void member_without_a_node_id_is_not_read(void **context)
+WORLD_TEST(member_without_a_node_id_is_not_read)
 {
-    struct world w = {0};
-    struct gossip *g = world_add(&w, 1, reference_options());
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, reference_options());
     struct gossip_kv_cursor cursor = {0};
     struct gossip_kv_found found;
     struct bytes value;
 
-    (void)context;
-    send_key(&w, g, "node-007", 5, "key", "v");
-    make_live(&w, g, "node-007", 5);
+    send_key(w, g, "node-007", 5, "key", "v");
+    make_live(w, g, "node-007", 5);
     assert_int_equal(gossip_live_count(g), 1);
     assert_false(gossip_kv_read(g, 7, bytes_text("key"), &value));
     assert_false(gossip_kv_read(g, 0, bytes_text("key"), &value));
     assert_false(gossip_kv_scan(g, bytes_text("key"), &cursor, &found));
-    world_close(&w);
 }
 
 /* --- changes -------------------------------------------------------------- */
@@ -332,6 +293,8 @@ static int teardown(void **context)
     free(l);
     return 0;
 }
+
+#define WATCH_TEST(name) TEST_WITH(name, setup, teardown)
 
 static void log_change(struct watcher *l, const struct gossip_action *action)
 {
@@ -375,9 +338,9 @@ static void receive_key(struct watcher *l, uint64_t from, const char *key,
     free(s);
 }
 
-static void s19_107_remote_key_is_reported_once(void **context)
+WATCH_TEST(remote_key_is_reported_once)
 {
-    struct watcher *l = *context;
+    struct watcher *l = *state;
 
     receive_key(l, 0, "key", "v", 1, KV_SET);
     assert_reported(l, "2:key=v ");
@@ -385,9 +348,9 @@ static void s19_107_remote_key_is_reported_once(void **context)
     assert_reported(l, "");
 }
 
-static void s19_108_own_key_is_reported_at_once_and_once(void **context)
+WATCH_TEST(own_key_is_reported_at_once_and_once)
 {
-    struct watcher *l = *context;
+    struct watcher *l = *state;
     struct gossip *peer = world_add(&l->world, 2, reference_options());
 
     set(l->g, "key", "v");
@@ -399,9 +362,9 @@ static void s19_108_own_key_is_reported_at_once_and_once(void **context)
     assert_reported(l, "");
 }
 
-static void s19_109_deletion_is_not_reported(void **context)
+WATCH_TEST(deletion_is_not_reported)
 {
-    struct watcher *l = *context;
+    struct watcher *l = *state;
 
     set(l->g, "key", "v");
     assert_reported(l, "1:key=v ");
@@ -414,9 +377,9 @@ static void s19_109_deletion_is_not_reported(void **context)
     assert_reported(l, "2:ttl=x ");
 }
 
-static void s19_110_key_may_start_with_any_character(void **context)
+WATCH_TEST(key_may_start_with_any_character)
 {
-    struct watcher *l = *context;
+    struct watcher *l = *state;
 
     set(l->g, "\xc3\xa4rger", "v");
     receive_key(l, 0, "\xc3\xa4pfel", "w", 1, KV_SET);
@@ -425,9 +388,9 @@ static void s19_110_key_may_start_with_any_character(void **context)
                        "2:\xf0\x9f\xa7\xb5=x ");
 }
 
-static void keys_received_after_a_reset_are_reported(void **context)
+WATCH_TEST(keys_received_after_a_reset_are_reported)
 {
-    struct watcher *l = *context;
+    struct watcher *l = *state;
     struct script *s;
     struct addr addr = addr_of_node(2);
 
@@ -441,35 +404,4 @@ static void keys_received_after_a_reset_are_reported(void **context)
     gossip_encoder_close(&s->encoder);
     free(s);
     assert_reported(l, "2:new=w 2:more=w ");
-}
-
-int main(void)
-{
-#define WATCH_TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-    const struct CMUnitTest cases[] = {
-            cmocka_unit_test(c14_1_node_ids_map_to_names),
-            cmocka_unit_test(c14_2_4_only_canonical_names_have_a_node_id),
-            cmocka_unit_test(c14_5_value_of_an_older_generation_is_not_read),
-            cmocka_unit_test(c14_6_newest_live_generation_is_read),
-            cmocka_unit_test(c14_7_dead_node_is_read_but_not_scanned),
-            cmocka_unit_test(
-                    scheduled_generation_is_read_until_an_older_one_appears),
-            cmocka_unit_test(
-                    unconfirmed_generation_does_not_replace_a_live_one),
-            cmocka_unit_test(
-                    unconfirmed_generation_does_not_hide_keys_of_a_dead_one),
-            cmocka_unit_test(
-                    restarted_node_is_read_from_its_first_rising_heartbeat),
-            cmocka_unit_test(silent_generation_is_replaced_by_the_live_one),
-            cmocka_unit_test(
-                    c14_8_own_write_is_read_and_repeated_write_is_a_no_op),
-            cmocka_unit_test(member_without_a_node_id_is_not_read),
-            WATCH_TEST(s19_107_remote_key_is_reported_once),
-            WATCH_TEST(s19_108_own_key_is_reported_at_once_and_once),
-            WATCH_TEST(s19_109_deletion_is_not_reported),
-            WATCH_TEST(s19_110_key_may_start_with_any_character),
-            WATCH_TEST(keys_received_after_a_reset_are_reported),
-    };
-
-    return cmocka_run_group_tests(cases, NULL, NULL);
 }

@@ -1,18 +1,17 @@
-/* States of members: added, live, dead, scheduled, removed. The numbers in the
- * names are those of the checklist of observable behaviours in docs/wire.md. */
+/* States of members: added, live, dead, scheduled, removed. */
 #include "tests/unit/gossip/fixture.h"
 
 enum {
     HOUR_MS = 3600 * 1000,
 };
 
-/* Heartbeats of node `number` every `gap_ms`, from `*heartbeat` + 1 on. */
+/* New heartbeats of node `number` every `gap_ms`. */
 static void receive_heartbeats(struct world *w, struct gossip *g, size_t number,
-        uint64_t *heartbeat, uint64_t gap_ms, size_t times)
+        uint64_t gap_ms, size_t times)
 {
     for (size_t i = 0; i < times; i++) {
         w->now_ms += gap_ms;
-        receive_heartbeat(w, g, number, ++*heartbeat);
+        receive_heartbeat(w, g, number, w->heartbeat + 1);
     }
 }
 
@@ -23,9 +22,23 @@ static void run_round(struct world *w, struct gossip *g)
     w->is_cut = false;
 }
 
+static void run_round_after(struct world *w, struct gossip *g, uint64_t ms)
+{
+    w->now_ms += ms;
+    run_round(w, g);
+}
+
 static void advance_time(struct world *w, uint64_t ms)
 {
     w->now_ms += ms;
+}
+
+static struct gossip *add_with_grace(struct world *w, uint32_t dead_grace_ms)
+{
+    struct gossip_options o = reference_options();
+
+    o.dead_grace_ms = dead_grace_ms;
+    return world_add(w, 1, o);
 }
 
 static bool is_live(struct gossip *g, size_t number)
@@ -33,323 +46,253 @@ static bool is_live(struct gossip *g, size_t number)
     return gossip_member_is_live(member_of(g, number));
 }
 
-static void s19_58_member_with_one_heartbeat_is_dead(void **context)
+WORLD_TEST(member_with_one_heartbeat_is_dead)
 {
-    struct world w = {0};
-    struct gossip *g = world_add(&w, 1, reference_options());
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, reference_options());
 
-    (void)context;
-    receive_heartbeat(&w, g, 2, 1);
-    receive_heartbeat(&w, g, 2, 2);
-    run_round(&w, g);
+    receive_heartbeat(w, g, 2, 1);
+    receive_heartbeat(w, g, 2, 2);
+    run_round(w, g);
     assert_false(is_live(g, 2));
     assert_int_equal(gossip_live_count(g), 0);
     assert_int_equal(gossip_test_dead_count(g), 1);
-    world_close(&w);
 }
 
-static void s19_59_silent_members_die_and_are_removed(void **context)
+WORLD_TEST(silent_members_die_and_are_removed)
 {
-    struct world w = {0};
-    struct gossip *g = world_add(&w, 1, reference_options());
-    uint64_t heartbeats[3] = {1, 1, 1};
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, reference_options());
     struct prng chance;
 
-    (void)context;
     prng_init(&chance, 59);
     for (size_t i = 0; i < 3; i++) {
-        receive_heartbeat(&w, g, 2 + i, 1);
+        receive_heartbeat(w, g, 2 + i, 1);
     }
     for (int i = 0; i < 2000; i++) {
         size_t member = (size_t)prng_below(&chance, 3);
 
-        w.nodes[0]->log_count = 0;
-        receive_heartbeats(&w, g, 2 + member, &heartbeats[member],
-                1000 + 1000 * prng_below(&chance, 2), 1);
+        w->nodes[0]->log_count = 0;
+        receive_heartbeats(
+                w, g, 2 + member, 1000 + 1000 * prng_below(&chance, 2), 1);
     }
-    run_round(&w, g);
+    run_round(w, g);
     assert_int_equal(gossip_live_count(g), 3);
-    advance_time(&w, 50000);
-    run_round(&w, g);
+    run_round_after(w, g, 50000);
     assert_int_equal(gossip_live_count(g), 0);
     assert_int_equal(gossip_test_dead_count(g), 3);
-    advance_time(&w, UINT64_C(25) * HOUR_MS);
-    w.nodes[0]->log_count = 0;
-    run_round(&w, g);
+    advance_time(w, UINT64_C(25) * HOUR_MS);
+    w->nodes[0]->log_count = 0;
+    run_round(w, g);
     assert_int_equal(g->members.count, 1);
     assert_int_equal(gossip_test_dead_count(g), 0);
-    assert_int_equal(logged_count(w.nodes[0], GOSSIP_REMOVED), 3);
-    world_close(&w);
+    assert_int_equal(logged_count(w->nodes[0], GOSSIP_REMOVED), 3);
 }
 
-static void s19_60_silent_member_dies_and_new_heartbeats_revive_it(
-        void **context)
+WORLD_TEST(silent_member_dies_and_new_heartbeats_revive_it)
 {
-    struct world w = {0};
-    struct gossip *g = world_add(&w, 1, reference_options());
-    uint64_t heartbeat = 1;
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, reference_options());
 
-    (void)context;
-    receive_heartbeat(&w, g, 2, 1);
-    receive_heartbeats(&w, g, 2, &heartbeat, 500, 100);
-    run_round(&w, g);
+    receive_heartbeat(w, g, 2, 1);
+    receive_heartbeats(w, g, 2, 500, 100);
+    run_round(w, g);
     assert_true(is_live(g, 2));
-    advance_time(&w, 20000);
-    run_round(&w, g);
+    run_round_after(w, g, 20000);
     assert_false(is_live(g, 2));
-    receive_heartbeats(&w, g, 2, &heartbeat, 1000, 3);
-    run_round(&w, g);
+    receive_heartbeats(w, g, 2, 1000, 3);
+    run_round(w, g);
     assert_true(is_live(g, 2));
-    assert_int_equal(logged_count(w.nodes[0], GOSSIP_ADDED), 1);
-    assert_int_equal(logged_count(w.nodes[0], GOSSIP_LIVE), 2);
-    assert_int_equal(logged_count(w.nodes[0], GOSSIP_DEAD), 1);
-    world_close(&w);
+    assert_int_equal(logged_count(w->nodes[0], GOSSIP_ADDED), 1);
+    assert_int_equal(logged_count(w->nodes[0], GOSSIP_LIVE), 2);
+    assert_int_equal(logged_count(w->nodes[0], GOSSIP_DEAD), 1);
 }
 
-static void s19_66_member_is_live_at_its_third_heartbeat(void **context)
+WORLD_TEST(member_is_live_at_its_third_heartbeat)
 {
     static const bool ALIVE[] = {false, false, true};
-    struct world w = {0};
-    struct gossip *g = world_add(&w, 1, reference_options());
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, reference_options());
 
-    (void)context;
     for (uint64_t heartbeat = 1; heartbeat <= 3; heartbeat++) {
-        receive_heartbeat(&w, g, 2, heartbeat);
-        advance_time(&w, 1000);
-        run_round(&w, g);
+        receive_heartbeat(w, g, 2, heartbeat);
+        run_round_after(w, g, 1000);
         assert_int_equal(is_live(g, 2), ALIVE[heartbeat - 1]);
         assert_int_equal(
                 gossip_test_dead_count(g), ALIVE[heartbeat - 1] ? 0 : 1);
     }
-    world_close(&w);
 }
 
 static bool is_in_digest(struct world *w, struct gossip *g, size_t number)
 {
-    struct gossip_decoder decoder;
     struct gossip_message m;
     char name[32];
     struct gossip_id id = id_of_node(number, name);
     bool is_there;
 
     script_deliver(script_begin(GOSSIP_V0, GOSSIP_SYN), w, g, 9);
-    assert_int_equal(gossip_decoder_init(&decoder), 0);
-    m = last_sent(node_of(w, g), &decoder);
+    m = last_sent(node_of(w, g));
     is_there = gossip_digest_find(&m, &id) != NULL;
-    gossip_decoder_close(&decoder);
     return is_there;
 }
 
-static void s19_67_member_is_scheduled_after_half_the_grace_period(
-        void **context)
+WORLD_TEST(member_is_scheduled_after_half_the_grace_period)
 {
-    struct world w = {0};
-    struct gossip_options o = reference_options();
-    struct gossip *g;
+    struct world *w = *state;
+    struct gossip *g = add_with_grace(w, 10000);
 
-    (void)context;
-    o.dead_grace_ms = 10000;
-    g = world_add(&w, 1, o);
-    receive_heartbeat(&w, g, 2, 1);
-    run_round(&w, g);
-    advance_time(&w, 5000);
-    assert_true(is_in_digest(&w, g, 2));
+    receive_heartbeat(w, g, 2, 1);
+    run_round(w, g);
+    advance_time(w, 5000);
+    assert_true(is_in_digest(w, g, 2));
     assert_false(gossip_member_is_scheduled(&g->members, member_of(g, 2)));
-    advance_time(&w, 1);
-    assert_false(is_in_digest(&w, g, 2));
+    advance_time(w, 1);
+    assert_false(is_in_digest(w, g, 2));
     assert_true(gossip_member_is_scheduled(&g->members, member_of(g, 2)));
-    world_close(&w);
 }
 
 /* Each node would date its death from the first digest that lists it, so new
  * nodes would keep it forever. */
-static void member_never_seen_alive_is_advertised_for_a_limited_time(
-        void **context)
+WORLD_TEST(member_never_seen_alive_is_advertised_for_a_limited_time)
 {
-    struct world w = {0};
-    struct gossip *g = world_add(&w, 1, reference_options());
-    uint64_t heartbeat = 1;
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, reference_options());
 
-    (void)context;
-    receive_heartbeat(&w, g, 2, 1);
-    receive_heartbeat(&w, g, 3, 1);
-    receive_heartbeats(&w, g, 3, &heartbeat, 1000, 10);
-    run_round(&w, g);
+    receive_heartbeat(w, g, 2, 1);
+    receive_heartbeat(w, g, 3, 1);
+    receive_heartbeats(w, g, 3, 1000, 10);
+    run_round(w, g);
     assert_true(is_live(g, 3));
-    advance_time(&w, 29000);
-    run_round(&w, g);
+    run_round_after(w, g, 29000);
     assert_false(is_live(g, 3));
-    assert_true(is_in_digest(&w, g, 2));
-    advance_time(&w, 11000);
-    assert_false(is_in_digest(&w, g, 2));
-    assert_true(is_in_digest(&w, g, 3));
-    advance_time(&w, 3600000);
-    assert_true(is_in_digest(&w, g, 3));
-    world_close(&w);
+    assert_true(is_in_digest(w, g, 2));
+    advance_time(w, 11000);
+    assert_false(is_in_digest(w, g, 2));
+    assert_true(is_in_digest(w, g, 3));
+    advance_time(w, 3600000);
+    assert_true(is_in_digest(w, g, 3));
 }
 
-static void scheduled_member_can_revive(void **context)
+WORLD_TEST(scheduled_member_can_revive)
 {
-    struct world w = {0};
-    struct gossip_options o = reference_options();
-    struct gossip *g;
+    struct world *w = *state;
+    struct gossip *g = add_with_grace(w, 10000);
 
-    (void)context;
-    o.dead_grace_ms = 10000;
-    g = world_add(&w, 1, o);
-    receive_heartbeat(&w, g, 2, 1);
-    run_round(&w, g);
-    advance_time(&w, 6000);
-    receive_heartbeat(&w, g, 2, 2);
-    advance_time(&w, 1000);
-    receive_heartbeat(&w, g, 2, 3);
-    run_round(&w, g);
+    receive_heartbeat(w, g, 2, 1);
+    run_round(w, g);
+    advance_time(w, 6000);
+    receive_heartbeat(w, g, 2, 2);
+    advance_time(w, 1000);
+    receive_heartbeat(w, g, 2, 3);
+    run_round(w, g);
     assert_true(is_live(g, 2));
-    assert_true(is_in_digest(&w, g, 2));
-    world_close(&w);
+    assert_true(is_in_digest(w, g, 2));
 }
 
-static void s19_68_member_is_removed_after_the_grace_period(void **context)
+WORLD_TEST(member_is_removed_after_the_grace_period)
 {
-    struct world w = {0};
+    struct world *w = *state;
     struct gossip_options o = reference_options();
     struct gossip *g;
 
-    (void)context;
     o.interval_ms = 1;
     o.dead_grace_ms = 10000;
-    g = world_add(&w, 1, o);
-    receive_heartbeat(&w, g, 2, 1);
-    run_round(&w, g);
-    advance_time(&w, 9999);
-    run_round(&w, g);
+    g = world_add(w, 1, o);
+    receive_heartbeat(w, g, 2, 1);
+    run_round(w, g);
+    run_round_after(w, g, 9999);
     assert_non_null(member_of(g, 2));
-    advance_time(&w, 1);
-    run_round(&w, g);
+    run_round_after(w, g, 1);
     assert_null(member_of(g, 2));
-    world_close(&w);
 }
 
-static void s19_69_grace_period_starts_at_the_first_check_that_fails(
-        void **context)
+WORLD_TEST(grace_period_starts_at_the_first_check_that_fails)
 {
-    struct world w = {0};
-    struct gossip_options o = reference_options();
-    struct gossip *g;
+    struct world *w = *state;
+    struct gossip *g = add_with_grace(w, 10000);
 
-    (void)context;
-    o.dead_grace_ms = 10000;
-    g = world_add(&w, 1, o);
-    receive_heartbeat(&w, g, 2, 1);
-    run_round(&w, g);
-    advance_time(&w, 6000);
-    run_round(&w, g);
+    receive_heartbeat(w, g, 2, 1);
+    run_round(w, g);
+    run_round_after(w, g, 6000);
     assert_true(gossip_member_is_scheduled(&g->members, member_of(g, 2)));
-    advance_time(&w, 4000);
-    run_round(&w, g);
+    run_round_after(w, g, 4000);
     assert_null(member_of(g, 2));
-    world_close(&w);
 }
 
-static void s19_70_revived_member_gets_a_new_grace_period(void **context)
+WORLD_TEST(revived_member_gets_a_new_grace_period)
 {
-    struct world w = {0};
-    struct gossip_options o = reference_options();
-    struct gossip *g;
-    uint64_t heartbeat = 1;
+    struct world *w = *state;
+    struct gossip *g = add_with_grace(w, 100000);
 
-    (void)context;
-    o.dead_grace_ms = 100000;
-    g = world_add(&w, 1, o);
-    receive_heartbeat(&w, g, 2, 1);
-    run_round(&w, g);
-    advance_time(&w, 40000);
-    receive_heartbeats(&w, g, 2, &heartbeat, 1000, 3);
-    run_round(&w, g);
+    receive_heartbeat(w, g, 2, 1);
+    run_round(w, g);
+    advance_time(w, 40000);
+    receive_heartbeats(w, g, 2, 1000, 3);
+    run_round(w, g);
     assert_true(is_live(g, 2));
     assert_int_equal(gossip_test_dead_count(g), 0);
     assert_int_equal(g->counters.deaths, 0); /* it was never live */
-    advance_time(&w, 60000);
-    run_round(&w, g);
-    run_round(&w, g);
+    run_round_after(w, g, 60000);
+    run_round(w, g);
     assert_false(is_live(g, 2));
     assert_int_equal(g->counters.deaths, 1);
     assert_false(gossip_member_is_scheduled(&g->members, member_of(g, 2)));
-    world_close(&w);
 }
 
-static void revival_after_a_long_silence_takes_two_heartbeats(void **context)
+WORLD_TEST(revival_after_a_long_silence_takes_two_heartbeats)
 {
-    struct world w = {0};
-    struct gossip *g = world_add(&w, 1, reference_options());
-    uint64_t heartbeat = 1;
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, reference_options());
 
-    (void)context;
-    receive_heartbeat(&w, g, 2, 1);
-    receive_heartbeats(&w, g, 2, &heartbeat, 500, 100);
-    advance_time(&w, 60000);
-    run_round(&w, g);
-    receive_heartbeats(&w, g, 2, &heartbeat, 0, 1);
-    advance_time(&w, 1000);
-    run_round(&w, g);
+    receive_heartbeat(w, g, 2, 1);
+    receive_heartbeats(w, g, 2, 500, 100);
+    run_round_after(w, g, 60000);
+    receive_heartbeats(w, g, 2, 0, 1);
+    run_round_after(w, g, 1000);
     assert_false(is_live(g, 2));
-    receive_heartbeats(&w, g, 2, &heartbeat, 0, 1);
-    advance_time(&w, 1000);
-    run_round(&w, g);
+    receive_heartbeats(w, g, 2, 0, 1);
+    run_round_after(w, g, 1000);
     assert_true(is_live(g, 2));
-    world_close(&w);
 }
 
-static void s19_71_removed_member_returns_only_with_a_higher_heartbeat(
-        void **context)
+WORLD_TEST(removed_member_returns_only_with_a_higher_heartbeat)
 {
-    struct world w = {0};
-    struct gossip_options o = reference_options();
-    struct gossip *g;
+    struct world *w = *state;
+    struct gossip *g = add_with_grace(w, 10000);
 
-    (void)context;
-    o.dead_grace_ms = 10000;
-    g = world_add(&w, 1, o);
-    receive_heartbeat(&w, g, 2, 7);
-    run_round(&w, g);
-    advance_time(&w, 10000);
-    run_round(&w, g);
+    receive_heartbeat(w, g, 2, 7);
+    run_round(w, g);
+    run_round_after(w, g, 10000);
     assert_null(member_of(g, 2));
-    receive_heartbeat(&w, g, 2, 7);
+    receive_heartbeat(w, g, 2, 7);
     assert_null(member_of(g, 2));
     assert_int_equal(g->counters.refused[GOSSIP_REFUSED_GHOST], 1);
-    receive_heartbeat(&w, g, 2, 8);
+    receive_heartbeat(w, g, 2, 8);
     assert_non_null(member_of(g, 2));
     assert_int_equal(g->removed.count, 0);
-    world_close(&w);
 }
 
-static void unconfirmed_members_are_removed_early_from_a_full_table(
-        void **context)
+WORLD_TEST(unconfirmed_members_are_removed_early_from_a_full_table)
 {
-    struct world w = {0};
+    struct world *w = *state;
     struct gossip_options o = reference_options();
     struct gossip *g;
-    uint64_t heartbeat = 1;
 
-    (void)context;
     o.members_max = 3;
-    g = world_add(&w, 1, o);
-    receive_heartbeat(&w, g, 2, 1);
+    g = world_add(w, 1, o);
+    receive_heartbeat(w, g, 2, 1);
     for (size_t i = 0; i < 8; i++) {
-        receive_heartbeats(&w, g, 2, &heartbeat, 1000, 1);
-        receive_heartbeat(&w, g, 10 + i, 1); /* two of them fit */
-        run_round(&w, g);
+        receive_heartbeats(w, g, 2, 1000, 1);
+        receive_heartbeat(w, g, 10 + i, 1); /* two of them fit */
+        run_round(w, g);
     }
     assert_int_equal(g->members.count, 4);
-    receive_heartbeat(&w, g, 3, 1);
+    receive_heartbeat(w, g, 3, 1);
     assert_null(member_of(g, 3));
-    advance_time(&w, 2000);
-    run_round(&w, g);
-    receive_heartbeat(&w, g, 3, 2);
+    run_round_after(w, g, 2000);
+    receive_heartbeat(w, g, 3, 2);
     assert_non_null(member_of(g, 3));
     assert_true(is_live(g, 2));
-    world_close(&w);
 }
 
 /* Removes `count` members at once. Returns the number of those that return when
@@ -389,76 +332,66 @@ static size_t count_returning(size_t count)
     return back;
 }
 
-static void s19_122_last_5000_removed_members_are_remembered(void **context)
+TEST(last_5000_removed_members_are_remembered)
 {
-    (void)context;
     assert_int_equal(count_returning(600), 0);
     assert_int_equal(count_returning(5100), 100);
 }
 
 /* A death is detected at its millisecond, not in the next round. */
-static void member_is_checked_at_its_own_deadline(void **context)
+WORLD_TEST(member_is_checked_at_its_own_deadline)
 {
-    struct world w = {0};
+    struct world *w = *state;
     struct gossip_options o = reference_options();
     struct gossip *g;
-    uint64_t heartbeat = 1;
     uint64_t deadline_ms;
 
-    (void)context;
     o.phi.prior_ms = 1000;
-    g = world_add(&w, 1, o);
-    receive_heartbeat(&w, g, 2, 1);
-    receive_heartbeats(&w, g, 2, &heartbeat, 777, 20);
-    run_round(&w, g);
+    g = world_add(w, 1, o);
+    receive_heartbeat(w, g, 2, 1);
+    receive_heartbeats(w, g, 2, 777, 20);
+    run_round(w, g);
     assert_true(is_live(g, 2));
     deadline_ms = gossip_phi_deadline_ms(&member_of(g, 2)->phi);
     while (gossip_deadline_ms(g) < deadline_ms) {
-        w.now_ms = gossip_deadline_ms(g);
-        run_round(&w, g);
+        w->now_ms = gossip_deadline_ms(g);
+        run_round(w, g);
         assert_true(is_live(g, 2));
     }
     assert_int_equal(gossip_deadline_ms(g), deadline_ms);
-    w.now_ms = deadline_ms - 1;
-    run_round(&w, g);
+    w->now_ms = deadline_ms - 1;
+    run_round(w, g);
     assert_true(is_live(g, 2));
-    w.now_ms = deadline_ms;
-    run_round(&w, g);
+    w->now_ms = deadline_ms;
+    run_round(w, g);
     assert_false(is_live(g, 2));
-    world_close(&w);
 }
 
 /* After a pause of a minute, members that were live before stay live. */
-static void pause_of_this_node_declares_no_member_dead(void **context)
+WORLD_TEST(pause_of_this_node_declares_no_member_dead)
 {
-    struct world w = {0};
+    struct world *w = *state;
     struct gossip_options o = reference_options();
     struct gossip *g;
-    uint64_t heartbeat = 1;
 
-    (void)context;
     o.late_intervals = 2;
     o.phi.prior_ms = 1000;
-    g = world_add(&w, 1, o);
-    receive_heartbeat(&w, g, 2, 1);
+    g = world_add(w, 1, o);
+    receive_heartbeat(w, g, 2, 1);
     for (int i = 0; i < 20; i++) {
-        receive_heartbeats(&w, g, 2, &heartbeat, 1000, 1);
-        run_round(&w, g);
+        receive_heartbeats(w, g, 2, 1000, 1);
+        run_round(w, g);
     }
     assert_true(is_live(g, 2));
-    advance_time(&w, 60000);
-    run_round(&w, g);
+    run_round_after(w, g, 60000);
     assert_true(is_live(g, 2));
     assert_true(g->counters.latest_round_ms >= 59000);
-    advance_time(&w, 1000);
-    run_round(&w, g);
+    run_round_after(w, g, 1000);
     assert_true(is_live(g, 2));
     for (int i = 0; i < 9; i++) {
-        advance_time(&w, 1000);
-        run_round(&w, g);
+        run_round_after(w, g, 1000);
     }
     assert_false(is_live(g, 2));
-    world_close(&w);
 }
 
 /* It reports only its own pause, since it knows no other member. */
@@ -472,7 +405,7 @@ static size_t latenesses(struct world *w, struct gossip *g)
 
 /* Threshold 8, one interval since the last round, two until all nodes have the
  * heartbeat. */
-static void pause_that_may_be_declared_dead_is_reported_once(void **context)
+TEST(pause_that_may_be_declared_dead_is_reported_once)
 {
     static const struct {
         const char *name;
@@ -491,7 +424,6 @@ static void pause_that_may_be_declared_dead_is_reported_once(void **context)
             {"detection disabled", 60000, 1000, 0, false},
     };
 
-    (void)context;
     for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
         struct world w = {.now_ms = 7000};
         struct gossip_options o = reference_options();
@@ -513,20 +445,19 @@ static void pause_that_may_be_declared_dead_is_reported_once(void **context)
 }
 
 /* After a long pause, PAUSED comes before all other actions. */
-static void pause_is_reported_before_other_actions(void **context)
+WORLD_TEST(pause_is_reported_before_other_actions)
 {
-    struct world w = {0};
+    struct world *w = *state;
     struct gossip_options o = reference_options();
     struct addr from = addr_of_node(2);
     struct gossip_action action;
     struct script *s;
     struct gossip *g;
 
-    (void)context;
     o.late_intervals = 2;
     o.phi.min_mean_ms = 1000;
-    g = world_add(&w, 1, o);
-    run_round(&w, g);
+    g = world_add(w, 1, o);
+    run_round(w, g);
     set(g, "key", "value");
     s = script_begin(GOSSIP_V0, GOSSIP_SYN);
     script_digest_entry(s, 2, 1, 0, 0);
@@ -539,21 +470,19 @@ static void pause_is_reported_before_other_actions(void **context)
     assert_ptr_equal(action.member, g->self);
     assert_true(gossip_next(g, &action));
     assert_int_equal(action.kind, GOSSIP_SEND);
-    world_close(&w);
 }
 
-static void update_clock_only_detects_the_pause(void **context)
+WORLD_TEST(update_clock_only_detects_the_pause)
 {
-    struct world w = {0};
+    struct world *w = *state;
     struct gossip_options o = reference_options();
     struct gossip_action action;
     struct gossip *g;
 
-    (void)context;
     o.late_intervals = 2;
     o.phi.min_mean_ms = 1000;
-    g = world_add(&w, 1, o);
-    run_round(&w, g);
+    g = world_add(w, 1, o);
+    run_round(w, g);
     gossip_update_clock(g, 900);
     gossip_update_clock(g, 1100);
     assert_false(gossip_next(g, &action));
@@ -565,7 +494,6 @@ static void update_clock_only_detects_the_pause(void **context)
     assert_int_equal(action.kind, GOSSIP_PAUSED);
     assert_int_equal(action.pause_ms, 20000);
     assert_false(gossip_next(g, &action));
-    world_close(&w);
 }
 
 /* The next generation of node 2, after three heartbeats and a check. */
@@ -573,131 +501,107 @@ static const struct gossip_member *live_generation(
         struct world *w, struct gossip *g, uint64_t generation)
 {
     char name[32];
-    struct gossip_digest_entry digest_entry = {.id = id_of_node(2, name)};
+    struct gossip_id id = id_of_node(2, name);
 
-    digest_entry.id.generation = generation;
-    for (digest_entry.heartbeat = 1; digest_entry.heartbeat <= 3;
-            digest_entry.heartbeat++) {
+    id.generation = generation;
+    for (uint64_t heartbeat = 1; heartbeat <= 3; heartbeat++) {
         struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN);
 
         advance_time(w, 1000);
-        assert_true(gossip_encode_digest_entry(&s->encoder, &digest_entry));
+        script_id(s, id, heartbeat);
         script_deliver(s, w, g, 9999);
     }
     run_round(w, g);
-    assert_true(gossip_member_is_live(
-            gossip_members_find(&g->members, &digest_entry.id)));
-    return gossip_members_find(&g->members, &digest_entry.id);
+    assert_true(gossip_member_is_live(gossip_members_find(&g->members, &id)));
+    return gossip_members_find(&g->members, &id);
 }
 
-static void declared_dead_is_remembered_after_revival(void **context)
+WORLD_TEST(declared_dead_is_remembered_after_revival)
 {
-    struct world w = {0};
-    struct gossip_options o = reference_options();
-    struct gossip *g;
-    uint64_t heartbeat = 1;
+    struct world *w = *state;
+    struct gossip *g = add_with_grace(w, 200000);
 
-    (void)context;
-    o.dead_grace_ms = 200000;
-    g = world_add(&w, 1, o);
-    receive_heartbeat(&w, g, 2, 1);
-    run_round(&w, g);
+    receive_heartbeat(w, g, 2, 1);
+    run_round(w, g);
     assert_int_equal(gossip_test_dead_count(g), 1);
     assert_false(member_of(g, 2)->was_declared_dead);
-    receive_heartbeats(&w, g, 2, &heartbeat, 1000, 3);
-    run_round(&w, g);
+    receive_heartbeats(w, g, 2, 1000, 3);
+    run_round(w, g);
     assert_true(is_live(g, 2));
     assert_false(member_of(g, 2)->was_declared_dead);
-    advance_time(&w, 60000);
-    run_round(&w, g);
+    run_round_after(w, g, 60000);
     assert_true(member_of(g, 2)->was_declared_dead);
-    receive_heartbeats(&w, g, 2, &heartbeat, 1000, 3);
-    run_round(&w, g);
+    receive_heartbeats(w, g, 2, 1000, 3);
+    run_round(w, g);
     assert_true(is_live(g, 2));
     assert_true(member_of(g, 2)->was_declared_dead);
-    assert_false(live_generation(&w, g, 2)->was_declared_dead);
+    assert_false(live_generation(w, g, 2)->was_declared_dead);
     assert_false(g->self->was_declared_dead);
-    world_close(&w);
 }
 
 /* A node that was paused for longer than the grace period is a new member, but
  * remembered as declared dead. */
-static void declared_dead_is_remembered_after_removal(void **context)
+WORLD_TEST(declared_dead_is_remembered_after_removal)
 {
-    struct world w = {0};
-    struct gossip_options o = reference_options();
-    struct gossip *g;
-    uint64_t heartbeat = 1;
+    struct world *w = *state;
+    struct gossip *g = add_with_grace(w, 100000);
 
-    (void)context;
-    o.dead_grace_ms = 100000;
-    g = world_add(&w, 1, o);
-    receive_heartbeat(&w, g, 2, 1);
-    receive_heartbeats(&w, g, 2, &heartbeat, 1000, 3);
-    run_round(&w, g);
-    advance_time(&w, 60000);
-    run_round(&w, g);
-    advance_time(&w, 100000);
-    run_round(&w, g);
+    receive_heartbeat(w, g, 2, 1);
+    receive_heartbeats(w, g, 2, 1000, 3);
+    run_round(w, g);
+    run_round_after(w, g, 60000);
+    run_round_after(w, g, 100000);
     assert_null(member_of(g, 2));
-    receive_heartbeats(&w, g, 2, &heartbeat, 1000, 3);
-    run_round(&w, g);
+    receive_heartbeats(w, g, 2, 1000, 3);
+    run_round(w, g);
     assert_true(is_live(g, 2));
     assert_true(member_of(g, 2)->was_declared_dead);
-    assert_false(live_generation(&w, g, 2)->was_declared_dead);
-    world_close(&w);
+    assert_false(live_generation(w, g, 2)->was_declared_dead);
 }
 
 /* A pause is taken off the silence once, and checks resume after one
  * interval. */
-static void after_a_pause_checks_resume_one_interval_later(void **context)
+WORLD_TEST(after_a_pause_checks_resume_one_interval_later)
 {
-    struct world w = {0};
+    struct world *w = *state;
     struct gossip_options o = reference_options();
     struct addr from = addr_of_node(9);
     struct gossip *g;
-    uint64_t heartbeat = 1;
 
-    (void)context;
     o.late_intervals = 2;
     o.phi.prior_ms = 1000;
-    g = world_add(&w, 1, o);
-    receive_heartbeat(&w, g, 2, 1);
+    g = world_add(w, 1, o);
+    receive_heartbeat(w, g, 2, 1);
     for (int i = 0; i < 20; i++) {
-        receive_heartbeats(&w, g, 2, &heartbeat, 1000, 1);
-        run_round(&w, g);
+        receive_heartbeats(w, g, 2, 1000, 1);
+        run_round(w, g);
     }
     for (int i = 0; i < 7; i++) {
-        advance_time(&w, 1000);
-        run_round(&w, g);
+        run_round_after(w, g, 1000);
     }
     /* It would be dead in a second; this node is paused from the next round
      * on. */
-    advance_time(&w, 1000 + 60000);
+    advance_time(w, 1000 + 60000);
     for (int i = 0; i < 3; i++) {
-        gossip_receive(g, w.now_ms, &from, bytes_text("junk"));
-        advance_time(&w, 1);
+        gossip_receive(g, w->now_ms, &from, bytes_text("junk"));
+        advance_time(w, 1);
     }
-    run_round(&w, g);
-    assert_int_equal(w.now_ms - member_of(g, 2)->phi.last_heartbeat_ms, 8003);
+    run_round(w, g);
+    assert_int_equal(w->now_ms - member_of(g, 2)->phi.last_heartbeat_ms, 8003);
     assert_true(is_live(g, 2));
-    advance_time(&w, 900);
-    run_round(&w, g);
+    run_round_after(w, g, 900);
     assert_true(is_live(g, 2));
-    advance_time(&w, 100);
-    run_round(&w, g);
+    run_round_after(w, g, 100);
     assert_false(is_live(g, 2));
-    world_close(&w);
 }
 
-static void delay_of_two_intervals_is_not_a_pause(void **context)
+TEST(delay_of_two_intervals_is_not_a_pause)
 {
     static const struct {
         uint64_t late_ms;
         uint64_t silence_ms;
     } ROWS[] = {{2000, 3000}, {2001, 1000}};
 
-    (void)context;
     for (size_t i = 0; i < 2; i++) {
         struct world w = {0};
         struct gossip_options o = reference_options();
@@ -708,8 +612,7 @@ static void delay_of_two_intervals_is_not_a_pause(void **context)
         receive_heartbeat(&w, g, 2, 1);
         receive_heartbeat(&w, g, 2, 2);
         run_round(&w, g);
-        advance_time(&w, 1000 + ROWS[i].late_ms);
-        run_round(&w, g);
+        run_round_after(&w, g, 1000 + ROWS[i].late_ms);
         assert_int_equal(w.now_ms - member_of(g, 2)->phi.last_heartbeat_ms,
                 ROWS[i].silence_ms);
         world_close(&w);
@@ -718,58 +621,51 @@ static void delay_of_two_intervals_is_not_a_pause(void **context)
 
 /* Also between rounds: a heartbeat that lowers the mean may bring the deadline
  * closer. */
-static void deadline_covers_every_death(void **context)
+WORLD_TEST(deadline_covers_every_death)
 {
-    struct world w = {0};
+    struct world *w = *state;
     struct gossip_options o = reference_options();
     struct gossip *g;
-    uint64_t heartbeat = 1;
 
-    (void)context;
     o.interval_ms = 100000;
-    g = world_add(&w, 1, o); /* the first round */
-    receive_heartbeat(&w, g, 2, 1);
-    receive_heartbeats(&w, g, 2, &heartbeat, 10000, 2);
-    run_round(&w, g);
+    g = world_add(w, 1, o); /* the first round */
+    receive_heartbeat(w, g, 2, 1);
+    receive_heartbeats(w, g, 2, 10000, 2);
+    run_round(w, g);
     assert_true(is_live(g, 2));
     for (int i = 0; i < 5; i++) {
-        receive_heartbeats(&w, g, 2, &heartbeat, 1, 1);
+        receive_heartbeats(w, g, 2, 1, 1);
         assert_true(gossip_deadline_ms(g) <=
                     gossip_phi_deadline_ms(&member_of(g, 2)->phi));
     }
-    world_close(&w);
 }
 
-static void only_the_latest_of_live_and_dead_is_reported(void **context)
+WORLD_TEST(only_the_latest_of_live_and_dead_is_reported)
 {
-    struct world w = {0};
-    struct gossip *g = world_add(&w, 1, reference_options());
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, reference_options());
     struct gossip_action action;
-    uint64_t heartbeat = 1;
     size_t deaths = 0;
 
-    (void)context;
-    receive_heartbeat(&w, g, 2, 1);
-    receive_heartbeats(&w, g, 2, &heartbeat, 500, 3);
-    gossip_tick(g, w.now_ms);
+    receive_heartbeat(w, g, 2, 1);
+    receive_heartbeats(w, g, 2, 500, 3);
+    gossip_tick(g, w->now_ms);
     assert_true(is_live(g, 2));
-    advance_time(&w, 100000);
-    gossip_tick(g, w.now_ms);
+    advance_time(w, 100000);
+    gossip_tick(g, w->now_ms);
     assert_false(is_live(g, 2));
     while (gossip_next(g, &action)) {
         assert_int_not_equal(action.kind, GOSSIP_LIVE);
         deaths += action.kind == GOSSIP_DEAD ? 1 : 0;
     }
     assert_int_equal(deaths, 1);
-    world_close(&w);
 }
 
-static void ascending_identities_are_found_from_the_one_before(void **context)
+TEST(ascending_identities_are_found_from_the_one_before)
 {
     struct world w = {.count = 0};
     struct gossip *g = world_add(&w, 10, reference_options());
 
-    (void)context;
     for (size_t number = 12; number < 90; number += 2) {
         receive_heartbeat(&w, g, number, 1);
     }
@@ -792,22 +688,20 @@ static void ascending_identities_are_found_from_the_one_before(void **context)
 }
 
 /* The table stays sorted. */
-static void own_identity_changes_unless_a_member_has_it(void **context)
+WORLD_TEST(own_identity_changes_unless_a_member_has_it)
 {
-    struct world w = {0};
-    struct gossip *g = world_add(&w, 1, reference_options());
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, reference_options());
     struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN);
-    struct gossip_digest_entry digest_entry = {.heartbeat = 1};
     const struct addr there = addr_of_node(5);
     const struct addr behind = addr_of_node(7);
     uint64_t generation = g->self->id.generation;
     char name[32];
+    struct gossip_id id = id_of_node(1, name);
 
-    (void)context;
-    digest_entry.id = id_of_node(1, name);
-    digest_entry.id.addr = there;
-    assert_true(gossip_encode_digest_entry(&s->encoder, &digest_entry));
-    script_deliver(s, &w, g, 5);
+    id.addr = there;
+    script_id(s, id, 1);
+    script_deliver(s, w, g, 5);
     assert_int_equal(g->members.count, 2);
     set(g, "key", "v");
     assert_false(gossip_change_identity(g, generation, &there));
@@ -818,47 +712,4 @@ static void own_identity_changes_unless_a_member_has_it(void **context)
     assert_true(addr_equal(&g->self->id.addr, &there));
     assert_int_equal(g->self->id.generation, generation + 1);
     assert_non_null(kv_state_get(&g->self->state, bytes_text("key")));
-    world_close(&w);
-}
-
-int main(void)
-{
-    const struct CMUnitTest cases[] = {
-            cmocka_unit_test(s19_58_member_with_one_heartbeat_is_dead),
-            cmocka_unit_test(s19_59_silent_members_die_and_are_removed),
-            cmocka_unit_test(
-                    s19_60_silent_member_dies_and_new_heartbeats_revive_it),
-            cmocka_unit_test(s19_66_member_is_live_at_its_third_heartbeat),
-            cmocka_unit_test(
-                    s19_67_member_is_scheduled_after_half_the_grace_period),
-            cmocka_unit_test(
-                    member_never_seen_alive_is_advertised_for_a_limited_time),
-            cmocka_unit_test(scheduled_member_can_revive),
-            cmocka_unit_test(s19_68_member_is_removed_after_the_grace_period),
-            cmocka_unit_test(
-                    s19_69_grace_period_starts_at_the_first_check_that_fails),
-            cmocka_unit_test(s19_70_revived_member_gets_a_new_grace_period),
-            cmocka_unit_test(revival_after_a_long_silence_takes_two_heartbeats),
-            cmocka_unit_test(
-                    s19_71_removed_member_returns_only_with_a_higher_heartbeat),
-            cmocka_unit_test(s19_122_last_5000_removed_members_are_remembered),
-            cmocka_unit_test(
-                    unconfirmed_members_are_removed_early_from_a_full_table),
-            cmocka_unit_test(member_is_checked_at_its_own_deadline),
-            cmocka_unit_test(pause_of_this_node_declares_no_member_dead),
-            cmocka_unit_test(pause_that_may_be_declared_dead_is_reported_once),
-            cmocka_unit_test(pause_is_reported_before_other_actions),
-            cmocka_unit_test(update_clock_only_detects_the_pause),
-            cmocka_unit_test(declared_dead_is_remembered_after_revival),
-            cmocka_unit_test(declared_dead_is_remembered_after_removal),
-            cmocka_unit_test(after_a_pause_checks_resume_one_interval_later),
-            cmocka_unit_test(delay_of_two_intervals_is_not_a_pause),
-            cmocka_unit_test(deadline_covers_every_death),
-            cmocka_unit_test(only_the_latest_of_live_and_dead_is_reported),
-            cmocka_unit_test(
-                    ascending_identities_are_found_from_the_one_before),
-            cmocka_unit_test(own_identity_changes_unless_a_member_has_it),
-    };
-
-    return cmocka_run_group_tests(cases, NULL, NULL);
 }

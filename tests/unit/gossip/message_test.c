@@ -1,11 +1,6 @@
 /* The trailer that Weft appends to chitchat's messages. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "gossip/wire/message.h"
+#include "tests/cmocka.h"
 #include "tests/unit/gossip/bytes.h"
 
 static const struct gossip_trailer FULL = {.cluster_hash = 0x0102030405060708,
@@ -24,13 +19,12 @@ static struct bytes encode(const struct gossip_trailer *t, uint8_t memory[64])
     return writer_bytes(&w);
 }
 
-static void trailer_has_its_golden_bytes(void **context)
+TEST(trailer_has_its_golden_bytes)
 {
     uint8_t expected[64];
     struct writer w = writer_of(expected, sizeof(expected));
     uint8_t memory[64];
 
-    (void)context;
     put_hex(&w, "77656674"); /* "weft" */
     put_hex(&w, "09"); /* flags: from the first member, more is left */
     put_hex(&w, "0807060504030201"); /* the cluster */
@@ -41,9 +35,8 @@ static void trailer_has_its_golden_bytes(void **context)
     assert_true(bytes_equal(encode(&FULL, memory), writer_bytes(&w)));
 }
 
-static void trailer_fields_round_trip(void **context)
+TEST(trailer_fields_round_trip)
 {
-    (void)context;
     for (unsigned bits = 0; bits < 32; bits++) {
         const struct gossip_trailer t = {.cluster_hash = UINT64_MAX - bits,
                 .is_from_first = (bits & 1) != 0,
@@ -70,14 +63,13 @@ static void trailer_fields_round_trip(void **context)
     }
 }
 
-static void truncated_or_other_trailer_is_ignored(void **context)
+TEST(truncated_or_other_trailer_is_ignored)
 {
     uint8_t memory[64];
     struct bytes whole = encode(&FULL, memory);
     struct gossip_trailer t;
     struct reader r;
 
-    (void)context;
     for (size_t size = 0; size < whole.size; size++) {
         uint8_t *copy = exact_copy(bytes_of(whole.data, size));
 
@@ -88,15 +80,4 @@ static void truncated_or_other_trailer_is_ignored(void **context)
     memory[0] ^= 1;
     r = reader_of(whole);
     assert_false(gossip_trailer_decode(&r, &t));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(trailer_has_its_golden_bytes),
-            cmocka_unit_test(trailer_fields_round_trip),
-            cmocka_unit_test(truncated_or_other_trailer_is_ignored),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,8 @@
 /* Messages that are split into parts, and joined in any order. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "base/hash.h"
 #include "base/prng.h"
 #include "gossip/wire/parts.h"
+#include "tests/cmocka.h"
 #include "tests/unit/gossip/bytes.h"
 
 enum {
@@ -67,14 +62,13 @@ static bool take(struct gossip_joins *j, const struct parts *p, size_t i,
     return is_whole;
 }
 
-static void parts_join_in_any_order(void **context)
+TEST(parts_join_in_any_order)
 {
     const size_t sizes[] = {GOSSIP_PART_BYTES + 1, 2 * GOSSIP_PART_BYTES, 10000,
             GOSSIP_DATAGRAM_BYTES};
     struct gossip_joins joins = {.turns = 0};
     struct prng chance;
 
-    (void)context;
     prng_init(&chance, 1);
     for (size_t s = 0; s < sizeof(sizes) / sizeof(sizes[0]); s++) {
         struct bytes message = make_message(sizes[s], (uint8_t)s);
@@ -99,14 +93,13 @@ static void parts_join_in_any_order(void **context)
     gossip_joins_close(&joins);
 }
 
-static void resent_message_fills_the_gaps(void **context)
+TEST(resent_message_fills_the_gaps)
 {
     struct bytes message = make_message(10000, 3);
     struct parts p = cut(message);
     struct gossip_joins joins = {.turns = 0};
     struct bytes joined;
 
-    (void)context;
     for (size_t i = 0; i < p.count; i++) {
         assert_true(i == 2 || i == 5 || !take(&joins, &p, i, &joined));
     }
@@ -119,14 +112,13 @@ static void resent_message_fills_the_gaps(void **context)
     gossip_joins_close(&joins);
 }
 
-static void oldest_incomplete_message_is_replaced(void **context)
+TEST(oldest_incomplete_message_is_replaced)
 {
     struct bytes messages[GOSSIP_JOINS_MAX + 1];
     struct parts p[GOSSIP_JOINS_MAX + 1];
     struct gossip_joins joins = {.turns = 0};
     struct bytes joined;
 
-    (void)context;
     for (size_t m = 0; m <= GOSSIP_JOINS_MAX; m++) {
         messages[m] = make_message(2000, (uint8_t)m);
         p[m] = cut(messages[m]);
@@ -157,12 +149,11 @@ static void assert_dropped(const struct parts *p, size_t i, size_t size)
     gossip_joins_close(&joins);
 }
 
-static void contradictory_part_is_dropped(void **context)
+TEST(contradictory_part_is_dropped)
 {
     struct bytes message = make_message(3000, 9);
     struct parts p = cut(message);
 
-    (void)context;
     for (size_t size = GOSSIP_HEADER_BYTES; size < p.size[0]; size++) {
         assert_dropped(&p, 0, size); /* only the last part may be shorter */
     }
@@ -178,7 +169,7 @@ static void contradictory_part_is_dropped(void **context)
     free((void *)message.data);
 }
 
-static void message_with_a_wrong_hash_is_dropped(void **context)
+TEST(message_with_a_wrong_hash_is_dropped)
 {
     struct bytes message = make_message(2000, 9);
     struct parts p = cut(message);
@@ -186,7 +177,6 @@ static void message_with_a_wrong_hash_is_dropped(void **context)
     struct bytes joined;
     enum gossip_drop why;
 
-    (void)context;
     p.bytes[0][HASH_AT] ^= 1;
     p.bytes[1][HASH_AT] ^= 1;
     assert_false(take(&joins, &p, 0, &joined));
@@ -196,17 +186,4 @@ static void message_with_a_wrong_hash_is_dropped(void **context)
     free_parts(&p);
     free((void *)message.data);
     gossip_joins_close(&joins);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(parts_join_in_any_order),
-            cmocka_unit_test(resent_message_fills_the_gaps),
-            cmocka_unit_test(oldest_incomplete_message_is_replaced),
-            cmocka_unit_test(contradictory_part_is_dropped),
-            cmocka_unit_test(message_with_a_wrong_hash_is_dropped),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,9 @@
-/* Phi of the accrual failure detector. The numbers in the names are those of
- * the checklist of observable behaviours in docs/wire.md; the cases that need a
- * member table are in gossip_members_test.c. */
+/* Phi of the accrual failure detector. The cases that need a member table
+ * are in gossip_members_test.c. */
 #include <math.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
 
 #include "gossip/members/phi.h"
+#include "tests/cmocka.h"
 
 enum {
     WINDOW_MAX = 1000,
@@ -46,24 +41,21 @@ static uint64_t add_heartbeats(
     return now_ms;
 }
 
-static void s19_58_phi_is_undefined_after_one_heartbeat(void **context)
+TEST(phi_is_undefined_after_one_heartbeat)
 {
     struct detector d;
 
-    (void)context;
     init(&d);
     gossip_phi_heartbeat(&d.phi, 1000);
     assert_false(gossip_phi_is_defined(&d.phi));
     assert_false(gossip_phi_is_alive(&d.phi, 1000));
 }
 
-static void s19_60_silent_member_is_not_alive_until_new_heartbeats(
-        void **context)
+TEST(silent_member_is_not_alive_until_new_heartbeats)
 {
     struct detector d;
     uint64_t now_ms;
 
-    (void)context;
     init(&d);
     now_ms = add_heartbeats(&d, 0, 1000, 200);
     assert_true(gossip_phi_is_alive(&d.phi, now_ms));
@@ -73,12 +65,11 @@ static void s19_60_silent_member_is_not_alive_until_new_heartbeats(
     assert_true(gossip_phi_is_alive(&d.phi, now_ms));
 }
 
-static void s19_61_prior_dominates_the_first_intervals(void **context)
+TEST(prior_dominates_the_first_intervals)
 {
     struct detector d;
     uint64_t now_ms;
 
-    (void)context;
     init(&d);
     gossip_phi_heartbeat(&d.phi, 0);
     now_ms = add_heartbeats(&d, 1000 - 200, 200, 5);
@@ -86,23 +77,21 @@ static void s19_61_prior_dominates_the_first_intervals(void **context)
     assert_false(gossip_phi_is_alive(&d.phi, now_ms + 46000));
 }
 
-static void s19_62_thousand_intervals_outweigh_the_prior(void **context)
+TEST(thousand_intervals_outweigh_the_prior)
 {
     struct detector d;
     uint64_t now_ms;
 
-    (void)context;
     init(&d);
     now_ms = add_heartbeats(&d, 0, 200, 1000);
     assert_true(gossip_phi_is_alive(&d.phi, now_ms));
     assert_false(gossip_phi_is_alive(&d.phi, now_ms + 6000));
 }
 
-static void s19_63_64_mean_and_phi_match_chitchat(void **context)
+TEST(mean_and_phi_match_chitchat)
 {
     struct detector d;
 
-    (void)context;
     init(&d);
     d.options.window = 10;
     d.options.max_interval_ms = 5000;
@@ -123,14 +112,13 @@ static void s19_63_64_mean_and_phi_match_chitchat(void **context)
     assert_near(gossip_phi_at(&d.phi, 117000), 4000.0 / (12000.0 / 6));
 }
 
-static void interval_of_exactly_the_maximum_counts(void **context)
+TEST(interval_of_exactly_the_maximum_counts)
 {
     static const struct {
         uint64_t gap_ms;
         size_t gaps;
     } ROWS[] = {{9999, 1}, {10000, 1}, {10001, 0}};
 
-    (void)context;
     for (size_t i = 0; i < 3; i++) {
         struct detector d;
 
@@ -141,12 +129,11 @@ static void interval_of_exactly_the_maximum_counts(void **context)
     }
 }
 
-static void s19_65_window_holds_the_latest_intervals(void **context)
+TEST(window_holds_the_latest_intervals)
 {
     struct detector d;
     uint64_t now_ms = 0;
 
-    (void)context;
     init(&d);
     d.options.window = 5;
     d.options.prior_ms = 0;
@@ -165,14 +152,13 @@ static void s19_65_window_holds_the_latest_intervals(void **context)
 }
 
 /* Measured with chitchat: intervals of half a second, the default prior. */
-static void time_until_death_shrinks_with_more_intervals(void **context)
+TEST(time_until_death_shrinks_with_more_intervals)
 {
     static const struct {
         size_t gaps;
         double silence_ms;
     } ROWS[] = {{1, 34000.0}, {8, 17846.0}, {98, 5747.0}, {1000, 4179.0}};
 
-    (void)context;
     for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
         struct detector d;
         uint64_t now_ms;
@@ -184,12 +170,11 @@ static void time_until_death_shrinks_with_more_intervals(void **context)
     }
 }
 
-static void deadline_is_the_first_millisecond_not_alive(void **context)
+TEST(deadline_is_the_first_millisecond_not_alive)
 {
     struct detector d;
     uint64_t deadline_ms;
 
-    (void)context;
     init(&d);
     add_heartbeats(&d, 0, 500, 10);
     deadline_ms = gossip_phi_deadline_ms(&d.phi);
@@ -199,12 +184,11 @@ static void deadline_is_the_first_millisecond_not_alive(void **context)
     assert_false(gossip_phi_is_alive(&d.phi, deadline_ms));
 }
 
-static void mean_never_falls_below_its_floor(void **context)
+TEST(mean_never_falls_below_its_floor)
 {
     struct detector d;
     uint64_t now_ms;
 
-    (void)context;
     init(&d);
     d.options.prior_ms = 500;
     d.options.min_mean_ms = 500;
@@ -214,12 +198,11 @@ static void mean_never_falls_below_its_floor(void **context)
     assert_false(gossip_phi_is_alive(&d.phi, now_ms + 4001));
 }
 
-static void pause_is_taken_off_the_silence(void **context)
+TEST(pause_is_taken_off_the_silence)
 {
     struct detector d;
     uint64_t now_ms;
 
-    (void)context;
     init(&d);
     d.options.prior_ms = 500;
     now_ms = add_heartbeats(&d, 0, 500, 10);
@@ -229,24 +212,4 @@ static void pause_is_taken_off_the_silence(void **context)
     assert_near(gossip_phi_at(&d.phi, now_ms), 1.0);
     gossip_phi_discount_pause(&d.phi, 59500, now_ms);
     assert_near(gossip_phi_at(&d.phi, now_ms), 0.0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest cases[] = {
-            cmocka_unit_test(s19_58_phi_is_undefined_after_one_heartbeat),
-            cmocka_unit_test(
-                    s19_60_silent_member_is_not_alive_until_new_heartbeats),
-            cmocka_unit_test(s19_61_prior_dominates_the_first_intervals),
-            cmocka_unit_test(s19_62_thousand_intervals_outweigh_the_prior),
-            cmocka_unit_test(s19_63_64_mean_and_phi_match_chitchat),
-            cmocka_unit_test(interval_of_exactly_the_maximum_counts),
-            cmocka_unit_test(s19_65_window_holds_the_latest_intervals),
-            cmocka_unit_test(time_until_death_shrinks_with_more_intervals),
-            cmocka_unit_test(deadline_is_the_first_millisecond_not_alive),
-            cmocka_unit_test(mean_never_falls_below_its_floor),
-            cmocka_unit_test(pause_is_taken_off_the_silence),
-    };
-
-    return cmocka_run_group_tests(cases, NULL, NULL);
 }

@@ -1,11 +1,6 @@
 /* Removed members and their heartbeats. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "gossip/members/removed.h"
+#include "tests/cmocka.h"
 
 static int setup(void **context)
 {
@@ -21,6 +16,8 @@ static int teardown(void **context)
     gossip_removed_close(*context);
     return 0;
 }
+
+#define FIXTURE_TEST(name) TEST_WITH(name, setup, teardown)
 
 static struct gossip_id id_of(uint64_t generation)
 {
@@ -52,9 +49,9 @@ static bool refuses(
     return refuses_id(r, &id, beat);
 }
 
-static void only_a_higher_heartbeat_is_accepted(void **context)
+FIXTURE_TEST(only_a_higher_heartbeat_is_accepted)
 {
-    struct gossip_removed *r = *context;
+    struct gossip_removed *r = *state;
 
     assert_false(refuses(r, 1, 1));
     put(r, 1, 5);
@@ -71,9 +68,9 @@ static bool has(const struct gossip_removed *r, uint64_t generation)
     return gossip_removed_find(r, &id) != NULL;
 }
 
-static void removed_member_is_remembered_until_it_is_dropped(void **context)
+FIXTURE_TEST(removed_member_is_remembered_until_it_is_dropped)
 {
-    struct gossip_removed *r = *context;
+    struct gossip_removed *r = *state;
     struct gossip_id id = id_of(1);
 
     assert_false(has(r, 1));
@@ -84,9 +81,9 @@ static void removed_member_is_remembered_until_it_is_dropped(void **context)
     assert_false(has(r, 1));
 }
 
-static void identities_differ_in_each_part(void **context)
+FIXTURE_TEST(identities_differ_in_each_part)
 {
-    struct gossip_removed *r = *context;
+    struct gossip_removed *r = *state;
     struct gossip_id id = id_of(1);
 
     put(r, 1, 5);
@@ -100,9 +97,9 @@ static void identities_differ_in_each_part(void **context)
     assert_false(refuses_id(r, &id, 1));
 }
 
-static void oldest_entry_is_replaced(void **context)
+FIXTURE_TEST(oldest_entry_is_replaced)
 {
-    struct gossip_removed *r = *context;
+    struct gossip_removed *r = *state;
 
     for (uint64_t generation = 1; generation <= 4; generation++) {
         put(r, generation, 5);
@@ -114,9 +111,9 @@ static void oldest_entry_is_replaced(void **context)
     assert_int_equal(r->count, 3);
 }
 
-static void addresses_are_known_from_the_latest_on(void **context)
+FIXTURE_TEST(addresses_are_known_from_the_latest_on)
 {
-    struct gossip_removed *r = *context;
+    struct gossip_removed *r = *state;
 
     for (uint16_t port = 1; port <= 4; port++) {
         struct gossip_id id = id_of(1);
@@ -129,9 +126,9 @@ static void addresses_are_known_from_the_latest_on(void **context)
     }
 }
 
-static void member_removed_again_becomes_the_latest(void **context)
+FIXTURE_TEST(member_removed_again_becomes_the_latest)
 {
-    struct gossip_removed *r = *context;
+    struct gossip_removed *r = *state;
 
     put(r, 1, 5);
     put(r, 2, 5);
@@ -145,9 +142,9 @@ static void member_removed_again_becomes_the_latest(void **context)
     assert_int_equal(r->count, 3);
 }
 
-static void dropped_member_is_accepted_again(void **context)
+FIXTURE_TEST(dropped_member_is_accepted_again)
 {
-    struct gossip_removed *r = *context;
+    struct gossip_removed *r = *state;
     struct gossip_id id = id_of(1);
 
     put(r, 1, 5);
@@ -157,20 +154,4 @@ static void dropped_member_is_accepted_again(void **context)
     assert_false(refuses(r, 1, 1));
     assert_true(refuses(r, 2, 5));
     assert_int_equal(r->count, 1);
-}
-
-int main(void)
-{
-#define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-    const struct CMUnitTest cases[] = {
-            CASE(only_a_higher_heartbeat_is_accepted),
-            CASE(removed_member_is_remembered_until_it_is_dropped),
-            CASE(identities_differ_in_each_part),
-            CASE(oldest_entry_is_replaced),
-            CASE(addresses_are_known_from_the_latest_on),
-            CASE(member_removed_again_becomes_the_latest),
-            CASE(dropped_member_is_accepted_again),
-    };
-
-    return cmocka_run_group_tests(cases, NULL, NULL);
 }

@@ -1,12 +1,6 @@
 /* Encrypted datagrams: first contact, replays, and what is dropped for which reason. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "gossip/sealing.h"
+#include "tests/cmocka.h"
 
 #define KEY_A "00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff"
 #define KEY_B "ffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff"
@@ -80,12 +74,11 @@ static void meet(struct side *a, struct side *b)
     assert_true(bytes_equal_text(deliver(a, b, &first).message, "reply"));
 }
 
-static void a_first_contact_takes_one_repetition(void **state)
+TEST(a_first_contact_takes_one_repetition)
 {
     struct side a;
     struct side b;
 
-    (void)state;
     begin(&a, 1, "weft", KEY_A);
     begin(&b, 2, "weft", KEY_A);
     meet(&a, &b);
@@ -94,13 +87,12 @@ static void a_first_contact_takes_one_repetition(void **state)
     end(&b);
 }
 
-static void a_datagram_counts_once_and_in_any_order(void **state)
+TEST(a_datagram_counts_once_and_in_any_order)
 {
     struct side a;
     struct side b;
     struct datagram sent[70];
 
-    (void)state;
     begin(&a, 1, "weft", KEY_A);
     begin(&b, 2, "weft", KEY_A);
     meet(&a, &b);
@@ -120,15 +112,13 @@ static void a_datagram_counts_once_and_in_any_order(void **state)
     end(&b);
 }
 
-static void a_restart_and_a_full_table_make_old_datagrams_worthless(
-        void **state)
+TEST(a_restart_and_a_full_table_make_old_datagrams_worthless)
 {
     struct side a;
     struct side b;
     struct datagram old;
     uint64_t token;
 
-    (void)state;
     begin(&a, 1, "weft", KEY_A);
     begin(&b, 2, "weft", KEY_A);
     meet(&a, &b);
@@ -152,13 +142,12 @@ static void a_restart_and_a_full_table_make_old_datagrams_worthless(
     end(&b);
 }
 
-static void a_reflected_datagram_is_dropped_without_an_answer(void **state)
+TEST(a_reflected_datagram_is_dropped_without_an_answer)
 {
     struct side a;
     struct side b;
     struct datagram sent[3];
 
-    (void)state;
     begin(&a, 1, "weft", KEY_A);
     begin(&b, 2, "weft", KEY_A);
     sent[0] = seal(&a, &b, "first contact");
@@ -179,13 +168,12 @@ static void a_reflected_datagram_is_dropped_without_an_answer(void **state)
     end(&b);
 }
 
-static void copies_of_a_node_take_different_tokens(void **state)
+TEST(copies_of_a_node_take_different_tokens)
 {
     struct side a;
     struct side copy;
     struct datagram d;
 
-    (void)state;
     begin(&a, 1, "weft", KEY_A);
     begin(&copy, 2, "weft", KEY_A);
     copy.s.token = a.s.token;
@@ -198,14 +186,13 @@ static void copies_of_a_node_take_different_tokens(void **state)
     end(&copy);
 }
 
-static void answers_are_limited_per_second(void **state)
+TEST(answers_are_limited_per_second)
 {
     struct side a;
     struct side b;
     struct datagram d;
     int answers = 0;
 
-    (void)state;
     begin(&a, 1, "weft", KEY_A);
     begin(&b, 2, "weft", KEY_A);
     d = seal(&a, &b, "syn");
@@ -220,7 +207,7 @@ static void answers_are_limited_per_second(void **state)
     end(&b);
 }
 
-static void each_reason_has_its_counter(void **state)
+TEST(each_reason_has_its_counter)
 {
     struct side a;
     struct side b;
@@ -228,7 +215,6 @@ static void each_reason_has_its_counter(void **state)
     struct side other_cluster;
     struct datagram d;
 
-    (void)state;
     begin(&a, 1, "weft", KEY_A);
     begin(&b, 2, "weft", KEY_A);
     begin(&other_key, 3, "weft", KEY_B);
@@ -254,13 +240,12 @@ static void each_reason_has_its_counter(void **state)
     end(&other_cluster);
 }
 
-static void every_change_and_every_cut_is_noticed(void **state)
+TEST(every_change_and_every_cut_is_noticed)
 {
     struct side a;
     struct side b;
     struct datagram whole;
 
-    (void)state;
     begin(&a, 1, "weft", KEY_A);
     begin(&b, 2, "weft", KEY_A);
     meet(&a, &b);
@@ -284,21 +269,4 @@ static void every_change_and_every_cut_is_noticed(void **state)
     assert_int_equal(deliver(&b, &a, &whole).message.size, 7);
     end(&a);
     end(&b);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(a_first_contact_takes_one_repetition),
-            cmocka_unit_test(a_datagram_counts_once_and_in_any_order),
-            cmocka_unit_test(
-                    a_restart_and_a_full_table_make_old_datagrams_worthless),
-            cmocka_unit_test(a_reflected_datagram_is_dropped_without_an_answer),
-            cmocka_unit_test(copies_of_a_node_take_different_tokens),
-            cmocka_unit_test(answers_are_limited_per_second),
-            cmocka_unit_test(each_reason_has_its_counter),
-            cmocka_unit_test(every_change_and_every_cut_is_noticed),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

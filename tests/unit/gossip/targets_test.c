@@ -1,5 +1,4 @@
-/* Peer selection and the timing of rounds. The numbers in the names are those
- * of the checklist of observable behaviours in docs/wire.md. */
+/* Peer selection and the timing of rounds. */
 #include "tests/unit/gossip/fixture.h"
 
 enum {
@@ -73,11 +72,12 @@ static int teardown(void **context)
     return 0;
 }
 
+#define FIXTURE_TEST(name) TEST_WITH(name, setup, teardown)
+
 /* With the smallest random number the dead member is a target. */
-static void s19_86_round_may_target_one_dead_member_and_no_live_seed(
-        void **context)
+FIXTURE_TEST(round_may_target_one_dead_member_and_no_live_seed)
 {
-    struct draw *d = *context;
+    struct draw *d = *state;
     size_t dead = 0;
 
     for (int i = 0; i < DRAWS; i++) {
@@ -90,9 +90,9 @@ static void s19_86_round_may_target_one_dead_member_and_no_live_seed(
     assert_in_range(dead, DRAWS / 3 - 150, DRAWS / 3 + 150);
 }
 
-static void s19_87_round_targets_three_of_five_live_members(void **context)
+FIXTURE_TEST(round_targets_three_of_five_live_members)
 {
-    struct draw *d = *context;
+    struct draw *d = *state;
     size_t first = 0;
 
     for (int i = 0; i < DRAWS; i++) {
@@ -108,9 +108,9 @@ static void s19_87_round_targets_three_of_five_live_members(void **context)
 
 /* Four dead members and one live one: a dead one is certain. Two seeds and five
  * checked addresses: a seed in two of five rounds. */
-static void s19_88_round_targets_one_live_one_dead_and_a_seed(void **context)
+FIXTURE_TEST(round_targets_one_live_one_dead_and_a_seed)
 {
-    struct draw *d = *context;
+    struct draw *d = *state;
     size_t with_seed = 0;
 
     for (int i = 0; i < DRAWS; i++) {
@@ -124,9 +124,9 @@ static void s19_88_round_targets_one_live_one_dead_and_a_seed(void **context)
 
 /* While fewer members are live than there are seeds, a live seed among the
  * targets does not suffice. So separate clusters find each other. */
-static void seed_is_a_target_while_fewer_members_are_live(void **context)
+FIXTURE_TEST(seed_is_a_target_while_fewer_members_are_live)
 {
-    struct draw *d = *context;
+    struct draw *d = *state;
     size_t with_seed = 0;
 
     for (int i = 0; i < DRAWS; i++) {
@@ -141,9 +141,9 @@ static void seed_is_a_target_while_fewer_members_are_live(void **context)
 }
 
 /* The old content of the array has no influence. */
-static void seed_is_a_target_in_consecutive_rounds(void **context)
+FIXTURE_TEST(seed_is_a_target_in_consecutive_rounds)
 {
-    struct draw *d = *context;
+    struct draw *d = *state;
 
     for (int i = 0; i < DRAWS; i++) {
         draw(d, "12", "", "34");
@@ -151,9 +151,9 @@ static void seed_is_a_target_in_consecutive_rounds(void **context)
     }
 }
 
-static void s19_89_seed_is_always_a_target_without_live_members(void **context)
+FIXTURE_TEST(seed_is_always_a_target_without_live_members)
 {
-    struct draw *d = *context;
+    struct draw *d = *state;
 
     for (int i = 0; i < DRAWS; i++) {
         draw(d, "", "", "7");
@@ -165,20 +165,16 @@ static void s19_89_seed_is_always_a_target_without_live_members(void **context)
     }
 }
 
-static void generations_at_one_address_are_one_target(void **context)
+TEST(generations_at_one_address_are_one_target)
 {
     struct world w = {.is_cut = true};
     struct gossip *g = world_add(&w, 1, reference_options());
     struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN);
     char name[32];
+    struct gossip_id id = id_of_node(2, name);
 
-    (void)context;
-    for (uint64_t generation = 1; generation <= 3; generation++) {
-        struct gossip_digest_entry digest_entry = {.heartbeat = 1};
-
-        digest_entry.id = id_of_node(2, name);
-        digest_entry.id.generation = generation;
-        assert_true(gossip_encode_digest_entry(&s->encoder, &digest_entry));
+    for (id.generation = 1; id.generation <= 3; id.generation++) {
+        script_id(s, id, 1);
     }
     script_deliver(s, &w, g, 2);
     assert_int_equal(g->members.count, 4);
@@ -188,13 +184,12 @@ static void generations_at_one_address_are_one_target(void **context)
     world_close(&w);
 }
 
-static void s19_83_first_round_targets_the_seed(void **context)
+TEST(first_round_targets_the_seed)
 {
     struct world w = {.is_cut = true};
     struct gossip *g = world_add(&w, 1, reference_options());
     struct addr seeds[] = {addr_of_node(1), addr_of_node(2)};
 
-    (void)context;
     gossip_seeds(g, seeds, 2);
     assert_int_equal(gossip_deadline_ms(g), 0);
     tick(&w, g, 0);
@@ -204,14 +199,13 @@ static void s19_83_first_round_targets_the_seed(void **context)
     world_close(&w);
 }
 
-static void duplicate_and_invalid_seeds_are_ignored(void **context)
+TEST(duplicate_and_invalid_seeds_are_ignored)
 {
     struct world w = {.is_cut = true};
     struct gossip *g = world_add(&w, 1, reference_options());
     struct addr seeds[] = {addr_of_node(2), addr_of_node(3), addr_of_node(2),
             addr_ipv4(0, 0, 0, 0, 7946)};
 
-    (void)context;
     gossip_seeds(g, seeds, 4);
     assert_int_equal(g->seed_count, 2);
     gossip_seeds(g, seeds, 1);
@@ -219,36 +213,31 @@ static void duplicate_and_invalid_seeds_are_ignored(void **context)
     world_close(&w);
 }
 
-static void s19_84_requested_exchange_sends_one_syn(void **context)
+TEST(requested_exchange_sends_one_syn)
 {
     struct world w = {.is_cut = true};
     struct gossip *g = world_add(&w, 1, reference_options());
     struct addr to = addr_of_node(7);
-    struct gossip_decoder decoder;
     struct gossip_message m;
 
-    (void)context;
     assert_int_equal(gossip_test_send_syn(g, 5, &to), 0);
     drain(&w, g);
     assert_int_equal(w.nodes[0]->sent, 1);
     assert_true(addr_equal(&w.nodes[0]->last_to, &to));
-    assert_int_equal(gossip_decoder_init(&decoder), 0);
-    m = last_sent(w.nodes[0], &decoder);
+    m = last_sent(w.nodes[0]);
     assert_int_equal(m.type, GOSSIP_SYN);
     assert_int_equal(m.version, GOSSIP_V0);
     assert_true(bytes_equal_text(m.cluster, "weft"));
     assert_int_equal(m.digest_count, 1);
     assert_true(gossip_id_equal(&m.digest[0].id, &g->self->id));
-    gossip_decoder_close(&decoder);
     world_close(&w);
 }
 
-static void too_many_pending_syns_are_rejected(void **context)
+TEST(too_many_pending_syns_are_rejected)
 {
     struct world w = {.is_cut = true};
     struct gossip *g = world_add(&w, 1, reference_options());
 
-    (void)context;
     for (size_t i = 0; i < GOSSIP_PENDING_MAX; i++) {
         struct addr to = addr_of_node(2 + i);
 
@@ -260,12 +249,11 @@ static void too_many_pending_syns_are_rejected(void **context)
     world_close(&w);
 }
 
-static void missed_rounds_are_skipped(void **context)
+TEST(missed_rounds_are_skipped)
 {
     struct world w = {.is_cut = true};
     struct gossip *g = world_add(&w, 1, reference_options());
 
-    (void)context;
     tick(&w, g, 0);
     tick(&w, g, 1000);
     assert_int_equal(gossip_deadline_ms(g), 2000);
@@ -280,7 +268,7 @@ static void missed_rounds_are_skipped(void **context)
 }
 
 /* LaminarDB's servers advertise 0.0.0.0. */
-static void invalid_addresses_are_no_targets(void **context)
+TEST(invalid_addresses_are_no_targets)
 {
     static const char *const ADDRS[] = {"0.0.0.0:7946", "10.0.0.9:0",
             "224.0.0.1:7946", "[::]:7946", "[ff02::1]:7946", "10.0.0.1:7946"};
@@ -288,17 +276,15 @@ static void invalid_addresses_are_no_targets(void **context)
     struct gossip_options o = reference_options();
     struct gossip *g;
 
-    (void)context;
     o.dead_grace_ms = 20000;
     g = world_add(&w, 1, o);
     for (size_t i = 0; i < 6; i++) {
         struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN);
-        struct gossip_digest_entry digest_entry = {.heartbeat = 3};
+        struct gossip_id id = {
+                .node_id = bytes_text("node-x"), .generation = i};
 
-        digest_entry.id.node_id = bytes_text("node-x");
-        digest_entry.id.generation = i;
-        assert_true(addr_parse(bytes_text(ADDRS[i]), &digest_entry.id.addr));
-        assert_true(gossip_encode_digest_entry(&s->encoder, &digest_entry));
+        assert_true(addr_parse(bytes_text(ADDRS[i]), &id.addr));
+        script_id(s, id, 3);
         script_deliver(s, &w, g, 9);
     }
     assert_int_equal(g->members.count, 7);
@@ -311,15 +297,13 @@ static void invalid_addresses_are_no_targets(void **context)
     world_close(&w);
 }
 
-static void address_of_a_removed_member_is_tried_every_30_seconds(
-        void **context)
+TEST(address_of_a_removed_member_is_tried_every_30_seconds)
 {
     struct world w = {.is_cut = true};
     struct gossip_options o = reference_options();
     struct gossip *g;
     struct addr removed = addr_of_node(2);
 
-    (void)context;
     o.dead_grace_ms = 5000;
     g = world_add(&w, 1, o);
     receive_heartbeat(&w, g, 2, 1);
@@ -343,25 +327,23 @@ static void address_of_a_removed_member_is_tried_every_30_seconds(
 }
 
 /* Of two generations at one address the older one is removed. */
-static void address_of_a_newer_generation_is_not_a_removed_one(void **context)
+TEST(address_of_a_newer_generation_is_not_a_removed_one)
 {
     struct world w = {.is_cut = true};
     struct gossip_options o = reference_options();
     struct gossip *g;
     size_t sent = 0;
 
-    (void)context;
     o.dead_grace_ms = 5000;
     g = world_add(&w, 1, o);
     receive_heartbeat(&w, g, 2, 1);
     for (uint64_t t = 0; t < 100; t++) {
         struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN);
-        struct gossip_digest_entry digest_entry = {.heartbeat = t + 1};
         char name[32];
+        struct gossip_id id = id_of_node(2, name);
 
-        digest_entry.id = id_of_node(2, name);
-        digest_entry.id.generation = 2;
-        assert_true(gossip_encode_digest_entry(&s->encoder, &digest_entry));
+        id.generation = 2;
+        script_id(s, id, t + 1);
         script_deliver(s, &w, g, 2);
         tick(&w, g, t * 1000);
         w.nodes[0]->log_count = 0;
@@ -372,30 +354,4 @@ static void address_of_a_newer_generation_is_not_a_removed_one(void **context)
     /* a reply and a Syn in each of the last 50 rounds, and no Syn besides */
     assert_int_equal(w.nodes[0]->sent - sent, 2 * 50);
     world_close(&w);
-}
-
-int main(void)
-{
-#define DRAW(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-    const struct CMUnitTest cases[] = {
-            DRAW(s19_86_round_may_target_one_dead_member_and_no_live_seed),
-            DRAW(s19_87_round_targets_three_of_five_live_members),
-            DRAW(s19_88_round_targets_one_live_one_dead_and_a_seed),
-            DRAW(seed_is_a_target_while_fewer_members_are_live),
-            DRAW(seed_is_a_target_in_consecutive_rounds),
-            DRAW(s19_89_seed_is_always_a_target_without_live_members),
-            cmocka_unit_test(generations_at_one_address_are_one_target),
-            cmocka_unit_test(s19_83_first_round_targets_the_seed),
-            cmocka_unit_test(duplicate_and_invalid_seeds_are_ignored),
-            cmocka_unit_test(s19_84_requested_exchange_sends_one_syn),
-            cmocka_unit_test(too_many_pending_syns_are_rejected),
-            cmocka_unit_test(missed_rounds_are_skipped),
-            cmocka_unit_test(invalid_addresses_are_no_targets),
-            cmocka_unit_test(
-                    address_of_a_removed_member_is_tried_every_30_seconds),
-            cmocka_unit_test(
-                    address_of_a_newer_generation_is_not_a_removed_one),
-    };
-
-    return cmocka_run_group_tests(cases, NULL, NULL);
 }

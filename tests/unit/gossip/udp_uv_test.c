@@ -1,22 +1,12 @@
-/* The UDP socket on loopback. The numbers are those of the checklists in
- * docs/wire.md: 28 to 31 and 37 of the codec, 124 of observable behaviours. */
+/* The UDP socket on loopback. */
 #include "gossip/udp_uv.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
 
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/addr_posix.h"
 #include "gossip/wire/decode.h"
+#include "tests/cmocka.h"
 
 enum {
     PATIENCE_MS = 10000, /* the time after which a test fails */
@@ -131,6 +121,8 @@ static int teardown(void **state)
     return 0;
 }
 
+#define UV_TEST(name) TEST_WITH(name, setup, teardown)
+
 static void run_until(struct fixture *f, const size_t *count, size_t wanted)
 {
     while (*count < wanted && !f->is_late) {
@@ -150,7 +142,7 @@ static void assert_last_is(const struct node *n, const char *text)
     assert_true(bytes_equal_text(bytes_of(n->last, n->last_bytes), text));
 }
 
-static void line_31_datagram_is_delivered(void **state)
+UV_TEST(datagram_is_delivered)
 {
     struct fixture *f = *state;
 
@@ -166,7 +158,7 @@ static void line_31_datagram_is_delivered(void **state)
     assert_int_equal(f->a.uv.counters.sent, 1);
 }
 
-static void line_28_invalid_datagram_does_not_block_the_next(void **state)
+UV_TEST(invalid_datagram_does_not_block_the_next)
 {
     static const uint8_t syn[] = {
             0x53, 0xb0, 0, 0, 0, 0, 4, 0, 'w', 'e', 'f', 't'};
@@ -195,7 +187,7 @@ static void line_28_invalid_datagram_does_not_block_the_next(void **state)
     gossip_decoder_close(&decoder);
 }
 
-static void line_29_address_in_use_is_an_error(void **state)
+UV_TEST(address_in_use_is_an_error)
 {
     struct fixture *f = *state;
     struct node c;
@@ -207,7 +199,7 @@ static void line_29_address_in_use_is_an_error(void **state)
     taken = *gossip_udp_uv_bound(&f->a.uv);
     assert_int_equal(gossip_udp_uv_open(&f->b.uv, &taken, &err), ERR_IO);
     printf("  %s\n", err.text);
-    assert_non_null(strstr(err.text, addr_format(&taken, text)));
+    assert_contains(err.text, addr_format(&taken, text));
     gossip_udp_uv_close(&f->a.uv);
     while (!f->a.is_closed) {
         (void)uv_run(&f->loop, UV_RUN_ONCE);
@@ -236,7 +228,7 @@ static struct addr closed_port(struct fixture *f)
     return addr;
 }
 
-static void line_30_sending_to_a_closed_port_is_no_error(void **state)
+UV_TEST(sending_to_a_closed_port_is_no_error)
 {
     struct fixture *f = *state;
     struct addr closed = closed_port(f);
@@ -267,7 +259,7 @@ static void connect_socket(struct node *n, const struct addr *to)
 
 /* After a rejected datagram, the system reports an error at the next receive of
  * a connected socket: the only receive error that loopback can produce. */
-static void s19_124_receiving_continues_after_an_error(void **state)
+UV_TEST(receiving_continues_after_an_error)
 {
     struct fixture *f = *state;
     struct addr closed = closed_port(f);
@@ -287,7 +279,7 @@ static void s19_124_receiving_continues_after_an_error(void **state)
     }
 }
 
-static void failed_send_is_counted(void **state)
+UV_TEST(failed_send_is_counted)
 {
     static uint8_t too_large[70000];
     struct fixture *f = *state;
@@ -302,7 +294,7 @@ static void failed_send_is_counted(void **state)
     run_until(f, &f->b.datagrams, 1);
 }
 
-static void line_37_largest_datagram_is_delivered_complete(void **state)
+UV_TEST(largest_datagram_is_delivered_complete)
 {
     static uint8_t large[GOSSIP_DATAGRAM_BYTES];
     struct fixture *f = *state;
@@ -319,7 +311,7 @@ static void line_37_largest_datagram_is_delivered_complete(void **state)
     assert_memory_equal(f->b.last, large, sizeof(large));
 }
 
-static void empty_datagram_is_delivered(void **state)
+UV_TEST(empty_datagram_is_delivered)
 {
     struct fixture *f = *state;
 
@@ -330,7 +322,7 @@ static void empty_datagram_is_delivered(void **state)
     assert_int_equal(f->b.last_bytes, 0);
 }
 
-static void loop_iteration_reads_a_bounded_number_of_datagrams(void **state)
+UV_TEST(loop_iteration_reads_a_bounded_number_of_datagrams)
 {
     enum {
         SENT = 150
@@ -355,7 +347,7 @@ static void loop_iteration_reads_a_bounded_number_of_datagrams(void **state)
 }
 
 /* Each datagram takes all of the time. */
-static void loop_iteration_ends_after_its_time(void **state)
+UV_TEST(loop_iteration_ends_after_its_time)
 {
     struct fixture *f = *state;
 
@@ -372,7 +364,7 @@ static void loop_iteration_ends_after_its_time(void **state)
     assert_int_equal(f->b.uv.counters.receive_errors, 0);
 }
 
-static void closing_ends_the_current_turn(void **state)
+UV_TEST(closing_ends_the_current_turn)
 {
     struct fixture *f = *state;
 
@@ -403,7 +395,7 @@ static bool has_ipv6(void)
     return is_bound;
 }
 
-static void IPv6_datagram_is_delivered(void **state)
+UV_TEST(IPv6_datagram_is_delivered)
 {
     struct fixture *f = *state;
 
@@ -418,7 +410,7 @@ static void IPv6_datagram_is_delivered(void **state)
     assert_true(addr_equal(&f->b.last_from, gossip_udp_uv_bound(&f->a.uv)));
 }
 
-static void wildcard_IPv6_socket_reports_IPv4_addresses(void **state)
+UV_TEST(wildcard_IPv6_socket_reports_IPv4_addresses)
 {
     struct fixture *f = *state;
     struct addr any;
@@ -436,27 +428,4 @@ static void wildcard_IPv6_socket_reports_IPv4_addresses(void **state)
     run_until(f, &f->a.datagrams, 1);
     assert_last_is(&f->a, "and back");
     assert_true(addr_equal(&f->a.last_from, &any));
-}
-
-#define UV_TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            UV_TEST(line_28_invalid_datagram_does_not_block_the_next),
-            UV_TEST(line_29_address_in_use_is_an_error),
-            UV_TEST(line_30_sending_to_a_closed_port_is_no_error),
-            UV_TEST(line_31_datagram_is_delivered),
-            UV_TEST(line_37_largest_datagram_is_delivered_complete),
-            UV_TEST(s19_124_receiving_continues_after_an_error),
-            UV_TEST(failed_send_is_counted),
-            UV_TEST(empty_datagram_is_delivered),
-            UV_TEST(loop_iteration_reads_a_bounded_number_of_datagrams),
-            UV_TEST(loop_iteration_ends_after_its_time),
-            UV_TEST(closing_ends_the_current_turn),
-            UV_TEST(IPv6_datagram_is_delivered),
-            UV_TEST(wildcard_IPv6_socket_reports_IPv4_addresses),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,4 @@
-/* Protocol versions of Syns. The numbers after s19 are those of the checklist
- * of observable behaviours in docs/wire.md. */
+/* Protocol versions of Syns. */
 #include "tests/unit/gossip/fixture.h"
 
 #include "base/prng.h"
@@ -85,11 +84,10 @@ static void receive_entry_of(struct world *w, struct gossip *g, size_t from,
 {
     struct script *s = script_begin(version, GOSSIP_SYN);
     char name[32];
-    struct gossip_digest_entry digest_entry = {
-            .id = id_of_node(about, name), .heartbeat = 1};
+    struct gossip_id id = id_of_node(about, name);
 
-    digest_entry.id.generation = generation;
-    assert_true(gossip_encode_digest_entry(&s->encoder, &digest_entry));
+    id.generation = generation;
+    script_id(s, id, 1);
     script_deliver(s, w, g, from);
 }
 
@@ -121,13 +119,12 @@ static enum gossip_version version_for(const struct gossip *g, size_t number)
             &g->versions, &member_of(g, number)->id.addr, g->members.now_ms);
 }
 
-static void s19_126_v0_always_sends_v0_syns(void **context)
+TEST(v0_always_sends_v0_syns)
 {
     struct world w = {.is_cut = true};
     struct gossip *g = with_proven(&w, GOSSIP_PROTOCOL_V0);
     struct script *s;
 
-    (void)context;
     assert_int_equal(w.nodes[0]->last[2], GOSSIP_V1);
     assert_int_equal(w.nodes[0]->last[3], GOSSIP_SYN_ACK);
     assert_int_equal(syn_to_node(&w, g, 2), GOSSIP_V0);
@@ -140,14 +137,13 @@ static void s19_126_v0_always_sends_v0_syns(void **context)
     world_close(&w);
 }
 
-static void s19_127_v1_falls_back_after_three_misses(void **context)
+TEST(v1_falls_back_after_three_misses)
 {
     struct world w = {.is_cut = true};
     struct gossip *g = world_add(&w, 1, options_with(GOSSIP_PROTOCOL_V1));
     struct addr seed = addr_of_node(2);
     uint64_t held_ms;
 
-    (void)context;
     gossip_seeds(g, &seed, 1);
     for (int i = 0; i < 3; i++) {
         assert_int_equal(round_syn(&w, g), GOSSIP_V1);
@@ -164,31 +160,28 @@ static void s19_127_v1_falls_back_after_three_misses(void **context)
     world_close(&w);
 }
 
-static void s19_128_v1_reaches_an_old_peer_in_the_fourth_round(void **context)
+WORLD_TEST(v1_reaches_an_old_peer_in_the_fourth_round)
 {
-    struct world w = {0};
-    struct gossip *g = world_add(&w, 1, options_with(GOSSIP_PROTOCOL_V1));
-    struct gossip *old = world_add(&w, 2, options_with(GOSSIP_PROTOCOL_V0));
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, options_with(GOSSIP_PROTOCOL_V1));
+    struct gossip *old = world_add(w, 2, options_with(GOSSIP_PROTOCOL_V0));
 
-    (void)context;
-    w.nodes[1]->is_old = true;
+    w->nodes[1]->is_old = true;
     set(old, "key", "value");
     gossip_seeds(g, &old->self->id.addr, 1);
     for (uint64_t round = 0; round < 3; round++) {
-        tick(&w, g, round * 1000);
+        tick(w, g, round * 1000);
         assert_null(known(g, 2, "key"));
     }
-    tick(&w, g, 3000);
+    tick(w, g, 3000);
     assert_known(g, 2, "key", "value");
-    world_close(&w);
 }
 
-static void s19_129_v1_is_tried_again_after_ten_minutes(void **context)
+TEST(v1_is_tried_again_after_ten_minutes)
 {
     struct world w = {.is_cut = true};
     struct gossip *g = with_refused(&w);
 
-    (void)context;
     w.now_ms += GOSSIP_REFUSED_MS - 1;
     assert_int_equal(syn_to_node(&w, g, 2), GOSSIP_V0);
     w.now_ms += 1;
@@ -197,12 +190,11 @@ static void s19_129_v1_is_tried_again_after_ten_minutes(void **context)
     world_close(&w);
 }
 
-static void s19_130_any_v1_message_ends_a_refusal(void **context)
+TEST(any_v1_message_ends_a_refusal)
 {
     static const enum gossip_type TYPES[] = {
             GOSSIP_SYN, GOSSIP_SYN_ACK, GOSSIP_ACK, GOSSIP_BAD_CLUSTER};
 
-    (void)context;
     for (size_t i = 0; i < sizeof(TYPES) / sizeof(TYPES[0]); i++) {
         struct world w = {.is_cut = true};
         struct gossip *g = with_refused(&w);
@@ -215,43 +207,40 @@ static void s19_130_any_v1_message_ends_a_refusal(void **context)
     }
 }
 
-static void s19_131_auto_sends_v0_to_v0_nodes(void **context)
+WORLD_TEST(auto_sends_v0_to_v0_nodes)
 {
-    struct world w = {0};
+    struct world *w = *state;
 
-    (void)context;
     for (size_t i = 1; i <= 5; i++) {
-        struct gossip *g = world_add(&w, i,
+        struct gossip *g = world_add(w, i,
                 options_with(
                         i <= 2 ? GOSSIP_PROTOCOL_AUTO : GOSSIP_PROTOCOL_V0));
 
-        w.nodes[i - 1]->is_old = i > 2;
-        gossip_seeds(g, &w.nodes[0]->g.self->id.addr, 1);
+        w->nodes[i - 1]->is_old = i > 2;
+        gossip_seeds(g, &w->nodes[0]->g.self->id.addr, 1);
         set(g, "key", "value");
     }
     for (uint64_t round = 0; round < 60; round++) {
-        for (size_t i = 0; i < w.count; i++) {
-            tick(&w, &w.nodes[i]->g, round * 1000);
-            w.nodes[i]->log_count = 0;
+        for (size_t i = 0; i < w->count; i++) {
+            tick(w, &w->nodes[i]->g, round * 1000);
+            w->nodes[i]->log_count = 0;
         }
     }
-    for (size_t i = 0; i < w.count; i++) {
-        const struct gossip_counters *c = &w.nodes[i]->g.counters;
+    for (size_t i = 0; i < w->count; i++) {
+        const struct gossip_counters *c = &w->nodes[i]->g.counters;
 
-        assert_int_equal(gossip_live_count(&w.nodes[i]->g), 4);
+        assert_int_equal(gossip_live_count(&w->nodes[i]->g), 4);
         assert_true(c->sent_syns[GOSSIP_V0] > 60);
         assert_int_equal(c->sent_syns[GOSSIP_V1], 0);
         assert_int_equal(c->received_syns[GOSSIP_V1], 0);
     }
-    world_close(&w);
 }
 
-static void s19_132_auto_sends_v1_to_an_address_that_sent_v1(void **context)
+TEST(auto_sends_v1_to_an_address_that_sent_v1)
 {
     struct world w = {.is_cut = true};
     struct gossip *g = world_add(&w, 1, options_with(GOSSIP_PROTOCOL_AUTO));
 
-    (void)context;
     receive_heartbeat(&w, g, 2, 1);
     receive_heartbeat(&w, g, 3, 1);
     assert_int_equal(syn_to_node(&w, g, 2), GOSSIP_V0);
@@ -263,12 +252,11 @@ static void s19_132_auto_sends_v1_to_an_address_that_sent_v1(void **context)
     world_close(&w);
 }
 
-static void s19_133_only_consecutive_misses_count(void **context)
+TEST(only_consecutive_misses_count)
 {
     struct world w = {.is_cut = true};
     struct gossip *g = with_proven(&w, GOSSIP_PROTOCOL_AUTO);
 
-    (void)context;
     assert_string_equal(syns_to_node(&w, g, 2, 3), "111");
     receive_empty(&w, g, 2, GOSSIP_V1, GOSSIP_SYN_ACK);
     assert_string_equal(syns_to_node(&w, g, 2, 5), "11100");
@@ -278,9 +266,8 @@ static void s19_133_only_consecutive_misses_count(void **context)
     world_close(&w);
 }
 
-static void s19_134_new_member_at_an_address_is_unproven(void **context)
+TEST(new_member_at_an_address_is_unproven)
 {
-    (void)context;
     for (size_t from = 2; from <= 3;
             from++) { /* its own Syn, or one of another node */
         struct world w = {.is_cut = true};
@@ -295,12 +282,11 @@ static void s19_134_new_member_at_an_address_is_unproven(void **context)
     }
 }
 
-static void s19_134_new_member_at_an_address_is_not_refused(void **context)
+TEST(new_member_at_an_address_is_not_refused)
 {
     struct world w = {.is_cut = true};
     struct gossip *g = with_refused(&w);
 
-    (void)context;
     receive_entry_of(&w, g, 3, GOSSIP_V0, 2, 1); /* the first member there */
     assert_int_equal(syn_to_node(&w, g, 2), GOSSIP_V0);
     receive_entry_of(&w, g, 3, GOSSIP_V0, 2, 2);
@@ -308,24 +294,56 @@ static void s19_134_new_member_at_an_address_is_not_refused(void **context)
     world_close(&w);
 }
 
-static void s19_135_new_member_that_sends_v1_is_proven(void **context)
+/* Node 3 has the former address of node 2, whose last heartbeats from there arrive late.
+ * Node 2 is dead, or has a newer generation elsewhere. */
+TEST(late_heartbeats_do_not_keep_an_address)
+{
+    const struct addr addr = addr_of_node(3);
+
+    for (int has_moved = 0; has_moved < 2; has_moved++) {
+        struct world w = {.is_cut = true};
+        struct gossip *g = world_add(&w, 1, reference_options());
+        uint64_t rounds = has_moved ? 6 : 60;
+        char name[32];
+        struct gossip_id former = id_of_node(2, name);
+
+        former.addr = addr;
+        former.generation = 0;
+        for (uint64_t round = 1; round <= rounds; round++) {
+            struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN);
+
+            if (round == 3 || round == 4) {
+                script_id(s, former, round);
+            }
+            script_digest_entry(s, 3, round, 0, 0);
+            script_deliver(s, &w, g, 4);
+            if (round > 4 && has_moved) {
+                receive_heartbeat(&w, g, 2, round);
+            }
+            tick(&w, g, round * 1000);
+        }
+        assert_ptr_equal(
+                gossip_versions_member(&g->versions, &addr), member_of(g, 3));
+        world_close(&w);
+    }
+}
+
+TEST(new_member_that_sends_v1_is_proven)
 {
     struct world w = {.is_cut = true};
     struct gossip *g = with_proven(&w, GOSSIP_PROTOCOL_AUTO);
 
-    (void)context;
     receive_entry_of(&w, g, 2, GOSSIP_V1, 2, 2);
     assert_int_equal(syn_to_node(&w, g, 2), GOSSIP_V1);
     world_close(&w);
 }
 
-static void s19_136_unknown_addresses_are_not_recorded(void **context)
+TEST(unknown_addresses_are_not_recorded)
 {
     struct world w = {.is_cut = true};
     struct gossip *g = world_add(&w, 1, options_with(GOSSIP_PROTOCOL_AUTO));
     struct addr to = addr_of_node(2);
 
-    (void)context;
     receive_empty(&w, g, 2, GOSSIP_V1, GOSSIP_SYN);
     assert_false(gossip_versions_has(&g->versions, &to));
     assert_int_equal(syn_to_node(&w, g, 2), GOSSIP_V0);
@@ -335,12 +353,11 @@ static void s19_136_unknown_addresses_are_not_recorded(void **context)
     world_close(&w);
 }
 
-static void s19_136_unrecorded_address_gets_v0(void **context)
+TEST(unrecorded_address_gets_v0)
 {
     struct world w = {.is_cut = true};
     struct gossip *g = world_add(&w, 1, options_with(GOSSIP_PROTOCOL_V1));
 
-    (void)context;
     assert_string_equal(syns_to_node(&w, g, 2, 2), "00");
     receive_heartbeat(&w, g, 2, 1);
     assert_string_equal(syns_to_node(&w, g, 2, 4), "1110");
@@ -361,15 +378,13 @@ static void await_removal(
     }
 }
 
-static void s19_137_record_ends_with_the_last_member_at_its_address(
-        void **context)
+TEST(record_ends_with_the_last_member_at_its_address)
 {
     struct world w = {.is_cut = true};
     struct gossip_options o = options_with(GOSSIP_PROTOCOL_AUTO);
     struct addr to = addr_of_node(2);
     struct gossip *g;
 
-    (void)context;
     o.dead_grace_ms = 10000;
     g = world_add(&w, 1, o);
     receive_entry_of(&w, g, 2, GOSSIP_V1, 2, 1);
@@ -384,7 +399,7 @@ static void s19_137_record_ends_with_the_last_member_at_its_address(
     world_close(&w);
 }
 
-static void s19_137_record_of_a_seed_stays(void **context)
+TEST(record_of_a_seed_stays)
 {
     struct world w = {.is_cut = true};
     struct gossip_options o = options_with(GOSSIP_PROTOCOL_AUTO);
@@ -392,7 +407,6 @@ static void s19_137_record_of_a_seed_stays(void **context)
     struct addr other = addr_of_node(3);
     struct gossip *g;
 
-    (void)context;
     o.dead_grace_ms = 10000;
     g = world_add(&w, 1, o);
     gossip_seeds(g, &to, 1);
@@ -413,13 +427,12 @@ static void s19_137_record_of_a_seed_stays(void **context)
     world_close(&w);
 }
 
-static void s19_138_v0_message_keeps_an_address_proven(void **context)
+TEST(v0_message_keeps_an_address_proven)
 {
     struct world w = {.is_cut = true};
     struct gossip *g = with_proven(&w, GOSSIP_PROTOCOL_AUTO);
     struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN_ACK);
 
-    (void)context;
     assert_string_equal(syns_to_node(&w, g, 2, 2), "11");
     script_digest_entry(s, 2, 3, 0, 1);
     gossip_encode_delta(&s->encoder);
@@ -446,49 +459,46 @@ static void replace(struct world *w, struct gossip *g,
     assert_int_equal(gossip_init(g, &options, w->now_ms, NULL), 0);
 }
 
-static void s19_141_older_program_gets_v0_in_the_fourth_syn(void **context)
+WORLD_TEST(older_program_gets_v0_in_the_fourth_syn)
 {
-    struct world w = {0};
-    struct gossip *g = world_add(&w, 1, options_with(GOSSIP_PROTOCOL_AUTO));
-    struct gossip *peer = world_add(&w, 2, options_with(GOSSIP_PROTOCOL_V1));
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, options_with(GOSSIP_PROTOCOL_AUTO));
+    struct gossip *peer = world_add(w, 2, options_with(GOSSIP_PROTOCOL_V1));
     uint64_t syns;
 
-    (void)context;
     gossip_seeds(peer, &g->self->id.addr, 1);
-    tick(&w, peer, 0);
-    exchange(&w, g, peer);
+    tick(w, peer, 0);
+    exchange(w, g, peer);
     assert_int_equal(g->counters.sent_syns[GOSSIP_V1], 1);
-    replace(&w, peer, options_with(GOSSIP_PROTOCOL_V0), 2);
-    w.nodes[1]->is_old = true;
+    replace(w, peer, options_with(GOSSIP_PROTOCOL_V0), 2);
+    w->nodes[1]->is_old = true;
     syns = g->counters.sent_syns[GOSSIP_V0] + g->counters.sent_syns[GOSSIP_V1];
     for (int i = 0; i < 4; i++) {
         assert_null(gossip_members_find(&g->members, &peer->self->id));
-        exchange(&w, g, peer);
+        exchange(w, g, peer);
     }
     assert_non_null(gossip_members_find(&g->members, &peer->self->id));
     assert_int_equal(
             g->counters.sent_syns[GOSSIP_V0] + g->counters.sent_syns[GOSSIP_V1],
             syns + 4);
-    world_close(&w);
 }
 
-static void s19_142_two_nodes_on_auto_change_to_v1(void **context)
+WORLD_TEST(two_nodes_on_auto_change_to_v1)
 {
-    struct world w = {0};
+    struct world *w = *state;
     struct gossip *g[3];
 
-    (void)context;
     for (size_t i = 0; i < 3; i++) {
-        g[i] = world_add(&w, i + 1,
+        g[i] = world_add(w, i + 1,
                 options_with(
                         i < 2 ? GOSSIP_PROTOCOL_AUTO : GOSSIP_PROTOCOL_V0));
         set(g[i], "weft:protocol", "1");
     }
-    exchange(&w, g[0], g[1]);
+    exchange(w, g[0], g[1]);
     assert_int_equal(g[0]->counters.sent_syns[GOSSIP_V0], 1);
     for (int i = 0; i < 5; i++) {
-        exchange(&w, g[0], g[1]);
-        exchange(&w, g[1], g[0]);
+        exchange(w, g[0], g[1]);
+        exchange(w, g[1], g[0]);
     }
     assert_int_equal(g[0]->counters.sent_syns[GOSSIP_V0], 1);
     assert_int_equal(g[0]->counters.sent_syns[GOSSIP_V1], 5);
@@ -496,59 +506,53 @@ static void s19_142_two_nodes_on_auto_change_to_v1(void **context)
     assert_int_equal(g[1]->counters.sent_syns[GOSSIP_V1], 5);
 
     for (int i = 0; i < 3; i++) {
-        exchange(&w, g[2], g[0]);
-        assert_int_equal(w.nodes[0]->last[3], GOSSIP_SYN_ACK);
-        assert_int_equal(w.nodes[0]->last[2], GOSSIP_V0);
-        exchange(&w, g[0], g[2]);
-        assert_int_equal(w.nodes[2]->last[3], GOSSIP_SYN_ACK);
-        assert_int_equal(w.nodes[2]->last[2], GOSSIP_V1);
+        exchange(w, g[2], g[0]);
+        assert_int_equal(w->nodes[0]->last[3], GOSSIP_SYN_ACK);
+        assert_int_equal(w->nodes[0]->last[2], GOSSIP_V0);
+        exchange(w, g[0], g[2]);
+        assert_int_equal(w->nodes[2]->last[3], GOSSIP_SYN_ACK);
+        assert_int_equal(w->nodes[2]->last[2], GOSSIP_V1);
     }
     assert_int_equal(g[2]->counters.sent_syns[GOSSIP_V1], 0);
-    world_close(&w);
 }
 
 /* Only the latest member at an address decides. */
-static void replaced_weft_node_does_not_decide_the_version(void **context)
+WORLD_TEST(replaced_weft_node_does_not_decide_the_version)
 {
-    struct world w = {0};
-    struct gossip *g = world_add(&w, 1, options_with(GOSSIP_PROTOCOL_AUTO));
-    struct gossip *weft = world_add(&w, 2, options_with(GOSSIP_PROTOCOL_V0));
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, options_with(GOSSIP_PROTOCOL_AUTO));
+    struct gossip *weft = world_add(w, 2, options_with(GOSSIP_PROTOCOL_V0));
 
-    (void)context;
     set(weft, "weft:protocol", "1");
-    exchange(&w, g, weft);
-    assert_int_equal(syn_to_node(&w, g, 2), GOSSIP_V1);
-    receive_entry_of(&w, g, 3, GOSSIP_V0, 2, 2);
+    exchange(w, g, weft);
+    assert_int_equal(syn_to_node(w, g, 2), GOSSIP_V1);
+    receive_entry_of(w, g, 3, GOSSIP_V0, 2, 2);
     assert_known(g, 2, "weft:protocol", "1");
-    assert_string_equal(syns_to_node(&w, g, 2, 2), "00");
-    world_close(&w);
+    assert_string_equal(syns_to_node(w, g, 2, 2), "00");
 }
 
 /* After a refusal, a Weft node gets V1 again. */
-static void weft_node_returns_to_v1_after_a_refusal(void **context)
+WORLD_TEST(weft_node_returns_to_v1_after_a_refusal)
 {
-    struct world w = {0};
-    struct gossip *g = world_add(&w, 1, options_with(GOSSIP_PROTOCOL_AUTO));
-    struct gossip *weft = world_add(&w, 2, options_with(GOSSIP_PROTOCOL_V0));
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, options_with(GOSSIP_PROTOCOL_AUTO));
+    struct gossip *weft = world_add(w, 2, options_with(GOSSIP_PROTOCOL_V0));
 
-    (void)context;
     set(weft, "weft:protocol", "1");
-    exchange(&w, g, weft);
-    assert_string_equal(syns_to_node(&w, g, 2, 5), "11100");
-    w.now_ms += GOSSIP_REFUSED_MS;
-    exchange(&w, g, weft);
+    exchange(w, g, weft);
+    assert_string_equal(syns_to_node(w, g, 2, 5), "11100");
+    w->now_ms += GOSSIP_REFUSED_MS;
+    exchange(w, g, weft);
     assert_int_equal(g->counters.sent_syns[GOSSIP_V1], 4);
-    assert_string_equal(syns_to_node(&w, g, 2, 3), "111");
-    world_close(&w);
+    assert_string_equal(syns_to_node(w, g, 2, 3), "111");
 }
 
-static void each_refusal_is_reported_once(void **context)
+TEST(each_refusal_is_reported_once)
 {
     struct world w = {.is_cut = true};
     struct gossip *g = world_add(&w, 1, options_with(GOSSIP_PROTOCOL_V1));
     struct addr to[4];
 
-    (void)context;
     for (size_t i = 0; i < 4; i++) {
         to[i] = addr_of_node(2 + i);
     }
@@ -566,13 +570,12 @@ static void each_refusal_is_reported_once(void **context)
 
 /* With heavy loss, a late reply ends the refusal, and the next misses start
  * another one. */
-static void refusal_is_reported_once_in_ten_minutes(void **context)
+TEST(refusal_is_reported_once_in_ten_minutes)
 {
     struct world w = {.is_cut = true};
     struct gossip *g = world_add(&w, 1, options_with(GOSSIP_PROTOCOL_V1));
     struct addr to = addr_of_node(2);
 
-    (void)context;
     gossip_seeds(g, &to, 1);
     for (uint64_t i = 0; i < 5; i++) {
         receive_empty(&w, g, 2, GOSSIP_V1, GOSSIP_ACK);
@@ -587,8 +590,7 @@ static void refusal_is_reported_once_in_ten_minutes(void **context)
     world_close(&w);
 }
 
-/* --- comparison with a model
- * ------------------------------------------------- */
+/* --- comparison with a model ---- */
 
 enum {
     PLACES = 12, /* addresses */
@@ -776,12 +778,11 @@ static struct both *new_both(enum gossip_protocol protocol, uint64_t seed)
     return b;
 }
 
-static void version_table_matches_a_model(void **context)
+TEST(version_table_matches_a_model)
 {
     const char *text = getenv("WEFT_SEED");
     uint64_t seed = text != NULL ? strtoull(text, NULL, 10) : 21;
 
-    (void)context;
     print_message("WEFT_SEED=%llu\n", (unsigned long long)seed);
     for (int protocol = GOSSIP_PROTOCOL_V0; protocol <= GOSSIP_PROTOCOL_AUTO;
             protocol++) {
@@ -794,37 +795,4 @@ static void version_table_matches_a_model(void **context)
         gossip_versions_close(&b->table);
         free(b);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest cases[] = {
-            cmocka_unit_test(s19_126_v0_always_sends_v0_syns),
-            cmocka_unit_test(s19_127_v1_falls_back_after_three_misses),
-            cmocka_unit_test(
-                    s19_128_v1_reaches_an_old_peer_in_the_fourth_round),
-            cmocka_unit_test(s19_129_v1_is_tried_again_after_ten_minutes),
-            cmocka_unit_test(s19_130_any_v1_message_ends_a_refusal),
-            cmocka_unit_test(s19_131_auto_sends_v0_to_v0_nodes),
-            cmocka_unit_test(s19_132_auto_sends_v1_to_an_address_that_sent_v1),
-            cmocka_unit_test(s19_133_only_consecutive_misses_count),
-            cmocka_unit_test(s19_134_new_member_at_an_address_is_unproven),
-            cmocka_unit_test(s19_134_new_member_at_an_address_is_not_refused),
-            cmocka_unit_test(s19_135_new_member_that_sends_v1_is_proven),
-            cmocka_unit_test(s19_136_unknown_addresses_are_not_recorded),
-            cmocka_unit_test(s19_136_unrecorded_address_gets_v0),
-            cmocka_unit_test(
-                    s19_137_record_ends_with_the_last_member_at_its_address),
-            cmocka_unit_test(s19_137_record_of_a_seed_stays),
-            cmocka_unit_test(s19_138_v0_message_keeps_an_address_proven),
-            cmocka_unit_test(s19_141_older_program_gets_v0_in_the_fourth_syn),
-            cmocka_unit_test(s19_142_two_nodes_on_auto_change_to_v1),
-            cmocka_unit_test(replaced_weft_node_does_not_decide_the_version),
-            cmocka_unit_test(weft_node_returns_to_v1_after_a_refusal),
-            cmocka_unit_test(each_refusal_is_reported_once),
-            cmocka_unit_test(refusal_is_reported_once_in_ten_minutes),
-            cmocka_unit_test(version_table_matches_a_model),
-    };
-
-    return cmocka_run_group_tests(cases, NULL, NULL);
 }

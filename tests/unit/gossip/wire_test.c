@@ -1,19 +1,11 @@
 /* Golden datagrams in both directions: decoded to the contents beside them, and
- * encoded to the same bytes. The numbers are those of "Gossip: checklist of the
- * codec" in docs/wire.md. Malformed datagrams are in gossip_decode_test.c, size
+ * encoded to the same bytes. Malformed datagrams are in gossip_decode_test.c, size
  * limits in gossip_encode_test.c. */
 #include "gossip/wire/message.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-
-#include <cmocka.h>
-
 #include "gossip/wire/decode.h"
 #include "gossip/wire/encode.h"
+#include "tests/cmocka.h"
 #include "tests/unit/gossip/bytes.h"
 #include "tests/unit/gossip/examples.h"
 #include "tests/unit/sha256.h"
@@ -250,7 +242,7 @@ static void put_raw_form(struct fixture *f, struct writer *w,
 
 /* ---- tests ---- */
 
-static void lines_32_42_examples_decode_to_their_values(void **state)
+TEST(examples_decode_to_their_values)
 {
     struct fixture *f = *state;
 
@@ -261,7 +253,7 @@ static void lines_32_42_examples_decode_to_their_values(void **state)
     }
 }
 
-static void lines_32_39_40_42_exact_examples_encode_to_their_bytes(void **state)
+TEST(exact_examples_encode_to_their_bytes)
 {
     struct fixture *f = *state;
 
@@ -285,7 +277,7 @@ static void lines_32_39_40_42_exact_examples_encode_to_their_bytes(void **state)
     }
 }
 
-static void every_example_round_trips(void **state)
+TEST(every_example_round_trips)
 {
     struct fixture *f = *state;
 
@@ -317,7 +309,7 @@ static void assert_prefixes_are_dropped(
     }
 }
 
-static void lines_34_51_every_prefix_is_dropped(void **state)
+TEST(every_prefix_is_dropped)
 {
     struct fixture *f = *state;
 
@@ -424,16 +416,15 @@ static void assert_sha256(struct bytes b, const char *expected)
     assert_string_equal(sha256_hex(b, hex), expected);
 }
 
-static void sha256_matches_its_test_vectors(void **state)
+TEST(sha256_matches_its_test_vectors)
 {
-    (void)state;
     assert_sha256(bytes_text("abc"),
             "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad");
     assert_sha256(bytes_of(NULL, 0),
             "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855");
 }
 
-static void line_43_digests_of_two_blocks_have_their_exact_size(void **state)
+TEST(digests_of_two_blocks_have_their_exact_size)
 {
     struct fixture *f = *state;
 
@@ -466,7 +457,7 @@ static void line_43_digests_of_two_blocks_have_their_exact_size(void **state)
     }
 }
 
-static void line_43_digests_of_two_blocks_are_cut_at_16384(void **state)
+TEST(digests_of_two_blocks_are_cut_at_16384)
 {
     static const size_t last_bytes[2] = {1313, 4016};
     struct fixture *f = *state;
@@ -491,7 +482,7 @@ static void line_43_digests_of_two_blocks_are_cut_at_16384(void **state)
     }
 }
 
-static void example_14_7_written_by_chitchat_is_decoded(void **state)
+TEST(example_written_by_chitchat_is_decoded)
 {
     struct fixture *f = *state;
     struct gossip_message m;
@@ -504,7 +495,7 @@ static void example_14_7_written_by_chitchat_is_decoded(void **state)
     assert_digest_is(&m, long_entry, 17);
 }
 
-static void line_41_digests_of_many_sizes_round_trip(void **state)
+TEST(digests_of_many_sizes_round_trip)
 {
     static const size_t counts[] = {0, 1, 3, 200, 500};
     struct fixture *f = *state;
@@ -532,7 +523,7 @@ static struct gossip_id id_of(const char *node_id, struct addr addr)
             .node_id = bytes_text(node_id), .generation = 1, .addr = addr};
 }
 
-static void line_2_id_takes_24_bytes_and_round_trips(void **state)
+TEST(id_takes_24_bytes_and_round_trips)
 {
     struct gossip_id id = id_of("node-id", addr_ipv4(127, 0, 0, 1, 7280));
     uint8_t memory[64];
@@ -540,7 +531,6 @@ static void line_2_id_takes_24_bytes_and_round_trips(void **state)
     struct gossip_id decoded;
     struct reader r;
 
-    (void)state;
     gossip_id_encode(&w, &id);
     assert_int_equal(w.size, 24);
     assert_int_equal(gossip_id_bytes(&id), 24);
@@ -550,18 +540,17 @@ static void line_2_id_takes_24_bytes_and_round_trips(void **state)
     assert_true(gossip_id_equal(&id, &decoded));
 }
 
-static void line_4_address_takes_5_or_17_bytes_and_a_port(void **state)
+TEST(address_takes_5_or_17_bytes_and_a_port)
 {
     struct gossip_id v4 = id_of("", addr_ipv4(10, 0, 0, 1, 1));
     struct gossip_id v6 = v4;
 
-    (void)state;
     v6.addr.family = ADDR_IPV6;
     assert_int_equal(gossip_id_bytes(&v4), 2 + 8 + 5 + 2);
     assert_int_equal(gossip_id_bytes(&v6), 2 + 8 + 17 + 2);
 }
 
-static void name_longer_than_65535_bytes_is_rejected(void **state)
+TEST(name_longer_than_65535_bytes_is_rejected)
 {
     struct fixture *f = *state;
     struct gossip_id id = {.addr = addr_ipv4(10, 0, 0, 1, 1)};
@@ -572,8 +561,7 @@ static void name_longer_than_65535_bytes_is_rejected(void **state)
     assert_true(w.failed);
 }
 
-static void lines_3_8_digest_entry_is_heartbeat_last_gc_max_version(
-        void **state)
+TEST(digest_entry_is_heartbeat_last_gc_max_version)
 {
     struct fixture *f = *state;
     struct gossip_digest_entry entry = {
@@ -625,7 +613,7 @@ static struct bytes encode_27(struct fixture *f, enum gossip_type type,
     return gossip_encode_finish(&f->encoder);
 }
 
-static void lines_10_to_13_sizes_of_whole_messages(void **state)
+TEST(sizes_of_whole_messages)
 {
     static const struct {
         const char *name;
@@ -634,14 +622,13 @@ static void lines_10_to_13_sizes_of_whole_messages(void **state)
         bool has_delta;
         size_t raw_bytes;
     } rows[] = {
-            {"line 10, Syn", GOSSIP_SYN, 0, false, 17},
-            {"line 10, Syn with an entry", GOSSIP_SYN, 1, false, 68},
-            {"line 11, SynAck", GOSSIP_SYN_ACK, 0, false, 7},
-            {"line 11, SynAck with both", GOSSIP_SYN_ACK, 1, true,
-                    2 + 1 + 1 + 53 + 70},
-            {"line 12, Ack", GOSSIP_ACK, 0, false, 5},
-            {"line 12, Ack with a delta", GOSSIP_ACK, 0, true, 74},
-            {"line 13, BadCluster", GOSSIP_BAD_CLUSTER, 0, false, 4},
+            {"Syn", GOSSIP_SYN, 0, false, 17},
+            {"Syn with an entry", GOSSIP_SYN, 1, false, 68},
+            {"SynAck", GOSSIP_SYN_ACK, 0, false, 7},
+            {"SynAck with both", GOSSIP_SYN_ACK, 1, true, 2 + 1 + 1 + 53 + 70},
+            {"Ack", GOSSIP_ACK, 0, false, 5},
+            {"Ack with a delta", GOSSIP_ACK, 0, true, 74},
+            {"BadCluster", GOSSIP_BAD_CLUSTER, 0, false, 4},
     };
     struct fixture *f = *state;
 
@@ -660,7 +647,7 @@ static void lines_10_to_13_sizes_of_whole_messages(void **state)
     }
 }
 
-static void members_are_ordered_by_name_generation_address(void **state)
+TEST(members_are_ordered_by_name_generation_address)
 {
     static const struct {
         const char *node_id;
@@ -682,7 +669,6 @@ static void members_are_ordered_by_name_generation_address(void **state)
     struct gossip_id previous;
     struct gossip_id id;
 
-    (void)state;
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         printf("  %s/%llu/%s\n", rows[i].node_id,
                 (unsigned long long)rows[i].generation, rows[i].addr);
@@ -701,26 +687,5 @@ static void members_are_ordered_by_name_generation_address(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(line_2_id_takes_24_bytes_and_round_trips),
-            cmocka_unit_test(
-                    lines_3_8_digest_entry_is_heartbeat_last_gc_max_version),
-            cmocka_unit_test(line_4_address_takes_5_or_17_bytes_and_a_port),
-            cmocka_unit_test(name_longer_than_65535_bytes_is_rejected),
-            cmocka_unit_test(members_are_ordered_by_name_generation_address),
-            cmocka_unit_test(lines_10_to_13_sizes_of_whole_messages),
-            cmocka_unit_test(lines_32_42_examples_decode_to_their_values),
-            cmocka_unit_test(
-                    lines_32_39_40_42_exact_examples_encode_to_their_bytes),
-            cmocka_unit_test(every_example_round_trips),
-            cmocka_unit_test(lines_34_51_every_prefix_is_dropped),
-            cmocka_unit_test(line_41_digests_of_many_sizes_round_trip),
-            cmocka_unit_test(sha256_matches_its_test_vectors),
-            cmocka_unit_test(
-                    line_43_digests_of_two_blocks_have_their_exact_size),
-            cmocka_unit_test(line_43_digests_of_two_blocks_are_cut_at_16384),
-            cmocka_unit_test(example_14_7_written_by_chitchat_is_decoded),
-    };
-
-    return cmocka_run_group_tests(tests, setup, teardown);
+    return tests_run(setup, teardown);
 }

@@ -1,14 +1,7 @@
-/* Versioned keys of one node. The numbers in the names are those of the
- * checklist of observable behaviours in docs/wire.md. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
-
-#include <cmocka.h>
-
+/* Versioned keys of one node. */
 #include "base/error.h"
 #include "kv/state.h"
+#include "tests/cmocka.h"
 #include "tests/unit/gossip/calls.h"
 
 struct fixture {
@@ -35,6 +28,8 @@ static int teardown(void **context)
     assert_int_equal(fixture->budget.used_bytes, 0);
     return 0;
 }
+
+#define FIXTURE_TEST(name) TEST_WITH(name, setup, teardown)
 
 static struct kv_state *state_of(void **context)
 {
@@ -115,15 +110,15 @@ static void set_copy_at(
     assert_pair(s, gc, max);
 }
 
-static void s19_1_empty_state_has_no_entries(void **context)
+FIXTURE_TEST(empty_state_has_no_entries)
 {
-    assert_null(kv_state_stale(state_of(context), 0));
-    assert_int_equal(kv_state_stale_count(state_of(context), 0), 0);
+    assert_null(kv_state_stale(state_of(state), 0));
+    assert_int_equal(kv_state_stale_count(state_of(state), 0), 0);
 }
 
-static void s19_2_entries_are_listed_in_ascending_version(void **context)
+FIXTURE_TEST(entries_are_listed_in_ascending_version)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
     const struct kv_entry *entry;
 
     set(s, "c", "1");
@@ -137,15 +132,15 @@ static void s19_2_entries_are_listed_in_ascending_version(void **context)
     assert_int_equal(kv_state_stale_count(s, 1), 2);
 }
 
-static void s19_10_first_write_has_version_1(void **context)
+FIXTURE_TEST(first_write_has_version_1)
 {
-    set(state_of(context), "key", "");
-    assert_entry(state_of(context), "key", "", 1, KV_SET);
+    set(state_of(state), "key", "");
+    assert_entry(state_of(state), "key", "", 1, KV_SET);
 }
 
-static void s19_11_keys_share_one_version_counter(void **context)
+FIXTURE_TEST(keys_share_one_version_counter)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
 
     set(s, "a", "1");
     set(s, "b", "2");
@@ -155,9 +150,9 @@ static void s19_11_keys_share_one_version_counter(void **context)
     assert_entry(s, "a", "3", 3, KV_SET);
 }
 
-static void s19_12_setting_the_same_value_is_a_no_op(void **context)
+FIXTURE_TEST(setting_the_same_value_is_a_no_op)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
 
     set(s, "key", "1");
     set(s, "key", "1");
@@ -165,9 +160,9 @@ static void s19_12_setting_the_same_value_is_a_no_op(void **context)
     assert_pair(s, 0, 1);
 }
 
-static void s19_13_deleted_key_can_be_set_again(void **context)
+FIXTURE_TEST(deleted_key_can_be_set_again)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
 
     set(s, "key", "2");
     kv_state_delete(s, bytes_text("key"), 1234);
@@ -179,9 +174,9 @@ static void s19_13_deleted_key_can_be_set_again(void **context)
     assert_int_equal(versioned(s, "key")->status_ms, 0);
 }
 
-static void s19_14_key_with_a_ttl_is_readable(void **context)
+FIXTURE_TEST(key_with_a_ttl_is_readable)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
 
     set(s, "key", "1");
     kv_test_delete_after_ttl(s, bytes_text("key"), 1234);
@@ -192,9 +187,9 @@ static void s19_14_key_with_a_ttl_is_readable(void **context)
     assert_entry(s, "key", "2", 3, KV_SET);
 }
 
-static void s19_15_set_removes_the_ttl(void **context)
+FIXTURE_TEST(set_removes_the_ttl)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
 
     set(s, "key", "1");
     kv_test_delete_after_ttl(s, bytes_text("key"), 0);
@@ -204,9 +199,9 @@ static void s19_15_set_removes_the_ttl(void **context)
     assert_non_null(kv_state_get(s, bytes_text("key")));
 }
 
-static void g10_setting_a_ttl_key_to_its_own_value_is_a_write(void **context)
+FIXTURE_TEST(setting_a_ttl_key_to_its_own_value_is_a_write)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
 
     set(s, "key", "1");
     kv_test_delete_after_ttl(s, bytes_text("key"), 0);
@@ -214,18 +209,18 @@ static void g10_setting_a_ttl_key_to_its_own_value_is_a_write(void **context)
     assert_entry(s, "key", "1", 3, KV_SET);
 }
 
-static void s19_16_key_set_with_a_ttl_is_readable(void **context)
+FIXTURE_TEST(key_set_with_a_ttl_is_readable)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
 
     kv_state_set(s, bytes_text("key"), bytes_text("v"), KV_DELETE_AFTER_TTL, 9);
     assert_non_null(kv_state_get(s, bytes_text("key")));
     assert_entry(s, "key", "v", 1, KV_DELETE_AFTER_TTL);
 }
 
-static void s19_18_tombstone_is_collected_after_the_grace_period(void **context)
+FIXTURE_TEST(tombstone_is_collected_after_the_grace_period)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
 
     set(s, "gone", "1");
     set(s, "kept", "2");
@@ -240,11 +235,11 @@ static void s19_18_tombstone_is_collected_after_the_grace_period(void **context)
     assert_pair(s, 3, 3);
 }
 
-static void s19_19_prefix_lists_its_keys_in_order(void **context)
+FIXTURE_TEST(prefix_lists_its_keys_in_order)
 {
     static const char *const KEYS[] = {"Europe", "Europe:", "Europe:UK",
             "Europe:Italy", "Asia:Japan", "Africa:Uganda", "Oceania"};
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
     struct bytes prefix = bytes_text("Europe:");
     const struct kv_entry *entry;
 
@@ -259,9 +254,9 @@ static void s19_19_prefix_lists_its_keys_in_order(void **context)
     assert_null(kv_state_next(s, entry, prefix));
 }
 
-static void empty_prefix_lists_every_visible_key(void **context)
+FIXTURE_TEST(empty_prefix_lists_every_visible_key)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
     const struct kv_entry *entry;
     size_t count = 0;
 
@@ -278,18 +273,18 @@ static void empty_prefix_lists_every_visible_key(void **context)
     assert_int_equal(s->entries, 3);
 }
 
-static void s19_20_deleted_key_is_not_readable(void **context)
+FIXTURE_TEST(deleted_key_is_not_readable)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
 
     set(s, "key", "1");
     kv_state_delete(s, bytes_text("key"), 0);
     assert_absent(s, "key");
 }
 
-static void s19_21_deleting_an_absent_key_is_a_no_op(void **context)
+FIXTURE_TEST(deleting_an_absent_key_is_a_no_op)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
 
     set(s, "key", "1");
     kv_state_delete(s, bytes_text("other"), 0);
@@ -298,9 +293,9 @@ static void s19_21_deleting_an_absent_key_is_a_no_op(void **context)
     assert_int_equal(s->entries, 1);
 }
 
-static void s19_22_deleting_a_tombstone_gives_it_a_new_version(void **context)
+FIXTURE_TEST(deleting_a_tombstone_gives_it_a_new_version)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
 
     set(s, "key", "1");
     kv_state_delete(s, bytes_text("key"), 5);
@@ -309,9 +304,9 @@ static void s19_22_deleting_a_tombstone_gives_it_a_new_version(void **context)
     assert_int_equal(versioned(s, "key")->status_ms, 6);
 }
 
-static void s19_23_delete_after_ttl_does_not_restore_a_tombstone(void **context)
+FIXTURE_TEST(delete_after_ttl_does_not_restore_a_tombstone)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
 
     set(s, "key", "1");
     kv_state_delete(s, bytes_text("key"), 0);
@@ -320,9 +315,9 @@ static void s19_23_delete_after_ttl_does_not_restore_a_tombstone(void **context)
     assert_pair(s, 0, 2);
 }
 
-static void s19_24_unchanged_value_does_not_renew_the_ttl(void **context)
+FIXTURE_TEST(unchanged_value_does_not_renew_the_ttl)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
 
     kv_state_set(
             s, bytes_text("key"), bytes_text("v"), KV_DELETE_AFTER_TTL, 100);
@@ -332,9 +327,9 @@ static void s19_24_unchanged_value_does_not_renew_the_ttl(void **context)
     assert_int_equal(versioned(s, "key")->status_ms, 100);
 }
 
-static void s19_25_entries_are_applied_in_any_order(void **context)
+FIXTURE_TEST(entries_are_applied_in_any_order)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
     struct kv_update updates[] = {
             update("c", "c4", 4, KV_SET), update("b", "b3", 3, KV_SET)};
     struct kv_delta delta = {.from_version = 2, .max_version = 4};
@@ -348,9 +343,9 @@ static void s19_25_entries_are_applied_in_any_order(void **context)
     assert_pair(s, 0, 4);
 }
 
-static void g18_newer_of_two_entries_of_a_key_stays(void **context)
+FIXTURE_TEST(newer_of_two_entries_of_a_key_stays)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
     struct kv_update updates[] = {update("a", "newer", 4, KV_SET),
             update("a", "older", 3, KV_SET), update("a", "same", 4, KV_SET)};
     struct kv_delta delta = {.from_version = 1, .max_version = 4};
@@ -361,9 +356,9 @@ static void g18_newer_of_two_entries_of_a_key_stays(void **context)
 }
 
 /* Every floor, so that the search finds it from either end. */
-static void entries_are_listed_from_right_above_the_floor(void **context)
+FIXTURE_TEST(entries_are_listed_from_right_above_the_floor)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
 
     for (uint64_t i = 0; i < 9; i++) {
         char key[] = {(char)('a' + i), '\0'};
@@ -383,9 +378,9 @@ static void entries_are_listed_from_right_above_the_floor(void **context)
 }
 
 /* kv_state_check counts the entries above each version. */
-static void entries_are_counted_after_any_change(void **context)
+FIXTURE_TEST(entries_are_counted_after_any_change)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
     struct prng chance;
     char key[] = "k";
 
@@ -411,9 +406,9 @@ static void entries_are_counted_after_any_change(void **context)
     assert_in_range(s->entries, 20, 75);
 }
 
-static void s19_26_equal_value_gets_the_new_version(void **context)
+FIXTURE_TEST(equal_value_gets_the_new_version)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
     struct kv_update again = update("a", "v", 3, KV_SET);
     struct kv_delta delta = {.from_version = 1, .max_version = 3};
 
@@ -422,9 +417,9 @@ static void s19_26_equal_value_gets_the_new_version(void **context)
     assert_entry(s, "a", "v", 3, KV_SET);
 }
 
-static void s19_27_delta_with_a_gap_before_it_is_rejected(void **context)
+FIXTURE_TEST(delta_with_a_gap_before_it_is_rejected)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
     struct kv_update next = update("b", "v", 7, KV_SET);
     struct kv_delta delta = {.from_version = 6, .max_version = 7};
 
@@ -434,9 +429,9 @@ static void s19_27_delta_with_a_gap_before_it_is_rejected(void **context)
     assert_null(versioned(s, "b"));
 }
 
-static void s19_28_entry_above_a_collection_is_applied(void **context)
+FIXTURE_TEST(entry_above_a_collection_is_applied)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
     struct kv_update next = update("new", "v", 32, KV_SET);
     struct kv_delta delta = {30, 31, 32};
 
@@ -454,9 +449,9 @@ static void s19_28_entry_above_a_collection_is_applied(void **context)
     assert_entry(s, "new", "v", 32, KV_SET);
 }
 
-static void s19_29_reset_leaves_only_the_entries_of_the_delta(void **context)
+FIXTURE_TEST(reset_leaves_only_the_entries_of_the_delta)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
     struct kv_update next = update("new", "v", 32, KV_SET);
     struct kv_delta delta = {30, 0, 32};
 
@@ -467,9 +462,9 @@ static void s19_29_reset_leaves_only_the_entries_of_the_delta(void **context)
     assert_pair(s, 30, 32);
 }
 
-static void s19_30_delta_of_an_older_copy_is_rejected(void **context)
+FIXTURE_TEST(delta_of_an_older_copy_is_rejected)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
     struct kv_update old = update("key", "older", 30, KV_SET);
     struct kv_delta delta = {17, 0, 30};
 
@@ -478,9 +473,9 @@ static void s19_30_delta_of_an_older_copy_is_rejected(void **context)
     assert_entry(s, "key", "old", 32, KV_SET);
 }
 
-static void s19_31_reset_may_end_below_its_last_gc(void **context)
+FIXTURE_TEST(reset_may_end_below_its_last_gc)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
     struct kv_update next = update("new", "v", 80, KV_SET);
     struct kv_delta delta = {120, 0, 80};
 
@@ -494,9 +489,9 @@ static void s19_31_reset_may_end_below_its_last_gc(void **context)
 /* Two copies miss a deletion, and its tombstone is collected. One copy is reset
  * and is below the deletion when it gets a delta of the other one, which still
  * has the key. */
-static void reset_copy_rejects_entries_that_may_be_deleted(void **context)
+FIXTURE_TEST(reset_copy_rejects_entries_that_may_be_deleted)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
     struct kv_update kept = update("kept", "v", 65, KV_SET);
     struct kv_update gone = update("gone", "v", 66, KV_SET);
     struct kv_delta reset = {67, 0, 65};
@@ -512,9 +507,9 @@ static void reset_copy_rejects_entries_that_may_be_deleted(void **context)
     assert_entry(s, "kept", "v", 65, KV_SET);
 }
 
-static void s19_32_last_gc_at_our_max_version_is_no_gap(void **context)
+FIXTURE_TEST(last_gc_at_our_max_version_is_no_gap)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
     struct kv_update next = update("key", "v", 100, KV_SET);
     struct kv_delta delta = {70, 70, 100};
 
@@ -524,9 +519,9 @@ static void s19_32_last_gc_at_our_max_version_is_no_gap(void **context)
     assert_entry(s, "key", "v", 100, KV_SET);
 }
 
-static void s19_33_lower_max_version_never_resets(void **context)
+FIXTURE_TEST(lower_max_version_never_resets)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
     struct kv_update old = update("key", "v", 18, KV_SET);
     struct kv_delta delta = {20, 0, 18};
 
@@ -536,9 +531,9 @@ static void s19_33_lower_max_version_never_resets(void **context)
     assert_pair(s, 0, 20);
 }
 
-static void s19_114_last_gc_at_our_max_version_does_not_reset(void **context)
+FIXTURE_TEST(last_gc_at_our_max_version_does_not_reset)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
     struct kv_update next = update("new", "v", 25, KV_SET);
     struct kv_delta delta = {20, 0, 25};
 
@@ -549,7 +544,7 @@ static void s19_114_last_gc_at_our_max_version_does_not_reset(void **context)
 }
 
 /* The worked decisions of docs/wire.md, row by row. */
-static void s19_36_every_worked_decision_matches(void **context)
+FIXTURE_TEST(every_worked_decision_matches)
 {
     static const struct {
         uint64_t gc, max;
@@ -579,7 +574,7 @@ static void s19_36_every_worked_decision_matches(void **context)
             {67, 65, {60, 65, 67}, KV_APPLY, 67, 67},
             {67, 65, {67, 65, 66}, KV_APPLY, 67, 66},
     };
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
 
     for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
         printf("row %zu\n", i + 1);
@@ -590,9 +585,9 @@ static void s19_36_every_worked_decision_matches(void **context)
     }
 }
 
-static void s19_37_apply_keeps_last_gc_and_reset_replaces_it(void **context)
+FIXTURE_TEST(apply_keeps_last_gc_and_reset_replaces_it)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
     struct kv_delta applied = {70, 70, 100};
     struct kv_delta reset = {120, 0, 130};
 
@@ -603,9 +598,9 @@ static void s19_37_apply_keeps_last_gc_and_reset_replaces_it(void **context)
     assert_int_equal(s->last_gc_version, 120);
 }
 
-static void s19_38_collected_tombstone_is_not_stored(void **context)
+FIXTURE_TEST(collected_tombstone_is_not_stored)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
     struct kv_update updates[] = {update("gone", "", 90, KV_DELETE),
             update("ttl", "x", 91, KV_DELETE_AFTER_TTL),
             update("kept", "x", 92, KV_SET), update("last", "", 120, KV_DELETE),
@@ -622,9 +617,9 @@ static void s19_38_collected_tombstone_is_not_stored(void **context)
 }
 
 /* Random deltas of random owners. */
-static void s19_40_121_last_gc_and_max_version_never_decrease(void **context)
+FIXTURE_TEST(last_gc_and_max_version_never_decrease)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
     struct prng chance;
 
     prng_init(&chance, 40);
@@ -654,9 +649,9 @@ static void s19_40_121_last_gc_and_max_version_never_decrease(void **context)
     }
 }
 
-static void s19_110_state_key_may_start_with_any_character(void **context)
+FIXTURE_TEST(state_key_may_start_with_any_character)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
 
     set(s, "\xc3\xa4rger", "1");
     set(s, "\xf0\x9f\xa7\xb5", "2");
@@ -666,9 +661,9 @@ static void s19_110_state_key_may_start_with_any_character(void **context)
     assert_null(kv_state_first(s, bytes_text("\xc3\xa4z")));
 }
 
-static void write_beyond_the_budget_changes_nothing(void **context)
+FIXTURE_TEST(write_beyond_the_budget_changes_nothing)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
 
     s->budget->max_bytes = 2 * KV_ENTRY_BYTES + 10;
     set(s, "a", "1234");
@@ -688,9 +683,9 @@ static void write_beyond_the_budget_changes_nothing(void **context)
     assert_entry(s, "b", "12345", 5, KV_SET);
 }
 
-static void delta_beyond_the_budget_leaves_an_older_state(void **context)
+FIXTURE_TEST(delta_beyond_the_budget_leaves_an_older_state)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
     struct kv_update first = update("a", "1", 3, KV_SET);
     struct kv_update second = update("b", "2", 8, KV_SET);
 
@@ -708,9 +703,9 @@ static void assert_change(struct kv_state *s, const char *key)
     assert_true(bytes_equal_text(entry->node.key, key));
 }
 
-static void changes_are_reported_once_in_version_order(void **context)
+FIXTURE_TEST(changes_are_reported_once_in_version_order)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
 
     set(s, "a", "1");
     set(s, "b", "2");
@@ -725,9 +720,9 @@ static void changes_are_reported_once_in_version_order(void **context)
     assert_null(kv_state_next_change(s));
 }
 
-static void removed_entries_are_not_reported(void **context)
+FIXTURE_TEST(removed_entries_are_not_reported)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
 
     set(s, "a", "1");
     kv_state_set(s, bytes_text("b"), bytes_text("2"), KV_DELETE_AFTER_TTL, 0);
@@ -741,9 +736,9 @@ static void removed_entries_are_not_reported(void **context)
 }
 
 /* Keys in an order that would degrade an unbalanced tree to a list. */
-static void writing_20000_ascending_keys_is_fast(void **context)
+FIXTURE_TEST(writing_20000_ascending_keys_is_fast)
 {
-    struct kv_state *s = state_of(context);
+    struct kv_state *s = state_of(state);
     char key[16];
 
     for (int i = 0; i < 20000; i++) {
@@ -758,55 +753,4 @@ static void writing_20000_ascending_keys_is_fast(void **context)
     kv_state_collect(s, 10, 5);
     assert_int_equal(s->entries, 10000);
     assert_pair(s, 30000, 30000);
-}
-
-int main(void)
-{
-#define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-    const struct CMUnitTest cases[] = {
-            CASE(s19_1_empty_state_has_no_entries),
-            CASE(s19_2_entries_are_listed_in_ascending_version),
-            CASE(s19_10_first_write_has_version_1),
-            CASE(s19_11_keys_share_one_version_counter),
-            CASE(s19_12_setting_the_same_value_is_a_no_op),
-            CASE(s19_13_deleted_key_can_be_set_again),
-            CASE(s19_14_key_with_a_ttl_is_readable),
-            CASE(s19_15_set_removes_the_ttl),
-            CASE(g10_setting_a_ttl_key_to_its_own_value_is_a_write),
-            CASE(s19_16_key_set_with_a_ttl_is_readable),
-            CASE(s19_18_tombstone_is_collected_after_the_grace_period),
-            CASE(s19_19_prefix_lists_its_keys_in_order),
-            CASE(empty_prefix_lists_every_visible_key),
-            CASE(s19_20_deleted_key_is_not_readable),
-            CASE(s19_21_deleting_an_absent_key_is_a_no_op),
-            CASE(s19_22_deleting_a_tombstone_gives_it_a_new_version),
-            CASE(s19_23_delete_after_ttl_does_not_restore_a_tombstone),
-            CASE(s19_24_unchanged_value_does_not_renew_the_ttl),
-            CASE(s19_25_entries_are_applied_in_any_order),
-            CASE(g18_newer_of_two_entries_of_a_key_stays),
-            CASE(entries_are_listed_from_right_above_the_floor),
-            CASE(entries_are_counted_after_any_change),
-            CASE(s19_26_equal_value_gets_the_new_version),
-            CASE(s19_27_delta_with_a_gap_before_it_is_rejected),
-            CASE(s19_28_entry_above_a_collection_is_applied),
-            CASE(s19_29_reset_leaves_only_the_entries_of_the_delta),
-            CASE(s19_30_delta_of_an_older_copy_is_rejected),
-            CASE(s19_31_reset_may_end_below_its_last_gc),
-            CASE(reset_copy_rejects_entries_that_may_be_deleted),
-            CASE(s19_32_last_gc_at_our_max_version_is_no_gap),
-            CASE(s19_33_lower_max_version_never_resets),
-            CASE(s19_36_every_worked_decision_matches),
-            CASE(s19_37_apply_keeps_last_gc_and_reset_replaces_it),
-            CASE(s19_38_collected_tombstone_is_not_stored),
-            CASE(s19_40_121_last_gc_and_max_version_never_decrease),
-            CASE(s19_110_state_key_may_start_with_any_character),
-            CASE(s19_114_last_gc_at_our_max_version_does_not_reset),
-            CASE(write_beyond_the_budget_changes_nothing),
-            CASE(delta_beyond_the_budget_leaves_an_older_state),
-            CASE(changes_are_reported_once_in_version_order),
-            CASE(removed_entries_are_not_reported),
-            CASE(writing_20000_ascending_keys_is_fast),
-    };
-
-    return cmocka_run_group_tests(cases, NULL, NULL);
 }

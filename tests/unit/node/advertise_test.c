@@ -1,13 +1,7 @@
 /* Address selection on an arbitrary machine: only what holds for any addresses and
  * routes. tests/e2e/hosts_test.py uses hosts with known ones. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include "node/process/advertise_posix.h"
+#include "node/daemon/advertise_posix.h"
+#include "tests/cmocka.h"
 
 static const struct addr ANY_IPV4 = {.family = ADDR_IPV4, .port = 7741};
 static const struct addr ANY_IPV6 = {.family = ADDR_IPV6, .port = 7741};
@@ -21,7 +15,7 @@ static struct addr parse(const char *text)
 }
 
 /* Each is better than the next, and as good as itself. */
-static void addresses_are_ranked_by_reachability(void **context)
+TEST(addresses_are_ranked_by_reachability)
 {
     static const struct {
         const char *host;
@@ -34,7 +28,6 @@ static void addresses_are_ranked_by_reachability(void **context)
             {"127.0.0.1", ADVERTISE_SEED},
     };
 
-    (void)context;
     for (size_t i = 1; i < sizeof(falling) / sizeof(falling[0]); i++) {
         struct addr better = parse(falling[i - 1].host);
         struct addr worse = parse(falling[i].host);
@@ -44,12 +37,11 @@ static void addresses_are_ranked_by_reachability(void **context)
     }
 }
 
-static void private_and_global_addresses_rank_alike(void **context)
+TEST(private_and_global_addresses_rank_alike)
 {
     static const char *const hosts[] = {
             "10.0.0.1", "192.0.2.1", "169.253.1.2", "2001:db8::1", "fd00::1"};
 
-    (void)context;
     for (size_t i = 0; i < sizeof(hosts) / sizeof(hosts[0]); i++) {
         struct addr host = parse(hosts[i]);
 
@@ -58,12 +50,11 @@ static void private_and_global_addresses_rank_alike(void **context)
     }
 }
 
-static void a_concrete_bind_address_is_advertised(void **context)
+TEST(a_concrete_bind_address_is_advertised)
 {
     static const char *const hosts[] = {"10.1.2.3", "127.0.0.1", "::1"};
     struct addr seed = addr_ipv4(127, 0, 0, 1, 7742);
 
-    (void)context;
     for (size_t i = 0; i < sizeof(hosts) / sizeof(hosts[0]); i++) {
         struct addr bind = parse(hosts[i]);
         struct advertise_choice choice;
@@ -77,30 +68,28 @@ static void a_concrete_bind_address_is_advertised(void **context)
 }
 
 /* Other nodes on this machine reach it at any of its addresses. */
-static void a_loopback_seed_does_not_hide_a_better_address(void **context)
+TEST(a_loopback_seed_does_not_hide_a_better_address)
 {
     struct addr seed = addr_ipv4(127, 0, 0, 1, 7742);
     struct advertise_choice alone = advertise_auto(&ANY_IPV4, NULL, 0);
     struct advertise_choice choice = advertise_auto(&ANY_IPV4, &seed, 1);
 
-    (void)context;
     assert_true(addr_equal(&choice.host, &alone.host));
     assert_int_equal(choice.rank, alone.rank);
 }
 
-static void an_address_is_always_found_and_usable(void **context)
+TEST(an_address_is_always_found_and_usable)
 {
     struct advertise_choice ipv4 = advertise_auto(&ANY_IPV4, NULL, 0);
     struct advertise_choice ipv6 = advertise_auto(&ANY_IPV6, NULL, 0);
 
-    (void)context;
     assert_int_equal(ipv4.host.family, ADDR_IPV4);
     assert_true(advertise_is_here(&ipv4.host));
     assert_true(advertise_is_here(&ipv6.host));
     assert_false(addr_is_wildcard(&ipv6.host));
 }
 
-static void only_a_node_that_is_its_own_seed_has_nobody_to_ask(void **context)
+TEST(only_a_node_that_is_its_own_seed_has_nobody_to_ask)
 {
     static const struct {
         const char *bind;
@@ -125,7 +114,6 @@ static void only_a_node_that_is_its_own_seed_has_nobody_to_ask(void **context)
     };
     struct addr told = parse("198.51.100.7");
 
-    (void)context;
     told.port = 7741;
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         size_t count = rows[i].seeds[1] == NULL ? 1 : 2;
@@ -143,43 +131,24 @@ static void only_a_node_that_is_its_own_seed_has_nobody_to_ask(void **context)
     }
 }
 
-static void an_address_of_this_machine_is_here(void **context)
+TEST(an_address_of_this_machine_is_here)
 {
     struct addr ours = addr_ipv4(127, 0, 0, 1, 7741);
     struct addr nobodys = addr_ipv4(192, 0, 2, 1, 7741);
 
-    (void)context;
     assert_true(advertise_is_here(&ours));
     assert_false(advertise_is_here(&nobodys));
 }
 
 /* They reach the node at each of its addresses. */
-static void peers_on_this_machine_show_no_address(void **context)
+TEST(peers_on_this_machine_show_no_address)
 {
     struct addr told = addr_ipv4(10, 0, 0, 1, 7741);
     struct addr peers[] = {
             addr_ipv4(127, 0, 0, 1, 7742), addr_ipv4(127, 0, 0, 2, 7742)};
     struct addr best;
 
-    (void)context;
     assert_false(advertise_towards_peers(&ANY_IPV4, &told, peers, 2, &best));
     assert_true(addr_equal(&best, &told));
     assert_false(advertise_towards_peers(&ANY_IPV4, &told, NULL, 0, &best));
-}
-
-int main(void)
-{
-    const struct CMUnitTest cases[] = {
-            cmocka_unit_test(addresses_are_ranked_by_reachability),
-            cmocka_unit_test(private_and_global_addresses_rank_alike),
-            cmocka_unit_test(a_concrete_bind_address_is_advertised),
-            cmocka_unit_test(a_loopback_seed_does_not_hide_a_better_address),
-            cmocka_unit_test(an_address_is_always_found_and_usable),
-            cmocka_unit_test(an_address_of_this_machine_is_here),
-            cmocka_unit_test(
-                    only_a_node_that_is_its_own_seed_has_nobody_to_ask),
-            cmocka_unit_test(peers_on_this_machine_show_no_address),
-    };
-
-    return cmocka_run_group_tests(cases, NULL, NULL);
 }

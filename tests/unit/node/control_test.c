@@ -1,17 +1,9 @@
 /* Control records: LaminarDB's fields byte for byte, with its accepted and rejected
  * forms (docs/wire.md, "Control records"), then Weft's fields. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "base/prng.h"
+#include "base/text/json_walk.h"
 #include "node/checkpoint/control_json.h"
-#include "node/text/json_walk.h"
+#include "tests/cmocka.h"
 
 enum {
     TEXT_BYTES = 64 * 1024,
@@ -33,6 +25,8 @@ static int close_memory(void **context)
     free(*context);
     return 0;
 }
+
+#define FIXTURE_TEST(name) TEST_WITH(name, open_memory, close_memory)
 
 /* Reads from a copy of exactly that size, so that the sanitizer notices overreads. */
 static bool read_announcement(struct control_memory *m, const char *text,
@@ -83,7 +77,7 @@ static bool read_ack(struct control_memory *m, const char *text, size_t size,
     "{\"epoch\":9007199254740993,\"checkpoint_id\":18446744073709551557,"      \
     "\"phase\":\"Commit\",\"flags\":1,\"min_watermark_ms\":-1}"
 
-static void announcements_have_laminars_bytes(void **context)
+FIXTURE_TEST(announcements_have_laminars_bytes)
 {
     static const char *const ROWS[] = {
             PREPARE, COMMIT, ABORT, LARGEST, LEAST, BEYOND_DOUBLES};
@@ -92,7 +86,7 @@ static void announcements_have_laminars_bytes(void **context)
 
     for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
         print_message("%s\n", ROWS[i]);
-        assert_true(read_announcement(*context, ROWS[i], strlen(ROWS[i]), &a));
+        assert_true(read_announcement(*state, ROWS[i], strlen(ROWS[i]), &a));
         assert_false(a.is_weft);
         assert_int_equal(
                 control_write_announcement(&a, text, strlen(ROWS[i]) + 1), 0);
@@ -102,22 +96,22 @@ static void announcements_have_laminars_bytes(void **context)
     }
 }
 
-static void numbers_are_exact_to_64_bits(void **context)
+FIXTURE_TEST(numbers_are_exact_to_64_bits)
 {
     struct control_announcement a;
 
-    assert_true(read_announcement(*context, LARGEST, strlen(LARGEST), &a));
+    assert_true(read_announcement(*state, LARGEST, strlen(LARGEST), &a));
     assert_true(a.epoch == UINT64_MAX && a.checkpoint_id == UINT64_MAX);
     assert_true(a.flags == UINT64_MAX);
     assert_true(a.min_watermark.is_set && a.min_watermark.ms == INT64_MAX);
-    assert_true(read_announcement(*context, LEAST, strlen(LEAST), &a));
+    assert_true(read_announcement(*state, LEAST, strlen(LEAST), &a));
     assert_true(a.epoch == 0 && a.min_watermark.ms == INT64_MIN);
     assert_true(read_announcement(
-            *context, BEYOND_DOUBLES, strlen(BEYOND_DOUBLES), &a));
+            *state, BEYOND_DOUBLES, strlen(BEYOND_DOUBLES), &a));
     assert_true(a.epoch == UINT64_C(9007199254740993));
 }
 
-static void acks_have_laminars_bytes(void **context)
+FIXTURE_TEST(acks_have_laminars_bytes)
 {
     static const char *const ROWS[] = {
             "{\"epoch\":7,\"ok\":true,\"error\":null,"
@@ -136,7 +130,7 @@ static void acks_have_laminars_bytes(void **context)
 
     for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
         print_message("%s\n", ROWS[i]);
-        assert_true(read_ack(*context, ROWS[i], strlen(ROWS[i]), &ack));
+        assert_true(read_ack(*state, ROWS[i], strlen(ROWS[i]), &ack));
         assert_false(ack.is_weft);
         assert_int_equal(control_write_ack(&ack, text, strlen(ROWS[i]) + 1), 0);
         assert_string_equal(text, ROWS[i]);
@@ -145,14 +139,13 @@ static void acks_have_laminars_bytes(void **context)
     }
 }
 
-static void invalid_utf8_is_replaced_when_written(void **context)
+FIXTURE_TEST(invalid_utf8_is_replaced_when_written)
 {
     const struct control_ack ack = {.epoch = 1,
             .has_error = true,
             .error = bytes_text("a\xFF\xC3(\xE2\x82")};
     char text[128];
 
-    (void)context;
     assert_int_equal(control_write_ack(&ack, text, sizeof(text)), 0);
     assert_string_equal(text,
             "{\"epoch\":1,\"ok\":false,\"error\":\"a\xEF\xBF\xBD\xEF\xBF\xBD("
@@ -254,8 +247,7 @@ static const struct form ANNOUNCEMENTS[] = {
         {"a string", "\"epoch\"", false},
 };
 
-static void announcements_are_accepted_and_refused_as_laminar_does(
-        void **context)
+FIXTURE_TEST(announcements_are_accepted_and_refused_as_laminar_does)
 {
     for (size_t i = 0; i < sizeof(ANNOUNCEMENTS) / sizeof(ANNOUNCEMENTS[0]);
             i++) {
@@ -264,7 +256,7 @@ static void announcements_are_accepted_and_refused_as_laminar_does(
 
         print_message("%s\n", row->name);
         assert_int_equal(
-                read_announcement(*context, row->text, strlen(row->text), &a),
+                read_announcement(*state, row->text, strlen(row->text), &a),
                 row->is_accepted);
         if (row->is_accepted) {
             assert_true(a.epoch == 5 && a.checkpoint_id == 42);
@@ -304,14 +296,14 @@ static const struct form ACKS[] = {
         {"True", "{" E ",\"ok\":True}", false},
 };
 
-static void acks_are_accepted_and_refused_as_laminar_does(void **context)
+FIXTURE_TEST(acks_are_accepted_and_refused_as_laminar_does)
 {
     for (size_t i = 0; i < sizeof(ACKS) / sizeof(ACKS[0]); i++) {
         const struct form *row = &ACKS[i];
         struct control_ack ack;
 
         print_message("%s\n", row->name);
-        assert_int_equal(read_ack(*context, row->text, strlen(row->text), &ack),
+        assert_int_equal(read_ack(*state, row->text, strlen(row->text), &ack),
                 row->is_accepted);
         if (row->is_accepted) {
             assert_true(ack.epoch == 5 && ack.ok && !ack.has_error);
@@ -320,20 +312,20 @@ static void acks_are_accepted_and_refused_as_laminar_does(void **context)
     }
 }
 
-static void a_surrogate_pair_is_one_character(void **context)
+FIXTURE_TEST(a_surrogate_pair_is_one_character)
 {
     static const char text[] =
             "{" E ",\"ok\":false,\"error\":\"\\uD83D\\ude00\\/"
             "\\u20ac\\u00e9\\u007f\"}";
     struct control_ack ack;
 
-    assert_true(read_ack(*context, text, strlen(text), &ack));
+    assert_true(read_ack(*state, text, strlen(text), &ack));
     assert_true(bytes_equal_text(
             ack.error, "\xF0\x9F\x98\x80/\xE2\x82\xAC\xC3\xA9\x7F"));
 }
 
 /* Unknown fields may be nested, up to a depth that is safe for the stack. */
-static void nesting_has_a_bound(void **context)
+FIXTURE_TEST(nesting_has_a_bound)
 {
     static const char head[] = "{" E ",\"ok\":true,\"x\":";
     char text[2048];
@@ -348,7 +340,7 @@ static void nesting_has_a_bound(void **context)
         memset(text + size + depth, ']', (size_t)depth);
         size += 2 * (size_t)depth;
         text[size++] = '}';
-        assert_int_equal(read_ack(*context, text, size, &ack),
+        assert_int_equal(read_ack(*state, text, size, &ack),
                 depth < JSON_WALK_DEPTH_MAX);
     }
 }
@@ -394,12 +386,12 @@ static void nesting_has_a_bound(void **context)
                     ",\"rotate\":" rotate ",\"left_ms\":" left_ms              \
                     ",\"asked\":" asked ",\"left_out\":" left_out "}")
 
-static void prepare_has_all_fields(void **context)
+FIXTURE_TEST(prepare_has_all_fields)
 {
     struct control_announcement a;
 
     assert_true(
-            read_announcement(*context, OUR_PREPARE, strlen(OUR_PREPARE), &a));
+            read_announcement(*state, OUR_PREPARE, strlen(OUR_PREPARE), &a));
     assert_true(a.is_weft);
     assert_int_equal(a.leader, 1);
     assert_int_equal(a.generation, 1767225600000);
@@ -417,13 +409,12 @@ static void prepare_has_all_fields(void **context)
     assert_true(a.left_out[0] == 3 && a.left_out[1] == 9);
 }
 
-static void commit_has_the_new_placements(void **context)
+FIXTURE_TEST(commit_has_the_new_placements)
 {
     struct control_announcement a;
     struct shuffle_sink_id sink;
 
-    assert_true(
-            read_announcement(*context, OUR_COMMIT, strlen(OUR_COMMIT), &a));
+    assert_true(read_announcement(*state, OUR_COMMIT, strlen(OUR_COMMIT), &a));
     assert_true(a.is_weft);
     assert_int_equal(a.places_count, 2);
     assert_true(bytes_equal_text(a.places[0].stage, "words"));
@@ -436,21 +427,21 @@ static void commit_has_the_new_placements(void **context)
     assert_int_equal(shuffle_wire_sinks_count(&a.places[1].sinks), 1);
 }
 
-static void abort_has_reason_and_missing_members(void **context)
+FIXTURE_TEST(abort_has_reason_and_missing_members)
 {
     struct control_announcement a;
 
-    assert_true(read_announcement(*context, OUR_ABORT, strlen(OUR_ABORT), &a));
+    assert_true(read_announcement(*state, OUR_ABORT, strlen(OUR_ABORT), &a));
     assert_true(a.is_weft);
     assert_true(bytes_equal_text(a.reason, "node 2: \"barrier of node 3\""));
     assert_true(a.missing_count == 1 && a.missing[0] == 2);
 }
 
-static void ack_has_all_fields(void **context)
+FIXTURE_TEST(ack_has_all_fields)
 {
     struct control_ack ack;
 
-    assert_true(read_ack(*context, OUR_ACK, strlen(OUR_ACK), &ack));
+    assert_true(read_ack(*state, OUR_ACK, strlen(OUR_ACK), &ack));
     assert_true(ack.is_weft && !ack.ok);
     assert_true(ack.checkpoint_id == 42 && ack.leader == 1);
     assert_int_equal(ack.attempt, 7);
@@ -460,7 +451,7 @@ static void ack_has_all_fields(void **context)
     assert_true(ack.missing_count == 1 && ack.missing[0] == 3);
 }
 
-static void weft_records_are_written_as_they_were_read(void **context)
+FIXTURE_TEST(weft_records_are_written_as_they_were_read)
 {
     static const char *const ROWS[] = {OUR_PREPARE, OUR_COMMIT, OUR_ABORT,
             PREPARES("[\"1\"]", "[\"9\"]", "[]", "0", "{}"),
@@ -476,7 +467,7 @@ static void weft_records_are_written_as_they_were_read(void **context)
         size_t size = strlen(ROWS[i]);
 
         print_message("%s\n", ROWS[i]);
-        assert_true(read_announcement(*context, ROWS[i], size, &a));
+        assert_true(read_announcement(*state, ROWS[i], size, &a));
         assert_true(a.is_weft);
         assert_int_equal(control_write_announcement(&a, text, size + 1), 0);
         assert_string_equal(text, ROWS[i]);
@@ -485,7 +476,7 @@ static void weft_records_are_written_as_they_were_read(void **context)
     for (size_t i = 0; i < 3; i++) {
         (void)snprintf(ours, sizeof(ours), "%.*s%s}",
                 (int)(strlen(OUR_ACK) - strlen("null}")), OUR_ACK, KNOWN[i]);
-        assert_true(read_ack(*context, ours, strlen(ours), &ack));
+        assert_true(read_ack(*state, ours, strlen(ours), &ack));
         assert_true(ack.is_weft);
         assert_int_equal(control_write_ack(&ack, text, sizeof(text)), 0);
         assert_string_equal(text, OUR_ACK);
@@ -493,7 +484,7 @@ static void weft_records_are_written_as_they_were_read(void **context)
 }
 
 /* LaminarDB, and a Weft version with other fields, read the rest of the record. */
-static void an_invalid_weft_field_makes_an_announcement_laminars(void **context)
+FIXTURE_TEST(an_invalid_weft_field_makes_an_announcement_laminars)
 {
     static const char *const ROWS[] = {
             (HEAD("Prepare", "null") "}"), /* no members */
@@ -556,7 +547,7 @@ static void an_invalid_weft_field_makes_an_announcement_laminars(void **context)
         struct control_announcement a;
 
         print_message("%s\n", ROWS[i]);
-        assert_true(read_announcement(*context, ROWS[i], strlen(ROWS[i]), &a));
+        assert_true(read_announcement(*state, ROWS[i], strlen(ROWS[i]), &a));
         assert_true(a.epoch == 5 && a.checkpoint_id == 42);
         assert_false(a.is_weft);
         assert_true(a.leader == 0 && a.attempt == 0);
@@ -565,7 +556,7 @@ static void an_invalid_weft_field_makes_an_announcement_laminars(void **context)
 }
 
 /* Any other form makes the record LaminarDB's. */
-static void weft_numbers_must_be_strings(void **context)
+FIXTURE_TEST(weft_numbers_must_be_strings)
 {
     static const char *const NAMES[] = {
             "leader", "generation", "term", "attempt", "round"};
@@ -584,13 +575,13 @@ static void weft_numbers_must_be_strings(void **context)
                         NAMES[n], n == i ? SPELLED[s] : "\"1\"");
             }
             strcat(text, ",\"place\":{}}");
-            assert_true(read_announcement(*context, text, strlen(text), &a));
+            assert_true(read_announcement(*state, text, strlen(text), &a));
             assert_false(a.is_weft);
         }
     }
 }
 
-static void an_invalid_weft_field_makes_an_ack_laminars(void **context)
+FIXTURE_TEST(an_invalid_weft_field_makes_an_ack_laminars)
 {
     static const char *const ROWS[] = {
             "{" E ",\"ok\":true,\"checkpoint_id\":\"42\",\"leader\":\"1\"}",
@@ -612,13 +603,13 @@ static void an_invalid_weft_field_makes_an_ack_laminars(void **context)
         struct control_ack ack;
 
         print_message("%s\n", ROWS[i]);
-        assert_true(read_ack(*context, ROWS[i], strlen(ROWS[i]), &ack));
+        assert_true(read_ack(*state, ROWS[i], strlen(ROWS[i]), &ack));
         assert_true(ack.ok && !ack.is_weft);
         assert_true(ack.leader == 0 && ack.sinks_count == 0);
     }
 }
 
-static void a_list_has_at_most_256_stages(void **context)
+FIXTURE_TEST(a_list_has_at_most_256_stages)
 {
     char text[16 * 1024];
 
@@ -636,12 +627,12 @@ static void a_list_has_at_most_256_stages(void **context)
         strcat(text, "],\"asked\":\"1\",\"leader\":\"0\","
                      "\"generation\":\"0\",\"epoch\":\"0\"}");
         assert_int_equal(
-                control_read_request(*context, bytes_text(text), &request),
+                control_read_request(*state, bytes_text(text), &request),
                 count <= CONTROL_STAGES_MAX);
     }
 }
 
-static void a_commit_has_at_most_256_placements(void **context)
+FIXTURE_TEST(a_commit_has_at_most_256_placements)
 {
     char text[32 * 1024];
 
@@ -659,13 +650,13 @@ static void a_commit_has_at_most_256_placements(void **context)
                     i > 0 ? "," : "", i);
         }
         strcat(text, "}}");
-        assert_true(read_announcement(*context, text, strlen(text), &a));
+        assert_true(read_announcement(*state, text, strlen(text), &a));
         assert_int_equal(a.is_weft, count <= CONTROL_STAGES_MAX);
     }
 }
 
 /* The limit of a frame is 1 MiB. */
-static void a_text_longer_than_a_frame_is_rejected(void **context)
+FIXTURE_TEST(a_text_longer_than_a_frame_is_rejected)
 {
     size_t size = SHUFFLE_FRAME_MAX + 1;
     char *text = malloc(size);
@@ -674,19 +665,22 @@ static void a_text_longer_than_a_frame_is_rejected(void **context)
     assert_non_null(text);
     memset(text, ' ', size);
     memcpy(text, "{\"epoch\":5,\"ok\":true}", 21);
-    assert_true(control_read_ack(*context, bytes_of(text, size - 1), &ack));
-    assert_false(control_read_ack(*context, bytes_of(text, size), &ack));
+    assert_true(control_read_ack(*state, bytes_of(text, size - 1), &ack));
+    assert_false(control_read_ack(*state, bytes_of(text, size), &ack));
     free(text);
 }
 
 /* The densest lists for their size. */
-static void long_lists_fit_into_memory(void **context)
+FIXTURE_TEST(long_lists_fit_into_memory)
 {
     enum {
         COUNT = 9999,
     };
-    struct control_announcement a = {
-            .is_weft = true, .phase = CONTROL_ABORT, .leader = 1, .attempt = 1};
+    struct control_announcement a = {.checkpoint_id = 1,
+            .is_weft = true,
+            .phase = CONTROL_ABORT,
+            .leader = 1,
+            .attempt = 1};
     struct control_announcement read;
     uint64_t *ids = malloc(COUNT * sizeof(*ids));
     char *text = malloc(2 * TEXT_BYTES);
@@ -699,7 +693,7 @@ static void long_lists_fit_into_memory(void **context)
     a.missing = ids;
     a.missing_count = COUNT;
     assert_int_equal(control_write_announcement(&a, text, TEXT_BYTES), 0);
-    assert_true(control_read_announcement(*context, bytes_text(text), &read));
+    assert_true(control_read_announcement(*state, bytes_text(text), &read));
     assert_true(read.is_weft && read.missing_count == COUNT);
     for (size_t i = 0; i < COUNT; i++) {
         assert_int_equal(read.missing[i], 1);
@@ -708,7 +702,7 @@ static void long_lists_fit_into_memory(void **context)
     free(ids);
 }
 
-static void requests_are_written_as_they_are_read(void **context)
+FIXTURE_TEST(requests_are_written_as_they_are_read)
 {
     static const char *const NAMES[] = {"barrier", "drain", "outcome", "probe",
             "well", "awake", "alive", "buried"};
@@ -716,7 +710,7 @@ static void requests_are_written_as_they_are_read(void **context)
     char text[512];
 
     assert_true(
-            control_read_request(*context, bytes_text(OUR_REQUEST), &request));
+            control_read_request(*state, bytes_text(OUR_REQUEST), &request));
     assert_int_equal(request.why, CONTROL_WHY_DRAIN);
     assert_true(request.stages_count == 1 && request.asked == 17);
     assert_int_equal(
@@ -732,7 +726,7 @@ static void requests_are_written_as_they_are_read(void **context)
                 .epoch = UINT64_MAX};
 
         assert_int_equal(control_write_request(&other, text, sizeof(text)), 0);
-        assert_true(control_read_request(*context, bytes_text(text), &request));
+        assert_true(control_read_request(*state, bytes_text(text), &request));
         assert_int_equal(request.why, i);
         assert_true(strstr(text, NAMES[i]) == text + strlen("{\"why\":\""));
         assert_true(request.leader == UINT64_MAX);
@@ -741,7 +735,7 @@ static void requests_are_written_as_they_are_read(void **context)
     }
 }
 
-static void invalid_requests_are_rejected(void **context)
+FIXTURE_TEST(invalid_requests_are_rejected)
 {
     static const char *const ROWS[] = {"", "{}", "[]",
             "{\"why\":\"barrier\",\"stages\":[],\"asked\":\"1\"}",
@@ -761,11 +755,11 @@ static void invalid_requests_are_rejected(void **context)
     for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
         print_message("%s\n", ROWS[i]);
         assert_false(
-                control_read_request(*context, bytes_text(ROWS[i]), &request));
+                control_read_request(*state, bytes_text(ROWS[i]), &request));
     }
 }
 
-static void every_truncation_is_rejected(void **context)
+FIXTURE_TEST(every_truncation_is_rejected)
 {
     static const char *const ROWS[] = {
             PREPARE, OUR_PREPARE, OUR_COMMIT, OUR_ABORT, OUR_ACK, OUR_REQUEST};
@@ -775,10 +769,10 @@ static void every_truncation_is_rejected(void **context)
 
     for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
         for (size_t size = 0; size < strlen(ROWS[i]); size++) {
-            assert_false(read_announcement(*context, ROWS[i], size, &a));
-            assert_false(read_ack(*context, ROWS[i], size, &ack));
+            assert_false(read_announcement(*state, ROWS[i], size, &a));
+            assert_false(read_ack(*state, ROWS[i], size, &ack));
             assert_false(control_read_request(
-                    *context, bytes_of(ROWS[i], size), &request));
+                    *state, bytes_of(ROWS[i], size), &request));
         }
     }
 }
@@ -929,6 +923,7 @@ static struct control_announcement random_announcement(struct chance *c)
     if (!a.is_weft) {
         return a;
     }
+    a.checkpoint_id = number(c) / 2 + 1;
     a.leader = number(c) / 2 + 1;
     a.generation = number(c);
     a.attempt = number(c) / 2 + 1;
@@ -1057,7 +1052,7 @@ static void try_ack(struct control_memory *m, struct chance *c, char *text)
     }
 }
 
-static void random_records_are_read_back_unchanged(void **context)
+FIXTURE_TEST(random_records_are_read_back_unchanged)
 {
     const char *given = getenv("WEFT_SEED");
     uint64_t seed = given != NULL ? strtoull(given, NULL, 10) : 20260704;
@@ -1074,45 +1069,10 @@ static void random_records_are_read_back_unchanged(void **context)
         struct control_announcement read;
 
         assert_int_equal(control_write_announcement(&a, text, TEXT_BYTES), 0);
-        assert_true(
-                control_read_announcement(*context, bytes_text(text), &read));
+        assert_true(control_read_announcement(*state, bytes_text(text), &read));
         assert_same(&a, &read);
-        try_ack(*context, c, text);
+        try_ack(*state, c, text);
     }
     free(text);
     free(c);
-}
-
-#define CASE(f) cmocka_unit_test_setup_teardown(f, open_memory, close_memory)
-
-int main(void)
-{
-    const struct CMUnitTest cases[] = {
-            CASE(announcements_have_laminars_bytes),
-            CASE(numbers_are_exact_to_64_bits),
-            CASE(acks_have_laminars_bytes),
-            CASE(invalid_utf8_is_replaced_when_written),
-            CASE(announcements_are_accepted_and_refused_as_laminar_does),
-            CASE(acks_are_accepted_and_refused_as_laminar_does),
-            CASE(a_surrogate_pair_is_one_character),
-            CASE(nesting_has_a_bound),
-            CASE(prepare_has_all_fields),
-            CASE(commit_has_the_new_placements),
-            CASE(abort_has_reason_and_missing_members),
-            CASE(ack_has_all_fields),
-            CASE(weft_records_are_written_as_they_were_read),
-            CASE(an_invalid_weft_field_makes_an_announcement_laminars),
-            CASE(weft_numbers_must_be_strings),
-            CASE(an_invalid_weft_field_makes_an_ack_laminars),
-            CASE(a_list_has_at_most_256_stages),
-            CASE(a_commit_has_at_most_256_placements),
-            CASE(a_text_longer_than_a_frame_is_rejected),
-            CASE(long_lists_fit_into_memory),
-            CASE(requests_are_written_as_they_are_read),
-            CASE(invalid_requests_are_rejected),
-            CASE(every_truncation_is_rejected),
-            CASE(random_records_are_read_back_unchanged),
-    };
-
-    return cmocka_run_group_tests(cases, NULL, NULL);
 }

@@ -1,15 +1,9 @@
 /* The source of a node's id, and the growth of its generation. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
-
-#include <cmocka.h>
-
 #include "base/hash.h"
-#include "node/identity.h"
+#include "node/core/identity.h"
+#include "tests/cmocka.h"
 
-static void the_id_comes_from_the_first_source_available(void **context)
+TEST(the_id_comes_from_the_first_source_available)
 {
     const uint64_t of_name = hash_xxh3(bytes_text("loom")) & UINT32_MAX;
     const struct {
@@ -27,7 +21,6 @@ static void the_id_comes_from_the_first_source_available(void **context)
             {"by name", {.chance = 99, .name = bytes_text("loom")}, of_name},
     };
 
-    (void)context;
     for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
         printf("%s\n", ROWS[i].name);
         assert_int_equal(identity_id(&ROWS[i].facts), ROWS[i].id);
@@ -35,7 +28,7 @@ static void the_id_comes_from_the_first_source_available(void **context)
     assert_int_not_equal(of_name, 0);
 }
 
-static void the_generation_rises_regardless_of_the_clock(void **context)
+TEST(the_generation_rises_regardless_of_the_clock)
 {
     static const struct {
         uint64_t clock;
@@ -44,19 +37,8 @@ static void the_generation_rises_regardless_of_the_clock(void **context)
     } ROWS[] = {{1000, 0, 1000}, {1000, 999, 1000}, {1000, 1000, 1001},
             {1000, 5000, 5001}, {0, 0, 1}, {1000, UINT64_MAX, UINT64_MAX}};
 
-    (void)context;
     for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
         assert_int_equal(identity_generation(ROWS[i].clock, ROWS[i].kept),
                 ROWS[i].generation);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest cases[] = {
-            cmocka_unit_test(the_id_comes_from_the_first_source_available),
-            cmocka_unit_test(the_generation_rises_regardless_of_the_clock),
-    };
-
-    return cmocka_run_group_tests(cases, NULL, NULL);
 }

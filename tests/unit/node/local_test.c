@@ -1,15 +1,7 @@
 /* Clients of the local socket: roles, allowed frames, and limits of memory. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
-#include "node/local/local.h"
+#include "node/core/local.h"
 #include "shuffle/wire/record.h"
+#include "tests/cmocka.h"
 
 enum {
     MIB = 1024 * 1024,
@@ -47,6 +39,8 @@ static int close_local(void **context)
     free(f);
     return 0;
 }
+
+#define FIXTURE_TEST(name) TEST_WITH(name, open_local, close_local)
 
 static uint32_t connect_at(struct fixture *f, uint64_t now_ms)
 {
@@ -124,7 +118,7 @@ static void expect_nothing(struct fixture *f)
     assert_false(local_next_action(&f->local, &action));
 }
 
-static void the_first_frame_decides_the_role(void **context)
+FIXTURE_TEST(the_first_frame_decides_the_role)
 {
     static const struct {
         const char *name;
@@ -139,14 +133,16 @@ static void the_first_frame_decides_the_role(void **context)
                     LOCAL_SINK},
             {"attach as committing sink", SHUFFLE_TAG_ATTACH,
                     SHUFFLE_ROLE_COMMITTING_SINK, LOCAL_SINK},
-            {"attach as nothing", SHUFFLE_TAG_ATTACH, 4, LOCAL_FREE},
+            {"attach as worker", SHUFFLE_TAG_ATTACH, SHUFFLE_ROLE_WORKER,
+                    LOCAL_SINK},
+            {"attach as nothing", SHUFFLE_TAG_ATTACH, 5, LOCAL_FREE},
             {"data", SHUFFLE_TAG_DATA, 0, LOCAL_FREE},
             {"grant", SHUFFLE_TAG_GRANT, 0, LOCAL_FREE},
             {"hello", SHUFFLE_TAG_HELLO, 0, LOCAL_FREE},
             {"state", SHUFFLE_TAG_STATE, 0, LOCAL_FREE},
             {"unknown", 0x7F, 0, LOCAL_FREE},
     };
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     uint8_t bytes[128];
 
     for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
@@ -171,7 +167,7 @@ static void the_first_frame_decides_the_role(void **context)
     }
 }
 
-static void a_role_may_send_only_its_own_frames(void **context)
+FIXTURE_TEST(a_role_may_send_only_its_own_frames)
 {
     static const uint8_t TAGS[] = {SHUFFLE_TAG_CALL, SHUFFLE_TAG_ATTACH,
             SHUFFLE_TAG_DATA, SHUFFLE_TAG_MARK, SHUFFLE_TAG_FAIL,
@@ -182,7 +178,7 @@ static void a_role_may_send_only_its_own_frames(void **context)
             [LOCAL_SOURCE] = "\x32\x34\x36",
             [LOCAL_SINK] = "\x33\x34\x35\x36",
     };
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     uint8_t bytes[128];
 
     for (int role = LOCAL_CALLER; role <= LOCAL_SINK; role++) {
@@ -214,9 +210,9 @@ static void a_role_may_send_only_its_own_frames(void **context)
     }
 }
 
-static void frames_are_reassembled_from_any_reads(void **context)
+FIXTURE_TEST(frames_are_reassembled_from_any_reads)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     uint32_t client = connect_at(f, 0);
     uint8_t bytes[256];
     size_t size = attach_into(bytes, SHUFFLE_ROLE_SOURCE);
@@ -235,14 +231,14 @@ static void frames_are_reassembled_from_any_reads(void **context)
     assert_int_equal(total, 4);
 }
 
-static void a_frame_beyond_its_bound_ends_the_client(void **context)
+FIXTURE_TEST(a_frame_beyond_its_bound_ends_the_client)
 {
     static const struct {
         const char *name;
         uint32_t length;
     } ROWS[] = {{"none", 0}, {"above max_frame", MAX_FRAME_BYTES + 66},
             {"all ones", UINT32_MAX}};
-    struct fixture *f = *context;
+    struct fixture *f = *state;
 
     for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
         uint32_t client = connect_at(f, 0);
@@ -261,10 +257,10 @@ static void a_frame_beyond_its_bound_ends_the_client(void **context)
 }
 
 /* So that it can receive the reason; no more input is read. */
-static void a_sources_frame_beyond_its_bound_is_reported(void **context)
+FIXTURE_TEST(a_sources_frame_beyond_its_bound_is_reported)
 {
     static const uint8_t BYTES[] = {0xff, 0xff, 0xff, 0xff, SHUFFLE_TAG_DATA};
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     uint32_t client = connect_at(f, 0);
     uint8_t attach[64];
     size_t frames;
@@ -279,13 +275,13 @@ static void a_sources_frame_beyond_its_bound_is_reported(void **context)
     expect(f, LOCAL_CLOSE, client);
 }
 
-static void a_long_frame_waits_for_memory(void **context)
+FIXTURE_TEST(a_long_frame_waits_for_memory)
 {
     enum {
         PAYLOAD = 3 * MIB,
         READ = 1000,
     };
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     uint32_t client = connect_at(f, 0);
     uint8_t *bytes = malloc(FRAME_HEADER_BYTES + PAYLOAD);
     uint8_t buffer[READ]; /* one for all clients, as the adaptor has it */
@@ -323,11 +319,11 @@ static void a_long_frame_waits_for_memory(void **context)
     free(bytes);
 }
 
-static void record_of_a_stream_does_not_wait_for_memory(void **context)
+FIXTURE_TEST(record_of_a_stream_does_not_wait_for_memory)
 {
     static uint8_t bytes[FRAME_HEADER_BYTES + SHUFFLE_DATA_HEAD_BYTES +
-                         SHUFFLE_RECORD_MAX];
-    struct fixture *f = *context;
+                         SHUFFLE_RECORD_COMMON_MAX];
+    struct fixture *f = *state;
     uint32_t client = connect_at(f, 0);
     size_t taken_bytes = f->budget.max_bytes - f->budget.used_bytes;
     uint8_t attach[64];
@@ -342,14 +338,14 @@ static void record_of_a_stream_does_not_wait_for_memory(void **context)
 }
 
 /* Each keeps one read of its frame, while there is memory for it. */
-static void a_long_frame_that_cannot_even_wait_ends_the_client(void **context)
+FIXTURE_TEST(a_long_frame_that_cannot_even_wait_ends_the_client)
 {
     enum {
         READ = 128 * 1024,
-        FIT = LOCAL_RESERVE_BYTES / READ,
+        FIT = LOCAL_INPUT_BYTES / READ,
     };
     static uint8_t read[READ];
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     size_t taken_bytes = f->budget.max_bytes - f->budget.used_bytes;
     size_t frames;
 
@@ -364,9 +360,9 @@ static void a_long_frame_that_cannot_even_wait_ends_the_client(void **context)
     budget_give(&f->budget, taken_bytes);
 }
 
-static void the_number_of_clients_is_limited(void **context)
+FIXTURE_TEST(the_number_of_clients_is_limited)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
 
     for (uint32_t i = 0; i < LOCAL_CLIENTS_MAX; i++) {
         assert_int_equal(connect_at(f, 0), i);
@@ -376,9 +372,9 @@ static void the_number_of_clients_is_limited(void **context)
     assert_int_equal(local_accept(&f->local, 0), 7);
 }
 
-static void long_lived_clients_leave_slots_for_requests(void **context)
+FIXTURE_TEST(long_lived_clients_leave_slots_for_requests)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     uint32_t first = connect_at(f, 0);
     uint8_t bytes[64];
     uint32_t late;
@@ -405,9 +401,9 @@ static void call(struct fixture *f, uint32_t client)
             frame_into(bytes, SHUFFLE_TAG_CALL, bytes_text("idid{}"), 6));
 }
 
-static void an_idle_caller_is_closed_for_a_new_client(void **context)
+FIXTURE_TEST(an_idle_caller_is_closed_for_a_new_client)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
 
     for (uint32_t i = 0; i < LOCAL_CLIENTS_MAX - 1; i++) {
         call(f, connect_at(f, 0));
@@ -425,9 +421,22 @@ static void an_idle_caller_is_closed_for_a_new_client(void **context)
     assert_int_equal(connect_at(f, 0), 3);
 }
 
-static void a_silent_program_is_ended(void **context)
+FIXTURE_TEST(idle_programs_are_on_no_list)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
+    uint8_t bytes[64];
+
+    feed_whole(
+            f, connect_at(f, 0), bytes, attach_into(bytes, SHUFFLE_ROLE_SINK));
+    call(f, connect_at(f, 0));
+    expect_nothing(f);
+    assert_int_equal(f->local.lists[LOCAL_CHANGED].first, LOCAL_NOBODY);
+    assert_int_equal(f->local.lists[LOCAL_TIMED].first, LOCAL_NOBODY);
+}
+
+FIXTURE_TEST(a_silent_program_is_ended)
+{
+    struct fixture *f = *state;
     uint32_t silent = connect_at(f, 1000);
 
     call(f, connect_at(f, 1000));
@@ -467,9 +476,9 @@ static void push_answer(struct fixture *f, uint32_t client)
     expect(f, LOCAL_WRITE, client);
 }
 
-static void a_caller_that_takes_no_answer_is_ended(void **context)
+FIXTURE_TEST(a_caller_that_takes_no_answer_is_ended)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     struct bytes pieces[8];
     uint32_t caller = connect_at(f, 0);
     uint32_t watch = connect_at(f, 0);
@@ -492,9 +501,9 @@ static void a_caller_that_takes_no_answer_is_ended(void **context)
     assert_true(local_deadline_ms(&f->local) == UINT64_MAX);
 }
 
-static void slow_clients_end_earlier_while_all_slots_are_taken(void **context)
+FIXTURE_TEST(slow_clients_end_earlier_while_all_slots_are_taken)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     uint8_t bytes[64];
 
     feed_whole(f, connect_at(f, 0), bytes,
@@ -513,9 +522,9 @@ static void slow_clients_end_earlier_while_all_slots_are_taken(void **context)
     expect_nothing(f); /* the source stays */
 }
 
-static void unread_answers_end_earlier_while_memory_is_short(void **context)
+FIXTURE_TEST(unread_answers_end_earlier_while_memory_is_short)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     size_t size = LOCAL_ANSWERS_BYTES / 8;
     uint8_t *part = calloc(1, size);
 
@@ -532,9 +541,9 @@ static void unread_answers_end_earlier_while_memory_is_short(void **context)
     free(part);
 }
 
-static void a_client_ends_after_its_output(void **context)
+FIXTURE_TEST(a_client_ends_after_its_output)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     uint32_t client = connect_at(f, 0);
     size_t frames;
 
@@ -552,9 +561,9 @@ static void a_client_ends_after_its_output(void **context)
     expect_nothing(f);
 }
 
-static void a_paused_program_can_be_resumed(void **context)
+FIXTURE_TEST(a_paused_program_can_be_resumed)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     uint32_t client = connect_at(f, 0);
 
     local_pause(&f->local, client, true);
@@ -568,9 +577,9 @@ static void a_paused_program_can_be_resumed(void **context)
     expect_nothing(f);
 }
 
-static void early_frames_are_stored_in_order(void **context)
+FIXTURE_TEST(early_frames_are_stored_in_order)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     uint32_t client = connect_at(f, 0);
     struct frame first = {.tag = 0x42, .payload = bytes_text("one")};
     struct frame second = {.tag = 0x32, .payload = bytes_text("")};
@@ -588,9 +597,9 @@ static void early_frames_are_stored_in_order(void **context)
     block_free(stash);
 }
 
-static void too_many_early_frames_end_the_client(void **context)
+FIXTURE_TEST(too_many_early_frames_end_the_client)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     uint32_t client = connect_at(f, 0);
     static const uint8_t zeros[64 * 1024];
     struct frame frame = {
@@ -623,21 +632,21 @@ static int push_until_ended(struct fixture *f, uint32_t client,
     return pushed;
 }
 
-static void an_answer_that_finds_no_memory_ends_the_client(void **context)
+FIXTURE_TEST(an_answer_that_finds_no_memory_ends_the_client)
 {
-    struct fixture *f = *context;
-    int reserve = LOCAL_RESERVE_BYTES / MIB;
+    struct fixture *f = *state;
+    int most = LOCAL_QUEUE_BYTES / MIB;
 
-    assert_in_range(push_until_ended(f, connect_at(f, 0), local_push), reserve,
-            reserve + 1);
+    assert_in_range(
+            push_until_ended(f, connect_at(f, 0), local_push), most, most + 1);
     assert_int_equal(f->blocks.out_count, 0);
 }
 
 /* Short ones come from what all programs share, and there may be many. */
-static void a_caller_that_does_not_read_is_paused(void **context)
+FIXTURE_TEST(a_caller_that_does_not_read_is_paused)
 {
     static const uint8_t zeros[LOCAL_SHORT_BYTES];
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     uint32_t deaf = connect_at(f, 0);
 
     call(f, deaf);
@@ -654,9 +663,9 @@ static void a_caller_that_does_not_read_is_paused(void **context)
 }
 
 /* Neither the budget nor what is set aside for others pays for it. */
-static void unread_long_answers_do_not_delay_other_clients(void **context)
+FIXTURE_TEST(unread_long_answers_do_not_delay_other_clients)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     size_t used_bytes = f->budget.used_bytes;
     uint32_t deaf = connect_at(f, 0);
     uint32_t other = connect_at(f, 0);
@@ -670,36 +679,4 @@ static void unread_long_answers_do_not_delay_other_clients(void **context)
             bytes_text("{}"));
     assert_true(local_next_action(&f->local, &action));
     assert_int_equal(action.type, LOCAL_WRITE);
-}
-
-#define CASE(f) cmocka_unit_test_setup_teardown(f, open_local, close_local)
-
-int main(void)
-{
-    const struct CMUnitTest cases[] = {
-            CASE(the_first_frame_decides_the_role),
-            CASE(a_role_may_send_only_its_own_frames),
-            CASE(frames_are_reassembled_from_any_reads),
-            CASE(a_frame_beyond_its_bound_ends_the_client),
-            CASE(a_sources_frame_beyond_its_bound_is_reported),
-            CASE(a_long_frame_waits_for_memory),
-            CASE(record_of_a_stream_does_not_wait_for_memory),
-            CASE(a_long_frame_that_cannot_even_wait_ends_the_client),
-            CASE(the_number_of_clients_is_limited),
-            CASE(long_lived_clients_leave_slots_for_requests),
-            CASE(an_idle_caller_is_closed_for_a_new_client),
-            CASE(a_silent_program_is_ended),
-            CASE(a_caller_that_takes_no_answer_is_ended),
-            CASE(slow_clients_end_earlier_while_all_slots_are_taken),
-            CASE(unread_answers_end_earlier_while_memory_is_short),
-            CASE(a_client_ends_after_its_output),
-            CASE(a_paused_program_can_be_resumed),
-            CASE(early_frames_are_stored_in_order),
-            CASE(too_many_early_frames_end_the_client),
-            CASE(an_answer_that_finds_no_memory_ends_the_client),
-            CASE(a_caller_that_does_not_read_is_paused),
-            CASE(unread_long_answers_do_not_delay_other_clients),
-    };
-
-    return cmocka_run_group_tests(cases, NULL, NULL);
 }

@@ -1,16 +1,9 @@
 /* A log message is one line, whatever names it contains, and never blocks. */
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
-#include "node/process/log_posix.h"
+#include "node/daemon/log_posix.h"
+#include "tests/cmocka.h"
 
 enum {
     PIPE_MAX_BYTES = 1024 * 1024,
@@ -47,6 +40,8 @@ static int close_pipe(void **context)
     return 0;
 }
 
+#define FIXTURE_TEST(name) TEST_WITH(name, open_pipe, close_pipe)
+
 /* All that was written since. */
 static const char *said(struct fixture *f)
 {
@@ -71,9 +66,9 @@ static size_t lines_of(const char *text)
     return count;
 }
 
-static void a_line_has_its_time_level_and_text(void **context)
+FIXTURE_TEST(a_line_has_its_time_level_and_text)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     const char *line;
 
     log_line(&f->log, LOG_WARN, "node %d", 7);
@@ -86,33 +81,33 @@ static void a_line_has_its_time_level_and_text(void **context)
     assert_int_equal(line[23], 'Z');
 }
 
-static void less_urgent_messages_are_not_written(void **context)
+FIXTURE_TEST(less_urgent_messages_are_not_written)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
 
     log_line(&f->log, LOG_DEBUG, "detail");
     assert_string_equal(said(f), "");
     assert_int_equal(f->log.dropped, 0);
     log_line(&f->log, LOG_ERROR, "mistake");
-    assert_non_null(strstr(said(f), "error mistake\n"));
+    assert_contains(said(f), "error mistake\n");
 }
 
-static void text_of_a_remote_peer_adds_no_line_and_no_colour(void **context)
+FIXTURE_TEST(text_of_a_remote_peer_adds_no_line_and_no_colour)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
 
     log_line(&f->log, LOG_INFO, "%s", "a\nb\x1b[2J");
-    assert_non_null(strstr(said(f), " a\\x0ab\\x1b[2J\n"));
+    assert_contains(said(f), " a\\x0ab\\x1b[2J\n");
     f->log.json = true;
     log_line(&f->log, LOG_INFO, "%s", "a\nb\"\xff");
-    assert_non_null(strstr(said(f), "\"dropped\":0,\"message\":"
-                                    "\"a\\nb\\\"\xef\xbf\xbd\"}\n"));
+    assert_contains(said(f), "\"dropped\":0,\"message\":"
+                             "\"a\\nb\\\"\xef\xbf\xbd\"}\n");
 }
 
 /* The longest sentence, at its worst, is still one line with its end. */
-static void the_longest_line_ends(void **context)
+FIXTURE_TEST(the_longest_line_ends)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     char worst[600];
 
     memset(worst, 1, sizeof(worst) - 1);
@@ -124,13 +119,13 @@ static void the_longest_line_ends(void **context)
         log_line(&f->log, LOG_INFO, "%s", worst);
         line = said(f);
         assert_int_equal(strcspn(line, "\n"), strlen(line) - 1);
-        assert_non_null(strstr(line, json ? "\"}\n" : "\\x01\n"));
+        assert_contains(line, json ? "\"}\n" : "\\x01\n");
     }
 }
 
-static void lines_dropped_at_a_full_pipe_are_counted(void **context)
+FIXTURE_TEST(lines_dropped_at_a_full_pipe_are_counted)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     uint64_t dropped;
 
     while (f->log.dropped < 3) {
@@ -140,16 +135,15 @@ static void lines_dropped_at_a_full_pipe_are_counted(void **context)
     (void)said(f);
     log_line(&f->log, LOG_INFO, "again");
     assert_int_equal(dropped, 3);
-    assert_non_null(
-            strstr(said(f), "again (3 lines were dropped before this)\n"));
+    assert_contains(said(f), "again (3 lines were dropped before this)\n");
     log_line(&f->log, LOG_INFO, "again");
-    assert_non_null(strstr(said(f), "again\n"));
+    assert_contains(said(f), "again\n");
 }
 
 /* The counts are written in time, and before a line after which they would mislead. */
-static void a_repeated_error_is_one_line_with_a_count(void **context)
+FIXTURE_TEST(a_repeated_error_is_one_line_with_a_count)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
 
     log_tick(&f->log, 1000);
     for (int i = 0; i < 70; i++) {
@@ -160,15 +154,14 @@ static void a_repeated_error_is_one_line_with_a_count(void **context)
     log_tick(&f->log, 1000 + LOG_REPEAT_MS - 1);
     assert_string_equal(said(f), "");
     log_tick(&f->log, 1000 + LOG_REPEAT_MS);
-    assert_non_null(strstr(said(f), "error no space left (repeated: 69)\n"));
-    assert_non_null(strstr(f->said, "warn  node 2 waits (repeated: 69)\n"));
+    assert_contains(said(f), "error no space left (repeated: 69)\n");
+    assert_contains(f->said, "warn  node 2 waits (repeated: 69)\n");
 
     log_line(&f->log, LOG_ERROR, "no space left");
     assert_string_equal(said(f), "");
     f->log.json = true;
     log_line(&f->log, LOG_INFO, "there is space again");
-    assert_non_null(
-            strstr(said(f), "\"repeated\":1,\"message\":\"no space left\"}\n"));
+    assert_contains(said(f), "\"repeated\":1,\"message\":\"no space left\"}\n");
     assert_int_equal(lines_of(f->said), 2);
     log_line(&f->log, LOG_ERROR, "no space left");
     assert_int_equal(lines_of(said(f)), 1);
@@ -177,9 +170,9 @@ static void a_repeated_error_is_one_line_with_a_count(void **context)
     assert_string_equal(said(f), "");
 }
 
-static void another_epoch_is_no_other_message(void **context)
+FIXTURE_TEST(another_epoch_is_no_other_message)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
 
     for (int i = 8; i < 12; i++) {
         log_line(&f->log, LOG_WARN, "epoch %d aborted: node 3, epoch %d", i, i);
@@ -187,15 +180,15 @@ static void another_epoch_is_no_other_message(void **context)
     log_line(&f->log, LOG_WARN, "epoch 12 aborted: node 4, epoch 12");
     assert_int_equal(lines_of(said(f)), 2);
     log_end(&f->log);
-    assert_non_null(strstr(said(f),
-            "warn  epoch 11 aborted: node 3, epoch 11 (repeated: 3)\n"));
+    assert_contains(said(f),
+            "warn  epoch 11 aborted: node 3, epoch 11 (repeated: 3)\n");
     assert_int_equal(lines_of(f->said), 1);
 }
 
 /* More messages than are remembered: each is written again, with its count. */
-static void many_repeated_errors_lose_no_count(void **context)
+FIXTURE_TEST(many_repeated_errors_lose_no_count)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
 
     for (int i = 0; i < 2 * LOG_REPEATS_MAX; i++) {
         log_line(&f->log, LOG_ERROR, "mistake %d", i);
@@ -203,23 +196,5 @@ static void many_repeated_errors_lose_no_count(void **context)
     }
     log_end(&f->log);
     assert_int_equal(lines_of(said(f)), 4 * LOG_REPEATS_MAX);
-    assert_non_null(strstr(f->said, "mistake 0 (repeated: 1)\n"));
-}
-
-#define CASE(f) cmocka_unit_test_setup_teardown(f, open_pipe, close_pipe)
-
-int main(void)
-{
-    const struct CMUnitTest cases[] = {
-            CASE(a_line_has_its_time_level_and_text),
-            CASE(less_urgent_messages_are_not_written),
-            CASE(text_of_a_remote_peer_adds_no_line_and_no_colour),
-            CASE(the_longest_line_ends),
-            CASE(lines_dropped_at_a_full_pipe_are_counted),
-            CASE(a_repeated_error_is_one_line_with_a_count),
-            CASE(another_epoch_is_no_other_message),
-            CASE(many_repeated_errors_lose_no_count),
-    };
-
-    return cmocka_run_group_tests(cases, NULL, NULL);
+    assert_contains(f->said, "mistake 0 (repeated: 1)\n");
 }

@@ -1,20 +1,13 @@
 /* A service manager is notified of the node's state, also if it is busy. */
 #include <errno.h>
 #include <poll.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
-#include "node/process/notify_posix.h"
+#include "node/daemon/notify_posix.h"
+#include "tests/cmocka.h"
 
 /* A manager's socket, in Linux's abstract names; $NOTIFY_SOCKET names it. */
 static int open_manager(void)
@@ -50,7 +43,7 @@ static void fill(int manager)
     (void)close(fd);
 }
 
-static void a_busy_manager_receives_the_state(void **state)
+TEST(a_busy_manager_receives_the_state)
 {
     int manager = open_manager();
     char text[64] = "";
@@ -58,7 +51,6 @@ static void a_busy_manager_receives_the_state(void **state)
     int pair[2];
     pid_t node;
 
-    (void)state;
     fill(manager);
     assert_int_equal(pipe(pair), 0);
     (void)fflush(NULL);
@@ -79,13 +71,4 @@ static void a_busy_manager_receives_the_state(void **state)
     assert_int_equal(waitpid(node, NULL, 0), node);
     (void)close(pair[0]);
     (void)close(manager);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(a_busy_manager_receives_the_state),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,17 +1,10 @@
 /* Every setting that a core acts on reaches it. */
 #include <inttypes.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-
-#include <cmocka.h>
 
 #include "conf/table.h"
 #include "conf/text.h"
-#include "node/node_options.h"
+#include "node/core/node_options.h"
+#include "tests/cmocka.h"
 
 static struct node_options options_after(
         struct conf *conf, const char *const settings[], size_t count)
@@ -29,7 +22,7 @@ static struct node_options options_after(
     return node_options_of(conf);
 }
 
-static void settings_reach_their_core(void **context)
+TEST(settings_reach_their_core)
 {
     static const char *const SETTINGS[] = {"cluster.name=loom",
             "cluster.seed=127.0.0.2:7741", "gossip.interval=211ms",
@@ -48,7 +41,6 @@ static void settings_reach_their_core(void **context)
     struct node_options o = options_after(
             &conf, SETTINGS, sizeof(SETTINGS) / sizeof(SETTINGS[0]));
 
-    (void)context;
     assert_string_equal(o.cluster, "loom");
     assert_true(o.has_seeds);
     assert_int_equal(o.gossip.interval_ms, 211);
@@ -82,13 +74,12 @@ static void settings_reach_their_core(void **context)
 }
 
 /* The default minimum of the mean is one interval. */
-static void derived_settings_follow_their_source(void **context)
+TEST(derived_settings_follow_their_source)
 {
     static const char *const SETTINGS[] = {"gossip.interval=300ms"};
     static struct conf conf;
     struct node_options o = options_after(&conf, SETTINGS, 1);
 
-    (void)context;
     assert_int_equal(o.gossip.phi.min_mean_ms, 300);
     assert_false(o.has_seeds);
 }
@@ -116,24 +107,22 @@ static void expect_start(struct node_options o)
 }
 
 /* The least budget that passes as a setting is one that a node starts with. */
-static void the_smallest_budget_starts_a_node(void **context)
+TEST(the_smallest_budget_starts_a_node)
 {
     static const char *const SETTINGS[] = {
             "shuffle.max_frame=1MiB", "shuffle.memory_budget=17MiB"};
     static struct conf conf;
 
-    (void)context;
     expect_start(options_after(&conf, SETTINGS, 2));
 }
 
 /* Of the bounds that check-config has for a number, each starts a node, unless
  * another setting forbids it. */
-static void every_allowed_value_starts_a_node(void **context)
+TEST(every_allowed_value_starts_a_node)
 {
     static struct conf conf;
     size_t started = 0;
 
-    (void)context;
     for (size_t i = 0; i < 2 * CONF_SETTINGS; i++) {
         const struct conf_setting *setting = &conf_table[i / 2];
         uint64_t bound = i % 2 == 0 ? setting->min : setting->max;
@@ -164,16 +153,4 @@ static void every_allowed_value_starts_a_node(void **context)
         conf_report_close(&report);
     }
     assert_true(started > 30);
-}
-
-int main(void)
-{
-    const struct CMUnitTest cases[] = {
-            cmocka_unit_test(settings_reach_their_core),
-            cmocka_unit_test(derived_settings_follow_their_source),
-            cmocka_unit_test(the_smallest_budget_starts_a_node),
-            cmocka_unit_test(every_allowed_value_starts_a_node),
-    };
-
-    return cmocka_run_group_tests(cases, NULL, NULL);
 }

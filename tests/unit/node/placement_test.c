@@ -1,16 +1,8 @@
 /* Which placement the sources of a plain stage get: whole rounds between up to five nodes.
  *
  * Messages are delivered in order and at once, as the texts that are sent. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "node/placement/placement.h"
+#include "tests/cmocka.h"
 
 enum {
     NODES = 5,
@@ -101,6 +93,8 @@ static int end(void **context)
     free(f);
     return 0;
 }
+
+#define FIXTURE_TEST(name) TEST_WITH(name, start, end)
 
 /* --- delivery --- */
 
@@ -227,11 +221,20 @@ static void expect_place(
     n->placed = 0;
 }
 
+/* A source of the node asks. */
+static void expect_answer(
+        struct fixture *f, uint64_t id, const uint64_t place[NODES])
+{
+    ask(f, id);
+    settle(f);
+    expect_place(f, id, place);
+}
+
 /* --- the placement --- */
 
-static void all_present_sinks_are_placed(void **context)
+FIXTURE_TEST(all_present_sinks_are_placed)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
 
     node_of(f, 2)->sink = 7;
     node_of(f, 5)->sink = 3;
@@ -244,40 +247,34 @@ static void all_present_sinks_are_placed(void **context)
     assert_int_equal(f->lists, NODES - 1); /* one list for both */
 }
 
-static void without_sinks_the_answer_is_empty(void **context)
+FIXTURE_TEST(without_sinks_the_answer_is_empty)
 {
-    ask(*context, 4);
-    settle(*context);
-    expect_place(*context, 4, (uint64_t[NODES]){0});
+    ask(*state, 4);
+    settle(*state);
+    expect_place(*state, 4, (uint64_t[NODES]){0});
 }
 
 /* The earlier source has ended. One that waits for two sinks gets them at once. */
-static void new_sink_may_wait_for_a_second(void **context)
+FIXTURE_TEST(new_sink_may_wait_for_a_second)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
 
     node_of(f, 2)->sink = 7;
-    ask(f, 4);
-    settle(f);
-    expect_place(f, 4, (uint64_t[NODES]){0, 7, 0, 0, 0});
+    expect_answer(f, 4, (uint64_t[NODES]){0, 7, 0, 0, 0});
     node_of(f, 3)->sink = 1;
     f->now_ms += PLACEMENT_KEPT_MS - 1;
-    ask(f, 5);
-    settle(f);
-    expect_place(f, 5, (uint64_t[NODES]){0, 7, 0, 0, 0});
+    expect_answer(f, 5, (uint64_t[NODES]){0, 7, 0, 0, 0});
     placement_request(&node_of(f, 4)->core, f->now_ms, bytes_text("words"), 2);
     settle(f);
     expect_place(f, 4, (uint64_t[NODES]){0, 7, 1, 0, 0});
     node_of(f, 5)->sink = 1;
     f->now_ms += PLACEMENT_KEPT_MS;
-    ask(f, 5);
-    settle(f);
-    expect_place(f, 5, (uint64_t[NODES]){0, 7, 1, 0, 1});
+    expect_answer(f, 5, (uint64_t[NODES]){0, 7, 1, 0, 1});
 }
 
-static void placement_in_force_is_used_by_later_sources(void **context)
+FIXTURE_TEST(placement_in_force_is_used_by_later_sources)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
 
     for (uint64_t id = 2; id <= 4; id++) {
         node_of(f, id)->sink = 1;
@@ -289,61 +286,52 @@ static void placement_in_force_is_used_by_later_sources(void **context)
     node_of(f, 3)->in_force[2] = 1;
     node_of(f, 3)->force_epoch = 9;
     node_of(f, 4)->in_force[3] = 1; /* a source is trying it */
-    ask(f, 5);
-    settle(f);
-    expect_place(f, 5, (uint64_t[NODES]){0, 1, 1, 0, 0});
+    expect_answer(f, 5, (uint64_t[NODES]){0, 1, 1, 0, 0});
     assert_int_equal(node_of(f, 5)->epoch, 9);
 }
 
-static void sinks_of_dead_nodes_are_left_out(void **context)
+FIXTURE_TEST(sinks_of_dead_nodes_are_left_out)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
 
     node_of(f, 2)->sink = 1;
     node_of(f, 4)->sink = 1;
     node_of(f, 2)->in_force[1] = 1;
     node_of(f, 2)->in_force[2] = 1;
     know(f, 1, (struct shuffle_member){.id = 3, .can_place = true});
-    ask(f, 5);
-    settle(f);
-    expect_place(f, 5, (uint64_t[NODES]){0, 1, 0, 0, 0});
+    expect_answer(f, 5, (uint64_t[NODES]){0, 1, 0, 0, 0});
 }
 
 /* The sources of the placement are about to end, and sinks that are in both placements
  * accept nothing else until then. */
-static void placement_with_an_ended_sink_is_not_used(void **context)
+FIXTURE_TEST(placement_with_an_ended_sink_is_not_used)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
 
     node_of(f, 2)->sink = 1;
     node_of(f, 4)->sink = 1;
     node_of(f, 2)->in_force[1] = 1;
     node_of(f, 2)->in_force[2] = 1;
-    ask(f, 5);
-    settle(f);
-    expect_place(f, 5, (uint64_t[NODES]){0, 1, 0, 1, 0});
+    expect_answer(f, 5, (uint64_t[NODES]){0, 1, 0, 1, 0});
 }
 
-static void nothing_is_placed_while_the_only_sink_in_force_leaves(
-        void **context)
+FIXTURE_TEST(nothing_is_placed_while_the_only_sink_in_force_leaves)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
 
     node_of(f, 2)->sink = 1;
     node_of(f, 2)->is_leaving = true;
     node_of(f, 2)->in_force[1] = 1;
     node_of(f, 4)->sink = 1;
-    ask(f, 5);
-    settle(f);
-    expect_place(f, 5, (uint64_t[NODES]){0});
+    expect_answer(f, 5, (uint64_t[NODES]){0});
 }
 
 /* --- nodes that do not answer --- */
 
-static void silent_member_is_waited_for_once(void **context)
+FIXTURE_TEST(silent_member_is_waited_for_once)
 {
     const struct shuffle_member_sink sink = {bytes_text("words"), 4, false};
-    struct fixture *f = *context;
+    struct fixture *f = *state;
 
     node_of(f, 3)->is_silent = true;
     know(f, 1,
@@ -358,9 +346,7 @@ static void silent_member_is_waited_for_once(void **context)
     assert_int_equal(node_of(f, 5)->placed, 0);
     run(f, 20);
     expect_place(f, 5, (uint64_t[NODES]){0, 0, 4, 0, 0}); /* as published */
-    ask(f, 5);
-    settle(f);
-    expect_place(f, 5, (uint64_t[NODES]){0, 0, 4, 0, 0});
+    expect_answer(f, 5, (uint64_t[NODES]){0, 0, 4, 0, 0});
     node_of(f, 3)->is_silent = false;
     ask(f, 5);
     settle(f);
@@ -370,9 +356,9 @@ static void silent_member_is_waited_for_once(void **context)
     expect_place(f, 5, (uint64_t[NODES]){0});
 }
 
-static void node_lists_the_sinks_itself_without_a_leader(void **context)
+FIXTURE_TEST(node_lists_the_sinks_itself_without_a_leader)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
 
     node_of(f, 1)->is_silent = true;
     node_of(f, 2)->sink = 1;
@@ -386,9 +372,9 @@ static void node_lists_the_sinks_itself_without_a_leader(void **context)
     expect_place(f, 5, (uint64_t[NODES]){0, 1, 0, 0, 0});
 }
 
-static void leader_that_does_not_answer_is_given_one_interval(void **context)
+FIXTURE_TEST(leader_that_does_not_answer_is_given_one_interval)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
 
     node_of(f, 1)->is_silent = true;
     node_of(f, 2)->sink = 1;
@@ -399,9 +385,9 @@ static void leader_that_does_not_answer_is_given_one_interval(void **context)
     expect_place(f, 5, (uint64_t[NODES]){0, 1, 0, 0, 0});
 }
 
-static void sources_beside_an_earlier_release_choose_themselves(void **context)
+FIXTURE_TEST(sources_beside_an_earlier_release_choose_themselves)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
 
     know(f, 5, (struct shuffle_member){.id = 3, .live = true, .active = true});
     ask(f, 5);
@@ -412,9 +398,9 @@ static void sources_beside_an_earlier_release_choose_themselves(void **context)
 }
 
 /* Its own sinks would be missing in the answer. */
-static void unknown_node_gets_no_answer(void **context)
+FIXTURE_TEST(unknown_node_gets_no_answer)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
 
     shuffle_members_remove(&node_of(f, 1)->members, 5);
     ask(f, 5);
@@ -449,9 +435,9 @@ static enum control_placing_step answer_to(
     return action.type == PLACEMENT_REPORT ? CONTROL_SINK : action.message.step;
 }
 
-static void lower_ballot_of_another_node_is_rejected(void **context)
+FIXTURE_TEST(lower_ballot_of_another_node_is_rejected)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
 
     assert_int_equal(answer_to(f, 1, 5), CONTROL_SINK);
     assert_int_equal(answer_to(f, 1, 4), CONTROL_SINK); /* of another stage */
@@ -463,10 +449,10 @@ static void lower_ballot_of_another_node_is_rejected(void **context)
     assert_int_equal(answer_to(f, 4, 7), CONTROL_SINK); /* the higher id */
 }
 
-static void rejected_list_is_repeated_with_a_higher_ballot(void **context)
+FIXTURE_TEST(rejected_list_is_repeated_with_a_higher_ballot)
 {
     const struct control_placing list = list_of(100);
-    struct fixture *f = *context;
+    struct fixture *f = *state;
 
     node_of(f, 2)->sink = 1;
     placement_receive(&node_of(f, 3)->core, f->now_ms, 4, &list);
@@ -485,9 +471,9 @@ static void rejected_list_is_repeated_with_a_higher_ballot(void **context)
     "\"generation\":\"1767225600000\",\"number\":\"3\",\"place\":{\"words\":"  \
     "{\"epoch\":\"5\",\"sinks\":[[\"1\",\"1767225600000\",\"3\"]]}}}"
 
-static void messages_are_written_as_they_are_read(void **context)
+FIXTURE_TEST(messages_are_written_as_they_are_read)
 {
-    struct control_memory *m = &((struct fixture *)*context)->memory;
+    struct control_memory *m = &((struct fixture *)*state)->memory;
     struct control_placing read;
     char text[sizeof(SINK_TEXT)];
 
@@ -501,7 +487,7 @@ static void messages_are_written_as_they_are_read(void **context)
             control_write_placing(&read, text, sizeof(text) - 1), ERR_FULL);
 }
 
-static void invalid_messages_are_rejected(void **context)
+FIXTURE_TEST(invalid_messages_are_rejected)
 {
     static const char *const rows[] = {"{}",
             ("{\"step\":\"sleep\",\"stage\":\"words\",\"ballot\":\"7\","
@@ -514,7 +500,7 @@ static void invalid_messages_are_rejected(void **context)
              "\"generation\":\"0\",\"number\":\"0\",\"place\":{"
              "\"a\":{\"epoch\":\"0\",\"sinks\":[[\"1\",\"1\",\"1\"]]},"
              "\"b\":{\"epoch\":\"0\",\"sinks\":[[\"1\",\"1\",\"1\"]]}}}")};
-    struct control_memory *m = &((struct fixture *)*context)->memory;
+    struct control_memory *m = &((struct fixture *)*state)->memory;
     struct control_placing read;
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
@@ -523,30 +509,4 @@ static void invalid_messages_are_rejected(void **context)
     for (size_t size = 0; size < strlen(SINK_TEXT); size++) {
         assert_false(control_read_placing(m, bytes_of(SINK_TEXT, size), &read));
     }
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, start, end)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            TEST(all_present_sinks_are_placed),
-            TEST(without_sinks_the_answer_is_empty),
-            TEST(new_sink_may_wait_for_a_second),
-            TEST(placement_in_force_is_used_by_later_sources),
-            TEST(sinks_of_dead_nodes_are_left_out),
-            TEST(placement_with_an_ended_sink_is_not_used),
-            TEST(nothing_is_placed_while_the_only_sink_in_force_leaves),
-            TEST(silent_member_is_waited_for_once),
-            TEST(node_lists_the_sinks_itself_without_a_leader),
-            TEST(leader_that_does_not_answer_is_given_one_interval),
-            TEST(sources_beside_an_earlier_release_choose_themselves),
-            TEST(unknown_node_gets_no_answer),
-            TEST(lower_ballot_of_another_node_is_rejected),
-            TEST(rejected_list_is_repeated_with_a_higher_ballot),
-            TEST(messages_are_written_as_they_are_read),
-            TEST(invalid_messages_are_rejected),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,16 +1,7 @@
 /* Seeds: numeric addresses are known at once, names after a lookup. A failed lookup
  * is reported once and has no other effect. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
-#include "node/process/seeds_uv.h"
+#include "node/daemon/seeds_uv.h"
+#include "tests/cmocka.h"
 
 enum {
     PATIENCE_MS = 20000,
@@ -72,6 +63,8 @@ static int close_loop(void **context)
     return 0;
 }
 
+#define FIXTURE_TEST(name) TEST_WITH(name, open_loop, close_loop)
+
 static void add(struct fixture *f, const char *host, uint16_t port)
 {
     struct conf_item *seed = &f->settings.items[f->settings.count++];
@@ -95,9 +88,9 @@ static void run_until_settled(struct fixture *f)
     }
 }
 
-static void numeric_seeds_need_no_lookup(void **context)
+FIXTURE_TEST(numeric_seeds_need_no_lookup)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     struct addr addrs[SEEDS_ADDRS_MAX];
     struct addr wanted = addr_ipv4(10, 0, 0, 2, 7741);
 
@@ -113,9 +106,9 @@ static void numeric_seeds_need_no_lookup(void **context)
     assert_int_equal(f->resolved + f->failed, 0); /* nothing to look up */
 }
 
-static void a_name_becomes_its_addresses_with_our_port(void **context)
+FIXTURE_TEST(a_name_becomes_its_addresses_with_our_port)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     struct addr addrs[SEEDS_ADDRS_MAX];
     size_t count;
 
@@ -135,9 +128,9 @@ static void a_name_becomes_its_addresses_with_our_port(void **context)
 }
 
 /* A label of 64 bytes is one too many for any resolver: none is asked. */
-static void an_unresolved_name_is_reported_once(void **context)
+FIXTURE_TEST(an_unresolved_name_is_reported_once)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     struct addr addrs[SEEDS_ADDRS_MAX];
     char host[65];
 
@@ -149,8 +142,8 @@ static void an_unresolved_name_is_reported_once(void **context)
     seeds_uv_start(&f->seeds);
     run_until_settled(f);
     assert_int_equal(f->failed, 1);
-    assert_non_null(strstr(f->sentence, host));
-    assert_non_null(strstr(f->sentence, "does not resolve"));
+    assert_contains(f->sentence, host);
+    assert_contains(f->sentence, "does not resolve");
     assert_int_equal(seeds_uv_addrs(&f->seeds, addrs), 1);
     seeds_uv_joined(&f->seeds, true);
     seeds_uv_joined(&f->seeds, false); /* looks again at once */
@@ -168,9 +161,9 @@ static void on_hold(uv_work_t *work)
 
 /* main gives the pool one thread: while something else has it, a lookup is as
  * silent as with a name server that does not answer. */
-static void an_unanswered_lookup_does_not_block(void **context)
+FIXTURE_TEST(an_unanswered_lookup_does_not_block)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     uv_work_t holder;
     uv_sem_t held;
 
@@ -186,8 +179,8 @@ static void an_unanswered_lookup_does_not_block(void **context)
     uv_sem_post(&held);
     assert_false(f->is_late);
     assert_int_equal(f->resolved, 0);
-    assert_non_null(strstr(f->sentence, "\"localhost:7741\""));
-    assert_non_null(strstr(f->sentence, "no answer yet"));
+    assert_contains(f->sentence, "\"localhost:7741\"");
+    assert_contains(f->sentence, "no answer yet");
     while (f->resolved == 0) { /* it is still asked for */
         assert_false(f->is_late);
         (void)uv_run(&f->loop, UV_RUN_ONCE);
@@ -196,17 +189,8 @@ static void an_unanswered_lookup_does_not_block(void **context)
     uv_sem_destroy(&held);
 }
 
-#define CASE(f) cmocka_unit_test_setup_teardown(f, open_loop, close_loop)
-
 int main(void)
 {
-    const struct CMUnitTest cases[] = {
-            CASE(numeric_seeds_need_no_lookup),
-            CASE(a_name_becomes_its_addresses_with_our_port),
-            CASE(an_unresolved_name_is_reported_once),
-            CASE(an_unanswered_lookup_does_not_block),
-    };
-
     (void)setenv("UV_THREADPOOL_SIZE", "1", 1);
-    return cmocka_run_group_tests(cases, NULL, NULL);
+    return tests_run(NULL, NULL);
 }

@@ -1,21 +1,14 @@
 /* The files in data_dir: written atomically, locked, and rejected if invalid. */
 #define _GNU_SOURCE /* O_PATH */
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "base/bytes.h"
-#include "node/process/store_posix.h"
+#include "node/daemon/store_posix.h"
+#include "tests/cmocka.h"
 
 static ino_t first_synced; /* 0: nothing yet */
 
@@ -33,6 +26,8 @@ int fsync(int fd)
 struct fixture {
     char base[32]; /* a directory of the test's own */
     char dir[64]; /* what the store is given; not there yet */
+    struct store s;
+    struct error err;
 };
 
 static int make_directory(void **context)
@@ -43,6 +38,7 @@ static int make_directory(void **context)
     strcpy(f->base, "/tmp/weft-store-XXXXXX");
     assert_non_null(mkdtemp(f->base));
     snprintf(f->dir, sizeof(f->dir), "%s/kept", f->base);
+    f->s.dir_fd = f->s.lock_fd = -1;
     *context = f;
     return 0;
 }
@@ -54,6 +50,7 @@ static int remove_directory(void **context)
     struct fixture *f = *context;
     char path[96];
 
+    store_close(&f->s);
     for (size_t i = 0; i < sizeof(NAMES) / sizeof(NAMES[0]); i++) {
         snprintf(path, sizeof(path), "%s/%s", f->dir, NAMES[i]);
         (void)unlink(path);
@@ -63,6 +60,8 @@ static int remove_directory(void **context)
     free(f);
     return 0;
 }
+
+#define FIXTURE_TEST(name) TEST_WITH(name, make_directory, remove_directory)
 
 static void write_file(
         const struct fixture *f, const char *name, struct bytes text)
@@ -78,98 +77,90 @@ static void write_file(
     fclose(file);
 }
 
-static void without_a_directory_nothing_is_stored(void **context)
+/* Opens the store, after the end of the node that had it. */
+static void open_store(struct fixture *f)
 {
-    struct store s;
-    struct error err;
-
-    (void)context;
-    assert_int_equal(store_open(&s, "", &err), 0);
-    assert_int_equal(s.id, 0);
-    assert_int_equal(store_save(&s, 7, 1000, &err), 0);
-    store_close(&s);
-    assert_int_equal(store_open(&s, "", &err), 0);
-    assert_int_equal(s.id, 0);
-    store_close(&s);
+    store_close(&f->s);
+    if (store_open(&f->s, f->dir, &f->err) != 0) {
+        fail_msg("%s", f->err.text);
+    }
 }
 
-static void the_identity_is_read_again(void **context)
+FIXTURE_TEST(without_a_directory_nothing_is_stored)
 {
-    const struct fixture *f = *context;
-    struct stat st;
-    struct store s;
-    struct error err;
+    struct fixture *f = *state;
 
-    assert_int_equal(store_open(&s, f->dir, &err), 0);
-    assert_int_equal(s.id, 0);
-    assert_int_equal(s.generation, 0);
-    assert_int_equal(store_save(&s, 7, 1000, &err), 0);
-    assert_int_equal(store_save(&s, UINT64_MAX, UINT64_MAX, &err), 0);
-    store_close(&s);
-    assert_int_equal(store_open(&s, f->dir, &err), 0);
-    assert_true(s.id == UINT64_MAX);
-    assert_true(s.generation == UINT64_MAX);
-    store_close(&s);
+    assert_int_equal(store_open(&f->s, "", &f->err), 0);
+    assert_int_equal(f->s.id, 0);
+    assert_int_equal(store_save(&f->s, 7, 1000, &f->err), 0);
+    store_close(&f->s);
+    assert_int_equal(store_open(&f->s, "", &f->err), 0);
+    assert_int_equal(f->s.id, 0);
+}
+
+FIXTURE_TEST(the_identity_is_read_again)
+{
+    struct fixture *f = *state;
+    struct stat st;
+
+    open_store(f);
+    assert_int_equal(f->s.id, 0);
+    assert_int_equal(f->s.generation, 0);
+    assert_int_equal(store_save(&f->s, 7, 1000, &f->err), 0);
+    assert_int_equal(store_save(&f->s, UINT64_MAX, UINT64_MAX, &f->err), 0);
+    open_store(f);
+    assert_true(f->s.id == UINT64_MAX);
+    assert_true(f->s.generation == UINT64_MAX);
+    store_close(&f->s);
     assert_int_equal(stat(f->dir, &st), 0);
     assert_int_equal(st.st_mode & 0777, 0700);
 }
 
-static void a_new_directory_is_synced_in_its_parent(void **context)
+FIXTURE_TEST(a_new_directory_is_synced_in_its_parent)
 {
-    const struct fixture *f = *context;
+    struct fixture *f = *state;
     struct stat st;
-    struct store s;
-    struct error err;
 
     assert_int_equal(stat(f->base, &st), 0);
     first_synced = 0;
-    assert_int_equal(store_open(&s, f->dir, &err), 0);
+    open_store(f);
     assert_int_equal(first_synced, st.st_ino);
-    store_close(&s);
 }
 
 /* The first of a node is that of its id: another one has had other disks. */
-static void the_first_generation_stays_until_the_id_changes(void **context)
+FIXTURE_TEST(the_first_generation_stays_until_the_id_changes)
 {
-    const struct fixture *f = *context;
-    struct store s;
-    struct error err;
+    struct fixture *f = *state;
 
     write_file(f, "identity", bytes_text("7 1000\n")); /* as it once was */
-    assert_int_equal(store_open(&s, f->dir, &err), 0);
-    assert_int_equal(s.first_generation, 1000);
+    open_store(f);
+    assert_int_equal(f->s.first_generation, 1000);
     for (uint64_t generation = 1001; generation < 1004; generation++) {
-        assert_int_equal(store_save(&s, 7, generation, &err), 0);
-        store_close(&s);
-        assert_int_equal(store_open(&s, f->dir, &err), 0);
-        assert_int_equal(s.generation, generation);
-        assert_int_equal(s.first_generation, 1000);
+        assert_int_equal(store_save(&f->s, 7, generation, &f->err), 0);
+        open_store(f);
+        assert_int_equal(f->s.generation, generation);
+        assert_int_equal(f->s.first_generation, 1000);
     }
-    assert_int_equal(store_save(&s, 8, 1004, &err), 0);
-    assert_int_equal(s.first_generation, 1004);
-    store_close(&s);
+    assert_int_equal(store_save(&f->s, 8, 1004, &f->err), 0);
+    assert_int_equal(f->s.first_generation, 1004);
 }
 
-static void a_crash_before_the_rename_leaves_the_former_text(void **context)
+FIXTURE_TEST(a_crash_before_the_rename_leaves_the_former_text)
 {
-    const struct fixture *f = *context;
-    struct store s;
-    struct error err;
+    struct fixture *f = *state;
 
-    assert_int_equal(store_open(&s, f->dir, &err), 0);
-    assert_int_equal(store_save(&s, 7, 1000, &err), 0);
-    store_close(&s);
+    open_store(f);
+    assert_int_equal(store_save(&f->s, 7, 1000, &f->err), 0);
+    store_close(&f->s);
     write_file(f, "identity.new", bytes_text("7 20"));
-    assert_int_equal(store_open(&s, f->dir, &err), 0);
-    assert_int_equal(s.generation, 1000);
-    assert_int_equal(store_save(&s, 7, 1001, &err), 0);
-    store_close(&s);
-    assert_int_equal(store_open(&s, f->dir, &err), 0);
-    assert_int_equal(s.generation, 1001);
-    store_close(&s);
+    open_store(f);
+    assert_int_equal(f->s.generation, 1000);
+    assert_int_equal(store_save(&f->s, 7, 1001, &f->err), 0);
+    open_store(f);
+    assert_int_equal(f->s.generation, 1001);
 }
 
-static void an_invalid_file_is_rejected_by_name(void **context)
+FIXTURE_TEST(an_invalid_file_is_rejected_by_name)
 {
     static const struct {
         const char *name;
@@ -192,74 +183,67 @@ static void an_invalid_file_is_rejected_by_name(void **context)
                     "                              \n",
                     71},
     };
-    const struct fixture *f = *context;
-    struct store s;
-    struct error err;
+    struct fixture *f = *state;
 
     for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
         printf("%s\n", ROWS[i].name);
         write_file(f, "identity", bytes_of(ROWS[i].text, ROWS[i].size));
-        assert_int_equal(store_open(&s, f->dir, &err), ERR_INVALID);
-        assert_non_null(strstr(err.text, f->dir));
-        assert_non_null(strstr(err.text, "identity"));
-        assert_int_equal(s.dir_fd, -1);
-        assert_int_equal(s.lock_fd, -1);
+        assert_int_equal(store_open(&f->s, f->dir, &f->err), ERR_INVALID);
+        assert_contains(f->err.text, f->dir);
+        assert_contains(f->err.text, "identity");
+        assert_int_equal(f->s.dir_fd, -1);
+        assert_int_equal(f->s.lock_fd, -1);
     }
 }
 
 /* Locks belong to processes, so the second node is one. */
-static void a_second_node_finds_the_directory_locked(void **context)
+FIXTURE_TEST(a_second_node_finds_the_directory_locked)
 {
-    const struct fixture *f = *context;
-    struct store s;
-    struct error err;
+    struct fixture *f = *state;
     int status;
     pid_t child;
 
-    assert_int_equal(store_open(&s, f->dir, &err), 0);
+    open_store(f);
     child = fork();
     assert_true(child >= 0);
     if (child == 0) {
         struct store second;
-        int code = store_open(&second, f->dir, &err);
+        int code = store_open(&second, f->dir, &f->err);
 
-        _exit(code == ERR_IO && strstr(err.text, "data_dir") != NULL ? 0 : 1);
+        _exit(code == ERR_IO && strstr(f->err.text, "data_dir") != NULL ? 0
+                                                                        : 1);
     }
     assert_int_equal(waitpid(child, &status, 0), child);
     assert_true(WIFEXITED(status));
     assert_int_equal(WEXITSTATUS(status), 0);
-    store_close(&s);
+    store_close(&f->s);
     child = fork();
     assert_true(child >= 0);
     if (child == 0) {
         struct store second;
 
-        _exit(store_open(&second, f->dir, &err) == 0 ? 0 : 1);
+        _exit(store_open(&second, f->dir, &f->err) == 0 ? 0 : 1);
     }
     assert_int_equal(waitpid(child, &status, 0), child);
     assert_int_equal(status, 0);
 }
 
-static void system_errors_are_reported(void **context)
+FIXTURE_TEST(system_errors_are_reported)
 {
-    const struct fixture *f = *context;
+    struct fixture *f = *state;
     char path[96];
-    struct store s;
-    struct error err;
 
     snprintf(path, sizeof(path), "%s/not/there", f->base);
-    assert_int_equal(store_open(&s, path, &err), ERR_IO);
-    assert_non_null(strstr(err.text, path));
-    assert_int_equal(store_open(&s, f->dir, &err), 0);
-    assert_int_equal(store_save(&s, 7, 1000, &err), 0);
+    assert_int_equal(store_open(&f->s, path, &f->err), ERR_IO);
+    assert_contains(f->err.text, path);
+    open_store(f);
+    assert_int_equal(store_save(&f->s, 7, 1000, &f->err), 0);
     snprintf(path, sizeof(path), "%s/identity.new", f->dir);
     assert_int_equal(mkdir(path, 0700), 0); /* in the way of the next one */
-    assert_int_equal(store_save(&s, 7, 1001, &err), ERR_IO);
+    assert_int_equal(store_save(&f->s, 7, 1001, &f->err), ERR_IO);
     assert_int_equal(rmdir(path), 0);
-    store_close(&s);
-    assert_int_equal(store_open(&s, f->dir, &err), 0);
-    assert_int_equal(s.generation, 1000);
-    store_close(&s);
+    open_store(f);
+    assert_int_equal(f->s.generation, 1000);
 }
 
 /* --- decisions --- */
@@ -272,22 +256,12 @@ static struct checkpoint_decision decision_of(uint64_t epoch, bool is_committed)
             .is_committed = is_committed};
 }
 
-static void keep_decision(struct store *s, uint64_t epoch, bool is_committed)
+static void keep_decision(struct fixture *f, uint64_t epoch, bool is_committed)
 {
     struct checkpoint_decision decision = decision_of(epoch, is_committed);
-    struct error err;
 
-    if (store_keep_decision(s, &decision, &err) != 0) {
-        fail_msg("%s", err.text);
-    }
-}
-
-static void open_store(struct store *s, const struct fixture *f)
-{
-    struct error err;
-
-    if (store_open(s, f->dir, &err) != 0) {
-        fail_msg("%s", err.text);
+    if (store_keep_decision(&f->s, &decision, &f->err) != 0) {
+        fail_msg("%s", f->err.text);
     }
 }
 
@@ -301,97 +275,87 @@ static void assert_decision(
     assert_int_equal(s->decisions[i].is_committed, is_committed);
 }
 
-static void decisions_are_read_again_in_their_order(void **context)
+FIXTURE_TEST(decisions_are_read_again_in_their_order)
 {
     static const char TEXT[] =
             "1 1000 1 committed\n"
             "1 1000 2 aborted\n"
             "18446744073709551615 18446744073709551615 18446744073709551615 "
             "committed\n";
-    const struct fixture *f = *context;
+    struct fixture *f = *state;
     struct checkpoint_decision largest = {
             UINT64_MAX, UINT64_MAX, UINT64_MAX, true};
     char path[96];
     char text[256] = "";
-    struct store s;
-    struct error err;
     FILE *file;
 
-    open_store(&s, f);
-    assert_int_equal(s.decisions_count, 0);
-    keep_decision(&s, 1, true);
-    keep_decision(&s, 2, false);
-    assert_int_equal(store_keep_decision(&s, &largest, &err), 0);
-    store_close(&s);
+    open_store(f);
+    assert_int_equal(f->s.decisions_count, 0);
+    keep_decision(f, 1, true);
+    keep_decision(f, 2, false);
+    assert_int_equal(store_keep_decision(&f->s, &largest, &f->err), 0);
+    store_close(&f->s);
     snprintf(path, sizeof(path), "%s/decisions", f->dir);
     file = fopen(path, "r");
     assert_non_null(file);
     assert_true(fread(text, 1, sizeof(text) - 1, file) > 0);
     fclose(file);
     assert_string_equal(text, TEXT);
-    open_store(&s, f);
-    assert_int_equal(s.decisions_count, 3);
-    assert_decision(&s, 0, 1, true);
-    assert_decision(&s, 1, 2, false);
-    assert_true(s.decisions[2].leader == UINT64_MAX);
-    assert_true(s.decisions[2].generation == UINT64_MAX);
-    assert_true(s.decisions[2].epoch == UINT64_MAX);
-    assert_true(s.decisions[2].is_committed);
-    store_close(&s);
+    open_store(f);
+    assert_int_equal(f->s.decisions_count, 3);
+    assert_decision(&f->s, 0, 1, true);
+    assert_decision(&f->s, 1, 2, false);
+    assert_true(f->s.decisions[2].leader == UINT64_MAX);
+    assert_true(f->s.decisions[2].generation == UINT64_MAX);
+    assert_true(f->s.decisions[2].epoch == UINT64_MAX);
+    assert_true(f->s.decisions[2].is_committed);
 }
 
-static void the_65th_decision_replaces_the_first(void **context)
+FIXTURE_TEST(the_65th_decision_replaces_the_first)
 {
-    const struct fixture *f = *context;
-    struct store s;
+    struct fixture *f = *state;
 
-    open_store(&s, f);
+    open_store(f);
     for (uint64_t epoch = 1; epoch <= STORE_DECISIONS_MAX; epoch++) {
-        keep_decision(&s, epoch, epoch % 2 == 0);
+        keep_decision(f, epoch, epoch % 2 == 0);
     }
-    assert_int_equal(s.decisions_count, STORE_DECISIONS_MAX);
-    assert_decision(&s, 0, 1, false);
-    keep_decision(&s, 65, true);
+    assert_int_equal(f->s.decisions_count, STORE_DECISIONS_MAX);
+    assert_decision(&f->s, 0, 1, false);
+    keep_decision(f, 65, true);
     for (int life = 0; life < 2; life++) {
-        assert_int_equal(s.decisions_count, STORE_DECISIONS_MAX);
-        assert_decision(&s, 0, 2, true);
-        assert_decision(&s, 62, 64, true);
-        assert_decision(&s, 63, 65, true);
-        store_close(&s);
-        open_store(&s, f);
+        assert_int_equal(f->s.decisions_count, STORE_DECISIONS_MAX);
+        assert_decision(&f->s, 0, 2, true);
+        assert_decision(&f->s, 62, 64, true);
+        assert_decision(&f->s, 63, 65, true);
+        open_store(f);
     }
-    store_close(&s);
 }
 
-static void an_attempt_is_decided_once(void **context)
+FIXTURE_TEST(an_attempt_is_decided_once)
 {
-    const struct fixture *f = *context;
+    struct fixture *f = *state;
     struct checkpoint_decision other = decision_of(1, false);
-    struct store s;
-    struct error err;
 
-    open_store(&s, f);
-    keep_decision(&s, 1, true);
-    keep_decision(&s, 2, true);
-    keep_decision(&s, 1, true); /* the newest now */
-    assert_int_equal(s.decisions_count, 2);
-    assert_decision(&s, 0, 2, true);
-    assert_decision(&s, 1, 1, true);
-    assert_int_equal(store_keep_decision(&s, &other, &err), ERR_INVALID);
-    assert_string_equal(err.text,
+    open_store(f);
+    keep_decision(f, 1, true);
+    keep_decision(f, 2, true);
+    keep_decision(f, 1, true); /* the newest now */
+    assert_int_equal(f->s.decisions_count, 2);
+    assert_decision(&f->s, 0, 2, true);
+    assert_decision(&f->s, 1, 1, true);
+    assert_int_equal(store_keep_decision(&f->s, &other, &f->err), ERR_INVALID);
+    assert_string_equal(f->err.text,
             "epoch 1 of leader 1 was committed before, and cannot be aborted "
             "now");
-    assert_false(s.in_doubt);
+    assert_false(f->s.in_doubt);
     other.generation++; /* another life of the leader may */
-    assert_int_equal(store_keep_decision(&s, &other, &err), 0);
-    store_close(&s);
-    open_store(&s, f);
-    assert_int_equal(s.decisions_count, 3);
-    assert_decision(&s, 1, 1, true);
-    store_close(&s);
+    assert_int_equal(store_keep_decision(&f->s, &other, &f->err), 0);
+    open_store(f);
+    assert_int_equal(f->s.decisions_count, 3);
+    assert_decision(&f->s, 1, 1, true);
 }
 
-static void invalid_decisions_are_rejected_by_name(void **context)
+FIXTURE_TEST(invalid_decisions_are_rejected_by_name)
 {
     static const struct {
         const char *name;
@@ -414,40 +378,36 @@ static void invalid_decisions_are_rejected_by_name(void **context)
             {"both outcomes", "1 1000 1 aborted\n1 1000 1 committed\n"},
             {"somebody's notes", "buy milk\n"},
     };
-    const struct fixture *f = *context;
-    struct store s;
-    struct error err;
+    struct fixture *f = *state;
 
     for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
         printf("%s\n", ROWS[i].name);
         write_file(f, "decisions", bytes_text(ROWS[i].text));
-        assert_int_equal(store_open(&s, f->dir, &err), ERR_INVALID);
-        assert_non_null(strstr(err.text, f->dir));
-        assert_non_null(strstr(err.text, "/decisions "));
-        assert_int_equal(s.dir_fd, -1);
+        assert_int_equal(store_open(&f->s, f->dir, &f->err), ERR_INVALID);
+        assert_contains(f->err.text, f->dir);
+        assert_contains(f->err.text, "/decisions ");
+        assert_int_equal(f->s.dir_fd, -1);
     }
 }
 
-static void too_many_decisions_are_rejected(void **context)
+FIXTURE_TEST(too_many_decisions_are_rejected)
 {
-    const struct fixture *f = *context;
+    struct fixture *f = *state;
     char text[STORE_DECISIONS_MAX * 32];
-    struct store s;
-    struct error err;
     size_t size = 0;
 
     for (int epoch = 1; epoch <= STORE_DECISIONS_MAX + 1; epoch++) {
         size += (size_t)snprintf(
                 &text[size], sizeof(text) - size, "1 1 %d aborted\n", epoch);
         write_file(f, "decisions", bytes_of(text, size));
-        assert_int_equal(store_open(&s, f->dir, &err),
+        assert_int_equal(store_open(&f->s, f->dir, &f->err),
                 epoch <= STORE_DECISIONS_MAX ? 0 : ERR_INVALID);
-        store_close(&s);
+        store_close(&f->s);
     }
 }
 
 /* A crash at each step, as the directory looks afterwards. */
-static void a_crash_leaves_the_former_decisions_or_the_new_ones(void **context)
+FIXTURE_TEST(a_crash_leaves_the_former_decisions_or_the_new_ones)
 {
     static const struct {
         const char *name;
@@ -457,197 +417,141 @@ static void a_crash_leaves_the_former_decisions_or_the_new_ones(void **context)
             {"in the middle of a line", "1 1000 1 committed\n1 1000 2 c"},
             {"before the rename", "1 1000 1 committed\n1 1000 2 committed\n"},
     };
-    const struct fixture *f = *context;
-    struct store s;
+    struct fixture *f = *state;
 
-    open_store(&s, f);
-    keep_decision(&s, 1, true);
-    store_close(&s);
+    open_store(f);
+    keep_decision(f, 1, true);
+    store_close(&f->s);
     for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
         printf("%s\n", ROWS[i].name);
         write_file(f, "decisions.new", bytes_text(ROWS[i].beside));
-        open_store(&s, f);
-        assert_int_equal(s.decisions_count, i + 1);
-        keep_decision(&s, 10 + i, false);
-        store_close(&s);
-        open_store(&s, f);
-        assert_int_equal(s.decisions_count, i + 2);
-        assert_decision(&s, i + 1, 10 + i, false);
-        store_close(&s);
+        open_store(f);
+        assert_int_equal(f->s.decisions_count, i + 1);
+        keep_decision(f, 10 + i, false);
+        open_store(f);
+        assert_int_equal(f->s.decisions_count, i + 2);
+        assert_decision(&f->s, i + 1, 10 + i, false);
+        store_close(&f->s);
     }
 }
 
-static void a_failed_decision_is_not_written_later(void **context)
+FIXTURE_TEST(a_failed_decision_is_not_written_later)
 {
     static const char *const IN_THE_WAY[] = {"decisions.new", "decisions"};
-    const struct fixture *f = *context;
+    struct fixture *f = *state;
     char path[96];
 
     for (size_t i = 0; i < 2; i++) {
         struct checkpoint_decision refused = decision_of(7, true);
-        struct store s;
-        struct error err;
 
         printf("%s\n", IN_THE_WAY[i]);
-        open_store(&s, f);
+        open_store(f);
         snprintf(path, sizeof(path), "%s/%s", f->dir, IN_THE_WAY[i]);
         (void)unlink(path);
         assert_int_equal(mkdir(path, 0700), 0);
-        assert_int_equal(store_keep_decision(&s, &refused, &err), ERR_IO);
-        assert_non_null(strstr(err.text, "epoch 7"));
-        assert_non_null(strstr(err.text, "data_dir"));
-        assert_false(s.in_doubt);
+        assert_int_equal(store_keep_decision(&f->s, &refused, &f->err), ERR_IO);
+        assert_contains(f->err.text, "epoch 7");
+        assert_contains(f->err.text, "data_dir");
+        assert_false(f->s.in_doubt);
         assert_int_equal(rmdir(path), 0);
         keep_decision(
-                &s, 7, false); /* the opposite, which was never announced */
-        keep_decision(&s, 8, true);
-        store_close(&s);
-        open_store(&s, f);
-        assert_int_equal(s.decisions_count, 2);
-        assert_decision(&s, 0, 7, false);
-        store_close(&s);
+                f, 7, false); /* the opposite, which was never announced */
+        keep_decision(f, 8, true);
+        open_store(f);
+        assert_int_equal(f->s.decisions_count, 2);
+        assert_decision(&f->s, 0, 7, false);
+        store_close(&f->s);
         snprintf(path, sizeof(path), "%s/decisions", f->dir);
         assert_int_equal(unlink(path), 0);
     }
 }
 
-static void a_directory_that_may_not_be_written_refuses(void **context)
+FIXTURE_TEST(a_directory_that_may_not_be_written_refuses)
 {
-    const struct fixture *f = *context;
+    struct fixture *f = *state;
     struct checkpoint_decision decision = decision_of(1, true);
-    struct store s;
-    struct error err;
 
     if (geteuid() == 0) {
         skip(); /* which may write anywhere */
     }
-    open_store(&s, f);
+    open_store(f);
     assert_int_equal(chmod(f->dir, 0500), 0);
-    assert_int_equal(store_keep_decision(&s, &decision, &err), ERR_IO);
-    assert_non_null(strstr(err.text, "ermission"));
+    assert_int_equal(store_keep_decision(&f->s, &decision, &f->err), ERR_IO);
+    assert_contains(f->err.text, "ermission");
     assert_int_equal(chmod(f->dir, 0700), 0);
-    store_close(&s);
 }
 
 /* A directory that is open only as a place cannot be synced. */
-static void a_failed_sync_after_the_rename_is_uncertain(void **context)
+FIXTURE_TEST(a_failed_sync_after_the_rename_is_uncertain)
 {
-    const struct fixture *f = *context;
+    struct fixture *f = *state;
     struct checkpoint_decision decision = decision_of(2, true);
-    struct store s;
-    struct error err;
 
-    open_store(&s, f);
-    keep_decision(&s, 1, true);
-    assert_int_equal(close(s.dir_fd), 0);
-    s.dir_fd = open(f->dir, O_PATH | O_DIRECTORY);
-    assert_true(s.dir_fd >= 0);
-    assert_int_equal(store_keep_decision(&s, &decision, &err), ERR_IO);
-    assert_true(s.in_doubt);
-    store_close(&s);
-    open_store(&s, f); /* this time the new text was left */
-    assert_false(s.in_doubt);
-    assert_int_equal(s.decisions_count, 2);
-    store_close(&s);
+    open_store(f);
+    keep_decision(f, 1, true);
+    assert_int_equal(close(f->s.dir_fd), 0);
+    f->s.dir_fd = open(f->dir, O_PATH | O_DIRECTORY);
+    assert_true(f->s.dir_fd >= 0);
+    assert_int_equal(store_keep_decision(&f->s, &decision, &f->err), ERR_IO);
+    assert_true(f->s.in_doubt);
+    open_store(f); /* this time the new text was left */
+    assert_false(f->s.in_doubt);
+    assert_int_equal(f->s.decisions_count, 2);
 }
 
-static void a_reservation_is_read_again_and_rises(void **context)
+FIXTURE_TEST(a_reservation_is_read_again_and_rises)
 {
     static const uint64_t PROMISES[] = {1024, 2048, UINT64_MAX};
-    const struct fixture *f = *context;
-    struct store s;
-    struct error err;
+    struct fixture *f = *state;
 
-    open_store(&s, f);
-    assert_int_equal(s.promise, 0);
+    open_store(f);
+    assert_int_equal(f->s.reserved_epoch, 0);
     for (size_t i = 0; i < 3; i++) {
-        assert_int_equal(store_keep_promise(&s, PROMISES[i], &err), 0);
-        assert_true(s.promise == PROMISES[i]);
-        store_close(&s);
-        open_store(&s, f);
-        assert_true(s.promise == PROMISES[i]);
+        assert_int_equal(
+                store_keep_reservation(&f->s, PROMISES[i], &f->err), 0);
+        assert_true(f->s.reserved_epoch == PROMISES[i]);
+        open_store(f);
+        assert_true(f->s.reserved_epoch == PROMISES[i]);
     }
-    store_close(&s);
 }
 
-static void an_invalid_reservation_is_rejected_by_name(void **context)
+FIXTURE_TEST(an_invalid_reservation_is_rejected_by_name)
 {
     static const char *const TEXTS[] = {"", "0\n", "1024", "01024\n", "-1\n",
             "1024\n\n", "1024 1\n", "18446744073709551616\n", "a\n"};
-    const struct fixture *f = *context;
-    struct store s;
-    struct error err;
+    struct fixture *f = *state;
 
     for (size_t i = 0; i < sizeof(TEXTS) / sizeof(TEXTS[0]); i++) {
         printf("%zu: %s\n", i, TEXTS[i]);
         write_file(f, "promise", bytes_text(TEXTS[i]));
-        assert_int_equal(store_open(&s, f->dir, &err), ERR_INVALID);
-        assert_non_null(strstr(err.text, "/promise "));
-        assert_int_equal(s.dir_fd, -1);
+        assert_int_equal(store_open(&f->s, f->dir, &f->err), ERR_INVALID);
+        assert_contains(f->err.text, "/promise ");
+        assert_int_equal(f->s.dir_fd, -1);
     }
 }
 
-static void a_failed_reservation_leaves_the_old_one(void **context)
+FIXTURE_TEST(a_failed_reservation_leaves_the_old_one)
 {
-    const struct fixture *f = *context;
+    struct fixture *f = *state;
     char path[96];
-    struct store s;
-    struct error err;
 
-    open_store(&s, f);
-    assert_int_equal(store_keep_promise(&s, 1024, &err), 0);
+    open_store(f);
+    assert_int_equal(store_keep_reservation(&f->s, 1024, &f->err), 0);
     snprintf(path, sizeof(path), "%s/promise.new", f->dir);
     assert_int_equal(mkdir(path, 0700), 0);
-    assert_int_equal(store_keep_promise(&s, 2048, &err), ERR_IO);
-    assert_non_null(strstr(err.text, "data_dir"));
-    assert_int_equal(s.promise, 1024);
+    assert_int_equal(store_keep_reservation(&f->s, 2048, &f->err), ERR_IO);
+    assert_contains(f->err.text, "data_dir");
+    assert_int_equal(f->s.reserved_epoch, 1024);
     assert_int_equal(rmdir(path), 0);
-    store_close(&s);
-    open_store(&s, f);
-    assert_int_equal(s.promise, 1024);
-    store_close(&s);
+    open_store(f);
+    assert_int_equal(f->s.reserved_epoch, 1024);
 }
 
-static void decisions_without_a_directory_are_forgotten(void **context)
+FIXTURE_TEST(decisions_without_a_directory_are_forgotten)
 {
-    struct store s;
-    struct error err;
+    struct fixture *f = *state;
 
-    (void)context;
-    assert_int_equal(store_open(&s, "", &err), 0);
-    keep_decision(&s, 1, true);
-    assert_int_equal(s.decisions_count, 0);
-    store_close(&s);
-}
-
-#define CASE(f)                                                                \
-    cmocka_unit_test_setup_teardown(f, make_directory, remove_directory)
-
-int main(void)
-{
-    const struct CMUnitTest cases[] = {
-            CASE(without_a_directory_nothing_is_stored),
-            CASE(the_identity_is_read_again),
-            CASE(a_new_directory_is_synced_in_its_parent),
-            CASE(the_first_generation_stays_until_the_id_changes),
-            CASE(a_crash_before_the_rename_leaves_the_former_text),
-            CASE(an_invalid_file_is_rejected_by_name),
-            CASE(a_second_node_finds_the_directory_locked),
-            CASE(system_errors_are_reported),
-            CASE(decisions_are_read_again_in_their_order),
-            CASE(the_65th_decision_replaces_the_first),
-            CASE(an_attempt_is_decided_once),
-            CASE(invalid_decisions_are_rejected_by_name),
-            CASE(too_many_decisions_are_rejected),
-            CASE(a_crash_leaves_the_former_decisions_or_the_new_ones),
-            CASE(a_failed_decision_is_not_written_later),
-            CASE(a_directory_that_may_not_be_written_refuses),
-            CASE(a_failed_sync_after_the_rename_is_uncertain),
-            CASE(a_reservation_is_read_again_and_rises),
-            CASE(an_invalid_reservation_is_rejected_by_name),
-            CASE(a_failed_reservation_leaves_the_old_one),
-            CASE(decisions_without_a_directory_are_forgotten),
-    };
-
-    return cmocka_run_group_tests(cases, NULL, NULL);
+    assert_int_equal(store_open(&f->s, "", &f->err), 0);
+    keep_decision(f, 1, true);
+    assert_int_equal(f->s.decisions_count, 0);
 }

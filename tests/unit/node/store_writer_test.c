@@ -3,19 +3,11 @@
  * reads it.) */
 #define _GNU_SOURCE /* O_PATH */
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
-#include "node/process/store_writer_uv.h"
+#include "node/daemon/store_writer_uv.h"
+#include "tests/cmocka.h"
 
 enum {
     PATIENCE_MS = 20000,
@@ -134,6 +126,8 @@ static int teardown(void **context)
     return 0;
 }
 
+#define FIXTURE_TEST(name) TEST_WITH(name, setup, teardown)
+
 static void run_until_answered(struct fixture *f, size_t count)
 {
     while (f->answered < count) {
@@ -175,10 +169,9 @@ static int release_disk(const struct fixture *f)
     return fd;
 }
 
-static void decisions_are_written_in_order_and_reported_on_the_loop(
-        void **context)
+FIXTURE_TEST(decisions_are_written_in_order_and_reported_on_the_loop)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
 
     for (uint64_t epoch = 1; epoch <= STORE_WRITER_JOBS_MAX; epoch++) {
         keep(f, epoch);
@@ -194,9 +187,9 @@ static void decisions_are_written_in_order_and_reported_on_the_loop(
     }
 }
 
-static void a_reservation_is_written_in_order(void **context)
+FIXTURE_TEST(a_reservation_is_written_in_order)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
 
     keep(f, 1);
     store_writer_reservation(&f->keeper, 1024);
@@ -205,12 +198,12 @@ static void a_reservation_is_written_in_order(void **context)
     assert_int_equal(f->promised, 1);
     assert_string_equal(f->answers[1].text, "");
     assert_on_disk(f, 2);
-    assert_int_equal(f->store.promise, 1024);
+    assert_int_equal(f->store.reserved_epoch, 1024);
 }
 
-static void a_result_may_queue_the_next_decision(void **context)
+FIXTURE_TEST(a_result_may_queue_the_next_decision)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
 
     keep(f, 1);
     f->next_epoch = 2;
@@ -218,9 +211,9 @@ static void a_result_may_queue_the_next_decision(void **context)
     assert_on_disk(f, 2);
 }
 
-static void a_failed_write_is_reported_with_its_reason(void **context)
+FIXTURE_TEST(a_failed_write_is_reported_with_its_reason)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     char path[96];
 
     path_of_new(f, path);
@@ -228,8 +221,8 @@ static void a_failed_write_is_reported_with_its_reason(void **context)
     keep(f, 1);
     keep(f, 2);
     run_until_answered(f, 2);
-    assert_non_null(strstr(f->answers[0].text, "epoch 1"));
-    assert_non_null(strstr(f->answers[1].text, "epoch 2"));
+    assert_contains(f->answers[0].text, "epoch 1");
+    assert_contains(f->answers[1].text, "epoch 2");
     assert_false(f->store.in_doubt);
     assert_int_equal(rmdir(path), 0);
     keep(f, 3);
@@ -238,21 +231,21 @@ static void a_failed_write_is_reported_with_its_reason(void **context)
     assert_on_disk(f, 1);
 }
 
-static void an_uncertain_write_is_reported(void **context)
+FIXTURE_TEST(an_uncertain_write_is_reported)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
 
     assert_int_equal(close(f->store.dir_fd), 0);
     f->store.dir_fd = open(f->dir, O_PATH | O_DIRECTORY); /* cannot be synced */
     keep(f, 1);
     run_until_answered(f, 1);
-    assert_non_null(strstr(f->answers[0].text, "epoch 1"));
+    assert_contains(f->answers[0].text, "epoch 1");
     assert_true(f->store.in_doubt);
 }
 
-static void the_loop_goes_on_while_the_disk_hangs(void **context)
+FIXTURE_TEST(the_loop_goes_on_while_the_disk_hangs)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     int fd;
 
     hang_disk(f);
@@ -268,10 +261,9 @@ static void the_loop_goes_on_while_the_disk_hangs(void **context)
     (void)close(fd);
 }
 
-static void closing_waits_for_the_running_one_and_drops_the_others(
-        void **context)
+FIXTURE_TEST(closing_waits_for_the_running_one_and_drops_the_others)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     int fd;
 
     hang_disk(f);
@@ -304,9 +296,9 @@ static void on_held(uv_work_t *work, int status)
 }
 
 /* main gives the pool one thread, and something else has it. */
-static void closing_cancels_jobs_that_have_not_started(void **context)
+FIXTURE_TEST(closing_cancels_jobs_that_have_not_started)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     uv_work_t holder;
     uv_sem_t held;
 
@@ -327,21 +319,8 @@ static void closing_cancels_jobs_that_have_not_started(void **context)
     uv_sem_destroy(&held);
 }
 
-#define CASE(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
-
 int main(void)
 {
-    const struct CMUnitTest cases[] = {
-            CASE(decisions_are_written_in_order_and_reported_on_the_loop),
-            CASE(a_reservation_is_written_in_order),
-            CASE(a_result_may_queue_the_next_decision),
-            CASE(a_failed_write_is_reported_with_its_reason),
-            CASE(an_uncertain_write_is_reported),
-            CASE(the_loop_goes_on_while_the_disk_hangs),
-            CASE(closing_waits_for_the_running_one_and_drops_the_others),
-            CASE(closing_cancels_jobs_that_have_not_started),
-    };
-
     (void)setenv("UV_THREADPOOL_SIZE", "1", 1);
-    return cmocka_run_group_tests(cases, NULL, NULL);
+    return tests_run(NULL, NULL);
 }

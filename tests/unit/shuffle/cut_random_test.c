@@ -3,7 +3,7 @@
  * different time; some rotate a stage. For every cut that all nodes have
  * written, the sinks got exactly the records before their MARK that the
  * sources' MARKs counted. In the end everything heals and ends. */
-#include "tests/unit/shuffle/streams_harness.h"
+#include "tests/unit/shuffle/streams_faults.h"
 #include "tests/repeat.h"
 
 enum {
@@ -11,8 +11,6 @@ enum {
     EVENTS = 50,
     LATEST_MS = 300, /* of one node behind another */
 };
-
-static const char *const stages[] = {"words", "lines"};
 
 /* One attempt, as its leader sees it. */
 struct attempt {
@@ -54,7 +52,7 @@ static void start(struct run *r)
     *a = (struct attempt){.epoch = ++r->epoch,
             .deadline_ms = h->now_ms + 3000 + below(h, 5000)};
     if (below(h, 2) == 0) {
-        a->rotate = stages[below(h, 2)];
+        a->rotate = h_stage(below(h, H_STAGES));
     }
     for (size_t n = 0; n < h->nodes_count; n++) {
         if (h->nodes[n].alive && below(h, 20) != 0) {
@@ -179,190 +177,20 @@ static void run_ms(struct run *r, uint64_t ms)
     }
 }
 
-/* ---- events ---- */
-
-static size_t random_pace(struct harness *h)
-{
-    static const size_t paces[] = {0, 1, 7, 100, 1000, SIZE_MAX};
-
-    return paces[below(h, 6)];
-}
-
-static void come(struct harness *h)
-{
-    size_t node = below(h, h->nodes_count);
-    const char *stage = stages[below(h, 2)];
-    size_t c;
-
-    if (!h->nodes[node].alive || h->clients_count >= H_CLIENTS_MAX - 2 ||
-            h->nodes[node].st.drain_at_ms != 0) {
-        return;
-    }
-    if (below(h, 2) == 0) {
-        if (!h_has_sink(h, node, stage)) {
-            c = h_recv(h, node, stage, (uint32_t)below(h, 2));
-            h->clients[c].pace = random_pace(h);
-        }
-        return;
-    }
-    c = h_send(h, node, stage, 1 + (uint32_t)below(h, 2), below(h, 10000));
-    h->clients[c].record_bytes = 20 + below(h, 300);
-    h->clients[c].pace = random_pace(h);
-}
-
-static void go(struct harness *h)
-{
-    if (h->clients_count > 0) {
-        h_leave(h, below(h, h->clients_count));
-    }
-}
-
-static void change_pace(struct harness *h)
-{
-    if (h->clients_count > 0) {
-        h->clients[below(h, h->clients_count)].pace = random_pace(h);
-    }
-}
-
-static void disturb_link(struct harness *h)
-{
-    size_t from = below(h, h->nodes_count);
-    size_t to = below(h, h->nodes_count);
-    struct h_link *link = &h->links[from][to];
-
-    switch (below(h, 3)) {
-    case 0:
-        h_link_gone(h, from, to);
-        break;
-    case 1:
-        link->frozen = !link->frozen;
-        break;
-    case 2:
-        link->blocked = !link->blocked;
-        break;
-    }
-}
-
-/* At most one node is dead or draining at a time. */
-static void disturb_node(struct harness *h)
-{
-    size_t n = below(h, h->nodes_count);
-
-    for (size_t i = 0; i < h->nodes_count; i++) {
-        if (!h->nodes[i].alive) {
-            if (below(h, 2) == 0) {
-                h->nodes[i].live = false;
-            } else {
-                h_start(h, i);
-            }
-            return;
-        }
-    }
-    if (below(h, 4) == 0) {
-        shuffle_streams_drain(
-                &h->nodes[n].st, h->now_ms, h->now_ms + SHUFFLE_DRAIN_MS);
-    } else if (below(h, 2) == 0) {
-        h_stop(h, n);
-    }
-}
+/* ---- a run ---- */
 
 static void happen(struct harness *h)
 {
-    switch (below(h, 12)) {
-    case 0:
-    case 1:
-    case 2:
-    case 3:
-    case 4:
-        come(h);
-        break;
-    case 5:
-    case 6:
-    case 7:
-    case 8:
-        change_pace(h);
-        break;
-    case 9:
-        go(h);
-        break;
-    case 10:
-        disturb_link(h);
-        break;
-    case 11:
-        disturb_node(h);
-        break;
-    }
-}
+    static h_fault *const faults[] = {h_change_pace, h_change_pace,
+            h_change_pace, h_change_pace, h_end_client, h_disturb_link,
+            h_disturb_node};
+    const struct choices c = {.prng = &h->prng};
+    uint64_t choice = choose(c, 12);
 
-/* ---- the end ---- */
-
-static void heal(struct harness *h)
-{
-    for (size_t a = 0; a < h->nodes_count; a++) {
-        if (!h->nodes[a].alive || h->nodes[a].st.drain_at_ms != 0) {
-            h_stop(h, a);
-            h_start(h, a);
-        }
-        for (size_t b = 0; b < h->nodes_count; b++) {
-            h->links[a][b].frozen = false;
-            h->links[a][b].blocked = false;
-        }
-    }
-    for (size_t c = 0; c < h->clients_count; c++) {
-        h->clients[c].pace = SIZE_MAX;
-    }
-    for (size_t i = 0; i < 2; i++) {
-        for (size_t n = 0; n < h->nodes_count; n++) {
-            if (h_has_sink(h, n, stages[i])) {
-                break;
-            }
-            if (n + 1 == h->nodes_count) {
-                h_recv(h, 0, stages[i], 0);
-            }
-        }
-    }
-}
-
-/* The node's last report is true, whatever had happened. */
-static void check_source(struct harness *h, size_t c)
-{
-    const struct h_client *client = &h->clients[c];
-    uint64_t out = h_arrived_records(h, c);
-
-    if (client->done) {
-        assert_int_equal(client->fails, 0);
-        assert_int_equal(out, client->total);
-        assert_int_equal(h_rows_confirmed(client), client->total);
-        return;
-    }
-    assert_true(out <= client->sent);
-    if (client->fails > 0) {
-        assert_true(h_rows_records(client) <= client->sent);
-        assert_true(h_rows_confirmed(client) <= out);
-        assert_int_equal(client->fail_taken, h_rows_confirmed(client));
-    }
-}
-
-static void check_end(struct harness *h)
-{
-    for (size_t c = 0; c < h->clients_count; c++) {
-        const struct h_client *client = &h->clients[c];
-
-        if (!client->is_sink) {
-            check_source(h, c);
-            /* Only a source that wants more sinks than there are still
-             * waits. */
-            assert_true(!client->attached || client->sent == 0);
-            h_leave(h, c);
-            h_drain(h, client->node);
-        }
-    }
-    h_run(h, 200);
-    for (size_t n = 0; n < h->nodes_count; n++) {
-        assert_null(h->nodes[n].st.sources);
-        assert_int_equal(h->nodes[n].st.instreams_count, 0);
-        assert_int_equal(h->nodes[n].budget.used_bytes, 0);
-        assert_int_equal(shuffle_streams_parked_bytes(&h->nodes[n].st), 0);
+    if (choice < 5) {
+        h_add_client(h, c, (uint32_t)choose(c, 2), choose(c, 10000));
+    } else {
+        faults[choice - 5](h, c);
     }
 }
 
@@ -378,7 +206,7 @@ static void run_once(uint64_t seed, unsigned counts[3])
         happen(r.h);
         run_ms(&r, H_STEP_MS * below(r.h, 40));
     }
-    heal(r.h);
+    h_heal(r.h);
     run_ms(&r, 30000);
     if (!r.now.is_decided && r.now.epoch != 0) {
         decide(&r, SHUFFLE_OUTCOME_ABORTED);
@@ -387,32 +215,23 @@ static void run_once(uint64_t seed, unsigned counts[3])
         carry(&r);
         h_run(r.h, H_STEP_MS);
     }
-    check_end(r.h);
+    h_end_sources(r.h);
+    h_check_idle(r.h, 200);
     counts[0] += r.committed;
     counts[1] += r.aborted;
     counts[2] += r.rotated;
     h_end(r.h);
 }
 
-static void written_cuts_are_exact(void **state)
+TEST(written_cuts_are_exact)
 {
     struct seeds s = seeds_from(1, RUNS);
     unsigned counts[3] = {0};
 
-    (void)state;
     while (seeds_next(&s)) {
         run_once(s.seed, counts);
     }
     print_message("%u committed, %u aborted, %u placed a stage anew\n",
             counts[0], counts[1], counts[2]);
     assert_true(counts[0] > 0 || s.is_replay);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(written_cuts_are_exact),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,12 +6,6 @@
 
 static struct net fixture;
 
-static const char hello_3[] = "00000009 04 0300000000000000";
-
-/* A barrier, as a LaminarDB peer would send it. */
-static const char barrier_hex[] =
-        "00000019 02 1100000000000000 2a00000000000000 0100000000000000";
-
 /* Node 3 of cluster "weft" greets node 1, of any generation. */
 static const char greet_3[] =
         "00000030 10 0100 0100 0300000000000000 2c01000000000000"
@@ -52,9 +46,9 @@ static struct wire *greeted(struct net *net)
 {
     struct wire *wire = peer_connects(net, 0);
 
-    peer_writes(net, wire, hello_3);
+    peer_writes(net, wire, HELLO_3);
     peer_writes(net, wire, greet_3);
-    assert_string_equal(net_take_log(net, 0), "up:3<weft");
+    net_expect_log(net, 0, "up:3<weft");
     return wire;
 }
 
@@ -63,11 +57,10 @@ static struct wire *welcomed(struct net *net)
 {
     struct wire *wire;
 
-    shuffle_pool_want(pool_of(net), net->now_ms, 3);
-    net_run(net);
+    net_want(net, 0, 3);
     wire = peer_accepts(net);
     peer_writes(net, wire, welcome_3);
-    assert_string_equal(net_take_log(net, 0), "up:3>weft");
+    net_expect_log(net, 0, "up:3>weft");
     return wire;
 }
 
@@ -77,8 +70,8 @@ static struct wire *laminar_from(struct net *net, uint8_t host)
     struct wire *wire =
             peer_connects_from(net, 0, addr_ipv4(10, 6, 6, host, 6));
 
-    peer_writes(net, wire, hello_3);
-    peer_writes(net, wire, barrier_hex);
+    peer_writes(net, wire, HELLO_3);
+    peer_writes(net, wire, BARRIER_HEX);
     return wire;
 }
 
@@ -115,8 +108,8 @@ static const struct misplaced to_acceptor[] = {
 static const struct misplaced to_connector[] = {
         {"WELCOME again", welcome_3, SHUFFLE_DROP_PLACE},
         {"GREET", greet_3, SHUFFLE_DROP_PLACE},
-        {"Hello", hello_3, SHUFFLE_DROP_PLACE},
-        {"Barrier", barrier_hex, SHUFFLE_DROP_PLACE},
+        {"Hello", HELLO_3, SHUFFLE_DROP_PLACE},
+        {"Barrier", BARRIER_HEX, SHUFFLE_DROP_PLACE},
         {"PING", "00000009 21 0000000000000000", SHUFFLE_DROP_PLACE},
         {"DATA",
                 "0000001c 32 01000000 0000000000000000"
@@ -133,15 +126,14 @@ static void expect_refused(
 {
     print_message("  %s\n", row->name);
     peer_writes(net, wire, row->hex);
-    assert_non_null(strstr(net_take_log(net, 0), "protocol"));
+    assert_contains(net_take_log(net, 0), "protocol");
     assert_int_equal(drops(net, row->drop), 1);
-    assert_non_null(strstr(peer_received(wire), "ff70726f746f636f6c3a"));
+    assert_contains(peer_received(wire), "ff70726f746f636f6c3a");
     end(net);
 }
 
-static void a_forbidden_frame_from_a_greeted_peer_ends_its_link(void **state)
+TEST(a_forbidden_frame_from_a_greeted_peer_ends_its_link)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof(to_acceptor) / sizeof(to_acceptor[0]); i++) {
         struct net *net = begin(true);
 
@@ -149,9 +141,8 @@ static void a_forbidden_frame_from_a_greeted_peer_ends_its_link(void **state)
     }
 }
 
-static void a_forbidden_answer_ends_our_link(void **state)
+TEST(a_forbidden_answer_ends_our_link)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof(to_connector) / sizeof(to_connector[0]);
             i++) {
         struct net *net = begin(true);
@@ -160,17 +151,15 @@ static void a_forbidden_answer_ends_our_link(void **state)
     }
 }
 
-static void greet_behind_other_frames_is_too_late(void **state)
+TEST(greet_behind_other_frames_is_too_late)
 {
     struct net *net = begin(true);
     struct wire *wire = peer_connects(net, 0);
 
-    (void)state;
-    peer_writes(net, wire, hello_3);
-    peer_writes(net, wire, barrier_hex);
+    peer_writes(net, wire, HELLO_3);
+    peer_writes(net, wire, BARRIER_HEX);
     peer_writes(net, wire, greet_3);
-    assert_string_equal(
-            net_take_log(net, 0), "up:3<laminar 02:3:24 down:3<protocol");
+    net_expect_log(net, 0, "up:3<laminar 02:3:24 down:3<protocol");
     assert_string_equal(peer_received(wire), "");
     end(net);
 }
@@ -184,21 +173,20 @@ static const struct {
 } resets[] = {
         {"before Hello", false, true, {NULL}},
         {"inside Hello", false, true, {"000000"}},
-        {"behind Hello", false, true, {hello_3}},
+        {"behind Hello", false, true, {HELLO_3}},
         {"behind Hello and a part of GREET", false, true,
-                {hello_3, "00000030 10 01"}},
-        {"greeted", false, true, {hello_3, greet_3}},
-        {"greeted, inside a frame", false, true, {hello_3, greet_3, "0000"}},
-        {"a LaminarDB peer's", false, true, {hello_3, barrier_hex}},
+                {HELLO_3, "00000030 10 01"}},
+        {"greeted", false, true, {HELLO_3, greet_3}},
+        {"greeted, inside a frame", false, true, {HELLO_3, greet_3, "0000"}},
+        {"a LaminarDB peer's", false, true, {HELLO_3, BARRIER_HEX}},
         {"waiting for WELCOME", true, true, {NULL}},
         {"inside WELCOME", true, true, {"00000030 11"}},
         {"welcomed", true, true, {welcome_3}},
         {"to a LaminarDB peer", true, false, {NULL}},
 };
 
-static void a_reset_at_any_moment_leaves_nothing_behind(void **state)
+TEST(a_reset_at_any_moment_leaves_nothing_behind)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof(resets) / sizeof(resets[0]); i++) {
         struct net *net = begin(resets[i].speaks_weft);
         struct wire *wire;
@@ -206,8 +194,7 @@ static void a_reset_at_any_moment_leaves_nothing_behind(void **state)
 
         print_message("  %s\n", resets[i].name);
         if (resets[i].outgoing) {
-            shuffle_pool_want(pool_of(net), net->now_ms, 3);
-            net_run(net);
+            net_want(net, 0, 3);
             wire = peer_accepts(net);
         } else {
             wire = peer_connects(net, 0);
@@ -227,15 +214,14 @@ static void a_reset_at_any_moment_leaves_nothing_behind(void **state)
 
 /* The frame behind Hello is checked again after UP; it must not be another
  * connection's by then. */
-static void a_link_that_ends_behind_up_takes_its_frame_with_it(void **state)
+TEST(a_link_that_ends_behind_up_takes_its_frame_with_it)
 {
     struct net *net = begin(false);
     struct wire *wire = peer_connects(net, 0);
     struct shuffle_pool_action action;
     struct shuffle_pool *pool = pool_of(net);
 
-    (void)state;
-    peer_writes(net, wire, hello_3);
+    peer_writes(net, wire, HELLO_3);
     shuffle_pool_received(pool, net->now_ms, wire->link[1],
             bytes_of("\0\0\0\x19\x02"
                      "012345678901234567890123",
@@ -248,20 +234,18 @@ static void a_link_that_ends_behind_up_takes_its_frame_with_it(void **state)
     }
     wire->link[1] = 0;
     (void)laminar_from(net, 1);
-    assert_string_equal(net_take_log(net, 0), "up:3<laminar 02:3:24");
+    net_expect_log(net, 0, "up:3<laminar 02:3:24");
     net_close(net);
 }
 
-static void leaving_while_connecting_writes_nothing(void **state)
+TEST(leaving_while_connecting_writes_nothing)
 {
-    (void)state;
     for (int speaks_weft = 0; speaks_weft < 2; speaks_weft++) {
         struct net *net = begin(speaks_weft != 0);
 
         net->kv[3].address = net->silent_address;
         net_report(net, 0, 3);
-        shuffle_pool_want(pool_of(net), net->now_ms, 3);
-        net_run(net);
+        net_want(net, 0, 3);
         assert_int_equal(pool_of(net)->links_count, 1);
         shuffle_pool_leave(pool_of(net), net->now_ms);
         net_run(net);
@@ -270,21 +254,19 @@ static void leaving_while_connecting_writes_nothing(void **state)
     }
 }
 
-static void a_peer_that_comes_to_us_is_not_kept_waiting(void **state)
+TEST(a_peer_that_comes_to_us_is_not_kept_waiting)
 {
     struct net *net = begin(true);
     uint64_t deadline_ms;
 
-    (void)state;
     net->kv[3].address = addr_ipv4(10, 1, 1, 1, 1);
     net_report(net, 0, 3);
-    shuffle_pool_want(pool_of(net), net->now_ms, 3);
-    net_run(net);
-    assert_string_equal(net_take_log(net, 0), "unreachable:3:-3");
+    net_want(net, 0, 3);
+    net_expect_log(net, 0, "unreachable:3:-3");
     deadline_ms = net->now_ms;
     net->kv[3].address = net->fake_peer_address;
     (void)peer_connects(net, 0);
-    peer_writes(net, &net->wires[net->wires_count - 1], hello_3);
+    peer_writes(net, &net->wires[net->wires_count - 1], HELLO_3);
     assert_non_null(peer_accepts(net)); /* without waiting */
     assert_int_equal(net->now_ms, deadline_ms);
     net_close(net);
@@ -292,16 +274,14 @@ static void a_peer_that_comes_to_us_is_not_kept_waiting(void **state)
 
 /* The address is right, and each connection to it ends at once. The first end
  * does not count as a failure yet. */
-static void short_links_are_reconnected_after_a_backoff(void **state)
+TEST(short_links_are_reconnected_after_a_backoff)
 {
     struct net *net = begin(false);
     struct error err;
 
-    (void)state;
-    shuffle_pool_want(pool_of(net), net->now_ms, 3);
-    net_run(net);
+    net_want(net, 0, 3);
     stranger_ends(net, peer_accepts(net));
-    assert_string_equal(net_take_log(net, 0), "up:3>laminar down:3>ended");
+    net_expect_log(net, 0, "up:3>laminar down:3>ended");
     assert_int_equal(net_hello(pool_of(net), net->now_ms, 3, 9, &err), 0);
     net_run(net);
     stranger_ends(net, peer_accepts(net));
@@ -316,64 +296,57 @@ static void short_links_are_reconnected_after_a_backoff(void **state)
     net_close(net);
 }
 
-static void a_peer_that_changes_its_dialect_is_greeted_again(void **state)
+TEST(a_peer_that_changes_its_dialect_is_greeted_again)
 {
     struct net *net = begin(false);
 
-    (void)state;
-    shuffle_pool_want(pool_of(net), net->now_ms, 3);
-    net_run(net);
-    assert_string_equal(net_take_log(net, 0), "up:3>laminar");
+    net_want(net, 0, 3);
+    net_expect_log(net, 0, "up:3>laminar");
     net->kv[3].speaks_weft = true;
     net_report(net, 0, 3);
-    net_run(net);
-    assert_string_equal(net_take_log(net, 0), "down:3>generation");
+    net_expect_log(net, 0, "down:3>generation");
     net_close(net);
 }
 
-static void a_link_refused_for_good_is_not_retried(void **state)
+TEST(a_link_refused_for_good_is_not_retried)
 {
     struct net *net = begin(true);
     struct wire *wire = welcomed(net);
     int wires_count = net->wires_count;
 
-    (void)state;
     peer_writes(net, wire, "0000000a ff 70726f746f636f6c3a");
-    assert_string_equal(net_take_log(net, 0), "down:3>protocol");
+    net_expect_log(net, 0, "down:3>protocol");
     shuffle_pool_want(pool_of(net), net->now_ms, 3);
     net_advance(net, 20000);
-    assert_string_equal(net_take_log(net, 0), "unreachable:3:-1");
+    net_expect_log(net, 0, "unreachable:3:-1");
     assert_int_equal(net->wires_count, wires_count);
     net_close(net);
 }
 
 /* A leaving node announces it; its address stays valid. */
-static void a_leaving_peer_is_not_looked_up_again(void **state)
+TEST(a_leaving_peer_is_not_looked_up_again)
 {
     struct net *net = begin(true);
 
-    (void)state;
-    shuffle_pool_want(pool_of(net), net->now_ms, 3);
-    net_run(net);
+    net_want(net, 0, 3);
     peer_writes(net, peer_accepts(net), "00000009 ff 6c656176696e673a");
-    assert_string_equal(net_take_log(net, 0), "unreachable:3:-3");
+    net_expect_log(net, 0, "unreachable:3:-3");
     assert_int_equal(net->nodes[0].resolves, 0);
     net_close(net);
 }
 
 /* A stream that opens on a long idle link starts a new silence timeout. */
-static void an_idle_link_is_not_silent_when_a_stream_opens(void **state)
+TEST(an_idle_link_is_not_silent_when_a_stream_opens)
 {
     struct net *net = begin(true);
     struct wire *wire = greeted(net);
 
-    (void)state;
     net_advance(net, 60000);
     shuffle_pool_stream_open(pool_of(net), net->now_ms, wire->link[1], true);
     net_advance(net, 29000);
-    assert_string_equal(net_take_log(net, 0), "");
+    net_expect_log(net, 0, "");
     net_advance(net, 2000);
-    assert_string_equal(net_take_log(net, 0), "down:3<lost");
+    net_expect_log(net, 0, "down:3<lost");
     net_close(net);
 }
 
@@ -387,14 +360,13 @@ static void begin_vnode_data(struct net *net, struct wire *wire, size_t payload)
     stranger_says_bytes(net, wire, bytes_of(bytes, sizeof(bytes)));
 }
 
-static void the_wait_queue_for_memory_is_fifo_with_its_own_timeout(void **state)
+TEST(the_wait_queue_for_memory_is_fifo_with_its_own_timeout)
 {
     struct net *net = begin(false);
     struct wire *large = laminar_from(net, 1);
     struct wire *small = laminar_from(net, 2);
     struct block *taken = block_new(&net->nodes[0].blocks, (size_t)60 << 20);
 
-    (void)state;
     assert_non_null(taken);
     begin_vnode_data(net, large, (size_t)60 << 20);
     begin_vnode_data(net, small, (size_t)1 << 20); /* there is memory for it */
@@ -426,12 +398,11 @@ static const char *state_of(struct net *net)
     return "";
 }
 
-static void an_unread_connection_is_reported(void **state)
+TEST(an_unread_connection_is_reported)
 {
     struct net *net = begin(false);
     struct wire *wire = laminar_from(net, 1);
 
-    (void)state;
     assert_string_equal(state_of(net), "up");
     shuffle_pool_pause_laminar(pool_of(net), net->now_ms, true);
     net_run(net);
@@ -443,36 +414,33 @@ static void an_unread_connection_is_reported(void **state)
     net_close(net);
 }
 
-static void an_unused_frame_is_counted(void **state)
+TEST(an_unused_frame_is_counted)
 {
     struct net *net = begin(true);
     struct wire *wire = greeted(net);
 
-    (void)state;
     peer_writes(net, wire, "00000004 20 01 7b7d");
-    assert_string_equal(net_take_log(net, 0), "20:3:3");
+    net_expect_log(net, 0, "20:3:3");
     shuffle_pool_count_unused(pool_of(net), wire->link[1]);
     assert_int_equal(drops(net, SHUFFLE_DROP_UNUSED), 1);
     assert_string_equal(shuffle_drop_name(SHUFFLE_DROP_UNUSED), "unused");
     net_close(net);
 }
 
-static void a_link_without_memory_for_a_frame_ends(void **state)
+TEST(a_link_without_memory_for_a_frame_ends)
 {
     struct net *net = begin(false);
     struct wire *wire = laminar_from(net, 1);
 
-    (void)state;
     net_take_log(net, 0);
     shuffle_pool_no_memory(pool_of(net), net->now_ms, wire->link[1]);
-    net_run(net);
-    assert_string_equal(net_take_log(net, 0), "down:3<busy");
+    net_expect_log(net, 0, "down:3<busy");
     assert_int_equal(drops(net, SHUFFLE_DROP_MEMORY), 1);
     end(net);
 }
 
 /* The latest frame's memory is taken over; a short frame is copied. */
-static void a_long_frame_can_be_taken_with_its_memory(void **state)
+TEST(a_long_frame_can_be_taken_with_its_memory)
 {
     enum {
         PAYLOAD = 1 << 20
@@ -485,7 +453,6 @@ static void a_long_frame_can_be_taken_with_its_memory(void **state)
     uint8_t *rest = calloc(1, PAYLOAD);
     struct block *taken;
 
-    (void)state;
     assert_non_null(rest);
     assert_null(shuffle_pool_take(pool));
     peer_writes(net, wire, "00000009 04 01");
@@ -513,7 +480,7 @@ static void a_long_frame_can_be_taken_with_its_memory(void **state)
 }
 
 /* A slot's numbers repeat after 65,535 others. */
-static void an_accept_storm_leaves_no_trace(void **state)
+TEST(an_accept_storm_leaves_no_trace)
 {
     struct net *net = begin(true);
     struct shuffle_pool *pool = pool_of(net);
@@ -522,7 +489,6 @@ static void an_accept_storm_leaves_no_trace(void **state)
     struct shuffle_pool_action action;
     uint32_t last = 0;
 
-    (void)state;
     for (int i = 0; i < 70000; i++) {
         uint32_t link;
 
@@ -539,33 +505,4 @@ static void an_accept_storm_leaves_no_trace(void **state)
     assert_int_equal(pool->links_count, 0);
     assert_int_equal(net->nodes[0].budget.used_bytes, before);
     net_close(net);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(
-                    a_forbidden_frame_from_a_greeted_peer_ends_its_link),
-            cmocka_unit_test(a_forbidden_answer_ends_our_link),
-            cmocka_unit_test(greet_behind_other_frames_is_too_late),
-            cmocka_unit_test(a_reset_at_any_moment_leaves_nothing_behind),
-            cmocka_unit_test(
-                    a_link_that_ends_behind_up_takes_its_frame_with_it),
-            cmocka_unit_test(leaving_while_connecting_writes_nothing),
-            cmocka_unit_test(a_peer_that_comes_to_us_is_not_kept_waiting),
-            cmocka_unit_test(short_links_are_reconnected_after_a_backoff),
-            cmocka_unit_test(a_peer_that_changes_its_dialect_is_greeted_again),
-            cmocka_unit_test(a_link_refused_for_good_is_not_retried),
-            cmocka_unit_test(a_leaving_peer_is_not_looked_up_again),
-            cmocka_unit_test(an_idle_link_is_not_silent_when_a_stream_opens),
-            cmocka_unit_test(
-                    the_wait_queue_for_memory_is_fifo_with_its_own_timeout),
-            cmocka_unit_test(an_unread_connection_is_reported),
-            cmocka_unit_test(an_unused_frame_is_counted),
-            cmocka_unit_test(a_link_without_memory_for_a_frame_ends),
-            cmocka_unit_test(a_long_frame_can_be_taken_with_its_memory),
-            cmocka_unit_test(an_accept_storm_leaves_no_trace),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,17 +2,10 @@
  * "The local socket"). */
 #include "shuffle/stream/streams.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "base/error.h"
 #include "base/frame.h"
 #include "shuffle/wire/record.h"
+#include "tests/unit/shuffle/encoded.h"
 
 enum {
     SINK = 1,
@@ -87,6 +80,8 @@ static int tear_down(void **state)
     free(f);
     return 0;
 }
+
+#define FIXTURE_TEST(name) TEST_WITH(name, set_up, tear_down)
 
 static void take_data(struct fixture *f, struct bytes payload)
 {
@@ -210,8 +205,9 @@ static void turn(struct fixture *f)
 
 static void attach(struct fixture *f, uint32_t client, uint8_t role)
 {
-    const struct shuffle_wire_attach attach = {
-            role, SHUFFLE_FORMAT_LAMINAR, 0, {(const uint8_t *)"laminar", 7}};
+    const struct shuffle_wire_attach attach = {.role = role,
+            .format = SHUFFLE_FORMAT_LAMINAR,
+            .stage = bytes_text("laminar")};
 
     shuffle_streams_attach(&f->st, f->now_ms, client, &attach);
     drain(f);
@@ -220,12 +216,8 @@ static void attach(struct fixture *f, uint32_t client, uint8_t role)
 static void grant(struct fixture *f, uint64_t taken, uint64_t limit)
 {
     const struct shuffle_wire_grant grant = {.taken = taken, .limit = limit};
-    uint8_t payload[SHUFFLE_GRANT_BYTES];
-    struct writer w = writer_of(payload, sizeof(payload));
-
-    shuffle_wire_encode(&w, SHUFFLE_TAG_GRANT, &grant);
     assert_true(shuffle_streams_client(&f->st, f->now_ms, SINK,
-            SHUFFLE_TAG_GRANT, writer_bytes(&w), NULL));
+            SHUFFLE_TAG_GRANT, encoded(SHUFFLE_TAG_GRANT, &grant), NULL));
     turn(f);
 }
 
@@ -269,16 +261,12 @@ static void mark(struct fixture *f, uint64_t next)
 {
     const struct shuffle_wire_mark mark = {
             .next = next, .flags = SHUFFLE_FLAG_DRAIN};
-    uint8_t payload[SHUFFLE_MARK_BYTES];
-    struct writer w = writer_of(payload, sizeof(payload));
-
-    shuffle_wire_encode(&w, SHUFFLE_TAG_MARK, &mark);
     assert_true(shuffle_streams_client(&f->st, f->now_ms, SOURCE,
-            SHUFFLE_TAG_MARK, writer_bytes(&w), NULL));
+            SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &mark), NULL));
     drain(f);
 }
 
-static void a_sink_gets_peer_vnode_and_bytes(void **state)
+FIXTURE_TEST(a_sink_gets_peer_vnode_and_bytes)
 {
     struct fixture *f = *state;
 
@@ -293,7 +281,7 @@ static void a_sink_gets_peer_vnode_and_bytes(void **state)
     assert_true(bytes_equal_text(f->last.body, "arrow"));
 }
 
-static void records_without_a_sink_wait_for_one(void **state)
+FIXTURE_TEST(records_without_a_sink_wait_for_one)
 {
     struct fixture *f = *state;
 
@@ -305,7 +293,7 @@ static void records_without_a_sink_wait_for_one(void **state)
     assert_true(bytes_equal_text(f->last.body, "early"));
 }
 
-static void peers_are_not_read_above_a_megabyte(void **state)
+FIXTURE_TEST(peers_are_not_read_above_a_megabyte)
 {
     struct fixture *f = *state;
     uint8_t *body = calloc(1, 64 << 10);
@@ -318,7 +306,8 @@ static void peers_are_not_read_above_a_megabyte(void **state)
         waiting++;
     }
     assert_int_equal(waiting, 16);
-    assert_true(shuffle_streams_stage_at(&f->st, 0, &info));
+    info.stage = NULL;
+    assert_true(shuffle_streams_next_stage(&f->st, &info));
     assert_true(bytes_equal_text(info.name, "laminar"));
     assert_true(info.waiting_bytes >= 1 << 20);
     attach(f, SINK, SHUFFLE_ROLE_SINK);
@@ -329,8 +318,7 @@ static void peers_are_not_read_above_a_megabyte(void **state)
     free(body);
 }
 
-static void a_large_frame_is_delivered_when_all_before_it_are_acked(
-        void **state)
+FIXTURE_TEST(a_large_frame_is_delivered_when_all_before_it_are_acked)
 {
     struct fixture *f = *state;
     uint8_t *body = calloc(1, 2 << 20);
@@ -349,7 +337,7 @@ static void a_large_frame_is_delivered_when_all_before_it_are_acked(
 }
 
 /* The frame as it lies in the connection's inbox, with no other free memory. */
-static void a_long_frame_waits_in_the_memory_it_was_read_into(void **state)
+FIXTURE_TEST(a_long_frame_waits_in_the_memory_it_was_read_into)
 {
     struct fixture *f = *state;
     size_t size = 3 << 20;
@@ -373,8 +361,7 @@ static void a_long_frame_waits_in_the_memory_it_was_read_into(void **state)
     assert_int_equal(f->budget.used_bytes, 0);
 }
 
-static void without_memory_the_connection_ends_and_no_other_is_read(
-        void **state)
+FIXTURE_TEST(without_memory_the_connection_ends_and_no_other_is_read)
 {
     struct fixture *f = *state;
     const struct shuffle_wire_vnode_data data = {7, bytes_text("arrow")};
@@ -393,20 +380,17 @@ static void without_memory_the_connection_ends_and_no_other_is_read(
     assert_int_equal(f->pauses, 0);
 }
 
-static void an_ack_above_the_delivered_records_is_rejected(void **state)
+FIXTURE_TEST(an_ack_above_the_delivered_records_is_rejected)
 {
     struct fixture *f = *state;
     const struct shuffle_wire_grant early = {.taken = 1, .limit = 1000};
-    uint8_t payload[SHUFFLE_GRANT_BYTES];
-    struct writer w = writer_of(payload, sizeof(payload));
 
     attach(f, SINK, SHUFFLE_ROLE_SINK);
-    shuffle_wire_encode(&w, SHUFFLE_TAG_GRANT, &early);
     assert_false(shuffle_streams_client(&f->st, f->now_ms, SINK,
-            SHUFFLE_TAG_GRANT, writer_bytes(&w), NULL));
+            SHUFFLE_TAG_GRANT, encoded(SHUFFLE_TAG_GRANT, &early), NULL));
 }
 
-static void records_beyond_the_credit_are_not_delivered(void **state)
+FIXTURE_TEST(records_beyond_the_credit_are_not_delivered)
 {
     struct fixture *f = *state;
 
@@ -421,7 +405,7 @@ static void records_beyond_the_credit_are_not_delivered(void **state)
     assert_int_equal(f->frames, 5);
 }
 
-static void a_source_names_where_its_records_go(void **state)
+FIXTURE_TEST(a_source_names_where_its_records_go)
 {
     struct fixture *f = *state;
 
@@ -442,7 +426,7 @@ static void a_source_names_where_its_records_go(void **state)
     assert_true(shuffle_streams_is_idle(&f->st));
 }
 
-static void a_full_pool_leaves_the_source_unread(void **state)
+FIXTURE_TEST(a_full_pool_leaves_the_source_unread)
 {
     struct fixture *f = *state;
 
@@ -483,7 +467,7 @@ static struct block *frame_of_two(struct fixture *f, size_t second)
     return own;
 }
 
-static void a_large_record_is_sent_without_a_copy(void **state)
+FIXTURE_TEST(a_large_record_is_sent_without_a_copy)
 {
     struct fixture *f = *state;
     size_t size = 3 << 20;
@@ -510,7 +494,7 @@ static void a_large_record_is_sent_without_a_copy(void **state)
     assert_true(f->done);
 }
 
-static void a_record_above_max_frame_is_refused_with_its_number(void **state)
+FIXTURE_TEST(a_record_above_max_frame_is_refused_with_its_number)
 {
     static const char SENTENCE[] =
             "record 1 is longer than shuffle.max_frame of this node allows, "
@@ -540,7 +524,7 @@ static void a_record_above_max_frame_is_refused_with_its_number(void **state)
     free(bytes);
 }
 
-static void a_weft_node_is_no_peer_of_laminar(void **state)
+FIXTURE_TEST(a_weft_node_is_no_peer_of_laminar)
 {
     static const struct shuffle_member member = {
             .id = 42, .generation = 1, .live = true, .speaks_weft = true};
@@ -552,10 +536,10 @@ static void a_weft_node_is_no_peer_of_laminar(void **state)
     assert_true(give(f, 1, 42, 7, "two"));
     assert_int_equal(f->to_peer, 43);
     assert_int_equal(f->fail_code, SHUFFLE_FAIL_NODE_LOST);
-    assert_non_null(strstr(f->fail_text, "node 42 is a Weft node"));
+    assert_contains(f->fail_text, "node 42 is a Weft node");
 }
 
-static void a_large_record_is_freed_with_its_source(void **state)
+FIXTURE_TEST(a_large_record_is_freed_with_its_source)
 {
     struct fixture *f = *state;
     struct block *own = frame_of_two(f, 100 << 10);
@@ -572,7 +556,7 @@ static void a_large_record_is_freed_with_its_source(void **state)
 }
 
 /* One read brings all records and the end. */
-static void a_record_of_a_source_that_has_left_is_not_sent(void **state)
+FIXTURE_TEST(a_record_of_a_source_that_has_left_is_not_sent)
 {
     struct fixture *f = *state;
     struct block *own = frame_of_two(f, 3);
@@ -586,7 +570,7 @@ static void a_record_of_a_source_that_has_left_is_not_sent(void **state)
     assert_int_equal(f->asked, 0);
 }
 
-static void a_source_is_done_when_all_is_written(void **state)
+FIXTURE_TEST(a_source_is_done_when_all_is_written)
 {
     struct fixture *f = *state;
 
@@ -613,7 +597,7 @@ static void lose(
 }
 
 /* Losses are reported for one peer. */
-static void a_source_changes_peers_when_all_is_written(void **state)
+FIXTURE_TEST(a_source_changes_peers_when_all_is_written)
 {
     struct fixture *f = *state;
 
@@ -655,7 +639,7 @@ static const struct {
         {UINT64_MAX, UINT64_MAX, "between 4 and 4 frames may be lost"},
 };
 
-static void the_range_of_lost_frames_uses_the_systems_acks(void **state)
+FIXTURE_TEST(the_range_of_lost_frames_uses_the_systems_acks)
 {
     struct fixture *f = *state;
 
@@ -670,7 +654,7 @@ static void the_range_of_lost_frames_uses_the_systems_acks(void **state)
     }
 }
 
-static void frames_of_other_sources_lower_the_certain_loss(void **state)
+FIXTURE_TEST(frames_of_other_sources_lower_the_certain_loss)
 {
     struct fixture *f = *state;
 
@@ -683,7 +667,7 @@ static void frames_of_other_sources_lower_the_certain_loss(void **state)
             f->fail_text, "node 42: reset: between 1 and 2 frames may be lost");
 }
 
-static void a_broken_link_fails_the_source_with_a_range(void **state)
+FIXTURE_TEST(a_broken_link_fails_the_source_with_a_range)
 {
     struct fixture *f = *state;
 
@@ -700,7 +684,7 @@ static void a_broken_link_fails_the_source_with_a_range(void **state)
     assert_true(f->closed);
 }
 
-static void an_unreachable_peer_fails_the_source(void **state)
+FIXTURE_TEST(an_unreachable_peer_fails_the_source)
 {
     struct fixture *f = *state;
 
@@ -712,7 +696,7 @@ static void an_unreachable_peer_fails_the_source(void **state)
     assert_true(shuffle_streams_is_idle(&f->st));
 }
 
-static void malformed_frames_of_a_source_are_rejected(void **state)
+FIXTURE_TEST(malformed_frames_of_a_source_are_rejected)
 {
     struct fixture *f = *state;
 
@@ -724,7 +708,7 @@ static void malformed_frames_of_a_source_are_rejected(void **state)
             &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, bytes_of(f, 3), NULL));
 }
 
-static void a_second_sink_is_refused_until_the_first_has_left(void **state)
+FIXTURE_TEST(a_second_sink_is_refused_until_the_first_has_left)
 {
     struct fixture *f = *state;
 
@@ -742,7 +726,7 @@ static void a_second_sink_is_refused_until_the_first_has_left(void **state)
 }
 
 /* Acks of the former sink do not count. */
-static void a_new_sink_gets_a_large_frame_at_once(void **state)
+FIXTURE_TEST(a_new_sink_gets_a_large_frame_at_once)
 {
     struct fixture *f = *state;
     uint8_t *body = calloc(1, 2 << 20);
@@ -764,7 +748,7 @@ static void a_new_sink_gets_a_large_frame_at_once(void **state)
     free(body);
 }
 
-static void sources_fail_when_the_node_leaves(void **state)
+FIXTURE_TEST(sources_fail_when_the_node_leaves)
 {
     struct fixture *f = *state;
 
@@ -823,12 +807,8 @@ static void barrier_of(
 
 static void echo(struct fixture *f)
 {
-    uint8_t payload[SHUFFLE_MARK_BYTES];
-    struct writer w = writer_of(payload, sizeof(payload));
-
-    shuffle_wire_encode(&w, SHUFFLE_TAG_MARK, &f->mark);
-    assert_true(shuffle_streams_client(
-            &f->st, f->now_ms, SINK, SHUFFLE_TAG_MARK, writer_bytes(&w), NULL));
+    assert_true(shuffle_streams_client(&f->st, f->now_ms, SINK,
+            SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &f->mark), NULL));
     turn(f);
 }
 
@@ -843,7 +823,7 @@ static void mark_first_of_two(struct fixture *f)
     barrier_of(f, 1, 42, ANNOUNCED);
 }
 
-static void a_barrier_splits_the_records_of_its_link(void **state)
+FIXTURE_TEST(a_barrier_splits_the_records_of_its_link)
 {
     struct fixture *f = *state;
 
@@ -868,7 +848,7 @@ static void a_barrier_splits_the_records_of_its_link(void **state)
     assert_true((f->events & WRITTEN) != 0);
 }
 
-static void behind_its_barrier_a_link_waits_for_the_others(void **state)
+FIXTURE_TEST(behind_its_barrier_a_link_waits_for_the_others)
 {
     struct fixture *f = *state;
 
@@ -893,7 +873,7 @@ static void behind_its_barrier_a_link_waits_for_the_others(void **state)
     assert_int_equal(f->frames, 4);
 }
 
-static void records_behind_a_barrier_outlive_their_link(void **state)
+FIXTURE_TEST(records_behind_a_barrier_outlive_their_link)
 {
     struct fixture *f = *state;
 
@@ -908,7 +888,7 @@ static void records_behind_a_barrier_outlive_their_link(void **state)
 }
 
 /* The missing barrier is on one of the other links. */
-static void records_behind_a_barrier_do_not_pause_other_links(void **state)
+FIXTURE_TEST(records_behind_a_barrier_do_not_pause_other_links)
 {
     struct fixture *f = *state;
     uint8_t *body = calloc(1, 1 << 20);
@@ -924,7 +904,7 @@ static void records_behind_a_barrier_do_not_pause_other_links(void **state)
     free(body);
 }
 
-static void an_early_barrier_holds_its_link_for_align_timeout(void **state)
+FIXTURE_TEST(an_early_barrier_holds_its_link_for_align_timeout)
 {
     struct fixture *f = *state;
 
@@ -945,7 +925,7 @@ static void an_early_barrier_holds_its_link_for_align_timeout(void **state)
     assert_false(f->is_held[1]);
 }
 
-static void the_end_of_an_attempt_releases_held_links(void **state)
+FIXTURE_TEST(the_end_of_an_attempt_releases_held_links)
 {
     struct fixture *f = *state;
 
@@ -957,7 +937,7 @@ static void the_end_of_an_attempt_releases_held_links(void **state)
     assert_false(f->is_held[1]);
 }
 
-static void a_peer_without_data_does_not_delay_the_cut(void **state)
+FIXTURE_TEST(a_peer_without_data_does_not_delay_the_cut)
 {
     struct fixture *f = *state;
 
@@ -968,7 +948,7 @@ static void a_peer_without_data_does_not_delay_the_cut(void **state)
     assert_int_equal(f->barrier.epoch, EPOCH);
 }
 
-static void a_source_gets_the_number_of_frames_before_the_cut(void **state)
+FIXTURE_TEST(a_source_gets_the_number_of_frames_before_the_cut)
 {
     struct fixture *f = *state;
 
@@ -980,7 +960,7 @@ static void a_source_gets_the_number_of_frames_before_the_cut(void **state)
     assert_int_equal(f->source_mark.checkpoint, CHECKPOINT);
 }
 
-static void undelivered_bytes_of_the_sink_are_blockers(void **state)
+FIXTURE_TEST(undelivered_bytes_of_the_sink_are_blockers)
 {
     struct fixture *f = *state;
     struct shuffle_cut_blockers lack;
@@ -991,102 +971,4 @@ static void undelivered_bytes_of_the_sink_are_blockers(void **state)
     barrier_of(f, 1, 42, ANNOUNCED);
     shuffle_streams_cut_blockers(&f->st, &lack);
     assert_string_equal(lack.text, "stage laminar, 22 bytes unread");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test_setup_teardown(
-                    a_new_sink_gets_a_large_frame_at_once, set_up, tear_down),
-            cmocka_unit_test_setup_teardown(
-                    sources_fail_when_the_node_leaves, set_up, tear_down),
-            cmocka_unit_test_setup_teardown(
-                    undelivered_bytes_of_the_sink_are_blockers, set_up,
-                    tear_down),
-            cmocka_unit_test_setup_teardown(
-                    a_barrier_splits_the_records_of_its_link, set_up,
-                    tear_down),
-            cmocka_unit_test_setup_teardown(
-                    behind_its_barrier_a_link_waits_for_the_others, set_up,
-                    tear_down),
-            cmocka_unit_test_setup_teardown(
-                    records_behind_a_barrier_outlive_their_link, set_up,
-                    tear_down),
-            cmocka_unit_test_setup_teardown(
-                    records_behind_a_barrier_do_not_pause_other_links, set_up,
-                    tear_down),
-            cmocka_unit_test_setup_teardown(
-                    an_early_barrier_holds_its_link_for_align_timeout, set_up,
-                    tear_down),
-            cmocka_unit_test_setup_teardown(
-                    the_end_of_an_attempt_releases_held_links, set_up,
-                    tear_down),
-            cmocka_unit_test_setup_teardown(
-                    a_peer_without_data_does_not_delay_the_cut, set_up,
-                    tear_down),
-            cmocka_unit_test_setup_teardown(
-                    a_source_gets_the_number_of_frames_before_the_cut, set_up,
-                    tear_down),
-            cmocka_unit_test_setup_teardown(
-                    an_ack_above_the_delivered_records_is_rejected, set_up,
-                    tear_down),
-            cmocka_unit_test_setup_teardown(
-                    the_range_of_lost_frames_uses_the_systems_acks, set_up,
-                    tear_down),
-            cmocka_unit_test_setup_teardown(
-                    frames_of_other_sources_lower_the_certain_loss, set_up,
-                    tear_down),
-            cmocka_unit_test_setup_teardown(
-                    a_long_frame_waits_in_the_memory_it_was_read_into, set_up,
-                    tear_down),
-            cmocka_unit_test_setup_teardown(
-                    without_memory_the_connection_ends_and_no_other_is_read,
-                    set_up, tear_down),
-            cmocka_unit_test_setup_teardown(
-                    a_sink_gets_peer_vnode_and_bytes, set_up, tear_down),
-            cmocka_unit_test_setup_teardown(
-                    records_without_a_sink_wait_for_one, set_up, tear_down),
-            cmocka_unit_test_setup_teardown(
-                    peers_are_not_read_above_a_megabyte, set_up, tear_down),
-            cmocka_unit_test_setup_teardown(
-                    a_large_frame_is_delivered_when_all_before_it_are_acked,
-                    set_up, tear_down),
-            cmocka_unit_test_setup_teardown(
-                    records_beyond_the_credit_are_not_delivered, set_up,
-                    tear_down),
-            cmocka_unit_test_setup_teardown(
-                    a_source_names_where_its_records_go, set_up, tear_down),
-            cmocka_unit_test_setup_teardown(
-                    a_full_pool_leaves_the_source_unread, set_up, tear_down),
-            cmocka_unit_test_setup_teardown(
-                    a_large_record_is_sent_without_a_copy, set_up, tear_down),
-            cmocka_unit_test_setup_teardown(
-                    a_record_above_max_frame_is_refused_with_its_number, set_up,
-                    tear_down),
-            cmocka_unit_test_setup_teardown(
-                    a_weft_node_is_no_peer_of_laminar, set_up, tear_down),
-            cmocka_unit_test_setup_teardown(
-                    a_large_record_is_freed_with_its_source, set_up, tear_down),
-            cmocka_unit_test_setup_teardown(
-                    a_record_of_a_source_that_has_left_is_not_sent, set_up,
-                    tear_down),
-            cmocka_unit_test_setup_teardown(
-                    a_source_is_done_when_all_is_written, set_up, tear_down),
-            cmocka_unit_test_setup_teardown(
-                    a_source_changes_peers_when_all_is_written, set_up,
-                    tear_down),
-            cmocka_unit_test_setup_teardown(
-                    a_broken_link_fails_the_source_with_a_range, set_up,
-                    tear_down),
-            cmocka_unit_test_setup_teardown(
-                    an_unreachable_peer_fails_the_source, set_up, tear_down),
-            cmocka_unit_test_setup_teardown(
-                    malformed_frames_of_a_source_are_rejected, set_up,
-                    tear_down),
-            cmocka_unit_test_setup_teardown(
-                    a_second_sink_is_refused_until_the_first_has_left, set_up,
-                    tear_down),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,8 @@
 /* The handshake and its ciphers, against the vector that the implementations cacophony
  * and snow publish for Noise_NNpsk0_25519_ChaChaPoly_SHA256. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "shuffle/link/noise.h"
+#include "tests/cmocka.h"
+#include "tests/unit/hex.h"
 
 enum {
     MESSAGE_BYTES = 128,
@@ -16,15 +10,7 @@ enum {
 
 static size_t from_hex(const char *hex, uint8_t *bytes)
 {
-    size_t size = strlen(hex) / 2;
-
-    for (size_t i = 0; i < size; i++) {
-        unsigned value;
-
-        assert_int_equal(sscanf(hex + 2 * i, "%2x", &value), 1);
-        bytes[i] = (uint8_t)value;
-    }
-    return size;
+    return hex_decode(hex, bytes, strlen(hex) / 2).size;
 }
 
 static const char prologue[] = "John Galt";
@@ -80,7 +66,7 @@ static void expect(size_t row, const uint8_t *message, const uint8_t *payload)
     assert_memory_equal(payload, wanted, from_hex(vector[row].payload, wanted));
 }
 
-static void the_published_vector_is_reproduced(void **state)
+TEST(the_published_vector_is_reproduced)
 {
     struct shuffle_noise a;
     struct shuffle_noise b;
@@ -90,7 +76,6 @@ static void the_published_vector_is_reproduced(void **state)
     uint8_t read[MESSAGE_BYTES];
     size_t size;
 
-    (void)state;
     begin_both(&a, &b);
     size = from_hex(vector[0].payload, plain);
     assert_true(shuffle_noise_write(&a, bytes_of(plain, size), message));
@@ -116,12 +101,11 @@ static void the_published_vector_is_reproduced(void **state)
     }
 }
 
-static void every_changed_bit_of_a_handshake_is_noticed(void **state)
+TEST(every_changed_bit_of_a_handshake_is_noticed)
 {
     uint8_t message[SHUFFLE_NOISE_HANDSHAKE_BYTES];
     uint8_t none;
 
-    (void)state;
     for (size_t bit = 0; bit < 8 * sizeof(message); bit++) {
         struct shuffle_noise a;
         struct shuffle_noise b;
@@ -134,7 +118,7 @@ static void every_changed_bit_of_a_handshake_is_noticed(void **state)
     }
 }
 
-static void another_key_or_prologue_is_refused(void **state)
+TEST(another_key_or_prologue_is_refused)
 {
     uint8_t message[SHUFFLE_NOISE_HANDSHAKE_BYTES];
     uint8_t key[SHUFFLE_NOISE_KEY_BYTES];
@@ -142,7 +126,6 @@ static void another_key_or_prologue_is_refused(void **state)
     struct shuffle_noise b;
     uint8_t none;
 
-    (void)state;
     begin_both(&a, &b);
     assert_true(shuffle_noise_write(&a, bytes_of(NULL, 0), message));
     memcpy(key, psk, sizeof(key));
@@ -155,14 +138,13 @@ static void another_key_or_prologue_is_refused(void **state)
             shuffle_noise_read(&b, bytes_of(message, sizeof(message)), &none));
 }
 
-static void a_cipher_changes_its_key_after_its_volume(void **state)
+TEST(a_cipher_changes_its_key_after_its_volume)
 {
     struct shuffle_noise_cipher out = {.key = {1}};
     struct shuffle_noise_cipher in = out;
     uint8_t message[1 + SHUFFLE_NOISE_TAG_BYTES];
     uint8_t read;
 
-    (void)state;
     for (int i = 0; i <= 2 * SHUFFLE_NOISE_REKEY_MESSAGES; i++) {
         uint8_t byte = (uint8_t)i;
 
@@ -175,16 +157,4 @@ static void a_cipher_changes_its_key_after_its_volume(void **state)
     /* the same message again is out of order */
     assert_false(shuffle_noise_decrypt(
             &in, bytes_of(message, sizeof(message)), &read));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(the_published_vector_is_reproduced),
-            cmocka_unit_test(every_changed_bit_of_a_handshake_is_noticed),
-            cmocka_unit_test(another_key_or_prologue_is_refused),
-            cmocka_unit_test(a_cipher_changes_its_key_after_its_volume),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,16 +2,10 @@
  * frames, and the node's answers (docs/wire.md, "Streams"). */
 #include "shuffle/stream/streams.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "shuffle/state/placement.h"
 #include "shuffle/stream/route.h"
+#include "shuffle/wire/record.h"
+#include "tests/unit/shuffle/encoded.h"
 
 enum {
     US = 9,
@@ -73,6 +67,8 @@ static int tear_down(void **state)
     free(f);
     return 0;
 }
+
+#define FIXTURE_TEST(name) TEST_WITH(name, set_up, tear_down)
 
 static void note_sent(struct fixture *f, const struct shuffle_streams_action *a)
 {
@@ -154,8 +150,10 @@ static void reset_counts(struct fixture *f)
 
 static void attach(struct fixture *f, uint32_t client, uint8_t role)
 {
-    const struct shuffle_wire_attach attach = {
-            role, 1, 1, {(const uint8_t *)"words", 5}};
+    const struct shuffle_wire_attach attach = {.role = role,
+            .format = SHUFFLE_FORMAT_WHOLE,
+            .want = 1,
+            .stage = bytes_text("words")};
 
     shuffle_streams_attach(&f->st, f->now_ms, client, &attach);
     turn(f);
@@ -164,13 +162,11 @@ static void attach(struct fixture *f, uint32_t client, uint8_t role)
 /* Returns what `receive` returned. A rejected frame must leave the invariants
  * intact. */
 static bool receive(
-        struct fixture *f, uint32_t link, uint8_t tag, const struct writer *w)
+        struct fixture *f, uint32_t link, uint8_t tag, struct bytes payload)
 {
-    bool is_allowed;
+    bool is_allowed = shuffle_streams_receive(
+            &f->st, f->now_ms, link, PEER, tag, payload);
 
-    assert_false(w->failed);
-    is_allowed = shuffle_streams_receive(
-            &f->st, f->now_ms, link, PEER, tag, writer_bytes(w));
     turn(f);
     return is_allowed;
 }
@@ -197,9 +193,7 @@ static bool send_open(struct fixture *f, const struct peer_open *o)
     const struct shuffle_sink_id ours = {US, o->generation, o->number};
     const struct shuffle_sink_id other = {o->other, 1, 1};
     uint8_t sinks[2 * SHUFFLE_SINK_BYTES];
-    uint8_t payload[256];
     struct writer s = writer_of(sinks, sizeof(sinks));
-    struct writer w = writer_of(payload, sizeof(payload));
     struct shuffle_wire_open open = {.stream = o->stream,
             .source = {o->source_node, PEER_GENERATION, o->source},
             .format = 1,
@@ -211,8 +205,7 @@ static bool send_open(struct fixture *f, const struct peer_open *o)
     }
     open.sinks.packed = writer_bytes(&s);
     open.placement_id = shuffle_placement_id(256, &open.sinks) + o->id_off_by;
-    shuffle_wire_encode(&w, SHUFFLE_TAG_OPEN, &open);
-    return receive(f, IN, SHUFFLE_TAG_OPEN, &w);
+    return receive(f, IN, SHUFFLE_TAG_OPEN, encoded(SHUFFLE_TAG_OPEN, &open));
 }
 
 /* Our sink, and the peer's stream 1 to it. */
@@ -242,7 +235,7 @@ static bool send_data(struct fixture *f, uint32_t link, uint32_t stream,
         writer_u32le(&w, (uint32_t)size);
         w.size += size;
     }
-    is_allowed = receive(f, link, SHUFFLE_TAG_DATA, &w);
+    is_allowed = receive(f, link, SHUFFLE_TAG_DATA, writer_bytes(&w));
     free(payload);
     return is_allowed;
 }
@@ -251,14 +244,10 @@ static bool send_mark(struct fixture *f, uint64_t next)
 {
     const struct shuffle_wire_mark mark = {
             .stream = 1, .next = next, .flags = SHUFFLE_FLAG_DRAIN};
-    uint8_t payload[SHUFFLE_MARK_BYTES];
-    struct writer w = writer_of(payload, sizeof(payload));
-
-    shuffle_wire_encode(&w, SHUFFLE_TAG_MARK, &mark);
-    return receive(f, IN, SHUFFLE_TAG_MARK, &w);
+    return receive(f, IN, SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &mark));
 }
 
-static void records_out_of_order_are_refused(void **state)
+FIXTURE_TEST(records_out_of_order_are_refused)
 {
     struct fixture *f = *state;
 
@@ -270,7 +259,7 @@ static void records_out_of_order_are_refused(void **state)
     assert_true(send_data(f, IN, 1, 2, 1, 3));
 }
 
-static void a_frame_of_several_records_is_limited_to_64_kib(void **state)
+FIXTURE_TEST(a_frame_of_several_records_is_limited_to_64_kib)
 {
     struct fixture *f = *state;
 
@@ -279,7 +268,7 @@ static void a_frame_of_several_records_is_limited_to_64_kib(void **state)
     assert_false(send_data(f, IN, 1, 1, 2, 40000));
 }
 
-static void a_mark_below_the_received_records_is_rejected(void **state)
+FIXTURE_TEST(a_mark_below_the_received_records_is_rejected)
 {
     struct fixture *f = *state;
 
@@ -288,7 +277,7 @@ static void a_mark_below_the_received_records_is_rejected(void **state)
     assert_false(send_mark(f, 1));
 }
 
-static void a_second_mark_must_equal_the_first(void **state)
+FIXTURE_TEST(a_second_mark_must_equal_the_first)
 {
     struct fixture *f = *state;
 
@@ -298,7 +287,7 @@ static void a_second_mark_must_equal_the_first(void **state)
     assert_false(send_mark(f, 3));
 }
 
-static void records_beyond_the_mark_lose_the_source(void **state)
+FIXTURE_TEST(records_beyond_the_mark_lose_the_source)
 {
     struct fixture *f = *state;
 
@@ -307,7 +296,7 @@ static void records_beyond_the_mark_lose_the_source(void **state)
     assert_false(send_data(f, IN, 1, 0, 2, 3));
 }
 
-static void records_behind_the_end_are_rejected(void **state)
+FIXTURE_TEST(records_behind_the_end_are_rejected)
 {
     struct fixture *f = *state;
 
@@ -317,7 +306,7 @@ static void records_behind_the_end_are_rejected(void **state)
     assert_false(send_data(f, IN, 1, 1, 1, 3));
 }
 
-static void an_open_for_another_nodes_source_is_rejected(void **state)
+FIXTURE_TEST(an_open_for_another_nodes_source_is_rejected)
 {
     struct fixture *f = *state;
     struct peer_open peer_open = open_of(2, 2);
@@ -328,7 +317,7 @@ static void an_open_for_another_nodes_source_is_rejected(void **state)
     assert_int_equal(f->sent[SHUFFLE_TAG_OPENED], 0);
 }
 
-static void a_stream_number_in_use_is_rejected(void **state)
+FIXTURE_TEST(a_stream_number_in_use_is_rejected)
 {
     struct fixture *f = *state;
     struct peer_open peer_open = open_of(1, 2);
@@ -353,7 +342,7 @@ static const struct {
         {"the same", {2, PEER, 2, OUR_GENERATION, 1, 0, 0}, SHUFFLE_OPENED_OK},
 };
 
-static void open_gets_the_documented_answer(void **state)
+FIXTURE_TEST(open_gets_the_documented_answer)
 {
     struct fixture *f = *state;
 
@@ -367,7 +356,7 @@ static void open_gets_the_documented_answer(void **state)
     }
 }
 
-static void a_stream_with_records_cannot_change_its_placement(void **state)
+FIXTURE_TEST(a_stream_with_records_cannot_change_its_placement)
 {
     struct fixture *f = *state;
     struct peer_open peer_open = open_of(2, 1);
@@ -380,7 +369,7 @@ static void a_stream_with_records_cannot_change_its_placement(void **state)
     assert_true(send_data(f, IN, 1, 1, 1, 3)); /* the stream goes on */
 }
 
-static void the_number_of_streams_is_bounded(void **state)
+FIXTURE_TEST(the_number_of_streams_is_bounded)
 {
     struct fixture *f = *state;
 
@@ -395,13 +384,11 @@ static void the_number_of_streams_is_bounded(void **state)
 }
 
 /* Frames of our sink, which wants one source. */
-static bool sink_sends(struct fixture *f, uint8_t tag, const struct writer *w)
+static bool sink_sends(struct fixture *f, uint8_t tag, struct bytes payload)
 {
-    bool is_allowed;
+    bool is_allowed =
+            shuffle_streams_client(&f->st, f->now_ms, SINK, tag, payload, NULL);
 
-    assert_false(w->failed);
-    is_allowed = shuffle_streams_client(
-            &f->st, f->now_ms, SINK, tag, writer_bytes(w), NULL);
     turn(f);
     return is_allowed;
 }
@@ -409,43 +396,34 @@ static bool sink_sends(struct fixture *f, uint8_t tag, const struct writer *w)
 static void sink_grants(struct fixture *f, uint64_t taken, uint64_t limit)
 {
     const struct shuffle_wire_grant grant = {.taken = taken, .limit = limit};
-    uint8_t payload[SHUFFLE_GRANT_BYTES];
-    struct writer w = writer_of(payload, sizeof(payload));
-
-    shuffle_wire_encode(&w, SHUFFLE_TAG_GRANT, &grant);
-    assert_true(sink_sends(f, SHUFFLE_TAG_GRANT, &w));
+    assert_true(sink_sends(
+            f, SHUFFLE_TAG_GRANT, encoded(SHUFFLE_TAG_GRANT, &grant)));
 }
 
 static bool sink_is_done(struct fixture *f, uint64_t taken)
 {
     const struct shuffle_wire_done done = {0, taken};
-    uint8_t payload[SHUFFLE_DONE_BYTES];
-    struct writer w = writer_of(payload, sizeof(payload));
-
-    shuffle_wire_encode(&w, SHUFFLE_TAG_DONE, &done);
-    return sink_sends(f, SHUFFLE_TAG_DONE, &w);
+    return sink_sends(f, SHUFFLE_TAG_DONE, encoded(SHUFFLE_TAG_DONE, &done));
 }
 
 /* The sink wants one source, but another open stream keeps the run open. */
-static void an_open_stream_keeps_the_run_open(void **state)
+FIXTURE_TEST(an_open_stream_keeps_the_run_open)
 {
     struct fixture *f = *state;
     struct peer_open peer_open = open_of(2, 2);
     const struct shuffle_wire_mark mark = {
             .stream = 2, .flags = SHUFFLE_FLAG_DRAIN};
-    uint8_t payload[SHUFFLE_MARK_BYTES];
-    struct writer w = writer_of(payload, sizeof(payload));
 
     begin_in(f);
     assert_true(send_open(f, &peer_open));
     assert_true(send_mark(f, 0));
     assert_int_equal(f->notified[SHUFFLE_TAG_MARK], 0);
-    shuffle_wire_encode(&w, SHUFFLE_TAG_MARK, &mark);
-    assert_true(receive(f, IN, SHUFFLE_TAG_MARK, &w));
+    assert_true(
+            receive(f, IN, SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &mark)));
     assert_int_equal(f->notified[SHUFFLE_TAG_MARK], 1);
 }
 
-static void done_below_the_delivered_records_is_rejected(void **state)
+FIXTURE_TEST(done_below_the_delivered_records_is_rejected)
 {
     struct fixture *f = *state;
 
@@ -474,14 +452,14 @@ static uint64_t limit_behind_600_kb(struct fixture *f)
     return f->grant.limit - 10 * 60004;
 }
 
-static void a_window_grows_up_to_its_maximum(void **state)
+FIXTURE_TEST(a_window_grows_up_to_its_maximum)
 {
     struct fixture *f = *state;
 
     assert_int_equal(limit_behind_600_kb(f), 2 << 20);
 }
 
-static void a_window_does_not_grow_into_the_last_frames_room(void **state)
+FIXTURE_TEST(a_window_does_not_grow_into_the_last_frames_room)
 {
     struct fixture *f = *state;
 
@@ -494,18 +472,15 @@ static void a_window_does_not_grow_into_the_last_frames_room(void **state)
 static void ack_while_data_arrives(struct fixture *f, uint64_t taken)
 {
     const struct shuffle_wire_grant grant = {.taken = taken, .limit = 10 << 20};
-    uint8_t payload[SHUFFLE_GRANT_BYTES];
-    struct writer w = writer_of(payload, sizeof(payload));
 
     reset_counts(f);
-    shuffle_wire_encode(&w, SHUFFLE_TAG_GRANT, &grant);
     assert_true(shuffle_streams_client(&f->st, f->now_ms, SINK,
-            SHUFFLE_TAG_GRANT, writer_bytes(&w), NULL));
+            SHUFFLE_TAG_GRANT, encoded(SHUFFLE_TAG_GRANT, &grant), NULL));
     assert_true(send_data(f, IN, 1, taken, 1, 100));
 }
 
 /* 196 KiB of the first window are left, and a record may be larger. */
-static void credit_is_granted_before_a_source_lacks_it(void **state)
+FIXTURE_TEST(credit_is_granted_before_a_source_lacks_it)
 {
     struct fixture *f = *state;
 
@@ -517,7 +492,7 @@ static void credit_is_granted_before_a_source_lacks_it(void **state)
     assert_int_equal(f->grant.taken, 1);
 }
 
-static void with_credit_left_a_grant_waits_for_one_turn(void **state)
+FIXTURE_TEST(with_credit_left_a_grant_waits_for_one_turn)
 {
     struct fixture *f = *state;
 
@@ -531,7 +506,7 @@ static void with_credit_left_a_grant_waits_for_one_turn(void **state)
 }
 
 /* Gossip does not know the peer yet, or has removed it. */
-static void only_a_newer_open_loses_older_sources(void **state)
+FIXTURE_TEST(only_a_newer_open_loses_older_sources)
 {
     struct fixture *f = *state;
 
@@ -550,12 +525,8 @@ static void grant_records(struct fixture *f, uint64_t records)
 {
     const struct shuffle_wire_grant grant = {
             .taken = 0, .limit = records * (4 + 3)};
-    uint8_t payload[SHUFFLE_GRANT_BYTES];
-    struct writer w = writer_of(payload, sizeof(payload));
-
-    shuffle_wire_encode(&w, SHUFFLE_TAG_GRANT, &grant);
     assert_true(shuffle_streams_client(&f->st, f->now_ms, SINK,
-            SHUFFLE_TAG_GRANT, writer_bytes(&w), NULL));
+            SHUFFLE_TAG_GRANT, encoded(SHUFFLE_TAG_GRANT, &grant), NULL));
     turn(f);
 }
 
@@ -565,7 +536,7 @@ static uint64_t delivered(const struct fixture *f, uint32_t stream)
 }
 
 /* Stream 2 is idle at first, and stream 1 gets more all the time. */
-static void a_slow_sink_serves_its_streams_in_turn(void **state)
+FIXTURE_TEST(a_slow_sink_serves_its_streams_in_turn)
 {
     struct fixture *f = *state;
     struct peer_open second = open_of(2, 2);
@@ -601,11 +572,12 @@ static size_t count_remembered(const struct fixture *f)
 }
 
 /* Thousands of sources that end one after another. */
-static void a_bounded_number_of_ended_streams_is_remembered(void **state)
+FIXTURE_TEST(a_bounded_number_of_ended_streams_is_remembered)
 {
     struct fixture *f = *state;
-    const struct shuffle_wire_attach attach = {
-            SHUFFLE_ROLE_SINK, 1, 0, {(const uint8_t *)"words", 5}};
+    const struct shuffle_wire_attach attach = {.role = SHUFFLE_ROLE_SINK,
+            .format = SHUFFLE_FORMAT_WHOLE,
+            .stage = bytes_text("words")};
 
     shuffle_streams_link_up(&f->st, f->now_ms, IN, PEER, false);
     shuffle_streams_attach(&f->st, f->now_ms, SINK, &attach);
@@ -630,43 +602,29 @@ static bool send_opened(struct fixture *f, uint64_t next, uint64_t limit)
 {
     const struct shuffle_wire_opened opened = {
             .stream = f->open.stream, .next = next, .limit = limit};
-    uint8_t payload[SHUFFLE_OPENED_BYTES];
-    struct writer w = writer_of(payload, sizeof(payload));
-
-    shuffle_wire_encode(&w, SHUFFLE_TAG_OPENED, &opened);
-    return receive(f, OUT, SHUFFLE_TAG_OPENED, &w);
+    return receive(
+            f, OUT, SHUFFLE_TAG_OPENED, encoded(SHUFFLE_TAG_OPENED, &opened));
 }
 
 static bool send_grant(struct fixture *f, uint64_t taken, uint64_t limit)
 {
     const struct shuffle_wire_grant grant = {
             .stream = f->open.stream, .taken = taken, .limit = limit};
-    uint8_t payload[SHUFFLE_GRANT_BYTES];
-    struct writer w = writer_of(payload, sizeof(payload));
-
-    shuffle_wire_encode(&w, SHUFFLE_TAG_GRANT, &grant);
-    return receive(f, OUT, SHUFFLE_TAG_GRANT, &w);
+    return receive(
+            f, OUT, SHUFFLE_TAG_GRANT, encoded(SHUFFLE_TAG_GRANT, &grant));
 }
 
 static bool send_done(struct fixture *f, uint64_t taken)
 {
     const struct shuffle_wire_done done = {f->open.stream, taken};
-    uint8_t payload[SHUFFLE_DONE_BYTES];
-    struct writer w = writer_of(payload, sizeof(payload));
-
-    shuffle_wire_encode(&w, SHUFFLE_TAG_DONE, &done);
-    return receive(f, OUT, SHUFFLE_TAG_DONE, &w);
+    return receive(f, OUT, SHUFFLE_TAG_DONE, encoded(SHUFFLE_TAG_DONE, &done));
 }
 
 static bool send_fail(struct fixture *f, uint64_t taken)
 {
     const struct shuffle_wire_fail fail = {
             f->open.stream, taken, SHUFFLE_FAIL_SINK_LEFT, bytes_text("")};
-    uint8_t payload[SHUFFLE_FAIL_HEAD_BYTES];
-    struct writer w = writer_of(payload, sizeof(payload));
-
-    shuffle_wire_encode(&w, SHUFFLE_TAG_FAIL, &fail);
-    return receive(f, OUT, SHUFFLE_TAG_FAIL, &w);
+    return receive(f, OUT, SHUFFLE_TAG_FAIL, encoded(SHUFFLE_TAG_FAIL, &fail));
 }
 
 static void know_peer(struct fixture *f, uint64_t generation, bool live)
@@ -707,7 +665,7 @@ static void begin_out(struct fixture *f)
     reset_counts(f);
 }
 
-static void opened_with_records_for_a_new_stream_is_rejected(void **state)
+FIXTURE_TEST(opened_with_records_for_a_new_stream_is_rejected)
 {
     struct fixture *f = *state;
 
@@ -715,7 +673,7 @@ static void opened_with_records_for_a_new_stream_is_rejected(void **state)
     assert_false(send_opened(f, 1, 1000));
 }
 
-static void an_ack_above_the_sent_records_is_rejected(void **state)
+FIXTURE_TEST(an_ack_above_the_sent_records_is_rejected)
 {
     struct fixture *f = *state;
 
@@ -745,7 +703,7 @@ static bool give(struct fixture *f, uint64_t first, size_t count, size_t size)
     return is_allowed;
 }
 
-static void client_frames_are_limited_to_64_kib(void **state)
+FIXTURE_TEST(client_frames_are_limited_to_64_kib)
 {
     struct fixture *f = *state;
 
@@ -755,7 +713,7 @@ static void client_frames_are_limited_to_64_kib(void **state)
 }
 
 /* One full frame, one that is filling, and the rest of the same read. */
-static void without_credit_records_wait_in_order(void **state)
+FIXTURE_TEST(without_credit_records_wait_in_order)
 {
     struct fixture *f = *state;
 
@@ -784,7 +742,7 @@ static uint64_t given_until_unread(struct fixture *f, uint64_t first)
 }
 
 /* The peer grants the highest limit, and reads and acks nothing. */
-static void a_peer_with_unlimited_grants_gets_two_windows(void **state)
+FIXTURE_TEST(a_peer_with_unlimited_grants_gets_two_windows)
 {
     struct fixture *f = *state;
     const uint64_t most = 2 * f->st.options.window_bytes / 50000;
@@ -804,7 +762,7 @@ static void a_peer_with_unlimited_grants_gets_two_windows(void **state)
 
 /* At the peer a placement with its own sink alone is in force. Our node knows
  * one more sink. */
-static void the_placement_from_a_refusal_is_opened_next(void **state)
+FIXTURE_TEST(the_placement_from_a_refusal_is_opened_next)
 {
     struct fixture *f = *state;
     const struct shuffle_sink_id theirs = {PEER, PEER_GENERATION, 1};
@@ -819,9 +777,7 @@ static void the_placement_from_a_refusal_is_opened_next(void **state)
     struct shuffle_wire_opened opened = {
             .code = SHUFFLE_OPENED_OTHER_PLACEMENT};
     uint8_t sinks[SHUFFLE_SINK_BYTES];
-    uint8_t payload[64];
     struct writer s = writer_of(sinks, sizeof(sinks));
-    struct writer w = writer_of(payload, sizeof(payload));
 
     shuffle_streams_member(&f->st, f->now_ms, &member);
     open_source(f);
@@ -829,8 +785,8 @@ static void the_placement_from_a_refusal_is_opened_next(void **state)
     shuffle_wire_put_sink(&s, &theirs);
     opened.stream = f->open.stream;
     opened.sinks.packed = writer_bytes(&s);
-    shuffle_wire_encode(&w, SHUFFLE_TAG_OPENED, &opened);
-    assert_true(receive(f, OUT, SHUFFLE_TAG_OPENED, &w));
+    assert_true(receive(
+            f, OUT, SHUFFLE_TAG_OPENED, encoded(SHUFFLE_TAG_OPENED, &opened)));
     f->now_ms += 200;
     shuffle_streams_tick(&f->st, f->now_ms);
     turn(f);
@@ -838,7 +794,7 @@ static void the_placement_from_a_refusal_is_opened_next(void **state)
     assert_int_equal(f->open_sinks, 1);
 }
 
-static void acks_and_credit_never_decrease(void **state)
+FIXTURE_TEST(acks_and_credit_never_decrease)
 {
     struct fixture *f = *state;
 
@@ -850,7 +806,7 @@ static void acks_and_credit_never_decrease(void **state)
     assert_int_equal(f->fail.taken, 2);
 }
 
-static void done_before_the_end_mark_is_rejected(void **state)
+FIXTURE_TEST(done_before_the_end_mark_is_rejected)
 {
     struct fixture *f = *state;
 
@@ -858,18 +814,15 @@ static void done_before_the_end_mark_is_rejected(void **state)
     assert_false(send_done(f, 2));
 }
 
-static void done_must_ack_all_records(void **state)
+FIXTURE_TEST(done_must_ack_all_records)
 {
     struct fixture *f = *state;
     const struct shuffle_wire_mark mark = {
             .next = 2, .flags = SHUFFLE_FLAG_DRAIN};
-    uint8_t payload[SHUFFLE_MARK_BYTES];
-    struct writer w = writer_of(payload, sizeof(payload));
 
     begin_out(f);
-    shuffle_wire_encode(&w, SHUFFLE_TAG_MARK, &mark);
     assert_true(shuffle_streams_client(&f->st, f->now_ms, SOURCE,
-            SHUFFLE_TAG_MARK, writer_bytes(&w), NULL));
+            SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &mark), NULL));
     turn(f);
     assert_int_equal(f->sent[SHUFFLE_TAG_MARK], 1);
     assert_false(send_done(f, 1));
@@ -877,23 +830,20 @@ static void done_must_ack_all_records(void **state)
     assert_int_equal(f->notified[SHUFFLE_TAG_DONE], 1);
 }
 
-static void a_client_mark_must_count_all_its_records(void **state)
+FIXTURE_TEST(a_client_mark_must_count_all_its_records)
 {
     struct fixture *f = *state;
     const struct shuffle_wire_mark mark = {
             .next = 3, .flags = SHUFFLE_FLAG_DRAIN};
-    uint8_t payload[SHUFFLE_MARK_BYTES];
-    struct writer w = writer_of(payload, sizeof(payload));
 
     begin_out(f);
-    shuffle_wire_encode(&w, SHUFFLE_TAG_MARK, &mark);
     assert_false(shuffle_streams_client(&f->st, f->now_ms, SOURCE,
-            SHUFFLE_TAG_MARK, writer_bytes(&w), NULL));
+            SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &mark), NULL));
 }
 
 /* The connection breaks; the peer reports another number of records than were
  * sent. */
-static void a_stream_reopened_with_missing_records_fails(void **state)
+FIXTURE_TEST(a_stream_reopened_with_missing_records_fails)
 {
     struct fixture *f = *state;
 
@@ -907,10 +857,10 @@ static void a_stream_reopened_with_missing_records_fails(void **state)
     assert_int_equal(f->sent[SHUFFLE_TAG_OPEN], 1);
     assert_true(send_opened(f, 1, 2000));
     assert_true(f->closed);
-    assert_non_null(strstr(f->notified_text, "was disconnected"));
+    assert_contains(f->notified_text, "was disconnected");
 }
 
-static void a_sink_node_that_restarts_fails_its_sources(void **state)
+FIXTURE_TEST(a_sink_node_that_restarts_fails_its_sources)
 {
     struct fixture *f = *state;
 
@@ -922,7 +872,7 @@ static void a_sink_node_that_restarts_fails_its_sources(void **state)
             "not confirmed");
 }
 
-static void a_silent_dead_node_gets_fail(void **state)
+FIXTURE_TEST(a_silent_dead_node_gets_fail)
 {
     struct fixture *f = *state;
 
@@ -938,7 +888,7 @@ static void a_silent_dead_node_gets_fail(void **state)
 }
 
 /* A second outgoing link to the same peer: records on the first are lost. */
-static void a_newer_link_of_ours_reopens_the_streams(void **state)
+FIXTURE_TEST(a_newer_link_of_ours_reopens_the_streams)
 {
     struct fixture *f = *state;
 
@@ -977,7 +927,7 @@ static void send_random(struct fixture *f, uint64_t *seed)
 }
 
 /* Small numbers, so that most frames concern an existing stream. */
-static void random_frames_keep_the_invariants(void **state)
+FIXTURE_TEST(random_frames_keep_the_invariants)
 {
     struct fixture *f = *state;
     uint64_t seed = 20260101;
@@ -1005,49 +955,4 @@ static void random_frames_keep_the_invariants(void **state)
         assert_true(shuffle_streams_deadline_ms(&f->st) > f->now_ms);
         assert_in_range(f->budget.used_bytes, 0, 24 << 20);
     }
-}
-
-#define CASE(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            CASE(records_out_of_order_are_refused),
-            CASE(a_frame_of_several_records_is_limited_to_64_kib),
-            CASE(a_mark_below_the_received_records_is_rejected),
-            CASE(a_second_mark_must_equal_the_first),
-            CASE(records_beyond_the_mark_lose_the_source),
-            CASE(records_behind_the_end_are_rejected),
-            CASE(an_open_for_another_nodes_source_is_rejected),
-            CASE(a_stream_number_in_use_is_rejected),
-            CASE(open_gets_the_documented_answer),
-            CASE(a_stream_with_records_cannot_change_its_placement),
-            CASE(the_number_of_streams_is_bounded),
-            CASE(only_a_newer_open_loses_older_sources),
-            CASE(a_slow_sink_serves_its_streams_in_turn),
-            CASE(a_bounded_number_of_ended_streams_is_remembered),
-            CASE(an_open_stream_keeps_the_run_open),
-            CASE(done_below_the_delivered_records_is_rejected),
-            CASE(a_window_grows_up_to_its_maximum),
-            CASE(credit_is_granted_before_a_source_lacks_it),
-            CASE(with_credit_left_a_grant_waits_for_one_turn),
-            CASE(a_window_does_not_grow_into_the_last_frames_room),
-            CASE(client_frames_are_limited_to_64_kib),
-            CASE(without_credit_records_wait_in_order),
-            CASE(a_peer_with_unlimited_grants_gets_two_windows),
-            CASE(the_placement_from_a_refusal_is_opened_next),
-            CASE(opened_with_records_for_a_new_stream_is_rejected),
-            CASE(an_ack_above_the_sent_records_is_rejected),
-            CASE(acks_and_credit_never_decrease),
-            CASE(done_before_the_end_mark_is_rejected),
-            CASE(done_must_ack_all_records),
-            CASE(a_client_mark_must_count_all_its_records),
-            CASE(a_stream_reopened_with_missing_records_fails),
-            CASE(a_sink_node_that_restarts_fails_its_sources),
-            CASE(a_silent_dead_node_gets_fail),
-            CASE(a_newer_link_of_ours_reopens_the_streams),
-            CASE(random_frames_keep_the_invariants),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

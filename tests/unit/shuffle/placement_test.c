@@ -1,16 +1,9 @@
 /* Placement: docs/wire.md, "Placement". */
 #include "shuffle/state/placement.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "base/hash.h"
 #include "base/prng.h"
+#include "tests/cmocka.h"
 
 enum {
     VNODES = 256,
@@ -60,7 +53,7 @@ static size_t from_hex(const char *hex, uint8_t *out)
     return size;
 }
 
-static void keys_hash_as_laminardb_hashes_them(void **state)
+TEST(keys_hash_as_laminardb_hashes_them)
 {
     static const struct {
         const char *key; /* hexadecimal */
@@ -93,7 +86,6 @@ static void keys_hash_as_laminardb_hashes_them(void **state)
     struct fixture f;
     const uint64_t node = 1;
 
-    (void)state;
     place(&f, &node, 1);
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         uint8_t key[64];
@@ -110,13 +102,12 @@ static void keys_hash_as_laminardb_hashes_them(void **state)
     shuffle_placement_close(&f.place);
 }
 
-static void vnodes_need_not_be_a_power_of_two(void **state)
+TEST(vnodes_need_not_be_a_power_of_two)
 {
     static const uint32_t vnodes[] = {1, 2, 3, 4, 7, 100, 255, 1000};
     struct fixture f;
     const uint64_t node = 1;
 
-    (void)state;
     set_sinks(&f, &node, 1);
     for (size_t i = 0; i < sizeof(vnodes) / sizeof(vnodes[0]); i++) {
         shuffle_placement_init(&f.place, vnodes[i], &f.sinks);
@@ -155,13 +146,12 @@ static uint64_t rendezvous_again(
     return best_node;
 }
 
-static void each_vnode_belongs_to_the_largest_score(void **state)
+TEST(each_vnode_belongs_to_the_largest_score)
 {
     static const uint64_t nodes[] = {
             3, 9, 77, UINT64_C(0xbe6903b5f625ab5a), UINT64_MAX};
     struct fixture f;
 
-    (void)state;
     place(&f, nodes, 5);
     for (uint32_t v = 0; v < VNODES; v++) {
         assert_true(owner_of(&f.place, v) == rendezvous_again(v, nodes, 5));
@@ -169,13 +159,12 @@ static void each_vnode_belongs_to_the_largest_score(void **state)
     shuffle_placement_close(&f.place);
 }
 
-static void every_node_owns_some_vnodes(void **state)
+TEST(every_node_owns_some_vnodes)
 {
     static const uint64_t nodes[] = {1, 2, 3};
     size_t owned[3] = {0};
     struct fixture f;
 
-    (void)state;
     place(&f, nodes, 3);
     for (uint32_t v = 0; v < VNODES; v++) {
         owned[f.place.owners[v]]++;
@@ -186,14 +175,13 @@ static void every_node_owns_some_vnodes(void **state)
     shuffle_placement_close(&f.place);
 }
 
-static void a_new_node_takes_over_only_its_own_vnodes(void **state)
+TEST(a_new_node_takes_over_only_its_own_vnodes)
 {
     static const uint64_t before[] = {1, 2, 4};
     static const uint64_t after[] = {1, 2, 3, 4};
     struct fixture a;
     struct fixture b;
 
-    (void)state;
     place(&a, before, 3);
     place(&b, after, 4);
     for (uint32_t v = 0; v < VNODES; v++) {
@@ -205,13 +193,12 @@ static void a_new_node_takes_over_only_its_own_vnodes(void **state)
     shuffle_placement_close(&b.place);
 }
 
-static void the_id_is_a_hash_of_epoch_vnodes_and_sinks(void **state)
+TEST(the_id_is_a_hash_of_epoch_vnodes_and_sinks)
 {
     static const uint64_t nodes[] = {7, 9};
     uint8_t text[34 + 2 * SHUFFLE_SINK_BYTES];
     struct fixture f;
 
-    (void)state;
     set_sinks(&f, nodes, 2);
     f.sinks.epoch = 5;
     shuffle_placement_init(&f.place, VNODES, &f.sinks);
@@ -223,13 +210,12 @@ static void the_id_is_a_hash_of_epoch_vnodes_and_sinks(void **state)
     shuffle_placement_close(&f.place);
 }
 
-static void any_difference_changes_the_id(void **state)
+TEST(any_difference_changes_the_id)
 {
     static const uint64_t nodes[] = {7, 9};
     struct fixture f;
     uint64_t id;
 
-    (void)state;
     set_sinks(&f, nodes, 2);
     id = shuffle_placement_id(VNODES, &f.sinks);
     assert_true(id != shuffle_placement_id(VNODES + 1, &f.sinks));
@@ -244,12 +230,11 @@ static void any_difference_changes_the_id(void **state)
     assert_true(id == shuffle_placement_id(VNODES, &f.sinks));
 }
 
-static void a_sink_is_found_by_its_node(void **state)
+TEST(a_sink_is_found_by_its_node)
 {
     static const uint64_t nodes[] = {2, 3, 5, 8, 13};
     struct fixture f;
 
-    (void)state;
     place(&f, nodes, 5);
     for (size_t i = 0; i < 5; i++) {
         assert_int_equal(shuffle_placement_find(&f.place, nodes[i]), i);
@@ -258,20 +243,4 @@ static void a_sink_is_found_by_its_node(void **state)
     assert_int_equal(shuffle_placement_find(&f.place, 7), 5);
     assert_int_equal(shuffle_placement_find(&f.place, 14), 5);
     shuffle_placement_close(&f.place);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(keys_hash_as_laminardb_hashes_them),
-            cmocka_unit_test(vnodes_need_not_be_a_power_of_two),
-            cmocka_unit_test(each_vnode_belongs_to_the_largest_score),
-            cmocka_unit_test(every_node_owns_some_vnodes),
-            cmocka_unit_test(a_new_node_takes_over_only_its_own_vnodes),
-            cmocka_unit_test(the_id_is_a_hash_of_epoch_vnodes_and_sinks),
-            cmocka_unit_test(any_difference_changes_the_id),
-            cmocka_unit_test(a_sink_is_found_by_its_node),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,17 +9,11 @@
 
 #include "shuffle/link/pool.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
 
 #include "base/frame.h"
+#include "tests/cmocka.h"
+#include "tests/unit/hex.h"
 
 enum {
     NET_NODES_MAX = 8,
@@ -230,7 +224,7 @@ static inline void net_connect(
                     shuffle_pool_accepted(&net->nodes[to].pool, net->now_ms,
                             &net->nodes[index].address, &wire->link[1]) != 0)) {
         shuffle_pool_connect_failed(
-                pool, net->now_ms, action->link, "connection refused");
+                pool, net->now_ms, action->link, true, "connection refused");
         return;
     }
     shuffle_pool_connected(pool, net->now_ms, action->link);
@@ -501,6 +495,7 @@ static inline void net_kill(struct net *net, int index)
     node->exists = false;
 }
 
+/* May be called again. */
 static inline void net_close(struct net *net)
 {
     for (int i = 0; i < NET_NODES_MAX; i++) {
@@ -508,13 +503,35 @@ static inline void net_close(struct net *net)
             net_kill(net, i);
         }
     }
-    for (int i = 0; i < net->wires_count; i++) {
-        free(net->wires[i].pipe[0].bytes);
-        free(net->wires[i].pipe[1].bytes);
+    while (net->wires_count > 0) {
+        struct wire *wire = &net->wires[--net->wires_count];
+
+        free(wire->pipe[0].bytes);
+        free(wire->pipe[1].bytes);
     }
 }
 
+/* Runs until nothing moves, and expects these actions since the last call. */
+static inline void net_expect_log(
+        struct net *net, int index, const char *expected)
+{
+    net_run(net);
+    assert_string_equal(net_take_log(net, index), expected);
+}
+
+/* Runs until the connection to a peer is up, or the attempt has failed. */
+static inline void net_want(struct net *net, int index, uint64_t peer)
+{
+    shuffle_pool_want(&net->nodes[index].pool, net->now_ms, peer);
+    net_run(net);
+}
+
 /* --- simulated peers --- */
+
+/* Hello of node 3, and a Barrier as a LaminarDB peer would send it. */
+#define HELLO_3 "00000009 04 0300000000000000"
+#define BARRIER_HEX                                                            \
+    "00000019 02 1100000000000000 2a00000000000000 0100000000000000"
 
 /* A simulated peer connects to a node from that address. */
 static inline struct wire *peer_connects_from(
@@ -562,21 +579,8 @@ static inline void peer_writes(
         struct net *net, struct wire *wire, const char *hex)
 {
     uint8_t bytes[512];
-    size_t size = 0;
 
-    while (*hex != '\0') {
-        unsigned value;
-
-        if (*hex == ' ') {
-            hex++;
-            continue;
-        }
-        assert_int_equal(sscanf(hex, "%2x", &value), 1);
-        assert_true(size < sizeof(bytes));
-        bytes[size++] = (uint8_t)value;
-        hex += 2;
-    }
-    stranger_says_bytes(net, wire, bytes_of(bytes, size));
+    stranger_says_bytes(net, wire, hex_decode(hex, bytes, sizeof(bytes)));
 }
 
 static inline void stranger_ends(struct net *net, struct wire *wire)

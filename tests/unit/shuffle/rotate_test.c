@@ -1,16 +1,10 @@
 /* Stages whose placement is stale, for the next checkpoint to rotate. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdlib.h>
-#include <string.h>
 #include <time.h>
-
-#include <cmocka.h>
 
 #include "base/writer.h"
 #include "shuffle/stream/rotate.h"
 #include "shuffle/stream/streams.h"
+#include "tests/cmocka.h"
 
 enum {
     MEMBERS = 1000,
@@ -98,7 +92,7 @@ static size_t look(const struct fixture *f, uint64_t left_out)
     return look_for(f, left_out, &due);
 }
 
-static void only_a_sink_without_a_share_is_due(void **context)
+TEST_WITH(only_a_sink_without_a_share_is_due, start, end)
 {
     const struct shuffle_member_sink sink = {bytes_text("words"), 1, false};
     struct shuffle_member late = {.id = 2 + SINKS,
@@ -108,7 +102,7 @@ static void only_a_sink_without_a_share_is_due(void **context)
             .speaks_weft = true,
             .sinks = &sink,
             .sinks_count = 1};
-    struct fixture *f = *context;
+    struct fixture *f = *state;
     uint64_t due;
     uint64_t again;
 
@@ -126,9 +120,9 @@ static void only_a_sink_without_a_share_is_due(void **context)
     assert_int_equal(due, 0); /* sources may reach node 2 again */
 }
 
-static void a_stale_stage_is_listed_once(void **context)
+TEST_WITH(a_stale_stage_is_listed_once, start, end)
 {
-    struct fixture *f = *context;
+    struct fixture *f = *state;
 
     assert_int_equal(look(f, 0), 0);
     assert_int_equal(look(f, 2), 1); /* its sink is excluded */
@@ -138,27 +132,12 @@ static void a_stale_stage_is_listed_once(void **context)
 }
 
 /* A node repeats this search at every change of a member. */
-static void a_thousand_placements_are_compared_in_milliseconds(void **context)
+TEST_WITH(a_thousand_placements_are_compared_in_milliseconds, start, end)
 {
     clock_t before = clock();
 
     for (int i = 0; i < LOOKS; i++) {
-        assert_int_equal(look(*context, 0), 0);
+        assert_int_equal(look(*state, 0), 0);
     }
     assert_true((clock() - before) / CLOCKS_PER_SEC < 2);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test_setup_teardown(
-                    a_stale_stage_is_listed_once, start, end),
-            cmocka_unit_test_setup_teardown(
-                    only_a_sink_without_a_share_is_due, start, end),
-            cmocka_unit_test_setup_teardown(
-                    a_thousand_placements_are_compared_in_milliseconds, start,
-                    end),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

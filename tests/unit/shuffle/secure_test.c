@@ -58,28 +58,25 @@ static bool contains(const struct pipe *pipe, struct bytes text)
     return false;
 }
 
-static void two_nodes_with_a_key_greet_and_exchange_frames(void **state)
+TEST(two_nodes_with_a_key_greet_and_exchange_frames)
 {
     struct net *net = begin(KEY_A, KEY_A);
 
-    (void)state;
     shuffle_pool_want(&net->nodes[0].pool, net->now_ms, 2);
-    net_run(net);
-    assert_string_equal(net_take_log(net, 0), "up:2>weft");
-    assert_string_equal(net_take_log(net, 1), "up:1<weft");
+    net_expect_log(net, 0, "up:2>weft");
+    net_expect_log(net, 1, "up:1<weft");
     assert_int_equal(
             shuffle_pool_control(&net->nodes[0].pool, net->now_ms, 2,
                     SHUFFLE_CONTROL_REQUEST, bytes_text("secret"), NULL),
             0);
-    net_run(net);
-    assert_string_equal(net_take_log(net, 1), "20:1:7");
+    net_expect_log(net, 1, "20:1:7");
     assert_false(contains(&net->wires[0].pipe[0], bytes_text("secret")));
     assert_false(contains(&net->wires[0].pipe[0], bytes_text("weft")));
     end();
 }
 
 /* Frames of all sizes, in reads and writes of all sizes. */
-static void frames_of_every_size_arrive_whole(void **state)
+TEST(frames_of_every_size_arrive_whole)
 {
     static const size_t sizes[] = {9, 10, 64, 2000, 2049, 32768, 65000, 65535,
             65536, 70000, 262144, 1000000, 30000000};
@@ -87,7 +84,6 @@ static void frames_of_every_size_arrive_whole(void **state)
     uint8_t *data = calloc(1, sizes[12]);
     struct prng chance;
 
-    (void)state;
     assert_non_null(data);
     memcpy(data, "\xff\xff\xff\xff\x01", 5); /* the start of an Arrow stream */
     prng_init(&chance, 13);
@@ -120,14 +116,12 @@ static void expect_refused(
     assert_memory_equal(log, expected, strlen(expected));
 }
 
-static void a_node_without_the_key_is_refused(void **state)
+TEST(a_node_without_the_key_is_refused)
 {
     struct net *net = begin(KEY_A, KEY_B);
 
-    (void)state;
     shuffle_pool_want(&net->nodes[0].pool, net->now_ms, 2);
-    net_run(net);
-    assert_string_equal(net_take_log(net, 0), "unreachable:2:-3");
+    net_expect_log(net, 0, "unreachable:2:-3");
     assert_int_equal(net->wires_count, 0);
     net->kv[2].key = rings[0].keys[0].id; /* as if it had this key too */
     net_report_all(net);
@@ -138,9 +132,8 @@ static void a_node_without_the_key_is_refused(void **state)
     end();
 }
 
-static void another_cluster_with_the_same_key_is_refused(void **state)
+TEST(another_cluster_with_the_same_key_is_refused)
 {
-    (void)state;
     net_init(&fixture);
     add(0, "weft", KEY_A, false);
     add(1, "loom", KEY_A, false);
@@ -152,11 +145,10 @@ static void another_cluster_with_the_same_key_is_refused(void **state)
     end();
 }
 
-static void a_plain_connection_is_refused_unless_insecure(void **state)
+TEST(a_plain_connection_is_refused_unless_insecure)
 {
     struct wire *wire;
 
-    (void)state;
     for (int insecure = 0; insecure < 2; insecure++) {
         net_init(&fixture);
         add(0, "weft", KEY_A, insecure != 0);
@@ -177,9 +169,8 @@ static void a_plain_connection_is_refused_unless_insecure(void **state)
     }
 }
 
-static void a_changed_byte_ends_the_connection(void **state)
+TEST(a_changed_byte_ends_the_connection)
 {
-    (void)state;
     for (size_t at = 0; at < 400; at += 7) {
         struct net *net = begin(KEY_A, KEY_A);
         struct pipe *pipe;
@@ -204,13 +195,12 @@ static void a_changed_byte_ends_the_connection(void **state)
     }
 }
 
-static void half_a_handshake_ends_at_the_hello_deadline(void **state)
+TEST(half_a_handshake_ends_at_the_hello_deadline)
 {
     struct net *net = begin(KEY_A, KEY_A);
     size_t before = net->nodes[0].budget.used_bytes;
     struct wire *wires[100];
 
-    (void)state;
     for (int i = 0; i < 100; i++) {
         wires[i] = peer_connects(net, 0);
         peer_writes(net, wires[i], "57454654 01 0011");
@@ -224,13 +214,12 @@ static void half_a_handshake_ends_at_the_hello_deadline(void **state)
     end();
 }
 
-static void a_replayed_first_message_opens_nothing(void **state)
+TEST(a_replayed_first_message_opens_nothing)
 {
     struct net *net = begin(KEY_A, KEY_A);
     struct wire *wire;
     struct pipe *sent;
 
-    (void)state;
     shuffle_pool_want(&net->nodes[0].pool, net->now_ms, 2);
     net_run(net);
     (void)net_take_log(net, 1);
@@ -241,20 +230,4 @@ static void a_replayed_first_message_opens_nothing(void **state)
     assert_int_equal(dropped(1, SHUFFLE_DROP_FORGED), 1);
     expect_refused(1, "forged", &rings[0]);
     end();
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(two_nodes_with_a_key_greet_and_exchange_frames),
-            cmocka_unit_test(frames_of_every_size_arrive_whole),
-            cmocka_unit_test(a_node_without_the_key_is_refused),
-            cmocka_unit_test(another_cluster_with_the_same_key_is_refused),
-            cmocka_unit_test(a_plain_connection_is_refused_unless_insecure),
-            cmocka_unit_test(a_changed_byte_ends_the_connection),
-            cmocka_unit_test(half_a_handshake_ends_at_the_hello_deadline),
-            cmocka_unit_test(a_replayed_first_message_opens_nothing),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,11 +1,5 @@
 #include "shuffle/link/sent.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdlib.h>
-
-#include <cmocka.h>
+#include "tests/cmocka.h"
 
 /* An outbox with only the fields that are read: frames queued, and those of the
  * block being written. */
@@ -22,31 +16,28 @@ static void note(struct shuffle_sent *sent, uint64_t bytes, uint64_t frames,
     free(front);
 }
 
-static void before_the_first_write_nothing_was_sent(void **state)
+TEST(before_the_first_write_nothing_was_sent)
 {
     struct shuffle_sent sent = {.is_told = true};
 
-    (void)state;
     assert_int_equal(shuffle_sent_unsent(&sent, 7), 7);
     assert_int_equal(shuffle_sent_unacked(&sent, 7), 7);
 }
 
-static void without_system_data_the_loss_is_unknown(void **state)
+TEST(without_system_data_the_loss_is_unknown)
 {
     struct shuffle_sent sent = {0};
 
-    (void)state;
     note(&sent, 100, 5, 2, 0);
     assert_int_equal(shuffle_sent_unsent(&sent, 5), 2);
     assert_int_equal(shuffle_sent_unacked(&sent, 5), UINT64_MAX);
 }
 
 /* Ten writes of 64 KiB, each ten frames; two more frames wait. */
-static void byte_counts_are_converted_to_frames(void **state)
+TEST(byte_counts_are_converted_to_frames)
 {
     struct shuffle_sent sent = {.is_told = true};
 
-    (void)state;
     for (uint64_t i = 1; i <= 10; i++) {
         note(&sent, i * 65536, 102, 102 - i * 10, 0);
     }
@@ -65,31 +56,28 @@ static void byte_counts_are_converted_to_frames(void **state)
     assert_int_equal(shuffle_sent_unsent(&sent, 102), 102);
 }
 
-static void a_partly_written_block_gives_two_bounds(void **state)
+TEST(a_partly_written_block_gives_two_bounds)
 {
     struct shuffle_sent sent = {.is_told = true};
 
-    (void)state;
     note(&sent, 1000, 20, 15, 8); /* the 8th is not written completely */
     assert_int_equal(shuffle_sent_unsent(&sent, 20), 8);
     assert_int_equal(shuffle_sent_unacked(&sent, 20), 15);
 }
 
-static void a_partly_sent_frame_counts_as_lost(void **state)
+TEST(a_partly_sent_frame_counts_as_lost)
 {
     struct shuffle_sent sent = {.is_told = true};
 
-    (void)state;
     note(&sent, 1000, 1, 1, 1);
     assert_int_equal(shuffle_sent_unsent(&sent, 1), 1);
     assert_int_equal(shuffle_sent_unacked(&sent, 1), 1);
 }
 
-static void small_writes_share_a_mark_and_old_marks_are_dropped(void **state)
+TEST(small_writes_share_a_mark_and_old_marks_are_dropped)
 {
     struct shuffle_sent sent = {.is_told = true};
 
-    (void)state;
     for (uint64_t i = 1; i <= 100000; i++) {
         note(&sent, i * 100, 100000, 100000 - i, 0);
         assert_in_range(sent.count, 1, SHUFFLE_SENT_MARKS);
@@ -101,19 +89,4 @@ static void small_writes_share_a_mark_and_old_marks_are_dropped(void **state)
     assert_in_range(shuffle_sent_unacked(&sent, 100000), 4000, 4200);
     sent.unacked_bytes = 9000000; /* older than the oldest mark */
     assert_in_range(shuffle_sent_unacked(&sent, 100000), 90000, 100000);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(before_the_first_write_nothing_was_sent),
-            cmocka_unit_test(without_system_data_the_loss_is_unknown),
-            cmocka_unit_test(byte_counts_are_converted_to_frames),
-            cmocka_unit_test(a_partly_written_block_gives_two_bounds),
-            cmocka_unit_test(a_partly_sent_frame_counts_as_lost),
-            cmocka_unit_test(
-                    small_writes_share_a_mark_and_old_marks_are_dropped),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -34,13 +34,12 @@ static const char *why(const struct harness *h, size_t node, const char *stage)
     return text;
 }
 
-static void a_sink_that_takes_nothing_is_named_on_both_nodes(void **state)
+TEST(a_sink_that_takes_nothing_is_named_on_both_nodes)
 {
     static const char reason[] =
             "waits for the sink of words on node 2, which takes no records";
     static const uint64_t sizes[] = {100, 190000}; /* all sent, and not */
 
-    (void)state;
     for (size_t i = 0; i < 2; i++) {
         struct harness *h = h_new(2, 1);
         size_t sink = h_recv(h, 1, "words", 1);
@@ -65,14 +64,13 @@ static void a_sink_that_takes_nothing_is_named_on_both_nodes(void **state)
 }
 
 /* One that takes a record now and then does not end the wait each time. */
-static void a_source_is_told_once_that_it_goes_on(void **state)
+H_TEST(a_source_is_told_once_that_it_goes_on)
 {
-    struct harness *h = h_new(2, 1);
+    struct harness *h = h_open(state, 2);
     size_t sink = h_recv(h, 1, "words", 0);
     size_t source = h_send(h, 0, "words", 1, 190000);
     const struct h_client *client = &h->clients[source];
 
-    (void)state;
     h->clients[sink].pace = 0;
     run(h, TOLD_MS);
     assert_int_equal(client->state, SHUFFLE_STATE_WAITING);
@@ -87,16 +85,14 @@ static void a_source_is_told_once_that_it_goes_on(void **state)
     run(h, 5000);
     assert_int_equal(client->state, SHUFFLE_STATE_ATTACHED);
     assert_false(client->closed);
-    h_end(h);
 }
 
 /* Slow is not stuck: some record has moved within each second. */
-static void a_slow_stage_does_not_wait(void **state)
+H_TEST(a_slow_stage_does_not_wait)
 {
-    struct harness *h = h_new(2, 1);
+    struct harness *h = h_open(state, 2);
     size_t sink = h_recv(h, 1, "words", 1);
 
-    (void)state;
     (void)h_send(h, 0, "words", 1, 190000);
     h->clients[sink].pace = 1;
     for (int i = 0; i < 15; i++) {
@@ -104,30 +100,15 @@ static void a_slow_stage_does_not_wait(void **state)
         assert_string_equal(why(h, 0, "words"), "");
         assert_string_equal(why(h, 1, "words"), "");
     }
-    h_end(h);
 }
 
-static void missing_sink_is_named(void **state)
+H_TEST(missing_sink_is_named)
 {
-    struct harness *h = h_new(2, 1);
+    struct harness *h = h_open(state, 2);
     size_t source = h_send(h, 0, "none", 1, 10);
 
-    (void)state;
     run(h, TOLD_MS + 1000);
     assert_string_equal(
             why(h, 0, "none"), "waits for a sink of none: no node has one");
     assert_int_equal(h->clients[source].state, SHUFFLE_STATE_WAITING);
-    h_end(h);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(a_sink_that_takes_nothing_is_named_on_both_nodes),
-            cmocka_unit_test(a_source_is_told_once_that_it_goes_on),
-            cmocka_unit_test(a_slow_stage_does_not_wait),
-            cmocka_unit_test(missing_sink_is_named),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

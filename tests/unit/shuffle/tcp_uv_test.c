@@ -1,21 +1,15 @@
 #include "shuffle/link/tcp_uv.h"
 
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <inttypes.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "base/addr_posix.h"
+#include "tests/cmocka.h"
 
 enum {
     LONG_MS = 20000, /* the longest wait of a test */
@@ -206,14 +200,12 @@ static void close_end(int i)
 
 static int setup(void **state)
 {
-    (void)state;
     (void)signal(SIGPIPE, SIG_IGN);
     return uv_loop_init(&loop);
 }
 
 static int teardown(void **state)
 {
-    (void)state;
     return uv_loop_close(&loop);
 }
 
@@ -261,9 +253,8 @@ static int send_data(int from, int to, size_t size, uint8_t mark)
     return code;
 }
 
-static void a_frame_crosses_on_an_ephemeral_port(void **state)
+TEST(a_frame_crosses_on_an_ephemeral_port)
 {
-    (void)state;
     open_end(0);
     open_end(1);
     register_with(0, 1);
@@ -274,11 +265,10 @@ static void a_frame_crosses_on_an_ephemeral_port(void **state)
     close_end(1);
 }
 
-static void a_published_address_is_found_on_first_contact(void **state)
+TEST(a_published_address_is_found_on_first_contact)
 {
     struct shuffle_peer_facts facts = {.id = 2, .generation = 1};
 
-    (void)state;
     open_end(0);
     open_end(1);
     ends[0].known = ends[1].bound;
@@ -289,11 +279,10 @@ static void a_published_address_is_found_on_first_contact(void **state)
     close_end(1);
 }
 
-static void a_refused_connection_is_unreachable_at_once(void **state)
+TEST(a_refused_connection_is_unreachable_at_once)
 {
     uint64_t start_ms;
 
-    (void)state;
     open_end(0);
     open_end(1);
     register_with(0, 1);
@@ -305,13 +294,11 @@ static void a_refused_connection_is_unreachable_at_once(void **state)
     close_end(0);
 }
 
-static void much_data_arrives_whole_and_in_order_through_a_slow_reader(
-        void **state)
+TEST(much_data_arrives_whole_and_in_order_through_a_slow_reader)
 {
     uint64_t expected = 0;
     uint64_t sent = 0;
 
-    (void)state;
     open_end(0);
     open_end(1);
     register_with(0, 1);
@@ -340,9 +327,8 @@ static void much_data_arrives_whole_and_in_order_through_a_slow_reader(
     close_end(1);
 }
 
-static void a_restarted_peer_is_reconnected(void **state)
+TEST(a_restarted_peer_is_reconnected)
 {
-    (void)state;
     open_end(0);
     open_end(1);
     register_with(0, 1);
@@ -379,9 +365,8 @@ static int count_without_delay(void)
     return count;
 }
 
-static void no_end_delays_small_frames(void **state)
+TEST(no_end_delays_small_frames)
 {
-    (void)state;
     open_end(0);
     open_end(1);
     register_with(0, 1);
@@ -413,12 +398,11 @@ static int accepted_by(int i)
     return -1;
 }
 
-static void an_accepted_connection_delays_its_acks(void **state)
+TEST(an_accepted_connection_delays_its_acks)
 {
     int is_quick = 1;
     socklen_t size = sizeof(is_quick);
 
-    (void)state;
     open_end(0);
     open_end(1);
     register_with(0, 1);
@@ -455,9 +439,8 @@ static void begin_flood(void)
     drain(&ends[1]);
 }
 
-static void a_turn_reads_a_megabyte_from_a_connection(void **state)
+TEST(a_turn_reads_a_megabyte_from_a_connection)
 {
-    (void)state;
     begin_flood();
     run_until(&ends[1].frames, 31);
     /* With the frame that was started in the turn before. */
@@ -467,9 +450,8 @@ static void a_turn_reads_a_megabyte_from_a_connection(void **state)
     close_end(1);
 }
 
-static void a_connection_may_end_while_it_is_paused(void **state)
+TEST(a_connection_may_end_while_it_is_paused)
 {
-    (void)state;
     begin_flood();
     ends[1].leave_when_rested = true;
     run_until(&ends[1].downs, 1);
@@ -499,14 +481,12 @@ static int listen_as_peer(void)
 
 /* The peer has closed with bytes unread, and the next write fails before its reason
  * is read. */
-static void the_last_frames_of_a_peer_are_read_after_a_failed_write(
-        void **state)
+TEST(the_last_frames_of_a_peer_are_read_after_a_failed_write)
 {
     static const char last[] = "\0\0\0\x0d\xffleaving: bye";
     int listener;
     int fd;
 
-    (void)state;
     open_end(0);
     listener = listen_as_peer();
     assert_int_equal(send_data(0, 1, 100, 7), 0);
@@ -523,13 +503,12 @@ static void the_last_frames_of_a_peer_are_read_after_a_failed_write(
 
 /* Frames that the peer never reads, until the system's buffers and the queue are
  * full. */
-static void a_broken_connection_reports_unsent_frames(void **state)
+TEST(a_broken_connection_reports_unsent_frames)
 {
     uint64_t sent = 0;
     int listener;
     int fd;
 
-    (void)state;
     open_end(0);
     listener = listen_as_peer();
     while (send_data(0, 1, 50000, 7) == 0 || sent < 100) {
@@ -548,9 +527,8 @@ static void a_broken_connection_reports_unsent_frames(void **state)
     close_end(0);
 }
 
-static void leaving_delivers_its_close(void **state)
+TEST(leaving_delivers_its_close)
 {
-    (void)state;
     open_end(0);
     open_end(1);
     register_with(0, 1);
@@ -582,13 +560,12 @@ static const uint64_t *dropped(int i, enum shuffle_drop drop)
     return &ends[i].pool.drops[drop];
 }
 
-static void silent_connections_are_closed(void **state)
+TEST(silent_connections_are_closed)
 {
     struct shuffle_pool_options options = shuffle_pool_defaults();
     int fds[3];
     char byte;
 
-    (void)state;
     options.connect_timeout_ms = 50;
     open_end_with(0, options);
     for (int i = 0; i < 3; i++) {
@@ -605,14 +582,13 @@ static void silent_connections_are_closed(void **state)
     close_end(0);
 }
 
-static void an_accept_error_pauses_and_does_not_end_listening(void **state)
+TEST(an_accept_error_pauses_and_does_not_end_listening)
 {
     struct rlimit limit;
     struct rlimit low;
     int fd;
     int probe;
 
-    (void)state;
     open_end(0);
     open_end(1);
     register_with(1, 0);
@@ -633,14 +609,13 @@ static void an_accept_error_pauses_and_does_not_end_listening(void **state)
     close_end(1);
 }
 
-static void a_port_in_use_gives_a_clear_error(void **state)
+TEST(a_port_in_use_gives_a_clear_error)
 {
     static struct shuffle_tcp other = {.owner = &ends[1], .on_turn = drain};
     struct addr bound;
     struct error err;
     char expected[256];
 
-    (void)state;
     open_end(0);
     shuffle_tcp_init(&other, &loop, &ends[0].pool);
     assert_int_equal(
@@ -657,25 +632,5 @@ static void a_port_in_use_gives_a_clear_error(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(a_frame_crosses_on_an_ephemeral_port),
-            cmocka_unit_test(a_published_address_is_found_on_first_contact),
-            cmocka_unit_test(a_refused_connection_is_unreachable_at_once),
-            cmocka_unit_test(
-                    much_data_arrives_whole_and_in_order_through_a_slow_reader),
-            cmocka_unit_test(a_restarted_peer_is_reconnected),
-            cmocka_unit_test(no_end_delays_small_frames),
-            cmocka_unit_test(an_accepted_connection_delays_its_acks),
-            cmocka_unit_test(a_turn_reads_a_megabyte_from_a_connection),
-            cmocka_unit_test(a_connection_may_end_while_it_is_paused),
-            cmocka_unit_test(a_broken_connection_reports_unsent_frames),
-            cmocka_unit_test(
-                    the_last_frames_of_a_peer_are_read_after_a_failed_write),
-            cmocka_unit_test(leaving_delivers_its_close),
-            cmocka_unit_test(silent_connections_are_closed),
-            cmocka_unit_test(an_accept_error_pauses_and_does_not_end_listening),
-            cmocka_unit_test(a_port_in_use_gives_a_clear_error),
-    };
-
-    return cmocka_run_group_tests(tests, setup, teardown);
+    return tests_run(setup, teardown);
 }

@@ -3,611 +3,30 @@
 #include "shuffle/wire/record.h"
 #include "shuffle/wire/wire.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "base/frame.h"
+#include "tests/cmocka.h"
+#include "tests/unit/hex.h"
 
 enum {
     BUFFER_BYTES = 1024,
     MAX_FRAME = 64 << 20,
 };
 
-static uint8_t nibble(char c)
-{
-    const char *digits = "0123456789abcdef";
-    const char *at = strchr(digits, c);
-
-    assert_non_null(at);
-    return (uint8_t)(at - digits);
-}
-
-/* Bytes from hexadecimal text; spaces are skipped. */
 static size_t from_hex(const char *hex, uint8_t out[static BUFFER_BYTES])
 {
-    size_t size = 0;
+    return hex_decode(hex, out, BUFFER_BYTES).size;
+}
 
-    while (*hex != '\0') {
-        if (*hex == ' ') {
-            hex++;
-            continue;
-        }
-        out[size++] = (uint8_t)(nibble(hex[0]) << 4 | nibble(hex[1]));
-        hex += 2;
+#define GENERATION UINT64_C(1767225600000)
+#define TEXT(text)                                                             \
+    {                                                                          \
+        (const uint8_t *)(text), sizeof(text) - 1                              \
     }
-    return size;
-}
-
-static const uint64_t generation = UINT64_C(1767225600000);
-
-/* The values of each golden frame, encoded and compared. */
-static void encode_greet(struct writer *w)
-{
-    const struct shuffle_wire_greet greet = {
-            .version = 1,
-            .highest_version = 1,
-            .own_id = 7,
-            .own_generation = generation,
-            .peer_id = 9,
-            .peer_generation = 0,
-            .hash = SHUFFLE_HASH_XXH3,
-            .vnodes = 256,
-            .cluster = bytes_text("weft"),
-    };
-
-    shuffle_wire_encode(w, SHUFFLE_TAG_GREET, &greet);
-}
-
-static bool decode_greet(struct bytes payload)
-{
-    struct shuffle_wire_greet greet;
-
-    if (!shuffle_wire_decode(SHUFFLE_TAG_GREET, payload, &greet)) {
-        return false;
-    }
-    assert_int_equal(greet.version, 1);
-    assert_int_equal(greet.highest_version, 1);
-    assert_int_equal(greet.own_id, 7);
-    assert_int_equal(greet.own_generation, generation);
-    assert_int_equal(greet.peer_id, 9);
-    assert_int_equal(greet.peer_generation, 0);
-    assert_int_equal(greet.hash, SHUFFLE_HASH_XXH3);
-    assert_int_equal(greet.vnodes, 256);
-    assert_true(bytes_equal_text(greet.cluster, "weft"));
-    return true;
-}
-
-static void encode_open(struct writer *w)
-{
-    const struct shuffle_sink_id sink = {9, generation, 1};
-    uint8_t packed[SHUFFLE_SINK_BYTES];
-    struct writer p = writer_of(packed, sizeof(packed));
-    struct shuffle_wire_open open = {
-            .stream = 1,
-            .source = {7, generation, 1},
-            .placement_id = 9,
-            .format = SHUFFLE_FORMAT_WHOLE,
-            .stage = bytes_text("words"),
-    };
-
-    shuffle_wire_put_sink(&p, &sink);
-    open.sinks.packed = writer_bytes(&p);
-    shuffle_wire_encode(w, SHUFFLE_TAG_OPEN, &open);
-}
-
-static void is_sink_nine(const struct shuffle_wire_sinks *sinks)
-{
-    struct shuffle_sink_id sink;
-
-    assert_int_equal(shuffle_wire_sinks_count(sinks), 1);
-    sink = shuffle_wire_sink_at(sinks, 0);
-    assert_int_equal(sink.node, 9);
-    assert_int_equal(sink.generation, generation);
-    assert_int_equal(sink.number, 1);
-}
-
-static bool decode_open(struct bytes payload)
-{
-    struct shuffle_wire_open open;
-
-    if (!shuffle_wire_decode(SHUFFLE_TAG_OPEN, payload, &open)) {
-        return false;
-    }
-    assert_int_equal(open.stream, 1);
-    assert_int_equal(open.source.node, 7);
-    assert_int_equal(open.source.generation, generation);
-    assert_int_equal(open.source.number, 1);
-    assert_int_equal(open.placement_id, 9);
-    assert_int_equal(open.format, SHUFFLE_FORMAT_WHOLE);
-    assert_true(bytes_equal_text(open.stage, "words"));
-    assert_int_equal(open.sinks.epoch, 0);
-    is_sink_nine(&open.sinks);
-    return true;
-}
-
-static void encode_opened(struct writer *w)
-{
-    const struct shuffle_wire_opened opened = {
-            .stream = 1,
-            .code = SHUFFLE_OPENED_OK,
-            .next = 0,
-            .limit = 256 << 10,
-    };
-
-    shuffle_wire_encode(w, SHUFFLE_TAG_OPENED, &opened);
-}
-
-static bool decode_opened(struct bytes payload)
-{
-    struct shuffle_wire_opened opened;
-
-    if (!shuffle_wire_decode(SHUFFLE_TAG_OPENED, payload, &opened)) {
-        return false;
-    }
-    assert_int_equal(opened.stream, 1);
-    assert_int_equal(opened.code, SHUFFLE_OPENED_OK);
-    assert_int_equal(opened.next, 0);
-    assert_int_equal(opened.limit, 256 << 10);
-    return true;
-}
-
-static void encode_opened_elsewhere(struct writer *w)
-{
-    const struct shuffle_sink_id sink = {9, generation, 1};
-    uint8_t packed[SHUFFLE_SINK_BYTES];
-    struct writer p = writer_of(packed, sizeof(packed));
-    struct shuffle_wire_opened opened = {
-            .stream = 1,
-            .code = SHUFFLE_OPENED_OTHER_PLACEMENT,
-            .sinks = {.epoch = 5},
-    };
-
-    shuffle_wire_put_sink(&p, &sink);
-    opened.sinks.packed = writer_bytes(&p);
-    shuffle_wire_encode(w, SHUFFLE_TAG_OPENED, &opened);
-}
-
-static bool decode_opened_elsewhere(struct bytes payload)
-{
-    struct shuffle_wire_opened opened;
-
-    if (!shuffle_wire_decode(SHUFFLE_TAG_OPENED, payload, &opened)) {
-        return false;
-    }
-    assert_int_equal(opened.code, SHUFFLE_OPENED_OTHER_PLACEMENT);
-    assert_int_equal(opened.sinks.epoch, 5);
-    is_sink_nine(&opened.sinks);
-    return true;
-}
-
-static void encode_data(struct writer *w)
-{
-    shuffle_wire_encode_data_head(w, 1, 0);
-    shuffle_record_put_whole(w, bytes_text("the"));
-    shuffle_record_put_whole(w, bytes_text("loom"));
-}
-
-static bool decode_data(struct bytes payload)
-{
-    struct shuffle_wire_data data;
-    struct shuffle_records records;
-    struct shuffle_record record;
-
-    if (!shuffle_wire_decode(SHUFFLE_TAG_DATA, payload, &data)) {
-        return false;
-    }
-    assert_int_equal(data.stream, 1);
-    assert_int_equal(data.first, 0);
-    records = shuffle_records_of(
-            data.records, SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX);
-    if (!shuffle_records_next(&records, &record)) {
-        return false;
-    }
-    assert_true(bytes_equal_text(record.key, "the"));
-    if (!shuffle_records_next(&records, &record)) {
-        return false;
-    }
-    assert_true(bytes_equal_text(record.body, "loom"));
-    assert_false(shuffle_records_next(&records, &record));
-    return !records.failed;
-}
-
-static void encode_grant(struct writer *w)
-{
-    const struct shuffle_wire_grant grant = {
-            .stream = 1, .taken = 2, .limit = (256 << 10) + 15};
-
-    shuffle_wire_encode(w, SHUFFLE_TAG_GRANT, &grant);
-}
-
-static void encode_pause(struct writer *w)
-{
-    const struct shuffle_wire_grant grant = {.stream = 1,
-            .taken = 2,
-            .limit = (256 << 10) + 15,
-            .is_paused = true};
-
-    shuffle_wire_encode(w, SHUFFLE_TAG_GRANT, &grant);
-}
-
-static bool decode_grant(struct bytes payload)
-{
-    struct shuffle_wire_grant grant;
-
-    if (!shuffle_wire_decode(SHUFFLE_TAG_GRANT, payload, &grant)) {
-        return false;
-    }
-    assert_int_equal(grant.stream, 1);
-    assert_int_equal(grant.taken, 2);
-    assert_int_equal(grant.limit, (256 << 10) + 15);
-    return true;
-}
-
-static void encode_mark(struct writer *w)
-{
-    const struct shuffle_wire_mark mark = {
-            .stream = 1, .next = 2, .flags = SHUFFLE_FLAG_DRAIN};
-
-    shuffle_wire_encode(w, SHUFFLE_TAG_MARK, &mark);
-}
-
-static bool decode_mark(struct bytes payload)
-{
-    struct shuffle_wire_mark mark;
-
-    if (!shuffle_wire_decode(SHUFFLE_TAG_MARK, payload, &mark)) {
-        return false;
-    }
-    assert_int_equal(mark.stream, 1);
-    assert_int_equal(mark.next, 2);
-    assert_int_equal(mark.checkpoint, 0);
-    assert_int_equal(mark.epoch, 0);
-    assert_int_equal(mark.flags, SHUFFLE_FLAG_DRAIN);
-    return true;
-}
-
-static void encode_done(struct writer *w)
-{
-    const struct shuffle_wire_done done = {1, 2};
-
-    shuffle_wire_encode(w, SHUFFLE_TAG_DONE, &done);
-}
-
-static bool decode_done(struct bytes payload)
-{
-    struct shuffle_wire_done done;
-
-    if (!shuffle_wire_decode(SHUFFLE_TAG_DONE, payload, &done)) {
-        return false;
-    }
-    assert_int_equal(done.stream, 1);
-    assert_int_equal(done.taken, 2);
-    return true;
-}
-
-static void encode_fail(struct writer *w)
-{
-    const struct shuffle_wire_fail fail = {
-            1, 1041, SHUFFLE_FAIL_SOURCE_LOST, {(const uint8_t *)"gone", 4}};
-
-    shuffle_wire_encode(w, SHUFFLE_TAG_FAIL, &fail);
-}
-
-static bool decode_fail(struct bytes payload)
-{
-    struct shuffle_wire_fail fail;
-
-    if (!shuffle_wire_decode(SHUFFLE_TAG_FAIL, payload, &fail)) {
-        return false;
-    }
-    assert_int_equal(fail.stream, 1);
-    assert_int_equal(fail.taken, 1041);
-    assert_int_equal(fail.code, SHUFFLE_FAIL_SOURCE_LOST);
-    return true;
-}
-
-/* A decoder rejects a frame whose text is not UTF-8. */
-static void a_message_cut_inside_a_character_is_valid(void **state)
-{
-    const struct shuffle_wire_fail cut = {
-            1, 1041, SHUFFLE_FAIL_NODE_LOST, bytes_text("caf\xC3")};
-    struct shuffle_wire_fail fail;
-    uint8_t payload[64];
-    struct writer w = writer_of(payload, sizeof(payload));
-
-    (void)state;
-    shuffle_wire_encode(&w, SHUFFLE_TAG_FAIL, &cut);
-    assert_true(shuffle_wire_decode(SHUFFLE_TAG_FAIL, writer_bytes(&w), &fail));
-    assert_true(bytes_equal_text(fail.text, "caf"));
-}
-
-static void encode_ping(struct writer *w)
-{
-    writer_u64le(w, 513);
-}
-
-static bool decode_ping(struct bytes payload)
-{
-    uint64_t token;
-
-    if (!shuffle_wire_decode(SHUFFLE_TAG_PING, payload, &token)) {
-        return false;
-    }
-    assert_int_equal(token, 513);
-    return true;
-}
-
-static void encode_control(struct writer *w)
-{
-    const struct shuffle_wire_control control = {
-            SHUFFLE_CONTROL_ACK, {(const uint8_t *)"{}", 2}};
-
-    shuffle_wire_encode(w, SHUFFLE_TAG_CONTROL, &control);
-}
-
-static bool decode_control(struct bytes payload)
-{
-    struct shuffle_wire_control control;
-
-    if (!shuffle_wire_decode(SHUFFLE_TAG_CONTROL, payload, &control)) {
-        return false;
-    }
-    assert_int_equal(control.kind, SHUFFLE_CONTROL_ACK);
-    return true;
-}
-
-static void encode_hello(struct writer *w)
-{
-    writer_u64le(w, UINT64_C(14098210412656142446));
-}
-
-static bool decode_hello(struct bytes payload)
-{
-    uint64_t node;
-
-    if (!shuffle_wire_decode(SHUFFLE_TAG_HELLO, payload, &node)) {
-        return false;
-    }
-    assert_true(node == UINT64_C(14098210412656142446));
-    return true;
-}
-
-static void encode_deadbeef(struct writer *w)
-{
-    writer_u64le(w, 0xDEADBEEF);
-}
-
-static bool decode_deadbeef(struct bytes payload)
-{
-    uint64_t node;
-
-    if (!shuffle_wire_decode(SHUFFLE_TAG_HELLO, payload, &node)) {
-        return false;
-    }
-    assert_int_equal(node, 0xDEADBEEF);
-    return true;
-}
-
-static void encode_barrier(struct writer *w)
-{
-    const struct shuffle_wire_barrier barrier = {
-            17, 42, SHUFFLE_FLAG_FULL_SNAPSHOT};
-
-    shuffle_wire_encode(w, SHUFFLE_TAG_BARRIER, &barrier);
-}
-
-static bool decode_barrier(struct bytes payload)
-{
-    struct shuffle_wire_barrier barrier;
-
-    if (!shuffle_wire_decode(SHUFFLE_TAG_BARRIER, payload, &barrier)) {
-        return false;
-    }
-    assert_int_equal(barrier.checkpoint, 17);
-    assert_int_equal(barrier.epoch, 42);
-    assert_int_equal(barrier.flags, SHUFFLE_FLAG_FULL_SNAPSHOT);
-    return true;
-}
-
-static void encode_drain(struct writer *w)
-{
-    const struct shuffle_wire_barrier barrier = {7, 7, SHUFFLE_FLAG_DRAIN};
-
-    shuffle_wire_encode(w, SHUFFLE_TAG_BARRIER, &barrier);
-}
-
-static bool decode_drain(struct bytes payload)
-{
-    struct shuffle_wire_barrier barrier;
-
-    if (!shuffle_wire_decode(SHUFFLE_TAG_BARRIER, payload, &barrier)) {
-        return false;
-    }
-    assert_int_equal(barrier.checkpoint, 7);
-    assert_int_equal(barrier.flags, SHUFFLE_FLAG_DRAIN);
-    return true;
-}
-
-static void encode_vnode(struct writer *w)
-{
-    writer_u32le(w, 42);
-    writer_put(w, bytes_text("arrow"));
-}
-
-static bool decode_vnode(struct bytes payload)
-{
-    struct shuffle_wire_vnode_data data;
-
-    if (!shuffle_wire_decode_vnode_data(payload, &data)) {
-        return false;
-    }
-    assert_int_equal(data.vnode, 42);
-    return true;
-}
-
-static void encode_close(struct writer *w)
-{
-    writer_put(w, bytes_text("graceful"));
-}
-
-static bool decode_close(struct bytes payload)
-{
-    return bytes_is_utf8(payload);
-}
-
-static void encode_close_silent(struct writer *w)
-{
-    (void)w;
-}
-
-static void encode_call(struct writer *w)
-{
-    const struct shuffle_wire_call call = {3, {(const uint8_t *)"{}", 2}};
-
-    shuffle_wire_encode(w, SHUFFLE_TAG_CALL, &call);
-}
-
-static bool decode_call(struct bytes payload)
-{
-    struct shuffle_wire_call call;
-
-    if (!shuffle_wire_decode(SHUFFLE_TAG_CALL, payload, &call)) {
-        return false;
-    }
-    assert_int_equal(call.id, 3);
-    return true;
-}
-
-static void encode_result(struct writer *w)
-{
-    const struct shuffle_wire_result result = {
-            3, 1, true, {(const uint8_t *)"{}", 2}};
-
-    shuffle_wire_encode(w, SHUFFLE_TAG_RESULT, &result);
-}
-
-static bool decode_result(struct bytes payload)
-{
-    struct shuffle_wire_result result;
-
-    if (!shuffle_wire_decode(SHUFFLE_TAG_RESULT, payload, &result)) {
-        return false;
-    }
-    assert_int_equal(result.id, 3);
-    assert_int_equal(result.exit, 1);
-    assert_true(result.last);
-    return true;
-}
-
-static void encode_attach(struct writer *w)
-{
-    const struct shuffle_wire_attach attach = {SHUFFLE_ROLE_SINK,
-            SHUFFLE_FORMAT_WHOLE, 2, {(const uint8_t *)"words", 5}};
-
-    shuffle_wire_encode(w, SHUFFLE_TAG_ATTACH, &attach);
-}
-
-static bool decode_attach(struct bytes payload)
-{
-    struct shuffle_wire_attach attach;
-
-    if (!shuffle_wire_decode(SHUFFLE_TAG_ATTACH, payload, &attach)) {
-        return false;
-    }
-    assert_int_equal(attach.role, SHUFFLE_ROLE_SINK);
-    assert_int_equal(attach.format, SHUFFLE_FORMAT_WHOLE);
-    assert_int_equal(attach.want, 2);
-    assert_true(bytes_equal_text(attach.stage, "words"));
-    return true;
-}
-
-static void encode_state(struct writer *w)
-{
-    const struct shuffle_wire_state state = {
-            SHUFFLE_STATE_WAITING, {(const uint8_t *)"waits", 5}};
-
-    shuffle_wire_encode(w, SHUFFLE_TAG_STATE, &state);
-}
-
-static bool decode_state(struct bytes payload)
-{
-    struct shuffle_wire_state state;
-
-    if (!shuffle_wire_decode(SHUFFLE_TAG_STATE, payload, &state)) {
-        return false;
-    }
-    assert_int_equal(state.code, SHUFFLE_STATE_WAITING);
-    return true;
-}
-
-static void encode_outcome(struct writer *w)
-{
-    const struct shuffle_wire_outcome outcome = {
-            17, 42, SHUFFLE_OUTCOME_ABORTED, {(const uint8_t *)"late", 4}};
-
-    shuffle_wire_encode(w, SHUFFLE_TAG_OUTCOME, &outcome);
-}
-
-static bool decode_outcome(struct bytes payload)
-{
-    struct shuffle_wire_outcome outcome;
-
-    if (!shuffle_wire_decode(SHUFFLE_TAG_OUTCOME, payload, &outcome)) {
-        return false;
-    }
-    assert_int_equal(outcome.checkpoint, 17);
-    assert_int_equal(outcome.epoch, 42);
-    assert_int_equal(outcome.code, SHUFFLE_OUTCOME_ABORTED);
-    return true;
-}
-
-static void encode_mark_with_header(struct writer *w)
-{
-    const struct shuffle_wire_mark mark = {.stream = 1,
-            .next = 2,
-            .checkpoint = 17,
-            .epoch = 42,
-            .flags = SHUFFLE_FLAG_COMMIT,
-            .header = {(const uint8_t *)"id,city", 7}};
-
-    shuffle_wire_encode(w, SHUFFLE_TAG_MARK, &mark);
-}
-
-static bool decode_mark_with_header(struct bytes payload)
-{
-    struct shuffle_wire_mark mark;
-
-    if (!shuffle_wire_decode(SHUFFLE_TAG_MARK, payload, &mark)) {
-        return false;
-    }
-    assert_int_equal(mark.checkpoint, 17);
-    assert_true(bytes_starts_with(bytes_text("id,city!"), mark.header) ||
-                bytes_starts_with(mark.header, bytes_text("id,city")));
-    return true;
-}
-
-static void encode_header(struct writer *w)
-{
-    const struct shuffle_wire_header header = {{(const uint8_t *)"id,city", 7}};
-
-    shuffle_wire_encode(w, SHUFFLE_TAG_HEADER, &header);
-}
-
-static bool decode_header(struct bytes payload)
-{
-    struct shuffle_wire_header header;
-
-    if (!shuffle_wire_decode(SHUFFLE_TAG_HEADER, payload, &header)) {
-        return false;
-    }
-    assert_true(bytes_equal(header.text, payload));
-    return true;
-}
+/* Sink 1 of node 9. */
+#define SINK_9                                                                 \
+    TEXT("\x09\0\0\0\0\0\0\0"                                                  \
+         "\0\xa8\xda\x76\x9b\x01\0\0"                                          \
+         "\x01\0\0\0\0\0\0\0")
 
 enum tail {
     TAIL_EXACT, /* an extra byte is an error */
@@ -618,93 +37,195 @@ enum tail {
 struct golden {
     const char *name;
     const char *hex;
-    void (*encode)(struct writer *w);
-    bool (*decode)(struct bytes payload);
+    const void *frame; /* its values; of VnodeData and Close, the payload */
     size_t least_bytes; /* of the payload: all shorter ones are rejected */
     enum tail tail;
 };
+
+#define FRAME(type, ...) (&(const struct shuffle_wire_##type){__VA_ARGS__})
 
 static const struct golden goldens[] = {
         {"GREET",
                 "00000030 10 0100 0100 0700000000000000 00a8da769b010000 "
                 "0900000000000000 0000000000000000 0100 00010000 0477656674",
-                encode_greet, decode_greet, 47, TAIL_EXACT},
+                FRAME(greet, .version = 1, .highest_version = 1, .own_id = 7,
+                        .own_generation = GENERATION, .peer_id = 9,
+                        .hash = SHUFFLE_HASH_XXH3, .vnodes = 256,
+                        .cluster = TEXT("weft")),
+                47, TAIL_EXACT},
         {"OPEN",
                 "0000004a 30 01000000 0700000000000000 00a8da769b010000 "
                 "01000000 0900000000000000 01 05776f726473 0000000000000000 "
                 "0100 0900000000000000 00a8da769b010000 0100000000000000",
-                encode_open, decode_open, 73, TAIL_EXACT},
+                FRAME(open, .stream = 1, .source = {7, GENERATION, 1},
+                        .placement_id = 9, .format = SHUFFLE_FORMAT_WHOLE,
+                        .stage = TEXT("words"), .sinks = {0, SINK_9}),
+                73, TAIL_EXACT},
         {"OPENED", "00000016 31 01000000 00 0000000000000000 0000040000000000",
-                encode_opened, decode_opened, 21, TAIL_EXACT},
+                FRAME(opened, .stream = 1, .code = SHUFFLE_OPENED_OK,
+                        .limit = 256 << 10),
+                21, TAIL_EXACT},
         {"OPENED with the placement in force",
                 "00000038 31 01000000 02 0000000000000000 0000000000000000 "
                 "0500000000000000 0100 0900000000000000 00a8da769b010000 "
                 "0100000000000000",
-                encode_opened_elsewhere, decode_opened_elsewhere, 55,
-                TAIL_EXACT},
+                FRAME(opened, .stream = 1,
+                        .code = SHUFFLE_OPENED_OTHER_PLACEMENT,
+                        .sinks = {5, SINK_9}),
+                55, TAIL_EXACT},
         {"DATA",
                 "0000001c 32 01000000 0000000000000000 03000000 746865 "
                 "04000000 6c6f6f6d",
-                encode_data, decode_data, 27, TAIL_EXACT},
+                FRAME(data, .stream = 1,
+                        .records = TEXT("\x03\0\0\0the\x04\0\0\0loom")),
+                12, TAIL_FREE},
         {"GRANT", "00000015 33 01000000 0200000000000000 0f00040000000000",
-                encode_grant, decode_grant, 20, TAIL_GROWS},
+                FRAME(grant, .stream = 1, .taken = 2,
+                        .limit = (256 << 10) + 15),
+                20, TAIL_GROWS},
+        {"GRANT for large records",
+                "0000001a 33 01000000 0200000000000000 0f00040000000000 00 "
+                "0c000001",
+                FRAME(grant, .stream = 1, .taken = 2, .limit = (256 << 10) + 15,
+                        .record_max = SHUFFLE_RECORD_MAX),
+                20, TAIL_GROWS},
+        {"NEED", "0000000d 37 01000000 0000300000000000",
+                FRAME(need, .stream = 1, .limit = 3 << 20), 12, TAIL_GROWS},
         {"GRANT that pauses",
                 "00000016 33 01000000 0200000000000000 0f00040000000000 01",
-                encode_pause, decode_grant, 20, TAIL_GROWS},
+                FRAME(grant, .stream = 1, .taken = 2, .limit = (256 << 10) + 15,
+                        .is_paused = true),
+                20, TAIL_GROWS},
         {"MARK",
                 "00000025 34 01000000 0200000000000000 0000000000000000 "
                 "0000000000000000 0200000000000000",
-                encode_mark, decode_mark, 36, TAIL_GROWS},
-        {"DONE", "0000000d 35 01000000 0200000000000000", encode_done,
-                decode_done, 12, TAIL_GROWS},
+                FRAME(mark, .stream = 1, .next = 2,
+                        .flags = SHUFFLE_FLAG_DRAIN),
+                36, TAIL_GROWS},
+        {"DONE", "0000000d 35 01000000 0200000000000000",
+                FRAME(done, .stream = 1, .taken = 2), 12, TAIL_GROWS},
         {"FAIL", "00000012 36 01000000 1104000000000000 05 676f6e65",
-                encode_fail, decode_fail, 13, TAIL_FREE},
-        {"PING", "00000009 21 0102000000000000", encode_ping, decode_ping, 8,
+                FRAME(fail, .stream = 1, .taken = 1041,
+                        .code = SHUFFLE_FAIL_SOURCE_LOST, .text = TEXT("gone")),
+                13, TAIL_FREE},
+        {"PING", "00000009 21 0102000000000000", &(const uint64_t){513}, 8,
                 TAIL_GROWS},
-        {"CONTROL", "00000004 20 02 7b7d", encode_control, decode_control, 1,
-                TAIL_FREE},
-        {"Hello of star-1", "00000009 04 6e2815bface7a6c3", encode_hello,
-                decode_hello, 8, TAIL_EXACT},
-        {"Hello of 0xDEADBEEF", "00000009 04 efbeadde00000000", encode_deadbeef,
-                decode_deadbeef, 8, TAIL_EXACT},
+        {"CONTROL", "00000004 20 02 7b7d",
+                FRAME(control, SHUFFLE_CONTROL_ACK, TEXT("{}")), 1, TAIL_FREE},
+        {"Hello of star-1", "00000009 04 6e2815bface7a6c3",
+                &(const uint64_t){UINT64_C(14098210412656142446)}, 8,
+                TAIL_EXACT},
+        {"Hello of 0xDEADBEEF", "00000009 04 efbeadde00000000",
+                &(const uint64_t){0xDEADBEEF}, 8, TAIL_EXACT},
         {"Barrier, full snapshot",
                 "00000019 02 1100000000000000 2a00000000000000 "
                 "0100000000000000",
-                encode_barrier, decode_barrier, 24, TAIL_EXACT},
+                FRAME(barrier, 17, 42, SHUFFLE_FLAG_FULL_SNAPSHOT), 24,
+                TAIL_EXACT},
         {"Barrier, drain",
                 "00000019 02 0700000000000000 0700000000000000 "
                 "0200000000000000",
-                encode_drain, decode_drain, 24, TAIL_EXACT},
-        {"VnodeData", "0000000a 05 2a000000 6172726f77", encode_vnode,
-                decode_vnode, 4, TAIL_FREE},
-        {"Close", "00000009 ff 677261636566756c", encode_close, decode_close, 0,
+                FRAME(barrier, 7, 7, SHUFFLE_FLAG_DRAIN), 24, TAIL_EXACT},
+        {"VnodeData", "0000000a 05 2a000000 6172726f77",
+                &(const struct bytes)TEXT("\x2a\0\0\0arrow"), 4, TAIL_FREE},
+        {"Close", "00000009 ff 677261636566756c",
+                &(const struct bytes)TEXT("graceful"), 0, TAIL_FREE},
+        {"Close without a reason", "00000001 ff", &(const struct bytes)TEXT(""),
+                0, TAIL_FREE},
+        {"CALL", "00000007 40 03000000 7b7d", FRAME(call, 3, TEXT("{}")), 4,
                 TAIL_FREE},
-        {"Close without a reason", "00000001 ff", encode_close_silent,
-                decode_close, 0, TAIL_FREE},
-        {"CALL", "00000007 40 03000000 7b7d", encode_call, decode_call, 4,
-                TAIL_FREE},
-        {"RESULT", "00000009 41 03000000 01 01 7b7d", encode_result,
-                decode_result, 6, TAIL_FREE},
-        {"ATTACH", "0000000d 42 02 01 02000000 05776f726473", encode_attach,
-                decode_attach, 12, TAIL_EXACT},
-        {"STATE", "00000007 43 01 7761697473", encode_state, decode_state, 1,
+        {"RESULT", "00000009 41 03000000 01 01 7b7d",
+                FRAME(result, 3, 1, true, TEXT("{}")), 6, TAIL_FREE},
+        {"ATTACH", "0000000d 42 02 01 02000000 05776f726473",
+                FRAME(attach, SHUFFLE_ROLE_SINK, SHUFFLE_FORMAT_WHOLE, 2,
+                        TEXT("words"), TEXT("")),
+                12, TAIL_FREE},
+        {"ATTACH with a name",
+                "00000013 42 01 01 01000000 05776f726473 696d706f7274",
+                FRAME(attach, SHUFFLE_ROLE_SOURCE, SHUFFLE_FORMAT_WHOLE, 1,
+                        TEXT("words"), TEXT("import")),
+                12, TAIL_FREE},
+        {"ATTACH of a worker", "0000000e 42 04 01 02000000 05776f726473 33",
+                FRAME(attach, SHUFFLE_ROLE_WORKER, SHUFFLE_FORMAT_WHOLE, 2,
+                        TEXT("words"), TEXT("3")),
+                12, TAIL_FREE},
+        {"STATE", "00000007 43 01 7761697473",
+                FRAME(state, SHUFFLE_STATE_WAITING, TEXT("waits")), 1,
                 TAIL_FREE},
         {"OUTCOME", "00000016 44 1100000000000000 2a00000000000000 02 6c617465",
-                encode_outcome, decode_outcome, 17, TAIL_FREE},
+                FRAME(outcome, 17, 42, SHUFFLE_OUTCOME_ABORTED, TEXT("late")),
+                17, TAIL_FREE},
         {"MARK with a header",
                 "0000002c 34 01000000 0200000000000000 1100000000000000 "
                 "2a00000000000000 0800000000000000 69642c63697479",
-                encode_mark_with_header, decode_mark_with_header, 36,
-                TAIL_FREE},
-        {"HEADER", "00000008 45 69642c63697479", encode_header, decode_header,
+                FRAME(mark, .stream = 1, .next = 2, .checkpoint = 17,
+                        .epoch = 42, .flags = SHUFFLE_FLAG_COMMIT,
+                        .header = TEXT("id,city")),
+                36, TAIL_FREE},
+        {"HEADER", "00000008 45 69642c63697479", FRAME(header, TEXT("id,city")),
                 0, TAIL_FREE},
+        {"WORKER", "00000005 46 03000000", FRAME(worker, 3), 4, TAIL_GROWS},
 };
 
 static const size_t goldens_count = sizeof(goldens) / sizeof(goldens[0]);
 
-static void every_frame_is_written_as_documented(void **state)
+static void encode(struct writer *w, uint8_t tag, const void *frame)
 {
-    (void)state;
+    if (tag == SHUFFLE_TAG_VNODE_DATA || tag == SHUFFLE_TAG_CLOSE) {
+        writer_put(w, *(const struct bytes *)frame);
+    } else {
+        shuffle_wire_encode(w, tag, frame);
+    }
+}
+
+static bool decode_vnode_data(struct bytes payload)
+{
+    struct shuffle_wire_vnode_data data;
+
+    if (!shuffle_wire_decode_vnode_data(payload, &data)) {
+        return false;
+    }
+    assert_int_equal(data.vnode, 42);
+    assert_int_equal(data.body.size, payload.size - 4);
+    return true;
+}
+
+/* Decodes a payload and encodes the result, which must have the same bytes. Returns their
+ * number, or -1 if the payload is rejected: a decoder ignores bytes that it does not know.
+ * The payload is in memory of its exact size, so that the sanitizer detects a read beyond
+ * it, and no field keeps its former value. */
+static int decode(uint8_t tag, struct bytes payload)
+{
+    uint8_t *copy = malloc(payload.size + 1);
+    void *frame = malloc(BUFFER_BYTES);
+    uint8_t written[BUFFER_BYTES];
+    struct writer w = writer_of(written, sizeof(written));
+    bool is_well_formed;
+
+    assert_non_null(copy);
+    assert_non_null(frame);
+    memcpy(copy + 1, payload.data, payload.size);
+    memset(frame, 0xA5, BUFFER_BYTES);
+    payload.data = copy + 1;
+    if (tag == SHUFFLE_TAG_VNODE_DATA || tag == SHUFFLE_TAG_CLOSE) {
+        is_well_formed = tag == SHUFFLE_TAG_CLOSE ? bytes_is_utf8(payload)
+                                                  : decode_vnode_data(payload);
+        writer_put(&w, payload);
+    } else {
+        is_well_formed = shuffle_wire_decode(tag, payload, frame);
+        if (is_well_formed) {
+            shuffle_wire_encode(&w, tag, frame);
+            assert_true(w.size <= payload.size);
+            assert_memory_equal(written, payload.data, w.size);
+        }
+    }
+    free(frame);
+    free(copy);
+    return is_well_formed ? (int)w.size : -1;
+}
+
+TEST(every_frame_is_written_as_documented)
+{
     for (size_t i = 0; i < goldens_count; i++) {
         uint8_t expected[BUFFER_BYTES];
         uint8_t written[BUFFER_BYTES];
@@ -713,7 +234,7 @@ static void every_frame_is_written_as_documented(void **state)
 
         print_message("  %s\n", goldens[i].name);
         w.size = FRAME_HEADER_BYTES;
-        goldens[i].encode(&w);
+        encode(&w, expected[4], goldens[i].frame);
         assert_false(w.failed);
         frame_put_header(written, expected[4], w.size - FRAME_HEADER_BYTES);
         assert_int_equal(w.size, expected_bytes);
@@ -721,22 +242,8 @@ static void every_frame_is_written_as_documented(void **state)
     }
 }
 
-/* In memory of the exact size, so that the sanitizer detects a read beyond it. */
-static bool decode_exactly(const struct golden *golden, struct bytes payload)
+TEST(every_frame_is_read_and_each_truncation_refused)
 {
-    uint8_t *copy = malloc(payload.size + 1);
-    bool is_well_formed;
-
-    assert_non_null(copy);
-    memmove(copy + 1, payload.data, payload.size);
-    is_well_formed = golden->decode(bytes_of(copy + 1, payload.size));
-    free(copy);
-    return is_well_formed;
-}
-
-static void every_frame_is_read_and_each_truncation_refused(void **state)
-{
-    (void)state;
     for (size_t i = 0; i < goldens_count; i++) {
         uint8_t frame[BUFFER_BYTES];
         size_t payload_bytes =
@@ -744,21 +251,81 @@ static void every_frame_is_read_and_each_truncation_refused(void **state)
         const uint8_t *payload = frame + FRAME_HEADER_BYTES;
 
         print_message("  %s\n", goldens[i].name);
-        assert_true(
-                decode_exactly(&goldens[i], bytes_of(payload, payload_bytes)));
-        for (size_t size = 0; size < goldens[i].least_bytes; size++) {
-            assert_false(decode_exactly(&goldens[i], bytes_of(payload, size)));
-        }
-        for (size_t size = goldens[i].least_bytes; size < payload_bytes;
-                size++) {
-            assert_true(decode_exactly(&goldens[i], bytes_of(payload, size)));
+        assert_int_equal(decode(frame[4], bytes_of(payload, payload_bytes)),
+                payload_bytes);
+        for (size_t size = 0; size < payload_bytes; size++) {
+            assert_int_equal(decode(frame[4], bytes_of(payload, size)) >= 0,
+                    size >= goldens[i].least_bytes);
         }
     }
 }
 
-static void fixed_frames_may_grow_and_others_may_not(void **state)
+TEST(a_sink_has_24_bytes)
 {
-    (void)state;
+    static const struct shuffle_wire_sinks sinks = {0, SINK_9};
+    const struct shuffle_sink_id id = {9, GENERATION, 1};
+    uint8_t packed[SHUFFLE_SINK_BYTES];
+    struct writer w = writer_of(packed, sizeof(packed));
+    struct shuffle_sink_id read = shuffle_wire_sink_at(&sinks, 0);
+
+    shuffle_wire_put_sink(&w, &id);
+    assert_true(bytes_equal(writer_bytes(&w), sinks.packed));
+    assert_int_equal(shuffle_wire_sinks_count(&sinks), 1);
+    assert_true(shuffle_wire_is_same_sink(&read, &id));
+    assert_int_equal(read.node, 9);
+    assert_int_equal(read.generation, GENERATION);
+    assert_int_equal(read.number, 1);
+}
+
+TEST(records_are_written_behind_their_head)
+{
+    static const struct bytes expected =
+            TEXT("\x01\0\0\0\0\0\0\0\0\0\0\0\x03\0\0\0the\x04\0\0\0loom");
+    uint8_t payload[BUFFER_BYTES];
+    struct writer w = writer_of(payload, sizeof(payload));
+    struct shuffle_wire_data data;
+    struct shuffle_records records;
+    struct shuffle_record record;
+
+    shuffle_wire_encode_data_head(&w, 1, 0);
+    shuffle_record_put_whole(&w, bytes_text("the"));
+    shuffle_record_put_whole(&w, bytes_text("loom"));
+    assert_true(bytes_equal(writer_bytes(&w), expected));
+    assert_true(shuffle_wire_decode(SHUFFLE_TAG_DATA, expected, &data));
+    records = shuffle_records_of(
+            data.records, SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX);
+    assert_true(shuffle_records_next(&records, &record));
+    assert_true(bytes_equal_text(record.key, "the"));
+    assert_true(shuffle_records_next(&records, &record));
+    assert_true(bytes_equal_text(record.body, "loom"));
+    assert_false(shuffle_records_next(&records, &record));
+    assert_false(records.failed);
+    for (size_t size = 0; size < data.records.size; size++) {
+        records = shuffle_records_of(bytes_of(data.records.data, size),
+                SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX);
+        while (shuffle_records_next(&records, &record)) {
+        }
+        assert_int_equal(
+                records.failed, size != 0 && size != 4 + strlen("the"));
+    }
+}
+
+/* A decoder rejects a frame whose text is not UTF-8. */
+TEST(a_message_cut_inside_a_character_is_valid)
+{
+    const struct shuffle_wire_fail cut = {
+            1, 1041, SHUFFLE_FAIL_NODE_LOST, bytes_text("caf\xC3")};
+    struct shuffle_wire_fail fail;
+    uint8_t payload[64];
+    struct writer w = writer_of(payload, sizeof(payload));
+
+    shuffle_wire_encode(&w, SHUFFLE_TAG_FAIL, &cut);
+    assert_true(shuffle_wire_decode(SHUFFLE_TAG_FAIL, writer_bytes(&w), &fail));
+    assert_true(bytes_equal_text(fail.text, "caf"));
+}
+
+TEST(fixed_frames_may_grow_and_others_may_not)
+{
     for (size_t i = 0; i < goldens_count; i++) {
         uint8_t frame[BUFFER_BYTES] = {0};
         size_t payload_bytes =
@@ -769,59 +336,61 @@ static void fixed_frames_may_grow_and_others_may_not(void **state)
         frame[FRAME_HEADER_BYTES + payload_bytes] = 'x';
         print_message("  %s\n", goldens[i].name);
         assert_int_equal(
-                goldens[i].decode(longer), goldens[i].tail != TAIL_EXACT);
+                decode(frame[4], longer) >= 0, goldens[i].tail != TAIL_EXACT);
     }
 }
 
-static void impossible_values_are_rejected(void **state)
+TEST(impossible_values_are_rejected)
 {
     static const struct {
         const char *name;
         const char *payload;
-        bool (*decode)(struct bytes payload);
+        uint8_t tag;
     } rows[] = {
-            {"FAIL with code 0", "01000000 0000000000000000 00", decode_fail},
-            {"FAIL with code 6", "01000000 0000000000000000 06", decode_fail},
+            {"FAIL with code 0", "01000000 0000000000000000 00",
+                    SHUFFLE_TAG_FAIL},
+            {"FAIL with code 6", "01000000 0000000000000000 06",
+                    SHUFFLE_TAG_FAIL},
             {"FAIL with broken text", "01000000 0000000000000000 05 c328",
-                    decode_fail},
-            {"Close with broken text", "c328", decode_close},
+                    SHUFFLE_TAG_FAIL},
+            {"Close with broken text", "c328", SHUFFLE_TAG_CLOSE},
             {"OPENED with code 5",
                     "01000000 05 0000000000000000 0000000000000000",
-                    decode_opened},
+                    SHUFFLE_TAG_OPENED},
             {"OPENED with an empty placement",
                     "01000000 02 0000000000000000 0000000000000000 "
                     "0000000000000000 0000",
-                    decode_opened_elsewhere},
+                    SHUFFLE_TAG_OPENED},
             {"OPENED with a sink twice",
                     "01000000 02 0000000000000000 0000000000000000 "
                     "0000000000000000 0200 "
                     "0900000000000000 0100000000000000 0100000000000000 "
                     "0900000000000000 0100000000000000 0100000000000000",
-                    decode_opened_elsewhere},
+                    SHUFFLE_TAG_OPENED},
             {"OPENED with node 0",
                     "01000000 02 0000000000000000 0000000000000000 "
                     "0000000000000000 0100 "
                     "0000000000000000 0100000000000000 0100000000000000",
-                    decode_opened_elsewhere},
+                    SHUFFLE_TAG_OPENED},
             {"OPEN of a stage with a space",
                     "01000000 0700000000000000 00a8da769b010000 "
                     "01000000 0900000000000000 01 01 20 0000000000000000 "
                     "0100 0900000000000000 00a8da769b010000 0100000000000000",
-                    decode_open},
-            {"ATTACH in a fourth role", "04 01 00000000 0161", decode_attach},
-            {"STATE with code 3", "03", decode_state},
-            {"RESULT that is last twice", "03000000 00 02", decode_result},
+                    SHUFFLE_TAG_OPEN},
+            {"ATTACH in a fifth role", "05 01 00000000 0161",
+                    SHUFFLE_TAG_ATTACH},
+            {"STATE with code 3", "03", SHUFFLE_TAG_STATE},
+            {"RESULT that is last twice", "03000000 00 02", SHUFFLE_TAG_RESULT},
             {"OUTCOME with code 4", "1100000000000000 2a00000000000000 04",
-                    decode_outcome},
+                    SHUFFLE_TAG_OUTCOME},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         uint8_t payload[BUFFER_BYTES];
         size_t size = from_hex(rows[i].payload, payload);
 
         print_message("  %s\n", rows[i].name);
-        assert_false(rows[i].decode(bytes_of(payload, size)));
+        assert_int_equal(decode(rows[i].tag, bytes_of(payload, size)), -1);
     }
 }
 
@@ -834,7 +403,7 @@ static bool opens_with_sinks(size_t count)
     bool is_well_formed;
 
     assert_non_null(payload);
-    encode_open(&w);
+    shuffle_wire_encode(&w, SHUFFLE_TAG_OPEN, goldens[1].frame);
     w.size = 39; /* the head, up to the placement */
     writer_u64le(&w, 0);
     writer_u16le(&w, (uint16_t)count);
@@ -848,17 +417,15 @@ static bool opens_with_sinks(size_t count)
     return is_well_formed;
 }
 
-static void a_placement_has_a_bounded_number_of_sinks(void **state)
+TEST(a_placement_has_a_bounded_number_of_sinks)
 {
-    (void)state;
     assert_true(opens_with_sinks(2));
     assert_true(opens_with_sinks(SHUFFLE_SINKS_MAX));
     assert_false(opens_with_sinks(SHUFFLE_SINKS_MAX + 1));
 }
 
-static void a_full_writer_reports_failure(void **state)
+TEST(a_full_writer_reports_failure)
 {
-    (void)state;
     for (size_t i = 0; i < goldens_count; i++) {
         uint8_t written[BUFFER_BYTES];
         size_t payload_bytes =
@@ -866,29 +433,29 @@ static void a_full_writer_reports_failure(void **state)
         struct writer w = writer_of(written, payload_bytes - 1);
 
         if (payload_bytes > 0) {
-            goldens[i].encode(&w);
+            encode(&w, written[4], goldens[i].frame);
             assert_true(w.failed);
         }
     }
 }
 
-static void each_tag_has_its_limit(void **state)
+TEST(each_tag_has_its_limit)
 {
-    (void)state;
     assert_int_equal(shuffle_wire_payload_max(0x02, MAX_FRAME), 24);
     assert_int_equal(shuffle_wire_payload_max(0x04, MAX_FRAME), 8);
     assert_int_equal(shuffle_wire_payload_max(0x05, MAX_FRAME), MAX_FRAME);
     assert_int_equal(shuffle_wire_payload_max(0xFF, MAX_FRAME), (1 << 20) - 1);
-    assert_int_equal(shuffle_wire_payload_max(0x32, MAX_FRAME), (1 << 20) - 1);
+    assert_int_equal(shuffle_wire_payload_max(0x32, MAX_FRAME),
+            SHUFFLE_DATA_HEAD_BYTES + SHUFFLE_RECORD_MAX);
+    assert_int_equal(shuffle_wire_payload_max(0x33, MAX_FRAME), (1 << 20) - 1);
     assert_int_equal(
             shuffle_wire_local_payload_max(0x32, MAX_FRAME), MAX_FRAME + 63);
     assert_int_equal(
             shuffle_wire_local_payload_max(0x40, MAX_FRAME), (1 << 20) - 1);
 }
 
-static void unknown_tags_are_skipped_from_80_to_bf_alone(void **state)
+TEST(unknown_tags_are_skipped_from_80_to_bf_alone)
 {
-    (void)state;
     for (unsigned tag = 0x80; tag <= 0xBF; tag++) {
         assert_true(shuffle_wire_is_skippable((uint8_t)tag));
         assert_true(shuffle_wire_payload_max((uint8_t)tag, MAX_FRAME) > 0);
@@ -898,14 +465,13 @@ static void unknown_tags_are_skipped_from_80_to_bf_alone(void **state)
     assert_int_equal(shuffle_wire_payload_max(0x7F, MAX_FRAME), 0);
     assert_int_equal(shuffle_wire_payload_max(0x01, MAX_FRAME), 0);
     assert_int_equal(shuffle_wire_payload_max(0x03, MAX_FRAME), 0);
-    assert_int_equal(shuffle_wire_payload_max(0x37, MAX_FRAME), 0);
+    assert_int_equal(shuffle_wire_payload_max(0x38, MAX_FRAME), 0);
 }
 
-static void stage_names_are_restricted(void **state)
+TEST(stage_names_are_restricted)
 {
     char longest[SHUFFLE_STAGE_MAX + 2];
 
-    (void)state;
     memset(longest, 'a', sizeof(longest));
     assert_true(shuffle_wire_is_stage(bytes_text("words.v2_x-Y")));
     assert_true(shuffle_wire_is_stage(bytes_of(longest, SHUFFLE_STAGE_MAX)));
@@ -926,7 +492,7 @@ static void put_keyed(
     writer_put(w, body);
 }
 
-static void every_record_format_round_trips(void **state)
+TEST(every_record_format_round_trips)
 {
     uint8_t data[BUFFER_BYTES];
     struct writer w = writer_of(data, sizeof(data));
@@ -934,7 +500,6 @@ static void every_record_format_round_trips(void **state)
     struct shuffle_record record;
     size_t count;
 
-    (void)state;
     put_keyed(&w, bytes_text("a\tkey\tz"), 2, 3);
     put_keyed(&w, bytes_text(""), 0, 0);
     assert_true(shuffle_records_count(writer_bytes(&w), SHUFFLE_FORMAT_KEYED,
@@ -974,7 +539,7 @@ static void every_record_format_round_trips(void **state)
 }
 
 /* A line with Windows line end and the same line without have the same key. */
-static void line_ends_and_byte_order_marks_are_not_part_of_a_key(void **state)
+TEST(line_ends_and_byte_order_marks_are_not_part_of_a_key)
 {
     static const struct {
         const char *line;
@@ -986,7 +551,6 @@ static void line_ends_and_byte_order_marks_are_not_part_of_a_key(void **state)
                     "a"},
             {"\xEF\xBB\xBF", ""}, {"\xEF\xBB", "\xEF\xBB"}, {"a\rb", "a\rb"}};
 
-    (void)state;
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         uint8_t data[16];
         struct writer w = writer_of(data, sizeof(data));
@@ -1007,13 +571,12 @@ static size_t length_at(uint8_t format)
     return format == SHUFFLE_FORMAT_HASHED ? sizeof(uint64_t) : 0;
 }
 
-static void truncated_records_are_rejected(void **state)
+TEST(truncated_records_are_rejected)
 {
     static const uint8_t formats[] = {SHUFFLE_FORMAT_WHOLE,
             SHUFFLE_FORMAT_KEYED, SHUFFLE_FORMAT_LAMINAR,
             SHUFFLE_FORMAT_HASHED};
 
-    (void)state;
     for (size_t i = 0; i < sizeof(formats); i++) {
         size_t size = shuffle_record_head_bytes(formats[i]) + 3;
         size_t count;
@@ -1033,7 +596,7 @@ static void truncated_records_are_rejected(void **state)
     }
 }
 
-static void a_key_outside_its_record_is_rejected(void **state)
+TEST(a_key_outside_its_record_is_rejected)
 {
     static const struct {
         uint8_t key_at;
@@ -1042,7 +605,6 @@ static void a_key_outside_its_record_is_rejected(void **state)
     } rows[] = {{0, 3, true}, {3, 0, true}, {1, 3, false}, {4, 0, false},
             {0, 255, false}, {255, 255, false}};
 
-    (void)state;
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         uint8_t data[15] = {3, 0, 0, 0, rows[i].key_at, 0, 0, 0,
                 rows[i].key_size, 0, 0, 0, 'a', 'b', 'c'};
@@ -1055,26 +617,26 @@ static void a_key_outside_its_record_is_rejected(void **state)
     }
 }
 
-static void a_record_above_its_bound_is_rejected(void **state)
+TEST(a_record_above_its_bound_is_rejected)
 {
-    uint8_t *data = calloc(1, SHUFFLE_RECORD_MAX + 1);
+    uint8_t *data = calloc(1, SHUFFLE_RECORD_COMMON_MAX + 1);
     size_t count;
 
-    (void)state;
     assert_non_null(data);
     data[0] = 0xfc;
     data[1] = 0xff;
     data[2] = 0x03;
-    assert_true(shuffle_records_count(bytes_of(data, SHUFFLE_RECORD_MAX),
-            SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX, &count));
+    assert_true(shuffle_records_count(bytes_of(data, SHUFFLE_RECORD_COMMON_MAX),
+            SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_COMMON_MAX, &count));
     assert_int_equal(count, 1);
     data[0] = 0xfd;
-    assert_false(shuffle_records_count(bytes_of(data, SHUFFLE_RECORD_MAX + 1),
-            SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX, &count));
+    assert_false(
+            shuffle_records_count(bytes_of(data, SHUFFLE_RECORD_COMMON_MAX + 1),
+                    SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_COMMON_MAX, &count));
     free(data);
 }
 
-static void whole_records_are_skipped_up_to_a_size(void **state)
+TEST(whole_records_are_skipped_up_to_a_size)
 {
     static const uint8_t data[] = {
             1, 0, 0, 0, 'a', 2, 0, 0, 0, 'b', 'c', 0, 0, 0, 0, 9, 0, 0, 0, 'd'};
@@ -1086,7 +648,6 @@ static void whole_records_are_skipped_up_to_a_size(void **state)
     } rows[] = {{4, 0, 0, false}, {5, 1, 5, false}, {10, 1, 5, false},
             {14, 2, 11, false}, {15, 3, 15, true}, {SIZE_MAX, 3, 15, true}};
 
-    (void)state;
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         struct shuffle_records records =
                 shuffle_records_of(bytes_of(data, sizeof(data)),
@@ -1101,18 +662,17 @@ static void whole_records_are_skipped_up_to_a_size(void **state)
 }
 
 /* Of up to 6 sinks, on nodes 10, 20 and so on. */
-static void a_placement_has_its_sinks_and_no_others(void **state)
+TEST(a_placement_has_its_sinks_and_no_others)
 {
     uint8_t packed[6 * SHUFFLE_SINK_BYTES];
     struct writer w = writer_of(packed, sizeof(packed));
 
-    (void)state;
     for (uint64_t count = 0; count <= 6; count++) {
         const struct shuffle_wire_sinks sinks = {.packed = writer_bytes(&w)};
-        struct shuffle_sink_id id = {10 * (count + 1), generation, 1};
+        struct shuffle_sink_id id = {10 * (count + 1), GENERATION, 1};
 
         for (uint64_t node = 0; node <= 70; node++) {
-            struct shuffle_sink_id sought = {node, generation, 1};
+            struct shuffle_sink_id sought = {node, GENERATION, 1};
             bool is_there = node > 0 && node % 10 == 0 && node <= 10 * count;
 
             assert_int_equal(shuffle_wire_has_sink(&sinks, &sought), is_there);
@@ -1123,30 +683,4 @@ static void a_placement_has_its_sinks_and_no_others(void **state)
             shuffle_wire_put_sink(&w, &id);
         }
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(a_placement_has_its_sinks_and_no_others),
-            cmocka_unit_test(every_frame_is_written_as_documented),
-            cmocka_unit_test(every_frame_is_read_and_each_truncation_refused),
-            cmocka_unit_test(a_message_cut_inside_a_character_is_valid),
-            cmocka_unit_test(fixed_frames_may_grow_and_others_may_not),
-            cmocka_unit_test(impossible_values_are_rejected),
-            cmocka_unit_test(a_placement_has_a_bounded_number_of_sinks),
-            cmocka_unit_test(a_full_writer_reports_failure),
-            cmocka_unit_test(each_tag_has_its_limit),
-            cmocka_unit_test(unknown_tags_are_skipped_from_80_to_bf_alone),
-            cmocka_unit_test(stage_names_are_restricted),
-            cmocka_unit_test(every_record_format_round_trips),
-            cmocka_unit_test(
-                    line_ends_and_byte_order_marks_are_not_part_of_a_key),
-            cmocka_unit_test(truncated_records_are_rejected),
-            cmocka_unit_test(a_key_outside_its_record_is_rejected),
-            cmocka_unit_test(a_record_above_its_bound_is_rejected),
-            cmocka_unit_test(whole_records_are_skipped_up_to_a_size),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

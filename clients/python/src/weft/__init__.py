@@ -12,8 +12,9 @@ A program runs beside a node and reaches it through the local socket. `weft.aio`
 same for asyncio.
 """
 
-from ._client import Keys, Node, Sink, Source, connect
-from ._protocol import Mark, Outcome, StreamError, WeftError
+from ._batches import Batch, Batches
+from ._client import Changes, Keys, Node, Sink, Source, connect
+from ._protocol import LeftOutError, Mark, NoNodeError, Outcome, StreamError, WeftError
 
-__all__ = ["Keys", "Mark", "Node", "Outcome", "Sink", "Source", "StreamError", "WeftError",
-           "connect"]
+__all__ = ["Batch", "Batches", "Changes", "Keys", "LeftOutError", "Mark", "NoNodeError", "Node",
+           "Outcome", "Sink", "Source", "StreamError", "WeftError", "connect"]

@@ -2,40 +2,41 @@
 
 from __future__ import annotations
 
-import select
-import socket
+import os
+import threading
 import time
+import weakref
 from types import TracebackType
-from typing import Any, Callable, Iterable, Iterator, Optional, Union
+from typing import Any, Callable, Iterable, Iterator, Optional, TypeVar, Union
 
-from ._protocol import (Answers, KeyOf, Mark, Outcome, Record, SinkStream, SourceStream,
-                        StreamError, WeftError, request, socket_path)
+from . import _steps
+from ._batches import MAX_BYTES, Batches, BatchSink
+from ._blocking import deadline_of as _deadline
+from ._blocking import run as _run
+from ._link import socket_path
+from ._protocol import KeyOf, Mark, Outcome, Record, SinkStream, SourceStream, check_text
+from ._steps import Steps
 
-_READ_BYTES = 256 * 1024
+_Result = TypeVar("_Result")
 
 
-def connect(path: Optional[str] = None, timeout: float = 30.0) -> Node:
-    """The node that listens at `path`, by default that of $WEFT_NODE_SOCKET or this user.
+def connect(path: Optional[str] = None, timeout: float = 30.0, wait: float = 10.0) -> Node:
+    """The node that listens at `path`. By default it is found as by the command `weft`: with
+    WEFT_NODE_SOCKET, WEFT_CONFIG, or at the usual path.
 
-    `timeout` is for each request, in seconds."""
+    `timeout` is for each request, and `wait` for a node that is starting, in seconds."""
     node = Node(path or socket_path(), timeout)
-    node.health()
+    _run(_steps.greet(node.path, min(wait, timeout)), _deadline(timeout),
+         lambda: f"the node at {node.path} does not answer")
     return node
 
 
-def _open(path: str, timeout: Optional[float]) -> socket.socket:
-    connection = socket.socket(socket.AF_UNIX)
-    try:
-        connection.settimeout(timeout)
-        connection.connect(path)
-    except OSError as error:
-        connection.close()
-        raise WeftError(f"no node answers at {path}: {error.strerror}") from error
-    return connection
-
+# --- requests ---
 
 class Node:
-    """Each request has a connection of its own, so a node may restart between two."""
+    """Each request has a connection of its own, so a node may restart between two.
+
+    Threads may share a node, and processes too."""
 
     def __init__(self, path: str, timeout: float) -> None:
         self.path = path
@@ -44,33 +45,15 @@ class Node:
 
     def call(self, command: str, timeout: Optional[float] = None, **fields: Any) -> Any:
         """Any request of the local socket, and its answer."""
-        answers = Answers(command)
-        with _open(self.path, timeout or self.timeout) as connection:
-            try:
-                connection.sendall(request(command, fields))
-                while data := connection.recv(_READ_BYTES):
-                    for answer in answers.feed(data):
-                        return answer
-            except socket.timeout:
-                raise TimeoutError(f"the node has not answered {command} in time") from None
-            except ConnectionError:
-                pass
-        raise WeftError(f"the node ended before it answered {command}")
+        return _run(_steps.call(self.path, command, fields),
+                    _deadline(self.timeout if timeout is None else timeout),
+                    lambda: f"the node has not answered {command} in time")
 
-    def _follow(self, command: str, **fields: Any) -> Iterator[dict[str, Any]]:
-        answers = Answers(command)
-        with _open(self.path, self.timeout) as connection:
-            connection.sendall(request(command, fields))
-            connection.settimeout(None)
-            while data := connection.recv(_READ_BYTES):
-                yield from answers.feed(data, is_endless=True)
-        raise WeftError("the node has ended")
+    def info(self, timeout: Optional[float] = None) -> dict[str, Any]:
+        return dict(self.call("info", timeout))
 
-    def info(self) -> dict[str, Any]:
-        return dict(self.call("info"))
-
-    def health(self) -> dict[str, Any]:
-        return dict(self.call("health"))
+    def health(self, timeout: Optional[float] = None) -> dict[str, Any]:
+        return dict(self.call("health", timeout))
 
     def members(self, wait: int = 0, timeout: Optional[float] = None) -> list[dict[str, Any]]:
         """All nodes of the cluster, once `wait` of them are active."""
@@ -80,199 +63,316 @@ class Node:
         """Requests a checkpoint, and returns its outcome."""
         return dict(self.call("barrier", timeout))
 
-    def events(self) -> Iterator[dict[str, Any]]:
+    def events(self, timeout: Optional[float] = None) -> Changes:
         """Each change of a member, a key or a checkpoint."""
-        return self._follow("events")
+        return Changes(_steps.Changes(self.path, "events", {}), timeout)
 
-    def watch(self, prefix: str = "") -> Iterator[dict[str, Any]]:
+    def watch(self, prefix: str = "", timeout: Optional[float] = None) -> Changes:
         """The keys of all nodes, and then each change; a deleted key has the value None."""
-        return self._follow("kv_watch", prefix=prefix)
+        return Changes(_steps.Changes(self.path, "kv_watch", {"prefix": prefix}), timeout)
 
     def source(self, stage: str, key: Optional[KeyOf] = None, sinks: int = 1,
                timeout: Optional[float] = None,
                on_mark: Optional[Callable[[Mark], None]] = None,
-               on_outcome: Optional[Callable[[Outcome], None]] = None) -> Source:
-        """Writes records to a stage, once it has so many sinks.
+               on_outcome: Optional[Callable[[Outcome], None]] = None,
+               name: Optional[str] = None) -> Source:
+        """Writes records to a stage, once it has so many sinks: `timeout` is for that.
 
         Records with the same key go to the same sink. `key` returns the part of a record
-        that is its key; without it, the whole record is."""
-        return Source(self.path, SourceStream(stage, key, sinks, on_mark, on_outcome), timeout)
+        that is its key; without it, the whole record is.
+
+        A source with a `name` continues: the program sends the records behind the first
+        `source.committed`. The sinks have to be committing ones."""
+        return Source(self.path, SourceStream(stage, key, sinks, on_mark, on_outcome, name),
+                      timeout)
 
     def sink(self, stage: str, sources: int = 1,
              on_mark: Optional[Callable[[Mark], None]] = None,
-             on_outcome: Optional[Callable[[Outcome], None]] = None) -> Sink:
+             on_outcome: Optional[Callable[[Outcome], None]] = None,
+             timeout: Optional[float] = None, workers: int = 1) -> Sink:
         """The records of the keys that this node owns, until so many sources have ended;
-        0: without end.
+        0: without end. `timeout` is for each record. Several sinks of a node share its keys;
+        with `workers` above 1 it takes records only while exactly so many are attached.
 
         `on_mark` is called between the records before a checkpoint and those behind it. The
         checkpoint waits for it to return."""
-        return Sink(self.path, SinkStream(stage, sources, on_mark, on_outcome))
+        return Sink(self.path, SinkStream(stage, sources, on_mark, on_outcome, workers=workers),
+                    timeout)
+
+    def batches(self, stage: str, directory: Union[str, os.PathLike[str]], after: int,
+                sources: int = 1, timeout: Optional[float] = None,
+                max_bytes: int = MAX_BYTES) -> Batches:
+        """The same records in batches, each of which counts once: a program stores its number
+        in the transaction that stores its results. It passes the number as `after` when it
+        starts again, or 0 at first.
+
+        The batches are in the directory, which belongs to this stage and to one program at a
+        time. At `max_bytes` the sink detaches until there is room. `timeout` is for each batch."""
+        sink = BatchSink(self.path, stage, os.fspath(directory), after, sources, max_bytes)
+        return Batches(sink, timeout)
+
+    def committing_sink(self, stage: str, on_mark: Callable[[Mark], None],
+                        on_outcome: Callable[[Outcome], None], sources: int = 1,
+                        on_header: Optional[Callable[[str], None]] = None,
+                        timeout: Optional[float] = None, since: Optional[int] = None) -> Sink:
+        """For programs that commit by themselves, as `batches` does. `on_mark` writes all
+        records before it to a safe place, and they count when `on_outcome` gets "committed".
+        After a LeftOutError, open another one. `on_header` gets the header of CSV records.
+
+        `since` is for a program that is started again before its sources have ended: the
+        `decided` of the request "outcome" before its first start. Sources with names that have
+        ended since then count."""
+        return Sink(self.path, SinkStream(stage, sources, on_mark, on_outcome, on_header,
+                                          is_committing=True, since=since), timeout)
 
 
 class Keys:
-    """The keys that this node owns, and those of others to read."""
+    """The keys that this node owns, and those of others to read. Values are text."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
 
-    def get(self, key: str, node: Optional[int] = None) -> Optional[str]:
+    def get(self, key: str, node: Optional[int] = None,
+            timeout: Optional[float] = None) -> Optional[str]:
         """None if there is no such key. `node` is the owner's id, by default this node."""
-        rows = self._node.call("kv_ls", prefix=key, node=None if node is None else str(node))
+        rows = self._node.call("kv_ls", timeout, prefix=check_text(key),
+                               node=None if node is None else str(node))
         return next((row["value"] for row in rows if row["key"] == key), None)
 
-    def set(self, key: str, value: str) -> None:
-        self._node.call("kv_set", key=key, value=value)
+    def set(self, key: str, value: str, timeout: Optional[float] = None,
+            keep: bool = False) -> None:
+        """With `keep`, the key survives a restart of the node."""
+        self._node.call("kv_set", timeout, key=check_text(key), value=check_text(value),
+                        **{"keep": True} if keep else {})
 
-    def delete(self, key: str) -> None:
-        self._node.call("kv_del", key=key)
+    def delete(self, key: str, timeout: Optional[float] = None) -> None:
+        self._node.call("kv_del", timeout, key=check_text(key))
 
-    def list(self, prefix: str = "", node: Optional[int] = None) -> list[dict[str, Any]]:
+    def list(self, prefix: str = "", node: Optional[int] = None,
+             timeout: Optional[float] = None) -> list[dict[str, Any]]:
         """The keys of one node, or of all live ones."""
-        return list(self._node.call("kv_ls", prefix=prefix, all=node is None,
-                                    node=None if node is None else str(node)))
+        return list(self._node.call("kv_ls", timeout, prefix=check_text(prefix),
+                                    all=node is None, node=None if node is None else str(node)))
 
 
-class _Connection:
-    """Sends and receives for a stream, whichever is possible first."""
+class Changes:
+    """Iterates over changes. After a timeout the next call goes on."""
 
-    def __init__(self, path: str, stream: Union[SourceStream, SinkStream]) -> None:
-        self._stream = stream
-        self._socket = _open(path, None)
-        self._socket.setblocking(False)
+    def __init__(self, steps: _steps.Changes, timeout: Optional[float]) -> None:
+        self.timeout = timeout
+        self._steps = steps
+        self._lock = threading.Lock()
+
+    def __iter__(self) -> Changes:
+        return self
+
+    def __next__(self) -> dict[str, Any]:
+        with self._lock:
+            return _run(self._steps.next(), _deadline(self.timeout), lambda: "nothing has changed")
 
     def close(self) -> None:
-        self._socket.close()
+        self._steps.close()
 
-    def exchange(self, must_send: bool, deadline: Optional[float] = None) -> None:
-        """Sends what there is. Waits until something was received or, with `must_send`, until
-        everything is sent."""
-        output = self._stream.output
-        while True:
-            wait = None if deadline is None else max(0.0, deadline - time.monotonic())
-            readable, writable, _ = select.select(
-                [self._socket], [self._socket] if output else [], [], wait)
-            if not readable and not writable:
-                raise TimeoutError(f"the stream waits: {self._stream.waits_for}")
-            if writable:
-                self._send(output)
-            if readable:
-                self._receive()
-            if not output if must_send else readable:
-                return
+    def __enter__(self) -> Changes:
+        return self
 
-    def _send(self, output: bytearray) -> None:
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+# --- streams ---
+
+class _Stream:
+    """Lets one thread at a time use a stream."""
+
+    def __init__(self, steps: _steps.Attached) -> None:
+        self._attached = steps
+        self._lock = threading.RLock()
+
+    def _missing(self) -> str:
+        return f"the stream waits: {self._attached.waits_for}"
+
+    def _do(self, steps: Callable[[], Steps[_Result]], deadline: float) -> _Result:
+        self._attached.check()  # in a child, no thread would release the lock
+        left = deadline - time.monotonic()
+        if not self._lock.acquire(timeout=min(max(left, 0), threading.TIMEOUT_MAX)):
+            raise TimeoutError(self._missing())
         try:
-            del output[:self._socket.send(output)]
-        except BlockingIOError:
-            pass
-        except ConnectionError:
-            output.clear()  # what the node has said of it is still to be read
-
-    def _receive(self) -> None:
-        try:
-            data = self._socket.recv(_READ_BYTES)
-        except BlockingIOError:
-            return
-        except ConnectionError:
-            data = b""
-        self._stream.receive(data)
+            return _run(steps(), deadline, self._missing)
+        finally:
+            self._lock.release()
 
 
-class Source:
+class Source(_Stream):
     """Writes records to a stage. The end of a `with` block waits until all are
-    acknowledged; an exception in it fails the source."""
+    acknowledged; an exception in it fails the source.
+
+    Threads may share a source. After a timeout it can still be used. `timeout` is for the end
+    of the block, and for calls that name none."""
 
     def __init__(self, path: str, stream: SourceStream, timeout: Optional[float]) -> None:
+        self.timeout: Optional[float] = None
         self._stream = stream
-        self._connection = _Connection(path, stream)
-        deadline = None if timeout is None else time.monotonic() + timeout
+        self._steps = _steps.SourceSteps(path, stream)
+        super().__init__(self._steps)
+        self._must_flush = threading.Event()
+        self._has_flusher = False
         try:
-            while not stream.is_attached:
-                self._connection.exchange(False, deadline)
+            self._do(self._steps.begin, _deadline(timeout))
         except BaseException:
-            self._connection.close()
+            self._steps.close()
             raise
+
+    @property
+    def committed(self) -> int:
+        """The records that earlier sources of this name have sent, and that are committed."""
+        return self._stream.committed
+
+    @property
+    def sent(self) -> int:
+        """The records that were accepted, also by a call that has failed."""
+        return self._stream.count
 
     @property
     def acknowledged(self) -> int:
         """Complete when the source has ended."""
         return self._stream.acknowledged()
 
-    def send(self, record: Record) -> None:
-        self.send_many((record,))
+    def _deadline(self, timeout: Optional[float]) -> float:
+        return _deadline(self.timeout if timeout is None else timeout)
 
-    def send_many(self, records: Iterable[Record]) -> None:
-        """Many records at once take a fraction of the time."""
-        self._stream.add(records)
-        if self._stream.output:
-            self._connection.exchange(True)
+    def send(self, record: Record, timeout: Optional[float] = None) -> None:
+        """Sends a copy of the record, within 0.1 s. After a timeout it was not accepted."""
+        if not self._stream.is_collecting:
+            self._do(self._steps.prepare, self._deadline(timeout))
+        self._add(self._stream.add, record)
 
-    def flush(self) -> None:
-        """Sends records that wait for a frame to be full."""
-        self._stream.flush()
-        if self._stream.output:
-            self._connection.exchange(True)
+    def send_many(self, records: Iterable[Record], timeout: Optional[float] = None) -> None:
+        """Sends records while the iterator runs. A list takes a fraction of the time."""
+        deadline = self._deadline(timeout)
+        if isinstance(records, (list, tuple)):
+            for part in _steps.divide(records):
+                self._do(self._steps.prepare, deadline)
+                self._add(self._stream.add_many, part)
+            return
+        iterator, is_over = iter(records), False
+        while not is_over:
+            if not self._stream.is_collecting:  # before the iterator gives up a record
+                self._do(self._steps.prepare, deadline)
+            is_over = True
+            for record in iterator:
+                self._add(self._stream.add, record)
+                is_over = False
+                break
 
-    def close(self) -> None:
+    def _add(self, add: Callable[[_Result], None], records: _Result) -> None:
+        with self._lock:
+            add(records)
+            if self._stream.output:
+                self._steps.send_frames()
+        if not self._must_flush.is_set():
+            self._flush_soon()
+
+    def _flush_soon(self) -> None:
+        self._must_flush.set()
+        if not self._has_flusher:
+            self._has_flusher = True
+            try:
+                threading.Thread(target=_flush_often, args=(weakref.ref(self), self._must_flush),
+                                 name="weft", daemon=True).start()
+            except RuntimeError:  # there are too many threads, or the program ends
+                self._has_flusher = False
+                self._must_flush.clear()
+                self.flush()
+
+    def _flush_now(self) -> None:
+        is_done = False
+        if self._lock.acquire(blocking=False):
+            try:
+                is_done = self._steps.flush_now()
+            finally:
+                self._lock.release()
+        if not is_done:
+            self._must_flush.set()
+
+    def flush(self, timeout: Optional[float] = None) -> None:
+        """Waits until all records are sent to the node."""
+        self._do(self._steps.flush, self._deadline(timeout))
+
+    def close(self, timeout: Optional[float] = None) -> None:
         """Ends the input, and waits for the last acknowledgement."""
-        try:
-            if not self._stream.is_over:
-                self._stream.end()
-            while not self._stream.is_over:
-                self._connection.exchange(False)
-        finally:
-            self._connection.close()
+        self._do(self._steps.finish, self._deadline(timeout))
+        self._must_flush.set()  # ends the thread
 
     def __enter__(self) -> Source:
         return self
 
     def __exit__(self, kind: Optional[type[BaseException]], error: Optional[BaseException],
                  trace: Optional[TracebackType]) -> None:
-        if error is None:
-            self.close()
-        else:
-            self._connection.close()
+        try:
+            if error is None:
+                self.close()
+        finally:
+            self._steps.close()
+            self._must_flush.set()
+
+    def __del__(self) -> None:
+        self._must_flush.set()
 
 
-class Sink:
-    """Iterates over records. Each batch is acknowledged when the loop asks for the next."""
+def _flush_often(source_of: Callable[[], Optional[Source]], must_flush: threading.Event) -> None:
+    """A thread for the records that the program does not flush."""
+    while True:
+        must_flush.wait()
+        time.sleep(_steps.LINGER_S)
+        must_flush.clear()
+        source = source_of()
+        if source is None or source._steps.is_closed:
+            return
+        source._flush_now()
+        del source
 
-    def __init__(self, path: str, stream: SinkStream) -> None:
-        self._stream = stream
-        self._connection = _Connection(path, stream)
+
+class Sink(_Stream):
+    """Iterates over records. They are acknowledged when the loop asks for more. A loop may
+    be left, and another one goes on.
+
+    Threads may share a sink: each record goes to one of them. If a source was lost, the end
+    of the input is a StreamError."""
+
+    def __init__(self, path: str, stream: SinkStream, timeout: Optional[float]) -> None:
+        self.timeout = timeout
+        self._steps = _steps.SinkSteps(path, stream)
+        super().__init__(self._steps)
+        self._do(self._steps.open, _deadline(timeout))
 
     @property
     def lost(self) -> list[str]:
         """A sentence for each source that has failed, and with it some of its records."""
-        return self._stream.lost
+        return self._steps.stream.lost
+
+    def _next_batch(self) -> list[bytes]:
+        if not self._do(self._steps.fill, _deadline(self.timeout)):
+            return []
+        return self._steps.take_rest()
 
     def batches(self) -> Iterator[list[bytes]]:
         """The records as they arrive, many at a time."""
-        try:
-            while not self._stream.is_over:
-                records = self._stream.take()
-                if records is not None:
-                    yield records
-                    self._stream.worked_on(records)
-                elif not self._stream.is_over:
-                    self._connection.exchange(False)
-            self._finish()
-        finally:
-            self._connection.close()
+        return iter(self._next_batch, [])
 
-    def _finish(self) -> None:
-        try:
-            while self._stream.output:
-                self._connection.exchange(True)
-        except StreamError:
-            pass  # the node closes the connection once it has the last frame
+    def __iter__(self) -> Sink:
+        return self
 
-    def __iter__(self) -> Iterator[bytes]:
-        for records in self.batches():
-            yield from records
+    def __next__(self) -> bytes:
+        while True:
+            for record in self._steps.rest:
+                return record
+            if not self._do(self._steps.fill, _deadline(self.timeout)):
+                raise StopIteration
 
     def close(self) -> None:
-        self._connection.close()
+        """Sources are told which records were acknowledged."""
+        self._steps.close()
 
     def __enter__(self) -> Sink:
         return self

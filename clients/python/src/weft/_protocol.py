@@ -7,29 +7,30 @@ import dataclasses
 import itertools
 import json
 import operator
-import os
 import struct
 from collections import deque
-from typing import Any, Callable, Iterable, Iterator, Optional, Union
+from typing import Any, Callable, Iterator, Optional, Sequence, TypeVar, Union
 
 Record = Union[bytes, str]
 KeyOf = Callable[[bytes], bytes]
+_Event = TypeVar("_Event")
 
 DATA, GRANT, MARK, DONE, FAIL = 0x32, 0x33, 0x34, 0x35, 0x36
-CALL, RESULT, ATTACH, STATE, OUTCOME = 0x40, 0x41, 0x42, 0x43, 0x44
+CALL, RESULT, ATTACH, STATE, OUTCOME, HEADER = 0x40, 0x41, 0x42, 0x43, 0x44, 0x45
 ATTACHED, WAITING = 0, 1
-SOURCE, SINK = 1, 2
+SOURCE, SINK, COMMITTING_SINK = 1, 2, 3
 WHOLE, KEYED = 1, 2
 DRAIN = 2  # flag of a MARK
-SOURCE_LOST = 5  # code of a FAIL
+NODE_LOST, SOURCE_LOST = 3, 5  # codes of a FAIL; a committing sink was left out with the first
 
 FRAME_BYTES = 60 * 1024  # of a DATA frame with several records
-RECORD_BYTES = 256 * 1024 - 12  # the longest record, without its head
+RECORD_BYTES = 16 * 1024 * 1024  # the longest record, without its head
+USUAL_BYTES = 256 * 1024  # that each sink takes, with its head
 WINDOW_BYTES = 4 * 1024 * 1024  # that a sink takes before it has worked on them
 
 _HEAD = struct.Struct(">IB")
 _DATA = struct.Struct("<IQ")
-_GRANT = struct.Struct("<IQQ")
+_GRANT = struct.Struct("<IQQBI")
 _MARK = struct.Struct("<IQQQQ")
 _FAIL = struct.Struct("<IQB")
 _RESULT = struct.Struct("<IBB")
@@ -42,12 +43,20 @@ class WeftError(Exception):
     """The node has refused a request, or cannot be reached."""
 
 
+class NoNodeError(WeftError):
+    """No node answers: it has ended, or not started yet."""
+
+
 class StreamError(WeftError):
     """A source or sink has failed. `records` of its records were acknowledged."""
 
     def __init__(self, text: str, records: int) -> None:
         super().__init__(text)
         self.records = records
+
+
+class LeftOutError(StreamError):
+    """Other sinks get the uncommitted records of a committing sink. Open another one."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -69,23 +78,20 @@ class Outcome:
     reason: str
 
 
-def socket_path() -> str:
-    """Where the node of this user listens."""
-    path = os.environ.get("WEFT_NODE_SOCKET")
-    if path:
-        return path
-    if os.geteuid() == 0:
-        return "/run/weft/weft.sock"
-    directory = os.environ.get("XDG_RUNTIME_DIR") or f"/tmp/weft-{os.getuid()}"
-    return os.path.join(directory, "weft.sock")
-
-
 def frame(tag: int, payload: bytes) -> bytes:
     return _HEAD.pack(len(payload) + 1, tag) + payload
 
 
+def check_text(text: str) -> str:
+    """JSON has other types too, which no key and no value has."""
+    if not isinstance(text, str):
+        raise TypeError(f"names, keys and values are text, not {type(text).__name__}")
+    return text
+
+
 def request(command: str, fields: dict[str, Any]) -> bytes:
-    text = json.dumps({"cmd": command, **fields}).encode()
+    # Without escapes, half of a surrogate pair is refused here and not changed there.
+    text = json.dumps({"cmd": command, **fields}, ensure_ascii=False).encode()
     return frame(CALL, _LENGTH.pack(1) + text)
 
 
@@ -143,38 +149,58 @@ class Answers:
 class Stream:
     """What sources and sinks have in common. `output` is to be sent to the node."""
 
+    usual = ""  # what it waits for if the node reports nothing else
+
     def __init__(self, role: int, stage: str, record_format: int, want: int,
                  on_mark: Optional[Callable[[Mark], None]],
-                 on_outcome: Optional[Callable[[Outcome], None]]) -> None:
-        name = stage.encode()
-        if not 0 < len(name) < 256 or want < 0:
+                 on_outcome: Optional[Callable[[Outcome], None]], name: str = "") -> None:
+        stage_name = check_text(stage).encode()
+        if not 0 < len(stage_name) < 256 or want < 0:
             raise ValueError("a stage has a name, and a number of sources or sinks")
         self.output = bytearray(frame(ATTACH, struct.pack(
-            "<BBIB", role, record_format, want, len(name)) + name))
+            "<BBIB", role, record_format, want, len(stage_name)) + stage_name + name.encode()))
         self.is_attached = False
         self.is_over = False
+        self.reason = ""  # why it has failed
         self.waits_for = "the node's answer"
         self._on_mark = on_mark
         self._on_outcome = on_outcome
         self._frames = Frames()
+        self._waiting: deque[tuple[int, bytes]] = deque()  # received, and not handled yet
 
     def fail(self, text: str) -> StreamError:
         self.is_over = True
-        return StreamError(text, self.acknowledged())
+        self.reason = self.reason or text
+        return StreamError(self.reason, self.acknowledged())
+
+    def check(self) -> None:
+        """A stream that has failed stays so."""
+        if self.reason:
+            raise self.fail(self.reason)
 
     def acknowledged(self) -> int:
         raise NotImplementedError
 
-    def _split_frames(self, data: bytes) -> Iterator[tuple[int, bytes]]:
+    def receive(self, data: bytes) -> None:
         """No data is the end of the connection."""
         if not data:
             raise self.fail("the node has ended")
-        return self._frames.feed(data)
+        self._waiting.extend(self._frames.feed(data))
+
+    def _report(self, function: Optional[Callable[[_Event], None]], event: _Event) -> None:
+        if function is None:
+            return
+        try:
+            function(event)
+        except BaseException:
+            self.fail("a function of the program has failed")
+            raise
 
     def _handle_state(self, payload: bytes) -> None:
         text = payload[1:].decode()
         if payload[0] == ATTACHED:
             self.is_attached = True
+            self.waits_for = self.usual
         elif payload[0] == WAITING:
             self.waits_for = text
         else:
@@ -182,68 +208,105 @@ class Stream:
 
     def _report_mark(self, payload: bytes) -> None:
         _, records, checkpoint, epoch, _ = _MARK.unpack_from(payload)
-        if self._on_mark is not None:
-            self._on_mark(Mark(checkpoint, epoch, records))
+        self._report(self._on_mark, Mark(checkpoint, epoch, records))
 
     def _report_outcome(self, payload: bytes) -> None:
         checkpoint, epoch, code = _OUTCOME.unpack_from(payload)
-        if self._on_outcome is not None:
-            state = {1: "committed", 2: "aborted"}.get(code, "unknown")
-            self._on_outcome(
-                Outcome(checkpoint, epoch, state, payload[_OUTCOME.size:].decode()))
+        state = {1: "committed", 2: "aborted"}.get(code, "unknown")
+        self._report(self._on_outcome,
+                     Outcome(checkpoint, epoch, state, payload[_OUTCOME.size:].decode()))
+
+
+def _body(record: object) -> bytes:
+    if isinstance(record, str):
+        return record.encode()
+    if isinstance(record, (bytes, bytearray, memoryview)):
+        return bytes(record)
+    raise TypeError(f"a record is bytes or text, not {type(record).__name__}")
 
 
 class SourceStream(Stream):
     """Packs records into frames, and learns how many were acknowledged."""
 
+    usual = "the sinks have not taken the records yet"
+
     def __init__(self, stage: str, key: Optional[KeyOf], sinks: int,
                  on_mark: Optional[Callable[[Mark], None]],
-                 on_outcome: Optional[Callable[[Outcome], None]]) -> None:
+                 on_outcome: Optional[Callable[[Outcome], None]],
+                 name: Optional[str] = None) -> None:
         super().__init__(SOURCE, stage, WHOLE if key is None else KEYED, sinks,
-                         on_mark, on_outcome)
+                         on_mark, on_outcome, "" if name is None else check_text(name))
+        if name == "":
+            raise ValueError("the name of a source has at least one letter")
         self._key = key
         self._packed: list[bytes] = []
         self._packed_bytes = 0
         self._packed_count = 0
+        self.is_collecting = False  # the next record does not begin a frame
+        self.is_ending = False  # no record may follow
+        self.record_bytes = USUAL_BYTES - _KEYED.size  # that the sinks take
         self.sent = 0
+        self.committed = 0  # records under its name, before it
+        self.has_ended = False  # a source of that name, with these records
         self._acknowledged = 0
 
     def acknowledged(self) -> int:
         return self._acknowledged
 
-    def add(self, records: Iterable[Record]) -> None:
-        """Packs the records; whole frames go to `output`."""
-        bodies = [r.encode() if isinstance(r, str) else r for r in records]
-        heads = self._heads(bodies)
-        ends = list(itertools.accumulate(
-            map(operator.add, map(len, heads), map(len, bodies))))
-        at = packed_bytes = 0
-        while at < len(bodies):
-            room = FRAME_BYTES - self._packed_bytes
-            end = bisect.bisect_right(ends, packed_bytes + room, at)
-            if end == at and self._packed:
-                self.flush()
-                continue
-            end = max(end, at + 1)  # a long record has a frame of its own
-            self._packed.extend(
-                itertools.chain.from_iterable(zip(heads[at:end], bodies[at:end])))
-            self._packed_bytes += ends[end - 1] - packed_bytes
-            self._packed_count += end - at
-            at, packed_bytes = end, ends[end - 1]
+    def add(self, record: Record) -> None:
+        """Packs a copy of the record; whole frames go to `output`."""
+        self._check_open()
+        body = record if type(record) is bytes else _body(record)
+        head = self._head(body)
+        size = len(head) + len(body)
+        if self._packed_bytes + size > FRAME_BYTES:
+            self.flush()  # a long record has a frame of its own
+        self._packed += head, body
+        self._packed_bytes += size
+        self._packed_count += 1
+        self.is_collecting = True
 
-    def _heads(self, bodies: list[bytes]) -> list[bytes]:
-        if max(map(len, bodies), default=0) > RECORD_BYTES:
-            raise ValueError(f"a record has at most {RECORD_BYTES // 1024} KiB")
+    def add_many(self, records: Sequence[Record]) -> None:
+        """The same for records of up to 256 KiB in all, in a fraction of the time."""
+        self._check_open()
+        bodies = [r if type(r) is bytes else _body(r) for r in records]
+        heads = (list(map(_LENGTH.pack, map(len, bodies))) if self._key is None
+                 else list(map(self._head, bodies)))
+        ends = list(itertools.accumulate(map(operator.add, map(len, heads), map(len, bodies))))
+        at = before = 0
+        while at < len(bodies):
+            end = bisect.bisect_right(ends, before + FRAME_BYTES - self._packed_bytes, at)
+            if end == at:
+                self.flush()
+                self.add(bodies[at])
+                end += 1
+            else:
+                self._packed += itertools.chain.from_iterable(zip(heads[at:end], bodies[at:end]))
+                self._packed_bytes += ends[end - 1] - before
+                self._packed_count += end - at
+            at, before = end, ends[end - 1]
+        self.is_collecting = True
+
+    def _check_open(self) -> None:
+        if self.is_ending:
+            raise WeftError("no record may follow the end of the input")
+
+    def _head(self, body: bytes) -> bytes:
+        if len(body) > self.record_bytes:
+            raise ValueError(f"a record of {len(body):,} bytes is too long: the sinks take "
+                             f"{self.record_bytes:,}")
         if self._key is None:
-            return list(map(_LENGTH.pack, map(len, bodies)))
-        heads = []
-        for body in bodies:
-            key = self._key(body)
-            at = body.find(key)
-            if at < 0:
-                raise ValueError(f"the key {key!r} is no part of its record")
-            heads.append(_KEYED.pack(len(body), at, len(key)))
-        return heads
+            return _LENGTH.pack(len(body))
+        key = self._key(body)
+        at = body.find(key)
+        if at < 0:
+            raise ValueError(f"the key {key!r} is no part of its record")
+        return _KEYED.pack(len(body), at, len(key))
+
+    @property
+    def count(self) -> int:
+        """Of the records so far."""
+        return self.sent + self._packed_count
 
     def flush(self) -> None:
         if self._packed:
@@ -253,21 +316,37 @@ class SourceStream(Stream):
             self.sent += self._packed_count
             self._packed.clear()
             self._packed_bytes = self._packed_count = 0
+        self.is_collecting = False
 
     def end(self) -> None:
         self.flush()
         self.output += frame(MARK, _MARK.pack(0, self.sent, 0, 0, DRAIN))
+        self.is_ending = True
+
+    def _handle_grant(self, payload: bytes) -> None:
+        """Comes before the source is attached. Numbers at the end may be missing."""
+        _, self.committed, _, has_ended, longest = _GRANT.unpack(
+            payload[:_GRANT.size].ljust(_GRANT.size, b"\0"))
+        self.has_ended = self.has_ended or bool(has_ended)
+        self.record_bytes = min(max(longest, USUAL_BYTES) - _KEYED.size, RECORD_BYTES)
 
     def receive(self, data: bytes) -> None:
-        for tag, payload in self._split_frames(data):
+        super().receive(data)
+        while self._waiting:
+            tag, payload = self._waiting.popleft()
             if tag == STATE:
                 self._handle_state(payload)
+            elif tag == GRANT:
+                self._handle_grant(payload)
             elif tag == MARK:
                 self._report_mark(payload)
             elif tag == OUTCOME:
                 self._report_outcome(payload)
             elif tag == DONE:
                 self._acknowledged = _DATA.unpack_from(payload)[1]
+                if self._acknowledged != self.sent:
+                    raise self.fail(f"only {self._acknowledged:,} of {self.sent:,} records are "
+                                    "confirmed")
                 self.is_over = True
             elif tag == FAIL:
                 self._acknowledged = _FAIL.unpack_from(payload)[1]
@@ -277,12 +356,20 @@ class SourceStream(Stream):
 class SinkStream(Stream):
     """Splits frames into records, and acknowledges them when they were worked on."""
 
+    usual = "no record has arrived"
+
     def __init__(self, stage: str, sources: int,
                  on_mark: Optional[Callable[[Mark], None]],
-                 on_outcome: Optional[Callable[[Outcome], None]]) -> None:
-        super().__init__(SINK, stage, WHOLE, sources, on_mark, on_outcome)
+                 on_outcome: Optional[Callable[[Outcome], None]],
+                 on_header: Optional[Callable[[str], None]] = None,
+                 is_committing: bool = False, since: Optional[int] = None,
+                 workers: int = 1) -> None:
+        number = since if workers == 1 else workers
+        super().__init__(COMMITTING_SINK if is_committing else SINK, stage, WHOLE, sources,
+                         on_mark, on_outcome, "" if number is None else str(number))
         self.lost: list[str] = []
-        self._waiting: deque[tuple[int, bytes]] = deque()
+        self._on_header = on_header
+        self._is_committing = is_committing
         self._records = self._bytes = 0
         self._granted_bytes = 0
         self._grant()
@@ -293,24 +380,25 @@ class SinkStream(Stream):
     def _grant(self) -> None:
         self._granted_bytes = self._bytes
         self.output += frame(
-            GRANT, _GRANT.pack(0, self._records, self._bytes + WINDOW_BYTES))
-
-    def receive(self, data: bytes) -> None:
-        self._waiting.extend(self._split_frames(data))
+            GRANT, _GRANT.pack(0, self._records, self._bytes + WINDOW_BYTES, 0,
+                               RECORD_BYTES + _KEYED.size))
 
     def take(self) -> Optional[list[bytes]]:
-        """The next records, or None if more has to be received. The next call acknowledges
-        them."""
+        """The next records, or None if more has to be received."""
         while self._waiting and not self.is_over:
             tag, payload = self._waiting.popleft()
             if tag == DATA:
                 return self._split(payload)
             self._handle(tag, payload)
-        if self._bytes > self._granted_bytes and not self.is_over:
-            self._grant()
+        self.grant_rest()
         return None
 
+    def grant_rest(self) -> None:
+        if self._bytes > self._granted_bytes and not self.is_over:
+            self._grant()
+
     def worked_on(self, records: list[bytes]) -> None:
+        """Acknowledges them, with the next grant."""
         self._records += len(records)
         self._bytes += sum(map(len, records)) + _LENGTH.size * len(records)
         if self._bytes - self._granted_bytes > WINDOW_BYTES // 4:
@@ -339,9 +427,18 @@ class SinkStream(Stream):
             self._report_mark(payload)
             self._grant()
             self.output += frame(MARK, payload)
+        elif tag == HEADER:
+            self._report(self._on_header, payload.decode())
         elif tag == FAIL:
-            _, _, code = _FAIL.unpack_from(payload)
-            text = payload[_FAIL.size:].decode()
-            if code != SOURCE_LOST:
-                raise self.fail(text)
+            self._handle_fail(payload)
+
+    def _handle_fail(self, payload: bytes) -> None:
+        _, _, code = _FAIL.unpack_from(payload)
+        text = payload[_FAIL.size:].decode()
+        if code == SOURCE_LOST:
             self.lost.append(text)
+        elif code == NODE_LOST and self._is_committing:
+            self.fail(text)
+            raise LeftOutError(text, self.acknowledged())
+        else:
+            raise self.fail(text)

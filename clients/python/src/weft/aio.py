@@ -5,195 +5,439 @@
         await source.send("loom")
     async for record in node.sink("words"):
         print(record)
+
+A call that is cancelled, or times out, loses nothing: the next one goes on.
 """
 
 from __future__ import annotations
 
 import asyncio
+import math
+import os
+import time
+import weakref
 from types import TracebackType
-from typing import Any, AsyncIterator, Callable, Iterable, Optional, Union
+from typing import (Any, AsyncIterable, AsyncIterator, Awaitable, Callable, Iterable, Optional,
+                    TypeVar, Union)
 
-from ._protocol import (Answers, KeyOf, Mark, Outcome, Record, SinkStream, SourceStream,
-                        WeftError, request, socket_path)
+from . import _steps
+from ._batches import MAX_BYTES, Batch, BatchSink
+from ._link import Link, socket_path
+from ._protocol import KeyOf, Mark, Outcome, Record, SinkStream, SourceStream, check_text
+from ._steps import Steps
 
-_READ_BYTES = 256 * 1024
+_Result = TypeVar("_Result")
 
 
-async def connect(path: Optional[str] = None, timeout: float = 30.0) -> Node:
+async def connect(path: Optional[str] = None, timeout: float = 30.0, wait: float = 10.0) -> Node:
     """As `weft.connect`."""
     node = Node(path or socket_path(), timeout)
-    await node.call("health")
+    await _run(_steps.greet(node.path, min(wait, timeout)), _deadline(timeout),
+               lambda: f"the node at {node.path} does not answer")
     return node
 
 
-async def _open(path: str) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-    try:
-        return await asyncio.open_unix_connection(path)
-    except OSError as error:
-        raise WeftError(f"no node answers at {path}: {error.strerror}") from error
+# --- waiting ---
 
+def _deadline(timeout: Optional[float]) -> float:
+    return math.inf if timeout is None else time.monotonic() + timeout
+
+
+async def _run(steps: Steps[_Result], deadline: float, missing: Callable[[], str]) -> _Result:
+    loop = asyncio.get_running_loop()
+    try:
+        while True:
+            link = next(steps)
+            left = deadline - time.monotonic()
+            if left <= 0:
+                raise asyncio.TimeoutError(missing())
+            if link is None:
+                await asyncio.sleep(min(left, _steps.PAUSE_S))
+            else:
+                await _wait(loop, link, left)
+    except StopIteration as end:
+        result: _Result = end.value
+        return result
+    finally:
+        steps.close()
+
+
+async def _wait(loop: asyncio.AbstractEventLoop, link: Link, seconds: float) -> None:
+    """Several tasks may wait for one link. Each change wakes them all."""
+    future = loop.create_future()
+
+    def waiter() -> None:
+        if not future.done():
+            future.set_result(None)
+
+    timer = None if seconds == math.inf else loop.call_later(seconds, waiter)
+    link.waiters.add(waiter)
+    try:
+        if not link.is_closed:
+            loop.add_reader(link.fileno(), link.wake)
+            if link.can_send:
+                loop.add_writer(link.fileno(), link.wake)
+            await future
+    finally:
+        if timer is not None:
+            timer.cancel()
+        if len(link.waiters) == 1 and not link.is_of_parent:
+            loop.remove_reader(link.fileno())
+            loop.remove_writer(link.fileno())
+        link.stop_waiting(waiter)
+
+
+# --- requests ---
 
 class Node:
-    """As `weft.Node`; `call` has the requests that have no method here."""
+    """As `weft.Node`."""
 
     def __init__(self, path: str, timeout: float) -> None:
         self.path = path
         self.timeout = timeout
+        self.kv = Keys(self)
 
     async def call(self, command: str, timeout: Optional[float] = None, **fields: Any) -> Any:
         """Any request of the local socket, and its answer."""
-        return await asyncio.wait_for(self._call(command, fields), timeout or self.timeout)
+        return await _run(_steps.call(self.path, command, fields),
+                          _deadline(self.timeout if timeout is None else timeout),
+                          lambda: f"the node has not answered {command} in time")
 
-    async def _call(self, command: str, fields: dict[str, Any]) -> Any:
-        async for answer in self._answers(command, fields, False):
-            return answer
-        raise WeftError(f"the node ended before it answered {command}")
+    async def info(self, timeout: Optional[float] = None) -> dict[str, Any]:
+        return dict(await self.call("info", timeout))
 
-    async def _answers(
-            self, command: str, fields: dict[str, Any], is_endless: bool) -> AsyncIterator[Any]:
-        answers = Answers(command)
-        reader, writer = await _open(self.path)
-        try:
-            writer.write(request(command, fields))
-            while data := await reader.read(_READ_BYTES):
-                for answer in answers.feed(data, is_endless):
-                    yield answer
-        finally:
-            writer.close()
+    async def health(self, timeout: Optional[float] = None) -> dict[str, Any]:
+        return dict(await self.call("health", timeout))
 
-    async def members(self, wait: int = 0, timeout: Optional[float] = None) -> Any:
-        return await self.call("members", timeout, wait=wait)
+    async def members(self, wait: int = 0,
+                      timeout: Optional[float] = None) -> list[dict[str, Any]]:
+        return list(await self.call("members", timeout, wait=wait))
 
-    def events(self) -> AsyncIterator[dict[str, Any]]:
-        return self._answers("events", {}, True)
+    async def checkpoint(self, timeout: Optional[float] = None) -> dict[str, Any]:
+        return dict(await self.call("barrier", timeout))
 
-    def watch(self, prefix: str = "") -> AsyncIterator[dict[str, Any]]:
-        return self._answers("kv_watch", {"prefix": prefix}, True)
+    def events(self, timeout: Optional[float] = None) -> Changes:
+        return Changes(_steps.Changes(self.path, "events", {}), timeout)
+
+    def watch(self, prefix: str = "", timeout: Optional[float] = None) -> Changes:
+        return Changes(_steps.Changes(self.path, "kv_watch", {"prefix": prefix}), timeout)
 
     def source(self, stage: str, key: Optional[KeyOf] = None, sinks: int = 1,
                on_mark: Optional[Callable[[Mark], None]] = None,
-               on_outcome: Optional[Callable[[Outcome], None]] = None) -> Source:
-        return Source(self.path, SourceStream(stage, key, sinks, on_mark, on_outcome))
+               on_outcome: Optional[Callable[[Outcome], None]] = None,
+               timeout: Optional[float] = None, name: Optional[str] = None) -> Source:
+        return Source(self.path, SourceStream(stage, key, sinks, on_mark, on_outcome, name),
+                      timeout)
 
     def sink(self, stage: str, sources: int = 1,
              on_mark: Optional[Callable[[Mark], None]] = None,
-             on_outcome: Optional[Callable[[Outcome], None]] = None) -> Sink:
-        return Sink(self.path, SinkStream(stage, sources, on_mark, on_outcome))
+             on_outcome: Optional[Callable[[Outcome], None]] = None,
+             timeout: Optional[float] = None, workers: int = 1) -> Sink:
+        return Sink(self.path, SinkStream(stage, sources, on_mark, on_outcome, workers=workers),
+                    timeout)
+
+    def batches(self, stage: str, directory: Union[str, os.PathLike[str]], after: int,
+                sources: int = 1, timeout: Optional[float] = None,
+                max_bytes: int = MAX_BYTES) -> Batches:
+        sink = BatchSink(self.path, stage, os.fspath(directory), after, sources, max_bytes)
+        return Batches(sink, timeout)
+
+    def committing_sink(self, stage: str, on_mark: Callable[[Mark], None],
+                        on_outcome: Callable[[Outcome], None], sources: int = 1,
+                        on_header: Optional[Callable[[str], None]] = None,
+                        timeout: Optional[float] = None, since: Optional[int] = None) -> Sink:
+        return Sink(self.path, SinkStream(stage, sources, on_mark, on_outcome, on_header,
+                                          is_committing=True, since=since), timeout)
 
 
-class _Connection:
-    def __init__(self, path: str, stream: Union[SourceStream, SinkStream]) -> None:
-        self._path = path
-        self._stream = stream
-        self._writer: Optional[asyncio.StreamWriter] = None
-        self._reader: Optional[asyncio.StreamReader] = None
+class Keys:
+    """As `weft.Keys`."""
 
-    async def open(self) -> None:
-        self._reader, self._writer = await _open(self._path)
+    def __init__(self, node: Node) -> None:
+        self._node = node
 
-    def close(self) -> None:
-        if self._writer is not None:
-            self._writer.close()
+    async def get(self, key: str, node: Optional[int] = None,
+                  timeout: Optional[float] = None) -> Optional[str]:
+        rows = await self._node.call("kv_ls", timeout, prefix=check_text(key),
+                                     node=None if node is None else str(node))
+        return next((row["value"] for row in rows if row["key"] == key), None)
 
-    async def send(self) -> None:
-        assert self._writer is not None
-        if self._stream.output:
-            self._writer.write(bytes(self._stream.output))
-            self._stream.output.clear()
-            try:
-                await self._writer.drain()
-            except ConnectionError:
-                pass  # what the node has said of it is still to be read
+    async def set(self, key: str, value: str, timeout: Optional[float] = None,
+                  keep: bool = False) -> None:
+        await self._node.call("kv_set", timeout, key=check_text(key), value=check_text(value),
+                              **{"keep": True} if keep else {})
 
-    async def receive(self) -> None:
-        assert self._reader is not None
-        try:
-            data = await self._reader.read(_READ_BYTES)
-        except ConnectionError:
-            data = b""
-        self._stream.receive(data)
+    async def delete(self, key: str, timeout: Optional[float] = None) -> None:
+        await self._node.call("kv_del", timeout, key=check_text(key))
+
+    async def list(self, prefix: str = "", node: Optional[int] = None,
+                   timeout: Optional[float] = None) -> list[dict[str, Any]]:
+        return list(await self._node.call(
+            "kv_ls", timeout, prefix=check_text(prefix), all=node is None,
+            node=None if node is None else str(node)))
+
+
+class Changes:
+    """As `weft.Changes`."""
+
+    def __init__(self, steps: _steps.Changes, timeout: Optional[float]) -> None:
+        self.timeout = timeout
+        self._steps = steps
+
+    def __aiter__(self) -> Changes:
+        return self
+
+    async def __anext__(self) -> dict[str, Any]:
+        return await _run(self._steps.next(), _deadline(self.timeout),
+                          lambda: "nothing has changed")
+
+    async def aclose(self) -> None:
+        self._steps.close()
+
+    async def __aenter__(self) -> Changes:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self._steps.close()
+
+
+# --- streams ---
+
+async def _read(steps: _steps.SourceSteps) -> None:
+    """Handles marks and failures while the program does something else."""
+    try:
+        await _run(steps.read(), math.inf, str)
+    except Exception:
+        pass  # the next call reports it
+
+
+def _next_of(records: Union[Iterable[Record], AsyncIterable[Record]],
+             ) -> Callable[[], Awaitable[Record]]:
+    if isinstance(records, AsyncIterable):
+        return records.__aiter__().__anext__
+    iterator = iter(records)
+
+    async def next_record() -> Record:
+        for record in iterator:
+            return record
+        raise StopAsyncIteration
+
+    return next_record
 
 
 class Source:
-    """As `weft.Source`, in an `async with` block."""
+    """As `weft.Source`. Tasks may share a source."""
 
-    def __init__(self, path: str, stream: SourceStream) -> None:
+    def __init__(self, path: str, stream: SourceStream, timeout: Optional[float]) -> None:
+        self.timeout: Optional[float] = None
+        self._attach_timeout = timeout
         self._stream = stream
-        self._connection = _Connection(path, stream)
+        self._steps = _steps.SourceSteps(path, stream)
         self._reading: Optional[asyncio.Task[None]] = None
+        self._is_flushing = False
+
+    @property
+    def committed(self) -> int:
+        """As `weft.Source.committed`, within `async with`."""
+        return self._stream.committed
+
+    @property
+    def sent(self) -> int:
+        return self._stream.count
 
     @property
     def acknowledged(self) -> int:
         return self._stream.acknowledged()
 
-    async def _read(self) -> None:
-        while not self._stream.is_over:
-            await self._connection.receive()
+    def _missing(self) -> str:
+        return f"the stream waits: {self._steps.waits_for}"
 
-    async def send(self, record: Record) -> None:
-        await self.send_many((record,))
+    def _deadline(self, timeout: Optional[float]) -> float:
+        return _deadline(self.timeout if timeout is None else timeout)
 
-    async def send_many(self, records: Iterable[Record]) -> None:
-        assert self._reading is not None
-        self._stream.add(records)
-        if self._reading.done():
-            self._reading.result()
-        await self._connection.send()
+    async def _do(self, steps: Steps[_Result], deadline: float) -> _Result:
+        return await _run(steps, deadline, self._missing)
 
-    async def flush(self) -> None:
-        self._stream.flush()
-        await self._connection.send()
+    async def _attach(self) -> None:
+        if self._reading is None:
+            await self._do(self._steps.begin(), _deadline(self._attach_timeout))
+        if self._reading is None:
+            self._reading = asyncio.create_task(_read(self._steps))
+
+    async def send(self, record: Record, timeout: Optional[float] = None) -> None:
+        await self._prepare(self._deadline(timeout))
+        self._add(self._stream.add, record)
+
+    async def send_many(self, records: Union[Iterable[Record], AsyncIterable[Record]],
+                        timeout: Optional[float] = None) -> None:
+        deadline = self._deadline(timeout)
+        if isinstance(records, (list, tuple)):
+            for part in _steps.divide(records):
+                await self._prepare(deadline)
+                self._add(self._stream.add_many, part)
+            return
+        iterator = _next_of(records)
+        while True:
+            await self._prepare(deadline)  # before the iterator gives up a record
+            try:
+                record = await iterator()
+            except StopAsyncIteration:
+                return
+            self._add(self._stream.add, record)
+
+    async def _prepare(self, deadline: float) -> None:
+        if not self._stream.is_collecting:
+            await self._attach()
+            await asyncio.sleep(0)  # for other tasks, after each frame
+            await self._do(self._steps.prepare(), deadline)
+
+    def _add(self, add: Callable[[_Result], None], records: _Result) -> None:
+        add(records)
+        if self._stream.output:
+            self._steps.send_frames()
+        if not self._is_flushing:
+            self._flush_soon()
+
+    def _flush_soon(self) -> None:
+        self._is_flushing = True
+        asyncio.get_running_loop().call_later(_steps.LINGER_S, self._flush_now)
+
+    def _flush_now(self) -> None:
+        self._is_flushing = False
+        self._steps.flush_now()
+
+    async def flush(self, timeout: Optional[float] = None) -> None:
+        await self._attach()
+        await self._do(self._steps.flush(), self._deadline(timeout))
+
+    async def close(self, timeout: Optional[float] = None) -> None:
+        if self._reading is None and self._steps.is_open:
+            self._steps.close()  # an attempt to attach was given up
+        else:
+            await self._attach()
+            await self._do(self._steps.finish(), self._deadline(timeout))
 
     async def __aenter__(self) -> Source:
-        await self._connection.open()
-        await self._connection.send()
-        while not self._stream.is_attached:
-            await self._connection.receive()
-        self._reading = asyncio.create_task(self._read())
+        try:
+            await self._attach()
+        except BaseException:
+            self._steps.close()
+            raise
         return self
 
     async def __aexit__(self, kind: Optional[type[BaseException]],
                         error: Optional[BaseException],
                         trace: Optional[TracebackType]) -> None:
-        assert self._reading is not None
         try:
             if error is None:
-                self._stream.end()
-                await self._connection.send()
-                await self._reading
-            else:
-                self._reading.cancel()
+                await self.close()
         finally:
-            self._connection.close()
+            self._steps.close()
+
+    def __del__(self) -> None:
+        self._steps.close()  # else the task would go on
 
 
 class Sink:
-    """As `weft.Sink`."""
+    """As `weft.Sink`. Tasks may share a sink."""
 
-    def __init__(self, path: str, stream: SinkStream) -> None:
-        self._stream = stream
-        self._connection = _Connection(path, stream)
+    def __init__(self, path: str, stream: SinkStream, timeout: Optional[float]) -> None:
+        self.timeout = timeout
+        self._steps = _steps.SinkSteps(path, stream)
 
     @property
     def lost(self) -> list[str]:
-        return self._stream.lost
+        return self._steps.stream.lost
 
-    async def batches(self) -> AsyncIterator[list[bytes]]:
-        await self._connection.open()
-        try:
-            while not self._stream.is_over:
-                records = self._stream.take()
-                if records is not None:
-                    yield records
-                    self._stream.worked_on(records)
-                elif not self._stream.is_over:
-                    await self._connection.send()
-                    await self._connection.receive()
-            await self._connection.send()
-        finally:
-            self._connection.close()
+    async def _fill(self) -> bool:
+        return await _run(self._steps.fill(), _deadline(self.timeout),
+                          lambda: f"the stream waits: {self._steps.waits_for}")
 
-    async def __aiter__(self) -> AsyncIterator[bytes]:
-        async for records in self.batches():
-            for record in records:
-                yield record
+    def batches(self) -> AsyncIterator[list[bytes]]:
+        return _Batches(self)
+
+    def __aiter__(self) -> Sink:
+        return self
+
+    async def __anext__(self) -> bytes:
+        while True:
+            for record in self._steps.rest:
+                return record
+            if not await self._fill():
+                raise StopAsyncIteration
+
+    async def close(self) -> None:
+        self._steps.close()
+
+    async def __aenter__(self) -> Sink:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self._steps.close()
+
+
+class _Batches(AsyncIterator[list[bytes]]):
+    """An asynchronous generator would end with a timeout."""
+
+    def __init__(self, sink: Sink) -> None:
+        self._sink = sink
+
+    async def __anext__(self) -> list[bytes]:
+        if not await self._sink._fill():
+            raise StopAsyncIteration
+        return self._sink._steps.take_rest()
+
+
+# --- batches ---
+
+class Batches:
+    """As `weft.Batches`. One task has the loop."""
+
+    def __init__(self, sink: BatchSink, timeout: Optional[float]) -> None:
+        self.timeout = timeout
+        self._sink = sink
+        self._finalizer = weakref.finalize(self, sink.close, False)
+
+    @property
+    def lost(self) -> list[str]:
+        return self._sink.lost
+
+    def __aiter__(self) -> Batches:
+        return self
+
+    async def __anext__(self) -> Batch:
+        self._sink.check()
+        deadline = _deadline(self.timeout)
+        loop = asyncio.get_running_loop()
+        changed = asyncio.Event()
+
+        def notify() -> None:
+            try:
+                loop.call_soon_threadsafe(changed.set)
+            except RuntimeError:
+                pass  # the loop has ended; another one may go on
+
+        self._sink.on_change = notify
+        await loop.run_in_executor(None, self._sink.count)
+        while True:
+            changed.clear()
+            batch = self._sink.next()
+            if batch is not None:
+                return batch
+            if self._sink.has_ended:
+                raise StopAsyncIteration
+            left = deadline - time.monotonic()
+            try:
+                await asyncio.wait_for(changed.wait(), None if left == math.inf else left)
+            except asyncio.TimeoutError:
+                raise asyncio.TimeoutError(self._sink.missing()) from None
+
+    async def close(self) -> None:
+        self._finalizer.detach()
+        await asyncio.get_running_loop().run_in_executor(None, self._sink.close)
+
+    async def __aenter__(self) -> Batches:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()

@@ -1,7 +1,7 @@
 /* Deadlines, refusals and lost members: why an attempt aborts, and which members failed. */
 #include "tests/unit/node/checkpoint/harness.h"
 
-static void a_late_member_names_its_blockers_before_the_abort(void **state)
+H_TEST(a_late_member_names_its_blockers_before_the_abort)
 {
     struct harness *h = *state;
     const struct h_answer *answer;
@@ -16,14 +16,12 @@ static void a_late_member_names_its_blockers_before_the_abort(void **state)
             answer->reason, "node 2 is not done: stage words, 41 KiB unread");
     assert_in_range(answer->at_us - before_us, (H_ALIGN_MS - 250) * H_MS,
             (H_ALIGN_MS - 249) * H_MS);
-    assert_int_equal(h_latest(h, 0)->missing_count, 1);
-    assert_int_equal(h_latest(h, 0)->missing[0], 2);
+    h_assert_missing(h, 2);
 }
 
-static void late_refusals_are_collected_and_silent_members_fail(void **state)
+H_TEST(late_refusals_are_collected_and_silent_members_fail)
 {
     struct harness *h = *state;
-    const struct h_answer *answer;
 
     h_start(h, 4);
     h->nodes[1]->is_stuck = true;
@@ -36,15 +34,13 @@ static void late_refusals_are_collected_and_silent_members_fail(void **state)
     h->nodes[3]->blocking[0] = 3;
     h->nodes[3]->blocking_count = 1;
     h_pause(h, 2, 2500 * H_MS);
-    answer = h_request(h, 0, 3000);
-    assert_string_equal(answer->reason,
+    h_abort(h, 0, 3000,
             "node 2 is not done: barriers of nodes 3 and 4; node 4 is not "
             "done: barrier of node 3; no answer from node 3");
-    assert_int_equal(h_latest(h, 0)->missing_count, 1);
-    assert_int_equal(h_latest(h, 0)->missing[0], 3);
+    h_assert_missing(h, 3);
 }
 
-static void members_named_in_a_refusal_fail_instead_of_its_sender(void **state)
+H_TEST(members_named_in_a_refusal_fail_instead_of_its_sender)
 {
     struct harness *h = *state;
 
@@ -57,25 +53,20 @@ static void members_named_in_a_refusal_fail_instead_of_its_sender(void **state)
     h->nodes[1]->blocking[1] = 77; /* not a member */
     h->nodes[1]->blocking_count = 2;
     assert_non_null(h_request(h, 0, 3000));
-    assert_int_equal(h_latest(h, 0)->missing_count, 1);
-    assert_int_equal(h_latest(h, 0)->missing[0], 3);
+    h_assert_missing(h, 3);
 }
 
-static void a_late_cut_of_the_leader_aborts(void **state)
+H_TEST(a_late_cut_of_the_leader_aborts)
 {
     struct harness *h = *state;
-    const struct h_answer *answer;
 
     h_start(h, 2);
     h->nodes[0]->is_stuck = true;
     h->nodes[0]->blockers = "stage lines, 1 KiB unread";
-    answer = h_request(h, 1, 3000);
-    assert_int_equal(answer->outcome, SHUFFLE_OUTCOME_ABORTED);
-    assert_string_equal(
-            answer->reason, "node 1 is not done: stage lines, 1 KiB unread");
+    h_abort(h, 1, 3000, "node 1 is not done: stage lines, 1 KiB unread");
 }
 
-static void a_member_that_leaves_or_restarts_aborts_at_once(void **state)
+TEST(a_member_that_leaves_or_restarts_aborts_at_once)
 {
     static const struct {
         const char *reason;
@@ -88,7 +79,6 @@ static void a_member_that_leaves_or_restarts_aborts_at_once(void **state)
             {"node 3 has left", {.id = 3, .generation = 1003, .live = true}},
     };
 
-    (void)state;
     for (size_t r = 0; r < sizeof(rows) / sizeof(rows[0]); r++) {
         struct harness h;
 
@@ -108,7 +98,7 @@ static void a_member_that_leaves_or_restarts_aborts_at_once(void **state)
     }
 }
 
-static void a_draining_member_still_acks(void **state)
+H_TEST(a_draining_member_still_acks)
 {
     struct harness *h = *state;
     struct checkpoint_member member = h_member(2);
@@ -122,31 +112,12 @@ static void a_draining_member_still_acks(void **state)
     assert_int_equal(h->nodes[0]->commits, 1);
 }
 
-static void an_unreachable_member_aborts_at_once(void **state)
+H_TEST(an_unreachable_member_aborts_at_once)
 {
     struct harness *h = *state;
-    const struct h_answer *answer;
 
     h_start(h, 3);
     h_kill(h, 2);
-    answer = h_request(h, 0, 10);
-    assert_non_null(answer);
-    assert_string_equal(
-            answer->reason, "node 3 cannot be reached: connection refused");
+    h_abort(h, 0, 10, "node 3 cannot be reached: connection refused");
     assert_int_equal(h_latest(h, 0)->missing[0], 3);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            H_TEST(a_late_member_names_its_blockers_before_the_abort),
-            H_TEST(late_refusals_are_collected_and_silent_members_fail),
-            H_TEST(members_named_in_a_refusal_fail_instead_of_its_sender),
-            H_TEST(a_late_cut_of_the_leader_aborts),
-            cmocka_unit_test(a_member_that_leaves_or_restarts_aborts_at_once),
-            H_TEST(a_draining_member_still_acks),
-            H_TEST(an_unreachable_member_aborts_at_once),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,52 +1,46 @@
 /* What members and leaders guarantee: the order of epochs, and which records count. */
 #include "tests/unit/node/checkpoint/harness.h"
 
-static void an_epoch_is_never_acked_for_two_leaders(void **state)
+H_TEST(an_epoch_is_never_acked_for_two_leaders)
 {
     struct harness *h = *state;
     struct h_made_prepare first;
     struct h_made_prepare second;
 
-    h_start(h, 1);
-    h_member_changed(h, 0, h_member(8));
+    h_start_beside(h, 1, h_member(8));
     h_member_changed(h, 0, h_member(9));
-    h_make_prepare(h, 0, 8, 7, &first);
-    h_announce(h, 0, 8, 0, first.a);
+    h_prepare(h, 8, 7, &first);
     h_run(h, 1);
-    assert_non_null(strstr(h->nodes[0]->ack.text, "\"ok\":true"));
-    h_announce(h, 0, 8, 0, h_outcome_of(&first, CONTROL_COMMIT));
-    h_make_prepare(h, 0, 9, 7, &second);
-    h_announce(h, 0, 9, 0, second.a);
+    assert_contains(h->nodes[0]->ack.text, "\"ok\":true");
+    h_decide(h, &first, CONTROL_COMMIT);
+    h_prepare(h, 9, 7, &second);
     assert_int_equal(h->nodes[0]->cuts, 1);
-    assert_non_null(strstr(
-            h->nodes[0]->last_sent, "node 1 has acked epoch 7 of leader 8"));
-    assert_non_null(strstr(h->nodes[0]->ack.text, "\"leader\":\"8\""));
+    assert_contains(
+            h->nodes[0]->last_sent, "node 1 has acked epoch 7 of leader 8");
+    assert_contains(h->nodes[0]->ack.text, "\"leader\":\"8\"");
     h_make_prepare(h, 0, 9, 6, &second); /* a lower one neither */
     h_announce(h, 0, 9, 0, second.a);
     assert_int_equal(h->nodes[0]->cuts, 1);
-    h_make_prepare(h, 0, 9, 8, &second);
-    h_announce(h, 0, 9, 0, second.a);
+    h_prepare(h, 9, 8, &second);
     assert_int_equal(h->nodes[0]->cuts, 2);
 }
 
 /* Gossip is not ordered with frames: the key may arrive before them. */
-static void a_prepare_in_a_key_waits_for_the_previous_outcome(void **state)
+H_TEST(a_prepare_in_a_key_waits_for_the_previous_outcome)
 {
     struct harness *h = *state;
     struct h_made_prepare first;
     struct h_made_prepare second;
 
-    h_start(h, 1);
-    h_member_changed(h, 0, h_member(9));
-    h_make_prepare(h, 0, 9, 7, &first);
-    h_announce(h, 0, 9, 0, first.a);
+    h_start_beside(h, 1, h_member(9));
+    h_prepare(h, 9, 7, &first);
     h_run(h, 1);
-    assert_non_null(strstr(h->nodes[0]->ack.text, "\"ok\":true"));
+    assert_contains(h->nodes[0]->ack.text, "\"ok\":true");
     h_make_prepare(h, 0, 9, 8, &second);
     h_announce(h, 0, 9, 3, second.a);
     assert_int_equal(h->nodes[0]->unknowns, 0);
     assert_int_equal(h->nodes[0]->cuts, 1);
-    h_announce(h, 0, 9, 0, h_outcome_of(&first, CONTROL_COMMIT));
+    h_decide(h, &first, CONTROL_COMMIT);
     assert_int_equal(h_latest(h, 0)->outcome, SHUFFLE_OUTCOME_COMMITTED);
     h_announce(h, 0, 9, 0, second.a);
     assert_int_equal(h->nodes[0]->cuts, 2);
@@ -55,16 +49,14 @@ static void a_prepare_in_a_key_waits_for_the_previous_outcome(void **state)
     assert_int_equal(h->nodes[0]->cuts, 3);
 }
 
-static void an_epoch_is_not_acked_for_two_generations_of_a_leader(void **state)
+H_TEST(an_epoch_is_not_acked_for_two_generations_of_a_leader)
 {
     struct harness *h = *state;
     struct h_made_prepare prepare;
     struct checkpoint_member again = h_member(9);
 
-    h_start(h, 1);
-    h_member_changed(h, 0, again);
-    h_make_prepare(h, 0, 9, 7, &prepare);
-    h_announce(h, 0, 9, 0, prepare.a);
+    h_start_beside(h, 1, again);
+    h_prepare(h, 9, 7, &prepare);
     h_run(h, 1);
     again.generation++;
     h_member_changed(h, 0, again);
@@ -73,13 +65,12 @@ static void an_epoch_is_not_acked_for_two_generations_of_a_leader(void **state)
     prepare.generations[1]++;
     h_announce(h, 0, 9, 0, prepare.a);
     assert_int_equal(h->nodes[0]->cuts, 1);
-    assert_non_null(strstr(h->nodes[0]->last_sent, "has acked epoch 7"));
+    assert_contains(h->nodes[0]->last_sent, "has acked epoch 7");
 }
 
-static void reserved_epochs_are_refused_and_skipped(void **state)
+H_TEST(reserved_epochs_are_refused_and_skipped)
 {
     struct harness *h = *state;
-    const struct h_answer *answer;
 
     h_init(h, 1);
     h_boot(h, h_add(h, 1));
@@ -88,41 +79,28 @@ static void reserved_epochs_are_refused_and_skipped(void **state)
     h_boot(h, 1);
     h->nodes[1]->options.epoch_floor = 0; /* and does not publish it */
     h_gossip_all(h);
-    answer = h_request(h, 0, 100);
-    assert_int_equal(answer->outcome, SHUFFLE_OUTCOME_ABORTED);
-    assert_string_equal(
-            answer->reason, "node 2 has reserved epoch 100 on its disk");
-    answer = h_request(h, 0, 100);
-    assert_int_equal(answer->outcome, SHUFFLE_OUTCOME_COMMITTED);
-    assert_int_equal(answer->epoch, 101);
+    h_abort(h, 0, 100, "node 2 has reserved epoch 100 on its disk");
+    assert_int_equal(h_commit(h, 0, 100)->epoch, 101);
 }
 
-static void published_reservations_are_skipped(void **state)
+H_TEST(published_reservations_are_skipped)
 {
     struct harness *h = *state;
-    const struct h_answer *answer;
 
-    h_init(h, 1);
-    h_boot(h, h_add(h, 1));
-    h_add(h, 2);
+    h_create(h, 2);
     h->nodes[1]->options.epoch_floor = 100;
-    h_boot(h, 1);
-    h_gossip_all(h);
-    answer = h_request(h, 0, 100);
-    assert_int_equal(answer->outcome, SHUFFLE_OUTCOME_COMMITTED);
-    assert_int_equal(answer->epoch, 101);
+    h_boot_all(h);
+    assert_int_equal(h_commit(h, 0, 100)->epoch, 101);
 }
 
-static void a_repeated_prepare_repeats_the_ack(void **state)
+H_TEST(a_repeated_prepare_repeats_the_ack)
 {
     struct harness *h = *state;
     struct h_made_prepare prepare;
     unsigned sent;
 
-    h_start(h, 1);
-    h_member_changed(h, 0, h_member(9));
-    h_make_prepare(h, 0, 9, 7, &prepare);
-    h_announce(h, 0, 9, 0, prepare.a);
+    h_start_beside(h, 1, h_member(9));
+    h_prepare(h, 9, 7, &prepare);
     h_announce(h, 0, 9, 3, prepare.a); /* not acked yet */
     assert_int_equal(h->nodes[0]->sent, 0);
     h_run(h, 1);
@@ -130,34 +108,32 @@ static void a_repeated_prepare_repeats_the_ack(void **state)
     h_announce(h, 0, 9, 3, prepare.a);
     assert_int_equal(h->nodes[0]->sent, 2);
     assert_string_equal(h->nodes[0]->last_sent, h->nodes[0]->ack.text);
-    h_announce(h, 0, 9, 0, h_outcome_of(&prepare, CONTROL_ABORT));
+    h_decide(h, &prepare, CONTROL_ABORT);
     sent = h->nodes[0]->sent;
     h_announce(h, 0, 9, 3, prepare.a); /* it has ended */
     assert_int_equal(h->nodes[0]->sent, sent);
     assert_int_equal(h->nodes[0]->cuts, 1);
 }
 
-static void a_contradicting_outcome_is_counted_and_ignored(void **state)
+H_TEST(a_contradicting_outcome_is_counted_and_ignored)
 {
     struct harness *h = *state;
     struct h_made_prepare prepare;
 
-    h_start(h, 1);
-    h_member_changed(h, 0, h_member(9));
-    h_make_prepare(h, 0, 9, 7, &prepare);
-    h_announce(h, 0, 9, 0, prepare.a);
+    h_start_beside(h, 1, h_member(9));
+    h_prepare(h, 9, 7, &prepare);
     h_run(h, 1);
-    h_announce(h, 0, 9, 0, h_outcome_of(&prepare, CONTROL_COMMIT));
+    h_decide(h, &prepare, CONTROL_COMMIT);
     h_announce(h, 0, 9, 5, h_outcome_of(&prepare, CONTROL_ABORT));
     assert_int_equal(h->nodes[0]->commits, 1);
     assert_int_equal(h->nodes[0]->aborts, 0);
     assert_int_equal(h->nodes[0]->cp.contradictions, 1);
-    assert_non_null(
-            strstr(h->nodes[0]->warning, "it says that epoch 7 of leader 9 was "
-                                         "aborted, and it was committed"));
+    assert_contains(h->nodes[0]->warning,
+            "it says that epoch 7 of leader 9 was "
+            "aborted, and it was committed");
 }
 
-static void other_nodes_cannot_decide_our_attempt(void **state)
+H_TEST(other_nodes_cannot_decide_our_attempt)
 {
     struct harness *h = *state;
     struct control_announcement a = {.epoch = 1,
@@ -177,13 +153,12 @@ static void other_nodes_cannot_decide_our_attempt(void **state)
 }
 
 /* Not even when it belongs to an earlier generation of this node. */
-static void other_nodes_cannot_decide_what_we_are_storing(void **state)
+H_TEST(other_nodes_cannot_decide_what_we_are_storing)
 {
     struct harness *h = *state;
     struct h_made_prepare prepare;
 
-    h_init(h, 1);
-    h_add(h, 1);
+    h_create(h, 1);
     h->nodes[0]->options.keeps = true;
     h->nodes[0]->store_us = 20 * H_MS;
     h_boot(h, 0);
@@ -197,19 +172,18 @@ static void other_nodes_cannot_decide_what_we_are_storing(void **state)
     h_make_prepare(h, 0, 2, 1, &prepare);
     prepare.a.leader = 1;
     prepare.a.generation = 1001;
-    h_announce(h, 0, 2, 0, h_outcome_of(&prepare, CONTROL_ABORT));
+    h_decide(h, &prepare, CONTROL_ABORT);
     h_run(h, 30);
     assert_int_equal(h->nodes[0]->aborts, 0);
     assert_int_equal(h->nodes[0]->commits, 1);
 }
 
-static void an_unlisted_node_ignores_prepare(void **state)
+H_TEST(an_unlisted_node_ignores_prepare)
 {
     struct harness *h = *state;
     struct h_made_prepare prepare;
 
-    h_start(h, 1);
-    h_member_changed(h, 0, h_member(9));
+    h_start_beside(h, 1, h_member(9));
     h_make_prepare(h, 0, 9, 7, &prepare);
     prepare.generations[0]++; /* another generation of this node */
     h_announce(h, 0, 9, 0, prepare.a);
@@ -222,7 +196,7 @@ static void an_unlisted_node_ignores_prepare(void **state)
     assert_string_equal(h->nodes[0]->ack.text, "");
 }
 
-static void a_listed_node_that_cannot_take_part_refuses(void **state)
+TEST(a_listed_node_that_cannot_take_part_refuses)
 {
     static const struct {
         const char *name;
@@ -234,20 +208,17 @@ static void a_listed_node_that_cannot_take_part_refuses(void **state)
             {"the leader dead", true, false, "node 1 has declared node 9 dead"},
     };
 
-    (void)state;
     for (size_t r = 0; r < sizeof(rows) / sizeof(rows[0]); r++) {
         struct harness h;
         struct h_made_prepare prepare;
         struct checkpoint_member leader = h_member(9);
 
-        h_init(&h, 1);
-        h_add(&h, 1);
+        h_create(&h, 1);
         h.nodes[0]->is_active = rows[r].active;
         h_boot(&h, 0);
         leader.live = rows[r].live;
         h_member_changed(&h, 0, leader);
-        h_make_prepare(&h, 0, 9, 7, &prepare);
-        h_announce(&h, 0, 9, 0, prepare.a);
+        h_prepare(&h, 9, 7, &prepare);
         assert_int_equal(h.nodes[0]->cuts, 0);
         if (strstr(h.nodes[0]->last_sent, rows[r].error) == NULL) {
             fail_msg("%s: %s", rows[r].name, h.nodes[0]->last_sent);
@@ -256,14 +227,12 @@ static void a_listed_node_that_cannot_take_part_refuses(void **state)
     }
 }
 
-static void only_the_current_generation_of_a_leader_begins_attempts(
-        void **state)
+H_TEST(only_the_current_generation_of_a_leader_begins_attempts)
 {
     struct harness *h = *state;
     struct h_made_prepare prepare;
 
-    h_start(h, 1);
-    h_member_changed(h, 0, h_member(8));
+    h_start_beside(h, 1, h_member(8));
     h_member_changed(h, 0, h_member(9));
     h_make_prepare(h, 0, 9, 7, &prepare);
     h_announce(h, 0, 8, 0, prepare.a);
@@ -274,31 +243,27 @@ static void only_the_current_generation_of_a_leader_begins_attempts(
     assert_int_equal(h->nodes[0]->cuts, 0);
 }
 
-static void an_invalid_epoch_is_ignored(void **state)
+H_TEST(an_invalid_epoch_is_ignored)
 {
     struct harness *h = *state;
     static const uint64_t NUMBERS[] = {
             UINT64_MAX, (UINT64_C(1) << 62) + (UINT64_C(1) << 32) + 1};
-    const struct h_answer *answer;
     struct h_made_prepare prepare;
 
     h_start(h, 2);
     for (size_t i = 0; i < 2; i++) {
         h_make_prepare(h, 0, 2, NUMBERS[i], &prepare);
         h_announce(h, 0, 2, 0, prepare.a);
-        h_announce(h, 0, 2, 0, h_outcome_of(&prepare, CONTROL_COMMIT));
+        h_decide(h, &prepare, CONTROL_COMMIT);
         h_ack(h, 0, 2, 0,
                 (struct control_ack){.epoch = NUMBERS[i], .has_error = true});
         checkpoint_epoch_floor(&h->nodes[0]->cp, h->now_us, 2, NUMBERS[i]);
     }
     assert_int_equal(h->nodes[0]->cp.contradictions, 8);
     assert_int_equal(h->nodes[0]->warnings, 1);
-    assert_non_null(strstr(
-            h->nodes[0]->warning, "node 2: its epoch 18446744073709551615"));
-    answer = h_request(h, 0, 100);
-    assert_non_null(answer);
-    assert_int_equal(answer->outcome, SHUFFLE_OUTCOME_COMMITTED);
-    assert_int_equal(answer->epoch, 1);
+    assert_contains(
+            h->nodes[0]->warning, "node 2: its epoch 18446744073709551615");
+    assert_int_equal(h_commit(h, 0, 100)->epoch, 1);
 }
 
 /* All nodes learn of the highest valid epoch, several times. */
@@ -316,9 +281,8 @@ static uint64_t raise_epoch(struct harness *h, int times)
 }
 
 /* Node 1, the leader, or node 3. */
-static void a_restarted_node_catches_up_with_high_epochs(void **state)
+TEST(a_restarted_node_catches_up_with_high_epochs)
 {
-    (void)state;
     for (int row = 0; row < 6; row++) {
         size_t restarted = row % 2 == 0 ? 0 : 2;
         int times = 1 + row / 2;
@@ -335,14 +299,13 @@ static void a_restarted_node_catches_up_with_high_epochs(void **state)
         for (int i = 0; i < times; i++) {
             (void)h_request(&h, 0, 3000);
         }
-        assert_int_equal(
-                h_request(&h, 0, 100)->outcome, SHUFFLE_OUTCOME_COMMITTED);
+        h_commit(&h, 0, 100);
         assert_int_equal(h_latest(&h, 0)->members_count, 3);
         h_close(&h);
     }
 }
 
-static void the_next_epoch_is_above_any_valid_one(void **state)
+H_TEST(the_next_epoch_is_above_any_valid_one)
 {
     struct harness *h = *state;
     const uint64_t number = UINT64_C(1) << 62;
@@ -350,30 +313,6 @@ static void the_next_epoch_is_above_any_valid_one(void **state)
 
     h_start(h, 2);
     h_ack(h, 0, 2, 0, (struct control_ack){.epoch = number});
-    answer = h_request(h, 0, 100);
-    assert_int_equal(answer->outcome, SHUFFLE_OUTCOME_COMMITTED);
+    answer = h_commit(h, 0, 100);
     assert_true(answer->epoch == number + 1);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            H_TEST(an_epoch_is_never_acked_for_two_leaders),
-            H_TEST(a_prepare_in_a_key_waits_for_the_previous_outcome),
-            H_TEST(an_epoch_is_not_acked_for_two_generations_of_a_leader),
-            H_TEST(reserved_epochs_are_refused_and_skipped),
-            H_TEST(published_reservations_are_skipped),
-            H_TEST(a_repeated_prepare_repeats_the_ack),
-            H_TEST(a_contradicting_outcome_is_counted_and_ignored),
-            H_TEST(other_nodes_cannot_decide_our_attempt),
-            H_TEST(other_nodes_cannot_decide_what_we_are_storing),
-            H_TEST(an_unlisted_node_ignores_prepare),
-            cmocka_unit_test(a_listed_node_that_cannot_take_part_refuses),
-            H_TEST(only_the_current_generation_of_a_leader_begins_attempts),
-            H_TEST(an_invalid_epoch_is_ignored),
-            cmocka_unit_test(a_restarted_node_catches_up_with_high_epochs),
-            H_TEST(the_next_epoch_is_above_any_valid_one),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

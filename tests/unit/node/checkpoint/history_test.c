@@ -14,12 +14,11 @@ static struct checkpoint_entry *add(
     return entry;
 }
 
-static void a_new_entry_is_running_without_steps(void **state)
+TEST(a_new_entry_is_running_without_steps)
 {
     static struct checkpoint_history h;
     const struct checkpoint_entry *entry;
 
-    (void)state;
     entry = checkpoint_history_add(&h, true);
     assert_true(entry->is_running);
     for (int step = 0; step < CHECKPOINT_STEPS; step++) {
@@ -28,11 +27,10 @@ static void a_new_entry_is_running_without_steps(void **state)
     assert_ptr_equal(checkpoint_history_at(&h, 0), entry);
 }
 
-static void a_step_is_timed_from_prepare_and_once(void **state)
+TEST(a_step_is_timed_from_prepare_and_once)
 {
     struct checkpoint_entry entry = {.prepared_us = 1000};
 
-    (void)state;
     checkpoint_entry_step(&entry, CHECKPOINT_ALIGNED, 1250);
     checkpoint_entry_step(&entry, CHECKPOINT_ALIGNED, 9999);
     assert_true(entry.has_step[CHECKPOINT_ALIGNED]);
@@ -40,11 +38,10 @@ static void a_step_is_timed_from_prepare_and_once(void **state)
     assert_false(entry.has_step[CHECKPOINT_WRITTEN]);
 }
 
-static void the_oldest_entry_is_replaced_unless_it_runs(void **state)
+TEST(the_oldest_entry_is_replaced_unless_it_runs)
 {
     static struct checkpoint_history h;
 
-    (void)state;
     add(&h, 1, 1)->is_running = true;
     for (uint64_t epoch = 2; epoch <= CHECKPOINT_HISTORY_MAX + 1; epoch++) {
         (void)add(&h, 1, epoch);
@@ -57,12 +54,11 @@ static void the_oldest_entry_is_replaced_unless_it_runs(void **state)
     assert_non_null(checkpoint_history_find(&h, 1, 0, 1, 0));
 }
 
-static void outcomes_of_other_attempts_are_found_and_not_listed(void **state)
+TEST(outcomes_of_other_attempts_are_found_and_not_listed)
 {
     static struct checkpoint c;
     const struct checkpoint_decision decision = {2, 20, 7, true};
 
-    (void)state;
     (void)add(&c.history, 1, 5);
     checkpoint_restore(&c, &decision);
     (void)add(&c.history, 1, 6);
@@ -74,11 +70,10 @@ static void outcomes_of_other_attempts_are_found_and_not_listed(void **state)
     assert_null(checkpoint_history_find(&c.history, 2, 21, 7, 0));
 }
 
-static void an_older_unknown_outcome_is_found(void **state)
+TEST(an_older_unknown_outcome_is_found)
 {
     static struct checkpoint c;
 
-    (void)state;
     add(&c.history, 1, 1)->outcome = SHUFFLE_OUTCOME_UNKNOWN;
     add(&c.history, 1, 2)->outcome = SHUFFLE_OUTCOME_COMMITTED;
     assert_true(checkpoint_has_unknown(&c));
@@ -87,11 +82,10 @@ static void an_older_unknown_outcome_is_found(void **state)
     assert_false(checkpoint_has_unknown(&c));
 }
 
-static void a_laminar_entry_is_found_only_by_its_attempt(void **state)
+TEST(a_laminar_entry_is_found_only_by_its_attempt)
 {
     static struct checkpoint_history h;
 
-    (void)state;
     for (uint64_t attempt = 1; attempt <= 3; attempt++) {
         struct checkpoint_entry *entry = add(&h, 9, 5);
 
@@ -107,24 +101,22 @@ static void a_laminar_entry_is_found_only_by_its_attempt(void **state)
     assert_null(checkpoint_history_find(&h, 9, 0, 6, 2));
 }
 
-static void every_step_has_a_name(void **state)
+TEST(every_step_has_a_name)
 {
     static const char *const names[] = {
             "marked", "aligned", "written", "acked", "decided", "known"};
 
-    (void)state;
     for (int step = 0; step < CHECKPOINT_STEPS; step++) {
         assert_string_equal(
                 checkpoint_step_name((enum checkpoint_step)step), names[step]);
     }
 }
 
-static void clauses_are_joined_and_a_long_reason_ends_in_dots(void **state)
+TEST(clauses_are_joined_and_a_long_reason_ends_in_dots)
 {
     static const uint64_t ids[] = {3, 4, 5, 6, 7, 8, 9, 10, 11};
     char reason[CHECKPOINT_REASON_BYTES] = "";
 
-    (void)state;
     checkpoint_reason_add(reason, "node %d is not done", 2);
     checkpoint_reason_add_nodes(reason, "no answer from", ids, 1);
     checkpoint_reason_add_nodes(reason, "no answer from", ids, 3);
@@ -147,12 +139,11 @@ static void clauses_are_joined_and_a_long_reason_ends_in_dots(void **state)
     assert_string_equal(reason + strlen(reason) - 3, "...");
 }
 
-static void control_characters_are_removed_from_a_reason(void **state)
+TEST(control_characters_are_removed_from_a_reason)
 {
     char reason[CHECKPOINT_REASON_BYTES];
     char text[2 * CHECKPOINT_REASON_BYTES];
 
-    (void)state;
     checkpoint_reason_copy(reason, bytes_text("a\nb\x1B[31mc"));
     assert_string_equal(reason, "ab[31mc");
     checkpoint_reason_copy(reason, bytes_text("\xFF"));
@@ -165,13 +156,12 @@ static void control_characters_are_removed_from_a_reason(void **state)
     assert_true(bytes_is_utf8(bytes_text(reason)));
 }
 
-static void stages_are_unique_and_sorted(void **state)
+TEST(stages_are_unique_and_sorted)
 {
     static struct checkpoint_stages s;
     const struct bytes names[] = {bytes_text("words"), bytes_text("a"),
             bytes_text("words"), bytes_text(""), bytes_text("lines")};
 
-    (void)state;
     s.count = 0;
     checkpoint_stages_add(&s, names, 5);
     assert_int_equal(s.count, 3);
@@ -188,11 +178,10 @@ static void stages_are_unique_and_sorted(void **state)
     assert_int_equal(s.count, CHECKPOINT_STAGES_MAX);
 }
 
-static void attempts_of_two_leaders_have_different_ids(void **state)
+TEST(attempts_of_two_leaders_have_different_ids)
 {
     uint64_t id = checkpoint_attempt_id(1, 1767225600000, 5);
 
-    (void)state;
     assert_int_equal(id >> 32, 5);
     assert_int_not_equal(id, checkpoint_attempt_id(2, 1767225600000, 5));
     assert_int_not_equal(id, checkpoint_attempt_id(1, 1767225600001, 5));
@@ -202,7 +191,7 @@ static void attempts_of_two_leaders_have_different_ids(void **state)
             checkpoint_attempt_cut(1, 2, 3, 5));
 }
 
-static void the_latest_unknown_outcome_is_requested_each_time(void **state)
+H_TEST(the_latest_unknown_outcome_is_requested_each_time)
 {
     struct harness *h = *state;
     struct checkpoint *c;
@@ -231,7 +220,7 @@ static void the_latest_unknown_outcome_is_requested_each_time(void **state)
 }
 
 /* An older epoch may have been committed and dropped from the history. */
-static void nothing_is_presumed_of_epochs_before_a_full_history(void **state)
+H_TEST(nothing_is_presumed_of_epochs_before_a_full_history)
 {
     struct harness *h = *state;
     struct checkpoint_action action;
@@ -256,11 +245,10 @@ static void nothing_is_presumed_of_epochs_before_a_full_history(void **state)
     }
 }
 
-static void a_repeated_prepare_renews_a_request_once(void **state)
+TEST(a_repeated_prepare_renews_a_request_once)
 {
     static struct checkpoint c;
 
-    (void)state;
     c.token = 5;
     c.clients_count = 1;
     c.clients[0].token = 5;
@@ -273,7 +261,7 @@ static void a_repeated_prepare_renews_a_request_once(void **state)
     assert_true(c.clients[0].is_bound);
 }
 
-static void every_step_is_timed(void **state)
+H_TEST(every_step_is_timed)
 {
     struct harness *h = *state;
     const struct checkpoint_entry *entry;
@@ -296,28 +284,4 @@ static void every_step_is_timed(void **state)
     entry = h_latest(h, 1);
     assert_false(entry->has_step[CHECKPOINT_DECIDED]);
     assert_int_equal(entry->step_us[CHECKPOINT_KNOWN], 300 + 2 * H_FRAME_US);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            cmocka_unit_test(a_new_entry_is_running_without_steps),
-            cmocka_unit_test(a_step_is_timed_from_prepare_and_once),
-            cmocka_unit_test(the_oldest_entry_is_replaced_unless_it_runs),
-            cmocka_unit_test(
-                    outcomes_of_other_attempts_are_found_and_not_listed),
-            cmocka_unit_test(an_older_unknown_outcome_is_found),
-            cmocka_unit_test(a_laminar_entry_is_found_only_by_its_attempt),
-            cmocka_unit_test(every_step_has_a_name),
-            cmocka_unit_test(clauses_are_joined_and_a_long_reason_ends_in_dots),
-            cmocka_unit_test(control_characters_are_removed_from_a_reason),
-            cmocka_unit_test(stages_are_unique_and_sorted),
-            cmocka_unit_test(attempts_of_two_leaders_have_different_ids),
-            H_TEST(the_latest_unknown_outcome_is_requested_each_time),
-            H_TEST(nothing_is_presumed_of_epochs_before_a_full_history),
-            cmocka_unit_test(a_repeated_prepare_renews_a_request_once),
-            H_TEST(every_step_is_timed),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -10,7 +10,7 @@ static void start(struct harness *h)
     h->nodes[0]->is_stuck = true; /* its cuts never end */
 }
 
-static void an_endless_deadline_in_prepare_is_limited(void **state)
+H_TEST(an_endless_deadline_in_prepare_is_limited)
 {
     struct harness *h = *state;
     struct h_made_prepare prepare;
@@ -24,22 +24,21 @@ static void an_endless_deadline_in_prepare_is_limited(void **state)
     assert_false(checkpoint_is_running(&h->nodes[0]->cp));
 }
 
-static void a_commit_without_our_ack_is_ignored(void **state)
+H_TEST(a_commit_without_our_ack_is_ignored)
 {
     struct harness *h = *state;
     struct h_made_prepare prepare;
 
     start(h);
-    h_make_prepare(h, 0, 9, 50, &prepare);
-    h_announce(h, 0, 9, 0, prepare.a);
-    h_announce(h, 0, 9, 0, h_outcome_of(&prepare, CONTROL_COMMIT));
+    h_prepare(h, 9, 50, &prepare);
+    h_decide(h, &prepare, CONTROL_COMMIT);
     assert_int_equal(h->nodes[0]->cp.contradictions, 1);
     assert_int_equal(h->nodes[0]->commits, 0);
-    h_announce(h, 0, 9, 0, h_outcome_of(&prepare, CONTROL_ABORT));
+    h_decide(h, &prepare, CONTROL_ABORT);
     assert_int_equal(h->nodes[0]->aborts, 1);
 }
 
-static void a_placement_of_a_future_epoch_is_ignored(void **state)
+H_TEST(a_placement_of_a_future_epoch_is_ignored)
 {
     struct harness *h = *state;
     const struct shuffle_cut_placement place = {
@@ -49,8 +48,7 @@ static void a_placement_of_a_future_epoch_is_ignored(void **state)
 
     start(h);
     h->nodes[0]->is_stuck = false;
-    h_make_prepare(h, 0, 9, 50, &prepare);
-    h_announce(h, 0, 9, 0, prepare.a);
+    h_prepare(h, 9, 50, &prepare);
     h_run(h, 1);
     commit = h_outcome_of(&prepare, CONTROL_COMMIT);
     commit.places = &place;
@@ -61,15 +59,4 @@ static void a_placement_of_a_future_epoch_is_ignored(void **state)
     commit.places_count = 0;
     h_announce(h, 0, 9, 0, commit);
     assert_int_equal(h->nodes[0]->commits, 1);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            H_TEST(an_endless_deadline_in_prepare_is_limited),
-            H_TEST(a_commit_without_our_ack_is_ignored),
-            H_TEST(a_placement_of_a_future_epoch_is_ignored),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

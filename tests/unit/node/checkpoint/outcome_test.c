@@ -1,7 +1,7 @@
 /* Outcomes when the leader, its disk or a connection fails. */
 #include "tests/unit/node/checkpoint/harness.h"
 
-static void members_learn_the_outcome_from_each_other(void **state)
+H_TEST(members_learn_the_outcome_from_each_other)
 {
     struct harness *h = *state;
 
@@ -26,7 +26,7 @@ static void members_learn_the_outcome_from_each_other(void **state)
     assert_int_equal(h->nodes[1]->aborts + h->nodes[3]->aborts, 0);
 }
 
-static void a_member_without_an_ack_reports_the_abort(void **state)
+H_TEST(a_member_without_an_ack_reports_the_abort)
 {
     struct harness *h = *state;
 
@@ -41,21 +41,19 @@ static void a_member_without_an_ack_reports_the_abort(void **state)
     assert_int_equal(h->nodes[1]->commits + h->nodes[2]->commits, 0);
 }
 
-static void the_outcome_is_unknown_two_seconds_after_the_deadline(void **state)
+H_TEST(the_outcome_is_unknown_two_seconds_after_the_deadline)
 {
     struct harness *h = *state;
     struct h_made_prepare prepare;
 
-    h_start(h, 1);
-    h_member_changed(h, 0, h_member(9));
-    h_make_prepare(h, 0, 9, 7, &prepare);
-    h_announce(h, 0, 9, 0, prepare.a);
+    h_start_beside(h, 1, h_member(9));
+    h_prepare(h, 9, 7, &prepare);
     h_run(h, H_ALIGN_MS - 250 + 2000 - 1);
     assert_int_equal(h->nodes[0]->unknowns, 0);
     h_run(h, 2);
     assert_int_equal(h->nodes[0]->unknowns, 1);
-    assert_non_null(strstr(h->nodes[0]->last_sent, "\"outcome\""));
-    h_announce(h, 0, 9, 0, h_outcome_of(&prepare, CONTROL_COMMIT));
+    assert_contains(h->nodes[0]->last_sent, "\"outcome\"");
+    h_decide(h, &prepare, CONTROL_COMMIT);
     assert_int_equal(h->nodes[0]->commits, 1);
     assert_int_equal(h_latest(h, 0)->outcome, SHUFFLE_OUTCOME_COMMITTED);
 }
@@ -67,15 +65,14 @@ static void ack_and_lose(struct harness *h, uint64_t leader, uint64_t epoch)
     struct h_made_prepare prepare;
 
     h_member_changed(h, 0, facts);
-    h_make_prepare(h, 0, leader, epoch, &prepare);
-    h_announce(h, 0, leader, 0, prepare.a);
+    h_prepare(h, leader, epoch, &prepare);
     h_run(h, 1);
     facts.live = false;
     h_member_changed(h, 0, facts);
     assert_int_equal(h_latest(h, 0)->outcome, SHUFFLE_OUTCOME_UNKNOWN);
 }
 
-static void older_unknown_outcomes_are_requested_in_turn(void **state)
+H_TEST(older_unknown_outcomes_are_requested_in_turn)
 {
     struct harness *h = *state;
     bool is_asked = false;
@@ -87,7 +84,7 @@ static void older_unknown_outcomes_are_requested_in_turn(void **state)
     }
     h_member_changed(h, 0, h_member(9));
     for (int i = 0; i < 4; i++) {
-        assert_non_null(strstr(h->nodes[0]->last_sent, "\"outcome\""));
+        assert_contains(h->nodes[0]->last_sent, "\"outcome\"");
         is_asked = is_asked ||
                    strstr(h->nodes[0]->last_sent, "\"epoch\":\"5\"") != NULL;
         h_run(h, CHECKPOINT_PROBE_MS);
@@ -95,15 +92,14 @@ static void older_unknown_outcomes_are_requested_in_turn(void **state)
     assert_true(is_asked);
 }
 
-static void a_commit_without_placements_waits_for_the_leader(void **state)
+H_TEST(a_commit_without_placements_waits_for_the_leader)
 {
     struct harness *h = *state;
     struct h_made_prepare prepare;
     struct bytes stage = bytes_text("words");
     struct control_announcement commit;
 
-    h_start(h, 1);
-    h_member_changed(h, 0, h_member(8));
+    h_start_beside(h, 1, h_member(8));
     h_member_changed(h, 0, h_member(9));
     h_make_prepare(h, 0, 9, 7, &prepare);
     prepare.a.rotate = &stage;
@@ -120,10 +116,9 @@ static void a_commit_without_placements_waits_for_the_leader(void **state)
     assert_int_equal(h->nodes[0]->commits, 1);
 }
 
-static void the_next_attempt_begins_above_when_the_leader_dies(void **state)
+H_TEST(the_next_attempt_begins_above_when_the_leader_dies)
 {
     struct harness *h = *state;
-    const struct h_answer *answer;
 
     h_start(h, 3);
     assert_non_null(h_request(h, 0, 100));
@@ -131,14 +126,10 @@ static void the_next_attempt_begins_above_when_the_leader_dies(void **state)
     h_run(h, 0);
     h_step(h);
     h_kill(h, 0);
-    answer = h_request(h, 2, 10000);
-    assert_non_null(answer);
-    assert_int_equal(answer->outcome, SHUFFLE_OUTCOME_COMMITTED);
-    assert_int_equal(answer->epoch, 3);
+    assert_int_equal(h_commit(h, 2, 10000)->epoch, 3);
 }
 
-static void a_member_that_restarts_during_an_attempt_has_no_part_in_it(
-        void **state)
+H_TEST(a_member_that_restarts_during_an_attempt_has_no_part_in_it)
 {
     struct harness *h = *state;
 
@@ -156,9 +147,8 @@ static void a_member_that_restarts_during_an_attempt_has_no_part_in_it(
     h_assert_recovers(h, 3);
 }
 
-static void a_leader_may_pause_between_any_two_actions(void **state)
+TEST(a_leader_may_pause_between_any_two_actions)
 {
-    (void)state;
     for (unsigned after = 1; after <= 12; after++) {
         for (int is_long = 0; is_long < 2; is_long++) {
             struct harness h;
@@ -179,9 +169,8 @@ static void a_leader_may_pause_between_any_two_actions(void **state)
     }
 }
 
-static void a_member_may_pause_between_any_two_actions(void **state)
+TEST(a_member_may_pause_between_any_two_actions)
 {
-    (void)state;
     for (unsigned after = 1; after <= 5; after++) {
         for (int is_long = 0; is_long < 2; is_long++) {
             struct harness h;
@@ -196,17 +185,15 @@ static void a_member_may_pause_between_any_two_actions(void **state)
     }
 }
 
-static void two_leaders_become_one_when_they_see_each_other(void **state)
+H_TEST(two_leaders_become_one_when_they_see_each_other)
 {
     struct harness *h = *state;
 
-    h_init(h, 1);
+    h_create(h, 4);
     for (size_t i = 0; i < 4; i++) {
-        h_add(h, i + 1);
         h->nodes[i]->options.interval_ms = 300;
-        h_boot(h, i);
     }
-    h_gossip_all(h);
+    h_boot_all(h);
     /* Nodes 1 and 2 cannot reach each other; the others reach both. */
     h->cut_off[0][1] = true;
     h->cut_off[1][0] = true;
@@ -216,8 +203,7 @@ static void two_leaders_become_one_when_they_see_each_other(void **state)
     h_assert_recovers(h, 4);
 }
 
-static void a_member_refuses_its_unacked_attempt_when_another_begins(
-        void **state)
+H_TEST(a_member_refuses_its_unacked_attempt_when_another_begins)
 {
     struct harness *h = *state;
     struct h_made_prepare prepare;
@@ -226,26 +212,22 @@ static void a_member_refuses_its_unacked_attempt_when_another_begins(
     h->nodes[0]->is_stuck = true;
     h_member_changed(h, 0, h_member(8));
     h_member_changed(h, 0, h_member(9));
-    h_make_prepare(h, 0, 9, 7, &prepare);
-    h_announce(h, 0, 9, 0, prepare.a);
-    h_make_prepare(h, 0, 8, 9, &prepare);
-    h_announce(h, 0, 8, 0, prepare.a);
+    h_prepare(h, 9, 7, &prepare);
+    h_prepare(h, 8, 9, &prepare);
     assert_int_equal(h->nodes[0]->cuts, 2);
     assert_int_equal(h->nodes[0]->aborts, 1);
     assert_int_equal(h->nodes[0]->sent, 1);
-    assert_non_null(strstr(h->nodes[0]->last_sent, "\"epoch\":7,\"ok\":false"));
-    assert_non_null(strstr(
-            h->nodes[0]->last_sent, "node 1 has begun epoch 9 of leader 8"));
+    assert_contains(h->nodes[0]->last_sent, "\"epoch\":7,\"ok\":false");
+    assert_contains(
+            h->nodes[0]->last_sent, "node 1 has begun epoch 9 of leader 8");
 }
 
-static void a_leader_aborts_for_one_with_a_lower_id(void **state)
+H_TEST(a_leader_aborts_for_one_with_a_lower_id)
 {
     struct harness *h = *state;
     struct h_made_prepare prepare;
 
-    h_init(h, 1);
-    h_boot(h, h_add(h, 5));
-    h_member_changed(h, 0, h_member(9));
+    h_start_beside(h, 5, h_member(9));
     h_begin(h, 0);
     h_run(h, 1);
     h_member_changed(h, 0,
@@ -254,62 +236,43 @@ static void a_leader_aborts_for_one_with_a_lower_id(void **state)
                     .live = true,
                     .draining = true,
                     .speaks_weft = true});
-    h_make_prepare(h, 0, 3, 9, &prepare);
-    h_announce(h, 0, 3, 0, prepare.a);
+    h_prepare(h, 3, 9, &prepare);
     assert_int_equal(h->nodes[0]->cuts, 2);
     assert_string_equal(h->nodes[0]->outcome_text, "node 3 leads now");
 }
 
-static void a_leader_refuses_one_with_a_higher_id(void **state)
+H_TEST(a_leader_refuses_one_with_a_higher_id)
 {
     struct harness *h = *state;
     struct h_made_prepare prepare;
 
     h_start_solo(h, 9);
     h_run(h, 1);
-    h_make_prepare(h, 0, 9, 50, &prepare);
-    h_announce(h, 0, 9, 0, prepare.a);
+    h_prepare(h, 9, 50, &prepare);
     assert_int_equal(h->nodes[0]->cuts, 1);
-    assert_non_null(
-            strstr(h->nodes[0]->last_sent, "node 1 leads epoch 1 itself"));
+    assert_contains(h->nodes[0]->last_sent, "node 1 leads epoch 1 itself");
 }
 
-static void a_decision_that_cannot_be_stored_is_an_abort(void **state)
+H_TEST(a_decision_that_cannot_be_stored_is_an_abort)
 {
     struct harness *h = *state;
-    const struct h_answer *answer;
 
-    h_init(h, 1);
-    h_add(h, 1);
-    h_add(h, 2);
-    h->nodes[0]->options.keeps = true;
+    h_start_with_disk(h, 500);
     h->nodes[0]->store_fails_with = "no space left on device";
-    h_boot(h, 0);
-    h_boot(h, 1);
-    h_gossip_all(h);
-    answer = h_request(h, 1, 100);
-    assert_int_equal(answer->outcome, SHUFFLE_OUTCOME_ABORTED);
-    assert_string_equal(answer->reason, "the decision could not be stored on "
-                                        "disk: no space left on device");
+    h_abort(h, 1, 100,
+            "the decision could not be stored on "
+            "disk: no space left on device");
     assert_int_equal(h->nodes[0]->stores, 1);
     assert_int_equal(h->nodes[0]->warnings, 1); /* the abort itself */
     h->nodes[0]->store_fails_with = NULL;
-    answer = h_request(h, 1, 1000);
-    assert_int_equal(answer->outcome, SHUFFLE_OUTCOME_COMMITTED);
+    h_commit(h, 1, 1000);
 }
 
-static void a_decision_being_stored_survives_a_new_generation(void **state)
+H_TEST(a_decision_being_stored_survives_a_new_generation)
 {
     struct harness *h = *state;
 
-    h_init(h, 1);
-    h_add(h, 1);
-    h_add(h, 2);
-    h->nodes[0]->options.keeps = true;
-    h->nodes[0]->store_us = 20 * H_MS;
-    h_boot(h, 0);
-    h_boot(h, 1);
-    h_gossip_all(h);
+    h_start_with_disk(h, 20 * H_MS);
     h_begin(h, 0);
     h_run(h, 5);
     assert_int_equal(h->nodes[0]->disk_count, 1);
@@ -325,7 +288,7 @@ static void a_decision_being_stored_survives_a_new_generation(void **state)
 }
 
 /* An answer now could contradict what the disk says later. */
-static void a_decision_being_stored_is_not_presumed_aborted(void **state)
+H_TEST(a_decision_being_stored_is_not_presumed_aborted)
 {
     struct harness *h = *state;
     struct h_node *n;
@@ -335,8 +298,7 @@ static void a_decision_being_stored_is_not_presumed_aborted(void **state)
             .epoch = 1};
     unsigned sent;
 
-    h_init(h, 1);
-    h_add(h, 1);
+    h_create(h, 1);
     n = h->nodes[0];
     n->options.keeps = true;
     n->store_us = 20 * H_MS;
@@ -349,45 +311,31 @@ static void a_decision_being_stored_is_not_presumed_aborted(void **state)
     h_drain(h, 0);
     h_member_changed(h, 0, h_member(2));
     sent = n->sent;
-    checkpoint_requested(&n->cp, h->now_us, 2, &ask);
-    h_drain(h, 0);
+    h_requested(h, 0, 2, &ask);
     assert_int_equal(n->sent, sent);
     h_run(h, 20);
-    checkpoint_requested(&n->cp, h->now_us, 2, &ask);
-    h_drain(h, 0);
-    assert_non_null(strstr(n->last_sent, "\"Commit\""));
+    h_requested(h, 0, 2, &ask);
+    assert_contains(n->last_sent, "\"Commit\"");
 }
 
 /* The write fails or succeeds long after the deadline. */
-static void a_hanging_disk_leaves_the_outcome_unknown_until_it_answers(
-        void **state)
+TEST(a_hanging_disk_leaves_the_outcome_unknown_until_it_answers)
 {
     static const char *const WHYS[] = {NULL, "input/output error"};
 
-    (void)state;
     for (size_t row = 0; row < 2; row++) {
         struct harness h;
         const struct h_answer *answer;
 
-        h_init(&h, 1);
-        h_add(&h, 1);
-        h_add(&h, 2);
-        h.nodes[0]->options.keeps = true;
-        h.nodes[0]->store_us = 20000 * H_MS;
+        h_start_with_disk(&h, 20000 * H_MS);
         h.nodes[0]->store_fails_with = WHYS[row];
-        h_boot(&h, 0);
-        h_boot(&h, 1);
-        h_gossip_all(&h);
         answer = h_request(&h, 0, H_ALIGN_MS + CHECKPOINT_STORE_MS + 1);
         assert_non_null(answer);
         assert_int_equal(answer->outcome, SHUFFLE_OUTCOME_UNKNOWN);
         assert_string_equal(answer->reason,
                 "the leader, node 1, has not stored the decision on its disk "
                 "yet");
-        answer = h_request(&h, 0, H_ALIGN_MS);
-        assert_non_null(answer);
-        assert_true(answer->is_refused);
-        assert_string_equal(answer->reason,
+        h_refuse(&h, 0, H_ALIGN_MS,
                 "node 1 has not stored the outcome of epoch 1 on its disk yet");
         h_run(&h, 18000);
         for (size_t i = 0; i < 2; i++) {
@@ -403,7 +351,7 @@ static void a_hanging_disk_leaves_the_outcome_unknown_until_it_answers(
 }
 
 /* The lost connection carried the Commit and the next Prepare. */
-static void a_lost_outcome_is_sent_again(void **state)
+H_TEST(a_lost_outcome_is_sent_again)
 {
     struct harness *h = *state;
 
@@ -426,7 +374,7 @@ static void a_lost_outcome_is_sent_again(void **state)
 }
 
 /* The next Prepare may find a connection again, and must not arrive first. */
-static void an_undelivered_outcome_is_sent_before_the_next_prepare(void **state)
+H_TEST(an_undelivered_outcome_is_sent_before_the_next_prepare)
 {
     struct harness *h = *state;
     unsigned sent;
@@ -439,10 +387,10 @@ static void an_undelivered_outcome_is_sent_before_the_next_prepare(void **state)
     sent = h->nodes[0]->sent;
     h_begin(h, 0);
     assert_int_equal(h->nodes[0]->sent, sent + 2);
-    assert_non_null(strstr(h->nodes[0]->last_sent, "\"phase\":\"Prepare\""));
+    assert_contains(h->nodes[0]->last_sent, "\"phase\":\"Prepare\"");
 }
 
-static void a_lost_ack_is_sent_again(void **state)
+H_TEST(a_lost_ack_is_sent_again)
 {
     struct harness *h = *state;
 
@@ -456,33 +404,4 @@ static void a_lost_ack_is_sent_again(void **state)
     h_drain(h, 1);
     h_run(h, 10);
     assert_int_equal(h->nodes[0]->commits, 1);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            H_TEST(members_learn_the_outcome_from_each_other),
-            H_TEST(a_member_without_an_ack_reports_the_abort),
-            H_TEST(the_outcome_is_unknown_two_seconds_after_the_deadline),
-            H_TEST(older_unknown_outcomes_are_requested_in_turn),
-            H_TEST(a_commit_without_placements_waits_for_the_leader),
-            H_TEST(the_next_attempt_begins_above_when_the_leader_dies),
-            H_TEST(a_member_that_restarts_during_an_attempt_has_no_part_in_it),
-            cmocka_unit_test(a_leader_may_pause_between_any_two_actions),
-            cmocka_unit_test(a_member_may_pause_between_any_two_actions),
-            H_TEST(two_leaders_become_one_when_they_see_each_other),
-            H_TEST(a_member_refuses_its_unacked_attempt_when_another_begins),
-            H_TEST(a_leader_aborts_for_one_with_a_lower_id),
-            H_TEST(a_leader_refuses_one_with_a_higher_id),
-            H_TEST(a_decision_that_cannot_be_stored_is_an_abort),
-            H_TEST(a_decision_being_stored_survives_a_new_generation),
-            H_TEST(a_decision_being_stored_is_not_presumed_aborted),
-            cmocka_unit_test(
-                    a_hanging_disk_leaves_the_outcome_unknown_until_it_answers),
-            H_TEST(a_lost_outcome_is_sent_again),
-            H_TEST(an_undelivered_outcome_is_sent_before_the_next_prepare),
-            H_TEST(a_lost_ack_is_sent_again),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

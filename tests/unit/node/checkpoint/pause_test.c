@@ -10,8 +10,7 @@ static const char *answer_after(
             .generation = generation};
 
     h->nodes[0]->last_sent[0] = '\0';
-    checkpoint_requested(&h->nodes[0]->cp, h->now_us, 2, &awake);
-    h_drain(h, 0);
+    h_requested(h, 0, 2, &awake);
     return h->nodes[0]->last_sent;
 }
 
@@ -20,63 +19,57 @@ static const char *answer_to(struct harness *h, uint64_t generation)
     return answer_after(h, generation, 0);
 }
 
-static void start(struct harness *h, struct checkpoint_member member)
-{
-    h_start(h, 1);
-    h_member_changed(h, 0, member);
-}
-
-static void a_live_member_is_confirmed(void **state)
+H_TEST(a_live_member_is_confirmed)
 {
     struct harness *h = *state;
 
-    start(h, h_member(2));
-    assert_non_null(strstr(answer_to(h, 1002), "\"alive\""));
+    h_start_beside(h, 1, h_member(2));
+    assert_contains(answer_to(h, 1002), "\"alive\"");
 }
 
-static void a_member_once_declared_dead_is_told_so(void **state)
+H_TEST(a_member_once_declared_dead_is_told_so)
 {
     struct harness *h = *state;
     struct checkpoint_member member = h_member(2);
 
     member.declared_dead = true; /* although it is live again */
-    start(h, member);
-    assert_non_null(strstr(answer_to(h, 1002), "\"buried\""));
+    h_start_beside(h, 1, member);
+    assert_contains(answer_to(h, 1002), "\"buried\"");
     member.live = false;
     h_member_changed(h, 0, member);
-    assert_non_null(strstr(answer_to(h, 1002), "\"buried\""));
+    assert_contains(answer_to(h, 1002), "\"buried\"");
 }
 
-static void an_old_generation_is_told_that_it_is_dead(void **state)
+H_TEST(an_old_generation_is_told_that_it_is_dead)
 {
     struct harness *h = *state;
 
-    start(h, h_member(2));
-    assert_non_null(strstr(answer_to(h, 1001), "\"buried\""));
+    h_start_beside(h, 1, h_member(2));
+    assert_contains(answer_to(h, 1001), "\"buried\"");
 }
 
 /* A node that started during the pause may know a member only by its keys. */
-static void an_unknown_generation_gets_no_answer(void **state)
+H_TEST(an_unknown_generation_gets_no_answer)
 {
     struct harness *h = *state;
     struct checkpoint_member member = h_member(2);
 
     member.live = false;
-    start(h, member);
+    h_start_beside(h, 1, member);
     assert_string_equal(answer_to(h, 1002), "");
     assert_string_equal(answer_to(h, 1003), ""); /* not known yet */
     member.live = true;
     h_member_changed(h, 0, member);
-    assert_non_null(strstr(answer_to(h, 1002), "\"alive\""));
+    assert_contains(answer_to(h, 1002), "\"alive\"");
     assert_string_equal(answer_to(h, 1003), "");
 }
 
-static void a_fenced_node_confirms_no_member(void **state)
+H_TEST(a_fenced_node_confirms_no_member)
 {
     struct harness *h = *state;
     struct checkpoint_member member = h_member(2);
 
-    start(h, member);
+    h_start_beside(h, 1, member);
     h_member_changed(h, 0, h_member(3)); /* a witness that does not answer */
     checkpoint_paused(&h->nodes[0]->cp, h->now_us, 100);
     h_drain(h, 0);
@@ -84,10 +77,10 @@ static void a_fenced_node_confirms_no_member(void **state)
     assert_true(h->nodes[0]->cp.is_fenced);
     member.declared_dead = true;
     h_member_changed(h, 0, member);
-    assert_non_null(strstr(answer_to(h, 1002), "\"buried\""));
+    assert_contains(answer_to(h, 1002), "\"buried\"");
 }
 
-static void a_paused_member_acks_after_it_is_confirmed(void **state)
+H_TEST(a_paused_member_acks_after_it_is_confirmed)
 {
     struct harness *h = *state;
 
@@ -105,7 +98,7 @@ static void a_paused_member_acks_after_it_is_confirmed(void **state)
     assert_int_equal(h->nodes[0]->commits, 1);
 }
 
-static void a_member_declared_dead_during_a_pause_joins_again(void **state)
+H_TEST(a_member_declared_dead_during_a_pause_joins_again)
 {
     struct harness *h = *state;
 
@@ -119,7 +112,7 @@ static void a_member_declared_dead_during_a_pause_joins_again(void **state)
 }
 
 /* Node 1 declared node 2 dead and restarted; the answer of node 3 is late. */
-static void a_node_that_started_during_the_pause_cannot_confirm(void **state)
+H_TEST(a_node_that_started_during_the_pause_cannot_confirm)
 {
     struct harness *h = *state;
 
@@ -134,24 +127,23 @@ static void a_node_that_started_during_the_pause_cannot_confirm(void **state)
     assert_int_equal(h->nodes[1]->rejoined, 1);
 }
 
-static void a_node_that_was_paused_meanwhile_cannot_confirm(void **state)
+H_TEST(a_node_that_was_paused_meanwhile_cannot_confirm)
 {
     struct harness *h = *state;
     const struct control_request alive = {
             .why = CONTROL_WHY_ALIVE, .generation = 1001};
 
-    start(h, h_member(2));
+    h_start_beside(h, 1, h_member(2));
     h_run(h, 1000);
     checkpoint_paused(&h->nodes[0]->cp, h->now_us, 100);
-    checkpoint_requested(&h->nodes[0]->cp, h->now_us, 2, &alive);
-    h_drain(h, 0);
+    h_requested(h, 0, 2, &alive);
     assert_int_equal(h->nodes[0]->unfenced, 1);
-    assert_non_null(strstr(answer_after(h, 1002, 200), "\"awake\""));
+    assert_contains(answer_after(h, 1002, 200), "\"awake\"");
     h_run(h, 300);
-    assert_non_null(strstr(answer_after(h, 1002, 200), "\"alive\""));
+    assert_contains(answer_after(h, 1002, 200), "\"alive\"");
 }
 
-static void two_answers_start_one_new_generation(void **state)
+H_TEST(two_answers_start_one_new_generation)
 {
     struct harness *h = *state;
     const struct control_request word = {
@@ -161,13 +153,12 @@ static void two_answers_start_one_new_generation(void **state)
     checkpoint_paused(&h->nodes[1]->cp, h->now_us, 100);
     h_drain(h, 1);
     checkpoint_requested(&h->nodes[1]->cp, h->now_us, 1, &word);
-    checkpoint_requested(&h->nodes[1]->cp, h->now_us, 3, &word);
-    h_drain(h, 1);
+    h_requested(h, 1, 3, &word);
     assert_int_equal(h->nodes[1]->rejoined, 1);
     assert_int_equal(h->nodes[1]->generation, 1003);
 }
 
-static void a_paused_leader_aborts_and_does_not_lead(void **state)
+H_TEST(a_paused_leader_aborts_and_does_not_lead)
 {
     struct harness *h = *state;
 
@@ -180,14 +171,14 @@ static void a_paused_leader_aborts_and_does_not_lead(void **state)
     h_begin(h, 0);
     h_run(h, 3000);
     assert_int_equal(h->nodes[0]->cuts, 1); /* a fenced node does not lead */
-    assert_non_null(strstr(h->nodes[0]->last_sent, "\"awake\""));
+    assert_contains(h->nodes[0]->last_sent, "\"awake\"");
     h_member_changed(
             h, 0, (struct checkpoint_member){.id = 2, .generation = 1002});
     assert_int_equal(h->nodes[0]->unfenced, 1); /* no witness is left */
     assert_int_equal(h->nodes[0]->cuts, 2);
 }
 
-static void a_node_alone_is_confirmed_at_once(void **state)
+H_TEST(a_node_alone_is_confirmed_at_once)
 {
     struct harness *h = *state;
 
@@ -195,24 +186,4 @@ static void a_node_alone_is_confirmed_at_once(void **state)
     checkpoint_paused(&h->nodes[0]->cp, h->now_us, 100);
     h_drain(h, 0);
     assert_int_equal(h->nodes[0]->unfenced, 1);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            H_TEST(a_live_member_is_confirmed),
-            H_TEST(a_member_once_declared_dead_is_told_so),
-            H_TEST(an_old_generation_is_told_that_it_is_dead),
-            H_TEST(an_unknown_generation_gets_no_answer),
-            H_TEST(a_fenced_node_confirms_no_member),
-            H_TEST(a_paused_member_acks_after_it_is_confirmed),
-            H_TEST(a_member_declared_dead_during_a_pause_joins_again),
-            H_TEST(a_node_that_started_during_the_pause_cannot_confirm),
-            H_TEST(a_node_that_was_paused_meanwhile_cannot_confirm),
-            H_TEST(two_answers_start_one_new_generation),
-            H_TEST(a_paused_leader_aborts_and_does_not_lead),
-            H_TEST(a_node_alone_is_confirmed_at_once),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

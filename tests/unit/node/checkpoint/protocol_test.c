@@ -1,16 +1,14 @@
-/* The behaviours that docs/wire.md numbers in "The protocol"; names carry the
- * numbers. */
+/* The protocol of checkpoints, after LaminarDB's tests: docs/wire.md, "The protocol". */
 #include "tests/unit/node/checkpoint/harness.h"
 
 /* --- announcements and acks --- */
 
-static void an_announcement_9_begins_the_cut_that_it_names(void **state)
+H_TEST(an_announcement_begins_the_cut_that_it_names)
 {
     struct harness *h = *state;
     struct h_made_prepare prepare;
 
-    h_start(h, 1);
-    h_member_changed(h, 0, h_member(9));
+    h_start_beside(h, 1, h_member(9));
     h_make_prepare(h, 0, 9, 5, &prepare);
     prepare.a.checkpoint_id = 42;
     h_announce(h, 0, 9, 0, prepare.a);
@@ -22,14 +20,13 @@ static void an_announcement_9_begins_the_cut_that_it_names(void **state)
     assert_int_equal(h->nodes[0]->order_weft, 1);
 }
 
-static void the_history_names_the_first_excluded_members(void **state)
+H_TEST(the_history_names_the_first_excluded_members)
 {
     struct harness *h = *state;
     struct h_made_prepare prepare;
     uint64_t left_out[CHECKPOINT_NAMED_MAX + 10];
 
-    h_start(h, 1);
-    h_member_changed(h, 0, h_member(9));
+    h_start_beside(h, 1, h_member(9));
     h_make_prepare(h, 0, 9, 5, &prepare);
     prepare.a.left_out = left_out;
     prepare.a.left_out_count = CHECKPOINT_NAMED_MAX + 10;
@@ -43,15 +40,13 @@ static void the_history_names_the_first_excluded_members(void **state)
             99 + CHECKPOINT_NAMED_MAX);
 }
 
-static void the_leaders_next_attempt_ends_the_previous_one(void **state)
+H_TEST(the_leaders_next_attempt_ends_the_previous_one)
 {
     struct harness *h = *state;
     struct h_made_prepare prepare;
 
-    h_start(h, 1);
-    h_member_changed(h, 0, h_member(9));
-    h_make_prepare(h, 0, 9, 5, &prepare);
-    h_announce(h, 0, 9, 0, prepare.a);
+    h_start_beside(h, 1, h_member(9));
+    h_prepare(h, 9, 5, &prepare);
     assert_int_equal(h->nodes[0]->cuts, 1);
     assert_true(checkpoint_is_running(&h->nodes[0]->cp));
     h_make_prepare(h, 0, 9, 6, &prepare);
@@ -63,7 +58,7 @@ static void the_leaders_next_attempt_ends_the_previous_one(void **state)
     assert_false(checkpoint_is_running(&h->nodes[0]->cp));
 }
 
-static void a_silent_leader_10_begins_nothing(void **state)
+H_TEST(a_silent_leader_begins_nothing)
 {
     struct harness *h = *state;
 
@@ -76,17 +71,13 @@ static void a_silent_leader_10_begins_nothing(void **state)
     }
 }
 
-static void a_lone_node_11_65_announces_and_commits(void **state)
+H_TEST(a_lone_node_announces_and_commits)
 {
     struct harness *h = *state;
     struct control_announcement a;
-    const struct h_answer *answer;
 
     h_start(h, 1);
-    answer = h_request(h, 0, 100);
-    assert_non_null(answer);
-    assert_int_equal(answer->outcome, SHUFFLE_OUTCOME_COMMITTED);
-    assert_int_equal(answer->epoch, 1);
+    assert_int_equal(h_commit(h, 0, 100)->epoch, 1);
     assert_true(control_read_announcement(
             &h->memory, bytes_text(h->nodes[0]->barrier.text), &a));
     assert_int_equal(a.phase, CONTROL_COMMIT);
@@ -96,7 +87,7 @@ static void a_lone_node_11_65_announces_and_commits(void **state)
 
 /* --- quorum --- */
 
-static void acks_of_all_13_commit_without_a_watermark(void **state)
+H_TEST(acks_of_all_commit_without_a_watermark)
 {
     struct harness *h = *state;
 
@@ -111,7 +102,7 @@ static void acks_of_all_13_commit_without_a_watermark(void **state)
     assert_int_equal(h_latest(h, 0)->last, 3);
 }
 
-static void a_silent_member_14_20_is_named_at_the_deadline(void **state)
+H_TEST(a_silent_member_is_named_at_the_deadline)
 {
     struct harness *h = *state;
 
@@ -123,8 +114,7 @@ static void a_silent_member_14_20_is_named_at_the_deadline(void **state)
     h_run(h, 2);
     assert_int_equal(h->nodes[0]->aborts, 1);
     assert_string_equal(h->nodes[0]->outcome_text, "no answer from node 3");
-    assert_int_equal(h_latest(h, 0)->missing_count, 1);
-    assert_int_equal(h_latest(h, 0)->missing[0], 3);
+    h_assert_missing(h, 3);
 }
 
 static struct control_ack refusal(const struct harness *h, const char *error)
@@ -137,7 +127,7 @@ static struct control_ack refusal(const struct harness *h, const char *error)
     return ack;
 }
 
-static void a_refusal_15_aborts_at_once_with_its_reason(void **state)
+H_TEST(a_refusal_aborts_at_once_with_its_reason)
 {
     struct harness *h = *state;
 
@@ -148,11 +138,10 @@ static void a_refusal_15_aborts_at_once_with_its_reason(void **state)
     assert_int_equal(h->nodes[0]->aborts, 1);
     assert_string_equal(
             h->nodes[0]->outcome_text, "node 3 gives up: disk full");
-    assert_int_equal(h_latest(h, 0)->missing_count, 1);
-    assert_int_equal(h_latest(h, 0)->missing[0], 3);
+    h_assert_missing(h, 3);
 }
 
-static void acks_of_other_attempts_16_do_not_count(void **state)
+H_TEST(acks_of_other_attempts_do_not_count)
 {
     struct harness *h = *state;
     struct control_ack ack;
@@ -188,7 +177,7 @@ static struct control_ack with_watermark(const struct harness *h, int64_t ms)
     return ack;
 }
 
-static void the_lowest_watermark_17_counts_and_none_is_ignored(void **state)
+H_TEST(the_lowest_watermark_counts_and_none_is_ignored)
 {
     struct harness *h = *state;
     struct control_announcement a;
@@ -208,7 +197,7 @@ static void the_lowest_watermark_17_counts_and_none_is_ignored(void **state)
 
 /* Replies in order (+id ack, -id refusal, 0 end), the outcome, and the failed
  * member. */
-static void every_row_18_of_the_quorum_ends_as_it_says(void **state)
+TEST(every_row_of_the_quorum_ends_as_it_says)
 {
     static const struct {
         const char *name;
@@ -227,7 +216,6 @@ static void every_row_18_of_the_quorum_ends_as_it_says(void **state)
             {"a no of one that is not listed", {-9, 2, 3, 4}, 'c', 0},
     };
 
-    (void)state;
     for (size_t r = 0; r < sizeof(rows) / sizeof(rows[0]); r++) {
         struct harness h;
 
@@ -252,7 +240,7 @@ static void every_row_18_of_the_quorum_ends_as_it_says(void **state)
     }
 }
 
-static void three_nodes_19_66_commit_in_a_round_trip(void **state)
+H_TEST(three_nodes_commit_in_a_round_trip)
 {
     struct harness *h = *state;
     const struct h_answer *answer;
@@ -260,9 +248,7 @@ static void three_nodes_19_66_commit_in_a_round_trip(void **state)
 
     h_start(h, 3);
     before_us = h->now_us;
-    answer = h_request(h, 0, 100);
-    assert_non_null(answer);
-    assert_int_equal(answer->outcome, SHUFFLE_OUTCOME_COMMITTED);
+    answer = h_commit(h, 0, 100);
     /* Prepare, the cut, and an ack. */
     assert_int_equal(
             answer->at_us - before_us, 2 * H_FRAME_US + h->nodes[1]->cut_us);
@@ -273,7 +259,7 @@ static void three_nodes_19_66_commit_in_a_round_trip(void **state)
     }
 }
 
-static void an_attempt_commits_by_keys_alone(void **state)
+H_TEST(an_attempt_commits_by_keys_alone)
 {
     struct harness *h = *state;
 
@@ -281,7 +267,7 @@ static void an_attempt_commits_by_keys_alone(void **state)
     h->nodes[0]->slow_us = 3600 * 1000000ull;
     h->nodes[1]->slow_us = 3600 * 1000000ull;
     h->nodes[2]->slow_us = 3600 * 1000000ull;
-    assert_int_equal(h_request(h, 0, 2000)->outcome, SHUFFLE_OUTCOME_COMMITTED);
+    h_commit(h, 0, 2000);
     h_run(h, 600);
     assert_int_equal(h->nodes[1]->commits, 1);
     assert_int_equal(h->nodes[2]->commits, 1);
@@ -289,7 +275,7 @@ static void an_attempt_commits_by_keys_alone(void **state)
 
 /* --- leader --- */
 
-static void the_lowest_active_21_to_26_leads(void **state)
+TEST(the_lowest_active_leads)
 {
     static const struct {
         const char *name;
@@ -309,7 +295,6 @@ static void the_lowest_active_21_to_26_leads(void **state)
             {"we are 1, and not active", 1, false, {5, 7}, 5},
     };
 
-    (void)state;
     for (size_t r = 0; r < sizeof(rows) / sizeof(rows[0]); r++) {
         struct harness h;
         size_t i;
@@ -354,7 +339,7 @@ static bool all_follow(const struct harness *h, uint64_t leader, unsigned mask)
     return true;
 }
 
-static void three_nodes_27_agree_on_one_leader(void **state)
+H_TEST(three_nodes_agree_on_one_leader)
 {
     struct harness *h = *state;
 
@@ -367,7 +352,7 @@ static void three_nodes_27_agree_on_one_leader(void **state)
     assert_int_equal(self_leaders(h), 1);
 }
 
-static void when_the_leader_leaves_28_the_next_one_leads(void **state)
+H_TEST(when_the_leader_leaves_the_next_one_leads)
 {
     struct harness *h = *state;
 
@@ -377,10 +362,10 @@ static void when_the_leader_leaves_28_the_next_one_leads(void **state)
     h_run(h, 1000);
     assert_true(all_follow(h, 2, 7));
     assert_int_equal(self_leaders(h), 1);
-    assert_int_equal(h_request(h, 2, 1000)->outcome, SHUFFLE_OUTCOME_COMMITTED);
+    h_commit(h, 2, 1000);
 }
 
-static void each_side_29_has_its_leader_until_it_heals(void **state)
+H_TEST(each_side_has_its_leader_until_it_heals)
 {
     struct harness *h = *state;
 
@@ -389,40 +374,36 @@ static void each_side_29_has_its_leader_until_it_heals(void **state)
     h_run(h, 5000);
     assert_true(all_follow(h, 1, 3));
     assert_true(all_follow(h, 3, 12));
-    assert_int_equal(h_request(h, 1, 1000)->outcome, SHUFFLE_OUTCOME_COMMITTED);
-    assert_int_equal(h_request(h, 3, 1000)->outcome, SHUFFLE_OUTCOME_COMMITTED);
+    h_commit(h, 1, 1000);
+    h_commit(h, 3, 1000);
     h_split(h, 0);
     h_run(h, 1500);
     assert_true(all_follow(h, 1, 15));
-    assert_int_equal(h_request(h, 3, 2000)->outcome, SHUFFLE_OUTCOME_COMMITTED);
+    h_commit(h, 3, 2000);
     assert_int_equal(h_latest(h, 0)->members_count, 4);
 }
 
-static void with_expect_30_the_smaller_half_commits_nothing(void **state)
+H_TEST(with_expect_the_smaller_half_commits_nothing)
 {
     struct harness *h = *state;
     const struct h_answer *answer;
 
-    h_init(h, 1);
+    h_create(h, 4);
     for (size_t i = 0; i < 4; i++) {
-        h_add(h, i + 1);
         h->nodes[i]->options.expect = 4;
-        h_boot(h, i);
     }
-    h_gossip_all(h);
-    assert_int_equal(h_request(h, 0, 100)->outcome, SHUFFLE_OUTCOME_COMMITTED);
+    h_boot_all(h);
+    h_commit(h, 0, 100);
     h_split(h, 3);
     h_run(h, 5000);
-    answer = h_request(h, 0, 100);
-    assert_true(answer->is_refused);
-    assert_string_equal(answer->reason,
+    h_refuse(h, 0, 100,
             "2 of 4 expected members are here, and a checkpoint takes more "
             "than half of them");
     answer = h_request(h, 3, 100); /* a member refuses it itself */
     assert_true(answer->is_refused);
     h_split(h, 0);
     h_run(h, 1500);
-    assert_int_equal(h_request(h, 3, 1000)->outcome, SHUFFLE_OUTCOME_COMMITTED);
+    h_commit(h, 3, 1000);
 }
 
 /* --- watermark --- */
@@ -440,7 +421,7 @@ static struct control_announcement announcement_with(
             .attempt = epoch};
 }
 
-static void the_clusters_watermark_31_32_only_grows(void **state)
+H_TEST(the_clusters_watermark_only_grows)
 {
     struct harness *h = *state;
     static const struct {
@@ -461,9 +442,7 @@ static void the_clusters_watermark_31_32_only_grows(void **state)
             {CONTROL_PREPARE, 99999, true, 12345},
     };
 
-    h_init(h, 1);
-    h_boot(h, h_add(h, 2));
-    h_member_changed(h, 0, h_member(1));
+    h_start_beside(h, 2, h_member(1));
     assert_false(checkpoint_cluster_watermark(&h->nodes[0]->cp).is_set);
     for (size_t r = 0; r < sizeof(rows) / sizeof(rows[0]); r++) {
         struct control_watermark now;
@@ -477,11 +456,10 @@ static void the_clusters_watermark_31_32_only_grows(void **state)
 }
 
 /* Weft nodes have no watermark of their own; LaminarDB's acks do. */
-static void a_leader_raises_the_watermark_33_that_its_members_ack(void **state)
+TEST(a_leader_raises_the_watermark_that_its_members_ack)
 {
     static const int64_t acked[] = {12345, 42};
 
-    (void)state;
     for (size_t i = 0; i < 2; i++) {
         struct harness h;
 
@@ -498,7 +476,7 @@ static void a_leader_raises_the_watermark_33_that_its_members_ack(void **state)
 
 /* --- members --- */
 
-static void a_new_generation_45_leads_again(void **state)
+H_TEST(a_new_generation_leads_again)
 {
     struct harness *h = *state;
 
@@ -511,12 +489,12 @@ static void a_new_generation_45_leads_again(void **state)
     h_restart(h, 0);
     h_run(h, 1500);
     assert_true(all_follow(h, 1, 7));
-    assert_int_equal(h_request(h, 0, 1000)->outcome, SHUFFLE_OUTCOME_COMMITTED);
+    h_commit(h, 0, 1000);
     /* The new generation has not led epoch 2 itself. */
     assert_int_equal(h_latest(h, 0)->epoch, 3);
 }
 
-static void unchanged_facts_46_do_nothing(void **state)
+H_TEST(unchanged_facts_do_nothing)
 {
     struct harness *h = *state;
     struct checkpoint_action action;
@@ -530,18 +508,14 @@ static void unchanged_facts_46_do_nothing(void **state)
     }
 }
 
-static void a_member_that_is_not_ready_40_47_is_not_expected(void **state)
+H_TEST(a_member_that_is_not_ready_is_not_expected)
 {
     struct harness *h = *state;
 
-    h_init(h, 1);
-    for (size_t i = 0; i < 3; i++) {
-        h_add(h, i + 1);
-        h->nodes[i]->is_active = i != 0;
-        h_boot(h, i);
-    }
-    h_gossip_all(h);
-    assert_int_equal(h_request(h, 1, 100)->outcome, SHUFFLE_OUTCOME_COMMITTED);
+    h_create(h, 3);
+    h->nodes[0]->is_active = false;
+    h_boot_all(h);
+    h_commit(h, 1, 100);
     assert_true(all_follow(h, 2, 7));
     assert_int_equal(h_latest(h, 1)->members_count, 2);
     assert_int_equal(h->nodes[0]->cuts, 0);
@@ -549,19 +523,12 @@ static void a_member_that_is_not_ready_40_47_is_not_expected(void **state)
 
 /* --- two phases --- */
 
-static void a_decision_67_is_stored_before_it_is_announced(void **state)
+H_TEST(a_decision_is_stored_before_it_is_announced)
 {
     struct harness *h = *state;
     uint64_t before_us;
 
-    h_init(h, 1);
-    h_add(h, 1);
-    h_add(h, 2);
-    h->nodes[0]->options.keeps = true;
-    h->nodes[0]->store_us = 5000;
-    h_boot(h, 0);
-    h_boot(h, 1);
-    h_gossip_all(h);
+    h_start_with_disk(h, 5000);
     before_us = h->now_us;
     h_begin(h, 0);
     h_run(h, 3);
@@ -578,15 +545,8 @@ static void a_decision_67_is_stored_before_it_is_announced(void **state)
  * decision is on disk. */
 static void kill_before_announcement(struct harness *h, bool decides)
 {
-    h_init(h, 1);
-    h_add(h, 1);
-    h_add(h, 2);
-    h->nodes[0]->options.keeps = true;
-    h->nodes[0]->store_us = 50 * H_MS;
+    h_start_with_disk(h, 50 * H_MS);
     h->nodes[0]->is_stuck = !decides;
-    h_boot(h, 0);
-    h_boot(h, 1);
-    h_gossip_all(h);
     h_begin(h, 0);
     h_run(h, 10);
     assert_int_equal(h->nodes[0]->disk_count, decides ? 1 : 0);
@@ -604,7 +564,7 @@ static void restart_leader(struct harness *h)
     h_run(h, 7000);
 }
 
-static void a_stored_decision_68_reaches_members_that_acked(void **state)
+H_TEST(a_stored_decision_reaches_members_that_acked)
 {
     struct harness *h = *state;
 
@@ -614,7 +574,7 @@ static void a_stored_decision_68_reaches_members_that_acked(void **state)
     assert_int_equal(h_latest(h, 1)->outcome, SHUFFLE_OUTCOME_COMMITTED);
 }
 
-static void without_a_decision_69_the_attempt_was_aborted(void **state)
+H_TEST(without_a_decision_the_attempt_was_aborted)
 {
     struct harness *h = *state;
 
@@ -624,7 +584,7 @@ static void without_a_decision_69_the_attempt_was_aborted(void **state)
     assert_int_equal(h_latest(h, 1)->outcome, SHUFFLE_OUTCOME_ABORTED);
 }
 
-static void without_a_decision_69_a_second_restart_changes_nothing(void **state)
+H_TEST(without_a_decision_a_second_restart_changes_nothing)
 {
     struct harness *h = *state;
 
@@ -637,7 +597,7 @@ static void without_a_decision_69_a_second_restart_changes_nothing(void **state)
 }
 
 /* The attempt may have been committed: only the old disk knew. */
-static void a_new_disk_69_decides_nothing_for_earlier_generations(void **state)
+H_TEST(a_new_disk_decides_nothing_for_earlier_generations)
 {
     struct harness *h = *state;
 
@@ -651,7 +611,7 @@ static void a_new_disk_69_decides_nothing_for_earlier_generations(void **state)
     assert_int_equal(h->nodes[1]->aborts, 0);
 }
 
-static void without_an_ack_69_nothing_can_have_been_committed(void **state)
+H_TEST(without_an_ack_nothing_can_have_been_committed)
 {
     struct harness *h = *state;
 
@@ -665,34 +625,24 @@ static void without_an_ack_69_nothing_can_have_been_committed(void **state)
     assert_int_equal(h->nodes[1]->unknowns, 0);
 }
 
-static void an_outcome_70_that_comes_before_its_prepare_stands(void **state)
+H_TEST(an_outcome_that_comes_before_its_prepare_stands)
 {
     struct harness *h = *state;
     struct h_made_prepare prepare;
 
-    h_start(h, 1);
-    h_member_changed(h, 0, h_member(9));
+    h_start_beside(h, 1, h_member(9));
     h_make_prepare(h, 0, 9, 5, &prepare);
-    h_announce(h, 0, 9, 0, h_outcome_of(&prepare, CONTROL_ABORT));
+    h_decide(h, &prepare, CONTROL_ABORT);
     h_announce(h, 0, 9, 3, prepare.a);
     assert_int_equal(h->nodes[0]->cuts, 0);
-    h_make_prepare(h, 0, 9, 6, &prepare);
-    h_announce(h, 0, 9, 0, prepare.a);
+    h_prepare(h, 9, 6, &prepare);
     h_run(h, 1);
-    h_announce(h, 0, 9, 0, h_outcome_of(&prepare, CONTROL_COMMIT));
+    h_decide(h, &prepare, CONTROL_COMMIT);
     h_announce(h, 0, 9, 4, prepare.a); /* a late key */
     h_announce(h, 0, 9, 5, h_outcome_of(&prepare, CONTROL_COMMIT));
     assert_int_equal(h->nodes[0]->cuts, 1);
     assert_int_equal(h->nodes[0]->commits, 1);
-    assert_non_null(strstr(h->nodes[0]->ack.text, "\"ok\":true"));
-}
-
-static struct checkpoint_member laminar(uint64_t id)
-{
-    struct checkpoint_member member = h_member(id);
-
-    member.speaks_weft = false;
-    return member;
+    assert_contains(h->nodes[0]->ack.text, "\"ok\":true");
 }
 
 static struct control_ack plain_ack(uint64_t epoch, bool ok)
@@ -700,14 +650,13 @@ static struct control_ack plain_ack(uint64_t epoch, bool ok)
     return (struct control_ack){.epoch = epoch, .ok = ok};
 }
 
-static void an_ack_73_from_before_the_attempt_does_not_count(void **state)
+H_TEST(an_ack_from_before_the_attempt_does_not_count)
 {
     struct harness *h = *state;
     uint64_t epoch;
 
-    h_start(h, 1);
+    h_start_beside(h, 1, h_laminar(2));
     h->is_watched = false;
-    h_member_changed(h, 0, laminar(2));
     h_ack(h, 0, 2, 11, plain_ack(4, true));
     h_begin(h, 0);
     h_run(h, 1);
@@ -729,7 +678,7 @@ static void an_ack_73_from_before_the_attempt_does_not_count(void **state)
     assert_int_equal(h->nodes[0]->commits, 1);
 }
 
-static void leadership_74_lost_before_the_decision_aborts(void **state)
+H_TEST(leadership_lost_before_the_decision_aborts)
 {
     struct harness *h = *state;
 
@@ -744,21 +693,18 @@ static void leadership_74_lost_before_the_decision_aborts(void **state)
     assert_int_equal(h_latest(h, 0)->missing_count, 0);
 }
 
-static void a_follower_74_starts_nothing_by_its_own_clock(void **state)
+H_TEST(a_follower_starts_nothing_by_its_own_clock)
 {
     struct harness *h = *state;
 
-    h_init(h, 1);
-    h_boot(h, h_add(h, 1));
-    h_add(h, 2);
+    h_create(h, 2);
     h->nodes[1]->options.interval_ms = 100;
-    h_boot(h, 1);
-    h_gossip_all(h);
+    h_boot_all(h);
     h_run(h, 5000);
     assert_int_equal(h->nodes[0]->cuts + h->nodes[1]->cuts, 0);
 }
 
-static void a_member_that_cannot_take_part_75_refuses_at_once(void **state)
+H_TEST(a_member_that_cannot_take_part_refuses_at_once)
 {
     struct harness *h = *state;
     const struct h_answer *answer;
@@ -776,47 +722,4 @@ static void a_member_that_cannot_take_part_75_refuses_at_once(void **state)
     assert_int_equal(h_latest(h, 0)->missing[0], 3);
     h_run(h, 1);
     assert_string_equal(h->nodes[2]->outcome_text, answer->reason);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            H_TEST(an_announcement_9_begins_the_cut_that_it_names),
-            H_TEST(the_history_names_the_first_excluded_members),
-            H_TEST(the_leaders_next_attempt_ends_the_previous_one),
-            H_TEST(a_silent_leader_10_begins_nothing),
-            H_TEST(a_lone_node_11_65_announces_and_commits),
-            H_TEST(acks_of_all_13_commit_without_a_watermark),
-            H_TEST(a_silent_member_14_20_is_named_at_the_deadline),
-            H_TEST(a_refusal_15_aborts_at_once_with_its_reason),
-            H_TEST(acks_of_other_attempts_16_do_not_count),
-            H_TEST(the_lowest_watermark_17_counts_and_none_is_ignored),
-            cmocka_unit_test(every_row_18_of_the_quorum_ends_as_it_says),
-            H_TEST(three_nodes_19_66_commit_in_a_round_trip),
-            H_TEST(an_attempt_commits_by_keys_alone),
-            cmocka_unit_test(the_lowest_active_21_to_26_leads),
-            H_TEST(three_nodes_27_agree_on_one_leader),
-            H_TEST(when_the_leader_leaves_28_the_next_one_leads),
-            H_TEST(each_side_29_has_its_leader_until_it_heals),
-            H_TEST(with_expect_30_the_smaller_half_commits_nothing),
-            H_TEST(the_clusters_watermark_31_32_only_grows),
-            cmocka_unit_test(
-                    a_leader_raises_the_watermark_33_that_its_members_ack),
-            H_TEST(a_new_generation_45_leads_again),
-            H_TEST(unchanged_facts_46_do_nothing),
-            H_TEST(a_member_that_is_not_ready_40_47_is_not_expected),
-            H_TEST(a_decision_67_is_stored_before_it_is_announced),
-            H_TEST(a_stored_decision_68_reaches_members_that_acked),
-            H_TEST(without_a_decision_69_the_attempt_was_aborted),
-            H_TEST(without_a_decision_69_a_second_restart_changes_nothing),
-            H_TEST(a_new_disk_69_decides_nothing_for_earlier_generations),
-            H_TEST(without_an_ack_69_nothing_can_have_been_committed),
-            H_TEST(an_outcome_70_that_comes_before_its_prepare_stands),
-            H_TEST(an_ack_73_from_before_the_attempt_does_not_count),
-            H_TEST(leadership_74_lost_before_the_decision_aborts),
-            H_TEST(a_follower_74_starts_nothing_by_its_own_clock),
-            H_TEST(a_member_that_cannot_take_part_75_refuses_at_once),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,6 @@
 /* What nodes publish of their stages: read strictly, written canonically. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "node/checkpoint/control_json.h"
+#include "tests/cmocka.h"
 
 static int open_memory(void **context)
 {
@@ -25,12 +17,14 @@ static int close_memory(void **context)
     return 0;
 }
 
-static void sinks_are_read_with_their_numbers(void **context)
+#define FIXTURE_TEST(name) TEST_WITH(name, open_memory, close_memory)
+
+FIXTURE_TEST(sinks_are_read_with_their_numbers)
 {
     const struct shuffle_member_sink *sinks;
     size_t count;
 
-    assert_true(control_read_sinks(*context,
+    assert_true(control_read_sinks(*state,
             bytes_text("{\"lines\":\"4\",\"words\":"
                        "\"18446744073709551615\"}"),
             &sinks, &count));
@@ -39,13 +33,13 @@ static void sinks_are_read_with_their_numbers(void **context)
     assert_int_equal(sinks[0].number, 4);
     assert_true(bytes_equal_text(sinks[1].stage, "words"));
     assert_true(sinks[1].number == UINT64_MAX);
-    assert_true(control_read_sinks(*context, bytes_text("{}"), &sinks, &count));
+    assert_true(control_read_sinks(*state, bytes_text("{}"), &sinks, &count));
     assert_int_equal(count, 0);
 }
 
 #define S16 "0123456789abcdef" /* four of them are the longest stage */
 
-static void invalid_sinks_are_ignored(void **context)
+FIXTURE_TEST(invalid_sinks_are_ignored)
 {
     static const char *const ROWS[] = {"", "null", "[]", "7", "{",
             "{\"words\":3}", "{\"words\":\"03\"}", "{\"words\":\"-3\"}",
@@ -60,12 +54,12 @@ static void invalid_sinks_are_ignored(void **context)
     for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
         printf("%s\n", ROWS[i]);
         assert_false(control_read_sinks(
-                *context, bytes_text(ROWS[i]), &sinks, &count));
+                *state, bytes_text(ROWS[i]), &sinks, &count));
         assert_int_equal(count, 0);
     }
 }
 
-static void sinks_beyond_the_bound_are_ignored(void **context)
+FIXTURE_TEST(sinks_beyond_the_bound_are_ignored)
 {
     const struct shuffle_member_sink *sinks;
     char json[16 * 1024] = "{";
@@ -78,17 +72,16 @@ static void sinks_beyond_the_bound_are_ignored(void **context)
                 i > 0 ? "," : "", i);
     }
     strcat(json, "}");
-    assert_false(
-            control_read_sinks(*context, bytes_text(json), &sinks, &count));
+    assert_false(control_read_sinks(*state, bytes_text(json), &sinks, &count));
     assert_int_equal(count, 0);
 }
 
-static void a_placement_is_converted_to_the_wire_format(void **context)
+FIXTURE_TEST(a_placement_is_converted_to_the_wire_format)
 {
     struct shuffle_wire_sinks place;
     struct shuffle_sink_id sink;
 
-    assert_true(control_read_place(*context,
+    assert_true(control_read_place(*state,
             bytes_text("{\"epoch\":\"5\",\"sinks\":[[\"1\",\"1767225600000\","
                        "\"3\"],[\"2\",\"1767225600001\",\"1\"]]}"),
             &place));
@@ -100,7 +93,7 @@ static void a_placement_is_converted_to_the_wire_format(void **context)
     assert_int_equal(sink.number, 1);
 }
 
-static void invalid_placements_are_ignored(void **context)
+FIXTURE_TEST(invalid_placements_are_ignored)
 {
     static const char *const ROWS[] = {"", "{}", "[]", "null",
             "{\"epoch\":\"0\"}", "{\"sinks\":[[\"1\",\"1\",\"1\"]]}",
@@ -121,11 +114,11 @@ static void invalid_placements_are_ignored(void **context)
 
     for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
         printf("%s\n", ROWS[i]);
-        assert_false(control_read_place(*context, bytes_text(ROWS[i]), &place));
+        assert_false(control_read_place(*state, bytes_text(ROWS[i]), &place));
     }
 }
 
-static void a_placement_round_trips(void **context)
+FIXTURE_TEST(a_placement_round_trips)
 {
     static const char text[] =
             "{\"epoch\":\"5\",\"sinks\":[[\"1\",\"1767225600000\",\"3\"],"
@@ -134,39 +127,21 @@ static void a_placement_round_trips(void **context)
     struct shuffle_wire_sinks place;
     char written[sizeof(text)];
 
-    assert_true(control_read_place(*context, bytes_text(text), &place));
+    assert_true(control_read_place(*state, bytes_text(text), &place));
     assert_int_equal(control_write_place(&place, written, sizeof(written)), 0);
     assert_string_equal(written, text);
     assert_int_equal(control_write_place(&place, written, sizeof(written) - 1),
             ERR_FULL);
 }
 
-static void sinks_are_written(void **context)
+FIXTURE_TEST(sinks_are_written)
 {
     const struct shuffle_member_sink sinks[] = {
             {bytes_text("lines"), 2, false}, {bytes_text("words"), 1, false}};
     char text[64];
 
-    (void)context;
     assert_int_equal(control_write_sinks(sinks, 2, text, sizeof(text)), 0);
     assert_string_equal(text, "{\"lines\":\"2\",\"words\":\"1\"}");
     assert_int_equal(control_write_sinks(sinks, 2, text, 25), ERR_FULL);
     assert_int_equal(control_write_sinks(sinks, 2, text, 26), 0);
-}
-
-#define CASE(f) cmocka_unit_test_setup_teardown(f, open_memory, close_memory)
-
-int main(void)
-{
-    const struct CMUnitTest cases[] = {
-            CASE(sinks_are_read_with_their_numbers),
-            CASE(invalid_sinks_are_ignored),
-            CASE(sinks_beyond_the_bound_are_ignored),
-            CASE(a_placement_is_converted_to_the_wire_format),
-            CASE(invalid_placements_are_ignored),
-            CASE(a_placement_round_trips),
-            CASE(sinks_are_written),
-    };
-
-    return cmocka_run_group_tests(cases, NULL, NULL);
 }

@@ -1,7 +1,7 @@
 /* Requests for checkpoints, and the interval. */
 #include "tests/unit/node/checkpoint/harness.h"
 
-static void requests_during_an_attempt_share_the_next_one(void **state)
+H_TEST(requests_during_an_attempt_share_the_next_one)
 {
     struct harness *h = *state;
 
@@ -30,32 +30,26 @@ static void requests_during_an_attempt_share_the_next_one(void **state)
     }
 }
 
-static void a_request_is_sent_to_the_new_leader(void **state)
+H_TEST(a_request_is_sent_to_the_new_leader)
 {
     struct harness *h = *state;
-    const struct h_answer *answer;
 
     h_start(h, 3);
     h_kill(h, 0);
-    answer = h_request(h, 2, 10000);
-    assert_non_null(answer);
-    assert_int_equal(answer->outcome, SHUFFLE_OUTCOME_COMMITTED);
+    h_commit(h, 2, 10000);
 }
 
 /* The sender saw the previous leader die a moment earlier. */
-static void a_request_may_come_before_the_node_leads(void **state)
+H_TEST(a_request_may_come_before_the_node_leads)
 {
     struct harness *h = *state;
     const struct control_request ask = {.why = CONTROL_WHY_BARRIER, .asked = 5};
     struct checkpoint_member leader = h_member(1);
 
-    h_init(h, 1);
-    h_boot(h, h_add(h, 2));
+    h_start_beside(h, 2, leader);
     h->is_watched = false;
-    h_member_changed(h, 0, leader);
     h_member_changed(h, 0, h_member(3));
-    checkpoint_requested(&h->nodes[0]->cp, h->now_us, 3, &ask);
-    h_drain(h, 0);
+    h_requested(h, 0, 3, &ask);
     assert_int_equal(h->nodes[0]->cuts, 0);
     leader.live = false;
     h_member_changed(h, 0, leader);
@@ -63,34 +57,30 @@ static void a_request_may_come_before_the_node_leads(void **state)
 }
 
 /* It may know the outcome of its previous generation's attempts. */
-static void a_returning_member_is_asked_for_unknown_outcomes(void **state)
+H_TEST(a_returning_member_is_asked_for_unknown_outcomes)
 {
     struct harness *h = *state;
     struct checkpoint_member leader = h_member(1);
     struct h_made_prepare prepare;
     size_t before;
 
-    h_init(h, 1);
-    h_boot(h, h_add(h, 2));
+    h_start_beside(h, 2, leader);
     h->is_watched = false;
-    h_member_changed(h, 0, leader);
-    h_make_prepare(h, 0, 1, 7, &prepare);
-    h_announce(h, 0, 1, 0, prepare.a);
+    h_prepare(h, 1, 7, &prepare);
     h_run(h, 10);
     leader.live = false;
     h_member_changed(h, 0, leader);
     assert_int_equal(h_latest(h, 0)->outcome, SHUFFLE_OUTCOME_UNKNOWN);
-    assert_int_equal(h_latest(h, 0)->missing_count, 1);
-    assert_int_equal(h_latest(h, 0)->missing[0], 1);
+    h_assert_missing(h, 1);
     before = h->nodes[0]->sent;
     leader.live = true;
     leader.generation++;
     h_member_changed(h, 0, leader);
     assert_int_equal(h->nodes[0]->sent, before + 1);
-    assert_non_null(strstr(h->nodes[0]->last_sent, "\"why\":\"outcome\""));
+    assert_contains(h->nodes[0]->last_sent, "\"why\":\"outcome\"");
 }
 
-static void a_repeated_request_starts_one_attempt(void **state)
+H_TEST(a_repeated_request_starts_one_attempt)
 {
     struct harness *h = *state;
     const struct control_request ask = {.why = CONTROL_WHY_BARRIER, .asked = 5};
@@ -100,19 +90,17 @@ static void a_repeated_request_starts_one_attempt(void **state)
     h_member_changed(
             h, 0, (struct checkpoint_member){.id = 2, .generation = 1002});
     for (int i = 0; i < 3; i++) {
-        checkpoint_requested(&h->nodes[0]->cp, h->now_us, 2, &ask);
-        h_drain(h, 0);
+        h_requested(h, 0, 2, &ask);
         h_run(h, 2);
     }
     h_run(h, 100);
     assert_int_equal(h->nodes[0]->cuts, 1);
     /* A later repetition means that the member missed the answer. */
-    checkpoint_requested(&h->nodes[0]->cp, h->now_us, 2, &ask);
-    h_drain(h, 0);
+    h_requested(h, 0, 2, &ask);
     assert_int_equal(h->nodes[0]->cuts, 2);
 }
 
-static void a_lost_request_is_repeated(void **state)
+H_TEST(a_lost_request_is_repeated)
 {
     struct harness *h = *state;
     const struct h_answer *answer;
@@ -128,7 +116,7 @@ static void a_lost_request_is_repeated(void **state)
     assert_int_equal(answer->outcome, SHUFFLE_OUTCOME_COMMITTED);
 }
 
-static void a_request_is_refused_when_the_leader_is_unreachable(void **state)
+H_TEST(a_request_is_refused_when_the_leader_is_unreachable)
 {
     struct harness *h = *state;
     static const char why[] = "node 1 at 10.0.0.1:7742: no connection";
@@ -143,16 +131,14 @@ static void a_request_is_refused_when_the_leader_is_unreachable(void **state)
     h_run(h, 1);
     assert_int_equal(h->nodes[1]->answers_count, 1);
     assert_true(h->nodes[1]->answers[0].is_refused);
-    assert_non_null(strstr(h->nodes[1]->answers[0].reason, why));
+    assert_contains(h->nodes[1]->answers[0].reason, why);
 }
 
-static void a_request_without_a_leader_is_refused_after_ten_seconds(
-        void **state)
+H_TEST(a_request_without_a_leader_is_refused_after_ten_seconds)
 {
     struct harness *h = *state;
 
-    h_init(h, 1);
-    h_add(h, 1);
+    h_create(h, 1);
     h->nodes[0]->is_active = false;
     h_boot(h, 0);
     h_begin(h, 0);
@@ -163,13 +149,11 @@ static void a_request_without_a_leader_is_refused_after_ten_seconds(
     assert_string_equal(h->nodes[0]->answers[0].reason, "no leader for 10 s");
 }
 
-static void a_request_is_refused_when_the_leader_begins_nothing(void **state)
+H_TEST(a_request_is_refused_when_the_leader_begins_nothing)
 {
     struct harness *h = *state;
 
-    h_init(h, 1);
-    h_boot(h, h_add(h, 5));
-    h_member_changed(h, 0, h_member(1));
+    h_start_beside(h, 5, h_member(1));
     h_begin(h, 0);
     h_run(h, 15000);
     assert_true(h->nodes[0]->answers[0].is_refused);
@@ -177,7 +161,7 @@ static void a_request_is_refused_when_the_leader_begins_nothing(void **state)
             "the leader, node 1, has begun no checkpoint in 14 s");
 }
 
-static void a_cancelled_request_gets_no_answer(void **state)
+H_TEST(a_cancelled_request_gets_no_answer)
 {
     struct harness *h = *state;
 
@@ -194,54 +178,43 @@ static void a_cancelled_request_gets_no_answer(void **state)
     assert_true(h->nodes[1]->answers[0].is_refused);
 }
 
-static void requests_are_refused_while_laminar_leads(void **state)
+H_TEST(requests_are_refused_while_laminar_leads)
 {
     struct harness *h = *state;
-    struct checkpoint_member leader = h_member(1);
 
-    h_init(h, 1);
-    h_boot(h, h_add(h, 5));
-    leader.speaks_weft = false;
-    h_member_changed(h, 0, leader);
+    h_start_beside(h, 5, h_laminar(1));
     h_begin(h, 0);
     assert_true(h->nodes[0]->answers[0].is_refused);
     assert_string_equal(h->nodes[0]->answers[0].reason,
             "node 1 leads; it is a LaminarDB server, and takes no requests");
 }
 
-static void a_suspended_member_gets_the_outcome_it_requested(void **state)
+H_TEST(a_suspended_member_gets_the_outcome_it_requested)
 {
     struct harness *h = *state;
-    const struct h_answer *answer;
 
     h_start(h, 3);
     h->nodes[0]->cp.peers[1].is_suspended = true; /* node 3 */
     h->nodes[0]->cp.probe_due_us = UINT64_MAX;
     h->cut_off[2][0] = false;
-    answer = h_request(h, 2, 2000);
-    assert_non_null(answer);
-    assert_int_equal(answer->outcome, SHUFFLE_OUTCOME_COMMITTED);
+    h_commit(h, 2, 2000);
     assert_int_equal(h->nodes[2]->cuts, 0);
     assert_int_equal(h_latest(h, 2)->members_count, 2);
 }
 
-static void requests_are_refused_after_the_last_epoch(void **state)
+H_TEST(requests_are_refused_after_the_last_epoch)
 {
     struct harness *h = *state;
-    const struct h_answer *answer;
 
-    h_init(h, 1);
-    h_add(h, 1);
+    h_create(h, 1);
     h->nodes[0]->options.epoch_floor = UINT64_MAX; /* restored from disk */
     h_boot(h, 0);
-    answer = h_request(h, 0, 10);
-    assert_true(answer->is_refused);
-    assert_string_equal(answer->reason,
+    h_refuse(h, 0, 10,
             "there is no epoch above 18446744073709551615, which node 1 has "
             "named");
 }
 
-static void the_next_epoch_is_above_every_named_one(void **state)
+H_TEST(the_next_epoch_is_above_every_named_one)
 {
     struct harness *h = *state;
     struct control_announcement a = {.epoch = 41, .phase = CONTROL_ABORT};
@@ -255,17 +228,15 @@ static void the_next_epoch_is_above_every_named_one(void **state)
     assert_int_equal(h_request(h, 0, 10)->epoch, 51);
 }
 
-static void the_leader_begins_an_attempt_each_interval(void **state)
+H_TEST(the_leader_begins_an_attempt_each_interval)
 {
     struct harness *h = *state;
 
-    h_init(h, 1);
+    h_create(h, 3);
     for (size_t i = 0; i < 3; i++) {
-        h_add(h, i + 1);
         h->nodes[i]->options.interval_ms = 1000;
-        h_boot(h, i);
     }
-    h_gossip_all(h);
+    h_boot_all(h);
     h_run(h, 10500);
     assert_int_equal(h->nodes[0]->cuts, 10);
     assert_int_equal(h->nodes[2]->commits, 10);
@@ -275,13 +246,11 @@ static void the_leader_begins_an_attempt_each_interval(void **state)
             h->nodes[1]->commits > 10); /* as soon as node 1 is declared dead */
 }
 
-static void a_member_list_that_does_not_fit_is_refused_each_interval(
-        void **state)
+H_TEST(a_member_list_that_does_not_fit_is_refused_each_interval)
 {
     struct harness *h = *state;
 
-    h_init(h, 1);
-    h_add(h, 1);
+    h_create(h, 1);
     h->nodes[0]->options.interval_ms = 1000;
     h_boot(h, 0);
     for (uint64_t i = 0; i < 1500; i++) {
@@ -296,28 +265,4 @@ static void a_member_list_that_does_not_fit_is_refused_each_interval(
             "cannot begin a checkpoint: 1501 members and 0 stages do not fit "
             "into "
             "one record of 60 KiB");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            H_TEST(requests_during_an_attempt_share_the_next_one),
-            H_TEST(a_request_is_sent_to_the_new_leader),
-            H_TEST(a_request_may_come_before_the_node_leads),
-            H_TEST(a_returning_member_is_asked_for_unknown_outcomes),
-            H_TEST(a_repeated_request_starts_one_attempt),
-            H_TEST(a_lost_request_is_repeated),
-            H_TEST(a_request_is_refused_when_the_leader_is_unreachable),
-            H_TEST(a_request_without_a_leader_is_refused_after_ten_seconds),
-            H_TEST(a_request_is_refused_when_the_leader_begins_nothing),
-            H_TEST(a_cancelled_request_gets_no_answer),
-            H_TEST(requests_are_refused_while_laminar_leads),
-            H_TEST(a_suspended_member_gets_the_outcome_it_requested),
-            H_TEST(requests_are_refused_after_the_last_epoch),
-            H_TEST(the_next_epoch_is_above_every_named_one),
-            H_TEST(the_leader_begins_an_attempt_each_interval),
-            H_TEST(a_member_list_that_does_not_fit_is_refused_each_interval),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

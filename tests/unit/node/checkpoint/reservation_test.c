@@ -8,14 +8,12 @@ enum {
 /* Active nodes 1, 2, … with a disk each and `expect` members. */
 static void start(struct harness *h, size_t count, uint32_t expect)
 {
-    h_init(h, 1);
+    h_create(h, count);
     for (size_t i = 0; i < count; i++) {
-        h_add(h, i + 1);
         h->nodes[i]->options.keeps = true;
         h->nodes[i]->options.expect = expect;
-        h_boot(h, i);
     }
-    h_gossip_all(h);
+    h_boot_all(h);
     h_run(h, 2);
 }
 
@@ -46,8 +44,7 @@ static uint64_t commit_at(struct harness *h, size_t i)
 
 /* Node 3 acks an epoch on one side. After a restart it is on the other side, whose
  * nodes do not know that epoch. */
-static void a_member_that_restarts_on_the_other_side_acks_no_epoch_twice(
-        void **state)
+H_TEST(a_member_that_restarts_on_the_other_side_acks_no_epoch_twice)
 {
     struct harness *h = *state;
     uint64_t first;
@@ -71,7 +68,7 @@ static void a_member_that_restarts_on_the_other_side_acks_no_epoch_twice(
 }
 
 /* The same for a leader, which acks its own attempts. */
-static void a_restarted_leader_acks_none_of_its_own_epochs(void **state)
+H_TEST(a_restarted_leader_acks_none_of_its_own_epochs)
 {
     struct harness *h = *state;
     uint64_t first;
@@ -89,18 +86,16 @@ static void a_restarted_leader_acks_none_of_its_own_epochs(void **state)
     assert_int_equal(commits_of(h, first), 1);
 }
 
-static void one_write_reserves_a_thousand_epochs(void **state)
+H_TEST(one_write_reserves_a_thousand_epochs)
 {
     struct harness *h = *state;
 
-    h_init(h, 1);
+    h_create(h, 2);
     for (size_t i = 0; i < 2; i++) {
-        h_add(h, i + 1);
         h->nodes[i]->options.keeps = true;
         h->nodes[i]->options.interval_ms = 10;
-        h_boot(h, i);
     }
-    h_gossip_all(h);
+    h_boot_all(h);
     h_run(h, 7000);
     assert_true(h->nodes[1]->commits > 500);
     assert_int_equal(h->nodes[0]->reservations, 1);
@@ -121,7 +116,7 @@ static void prepare_with_high_epoch(
     h_make_prepare(h, 0, 9, 100000, prepare);
 }
 
-static void an_epoch_is_acked_after_it_is_reserved(void **state)
+H_TEST(an_epoch_is_acked_after_it_is_reserved)
 {
     struct harness *h = *state;
     struct h_made_prepare prepare;
@@ -133,10 +128,10 @@ static void an_epoch_is_acked_after_it_is_reserved(void **state)
     assert_int_equal(h->nodes[0]->sent, 0);
     h_run(h, 20);
     assert_true(h->nodes[0]->reserved >= 100000);
-    assert_non_null(strstr(h->nodes[0]->last_sent, "\"ok\":true"));
+    assert_contains(h->nodes[0]->last_sent, "\"ok\":true");
 }
 
-static void a_failed_reservation_is_a_refusal_with_the_error(void **state)
+H_TEST(a_failed_reservation_is_a_refusal_with_the_error)
 {
     struct harness *h = *state;
     struct h_made_prepare prepare;
@@ -145,16 +140,16 @@ static void a_failed_reservation_is_a_refusal_with_the_error(void **state)
     h->nodes[0]->reserve_fails_with = "no space left on device";
     h_announce(h, 0, 9, 0, prepare.a);
     h_run(h, 2);
-    assert_non_null(strstr(h->nodes[0]->last_sent, "\"ok\":false"));
-    assert_non_null(strstr(h->nodes[0]->last_sent,
+    assert_contains(h->nodes[0]->last_sent, "\"ok\":false");
+    assert_contains(h->nodes[0]->last_sent,
             "node 1 has not reserved epoch 100000 on its disk yet: no "
-            "space left on device"));
+            "space left on device");
     h->nodes[0]->reserve_fails_with = NULL;
     h_run(h, 2000); /* the write is repeated */
     assert_true(h->nodes[0]->reserved >= 100000);
 }
 
-static void a_hanging_reservation_is_a_refusal_at_the_deadline(void **state)
+H_TEST(a_hanging_reservation_is_a_refusal_at_the_deadline)
 {
     struct harness *h = *state;
     struct h_made_prepare prepare;
@@ -165,28 +160,23 @@ static void a_hanging_reservation_is_a_refusal_at_the_deadline(void **state)
     h_run(h, prepare.a.left_ms - 1);
     assert_int_equal(h->nodes[0]->sent, 0);
     h_run(h, 2);
-    assert_non_null(strstr(h->nodes[0]->last_sent,
-            "node 1 has not reserved epoch 100000 on its disk yet\""));
+    assert_contains(h->nodes[0]->last_sent,
+            "node 1 has not reserved epoch 100000 on its disk yet\"");
 }
 
-static void a_leader_without_a_reservation_refuses_requests(void **state)
+H_TEST(a_leader_without_a_reservation_refuses_requests)
 {
     struct harness *h = *state;
-    const struct h_answer *answer;
 
-    h_init(h, 1);
-    h_add(h, 1);
+    h_create(h, 1);
     h->nodes[0]->options.keeps = true;
     h->nodes[0]->reserve_hangs = true;
     h_boot(h, 0);
-    answer = h_request(h, 0, H_ALIGN_MS + 100);
-    assert_non_null(answer);
-    assert_true(answer->is_refused);
-    assert_string_equal(
-            answer->reason, "node 1 has not reserved epoch 1 on its disk yet");
+    h_refuse(h, 0, H_ALIGN_MS + 100,
+            "node 1 has not reserved epoch 1 on its disk yet");
 }
 
-static void without_a_disk_nothing_is_reserved(void **state)
+H_TEST(without_a_disk_nothing_is_reserved)
 {
     struct harness *h = *state;
 
@@ -194,20 +184,4 @@ static void without_a_disk_nothing_is_reserved(void **state)
     assert_true(commit_at(h, 0) > 0);
     assert_int_equal(h->nodes[0]->reservations, 0);
     assert_int_equal(h->nodes[1]->reservations, 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            H_TEST(a_member_that_restarts_on_the_other_side_acks_no_epoch_twice),
-            H_TEST(a_restarted_leader_acks_none_of_its_own_epochs),
-            H_TEST(one_write_reserves_a_thousand_epochs),
-            H_TEST(an_epoch_is_acked_after_it_is_reserved),
-            H_TEST(a_failed_reservation_is_a_refusal_with_the_error),
-            H_TEST(a_hanging_reservation_is_a_refusal_at_the_deadline),
-            H_TEST(a_leader_without_a_reservation_refuses_requests),
-            H_TEST(without_a_disk_nothing_is_reserved),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

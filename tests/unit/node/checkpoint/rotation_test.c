@@ -8,12 +8,15 @@ static void sinks_of(struct harness *h, size_t i, const char *stage)
     checkpoint_sinks(&h->nodes[i]->cp, &sink, 1);
 }
 
-static bool is_suspended_here(const struct harness *h)
+static void start_with_sinks(struct harness *h)
 {
-    return checkpoint_health(&h->nodes[0]->cp, 2).is_suspended;
+    h_start(h, 3);
+    for (size_t i = 0; i < 3; i++) {
+        sinks_of(h, i, "words");
+    }
 }
 
-static void an_ack_lists_the_current_sinks(void **state)
+H_TEST(an_ack_lists_the_current_sinks)
 {
     struct harness *h = *state;
     const struct bytes stages[] = {bytes_text("lines"), bytes_text("words")};
@@ -29,7 +32,7 @@ static void an_ack_lists_the_current_sinks(void **state)
     assert_string_equal(h->nodes[0]->placed_stage, "lines");
 }
 
-static void an_ack_lists_all_sinks_of_rotated_stages(void **state)
+H_TEST(an_ack_lists_all_sinks_of_rotated_stages)
 {
     struct harness *h = *state;
     const struct bytes stages[] = {bytes_text("lines"), bytes_text("words")};
@@ -44,7 +47,7 @@ static void an_ack_lists_all_sinks_of_rotated_stages(void **state)
     assert_int_equal(h->nodes[0]->places_count, 2);
 }
 
-static void a_commit_places_anew_from_the_acks(void **state)
+H_TEST(a_commit_places_anew_from_the_acks)
 {
     struct harness *h = *state;
     const struct bytes stages[] = {bytes_text("words"), bytes_text("empty")};
@@ -68,7 +71,7 @@ static void a_commit_places_anew_from_the_acks(void **state)
 }
 
 /* Node 2 has the Commit when the leader dies, node 3 does not. */
-static void a_forwarded_commit_has_its_placements(void **state)
+H_TEST(a_forwarded_commit_has_its_placements)
 {
     struct harness *h = *state;
     const struct bytes stage = bytes_text("words");
@@ -93,24 +96,13 @@ static void a_forwarded_commit_has_its_placements(void **state)
 /* Node 1 becomes active while the previous leader, node 2, stores a decision. A
  * member that joined another attempt before it knows the decision would have to
  * fail its sources. */
-static void a_new_leader_waits_for_the_pending_placement(void **state)
+H_TEST(a_new_leader_waits_for_the_pending_placement)
 {
     struct harness *h = *state;
     const struct bytes stage = bytes_text("words");
     const struct h_answer *answer;
 
-    h_init(h, 1);
-    for (size_t i = 0; i < 3; i++) {
-        h_add(h, i + 1);
-    }
-    h->nodes[0]->is_active = false;
-    h->nodes[1]->options.keeps = true;
-    h->nodes[1]->store_us = H_ROUND_US + 50 * H_MS;
-    for (size_t i = 0; i < 3; i++) {
-        h_boot(h, i);
-    }
-    h_gossip_all(h);
-    h_run(h, 10);
+    h_start_under_node_2(h, H_ROUND_US + 50 * H_MS);
     sinks_of(h, 2, "words");
     checkpoint_rotate(&h->nodes[1]->cp, h->now_us, &stage, 1);
     h_begin(h, 1);
@@ -124,13 +116,11 @@ static void a_new_leader_waits_for_the_pending_placement(void **state)
     h_run(h, 100);
     assert_int_equal(h->nodes[2]->unknowns, 0);
     assert_int_equal(h->nodes[2]->commits, 1);
-    answer = h_request(h, 0, 100);
-    assert_non_null(answer);
-    assert_int_equal(answer->outcome, SHUFFLE_OUTCOME_COMMITTED);
+    h_commit(h, 0, 100);
 }
 
 /* Node 3 misses the Commit and the Abort after it. */
-static void a_missed_placement_is_sent_again_after_an_abort(void **state)
+H_TEST(a_missed_placement_is_sent_again_after_an_abort)
 {
     struct harness *h = *state;
     const struct bytes stage = bytes_text("words");
@@ -155,7 +145,7 @@ static void a_missed_placement_is_sent_again_after_an_abort(void **state)
     assert_int_equal(h->nodes[2]->commits, 2);
 }
 
-static void later_sinks_get_a_checkpoint_within_a_second(void **state)
+H_TEST(later_sinks_get_a_checkpoint_within_a_second)
 {
     struct harness *h = *state;
 
@@ -175,39 +165,33 @@ static void later_sinks_get_a_checkpoint_within_a_second(void **state)
 }
 
 /* Node 2 does not answer. */
-static void checkpoints_for_later_sinks_back_off_and_suspend_nobody(
-        void **state)
+H_TEST(checkpoints_for_later_sinks_back_off_and_suspend_nobody)
 {
     struct harness *h = *state;
     uint64_t begun_us;
 
-    h_start(h, 1);
+    h_start_beside(h, 1, h_member(2));
     h->is_watched = false;
-    h_member_changed(h, 0, h_member(2));
     begun_us = h->nodes[0]->cp.begun_us;
     checkpoint_rotate_soon(&h->nodes[0]->cp, h->now_us, 5);
     h_run(h, 60000);
     assert_in_range(h->nodes[0]->cp.attempts, 4, 6);
     assert_int_equal(h->nodes[0]->commits, 0);
-    assert_false(is_suspended_here(h));
+    assert_false(h_is_suspended(h, 2));
     assert_int_equal(h->nodes[0]->cp.begun_us, begun_us); /* for `interval` */
     checkpoint_rotate_soon(&h->nodes[0]->cp, h->now_us, 6);
     h_run(h, 1000);
     assert_in_range(h->nodes[0]->cp.attempts, 5, 7);
 }
 
-static void a_leader_moves_its_stages_away_before_it_drains(void **state)
+H_TEST(a_leader_moves_its_stages_away_before_it_drains)
 {
     struct harness *h = *state;
 
-    h_start(h, 3);
-    for (size_t i = 0; i < 3; i++) {
-        sinks_of(h, i, "words");
-    }
+    start_with_sinks(h);
     h_begin(h, 0);
     h_run(h, 0);
-    checkpoint_drain(&h->nodes[0]->cp, h->now_us);
-    h_drain(h, 0);
+    h_leave(h, 0);
     assert_int_equal(h->nodes[0]->drained, 0);
     h_run(h, 20);
     assert_int_equal(h->nodes[0]->drained, 1);
@@ -222,18 +206,14 @@ static void a_leader_moves_its_stages_away_before_it_drains(void **state)
 }
 
 /* It would have to give up the attempt; the next leader can finish it. */
-static void a_drained_leader_begins_no_attempt(void **state)
+H_TEST(a_drained_leader_begins_no_attempt)
 {
     struct harness *h = *state;
     const struct h_answer *answer;
 
-    h_start(h, 3);
-    for (size_t i = 0; i < 3; i++) {
-        sinks_of(h, i, "words");
-    }
+    start_with_sinks(h);
     h->nodes[0]->cut_us = 50 * H_MS;
-    checkpoint_drain(&h->nodes[0]->cp, h->now_us);
-    h_drain(h, 0);
+    h_leave(h, 0);
     answer = h_request(h, 2, 2000);
     assert_non_null(answer);
     assert_string_equal(answer->reason, "");
@@ -241,16 +221,14 @@ static void a_drained_leader_begins_no_attempt(void **state)
     assert_int_equal(h_latest(h, 2)->leader, 2);
 }
 
-static void draining_continues_after_two_failed_attempts(void **state)
+TEST(draining_continues_after_two_failed_attempts)
 {
     struct harness h;
 
-    (void)state;
     h_start(&h, 2);
     h.nodes[1]->cut_fails_with = "no";
     sinks_of(&h, 0, "words");
-    checkpoint_drain(&h.nodes[0]->cp, h.now_us);
-    h_drain(&h, 0);
+    h_leave(&h, 0);
     h_run(&h, 100);
     assert_int_equal(h.nodes[0]->drained, 1);
     assert_int_equal(h.nodes[0]->cuts, 2);
@@ -258,28 +236,24 @@ static void draining_continues_after_two_failed_attempts(void **state)
 
     h_start(&h, 1);
     sinks_of(&h, 0, "words");
-    checkpoint_drain(&h.nodes[0]->cp, h.now_us);
-    h_drain(&h, 0);
+    h_leave(&h, 0);
     assert_int_equal(h.nodes[0]->drained, 1);
     assert_int_equal(h.nodes[0]->cuts, 0);
     h_close(&h);
 }
 
-static void draining_waits_for_four_seconds_at_most(void **state)
+H_TEST(draining_waits_for_four_seconds_at_most)
 {
     struct harness *h = *state;
 
-    h_init(h, 1);
+    h_create(h, 2);
     for (size_t i = 0; i < 2; i++) {
-        h_add(h, i + 1);
         h->nodes[i]->options.align_timeout_ms = 60000;
-        h_boot(h, i);
     }
-    h_gossip_all(h);
+    h_boot_all(h);
     h->nodes[1]->is_stuck = true;
     sinks_of(h, 0, "words");
-    checkpoint_drain(&h->nodes[0]->cp, h->now_us);
-    h_drain(h, 0);
+    h_leave(h, 0);
     h_run(h, 3999);
     assert_int_equal(h->nodes[0]->drained, 0);
     h_run(h, 2);
@@ -287,16 +261,12 @@ static void draining_waits_for_four_seconds_at_most(void **state)
     assert_int_equal(h->nodes[0]->aborts, 1); /* it no longer leads */
 }
 
-static void a_member_drains_at_once_and_requests_a_rotation(void **state)
+H_TEST(a_member_drains_at_once_and_requests_a_rotation)
 {
     struct harness *h = *state;
 
-    h_start(h, 3);
-    for (size_t i = 0; i < 3; i++) {
-        sinks_of(h, i, "words");
-    }
-    checkpoint_drain(&h->nodes[1]->cp, h->now_us);
-    h_drain(h, 1);
+    start_with_sinks(h);
+    h_leave(h, 1);
     assert_int_equal(h->nodes[1]->drained, 1);
     h_run(h, 100);
     assert_int_equal(h->nodes[1]->cuts, 1);
@@ -309,20 +279,16 @@ static void a_member_drains_at_once_and_requests_a_rotation(void **state)
 }
 
 /* A program there waits for the next attempt, and the leader is busy. */
-static void a_drain_request_is_sent_besides_a_programs(void **state)
+H_TEST(a_drain_request_is_sent_besides_a_programs)
 {
     struct harness *h = *state;
 
-    h_start(h, 3);
-    for (size_t i = 0; i < 3; i++) {
-        sinks_of(h, i, "words");
-    }
+    start_with_sinks(h);
     h->nodes[0]->cut_us = 50 * H_MS;
     h_begin(h, 0);
     h_run(h, 1);
     h_begin(h, 1);
-    checkpoint_drain(&h->nodes[1]->cp, h->now_us);
-    h_drain(h, 1);
+    h_leave(h, 1);
     h_run(h, 200);
     assert_int_equal(h->nodes[1]->commits, 2);
     assert_int_equal(h->nodes[1]->answers_count, 1);
@@ -330,44 +296,17 @@ static void a_drain_request_is_sent_besides_a_programs(void **state)
 }
 
 /* The cause may pass by itself, but not within a round trip. */
-static void a_failed_rotation_is_requested_again_after_a_second(void **state)
+H_TEST(a_failed_rotation_is_requested_again_after_a_second)
 {
     struct harness *h = *state;
 
-    h_start(h, 3);
-    for (size_t i = 0; i < 3; i++) {
-        sinks_of(h, i, "words");
-    }
+    start_with_sinks(h);
     h->nodes[2]->cut_fails_with = "no";
-    checkpoint_drain(&h->nodes[1]->cp, h->now_us);
-    h_drain(h, 1);
+    h_leave(h, 1);
     h_run(h, CHECKPOINT_RETRY_MS - 1);
     assert_int_equal(h->nodes[1]->cuts, 1);
     h->nodes[2]->cut_fails_with = NULL;
     h_run(h, 100);
     assert_int_equal(h->nodes[1]->cuts, 2);
     assert_int_equal(h->nodes[1]->placed_count, 2);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            H_TEST(later_sinks_get_a_checkpoint_within_a_second),
-            H_TEST(checkpoints_for_later_sinks_back_off_and_suspend_nobody),
-            H_TEST(an_ack_lists_the_current_sinks),
-            H_TEST(an_ack_lists_all_sinks_of_rotated_stages),
-            H_TEST(a_commit_places_anew_from_the_acks),
-            H_TEST(a_forwarded_commit_has_its_placements),
-            H_TEST(a_new_leader_waits_for_the_pending_placement),
-            H_TEST(a_missed_placement_is_sent_again_after_an_abort),
-            H_TEST(a_leader_moves_its_stages_away_before_it_drains),
-            H_TEST(a_drained_leader_begins_no_attempt),
-            cmocka_unit_test(draining_continues_after_two_failed_attempts),
-            H_TEST(draining_waits_for_four_seconds_at_most),
-            H_TEST(a_member_drains_at_once_and_requests_a_rotation),
-            H_TEST(a_drain_request_is_sent_besides_a_programs),
-            H_TEST(a_failed_rotation_is_requested_again_after_a_second),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -8,20 +8,14 @@ static void attempt(struct harness *h)
     h_run(h, H_ALIGN_MS);
 }
 
-static bool is_suspended_here(const struct harness *h)
-{
-    return checkpoint_health(&h->nodes[0]->cp, 2).is_suspended;
-}
-
 /* Node 1 leads, and two attempts failed because of member 2. */
 static void start(struct harness *h, struct checkpoint_member member)
 {
-    h_start(h, 1);
+    h_start_beside(h, 1, member);
     h->is_watched = false;
-    h_member_changed(h, 0, member);
     attempt(h);
     attempt(h);
-    assert_true(is_suspended_here(h));
+    assert_true(h_is_suspended(h, 2));
 }
 
 /* Requests checkpoints at node 1 for that long. */
@@ -36,7 +30,7 @@ static void request_for(struct harness *h, uint64_t ms)
 }
 
 /* Node 3 has not yet seen that node 1 is live. */
-static void refusals_within_half_the_timeout_count_once(void **state)
+H_TEST(refusals_within_half_the_timeout_count_once)
 {
     struct harness *h = *state;
     struct checkpoint_member leader = h_member(1);
@@ -46,37 +40,26 @@ static void refusals_within_half_the_timeout_count_once(void **state)
     h_member_changed(h, 2, leader);
     request_for(h, H_ALIGN_MS / 2 - 100);
     assert_int_equal(h_latest(h, 0)->outcome, SHUFFLE_OUTCOME_ABORTED);
-    assert_false(checkpoint_health(&h->nodes[0]->cp, 3).is_suspended);
+    assert_false(h_is_suspended(h, 3));
     request_for(h, 200); /* longer than half of the timeout */
-    assert_true(checkpoint_health(&h->nodes[0]->cp, 3).is_suspended);
+    assert_true(h_is_suspended(h, 3));
 }
 
 /* Unlike a refusal, this counts each time. */
-static void an_unreachable_member_is_suspended_after_two_attempts(void **state)
+H_TEST(an_unreachable_member_is_suspended_after_two_attempts)
 {
     struct harness *h = *state;
 
     h_start(h, 3);
     h_kill(h, 2);
     request_for(h, 200);
-    assert_true(checkpoint_health(&h->nodes[0]->cp, 3).is_suspended);
+    assert_true(h_is_suspended(h, 3));
 }
 
 /* The previous leader, node 2, is storing a decision when node 1 becomes active. */
 static void start_while_node_2_stores(struct harness *h)
 {
-    h_init(h, 1);
-    for (size_t i = 0; i < 3; i++) {
-        h_add(h, i + 1);
-    }
-    h->nodes[0]->is_active = false;
-    h->nodes[1]->options.keeps = true;
-    h->nodes[1]->store_us = H_ALIGN_MS / 2 * H_MS;
-    for (size_t i = 0; i < 3; i++) {
-        h_boot(h, i);
-    }
-    h_gossip_all(h);
-    h_run(h, 10);
+    h_start_under_node_2(h, H_ALIGN_MS / 2 * H_MS);
     h_begin(h, 1);
     h_run(h, 10);
     assert_int_equal(h->nodes[1]->cp.lead.state, LEADER_STORING);
@@ -86,20 +69,18 @@ static void start_while_node_2_stores(struct harness *h)
 }
 
 /* Each refusal would otherwise start the next attempt. */
-static void a_refused_request_is_delayed(void **state)
+H_TEST(a_refused_request_is_delayed)
 {
     struct harness *h = *state;
-    const struct h_answer *answer;
     size_t before;
 
     start_while_node_2_stores(h);
     before = h->prepares_count;
-    answer = h_request(h, 1, 2 * H_ALIGN_MS);
-    assert_int_equal(answer->outcome, SHUFFLE_OUTCOME_COMMITTED);
+    h_commit(h, 1, 2 * H_ALIGN_MS);
     assert_in_range(h->prepares_count - before, 1, 3);
 }
 
-static void a_member_that_stores_a_decision_is_not_suspended(void **state)
+H_TEST(a_member_that_stores_a_decision_is_not_suspended)
 {
     struct harness *h = *state;
 
@@ -126,7 +107,7 @@ static void run_attempts(struct harness *h, char *outcomes, size_t count)
 }
 
 /* Its sink is paused; the node itself answers everything. */
-static void a_refusing_member_is_excluded_for_longer_each_time(void **state)
+H_TEST(a_refusing_member_is_excluded_for_longer_each_time)
 {
     struct harness *h = *state;
     char outcomes[32];
@@ -145,7 +126,7 @@ static void a_refusing_member_is_excluded_for_longer_each_time(void **state)
 }
 
 /* Node 3 acks, but its barrier does not reach node 2. */
-static void a_member_that_others_cannot_reach_is_suspended(void **state)
+H_TEST(a_member_that_others_cannot_reach_is_suspended)
 {
     struct harness *h = *state;
     char outcomes[32];
@@ -157,37 +138,34 @@ static void a_member_that_others_cannot_reach_is_suspended(void **state)
     h->nodes[1]->blocking_count = 1;
     run_attempts(h, outcomes, 2);
     assert_string_equal(outcomes, "--");
-    assert_true(checkpoint_health(&h->nodes[0]->cp, 3).is_suspended);
-    assert_false(checkpoint_health(&h->nodes[0]->cp, 2).is_suspended);
+    assert_true(h_is_suspended(h, 3));
+    assert_false(h_is_suspended(h, 2));
 }
 
-static void a_laminar_member_is_readmitted_after_a_minute(void **state)
+H_TEST(a_laminar_member_is_readmitted_after_a_minute)
 {
     struct harness *h = *state;
-    struct checkpoint_member member = h_member(2);
 
-    member.speaks_weft = false;
-    start(h, member);
+    start(h, h_laminar(2));
     attempt(h);
     assert_int_equal(h_latest(h, 0)->members_count, 1);
     h_run(h, CHECKPOINT_UNPROBED_MS - H_ALIGN_MS - 1);
-    assert_true(is_suspended_here(h));
+    assert_true(h_is_suspended(h, 2));
     h_run(h, CHECKPOINT_PROBE_MS);
-    assert_false(is_suspended_here(h));
+    assert_false(h_is_suspended(h, 2));
     attempt(h);
     assert_int_equal(h_latest(h, 0)->members_count, 2);
-    assert_true(is_suspended_here(h)); /* one more failure is enough */
+    assert_true(h_is_suspended(h, 2)); /* one more failure is enough */
     h_run(h, CHECKPOINT_UNPROBED_MS - H_ALIGN_MS);
-    assert_true(is_suspended_here(h)); /* for another minute */
+    assert_true(h_is_suspended(h, 2)); /* for another minute */
 }
 
-static void the_abort_announces_the_suspension(void **state)
+H_TEST(the_abort_announces_the_suspension)
 {
     struct harness *h = *state;
 
-    h_start(h, 1);
+    h_start_beside(h, 1, h_member(2));
     h->is_watched = false;
-    h_member_changed(h, 0, h_member(2));
     attempt(h);
     assert_string_equal(h_latest(h, 0)->reason, "no answer from node 2");
     attempt(h);
@@ -197,13 +175,11 @@ static void the_abort_announces_the_suspension(void **state)
             "records to it fail");
 }
 
-static void the_next_attempt_after_a_minute_lists_a_laminar_member(void **state)
+H_TEST(the_next_attempt_after_a_minute_lists_a_laminar_member)
 {
     struct harness *h = *state;
-    struct checkpoint_member member = h_member(2);
 
-    member.speaks_weft = false;
-    start(h, member);
+    start(h, h_laminar(2));
     for (int i = 0; i < 29;
             i++) { /* each attempt probes, which LaminarDB members do not answer */
         attempt(h);
@@ -214,24 +190,23 @@ static void the_next_attempt_after_a_minute_lists_a_laminar_member(void **state)
     assert_int_equal(h_latest(h, 0)->members_count, 2);
 }
 
-static void a_member_that_answers_no_probe_stays_suspended(void **state)
+H_TEST(a_member_that_answers_no_probe_stays_suspended)
 {
     struct harness *h = *state;
 
     start(h, h_member(2));
     h_run(h, 2 * CHECKPOINT_UNPROBED_MS);
-    assert_true(is_suspended_here(h));
+    assert_true(h_is_suspended(h, 2));
 }
 
 /* Member 2 has a stream with node 77, which the leader does not know yet. */
-static void a_refusal_that_names_an_unlisted_node_is_no_failure(void **state)
+H_TEST(a_refusal_that_names_an_unlisted_node_is_no_failure)
 {
     struct harness *h = *state;
     static const uint64_t UNLISTED[] = {77};
 
-    h_start(h, 1);
+    h_start_beside(h, 1, h_member(2));
     h->is_watched = false;
-    h_member_changed(h, 0, h_member(2));
     for (int i = 0; i < 5; i++) {
         struct control_ack ack;
 
@@ -244,17 +219,17 @@ static void a_refusal_that_names_an_unlisted_node_is_no_failure(void **state)
         assert_int_equal(h_latest(h, 0)->outcome, SHUFFLE_OUTCOME_ABORTED);
         assert_int_equal(h_latest(h, 0)->missing_count, 0);
     }
-    assert_false(is_suspended_here(h));
+    assert_false(h_is_suspended(h, 2));
 }
 
-static void prepare_names_suspended_members(void **state)
+H_TEST(prepare_names_suspended_members)
 {
     struct harness *h = *state;
 
     start(h, h_member(2));
     h->nodes[0]->cut_us = 1000;
     h_begin(h, 0);
-    assert_non_null(strstr(h->nodes[0]->barrier.text, "\"left_out\":[\"2\"]}"));
+    assert_contains(h->nodes[0]->barrier.text, "\"left_out\":[\"2\"]}");
     assert_int_equal(h_latest(h, 0)->excluded_count, 1);
     assert_int_equal(h_latest(h, 0)->excluded[0], 2);
 }
@@ -273,7 +248,7 @@ static void attempt_with_unlisted_peer(struct harness *h)
     assert_int_equal(h_latest(h, 0)->outcome, SHUFFLE_OUTCOME_ABORTED);
 }
 
-static void an_unlisted_peer_fails_attempts_for_fifteen_seconds(void **state)
+H_TEST(an_unlisted_peer_fails_attempts_for_fifteen_seconds)
 {
     struct harness *h = *state;
 
@@ -292,7 +267,7 @@ static void an_unlisted_peer_fails_attempts_for_fifteen_seconds(void **state)
 }
 
 /* The next attempt may be much later: a new unlisted peer is waited for again. */
-static void a_listed_peer_ends_the_wait_for_it(void **state)
+H_TEST(a_listed_peer_ends_the_wait_for_it)
 {
     struct harness *h = *state;
 
@@ -307,7 +282,7 @@ static void a_listed_peer_ends_the_wait_for_it(void **state)
     assert_true(h->nodes[0]->order.is_exact);
 }
 
-static void a_suspended_member_is_probed_and_readmitted(void **state)
+H_TEST(a_suspended_member_is_probed_and_readmitted)
 {
     struct harness *h = *state;
     struct checkpoint_health health;
@@ -316,7 +291,7 @@ static void a_suspended_member_is_probed_and_readmitted(void **state)
     h->nodes[2]->is_stuck = true;
     h->nodes[2]->blockers = "stage words, 41 KiB unread";
     for (int i = 0; i < 2; i++) {
-        assert_false(checkpoint_health(&h->nodes[0]->cp, 3).is_suspended);
+        assert_false(h_is_suspended(h, 3));
         assert_int_equal(
                 h_request(h, 0, 3000)->outcome, SHUFFLE_OUTCOME_ABORTED);
     }
@@ -325,69 +300,64 @@ static void a_suspended_member_is_probed_and_readmitted(void **state)
     assert_int_equal(health.epochs_count, 2);
     assert_int_equal(health.epochs[0], 1);
     assert_int_equal(health.epochs[1], 2);
-    assert_int_equal(h_request(h, 0, 3000)->outcome, SHUFFLE_OUTCOME_COMMITTED);
+    h_commit(h, 0, 3000);
     assert_int_equal(h_latest(h, 0)->members_count, 2);
     h_run(h, 1); /* the answer to the probe */
-    assert_false(checkpoint_health(&h->nodes[0]->cp, 3).is_suspended);
+    assert_false(h_is_suspended(h, 3));
     assert_int_equal(h_request(h, 0, 3000)->outcome, SHUFFLE_OUTCOME_ABORTED);
-    assert_true(checkpoint_health(&h->nodes[0]->cp, 3).is_suspended);
+    assert_true(h_is_suspended(h, 3));
     h->nodes[2]->is_stuck = false;
     for (int i = 0; i < 2;
             i++) { /* it had answered, and is excluded from two */
-        assert_int_equal(
-                h_request(h, 0, 3000)->outcome, SHUFFLE_OUTCOME_COMMITTED);
+        h_commit(h, 0, 3000);
         assert_int_equal(h_latest(h, 0)->members_count, 2);
     }
     h_run(h, 5010); /* probes are also sent between attempts */
-    assert_false(checkpoint_health(&h->nodes[0]->cp, 3).is_suspended);
-    assert_int_equal(h_request(h, 0, 3000)->outcome, SHUFFLE_OUTCOME_COMMITTED);
+    assert_false(h_is_suspended(h, 3));
+    h_commit(h, 0, 3000);
     assert_int_equal(h_latest(h, 0)->members_count, 3);
     assert_int_equal(checkpoint_health(&h->nodes[0]->cp, 3).epochs_count, 0);
 }
 
-static void a_new_generation_or_a_new_leader_ends_suspensions(void **state)
+H_TEST(a_new_generation_or_a_new_leader_ends_suspensions)
 {
     struct harness *h = *state;
     struct checkpoint_member member = h_member(2);
 
     h_start_solo(h, 2);
     h_run(h, H_ALIGN_MS);
-    h_begin(h, 0);
-    h_run(h, H_ALIGN_MS);
-    assert_true(checkpoint_health(&h->nodes[0]->cp, 2).is_suspended);
+    attempt(h);
+    assert_true(h_is_suspended(h, 2));
     member.generation++;
     h_member_changed(h, 0, member);
-    assert_false(checkpoint_health(&h->nodes[0]->cp, 2).is_suspended);
+    assert_false(h_is_suspended(h, 2));
     for (int i = 0; i < 2; i++) {
-        h_begin(h, 0);
-        h_run(h, H_ALIGN_MS);
+        attempt(h);
     }
-    assert_true(checkpoint_health(&h->nodes[0]->cp, 2).is_suspended);
+    assert_true(h_is_suspended(h, 2));
     checkpoint_state(&h->nodes[0]->cp, h->now_us, false, true);
     h_drain(h, 0);
-    assert_false(checkpoint_health(&h->nodes[0]->cp, 2).is_suspended);
+    assert_false(h_is_suspended(h, 2));
 }
 
-static void with_patience_0_no_member_is_suspended(void **state)
+H_TEST(with_patience_0_no_member_is_suspended)
 {
     struct harness *h = *state;
 
-    h_init(h, 1);
-    h_add(h, 1);
+    h_create(h, 1);
     h->nodes[0]->options.patience = 0;
     h_boot(h, 0);
     h->is_watched = false;
     h_member_changed(h, 0, h_member(2));
     for (int i = 0; i < 12; i++) {
-        h_begin(h, 0);
-        h_run(h, H_ALIGN_MS);
+        attempt(h);
     }
-    assert_false(checkpoint_health(&h->nodes[0]->cp, 2).is_suspended);
+    assert_false(h_is_suspended(h, 2));
     assert_int_equal(checkpoint_health(&h->nodes[0]->cp, 2).epochs_count,
             CHECKPOINT_FAILED_MAX);
 }
 
-static void failures_of_other_members_reset_the_count(void **state)
+H_TEST(failures_of_other_members_reset_the_count)
 {
     struct harness *h = *state;
 
@@ -398,32 +368,6 @@ static void failures_of_other_members_reset_the_count(void **state)
         assert_int_equal(
                 h_request(h, 0, 3000)->outcome, SHUFFLE_OUTCOME_ABORTED);
     }
-    assert_false(checkpoint_health(&h->nodes[0]->cp, 2).is_suspended);
-    assert_false(checkpoint_health(&h->nodes[0]->cp, 3).is_suspended);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-            H_TEST(refusals_within_half_the_timeout_count_once),
-            H_TEST(an_unreachable_member_is_suspended_after_two_attempts),
-            H_TEST(a_refused_request_is_delayed),
-            H_TEST(a_member_that_stores_a_decision_is_not_suspended),
-            H_TEST(a_refusing_member_is_excluded_for_longer_each_time),
-            H_TEST(a_member_that_others_cannot_reach_is_suspended),
-            H_TEST(a_laminar_member_is_readmitted_after_a_minute),
-            H_TEST(the_abort_announces_the_suspension),
-            H_TEST(the_next_attempt_after_a_minute_lists_a_laminar_member),
-            H_TEST(a_member_that_answers_no_probe_stays_suspended),
-            H_TEST(a_refusal_that_names_an_unlisted_node_is_no_failure),
-            H_TEST(prepare_names_suspended_members),
-            H_TEST(an_unlisted_peer_fails_attempts_for_fifteen_seconds),
-            H_TEST(a_listed_peer_ends_the_wait_for_it),
-            H_TEST(a_suspended_member_is_probed_and_readmitted),
-            H_TEST(a_new_generation_or_a_new_leader_ends_suspensions),
-            H_TEST(with_patience_0_no_member_is_suspended),
-            H_TEST(failures_of_other_members_reset_the_count),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    assert_false(h_is_suspended(h, 2));
+    assert_false(h_is_suspended(h, 3));
 }

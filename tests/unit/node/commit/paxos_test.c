@@ -4,15 +4,9 @@
  * Every epoch has one cut on all nodes, and each of its members had written its part. The
  * outcome of a cut is the same for all, and for ever. At the end of the faults the cluster
  * goes on. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <string.h>
-
-#include <cmocka.h>
-
 #include "base/prng.h"
 #include "node/commit/commit.h"
+#include "tests/cmocka.h"
 #include "tests/repeat.h"
 
 enum {
@@ -20,10 +14,9 @@ enum {
     CUTS_MAX = 4096,
     STEPS = 4000,
     CALM_STEPS = 20000,
+    CALM_MS =
+            20000, /* for the epochs of a calm period, after a cut that times out */
     ALIGN_MS = 10000,
-};
-
-enum {
     STAGES = 2,
 };
 
@@ -70,6 +63,7 @@ struct cluster {
     struct cut cuts[CUTS_MAX];
     size_t cuts_count;
     unsigned faults; /* that happen, as bits */
+    bool is_calm; /* cuts succeed, and no answer is late */
     uint64_t decisions;
     struct control_memory memory;
 };
@@ -133,23 +127,15 @@ static struct cut *cut_of(struct cluster *c, uint64_t number)
     return &c->cuts[c->cuts_count++];
 }
 
-static struct control_commit read_record(struct cluster *c, const char *text)
+static void begin_cut(
+        struct cluster *c, struct node *n, const struct control_commit *r)
 {
-    struct control_commit r;
-
-    assert_true(control_read_commit(&c->memory, bytes_text(text), &r));
-    return r;
-}
-
-static void begin_cut(struct cluster *c, struct node *n, const char *text)
-{
-    struct control_commit r = read_record(c, text);
     struct cut *cut =
-            cut_of(c, commit_cut_number(r.leader, r.generation, r.attempt));
+            cut_of(c, commit_cut_number(r->leader, r->generation, r->attempt));
 
     cut->members = 0;
-    for (size_t i = 0; i < r.members_count; i++) {
-        cut->members |= 1U << r.members[i];
+    for (size_t i = 0; i < r->members_count; i++) {
+        cut->members |= 1U << r->members[i];
     }
     n->cut = cut->number;
 }
@@ -177,12 +163,13 @@ static void end_cut(struct cluster *c, size_t at)
         return;
     }
     n->cut = 0;
-    if (prng_below(&c->prng, 8) == 0) {
+    if (!c->is_calm && prng_below(&c->prng, 8) == 0) {
         fail_cut(c, n, number);
         return;
     }
     cut_of(c, number)->written |= 1U << (at + 1);
-    commit_written(&n->commit, c->now_ms, number, 0);
+    commit_written(&n->commit, c->now_ms, number, 0,
+            &(struct shuffle_names){.items = NULL});
 }
 
 static void check_outcome(
@@ -199,13 +186,12 @@ static void check_outcome(
     assert_int_equal(cut->outcome, outcome);
 }
 
-static void check_decided(struct cluster *c, const char *text)
+static void check_decided(struct cluster *c, const struct control_commit *r)
 {
-    struct control_commit r = read_record(c, text);
     const struct cut *cut;
-    uint64_t number = commit_cut_number(r.leader, r.generation, r.attempt);
+    uint64_t number = commit_cut_number(r->leader, r->generation, r->attempt);
 
-    if (r.step == CONTROL_DECIDED && r.has_cut) {
+    if (r->step == CONTROL_DECIDED && r->has_cut) {
         c->decisions++;
         cut = cut_of(c, number);
         assert_int_not_equal(cut->members, 0);
@@ -231,17 +217,18 @@ static void settle(struct cluster *c, size_t at)
             n->writing = copy(action.text);
             break;
         case COMMIT_CUT:
-            begin_cut(c, n, action.text);
+            begin_cut(c, n, action.record);
             break;
         case COMMIT_DECIDED:
             if (action.cut != 0) {
                 check_outcome(c, action.cut, action.outcome);
             }
-            if (action.text != NULL) {
-                check_decided(c, action.text);
+            if (action.record != NULL) {
+                check_decided(c, action.record);
             }
             break;
         case COMMIT_MEMBERS:
+        case COMMIT_NAMED:
         case COMMIT_MISSED:
         case COMMIT_LOG:
             break;
@@ -398,6 +385,22 @@ static void compare_logs(const struct cluster *c)
     }
 }
 
+/* A message, a write or a cut is under way. */
+static bool is_busy(const struct cluster *c)
+{
+    for (size_t i = 0; i < c->count; i++) {
+        for (size_t k = 0; k < c->count; k++) {
+            if (c->links[i][k].first != NULL) {
+                return true;
+            }
+        }
+        if (c->nodes[i].writing != NULL || c->nodes[i].cut != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void work(struct cluster *c)
 {
     size_t at = (size_t)prng_below(&c->prng, c->count);
@@ -417,7 +420,7 @@ static void work(struct cluster *c)
         end_cut(c, at);
         break;
     case 2:
-        c->now_ms += prng_below(&c->prng, 100);
+        c->now_ms += prng_below(&c->prng, c->is_calm && is_busy(c) ? 5 : 100);
         commit_tick(&c->nodes[at].commit, c->now_ms);
         break;
     default:
@@ -503,8 +506,10 @@ static bool have_all(const struct cluster *c, uint64_t epoch)
 /* Without faults, an epoch that is asked for reaches all nodes. */
 static void go_on(struct cluster *c, uint64_t more)
 {
+    uint64_t end_ms = c->now_ms + CALM_MS;
     uint64_t head = 0;
 
+    c->is_calm = true;
     for (size_t i = 0; i < c->count; i++) {
         if (!c->nodes[i].is_up) {
             start(c, i);
@@ -520,12 +525,13 @@ static void go_on(struct cluster *c, uint64_t more)
         }
     }
     for (int step = 0; !have_all(c, head + more); step++) {
-        assert_true(step < CALM_STEPS);
+        assert_true(step < CALM_STEPS && c->now_ms < end_ms);
         if (step % 100 == 0) {
             want(c, 0);
         }
         work(c);
     }
+    c->is_calm = false;
     compare_logs(c);
 }
 
@@ -568,28 +574,16 @@ static void run(uint64_t seed, uint32_t expect)
     free(c);
 }
 
-static void every_epoch_has_one_cut_with_a_majority(void **state)
+TEST(every_epoch_has_one_cut_with_a_majority)
 {
-    (void)state;
     for (struct seeds s = seeds_from(1, 60); seeds_next(&s);) {
         run(s.seed, 1);
     }
 }
 
-static void every_epoch_has_one_cut_with_a_keeper(void **state)
+TEST(every_epoch_has_one_cut_with_a_keeper)
 {
-    (void)state;
     for (struct seeds s = seeds_from(1001, 60); seeds_next(&s);) {
         run(s.seed, 0);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest cases[] = {
-            cmocka_unit_test(every_epoch_has_one_cut_with_a_majority),
-            cmocka_unit_test(every_epoch_has_one_cut_with_a_keeper),
-    };
-
-    return cmocka_run_group_tests(cases, NULL, NULL);
 }

@@ -1,0 +1,19 @@
+#include "base/entries_posix.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+DIR *entries_open(int directory)
+{
+    /* Unlike dup(), this has a position of its own. */
+    int fd = openat(directory, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    DIR *list = fd < 0 ? NULL : fdopendir(fd);
+    int reason = errno;
+
+    if (list == NULL && fd >= 0) {
+        (void)close(fd);
+    }
+    errno = reason;
+    return list;
+}

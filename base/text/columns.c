@@ -1,0 +1,177 @@
+#include "base/text/columns.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "base/text/format.h"
+#include "base/text/xmalloc.h"
+
+enum {
+    GAP = 2, /* spaces between two columns */
+};
+
+void columns_close(struct columns *c)
+{
+    for (size_t i = 0; i < c->cells_count; i++) {
+        free(c->cells[i].text);
+    }
+    free(c->cells);
+    *c = (struct columns){0};
+}
+
+static char *escaped(struct bytes text)
+{
+    size_t capacity = (text.size + 1) * FORMAT_ESCAPE_BYTES + 1;
+    char *copy = xmalloc(capacity);
+
+    (void)format_printable(text, copy, capacity);
+    return copy;
+}
+
+/* Characters, not bytes: continuation bytes take no room. */
+static size_t width_of(const char *text)
+{
+    size_t width = 0;
+
+    for (; *text != '\0'; text++) {
+        width += ((unsigned char)*text & 0xC0) != 0x80;
+    }
+    return width;
+}
+
+void columns_coloured(
+        struct columns *c, struct bytes text, enum columns_colour colour)
+{
+    struct columns_cell *cell;
+
+    if (c->cells_count == c->capacity) {
+        c->capacity = c->capacity == 0 ? 64 : 2 * c->capacity;
+        c->cells = xrealloc(c->cells, c->capacity * sizeof(*c->cells));
+    }
+    cell = &c->cells[c->cells_count];
+    c->cells_count++;
+    cell->text = escaped(text);
+    cell->width = width_of(cell->text);
+    cell->colour = colour;
+}
+
+void columns_cell(struct columns *c, struct bytes text)
+{
+    columns_coloured(c, text, COLUMNS_PLAIN);
+}
+
+void columns_init(struct columns *c, const struct column *columns,
+        size_t columns_count, const struct columns_style *style)
+{
+    assert(columns_count > 0 && columns_count <= COLUMNS_MAX);
+    *c = (struct columns){
+            .columns = columns,
+            .columns_count = columns_count,
+            .style = *style,
+    };
+    for (size_t i = 0; i < columns_count; i++) {
+        columns_coloured(c, bytes_text(columns[i].head), COLUMNS_FAINT);
+    }
+}
+
+/* The columns that are printed, and how wide. */
+struct layout {
+    size_t widths[COLUMNS_MAX];
+    bool is_dropped[COLUMNS_MAX];
+    size_t last; /* column that is printed */
+};
+
+static void measure(const struct columns *c, size_t widths[COLUMNS_MAX])
+{
+    for (size_t i = 0; i < c->cells_count; i++) {
+        size_t *width = &widths[i % c->columns_count];
+
+        *width = c->cells[i].width > *width ? c->cells[i].width : *width;
+    }
+}
+
+static size_t total_width(const struct columns *c, const struct layout *layout)
+{
+    size_t total = 0;
+
+    for (size_t i = 0; i < c->columns_count; i++) {
+        total += layout->is_dropped[i] ? 0 : layout->widths[i] + GAP;
+    }
+    return total - GAP;
+}
+
+static void drop_columns(const struct columns *c, struct layout *layout)
+{
+    for (unsigned rank = 1; rank <= COLUMNS_MAX; rank++) {
+        if (total_width(c, layout) <= c->style.width) {
+            return;
+        }
+        for (size_t i = 0; i < c->columns_count; i++) {
+            layout->is_dropped[i] |= c->columns[i].drop_rank == rank;
+        }
+    }
+}
+
+static struct layout lay_out(const struct columns *c)
+{
+    struct layout layout = {0};
+
+    measure(c, layout.widths);
+    if (c->style.width > 0) {
+        drop_columns(c, &layout);
+    }
+    for (size_t i = 0; i < c->columns_count; i++) {
+        layout.last = layout.is_dropped[i] ? layout.last : i;
+    }
+    return layout;
+}
+
+static const char *const colour_codes[] = {
+        [COLUMNS_PLAIN] = "",
+        [COLUMNS_GOOD] = "\033[32m",
+        [COLUMNS_BAD] = "\033[31m",
+        [COLUMNS_FAINT] = "\033[2m",
+};
+
+/* One cell of a row, padded unless it is the row's last. */
+static void put_cell(const struct columns *c, const struct layout *layout,
+        size_t column, const struct columns_cell *cell, FILE *out)
+{
+    size_t padding = layout->widths[column] - cell->width;
+    bool is_number = c->columns[column].is_number;
+    bool is_coloured = c->style.is_coloured && cell->colour != COLUMNS_PLAIN;
+
+    if (layout->is_dropped[column]) {
+        return;
+    }
+    (void)fprintf(out, "%*s%s%s%s", is_number ? (int)padding : 0, "",
+            is_coloured ? colour_codes[cell->colour] : "", cell->text,
+            is_coloured ? "\033[0m" : "");
+    if (column < layout->last) {
+        (void)fprintf(out, "%*s", (int)(is_number ? 0 : padding) + GAP, "");
+    }
+}
+
+void columns_print(const struct columns *c, FILE *out)
+{
+    struct layout layout = lay_out(c);
+
+    assert(c->cells_count % c->columns_count == 0);
+    for (size_t i = 0; i < c->cells_count; i++) {
+        size_t column = i % c->columns_count;
+
+        if (column == 0 && i > 0) {
+            (void)fputc('\n', out);
+        }
+        put_cell(c, &layout, column, &c->cells[i], out);
+    }
+    (void)fputc('\n', out);
+}
+
+void columns_put_text(struct bytes text, FILE *out)
+{
+    char *copy = escaped(text);
+
+    (void)fputs(copy, out);
+    free(copy);
+}

@@ -1,0 +1,118 @@
+#include "base/text/write_json.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+void json_write(struct writer *w, const char *text)
+{
+    writer_put(w, bytes_text(text));
+}
+
+void json_write_number(struct writer *w, uint64_t number)
+{
+    char text[24];
+
+    (void)snprintf(text, sizeof(text), "%" PRIu64, number);
+    json_write(w, text);
+}
+
+void json_write_digits(struct writer *w, uint64_t number)
+{
+    json_write(w, "\"");
+    json_write_number(w, number);
+    json_write(w, "\"");
+}
+
+/* Size of the first character; 0 if it is not UTF-8. */
+static size_t character_bytes(struct bytes text)
+{
+    for (size_t size = 1; size <= 4 && size <= text.size; size++) {
+        if (bytes_is_utf8(bytes_of(text.data, size))) {
+            return size;
+        }
+    }
+    return 0;
+}
+
+static void write_character(struct writer *w, struct bytes character)
+{
+    static const char SHORT[] = "\b\t\n\f\r\"\\";
+    static const char LETTERS[] = "btnfr\"\\";
+    uint8_t first = character.data[0];
+    const char *found = first == '\0' ? NULL : strchr(SHORT, first);
+    char escape[8];
+
+    if (found != NULL) {
+        (void)snprintf(escape, sizeof(escape), "\\%c", LETTERS[found - SHORT]);
+    } else if (first < 0x20) {
+        (void)snprintf(escape, sizeof(escape), "\\u%04x", first);
+    } else {
+        writer_put(w, character);
+        return;
+    }
+    json_write(w, escape);
+}
+
+/* Writes the ASCII text before the first character that needs an escape, as much as fits. */
+static size_t write_plain(struct writer *w, struct bytes text)
+{
+    size_t room = w->capacity - w->size;
+    size_t size = 0;
+
+    while (size < text.size && size < room && text.data[size] >= ' ' &&
+            text.data[size] < 0x80 && text.data[size] != '"' &&
+            text.data[size] != '\\') {
+        size++;
+    }
+    writer_put(w, bytes_of(text.data, size));
+    return size;
+}
+
+/* Writes the first character, and returns its size. */
+static size_t write_first(struct writer *w, struct bytes text)
+{
+    size_t size = character_bytes(text);
+
+    if (size == 0) {
+        json_write(w, "\xef\xbf\xbd");
+        return 1;
+    }
+    write_character(w, bytes_of(text.data, size));
+    return size;
+}
+
+/* If `w` is full, the last character written is whole. */
+static void write_characters(struct writer *w, struct bytes text)
+{
+    while (text.size > 0 && !w->failed) {
+        size_t size = write_plain(w, text);
+
+        text = bytes_skip(text, size == 0 ? write_first(w, text) : size);
+    }
+}
+
+void json_write_text(struct writer *w, struct bytes text)
+{
+    json_write(w, "\"");
+    write_characters(w, text);
+    json_write(w, "\"");
+}
+
+int json_write_end(struct writer *w)
+{
+    writer_u8(w, '\0');
+    return w->failed ? ERR_FULL : 0;
+}
+
+const char *json_quote(struct bytes text, char *out, size_t capacity)
+{
+    struct writer w = writer_of(out, capacity - 2);
+
+    assert(capacity >= 3);
+    json_write(&w, "\"");
+    write_characters(&w, text);
+    memcpy(out + w.size, "\"", 2);
+    return out;
+}

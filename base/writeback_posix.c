@@ -1,0 +1,22 @@
+#define _GNU_SOURCE /* sync_file_range */
+#include "base/writeback_posix.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+/* Leaves out the end, whose pages the next write would change again. */
+void writeback_add(int fd, size_t *pending, size_t size)
+{
+    off_t end;
+
+    *pending += size;
+    if (*pending < WRITEBACK_BYTES) {
+        return;
+    }
+    end = lseek(fd, 0, SEEK_CUR);
+    *pending = end < 0 ? 0 : (size_t)(end % WRITEBACK_BYTES);
+    if (end >= WRITEBACK_BYTES) {
+        (void)sync_file_range(
+                fd, 0, end - (off_t)*pending, SYNC_FILE_RANGE_WRITE);
+    }
+}

@@ -1,0 +1,760 @@
+#include "clients/c/batch_sink_posix.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/text/format.h"
+#include "clients/c/fields.h"
+#include "clients/c/status_posix.h"
+#include "clients/c/stream_posix.h"
+#include "clients/c/thread_posix.h"
+#include "shuffle/wire/record.h"
+
+enum {
+    PAUSE_MS = 100, /* between two attempts */
+    REFUSED_MS =
+            10000, /* until a refusal is an error: the node may be ending */
+    ANSWER_MS = 2000, /* for the first answer, and for the last frames */
+    LOCK_MS = 5000, /* for a program that is ending */
+    FULL_MS = 1000, /* the first pause for a full disk */
+    FULL_MAX_MS = 30000,
+};
+
+/* How a step of the thread has ended; an error is negative. */
+enum step {
+    AGAIN, /* attach again */
+    READY, /* the node can have the sink */
+    ENDED, /* with the input */
+    CLOSED, /* by the program */
+    NO_ROOM, /* for records; the sink is still attached */
+};
+
+/* --- news --- */
+
+static void signal_fd(int fd)
+{
+    const uint64_t one = 1;
+
+    while (write(fd, &one, sizeof(one)) < 0 && errno == EINTR) {
+    }
+}
+
+void batch_sink_read(struct batch_sink *s, struct batch_news *news)
+{
+    uint64_t count;
+
+    while (read(s->news_fd, &count, sizeof(count)) < 0 && errno == EINTR) {
+    }
+    (void)pthread_mutex_lock(&s->mutex);
+    *news = s->news;
+    (void)pthread_mutex_unlock(&s->mutex);
+}
+
+static void set_reason(struct batch_sink *s, const char *reason)
+{
+    (void)pthread_mutex_lock(&s->mutex);
+    (void)error_set(&s->news.reason, 0, "%s", reason);
+    (void)pthread_mutex_unlock(&s->mutex);
+}
+
+static void set_state(struct batch_sink *s, enum batch_sink_state state)
+{
+    (void)pthread_mutex_lock(&s->mutex);
+    s->news.state = state;
+    (void)pthread_mutex_unlock(&s->mutex);
+    signal_fd(s->news_fd);
+}
+
+static void add_loss(struct batch_sink *s, const char *text)
+{
+    (void)pthread_mutex_lock(&s->mutex);
+    if (s->news.lost++ == 0) {
+        (void)error_set(&s->news.loss, 0, "%s", text);
+    }
+    (void)pthread_mutex_unlock(&s->mutex);
+}
+
+/* The program may read all files before the first one that is not settled. */
+static void update_ready(struct batch_sink *s)
+{
+    const uint64_t published[] = {
+            s->files.files.published, s->settle.directory.files.published};
+    uint64_t before = s->files.files.earliest - 1;
+    uint64_t ready;
+
+    for (size_t i = 0; i < 2; i++) {
+        s->highest = published[i] > s->highest ? published[i] : s->highest;
+    }
+    ready = s->highest < before ? s->highest : before;
+    if (ready > s->settle.counted) {
+        s->settle.counted = ready;
+        s->full_ms = 0;
+        (void)pthread_mutex_lock(&s->mutex);
+        s->news.ready = ready;
+        (void)pthread_mutex_unlock(&s->mutex);
+        signal_fd(s->news_fd);
+    }
+}
+
+/* --- waiting --- */
+
+/* Also for the sink, if there is one. True if the program has closed the sink. */
+static bool pause_thread(struct batch_sink *s, uint64_t until_ms)
+{
+    struct weft_poll node = weft_sink_poll(s->sink);
+    struct pollfd fds[] = {
+            {s->close_fd, POLLIN, 0},
+            {node.fd, node.events, 0},
+    };
+
+    (void)poll(fds, 2, client_left_ms(until_ms));
+    return fds[0].revents != 0;
+}
+
+/* The node may accept the sink later: it is restarting, or another program is ending. */
+static int refuse(struct batch_sink *s, const char *reason)
+{
+    uint64_t now_ms = client_now_ms();
+
+    if (s->refused_ms == 0) {
+        s->refused_ms = now_ms;
+    }
+    if (now_ms >= s->refused_ms + REFUSED_MS) {
+        return error_set(&s->error, ERR_DENIED, "%s", reason);
+    }
+    set_reason(s, reason);
+    return pause_thread(s, now_ms + PAUSE_MS) ? CLOSED : AGAIN;
+}
+
+/* --- the directory --- */
+
+/* Another program may be ending. */
+static int lock_directory(struct batch_sink *s)
+{
+    uint64_t deadline_ms = client_now_ms() + LOCK_MS;
+
+    while (flock(s->files.fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
+        if (client_left_ms(deadline_ms) == 0) {
+            return error_set(&s->error, ERR_DENIED,
+                    "another program reads the batches in %.300s: each one "
+                    "needs a directory of its own",
+                    s->path);
+        }
+        if (pause_thread(s, client_now_ms() + PAUSE_MS)) {
+            return CLOSED;
+        }
+    }
+    return 0; /* some network file systems cannot lock a directory */
+}
+
+/* Removes what was counted, and finds what is ready. */
+static int clean(struct batch_sink *s)
+{
+    struct commit_files *files = &s->files.files;
+    struct batch_files found;
+    int rc = batch_files_open(&found, s->path, s->stage, &s->error);
+
+    if (rc == 0) {
+        rc = batch_files_list(&found, &s->error);
+    }
+    if (rc == 0) {
+        rc = batch_files_remove(&found, s->after, &s->error);
+    }
+    if (rc == 0 && fsync(found.fd) != 0 && errno != EINVAL) {
+        rc = commit_files_fail(&s->files, "sync", "", &s->error);
+    }
+    if (rc == 0) {
+        rc = batch_files_scan(
+                &found, &files->published, &files->earliest, &s->error);
+    }
+    batch_files_close(&found);
+    s->settle.counted = s->after;
+    if (rc == 0) {
+        update_ready(s);
+    }
+    return rc;
+}
+
+static int prepare(struct batch_sink *s)
+{
+    int rc = commit_files_open(&s->files, s->path, &s->error);
+
+    s->files.blank_bytes = BATCH_HEAD_BYTES;
+    if (rc == 0) {
+        rc = settle_open(&s->settle, s->path, s->socket, &s->files.files,
+                bytes_text(s->stage), &s->error);
+        s->settle.is_sole = true;
+    }
+    if (rc == 0) {
+        rc = lock_directory(s);
+    }
+    return rc == 0 ? clean(s) : rc;
+}
+
+/* --- records --- */
+
+static int measure(struct batch_sink *s)
+{
+    struct stat current;
+    int rc = batch_files_measure(
+            s->path, s->stage, s->settle.counted, &s->usage, &s->error);
+
+    if (fstat(s->files.current_fd, &current) == 0) {
+        s->usage.bytes += (uint64_t)current.st_size;
+    }
+    return rc;
+}
+
+/* The program may have removed batches since the latest look. */
+static int take_room(struct batch_sink *s, size_t size)
+{
+    uint64_t max_bytes = atomic_load(&s->max_bytes);
+    int rc = 0;
+
+    size += s->files.files.has_current ? 0 : s->files.header.size;
+    if (s->usage.bytes + size > max_bytes && !s->files.files.is_marked) {
+        rc = measure(s);
+        s->is_at_limit =
+                s->usage.bytes + size > max_bytes && s->usage.middle[0] != '\0';
+    }
+    s->usage.bytes += size;
+    return s->is_at_limit ? ERR_FULL : rc;
+}
+
+static int write_part(
+        struct batch_sink *s, const uint8_t *from, const uint8_t *to)
+{
+    return from == to ? 0
+                      : commit_files_write(&s->files,
+                                bytes_of(from, (size_t)(to - from)), &s->error);
+}
+
+/* The file has them as the frame has, without their header. */
+static int write_records(struct batch_sink *s, struct bytes frame)
+{
+    struct shuffle_records rest =
+            shuffle_records_of(frame, SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX);
+    const uint8_t *from = rest.at;
+    struct shuffle_record record;
+    int rc = take_room(s, frame.size);
+
+    while (rc == 0 && shuffle_records_next_keyed(&rest, &record)) {
+        s->records++;
+        if (s->dropped.size > 0 && bytes_equal(record.body, s->dropped)) {
+            rc = write_part(s, from, record.whole.data);
+            from = rest.at;
+        }
+    }
+    if (rest.failed) {
+        return error_set(&s->error, ERR_INVALID,
+                "the node sent records that are cut short");
+    }
+    s->bytes += frame.size;
+    return rc == 0 ? write_part(s, from, rest.end) : rc;
+}
+
+/* Until a source with a header comes. */
+static int clear_header(struct batch_sink *s)
+{
+    batch_files_head(0, s->blank);
+    s->files.header = bytes_of(s->blank, sizeof(s->blank));
+    s->dropped.size = 0;
+    return 0;
+}
+
+/* Each file begins with the header, which is dropped among the records. If sources with other
+ * columns begin in the middle of a file, their header stays there. */
+static int set_header(struct batch_sink *s, const char *text)
+{
+    size_t size = strlen(text);
+    bool is_other =
+            s->header != NULL && !commit_files_same_columns(s->header, text);
+    uint8_t *head = malloc(BATCH_HEAD_BYTES + size);
+    char *header = strdup(text);
+
+    if (head == NULL || header == NULL || size > BATCH_HEADER_MAX) {
+        free(head);
+        free(header);
+        return error_set(&s->error, ERR_FULL,
+                "there is no memory for a CSV header of %zu bytes", size);
+    }
+    batch_files_head(size, head);
+    memcpy(head + BATCH_HEAD_BYTES, text, size);
+    free(s->head);
+    free(s->header);
+    s->head = head;
+    s->header = header;
+    s->files.header = bytes_of(head, BATCH_HEAD_BYTES + size);
+    s->dropped =
+            bytes_of(header, is_other && s->files.files.has_current ? 0 : size);
+    return 0;
+}
+
+/* --- the sink --- */
+
+static int settle_sink(struct batch_sink *s, const struct weft_event *event)
+{
+    int rc = settle_event(&s->settle, &s->files, event, &s->error);
+
+    if (rc == 0) {
+        update_ready(s);
+    }
+    if (event->type == WEFT_COMMITTED) {
+        /* The input may have ended, which another sink would not learn. */
+        s->files.is_full = false;
+    }
+    return rc;
+}
+
+static void explain_attached(struct batch_sink *s)
+{
+    static const char after_detach[] =
+            "the sink waits for a source; one without a name that has ended "
+            "while the sink was detached does not count";
+
+    if (s->was_detached && s->sources > 0) {
+        set_reason(s, after_detach);
+        status_report(&s->status, s->socket, s->stage, after_detach);
+    } else {
+        set_reason(s, "the sink waits for a source");
+    }
+}
+
+static int on_event(void *context, const struct weft_event *event)
+{
+    struct batch_sink *s = context;
+
+    s->refused_ms = 0;
+    switch (event->type) {
+    case WEFT_WAITING:
+        set_reason(s, *event->text == '\0' ? "no batch is complete yet"
+                                           : event->text);
+        return 0;
+    case WEFT_ATTACHED:
+        explain_attached(s);
+        return 0;
+    case WEFT_STARTED:
+        status_close(&s->status);
+        set_reason(s, "no batch is complete yet");
+        return 0;
+    case WEFT_SOURCE_LOST:
+        add_loss(s, event->text);
+        return 0;
+    case WEFT_HEADER:
+        return *event->text == '\0' ? clear_header(s)
+                                    : set_header(s, event->text);
+    default:
+        return settle_sink(s, event);
+    }
+}
+
+/* The node has committed all records. */
+static int on_end(struct batch_sink *s)
+{
+    uint64_t deadline_ms = client_now_ms() + ANSWER_MS;
+
+    if (!commit_files_is_settled(&s->files.files)) {
+        return error_set(&s->error, ERR_INVALID,
+                "the node ended the input before the last records were "
+                "committed");
+    }
+    while (weft_sink_flush(s->sink), weft_sink_poll(s->sink).fd >= 0 &&
+                                             client_left_ms(deadline_ms) > 0) {
+        if (pause_thread(s, deadline_ms)) {
+            return CLOSED;
+        }
+    }
+    return ENDED;
+}
+
+static int settle_if_due(struct batch_sink *s)
+{
+    int rc = settle_files(&s->settle, &s->error);
+
+    update_ready(s);
+    return rc;
+}
+
+static void detach(struct batch_sink *s)
+{
+    weft_sink_close(s->sink);
+    s->sink = NULL;
+    s->node_fd = -1;
+    commit_files_release(&s->files);
+}
+
+/* The node has left out the sink, or has ended, or does not accept it. */
+static int on_lost(struct batch_sink *s)
+{
+    struct error why;
+
+    if (s->is_at_limit || s->files.is_full) {
+        return NO_ROOM;
+    }
+    if (s->error.text[0] != '\0') {
+        return ERR_IO; /* the sink has failed for a reason of ours */
+    }
+    (void)error_set(&why, 0, "%s", weft_sink_error(s->sink));
+    detach(s);
+    return refuse(s, why.text);
+}
+
+/* Writes all records that are there: WEFT_AGAIN, WEFT_END, or WEFT_ERROR with s->error. */
+static int take_records(struct batch_sink *s)
+{
+    const void *records;
+    size_t size;
+    int rc;
+
+    while ((rc = weft_sink_take(s->sink, &records, &size)) == WEFT_OK) {
+        if (write_records(s, bytes_of(records, size)) != 0) {
+            return WEFT_ERROR;
+        }
+        weft_sink_acknowledge(s->sink, s->records, s->bytes);
+    }
+    return rc;
+}
+
+static int receive(struct batch_sink *s)
+{
+    for (;;) {
+        int rc = take_records(s);
+
+        if (rc == WEFT_END) {
+            return on_end(s);
+        }
+        if (rc == WEFT_ERROR) {
+            return on_lost(s);
+        }
+        rc = settle_if_due(s);
+        if (rc != 0) {
+            return rc;
+        }
+        weft_sink_flush(s->sink);
+        if (pause_thread(s, s->settle.due_ms)) {
+            return CLOSED;
+        }
+    }
+}
+
+/* --- no room --- */
+
+static void explain_detached(const struct batch_sink *s, struct error *why)
+{
+    char limit[FORMAT_TEXT_BYTES];
+
+    if (s->is_at_limit) {
+        (void)error_set(why, 0,
+                "the sink is detached: its batches have reached their limit of "
+                "%s, in %.300s",
+                format_bytes(atomic_load(&s->max_bytes), limit), s->path);
+    } else {
+        (void)error_set(why, 0,
+                "the sink is detached: the disk of %.300s is full", s->path);
+    }
+}
+
+/* The node answers the status with the sources that the next sink must not wait for. */
+static void count_ended(struct batch_sink *s)
+{
+    struct client_answer answer;
+    uint64_t ended;
+
+    if (s->sources > 0 && s->status.fd >= 0 &&
+            client_answer(&s->status, client_now_ms() + ANSWER_MS, &answer,
+                    NULL) == 0 &&
+            fields_digits(answer.json, "ended", &ended)) {
+        s->sources = ended < s->sources ? s->sources - (uint32_t)ended : 1;
+    }
+}
+
+/* When the sink attaches again at the latest. */
+static uint64_t next_attempt_ms(struct batch_sink *s)
+{
+    if (s->is_at_limit) {
+        return UINT64_MAX;
+    }
+    s->full_ms = s->full_ms == 0                ? FULL_MS
+                 : 2 * s->full_ms < FULL_MAX_MS ? 2 * s->full_ms
+                                                : FULL_MAX_MS;
+    return client_now_ms() + s->full_ms;
+}
+
+static bool has_made_room(const struct batch_sink *s)
+{
+    return s->usage.middle[0] != '\0' &&
+           faccessat(s->files.fd, s->usage.middle, F_OK, 0) != 0;
+}
+
+/* The first pass removes the current file. A node that restarts gets the status again. */
+static int wait_for_room(struct batch_sink *s, const char *why)
+{
+    uint64_t until_ms = next_attempt_ms(s);
+    int rc = s->is_at_limit ? 0 : measure(s);
+
+    commit_files_init(&s->files.files, bytes_text(s->stage), 0, 0);
+    s->settle.due_ms = 0;
+    while (rc == 0 && (rc = settle_if_due(s)) == 0 && !has_made_room(s) &&
+            client_left_ms(until_ms) != 0) {
+        if (s->status.fd < 0 || client_fill(&s->status, NULL) != 0 ||
+                s->status.ended) {
+            status_report(&s->status, s->socket, s->stage, why);
+        }
+        rc = pause_thread(s, client_now_ms() + PAUSE_MS) ? CLOSED : 0;
+    }
+    return rc == 0 ? AGAIN : rc;
+}
+
+static int on_no_room(struct batch_sink *s)
+{
+    struct error why;
+    int rc;
+
+    explain_detached(s, &why);
+    set_reason(s, why.text);
+    status_report(&s->status, s->socket, s->stage, why.text);
+    count_ended(s);
+    detach(s);
+    s->error.text[0] = '\0';
+    rc = wait_for_room(s, why.text);
+    status_close(&s->status);
+    s->was_detached = true;
+    s->is_at_limit = false;
+    s->files.is_full = false;
+    return rc;
+}
+
+/* --- the thread --- */
+
+/* A node that lacks the latest epochs will learn them, unless they are lost. */
+static int check_latest(
+        struct batch_sink *s, const struct client_answer *answer)
+{
+    struct error err;
+    uint64_t latest = 0;
+
+    if (!fields_digits(answer->json, "decided", &latest) ||
+            latest >= s->settle.counted) {
+        return READY;
+    }
+    (void)error_set(&err, 0,
+            "batches up to %" PRIu64 " were counted, and the latest epoch is "
+            "%" PRIu64 ": the cluster has lost its state, and counts from 1 "
+            "again; begin with a new directory and number",
+            s->settle.counted, latest);
+    return refuse(s, err.text);
+}
+
+/* The sink ends after so many sources, also if some have ended before this program began. */
+static int begin_run(struct batch_sink *s, struct client *client,
+        const struct client_answer *answer)
+{
+    int rc = s->sources == 0 ? 0
+                             : run_file_begin(&s->run, bytes_text(s->stage),
+                                       true, client, answer, &s->error);
+
+    if (rc == 1) {
+        set_reason(s, "the node learns the latest epoch");
+        return pause_thread(s, client_now_ms() + PAUSE_MS) ? CLOSED : AGAIN;
+    }
+    return rc == 0 ? READY : rc;
+}
+
+/* Connects to the node: READY, or AGAIN after a pause if there is none. */
+static int connect_node(struct batch_sink *s, struct client *client)
+{
+    struct error err;
+    int rc = stream_connect(client, s->socket, &err);
+
+    if (rc == 0) {
+        return READY;
+    }
+    if (rc != ERR_NOT_FOUND && rc != ERR_FULL) {
+        return refuse(s, err.text);
+    }
+    s->refused_ms = 0;
+    set_reason(s, err.text);
+    return pause_thread(s, client_now_ms() + PAUSE_MS) ? CLOSED : AGAIN;
+}
+
+/* Asks the node for its id: READY if it has one. */
+static int begin(struct batch_sink *s)
+{
+    struct client_answer answer;
+    struct client client;
+    int rc = connect_node(s, &client);
+
+    if (rc != READY) {
+        return rc;
+    }
+    if (settle_request(&client, &(struct commit_file){0},
+                client_now_ms() + ANSWER_MS, &answer, NULL) != 0) {
+        rc = refuse(s, "the node does not answer");
+    } else if (!settle_begin(&s->settle, &answer)) {
+        rc = refuse(s, "the node has no committing sinks: update it");
+    } else {
+        rc = check_latest(s, &answer);
+        rc = rc == READY ? begin_run(s, &client, &answer) : rc;
+    }
+    client_close(&client);
+    return rc;
+}
+
+/* Attaches a sink, and writes its records until it is lost or has ended. */
+static int attach(struct batch_sink *s)
+{
+    struct client client;
+    int rc = begin(s);
+
+    if (rc == READY) {
+        rc = settle_if_due(s);
+        rc = rc == 0 ? measure(s) : rc;
+        rc = rc == 0 ? connect_node(s, &client) : rc;
+    }
+    if (rc != READY) {
+        return rc;
+    }
+    s->records = 0;
+    s->bytes = 0;
+    (void)clear_header(s);
+    s->node_fd = client_release(&client);
+    s->sink = weft_sink_attach_since(s->node_fd, s->stage, s->sources,
+            WEFT_WHOLE, run_file_epoch(&s->run));
+    weft_sink_set_timeout(s->sink, 0);
+    weft_sink_on_event(s->sink, on_event, s);
+    rc = receive(s);
+    status_close(&s->status);
+    rc = rc == NO_ROOM ? on_no_room(s) : rc;
+    detach(s);
+    return rc;
+}
+
+/* Files of earlier epochs may be settled only when the last records are committed. */
+static int settle_last(struct batch_sink *s)
+{
+    int rc = 0;
+
+    while (rc == 0 && s->settle.due_ms != UINT64_MAX) {
+        if (pause_thread(s, s->settle.due_ms)) {
+            return CLOSED;
+        }
+        rc = settle_if_due(s);
+    }
+    return rc == 0 ? ENDED : rc;
+}
+
+static void *run(void *context)
+{
+    struct batch_sink *s = context;
+    int rc = prepare(s);
+
+    while (rc == AGAIN) {
+        rc = attach(s);
+    }
+    if (rc == ENDED) {
+        rc = settle_last(s);
+    }
+    commit_files_release(&s->files);
+    if (rc < 0) {
+        set_reason(s, s->error.text);
+    }
+    set_state(s, rc < 0 ? BATCH_SINK_FAILED : BATCH_SINK_ENDED);
+    return NULL;
+}
+
+/* --- life cycle --- */
+
+static char *copy(const char *text, bool *is_copied)
+{
+    char *result = text == NULL ? NULL : strdup(text);
+
+    *is_copied &= text == NULL || result != NULL;
+    return result;
+}
+
+static void close_files(struct batch_sink *s)
+{
+    const int fds[] = {s->news_fd, s->close_fd, s->status.fd};
+
+    for (size_t i = 0; i < 3; i++) {
+        if (fds[i] >= 0) {
+            (void)close(fds[i]);
+        }
+    }
+    run_file_close(&s->run);
+    commit_files_close(&s->settle.directory);
+    commit_files_close(&s->files);
+}
+
+static void free_sink(struct batch_sink *s)
+{
+    close_files(s);
+    free(s->header);
+    free(s->head);
+    free(s->socket);
+    free(s->stage);
+    free(s->path);
+    free(s);
+}
+
+struct batch_sink *batch_sink_open(const char *socket, const char *stage,
+        uint32_t sources, const char *path, uint64_t after)
+{
+    struct batch_sink *s = calloc(1, sizeof(*s));
+    bool is_copied = true;
+
+    if (s == NULL) {
+        return NULL;
+    }
+    s->socket = copy(socket, &is_copied);
+    s->stage = copy(stage, &is_copied);
+    s->path = copy(path, &is_copied);
+    s->sources = sources;
+    s->after = after;
+    s->news.ready = after;
+    atomic_init(&s->max_bytes, WEFT_BATCHES_MAX_BYTES);
+    s->status.fd = -1;
+    s->node_fd = -1;
+    s->news_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    s->close_fd = eventfd(0, EFD_CLOEXEC);
+    s->files = (struct commit_directory){
+            .fd = -1, .current_fd = -1, .marked_fd = -1};
+    s->settle.directory = s->files;
+    run_file_init(&s->run, &s->settle.directory);
+    (void)error_set(&s->news.reason, 0, "the directory is being read");
+    (void)pthread_mutex_init(&s->mutex, NULL);
+    if (!is_copied || s->news_fd < 0 || s->close_fd < 0 ||
+            !thread_start(&s->thread, run, s)) {
+        free_sink(s);
+        return NULL;
+    }
+    return s;
+}
+
+void batch_sink_close(struct batch_sink *s, bool is_child)
+{
+    if (is_child) {
+        if (s->node_fd >= 0) {
+            (void)close(s->node_fd);
+        }
+        close_files(s);
+        return;
+    }
+    signal_fd(s->close_fd);
+    (void)pthread_join(s->thread, NULL);
+    (void)pthread_mutex_destroy(&s->mutex);
+    free_sink(s);
+}
+
+int batch_sink_end(struct batch_sink *s, struct error *err)
+{
+    return run_file_end(&s->run, err);
+}

@@ -1,0 +1,287 @@
+/* Batches of a stage, for the program: the files that its thread has written. */
+#include "clients/c/batches_posix.h"
+
+#include <inttypes.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "clients/c/batch_sink_posix.h"
+#include "clients/c/stream_posix.h"
+
+struct weft_batches {
+    struct batch_sink *sink; /* NULL = it could not start */
+    struct batch_files files;
+    pid_t process; /* that has opened it */
+    int timeout_ms;
+    uint64_t taken; /* number of the latest batch, or `after` */
+    uint64_t lost; /* sources */
+    bool keeps_run;
+    bool is_over;
+    struct error error; /* of the latest call */
+};
+
+/* --- life cycle --- */
+
+struct weft_batches *weft_batches_open(const char *path, const char *stage,
+        uint32_t sources, const char *directory, uint64_t after)
+{
+    struct weft_batches *b = calloc(1, sizeof(*b));
+
+    if (b == NULL) {
+        return NULL;
+    }
+    b->process = getpid();
+    b->timeout_ms = -1;
+    b->taken = after;
+    b->files = (struct batch_files){.fd = -1, .file_fd = -1};
+    if (directory == NULL || stage == NULL ||
+            !shuffle_wire_is_stage(bytes_text(stage))) {
+        (void)error_set(&b->error, 0,
+                "batches need a directory, and a stage, whose name has 1 to 64 "
+                "letters, digits, dots, dashes and underscores");
+        return b;
+    }
+    b->sink = batch_sink_open(path, stage, sources, directory, after);
+    if (b->sink == NULL) {
+        (void)error_set(
+                &b->error, 0, "there is no memory, file or thread left");
+    }
+    return b;
+}
+
+void weft_batches_close(struct weft_batches *b)
+{
+    if (b != NULL) {
+        batch_files_close(&b->files);
+        if (b->sink != NULL) {
+            batch_sink_close(b->sink, b->process != getpid());
+        }
+        free(b);
+    }
+}
+
+const char *weft_batches_error(const struct weft_batches *b)
+{
+    return b == NULL ? CLIENT_NO_MEMORY : b->error.text;
+}
+
+void weft_batches_set_timeout(struct weft_batches *b, int timeout_ms)
+{
+    if (b != NULL) {
+        b->timeout_ms = timeout_ms;
+    }
+}
+
+void weft_batches_set_max_bytes(struct weft_batches *b, uint64_t max_bytes)
+{
+    if (b != NULL && b->sink != NULL) {
+        atomic_store(&b->sink->max_bytes, max_bytes);
+    }
+}
+
+uint64_t weft_batches_lost(const struct weft_batches *b)
+{
+    return b == NULL ? 0 : b->lost;
+}
+
+void batches_keep_run(struct weft_batches *b)
+{
+    if (b != NULL) {
+        b->keeps_run = true;
+    }
+}
+
+bool batches_are_over(const struct weft_batches *b)
+{
+    return b != NULL && b->is_over;
+}
+
+/* WEFT_OK if the program may use the batches. */
+static int check(struct weft_batches *b)
+{
+    if (b == NULL || b->sink == NULL) {
+        return WEFT_ERROR;
+    }
+    return b->process == getpid()
+                   ? WEFT_OK
+                   : error_set(&b->error, WEFT_ERROR,
+                             "this directory of batches belongs to the "
+                             "process that has opened it: open another one "
+                             "after the fork");
+}
+
+/* --- the next batch --- */
+
+struct weft_poll weft_batches_poll(const struct weft_batches *b)
+{
+    return (struct weft_poll){
+            .fd = b == NULL || b->sink == NULL ? -1 : b->sink->news_fd,
+            .events = POLLIN};
+}
+
+/* Why there is no further batch: WEFT_AGAIN if there may be one later. */
+static int explain(struct weft_batches *b, const struct batch_news *news)
+{
+    switch (news->state) {
+    case BATCH_SINK_RUNNING:
+        b->error = news->reason;
+        return WEFT_AGAIN;
+    case BATCH_SINK_FAILED:
+        b->error = news->reason;
+        return WEFT_ERROR;
+    case BATCH_SINK_ENDED:
+        break;
+    }
+    if (!b->keeps_run && batch_sink_end(b->sink, &b->error) != 0) {
+        return WEFT_ERROR;
+    }
+    b->is_over = true;
+    b->error = news->loss;
+    return news->lost > 0 ? WEFT_ERROR : WEFT_END;
+}
+
+/* Opens the next file up to epoch `ready`, if there is one. */
+static int open_next(struct weft_batches *b, uint64_t ready, uint64_t *number)
+{
+    int rc = 0;
+
+    if (b->files.fd < 0) {
+        rc = batch_files_open(
+                &b->files, b->sink->path, b->sink->stage, &b->error);
+    }
+    *number = ready;
+    rc = rc == 0 ? batch_files_next(&b->files, number, &b->error) : rc;
+    if (rc < 0) {
+        return WEFT_ERROR;
+    }
+    if (rc == 1 && *number <= b->taken) {
+        return error_set(&b->error, WEFT_ERROR,
+                "batch %" PRIu64 " is in %.300s after batch %" PRIu64
+                ": does another program write there?",
+                *number, b->sink->path, b->taken);
+    }
+    return rc == 1 ? WEFT_OK : WEFT_AGAIN;
+}
+
+/* Waits for a batch. `ready` is the last one that there is. */
+static int wait_for_next(
+        struct weft_batches *b, uint64_t *number, uint64_t *ready)
+{
+    uint64_t deadline_ms = stream_deadline_ms(b->timeout_ms);
+    struct pollfd news_fd = {b->sink->news_fd, POLLIN, 0};
+    struct batch_news news;
+
+    for (;;) {
+        int rc = WEFT_AGAIN;
+
+        batch_sink_read(b->sink, &news);
+        b->lost = news.lost;
+        *ready = news.ready;
+        if (news.ready > b->taken) {
+            rc = open_next(b, news.ready, number);
+        }
+        if (rc == WEFT_AGAIN) {
+            rc = explain(b, &news);
+        }
+        if (rc != WEFT_AGAIN || client_left_ms(deadline_ms) == 0) {
+            return rc;
+        }
+        (void)poll(&news_fd, 1, client_left_ms(deadline_ms));
+    }
+}
+
+static int next(struct weft_batches *b, uint64_t *number, uint64_t *ready)
+{
+    int rc = check(b);
+
+    if (rc == WEFT_OK) {
+        rc = weft_batches_remove(b, b->taken);
+    }
+    if (rc == WEFT_OK) {
+        rc = wait_for_next(b, number, ready);
+    }
+    if (rc == WEFT_OK) {
+        b->taken = *number;
+    }
+    return rc;
+}
+
+int weft_batches_next(struct weft_batches *b, uint64_t *number)
+{
+    uint64_t ready;
+
+    return next(b, number, &ready);
+}
+
+int weft_batches_next_all(struct weft_batches *b, uint64_t *number)
+{
+    uint64_t ready;
+    int rc = next(b, number, &ready);
+
+    if (rc == WEFT_OK) {
+        *number = batch_files_alike(&b->files, ready, &b->error);
+        b->taken = *number;
+        rc = *number == 0 ? WEFT_ERROR : WEFT_OK;
+    }
+    return rc;
+}
+
+int weft_batches_repeat(struct weft_batches *b)
+{
+    int rc = check(b);
+    uint64_t epoch;
+
+    if (rc != WEFT_OK || b->files.fd < 0) {
+        return rc;
+    }
+    epoch = b->taken;
+    batch_files_repeat(&b->files);
+    return batch_files_next(&b->files, &epoch, &b->error) < 0 ? WEFT_ERROR
+                                                              : WEFT_OK;
+}
+
+int weft_batches_remove(struct weft_batches *b, uint64_t number)
+{
+    int rc = check(b);
+
+    if (rc != WEFT_OK || b->files.fd < 0) {
+        return rc;
+    }
+    return batch_files_remove(&b->files, number < b->taken ? number : b->taken,
+                   &b->error) == 0
+                   ? WEFT_OK
+                   : WEFT_ERROR;
+}
+
+/* --- records --- */
+
+/* A batch may have several files. Reading harms no other process, and to ask for this one would
+ * take longer than a record. */
+int weft_batches_record(struct weft_batches *b, struct weft_record *record)
+{
+    struct bytes found;
+    int rc;
+
+    if (b == NULL || b->sink == NULL) {
+        return WEFT_ERROR;
+    }
+    while ((rc = batch_files_record(&b->files, &found, &b->error)) == 0) {
+        uint64_t epoch = b->taken;
+
+        rc = batch_files_next(&b->files, &epoch, &b->error);
+        if (rc != 1) {
+            break;
+        }
+    }
+    if (rc == 1) {
+        record->data = (const char *)found.data;
+        record->size = found.size;
+    }
+    return rc == 1 ? WEFT_OK : rc == 0 ? WEFT_END : WEFT_ERROR;
+}
+
+const char *weft_batches_header(const struct weft_batches *b)
+{
+    return b == NULL || b->files.header == NULL ? "" : b->files.header;
+}

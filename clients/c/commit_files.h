@@ -1,0 +1,170 @@
+/* Exactly-once output into files: two-phase commit, side of the sink.
+ *
+ *              records                 MARK                  committed
+ *   (no file) ─────────► current file ──────► marked segment ─────────► final name
+ *                             ▲                     │
+ *                             └────── aborted ──────┘
+ *
+ * Each record is written to the current file. At a checkpoint's MARK the file is synced
+ * and renamed to a marked segment, and only then the MARK is echoed: the sink has voted
+ * for the commit. Later records go into a new current file. When the epoch has committed,
+ * the segment gets its final name. If the checkpoint was aborted, the segment becomes the
+ * current file again, with the later records at its end, so that they belong to the next
+ * epoch that commits.
+ *
+ * After a crash, a marked segment whose epoch has committed gets its final name. All
+ * other unfinished files are removed, because their records are sent again. So a crash
+ * between any two steps loses and doubles nothing.
+ *
+ * Order. The files of a node get their final names in the order of their epochs, so that
+ * a program may remember the last one that it has read. If the outcome of an earlier run's
+ * segment is still unknown, the segment of a later epoch stays unnamed when it commits, as
+ * after a crash. Both are settled together, and the sink returns marks meanwhile. When
+ * COMMIT_WAITING_MAX segments wait in this way, the next mark fails.
+ *
+ * Several sinks of one node have numbers, and may use one directory. The first one has none
+ * in its names; the others have NODE.NUMBER instead of NODE. The order holds for the files of
+ * each number.
+ *
+ *   final name:      STAGE-EPOCH-NODE                 epoch with at least 12 digits
+ *   marked segment:  .STAGE-EPOCH-NODE.CHECKPOINT
+ *   current file:    .STAGE-000000000000-NODE.RUN     RUN differs in each run
+ *
+ * This core decides, and an adaptor performs its steps in order:
+ *
+ *     commit_files_mark(&files, checkpoint, epoch, &err);     an event
+ *     while (commit_files_next(&files, &step)) ...            its steps
+ *
+ * All steps must be performed before the next event. If one fails, the run is over, and
+ * the next one begins as after a crash. */
+#pragma once
+
+#include "base/bytes.h"
+#include "base/error.h"
+#include "shuffle/wire/wire.h"
+
+enum {
+    COMMIT_NAME_BYTES = SHUFFLE_STAGE_MAX + 4 * 21 + 2, /* with the NUL */
+    COMMIT_STEPS_MAX = 5, /* of one event */
+    COMMIT_WAITING_MAX = 64, /* committed segments behind an earlier one */
+};
+
+enum commit_step_kind {
+    COMMIT_CREATE, /* the current file `name` */
+    COMMIT_CHECK, /* fail if `name` exists: it will be a final name */
+    COMMIT_SYNC, /* the current file `name` */
+    COMMIT_MARK, /* rename the current file `name` to the marked segment `to` */
+    COMMIT_APPEND, /* add the content of the current file `name` to the segment `to` */
+    COMMIT_RESUME, /* rename the segment `name` to the current file `to`, replacing it */
+    COMMIT_PUBLISH, /* rename the segment `name` to `to`, and fail if that exists */
+    COMMIT_LEAVE, /* unlock the segment `name`, which is settled later */
+    COMMIT_REMOVE, /* the unfinished file `name` */
+    COMMIT_SYNC_DIRECTORY,
+    COMMIT_ECHO, /* return the MARK to the node */
+};
+
+struct commit_step {
+    enum commit_step_kind kind;
+    char name[COMMIT_NAME_BYTES];
+    char to[COMMIT_NAME_BYTES];
+};
+
+/* An unfinished file, as its name describes it. */
+struct commit_file {
+    char stage[SHUFFLE_STAGE_MAX + 1];
+    uint64_t epoch; /* 0 = current file, not marked */
+    uint64_t node;
+    uint64_t
+            worker; /* number of a shared sink; 0 = the first, or the only one */
+    uint64_t checkpoint; /* of a current file: the run */
+};
+
+void commit_files_name(
+        const struct commit_file *file, char name[static COMMIT_NAME_BYTES]);
+void commit_files_final_name(
+        const struct commit_file *file, char name[static COMMIT_NAME_BYTES]);
+
+struct commit_files {
+    struct commit_file current;
+    struct commit_file marked;
+    bool has_current; /* the file exists */
+    bool has_marked;
+    bool is_marked; /* an outcome is expected, with or without a file */
+    uint64_t earliest; /* epoch of the first one to settle; UINT64_MAX = none */
+    size_t waiting; /* segments left behind it */
+    uint64_t
+            published; /* the highest epoch of a file that got its final name, or 0 */
+    struct commit_step steps[COMMIT_STEPS_MAX];
+    size_t steps_first;
+    size_t steps_count;
+};
+
+/* `stage` is valid (asserted). `run` is a random number. */
+void commit_files_init(struct commit_files *f, struct bytes stage,
+        uint64_t node, uint64_t run);
+
+/* The node has given this sink a number, before any record. Until the next pass, its segments
+ * wait as if there were an earlier one. */
+void commit_files_set_worker(struct commit_files *f, uint64_t worker);
+
+/* Records have arrived, and are written after the steps. */
+void commit_files_records(struct commit_files *f);
+
+/* All records before the MARK are written. ERR_INVALID if the node breaks the protocol:
+ * the outcome of the mark before is missing, or the epoch is 0. ERR_FULL if too many
+ * segments wait for an earlier one. */
+int commit_files_mark(struct commit_files *f, uint64_t checkpoint,
+        uint64_t epoch, struct error *err);
+
+/* Ignored unless it is for the latest mark. */
+void commit_files_outcome(struct commit_files *f, uint64_t checkpoint,
+        enum shuffle_outcome_code code);
+
+/* True if each record is committed. */
+bool commit_files_is_settled(const struct commit_files *f);
+
+/* --- the files of earlier runs ---
+ *
+ * A pass visits them sink by sink, and those of a sink in the order of their epochs. At the
+ * first one that cannot be settled yet it continues with the next sink. There is a pass
+ * before the sink attaches, and others follow until one leaves nothing. */
+
+/* True if `name` is an unfinished file of the stage; then it is what commit_files_name
+ * returns. The outcome of its epoch is needed, unless the epoch is 0. */
+bool commit_files_parse(
+        struct commit_file *file, struct bytes stage, const char *name);
+
+/* The same for a final name, which has no checkpoint. */
+bool commit_files_parse_final(
+        struct commit_file *file, struct bytes stage, const char *name);
+
+/* True if a pass visits `a` before `b`. */
+bool commit_files_precedes(
+        const struct commit_file *a, const struct commit_file *b);
+
+/* The order of the files in a directory of batches (batch_files_posix.h): by epoch, whatever
+ * their nodes. */
+bool commit_files_is_earlier(
+        const struct commit_file *a, const struct commit_file *b);
+
+/* True for the current file of this run, and for its segment without an outcome: a pass
+ * skips them. */
+bool commit_files_owns(
+        const struct commit_files *f, const struct commit_file *file);
+
+/* Names or removes a file that an earlier run has left. The outcome is known. */
+void commit_files_settle(struct commit_files *f, const struct commit_file *file,
+        enum shuffle_outcome_code code);
+
+/* True if two CSV headers name the same columns: programs differ in quotes, space and line
+ * ends. */
+bool commit_files_same_columns(const char *a, const char *b);
+
+/* A pass has ended. `earliest` is the epoch of the first segment of this node that it could
+ * not settle, or UINT64_MAX. */
+void commit_files_passed(struct commit_files *f, uint64_t earliest);
+
+/* --- steps --- */
+
+/* The next step; false if there is none. */
+bool commit_files_next(struct commit_files *f, struct commit_step *step);

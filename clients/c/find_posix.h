@@ -1,0 +1,9 @@
+/* Finds the node's local socket, as the commands do: $WEFT_NODE_SOCKET, then `[node] socket`
+ * of the file $WEFT_CONFIG or /etc/weft/weft.ini, then the usual path of this user. */
+#pragma once
+
+#include "clients/protocol/socket_path_posix.h"
+
+/* ERR_IO if $WEFT_CONFIG cannot be read, ERR_INVALID if the path is too long. Other mistakes
+ * in the file matter to the node only. */
+int find_socket(char path[static SOCKET_PATH_BYTES], struct error *err);

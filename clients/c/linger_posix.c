@@ -1,0 +1,93 @@
+#include "clients/c/linger_posix.h"
+
+#include <time.h>
+
+#include "clients/c/thread_posix.h"
+
+enum {
+    NS_PER_MS = 1000000,
+    NS_PER_S = 1000000000,
+};
+
+/* Releases the lock meanwhile. */
+static void pause_thread(struct linger *l)
+{
+    struct timespec until;
+
+    (void)clock_gettime(CLOCK_MONOTONIC, &until);
+    until.tv_nsec += LINGER_MS * NS_PER_MS;
+    if (until.tv_nsec >= NS_PER_S) {
+        until.tv_nsec -= NS_PER_S;
+        until.tv_sec++;
+    }
+    (void)pthread_cond_timedwait(&l->changed, &l->mutex, &until);
+}
+
+static void *run(void *context)
+{
+    struct linger *l = context;
+
+    (void)pthread_mutex_lock(&l->mutex);
+    while (!l->is_closing) {
+        if (!l->is_due) {
+            (void)pthread_cond_wait(&l->changed, &l->mutex);
+            continue;
+        }
+        pause_thread(l);
+        if (!l->is_closing) {
+            l->is_due = !l->flush(l->owner);
+        }
+    }
+    (void)pthread_mutex_unlock(&l->mutex);
+    return NULL;
+}
+
+static bool start(struct linger *l)
+{
+    pthread_mutexattr_t recursive;
+    pthread_condattr_t monotonic;
+
+    (void)pthread_mutexattr_init(&recursive);
+    (void)pthread_mutexattr_settype(&recursive, PTHREAD_MUTEX_RECURSIVE);
+    (void)pthread_mutex_init(&l->mutex, &recursive);
+    (void)pthread_mutexattr_destroy(&recursive);
+    (void)pthread_condattr_init(&monotonic);
+    (void)pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
+    (void)pthread_cond_init(&l->changed, &monotonic);
+    (void)pthread_condattr_destroy(&monotonic);
+
+    (void)pthread_mutex_lock(&l->mutex); /* the caller will unlock it */
+    l->is_running = thread_start(&l->thread, run, l);
+    if (!l->is_running) {
+        (void)pthread_mutex_unlock(&l->mutex);
+        (void)pthread_mutex_destroy(&l->mutex);
+        (void)pthread_cond_destroy(&l->changed);
+    }
+    return l->is_running;
+}
+
+void linger_begin(struct linger *l)
+{
+    l->is_due = true;
+    if (l->is_running) {
+        (void)pthread_cond_signal(&l->changed);
+    } else if (!start(l)) {
+        l->is_due = false;
+        (void)l->flush(l->owner);
+    }
+}
+
+void linger_close(struct linger *l)
+{
+    if (!l->is_running) {
+        return;
+    }
+    (void)pthread_mutex_lock(&l->mutex);
+    l->is_closing = true;
+    (void)pthread_cond_signal(&l->changed);
+    (void)pthread_mutex_unlock(&l->mutex);
+    (void)pthread_join(l->thread, NULL);
+    (void)pthread_mutex_destroy(&l->mutex);
+    (void)pthread_cond_destroy(&l->changed);
+    l->is_running = false;
+}

@@ -1,0 +1,62 @@
+/* Remembers where a run of a committing sink has begun, for the program that continues it.
+ *
+ * A run ends when its sources have ended. If its program is killed before, the next one with the
+ * same directory continues the run: sources with names that have ended since then count. An
+ * empty file says so with its name:
+ *
+ *     .STAGE-EPOCH-NODE.RUN.since     EPOCH: the latest that was decided before; RUN is random
+ *
+ * It is locked while its program lives: several programs of a node may share the directory, and
+ * each has a file of its own. A node of version 0.2 does not count ended sources, and its
+ * programs have no file.
+ *
+ * Functions return 0, or ERR_IO with a message that names the file and the cause. */
+#pragma once
+
+#include "clients/c/commit_files_posix.h"
+#include "clients/protocol/client_posix.h"
+
+enum {
+    RUN_LATEST_MS =
+            10000, /* a node that joins knows it after a few gossip intervals */
+};
+
+#define RUN_FILE_SUFFIX ".since"
+
+/* The message of a command, before the path of the file. */
+#define RUN_FILE_CONTINUES                                                     \
+    "continues an earlier run, whose ended sources count; "                    \
+    "for a new run, start again without the file "
+
+struct run_file {
+    const struct commit_directory *directory; /* open; borrowed */
+    struct commit_file file; /* its `checkpoint` is RUN */
+    int fd; /* locked; -1 = no run has begun */
+    bool is_continued; /* the file is that of an earlier program */
+    bool is_counting; /* the node counts ended sources */
+    uint64_t
+            next; /* epoch that the node must know before a new run; 0 = none yet */
+    uint64_t deadline_ms; /* for that */
+};
+
+void run_file_init(
+        struct run_file *r, const struct commit_directory *directory);
+
+/* Begins a run, or continues that of a program which has ended: of any node if the directory
+ * belongs to one program (`is_sole`). `answer` is that of `client` to settle_request for epoch
+ * 0. Called before each attach: a run that has begun goes on.
+ *
+ * 1 if the node may lack the latest epochs, as one that has just joined: the caller tries again
+ * soon. After RUN_LATEST_MS the sink attaches without a file, and the node does not count. */
+int run_file_begin(struct run_file *r, struct bytes stage, bool is_sole,
+        struct client *client, const struct client_answer *answer,
+        struct error *err);
+
+/* For weft_sink_attach_since. */
+uint64_t run_file_epoch(const struct run_file *r);
+
+/* The sources have ended, and all records are in files: removes the file. */
+int run_file_end(struct run_file *r, struct error *err);
+
+/* Leaves the file for the next program. */
+void run_file_close(struct run_file *r);

@@ -1,0 +1,358 @@
+#include "clients/c/settle_posix.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <sys/file.h>
+#include <sys/random.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/entries_posix.h"
+#include "clients/c/fields.h"
+#include "clients/c/stream_posix.h"
+
+/* --- finding files --- */
+
+/* False if the file was renamed or removed after it was opened. */
+static bool has_name(const struct commit_directory *d, int fd, const char *name)
+{
+    struct stat file;
+    struct stat entry;
+
+    return fstat(fd, &file) == 0 &&
+           fstatat(d->fd, name, &entry, AT_SYMLINK_NOFOLLOW) == 0 &&
+           file.st_ino == entry.st_ino && file.st_dev == entry.st_dev;
+}
+
+enum lock {
+    FILE_LOCKED,
+    FILE_HELD, /* by another process */
+    FILE_GONE, /* renamed or removed meanwhile */
+};
+
+/* Returns enum lock, or ERR_IO. */
+static int lock_file(struct commit_directory *d, const struct commit_file *file,
+        struct error *err)
+{
+    char name[COMMIT_NAME_BYTES];
+    int fd;
+
+    commit_files_name(file, name);
+    fd = openat(d->fd, name, O_RDWR | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0) {
+        return errno == ENOENT ? FILE_GONE
+                               : commit_files_fail(d, "open", name, err);
+    }
+    if (flock(fd, LOCK_EX | LOCK_NB) != 0) {
+        int rc = errno == EWOULDBLOCK ? FILE_HELD
+                                      : commit_files_fail(d, "lock", name, err);
+
+        (void)close(fd);
+        return rc;
+    }
+    if (!has_name(d, fd, name)) {
+        (void)close(fd);
+        return FILE_GONE;
+    }
+    d->marked_fd = fd;
+    return FILE_LOCKED;
+}
+
+/* Replaces `file` by the unfinished file of the stage that a pass visits next: 1, or 0 if
+ * there is none. */
+static int next_file(
+        const struct settle *s, struct commit_file *file, struct error *err)
+{
+    bool (*precedes)(const struct commit_file *, const struct commit_file *) =
+            s->is_sole ? commit_files_is_earlier : commit_files_precedes;
+    const struct commit_directory *d = &s->directory;
+    DIR *list = entries_open(d->fd);
+    struct commit_file next = *file;
+    struct commit_file found;
+    const struct dirent *entry;
+    int rc = 0;
+
+    if (list == NULL) {
+        return commit_files_fail(d, "list", "", err);
+    }
+    while (errno = 0, (entry = readdir(list)) != NULL) {
+        if (commit_files_parse(&found, s->stage, entry->d_name) &&
+                precedes(file, &found) &&
+                (rc == 0 || precedes(&found, &next))) {
+            next = found;
+            rc = 1;
+        }
+    }
+    if (errno != 0) {
+        rc = commit_files_fail(d, "list", "", err);
+    }
+    (void)closedir(list);
+    *file = next;
+    return rc;
+}
+
+/* --- settling them --- */
+
+int settle_open(struct settle *s, const char *path, const char *socket,
+        struct commit_files *run, struct bytes stage, struct error *err)
+{
+    *s = (struct settle){.socket = socket, .run = run, .stage = stage};
+    return commit_files_open(&s->directory, path, err);
+}
+
+int settle_request(struct client *client, const struct commit_file *file,
+        uint64_t deadline_ms, struct client_answer *answer, struct error *err)
+{
+    client_call(client, &(struct request){.command = REQUEST_OUTCOME,
+                                .epoch = file->epoch,
+                                .checkpoint = file->checkpoint});
+    return client_answer(client, deadline_ms, answer, err);
+}
+
+bool settle_begin(struct settle *s, const struct client_answer *answer)
+{
+    uint64_t node;
+    uint64_t run;
+
+    if (answer->exit != 0 || !fields_digits(answer->json, "node", &node) ||
+            getrandom(&run, sizeof(run), 0) != sizeof(run)) {
+        return false;
+    }
+    commit_files_init(s->run, s->stage, node, run);
+    s->due_ms = 0;
+    return true;
+}
+
+/* The outcome of the file's epoch. It stays unknown if the node has decided the epoch, and
+ * its log has dropped it. */
+static enum shuffle_outcome_code read_outcome(
+        struct bytes json, const struct commit_file *file, bool *is_dropped)
+{
+    struct bytes outcome = fields_find(json, "outcome");
+    uint64_t latest;
+
+    if (bytes_equal_text(outcome, "\"committed\"")) {
+        return SHUFFLE_OUTCOME_COMMITTED;
+    }
+    if (bytes_equal_text(outcome, "\"aborted\"")) {
+        return SHUFFLE_OUTCOME_ABORTED;
+    }
+    *is_dropped =
+            fields_digits(json, "decided", &latest) && file->epoch <= latest;
+    return SHUFFLE_OUTCOME_UNKNOWN;
+}
+
+/* Unknown if the node does not answer: it is asked again. */
+static enum shuffle_outcome_code find_outcome(const struct settle *s,
+        const struct commit_file *file, bool *is_dropped)
+{
+    enum shuffle_outcome_code outcome = SHUFFLE_OUTCOME_UNKNOWN;
+    struct client_answer answer;
+    struct client client;
+
+    if (file->epoch == 0) {
+        return SHUFFLE_OUTCOME_ABORTED; /* it was never marked */
+    }
+    if (stream_connect(&client, s->socket, NULL) != 0) {
+        return SHUFFLE_OUTCOME_UNKNOWN;
+    }
+    if (settle_request(&client, file, client_now_ms() + SETTLE_ANSWER_MS,
+                &answer, NULL) == 0) {
+        outcome = read_outcome(answer.json, file, is_dropped);
+    }
+    client_close(&client);
+    return outcome;
+}
+
+/* Keeps a sentence about the file, which is printed if nothing changes. */
+static void leave(
+        struct settle *s, const struct commit_file *file, const char *why)
+{
+    char name[COMMIT_NAME_BYTES];
+
+    commit_files_name(file, name);
+    (void)error_set(
+            &s->left, 0, "%.300s/%s is left: %s", s->directory.path, name, why);
+}
+
+static int fail_counted(uint64_t epoch, uint64_t counted, struct error *err)
+{
+    return error_set(err, ERR_INVALID,
+            "epoch %" PRIu64 " has committed, but epochs up to %" PRIu64
+            " were counted already: the cluster has lost its state, and "
+            "counts from 1 again; begin with a new directory and number",
+            epoch, counted);
+}
+
+/* The program would skip these records, or count them twice. */
+static int check_sole(const struct settle *s, const struct commit_file *file,
+        enum shuffle_outcome_code outcome, struct error *err)
+{
+    char name[COMMIT_NAME_BYTES];
+    char final_name[COMMIT_NAME_BYTES];
+
+    commit_files_name(file, name);
+    commit_files_final_name(file, final_name);
+    if (outcome == SHUFFLE_OUTCOME_UNKNOWN) {
+        return error_set(err, ERR_NOT_FOUND,
+                "whether the epoch of %.200s/%s has committed is no longer "
+                "known: rename it to %s if its records are missing, or remove "
+                "it",
+                s->directory.path, name, final_name);
+    }
+    return file->epoch > s->counted
+                   ? 0
+                   : fail_counted(file->epoch, s->counted, err);
+}
+
+enum {
+    FILE_SETTLED,
+    FILE_LEFT, /* later files have to wait for it */
+    FILE_OF_OTHER, /* a running sink settles it */
+};
+
+/* The file is locked.
+ *
+ * A sole program has counted no epoch before all earlier files were settled. So one with such
+ * an epoch belongs to a mark without a cut (docs/local.md), which a node that has restarted
+ * numbers from 1. */
+static int settle_locked(
+        struct settle *s, const struct commit_file *file, struct error *err)
+{
+    bool is_dropped = false;
+    enum shuffle_outcome_code outcome = find_outcome(s, file, &is_dropped);
+
+    if (s->is_sole && is_dropped && file->epoch <= s->counted) {
+        outcome = SHUFFLE_OUTCOME_ABORTED;
+        is_dropped = false;
+    }
+    if (s->is_sole && (is_dropped || outcome == SHUFFLE_OUTCOME_COMMITTED)) {
+        int rc = check_sole(s, file, outcome, err);
+
+        if (rc != 0) {
+            return rc;
+        }
+    }
+    if (outcome != SHUFFLE_OUTCOME_UNKNOWN) {
+        commit_files_settle(&s->directory.files, file, outcome);
+        return commit_files_perform(&s->directory, err);
+    }
+    leave(s, file, "the node does not know whether its epoch has committed");
+    if (!is_dropped) {
+        s->due_ms = client_now_ms() + SETTLE_RETRY_MS;
+    }
+    return is_dropped ? FILE_SETTLED : FILE_LEFT;
+}
+
+/* Another process may have had the same number before. */
+static bool is_of_this_sink(
+        const struct settle *s, const struct commit_file *file)
+{
+    return file->node == s->run->marked.node &&
+           file->worker == s->run->marked.worker;
+}
+
+/* The same for a file that another process may have open. */
+static int settle_file(
+        struct settle *s, const struct commit_file *file, struct error *err)
+{
+    int rc = lock_file(&s->directory, file, err);
+
+    if (rc == FILE_LOCKED) {
+        rc = settle_locked(s, file, err);
+        commit_files_release(&s->directory);
+        return rc;
+    }
+    if (rc != FILE_HELD || file->epoch == 0) {
+        return rc < 0 ? rc : FILE_SETTLED;
+    }
+    if (!s->is_sole && !is_of_this_sink(s, file)) {
+        return FILE_OF_OTHER;
+    }
+    leave(s, file, "another program has it open");
+    s->due_ms = client_now_ms() + SETTLE_RETRY_MS;
+    return FILE_LEFT;
+}
+
+int settle_files(struct settle *s, struct error *err)
+{
+    struct commit_file file = {.epoch = 0};
+    uint64_t earliest = UINT64_MAX;
+    int rc;
+
+    if (client_now_ms() < s->due_ms) {
+        return 0;
+    }
+    s->due_ms = UINT64_MAX;
+    s->left.text[0] = '\0';
+    while ((rc = next_file(s, &file, err)) == 1) {
+        rc = commit_files_owns(s->run, &file) ? FILE_SETTLED
+                                              : settle_file(s, &file, err);
+        if (rc < 0) {
+            break;
+        }
+        if (rc != FILE_SETTLED) {
+            if (rc == FILE_LEFT && file.epoch < earliest &&
+                    (s->is_sole || file.node == s->run->marked.node)) {
+                earliest = file.epoch;
+            }
+            if (s->is_sole) {
+                rc = 0;
+                break;
+            }
+            file.epoch = UINT64_MAX; /* go on with the next sink */
+            file.checkpoint = UINT64_MAX;
+        }
+    }
+    commit_files_passed(s->run, earliest);
+    return rc;
+}
+
+bool settle_has_lost(const struct settle *s)
+{
+    return s->due_ms == UINT64_MAX && s->left.text[0] != '\0';
+}
+
+/* --- events --- */
+
+static int on_mark(struct commit_directory *d, const struct weft_event *event,
+        struct error *err)
+{
+    int rc = commit_files_mark(&d->files, event->checkpoint, event->epoch, err);
+
+    return rc == 0 ? commit_files_perform(d, err) : rc;
+}
+
+static int on_outcome(struct settle *s, struct commit_directory *d,
+        const struct weft_event *event, enum shuffle_outcome_code outcome,
+        struct error *err)
+{
+    const struct commit_files *f = &d->files;
+
+    if (s->is_sole && outcome == SHUFFLE_OUTCOME_COMMITTED && f->has_marked &&
+            event->checkpoint == f->marked.checkpoint &&
+            event->epoch <= s->counted) {
+        return fail_counted(event->epoch, s->counted, err);
+    }
+    commit_files_outcome(&d->files, event->checkpoint, outcome);
+    if (outcome == SHUFFLE_OUTCOME_COMMITTED && f->earliest != UINT64_MAX) {
+        s->due_ms = 0; /* earlier epochs are decided too */
+    }
+    return commit_files_perform(d, err);
+}
+
+int settle_event(struct settle *s, struct commit_directory *d,
+        const struct weft_event *event, struct error *err)
+{
+    switch (event->type) {
+    case WEFT_MARK:
+        return on_mark(d, event, err);
+    case WEFT_COMMITTED:
+        return on_outcome(s, d, event, SHUFFLE_OUTCOME_COMMITTED, err);
+    case WEFT_ABORTED:
+        return on_outcome(s, d, event, SHUFFLE_OUTCOME_ABORTED, err);
+    default:
+        return 0;
+    }
+}

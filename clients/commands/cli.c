@@ -1,0 +1,563 @@
+#include "clients/commands/cli.h"
+
+#include <string.h>
+
+#include "base/edit.h"
+#include "conf/text.h"
+#include "shuffle/wire/wire.h"
+
+struct parse {
+    struct cli *cli;
+    char **argv; /* arguments move to its front, flags to `cli` */
+    int argc;
+    int at; /* the next one to read */
+    size_t words; /* at the front of argv */
+    struct error *err;
+};
+
+/* --- unknown names --- */
+
+/* Names that other programs use for a command. */
+static const struct {
+    const char *name;
+    const char *verb;
+} synonyms[] = {
+        {"kv put", "kv set"},
+        {"kv rm", "kv del"},
+        {"kv remove", "kv del"},
+        {"kv delete", "kv del"},
+        {"kv list", "kv ls"},
+        {"receive", "recv"},
+        {"checkpoint", "barrier"},
+        {"start", "run"},
+        {"stop", "leave"},
+};
+
+static const char *last_word(const char *name)
+{
+    const char *space = strchr(name, ' ');
+
+    return space == NULL ? name : space + 1;
+}
+
+/* Two words may stand for a command of the same group. One word may stand for any
+ * command without a group, or for a command whose group is missing: "get". */
+static bool is_candidate(const char *name, const char *verb)
+{
+    size_t group = (size_t)(last_word(name) - name);
+
+    if (group == 0) {
+        return last_word(verb) == verb || strcmp(last_word(verb), name) == 0;
+    }
+    return strncmp(name, verb, group) == 0;
+}
+
+/* The command that `name` was probably meant to be, or NULL. */
+static const char *nearest_verb(const char *name)
+{
+    const char *words[CLI_VERBS];
+    const char *nearest;
+    size_t count = 0;
+
+    for (size_t i = 0; i < sizeof(synonyms) / sizeof(synonyms[0]); i++) {
+        if (strcmp(name, synonyms[i].name) == 0) {
+            return synonyms[i].verb;
+        }
+    }
+    for (enum cli_verb_id id = 0; id < CLI_VERBS; id++) {
+        if (is_candidate(name, cli_verbs[id].name)) {
+            words[count++] = last_word(cli_verbs[id].name);
+        }
+    }
+    nearest = edit_nearest(last_word(name), words, count);
+    for (enum cli_verb_id id = 0; id < CLI_VERBS && nearest != NULL; id++) {
+        if (last_word(cli_verbs[id].name) == nearest) {
+            return cli_verbs[id].name;
+        }
+    }
+    return NULL;
+}
+
+static int refuse_verb(const char *name, struct error *err)
+{
+    const char *nearest = nearest_verb(name);
+    bool has_nearest = nearest != NULL;
+
+    return error_set(err, ERR_INVALID,
+            "there is no command \"%s\"; %s%s%sweft --help lists them all",
+            name, has_nearest ? "the nearest is weft " : "",
+            has_nearest ? nearest : "", has_nearest ? ", and " : "");
+}
+
+static int refuse_flag(const char *name, int size, struct error *err)
+{
+    const char *names[CLI_FLAGS];
+    const char *nearest;
+    char word[EDIT_WORD_BYTES];
+
+    (void)snprintf(word, sizeof(word), "%.*s", size, name);
+    for (enum cli_flag_id id = 0; id < CLI_FLAGS; id++) {
+        names[id] = cli_flags[id].name;
+    }
+    nearest = edit_nearest(word, names, CLI_FLAGS);
+    return error_set(err, ERR_INVALID, "there is no flag \"--%.*s\"; %s%s",
+            size, name,
+            nearest == NULL ? "a command's --help lists its own"
+                            : "the nearest is --",
+            nearest == NULL ? "" : nearest);
+}
+
+/* --- flags --- */
+
+/* Reads `value->text` as the kind of the flag. */
+static int read_value(
+        const struct cli_flag *flag, struct cli_value *value, struct error *err)
+{
+    struct bytes text = bytes_text(value->text);
+    bool is_number = value->text[strspn(value->text, "0123456789")] == '\0';
+    const char *expected = "";
+    char number[64];
+    bool fits = true;
+
+    if (flag->kind == CLI_FIELD && !is_number) {
+        return 0; /* a name */
+    }
+    switch (flag->kind) {
+    case CLI_NOTHING:
+    case CLI_TEXT:
+        break;
+    case CLI_FIELD:
+    case CLI_NUMBER:
+        (void)snprintf(number, sizeof(number), "a number from %llu to %llu",
+                (unsigned long long)flag->min, (unsigned long long)flag->max);
+        expected = number;
+        fits = bytes_to_u64(text, &value->number) &&
+               value->number >= flag->min && value->number <= flag->max;
+        break;
+    case CLI_DURATION:
+        expected = "a duration like 250ms, 5s or 10m";
+        fits = conf_text_to_duration(text, &value->number) && value->number > 0;
+        break;
+    case CLI_SIZE:
+        expected = "a size like 64MiB or 2GiB";
+        fits = conf_text_to_size(text, &value->number) && value->number > 0;
+        break;
+    case CLI_BYTE:
+        expected = "one character of one byte";
+        fits = text.size == 1 || bytes_equal_text(text, "\\t");
+        value->number = text.size == 1 ? text.data[0] : '\t';
+        break;
+    case CLI_FORMAT:
+        expected = "text or json";
+        value->number = conf_text_is_one_of(text, "json");
+        fits = value->number == 1 || conf_text_is_one_of(text, "text");
+        break;
+    }
+    return fits ? 0
+                : error_set(err, ERR_INVALID,
+                          "--%s takes %s, and \"%s\" is none", flag->name,
+                          expected, value->text);
+}
+
+/* `attached` is the value in the same word as the flag, or NULL. */
+static int take_flag(struct parse *p, enum cli_flag_id id, const char *attached)
+{
+    const struct cli_flag *flag = &cli_flags[id];
+    struct cli *cli = p->cli;
+
+    cli->flag[id] = (struct cli_value){.given = true}; /* the last one counts */
+    if (flag->kind == CLI_NOTHING) {
+        return attached == NULL ? 0
+                                : error_set(p->err, ERR_INVALID,
+                                          "--%s takes no value, and got \"%s\"",
+                                          flag->name, attached);
+    }
+    if (attached == NULL && p->at == p->argc) {
+        return error_set(p->err, ERR_INVALID, "--%s needs a value: --%s %s",
+                flag->name, flag->name, flag->value);
+    }
+    cli->flag[id].text = attached != NULL ? attached : p->argv[p->at++];
+    if (id == CLI_SET && cli->sets_count == CLI_SETS_MAX) {
+        return error_set(p->err, ERR_INVALID,
+                "--set may be given %d times; put the rest into a file",
+                CLI_SETS_MAX);
+    }
+    if (id == CLI_SET) {
+        cli->sets[cli->sets_count++] = cli->flag[id].text;
+    }
+    return read_value(flag, &cli->flag[id], p->err);
+}
+
+/* `--name` or `--name=value`. */
+static int read_long_flag(struct parse *p, const char *name)
+{
+    size_t size = strcspn(name, "=");
+
+    for (enum cli_flag_id id = 0; id < CLI_FLAGS; id++) {
+        if (bytes_equal_text(bytes_of(name, size), cli_flags[id].name)) {
+            return take_flag(p, id, name[size] == '=' ? name + size + 1 : NULL);
+        }
+    }
+    return refuse_flag(name, (int)size, p->err);
+}
+
+/* `-q`, `-qh`, `-c FILE` or `-cFILE`. */
+static int read_letters(struct parse *p, const char *text)
+{
+    const char *attached = NULL;
+    int rc = 0;
+
+    for (const char *c = text + 1; rc == 0 && attached == NULL && *c != '\0';
+            c++) {
+        enum cli_flag_id id = 0;
+
+        while (id < CLI_FLAGS && cli_flags[id].letter != *c) {
+            id++;
+        }
+        if (id == CLI_FLAGS) {
+            return error_set(p->err, ERR_INVALID,
+                    "there is no flag -%c in \"%s\"; `--` before it makes it "
+                    "an argument",
+                    *c, text);
+        }
+        if (cli_flags[id].kind != CLI_NOTHING && c[1] != '\0') {
+            attached = c + 1;
+        }
+        rc = take_flag(p, id, attached);
+    }
+    return rc;
+}
+
+static int read_all(struct parse *p)
+{
+    bool flags_ended = false;
+    int rc = 0;
+
+    while (rc == 0 && p->at < p->argc) {
+        char *text = p->argv[p->at++];
+
+        if (flags_ended || text[0] != '-' || text[1] == '\0') {
+            p->argv[p->words++] = text;
+        } else if (strcmp(text, "--") == 0) {
+            flags_ended = true;
+        } else if (text[1] == '-') {
+            rc = read_long_flag(p, text + 2);
+        } else {
+            rc = read_letters(p, text);
+        }
+    }
+    return rc;
+}
+
+/* --- the command --- */
+
+/* "kv" is the first word of several commands. */
+static bool is_group(const char *word)
+{
+    size_t size = strlen(word);
+
+    for (enum cli_verb_id id = 0; id < CLI_VERBS; id++) {
+        const char *name = cli_verbs[id].name;
+
+        if (strncmp(name, word, size) == 0 && name[size] == ' ') {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int find_verb(struct parse *p)
+{
+    struct cli *cli = p->cli;
+    char name[2 * EDIT_WORD_BYTES]; /* the first two words */
+
+    (void)snprintf(name, sizeof(name), "%s %s", p->words > 0 ? p->argv[0] : "",
+            p->words > 1 ? p->argv[1] : "");
+    for (enum cli_verb_id id = 0; id < CLI_VERBS; id++) {
+        const char *verb = cli_verbs[id].name;
+        size_t taken = last_word(verb) == verb ? 1 : 2;
+
+        if (p->words >= taken &&
+                strcmp(verb, taken == 1 ? p->argv[0] : name) == 0) {
+            cli->has_verb = true;
+            cli->verb = id;
+            cli->arguments = p->argv + taken;
+            cli->arguments_count = p->words - taken;
+            return 0;
+        }
+    }
+    if (p->words == 0) {
+        return cli->flag[CLI_HELP].given || cli->flag[CLI_PROGRAM_VERSION].given
+                       ? 0
+                       : error_set(p->err, ERR_INVALID,
+                                 "a command is missing; weft --help lists "
+                                 "them");
+    }
+    if (!is_group(p->argv[0])) {
+        return refuse_verb(p->argv[0], p->err);
+    }
+    if (p->words > 1) {
+        return refuse_verb(name, p->err);
+    }
+    cli->group = p->argv[0];
+    return cli->flag[CLI_HELP].given
+                   ? 0
+                   : error_set(p->err, ERR_INVALID,
+                             "%s is the first word of several commands; weft "
+                             "%s --help lists them",
+                             cli->group, cli->group);
+}
+
+/* --- combinations of flags and arguments --- */
+
+static int check_flags(const struct cli *cli, struct error *err)
+{
+    const char *verb = cli_verbs[cli->verb].name;
+
+    for (enum cli_flag_id id = 0; id < CLI_FLAGS; id++) {
+        if (cli->flag[id].given && id != CLI_PROGRAM_VERSION &&
+                !cli_verb_takes(cli->verb, id)) {
+            return error_set(err, ERR_INVALID,
+                    "weft %s takes no --%s; weft %s --help lists what it "
+                    "takes",
+                    verb, cli_flags[id].name, verb);
+        }
+    }
+    return 0;
+}
+
+static int check_arguments(const struct cli *cli, struct error *err)
+{
+    const struct cli_verb *verb = &cli_verbs[cli->verb];
+
+    if (cli->arguments_count < verb->arguments_min) {
+        return error_set(err, ERR_INVALID, "an argument is missing: weft %s %s",
+                verb->name, verb->arguments);
+    }
+    if (cli->arguments_count > verb->arguments_max) {
+        return error_set(err, ERR_INVALID,
+                "\"%s\" is one argument too many: weft %s%s%s%s",
+                cli->arguments[verb->arguments_max], verb->name,
+                *verb->arguments == '\0' ? "" : " ", verb->arguments,
+                cli->verb == CLI_RUN ? " -c FILE" : "");
+    }
+    return 0;
+}
+
+static const struct rule {
+    enum cli_flag_id flag;
+    enum cli_flag_id other;
+    bool together; /* `flag` needs the other; else it excludes it */
+} rules[] = {
+        {CLI_NODE, CLI_ALL, false},
+        {CLI_DEAD, CLI_ALL, true},
+        {CLI_JSON, CLI_KEY_FIELD, false},
+        {CLI_JSON, CLI_DELIMITER, false},
+        {CLI_JSON, CLI_CSV, false},
+        {CLI_ESCAPE, CLI_CSV, true},
+        {CLI_HEADER, CLI_CSV, true},
+        {CLI_HEADER, CLI_KEY_FIELD, true},
+        {CLI_SKIP_LINES, CLI_RAW, false},
+        {CLI_SOURCES, CLI_FOLLOW, false},
+        {CLI_WORKERS, CLI_COMMIT_TO, false},
+        {CLI_WORKERS, CLI_RAW, false},
+        {CLI_TO, CLI_RAW, true},
+        {CLI_KEY_FIELD, CLI_RAW, false},
+        {CLI_CSV, CLI_RAW, false},
+        {CLI_JSON, CLI_RAW, false},
+        {CLI_SINKS, CLI_RAW, false},
+        {CLI_NULL, CLI_RAW, false},
+        {CLI_COMMIT_TO, CLI_RAW, false},
+        {CLI_NULL, CLI_CSV, false},
+        {CLI_SKIP_LONG, CLI_RAW, false},
+        {CLI_NAME, CLI_RAW, false},
+        {CLI_FROM, CLI_RAW, false},
+        {CLI_FROM, CLI_SKIP_LINES, false},
+};
+
+static int check_rules(const struct cli *cli, struct error *err)
+{
+    for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++) {
+        const struct rule *rule = &rules[i];
+
+        if (cli->flag[rule->flag].given &&
+                cli->flag[rule->other].given != rule->together) {
+            return error_set(err, ERR_INVALID,
+                    rule->together
+                            ? "--%s means something only together with --%s"
+                            : "--%s and --%s exclude each other",
+                    cli_flags[rule->flag].name, cli_flags[rule->other].name);
+        }
+    }
+    return 0;
+}
+
+/* The stage laminar carries LaminarDB's binary records, and other stages carry lines. */
+static int check_names(const struct cli *cli, struct error *err)
+{
+    const struct cli_value *key = &cli->flag[CLI_KEY_FIELD];
+    const struct cli_value *name = &cli->flag[CLI_NAME];
+    bool has_stage = cli->verb == CLI_SEND || cli->verb == CLI_RECV ||
+                     cli->verb == CLI_PIPE;
+    const char *stage = has_stage ? cli->arguments[0] : "laminar";
+
+    if (key->given && key->number == 0 && !cli_is_numbers(key) &&
+            !cli->flag[CLI_CSV].given) {
+        return error_set(err, ERR_INVALID,
+                "--key-field takes a number, and \"%s\" is none; columns have "
+                "names only with --csv",
+                key->text);
+    }
+    if (!shuffle_wire_is_stage(bytes_text(stage))) {
+        return error_set(err, ERR_INVALID,
+                "\"%s\" is no name for a stage: 1 to 64 of A-Z a-z 0-9 . _ -",
+                stage);
+    }
+    if (name->given && !shuffle_wire_is_stage(bytes_text(name->text))) {
+        return error_set(err, ERR_INVALID,
+                "\"%s\" is no name for a source: 1 to 64 of A-Z a-z 0-9 . _ -",
+                name->text);
+    }
+    if (cli->verb == CLI_PIPE &&
+            !shuffle_wire_is_stage(bytes_text(cli->arguments[1]))) {
+        return error_set(err, ERR_INVALID,
+                "\"%s\" is no name for a stage: 1 to 64 of A-Z a-z 0-9 . _ -",
+                cli->arguments[1]);
+    }
+    if (cli->flag[CLI_RAW].given && strcmp(stage, "laminar") != 0) {
+        return error_set(err, ERR_INVALID,
+                "--raw is for the stage laminar, and not for \"%s\"", stage);
+    }
+    return 0;
+}
+
+/* An empty path is usually a shell variable that is not set. */
+static bool is_empty(const struct cli_value *path)
+{
+    return path->given && path->text[0] == '\0';
+}
+
+static int check_values(const struct cli *cli, struct error *err)
+{
+    const struct cli_value *flag = cli->flag;
+    const struct cli_value *delimiter = &flag[CLI_DELIMITER];
+    const char *first = cli->arguments_count > 0 ? cli->arguments[0] : "";
+    bool is_key = cli->verb >= CLI_KV_GET && cli->verb <= CLI_KV_WATCH;
+    bool has_stage = cli->verb == CLI_SEND || cli->verb == CLI_RECV;
+    const struct {
+        bool is_wrong;
+        const char *sentence;
+    } checks[] = {
+            {is_empty(&flag[CLI_CONFIG]),
+                    "--config needs a path, and \"\" is none"},
+            {is_empty(&flag[CLI_COMMIT_TO]),
+                    "--commit-to needs a path, and \"\" is none"},
+            {is_empty(&flag[CLI_FROM]),
+                    "--from needs a path, and \"\" is none"},
+            {is_empty(&flag[CLI_DIR]), "--dir needs a path, and \"\" is none"},
+            {cli->verb == CLI_PIPE && !flag[CLI_DIR].given,
+                    "pipe needs --dir DIR, where it stores the records on "
+                    "their way"},
+            {cli->verb == CLI_PIPE && strcmp(first, cli->arguments[1]) == 0,
+                    "pipe needs two different stages: with one, the program "
+                    "would read its own output without end"},
+            {cli->verb == CLI_PIPE &&
+                            (strcmp(first, "laminar") == 0 ||
+                                    strcmp(cli->arguments[1], "laminar") == 0),
+                    "the stage laminar carries LaminarDB's binary records, and "
+                    "pipe needs lines"},
+            {flag[CLI_FROM].given && cli->arguments_count > 1,
+                    "--from DIR takes the files of DIR, and no others"},
+            {cli->verb == CLI_SEND && flag[CLI_FOLLOW].given &&
+                            !flag[CLI_FROM].given,
+                    "send takes --follow only together with --from"},
+            {delimiter->given && flag[CLI_CSV].given &&
+                            strchr("\"\r\n", (int)delimiter->number) != NULL,
+                    "--delimiter cannot be a quote or a line end with --csv"},
+            {delimiter->given && !flag[CLI_CSV].given &&
+                            !flag[CLI_KEY_FIELD].given,
+                    "--delimiter means something only together with "
+                    "--key-field"},
+            {cli_is_json(cli) && cli->verb == CLI_RECV,
+                    "recv prints records as they are, and no json: leave "
+                    "--output away"},
+            {cli_is_json(cli) && flag[CLI_SHOW].given,
+                    "--show prints an INI file, and no json: leave --output "
+                    "away"},
+            {is_key && !bytes_is_utf8(bytes_text(first)),
+                    "keys are UTF-8, and this is not; encode it first, for "
+                    "instance with base64"},
+            {has_stage && strcmp(first, "laminar") == 0 && !flag[CLI_RAW].given,
+                    "the stage laminar carries LaminarDB's binary records; add "
+                    "--raw, or choose another stage"},
+            {cli->verb == CLI_SEND && flag[CLI_RAW].given &&
+                            !flag[CLI_TO].given,
+                    "--raw needs --to ID, the node that receives the records"},
+    };
+
+    for (size_t i = 0; i < sizeof(checks) / sizeof(checks[0]); i++) {
+        if (checks[i].is_wrong) {
+            return error_set(err, ERR_INVALID, "%s", checks[i].sentence);
+        }
+    }
+    return 0;
+}
+
+int cli_parse(struct cli *cli, int argc, char **argv, struct error *err)
+{
+    static int (*const checks[])(const struct cli *, struct error *) = {
+            check_arguments, check_rules, check_names, check_values};
+    struct parse p = {cli, argv + 1, argc < 1 ? 0 : argc - 1, 0, 0, err};
+    int rc;
+
+    *cli = (struct cli){0};
+    rc = read_all(&p);
+    if (rc == 0) {
+        if (p.words > 0 && strcmp(p.argv[0], "help") == 0) {
+            cli->flag[CLI_HELP].given = true; /* `help recv`: `recv --help` */
+            p.argv++;
+            p.words--;
+        }
+        rc = find_verb(&p);
+    }
+    if (rc != 0 || !cli->has_verb) {
+        return rc;
+    }
+    rc = check_flags(cli, err);
+    if (cli->flag[CLI_HELP].given || cli->flag[CLI_PROGRAM_VERSION].given) {
+        return rc;
+    }
+    for (size_t i = 0; rc == 0 && i < sizeof(checks) / sizeof(checks[0]); i++) {
+        rc = checks[i](cli, err);
+    }
+    return rc;
+}
+
+bool cli_is_numbers(const struct cli_value *value)
+{
+    struct bytes list = bytes_text(value->text == NULL ? "" : value->text);
+    uint64_t number;
+    size_t count = 0;
+
+    while (memchr(list.data, ',', list.size) != NULL) {
+        if (!bytes_to_u64(bytes_cut(&list, ','), &number) || number == 0) {
+            return false;
+        }
+        count++;
+    }
+    return count > 0 && bytes_to_u64(list, &number) && number > 0;
+}
+
+uint64_t cli_timeout_ms(const struct cli *cli)
+{
+    if (cli->flag[CLI_TIMEOUT].given) {
+        return cli->flag[CLI_TIMEOUT].number;
+    }
+    return cli->flag[CLI_WAIT].given ? CLI_FOR_EVER
+                                     : cli_verbs[cli->verb].timeout_ms;
+}
+
+bool cli_is_json(const struct cli *cli)
+{
+    return cli->flag[CLI_OUTPUT].given && cli->flag[CLI_OUTPUT].number == 1;
+}

@@ -1,0 +1,182 @@
+/* The command line: the verb, its flags and its arguments.
+ *
+ * Two tables (clients/commands/table.c) hold every verb and every flag. Parsing, error messages
+ * and help use them. Flags may stand before or after the verb and its arguments, and
+ * `--` ends them. A mistake is one sentence, with the nearest valid name.
+ *
+ * No allocation: texts are borrowed from argv, whose pointers are reordered so that the
+ * arguments are consecutive. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include "base/error.h"
+
+enum cli_exit {
+    CLI_EXIT_DONE = 0, /* or "yes" */
+    CLI_EXIT_NO = 1, /* the node answered with "no", or with an error */
+    CLI_EXIT_USAGE = 2,
+    CLI_EXIT_NO_NODE = 3,
+    CLI_EXIT_TIMED_OUT = 5,
+    CLI_EXIT_CONFIG = 78,
+    CLI_EXIT_SIGNAL = 128, /* plus the number of the signal */
+};
+
+enum cli_verb_id {
+    CLI_RUN,
+    CLI_MEMBERS,
+    CLI_INFO,
+    CLI_KV_GET,
+    CLI_KV_SET,
+    CLI_KV_DEL,
+    CLI_KV_LS,
+    CLI_KV_WATCH,
+    CLI_SEND,
+    CLI_RECV,
+    CLI_PIPE,
+    CLI_BARRIER,
+    CLI_HEALTH,
+    CLI_LEAVE,
+    CLI_SIM,
+    CLI_KEYS_GEN,
+    CLI_KEYS_LIST,
+    CLI_KEYS_ADD,
+    CLI_KEYS_USE,
+    CLI_KEYS_REMOVE,
+    CLI_KEYS_ROTATE,
+    CLI_CHECK_CONFIG,
+    CLI_VERSION,
+    CLI_VERBS,
+};
+
+enum cli_flag_id {
+    CLI_CONFIG, /* up to CLI_HELP: flags of every verb */
+    CLI_SET,
+    CLI_SOCKET,
+    CLI_OUTPUT,
+    CLI_TIMEOUT,
+    CLI_QUIET,
+    CLI_HELP,
+    CLI_PROGRAM_VERSION,
+    CLI_WAIT,
+    CLI_NODE,
+    CLI_TTL,
+    CLI_KEEP,
+    CLI_ALL,
+    CLI_DEAD,
+    CLI_COUNT,
+    CLI_SINKS,
+    CLI_KEY_FIELD,
+    CLI_DELIMITER,
+    CLI_CSV,
+    CLI_ESCAPE,
+    CLI_HEADER,
+    CLI_SKIP_LINES,
+    CLI_JSON,
+    CLI_SOURCES,
+    CLI_FOLLOW,
+    CLI_WORKERS,
+    CLI_NULL,
+    CLI_SKIP_LONG,
+    CLI_RAW,
+    CLI_TO,
+    CLI_MARKS,
+    CLI_COMMIT_TO,
+    CLI_NAME,
+    CLI_FROM,
+    CLI_DIR,
+    CLI_MAX_BYTES,
+    CLI_CHECKPOINTS,
+    CLI_SHOW,
+    CLI_VERBOSE,
+    CLI_SEED,
+    CLI_RUNS,
+    CLI_UNTIL,
+    CLI_ONLY,
+    CLI_TRACE,
+    CLI_FLAGS,
+};
+
+enum {
+    CLI_SETS_MAX = 64, /* of -s, --set */
+    CLI_FOR_EVER = 0, /* no timeout */
+};
+
+/* How a flag's value is read. */
+enum cli_kind {
+    CLI_NOTHING, /* the flag has no value */
+    CLI_TEXT,
+    CLI_NUMBER, /* decimal, between the bounds */
+    CLI_FIELD, /* a number; a name, or a list of either, has the number 0 */
+    CLI_DURATION, /* `250ms`, `5s`; the number is in ms */
+    CLI_SIZE, /* `64MiB`, `2G`; the number is in bytes */
+    CLI_BYTE, /* one character of one byte, or `\t` */
+    CLI_FORMAT, /* `text` or `json`; the number is 1 for json */
+};
+
+struct cli_flag {
+    char letter; /* 0 = none */
+    const char *name; /* without its dashes */
+    const char *value; /* its name in the help; NULL = none */
+    enum cli_kind kind;
+    uint64_t min; /* of CLI_NUMBER and CLI_FIELD */
+    uint64_t max;
+    const char *help;
+};
+
+struct cli_verb {
+    const char *name; /* one word, or two: "kv get" */
+    const char *arguments; /* in the usage line; "" = none */
+    size_t arguments_min;
+    size_t arguments_max;
+    uint64_t timeout_ms; /* default, or CLI_FOR_EVER */
+    uint64_t flags; /* its own: bit n is enum cli_flag_id n */
+    const char *summary; /* one line, in the list of verbs */
+    const char *detail; /* more lines, or "" */
+    const char *example; /* a command that works */
+};
+
+struct cli_value {
+    bool given;
+    uint64_t number; /* of every kind but CLI_NOTHING and CLI_TEXT */
+    const char *text; /* as it was written */
+};
+
+struct cli {
+    bool has_verb; /* false: only --help or --version */
+    enum cli_verb_id verb;
+    const char *group; /* of --help without a verb: "kv", or NULL */
+    struct cli_value flag[CLI_FLAGS];
+    const char *sets[CLI_SETS_MAX];
+    size_t sets_count;
+    char **arguments;
+    size_t arguments_count;
+};
+
+/* Parses main's `argv`. ERR_INVALID with a sentence for wrong usage. With --help,
+ * arguments may be missing. */
+int cli_parse(struct cli *cli, int argc, char **argv, struct error *err);
+
+/* True if the value of a CLI_FIELD is a list of numbers. */
+bool cli_is_numbers(const struct cli_value *value);
+
+/* --timeout, or the default of the verb. */
+uint64_t cli_timeout_ms(const struct cli *cli);
+
+bool cli_is_json(const struct cli *cli);
+
+/* Prints the help for the program, a group of verbs, or one verb. */
+void cli_help(const struct cli *cli, FILE *out);
+
+/* Print a space and a word for a shell; and all flags as they were given. */
+void cli_print_word(const char *text, FILE *out);
+void cli_print_flags(const struct cli *cli, FILE *out);
+
+/* The rows of the tables. */
+extern const struct cli_verb cli_verbs[CLI_VERBS];
+extern const struct cli_flag cli_flags[CLI_FLAGS];
+
+bool cli_verb_takes(enum cli_verb_id verb, enum cli_flag_id flag);

@@ -1,0 +1,159 @@
+/* The commands that make the cluster's key, and change it while the cluster runs.
+ *
+ * A change is requested again and again until every node has made it, so a node that is
+ * busy or has just started gets it too. */
+#include "clients/commands/cmd.h"
+
+#include <fcntl.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/keyring.h"
+#include "clients/commands/progress_posix.h"
+#include "clients/commands/show.h"
+#include "clients/protocol/client_posix.h"
+#include "conf/key_file_posix.h"
+
+struct change {
+    const struct cli *cli;
+    uint64_t deadline_ms;
+    struct progress progress;
+};
+
+/* A file that is closed to others already may be open to the group of a service. */
+int cmd_keys_gen(const struct cli *cli)
+{
+    char key[KEYRING_KEY_TEXT_BYTES + 1];
+    struct stat out;
+
+    (void)cli;
+    (void)prctl(PR_SET_DUMPABLE, 0);
+    (void)setvbuf(stdout, NULL, _IONBF, 0); /* which would keep the key */
+    (void)keyring_generate(key);
+    key[KEYRING_KEY_TEXT_BYTES - 1] = '\n';
+    key[KEYRING_KEY_TEXT_BYTES] = '\0';
+    if (fstat(STDOUT_FILENO, &out) == 0 && S_ISREG(out.st_mode) &&
+            (out.st_mode & S_IRWXO) != 0 &&
+            fchmod(STDOUT_FILENO, S_IRUSR | S_IWUSR) != 0) {
+        return cmd_fail(CLI_EXIT_NO, "cannot set the mode of the key file");
+    }
+    (void)fputs(key, stdout);
+    keyring_wipe(key, sizeof(key));
+    return cmd_finish(CLI_EXIT_DONE);
+}
+
+/* `key` is the new key, or a fingerprint. `done` begins the sentence about it. */
+static int change(struct change *c, enum request_command command,
+        const char *key, const char *done)
+{
+    const struct request request = {.command = command, .key = bytes_text(key)};
+    uint64_t began_ms = client_now_ms();
+    char node[ANSWER_TEXT_BYTES];
+    char id[ANSWER_TEXT_BYTES];
+    char obstacle[ANSWER_TEXT_BYTES];
+
+    do {
+        struct client client;
+        struct client_answer answer;
+        int code = cmd_ask(c->cli, &request, "fingerprint", c->deadline_ms,
+                &client, &answer);
+
+        if (code != CLI_EXIT_DONE) {
+            return code;
+        }
+        (void)answer_text(answer.json, 0, "waits_for", node);
+        (void)answer_text(answer.json, 0, "fingerprint", id);
+        if (!answer_text(answer.json, 0, "obstacle", obstacle)) {
+            (void)snprintf(obstacle, sizeof(obstacle),
+                    "node %.20s has not changed its keys yet", node);
+        }
+        client_close(&client);
+        if (node[0] == '\0') {
+            (void)printf("%s key %s\n", done, id);
+            return CLI_EXIT_DONE;
+        }
+    } while (cmd_wait(&c->progress, began_ms, c->deadline_ms, obstacle));
+    return cmd_fail(CLI_EXIT_TIMED_OUT,
+            "%s; the time is up: repeat the command when that is mended",
+            obstacle);
+}
+
+static const char added[] = "every node has";
+static const char used[] = "every node encrypts with";
+static const char removed[] = "no node has";
+
+static int add(struct change *c, const char *path)
+{
+    char text[KEYRING_MAX * KEYRING_KEY_TEXT_BYTES];
+    struct keyring ring;
+    struct error err;
+    int code = CLI_EXIT_DONE;
+
+    if (keyring_init(&ring, bytes_of(NULL, 0), &err) != 0 ||
+            key_file_read(AT_FDCWD, path, &ring, &err) != 0) {
+        keyring_close(&ring);
+        return cmd_fail(CLI_EXIT_NO, "\"%s\" %s", path, err.text);
+    }
+    (void)keyring_format(&ring, text);
+    for (size_t i = 0; i < ring.count && code == CLI_EXIT_DONE; i++) {
+        char *key = text + i * KEYRING_KEY_TEXT_BYTES;
+
+        key[KEYRING_KEY_TEXT_BYTES - 1] = '\0';
+        code = change(c, REQUEST_KEYS_ADD, key, added);
+    }
+    keyring_wipe(text, sizeof(text));
+    keyring_close(&ring);
+    return code;
+}
+
+/* Adds a new key, uses it, and removes all others. */
+static int rotate(struct change *c)
+{
+    char old[KEYRING_MAX][ANSWER_TEXT_BYTES];
+    char key[KEYRING_KEY_TEXT_BYTES];
+    char id[KEYRING_ID_TEXT_BYTES];
+    struct client client;
+    struct client_answer answer;
+    size_t count = 0;
+    int code = cmd_ask(c->cli, &(struct request){.command = REQUEST_KEYS},
+            "fingerprint", c->deadline_ms, &client, &answer);
+
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    while (count < KEYRING_MAX &&
+            answer_text(answer.json, count, "fingerprint", old[count])) {
+        count++;
+    }
+    client_close(&client);
+    (void)keyring_id_text(keyring_generate(key), id);
+    code = change(c, REQUEST_KEYS_ADD, key, added);
+    keyring_wipe(key, sizeof(key));
+    if (code == CLI_EXIT_DONE) {
+        code = change(c, REQUEST_KEYS_USE, id, used);
+    }
+    for (size_t i = 0; i < count && code == CLI_EXIT_DONE; i++) {
+        code = change(c, REQUEST_KEYS_REMOVE, old[i], removed);
+    }
+    return code;
+}
+
+int cmd_keys_change(const struct cli *cli)
+{
+    struct change c = {.cli = cli, .deadline_ms = cmd_deadline_ms(cli)};
+    int code;
+
+    (void)prctl(PR_SET_DUMPABLE, 0); /* a core file would contain keys */
+    progress_init(&c.progress, !cli->flag[CLI_QUIET].given, false);
+    if (cli->verb == CLI_KEYS_ADD) {
+        code = add(&c, cli->arguments[0]);
+    } else if (cli->verb == CLI_KEYS_USE) {
+        code = change(&c, REQUEST_KEYS_USE, cli->arguments[0], used);
+    } else if (cli->verb == CLI_KEYS_REMOVE) {
+        code = change(&c, REQUEST_KEYS_REMOVE, cli->arguments[0], removed);
+    } else {
+        code = rotate(&c);
+    }
+    return cmd_finish(code);
+}

@@ -1,0 +1,350 @@
+/* The commands that send one request to the node and print its answer. */
+#include "clients/commands/cmd.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/text/read_json.h"
+#include "base/text/xmalloc.h"
+#include "clients/commands/progress_posix.h"
+#include "clients/commands/settings_posix.h"
+#include "clients/commands/show.h"
+#include "clients/protocol/client_posix.h"
+
+enum {
+    VALUE_MAX = 64 << 10, /* above the largest value of any node */
+    BARRIER_GRACE_MS = 4000,
+    REPEAT_MS = 200, /* between two requests of a command that waits */
+    MISSING_BYTES = 1024,
+};
+
+/* What a command requests, the expected answer, and how to print it as text. */
+struct kind {
+    enum request_command command;
+    const char *field; /* of the answer, or of each of its items */
+    show_view *view; /* NULL = nothing to print */
+};
+
+enum {
+    CHECKPOINTS = CLI_VERBS, /* info --checkpoints */
+};
+
+static const struct kind kinds[] = {
+        [CLI_MEMBERS] = {REQUEST_MEMBERS, "gossip_id", show_members},
+        [CLI_INFO] = {REQUEST_INFO, "id", show_info},
+        [CLI_HEALTH] = {REQUEST_HEALTH, "state", show_health},
+        [CLI_BARRIER] = {REQUEST_BARRIER, "outcome", show_barrier},
+        [CLI_LEAVE] = {REQUEST_LEAVE, "state", NULL},
+        [CLI_KV_GET] = {REQUEST_KV_GET, "value", show_value},
+        [CLI_KV_SET] = {REQUEST_KV_SET, "key", NULL},
+        [CLI_KV_DEL] = {REQUEST_KV_DEL, "key", NULL},
+        [CLI_KV_LS] = {REQUEST_KV_LS, "key", show_keys},
+        [CLI_KV_WATCH] = {REQUEST_KV_WATCH, "key", NULL},
+        [CLI_KEYS_LIST] = {REQUEST_KEYS, "fingerprint", show_keyring},
+        [CHECKPOINTS] = {REQUEST_CHECKPOINTS, "epoch", show_checkpoints},
+};
+
+static const struct kind *kind_of(const struct cli *cli)
+{
+    return &kinds[cli->flag[CLI_CHECKPOINTS].given ? CHECKPOINTS : cli->verb];
+}
+
+static struct request request_of(const struct cli *cli)
+{
+    struct request r = {
+            .command = kind_of(cli)->command,
+            .node = cli->flag[CLI_NODE].number,
+            .ttl = cli->flag[CLI_TTL].given,
+            .keep = cli->flag[CLI_KEEP].given,
+            .all = cli->flag[CLI_ALL].given,
+            .dead = cli->flag[CLI_DEAD].given,
+    };
+    bool is_prefix = cli->verb == CLI_KV_LS || cli->verb == CLI_KV_WATCH;
+
+    if (cli->arguments_count > 0) {
+        *(is_prefix ? &r.prefix : &r.key) = bytes_text(cli->arguments[0]);
+    }
+    return r;
+}
+
+static void print_json(struct bytes json)
+{
+    (void)fwrite(json.data, 1, json.size, stdout);
+    (void)fputc('\n', stdout);
+}
+
+int cmd_fail_answer(const struct client_answer *answer)
+{
+    struct json_object *json = json_parse(answer->json);
+    struct bytes error = json_text(json, "error");
+    int exit = answer->exit;
+
+    if (exit == 0 || error.size == 0) {
+        exit = cmd_fail(CLI_EXIT_NO_NODE,
+                "what answers at the socket is no node of this version: its "
+                "answer cannot be read");
+    } else {
+        (void)cmd_fail(exit, "%.*s", (int)error.size, (const char *)error.data);
+    }
+    json_close(json);
+    return exit;
+}
+
+static int fail_call(const struct cli *cli, int rc, const struct error *err)
+{
+    if (rc == CLIENT_TIMED_OUT) {
+        return cmd_timed_out(cli);
+    }
+    if (cli->verb == CLI_LEAVE) {
+        return cmd_fail(
+                CLI_EXIT_NO, "%s, so it may have lost something", err->text);
+    }
+    return cmd_fail(
+            rc == ERR_DENIED ? CLI_EXIT_NO : CLI_EXIT_NO_NODE, "%s", err->text);
+}
+
+int cmd_ask(const struct cli *cli, const struct request *request,
+        const char *field, uint64_t deadline_ms, struct client *client,
+        struct client_answer *answer)
+{
+    struct error err;
+    int code = cmd_connect(cli, deadline_ms, client);
+    int rc;
+
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    client_call(client, request);
+    rc = client_answer_whole(client, deadline_ms, answer, &err);
+    if (rc != 0) {
+        code = fail_call(cli, rc, &err);
+    } else if (!answer_fits(answer->json, field)) {
+        code = cmd_fail_answer(answer);
+    }
+    if (code != CLI_EXIT_DONE) {
+        client_close(client);
+    }
+    return code;
+}
+
+static int print_answer(
+        const struct cli *cli, const struct client_answer *answer)
+{
+    const struct kind *kind = kind_of(cli);
+    struct columns_style style = cmd_style(stdout);
+
+    if (cli_is_json(cli)) {
+        print_json(answer->json);
+    } else if (kind->view != NULL) {
+        show_answer(kind->view, answer->json, &style, stdout);
+    }
+    return answer->exit;
+}
+
+/* --- one answer --- */
+
+/* The node ends a checkpoint by itself after align_timeout, and reports the reason. So
+ * the command waits a little longer. */
+static uint64_t deadline_of(const struct cli *cli)
+{
+    return cli->verb == CLI_BARRIER && !cli->flag[CLI_TIMEOUT].given
+                   ? client_now_ms() + settings_align_timeout_ms(cli) +
+                             BARRIER_GRACE_MS
+                   : cmd_deadline_ms(cli);
+}
+
+/* A node that has left closes the connection when it ends. */
+static int wait_for_end(struct client *client, uint64_t deadline_ms)
+{
+    struct client_answer more;
+    int rc = 0;
+
+    while (rc == 0) {
+        rc = client_answer(client, deadline_ms, &more, NULL);
+    }
+    return rc == CLIENT_TIMED_OUT ? rc : 0;
+}
+
+static int request(const struct cli *cli, const struct request *request)
+{
+    uint64_t deadline_ms = deadline_of(cli);
+    struct client client;
+    struct client_answer answer;
+    int code = cmd_ask(
+            cli, request, kind_of(cli)->field, deadline_ms, &client, &answer);
+
+    if (code == CLI_EXIT_DONE) {
+        code = print_answer(cli, &answer);
+        if (cli->verb == CLI_LEAVE && code == CLI_EXIT_DONE &&
+                wait_for_end(&client, deadline_ms) != 0) {
+            code = cmd_timed_out(cli);
+        }
+        client_close(&client);
+    }
+    return cmd_finish(code);
+}
+
+int cmd_request(const struct cli *cli)
+{
+    struct request r = request_of(cli);
+
+    return request(cli, &r);
+}
+
+/* --- members, which may wait for others --- */
+
+bool cmd_wait(struct progress *progress, uint64_t began_ms,
+        uint64_t deadline_ms, const char *sentence)
+{
+    progress_wait(progress, began_ms, bytes_text(sentence));
+    progress_tick(progress, client_now_ms());
+    (void)poll(NULL, 0, REPEAT_MS);
+    progress_clear(progress);
+    return client_now_ms() < deadline_ms;
+}
+
+/* False if as many members are live and active as --wait says. */
+static bool are_missing(const struct cli *cli,
+        const struct client_answer *answer, char text[MISSING_BYTES])
+{
+    FILE *out = fmemopen(text, MISSING_BYTES, "w");
+    bool are_missing = false;
+
+    if (out != NULL) {
+        are_missing =
+                show_missing(answer->json, cli->flag[CLI_WAIT].number, out);
+        (void)fclose(out);
+    }
+    return are_missing;
+}
+
+/* After a timeout the known members show which one is missing. */
+int cmd_members(const struct cli *cli)
+{
+    const struct request request = {.command = REQUEST_MEMBERS};
+    struct columns_style style = cmd_style(stderr);
+    uint64_t deadline_ms = cmd_deadline_ms(cli);
+    uint64_t began_ms = client_now_ms();
+    char missing[MISSING_BYTES];
+    struct progress progress;
+    struct client client;
+    struct client_answer answer;
+    int code;
+
+    progress_init(&progress, !cli->flag[CLI_QUIET].given, false);
+    while ((code = cmd_ask(cli, &request, kind_of(cli)->field, deadline_ms,
+                    &client, &answer)) == CLI_EXIT_DONE &&
+            are_missing(cli, &answer, missing)) {
+        if (!cmd_wait(&progress, began_ms, deadline_ms, missing)) {
+            code = cmd_timed_out(cli);
+            show_answer(show_members, answer.json, &style, stderr);
+            client_close(&client);
+            return code;
+        }
+        client_close(&client);
+    }
+    if (code == CLI_EXIT_DONE) {
+        code = print_answer(cli, &answer);
+        client_close(&client);
+    }
+    return cmd_finish(code);
+}
+
+/* Reads standard input, without its last line feed. One byte above VALUE_MAX shows that
+ * the value is too large. */
+static struct bytes read_value(char value[static VALUE_MAX + 2])
+{
+    size_t size = fread(value, 1, VALUE_MAX + 2, stdin);
+
+    if (size > 0 && size < VALUE_MAX + 2 && value[size - 1] == '\n') {
+        size--;
+    }
+    return bytes_of(value, size);
+}
+
+int cmd_kv_set(const struct cli *cli)
+{
+    struct request r = request_of(cli);
+    char *input = NULL;
+    int code;
+
+    r.value = bytes_text(cli->arguments[1]);
+    if (bytes_equal_text(r.value, "-")) {
+        input = xmalloc(VALUE_MAX + 2);
+        r.value = read_value(input);
+    }
+    if (ferror(stdin) != 0) {
+        code = cmd_fail(
+                CLI_EXIT_NO, "cannot read standard input: %s", strerror(errno));
+    } else if (r.value.size > VALUE_MAX) {
+        code = cmd_fail(CLI_EXIT_NO,
+                "the value is larger than %d KiB, and none may be",
+                VALUE_MAX >> 10);
+    } else if (!bytes_is_utf8(r.value)) {
+        code = cmd_fail(CLI_EXIT_NO,
+                "values are UTF-8, and this is not; encode it first, "
+                "for instance with base64");
+    } else {
+        code = request(cli, &r);
+    }
+    free(input);
+    return code;
+}
+
+/* --- a watch --- */
+
+/* Prints answers until --count, the last one, or until standard output is closed. */
+static int watch(
+        const struct cli *cli, struct client *client, uint64_t deadline_ms)
+{
+    uint64_t printed = 0;
+    struct client_answer answer = {0};
+
+    client->out_fd = STDOUT_FILENO;
+    while (!answer.last) {
+        struct error err;
+        int rc = client_answer(client, deadline_ms, &answer, &err);
+
+        if (rc == CLIENT_TIMED_OUT) {
+            return cmd_timed_out(cli);
+        }
+        if (rc == CLIENT_UNREAD) {
+            break;
+        }
+        if (rc != 0) {
+            return cmd_fail(CLI_EXIT_NO, "%s",
+                    printed > 0 && rc == ERR_IO && client->ended
+                            ? "the watch has ended: the node has ended, or its "
+                              "changes were read too slowly"
+                            : err.text);
+        }
+        if (!answer_fits(answer.json, kind_of(cli)->field)) {
+            return cmd_fail_answer(&answer);
+        }
+        print_json(answer.json);
+        printed++;
+        if (fflush(stdout) != 0 || printed == cli->flag[CLI_COUNT].number) {
+            break;
+        }
+    }
+    return CLI_EXIT_DONE;
+}
+
+int cmd_kv_watch(const struct cli *cli)
+{
+    uint64_t deadline_ms = cmd_deadline_ms(cli);
+    struct request r = request_of(cli);
+    struct client client;
+    int code = cmd_connect(cli, deadline_ms, &client);
+
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    client_call(&client, &r);
+    code = watch(cli, &client, deadline_ms);
+    client_close(&client);
+    return cmd_finish(code);
+}

@@ -1,0 +1,597 @@
+/* Values are formatted by their JSON type, and numbers also by their field's name:
+ * `_ms` and `_us` are times, and `bytes` is a size. So a line is a template, and a
+ * table is a list of column heads and field names. */
+#include "clients/commands/show.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <json-c/json.h>
+
+#include "base/text/format.h"
+#include "base/text/read_json.h"
+#include "base/text/xmalloc.h"
+#include "base/writer.h"
+
+#define COUNT(rows) (sizeof(rows) / sizeof((rows)[0]))
+
+enum {
+    NAME_BYTES = 64, /* path of a field */
+    MISSING_MAX = 3, /* members that show_missing names */
+};
+
+static bool has_string(struct json_object *object, const char *field)
+{
+    return json_object_is_type(json_field(object, field), json_type_string);
+}
+
+bool answer_fits(struct bytes json, const char *field)
+{
+    struct json_object *answer = json_parse(json);
+    bool fits = json_object_is_type(answer, json_type_array) ||
+                has_string(answer, field);
+
+    for (size_t i = 0; i < json_count(answer); i++) {
+        fits = fits && has_string(json_item(answer, i), field);
+    }
+    json_close(answer);
+    return fits;
+}
+
+bool answer_text(struct bytes json, size_t index, const char *field,
+        char text[static ANSWER_TEXT_BYTES])
+{
+    struct json_object *answer = json_parse(json);
+    struct json_object *object = json_object_is_type(answer, json_type_array)
+                                         ? json_item(answer, index)
+                                         : answer;
+    struct json_object *value = json_field(object, field);
+    struct bytes string =
+            json_string(json_count(value) > 0 ? json_item(value, 0) : value);
+
+    (void)snprintf(text, ANSWER_TEXT_BYTES, "%.*s", (int)string.size,
+            string.size == 0 ? "" : (const char *)string.data);
+    json_close(answer);
+    return text[0] != '\0';
+}
+
+/* --- values and lines --- */
+
+static bool ends_with(const char *name, const char *end)
+{
+    size_t size = strlen(name);
+
+    return size >= strlen(end) && strcmp(name + size - strlen(end), end) == 0;
+}
+
+/* The value of a field; "-" if it is absent, null or empty. */
+static struct bytes text_of(struct json_object *object, const char *name,
+        char text[static FORMAT_TEXT_BYTES])
+{
+    struct json_object *value = json_field(object, name);
+    struct bytes string = json_string(value);
+
+    if (json_object_is_type(value, json_type_double)) {
+        (void)snprintf(
+                text, FORMAT_TEXT_BYTES, "%.2f", json_object_get_double(value));
+    } else if (json_object_is_type(value, json_type_int)) {
+        uint64_t number = json_object_get_uint64(value);
+
+        (void)(ends_with(name, "_ms")           ? format_ms(number, text)
+                : ends_with(name, "_us")        ? format_us(number, text)
+                : strstr(name, "bytes") != NULL ? format_bytes(number, text)
+                                                : format_count(number, text));
+    } else {
+        return string.size > 0 ? string : bytes_text("-");
+    }
+    return bytes_text(text);
+}
+
+/* True unless the field is absent, null, empty or 0. */
+static bool has(struct json_object *object, const char *name)
+{
+    return json_text(object, name).size > 0 || json_number(object, name) > 0;
+}
+
+/* Copies the name in the next braces. */
+static void next_name(const char *template, char name[static NAME_BYTES])
+{
+    const char *begin = strchr(template, '{') + 1;
+
+    (void)snprintf(name, NAME_BYTES, "%.*s", (int)strcspn(begin, "}"), begin);
+}
+
+/* Prints a template. `{name}` is the value of a field. A part in brackets is printed
+ * only if its first field has a value. */
+static void put(FILE *out, struct json_object *object, const char *template)
+{
+    while (*template != '\0') {
+        size_t plain = strcspn(template, "{[]");
+        char text[FORMAT_TEXT_BYTES];
+        char name[NAME_BYTES];
+
+        (void)fwrite(template, 1, plain, out);
+        template += plain;
+        if (*template == '{') {
+            next_name(template, name);
+            columns_put_text(text_of(object, name, text), out);
+            template = strchr(template, '}');
+        } else if (*template == '[') {
+            next_name(template, name);
+            template = has(object, name) ? template : strchr(template, ']');
+        }
+        template += *template != '\0';
+    }
+}
+
+/* "node 3" or "nodes 3, 4" between two texts; nothing for an empty array. */
+static void put_nodes(FILE *out, const char *before, struct json_object *ids,
+        const char *behind)
+{
+    size_t count = json_count(ids);
+
+    for (size_t i = 0; i < count; i++) {
+        (void)fputs(i > 0 ? ", " : before, out);
+        (void)fputs(i > 0 ? "" : count == 1 ? "node " : "nodes ", out);
+        columns_put_text(json_string(json_item(ids, i)), out);
+    }
+    (void)fputs(count > 0 ? behind : "", out);
+}
+
+/* --- tables --- */
+
+struct shown {
+    struct column column;
+    const char *field;
+    /* Adds the cell; NULL = the value of the field. */
+    void (*cell)(struct columns *c, struct json_object *row, const char *field);
+};
+
+static void put_table(FILE *out, struct json_object *rows,
+        const struct shown *shown, size_t count,
+        const struct columns_style *style)
+{
+    struct column columns[COLUMNS_MAX];
+    struct columns c;
+
+    for (size_t i = 0; i < count; i++) {
+        columns[i] = shown[i].column;
+    }
+    columns_init(&c, columns, count, style);
+    for (size_t i = 0; i < json_count(rows) * count; i++) {
+        struct json_object *row = json_item(rows, i / count);
+        const struct shown *s = &shown[i % count];
+        char text[FORMAT_TEXT_BYTES];
+
+        if (s->cell != NULL) {
+            s->cell(&c, row, s->field);
+        } else {
+            columns_cell(&c, text_of(row, s->field, text));
+        }
+    }
+    columns_print(&c, out);
+    columns_close(&c);
+}
+
+void show_answer(show_view *view, struct bytes json,
+        const struct columns_style *style, FILE *out)
+{
+    struct json_object *answer = json_parse(json);
+
+    view(answer, style, out);
+    json_close(answer);
+}
+
+/* --- keys of the cluster --- */
+
+/* The number of nodes in an array. */
+static void cell_count(
+        struct columns *c, struct json_object *row, const char *field)
+{
+    char text[FORMAT_TEXT_BYTES];
+
+    columns_cell(c,
+            bytes_text(format_count(json_count(json_field(row, field)), text)));
+}
+
+void show_keyring(struct json_object *answer, const struct columns_style *style,
+        FILE *out)
+{
+    static const struct shown shown[] = {
+            {{"FINGERPRINT", false, 0}, "fingerprint", NULL},
+            {{"USED BY", true, 0}, "used_by", cell_count},
+            {{"HELD BY", true, 0}, "held_by", cell_count},
+            {{"MISSING", true, 0}, "missing", cell_count},
+    };
+
+    put_table(out, answer, shown, COUNT(shown), style);
+}
+
+/* --- members --- */
+
+/* A member that is not Weft has a gossip id only. */
+static void cell_name(
+        struct columns *c, struct json_object *member, const char *field)
+{
+    char text[FORMAT_TEXT_BYTES];
+
+    columns_cell(
+            c, text_of(member, has(member, field) ? field : "gossip_id", text));
+}
+
+static void cell_state(
+        struct columns *c, struct json_object *member, const char *field)
+{
+    char text[FORMAT_TEXT_BYTES];
+    struct bytes state = text_of(member, field, text);
+
+    if (json_flag(member, "suspended")) {
+        columns_coloured(c, bytes_text("suspended"), COLUMNS_BAD);
+    } else {
+        columns_coloured(c, state,
+                bytes_equal_text(state, "active") ? COLUMNS_GOOD
+                                                  : COLUMNS_FAINT);
+    }
+}
+
+static void cell_live(
+        struct columns *c, struct json_object *member, const char *field)
+{
+    bool is_live = json_flag(member, field);
+
+    columns_coloured(c, bytes_text(is_live ? "yes" : "no"),
+            is_live ? COLUMNS_GOOD : COLUMNS_BAD);
+}
+
+static void cell_heard(
+        struct columns *c, struct json_object *member, const char *field)
+{
+    char text[FORMAT_TEXT_BYTES];
+
+    columns_cell(c, json_flag(member, "self") ? bytes_text("self")
+                    : json_field(member, field) == NULL
+                            ? bytes_text("never")
+                            : text_of(member, field, text));
+}
+
+void show_members(struct json_object *answer, const struct columns_style *style,
+        FILE *out)
+{
+    static const struct shown shown[] = {
+            {{"ID", true, 0}, "id", NULL},
+            {{"NAME", false, 0}, "name", cell_name},
+            {{"STATE", false, 0}, "state", cell_state},
+            {{"LIVE", false, 0}, "live", cell_live},
+            {{"HEARD", true, 0}, "last_heard_ms", cell_heard},
+            {{"PHI", true, 3}, "phi", NULL},
+            {{"SHUFFLE", false, 4}, "shuffle_addr", NULL},
+            {{"GOSSIP", false, 0}, "gossip_addr", NULL},
+            {{"SYN", false, 2}, "protocol", NULL},
+            {{"VERSION", false, 5}, "version", NULL},
+            {{"KEYS", true, 1}, "keys", NULL},
+    };
+
+    put_table(out, answer, shown, COUNT(shown), style);
+}
+
+static bool is_active(struct json_object *member)
+{
+    return json_flag(member, "live") && !json_flag(member, "suspended") &&
+           bytes_equal_text(json_text(member, "state"), "active");
+}
+
+/* "; node 3 (loom, 10.0.0.3:7741) is dead, last heard 12.0 s ago" */
+static void put_missing(struct json_object *member, FILE *out)
+{
+    put(out, member, "; node {id} ([{name}, ]{gossip_addr}) is ");
+    if (!json_flag(member, "live")) {
+        put(out, member,
+                json_field(member, "last_heard_ms") == NULL
+                        ? "dead, and was never heard"
+                        : "dead, last heard {last_heard_ms} ago");
+    } else if (json_flag(member, "suspended")) {
+        (void)fputs("suspended", out);
+    } else {
+        put(out, member, has(member, "state") ? "{state}" : "joining");
+    }
+}
+
+bool show_missing(struct bytes json, uint64_t wanted, FILE *out)
+{
+    struct json_object *members = json_parse(json);
+    size_t count = json_count(members);
+    uint64_t active = 0;
+    size_t missing = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        active += is_active(json_item(members, i));
+    }
+    (void)fprintf(out, "%" PRIu64 " of %" PRIu64 " members %s active and live",
+            active, wanted, active == 1 ? "is" : "are");
+    for (size_t i = 0; i < count && missing < MISSING_MAX; i++) {
+        struct json_object *member = json_item(members, i);
+
+        if (!is_active(member) &&
+                !bytes_equal_text(json_text(member, "state"), "left")) {
+            put_missing(member, out);
+            missing++;
+        }
+    }
+    (void)fputs(missing == 0 ? "; no other is known" : "", out);
+    json_close(members);
+    return active < wanted;
+}
+
+/* --- info --- */
+
+/* The reasons with a count above 0: "dropped  3 foreign_cluster, 1,000 junk". */
+static void put_dropped(struct json_object *section, FILE *out)
+{
+    struct json_object *dropped = json_field(section, "dropped");
+    const char *before = "           dropped  ";
+
+    if (!json_object_is_type(dropped, json_type_object)) {
+        return;
+    }
+    json_object_object_foreach(dropped, reason, count)
+    {
+        uint64_t times = json_object_get_uint64(count);
+        char text[FORMAT_TEXT_BYTES];
+
+        if (times > 0) {
+            (void)fprintf(out, "%s%s ", before, format_count(times, text));
+            columns_put_text(bytes_text(reason), out);
+            before = ", ";
+        }
+    }
+    (void)fputs(before[0] == ',' ? "\n" : "", out);
+}
+
+static void put_checkpoint(struct json_object *checkpoint, FILE *out)
+{
+    bool is_running = json_flag(checkpoint, "running");
+
+    if (has(checkpoint, "last_outcome")) {
+        put(out, checkpoint,
+                "checkpoint epoch {epoch} {last_outcome} in "
+                "{last_duration_us}");
+        (void)fputs(is_running ? ", the next is running\n" : "\n", out);
+        put(out, checkpoint, "[           {last_reason}\n]");
+    } else if (is_running) {
+        (void)fputs("checkpoint the first one is running\n", out);
+    }
+    put_nodes(out, "           left out: ", json_field(checkpoint, "suspended"),
+            "\n");
+    put_dropped(checkpoint, out);
+}
+
+/* The strings of an array. */
+static void cell_ids(
+        struct columns *c, struct json_object *stage, const char *field)
+{
+    struct json_object *ids = json_field(stage, field);
+    size_t capacity = 1;
+    struct writer w;
+
+    for (size_t i = 0; i < json_count(ids); i++) {
+        capacity += json_string(json_item(ids, i)).size + 1;
+    }
+    w = writer_of(xmalloc(capacity), capacity);
+    for (size_t i = 0; i < json_count(ids); i++) {
+        writer_put(&w, bytes_text(i > 0 ? " " : ""));
+        writer_put(&w, json_string(json_item(ids, i)));
+    }
+    columns_cell(c, w.size > 0 ? writer_bytes(&w) : bytes_text("-"));
+    free(w.data);
+}
+
+static const struct shown peers_shown[] = {
+        {{"PEER", true, 0}, "id", NULL},
+        {{"ADDRESS", false, 0}, "addr", NULL},
+        {{"DIALECT", false, 0}, "dialect", NULL},
+        {{"WAY", false, 0}, "direction", NULL},
+        {{"STATE", false, 0}, "state", NULL},
+        {{"QUEUED", true, 0}, "queued_bytes", NULL},
+        {{"UNCONFIRMED", true, 0}, "unconfirmed_records", NULL},
+        {{"FRAMES", true, 0}, "frames", NULL},
+        {{"BYTES", true, 0}, "bytes", NULL},
+        {{"RECONNECTS", true, 0}, "reconnects", NULL},
+        {{"LAST ERROR", false, 0}, "last_error", NULL},
+};
+
+static const struct shown stages_shown[] = {
+        {{"STAGE", false, 0}, "name", NULL},
+        {{"SOURCES", true, 0}, "sources", NULL},
+        {{"SINKS", true, 0}, "sinks", NULL},
+        {{"IN", true, 0}, "records_in", NULL},
+        {{"OUT", true, 0}, "records_out", NULL},
+        {{"BYTES IN", true, 0}, "bytes_in", NULL},
+        {{"BYTES OUT", true, 0}, "bytes_out", NULL},
+        {{"WAITING", true, 0}, "waiting_bytes", NULL},
+        {{"NO CREDIT FOR", true, 0}, "longest_without_credit_ms", NULL},
+        {{"PLACEMENT", false, 0}, "placement", cell_ids},
+};
+
+static const struct shown names_shown[] = {
+        {{"SOURCE", false, 0}, "name", NULL},
+        {{"STAGE", false, 0}, "stage", NULL},
+        {{"COMMITTED", true, 0}, "records", NULL},
+        {{"NODE", true, 0}, "node", NULL},
+        {{"ENDED IN EPOCH", true, 0}, "ended", NULL},
+};
+
+static void put_rows(FILE *out, struct json_object *rows,
+        const struct shown *shown, size_t count,
+        const struct columns_style *style)
+{
+    if (json_count(rows) > 0) {
+        (void)fputc('\n', out);
+        put_table(out, rows, shown, count, style);
+    }
+}
+
+static void put_obstacles(FILE *out, struct json_object *stages)
+{
+    for (size_t i = 0; i < json_count(stages); i++) {
+        struct json_object *stage = json_item(stages, i);
+
+        if (has(stage, "obstacle")) {
+            put(out, stage, "{name} {obstacle}\n");
+        }
+    }
+}
+
+static void put_programs(FILE *out, struct json_object *programs)
+{
+    for (size_t i = 0; i < json_count(programs); i++) {
+        put(out, json_item(programs, i), "{stage}, for {age_ms}: {status}\n");
+    }
+}
+
+void show_info(struct json_object *answer, const struct columns_style *style,
+        FILE *out)
+{
+    put(out, answer,
+            "node       {id} {name}, {state} for {uptime_ms}\n"
+            "           version {version}, generation {generation}\n"
+            "cluster    {cluster}, leader {leader}\n");
+    if (json_field(answer, "health") != NULL) {
+        (void)fputs("health     ", out);
+        show_health(json_field(answer, "health"), style, out);
+    }
+    put(out, json_field(answer, "gossip"),
+            "gossip     {addr}, {dialect}, protocol {protocol}, {rounds} "
+            "rounds\n"
+            "           members  {live} live, {dead} dead[, {deaths} "
+            "deaths][, {resets} resets]\n"
+            "           sent     {sent.packets} packets, {sent.bytes}; Syns: "
+            "{syns_sent.v0} in v0, {syns_sent.v1} in v1\n"
+            "           received {received.packets} packets, {received.bytes}; "
+            "Syns: {syns_received.v0} in v0, {syns_received.v1} in v1\n");
+    put_dropped(json_field(answer, "gossip"), out);
+    put(out, json_field(answer, "gossip.encryption"),
+            "[encryption key {key}\n]");
+    put_dropped(json_field(answer, "gossip.encryption"), out);
+    put(out, json_field(answer, "shuffle"),
+            "shuffle    {addr}, {connections} connections\n"
+            "           sent     {sent.frames} frames, {sent.bytes}\n"
+            "           received {received.frames} frames, {received.bytes}\n");
+    put_dropped(json_field(answer, "shuffle"), out);
+    put_checkpoint(json_field(answer, "checkpoint"), out);
+    if (json_field(answer, "commits") != NULL) {
+        put(out, json_field(answer, "commits"),
+                "commits    epoch {epoch}[; {obstacle}]\n");
+    }
+    put(out, answer,
+            "memory     {memory.queued_bytes} queued of {memory.budget_bytes}; "
+            "keys of others {memory.remote_bytes} of "
+            "{memory.max_remote_bytes}\n"
+            "loop       longest turn {loop.longest_turn_us}, latest round "
+            "{loop.latest_round_ms} late\n");
+    put_rows(out, json_field(answer, "shuffle.peers"), peers_shown,
+            COUNT(peers_shown), style);
+    put_rows(out, json_field(answer, "stages"), stages_shown,
+            COUNT(stages_shown), style);
+    put_obstacles(out, json_field(answer, "stages"));
+    put_programs(out, json_field(answer, "programs"));
+    put_rows(out, json_field(answer, "commits.names"), names_shown,
+            COUNT(names_shown), style);
+}
+
+/* --- checkpoints --- */
+
+/* "epoch 5 committed by leader 1 on 3 nodes in 2.1 ms" */
+void show_barrier(struct json_object *answer, const struct columns_style *style,
+        FILE *out)
+{
+    (void)style;
+    put(out, answer,
+            "epoch {epoch} {outcome} by leader {leader} on "
+            "{participants_count} node");
+    (void)fputs(json_number(answer, "participants_count") == 1 ? "" : "s", out);
+    put(out, answer,
+            json_field(answer, "duration_us") == NULL ? ""
+                                                      : " in {duration_us}");
+    put_nodes(
+            out, ", without ", json_field(answer, "left_out"), " (suspended)");
+    put(out, answer, "[: {reason}]\n");
+}
+
+static void cell_outcome(
+        struct columns *c, struct json_object *checkpoint, const char *field)
+{
+    struct bytes outcome = json_text(checkpoint, field);
+
+    if (outcome.size == 0) {
+        columns_cell(c, bytes_text("running"));
+    } else {
+        columns_coloured(c, outcome,
+                bytes_equal_text(outcome, "committed") ? COLUMNS_GOOD
+                                                       : COLUMNS_BAD);
+    }
+}
+
+void show_checkpoints(struct json_object *answer,
+        const struct columns_style *style, FILE *out)
+{
+    static const struct shown shown[] = {
+            {{"EPOCH", true, 0}, "epoch", NULL},
+            {{"LEADER", true, 0}, "leader", NULL},
+            {{"OUTCOME", false, 0}, "outcome", cell_outcome},
+            {{"AGE", true, 0}, "age_ms", NULL},
+            {{"NODES", true, 0}, "participants_count", NULL},
+            {{"MARKED", true, 0}, "marked_us", NULL},
+            {{"ALIGNED", true, 0}, "aligned_us", NULL},
+            {{"WRITTEN", true, 0}, "written_us", NULL},
+            {{"ACKED", true, 0}, "acked_us", NULL},
+            {{"DECIDED", true, 0}, "decided_us", NULL},
+            {{"KNOWN", true, 0}, "known_us", NULL},
+            {{"PARKED", true, 0}, "parked_bytes", NULL},
+            {{"LAST", true, 0}, "last_acked", NULL},
+            {{"REASON", false, 0}, "reason", NULL},
+    };
+
+    put_table(out, answer, shown, COUNT(shown), style);
+}
+
+/* --- keys and health --- */
+
+/* An empty value is an empty cell. */
+static void cell_text(
+        struct columns *c, struct json_object *row, const char *field)
+{
+    columns_cell(c, json_text(row, field));
+}
+
+void show_keys(struct json_object *answer, const struct columns_style *style,
+        FILE *out)
+{
+    static const struct shown shown[] = {
+            {{"NODE", true, 0}, "node", cell_text},
+            {{"VERSION", true, 0}, "version", cell_text},
+            {{"KEY", false, 0}, "key", cell_text},
+            {{"VALUE", false, 0}, "value", cell_text},
+    };
+
+    put_table(out, answer, shown, COUNT(shown), style);
+}
+
+void show_value(struct json_object *answer, const struct columns_style *style,
+        FILE *out)
+{
+    struct bytes value = json_text(answer, "value");
+
+    (void)style;
+    (void)fwrite(value.data, 1, value.size, out);
+    (void)fputc('\n', out);
+}
+
+void show_health(struct json_object *answer, const struct columns_style *style,
+        FILE *out)
+{
+    (void)style;
+    (void)fputs(
+            json_flag(answer, "healthy") ? "healthy: " : "unhealthy: ", out);
+    put(out, answer, has(answer, "reason") ? "{reason}\n" : "{state}\n");
+}

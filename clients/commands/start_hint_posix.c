@@ -1,0 +1,87 @@
+#include "clients/commands/start_hint_posix.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/text/format.h"
+
+static const char machine_socket[] = "/run/weft/weft.sock";
+
+static bool exists(const char *path)
+{
+    return access(path, F_OK) == 0;
+}
+
+bool start_hint_has_service(void)
+{
+    static const char *const units[] = {
+            "/etc/systemd/system/weft.service",
+            "/usr/local/lib/systemd/system/weft.service",
+            "/usr/lib/systemd/system/weft.service",
+            "/lib/systemd/system/weft.service",
+    };
+    size_t i = 0;
+
+    while (i < sizeof(units) / sizeof(units[0]) && !exists(units[i])) {
+        i++;
+    }
+    return i < sizeof(units) / sizeof(units[0]) &&
+           exists("/run/systemd/system");
+}
+
+/* The flags of this command that name its node, for a node that it would find. */
+static void add_flag(
+        char hint[static START_HINT_BYTES], const char *flag, const char *value)
+{
+    size_t size = strlen(hint);
+    char word[START_HINT_BYTES / 2];
+
+    (void)snprintf(hint + size, START_HINT_BYTES - size, " %s %s", flag,
+            format_shell_word(value, word, sizeof(word)));
+}
+
+static void add_run(const struct cli *cli, char hint[static START_HINT_BYTES])
+{
+    const struct cli_value *config = &cli->flag[CLI_CONFIG];
+    size_t size;
+
+    (void)strcpy(hint, "; start one with `weft run");
+    if (config->given) {
+        add_flag(hint, "-c", config->text);
+    }
+    for (size_t i = 0; i < cli->sets_count; i++) {
+        add_flag(hint, "-s", cli->sets[i]);
+    }
+    if (cli->flag[CLI_SOCKET].given) {
+        add_flag(hint, "-S", cli->flag[CLI_SOCKET].text);
+    }
+    size = strlen(hint);
+    (void)snprintf(hint + size, START_HINT_BYTES - size, "`%s",
+            config->given ? ""
+                          : ", or name its configuration with -c or "
+                            "$WEFT_CONFIG");
+}
+
+const char *start_hint(const struct cli *cli, const char *path,
+        char hint[static START_HINT_BYTES])
+{
+    bool is_machines = strcmp(path, machine_socket) == 0;
+
+    if (is_machines && start_hint_has_service()) {
+        return strcpy(hint,
+                "; start it with `systemctl start weft`, and see `journalctl "
+                "-u weft` if it does not run");
+    }
+    if (!is_machines && !cli->flag[CLI_CONFIG].given &&
+            !cli->flag[CLI_SOCKET].given && exists(machine_socket)) {
+        (void)snprintf(hint, START_HINT_BYTES,
+                "; the node of this machine is at %s, which root may use, and "
+                "its node.socket_group: add -S %s",
+                machine_socket, machine_socket);
+        return hint;
+    }
+    add_run(cli, hint);
+    return hint;
+}

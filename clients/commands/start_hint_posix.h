@@ -1,0 +1,15 @@
+/* How to get a node that answers, for a command that finds none. */
+#pragma once
+
+#include "clients/commands/cli.h"
+
+enum {
+    START_HINT_BYTES = 1024,
+};
+
+/* True if systemd runs this machine, and has a unit for the node. */
+bool start_hint_has_service(void);
+
+/* Continues the message that no node answers at `path`. Returns `hint`. */
+const char *start_hint(const struct cli *cli, const char *path,
+        char hint[static START_HINT_BYTES]);

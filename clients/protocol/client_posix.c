@@ -1,0 +1,393 @@
+#include "clients/protocol/client_posix.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "clients/protocol/socket_path_posix.h"
+#include "shuffle/wire/wire.h"
+
+uint64_t client_now_ms(void)
+{
+    struct timespec now;
+
+    (void)clock_gettime(CLOCK_MONOTONIC, &now);
+    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
+int client_left_ms(uint64_t deadline_ms)
+{
+    uint64_t now_ms = client_now_ms();
+
+    if (deadline_ms == UINT64_MAX) {
+        return -1;
+    }
+    if (deadline_ms <= now_ms) {
+        return 0;
+    }
+    return deadline_ms - now_ms > INT_MAX ? INT_MAX
+                                          : (int)(deadline_ms - now_ms);
+}
+
+void client_adopt(struct client *c, int fd)
+{
+    *c = (struct client){
+            .fd = fd, .out_fd = -1, .frame_max = SHUFFLE_FRAME_MAX};
+    (void)fcntl(fd, F_SETFD, FD_CLOEXEC);
+    (void)fcntl(fd, F_SETFL, O_NONBLOCK);
+    client_widen(fd);
+}
+
+int client_release(struct client *c)
+{
+    int fd = c->fd;
+
+    c->fd = -1;
+    return fd;
+}
+
+void client_widen(int fd)
+{
+    const int bytes = CLIENT_SOCKET_BYTES;
+
+    (void)setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &bytes, sizeof(bytes));
+}
+
+static int refuse(const char *path, int reason, struct error *err)
+{
+    if (reason == EACCES || reason == EPERM) {
+        return error_set(err, ERR_DENIED,
+                "no node of yours answers at %s: permission denied; be the "
+                "user that runs it, in its node.socket_group, or root",
+                path);
+    }
+    return error_set(err, ERR_NOT_FOUND, "no node answers at %s: %s", path,
+            strerror(reason));
+}
+
+int client_connect(struct client *c, const char *path, struct error *err)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    int fd;
+
+    if (socket_path_check(path, err) != 0) {
+        return ERR_DENIED;
+    }
+    if (strlen(path) >= sizeof(address.sun_path)) {
+        return refuse(path, ENAMETOOLONG, err);
+    }
+    (void)snprintf(address.sun_path, sizeof(address.sun_path), "%s", path);
+    fd = socket(AF_UNIX, SOCK_STREAM, 0);
+    if (fd < 0) {
+        return refuse(path, errno, err);
+    }
+    client_adopt(c, fd); /* before connect, which must not block either */
+    if (connect(fd, (struct sockaddr *)&address, sizeof(address)) != 0) {
+        int reason = errno;
+
+        client_close(c);
+        return reason == EAGAIN ? CLIENT_BUSY : refuse(path, reason, err);
+    }
+    return 0;
+}
+
+void client_close(struct client *c)
+{
+    if (c->fd >= 0) {
+        (void)close(c->fd);
+    }
+    if (c->calls > 0 && c->out.data != NULL) {
+        /* a request may have had a key of the cluster */
+        explicit_bzero(c->out.data, c->out.capacity);
+    }
+    free(c->in.data);
+    free(c->out.data);
+    free(c->whole.data);
+    *c = (struct client){.fd = -1, .out_fd = -1};
+}
+
+/* Makes room for `size` bytes after the data, which moves to the front if needed. False
+ * if there is no memory. */
+static bool make_room(struct client *c, struct client_buffer *b, size_t size)
+{
+    size_t held = b->end - b->start;
+    size_t wanted = b->capacity == 0 ? 1 << 12 : b->capacity;
+
+    if (b->capacity - b->end >= size) {
+        return true;
+    }
+    if (b->start > 0) {
+        memmove(b->data, b->data + b->start, held);
+        b->start = 0;
+        b->end = held;
+    }
+    while (wanted - held < size) {
+        wanted *= 2;
+    }
+    if (wanted > b->capacity) {
+        uint8_t *data = realloc(b->data, wanted);
+
+        if (data == NULL) {
+            c->lacks_memory = true;
+            return false;
+        }
+        b->data = data;
+        b->capacity = wanted;
+    }
+    return true;
+}
+
+static int fail_without_memory(struct error *err)
+{
+    return error_set(err, ERR_FULL, CLIENT_NO_MEMORY);
+}
+
+/* Removes `size` bytes from the front. */
+static void drop(struct client_buffer *b, size_t size)
+{
+    b->start += size;
+    if (b->start == b->end) {
+        b->start = 0;
+        b->end = 0;
+    }
+}
+
+uint8_t *client_room(struct client *c, size_t size)
+{
+    return make_room(c, &c->out, size) ? c->out.data + c->out.end : NULL;
+}
+
+void client_packed(struct client *c, size_t size)
+{
+    assert(size <= c->out.capacity - c->out.end);
+    c->out.end += size;
+}
+
+size_t client_queued(const struct client *c)
+{
+    return c->out.end - c->out.start;
+}
+
+static uint8_t *append(uint8_t *to, struct bytes b)
+{
+    if (b.size > 0) {
+        memcpy(to, b.data, b.size);
+    }
+    return to + b.size;
+}
+
+void client_put(
+        struct client *c, uint8_t tag, struct bytes head, struct bytes body)
+{
+    size_t payload = head.size + body.size;
+    uint8_t *to = client_room(c, FRAME_HEADER_BYTES + payload);
+
+    if (to == NULL) {
+        return;
+    }
+    frame_put_header(to, tag, payload);
+    (void)append(append(to + FRAME_HEADER_BYTES, head), body);
+    client_packed(c, FRAME_HEADER_BYTES + payload);
+}
+
+void client_put_payload(
+        struct client *c, uint8_t tag, const struct writer *payload)
+{
+    assert(!payload->failed);
+    client_put(c, tag, writer_bytes(payload), bytes_of("", 0));
+}
+
+static bool must_wait(int reason)
+{
+    return reason == EAGAIN || reason == EWOULDBLOCK || reason == EINTR;
+}
+
+void client_flush(struct client *c)
+{
+    while (client_queued(c) > 0 && !c->is_cut_off && !c->lacks_memory) {
+        ssize_t sent = send(c->fd, c->out.data + c->out.start, client_queued(c),
+                MSG_NOSIGNAL);
+
+        if (sent < 0 && must_wait(errno)) {
+            return;
+        }
+        if (sent < 0) {
+            c->is_cut_off = true;
+        } else {
+            drop(&c->out, (size_t)sent);
+        }
+    }
+    drop(&c->out, client_queued(c));
+}
+
+int client_fill(struct client *c, struct error *err)
+{
+    ssize_t got;
+
+    if (!make_room(c, &c->in, CLIENT_READ_BYTES) || c->lacks_memory) {
+        return fail_without_memory(err);
+    }
+    got = recv(
+            c->fd, c->in.data + c->in.end, c->in.capacity - c->in.end - 1, 0);
+    if (got == 0 || (got < 0 && errno == ECONNRESET)) {
+        c->ended = true;
+        return 0;
+    }
+    if (got < 0) {
+        return must_wait(errno)
+                       ? 0
+                       : error_set(err, ERR_IO, "cannot read from the node: %s",
+                                 strerror(errno));
+    }
+    c->in.end += (size_t)got;
+    return 0;
+}
+
+int client_next(struct client *c, struct frame *frame, struct error *err)
+{
+    struct bytes input =
+            bytes_of(c->in.data + c->in.start, c->in.end - c->in.start);
+    size_t size;
+    enum frame_status status;
+
+    if (c->lacks_memory) {
+        return fail_without_memory(err);
+    }
+    if (input.size == 0) {
+        return 0;
+    }
+    status = frame_peek(input, frame, &size);
+    if (status == FRAME_EMPTY || size > 4 + c->frame_max) {
+        return error_set(err, ERR_INVALID,
+                "what answers at the socket is no node of this version: a "
+                "frame of %zu bytes",
+                size);
+    }
+    if (status == FRAME_PARTIAL) {
+        return 0;
+    }
+    drop(&c->in, size);
+    return 1;
+}
+
+void client_call(struct client *c, const struct request *request)
+{
+    char *json = request_format(request);
+
+    if (json == NULL) {
+        c->lacks_memory = true;
+        return;
+    }
+    client_call_json(c, bytes_text(json));
+    explicit_bzero(json, strlen(json));
+    free(json);
+}
+
+void client_call_json(struct client *c, struct bytes json)
+{
+    uint8_t id[4];
+    struct writer w = writer_of(id, sizeof(id));
+
+    c->calls++;
+    c->whole.end = 0;
+    writer_u32le(&w, c->calls);
+    client_put(c, SHUFFLE_TAG_CALL, writer_bytes(&w), json);
+}
+
+/* Looks for an answer in the frames received so far: 1, or 0 if there is none. */
+static int find_answer(
+        struct client *c, struct client_answer *answer, struct error *err)
+{
+    struct shuffle_wire_result result;
+    struct frame frame = {0};
+    int rc;
+
+    while ((rc = client_next(c, &frame, err)) == 1) {
+        if (frame.tag == SHUFFLE_TAG_STATE) {
+            struct shuffle_wire_state state;
+
+            if (shuffle_wire_decode(SHUFFLE_TAG_STATE, frame.payload, &state)) {
+                return error_set(err, ERR_DENIED, "the node refuses: %.*s",
+                        (int)state.text.size, (const char *)state.text.data);
+            }
+        }
+        if (frame.tag == SHUFFLE_TAG_RESULT &&
+                shuffle_wire_decode(
+                        SHUFFLE_TAG_RESULT, frame.payload, &result) &&
+                result.id == c->calls) {
+            answer->exit = result.exit;
+            answer->last = result.last;
+            answer->json = result.json;
+            return 1;
+        }
+    }
+    return rc;
+}
+
+/* Waits until data can be sent or received, and does so. */
+static int wait_once(struct client *c, uint64_t deadline_ms, struct error *err)
+{
+    struct pollfd fds[] = {
+            {c->fd, client_queued(c) > 0 ? POLLIN | POLLOUT : POLLIN, 0},
+            {c->out_fd, 0, 0},
+    };
+    int ready = poll(fds, 2, client_left_ms(deadline_ms));
+
+    if (ready <= 0) {
+        return ready == 0 ? CLIENT_TIMED_OUT : 0;
+    }
+    if ((fds[1].revents & (POLLERR | POLLHUP)) != 0) {
+        return CLIENT_UNREAD;
+    }
+    if ((fds[0].revents & POLLOUT) != 0) {
+        client_flush(c);
+    }
+    return (fds[0].revents & ~POLLOUT) != 0 ? client_fill(c, err) : 0;
+}
+
+int client_answer(struct client *c, uint64_t deadline_ms,
+        struct client_answer *answer, struct error *err)
+{
+    for (;;) {
+        int rc = find_answer(c, answer, err);
+
+        if (rc != 0) {
+            return rc > 0 ? 0 : rc;
+        }
+        if (c->ended) {
+            return error_set(err, ERR_IO, "the node ended before it answered");
+        }
+        rc = wait_once(c, deadline_ms, err);
+        if (rc != 0) {
+            return rc;
+        }
+    }
+}
+
+int client_answer_whole(struct client *c, uint64_t deadline_ms,
+        struct client_answer *answer, struct error *err)
+{
+    int rc;
+
+    do {
+        rc = client_answer(c, deadline_ms, answer, err);
+        if (rc == 0 && !make_room(c, &c->whole, answer->json.size + 1)) {
+            rc = fail_without_memory(err);
+        }
+        if (rc == 0) {
+            (void)append(c->whole.data + c->whole.end, answer->json);
+            c->whole.end += answer->json.size;
+        }
+    } while (rc == 0 && !answer->last);
+    answer->json = bytes_of(c->whole.data, c->whole.end);
+    return rc;
+}

@@ -1,0 +1,99 @@
+#include "clients/protocol/request.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "base/text/write_json.h"
+
+enum {
+    ESCAPE_MAX = 6, /* bytes for one byte of a text: \u0000 */
+    FIELDS_BYTES = 512, /* names and numbers */
+};
+
+static const char *const names[] = {
+        [REQUEST_MEMBERS] = "members",
+        [REQUEST_INFO] = "info",
+        [REQUEST_HEALTH] = "health",
+        [REQUEST_STAGES] = "stages",
+        [REQUEST_METRICS] = "metrics",
+        [REQUEST_EVENTS] = "events",
+        [REQUEST_LEAVE] = "leave",
+        [REQUEST_BARRIER] = "barrier",
+        [REQUEST_CHECKPOINTS] = "checkpoints",
+        [REQUEST_OUTCOME] = "outcome",
+        [REQUEST_KV_GET] = "kv_get",
+        [REQUEST_KV_SET] = "kv_set",
+        [REQUEST_KV_DEL] = "kv_del",
+        [REQUEST_KV_LS] = "kv_ls",
+        [REQUEST_KV_WATCH] = "kv_watch",
+        [REQUEST_KEYS] = "keys",
+        [REQUEST_KEYS_ADD] = "keys_add",
+        [REQUEST_KEYS_USE] = "keys_use",
+        [REQUEST_KEYS_REMOVE] = "keys_remove",
+        [REQUEST_STATUS] = "status",
+};
+
+const char *request_name(enum request_command command)
+{
+    return (size_t)command < sizeof(names) / sizeof(names[0]) ? names[command]
+                                                              : NULL;
+}
+
+/* A text that is not UTF-8 stays invalid, so that the node rejects the request. */
+static void add_text(struct writer *w, const char *name, struct bytes text)
+{
+    text = bytes_whole(text);
+    json_write(w, name);
+    if (bytes_is_utf8(text)) {
+        json_write_text(w, text);
+    } else {
+        json_write(w, "\"\xff\"");
+    }
+}
+
+static void add_digits(struct writer *w, const char *name, uint64_t number)
+{
+    json_write(w, name);
+    json_write_digits(w, number);
+}
+
+static void add_flag(struct writer *w, const char *name, bool flag)
+{
+    json_write(w, name);
+    json_write(w, flag ? "true" : "false");
+}
+
+char *request_format(const struct request *r)
+{
+    size_t capacity =
+            ESCAPE_MAX * (r->key.size + r->value.size + r->prefix.size) +
+            FIELDS_BYTES;
+    char *json = malloc(capacity);
+    struct writer w = writer_of(json, capacity);
+    int rc;
+
+    if (json == NULL) {
+        return NULL;
+    }
+    add_text(&w, "{\"cmd\":", bytes_text(names[r->command]));
+    add_text(&w, ",\"key\":", r->key);
+    add_text(&w, ",\"value\":", r->value);
+    add_text(&w, ",\"prefix\":", r->prefix);
+    if (r->node != 0) {
+        add_digits(&w, ",\"node\":", r->node);
+    }
+    add_digits(&w, ",\"epoch\":", r->epoch);
+    add_digits(&w, ",\"checkpoint\":", r->checkpoint);
+    json_write(&w, ",\"wait\":");
+    json_write_number(&w, r->wait);
+    add_flag(&w, ",\"ttl\":", r->ttl);
+    if (r->keep) { /* unknown to nodes of earlier releases */
+        add_flag(&w, ",\"keep\":", r->keep);
+    }
+    add_flag(&w, ",\"all\":", r->all);
+    add_flag(&w, ",\"dead\":", r->dead);
+    json_write(&w, "}");
+    rc = json_write_end(&w);
+    assert(rc == 0);
+    return json;
+}

@@ -1,0 +1,56 @@
+/* Requests of local programs: the JSON in a CALL frame (docs/local.md). A field that is
+ * absent is empty, 0 or false. */
+#pragma once
+
+#include "base/bytes.h"
+
+enum request_command {
+    REQUEST_MEMBERS,
+    REQUEST_INFO,
+    REQUEST_HEALTH,
+    REQUEST_STAGES,
+    REQUEST_METRICS, /* the answer is Prometheus text */
+    REQUEST_EVENTS, /* an answer for each, without end */
+    REQUEST_LEAVE,
+    REQUEST_BARRIER,
+    REQUEST_CHECKPOINTS,
+    REQUEST_OUTCOME, /* of `epoch` and `checkpoint`; epoch 0 = only the node's id */
+    REQUEST_KV_GET,
+    REQUEST_KV_SET,
+    REQUEST_KV_DEL,
+    REQUEST_KV_LS,
+    REQUEST_KV_WATCH,
+    REQUEST_KEYS,
+    REQUEST_KEYS_ADD, /* `key` is the key of the cluster, below a fingerprint */
+    REQUEST_KEYS_USE,
+    REQUEST_KEYS_REMOVE,
+    REQUEST_STATUS, /* `value` says what a program of the stage `key` does */
+};
+
+enum {
+    REQUEST_SECRET_BYTES = 256, /* a key of the cluster, and a comment */
+};
+
+struct request {
+    enum request_command command;
+    struct bytes key;
+    struct bytes value;
+    struct bytes prefix;
+    uint64_t node; /* 0 = this node */
+    uint64_t wait; /* for members: how many must be live and active */
+    uint64_t epoch;
+    uint64_t checkpoint;
+    bool ttl;
+    bool keep;
+    bool all;
+    bool dead;
+
+    void *document; /* parsed by json-c; the texts above borrow from it */
+    uint8_t secret[REQUEST_SECRET_BYTES]; /* has `key` if that is a secret */
+};
+
+/* The command's name in JSON; NULL after the last command. */
+const char *request_name(enum request_command command);
+
+/* The JSON of a request, which the caller frees; NULL if there is no memory. */
+char *request_format(const struct request *r);

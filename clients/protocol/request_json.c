@@ -1,0 +1,155 @@
+#include "clients/protocol/request_json.h"
+
+#include <json-c/json.h>
+
+#include "base/keyring.h"
+#include "base/text/json_walk.h"
+#include "base/text/read_json.h"
+
+/* The part of the input that an error message quotes. */
+static struct bytes repeated(struct bytes text)
+{
+    return bytes_whole(bytes_of(text.data, text.size < 64 ? text.size : 64));
+}
+
+static int find_command(
+        struct bytes name, enum request_command *command, struct error *err)
+{
+    const char *known;
+
+    *command = REQUEST_MEMBERS;
+    while ((known = request_name(*command)) != NULL) {
+        if (bytes_equal_text(name, known)) {
+            return 0;
+        }
+        (*command)++;
+    }
+    name = repeated(name);
+    return error_set(err, ERR_INVALID, "there is no command \"%.*s\"",
+            (int)name.size, (const char *)name.data);
+}
+
+/* Reads a number that is a string of digits; an absent or empty one is 0. */
+static int read_digits(struct json_object *object, const char *name,
+        uint64_t *number, struct error *err)
+{
+    struct bytes digits = json_text(object, name);
+
+    if (digits.size > 0 && !bytes_to_u64(digits, number)) {
+        digits = repeated(digits);
+        return error_set(err, ERR_INVALID,
+                "the %s \"%.*s\" is no number from 0 to 2^64-1", name,
+                (int)digits.size, (const char *)digits.data);
+    }
+    return 0;
+}
+
+/* Any other value would read as an empty text, and be stored so. */
+static int check_value(
+        const struct request *r, struct json_object *object, struct error *err)
+{
+    struct json_object *value;
+
+    return r->command != REQUEST_KV_SET ||
+                           !json_object_object_get_ex(
+                                   object, "value", &value) ||
+                           json_object_is_type(value, json_type_string)
+                   ? 0
+                   : error_set(err, ERR_INVALID,
+                             "the value of a key must be a JSON string");
+}
+
+static int read_fields(
+        struct request *r, struct json_object *object, struct error *err)
+{
+    struct bytes node = json_text(object, "node");
+
+    r->key = json_text(object, "key");
+    r->value = json_text(object, "value");
+    r->prefix = json_text(object, "prefix");
+    r->wait = json_number(object, "wait");
+    r->ttl = json_flag(object, "ttl");
+    r->keep = json_flag(object, "keep");
+    r->all = json_flag(object, "all");
+    r->dead = json_flag(object, "dead");
+    if (node.size > 0 && (!bytes_to_u64(node, &r->node) || r->node == 0)) {
+        node = repeated(node);
+        return error_set(err, ERR_INVALID,
+                "\"%.*s\" is not a node id: one is a number from 1 to 2^64-1",
+                (int)node.size, (const char *)node.data);
+    }
+    if (read_digits(object, "epoch", &r->epoch, err) != 0 ||
+            read_digits(object, "checkpoint", &r->checkpoint, err) != 0) {
+        return ERR_INVALID;
+    }
+    if (find_command(json_text(object, "cmd"), &r->command, err) != 0) {
+        return ERR_INVALID;
+    }
+    return check_value(r, object, err);
+}
+
+/* The last field with this name, as with json-c; `name` has its quotes. */
+static struct bytes find_field(struct bytes object, const char *name)
+{
+    struct bytes last = bytes_of("", 0);
+    struct json_walk walk;
+    struct bytes found;
+    struct bytes value;
+
+    if (json_walk_enter(object, '{', &walk)) {
+        while (json_walk_next(&walk, &found, &value)) {
+            last = bytes_equal_text(found, name) ? value : last;
+        }
+    }
+    return last;
+}
+
+/* json-c leaves copies of every text in memory that it has freed. A request about the
+ * cluster's keys, which may have one, is therefore read without it. */
+static int parse_keys_request(
+        struct request *r, struct bytes object, struct error *err)
+{
+    struct bytes command = find_field(object, "\"cmd\"");
+    struct writer w = writer_of(r->secret, sizeof(r->secret));
+
+    *r = (struct request){.document = NULL};
+    if (!json_walk_text(find_field(object, "\"key\""), &w)) {
+        w.size = 0; /* what is missing or too long is no key */
+    }
+    r->key = writer_bytes(&w);
+    return find_command(
+            bytes_of(command.data + 1, command.size - 2), &r->command, err);
+}
+
+static bool is_about_keys(struct bytes json, struct bytes *object)
+{
+    return json_walk_document(json, object) &&
+           bytes_starts_with(
+                   find_field(*object, "\"cmd\""), bytes_text("\"keys"));
+}
+
+int request_parse(struct request *r, struct bytes json, struct error *err)
+{
+    struct bytes object;
+    int code;
+
+    if (is_about_keys(json, &object)) {
+        code = parse_keys_request(r, object, err);
+    } else {
+        *r = (struct request){.document = json_parse(json)};
+        code = json_object_is_type(r->document, json_type_object)
+                       ? read_fields(r, r->document, err)
+                       : error_set(err, ERR_INVALID,
+                                 "a call carries one JSON object");
+    }
+    if (code != 0) {
+        request_close(r);
+    }
+    return code;
+}
+
+void request_close(struct request *r)
+{
+    json_close(r->document);
+    keyring_wipe(r, sizeof(*r));
+}

@@ -1,0 +1,176 @@
+#include "clients/protocol/socket_path_posix.h"
+
+#include <errno.h>
+#include <grp.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+static const char root_directory[] = "/run/weft";
+
+/* /tmp/weft-UID */
+static void tmp_directory(char directory[static SOCKET_PATH_BYTES])
+{
+    (void)snprintf(directory, SOCKET_PATH_BYTES, "/tmp/weft-%lu",
+            (unsigned long)geteuid());
+}
+
+int socket_path(const char *configured, char path[static SOCKET_PATH_BYTES],
+        struct error *err)
+{
+    const char *runtime = getenv("XDG_RUNTIME_DIR");
+    char directory[SOCKET_PATH_BYTES];
+    const char *parent = directory;
+    int size;
+
+    if (*configured != '\0') {
+        size = snprintf(path, SOCKET_PATH_BYTES, "%s", configured);
+    } else {
+        tmp_directory(directory);
+        if (geteuid() == 0) {
+            parent = root_directory;
+        } else if (runtime != NULL && *runtime == '/') {
+            parent = runtime;
+        }
+        size = snprintf(path, SOCKET_PATH_BYTES, "%s/weft.sock", parent);
+    }
+    if (size < 0 || size >= SOCKET_PATH_BYTES) {
+        return error_set(err, ERR_INVALID,
+                "the path of the local socket is longer than %d bytes: "
+                "\"%s…\"; "
+                "set node.socket to a shorter one",
+                SOCKET_PATH_BYTES - 1, path);
+    }
+    return 0;
+}
+
+/* True if the path is directly inside this directory. */
+static bool lies_in(const char *path, const char *directory)
+{
+    size_t size = strlen(directory);
+
+    return strncmp(path, directory, size) == 0 && path[size] == '/' &&
+           strchr(path + size + 1, '/') == NULL;
+}
+
+int socket_path_check(const char *path, struct error *err)
+{
+    char directory[SOCKET_PATH_BYTES];
+    struct stat st;
+
+    tmp_directory(directory);
+    if (!lies_in(path, directory) || lstat(directory, &st) != 0) {
+        return 0;
+    }
+    if (!S_ISDIR(st.st_mode) || st.st_uid != geteuid() ||
+            (st.st_mode & 07777 & ~(mode_t)S_IXGRP) != 0700) {
+        return error_set(err, ERR_DENIED,
+                "%s does not belong to this user with mode 0700, so another "
+                "user may answer there; remove it, or set node.socket",
+                directory);
+    }
+    return 0;
+}
+
+int socket_group(const char *configured, gid_t *group, struct error *err)
+{
+    const struct group *found;
+    uint64_t number;
+
+    *group = SOCKET_GROUP_NONE;
+    if (*configured == '\0') {
+        return 0;
+    }
+    if (bytes_to_u64(bytes_text(configured), &number)) {
+        *group = (gid_t)number;
+        return number < SOCKET_GROUP_NONE
+                       ? 0
+                       : error_set(err, ERR_INVALID,
+                                 "\"%s\" is no number of a group", configured);
+    }
+    found = getgrnam(configured);
+    if (found == NULL) {
+        return error_set(err, ERR_NOT_FOUND,
+                "there is no group \"%s\" here; make it, or "
+                "set the group's number",
+                configured);
+    }
+    *group = found->gr_gid;
+    return 0;
+}
+
+int socket_path_give(const char *path, gid_t group, struct error *err)
+{
+    if (group == SOCKET_GROUP_NONE || chown(path, (uid_t)-1, group) == 0) {
+        return 0;
+    }
+    return error_set(err, ERR_IO,
+            "cannot give %s to node.socket_group %lu (%s): the node's user "
+            "must be in that group, or root",
+            path, (unsigned long)group, strerror(errno));
+}
+
+static bool may_search(const struct stat *st, gid_t group)
+{
+    return (st->st_mode & S_IXOTH) != 0 ||
+           (st->st_gid == group && (st->st_mode & S_IXGRP) != 0);
+}
+
+bool socket_path_is_open(const char *path, gid_t group)
+{
+    char directory[SOCKET_PATH_BYTES];
+    char *end;
+    struct stat st;
+
+    (void)snprintf(directory, sizeof(directory), "%s", path);
+    end = strrchr(directory, '/');
+    if (end != NULL) {
+        end[end == directory ? 1 : 0] = '\0';
+    }
+    return stat(end == NULL ? "." : directory, &st) != 0 ||
+           may_search(&st, group);
+}
+
+/* Permission to search the directory is enough: the group cannot create a socket
+ * there. */
+static int let_through(const char *directory, gid_t group, struct error *err)
+{
+    struct stat st;
+    int code;
+
+    if (group == SOCKET_GROUP_NONE || stat(directory, &st) != 0 ||
+            st.st_uid != geteuid() || may_search(&st, group)) {
+        return 0;
+    }
+    code = socket_path_give(directory, group, err);
+    if (code == 0 && chmod(directory, 0710) != 0) {
+        code = error_set(err, ERR_IO, "cannot open %s to node.socket_group: %s",
+                directory, strerror(errno));
+    }
+    return code;
+}
+
+int socket_path_prepare(const char *path, gid_t group, struct error *err)
+{
+    char directory[SOCKET_PATH_BYTES];
+    mode_t mode = 0700;
+    int code;
+
+    tmp_directory(directory);
+    if (lies_in(path, root_directory)) {
+        (void)snprintf(directory, sizeof(directory), "%s", root_directory);
+        mode = 0755;
+    }
+    if (!lies_in(path, directory)) {
+        return 0;
+    }
+    if (mkdir(directory, mode) != 0 && errno != EEXIST) {
+        return error_set(err, ERR_IO,
+                "cannot make %s for the local socket: %s; set node.socket",
+                directory, strerror(errno));
+    }
+    code = socket_path_check(path, err);
+    return code == 0 ? let_through(directory, group, err) : code;
+}

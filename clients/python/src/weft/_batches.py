@@ -1,0 +1,527 @@
+"""Batches of a stage, and the thread that writes them."""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import math
+import os
+import threading
+import time
+import weakref
+from codecs import BOM_UTF8
+from typing import Any, Callable, Iterator, Optional
+
+from . import _steps
+from ._blocking import run
+from ._files import Directory, File, Writer, columns_of, encode, head_of, read_parts
+from ._link import left_to_parent
+from ._protocol import (LeftOutError, Mark, NoNodeError, Outcome, SinkStream, StreamError,
+                        WeftError)
+
+PAUSE_S = 0.1  # between two attempts
+SETTLE_S = 0.5  # between two requests for the same outcome
+ANSWER_S = 0.2  # for an answer, while the sink waits
+BEGIN_S = 2.0  # for the first answer
+JOIN_S = 10.0  # for a node that does not know the latest epoch
+REFUSED_S = 10.0  # until a refusal is an error: the node may be ending
+LOCK_S = 5.0  # for a program that is ending
+FULL_S = 1.0  # the first pause for a full disk
+FULL_MAX_S = 30.0
+MAX_BYTES = 4 << 30  # of the directory, by default
+
+
+class Batch:
+    """The records of one committed epoch, which is its `number`.
+
+    It can be read several times, until the loop asks for the next one."""
+
+    def __init__(self, number: int, paths: list[str]) -> None:
+        self.number = number
+        self._paths = paths
+
+    def __iter__(self) -> Iterator[bytes]:
+        """The records, as they were sent."""
+        for path in self._paths:
+            parts = read_parts(path)
+            next(parts)
+            yield from parts
+
+    def text(self, encoding: str = "utf-8") -> Iterator[str]:
+        """The records as text, for `csv.reader`."""
+        return (record.decode(encoding) for record in self)
+
+    def table(self, encoding: str = "utf-8") -> Iterator[str]:
+        """The same behind the header of CSV records, for `csv.DictReader`."""
+        yield self.header.decode(encoding)
+        yield from self.text(encoding)
+
+    @property
+    def header(self) -> bytes:
+        """Of the CSV records that `weft send --csv` has sent; otherwise empty."""
+        header = next(read_parts(self._paths[0]))
+        return header[len(BOM_UTF8):] if header.startswith(BOM_UTF8) else header
+
+
+class _Closed(Exception):
+    """The program has closed the batches."""
+
+
+class _AtLimit(Exception):
+    """Records would exceed the limit of the directory."""
+
+
+class _Steps(_steps.SinkSteps):
+    def check_lost(self) -> None:
+        """The program learns it after the last batch."""
+
+
+class _Status:
+    """A text that `weft info` shows until it is closed. It is only a report: nothing fails."""
+
+    def __init__(self, path: str, stage: str, text: str) -> None:
+        self._path = path
+        self._fields = {"key": stage, "value": text.encode(errors="replace").decode()}
+        self._request: Optional[_steps.Changes] = None
+
+    def _answer(self, seconds: float) -> dict[str, Any]:
+        try:
+            self._request = self._request or _steps.Changes(self._path, "status", self._fields)
+            return run(self._request.next(), time.monotonic() + seconds, str)
+        except NoNodeError:
+            self.close()
+        except (WeftError, TimeoutError):
+            pass
+        return {}
+
+    def ended(self) -> int:
+        """The sources that the next sink of the stage must not wait for."""
+        return int(self._answer(BEGIN_S).get("ended", 0))
+
+    def keep(self) -> None:
+        """A node that has restarted gets the text again."""
+        self._answer(0)
+
+    def close(self) -> None:
+        if self._request is not None:
+            self._request.close()
+            self._request = None
+
+
+class BatchSink:
+    """A thread with a committing sink, which writes the directory of batches.
+
+    It waits for a node that restarts, and attaches again if the node leaves out the sink. What
+    it cannot repair ends it; the program reads the batches that are there before it learns of
+    that. `on_change` is called in the thread when there is a new batch, or no further one.
+
+    At `max_bytes` the sink detaches until the program has removed half of the batches. On a full
+    disk it does the same, and also tries again after growing pauses."""
+
+    def __init__(self, path: str, stage: str, directory: str, after: int, sources: int,
+                 max_bytes: int) -> None:
+        SinkStream(stage, sources, None, None)  # checks them
+        for name, value, least in (("after", after, 0), ("max_bytes", max_bytes, 1)):
+            if not isinstance(value, int):
+                raise TypeError(f"{name} is {value!r}, and must be an int")
+            if value < least:
+                raise ValueError(f"{name} is {value}, and must be {least} or more")
+        self._max_bytes = max_bytes
+        self._full_s = 0.0  # the latest pause for a full disk; 0 = none since a batch
+        self._may_be_over = False  # a commit is being handled, with which the input may end
+        self.lost: list[str] = []
+        self.on_change: Callable[[], None] = lambda: None
+        self.has_ended = False  # the program has read all batches
+        self._is_over = False  # the thread writes no more batches
+        self._is_of_parent = False
+        self._error: Optional[BaseException] = None
+        self._waits_for = "the directory is being read"
+        self._taken = after  # the number of the latest batch that the program has
+        self._records = 0  # that are in files, in all
+        self._path = path
+        self._stage = stage
+        self._directory_path = os.path.abspath(directory)
+        self._sources = sources  # that the next sink waits for
+        self._directory: Optional[Directory] = None
+        self._writer: Optional[Writer] = None
+        self._known: list[File] = []  # committed files that the program has not opened
+        self._in_hand: list[File] = []
+        self._columns = ""
+        self._dropped: Optional[bytes] = None  # records like this are the header
+        self._steps: Optional[_Steps] = None
+        self._refused_since: Optional[float] = None
+        self._since: Optional[int] = None  # the epoch behind which the run began
+        self._closing = threading.Event()
+        left_to_parent.add(self)
+        self._thread = threading.Thread(target=self._run, name="weft-batches", daemon=True)
+        self._thread.start()
+
+    # --- for the program ---
+
+    def check(self) -> None:
+        if self._is_of_parent:
+            raise WeftError("these batches belong to the process that has opened them: open "
+                            "others after the fork")
+        if self._closing.is_set():
+            raise WeftError("these batches are closed")
+
+    def count(self) -> None:
+        """The batch before is counted."""
+        if self._in_hand and self._directory is not None:
+            self._directory.remove(self._in_hand)
+            self._in_hand = []
+
+    def next(self) -> Optional[Batch]:
+        """The next batch. None if there is none yet, or `has_ended` is true. Raises what has ended
+        the thread, or the loss of a source."""
+        is_over = self._is_over  # no batch follows
+        batch = self._take()
+        if batch is None and is_over:
+            if self._error is None and self._directory is not None:
+                self._directory.end_run()
+            self.release()
+            if self._error is not None:
+                raise StreamError(str(self._error), self._records) from self._error
+            if self.lost:
+                more = len(self.lost) - 1
+                others = f"; and {more} more" if more else ""
+                raise StreamError(self.lost[0] + others, self._records)
+            self.has_ended = True
+        return batch
+
+    def missing(self) -> str:
+        return f"the next batch waits: {self._waits_for}"
+
+    def _take(self) -> Optional[Batch]:
+        directory, writer = self._directory, self._writer
+        if directory is None or writer is None or writer.ready <= self._taken:
+            return None
+        if not self._known:
+            self._known = directory.files()[0]
+        if not self._known or self._known[0].epoch > writer.ready:
+            return None
+        number = self._known[0].epoch
+        if number <= self._taken:
+            raise WeftError(f"batch {number} is in {directory.path} after batch {self._taken}: "
+                            "does another program write there?")
+        self._in_hand = [file for file in self._known if file.epoch == number]
+        del self._known[:len(self._in_hand)]
+        self._taken = number
+        return Batch(number, list(map(directory.final_path, self._in_hand)))
+
+    def close(self, waits: bool = True) -> None:
+        """Ends the thread. The latest batch stays in the directory."""
+        self._closing.set()
+        steps = self._steps
+        if steps is not None:
+            steps.shut()
+        if waits and not self._is_of_parent:
+            self._thread.join()
+        if not self._thread.is_alive():
+            self.release()
+
+    def leave_to_parent(self) -> None:
+        """A copy of the lock in a child would outlive its program."""
+        self._is_of_parent = True
+        with contextlib.suppress(OSError):
+            self.release()
+
+    def release(self) -> None:
+        """Closes the directory, and gives up the lock on it."""
+        if self._writer is not None:
+            self._writer.release()
+        if self._directory is not None:
+            self._directory.close()
+
+    # --- the thread ---
+
+    def _run(self) -> None:
+        try:
+            self._prepare()
+            while not self._attach():
+                pass
+            self._settle_last()
+        except _Closed:
+            pass
+        except OSError as error:
+            self._error = WeftError(f"cannot write batches to {self._directory_path}: "
+                                   f"{error.strerror or error}")
+            self._error.__cause__ = error
+        except BaseException as error:
+            self._error = error
+        finally:
+            self._close_sink()
+            if self._closing.is_set():
+                self.release()
+            elif self._writer is not None:
+                self._writer.release()
+            self._is_over = True
+            self.on_change()
+
+    def _close_sink(self) -> None:
+        if self._steps is not None:
+            self._steps.close()
+            self._steps = None
+
+    def _pause(self, seconds: float) -> None:
+        if self._closing.wait(seconds):
+            raise _Closed
+
+    def _prepare(self) -> None:
+        directory = Directory(self._directory_path, self._stage)
+        try:
+            until = time.monotonic() + LOCK_S
+            while not directory.lock():
+                if time.monotonic() >= until:
+                    raise WeftError(f"another program reads the batches in {directory.path}: each "
+                                    "one needs a directory of its own")
+                self._pause(PAUSE_S)
+            self._writer = Writer(directory, self._taken)
+        except BaseException:
+            directory.close()
+            raise
+        self._directory = directory
+        self.on_change()
+
+    def _refused(self, reason: str) -> None:
+        """The node may accept the sink later: it is restarting, or another program is ending."""
+        now = time.monotonic()
+        if self._refused_since is None:
+            self._refused_since = now
+        if now >= self._refused_since + REFUSED_S:
+            raise WeftError(reason)
+        self._waits_for = reason
+        self._pause(PAUSE_S)
+
+    def _ask(self, epoch: int, checkpoint: int, seconds: float) -> dict[str, Any]:
+        answer = run(_steps.call(self._path, "outcome", {"epoch": str(epoch),
+                                                         "checkpoint": str(checkpoint)}),
+                     time.monotonic() + seconds, lambda: "the node does not answer")
+        return dict(answer)
+
+    def _outcome(self, epoch: int, checkpoint: int) -> str:
+        try:
+            answer = self._ask(epoch, checkpoint, ANSWER_S)
+        except (WeftError, TimeoutError):
+            return "unknown"
+        state = str(answer["outcome"])
+        is_forgotten = state == "unknown" and epoch <= int(answer["decided"])
+        return "forgotten" if is_forgotten else state
+
+    def _begin(self, writer: Writer) -> bool:
+        """Asks the node for its id. False if it cannot have the sink now."""
+        try:
+            answer = self._ask(0, 0, BEGIN_S)
+        except NoNodeError as error:
+            self._refused_since = None
+            self._waits_for = str(error)
+            self._pause(PAUSE_S)
+            return False
+        except (WeftError, TimeoutError) as error:
+            self._refused(str(error))
+            return False
+        latest = int(answer["decided"] or 0)  # a node without a disk has none
+        if latest < writer.ready:  # a node that lacks the latest epochs will learn them
+            self._refused(f"batches up to {writer.ready} were counted, and the latest epoch is "
+                          f"{latest}: the cluster has lost its state, and counts from 1 again; "
+                          "begin with a new directory and number")
+            return False
+        writer.begin(int(answer["node"]))
+        if self._sources > 0 and answer["decided"] is not None:
+            self._begin_run(int(answer["node"]), latest)
+        return True
+
+    def _begin_run(self, node: int, latest: int) -> None:
+        """Sources may have ended in epochs that the node lacks, as one that has just joined. It
+        learns them when it needs the outcome of the next one."""
+        directory = self._directory
+        assert directory is not None
+        self._since = directory.find_run()
+        until = time.monotonic() + JOIN_S
+        while self._since is None and time.monotonic() < until:
+            with contextlib.suppress(WeftError, TimeoutError):
+                decided = int(self._ask(latest + 1, 0, BEGIN_S)["decided"])
+                if decided > latest:
+                    directory.begin_run(node, decided)
+                    self._since = decided
+                    return
+            self._waits_for = "the node learns the latest epoch"
+            self._pause(PAUSE_S / 5)
+
+    def _attach(self) -> bool:
+        """True after the end of the input; False if the sink was lost."""
+        writer = self._writer
+        assert writer is not None
+        if not self._begin(writer):
+            return False
+        writer.settle(self._outcome)
+        writer.measure()
+        self.on_change()
+        self._columns, self._dropped = "", None
+        stream = SinkStream(self._stage, self._sources, self._on_mark, self._on_outcome,
+                            self._on_header, is_committing=True, since=self._since)
+        self._steps = _Steps(self._path, stream)
+        self._pause(0)  # close() has shut this sink, or is seen here
+        try:
+            self._receive(self._steps, stream, writer)
+        except (StreamError, NoNodeError) as error:
+            if self._closing.is_set():
+                raise _Closed from error
+            self._close_sink()
+            writer.release()
+            if stream.is_attached or isinstance(error, LeftOutError):
+                self._refused_since = None
+            self._refused(str(error))
+            return False
+        except _AtLimit:
+            self._detach(writer, math.inf, "its batches have reached their limit of "
+                         f"{self._max_bytes:,} bytes, in {self._directory_path}")
+            return False
+        except OSError as error:
+            if error.errno not in (errno.ENOSPC, errno.EDQUOT) or self._may_be_over:
+                raise
+            self._full_s = min(2 * self._full_s or FULL_S, FULL_MAX_S)
+            writer.measure()
+            self._detach(writer, self._full_s, f"the disk of {self._directory_path} is full")
+            return False
+        finally:
+            self.lost += stream.lost
+            self._records += stream.acknowledged()
+        if not writer.is_settled:
+            raise WeftError("the node ended the input before the last records were committed")
+        return True
+
+    def _detach(self, writer: Writer, seconds: float, reason: str) -> None:
+        """Until the program has made room, or for so many seconds."""
+        self._waits_for = f"the sink is detached: {reason}"
+        status = _Status(self._path, self._stage, self._waits_for)
+        with contextlib.closing(status):
+            if self._sources > 0:
+                self._sources = max(1, self._sources - status.ended())
+            self._close_sink()
+            writer.release()
+            writer.must_settle = True  # removes the current file
+            until = time.monotonic() + seconds
+            while time.monotonic() < until and (not writer.middle or os.path.exists(writer.middle)):
+                if writer.must_settle:
+                    writer.settle(self._outcome)
+                    self.on_change()
+                status.keep()
+                self._pause(PAUSE_S)
+
+    def _receive(self, steps: _Steps, stream: SinkStream, writer: Writer) -> None:
+        settle_at = time.monotonic() + SETTLE_S
+        while True:
+            self._waits_for = "no batch is complete yet" if stream.is_attached else stream.waits_for
+            try:
+                if not run(steps.fill(), settle_at if writer.must_settle else math.inf, str):
+                    return
+                self._write(steps.take_rest(), writer)
+            except TimeoutError:
+                pass
+            if writer.must_settle and time.monotonic() >= settle_at:
+                settle_at = time.monotonic() + SETTLE_S
+                writer.settle(self._outcome)
+                self.on_change()
+
+    def _write(self, records: list[bytes], writer: Writer) -> None:
+        if self._dropped is not None and self._dropped in records:
+            records = [record for record in records if record != self._dropped]
+        if records:
+            data = encode(records)
+            if not writer.take_room(len(data), self._max_bytes):
+                raise _AtLimit
+            writer.write(data)
+
+    def _settle_last(self) -> None:
+        """Files of earlier epochs may be settled only when the last records are committed."""
+        writer = self._writer
+        assert writer is not None
+        while writer.must_settle:
+            writer.settle(self._outcome)
+            self.on_change()
+            if writer.must_settle:
+                self._pause(SETTLE_S)
+
+    # --- events of the sink ---
+
+    def _on_mark(self, mark: Mark) -> None:
+        assert self._writer is not None
+        self._writer.mark(mark)
+
+    def _on_outcome(self, outcome: Outcome) -> None:
+        assert self._writer is not None
+        self._may_be_over = outcome.state == "committed"
+        ready = self._writer.ready
+        self._writer.outcome(outcome)
+        self._may_be_over = False
+        if self._writer.ready > ready:
+            self._full_s = 0.0
+        self.on_change()
+
+    def _on_header(self, header: str) -> None:
+        """Each file begins with the header, which is dropped among the records. If sources with
+        other columns begin in the middle of a file, their header stays there."""
+        writer = self._writer
+        assert writer is not None
+        columns = columns_of(header)
+        is_other = bool(header and self._columns) and columns != self._columns
+        self._columns = columns or self._columns
+        self._dropped = (header.encode() if header and not (is_other and writer.has_current)
+                         else None)
+        writer.head = head_of(header.encode())
+
+
+class Batches:
+    """Iterates over the batches of a stage. Each one is kept until the loop asks for the next:
+    then it is counted, and removed.
+
+    A loop may be left, and another one goes on. If a source was lost, the end of the input is a
+    StreamError. One thread has the loop."""
+
+    def __init__(self, sink: BatchSink, timeout: Optional[float]) -> None:
+        self.timeout = timeout
+        self._sink = sink
+        self._changed = changed = threading.Condition()
+
+        def notify() -> None:
+            with changed:
+                changed.notify_all()
+
+        sink.on_change = notify
+        self._finalizer = weakref.finalize(self, sink.close, False)
+
+    @property
+    def lost(self) -> list[str]:
+        """A sentence for each source that has failed, and with it some of its records."""
+        return self._sink.lost
+
+    def __iter__(self) -> Batches:
+        return self
+
+    def __next__(self) -> Batch:
+        self._sink.check()
+        until = math.inf if self.timeout is None else time.monotonic() + self.timeout
+        self._sink.count()
+        with self._changed:
+            while True:
+                batch = self._sink.next()
+                if batch is not None:
+                    return batch
+                if self._sink.has_ended:
+                    raise StopIteration
+                left = until - time.monotonic()
+                if left <= 0:
+                    raise TimeoutError(self._sink.missing())
+                self._changed.wait(None if left == math.inf else left)
+
+    def close(self) -> None:
+        """Ends the sink. The latest batch stays in the directory."""
+        self._finalizer.detach()
+        self._sink.close()
+
+    def __enter__(self) -> Batches:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()

@@ -1,0 +1,52 @@
+"""Waits for the steps of `_steps` in a thread."""
+
+from __future__ import annotations
+
+import math
+import select
+import time
+from typing import Callable, Optional, TypeVar
+
+from . import _steps
+from ._link import Link
+from ._steps import Steps
+
+_Result = TypeVar("_Result")
+
+
+def deadline_of(timeout: Optional[float]) -> float:
+    return math.inf if timeout is None else time.monotonic() + timeout
+
+
+def run(steps: Steps[_Result], deadline: float, missing: Callable[[], str]) -> _Result:
+    """The result of the steps, or a TimeoutError that says what is missing."""
+    try:
+        while True:
+            link = next(steps)
+            left = deadline - time.monotonic()
+            if left <= 0 or not _wait(link, left):
+                raise TimeoutError(missing())
+    except StopIteration as end:
+        result: _Result = end.value
+        return result
+    finally:
+        steps.close()
+
+
+def _wait(link: Optional[Link], seconds: float) -> bool:
+    if link is None:
+        time.sleep(min(seconds, _steps.PAUSE_S))
+        return True
+
+    def waiter() -> None:
+        """poll() notices a change by itself."""
+
+    link.waiters.add(waiter)
+    try:
+        if link.is_closed:
+            return True
+        poll = select.poll()  # select() takes no socket above 1,023
+        poll.register(link, select.POLLIN | (select.POLLOUT if link.can_send else 0))
+        return bool(poll.poll(None if seconds == math.inf else math.ceil(seconds * 1000)))
+    finally:
+        link.stop_waiting(waiter)

@@ -1,0 +1,459 @@
+"""The directory of batches (docs/programs.md).
+
+A committing sink writes records to the current file. At a mark it syncs the file, and gives
+it the number of the epoch; when that has committed, the file gets its final name:
+
+    .STAGE-000000000000-NODE.RUN    current file
+    .STAGE-EPOCH-NODE.CHECKPOINT    marked, and without an outcome
+    STAGE-EPOCH-NODE                committed: a batch
+
+    .STAGE-EPOCH-NODE.RUN.since     empty: the run began behind this epoch
+
+A run ends with its sources. If its program is killed before, the next one continues it.
+
+After an abort, the marked file is the current one again, with the later records at its end.
+A file of an earlier run gets its final name if its epoch has committed, and is removed
+otherwise, because its records are sent again. Files get final names in the order of their
+epochs. One program at a time has the directory, and a lock on it."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import errno
+import fcntl
+import os
+import re
+import secrets
+import struct
+from typing import BinaryIO, Callable, Iterator, Optional
+
+from ._protocol import Mark, Outcome, WeftError
+
+MAGIC = b"\x89WB\x01"
+SINCE = ".since"  # the end of the name
+WAITING_MAX = 64  # committed files behind one without an outcome
+_LENGTH = struct.Struct("<I")
+_PART_BYTES = 1024 * 1024
+_RECORD_BYTES = 16 * 1024 * 1024
+_NEVER = 1 << 64  # more than any epoch
+
+# The outcome of an epoch and a checkpoint: as in `Outcome`, or "forgotten".
+Ask = Callable[[int, int], str]
+
+
+@dataclasses.dataclass(frozen=True, order=True)
+class File:
+    """What a name says. The order is that of the directory."""
+
+    epoch: int
+    node: int
+    checkpoint: int = 0  # of a current file, whose epoch is 0: the run
+
+    def final_name(self, stage: str) -> str:
+        return f"{stage}-{self.epoch:012}-{self.node}"
+
+    def name(self, stage: str) -> str:
+        return f".{self.final_name(stage)}.{self.checkpoint}"
+
+
+def parse(stage: str, name: str) -> Optional[File]:
+    """A name counts only if this program would have written it the same way."""
+    found = re.fullmatch(r"\.?" + re.escape(stage) + r"-(\d+)-(\d+)(?:\.(\d+))?", name, re.ASCII)
+    if found is None:
+        return None
+    file = File(*(int(number or 0) for number in found.groups()))
+    return file if name in (file.name(stage), file.final_name(stage)) else None
+
+
+def columns_of(header: str) -> str:
+    """Programs differ in quotes, space and line ends."""
+    return header.translate(dict.fromkeys(map(ord, " \t\r\n\"\ufeff")))
+
+
+class Directory:
+    """Committed files, and the lock."""
+
+    def __init__(self, path: str, stage: str) -> None:
+        self.path = path
+        self.stage = stage
+        self.fd = -1
+        try:
+            os.mkdir(path)
+            _sync_directory(os.path.dirname(path))
+        except FileExistsError:
+            pass
+        self.fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
+
+    def lock(self) -> bool:
+        """False if another program has it."""
+        try:
+            fcntl.flock(self.fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return False
+        except OSError:
+            pass  # some network file systems cannot lock a directory
+        return True
+
+    def sync(self) -> None:
+        _sync(self.fd)
+
+    def files(self) -> tuple[list[File], list[File]]:
+        """Committed files, and unfinished ones."""
+        final: list[File] = []
+        unfinished: list[File] = []
+        for name in os.listdir(self.path):
+            file = parse(self.stage, name)
+            if file is not None:
+                (unfinished if name.startswith(".") else final).append(file)
+        return sorted(final), sorted(unfinished)
+
+    def remove(self, files: list[File]) -> None:
+        """Also from the disk."""
+        for file in files:
+            try:
+                os.unlink(self.final_path(file))
+            except FileNotFoundError:
+                pass
+        if files:
+            self.sync()
+
+    def find_run(self) -> Optional[int]:
+        """The epoch behind which a run began that has not ended."""
+        for name in os.listdir(self.path):
+            file = parse(self.stage, name[:-len(SINCE)]) if name.endswith(SINCE) else None
+            if file is not None:
+                return file.epoch
+        return None
+
+    def begin_run(self, node: int, epoch: int) -> None:
+        path = self.path_of(File(epoch, node, secrets.randbits(64))) + SINCE
+        fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o666)
+        try:
+            self.give(fd)
+        finally:
+            os.close(fd)
+        self.sync()
+
+    def end_run(self) -> None:
+        """The next program begins a new one. It may have, if this one has given up the lock."""
+        for name in os.listdir(self.path) if self.fd >= 0 else ():
+            if name.endswith(SINCE) and parse(self.stage, name[:-len(SINCE)]) is not None:
+                os.unlink(os.path.join(self.path, name))
+                self.sync()
+
+    def give(self, fd: int) -> None:
+        """Files that root creates belong to the directory's owner."""
+        owner = os.fstat(self.fd)
+        if os.geteuid() == 0 and owner.st_uid != 0:
+            os.chown(fd, owner.st_uid, owner.st_gid)
+
+    def path_of(self, file: File) -> str:
+        return os.path.join(self.path, file.name(self.stage))
+
+    def final_path(self, file: File) -> str:
+        return os.path.join(self.path, file.final_name(self.stage))
+
+    def close(self) -> None:
+        if self.fd >= 0:
+            os.close(self.fd)
+            self.fd = -1
+
+    def __del__(self) -> None:
+        self.close()
+
+
+def _sync(fd: int) -> None:
+    """Some file systems, such as CIFS, cannot sync a directory."""
+    try:
+        os.fsync(fd)
+    except OSError as error:
+        if error.errno != errno.EINVAL:
+            raise
+
+
+def _sync_directory(path: str) -> None:
+    fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        _sync(fd)
+    finally:
+        os.close(fd)
+
+
+# --- the content of a file ---
+
+def head_of(header: bytes) -> bytes:
+    """The first bytes of a file."""
+    return MAGIC + _LENGTH.pack(len(header)) + header
+
+
+def encode(records: list[bytes]) -> bytes:
+    parts = [b""] * (2 * len(records))
+    parts[::2] = map(_LENGTH.pack, map(len, records))
+    parts[1::2] = records
+    return b"".join(parts)
+
+
+def _open(path: str) -> BinaryIO:
+    try:
+        return open(path, "rb", buffering=_PART_BYTES // 4)
+    except FileNotFoundError:
+        raise WeftError(f"{path} is counted, and was removed") from None
+
+
+def read_parts(path: str) -> Iterator[bytes]:
+    """The header, and then each record."""
+    with _open(path) as file:
+        is_whole = file.read(len(MAGIC)) == MAGIC
+        while is_whole:
+            head = file.read(_LENGTH.size)
+            if not head:
+                return
+            size = _LENGTH.unpack(head)[0] if len(head) == _LENGTH.size else _NEVER
+            part = file.read(size) if size <= _RECORD_BYTES else b""
+            is_whole = len(part) == size
+            if is_whole:
+                yield part
+    raise WeftError(f"{path} is damaged, or was not written for batches: move it away, or choose "
+                    "another directory")
+
+
+# --- the sink's side ---
+
+class Writer:
+    """Writes the files of a committing sink, and settles those of earlier runs."""
+
+    def __init__(self, directory: Directory, after: int) -> None:
+        self._directory = directory
+        final, unfinished = directory.files()
+        directory.remove([file for file in final if file.epoch <= after])
+        directory.sync()  # an earlier run may have ended before that
+        self._highest = max([after, *(file.epoch for file in final)])
+        self._earliest = next((file.epoch for file in unfinished if file.epoch), _NEVER)
+        self.ready = after  # the program may read batches up to this one
+        self.must_settle = True
+        self._waiting = 0
+        self._current = self._marked = File(0, 0)
+        self._current_fd = self._marked_fd = -1
+        self._current_head = self._marked_head = 0  # bytes before the records
+        self._has_mark = False
+        self.head = head_of(b"")
+        self._used = 0  # bytes of the directory at the latest look, and those written since
+        self.middle: Optional[str] = None  # the path, of the batches that were ready then
+        self._update_ready()
+
+    def begin(self, node: int) -> None:
+        """A new sink is attached, at the node with this id."""
+        self.release()
+        self._current = File(0, node, secrets.randbits(64))
+        self._has_mark = False
+        self.must_settle = True
+        self.head = head_of(b"")
+
+    @property
+    def has_current(self) -> bool:
+        return self._current_fd >= 0
+
+    @property
+    def is_settled(self) -> bool:
+        return self._current_fd < 0 and self._marked_fd < 0
+
+    def release(self) -> None:
+        """The unfinished files stay in the directory, and lose their locks."""
+        for fd in (self._current_fd, self._marked_fd):
+            if fd >= 0:
+                os.close(fd)
+        self._current_fd = self._marked_fd = -1
+
+    def _update_ready(self) -> None:
+        self.ready = max(self.ready, min(self._highest, self._earliest - 1))
+
+    # --- records ---
+
+    def measure(self) -> None:
+        """The program may remove batches meanwhile."""
+        files = self._directory.files()[0]
+        ready = [file for file in files if file.epoch <= self.ready]
+        self.middle = self._directory.final_path(ready[(len(ready) - 1) // 2]) if ready else None
+        self._used = os.fstat(self._current_fd).st_size if self.has_current else 0
+        for file in files:
+            with contextlib.suppress(FileNotFoundError):
+                self._used += os.path.getsize(self._directory.final_path(file))
+
+    def take_room(self, size: int, max_bytes: int) -> bool:
+        """There is always room while the program has no batch to remove, and while a mark waits
+        for its outcome, with which a source may end."""
+        size += 0 if self.has_current else len(self.head)
+        if self._used + size > max_bytes and not self._has_mark:
+            self.measure()
+            if self._used + size > max_bytes and self.middle is not None:
+                return False
+        self._used += size
+        return True
+
+    def write(self, data: bytes) -> None:
+        if self._current_fd < 0:
+            self._create()
+        _write(self._current_fd, data)
+
+    def _create(self) -> None:
+        """Between open and flock another program may take the file for one that was left
+        behind, and remove it."""
+        while self._current_fd < 0:
+            fd = os.open(self._directory.path_of(self._current),
+                         os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o666)
+            fcntl.flock(fd, fcntl.LOCK_EX)
+            if os.fstat(fd).st_nlink == 0:
+                os.close(fd)
+                continue
+            self._current_fd = fd
+        self._directory.give(self._current_fd)
+        _write(self._current_fd, self.head)
+        self._current_head = len(self.head)
+
+    def _put_head(self) -> None:
+        """A sink that joins running sources learns their header after the first records."""
+        if len(self.head) <= self._current_head or self._current_head > len(head_of(b"")):
+            return
+        fd, by = self._current_fd, len(self.head) - self._current_head
+        left = os.fstat(fd).st_size
+        while left > 0:
+            size = min(left, _PART_BYTES)
+            left -= size
+            _write_at(fd, os.pread(fd, size, left), left + by)
+        _write_at(fd, self.head, 0)
+        os.lseek(fd, 0, os.SEEK_END)
+        self._current_head = len(self.head)
+
+    # --- marks and outcomes ---
+
+    def mark(self, mark: Mark) -> None:
+        """Returns when all records before the mark are on the disk."""
+        if self._has_mark or mark.epoch == 0:
+            raise WeftError(f"the node sent the mark of epoch {mark.epoch} before the outcome of "
+                            f"epoch {self._marked.epoch}")
+        if self._waiting == WAITING_MAX:
+            raise WeftError(f"{WAITING_MAX} files wait for that of epoch {self._earliest}, whose "
+                            "outcome is unknown")
+        self._marked = File(mark.epoch, self._current.node, mark.checkpoint)
+        self._has_mark = True
+        if self._current_fd < 0:
+            return
+        self._check_free(self._marked)
+        self._put_head()
+        os.fsync(self._current_fd)
+        os.rename(self._directory.path_of(self._current), self._directory.path_of(self._marked))
+        self._directory.sync()
+        self._marked_fd, self._current_fd = self._current_fd, -1
+        self._marked_head = self._current_head
+
+    def outcome(self, outcome: Outcome) -> None:
+        if (not self._has_mark or outcome.checkpoint != self._marked.checkpoint
+                or outcome.state == "unknown"):
+            return
+        self._has_mark = False
+        if self._marked_fd >= 0 and outcome.state == "aborted":
+            self._resume()
+        elif self._marked_fd >= 0:
+            self._check_new(self._marked)
+            if self._earliest < self._marked.epoch:
+                self._waiting += 1
+            else:
+                self._publish(self._marked)
+            os.close(self._marked_fd)
+            self._marked_fd = -1
+        self._update_ready()
+
+    def _resume(self) -> None:
+        """The marked file goes on, with the later records at its end."""
+        if self._current_fd >= 0:
+            at = self._current_head
+            while part := os.pread(self._current_fd, _PART_BYTES, at):
+                _write(self._marked_fd, part)
+                at += len(part)
+            os.close(self._current_fd)
+        os.rename(self._directory.path_of(self._marked), self._directory.path_of(self._current))
+        self._current_fd, self._marked_fd = self._marked_fd, -1
+        self._current_head = self._marked_head
+
+    def _publish(self, file: File) -> None:
+        self._check_free(file)
+        os.rename(self._directory.path_of(file), self._directory.final_path(file))
+        self._directory.sync()
+        self._highest = max(self._highest, file.epoch)
+
+    def _check_free(self, file: File) -> None:
+        path = self._directory.final_path(file)
+        if os.path.lexists(path):
+            raise WeftError(f"{path} exists already, and is not overwritten; did another cluster "
+                            "write it? choose another directory")
+
+    def _check_new(self, file: File) -> None:
+        if file.epoch <= self.ready:
+            raise WeftError(
+                f"epoch {file.epoch} has committed, but epochs up to {self.ready} were counted "
+                "already: the cluster has lost its state, and counts from 1 again; begin with a "
+                "new directory and number")
+
+    # --- the files of earlier runs ---
+
+    def settle(self, ask: Ask) -> None:
+        """Up to the first one that cannot be settled yet."""
+        self.must_settle = False
+        self._earliest = _NEVER
+        own = {file for file, fd in ((self._current, self._current_fd),
+                                     (self._marked, self._marked_fd)) if fd >= 0}
+        for file in self._directory.files()[1]:
+            if file not in own and not self._settle_file(file, ask):
+                self._earliest = file.epoch
+                self.must_settle = True
+                break
+        else:
+            self._waiting = 0
+        self._update_ready()
+
+    def _settle_file(self, file: File, ask: Ask) -> bool:
+        path = self._directory.path_of(file)
+        fd = _lock_file(path)
+        if fd is None:
+            return file.epoch == 0  # another program has it open
+        try:
+            state = ask(file.epoch, file.checkpoint) if file.epoch else "aborted"
+            if state == "forgotten" and file.epoch <= self.ready:
+                state = "aborted"  # of a mark without a cut: all earlier epochs were settled
+            if state == "committed":
+                self._check_new(file)
+                self._publish(file)
+            elif state == "aborted":
+                os.unlink(path)
+            elif state == "forgotten":
+                raise WeftError(
+                    f"whether the epoch of {path} has committed is no longer known: rename it to "
+                    f"{file.final_name(self._directory.stage)} if its records are missing, or "
+                    "remove it")
+            return state != "unknown"
+        finally:
+            os.close(fd)
+
+
+def _write(fd: int, data: bytes) -> None:
+    view = memoryview(data)
+    while view:
+        view = view[os.write(fd, view):]
+
+
+def _write_at(fd: int, data: bytes, at: int) -> None:
+    while data:
+        written = os.pwrite(fd, data, at)
+        data, at = data[written:], at + written
+
+
+def _lock_file(path: str) -> Optional[int]:
+    """None if another program has the file open."""
+    fd = os.open(path, os.O_RDWR | os.O_NOFOLLOW)
+    try:
+        fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        os.close(fd)
+        return None
+    return fd

@@ -1,0 +1,183 @@
+"""Finds the node, and connects to it."""
+
+from __future__ import annotations
+
+import os
+import re
+import socket
+import stat
+import weakref
+from typing import Any, Callable, Optional
+
+from ._protocol import NoNodeError, WeftError
+
+_SYSTEM_FILE = "/etc/weft/weft.ini"
+_QUOTES = {'"': '"', "'": "'", "“": "”", "„": "“", "‘": "’", "«": "»"}
+_READ_BYTES = 256 * 1024
+
+
+# --- the path of the node's socket ---
+
+def _plain(text: str) -> str:
+    """A value of the configuration, without its quotes and a comment."""
+    text = text.strip()
+    close = _QUOTES.get(text[:1])
+    if close is not None and close in text[1:]:
+        return text[1:text.index(close, 1)].strip()
+    return re.split(r"(?:^|\s)[;#]", text, maxsplit=1)[0].strip()
+
+
+def _configured_path() -> str:
+    """`[node] socket` of the configuration file, or an empty text."""
+    file = _plain(os.environ.get("WEFT_CONFIG", ""))
+    section = path = ""
+    try:
+        with open(file or _SYSTEM_FILE, encoding="utf-8-sig") as lines:
+            for line in map(str.strip, lines):
+                name, equals, value = line.partition("=")
+                if line.startswith("["):
+                    section = line[1:].partition("]")[0].strip().lower()
+                elif equals and (section, name.strip().lower()) == ("node", "socket"):
+                    path = _plain(value)
+    except (OSError, UnicodeError) as error:
+        if file:
+            raise WeftError(f"cannot read $WEFT_CONFIG: {error}; or set WEFT_NODE_SOCKET to the "
+                            "path of the node's socket") from error
+    return path
+
+
+def _tmp_directory() -> str:
+    return f"/tmp/weft-{os.geteuid()}"
+
+
+def socket_path() -> str:
+    """Where the node listens, found as by the command `weft`."""
+    path = _plain(os.environ.get("WEFT_NODE_SOCKET", "")) or _configured_path()
+    if path:
+        return path
+    directory = os.environ.get("XDG_RUNTIME_DIR", "")
+    if os.geteuid() == 0:
+        directory = "/run/weft"
+    elif not directory.startswith("/"):
+        directory = _tmp_directory()
+    return os.path.join(directory, "weft.sock")
+
+
+def _check_directory(path: str) -> None:
+    """Every user can write to /tmp, and could answer there in place of the node."""
+    directory = os.path.dirname(path)
+    if directory != _tmp_directory() or not os.path.lexists(directory):
+        return
+    found = os.lstat(directory)
+    if (not stat.S_ISDIR(found.st_mode) or found.st_uid != os.geteuid()
+            or stat.S_IMODE(found.st_mode) & ~stat.S_IXGRP != 0o700):
+        raise WeftError(f"{directory} does not belong to this user with mode 0700, so another "
+                        "user may answer there; remove it, or set node.socket")
+
+
+# --- connections ---
+
+class Link:
+    """A connection that never blocks, and what is to be sent on it.
+
+    `waiters` has a function for each thread or task that waits for the socket. It is closed
+    only when the last of them has seen that, for its number may belong to another file then.
+    """
+
+    def __init__(self, connected: socket.socket, output: bytearray) -> None:
+        self.output = output
+        self.waiters: set[Callable[[], None]] = set()
+        self.is_closed = False
+        self.is_of_parent = False
+        self._socket = connected
+        self.is_cut_off = False  # the node has closed its receiving end
+        left_to_parent.add(self)
+
+    def fileno(self) -> int:
+        return self._socket.fileno()
+
+    @property
+    def can_send(self) -> bool:
+        return bool(self.output) and not self.is_cut_off
+
+    def send(self) -> None:
+        """Sends what the socket accepts now."""
+        while self.can_send:
+            try:
+                del self.output[:self._socket.send(self.output)]
+            except BlockingIOError:
+                return
+            except OSError:
+                self.is_cut_off = True  # what the node has said of it is still to be read
+
+    def receive(self) -> Optional[bytes]:
+        """None if there is nothing yet, and no bytes at the end."""
+        try:
+            data = self._socket.recv(_READ_BYTES)
+        except BlockingIOError:
+            return None
+        except OSError:
+            data = b""
+        self.wake()
+        return data
+
+    def wake(self) -> None:
+        for waiter in list(self.waiters):
+            waiter()
+
+    def stop_waiting(self, waiter: Callable[[], None]) -> None:
+        self.waiters.discard(waiter)
+        if self.is_closed and not self.waiters:
+            self._socket.close()
+
+    def close(self) -> None:
+        if self.is_closed:
+            return
+        self.is_closed = True
+        try:
+            self._socket.shutdown(socket.SHUT_RDWR)  # also for copies in other processes
+        except OSError:
+            pass  # the node was first
+        self.wake()
+        if not self.waiters:
+            self._socket.close()
+
+    def leave_to_parent(self) -> None:
+        self.is_closed = self.is_of_parent = True
+        self._socket.close()
+
+    def __del__(self) -> None:
+        self.close()
+
+
+# With a copy of its socket in a child, a stream would go on when its program has ended.
+left_to_parent: weakref.WeakSet[Any] = weakref.WeakSet()
+
+
+def _after_fork() -> None:
+    for owner in list(left_to_parent):
+        owner.leave_to_parent()
+
+
+os.register_at_fork(after_in_child=_after_fork)
+
+
+def connect(path: str, output: bytearray) -> Optional[Link]:
+    """None if the node accepts no more connections now."""
+    _check_directory(path)
+    try:
+        connected = socket.socket(socket.AF_UNIX)
+        try:
+            connected.setblocking(False)
+            connected.connect(path)
+        except BaseException:
+            connected.close()
+            raise
+    except BlockingIOError:
+        return None
+    except PermissionError as error:
+        raise WeftError(f"no node of yours answers at {path}: permission denied; be the user that "
+                        "runs it, in its node.socket_group, or root") from error
+    except OSError as error:
+        raise NoNodeError(f"no node answers at {path}: {error.strerror or error}") from error
+    return Link(connected, output)

@@ -1,0 +1,215 @@
+#include "clients/records/recv_posix.h"
+
+#include <poll.h>
+#include <unistd.h>
+
+#include "clients/c/fields.h"
+#include "clients/commands/cmd.h"
+#include "clients/commands/settings_posix.h"
+
+enum {
+    LAST_OUTCOMES_MS = 5000, /* for outcomes unknown at the end */
+    REPEAT = -1, /* no exit code: the node is not ready for a new run */
+    PAUSE_MS = 20,
+};
+
+static int attach(const struct cli *cli, const struct recv_options *options)
+{
+    struct client client;
+    int code = cmd_connect(cli, options->deadline_ms, &client);
+
+    return code == CLI_EXIT_DONE ? recv_run(client_release(&client), options)
+                                 : code;
+}
+
+/* --- output into files --- */
+
+/* The command may end at once, which removes the file. */
+static void show_continued(const struct run_file *run)
+{
+    char name[COMMIT_NAME_BYTES];
+
+    commit_files_name(&run->file, name);
+    (void)cmd_fail(0, RUN_FILE_CONTINUES "%s/%s" RUN_FILE_SUFFIX,
+            run->directory->path, name);
+}
+
+/* With --follow there is no run that could be continued. */
+static int begin_run(const struct recv_options *options, struct client *client,
+        const struct client_answer *answer)
+{
+    bool was_continued = options->run->is_continued;
+    struct error err;
+    int rc = options->sources == 0
+                     ? 0
+                     : run_file_begin(options->run, bytes_text(options->stage),
+                               false, client, answer, &err);
+
+    if (options->run->is_continued && !was_continued) {
+        show_continued(options->run);
+    }
+    return rc < 0 ? cmd_fail(CLI_EXIT_NO, "%s", err.text)
+           : rc == 1 && client_left_ms(options->deadline_ms) != 0
+                   ? REPEAT
+                   : CLI_EXIT_DONE;
+}
+
+/* The node's id is a part of the names of new files. */
+static int begin_files(struct recv_options *options, struct client *client,
+        const struct client_answer *answer)
+{
+    if (answer->exit == CLI_EXIT_USAGE) {
+        return cmd_fail(CLI_EXIT_NO,
+                "--commit-to needs a node of the same release: restart the "
+                "node");
+    }
+    options->is_shared =
+            bytes_equal_text(fields_find(answer->json, "sinks"), "\"shared\"");
+    return settle_begin(options->settle, answer)
+                   ? begin_run(options, client, answer)
+                   : cmd_fail_answer(answer);
+}
+
+/* Requests need a connection of their own. */
+static int request_node(const struct cli *cli, struct recv_options *options)
+{
+    struct client_answer answer;
+    struct client client;
+    struct error err;
+    int code = cmd_connect(cli, options->deadline_ms, &client);
+
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    code = settle_request(&client, &(struct commit_file){0},
+            options->deadline_ms, &answer, &err);
+    code = code == 0 ? begin_files(options, &client, &answer)
+           : code == CLIENT_TIMED_OUT
+                   ? cmd_timed_out(cli)
+                   : cmd_fail(CLI_EXIT_NO_NODE, "%s", err.text);
+    client_close(&client);
+    return code;
+}
+
+static int settle_and_attach(
+        const struct cli *cli, struct recv_options *options)
+{
+    struct error err;
+    int code;
+
+    while ((code = request_node(cli, options)) == REPEAT) {
+        (void)poll(NULL, 0, PAUSE_MS);
+    }
+    if (code == CLI_EXIT_DONE && settle_files(options->settle, &err) != 0) {
+        return cmd_fail(CLI_EXIT_NO, "%s", err.text);
+    }
+    return code == CLI_EXIT_DONE ? attach(cli, options) : code;
+}
+
+/* An outcome may become known only when the last records are committed. */
+static int settle_last(struct settle *s)
+{
+    uint64_t deadline_ms = client_now_ms() + LAST_OUTCOMES_MS;
+    struct error err;
+
+    while (s->due_ms != UINT64_MAX && client_left_ms(deadline_ms) > 0) {
+        (void)poll(NULL, 0, client_left_ms(s->due_ms));
+        if (settle_files(s, &err) != 0) {
+            return cmd_fail(CLI_EXIT_NO, "%s", err.text);
+        }
+    }
+    return s->left.text[0] == '\0' ? CLI_EXIT_DONE
+                                   : cmd_fail(CLI_EXIT_NO, "%s", s->left.text);
+}
+
+/* All sources have ended: the next command begins a new run. */
+static int end_run(const struct recv_options *options, int code)
+{
+    struct error err;
+
+    if (code == CLI_EXIT_DONE) {
+        code = settle_last(options->settle);
+        if (code != CLI_EXIT_DONE) {
+            return code; /* the next command settles the rest */
+        }
+    }
+    return run_file_end(options->run, &err) == 0
+                   ? code
+                   : cmd_fail(CLI_EXIT_NO, "%s", err.text);
+}
+
+/* The exit code is 1 if a source was lost at any time. */
+static int run_with_files(const struct cli *cli, struct recv_options *options)
+{
+    int lost = 0;
+    int code;
+
+    while (((code = settle_and_attach(cli, options)) & RECV_LEFT_OUT) != 0) {
+        lost |= code & ~RECV_LEFT_OUT;
+        commit_files_release(options->files);
+        options->number = (uint32_t)options->files->files.marked.worker;
+        options->deadline_ms = cmd_deadline_ms(cli);
+    }
+    if ((code & RECV_IS_OVER) != 0) {
+        code = end_run(options, code & ~RECV_IS_OVER);
+    }
+    return code == CLI_EXIT_DONE ? lost : code;
+}
+
+static int commit_to(const struct cli *cli, const struct recv_options *options)
+{
+    struct recv_options with_files = *options;
+    const char *path = cli->flag[CLI_COMMIT_TO].text;
+    struct commit_directory files;
+    char socket[CONF_SOCKET_BYTES];
+    struct settle settle;
+    struct run_file run;
+    struct error err;
+    int code = settings_socket(cli, socket);
+
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    if (commit_files_open(&files, path, &err) != 0) {
+        return cmd_fail(CLI_EXIT_NO, "%s", err.text);
+    }
+    if (settle_open(&settle, path, socket, &files.files,
+                bytes_text(options->stage), &err) != 0) {
+        code = cmd_fail(CLI_EXIT_NO, "%s", err.text);
+    } else {
+        with_files.files = &files;
+        with_files.settle = &settle;
+        with_files.run = &run;
+        run_file_init(&run, &files);
+        code = run_with_files(cli, &with_files);
+        run_file_close(&run);
+        commit_files_close(&settle.directory);
+    }
+    commit_files_close(&files);
+    return code;
+}
+
+int cmd_recv(const struct cli *cli)
+{
+    const struct cli_value *flag = cli->flag;
+    bool commits = flag[CLI_COMMIT_TO].given;
+    struct recv_options options = {
+            .stage = cli->arguments[0],
+            .sources = flag[CLI_FOLLOW].given ? 0
+                       : flag[CLI_SOURCES].given
+                               ? (uint32_t)flag[CLI_SOURCES].number
+                               : 1,
+            .workers = flag[CLI_WORKERS].given
+                               ? (uint32_t)flag[CLI_WORKERS].number
+                               : 0,
+            .mode = flag[CLI_RAW].given    ? OUTPUT_RAW
+                    : flag[CLI_NULL].given ? OUTPUT_NULS
+                                           : OUTPUT_LINES,
+            .deadline_ms = cmd_deadline_ms(cli),
+            .shows_progress = !flag[CLI_QUIET].given,
+            .shows_count = commits || isatty(STDOUT_FILENO) == 0,
+            .shows_marks = flag[CLI_MARKS].given,
+    };
+
+    return commits ? commit_to(cli, &options) : attach(cli, &options);
+}

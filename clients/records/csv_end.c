@@ -1,0 +1,252 @@
+#include "clients/records/csv_end.h"
+
+#include <string.h>
+
+#include "clients/records/block.h"
+
+/* --- byte by byte --- */
+
+static bool is_blank(const struct csv_end *e, uint8_t c)
+{
+    return (c == ' ' || c == '\t') && c != e->format.delimiter;
+}
+
+/* The state after the byte behind a quoted field. If text follows, a field with line
+ * feeds was never meant: its quote is text, or a quote in it was not doubled. */
+static enum csv_state leave_quotes(struct csv_end *e, uint8_t c)
+{
+    if (is_blank(e, c) || c == '\r') {
+        return CSV_CLOSED;
+    }
+    e->has_behind = true;
+    e->is_misquoted |= e->feeds > e->opened;
+    return CSV_PLAIN;
+}
+
+static enum csv_state next_state(struct csv_end *e, uint8_t c)
+{
+    if (e->state == CSV_QUOTED) {
+        e->feeds += c == '\n';
+        return c == '"' ? CSV_QUOTE : CSV_QUOTED;
+    }
+    if (c == e->format.delimiter) {
+        e->delimiters++;
+        return CSV_FIELD;
+    }
+    if (c == '"' && e->state == CSV_QUOTE) {
+        return CSV_QUOTED;
+    }
+    if (c == '"' && e->state == CSV_FIELD) {
+        e->opened = e->feeds;
+        e->has_quoted = true;
+        return CSV_QUOTED;
+    }
+    if (e->state == CSV_QUOTE || e->state == CSV_CLOSED) {
+        return leave_quotes(e, c);
+    }
+    e->has_stray |= c == '"';
+    return e->state == CSV_FIELD && is_blank(e, c) ? CSV_FIELD : CSV_PLAIN;
+}
+
+/* True if the record ends at this byte. */
+static bool parse(struct csv_end *e, uint8_t c)
+{
+    if (e->is_escaped || (c == e->format.escape && c != 0)) {
+        e->is_escaped = !e->is_escaped;
+        e->feeds += c == '\n';
+        e->state = e->state == CSV_QUOTED ? CSV_QUOTED : CSV_PLAIN;
+        return false;
+    }
+    if (c == '\n' && e->state != CSV_QUOTED) {
+        return true;
+    }
+    e->state = next_state(e, c);
+    return false;
+}
+
+/* --- a block at a time --- */
+
+enum {
+    PLAIN_MAX = 255 * BLOCK_BYTES, /* each byte of a block can count to 255 */
+};
+
+static inline uint32_t find(block b, uint8_t c)
+{
+    return block_bits((block)(b == c));
+}
+
+static inline uint64_t sum(block counts)
+{
+    const uint64_t even = UINT64_C(0x00FF00FF00FF00FF);
+    uint64_t halves[2];
+
+    memcpy(halves, &counts, sizeof(halves));
+    return ((halves[0] & even) + (halves[0] >> 8 & even) + (halves[1] & even) +
+                   (halves[1] >> 8 & even)) *
+                   UINT64_C(0x0001000100010001) >>
+           48;
+}
+
+/* The bits below the lowest one; all if there is none. */
+static inline uint32_t below(uint32_t bits)
+{
+    return (bits & (0 - bits)) - 1;
+}
+
+/* The number of bits among the lowest 16. */
+static inline uint32_t count(uint32_t bits)
+{
+    bits -= bits >> 1 & 0x5555;
+    bits = (bits & 0x3333) + (bits >> 2 & 0x3333);
+    bits = (bits + (bits >> 4)) & 0x0F0F;
+    return (bits + (bits >> 8)) & 0x1F;
+}
+
+/* What a block leaves to the next one: each is 0 or 1. */
+struct carry {
+    uint32_t inside; /* a quoted field */
+    uint32_t opens; /* a quote here opens a field */
+    uint32_t closed; /* the byte before was a closing quote */
+    uint32_t returned; /* it was a carriage return behind one */
+};
+
+/* Returns the bytes inside of quoted fields, from the opening quote to the one before the
+ * closing quote: the parity of the quotes so far. Two quotes in a field close and open it.
+ * `odd` gets the quotes that open no whole field, and what should not follow one. */
+static uint32_t find_inside(struct carry *carry, block b, uint32_t quotes,
+        uint32_t delimiters, uint32_t feeds, uint32_t *odd)
+{
+    uint32_t inside = quotes ^ carry->inside;
+    uint32_t closing;
+    uint32_t borders;
+    uint32_t behind;
+    uint32_t returns;
+
+    for (unsigned i = 1; i < BLOCK_BYTES; i *= 2) {
+        inside ^= inside << i;
+    }
+    inside &= 0xFFFF;
+    closing = quotes & ~inside;
+    borders = quotes | (delimiters & ~inside);
+    behind = closing << 1 | carry->closed;
+    returns = behind & find(b, '\r');
+    *odd = (quotes & inside & ~(borders << 1 | carry->opens)) |
+           (behind & ~(borders | feeds | returns) & 0xFFFF) |
+           ((returns << 1 | carry->returned) & ~feeds & 0xFFFF);
+    carry->returned = returns >> 15;
+    carry->inside = inside >> 15;
+    carry->opens = borders >> 15;
+    carry->closed = closing >> 15;
+    return inside;
+}
+
+/* Continues at the first block with a quote. False if the end has not arrived, or if the
+ * record must be parsed byte by byte. */
+static bool find_quoted_end(
+        struct csv_end *e, struct bytes text, size_t at, size_t *size)
+{
+    struct carry carry = {
+            .opens = at == 0 || text.data[at - 1] == e->format.delimiter};
+
+    for (; at + BLOCK_BYTES <= text.size; at += BLOCK_BYTES) {
+        block b = block_load(text.data + at);
+        uint32_t feeds = find(b, '\n');
+        uint32_t delimiters = find(b, e->format.delimiter);
+        uint32_t odd;
+        uint32_t inside =
+                find_inside(&carry, b, find(b, '"'), delimiters, feeds, &odd);
+        uint32_t before = below(feeds & ~inside);
+
+        if ((odd & before) != 0) {
+            return false;
+        }
+        e->delimiters += count(delimiters & ~inside & before);
+        e->feeds += count(feeds & inside & before);
+        if ((feeds & ~inside) != 0) {
+            *size = at + (size_t)__builtin_ctz(feeds & ~inside);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The hot path: most records have no quote. */
+static bool find_fast(struct csv_end *e, struct bytes text, size_t *size)
+{
+    size_t max = text.size < PLAIN_MAX ? text.size : PLAIN_MAX;
+    block delimiters = {0};
+
+    e->feeds = 0;
+    for (size_t at = 0; at + BLOCK_BYTES <= max; at += BLOCK_BYTES) {
+        block b = block_load(text.data + at);
+        block found = (block)(b == e->format.delimiter);
+        uint32_t ends = block_bits((block)(b == '\n') | (block)(b == '"'));
+
+        if (ends == 0) {
+            delimiters -= found;
+            continue;
+        }
+        e->delimiters = sum(delimiters);
+        *size = at + (size_t)__builtin_ctz(ends);
+        if (text.data[*size] == '"') {
+            return find_quoted_end(e, text, at, size);
+        }
+        e->delimiters += count(block_bits(found) & below(ends));
+        return true;
+    }
+    return false;
+}
+
+/* Passes a byte-order mark; false if only a part of one has arrived. */
+static bool skip_mark(struct csv_end *e, struct bytes text)
+{
+    static const uint8_t mark[BYTES_MARK_SIZE] = {0xEF, 0xBB, 0xBF};
+
+    e->at = bytes_has_mark(text) ? BYTES_MARK_SIZE : 0;
+    return e->at > 0 || text.size >= sizeof(mark) ||
+           !bytes_starts_with(bytes_of(mark, sizeof(mark)), text);
+}
+
+bool csv_end_find(struct csv_end *e, struct bytes text, size_t *size)
+{
+    bool has_end = false;
+
+    if (e->at == 0 && !e->is_cut) {
+        if (e->format.escape == 0 && find_fast(e, text, size)) {
+            return true;
+        }
+        e->feeds = 0;
+        e->delimiters = 0;
+        if (!skip_mark(e, text)) {
+            *size = text.size;
+            return false;
+        }
+    }
+    while (!has_end && e->at < text.size) {
+        has_end = parse(e, text.data[e->at]);
+        e->at += !has_end;
+    }
+    *size = e->at;
+    return has_end;
+}
+
+bool csv_end_is_odd(const struct csv_end *e)
+{
+    return e->has_behind || (e->has_quoted && e->has_stray);
+}
+
+void csv_end_drop(struct csv_end *e)
+{
+    if (e->at == 0 && !e->is_cut) {
+        e->state = CSV_PLAIN; /* it had the begin of a byte-order mark */
+    }
+    e->is_cut = true;
+    e->at = 0;
+}
+
+void csv_end_next(struct csv_end *e)
+{
+    if (e->at > 0 || e->is_cut) { /* not after the fast path */
+        *e = (struct csv_end){.format = e->format};
+    }
+}

@@ -1,0 +1,544 @@
+#include "clients/records/files_posix.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/hash.h"
+#include "base/text/format.h"
+#include "base/text/xmalloc.h"
+#include "clients/commands/cmd.h"
+#include "clients/records/suggestion_posix.h"
+#include "shuffle/wire/record.h"
+
+enum {
+    LINES_MAX = 64, /* sent at once */
+    SUGGESTION_MAX = 4096, /* bytes of a message with a command */
+};
+
+static bool is_input(const char *path)
+{
+    return strcmp(path, "-") == 0;
+}
+
+static const char *name_of(const char *path)
+{
+    return is_input(path) ? "standard input" : path;
+}
+
+static size_t inputs_count(const struct files_options *options)
+{
+    return options->paths_count == 0 ? 1 : options->paths_count;
+}
+
+static const char *path_at(const struct files_options *options, size_t i)
+{
+    return options->paths_count == 0 ? "-" : options->paths[i];
+}
+
+enum weft_format files_format(const struct files_options *options)
+{
+    const struct rows_options *rows = &options->rows;
+
+    return rows->is_raw                  ? WEFT_LAMINAR
+           : keys_are_whole(&rows->keys) ? WEFT_WHOLE
+           : keys_are_parts(&rows->keys) ? WEFT_KEYED
+                                         : WEFT_HASHED;
+}
+
+/* --- checks before anything is sent --- */
+
+static bool is_regular(const char *path)
+{
+    struct stat st;
+
+    return !is_input(path) && stat(path, &st) == 0 && S_ISREG(st.st_mode);
+}
+
+/* 0, or the errno of reading the file. */
+static int check_readable(const char *path)
+{
+    int flags = is_input(path) ? fcntl(STDIN_FILENO, F_GETFL) : 0;
+    struct stat st;
+
+    if (flags == -1 || (!is_input(path) && access(path, R_OK) != 0) ||
+            (is_input(path) ? fstat(STDIN_FILENO, &st) : stat(path, &st)) !=
+                    0) {
+        return errno;
+    }
+    return (flags & O_ACCMODE) == O_WRONLY ? EBADF
+           : S_ISDIR(st.st_mode)           ? EISDIR
+                                           : 0;
+}
+
+/* A named pipe is not even opened, because its writer would notice. */
+size_t files_peek(const char *path, uint8_t *begin, size_t capacity)
+{
+    int fd = is_input(path)     ? STDIN_FILENO
+             : is_regular(path) ? open(path, O_RDONLY | O_CLOEXEC)
+                                : -1;
+    off_t at = lseek(fd, 0, SEEK_CUR);
+    ssize_t got = at < 0 ? 0 : pread(fd, begin, capacity, at);
+
+    if (!is_input(path) && fd >= 0) {
+        (void)close(fd);
+    }
+    return got > 0 ? (size_t)got : 0;
+}
+
+static bool is_checked(const struct rows_options *options)
+{
+    return !options->is_raw && !options->ends_with_nul &&
+           !options->is_unchecked;
+}
+
+static enum magic_status find_magic(const struct input *in,
+        const struct files_options *options, const struct magic **magic)
+{
+    return magic_find(input_unread(in), in->ended,
+            options->rows.keys.kind == KEYS_JSON, magic);
+}
+
+static int refuse_magic(const struct files_options *options, size_t index,
+        const struct magic *magic)
+{
+    char *text = suggestion(options, index, magic, SUGGESTION_MAX);
+
+    (void)cmd_fail(0, "%s %s", name_of(path_at(options, index)), text);
+    free(text);
+    return ERR_INVALID;
+}
+
+/* Reads the first rows as they will be read when they are sent. Fails after a message. */
+static int check_rows(
+        const struct files_options *options, size_t index, struct rows *rows)
+{
+    const char *path = path_at(options, index);
+    struct error err;
+    size_t room;
+    uint8_t *text;
+    size_t size;
+    const struct magic *magic;
+    struct row row;
+    int rc;
+
+    rows_begin(rows, name_of(path));
+    text = input_room(&rows->input, &room);
+    size = files_peek(path, text, room);
+    input_filled(&rows->input, size);
+    if (size < room) {
+        input_end(&rows->input);
+    }
+    if (size > 0 && is_checked(rows->options) &&
+            find_magic(&rows->input, options, &magic) == MAGIC_FOUND) {
+        return refuse_magic(options, index, magic);
+    }
+    while ((rc = rows_next(rows, &row, &err)) > ROWS_MORE) {
+    }
+    return rc == 0 ? 0 : cmd_fail(rc, "%s", err.text);
+}
+
+int files_check(const struct files_options *options)
+{
+    struct rows rows;
+    int rc = 0;
+
+    if (options->spool != NULL) {
+        return CLI_EXIT_DONE;
+    }
+    rows_init(&rows, &options->rows, SHUFFLE_BODY_MAX);
+    for (size_t i = 0; rc == 0 && i < inputs_count(options); i++) {
+        const char *path = path_at(options, i);
+        int reason = check_readable(path);
+
+        rc = reason == 0 ? check_rows(options, i, &rows)
+                         : cmd_fail(ERR_IO, "cannot read %s: %s", name_of(path),
+                                   strerror(reason));
+    }
+    rows_close(&rows);
+    return rc == 0 ? CLI_EXIT_DONE : CLI_EXIT_NO;
+}
+
+static bool is_terminal(const char *path)
+{
+    struct stat st;
+    int fd;
+    bool is_tty;
+
+    if (is_input(path)) {
+        return isatty(STDIN_FILENO) != 0;
+    }
+    if (stat(path, &st) != 0 || !S_ISCHR(st.st_mode)) {
+        return false;
+    }
+    fd = open(path, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+    is_tty = isatty(fd) != 0;
+    (void)close(fd);
+    return is_tty;
+}
+
+bool files_are_typed(const struct files_options *options)
+{
+    for (size_t i = 0; options->spool == NULL && i < inputs_count(options);
+            i++) {
+        if (is_terminal(path_at(options, i))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* --- reading --- */
+
+void files_init(struct files *f, const struct files_options *options)
+{
+    *f = (struct files){
+            .options = options, .fd = -1, .format = files_format(options)};
+    rows_init(&f->rows, &options->rows, SHUFFLE_BODY_MAX);
+}
+
+static void close_file(struct files *f)
+{
+    if (f->fd != STDIN_FILENO && f->fd >= 0) {
+        (void)close(f->fd);
+    }
+    f->fd = -1;
+}
+
+void files_close(struct files *f)
+{
+    close_file(f);
+    rows_close(&f->rows);
+    free(f->sinks);
+    free(f->header);
+}
+
+/* The path of the next file; NULL if the spool has none now, or after an error. */
+static const char *next_path(struct files *f, int *rc, struct error *err)
+{
+    struct spool *spool = f->options->spool;
+
+    *rc = 0;
+    if (spool == NULL) {
+        return path_at(f->options, f->next++);
+    }
+    f->next = 1;
+    *rc = spool_next(spool, err);
+    f->is_idle = *rc == 0;
+    f->before = f->passed + f->records;
+    return *rc == 1 ? spool->file : NULL;
+}
+
+/* Without O_NONBLOCK, opening a named pipe would wait for its writer. poll waits for it
+ * as well, and for signals too. */
+static int open_next(struct files *f, struct error *err)
+{
+    int rc;
+    const char *path = next_path(f, &rc, err);
+
+    if (path == NULL) {
+        return rc;
+    }
+
+    f->fd = is_input(path) ? STDIN_FILENO
+                           : open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    if (f->fd < 0) {
+        return error_set(err, ERR_IO, "cannot read %s: %s", name_of(path),
+                strerror(errno));
+    }
+    rows_begin(&f->rows, name_of(path));
+    return 0;
+}
+
+/* Opens the first file, if none is open yet. */
+static int begin(struct files *f, uint64_t committed, struct error *err)
+{
+    int rc = 0;
+
+    if (f->next > 0) {
+        return 0;
+    }
+    f->committed = committed;
+    if (f->options->spool != NULL) {
+        rc = spool_begin(f->options->spool, committed, &f->committed, err);
+    }
+    return rc == 0 ? open_next(f, err) : rc;
+}
+
+int files_committed(struct files *f, uint64_t records, struct error *err)
+{
+    struct spool *spool = f->options->spool;
+    uint64_t before;
+
+    return spool == NULL || weft_source_committed(f->source, &before) != WEFT_OK
+                   ? 0
+                   : spool_committed(spool, before + records, err);
+}
+
+int files_begin(struct files *f, struct bytes sinks, struct error *err)
+{
+    uint64_t committed = 0;
+
+    (void)weft_source_committed(f->source, &committed);
+    f->sinks = xcalloc(1, sinks.size + 1);
+    (void)snprintf(f->sinks, sinks.size + 1, "%.*s", (int)sinks.size,
+            (const char *)sinks.data);
+    if (!f->options->rows.is_raw) {
+        f->rows.input.line_max = weft_source_record_max(f->source);
+    }
+    return begin(f, committed, err);
+}
+
+int files_read(struct files *f, struct error *err)
+{
+    size_t room;
+    uint8_t *to = input_room(&f->rows.input, &room);
+    ssize_t got = read(f->fd, to,
+            room < INPUT_READ_BYTES ? room : (size_t)INPUT_READ_BYTES);
+
+    if (got < 0) {
+        return errno == EINTR || errno == EAGAIN
+                       ? 0
+                       : error_set(err, ERR_IO, "cannot read %s: %s",
+                                 f->rows.name, strerror(errno));
+    }
+    if (got == 0) {
+        rows_end(&f->rows);
+        close_file(f);
+    }
+    rows_filled(&f->rows, (size_t)got);
+    return 0;
+}
+
+/* --- sending --- */
+
+/* The source is ready, so it takes the record unless it has failed. `hash` is that of the
+ * key, if the format needs it. Inline, as it runs for every record. */
+static inline int put(struct files *f, const struct row *row, uint64_t hash,
+        struct error *err)
+{
+    const uint8_t *data = row->record.body.data;
+    size_t size = row->record.body.size;
+    int rc = WEFT_ERROR;
+
+    switch (f->format) {
+    case WEFT_WHOLE:
+        rc = weft_source_send(f->source, data, size);
+        break;
+    case WEFT_KEYED:
+        rc = weft_source_send_keyed(f->source, data, size,
+                (size_t)(row->key.data - data), row->key.size);
+        break;
+    case WEFT_HASHED:
+        rc = weft_source_send_hashed(f->source, data, size, hash);
+        break;
+    case WEFT_LAMINAR:
+        rc = weft_source_send_laminar(
+                f->source, data, size, f->options->to, row->record.vnode);
+        break;
+    }
+    f->records++;
+    f->bytes += size;
+    return rc == WEFT_OK
+                   ? 0
+                   : error_set(err, ERR_IO, "%s", weft_source_error(f->source));
+}
+
+/* The first file's header goes to every sink, so that each of them writes a complete CSV
+ * file. */
+static void take_header(struct files *f, struct bytes header)
+{
+    f->header_bytes = header.size;
+    f->header = xmalloc(f->header_bytes + 1);
+    memcpy(f->header, header.data, f->header_bytes);
+    f->sinks_at = f->sinks;
+}
+
+/* Sends the header to the next sink, or ends that if there is none. */
+static int put_header(struct files *f, struct error *err)
+{
+    const struct row row = {
+            .record.body = bytes_of(f->header, f->header_bytes)};
+    char *end;
+    uint64_t vnode = strtoull(f->sinks_at, &end, 10);
+
+    if (end == f->sinks_at) {
+        free(f->header);
+        f->header = NULL;
+        return 0;
+    }
+    f->sinks_at = end;
+    f->headers++;
+    return put(f, &row, vnode, err);
+}
+
+/* Checks the first bytes of a file before any of its lines is sent. `needs_input` is
+ * set if more bytes are needed. */
+static int check_begin(struct files *f, struct error *err)
+{
+    const struct input *in = &f->rows.input;
+    const struct magic *magic;
+    enum magic_status status;
+    char *text;
+
+    f->needs_input = false;
+    if (in->count > 0 || in->is_skipping || !is_checked(f->rows.options)) {
+        return 0;
+    }
+    status = find_magic(in, f->options, &magic);
+    f->needs_input = status == MAGIC_MORE;
+    if (status != MAGIC_FOUND) {
+        return 0;
+    }
+    text = suggestion(f->options, f->next - 1, magic,
+            sizeof(err->text) - strlen(f->rows.name) - 2);
+    (void)error_set(err, ERR_INVALID, "%s %s", f->rows.name, text);
+    free(text);
+    return ERR_INVALID;
+}
+
+/* Sends lines that are their own keys, up to the first one that needs next_record or finds
+ * the source not ready. The hot path. */
+static void send_lines(struct files *f)
+{
+    struct weft_record lines[LINES_MAX];
+    struct bytes line;
+    size_t count;
+    size_t sent;
+
+    do {
+        for (count = 0;
+                count < LINES_MAX && input_next_line(&f->rows.input, &line);
+                count++) {
+            rows_check_key(&f->rows, line);
+            lines[count].data = (const char *)line.data;
+            lines[count].size = line.size;
+            f->bytes += line.size;
+        }
+        (void)weft_source_send_many(f->source, lines, count, &sent);
+        f->records += sent;
+    } while (sent == LINES_MAX);
+    while (count > sent) {
+        count--;
+        f->bytes -= lines[count].size;
+        input_return_line(&f->rows.input, lines[count].size);
+    }
+}
+
+/* Returns enum rows_status, or an error. */
+static int send_next(struct files *f, struct error *err)
+{
+    struct row row;
+    int status = rows_next(&f->rows, &row, err);
+    int rc = 0;
+
+    if (status == ROWS_HEADER && f->options->name != NULL) {
+        weft_source_set_header(
+                f->source, row.record.body.data, row.record.body.size);
+    } else if (status == ROWS_HEADER) {
+        take_header(f, row.record.body);
+    } else if (status == ROWS_RECORD && f->passed < f->committed) {
+        f->passed++;
+    } else if (status == ROWS_RECORD) {
+        rc = put(f, &row, f->format == WEFT_HASHED ? hash_xxh3(row.key) : 0,
+                err);
+    }
+    return rc == 0 ? status : rc;
+}
+
+/* If no record has the field, the name or the delimiter is wrong, and all records went
+ * to one node. */
+static int end_of_input(const struct files *f, struct error *err)
+{
+    int rc = rows_check_end(&f->rows, f->passed + f->records - f->headers, err);
+    char counts[2][FORMAT_TEXT_BYTES];
+
+    if (f->passed < f->committed) {
+        return error_set(err, ERR_INVALID,
+                "the input has %s records, and %s are committed under the name "
+                "%s: is it another input?",
+                format_count(f->passed, counts[0]),
+                format_count(f->committed, counts[1]), f->options->name);
+    }
+    return rc == 0 ? 1 : rc;
+}
+
+static int next_spooled(struct files *f, struct error *err)
+{
+    bool is_over = !atomic_load(&f->options->spool->is_followed);
+    int rc = f->is_idle ? 0
+                        : spool_end(f->options->spool,
+                                  f->passed + f->records - f->before, err);
+
+    if (atomic_load(&f->options->spool->has_failed)) {
+        return error_set(err, ERR_IO, "the input has no end");
+    }
+    if (rc == 0) {
+        rc = open_next(f, err);
+    }
+    return rc == 0 && f->is_idle && is_over ? end_of_input(f, err) : rc;
+}
+
+/* The present file is read. */
+static int next_input(struct files *f, struct error *err)
+{
+    if (f->options->spool != NULL) {
+        return next_spooled(f, err);
+    }
+    return f->next < inputs_count(f->options) ? open_next(f, err)
+                                              : end_of_input(f, err);
+}
+
+/* Records that are committed need no sink. */
+static bool can_go_on(const struct files *f)
+{
+    return f->passed < f->committed || weft_source_is_ready(f->source);
+}
+
+int files_pass(struct files *f, uint64_t committed, struct error *err)
+{
+    int rc = begin(f, committed, err);
+
+    if (rc == 0) {
+        rc = files_send(f, err);
+    }
+    if (rc != 0 || f->passed < f->committed ||
+            input_unread(&f->rows.input).size > 0) {
+        return rc;
+    }
+    f->needs_input = f->fd >= 0; /* it may have ended */
+    return f->needs_input ? 0 : next_input(f, err);
+}
+
+int files_send(struct files *f, struct error *err)
+{
+    int status = ROWS_RECORD;
+    int rc = f->is_idle ? next_input(f, err) : check_begin(f, err);
+
+    if (rc != 0 || f->needs_input || f->is_idle) {
+        return rc;
+    }
+    while (status > ROWS_MORE && can_go_on(f)) {
+        if (f->header != NULL) {
+            rc = put_header(f, err);
+            status = rc == 0 ? status : rc;
+            continue;
+        }
+        if (f->format == WEFT_WHOLE && f->rows.titles == 0 &&
+                f->passed == f->committed) {
+            send_lines(f);
+        }
+        if (can_go_on(f)) {
+            status = send_next(f, err);
+        }
+    }
+    f->needs_input = status == ROWS_MORE;
+    if (status != ROWS_MORE || f->fd >= 0) {
+        return status < 0 ? status : 0;
+    }
+    return next_input(f, err);
+}

@@ -1,0 +1,77 @@
+/* The input of `weft send`: reads files and standard input, and sends their rows
+ * (clients/records/rows.h). */
+#pragma once
+
+#include "base/error.h"
+#include "clients/c/weft.h"
+#include "clients/records/rows.h"
+#include "clients/records/spool_posix.h"
+
+struct cli;
+
+struct files_options {
+    const struct cli *cli; /* for suggested commands; NULL = without flags */
+    const char *stage;
+    char *const *paths; /* `-` is standard input */
+    size_t paths_count; /* 0 = standard input */
+    struct rows_options rows;
+    uint64_t to; /* LaminarDB node that gets raw records */
+    const char *name; /* of the source; NULL = none */
+    struct spool *spool; /* instead of paths; NULL = none */
+};
+
+struct files {
+    const struct files_options *options;
+    struct weft_source *source; /* set before files_begin */
+    enum weft_format format;
+    struct rows rows;
+    uint64_t records; /* sent */
+    uint64_t bytes; /* of them */
+    char *sinks; /* a vnode of each sink, in digits, as the node sent them */
+    char *header; /* to be sent to the sinks from `sinks_at` on; NULL = none */
+    size_t header_bytes;
+    const char *sinks_at;
+    uint64_t headers; /* sent, one to each sink */
+    uint64_t committed; /* records under the source's name before it started */
+    uint64_t passed; /* of them, read and not sent */
+    uint64_t before; /* records that were read before this file of the spool */
+    size_t next; /* file to open */
+    int fd; /* -1 = none */
+    bool needs_input; /* all bytes that were read are sent */
+    bool is_idle; /* waits for another file of the spool */
+};
+
+/* Checks everything that can be known before the sinks are there: that the files can be
+ * read, that they are text, and that their first rows have keys. Returns 0, or the exit
+ * code after a message. */
+int files_check(const struct files_options *options);
+
+/* How the records are sent to their node. */
+enum weft_format files_format(const struct files_options *options);
+
+void files_init(struct files *f, const struct files_options *options);
+void files_close(struct files *f);
+
+/* Opens the first file. `sinks` is the text of the node's STATE. */
+int files_begin(struct files *f, struct bytes sinks, struct error *err);
+
+/* Before that, for a source with a name: reads the records that are committed under it. 1 if
+ * the input has no others; 0 or an error as files_send. */
+int files_pass(struct files *f, uint64_t committed, struct error *err);
+
+/* The first `records` of the source are committed. */
+int files_committed(struct files *f, uint64_t records, struct error *err);
+
+/* Called when poll reports input at `fd`, if `needs_input` is set. */
+int files_read(struct files *f, struct error *err);
+
+/* Sends what has been read while the source is ready. 1 after the last record of the last
+ * file, 0 before, or an error. */
+int files_send(struct files *f, struct error *err);
+
+/* Reads the first bytes of a regular file, or of what standard input will read. Returns
+ * their number, and 0 for other files, such as pipes, whose bytes would be gone. */
+size_t files_peek(const char *path, uint8_t *begin, size_t capacity);
+
+/* True if a path, or standard input, is a terminal. */
+bool files_are_typed(const struct files_options *options);

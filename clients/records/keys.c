@@ -1,0 +1,282 @@
+#include "clients/records/keys.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/text/xmalloc.h"
+#include "base/writer.h"
+#include "clients/records/input.h"
+#include "clients/records/keys_json.h"
+
+enum {
+    FIRST_BYTES = 4096,
+};
+
+/* --- fields --- */
+
+static void add_field(struct keys *k, uint64_t number)
+{
+    if (k->fields_count < KEYS_FIELDS_MAX) {
+        k->fields[k->fields_count++] = number;
+        k->last = number > k->last ? number : k->last;
+    }
+}
+
+/* The part of a list up to its next comma, which is removed from it. */
+static struct bytes take_part(struct bytes *list)
+{
+    struct bytes all = *list;
+    struct bytes part = bytes_cut(list, ',');
+
+    if (list->size < all.size) {
+        return part;
+    }
+    *list = bytes_of(NULL, 0);
+    return all;
+}
+
+void keys_init(struct keys *k, const struct keys_options *options)
+{
+    struct bytes numbers =
+            bytes_text(options->numbers == NULL ? "" : options->numbers);
+    uint64_t number;
+
+    *k = (struct keys){.options = *options};
+    if (options->field != 0) {
+        add_field(k, options->field);
+    }
+    while (numbers.size > 0 && bytes_to_u64(take_part(&numbers), &number)) {
+        add_field(k, number);
+    }
+}
+
+/* Each key of several fields may be the whole record. */
+static size_t joined_bytes(const struct keys *k)
+{
+    return KEYS_FIELDS_MAX * (k->record_max + 1);
+}
+
+static void make_room(struct keys *k, size_t record_bytes)
+{
+    k->record_max = record_bytes < FIRST_BYTES ? FIRST_BYTES : 2 * record_bytes;
+    k->room = xrealloc(k->room, k->record_max);
+    k->joined = xrealloc(k->joined, joined_bytes(k));
+}
+
+void keys_close(struct keys *k)
+{
+    csv_header_close(&k->header);
+    free(k->room);
+    free(k->joined);
+    *k = (struct keys){0};
+}
+
+bool keys_has_header(const struct keys *k)
+{
+    return k->options.kind == KEYS_CSV &&
+           (k->options.name != NULL || k->options.has_header);
+}
+
+bool keys_are_whole(const struct keys_options *options)
+{
+    return options->name == NULL && options->numbers == NULL &&
+           options->field == 0;
+}
+
+bool keys_are_parts(const struct keys_options *options)
+{
+    return options->kind == KEYS_FIELD && options->numbers == NULL;
+}
+
+/* --- headers --- */
+
+/* A name with a comma is a column, or else a list of them. */
+static int find_columns(struct keys *k, struct error *err)
+{
+    const struct csv_header *header = &k->header;
+    struct bytes list = bytes_text(k->options.name);
+    uint64_t number;
+    int rc = csv_header_find(header, list, &number, err);
+
+    if (rc == 0 || memchr(list.data, ',', list.size) == NULL) {
+        if (rc == 0) {
+            add_field(k, number);
+        }
+        return rc;
+    }
+    do {
+        rc = csv_header_find(header, take_part(&list), &number, err);
+        if (rc == 0) {
+            add_field(k, number);
+        }
+    } while (rc == 0 && list.size > 0);
+    return rc;
+}
+
+static int take_first(struct keys *k, struct error *err)
+{
+    k->columns = k->header.count;
+    if (k->options.name != NULL) {
+        return find_columns(k, err);
+    }
+    return k->last <= k->columns
+                   ? 0
+                   : error_set(err, ERR_INVALID,
+                             "has a header with %llu columns, and none with "
+                             "the number %llu",
+                             (unsigned long long)k->columns,
+                             (unsigned long long)k->last);
+}
+
+int keys_take_header(
+        struct keys *k, struct bytes record, bool *is_first, struct error *err)
+{
+    struct csv_header header;
+    bool is_same;
+
+    if (memchr(record.data, '\0', record.size) != NULL) {
+        return error_set(err, ERR_INVALID,
+                "has NUL bytes in its header: if it is UTF-16, make it UTF-8");
+    }
+    csv_header_init(&header, record, k->options.format);
+    *is_first = k->header.names == NULL;
+    if (*is_first) {
+        k->header = header;
+        return take_first(k, err);
+    }
+    is_same = csv_header_equals(&header, &k->header);
+    csv_header_close(&header);
+    return is_same ? 0
+                   : error_set(err, ERR_INVALID,
+                             "has other columns than the file before it: send "
+                             "it to another stage");
+}
+
+/* --- one key --- */
+
+/* The text of field `number`; false if the record lacks it. Inline, as it runs for every
+ * record. */
+static inline bool find_field(struct keys *k, struct bytes record,
+        uint64_t number, struct bytes *text)
+{
+    struct csv_format format = k->options.format;
+    struct bytes field;
+    bool is_found;
+
+    if (k->options.kind == KEYS_CSV) {
+        is_found = csv_field(record, number, format, &field);
+        *text = csv_value(field, format, k->room);
+        return is_found;
+    }
+    record = bytes_line(record);
+    is_found = input_field(record, number, format.delimiter, &field);
+    *text = field;
+    return is_found && field.size < record.size; /* else nothing was split */
+}
+
+static void join(struct writer *w, struct bytes text)
+{
+    writer_put(w, text);
+    writer_u8(w, KEYS_SEPARATOR);
+}
+
+static struct bytes joined(const struct writer *w)
+{
+    return bytes_of(w->data, w->size - 1);
+}
+
+static bool find_several(struct keys *k, struct bytes record, struct bytes *key)
+{
+    struct writer w = writer_of(k->joined, joined_bytes(k));
+    struct bytes text;
+
+    for (size_t i = 0; i < k->fields_count; i++) {
+        if (!find_field(k, record, k->fields[i], &text)) {
+            return false;
+        }
+        join(&w, text);
+    }
+    *key = joined(&w);
+    return true;
+}
+
+static inline enum keys_status find_fields(
+        struct keys *k, struct bytes record, struct bytes *key)
+{
+    if (k->fields_count == 1 ? find_field(k, record, k->fields[0], key)
+                             : find_several(k, record, key)) {
+        return KEYS_FOUND;
+    }
+    *key = bytes_of(record.data, 0);
+    return KEYS_MISSING;
+}
+
+/* True if the record has text in a field after the last column. */
+static bool has_more_text(const struct keys *k, struct bytes record)
+{
+    struct csv_fields fields = csv_fields_of(record, k->options.format);
+    struct bytes field;
+    bool has_text = false;
+
+    for (uint64_t i = 1; csv_next_field(&fields, &field); i++) {
+        has_text |= i > k->columns &&
+                    csv_value(field, k->options.format, k->room).size > 0;
+    }
+    return has_text;
+}
+
+static enum keys_status find_csv(
+        struct keys *k, struct bytes record, uint64_t fields, struct bytes *key)
+{
+    if (fields < k->last || (fields == 1 && k->columns != 1)) {
+        *key = bytes_of(record.data, 0);
+        return KEYS_MISSING;
+    }
+    if (k->columns == 0) {
+        k->columns = fields;
+    }
+    if (k->last > 1 && fields > k->columns && has_more_text(k, record)) {
+        return KEYS_SHIFTED;
+    }
+    (void)find_fields(k, record, key);
+    return fields == k->columns ? KEYS_FOUND : KEYS_UNEVEN;
+}
+
+/* A name with a comma is a member, or else a list of them. */
+static enum keys_status find_json(
+        struct keys *k, struct bytes record, struct bytes *key)
+{
+    struct writer w = writer_of(k->joined, joined_bytes(k));
+    struct bytes list = bytes_text(k->options.name);
+    enum keys_status status = keys_json_find(record, list, k->room, key);
+
+    if (status != KEYS_MISSING || memchr(list.data, ',', list.size) == NULL) {
+        return status;
+    }
+    do {
+        status = keys_json_find(record, take_part(&list), k->room, key);
+        join(&w, *key);
+    } while (status == KEYS_FOUND && list.size > 0);
+    *key = status == KEYS_FOUND ? joined(&w) : bytes_of(NULL, 0);
+    return status;
+}
+
+enum keys_status keys_find(
+        struct keys *k, struct bytes record, uint64_t fields, struct bytes *key)
+{
+    if (record.size > k->record_max || k->room == NULL) {
+        make_room(k, record.size);
+    }
+    switch (k->options.kind) {
+    case KEYS_LINE:
+        *key = bytes_line(record);
+        break;
+    case KEYS_FIELD:
+        return find_fields(k, record, key);
+    case KEYS_CSV:
+        return find_csv(k, record, fields, key);
+    case KEYS_JSON:
+        return find_json(k, record, key);
+    }
+    return KEYS_FOUND;
+}

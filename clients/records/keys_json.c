@@ -1,0 +1,90 @@
+#include "clients/records/keys_json.h"
+
+#include <string.h>
+
+#include "base/text/json_walk.h"
+
+/* The text of a JSON string. False if it has half a surrogate pair. */
+static bool decode(
+        struct bytes string, uint8_t *room, size_t capacity, struct bytes *text)
+{
+    struct writer w = writer_of(room, capacity);
+
+    if (memchr(string.data, '\\', string.size) == NULL) {
+        *text = bytes_of(string.data + 1, string.size - 2);
+        return true;
+    }
+    if (!json_walk_text(string, &w)) {
+        return false;
+    }
+    *text = writer_bytes(&w);
+    return true;
+}
+
+/* The last member with this name, or no bytes. False if the text is no object. */
+static bool find_member(struct bytes object, struct bytes wanted, uint8_t *room,
+        struct bytes *value)
+{
+    struct json_walk walk;
+    struct bytes name;
+    struct bytes found;
+
+    *value = bytes_of(NULL, 0);
+    if (!json_walk_enter(object, '{', &walk)) {
+        return false;
+    }
+    while (json_walk_next(&walk, &name, &found)) {
+        if (decode(name, room, object.size, &name) &&
+                bytes_equal(name, wanted)) {
+            *value = found;
+        }
+    }
+    return json_walk_is_complete(&walk);
+}
+
+/* Goes from object to object until the rest of the path is a member. */
+static bool find_value(struct bytes object, struct bytes path, uint8_t *room,
+        struct bytes *value)
+{
+    bool is_object = find_member(object, path, room, value);
+
+    while (is_object && value->size == 0) {
+        struct bytes first = bytes_cut(&path, '.');
+
+        if (first.size == 0 || !find_member(object, first, room, &object) ||
+                object.size == 0 || object.data[0] != '{') {
+            break;
+        }
+        (void)find_member(object, path, room, value);
+    }
+    return is_object;
+}
+
+enum keys_status keys_json_find(struct bytes record, struct bytes name,
+        uint8_t *room, struct bytes *text)
+{
+    struct bytes object = bytes_line(record);
+    struct bytes value;
+
+    *text = bytes_of(NULL, 0);
+    while (object.size > 0 &&
+            (object.data[0] == ' ' || object.data[0] == '\t')) {
+        object = bytes_skip(object, 1);
+    }
+    if (object.size == 0) {
+        return KEYS_MISSING;
+    }
+    if (!find_value(object, name, room, &value)) {
+        return KEYS_NO_OBJECT;
+    }
+    if (value.size == 0 || bytes_equal_text(value, "null")) {
+        return KEYS_MISSING;
+    }
+    if (value.data[0] == '{' || value.data[0] == '[' ||
+            (value.data[0] == '"' &&
+                    !decode(value, room, record.size, &value))) {
+        return KEYS_NO_KEY;
+    }
+    *text = value;
+    return KEYS_FOUND;
+}

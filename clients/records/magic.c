@@ -1,0 +1,145 @@
+#include "clients/records/magic.h"
+
+#include <string.h>
+
+enum {
+    PARTS_BYTES =
+            1024, /* of a zip file, where a spreadsheet has its first names */
+};
+
+#define ROW(bytes, what, command, filter)                                      \
+    {                                                                          \
+        bytes, sizeof(bytes) - 1, what, command, filter                        \
+    }
+#define PACKED(bytes, command) ROW(bytes, "is compressed", command, command)
+#define UTF16(bytes) ROW(bytes, "is UTF-16", TO_UTF8, TO_UTF8)
+#define SPREADSHEET                                                            \
+    "is a spreadsheet: save it as CSV in UTF-8, and send that file"
+#define TO_UTF8 "iconv -f UTF-16 -t UTF-8"
+
+/* `?` stands for a digit from 1 to 9. The digits of pi begin each block of bzip2. */
+static const struct magic magics[] = {
+        PACKED("BZh?\x31\x41\x59\x26\x53\x59", "bzip2 -dc"),
+        PACKED("\x1F\x8B\x08", "gzip -dc"),
+        PACKED("\x28\xB5\x2F\xFD", "zstd -dc"),
+        PACKED("\xFD\x37zXZ\x00", "xz -dc"),
+        PACKED("\x04\x22\x4D\x18", "lz4 -dc"),
+        ROW("PK\x03\x04", "is a zip file", "unzip -p", "funzip"),
+        UTF16("\xFF\xFE"),
+        UTF16("\xFE\xFF"),
+        ROW("\xD0\xCF\x11\xE0\xA1\xB1\x1A\xE1", SPREADSHEET, NULL, NULL),
+};
+
+/* A spreadsheet is a zip file with a name or a type like these near its begin. */
+static const struct magic spreadsheet = ROW("", SPREADSHEET, NULL, NULL);
+static const char *const parts[] = {
+        "[Content_Types].xml", "_rels/", "docProps/", "xl/", "opendocument"};
+
+static enum magic_status compare(struct bytes begin, const struct magic *magic)
+{
+    size_t size = begin.size < magic->size ? begin.size : magic->size;
+
+    for (size_t i = 0; i < size; i++) {
+        uint8_t c = begin.data[i];
+
+        if (magic->bytes[i] == '?' ? c < '1' || c > '9'
+                                   : c != (uint8_t)magic->bytes[i]) {
+            return MAGIC_NONE;
+        }
+    }
+    return size == magic->size ? MAGIC_FOUND : MAGIC_MORE;
+}
+
+static bool contains(struct bytes text, struct bytes part)
+{
+    while (text.size >= part.size && !bytes_starts_with(text, part)) {
+        text = bytes_skip(text, 1);
+    }
+    return text.size >= part.size;
+}
+
+static bool is_spreadsheet(struct bytes begin)
+{
+    size_t i = 0;
+
+    if (begin.size > PARTS_BYTES) {
+        begin.size = PARTS_BYTES;
+    }
+    while (i < sizeof(parts) / sizeof(parts[0]) &&
+            !contains(begin, bytes_text(parts[i]))) {
+        i++;
+    }
+    return begin.data[0] == 'P' && i < sizeof(parts) / sizeof(parts[0]);
+}
+
+/* Python keeps numbers of any size, and jq 1.6 does not. */
+#define LINES_OF_ARRAY                                                         \
+    "python3 -c 'import json, sys; [print(json.dumps(r)) for r in "            \
+    "json.loads(sys.stdin.buffer.read())]'"
+
+/* UTF-16 without a byte-order mark: ASCII letters have a NUL behind or before them. */
+static const struct magic wide[] = {
+        ROW("", "is UTF-16", "iconv -f UTF-16BE -t UTF-8",
+                "iconv -f UTF-16BE -t UTF-8"),
+        ROW("", "is UTF-16", "iconv -f UTF-16LE -t UTF-8",
+                "iconv -f UTF-16LE -t UTF-8"),
+};
+
+static const struct magic *find_wide(struct bytes begin)
+{
+    for (size_t nul = 0; nul < 2 && begin.size >= 4; nul++) {
+        if (begin.data[nul] == 0 && begin.data[nul + 2] == 0 &&
+                begin.data[1 - nul] != 0 && begin.data[3 - nul] != 0) {
+            return &wide[nul];
+        }
+    }
+    return NULL;
+}
+
+static const struct magic array =
+        ROW("", "is a JSON array, and --json takes an object a line",
+                LINES_OF_ARRAY " <", LINES_OF_ARRAY);
+
+static bool is_array(struct bytes text)
+{
+    text = bytes_skip(text, bytes_has_mark(text) ? BYTES_MARK_SIZE : 0);
+    while (text.size > 0 && strchr(" \t\r\n", text.data[0]) != NULL) {
+        text = bytes_skip(text, 1);
+    }
+    return text.size > 0 && text.data[0] == '[';
+}
+
+static const struct magic returns = ROW("", "has carriage returns as line ends",
+        "tr '\\r' '\\n' <", "tr '\\r' '\\n'");
+
+static bool has_only_returns(struct bytes text)
+{
+    return text.size > 1 && memchr(text.data, '\n', text.size) == NULL &&
+           memchr(text.data, '\r', text.size - 1) != NULL;
+}
+
+enum magic_status magic_find(struct bytes begin, bool is_all, bool is_json,
+        const struct magic **found)
+{
+    enum magic_status status = MAGIC_NONE;
+
+    for (size_t i = 0;
+            status == MAGIC_NONE && i < sizeof(magics) / sizeof(magics[0]);
+            i++) {
+        *found = &magics[i];
+        status = compare(begin, *found);
+    }
+    if (status == MAGIC_FOUND && is_spreadsheet(begin)) {
+        *found = &spreadsheet;
+    } else if (status == MAGIC_NONE && find_wide(begin) != NULL) {
+        *found = find_wide(begin);
+        status = MAGIC_FOUND;
+    } else if (status == MAGIC_NONE && is_json && is_array(begin)) {
+        *found = &array;
+        status = MAGIC_FOUND;
+    } else if (status != MAGIC_FOUND && is_all) {
+        *found = &returns;
+        status = has_only_returns(begin) ? MAGIC_FOUND : MAGIC_NONE;
+    }
+    return status;
+}

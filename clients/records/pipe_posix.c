@@ -1,0 +1,512 @@
+#include "clients/records/pipe_posix.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <fnmatch.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/text/format.h"
+#include "base/text/xmalloc.h"
+#include "clients/c/batch_files_posix.h"
+#include "clients/c/batches_posix.h"
+#include "clients/c/run_file_posix.h"
+#include "clients/c/status_posix.h"
+#include "clients/commands/cmd.h"
+#include "clients/commands/settings_posix.h"
+#include "clients/protocol/client_posix.h"
+#include "clients/records/filter_posix.h"
+#include "clients/records/send_posix.h"
+
+enum {
+    DIRECTORY_MODE = 0777,
+    FILE_MODE = 0666,
+    RETRY_MS = 1000, /* of a program that has failed */
+    RETRY_MAX_MS = 60000,
+    ROOM_MS = 50, /* between two looks at a spool without room */
+    PATH_BYTES = 4096,
+    NAME_BYTES = 256,
+    RUN_BYTES = PATH_BYTES + NAME_BYTES,
+};
+
+static const char OUTPUT[] = "output";
+static const char DONE[] = "done-";
+static const char ENDED[] = "ended";
+
+struct pipe {
+    const struct cli *cli;
+    const char *path; /* of the directory */
+    int fd; /* the same */
+    char socket[CONF_SOCKET_BYTES];
+    char in[PATH_BYTES]; /* the batches */
+    char out[PATH_BYTES]; /* the spool */
+    uint64_t part_bytes; /* limit of each of these two */
+    struct spool spool;
+    char **command; /* the program, with its arguments and NULL */
+    struct weft_batches *batches;
+    struct client status; /* of the program, for `weft info` */
+    bool has_ended; /* the input, in an earlier run */
+    int signal_fd; /* which the main thread reads */
+    int stop_fd; /* an eventfd: the thread must end */
+    pthread_t thread;
+    int exit; /* of the thread */
+};
+
+static int fail(const struct pipe *p, const char *action, const char *name)
+{
+    return cmd_fail(CLI_EXIT_NO, "cannot %s %s/%s: %s", action, p->path, name,
+            strerror(errno));
+}
+
+/* --- output --- */
+
+static void name_done(uint64_t epoch, char name[static NAME_BYTES])
+{
+    (void)snprintf(name, NAME_BYTES, "%s%020" PRIu64, DONE, epoch);
+}
+
+/* The batches of this output are removed. */
+static int release(const struct pipe *p, uint64_t epoch)
+{
+    char name[NAME_BYTES];
+    struct stat file;
+
+    name_done(epoch, name);
+    if (fstatat(p->fd, name, &file, 0) != 0 ||
+            (file.st_size == 0 ? unlinkat(p->fd, name, 0)
+                               : renameat(p->fd, name, p->spool.fd,
+                                         name + sizeof(DONE) - 1)) != 0 ||
+            fsync(p->spool.fd) != 0 || fsync(p->fd) != 0) {
+        return fail(p, "release", name);
+    }
+    return CLI_EXIT_DONE;
+}
+
+/* False if no name in the directory matches. */
+static bool find_name(
+        const char *path, const char *pattern, char name[static NAME_BYTES])
+{
+    DIR *list = opendir(path);
+    const struct dirent *entry = NULL;
+
+    while (list != NULL && (entry = readdir(list)) != NULL &&
+            fnmatch(pattern, entry->d_name, 0) != 0) {
+    }
+    (void)snprintf(name, NAME_BYTES, "%s", entry == NULL ? "" : entry->d_name);
+    if (list != NULL) {
+        (void)closedir(list);
+    }
+    return *name != '\0';
+}
+
+/* The path of the file with which the batches continue their run. */
+static bool find_run(const struct pipe *p, char path[static RUN_BYTES])
+{
+    char name[NAME_BYTES];
+    bool is_found = find_name(p->in, ".*" RUN_FILE_SUFFIX, name);
+
+    (void)snprintf(path, RUN_BYTES, "%s/%s", p->in, name);
+    return is_found;
+}
+
+/* All output is released. */
+static int end_input(const struct pipe *p)
+{
+    char path[RUN_BYTES];
+
+    return !find_run(p, path) || (renameat(AT_FDCWD, path, p->fd, ENDED) == 0 &&
+                                         fsync(p->fd) == 0)
+                   ? CLI_EXIT_DONE
+                   : fail(p, "create", ENDED);
+}
+
+static int remove_batches(const struct pipe *p, uint64_t epoch)
+{
+    struct batch_files files;
+    struct error err;
+    int rc = batch_files_open(&files, p->in, p->cli->arguments[0], &err);
+
+    if (rc == 0) {
+        rc = batch_files_list(&files, &err);
+        rc = rc == 0 ? batch_files_remove(&files, epoch, &err) : rc;
+        batch_files_close(&files);
+    }
+    return rc == 0 ? CLI_EXIT_DONE : cmd_fail(CLI_EXIT_NO, "%s", err.text);
+}
+
+/* --- the program --- */
+
+/* True if the thread must end. */
+static bool is_stopped(const struct pipe *p, int for_ms)
+{
+    struct pollfd stop = {p->stop_fd, POLLIN, 0};
+
+    return poll(&stop, 1, for_ms) > 0;
+}
+
+/* Ctrl-C and service managers signal the program too, which may then exit with 0 in the middle
+ * of its input. The main thread sets the flag before it takes the signal. */
+static bool is_interrupted(const struct pipe *p)
+{
+    struct pollfd pending = {p->signal_fd, POLLIN, 0};
+
+    return poll(&pending, 1, 0) > 0 || atomic_load(&p->spool.is_interrupted);
+}
+
+/* Writes the program's output for the present batch; returns as filter_run. */
+static int run_program(const struct pipe *p, struct error *err)
+{
+    struct filter filter = {.command = p->command,
+            .batches = p->batches,
+            .terminator = p->cli->flag[CLI_NULL].given ? '\0' : '\n',
+            .stop_fd = p->stop_fd,
+            .out_fd = openat(p->fd, OUTPUT,
+                    O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, FILE_MODE)};
+    int rc;
+
+    if (filter.out_fd < 0) {
+        return error_set(err, filter_result_of(errno),
+                "cannot create %s/%s: %s", p->path, OUTPUT, strerror(errno));
+    }
+    rc = filter_run(&filter, err);
+    rc = is_interrupted(p) ? FILTER_STOPPED : rc;
+    if (rc == FILTER_DONE && fsync(filter.out_fd) != 0) {
+        rc = error_set(err, filter_result_of(errno), "cannot sync %s/%s: %s",
+                p->path, OUTPUT, strerror(errno));
+    }
+    (void)close(filter.out_fd);
+    if (rc != FILTER_DONE) {
+        (void)unlinkat(p->fd, OUTPUT, 0);
+    }
+    return rc;
+}
+
+static void report(struct pipe *p, const struct error *status)
+{
+    status_report(&p->status, p->socket, p->cli->arguments[0], status->text);
+}
+
+/* The program may depend on something that is not there now. */
+static int run_until_done(struct pipe *p)
+{
+    int pause_ms = RETRY_MS;
+    struct error status;
+    struct error err;
+    int rc;
+
+    (void)error_set(&status, 0, "%s runs", p->command[0]);
+    report(p, &status);
+    while ((rc = run_program(p, &err)) == FILTER_FAILED) {
+        (void)error_set(&status, 0, "%s; it runs again in %d s", err.text,
+                pause_ms / 1000);
+        report(p, &status);
+        (void)cmd_fail(0, "%s", status.text);
+        if (is_stopped(p, pause_ms)) {
+            return FILTER_STOPPED;
+        }
+        pause_ms = 2 * pause_ms < RETRY_MAX_MS ? 2 * pause_ms : RETRY_MAX_MS;
+        if (weft_batches_repeat(p->batches) != WEFT_OK) {
+            return cmd_fail(ERR_IO, "%s", weft_batches_error(p->batches));
+        }
+        (void)error_set(&status, 0, "%s; it runs again", err.text);
+        report(p, &status);
+    }
+    return rc < 0 ? cmd_fail(rc, "%s", err.text) : rc;
+}
+
+/* Output waits if the second stage is slow, or has no sink. False: the thread must end. */
+static bool wait_for_room(struct pipe *p)
+{
+    char limit[FORMAT_TEXT_BYTES];
+    struct error status;
+    bool has_room;
+
+    (void)error_set(&status, 0,
+            "%s waits: its output for %s has reached its limit of %s",
+            p->command[0], p->cli->arguments[1],
+            format_bytes(p->part_bytes, limit));
+    while (!(has_room = spool_bytes(&p->spool) < p->part_bytes) &&
+            !is_stopped(p, ROOM_MS)) {
+        if (p->status.fd < 0) {
+            report(p, &status);
+        }
+    }
+    status_close(&p->status);
+    return has_room;
+}
+
+/* The present batches, up to `epoch`. */
+static int filter_batches(struct pipe *p, uint64_t epoch)
+{
+    char name[NAME_BYTES];
+    int rc = wait_for_room(p) ? run_until_done(p) : FILTER_STOPPED;
+
+    status_close(&p->status);
+    if (rc != FILTER_DONE) {
+        return rc;
+    }
+    name_done(epoch, name);
+    if (renameat(p->fd, OUTPUT, p->fd, name) != 0 || fsync(p->fd) != 0) {
+        return fail(p, "complete", name);
+    }
+    if (weft_batches_remove(p->batches, epoch) != WEFT_OK) {
+        return cmd_fail(CLI_EXIT_NO, "%s", weft_batches_error(p->batches));
+    }
+    return release(p, epoch);
+}
+
+/* WEFT_AGAIN: the thread must end. */
+static int next_batches(const struct pipe *p, uint64_t *epoch)
+{
+    int rc;
+
+    while ((rc = weft_batches_next_all(p->batches, epoch)) == WEFT_AGAIN) {
+        struct weft_poll batches = weft_batches_poll(p->batches);
+        struct pollfd fds[] = {
+                {batches.fd, batches.events, 0}, {p->stop_fd, POLLIN, 0}};
+
+        (void)poll(fds, 2, -1);
+        if (fds[1].revents != 0) {
+            return WEFT_AGAIN;
+        }
+    }
+    return rc;
+}
+
+/* --- the thread --- */
+
+static void *run(void *context)
+{
+    struct pipe *p = context;
+    uint64_t epoch;
+    int rc = WEFT_OK;
+
+    while (rc == WEFT_OK && (rc = next_batches(p, &epoch)) == WEFT_OK) {
+        rc = filter_batches(p, epoch) == FILTER_DONE ? WEFT_OK : WEFT_AGAIN;
+    }
+    if (rc == WEFT_ERROR) {
+        p->exit = cmd_fail(CLI_EXIT_NO, "%s", weft_batches_error(p->batches));
+    }
+    if (!is_interrupted(p)) {
+        spool_finish(&p->spool,
+                batches_are_over(p->batches) && end_input(p) == CLI_EXIT_DONE);
+    }
+    return NULL;
+}
+
+static int start(struct pipe *p)
+{
+    const struct cli_value *flag = p->cli->flag;
+    uint32_t sources = flag[CLI_FOLLOW].given ? 0
+                       : flag[CLI_SOURCES].given
+                               ? (uint32_t)flag[CLI_SOURCES].number
+                               : 1;
+
+    p->batches = weft_batches_open(
+            p->socket, p->cli->arguments[0], sources, p->in, 0);
+    batches_keep_run(p->batches);
+    weft_batches_set_timeout(p->batches, 0);
+    weft_batches_set_max_bytes(p->batches, p->part_bytes);
+    p->stop_fd = eventfd(0, EFD_CLOEXEC);
+    return p->stop_fd >= 0 && pthread_create(&p->thread, NULL, run, p) == 0
+                   ? CLI_EXIT_DONE
+                   : cmd_fail(CLI_EXIT_NO, "no thread is left");
+}
+
+static void stop(struct pipe *p)
+{
+    const uint64_t one = 1;
+
+    if (!p->has_ended) {
+        (void)!write(p->stop_fd, &one, sizeof(one));
+        (void)pthread_join(p->thread, NULL);
+    }
+}
+
+/* --- the command --- */
+
+/* The next command with this directory begins a new run. */
+static int end_run(const struct pipe *p)
+{
+    return (unlinkat(p->fd, ENDED, 0) == 0 ? fsync(p->fd) == 0
+                                           : errno == ENOENT)
+                   ? CLI_EXIT_DONE
+                   : fail(p, "remove", ENDED);
+}
+
+static int send_output(struct pipe *p)
+{
+    struct send_options options = send_options_of(p->cli);
+    struct client client;
+    int code;
+
+    options.files.stage = p->cli->arguments[1];
+    options.files.rows.is_unchecked = true;
+    options.files.spool = &p->spool;
+    options.files.name = p->spool.source;
+    code = cmd_connect(p->cli, options.deadline_ms, &client);
+    if (code == CLI_EXIT_DONE) {
+        options.stop_fd = cmd_catch_signals();
+        options.socket = p->socket;
+        p->signal_fd = options.stop_fd;
+        code = p->has_ended ? CLI_EXIT_DONE : start(p);
+    }
+    if (code == CLI_EXIT_DONE) {
+        code = send_run(client_release(&client), &options);
+        stop(p);
+    }
+    weft_batches_close(p->batches);
+    code = code == CLI_EXIT_DONE ? end_run(p) : code;
+    return code == CLI_EXIT_DONE ? p->exit : code;
+}
+
+static int open_directory(struct pipe *p)
+{
+    struct error err;
+
+    (void)snprintf(p->in, sizeof(p->in), "%s/in", p->path);
+    (void)snprintf(p->out, sizeof(p->out), "%s/out", p->path);
+    if (mkdir(p->path, DIRECTORY_MODE) != 0 && errno != EEXIST) {
+        return fail(p, "create", "");
+    }
+    p->fd = open(p->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (p->fd < 0) {
+        return fail(p, "open", "");
+    }
+    if (access(p->path, W_OK) != 0 ||
+            (mkdir(p->in, DIRECTORY_MODE) != 0 && errno != EEXIST)) {
+        return fail(p, "create files in", "");
+    }
+    if (flock(p->fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
+        return cmd_fail(CLI_EXIT_NO,
+                "another pipe has %s: each one needs a --dir of its own",
+                p->path);
+    }
+    return spool_open(&p->spool, p->out, NULL, &err) == 0
+                   ? CLI_EXIT_DONE
+                   : cmd_fail(CLI_EXIT_NO, "%s", err.text);
+}
+
+static char **command_of(const struct cli *cli)
+{
+    size_t count = cli->arguments_count - 2;
+    char **command = xcalloc(count + 1, sizeof(*command));
+
+    memcpy(command, cli->arguments + 2, count * sizeof(*command));
+    return command;
+}
+
+/* A third of the limit, rounded up. */
+static uint64_t part_bytes_of(const struct cli *cli)
+{
+    const struct cli_value *max = &cli->flag[CLI_MAX_BYTES];
+
+    return ((max->given ? max->number : WEFT_BATCHES_MAX_BYTES) - 1) / 3 + 1;
+}
+
+/* What an earlier run has completed. */
+static int recover(const struct pipe *p)
+{
+    char name[NAME_BYTES];
+    uint64_t epoch;
+    int code;
+
+    if (!find_name(p->path, "done-[0-9]*", name)) {
+        return CLI_EXIT_DONE;
+    }
+    epoch = strtoull(name + sizeof(DONE) - 1, NULL, 10);
+    code = remove_batches(p, epoch);
+    return code == CLI_EXIT_DONE ? release(p, epoch) : code;
+}
+
+/* With --follow there is no run that could be continued. */
+static int continue_run(struct pipe *p)
+{
+    char path[RUN_BYTES];
+
+    if (p->cli->flag[CLI_FOLLOW].given) {
+        return end_run(p);
+    }
+    (void)snprintf(path, sizeof(path), "%s/%s", p->path, ENDED);
+    p->has_ended = access(path, F_OK) == 0;
+    if (p->has_ended || find_run(p, path)) {
+        (void)cmd_fail(0, RUN_FILE_CONTINUES "%s", path);
+    }
+    return CLI_EXIT_DONE;
+}
+
+/* Batches of another stage would stay for ever. */
+static int check_stage(const struct pipe *p)
+{
+    char pattern[NAME_BYTES];
+    char name[NAME_BYTES];
+
+    (void)snprintf(pattern, sizeof(pattern), "%s-[0-9]*", p->cli->arguments[0]);
+    return find_name(p->in, "[!.]*", name) && fnmatch(pattern, name, 0) != 0
+                   ? cmd_fail(CLI_EXIT_NO,
+                             "%s/%s is a batch of another stage: each pipe "
+                             "needs a --dir of its own",
+                             p->in, name)
+                   : CLI_EXIT_DONE;
+}
+
+static int check_program(const struct pipe *p)
+{
+    struct error err;
+
+    return filter_check(p->command[0], &err) == 0
+                   ? CLI_EXIT_DONE
+                   : cmd_fail(CLI_EXIT_NO, "%s", err.text);
+}
+
+int cmd_pipe(const struct cli *cli)
+{
+    struct pipe p = {.cli = cli,
+            .path = cli->flag[CLI_DIR].text,
+            .fd = -1,
+            .part_bytes = part_bytes_of(cli),
+            .command = command_of(cli),
+            .spool = {.fd = -1, .watch_fd = -1},
+            .status = {.fd = -1},
+            .stop_fd = -1};
+    int code = settings_socket(cli, p.socket);
+
+    if (code == CLI_EXIT_DONE) {
+        code = check_program(&p);
+    }
+    if (code == CLI_EXIT_DONE) {
+        code = open_directory(&p);
+    }
+    if (code == CLI_EXIT_DONE) {
+        code = check_stage(&p);
+    }
+    if (code == CLI_EXIT_DONE) {
+        code = continue_run(&p);
+    }
+    if (code == CLI_EXIT_DONE) {
+        p.spool.is_of_pipe = true;
+        atomic_store(&p.spool.is_followed, !p.has_ended);
+        code = recover(&p);
+    }
+    if (code == CLI_EXIT_DONE) {
+        code = send_output(&p);
+    }
+    spool_close(&p.spool);
+    free(p.command);
+    if (p.fd >= 0) {
+        (void)close(p.fd);
+    }
+    if (p.stop_fd >= 0) {
+        (void)close(p.stop_fd);
+    }
+    return cmd_finish(code);
+}

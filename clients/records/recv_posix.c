@@ -1,0 +1,605 @@
+#include "clients/records/recv_posix.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/text/columns.h"
+#include "base/text/format.h"
+#include "base/text/xmalloc.h"
+#include "clients/c/weft.h"
+#include "clients/commands/cmd.h"
+#include "clients/commands/progress_posix.h"
+#include "clients/records/stdout_posix.h"
+#include "shuffle/wire/wire.h"
+
+enum recv_state {
+    WAITING,
+    RUNNING,
+    FINISHING, /* writes the remaining records */
+    ENDED,
+};
+
+struct recv {
+    const struct recv_options *options;
+    struct weft_sink *sink;
+    enum recv_state state;
+    struct output output;
+    struct progress progress;
+    struct commit_directory *files; /* NULL = the output is `out` */
+    struct stdout_file out;
+    char *header; /* of CSV records in `files`; NULL = none yet */
+    bool is_attached; /* the node has answered */
+    int flags; /* RECV_LEFT_OUT, RECV_IS_OVER */
+    uint64_t deadline_ms;
+    uint64_t still_ms; /* since when the output is not read; 0 = it is */
+    struct error waiting; /* the node's reason for a wait */
+    char *sentences[RECV_SENTENCES_MAX]; /* printed after all output */
+    size_t sentences_count; /* including those not kept */
+    int exit;
+};
+
+/* --- messages --- */
+
+/* Keeps an error message until all output is written. */
+static void keep_sentence(struct recv *r, struct bytes text)
+{
+    if (r->sentences_count < RECV_SENTENCES_MAX) {
+        char *copy = xcalloc(1, text.size + 1);
+
+        (void)snprintf(copy, text.size + 1, "%.*s", (int)text.size,
+                (const char *)text.data);
+        r->sentences[r->sentences_count] = copy;
+    }
+    r->sentences_count++;
+    r->exit = CLI_EXIT_NO;
+}
+
+/* Keeps an error message, and writes the remaining records. */
+static void finish_with(struct recv *r, struct bytes text)
+{
+    keep_sentence(r, text);
+    r->state = FINISHING;
+}
+
+/* Ends at once: the remaining records cannot be written. */
+static void end_with(struct recv *r, struct bytes text)
+{
+    keep_sentence(r, text);
+    r->state = ENDED;
+}
+
+/* With --follow it is reported at once, because the output may never end. */
+static void report(struct recv *r, const char *text)
+{
+    if (r->options->sources == 0) {
+        progress_clear(&r->progress);
+        r->exit = cmd_fail(CLI_EXIT_NO, "%s", text);
+    } else {
+        keep_sentence(r, bytes_text(text));
+    }
+}
+
+/* --- output into files --- */
+
+/* Files accept a write of any size, so no record waits. */
+static void write_files(struct recv *r)
+{
+    struct error err;
+    struct bytes b;
+
+    while (output_fill(&r->output), (b = output_pending(&r->output)).size > 0 ||
+                                            output_has_records(&r->output)) {
+        if (b.size > 0 && commit_files_write(r->files, b, &err) != 0) {
+            end_with(r, bytes_text(err.text));
+            return;
+        }
+        output_written(&r->output, b.size);
+    }
+}
+
+/* Of a mark or an outcome. False if the command has ended: a mark is not returned then. */
+static bool settle_files_at(struct recv *r, const struct weft_event *event)
+{
+    struct error err;
+
+    if (settle_event(r->options->settle, r->files, event, &err) != 0) {
+        end_with(r, bytes_text(err.text));
+        return false;
+    }
+    return true;
+}
+
+/* Each file begins with the header, which is dropped among the records. If sources with
+ * other columns begin in the middle of a file, their header stays there. */
+static void on_header(struct recv *r, const char *header)
+{
+    size_t size = strlen(header);
+    bool is_other =
+            r->header != NULL && !commit_files_same_columns(r->header, header);
+    struct error err;
+
+    if (size == 0) {
+        r->output.header.size = 0;
+        r->files->header.size = 0;
+        return;
+    }
+    if (is_other) {
+        (void)error_set(&err, ERR_INVALID,
+                "a source of %s has other columns than the one before: send "
+                "them to different stages",
+                r->options->stage);
+        report(r, err.text);
+    }
+    free(r->header);
+    r->header = xmalloc(size + 2);
+    (void)snprintf(r->header, size + 2, "%s\n", header);
+    if (r->options->mode == OUTPUT_NULS) {
+        r->header[size] = '\0';
+    }
+    r->files->header = bytes_of(r->header, size + 1);
+    r->output.header = bytes_of(
+            r->header, is_other && r->files->files.has_current ? 0 : size);
+}
+
+/* With --follow it is reported at once, because the command may never end. */
+static void report_lost_file(struct recv *r)
+{
+    if (r->options->sources == 0 && settle_has_lost(r->options->settle)) {
+        progress_clear(&r->progress);
+        (void)cmd_fail(0, "%s", r->options->settle->left.text);
+    }
+}
+
+static void settle_if_due(struct recv *r)
+{
+    struct error err;
+
+    if (r->files == NULL || client_now_ms() < r->options->settle->due_ms) {
+        return;
+    }
+    if (settle_files(r->options->settle, &err) != 0) {
+        end_with(r, bytes_text(err.text));
+    }
+    report_lost_file(r);
+}
+
+/* --- the sink's events --- */
+
+static void on_first_source(struct recv *r)
+{
+    r->state = RUNNING;
+    r->deadline_ms = UINT64_MAX;
+    progress_go_on(&r->progress, r->options->stage);
+}
+
+static void on_attached(struct recv *r)
+{
+    struct error waits;
+
+    (void)error_set(&waits, 0, "waits for a source of %s", r->options->stage);
+    progress_wait(&r->progress, client_now_ms(), bytes_text(waits.text));
+}
+
+static void on_waiting(struct recv *r, const char *text)
+{
+    if (r->state == RUNNING && *text != '\0') {
+        progress_stall(&r->progress, text);
+        return;
+    }
+    if (r->state == RUNNING) {
+        progress_go_on(&r->progress, r->options->stage);
+        return;
+    }
+    (void)error_set(&r->waiting, ERR_NOT_FOUND, "%s", text);
+    progress_wait(&r->progress, client_now_ms(), bytes_text(text));
+}
+
+/* Prints "epoch 5 committed, 1,204 records before it"; without a number if the
+ * checkpoint ended before its mark arrived. */
+static void show_outcome(struct recv *r, const struct weft_event *event,
+        enum shuffle_outcome_code outcome)
+{
+    char records[FORMAT_TEXT_BYTES];
+
+    progress_clear(&r->progress);
+    (void)fprintf(stderr, "weft: epoch %llu %s",
+            (unsigned long long)event->epoch, shuffle_outcome_name(outcome));
+    if (event->records != WEFT_NO_MARK) {
+        (void)fprintf(stderr, ", %s record%s before it",
+                format_count(event->records, records),
+                event->records == 1 ? "" : "s");
+    }
+    (void)fputs(*event->text != '\0' ? ": " : "", stderr);
+    columns_put_text(bytes_text(event->text), stderr);
+    (void)fputc('\n', stderr);
+}
+
+static void on_outcome(struct recv *r, const struct weft_event *event,
+        enum shuffle_outcome_code outcome)
+{
+    if (r->files != NULL) {
+        (void)settle_files_at(r, event);
+    }
+    if (r->options->shows_marks && r->state != ENDED) {
+        show_outcome(r, event, outcome);
+    }
+}
+
+static void on_left_out(struct recv *r, const char *text)
+{
+    progress_clear(&r->progress);
+    (void)cmd_fail(0, "%s; the sink attaches again", text);
+    r->flags |= RECV_LEFT_OUT;
+    r->state = ENDED;
+}
+
+/* Fails the sink if the command has ended. */
+static int on_event(void *context, const struct weft_event *event)
+{
+    struct recv *r = context;
+
+    r->is_attached = true;
+    switch (event->type) {
+    case WEFT_WAITING:
+        on_waiting(r, event->text);
+        break;
+    case WEFT_ATTACHED:
+        on_attached(r);
+        break;
+    case WEFT_STARTED:
+        on_first_source(r);
+        break;
+    case WEFT_MARK:
+        return r->files == NULL || settle_files_at(r, event) ? 0 : 1;
+    case WEFT_COMMITTED:
+        on_outcome(r, event, SHUFFLE_OUTCOME_COMMITTED);
+        break;
+    case WEFT_ABORTED:
+        on_outcome(r, event, SHUFFLE_OUTCOME_ABORTED);
+        break;
+    case WEFT_UNKNOWN:
+        on_outcome(r, event, SHUFFLE_OUTCOME_UNKNOWN);
+        break;
+    case WEFT_SOURCE_LOST:
+        report(r, event->text);
+        break;
+    case WEFT_LEFT_OUT:
+        on_left_out(r, event->text);
+        break;
+    case WEFT_HEADER:
+        on_header(r, event->text);
+        break;
+    case WEFT_NUMBER:
+        commit_files_set_worker(&r->files->files, event->records);
+        r->options->settle->due_ms = 0;
+        break;
+    case WEFT_REPORT:
+    case WEFT_CONFIRMED:
+        break;
+    }
+    return r->state == ENDED ? 1 : 0;
+}
+
+/* --- records --- */
+
+/* At the end of the input a node has committed all records of a committing sink. */
+static void on_end_of_input(struct recv *r)
+{
+    if (r->files != NULL && !commit_files_is_settled(&r->files->files)) {
+        end_with(r, bytes_text("the node ended the input before the last "
+                               "records were committed"));
+        return;
+    }
+    r->flags |= r->files != NULL ? RECV_IS_OVER : 0;
+    r->state = FINISHING;
+}
+
+/* True if more records can be taken: the last ones are copied. */
+static bool is_listening(const struct recv *r)
+{
+    return (r->state == WAITING || r->state == RUNNING) &&
+           !output_has_frame(&r->output);
+}
+
+static void fill_output(struct recv *r)
+{
+    if (r->files != NULL) {
+        write_files(r);
+    } else {
+        output_fill(&r->output);
+    }
+    if (r->output.is_malformed && r->state == RUNNING) {
+        finish_with(
+                r, bytes_text("the node sent records that are cut short; are "
+                              "node and command of the same version?"));
+    }
+}
+
+static void take_records(struct recv *r)
+{
+    const void *records;
+    size_t size;
+    int rc = WEFT_OK;
+
+    fill_output(r);
+    while (rc == WEFT_OK && is_listening(r)) {
+        rc = weft_sink_take(r->sink, &records, &size);
+        if (rc == WEFT_OK) {
+            output_take(&r->output, bytes_of(records, size));
+            fill_output(r);
+        }
+    }
+    if (rc == WEFT_END) {
+        on_end_of_input(r);
+    } else if (rc == WEFT_ERROR && r->state != ENDED) {
+        finish_with(r, bytes_text(weft_sink_error(r->sink)));
+    }
+}
+
+/* A record is acknowledged when it is written. */
+static void acknowledge(struct recv *r)
+{
+    weft_sink_acknowledge(
+            r->sink, r->output.written_records, r->output.written_bytes);
+}
+
+/* --- standard output --- */
+
+/* EPIPE is success: the reader of the output needs no more. */
+static void on_write_failed(struct recv *r, int reason)
+{
+    struct error err;
+
+    if (reason == EPIPE) {
+        r->state = ENDED;
+        r->exit = CLI_EXIT_DONE;
+        r->sentences_count = 0;
+        return;
+    }
+    (void)error_set(&err, ERR_IO, "cannot write to standard output: %s",
+            strerror(reason));
+    end_with(r, bytes_text(err.text));
+}
+
+/* Called when poll reports room. */
+static void write_some(struct recv *r)
+{
+    ssize_t written =
+            stdout_write(&r->out, output_pending(&r->output), client_now_ms());
+
+    if (written >= 0) {
+        output_written(&r->output, (size_t)written);
+        if (written > 0 && r->still_ms != 0) {
+            progress_go_on(&r->progress, r->options->stage);
+            r->still_ms = 0;
+        }
+    } else if (errno != EINTR && errno != EAGAIN) {
+        on_write_failed(r, errno);
+    }
+}
+
+/* --- the loop --- */
+
+static void on_deadline(struct recv *r)
+{
+    struct error err;
+
+    if (!r->is_attached) {
+        (void)error_set(&err, ERR_NOT_FOUND,
+                "the node took the call and did not attach the sink of %s in "
+                "time; is it stopped?",
+                r->options->stage);
+    } else {
+        (void)error_set(&err, ERR_NOT_FOUND,
+                "no source of %s has come in time%s%s", r->options->stage,
+                r->waiting.text[0] == '\0' ? "" : ": the sink ",
+                r->waiting.text);
+    }
+    end_with(r, bytes_text(err.text));
+    r->exit = CLI_EXIT_TIMED_OUT;
+}
+
+enum {
+    NODE, /* index in the array for poll */
+    READER,
+    WATCHED,
+};
+
+/* The output is watched without pending bytes too, to notice that its reader has gone.
+ */
+static void watch(const struct recv *r, struct pollfd fds[static WATCHED])
+{
+    struct weft_poll node = weft_sink_poll(r->sink);
+
+    fds[NODE].fd = node.fd;
+    fds[NODE].events = node.events;
+    fds[READER].fd = r->out.fd;
+    fds[READER].events = output_pending(&r->output).size > 0 ? POLLOUT : 0;
+}
+
+static int wait(struct recv *r, struct pollfd fds[static WATCHED])
+{
+    uint64_t until_ms = r->deadline_ms;
+    int ready;
+
+    if (r->files != NULL && r->options->settle->due_ms < until_ms) {
+        until_ms = r->options->settle->due_ms;
+    }
+    if (r->still_ms != 0 && !r->progress.is_reported &&
+            r->still_ms + RECV_STILL_MS < until_ms) {
+        until_ms = r->still_ms + RECV_STILL_MS;
+    }
+
+    watch(r, fds);
+    ready = poll(fds, WATCHED, 0);
+    if (ready != 0) {
+        return ready;
+    }
+    weft_sink_flush(r->sink);
+    watch(r, fds);
+    return poll(fds, WATCHED,
+            progress_left_ms(&r->progress, client_left_ms(until_ms)));
+}
+
+static void wait_and_act(struct recv *r)
+{
+    struct pollfd fds[WATCHED];
+    short reader;
+
+    if (wait(r, fds) < 0) {
+        return;
+    }
+    if ((fds[NODE].revents & POLLOUT) != 0) {
+        (void)weft_sink_advance(r->sink);
+    }
+    reader = fds[READER].revents;
+    if ((reader & POLLOUT) != 0) {
+        write_some(r);
+    } else if (reader != 0) {
+        on_write_failed(r, (reader & POLLNVAL) != 0 ? EBADF : EPIPE);
+    }
+    if (r->state == WAITING && client_left_ms(r->deadline_ms) == 0) {
+        on_deadline(r);
+    }
+}
+
+/* Without a progress line a message says that nobody reads the output. */
+static void check_reader(struct recv *r, uint64_t now_ms)
+{
+    if (r->progress.has_line || output_pending(&r->output).size == 0) {
+        r->still_ms = 0;
+    } else if (r->still_ms == 0) {
+        r->still_ms = now_ms;
+    } else if (now_ms >= r->still_ms + RECV_STILL_MS) {
+        progress_stall(&r->progress, "waits for the reader of standard output");
+    }
+}
+
+static void show_progress(struct recv *r)
+{
+    uint64_t now_ms = client_now_ms();
+    const struct output *o = &r->output;
+    uint64_t heads = o->mode == OUTPUT_RAW
+                             ? 0
+                             : o->written_records * SHUFFLE_WHOLE_HEAD_BYTES;
+
+    progress_tick(&r->progress, now_ms);
+    check_reader(r, now_ms);
+    if (r->state != WAITING && r->options->shows_count &&
+            progress_is_due(&r->progress, now_ms, o->written_records)) {
+        progress_count(&r->progress, o->written_bytes - heads,
+                !progress_is_stalled(&r->progress) ? ""
+                : output_pending(o).size > 0
+                        ? "waits for the reader of standard output"
+                        : "waits for records");
+    }
+}
+
+static void run(struct recv *r)
+{
+    while (r->state != ENDED) {
+        take_records(r);
+        settle_if_due(r);
+        if (r->state == ENDED) {
+            break;
+        }
+        acknowledge(r);
+        if (r->state == FINISHING && output_pending(&r->output).size == 0 &&
+                !output_has_frame(&r->output)) {
+            r->state = ENDED;
+            break;
+        }
+        show_progress(r);
+        wait_and_act(r);
+    }
+}
+
+/* Sends the last frames, for at most a second. */
+static void send_the_rest(struct recv *r)
+{
+    uint64_t deadline_ms = client_now_ms() + 1000;
+    struct weft_poll node;
+
+    acknowledge(r);
+    weft_sink_flush(r->sink);
+    while ((node = weft_sink_poll(r->sink), (node.events & POLLOUT) != 0) &&
+            client_left_ms(deadline_ms) > 0) {
+        struct pollfd fd = {node.fd, POLLOUT, 0};
+
+        (void)poll(&fd, 1, client_left_ms(deadline_ms));
+        weft_sink_flush(r->sink);
+    }
+}
+
+static void print_sentences(const struct recv *r)
+{
+    char more[FORMAT_TEXT_BYTES];
+
+    for (size_t i = 0; i < r->sentences_count && i < RECV_SENTENCES_MAX; i++) {
+        (void)cmd_fail(0, "%s", r->sentences[i]);
+    }
+    if (r->sentences_count > RECV_SENTENCES_MAX) {
+        (void)cmd_fail(0, "and %s more like it",
+                format_count(r->sentences_count - RECV_SENTENCES_MAX, more));
+    }
+}
+
+static struct weft_sink *attach(int fd, const struct recv_options *options)
+{
+    if (options->is_shared) {
+        return weft_sink_attach_shared(fd, options->stage, options->sources,
+                options->number, run_file_epoch(options->run));
+    }
+    if (options->workers > 1) {
+        return weft_sink_attach_workers(
+                fd, options->stage, options->sources, options->workers);
+    }
+    return options->files == NULL
+                   ? weft_sink_attach(fd, options->stage, options->sources,
+                             options->mode == OUTPUT_RAW ? WEFT_LAMINAR
+                                                         : WEFT_WHOLE,
+                             false)
+                   : weft_sink_attach_since(fd, options->stage,
+                             options->sources, WEFT_WHOLE,
+                             run_file_epoch(options->run));
+}
+
+int recv_run(int fd, const struct recv_options *options)
+{
+    struct recv r = {
+            .options = options,
+            .sink = attach(fd, options),
+            .files = options->files,
+            .out = {.fd = -1},
+            .deadline_ms = options->deadline_ms,
+    };
+
+    if (r.files == NULL && stdout_open(&r.out) != 0) {
+        on_write_failed(&r, EBADF);
+    }
+    output_init(&r.output, options->mode);
+    progress_init(&r.progress, options->shows_progress, false);
+    weft_sink_set_timeout(r.sink, 0);
+    weft_sink_on_event(r.sink, on_event, &r);
+    if (r.files != NULL) {
+        report_lost_file(&r);
+    }
+    run(&r);
+    send_the_rest(&r);
+    progress_clear(&r.progress);
+    print_sentences(&r);
+    for (size_t i = 0; i < RECV_SENTENCES_MAX; i++) {
+        free(r.sentences[i]);
+    }
+    if (r.files != NULL) {
+        r.files->header.size = 0;
+    }
+    free(r.header);
+    weft_sink_close(r.sink);
+    output_close(&r.output);
+    stdout_close(&r.out);
+    return r.exit | r.flags;
+}

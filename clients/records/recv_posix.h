@@ -1,0 +1,54 @@
+/* `weft recv`: writes the records of a sink (clients/c/weft.h).
+ *
+ *   WAITING ──WEFT_STARTED──► RUNNING ──WEFT_END, WEFT_ERROR──► FINISHING ──► ENDED
+ *      └── --timeout ─► ENDED                            all output is written
+ *
+ * Acknowledgement. A record is acknowledged when write has accepted it. So a slow reader
+ * of the output slows the sources.
+ *
+ * Errors. A lost source does not end the command. The message is printed after all output,
+ * or at once with --follow.
+ *
+ * Output. Records go to standard output, which must not block, because the node's frames
+ * must be handled while the reader is slow. With --commit-to they go into files: see
+ * clients/c/commit_files.h. */
+#pragma once
+
+#include "clients/c/run_file_posix.h"
+#include "clients/c/settle_posix.h"
+#include "clients/records/output.h"
+
+enum {
+    RECV_SENTENCES_MAX = 64, /* messages kept; further ones are counted */
+    RECV_STILL_MS = 10000, /* without a reader of the output, until a message */
+    RECV_LEFT_OUT = 1 << 8, /* added to the exit code */
+    RECV_IS_OVER = 1 << 9, /* the same */
+};
+
+struct cli;
+
+struct recv_options {
+    const char *stage;
+    uint32_t sources; /* end after so many; 0 = never */
+    uint32_t workers; /* sinks of this node that must attach first, or 0 */
+    enum output_mode mode;
+    struct commit_directory *files; /* NULL = standard output */
+    struct settle *settle; /* files of earlier runs; with `files` only */
+    struct run_file *run; /* the same */
+    bool is_shared; /* the node may have several sinks of the stage */
+    uint32_t number; /* that this one had before; 0 = none */
+    uint64_t deadline_ms; /* of the wait for the first source */
+    bool shows_progress;
+    bool shows_count; /* of records, in the progress line */
+    bool shows_marks; /* one line on standard error a checkpoint */
+};
+
+/* Attaches a sink at a connected socket, which it closes, and writes all records. Returns
+ * the exit code, and has printed the reason if it is not 0. With `files`, RECV_IS_OVER is added
+ * after the end of the input; and RECV_LEFT_OUT if the node sends the uncommitted records to
+ * other sinks: the sink should settle its files and attach again. */
+int recv_run(int fd, const struct recv_options *options);
+
+/* The command `weft recv`. With --commit-to, files of earlier runs come first. This is
+ * repeated when the node has left out the sink, which then attaches again. */
+int cmd_recv(const struct cli *cli);

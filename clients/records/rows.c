@@ -1,0 +1,485 @@
+#include "clients/records/rows.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/hash.h"
+#include "base/text/format.h"
+#include "clients/records/block.h"
+
+void rows_init(
+        struct rows *r, const struct rows_options *options, size_t record_max)
+{
+    const struct keys_options *keys = &options->keys;
+
+    *r = (struct rows){.options = options};
+    if (options->is_raw) {
+        input_init(&r->input, 0);
+    } else if (keys->kind == KEYS_CSV) {
+        input_init_csv(&r->input, record_max, keys->format);
+    } else {
+        input_init(&r->input, record_max);
+    }
+    if (options->ends_with_nul) {
+        r->input.terminator = '\0';
+    }
+    keys_init(&r->keys, keys);
+}
+
+void rows_close(struct rows *r)
+{
+    input_close(&r->input);
+    keys_close(&r->keys);
+}
+
+void rows_begin(struct rows *r, const char *name)
+{
+    r->name = name;
+    r->titles = r->options->titles;
+    r->input.start = r->input.end;
+    input_begin(&r->input);
+}
+
+enum {
+    HEADER_LINES_MAX = 30, /* in which a header is searched for advice */
+};
+
+/* --- sentences --- */
+
+/* What helps if a quote or a delimiter is not what it seems to be. */
+static const char *advice(const struct rows *r, struct bytes record)
+{
+    const uint8_t *at = record.data;
+    const uint8_t *end = at + record.size;
+
+    while (r->keys.options.format.escape == 0 && at != end &&
+            (at = memchr(at, '\\', (size_t)(end - at))) != NULL &&
+            ++at != end) {
+        if (*at == '"' || *at == r->keys.options.format.delimiter) {
+            return "if \\ marks text there, add --escape '\\'";
+        }
+    }
+    return "put a field that contains delimiters into quotes, and write a "
+           "quote in it twice";
+}
+
+static int refuse_quote(
+        const struct rows *r, enum input_status status, struct error *err)
+{
+    unsigned long long line = (unsigned long long)input_quote_line(&r->input);
+    char most[FORMAT_TEXT_BYTES];
+
+    if (status == INPUT_TOO_LONG) {
+        return error_set(err, ERR_INVALID,
+                "the quote in line %llu of %s is not closed within the %s "
+                "bytes that a record may have",
+                line, r->name, format_count(r->input.line_max, most));
+    }
+    return error_set(err, ERR_INVALID, "the quote in line %llu of %s is %s; %s",
+            line, r->name,
+            status == INPUT_CUT ? "never closed"
+                                : "closed lines later, in the middle of a text",
+            advice(r, input_unread(&r->input)));
+}
+
+/* No record could be cut from the input. */
+__attribute__((noinline)) static int refuse_input(
+        const struct rows *r, enum input_status status, struct error *err)
+{
+    const struct input *in = &r->input;
+    unsigned long long line = (unsigned long long)input_line(in);
+    char most[FORMAT_TEXT_BYTES];
+
+    if (in->csv.state == CSV_QUOTED || status == INPUT_MISQUOTED) {
+        return refuse_quote(r, status, err);
+    }
+    if (status == INPUT_CUT) {
+        return error_set(err, ERR_INVALID, "%s ends inside its record %llu",
+                r->name, line);
+    }
+    if (in->kind == INPUT_RAW) {
+        return error_set(err, ERR_INVALID,
+                "record %llu of %s claims more than 1 GiB: a record is vnode "
+                "u32, length u32 and the bytes, little-endian",
+                line, r->name);
+    }
+    return error_set(err, ERR_INVALID,
+            "line %llu of %s is too long: it may have %s bytes; --skip-long "
+            "leaves such lines out",
+            line, r->name, format_count(in->line_max, most));
+}
+
+/* The record has no key, or one that cannot be trusted. */
+__attribute__((noinline)) static int refuse_key(const struct rows *r,
+        enum keys_status status, const struct input_record *record,
+        struct error *err)
+{
+    const struct keys *k = &r->keys;
+    unsigned long long line = (unsigned long long)input_last_line(&r->input);
+
+    if (status == KEYS_SHIFTED) {
+        return error_set(err, ERR_INVALID,
+                "line %llu of %s has %llu fields, and %s %llu: %s", line,
+                r->name, (unsigned long long)record->fields,
+                keys_has_header(k) ? "the header" : "those before it",
+                (unsigned long long)k->columns, advice(r, record->body));
+    }
+    return error_set(err, ERR_INVALID,
+            status == KEYS_NO_KEY
+                    ? "line %llu of %s has no text, number, true or false in "
+                      "its field \"%s\", and nothing else can be a key"
+                    : "line %llu of %s is no JSON object; --json takes one a "
+                      "line, as jq -c writes them",
+            line, r->name, k->options.name);
+}
+
+const char *rows_field(const struct rows *r, char text[static ROWS_FIELD_BYTES])
+{
+    const struct keys_options *keys = &r->keys.options;
+
+    if (keys->numbers != NULL) {
+        (void)snprintf(text, ROWS_FIELD_BYTES, "%.64s", keys->numbers);
+    } else if (keys->name == NULL) {
+        (void)snprintf(text, ROWS_FIELD_BYTES, "%llu",
+                (unsigned long long)keys->field);
+    } else {
+        (void)snprintf(text, ROWS_FIELD_BYTES, "\"%.64s\"", keys->name);
+    }
+    return text;
+}
+
+int rows_check_end(const struct rows *r, uint64_t records, struct error *err)
+{
+    char field[ROWS_FIELD_BYTES];
+
+    if (records == 0 || r->keyless.count < records) {
+        return 0;
+    }
+    return error_set(err, ERR_INVALID, "no line has a field %s%s",
+            rows_field(r, field),
+            r->keys.options.kind == KEYS_JSON
+                    ? ""
+                    : ": --delimiter says what is between fields");
+}
+
+/* --- reading --- */
+
+/* Skips lines that are too long if the options say so, but never a CSV header. */
+static enum input_status next_record(
+        struct rows *r, struct input_record *record)
+{
+    enum input_status status = input_next(&r->input, record);
+
+    while (status == INPUT_TOO_LONG && r->options->skips_long &&
+            (r->input.count > 0 || !keys_has_header(&r->keys))) {
+        input_skip(&r->input);
+        r->skipped++;
+        status = input_next(&r->input, record);
+    }
+    return status;
+}
+
+/* --- headers --- */
+
+/* True if the line has the columns of the key. */
+static bool is_header(
+        const struct rows *r, struct bytes line, struct csv_format format)
+{
+    struct keys_options options = r->keys.options;
+    struct keys keys;
+    bool is_first;
+    bool is_right;
+
+    options.format = format;
+    keys_init(&keys, &options);
+    is_right = keys_take_header(&keys, line, &is_first, NULL) == 0 &&
+               keys.columns > 1;
+    keys_close(&keys);
+    return is_right;
+}
+
+static void write_flags(const struct rows *r, uint64_t titles,
+        uint8_t delimiter, char *flags, size_t capacity)
+{
+    const char given[] = {(char)delimiter, '\0'};
+    int used = 0;
+
+    flags[0] = '\0';
+    if (titles > 0) {
+        used = snprintf(flags, capacity, " --skip-lines %llu",
+                (unsigned long long)titles);
+    }
+    if (delimiter != r->keys.options.format.delimiter) {
+        (void)snprintf(flags + used, capacity - (size_t)used,
+                " --delimiter '%s'", delimiter == '\t' ? "\\t" : given);
+    }
+}
+
+/* Writes the flags with which a table can be read that does not begin with its header, or
+ * that has another delimiter. `text` begins with the supposed header. */
+static void find_flags(
+        const struct rows *r, struct bytes text, char *flags, size_t capacity)
+{
+    static const char delimiters[] = ",;\t|";
+    struct csv_format given = r->keys.options.format;
+
+    flags[0] = '\0';
+    for (uint64_t i = r->options->titles;
+            i < r->options->titles + HEADER_LINES_MAX && text.size > 0; i++) {
+        struct bytes line = bytes_cut(&text, '\n');
+
+        for (size_t d = 0; d < sizeof(delimiters); d++) {
+            struct csv_format format = given;
+
+            format.delimiter =
+                    d == 0 ? given.delimiter : (uint8_t)delimiters[d - 1];
+            if (is_header(r, line, format)) {
+                write_flags(r, i, format.delimiter, flags, capacity);
+                return;
+            }
+        }
+    }
+}
+
+static int refuse_header(const struct rows *r, struct bytes header,
+        const char *why, struct error *err)
+{
+    const uint8_t *end = r->input.data + r->input.end;
+    char flags[64];
+
+    find_flags(r, bytes_of(header.data, (size_t)(end - header.data)), flags,
+            sizeof(flags));
+    return error_set(err, ERR_INVALID, "%s %s%s%s", r->name, why,
+            flags[0] == '\0' ? "" : "; it is read right with", flags);
+}
+
+/* The first line `sep=;` tells Excel the delimiter, and is no record. */
+static int check_first(
+        const struct rows *r, struct bytes record, struct error *err)
+{
+    struct bytes line = bytes_line(record);
+    char flags[64];
+
+    if (line.size != 5 || !bytes_starts_with(line, bytes_text("sep="))) {
+        return 0;
+    }
+    write_flags(r, r->options->titles + 1, line.data[4], flags, sizeof(flags));
+    return error_set(err, ERR_INVALID,
+            "%s begins with a line for Excel, \"%.5s\"; it is read right "
+            "with%s",
+            r->name, (const char *)line.data, flags);
+}
+
+static int take_header(struct rows *r, const struct row *row, bool *is_first,
+        struct error *err)
+{
+    struct error why;
+
+    if (keys_take_header(&r->keys, row->record.body, is_first, &why) != 0) {
+        return refuse_header(r, row->record.body, why.text, err);
+    }
+    return 0;
+}
+
+static void doubt(const struct rows *r, struct rows_doubt *d)
+{
+    if (d->count++ == 0) {
+        d->line = input_last_line(&r->input);
+        d->file = r->name;
+    }
+}
+
+static bool is_ascii(struct bytes text)
+{
+    const uint8_t *at = text.data;
+    const uint8_t *end = at + text.size;
+    block all = {0};
+    uint8_t rest = 0;
+
+    for (; end - at >= 4 * BLOCK_BYTES; at += (size_t)4 * BLOCK_BYTES) {
+        all |= block_load(at) | block_load(at + BLOCK_BYTES) |
+               block_load(at + (size_t)2 * BLOCK_BYTES) |
+               block_load(at + (size_t)3 * BLOCK_BYTES);
+    }
+    for (; at != end; at++) {
+        rest |= *at;
+    }
+    return rest < 0x80 && block_bits((block)(all >= 0x80)) == 0;
+}
+
+/* Accents that follow their letter begin with one of these bytes, U+0300 to U+036F. */
+static bool begins_accent(uint8_t c)
+{
+    return c == 0xCC || c == 0xCD;
+}
+
+/* True if the byte at `i` continues a character of UTF-8 just when the ones before it
+ * demand that, and begins no separate accent. */
+static bool is_usual_at(const uint8_t *text, size_t i)
+{
+    bool is_demanded = (i > 0 && text[i - 1] >= 0xC0) ||
+                       (i > 1 && text[i - 2] >= 0xE0) ||
+                       (i > 2 && text[i - 3] >= 0xF0);
+
+    return ((text[i] & 0xC0) == 0x80) == is_demanded && !begins_accent(text[i]);
+}
+
+/* The same for all bytes from `at` on, many at a time. Text in another encoding does not
+ * pass. */
+static bool is_usual(const uint8_t *text, size_t at, size_t end)
+{
+    bool is_right = true;
+    block wrong = {0};
+
+    for (; at < end && at < 3; at++) {
+        is_right &= is_usual_at(text, at);
+    }
+    for (; end - at >= BLOCK_BYTES; at += BLOCK_BYTES) {
+        const uint8_t *now = text + at;
+        block b = block_load(now);
+
+        wrong |= (block)((b & 0xFE) == 0xCC) |
+                 ((block)((b & 0xC0) == 0x80) ^
+                         ((block)(block_load(now - 1) >= 0xC0) |
+                                 (block)(block_load(now - 2) >= 0xE0) |
+                                 (block)(block_load(now - 3) >= 0xF0)));
+    }
+    for (; at < end; at++) {
+        is_right &= is_usual_at(text, at);
+    }
+    return is_right && block_bits(wrong) == 0;
+}
+
+void rows_filled(struct rows *r, size_t size)
+{
+    struct input *in = &r->input;
+    struct bytes text = bytes_of(in->data + in->end, size);
+
+    r->has_other =
+            (r->has_other && in->start < in->end) ||
+            (!is_ascii(text) && !is_usual(in->data, in->end, in->end + size));
+    input_filled(in, size);
+}
+
+void rows_end(struct rows *r)
+{
+    struct bytes left = input_unread(&r->input);
+
+    r->has_other |= left.size > 0 && left.data[left.size - 1] >= 0x80;
+    input_end(&r->input);
+}
+
+static bool has_accent(struct bytes text)
+{
+    while (text.size > 0 && !begins_accent(text.data[0])) {
+        text = bytes_skip(text, 1);
+    }
+    return text.size > 0;
+}
+
+/* Files with NUL or of LaminarDB are not text. */
+void rows_note_foreign(struct rows *r, struct bytes key)
+{
+    bool is_utf8 = bytes_is_utf8(key);
+
+    if (!r->options->is_raw && !r->options->ends_with_nul &&
+            (!is_utf8 || has_accent(key))) {
+        r->is_decomposed = is_utf8;
+        doubt(r, &r->foreign);
+    }
+}
+
+/* Without a header, files with other columns are noticed if they begin with the same names
+ * in another order. */
+static void compare_first(struct rows *r, struct bytes record)
+{
+    struct csv_fields fields = csv_fields_of(record, r->keys.options.format);
+    uint64_t line = hash_xxh3(bytes_line(record));
+    uint64_t sum = 0;
+    struct bytes field;
+
+    while (csv_next_field(&fields, &field)) {
+        sum += hash_xxh3(field);
+    }
+    if (r->first_line == 0) {
+        r->first_line = line;
+        r->first_fields = sum;
+    } else if (sum == r->first_fields && line != r->first_line) {
+        doubt(r, &r->mixed);
+    }
+}
+
+enum {
+    LATER_HEADER =
+            ROWS_HEADER + 1, /* equal to that of the first file: not sent */
+};
+
+/* The first record of a file may be a header. Not inline, so that the hot path stays
+ * short. */
+__attribute__((noinline)) static int take_first(
+        struct rows *r, const struct row *row, struct error *err)
+{
+    bool is_first = false;
+
+    if (r->input.kind != INPUT_CSV) {
+        return ROWS_RECORD;
+    }
+    if (check_first(r, row->record.body, err) != 0) {
+        return ERR_INVALID;
+    }
+    if (!keys_has_header(&r->keys)) {
+        compare_first(r, row->record.body);
+        return ROWS_RECORD;
+    }
+    if (take_header(r, row, &is_first, err) != 0) {
+        return ERR_INVALID;
+    }
+    return is_first ? ROWS_HEADER : LATER_HEADER;
+}
+
+static bool has_titles(struct rows *r)
+{
+    while (r->titles > 0 && input_drop_line(&r->input)) {
+        r->titles--;
+    }
+    return r->titles > 0;
+}
+
+int rows_next(struct rows *r, struct row *row, struct error *err)
+{
+    enum input_status status;
+    enum keys_status found;
+
+    if (r->titles > 0 && has_titles(r)) {
+        return ROWS_MORE;
+    }
+    status = next_record(r, &row->record);
+    if (status != INPUT_RECORD) {
+        return status == INPUT_MORE ? ROWS_MORE : refuse_input(r, status, err);
+    }
+    if (r->input.count == 1) {
+        int rc = take_first(r, row, err);
+
+        if (rc != ROWS_RECORD) {
+            return rc == LATER_HEADER ? rows_next(r, row, err) : rc;
+        }
+    }
+    if (keys_are_whole(&r->keys.options)) {
+        rows_check_key(r, row->record.body);
+        return ROWS_RECORD;
+    }
+    found = keys_find(
+            &r->keys, row->record.body, row->record.fields, &row->key);
+    if (found > KEYS_MISSING) {
+        return refuse_key(r, found, &row->record, err);
+    }
+    rows_check_key(r, row->key);
+    if (found == KEYS_MISSING) {
+        doubt(r, &r->keyless);
+    }
+    if (found == KEYS_UNEVEN ||
+            (r->input.kind == INPUT_CSV && row->record.is_odd)) {
+        doubt(r, &r->odd);
+    }
+    return ROWS_RECORD;
+}

@@ -1,0 +1,716 @@
+#include "clients/records/send_posix.h"
+
+#include <assert.h>
+#include <poll.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/signalfd.h>
+#include <unistd.h>
+
+#include "base/text/format.h"
+#include "base/text/read_json.h"
+#include "base/text/xmalloc.h"
+#include "clients/commands/cmd.h"
+#include "clients/commands/progress_posix.h"
+#include "clients/commands/settings_posix.h"
+#include "clients/commands/show.h"
+#include "clients/protocol/client_posix.h"
+#include "clients/records/fail_posix.h"
+
+enum {
+    BLOCKER_BYTES = 160,
+    BLOCKER_MS = 100, /* for the node to answer a request for the blocker */
+    BLOCKER_EVERY_MS = 1000, /* between two requests */
+};
+
+enum send_state {
+    WAITING,
+    SENDING,
+    DRAINING,
+    GIVING_UP,
+    ENDED,
+};
+
+struct send {
+    const struct send_options *options;
+    struct weft_source *source;
+    enum send_state state;
+    struct files files;
+    struct progress progress;
+    uint64_t asked_ms; /* last request for the blocker; 0 = none */
+    char blocker[BLOCKER_BYTES]; /* what a stalled source waits for, or "" */
+    uint64_t deadline_ms;
+    uint64_t started_ms; /* when the source was attached */
+    uint64_t acked; /* records, as the node reports at the end */
+    bool is_confirmed; /* it has reported that */
+    bool has_no_input; /* the first file could not be opened */
+    bool has_committed; /* a checkpoint has committed, with: */
+    uint64_t committed_records;
+    uint64_t committed_epoch;
+    char *summary; /* JSON with a row for each sink node; NULL = none */
+    struct error failure; /* message for the end; "" = success */
+    int exit;
+};
+
+/* Fails the source with `failure`. The node may still answer with the number of
+ * acknowledged records. */
+static void give_up(struct send *s, int exit)
+{
+    weft_source_fail(s->source, s->failure.text);
+    s->exit = exit;
+    s->state = GIVING_UP;
+    s->deadline_ms = client_now_ms() + SEND_GIVE_UP_MS;
+}
+
+/* While a source with a name waits for sinks: if all of its input is committed, and it has
+ * ended before, it needs none. */
+static void pass_files(struct send *s)
+{
+    uint64_t committed;
+    int rc;
+
+    if (s->options->files.name == NULL ||
+            weft_source_committed(s->source, &committed) != WEFT_OK ||
+            (committed == 0 && s->options->files.spool == NULL)) {
+        return;
+    }
+    rc = files_pass(&s->files, committed, &s->failure);
+    if (rc < 0 || (rc == 1 && weft_source_has_ended(s->source))) {
+        s->exit = rc < 0 ? CLI_EXIT_NO : CLI_EXIT_DONE;
+        s->state = ENDED;
+    }
+}
+
+static void send_files(struct send *s)
+{
+    int rc = files_send(&s->files, &s->failure);
+
+    if (rc < 0) {
+        give_up(s, CLI_EXIT_NO);
+    } else if (rc == 1) {
+        (void)weft_source_finish(s->source);
+        s->state = DRAINING;
+    }
+}
+
+/* --- the source's events --- */
+
+static void end(struct send *s, int exit, const char *format, ...)
+        __attribute__((format(printf, 3, 4)));
+
+/* Ends with an error message. */
+static void end(struct send *s, int exit, const char *format, ...)
+{
+    va_list args;
+
+    va_start(args, format);
+    (void)vsnprintf(s->failure.text, sizeof(s->failure.text), format, args);
+    va_end(args);
+    s->exit = exit;
+    s->state = ENDED;
+}
+
+/* Ends after give_up, whose reason is already in `failure`. The node does not read sources
+ * with a slow sink, so it may not have answered in time. */
+static void end_given_up(struct send *s)
+{
+    uint64_t records = s->files.records;
+    size_t used = strlen(s->failure.text);
+    char acked[FORMAT_TEXT_BYTES] = "an unknown number";
+    char sent[FORMAT_TEXT_BYTES];
+
+    s->state = ENDED;
+    if (s->is_confirmed) {
+        (void)format_count(s->acked, acked);
+    }
+    if (records > 0) {
+        (void)snprintf(s->failure.text + used, sizeof(s->failure.text) - used,
+                "; %s of %s records are confirmed", acked,
+                format_count(records, sent));
+    }
+}
+
+/* `recv` without --follow ends with its first source, so that another may come too late. */
+static void show_missing_sink(struct send *s, const char *text)
+{
+    const char *advice = strstr(text, "no node has one") == NULL
+                                 ? ""
+                                 : "; with --follow, weft recv takes more than "
+                                   "one source";
+    struct error sentence;
+
+    (void)error_set(&sentence, 0, "%s%s", text, advice);
+    progress_wait(&s->progress, client_now_ms(), bytes_text(sentence.text));
+}
+
+static void on_waiting(struct send *s, const char *text)
+{
+    if (s->state == WAITING) {
+        show_missing_sink(s, text);
+    } else if (*text != '\0') {
+        progress_stall(&s->progress, text);
+    } else {
+        progress_go_on(&s->progress, s->options->files.stage);
+    }
+}
+
+static void show_committed(struct send *s)
+{
+    char records[FORMAT_TEXT_BYTES];
+
+    if (s->files.committed > 0 && s->options->shows_progress &&
+            s->options->files.spool == NULL) {
+        progress_clear(&s->progress);
+        (void)cmd_fail(0, "continues behind %s records, which are committed",
+                format_count(s->files.committed, records));
+    }
+}
+
+static void on_start(struct send *s, const char *sinks)
+{
+    if (s->state == WAITING) {
+        s->state = SENDING;
+        s->deadline_ms = UINT64_MAX;
+        s->started_ms = client_now_ms();
+        progress_go_on(&s->progress, s->options->files.stage);
+        s->has_no_input =
+                files_begin(&s->files, bytes_text(sinks), &s->failure) != 0;
+        show_committed(s);
+    }
+}
+
+static void on_report(struct send *s, const char *json)
+{
+    if (answer_fits(bytes_text(json), "node")) {
+        free(s->summary);
+        s->summary = xcalloc(1, strlen(json) + 1);
+        (void)strcpy(s->summary, json);
+    } else if (s->failure.text[0] == '\0') {
+        s->exit = CLI_EXIT_NO;
+        (void)error_set(&s->failure, ERR_INVALID,
+                "the node's report of the sinks cannot be read");
+    }
+}
+
+/* Ignores the late outcome of an earlier checkpoint. */
+static void on_commit(struct send *s, const struct weft_event *event)
+{
+    if (event->records != WEFT_NO_MARK &&
+            files_committed(&s->files, event->records, &s->failure) != 0) {
+        s->has_no_input = true;
+    }
+    if (event->records != WEFT_NO_MARK &&
+            event->records >= s->committed_records) {
+        s->has_committed = true;
+        s->committed_records = event->records;
+        s->committed_epoch = event->epoch;
+    }
+}
+
+static int on_event(void *context, const struct weft_event *event)
+{
+    struct send *s = context;
+
+    switch (event->type) {
+    case WEFT_WAITING:
+        on_waiting(s, event->text);
+        break;
+    case WEFT_STARTED:
+        on_start(s, event->text);
+        break;
+    case WEFT_REPORT:
+        on_report(s, event->text);
+        break;
+    case WEFT_COMMITTED:
+        on_commit(s, event);
+        break;
+    case WEFT_CONFIRMED:
+        s->acked = event->records;
+        s->is_confirmed = true;
+        break;
+    case WEFT_ATTACHED:
+    case WEFT_MARK:
+    case WEFT_ABORTED:
+    case WEFT_UNKNOWN:
+    case WEFT_SOURCE_LOST:
+    case WEFT_LEFT_OUT:
+    case WEFT_HEADER:
+    case WEFT_NUMBER:
+        break;
+    }
+    return 0;
+}
+
+static void advance(struct send *s)
+{
+    int rc = weft_source_advance(s->source);
+
+    if (rc == WEFT_END) {
+        if (files_committed(&s->files, s->files.records, &s->failure) != 0) {
+            s->exit = CLI_EXIT_NO;
+        }
+        s->state = ENDED;
+    } else if (rc == WEFT_ERROR && s->state == GIVING_UP) {
+        end_given_up(s);
+    } else if (rc == WEFT_ERROR) {
+        end(s, CLI_EXIT_NO, "%s", weft_source_error(s->source));
+    } else if (s->has_no_input) {
+        s->has_no_input = false;
+        give_up(s, CLI_EXIT_NO);
+    }
+}
+
+/* --- the loop --- */
+
+static void on_deadline(struct send *s)
+{
+    if (s->state == GIVING_UP) {
+        end_given_up(s);
+        return;
+    }
+    end(s, CLI_EXIT_TIMED_OUT,
+            "the time has passed before anything was sent: the source %s",
+            s->progress.waiting.text[0] == '\0' ? "was not attached"
+                                                : s->progress.waiting.text);
+}
+
+/* A second signal ends the process at once. */
+static void on_stop(struct send *s)
+{
+    struct signalfd_siginfo signal = {0};
+    bool has_begun = s->state != WAITING;
+
+    if (s->options->files.spool != NULL) {
+        atomic_store(&s->options->files.spool->is_interrupted, true);
+    }
+    (void)!read(s->options->stop_fd, &signal, sizeof(signal));
+    cmd_release_signals();
+    progress_clear(&s->progress);
+    (void)error_set(&s->failure, ERR_IO, "interrupted");
+    give_up(s, CLI_EXIT_SIGNAL + (int)signal.ssi_signo);
+    if (!has_begun) {
+        end_given_up(s);
+    }
+}
+
+static bool wants_input(const struct send *s)
+{
+    return s->state <= SENDING && s->files.needs_input && s->files.fd >= 0;
+}
+
+/* To wait for; -1 = nothing. */
+static int input_fd(const struct send *s)
+{
+    return wants_input(s)     ? s->files.fd
+           : s->files.is_idle ? s->options->files.spool->watch_fd
+                              : -1;
+}
+
+static int wait_ms(const struct send *s)
+{
+    bool can_send = s->state == SENDING && !wants_input(s) &&
+                    !s->files.is_idle && weft_source_is_ready(s->source);
+    bool is_busy = s->files.is_idle && s->options->files.spool->is_busy;
+
+    return can_send  ? 0
+           : is_busy ? SPOOL_BUSY_MS
+                     : progress_left_ms(
+                               &s->progress, client_left_ms(s->deadline_ms));
+}
+
+static void wait_and_act(struct send *s)
+{
+    struct weft_poll source = weft_source_poll(s->source);
+    struct pollfd fds[] = {
+            {source.fd, source.events, 0},
+            {input_fd(s), POLLIN, 0},
+            {s->state == GIVING_UP ? -1 : s->options->stop_fd, POLLIN, 0},
+    };
+
+    if (poll(fds, sizeof(fds) / sizeof(fds[0]), wait_ms(s)) < 0) {
+        return;
+    }
+    if (fds[2].revents != 0) {
+        on_stop(s);
+    }
+    if (fds[1].revents != 0 && s->files.is_idle) {
+        spool_woken(s->options->files.spool);
+    } else if (fds[1].revents != 0 && wants_input(s) &&
+               files_read(&s->files, &s->failure) != 0) {
+        give_up(s, CLI_EXIT_NO);
+    }
+    if (s->state != ENDED && client_left_ms(s->deadline_ms) == 0) {
+        on_deadline(s);
+    }
+}
+
+/* --- progress --- */
+
+/* The object of an array with this text in `field`, or NULL. */
+static struct json_object *find(
+        struct json_object *array, const char *field, struct bytes text)
+{
+    size_t i = 0;
+
+    while (i < json_count(array) &&
+            !bytes_equal(json_text(json_item(array, i), field), text)) {
+        i++;
+    }
+    return json_item(array, i);
+}
+
+/* Writes "waits for node 2 (loom)", or "" if all records of the stage's local sources
+ * are acknowledged. */
+static void request_blocker(struct weft_node *node, const char *stage,
+        char text[static BLOCKER_BYTES])
+{
+    const char *json = weft_node_call(node, "{\"cmd\":\"info\"}");
+    struct json_object *info =
+            json == NULL ? NULL : json_parse(bytes_text(json));
+    struct bytes id = json_text(
+            find(json_field(info, "stages"), "name", bytes_text(stage)),
+            "waits_for");
+
+    text[0] = '\0';
+    if (info == NULL) {
+        (void)snprintf(text, BLOCKER_BYTES, "waits for its node");
+    } else if (id.size > 0) {
+        const char *rows = weft_node_members(node, 0);
+        struct json_object *members =
+                rows == NULL ? NULL : json_parse(bytes_text(rows));
+        struct bytes name = json_text(find(members, "id", id), "name");
+
+        (void)snprintf(text, BLOCKER_BYTES, "waits for node %.*s%s%.*s%s",
+                (int)id.size, (const char *)id.data, name.size == 0 ? "" : " (",
+                (int)name.size, (const char *)name.data,
+                name.size == 0 ? "" : ")");
+        json_close(members);
+    }
+    json_close(info);
+}
+
+/* What a stalled source waits for. The node knows it only while records are in flight.
+ */
+static const char *blocker(struct send *s, uint64_t now_ms)
+{
+    const struct send_options *options = s->options;
+    struct weft_node *node;
+
+    if (!progress_is_stalled(&s->progress)) {
+        s->asked_ms = 0;
+        return "";
+    }
+    if (wants_input(s)) {
+        (void)snprintf(
+                s->blocker, BLOCKER_BYTES, "waits for %s", s->files.rows.name);
+    } else if (options->files.to != 0) {
+        (void)snprintf(s->blocker, BLOCKER_BYTES, "waits for node %llu",
+                (unsigned long long)options->files.to);
+    } else if (options->socket != NULL &&
+               (s->asked_ms == 0 || now_ms - s->asked_ms >= BLOCKER_EVERY_MS)) {
+        s->asked_ms = now_ms;
+        node = weft_node_open(options->socket);
+        weft_node_set_timeout(node, BLOCKER_MS);
+        request_blocker(node, options->files.stage, s->blocker);
+        weft_node_close(node);
+    }
+    return s->blocker;
+}
+
+static void show_progress(struct send *s)
+{
+    uint64_t now_ms = client_now_ms();
+    const struct files *sent = &s->files;
+    char waits[BLOCKER_BYTES + 16];
+    const char *name;
+
+    progress_tick(&s->progress, now_ms);
+    if ((s->state == SENDING || s->state == DRAINING) &&
+            progress_is_due(&s->progress, now_ms, sent->records)) {
+        name = blocker(s, now_ms);
+        (void)snprintf(waits, sizeof(waits), "%s%s",
+                s->state == DRAINING && *name != '\0' ? "all sent, " : "",
+                name);
+        progress_count(&s->progress, sent->bytes, waits);
+    }
+}
+
+/* --- the end --- */
+
+static void print_report(const struct send *s, uint64_t took_ms)
+{
+    const struct files *f = &s->files;
+
+    (void)printf("{\"records\":%llu,\"bytes\":%llu,\"seconds\":%llu,"
+                 "\"duration_ms\":%llu,\"without_key\":%llu,"
+                 "\"skipped\":%llu,\"committed_before\":%llu,"
+                 "\"confirmed\":%llu,",
+            (unsigned long long)f->records, (unsigned long long)f->bytes,
+            (unsigned long long)took_ms / 1000, (unsigned long long)took_ms,
+            (unsigned long long)f->rows.keyless.count,
+            (unsigned long long)f->rows.skipped,
+            (unsigned long long)f->committed, (unsigned long long)s->acked);
+    if (s->has_committed) {
+        (void)printf("\"committed_records\":%llu,\"committed_epoch\":\"%llu\",",
+                (unsigned long long)s->committed_records,
+                (unsigned long long)s->committed_epoch);
+    } else {
+        (void)printf("\"committed_records\":null,\"committed_epoch\":null,");
+    }
+    (void)printf("\"sinks\":%s}\n", s->summary == NULL ? "[]" : s->summary);
+}
+
+static void warn_of_keyless(const struct files *f)
+{
+    const struct rows_doubt *missing = &f->rows.keyless;
+    char name[ROWS_FIELD_BYTES];
+    char keyless[FORMAT_TEXT_BYTES];
+    char lines[FORMAT_TEXT_BYTES];
+
+    (void)cmd_fail(0,
+            "%s of %s lines lack the field %s, and went to one node, as lines "
+            "with an empty key; the first is line %llu of %s",
+            format_count(missing->count, keyless),
+            format_count(f->records - f->headers, lines),
+            rows_field(&f->rows, name), (unsigned long long)missing->line,
+            missing->file);
+}
+
+static void warn_of_odd(const struct rows_doubt *odd)
+{
+    char lines[FORMAT_TEXT_BYTES];
+
+    (void)cmd_fail(0,
+            "%s line%s another number of fields than the header, or misplaced "
+            "quotes, and maybe a wrong key; the first is line %llu of %s",
+            format_count(odd->count, lines),
+            odd->count == 1 ? " has" : "s have", (unsigned long long)odd->line,
+            odd->file);
+}
+
+static void warn_of_foreign(const struct rows *rows)
+{
+    (void)cmd_fail(0,
+            rows->is_decomposed
+                    ? "line %llu of %s has accents apart from their letters, "
+                      "and the same name with whole letters is another key; "
+                      "uconv -x nfc converts the file"
+                    : "line %llu of %s is not UTF-8, and the same name in "
+                      "UTF-8 is another key; iconv converts the file, for "
+                      "example from WINDOWS-1252",
+            (unsigned long long)rows->foreign.line, rows->foreign.file);
+}
+
+static void warn_of_mixed(const struct rows_doubt *mixed)
+{
+    (void)cmd_fail(0,
+            "%s begins with the fields of the first file in another order; if "
+            "these are headers, --header keeps such files apart",
+            mixed->file);
+}
+
+static void warn_of_skipped(const struct files *f)
+{
+    char skipped[FORMAT_TEXT_BYTES];
+    char most[FORMAT_TEXT_BYTES];
+
+    (void)cmd_fail(0, "%s line%s longer than %s bytes, and left out",
+            format_count(f->rows.skipped, skipped),
+            f->rows.skipped == 1 ? " was" : "s were",
+            format_count(f->rows.input.line_max, most));
+}
+
+/* "1,204 records, 35.1 KiB in 4.2 s, 286/s" */
+static void print_total(const struct files *sent, uint64_t took_ms)
+{
+    char records[FORMAT_TEXT_BYTES];
+    char size[FORMAT_TEXT_BYTES];
+    char took[FORMAT_TEXT_BYTES];
+    char rate[FORMAT_TEXT_BYTES];
+
+    (void)cmd_fail(0, "%s record%s, %s in %s, %s/s",
+            format_count(sent->records, records), sent->records == 1 ? "" : "s",
+            format_bytes(sent->bytes, size), format_ms(took_ms, took),
+            format_count(sent->records * 1000 / (took_ms + 1), rate));
+}
+
+static void print_end(const struct send *s)
+{
+    uint64_t took_ms = s->started_ms == 0 ? 0 : client_now_ms() - s->started_ms;
+
+    if (s->options->is_json) {
+        print_report(s, took_ms);
+    }
+    if (s->files.rows.skipped > 0) {
+        warn_of_skipped(&s->files);
+    }
+    if (s->failure.text[0] != '\0') {
+        (void)cmd_fail(s->exit, "%s", s->failure.text);
+        return;
+    }
+    if (s->files.rows.keyless.count > 0) {
+        warn_of_keyless(&s->files);
+    }
+    if (s->files.rows.foreign.count > 0) {
+        warn_of_foreign(&s->files.rows);
+    }
+    if (s->files.rows.mixed.count > 0) {
+        warn_of_mixed(&s->files.rows.mixed);
+    }
+    if (s->files.rows.odd.count > 0) {
+        warn_of_odd(&s->files.rows.odd);
+    }
+    if (s->options->shows_progress && !s->options->is_json &&
+            isatty(STDERR_FILENO) != 0) {
+        print_total(&s->files, took_ms);
+    }
+}
+
+int send_run(int fd, const struct send_options *options)
+{
+    struct send s = {
+            .options = options,
+            .deadline_ms = options->deadline_ms,
+    };
+
+    files_init(&s.files, &options->files);
+    progress_init(&s.progress, options->shows_progress,
+            files_are_typed(&options->files));
+    s.source = weft_source_attach_named(fd, options->files.stage,
+            options->sinks, s.files.format, options->files.name);
+    s.files.source = s.source;
+    weft_source_set_timeout(s.source, 0);
+    weft_source_on_event(s.source, on_event, &s);
+    while (s.state != ENDED) {
+        bool was_waiting = s.state == WAITING;
+
+        if (was_waiting) {
+            pass_files(&s);
+        } else if (s.state == SENDING) {
+            send_files(&s);
+        }
+        if (s.state != ENDED) {
+            show_progress(&s);
+            advance(&s);
+        }
+        /* A spool may be empty and over when the source starts: nothing would end the wait. */
+        if (s.state != ENDED && !(was_waiting && s.state == SENDING)) {
+            wait_and_act(&s);
+        }
+    }
+    progress_clear(&s.progress);
+    if (s.failure.text[0] == '\0') {
+        progress_go_on(&s.progress, options->files.stage);
+    }
+    cmd_release_signals();
+    print_end(&s);
+    weft_source_close(s.source);
+    files_close(&s.files);
+    free(s.summary);
+    return s.exit;
+}
+
+static enum keys_kind kind_of(const struct cli_value *flag)
+{
+    return flag[CLI_JSON].given        ? KEYS_JSON
+           : flag[CLI_CSV].given       ? KEYS_CSV
+           : flag[CLI_KEY_FIELD].given ? KEYS_FIELD
+                                       : KEYS_LINE;
+}
+
+static struct keys_options keys_of(const struct cli_value *flag)
+{
+    const struct cli_value *field = &flag[CLI_KEY_FIELD];
+    struct keys_options keys = {.kind = kind_of(flag),
+            .field = field->number,
+            .has_header = flag[CLI_HEADER].given,
+            .format = {.delimiter = flag[CLI_CSV].given ? ',' : '\t',
+                    .escape = (uint8_t)flag[CLI_ESCAPE].number}};
+
+    if (flag[CLI_DELIMITER].given) {
+        keys.format.delimiter = (uint8_t)flag[CLI_DELIMITER].number;
+    }
+    if (flag[CLI_JSON].given) {
+        keys.name = flag[CLI_JSON].text;
+    } else if (cli_is_numbers(field)) {
+        keys.numbers = field->text;
+    } else if (field->number == 0) {
+        keys.name = field->text;
+    }
+    return keys;
+}
+
+struct send_options send_options_of(const struct cli *cli)
+{
+    const struct cli_value *flag = cli->flag;
+
+    return (struct send_options){
+            .files = {.cli = cli,
+                    .stage = cli->arguments[0],
+                    .rows = {.keys = keys_of(flag),
+                            .is_raw = flag[CLI_TO].given,
+                            .ends_with_nul = flag[CLI_NULL].given,
+                            .skips_long = flag[CLI_SKIP_LONG].given,
+                            .titles = flag[CLI_SKIP_LINES].number},
+                    .to = flag[CLI_TO].number,
+                    .name = flag[CLI_NAME].text},
+            .sinks = flag[CLI_SINKS].given ? (uint32_t)flag[CLI_SINKS].number
+                                           : 1,
+            .deadline_ms = cmd_deadline_ms(cli),
+            .is_json = cli_is_json(cli),
+            .shows_progress = !flag[CLI_QUIET].given,
+            .stop_fd = -1};
+}
+
+static int run(const struct cli *cli, struct send_options *options)
+{
+    char socket[CONF_SOCKET_BYTES];
+    struct client client;
+    int code = cmd_connect(cli, options->deadline_ms, &client);
+
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    options->socket =
+            settings_socket(cli, socket) == CLI_EXIT_DONE ? socket : NULL;
+    options->stop_fd = cmd_catch_signals();
+    return cmd_finish(send_run(client_release(&client), options));
+}
+
+static int run_from(const struct cli *cli, struct send_options options)
+{
+    struct spool spool;
+    struct error err;
+    int code;
+
+    if (spool_open(&spool, cli->flag[CLI_FROM].text, options.files.name,
+                &err) != 0) {
+        return cmd_fail(CLI_EXIT_NO, "%s", err.text);
+    }
+    atomic_store(&spool.is_followed, cli->flag[CLI_FOLLOW].given);
+    options.files.spool = &spool;
+    options.files.name = spool.source;
+    code = run(cli, &options);
+    spool_close(&spool);
+    return code;
+}
+
+int cmd_send(const struct cli *cli)
+{
+    struct send_options options = send_options_of(cli);
+    int code;
+
+    if (cli->flag[CLI_FROM].given) {
+        return run_from(cli, options);
+    }
+    options.files.paths = cli->arguments + 1;
+    options.files.paths_count = cli->arguments_count - 1;
+    code = files_check(&options.files);
+    if (code != CLI_EXIT_DONE) {
+        fail_at_sinks(cli, options.files.stage, options.sinks,
+                files_format(&options.files));
+        return code;
+    }
+    return run(cli, &options);
+}

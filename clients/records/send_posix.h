@@ -1,0 +1,36 @@
+/* `weft send`: files and standard input for a source (clients/c/weft.h).
+ *
+ *   WAITING ──WEFT_STARTED──► SENDING ──end of input──► DRAINING ──WEFT_END──► ENDED
+ *      │                         │                         │                     ▲
+ *      └─────────────────────────┴─ signal, bad input ─► GIVING_UP ──WEFT_ERROR──┘
+ *
+ * Backpressure. Nothing is read before the source has its sinks, or while it is not ready
+ * for records. So a slow sink slows the writer of our input too. */
+#pragma once
+
+#include "clients/records/files_posix.h"
+
+enum {
+    SEND_GIVE_UP_MS = 1000, /* for the node to answer a FAIL */
+};
+
+struct cli;
+
+struct send_options {
+    struct files_options files;
+    uint32_t sinks; /* to wait for */
+    uint64_t deadline_ms; /* of the wait for sinks; UINT64_MAX = never */
+    bool is_json; /* print a report on standard output */
+    bool shows_progress;
+    const char *socket; /* the node's, for requests during a stall */
+    int stop_fd; /* a signalfd; a signal interrupts the source; -1 = none */
+};
+
+/* Attaches a source at a connected socket, which it closes, and sends all records. Returns
+ * the exit code, and has printed the reason if it is not 0. */
+int send_run(int fd, const struct send_options *options);
+
+/* Those that the flags give. The caller adds the files. */
+struct send_options send_options_of(const struct cli *cli);
+
+int cmd_send(const struct cli *cli);

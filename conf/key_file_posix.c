@@ -1,0 +1,173 @@
+#include "conf/key_file_posix.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <grp.h>
+#include <pwd.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "conf/ini.h"
+#include "conf/text.h"
+
+enum {
+    DYNAMIC_UID_MIN = 61184, /* of systemd's DynamicUser */
+    DYNAMIC_UID_MAX = 65519,
+};
+
+static int check_mode(int fd, struct error *err)
+{
+    struct stat file;
+    struct statvfs mount;
+
+    if (fstat(fd, &file) != 0 || fstatvfs(fd, &mount) != 0) {
+        return error_set(err, ERR_IO, "cannot be read: %s", strerror(errno));
+    }
+    if (!S_ISREG(file.st_mode)) {
+        return error_set(err, ERR_INVALID, "is not a file");
+    }
+    if ((file.st_mode & S_IROTH) != 0 && (mount.f_flag & ST_RDONLY) == 0) {
+        return error_set(err, ERR_INVALID,
+                "can be read by every user: run chmod o-r on it");
+    }
+    return 0;
+}
+
+/* `size` is that of the text, less than KEYRING_FILE_MAX_BYTES. */
+static int read_all(int fd, uint8_t *text, size_t *size, struct error *err)
+{
+    ssize_t bytes;
+
+    *size = 0;
+    do {
+        bytes = read(fd, text + *size, KEYRING_FILE_MAX_BYTES - *size);
+        *size += bytes > 0 ? (size_t)bytes : 0;
+    } while (bytes > 0 || (bytes < 0 && errno == EINTR));
+    if (bytes < 0) {
+        return error_set(err, ERR_IO, "cannot be read: %s", strerror(errno));
+    }
+    return *size < KEYRING_FILE_MAX_BYTES
+                   ? 0
+                   : error_set(err, ERR_INVALID, "is too large for a key file");
+}
+
+static int parse(
+        uint8_t *data, size_t size, struct keyring *ring, struct error *err)
+{
+    struct bytes text = bytes_of(data, size);
+    size_t before = ring->count;
+    int code = conf_ini_check_encoding(&text, err);
+
+    if (code == 0) {
+        code = keyring_parse(ring, text, err);
+    }
+    return code != 0 || ring->count > before
+                   ? code
+                   : error_set(err, ERR_INVALID,
+                             "has no key: make one with \"weft keys gen\"");
+}
+
+/* The file may have been made by root, for a node with a user of its own. */
+static int refuse_access(int dir_fd, const char *name, struct error *err)
+{
+    const struct passwd *user = getpwuid(geteuid());
+    const struct group *group = getgrgid(getegid());
+    char names[2][64];
+    struct stat st;
+
+    (void)snprintf(names[0], sizeof(names[0]), "%lu", (unsigned long)geteuid());
+    (void)snprintf(names[1], sizeof(names[1]), "%lu", (unsigned long)getegid());
+    if (geteuid() >= DYNAMIC_UID_MIN && geteuid() <= DYNAMIC_UID_MAX) {
+        return error_set(err, ERR_IO,
+                "cannot be read by the service, which has another user at each "
+                "start: move it to /etc/credstore, a key as weft.key and a "
+                "token as weft.token, and remove this setting");
+    }
+    if (fstatat(dir_fd, name, &st, 0) != 0) {
+        return error_set(err, ERR_IO,
+                "is in a directory that user %s may not enter: move it to "
+                "another one",
+                user == NULL ? names[0] : user->pw_name);
+    }
+    return error_set(err, ERR_IO,
+            "cannot be read by user %s: as root, run chgrp %s and chmod g+r on "
+            "it",
+            user == NULL ? names[0] : user->pw_name,
+            group == NULL ? names[1] : group->gr_name);
+}
+
+/* The caller wipes `data`. */
+static int read_secret(int dir_fd, const char *name,
+        uint8_t data[static KEYRING_FILE_MAX_BYTES], size_t *size,
+        struct error *err)
+{
+    int fd = openat(dir_fd, name, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    int code;
+
+    if (fd < 0) {
+        return errno == EACCES
+                       ? refuse_access(dir_fd, name, err)
+                       : error_set(err,
+                                 errno == ENOENT ? ERR_NOT_FOUND : ERR_IO,
+                                 "cannot be opened: %s", strerror(errno));
+    }
+    code = check_mode(fd, err);
+    if (code == 0) {
+        code = read_all(fd, data, size, err);
+    }
+    (void)close(fd);
+    return code;
+}
+
+int key_file_read(
+        int dir_fd, const char *name, struct keyring *ring, struct error *err)
+{
+    uint8_t data[KEYRING_FILE_MAX_BYTES];
+    size_t size = 0;
+    int code = read_secret(dir_fd, name, data, &size, err);
+
+    if (code == 0) {
+        code = parse(data, size, ring, err);
+    }
+    keyring_wipe(data, sizeof(data));
+    return code;
+}
+
+static bool is_token(struct bytes text)
+{
+    for (size_t i = 0; i < text.size; i++) {
+        if (text.data[i] <= ' ' || text.data[i] > '~') {
+            return false;
+        }
+    }
+    return text.size >= CONF_TOKEN_MIN && text.size < CONF_TOKEN_BYTES;
+}
+
+int key_file_read_token(const char *name, char token[static CONF_TOKEN_BYTES],
+        struct error *err)
+{
+    uint8_t data[KEYRING_FILE_MAX_BYTES];
+    size_t size = 0;
+    int code = read_secret(AT_FDCWD, name, data, &size, err);
+    struct bytes text = bytes_of(data, size);
+
+    if (code == 0) {
+        code = conf_ini_check_encoding(&text, err);
+    }
+    text = conf_text_trim(text);
+    if (code == 0 && !is_token(text)) {
+        code = error_set(err, ERR_INVALID,
+                "has no token: write one of %d to %d letters, digits and signs "
+                "into it, as \"openssl rand -hex 32\" makes",
+                CONF_TOKEN_MIN, CONF_TOKEN_BYTES - 1);
+    }
+    if (code == 0) {
+        memcpy(token, text.data, text.size);
+        token[text.size] = '\0';
+    }
+    keyring_wipe(data, sizeof(data));
+    return code;
+}

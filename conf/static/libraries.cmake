@@ -1,0 +1,87 @@
+# The libraries of the static executable, from the sources and roots that conf/static/build has
+# unpacked into WEFT_STATIC. Instead of the libraries' own configuration, which takes longer than
+# their compilation, there is one list of what musl has and their sources ask for.
+set(has ACCEPT4 ALLOCA_H ARPA_INET_H ATOMIC_BUILTINS ATOMIC_OPS CALLOC CLOCK_GETTIME C_ALIGNOF
+    C_VARARRAYS DECL_INFINITY DECL_ISINF DECL_ISNAN DECL_NAN ENDIAN_H EPOLL_CREATE1 EXPLICIT_BZERO
+    FCNTL_H GETENTROPY GETPID GETRANDOM GETTIMEOFDAY GMTIME_R INET6 INLINE_ASM INTTYPES_H LIMITS_H
+    LINUX_COMPATIBLE_GETRANDOM LINUX_SENDFILE LISTEN_SHUTDOWN LOCALE_H MADVISE MESSAGES MLOCK MMAP
+    MPROTECT NANOSLEEP NETDB_H NETINET_IN_H NETINET_TCP_H NET_IF_H OPEN PIPE2_FUNC POLL POLL_H
+    POSIX_MEMALIGN PREAD PTHREAD PTHREAD_H PTHREAD_SIGMASK RANDOM REALLOC SEARCH_H SENDMSG SETLOCALE
+    SIGNAL_H SNPRINTF SOCK_NONBLOCK STDALIGN_H STDARG_H STDBOOL_H STDDEF_H STDLIB_H STRDUP STRINGS_H
+    STRING_H STRNCASECMP SYSCONF SYSLOG_H SYS_IOCTL_H SYS_MMAN_H SYS_PARAM_H SYS_RANDOM_H
+    SYS_SELECT_H SYS_SOCKET_H SYS_STAT_H SYS_TIME_H SYS_TYPES_H TIME_H TI_MODE UNISTD_H USELOCALE
+    VASPRINTF VSYSLOG WEAK_SYMBOLS WRITEV)
+if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
+    list(APPEND has AMD64_ASM AVX_ASM AVX2INTRIN_H AVX512FINTRIN_H AVXINTRIN_H CPUID EMMINTRIN_H
+        MMINTRIN_H PMMINTRIN_H SMMINTRIN_H TMMINTRIN_H WMMINTRIN_H)
+endif()
+list(TRANSFORM has PREPEND HAVE_)
+list(TRANSFORM has APPEND =1)
+
+# library(NAME FOLDER INCLUDE DIR... SOURCES PATTERN... [DEFINE NAME=VALUE...]): the target that
+# pkg-config gives to the other builds. The paths begin in the library's folder.
+function(library name folder)
+    cmake_parse_arguments(ARG "" "" "INCLUDE;SOURCES;DEFINE" ${ARGN})
+    list(TRANSFORM ARG_SOURCES PREPEND ${sources}/${folder}/)
+    list(TRANSFORM ARG_INCLUDE PREPEND ${sources}/${folder}/)
+    file(GLOB files ${ARG_SOURCES})
+    string(TOLOWER static_${name} target)
+    add_library(${target} STATIC ${files})
+    target_include_directories(${target} SYSTEM PUBLIC ${ARG_INCLUDE})
+    target_compile_definitions(${target} PRIVATE _GNU_SOURCE ${has} ${ARG_DEFINE})
+    target_compile_options(${target} PRIVATE -w -fno-strict-aliasing)
+    add_library(PkgConfig::WEFT_${name} ALIAS ${target})
+endfunction()
+
+enable_language(ASM)
+set(sources ${WEFT_STATIC}/sources)
+
+set(unix async core dl epoll fs getaddrinfo getnameinfo linux-core linux-inotify linux-syscalls
+    loop loop-watcher pipe poll process procfs-exepath proctitle random-devurandom
+    random-getrandom random-sysctl-linux signal stream tcp thread tty udp)
+list(TRANSFORM unix REPLACE "(.+)" "src/unix/\\1.c")
+library(UV libuv INCLUDE include src SOURCES src/*.c ${unix})
+
+library(INIH inih INCLUDE . SOURCES ini.c)
+library(XXHASH libxxhash INCLUDE . SOURCES xxhash.c)
+
+set(sodium ${sources}/libsodium)
+file(COPY ${sodium}/builds/msvc/version.h DESTINATION ${sodium}/src/libsodium/include/sodium)
+set(folders src/libsodium/*/ src/libsodium/*/*/ src/libsodium/*/*/*/)
+list(TRANSFORM folders APPEND *.c OUTPUT_VARIABLE c)
+list(TRANSFORM folders APPEND *.S OUTPUT_VARIABLE assembly)
+library(SODIUM libsodium INCLUDE src/libsodium/include src/libsodium/include/sodium
+    SOURCES ${c} ${assembly} DEFINE CONFIGURED=1 NATIVE_LITTLE_ENDIAN=1)
+
+set(json ${sources}/json-c)
+file(WRITE ${json}/config.h "")
+file(WRITE ${json}/json_config.h "#define JSON_C_HAVE_INTTYPES_H 1\n")
+configure_file(${json}/json.h.cmakein ${json}/json.h)
+file(CREATE_LINK . ${json}/json-c SYMBOLIC)
+library(JSONC json-c INCLUDE . SOURCES [a-z]*.c
+    DEFINE SIZEOF_INT=4 SIZEOF_INT64_T=8 SIZEOF_LONG=8 SIZEOF_LONG_LONG=8
+    SIZEOF_SIZE_T=8 SIZEOF_SSIZE_T=8)
+
+set(http connection daemon internal memorypool mhd_compat mhd_itc mhd_mono_clock mhd_send
+    mhd_sockets mhd_str mhd_threads reason_phrase response sysfdsetsize)
+list(TRANSFORM http REPLACE "(.+)" "src/microhttpd/\\1.c")
+file(WRITE ${sources}/libmicrohttpd/src/include/MHD_config.h "")
+library(HTTP libmicrohttpd INCLUDE src/include SOURCES ${http}
+    DEFINE EPOLL_SUPPORT=1 MHD_FAVOR_FAST_CODE=1 MHD_USE_GETSOCKNAME=1 MHD_USE_POSIX_THREADS=1
+    MHD_USE_SYS_TSEARCH=1 PACKAGE_VERSION="-" _MHD_ITC_EVENTFD=1 _MHD_NORETURN=_Noreturn
+    "_MHD_static_inline=static inline")
+
+set(root ${WEFT_STATIC}/roots/${CMAKE_SYSTEM_PROCESSOR})
+foreach(name ZSTD ZLIB)
+    add_library(PkgConfig::WEFT_${name} STATIC IMPORTED)
+endforeach()
+set(archives ${root}/usr/lib/${CMAKE_SYSTEM_PROCESSOR}-linux-gnu)
+set_target_properties(PkgConfig::WEFT_ZSTD PROPERTIES IMPORTED_LOCATION ${archives}/libzstd.a)
+set_target_properties(PkgConfig::WEFT_ZLIB PROPERTIES IMPORTED_LOCATION ${archives}/libz.a)
+file(READ ${WEFT_STATIC}/versions WEFT_LIBRARIES)
+string(REPLACE "\n" "\\n" WEFT_LIBRARIES "${WEFT_LIBRARIES}")
+target_compile_definitions(static_http INTERFACE WEFT_STATIC)
+
+target_sources(static_http PRIVATE conf/static/string_posix.c)
+set_source_files_properties(conf/static/string_posix.c PROPERTIES
+    COMPILE_OPTIONS "-fno-builtin;-fno-stack-protector") # it runs before there is a stack's guard

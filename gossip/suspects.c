@@ -1,0 +1,314 @@
+#include "gossip/suspects.h"
+
+#include <assert.h>
+
+#include "gossip/gossip.h"
+
+void gossip_suspects_init(struct gossip_suspects *s)
+{
+    *s = (struct gossip_suspects){.next_step_ms = UINT64_MAX};
+}
+
+static uint64_t step_ms(const struct gossip *g)
+{
+    uint64_t ms = g->options.interval_ms / GOSSIP_SUSPECT_STEPS;
+
+    return ms > GOSSIP_SUSPECT_STEP_MIN_MS ? ms : GOSSIP_SUSPECT_STEP_MIN_MS;
+}
+
+/* --- the list ------------------------------------------------------------ */
+
+static struct gossip_suspect *find_suspect(
+        struct gossip *g, const struct gossip_member *member)
+{
+    for (size_t i = 0; i < g->suspects.count; i++) {
+        if (g->suspects.list[i].member == member) {
+            return &g->suspects.list[i];
+        }
+    }
+    return NULL;
+}
+
+static void drop(struct gossip_suspects *s, struct gossip_suspect *suspect)
+{
+    *suspect = s->list[--s->count];
+    if (s->count == 0) {
+        s->next_step_ms = UINT64_MAX;
+    }
+}
+
+void gossip_suspects_forget(
+        struct gossip *g, const struct gossip_member *member)
+{
+    struct gossip_suspect *suspect = find_suspect(g, member);
+
+    if (suspect != NULL) {
+        drop(&g->suspects, suspect);
+    }
+}
+
+/* The detector alone decides about older generations, and about members that are not
+ * live. */
+static bool is_eligible(const struct gossip *g, const struct gossip_member *m)
+{
+    return m != NULL && m->is_live && addr_is_target(&m->id.addr) &&
+           m->id.node_id.size <= GOSSIP_WANTED_MAX_BYTES &&
+           gossip_members_newest(&g->members, m->id.node_id) == m;
+}
+
+/* --- questions ----------------------------------------------------------- */
+
+static void send_question(struct gossip *g, const struct gossip_member *about,
+        const struct addr *to)
+{
+    const struct gossip_pending_syn syn = {.to = *to,
+            .index = (uint32_t)gossip_members_index(&g->members, &about->id),
+            .is_single = true,
+            .wanted = about->id.node_id};
+
+    (void)gossip_send_syn(g, &syn);
+}
+
+/* True for live members other than the suspect, unless they are suspects themselves. */
+static bool is_witness(struct gossip *g, const struct gossip_suspect *suspect,
+        const struct gossip_member *m)
+{
+    return m->is_live && addr_is_target(&m->id.addr) &&
+           !addr_equal(&m->id.addr, &suspect->member->id.addr) &&
+           find_suspect(g, m) == NULL;
+}
+
+/* Random ones, by reservoir sampling. */
+static void ask_witnesses(
+        struct gossip *g, const struct gossip_suspect *suspect)
+{
+    const struct gossip_member *picked[GOSSIP_SUSPECT_WITNESSES];
+    size_t count = 0;
+
+    for (size_t i = 0; i < g->members.count; i++) {
+        const struct gossip_member *m = g->members.list[i];
+        uint64_t place;
+
+        if (is_witness(g, suspect, m)) {
+            place = count < GOSSIP_SUSPECT_WITNESSES
+                            ? count
+                            : prng_below(&g->chance, count + 1);
+            if (place < GOSSIP_SUSPECT_WITNESSES) {
+                picked[place] = m;
+            }
+            count++;
+        }
+    }
+    for (size_t i = 0; i < count && i < GOSSIP_SUSPECT_WITNESSES; i++) {
+        send_question(g, suspect->member, &picked[i]->id.addr);
+    }
+}
+
+static void ask(struct gossip *g, const struct gossip_suspect *suspect)
+{
+    send_question(g, suspect->member, &suspect->member->id.addr);
+    if (suspect->was_port_closed) {
+        ask_witnesses(g, suspect);
+    }
+}
+
+/* --- new suspects --------------------------------------------------------- */
+
+/* NULL if there is no room. */
+static struct gossip_suspect *add_suspect(
+        struct gossip *g, struct gossip_member *m)
+{
+    struct gossip_suspects *s = &g->suspects;
+
+    if (s->count == GOSSIP_SUSPECTS_MAX) {
+        return NULL;
+    }
+    if (s->count == 0) {
+        s->next_step_ms = g->members.now_ms + step_ms(g);
+    }
+    s->list[s->count] =
+            (struct gossip_suspect){.member = m, .heartbeat = m->heartbeat};
+    return &s->list[s->count++];
+}
+
+void gossip_port_closed(
+        struct gossip *g, uint64_t now_ms, const struct gossip_id *id)
+{
+    struct gossip_member *m;
+    struct gossip_suspect *suspect;
+
+    gossip_update_clock(g, now_ms);
+    m = gossip_members_find(&g->members, id);
+    if (!is_eligible(g, m)) {
+        return;
+    }
+    suspect = find_suspect(g, m);
+    if (suspect == NULL) {
+        suspect = add_suspect(g, m);
+    }
+    if (suspect == NULL) {
+        return;
+    }
+    suspect->is_port_closed = true;
+    if (!suspect->was_port_closed) {
+        suspect->was_port_closed = true;
+        ask(g, suspect);
+    }
+}
+
+void gossip_suspects_asked(
+        struct gossip *g, struct bytes name, const struct addr *from)
+{
+    struct gossip_member *m = NULL;
+    const struct gossip_suspect *suspect;
+    const struct gossip_member *newest;
+
+    if (name.size == 0) {
+        return;
+    }
+    newest = gossip_members_newest(&g->members, name);
+    if (newest != NULL && !newest->is_self &&
+            !addr_equal(&newest->id.addr, from)) {
+        m = gossip_members_find(&g->members, &newest->id);
+    }
+    if (is_eligible(g, m) && find_suspect(g, m) == NULL) {
+        suspect = add_suspect(g, m);
+        if (suspect != NULL) {
+            ask(g, suspect);
+        }
+    }
+}
+
+/* --- evidence ------------------------------------------------------------- */
+
+/* A heartbeat in the first step may have been sent before the process was killed. */
+static bool has_answered(
+        const struct gossip_suspect *suspect, const struct addr *from)
+{
+    return suspect->has_risen && suspect->steps > 0 &&
+           addr_equal(&suspect->member->id.addr, from);
+}
+
+void gossip_suspects_message(struct gossip *g, const struct gossip_message *m,
+        const struct addr *from)
+{
+    for (size_t i = g->suspects.count; i-- > 0;) {
+        struct gossip_suspect *suspect = &g->suspects.list[i];
+        const struct gossip_member *member = suspect->member;
+
+        if (member->heartbeat > suspect->heartbeat) {
+            suspect->heartbeat = member->heartbeat;
+            suspect->has_risen = true;
+            suspect->is_port_closed = false;
+            if (has_answered(suspect, from)) {
+                drop(&g->suspects, suspect);
+                continue;
+            }
+        }
+        suspect->has_answer |= m->type == GOSSIP_SYN_ACK &&
+                               !addr_equal(&member->id.addr, from) &&
+                               gossip_digest_find(m, &member->id) != NULL;
+    }
+}
+
+static bool has_other_members(
+        const struct gossip *g, const struct gossip_suspect *suspect)
+{
+    for (size_t i = 0; i < g->members.count; i++) {
+        const struct gossip_member *m = g->members.list[i];
+
+        if (m->is_live && !addr_equal(&m->id.addr, &suspect->member->id.addr)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_proven_dead(
+        const struct gossip *g, const struct gossip_suspect *suspect)
+{
+    return suspect->is_port_closed &&
+           suspect->silent_steps >= GOSSIP_SUSPECT_STEPS &&
+           (suspect->unanswered_steps < 2 || !has_other_members(g, suspect));
+}
+
+/* --- time ------------------------------------------------------------------ */
+
+static void count_step(struct gossip_suspect *suspect, bool is_late)
+{
+    suspect->steps++;
+    if (suspect->has_risen) {
+        suspect->silent_steps = 0;
+    } else {
+        suspect->silent_steps += is_late ? 0 : 1;
+    }
+    suspect->unanswered_steps =
+            suspect->has_answer ? 0 : suspect->unanswered_steps + 1;
+    suspect->has_risen = false;
+    suspect->has_answer = false;
+}
+
+static void take_step(
+        struct gossip *g, struct gossip_suspect *suspect, bool is_late)
+{
+    struct gossip_member *m = suspect->member;
+
+    count_step(suspect, is_late);
+    if (!is_eligible(g, m) || suspect->steps == GOSSIP_SUSPECT_STEPS_MAX) {
+        drop(&g->suspects, suspect);
+        return;
+    }
+    if (is_proven_dead(g, suspect)) {
+        gossip_failure_detector_declare_dead(&g->members, m);
+        drop(&g->suspects, suspect);
+        return;
+    }
+    if (!suspect->is_port_closed &&
+            suspect->silent_steps >= GOSSIP_SUSPECT_ASK_STEPS) {
+        gossip_members_add_event(&g->members, m, GOSSIP_SUSPECTED);
+    }
+    ask(g, suspect);
+}
+
+void gossip_suspects_restart(struct gossip *g)
+{
+    struct gossip_suspects *s = &g->suspects;
+
+    for (size_t i = 0; i < s->count; i++) {
+        s->list[i].silent_steps = 0;
+    }
+    if (s->count > 0) {
+        s->next_step_ms = g->members.now_ms + step_ms(g);
+    }
+}
+
+void gossip_suspects_tick(struct gossip *g)
+{
+    struct gossip_suspects *s = &g->suspects;
+    uint64_t now_ms = g->members.now_ms;
+    bool is_late;
+
+    if (now_ms < s->next_step_ms) {
+        return;
+    }
+    is_late = now_ms - s->next_step_ms >= step_ms(g) ||
+              now_ms < g->members.no_check_until_ms;
+    s->next_step_ms = now_ms + step_ms(g);
+    for (size_t i = s->count; i-- > 0;) {
+        take_step(g, &s->list[i], is_late);
+    }
+}
+
+void gossip_suspects_check(const struct gossip *g)
+{
+    const struct gossip_suspects *s = &g->suspects;
+
+    assert(s->count <= GOSSIP_SUSPECTS_MAX);
+    assert((s->count == 0) == (s->next_step_ms == UINT64_MAX));
+    for (size_t i = 0; i < s->count; i++) {
+        const struct gossip_member *m = s->list[i].member;
+
+        assert(!m->is_self);
+        assert(gossip_members_find(&g->members, &m->id) == m);
+    }
+}

@@ -1,7 +1,0 @@
-/* Resource usage of this process, for metrics. */
-#pragma once
-
-#include "node/node.h"
-
-/* Sets all facts but the start. */
-void usage_measure(struct node_process_facts *facts);

@@ -1,0 +1,235 @@
+/* Clients of the local socket: roles, limits and queues.
+ *
+ * The first frame of a client must arrive within 5 s. It is CALL or ATTACH and sets
+ * the client's role:
+ *
+ *   NEW ──CALL──► CALLER         CALL, any number of them
+ *    └──ATTACH──► SOURCE         DATA, MARK, FAIL
+ *             └─► SINK           GRANT, MARK, DONE, FAIL
+ *
+ * A frame that is malformed, or that the role must not send, ends the client. The
+ * node interprets the frames; this module only splits the input into frames and
+ * queues the answers.
+ *
+ * Memory. Short answers use LOCAL_RESERVE_BYTES, reserved from the budget. Frames that
+ * a read has cut off use LOCAL_INPUT_BYTES, enough for each client to stop in the middle
+ * of one. A long incoming frame waits for memory from the budget; until then the client
+ * is not read. Long answers, and answers without end, use separate memory:
+ * LOCAL_ANSWERS_BYTES for all clients, LOCAL_QUEUE_BYTES for one. So a client that does
+ * not read its answers delays neither records nor other clients. A long record of a
+ * stream uses that memory if the budget is used up: busy streams might never leave
+ * enough for it at one moment.
+ * If a caller leaves LOCAL_UNREAD_BYTES unread, its short answers use that memory too,
+ * and it is not read. The same memory has the short answers to all callers while half of
+ * the reserve is in use: the rest is for attached programs. A client for which there is
+ * no memory is ended. Data for sinks was granted by them before.
+ *
+ * Slots. Long-lived clients (attached programs, watches, waits for members) may use
+ * LOCAL_STAYING_MAX of the LOCAL_CLIENTS_MAX slots, so that a short request finds
+ * one. When the last slot is taken, the caller that has been idle longest is
+ * closed. If there is none, new connections wait in the listen backlog. The table of
+ * clients grows with the highest number in use.
+ *
+ * Turns. Only clients that something has happened to are asked for their next action,
+ * and only those that have a deadline for one: idle programs cost nothing.
+ *
+ * Time. A caller that takes nothing of an answer for LOCAL_ANSWER_MS is ended, unless it
+ * is long-lived. While all slots are taken, or half of the memory for long answers,
+ * LOCAL_CROWDED_MS is the limit for that and for the first frame, so that slow programs
+ * keep nobody out. Sources and sinks may be idle or slow for any time. */
+#pragma once
+
+#include "base/error.h"
+#include "base/inbox.h"
+#include "base/outbox.h"
+#include "shuffle/wire/wire.h"
+
+enum {
+    LOCAL_STAYING_MAX = 1024,
+    LOCAL_CLIENTS_MAX = LOCAL_STAYING_MAX + 8,
+    LOCAL_QUEUE_BYTES = 64 * 1024 * 1024, /* queued for one client */
+    LOCAL_ANSWERS_BYTES = 128 * 1024 * 1024, /* long answers to all clients */
+    LOCAL_RESERVE_BYTES = 4 * 1024 * 1024,
+    LOCAL_INPUT_BYTES = 96 * 1024 * 1024, /* incomplete frames of all clients */
+    LOCAL_SHORT_BYTES = 16 * 1024, /* longest answer that uses the reserve */
+    LOCAL_UNREAD_BYTES =
+            16 * 1024, /* unread answers of a caller that may use the reserve */
+    LOCAL_FIRST_FRAME_MS = 5000,
+    LOCAL_ANSWER_MS = 60000, /* without taking anything of an answer */
+    LOCAL_CROWDED_MS =
+            1000, /* instead of both, while places or memory are few */
+    LOCAL_PREFIX_BYTES = 255, /* of a watch */
+    LOCAL_STASH_BYTES = 512 * 1024, /* more than one read can bring */
+    LOCAL_NOBODY = LOCAL_CLIENTS_MAX, /* instead of a number */
+};
+
+enum local_role {
+    LOCAL_FREE, /* unused slot */
+    LOCAL_NEW,
+    LOCAL_CALLER,
+    LOCAL_SOURCE,
+    LOCAL_SINK,
+};
+
+/* What a client waits for. */
+enum local_wait {
+    LOCAL_WAIT_NONE,
+    LOCAL_WAIT_ACTIVE, /* until the node is active; its frames are stored */
+    LOCAL_WAIT_MEMBERS, /* until `wait_count` members are live and active */
+    LOCAL_WAIT_LEFT, /* until the node has left */
+    LOCAL_WAIT_CHECKPOINT, /* until the checkpoint it requested has ended */
+    LOCAL_WAIT_KEYS, /* for changes of keys with `prefix` */
+    LOCAL_WAIT_NODE, /* for the answer of `wait_node` to question `wait_count` */
+    LOCAL_WAIT_EVENTS, /* for changes of members, keys and checkpoints */
+    LOCAL_WAIT_DISK, /* until change `wait_count` of the keys that stay is stored */
+    LOCAL_WAIT_STATUS, /* for nothing: `prefix` is "STAGE TEXT", since `wait_count` ms */
+};
+
+/* Neighbours in a list of clients, by number. */
+struct local_place {
+    bool is_listed;
+    uint32_t next; /* or LOCAL_NOBODY */
+    uint32_t before;
+};
+
+/* A list of clients, in the order in which they were added. */
+struct local_list {
+    uint32_t first; /* or LOCAL_NOBODY */
+    uint32_t last;
+};
+
+enum local_list_name {
+    LOCAL_CHANGED, /* clients that may have an action */
+    LOCAL_TIMED, /* clients that may have a deadline */
+    LOCAL_LISTS,
+};
+
+struct local_client {
+    enum local_role role;
+    struct local_place places[LOCAL_LISTS];
+    bool ending; /* close after all output is written */
+    bool refused; /* its latest frame was too long: no more input is read */
+    bool hold; /* the node has paused reading it */
+    bool starved; /* a long frame waits for memory */
+    bool is_laminar; /* a source whose long frames are taken over, not copied */
+    bool told_read; /* the latest READ action said on */
+    bool wants_write; /* output was queued since the latest WRITE action */
+    bool wants_close;
+    uint64_t since_ms; /* when it was accepted, or seen to be active */
+    uint64_t
+            heard; /* serial number of its latest input or output among all clients */
+    uint64_t seen; /* `heard` at since_ms */
+    struct inbox in;
+    struct outbox out;
+    struct block
+            *stash; /* frames received before the node was active, or NULL */
+
+    enum local_wait wait;
+    uint32_t wait_call;
+    uint64_t wait_count;
+    uint64_t wait_node;
+    uint64_t wait_until_ms;
+    uint8_t prefix[LOCAL_PREFIX_BYTES];
+    size_t prefix_bytes;
+};
+
+enum local_action_type {
+    LOCAL_WRITE, /* client: there is output; write it at the end of the turn */
+    LOCAL_READ, /* client, on: start or stop reading */
+    LOCAL_CLOSE, /* client: close it now; its number may be reused */
+};
+
+struct local_action {
+    enum local_action_type type;
+    uint32_t client;
+    bool on;
+};
+
+struct local {
+    struct block_pool *blocks; /* for long incoming frames */
+    struct budget reserve;
+    struct block_pool shorts; /* for short answers, from the reserve */
+    struct budget input;
+    struct block_pool inputs; /* for incomplete frames */
+    struct budget answers;
+    struct block_pool longs; /* for long answers */
+    size_t max_frame_bytes;
+    uint64_t feeds;
+    struct local_client *clients; /* by number */
+    uint32_t clients_count; /* of this table, free slots included */
+    uint32_t used_count;
+    struct local_list lists[LOCAL_LISTS];
+};
+
+/* Takes the reserve from the budget of `blocks`, which has it: asserted. `blocks`
+ * outlives the module; `max_frame_bytes` is the setting. */
+void local_init(
+        struct local *l, struct block_pool *blocks, size_t max_frame_bytes);
+void local_close(struct local *l);
+
+/* The number of a new client, or ERR_FULL. May end an idle client, and move the table of
+ * clients. */
+int local_accept(struct local *l, uint64_t now_ms);
+bool local_is_full(const struct local *l);
+
+/* True if a client that waits for this counts as long-lived. */
+bool local_wait_stays(enum local_wait wait);
+
+/* True if fewer than LOCAL_STAYING_MAX other clients are long-lived. */
+bool local_may_stay(const struct local *l, uint32_t client);
+
+/* Input of a client, borrowed until local_next returns LOCAL_MORE. */
+void local_feed(struct local *l, uint32_t client, struct bytes bytes);
+
+enum local_input {
+    LOCAL_FRAME, /* `frame` is set, valid until the next call */
+    LOCAL_MORE, /* no complete frame is left */
+    LOCAL_TOO_LONG, /* a source's frame is too long: the caller ends the client */
+    LOCAL_BROKEN, /* protocol error: the client is being ended */
+};
+
+/* The next frame that the client's role allows; the first one sets the role. */
+enum local_input local_next(
+        struct local *l, uint32_t client, struct frame *frame);
+
+/* Takes over the memory of the long frame that `local_next` returned last; NULL if
+ * it is shared. */
+struct block *local_take(struct local *l, uint32_t client);
+
+/* Stores a frame for later. A client that sends more than LOCAL_STASH_BYTES of them
+ * is ended. */
+void local_stash(struct local *l, uint32_t client, const struct frame *frame);
+
+/* The stored frames, or NULL. The caller frees the block. */
+struct block *local_unstash(struct local *l, uint32_t client);
+
+/* Retries a reservation that has failed; true if local_next can continue. */
+bool local_retry(struct local *l, uint32_t client);
+
+/* Queues a frame: a short one, a part of a long answer, or a block of whole frames,
+ * of which it takes ownership. A client without room for it is ended. */
+void local_push(struct local *l, uint32_t client, uint8_t tag,
+        struct bytes head, struct bytes body);
+void local_push_long(struct local *l, uint32_t client, uint8_t tag,
+        struct bytes head, struct bytes body);
+void local_push_block(struct local *l, uint32_t client, struct block *block);
+
+/* Pauses or resumes reading the client. */
+void local_pause(struct local *l, uint32_t client, bool hold);
+
+/* Ends the client after its output has been written. */
+void local_end(struct local *l, uint32_t client);
+
+/* The connection is closed: frees the client. */
+void local_forget(struct local *l, uint32_t client);
+
+/* The next output (see outbox_gather), and how much of it was written. */
+size_t local_output(struct local *l, uint32_t client, struct bytes pieces[],
+        size_t pieces_max);
+void local_written(struct local *l, uint32_t client, size_t bytes);
+
+/* Ends clients without a first frame in time; and the next such deadline. */
+void local_tick(struct local *l, uint64_t now_ms);
+uint64_t local_deadline_ms(const struct local *l);
+
+bool local_next_action(struct local *l, struct local_action *action);

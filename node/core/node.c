@@ -1,0 +1,481 @@
+#include "node/core/node.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "node/core/node_internal.h"
+
+enum {
+    BLOCKS_KEPT_BYTES = 16 * 1024 * 1024, /* free blocks kept for reuse */
+    ALONE_AFTER_MS = 10000, /* without an answer from any seed */
+    LISTEN_INTERVALS =
+            3, /* after the first exchange, to learn about all members */
+    DRAIN_MS = 6000, /* for running streams */
+    STOP_MS = 7800, /* for the whole shutdown */
+    LEFT_ROUNDS = 3,
+    LOG_EVERY_MS = 60000,
+};
+
+const char *node_state_name(enum node_state state)
+{
+    static const char *const names[] = {
+            "joining", "active", "draining", "left"};
+
+    return names[state];
+}
+
+static void set_state(struct node *n, enum node_state state)
+{
+    /* the drawing in node.h has one transition back */
+    assert(state > n->state ||
+            (state == NODE_JOINING && n->state == NODE_ACTIVE));
+    n->state = state;
+    node_publish(n, "node:state", node_state_name(state));
+}
+
+void node_act(struct node *n, const struct node_action *action)
+{
+    *(struct node_action *)actions_push(&n->own) = *action;
+}
+
+void node_log(
+        struct node *n, enum node_urgency urgency, const char *format, ...)
+{
+    struct error line;
+    va_list args;
+
+    if (n->own.count >= NODE_OWN_MAX) {
+        return;
+    }
+    va_start(args, format);
+    (void)vsnprintf(line.text, sizeof(line.text), format, args);
+    va_end(args);
+    node_act(n, &(struct node_action){.type = NODE_LOG,
+                        .urgency = urgency,
+                        .text = actions_keep(
+                                &n->own, line.text, strlen(line.text) + 1)});
+}
+
+bool node_is_due(const struct node *n, uint64_t *logged_ms)
+{
+    if (*logged_ms != 0 && n->now_ms < *logged_ms + LOG_EVERY_MS) {
+        return false;
+    }
+    *logged_ms = n->now_ms;
+    return true;
+}
+
+void node_publish(struct node *n, const char *key, const char *value)
+{
+    struct error err;
+
+    if (gossip_kv_publish(
+                &n->gossip, bytes_text(key), bytes_text(value), &err) != 0) {
+        node_log(n, NODE_ERROR, "cannot publish %s: %s", key, err.text);
+    }
+}
+
+/* Publishes what a member of a LaminarDB cluster publishes, in its order. A member
+ * without `node:rpc_addr` would be ignored there, so it is published empty.
+ * weft:gossip is the first key: peers assume that a node whose keys lack it cannot
+ * read spans. */
+static void publish_self(struct node *n)
+{
+    char number[24];
+
+    if (!n->options.gossip.is_plain) {
+        node_publish(n, "weft:gossip", "1");
+    }
+    node_publish_keys(n);
+    node_publish(n, "node:state", node_state_name(n->state));
+    node_publish(n, "node:rpc_addr", "");
+    node_publish(n, "node:raft_addr", "");
+    node_publish(n, "node:name", n->options.name);
+    (void)snprintf(number, sizeof(number), "%u", n->options.cores);
+    node_publish(n, "load:cores", number);
+    (void)snprintf(number, sizeof(number), "%" PRIu64, n->options.memory_bytes);
+    node_publish(n, "load:memory_bytes", number);
+    node_publish(n, "node:version", n->options.version);
+}
+
+/* Peers read keys in the order of their versions: a copy that has weft:protocol has all
+ * keys of the moment at which the node took this generation. */
+void node_publish_shuffle(struct node *n)
+{
+    char text[ADDR_TEXT_BYTES];
+
+    if (n->shuffle_addr.family != ADDR_NONE) {
+        node_publish(n, NODE_PLACING_KEY, "1");
+        node_publish(n, NODE_PORT_KEY, "open");
+        node_publish_floor(n);
+        node_publish_commits(n);
+        node_publish_epochs(n);
+        node_publish_session(n);
+        (void)gossip_kv_delete(
+                &n->gossip, n->now_ms, bytes_text("weft:protocol"), NULL);
+        node_publish(n, "weft:protocol", "1");
+        node_publish(n, "shuffle:addr", addr_format(&n->shuffle_addr, text));
+    }
+}
+
+static int start_gossip(struct node *n, uint64_t now_ms, struct error *err)
+{
+    struct gossip_options options = n->options.gossip;
+    char name[GOSSIP_NODE_NAME_BYTES];
+
+    options.cluster = bytes_text(n->options.cluster);
+    options.self = (struct gossip_id){
+            .node_id = bytes_text(gossip_node_name(n->options.id, name)),
+            .generation = n->options.generation,
+            .addr = n->options.gossip_addr,
+    };
+    options.is_passive = n->options.has_seeds;
+    options.seed = n->options.seed;
+    return gossip_init(&n->gossip, &options, now_ms, err);
+}
+
+static void start_shuffle(struct node *n, uint64_t now_ms)
+{
+    struct shuffle_pool_options pool = n->options.pool;
+    struct shuffle_streams_options streams = n->options.streams;
+
+    pool.id = n->options.id;
+    pool.generation = n->options.generation;
+    pool.cluster = n->options.cluster;
+    pool.blocks = &n->blocks;
+    pool.keys = &n->keys;
+    pool.is_insecure = n->options.is_insecure;
+    pool.seed = n->options.seed + 1;
+    shuffle_pool_init(&n->pool, &pool, now_ms);
+    streams.id = n->options.id;
+    streams.generation = n->options.generation;
+    streams.blocks = &n->blocks;
+    streams.budget = &n->budget;
+    streams.seed = n->options.seed + 2;
+    streams.can_commit = n->options.checkpoint.keeps;
+    streams.asks_for_placement = true;
+    shuffle_streams_init(&n->streams, &streams, now_ms);
+}
+
+int node_init(struct node *n, const struct node_options *options,
+        uint64_t now_ms, struct error *err)
+{
+    int code;
+
+    memset(n, 0, offsetof(struct node, checkpoint));
+    n->options = *options;
+    n->state = NODE_JOINING;
+    n->session = options->generation;
+    n->started_ms = now_ms;
+    n->now_ms = now_ms;
+    actions_init(&n->own, sizeof(struct node_action));
+    code = node_keys_init(n, err);
+    if (code == 0) {
+        code = start_gossip(n, now_ms, err);
+    }
+    if (code != 0) {
+        node_keys_close(n);
+        return code;
+    }
+    n->budget.max_bytes = options->memory_budget_bytes;
+    block_pool_init(&n->blocks, &n->budget, BLOCKS_KEPT_BYTES);
+    start_shuffle(n, now_ms);
+    node_placement_init(n);
+    node_checkpoint_init(n);
+    node_values_init(n);
+    code = node_commit_init(n, err);
+    local_init(&n->local, &n->blocks, options->pool.max_frame_bytes);
+    publish_self(n);
+    if (code == 0) {
+        code = node_values_restore(n, err);
+    }
+    if (code != 0) {
+        node_close(n);
+    }
+    return code;
+}
+
+void node_close(struct node *n)
+{
+    local_close(&n->local);
+    node_commit_close(n);
+    shuffle_waits_clear(&n->reported_waits);
+    placement_close(&n->placement);
+    node_checkpoint_close(n);
+    shuffle_pool_close(&n->pool); /* its queues have blocks of the streams */
+    shuffle_streams_close(&n->streams);
+    block_pool_close(&n->blocks);
+    node_values_close(n);
+    gossip_close(&n->gossip);
+    node_keys_close(n);
+    actions_close(&n->own);
+}
+
+void node_listening(
+        struct node *n, uint64_t now_ms, const struct addr *advertised)
+{
+    n->now_ms = now_ms;
+    n->shuffle_addr = *advertised;
+    n->pool.listening = *advertised;
+    node_forget_connected(n);
+    node_publish_shuffle(n);
+}
+
+/* --- facts --- */
+
+void node_datagram(struct node *n, uint64_t now_ms, const struct addr *from,
+        struct bytes datagram)
+{
+    const uint64_t *refused = n->gossip.counters.refused;
+    uint64_t foreign = refused[GOSSIP_REFUSED_FOREIGN_CLUSTER];
+    uint64_t answers = refused[GOSSIP_REFUSED_BAD_CLUSTER];
+
+    n->now_ms = now_ms;
+    if (node_decrypt(n, from, &datagram)) {
+        gossip_receive(&n->gossip, now_ms, from, datagram);
+    }
+    if (refused[GOSSIP_REFUSED_FOREIGN_CLUSTER] != foreign) {
+        node_refuse_gossip(n, from, GOSSIP_ENVELOPE_OTHER_CLUSTER, 0);
+    }
+    if (refused[GOSSIP_REFUSED_BAD_CLUSTER] != answers) {
+        node_note_refusal(n, from, 0);
+    }
+}
+
+/* A pause of the process must be known before any other event of this moment. */
+void node_clock(struct node *n, uint64_t now_us)
+{
+    struct gossip_action late;
+
+    n->clock_us = now_us;
+    if (now_us / 1000 > n->now_ms) {
+        n->now_ms = now_us / 1000;
+    }
+    gossip_update_clock(&n->gossip, n->now_ms);
+    if (n->gossip.pause_ms != 0 && gossip_next(&n->gossip, &late)) {
+        node_on_gossip(n, &late);
+    }
+}
+
+void node_suspended(struct node *n, uint64_t away_ms)
+{
+    gossip_paused(&n->gossip, away_ms);
+}
+
+void node_seeds(struct node *n, const struct addr *addrs, size_t count)
+{
+    gossip_seeds(&n->gossip, addrs, count);
+}
+
+void node_has_seeds(struct node *n, bool has_seeds)
+{
+    n->options.has_seeds = has_seeds;
+}
+
+void node_stop(struct node *n, uint64_t now_ms)
+{
+    n->now_ms = now_ms;
+    if (n->is_stopping) {
+        return;
+    }
+    n->is_stopping = true;
+    n->stop_ms = now_ms;
+    n->placement_changed = true;
+    checkpoint_drain(&n->checkpoint, node_now_us(n));
+}
+
+void node_begin_draining(struct node *n)
+{
+    if (n->state >= NODE_DRAINING) {
+        return;
+    }
+    set_state(n, NODE_DRAINING);
+    node_act(n, &(struct node_action){.type = NODE_DRAINING_BEGAN});
+    checkpoint_state(&n->checkpoint, node_now_us(n), false, true);
+    node_attach_waiting(n); /* they are rejected with a message */
+    shuffle_streams_drain(
+            &n->streams, n->now_ms, n->stop_ms + SHUFFLE_DRAIN_MS);
+}
+
+/* --- state --- */
+
+static bool is_ready(const struct node *n)
+{
+    uint64_t age_ms = n->now_ms - n->started_ms;
+    uint64_t listened_ms = LISTEN_INTERVALS * n->options.gossip.interval_ms;
+
+    if (n->shuffle_addr.family == ADDR_NONE || n->gossip.self->is_hidden ||
+            !node_has_own_id(n)) {
+        return false;
+    }
+    return !n->options.has_seeds || age_ms >= ALONE_AFTER_MS ||
+           (n->gossip.counters.exchanges > 0 && age_ms >= listened_ms);
+}
+
+void node_return_to_joining(struct node *n)
+{
+    set_state(n, NODE_JOINING);
+    n->started_ms = n->now_ms;
+    checkpoint_state(&n->checkpoint, node_now_us(n), false, false);
+}
+
+static void become_active(struct node *n)
+{
+    if (node_is_unanswered(n)) {
+        node_log(n, NODE_WARNING,
+                "no seed has answered in %d s: active alone, and still trying",
+                ALONE_AFTER_MS / 1000);
+    }
+    set_state(n, NODE_ACTIVE);
+    n->active_ms = n->now_ms;
+    node_act(n, &(struct node_action){.type = NODE_READY});
+    checkpoint_state(&n->checkpoint, node_now_us(n), true, false);
+    node_attach_waiting(n);
+}
+
+/* The streams have ended or their time is up: publishes `left`. */
+static void publish_left(struct node *n)
+{
+    set_state(n, NODE_LEFT);
+    checkpoint_state(&n->checkpoint, node_now_us(n), false, false);
+    n->left_round = n->gossip.counters.rounds;
+    shuffle_pool_leave(&n->pool, n->now_ms);
+}
+
+void node_finish(struct node *n, int exit_code)
+{
+    if (!n->stopped) {
+        n->stopped = true;
+        n->stop_due = true;
+        n->exit_code = exit_code;
+        node_answer_left(n);
+    }
+}
+
+bool node_advance(struct node *n)
+{
+    uint64_t stopping_ms = n->now_ms - n->stop_ms;
+    enum node_state before = n->state;
+
+    if (n->stopped) {
+        return false;
+    }
+    switch (n->state) {
+    case NODE_JOINING:
+        if (n->gossip.self->is_hidden && node_may_announce(n)) {
+            gossip_announce(&n->gossip, n->now_ms);
+        }
+        if (is_ready(n)) {
+            become_active(n);
+        }
+        break;
+    case NODE_ACTIVE:
+        break;
+    case NODE_DRAINING:
+        if ((shuffle_streams_is_idle(&n->streams) &&
+                    !commit_must_stay(&n->commit)) ||
+                stopping_ms >= DRAIN_MS) {
+            publish_left(n);
+        }
+        break;
+    case NODE_LEFT:
+        if (stopping_ms >= STOP_MS ||
+                (n->pool.links_count == 0 &&
+                        n->gossip.counters.rounds >=
+                                n->left_round + LEFT_ROUNDS)) {
+            node_finish(n, 0);
+        }
+        break;
+    }
+    return n->state != before || n->stopped;
+}
+
+/* When node_advance must run again without an event. */
+static uint64_t life_deadline_ms(const struct node *n)
+{
+    uint64_t deadline = UINT64_MAX;
+
+    switch (n->state) {
+    case NODE_JOINING:
+        deadline = n->started_ms +
+                   (n->gossip.counters.exchanges > 0
+                                   ? LISTEN_INTERVALS *
+                                             n->options.gossip.interval_ms
+                                   : ALONE_AFTER_MS);
+        break;
+    case NODE_ACTIVE:
+        break;
+    case NODE_DRAINING:
+        deadline = n->stop_ms + DRAIN_MS;
+        break;
+    case NODE_LEFT:
+        deadline = n->stop_ms + STOP_MS;
+        break;
+    }
+    return deadline > n->now_ms ? deadline : UINT64_MAX;
+}
+
+/* --- turns --- */
+
+void node_turn(struct node *n, uint64_t now_ms)
+{
+    n->now_ms = now_ms;
+    n->has_input = false;
+    shuffle_streams_flush(&n->streams, now_ms);
+}
+
+void node_tick(struct node *n, uint64_t now_ms)
+{
+    n->now_ms = now_ms;
+    n->answered = (struct addr){.family = ADDR_NONE};
+    gossip_tick(&n->gossip, now_ms);
+    shuffle_pool_tick(&n->pool, now_ms);
+    node_report_silence(n);
+    shuffle_streams_tick(&n->streams, now_ms);
+    checkpoint_tick(&n->checkpoint, node_now_us(n));
+    placement_tick(&n->placement, now_ms);
+    node_commit_tick(n);
+    node_check_waits(n);
+    node_check_keys(n);
+    local_tick(&n->local, now_ms);
+    node_check_members(n);
+    node_answer_members(n); /* a suspension may have ended */
+    node_retry_clients(n);
+    node_expire_questions(n);
+}
+
+static uint64_t earlier(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+/* Rounded up: a tick before the deadline would only repeat. */
+static uint64_t checkpoint_deadline_ms(const struct node *n)
+{
+    uint64_t deadline_us = checkpoint_deadline_us(&n->checkpoint);
+
+    return deadline_us > UINT64_MAX - 999 ? UINT64_MAX
+                                          : (deadline_us + 999) / 1000;
+}
+
+uint64_t node_deadline_ms(const struct node *n)
+{
+    uint64_t cores = earlier(
+            earlier(gossip_deadline_ms(&n->gossip), checkpoint_deadline_ms(n)),
+            earlier(n->pool.deadline_ms,
+                    shuffle_streams_deadline_ms(&n->streams)));
+
+    cores = earlier(cores, placement_deadline_ms(&n->placement));
+    cores = earlier(cores, node_commit_deadline_ms(n));
+    return earlier(
+            cores, earlier(local_deadline_ms(&n->local), life_deadline_ms(n)));
+}
+
+size_t node_queued_bytes(const struct node *n)
+{
+    return n->budget.used_bytes - shuffle_pool_idle_bytes(&n->pool) -
+           n->local.reserve.max_bytes + n->local.reserve.used_bytes;
+}

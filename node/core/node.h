@@ -1,0 +1,450 @@
+/* A whole node: connects gossip, keys, shuffle, checkpoints and local clients.
+ *
+ * Like the cores that it connects, it has no socket and no clock, so a simulator
+ * can run many nodes in one process. Life cycle:
+ *
+ *   node_init        identity and addresses are known; publishes `joining`
+ *   node_datagram, node_seeds, node_client_*, shuffle_pool_* on `pool`
+ *                    input from the network and from local programs
+ *   node_next        until it returns false: actions to perform, in order
+ *   node_turn        at the end of each loop turn
+ *   node_tick        at node_deadline_ms
+ *   node_stop        drain and leave
+ *   node_close
+ *
+ * The cores do not know each other. The node reads what gossip reports about a
+ * member (liveness, `shuffle:addr`, sinks) and passes it to pool, streams and
+ * checkpoints; what these want to publish is written to the node's own keys. An
+ * action borrows from its core until the next call: perform it at once.
+ *
+ *   JOINING ──► ACTIVE ──► DRAINING ──► LEFT ──► NODE_STOPPED
+ *      │ ▲        │           ▲
+ *      │ └─rejoin─┘           │
+ *      └──────────────────────┘
+ *
+ * A node becomes active if it has no seed except itself; or three gossip intervals
+ * after its start, once it has exchanged state with another member; or after ten
+ * seconds without an answer.
+ *
+ * Shutdown. A leader first decides the running checkpoint and runs one more, which
+ * moves its stages to other nodes (checkpoint.h); any other member asks the leader
+ * for that. While draining, the node accepts no new streams, and running ones have
+ * until six seconds after the signal. Then it closes its connections and publishes
+ * `left` for three gossip rounds. The whole shutdown takes at most eight seconds.
+ *
+ * Pauses. After a pause (SIGSTOP, suspend, VM migration) that is long enough for
+ * others to declare the node dead, it delivers no records until another member
+ * confirms that they have not. If they have, its streams fail and it rejoins with a
+ * higher generation.
+ *
+ * Changes of address. The address is part of a member's identity, so the node takes a
+ * higher generation then. Its *session* goes on: streams, checkpoints and commits
+ * identify a node by the generation with which its session began, which it publishes as
+ * `weft:session`, and so for them only connections break. A session ends with the
+ * process, or when the node rejoins. An earlier release takes a higher generation for
+ * another process: beside one, the node rejoins when its address changes. It does so,
+ * too, while it is not active, or asks whether others have declared it dead. If no peer
+ * has received anything yet, only the address changes.
+ *
+ * Duplicate ids. If a live member has this node's id, a joining node exits, and an
+ * active one is unhealthy and logs it once a minute. A silent member with this id and a
+ * higher generation is an earlier run of this node, which continues above it. A
+ * joining node asks for such members before it advertises itself. */
+#pragma once
+
+#include "base/actions.h"
+#include "base/addr.h"
+#include "base/block.h"
+#include "base/error.h"
+#include "gossip/gossip.h"
+#include "gossip/kv.h"
+#include "gossip/sealing.h"
+#include "gossip/wire/id.h"
+#include "node/checkpoint/checkpoint.h"
+#include "node/commit/commit.h"
+#include "node/core/local.h"
+#include "node/placement/placement.h"
+#include "shuffle/link/pool.h"
+#include "shuffle/stream/streams.h"
+
+enum node_state {
+    NODE_JOINING,
+    NODE_ACTIVE,
+    NODE_DRAINING,
+    NODE_LEFT,
+};
+
+/* Constant facts about the node. Texts are borrowed for its lifetime. */
+struct node_options {
+    uint64_t id;
+    uint64_t generation;
+    const char *name;
+    const char *cluster;
+    const char *version; /* of Weft */
+    struct addr gossip_addr; /* the advertised one */
+    unsigned cores; /* of the machine, published as `load:cores` */
+    uint64_t
+            memory_bytes; /* of the machine, published as `load:memory_bytes` */
+    bool has_seeds; /* other than this node itself */
+    uint64_t seed; /* for all random choices */
+
+    struct gossip_options gossip; /* the node fills in cluster, self and seed */
+    struct shuffle_pool_options
+            pool; /* the node fills in id, generation, blocks and so on */
+    struct shuffle_streams_options streams; /* as for `pool` */
+    struct checkpoint_options checkpoint; /* as for `pool` */
+    const struct checkpoint_decision *decisions; /* of earlier runs */
+    size_t decisions_count;
+    const char
+            *commits; /* state of earlier runs, or NULL; only for node_init */
+    const char *values; /* the same of keys that stay */
+    size_t memory_budget_bytes;
+    const struct keyring
+            *keys; /* copied; NULL or empty: nothing is encrypted */
+    bool is_insecure; /* with keys: plain text for members without a common key */
+
+    /* Receives each event of gossip before the node handles it, to observe
+     * simulations. May be NULL. */
+    void (*trace)(void *owner, const struct gossip_action *event);
+    void *trace_owner;
+};
+
+enum node_urgency {
+    NODE_ERROR,
+    NODE_WARNING,
+    NODE_NOTICE,
+};
+
+enum {
+    NODE_OWN_MAX = 16, /* own actions that wait; further messages are dropped */
+    NODE_VALUE_BYTES = 64 * 1024, /* longest value of a key, with its NUL */
+    NODE_PLACES_MAX =
+            1024, /* published placements of one member; more are ignored */
+    NODE_SINK_LISTS = 4, /* keys with the plain sinks of a member */
+    NODE_SINKS_MAX = (1 + NODE_SINK_LISTS) * CONTROL_STAGES_MAX,
+    NODE_PLACES_BYTES = 256 * 1024, /* their sinks */
+};
+
+enum node_action_type {
+    NODE_SEND, /* `datagram` to `to` */
+    NODE_POOL, /* `pool`: for the TCP adaptor */
+    NODE_LOCAL, /* `local`: for the local socket's adaptor */
+    NODE_LOG, /* `urgency`, `text`: a message for the operator */
+    NODE_KEEP, /* store `generation` before the next datagram */
+    NODE_KEEP_DECISION, /* store `decision`, then call node_decision_kept */
+    NODE_KEEP_RESERVATION, /* store `epoch`, then call node_reservation_kept */
+    NODE_KEEP_COMMITS, /* store `text`, then call node_commits_kept */
+    NODE_KEEP_VALUES, /* store `text`, then call node_values_kept */
+    NODE_KEEP_KEYS, /* store the node's `keys`, then call node_keys_kept */
+    NODE_READY, /* `active` is published */
+    NODE_DRAINING_BEGAN, /* new streams are rejected from now on */
+    NODE_STOPPED, /* exit with `exit_code` */
+};
+
+struct node_action {
+    enum node_action_type type;
+    struct addr to;
+    struct bytes datagram;
+    struct shuffle_pool_action pool;
+    struct local_action local;
+    enum node_urgency urgency;
+    const char *text;
+    uint64_t generation;
+    struct checkpoint_decision decision;
+    uint64_t epoch;
+    int exit_code;
+};
+
+/* Resources of the process, for metrics; zero until a client has asked for them. */
+struct node_process_facts {
+    double start_s; /* since 1970 */
+    double cpu_s;
+    uint64_t resident_bytes;
+    uint64_t descriptors; /* open ones */
+    uint64_t descriptors_max;
+};
+
+/* Measurements of the event loop and errors of the system, for `weft info`. */
+struct node_loop_facts {
+    uint64_t turns;
+    uint64_t busy_us; /* in all turns */
+    uint64_t longest_turn_us;
+    uint64_t udp_receive; /* failed receives */
+    uint64_t udp_refused; /* datagrams from an unusable address */
+    uint64_t udp_send; /* failed sends */
+    uint64_t
+            udp_full; /* datagrams dropped because the socket buffer was full */
+    uint64_t accept; /* failed accepts */
+};
+
+enum {
+    NODE_OUTCOMES = SHUFFLE_OUTCOME_UNKNOWN + 1,
+    NODE_DURATION_BUCKETS = 10,
+};
+
+/* Sums since the start, for metrics. */
+struct node_totals {
+    uint64_t detections; /* members that were declared dead */
+    uint64_t detection_ms; /* their silence until then */
+    uint64_t outcomes
+            [NODE_OUTCOMES]; /* of checkpoints, by shuffle_outcome_code */
+    uint64_t duration_us; /* of all checkpoints */
+    uint64_t
+            durations[NODE_DURATION_BUCKETS]; /* checkpoints up to each bound */
+};
+
+enum {
+    NODE_STRANGERS_MAX = 8,
+};
+
+/* Somebody who was refused. */
+struct node_stranger {
+    struct addr from;
+    uint64_t key; /* fingerprint of the key that it used; 0 = none */
+    const char *why; /* static */
+    uint64_t logged_ms;
+};
+
+enum {
+    NODE_REFUSALS_MAX = 64, /* then the oldest is replaced */
+};
+
+/* The latest answer of a peer that does not count this node to its cluster. */
+struct node_refusal {
+    struct addr from;
+    uint64_t key; /* fingerprint of the key that it uses; 0 = another cluster */
+    uint64_t at_ms; /* 0 = an unused row */
+};
+
+/* The latest order to change the keys that a program here has given. */
+struct node_key_wait {
+    uint64_t key; /* 0 = none */
+    int verb;
+    uint64_t since_ms;
+    uint64_t asked_ms; /* when it was repeated last */
+    bool is_reported; /* the log has what it waits for */
+};
+
+enum {
+    NODE_GONE_MAX = 64, /* then the oldest is replaced */
+    NODE_NAME_BYTES = 128 + 1,
+};
+
+/* A member that died, and that gossip has removed since (node_gone.c). */
+struct node_gone {
+    uint64_t id;
+    uint64_t removed_ms;
+    char name[NODE_NAME_BYTES]; /* "" = a longer one */
+};
+
+struct node {
+    struct node_options options;
+    struct budget budget;
+    struct block_pool blocks;
+    struct gossip gossip;
+    struct shuffle_pool pool;
+    struct shuffle_streams streams;
+    struct control_memory
+            control; /* for the control message that is being read */
+    struct control_memory sink_memory[NODE_SINK_LISTS]; /* as `control` */
+    uint64_t control_refused; /* invalid control messages */
+    struct placement placement;
+    struct commit commit;
+    struct control_memory commit_memory; /* as `control` */
+    struct shuffle_member_epochs published_epochs;
+    struct shuffle_waits reported_waits; /* stages whose wait is in the log */
+    uint64_t waits_ms; /* when waits are looked for next */
+    struct local local;
+    struct {
+        struct budget budget;
+        struct kv_state
+                names; /* of the keys that stay; their values are those of gossip */
+        uint64_t changes;
+        uint64_t
+                writing; /* the change up to which they are being stored; 0 = none */
+        char *text; /* what is written */
+    } values;
+    uint64_t asked; /* questions to other nodes */
+    struct node_loop_facts loop;
+    struct node_process_facts process;
+    struct node_totals totals;
+    size_t gone_count;
+
+    struct keyring keys; /* empty: nothing is encrypted */
+    struct gossip_sealing sealing;
+    struct addr answered; /* sender of the datagram that is being handled */
+    uint64_t answered_key; /* of that datagram; 0 = plain text */
+    struct bytes token_answer; /* a datagram to send before all others */
+    struct addr token_answer_to;
+    bool is_next_plain; /* to an address of no member, in an insecure node */
+    uint64_t
+            key_logged_ms; /* latest log message about an unknown key; 0 = none */
+
+    uint64_t keys_retry_ms; /* when to store the keys again; 0 = they are */
+    uint64_t
+            keys_by; /* node that has ordered their latest change; 0 = this one */
+    uint64_t logged_key; /* the primary one, according to the log */
+    uint64_t rotation_logged_ms;
+    uint64_t removed_keys[KEYRING_MAX]; /* a ring */
+    size_t removed_count; /* since the start */
+    struct node_key_wait key_wait;
+
+    struct node_stranger strangers[NODE_STRANGERS_MAX]; /* logged last */
+    uint64_t strangers_unlogged; /* refused since the latest such message */
+
+    enum node_state state;
+    uint64_t session; /* the generation with which it began */
+    uint64_t started_ms;
+    bool is_stopping; /* node_stop was called; draining may not have started */
+    bool sinks_changed; /* and have to be published */
+    bool has_input; /* of programs, since the latest turn: more may follow */
+    bool placement_changed; /* the placement of stages may have to change */
+    uint64_t active_ms; /* since when the node is active */
+    uint64_t stop_ms; /* time of node_stop */
+    uint64_t left_round; /* gossip round in which `left` was published */
+    uint64_t duplicate_logged_ms; /* latest log message about a duplicate id */
+    uint64_t
+            clone_logged_ms; /* the same about a clone of this node's identity */
+    struct node_refusal refusals[NODE_REFUSALS_MAX];
+    struct addr caller; /* sends gossip with a key that this node lacks */
+    bool is_caller_asked; /* its latest datagram was answered with a question */
+    uint64_t called_key; /* fingerprint of the key in the latest such gossip */
+    uint64_t called_ms; /* when that came; 0 = never */
+    bool has_others; /* at the latest check another member was live */
+    unsigned asked_back; /* members that were asked to connect, in vain */
+    uint64_t ask_back_ms; /* when to ask the next one */
+    uint64_t
+            unreached_logged_ms; /* latest log message that no other node reaches this one */
+    uint64_t unreachable_logged_ms; /* the same about an unreachable member */
+    uint64_t shared_logged_ms; /* the same about two members with one address */
+    size_t checked_member; /* index of the member that was checked last for a shared address */
+    uint64_t check_ms; /* when the next one is due */
+    bool client_limit_logged; /* the limit on long-lived clients was logged, and still holds */
+    uint64_t now_ms; /* of the latest call */
+    uint64_t clock_us; /* from node_clock, or 0 */
+
+    struct addr
+            shuffle_addr; /* the advertised one; ADDR_NONE before the node listens */
+    uint64_t
+            changed_id; /* member whose changes the other cores do not know yet, or 0 */
+
+    struct actions own; /* the node's own actions; texts are offsets */
+    bool stop_due;
+    bool stopped;
+    int exit_code;
+
+    /* node_init does not clear the rest: pages that are never used take no memory */
+    struct node_gone gone[NODE_GONE_MAX]; /* by the time of removal */
+    struct checkpoint checkpoint;
+    struct shuffle_member_placement
+            places[NODE_PLACES_MAX]; /* of the member that is being updated */
+    uint8_t place_sinks[NODE_PLACES_BYTES]; /* which they point to */
+    char value[NODE_VALUE_BYTES]; /* that is being written */
+};
+
+/* ERR_FULL without memory, ERR_INVALID for contradictory options and damaged files. Then
+ * there is nothing to close. */
+int node_init(struct node *n, const struct node_options *options,
+        uint64_t now_ms, struct error *err);
+void node_close(struct node *n);
+
+/* --- events --- */
+
+/* The shuffle listens and is reachable at `advertised`. */
+void node_listening(
+        struct node *n, uint64_t now_ms, const struct addr *advertised);
+
+/* The host's address has changed: the node takes a higher generation. Its streams go on,
+ * unless it has to rejoin. No effect if the address is the same. */
+void node_address_changed(struct node *n, uint64_t now_ms,
+        const struct addr *gossip_addr, const struct addr *shuffle_addr);
+
+/* Changes the advertised addresses of a node from which no peer has received
+ * anything. Generation and streams stay. */
+void node_set_address(struct node *n, uint64_t now_ms,
+        const struct addr *gossip_addr, const struct addr *shuffle_addr);
+
+void node_datagram(struct node *n, uint64_t now_ms, const struct addr *from,
+        struct bytes datagram);
+void node_seeds(struct node *n, const struct addr *addrs, size_t count);
+
+/* Updates `has_seeds` of the options after names were resolved. */
+void node_has_seeds(struct node *n, bool has_seeds);
+
+/* A program has connected: its number, or ERR_FULL. Without room, new connections
+ * should wait, since most clients stay only for a request. */
+int node_client_accepted(struct node *n, uint64_t now_ms);
+bool node_has_client_room(const struct node *n);
+void node_client_received(
+        struct node *n, uint64_t now_ms, uint32_t client, struct bytes bytes);
+void node_client_gone(struct node *n, uint64_t now_ms, uint32_t client);
+size_t node_client_output(struct node *n, uint32_t client,
+        struct bytes pieces[], size_t pieces_max);
+void node_client_written(struct node *n, uint32_t client, size_t bytes);
+
+/* NODE_KEEP_DECISION is done; `why` is NULL or the system's error message. */
+void node_decision_kept(struct node *n, uint64_t now_ms, const char *why);
+
+/* The same for NODE_KEEP_RESERVATION. */
+void node_reservation_kept(struct node *n, uint64_t now_ms, const char *why);
+
+/* The same for NODE_KEEP_COMMITS. */
+void node_commits_kept(struct node *n, uint64_t now_ms, const char *why);
+
+/* The same for NODE_KEEP_VALUES. */
+void node_values_kept(struct node *n, uint64_t now_ms, const char *why);
+
+/* The same for NODE_KEEP_KEYS. */
+void node_keys_kept(struct node *n, uint64_t now_ms, const char *why);
+
+/* The time in microseconds, on the clock of `now_ms`, for the checkpoint log. Call
+ * it before the other functions of a turn; it is optional. */
+void node_clock(struct node *n, uint64_t now_us);
+
+/* The machine was suspended for `away_ms`, during which the clock stood still. Call
+ * it before node_clock. */
+void node_suspended(struct node *n, uint64_t away_ms);
+
+/* Starts the shutdown, which takes at most eight seconds. */
+void node_stop(struct node *n, uint64_t now_ms);
+
+/* --- time and actions --- */
+
+/* The end of a loop turn: sends gathered records. */
+void node_turn(struct node *n, uint64_t now_ms);
+
+void node_tick(struct node *n, uint64_t now_ms);
+uint64_t node_deadline_ms(const struct node *n);
+bool node_next(struct node *n, struct node_action *action);
+
+/* --- state --- */
+
+const char *node_state_name(enum node_state state);
+
+/* Memory for records in transit that is in use; unused reserves do not count. */
+size_t node_queued_bytes(const struct node *n);
+
+/* False if the node is not active, or not part of its cluster (node_health.c). `reason`
+ * says why, or what the node is healthy with. Every verdict on a node comes from here. */
+bool node_is_healthy(const struct node *n, struct error *reason);
+
+/* The newest known generation of a node, or NULL. */
+const struct gossip_member *node_member(const struct node *n, uint64_t id);
+
+/* True if no other member is live. */
+bool node_is_alone(const struct node *n);
+
+/* The number of live members, this node included, that publish `active`. Only the
+ * newest generation of a node counts. */
+size_t node_active_count(const struct node *n);
+
+/* The same without suspended members, as `weft members` shows them. */
+size_t node_shown_active_count(const struct node *n);
+
+/* The number of other live nodes. One that was restarted is live twice in gossip, for a
+ * moment. */
+size_t node_live_count(const struct node *n);
+
+/* The number of dead nodes, without those that have left and without older
+ * generations. */
+size_t node_dead_count(const struct node *n);

@@ -1,0 +1,352 @@
+/* Connects the checkpoint core to gossip, links and streams: passes their events to it,
+ * and performs its actions. */
+#include "node/core/node_internal.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "shuffle/link/info.h"
+#include "shuffle/stream/rotate.h"
+
+/* Records of other members: their keys, and the kinds of CONTROL frames. */
+enum {
+    EPOCH_FLOOR = 0, /* which no frame carries */
+    KEYS_COUNT = SHUFFLE_CONTROL_ACK + 1,
+};
+
+static const char *const KEYS[KEYS_COUNT] = {
+        [EPOCH_FLOOR] = "weft:epoch",
+        [SHUFFLE_CONTROL_ANNOUNCEMENT] = "control:barrier",
+        [SHUFFLE_CONTROL_ACK] = "control:barrier-ack",
+};
+
+enum {
+    STAGES_MAX = SHUFFLE_STAGES_MAX,
+    US_PER_MS = 1000,
+};
+
+static_assert((int)CHECKPOINT_TEXT_BYTES <= (int)GOSSIP_PUBLISHED_MAX_BYTES,
+        "every announcement can be published");
+
+uint64_t node_now_us(const struct node *n)
+{
+    uint64_t now_us = n->now_ms * US_PER_MS;
+
+    return n->clock_us > now_us ? n->clock_us : now_us;
+}
+
+void node_checkpoint_init(struct node *n)
+{
+    struct checkpoint_options options = n->options.checkpoint;
+
+    options.id = n->options.id;
+    options.generation = n->options.generation;
+    checkpoint_init(&n->checkpoint, &options, node_now_us(n));
+    for (size_t i = 0; i < n->options.decisions_count; i++) {
+        checkpoint_restore(&n->checkpoint, &n->options.decisions[i]);
+    }
+    control_memory_init(&n->control);
+    for (size_t i = 0; i < NODE_SINK_LISTS; i++) {
+        control_memory_init(&n->sink_memory[i]);
+    }
+}
+
+void node_checkpoint_close(struct node *n)
+{
+    checkpoint_close(&n->checkpoint);
+    control_memory_close(&n->control);
+    for (size_t i = 0; i < NODE_SINK_LISTS; i++) {
+        control_memory_close(&n->sink_memory[i]);
+    }
+}
+
+/* Leaders read this before they list the node, and begin with an epoch above it. */
+void node_publish_floor(struct node *n)
+{
+    char number[24];
+
+    if (n->checkpoint.held.epoch != 0) {
+        (void)snprintf(
+                number, sizeof(number), "%" PRIu64, n->checkpoint.held.epoch);
+        node_publish(n, KEYS[EPOCH_FLOOR], number);
+    }
+}
+
+/* --- gossip --- */
+
+/* Records come from keys, with a version, and from frames, with version 0. */
+static void receive_record(struct node *n, uint64_t from, uint64_t version,
+        unsigned kind, struct bytes text)
+{
+    struct checkpoint *c = &n->checkpoint;
+    uint64_t now_us = node_now_us(n);
+    struct control_announcement announcement;
+    struct control_request request;
+    struct control_ack ack;
+    uint64_t epoch;
+
+    if (kind == EPOCH_FLOOR && bytes_to_u64(text, &epoch)) {
+        checkpoint_epoch_floor(c, now_us, from, epoch);
+    } else if (kind == SHUFFLE_CONTROL_ANNOUNCEMENT &&
+               control_read_announcement(&n->control, text, &announcement)) {
+        checkpoint_announced(c, now_us, from, version, &announcement);
+    } else if (kind == SHUFFLE_CONTROL_ACK &&
+               control_read_ack(&n->control, text, &ack)) {
+        checkpoint_acked(c, now_us, from, version, &ack);
+    } else if (kind == SHUFFLE_CONTROL_REQUEST &&
+               control_read_request(&n->control, text, &request)) {
+        checkpoint_requested(c, now_us, from, &request);
+    } else {
+        n->control_refused++;
+    }
+}
+
+void node_checkpoint_key(
+        struct node *n, const struct gossip_member *m, const struct kv_entry *e)
+{
+    unsigned kind = 0;
+    uint64_t id;
+
+    while (kind < KEYS_COUNT && !bytes_equal_text(e->node.key, KEYS[kind])) {
+        kind++;
+    }
+    if (kind == KEYS_COUNT || m->is_self || e->status == KV_DELETE ||
+            !gossip_member_node_id(m, &id) || node_member(n, id) != m) {
+        return;
+    }
+    (void)node_update_changed(
+            n); /* reports first whether the member speaks Weft */
+    receive_record(n, id, e->version, kind, e->value);
+}
+
+void node_checkpoint_keys(struct node *n, const struct gossip_member *m)
+{
+    for (size_t i = 0; i < KEYS_COUNT; i++) {
+        const struct kv_entry *e = kv_state_get(&m->state, bytes_text(KEYS[i]));
+
+        if (e != NULL && kv_state_is_reported(&m->state, e)) {
+            node_checkpoint_key(n, m, e);
+        }
+    }
+}
+
+/* --- links and streams --- */
+
+void node_take_control(struct node *n, const struct shuffle_pool_action *action)
+{
+    struct shuffle_wire_control control;
+
+    if (!shuffle_wire_decode(SHUFFLE_TAG_CONTROL, action->payload, &control)) {
+        shuffle_pool_reject(&n->pool, n->now_ms, action->link);
+    } else if (control.kind == SHUFFLE_CONTROL_KEYS) {
+        node_take_key_order(n, action, control.text);
+    } else if (control.kind == SHUFFLE_CONTROL_COMMIT) {
+        node_take_commit(n, action->peer, control.text);
+    } else if (control.kind == SHUFFLE_CONTROL_PLACING) {
+        node_take_placing(n, action->peer, control.text);
+    } else if (control.kind == SHUFFLE_CONTROL_ASK_INFO) {
+        node_answer_member(n, action->peer, control.text);
+    } else if (control.kind == SHUFFLE_CONTROL_INFO) {
+        node_take_member_answer(n, action->peer, control.text);
+    } else if (control.kind < SHUFFLE_CONTROL_ANNOUNCEMENT ||
+               control.kind > SHUFFLE_CONTROL_REQUEST) { /* a later version's */
+        shuffle_pool_count_unused(&n->pool, action->link);
+    } else {
+        receive_record(n, action->peer, 0, control.kind, control.text);
+    }
+}
+
+void node_take_barrier(struct node *n, const struct shuffle_pool_action *action)
+{
+    struct shuffle_wire_barrier barrier;
+
+    if (shuffle_wire_decode(SHUFFLE_TAG_BARRIER, action->payload, &barrier)) {
+        shuffle_streams_barrier(&n->streams, n->now_ms, action->link,
+                action->peer, action->dialect == SHUFFLE_WEFT_DIALECT,
+                &barrier);
+    } else {
+        shuffle_pool_count_unused(&n->pool, action->link);
+    }
+}
+
+/* Reports the stages whose placement is out of date. Sinks of suspended nodes do not
+ * belong in a placement, nor do ours when the node is to stop. */
+void node_update_rotation(struct node *n)
+{
+    const struct checkpoint *c = &n->checkpoint;
+    uint64_t suspended[CHECKPOINT_NAMED_MAX];
+    struct shuffle_excluded excluded = {
+            .nodes = suspended, .has_self = n->is_stopping};
+    struct bytes stages[STAGES_MAX];
+    size_t count;
+    uint64_t due;
+
+    for (size_t i = 0;
+            i < c->peers_count && excluded.count < CHECKPOINT_NAMED_MAX; i++) {
+        if (c->peers[i].is_suspended) {
+            suspended[excluded.count++] = c->peers[i].facts.id;
+        }
+    }
+    count = shuffle_rotate_stale_stages(
+            &n->streams, &excluded, stages, STAGES_MAX, &due);
+    checkpoint_rotate(&n->checkpoint, node_now_us(n), stages, count);
+    checkpoint_rotate_soon(&n->checkpoint, node_now_us(n), due);
+}
+
+static bool has_connection_from(const struct node *n, uint64_t id)
+{
+    struct shuffle_info row;
+
+    for (size_t i = 0; shuffle_info_at(&n->pool, i, &row); i++) {
+        if (row.id == id && !row.outgoing) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A firewall may pass gossip and drop TCP: a missing connection then explains why a
+ * barrier is missing. Entries that do not fit are omitted. */
+static void add_unconnected(
+        struct node *n, struct shuffle_cut_blockers *blockers)
+{
+    char address[ADDR_TEXT_BYTES];
+
+    for (size_t i = 0; i < blockers->nodes_count; i++) {
+        char name[NODE_PEER_BYTES];
+        size_t size = strlen(blockers->text);
+        size_t room = sizeof(blockers->text) - size;
+
+        if (blockers->nodes[i] != n->options.id &&
+                !has_connection_from(n, blockers->nodes[i]) &&
+                (size_t)snprintf(blockers->text + size, room,
+                        "; %s has no connection to %s here",
+                        node_peer_text(n, blockers->nodes[i], name),
+                        addr_format(&n->shuffle_addr, address)) >= room) {
+            blockers->text[size] = '\0';
+        }
+    }
+}
+
+void node_report_blockers(struct node *n)
+{
+    struct shuffle_cut_blockers blockers;
+
+    shuffle_streams_cut_blockers(&n->streams, &blockers);
+    add_unconnected(n, &blockers);
+    checkpoint_blockers(&n->checkpoint, node_now_us(n), &blockers);
+}
+
+/* --- actions --- */
+
+static void send_control(struct node *n, const struct checkpoint_action *action)
+{
+    struct error err = {.text = ""};
+
+    if (shuffle_pool_control(&n->pool, n->now_ms, action->peer, action->kind,
+                bytes_text(action->text), &err) != 0) {
+        checkpoint_unreachable(
+                &n->checkpoint, node_now_us(n), action->peer, err.text);
+    }
+}
+
+static void log_suspension(
+        struct node *n, const struct checkpoint_action *action)
+{
+    if (action->on) {
+        node_log(n, NODE_WARNING,
+                "node %" PRIu64 " is left out of checkpoints for now, because "
+                "the latest ones failed at it",
+                action->peer);
+    } else {
+        node_log(n, NODE_NOTICE,
+                "node %" PRIu64 " takes part in checkpoints again",
+                action->peer);
+    }
+}
+
+bool node_checkpoint_action(struct node *n,
+        const struct checkpoint_action *action, struct node_action *for_process)
+{
+    switch (action->type) {
+    case CHECKPOINT_PUBLISH:
+        node_publish(n, KEYS[SHUFFLE_CONTROL_ANNOUNCEMENT], action->text);
+        break;
+    case CHECKPOINT_PUBLISH_ACK:
+        if (action->text[0] == '\0') {
+            (void)gossip_kv_delete(&n->gossip, n->now_ms,
+                    bytes_text(KEYS[SHUFFLE_CONTROL_ACK]), NULL);
+        } else {
+            node_publish(n, KEYS[SHUFFLE_CONTROL_ACK], action->text);
+        }
+        break;
+    case CHECKPOINT_CONTROL:
+        send_control(n, action);
+        break;
+    case CHECKPOINT_CUT:
+        shuffle_streams_cut(&n->streams, n->now_ms, &action->order);
+        break;
+    case CHECKPOINT_OUTCOME:
+        shuffle_streams_outcome(&n->streams, n->now_ms, &action->outcome);
+        node_event_checkpoint(n, &action->outcome);
+        break;
+    case CHECKPOINT_STORE_DECISION:
+        for_process->type = NODE_KEEP_DECISION;
+        for_process->decision = action->decision;
+        return true;
+    case CHECKPOINT_RESERVE_EPOCHS:
+        for_process->type = NODE_KEEP_RESERVATION;
+        for_process->epoch = action->epoch;
+        return true;
+    case CHECKPOINT_ANSWER:
+        node_answer_barrier(n, action);
+        break;
+    case CHECKPOINT_SUSPENDED:
+        log_suspension(n, action);
+        node_event_member(n, node_member(n, action->peer));
+        n->placement_changed = true;
+        break;
+    case CHECKPOINT_DRAINED:
+        node_begin_draining(n);
+        break;
+    case CHECKPOINT_UNFENCED:
+        shuffle_streams_fence(&n->streams, n->now_ms, false);
+        if (n->state == NODE_ACTIVE) {
+            node_attach_waiting(n);
+        }
+        break;
+    case CHECKPOINT_DECLARED_DEAD:
+        node_rejoin(n);
+        break;
+    case CHECKPOINT_LOG:
+        node_log(n, action->is_warning ? NODE_WARNING : NODE_NOTICE, "%s",
+                action->text);
+        break;
+    }
+    return false;
+}
+
+bool node_publish_changed_sinks(struct node *n)
+{
+    if (!n->sinks_changed || n->has_input) {
+        return false;
+    }
+    n->sinks_changed = false;
+    node_publish_sinks(n);
+    node_publish_commits(n);
+    return true;
+}
+
+void node_decision_kept(struct node *n, uint64_t now_ms, const char *why)
+{
+    n->now_ms = now_ms;
+    checkpoint_decision_stored(&n->checkpoint, node_now_us(n), why);
+}
+
+void node_reservation_kept(struct node *n, uint64_t now_ms, const char *why)
+{
+    n->now_ms = now_ms;
+    checkpoint_epochs_reserved(&n->checkpoint, node_now_us(n), why);
+}

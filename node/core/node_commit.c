@@ -1,0 +1,235 @@
+/* Connects the commit core to gossip, links and streams. */
+#include "node/core/node_internal.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "shuffle/stream/named.h"
+
+/* A node that joins starts no epoch for this many gossip intervals, since it may not
+ * know all members yet. */
+enum {
+    SETTLE_INTERVALS = 3
+};
+
+int node_commit_init(struct node *n, struct error *err)
+{
+    const struct commit_options options = {.id = n->options.id,
+            .generation = n->options.generation,
+            .align_timeout_ms = n->options.checkpoint.align_timeout_ms,
+            .expect = n->options.checkpoint.expect,
+            .keeps = n->options.checkpoint.keeps,
+            .stored = n->options.commits};
+
+    n->options.commits = NULL;
+    n->published_epochs = (struct shuffle_member_epochs){.is_known = false};
+    control_memory_init(&n->commit_memory);
+    return commit_init(&n->commit, &options, &n->streams.members, err);
+}
+
+void node_commit_close(struct node *n)
+{
+    commit_close(&n->commit);
+    control_memory_close(&n->commit_memory);
+}
+
+/* --- committing sinks --- */
+
+void node_publish_commits(struct node *n)
+{
+    struct shuffle_member_sink sinks[SHUFFLE_COMMIT_SINKS_MAX];
+    size_t count;
+
+    if (!n->options.checkpoint.keeps) {
+        return;
+    }
+    count = shuffle_streams_sinks(
+            &n->streams, true, sinks, SHUFFLE_COMMIT_SINKS_MAX);
+    commit_sinks(&n->commit, n->now_ms, sinks, count);
+    if (control_write_sinks(sinks, count, n->value, sizeof(n->value)) == 0) {
+        node_publish(n, NODE_COMMITS_KEY, n->value);
+    } else {
+        node_log(n, NODE_ERROR, "too many sinks to publish them all");
+    }
+}
+
+/* When a node that has just become active knows the others. */
+static uint64_t settled_ms(const struct node *n)
+{
+    return n->active_ms +
+           (n->options.has_seeds
+                           ? SETTLE_INTERVALS * n->options.gossip.interval_ms
+                           : 0);
+}
+
+void node_update_commit(struct node *n)
+{
+    bool is_active = n->state == NODE_ACTIVE && !n->checkpoint.is_fenced &&
+                     n->now_ms >= settled_ms(n);
+    bool is_draining = n->state == NODE_DRAINING;
+
+    if (n->options.checkpoint.keeps &&
+            (is_active != commit_self(&n->commit)->active ||
+                    is_draining != commit_self(&n->commit)->draining)) {
+        commit_state(&n->commit, n->now_ms, is_active, is_draining);
+    }
+}
+
+void node_publish_epochs(struct node *n)
+{
+    if (n->options.checkpoint.keeps) {
+        n->published_epochs = commit_self(&n->commit)->epochs;
+        (void)control_write_epochs(
+                &n->published_epochs, n->value, sizeof(n->value));
+        node_publish(n, NODE_EPOCHS_KEY, n->value);
+    }
+}
+
+static void update_epochs(struct node *n)
+{
+    const struct shuffle_member_epochs *own = &commit_self(&n->commit)->epochs;
+    const struct shuffle_member_epochs *last = &n->published_epochs;
+
+    if (last->is_known &&
+            (own->keeper != last->keeper || own->epoch != last->epoch ||
+                    own->can_lead != last->can_lead ||
+                    own->is_waiting != last->is_waiting)) {
+        node_publish_epochs(n);
+    }
+}
+
+uint64_t node_commit_deadline_ms(const struct node *n)
+{
+    uint64_t due_ms = commit_deadline_ms(&n->commit);
+    uint64_t settles_ms = settled_ms(n);
+
+    return n->state == NODE_ACTIVE && n->now_ms < settles_ms &&
+                           settles_ms < due_ms
+                   ? settles_ms
+                   : due_ms;
+}
+
+void node_commit_tick(struct node *n)
+{
+    commit_tick(&n->commit, n->now_ms);
+    shuffle_streams_commit_waiting(&n->streams, n->now_ms, &n->commit.waiting);
+    update_epochs(n);
+}
+
+/* --- actions --- */
+
+static void send_commit_step(struct node *n, const struct commit_action *action)
+{
+    struct bytes text = bytes_text(action->text);
+
+    if (action->peer == n->options.id) {
+        (void)commit_receive(
+                &n->commit, n->now_ms, action->peer, &n->commit_memory, text);
+    } else {
+        (void)shuffle_pool_control(&n->pool, n->now_ms, action->peer,
+                SHUFFLE_CONTROL_COMMIT, text, NULL);
+    }
+}
+
+static void begin_cut(struct node *n, const struct control_commit *r)
+{
+    struct bytes stages[COMMIT_STAGES_MAX];
+
+    for (size_t i = 0; i < r->places_count; i++) {
+        stages[i] = r->places[i].stage;
+    }
+    shuffle_streams_commit(&n->streams, n->now_ms,
+            &(struct shuffle_commit_order){
+                    .checkpoint = commit_cut_number(
+                            r->leader, r->generation, r->attempt),
+                    .epoch = r->epoch,
+                    .members = r->members,
+                    .members_count = r->members_count,
+                    .moving = stages,
+                    .moving_count = r->places_count,
+                    .without = r->without,
+                    .without_count = r->without_count,
+                    .wait_ms = r->wait_ms});
+}
+
+/* The epoch may be the last one of sources with names. */
+void node_count_ended(struct node *n)
+{
+    for (const struct shuffle_sink *sink = n->streams.sinks; sink != NULL;
+            sink = sink->next) {
+        if (sink->counts_names) {
+            shuffle_streams_ended(&n->streams, sink->client,
+                    commit_names_ended(&n->commit,
+                            bytes_text(sink->stage->name), sink->names_since));
+        }
+    }
+}
+
+static void decide(struct node *n, const struct commit_action *action)
+{
+    const struct control_commit *r = action->record;
+    struct shuffle_cut_outcome outcome = {.checkpoint = action->cut,
+            .epoch = action->epoch,
+            .code = action->outcome,
+            .text = ""};
+
+    if (r != NULL) {
+        outcome.places = r->places;
+        outcome.places_count = r->places_count;
+    }
+    shuffle_streams_commit_outcome(&n->streams, n->now_ms, &outcome);
+    node_count_ended(n);
+}
+
+bool node_commit_action(struct node *n, const struct commit_action *action,
+        struct node_action *for_process)
+{
+    switch (action->type) {
+    case COMMIT_SEND:
+        send_commit_step(n, action);
+        break;
+    case COMMIT_KEEP:
+        for_process->type = NODE_KEEP_COMMITS;
+        for_process->text = action->text;
+        return true;
+    case COMMIT_CUT:
+        begin_cut(n, action->record);
+        break;
+    case COMMIT_DECIDED:
+        decide(n, action);
+        break;
+    case COMMIT_MISSED:
+        shuffle_streams_commit_missed(&n->streams, n->now_ms,
+                action->record->without, action->record->without_count);
+        break;
+    case COMMIT_MEMBERS:
+        shuffle_streams_commit_members(&n->streams, n->now_ms,
+                action->record->members, action->record->members_count);
+        break;
+    case COMMIT_NAMED:
+        shuffle_streams_named(&n->streams, n->now_ms, &action->record->names[0],
+                &action->record->names[1]);
+        break;
+    case COMMIT_LOG:
+        node_log(n, NODE_WARNING, "cannot store committed epochs: %s",
+                action->text);
+        break;
+    }
+    return false;
+}
+
+void node_take_commit(struct node *n, uint64_t peer, struct bytes text)
+{
+
+    if (!commit_receive(&n->commit, n->now_ms, peer, &n->commit_memory, text)) {
+        n->control_refused++;
+    }
+}
+
+void node_commits_kept(struct node *n, uint64_t now_ms, const char *why)
+{
+    n->now_ms = now_ms;
+    commit_kept(&n->commit, now_ms, why);
+}

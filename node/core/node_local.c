@@ -1,0 +1,229 @@
+#include "node/core/node_internal.h"
+
+#include <assert.h>
+
+#include "shuffle/stream/send.h"
+
+int node_client_accepted(struct node *n, uint64_t now_ms)
+{
+    n->now_ms = now_ms;
+    return local_accept(&n->local, now_ms);
+}
+
+bool node_has_client_room(const struct node *n)
+{
+    return !local_is_full(&n->local);
+}
+
+bool node_may_stay(struct node *n, uint32_t client, struct error *why)
+{
+    bool may_stay = local_may_stay(&n->local, client);
+    char most[SHUFFLE_COUNT_BYTES];
+
+    (void)shuffle_count_text(LOCAL_STAYING_MAX, most);
+    if (!may_stay) {
+        (void)error_set(why, ERR_FULL,
+                "%s programs are attached to this node already: end one first",
+                most);
+        if (!n->client_limit_logged) {
+            node_log(n, NODE_WARNING,
+                    "%s programs are attached; others are refused until one "
+                    "ends",
+                    most);
+        }
+    }
+    n->client_limit_logged = !may_stay;
+    return may_stay;
+}
+
+static void refuse_program(
+        struct node *n, uint32_t client, const char *sentence)
+{
+    struct shuffle_wire_state state = {
+            .code = SHUFFLE_STATE_REFUSED, .text = bytes_text(sentence)};
+    uint8_t payload[256];
+    struct writer w = writer_of(payload, sizeof(payload));
+
+    shuffle_wire_encode(&w, SHUFFLE_TAG_STATE, &state);
+    assert(!w.failed);
+    local_push(&n->local, client, SHUFFLE_TAG_STATE, writer_bytes(&w),
+            bytes_of(NULL, 0));
+    local_end(&n->local, client);
+}
+
+/* Before the node is active a program has to wait, and so do the frames behind its
+ * ATTACH. */
+static void wait_until_active(struct node *n, uint32_t client,
+        const struct frame *frame, const char *sentence)
+{
+    struct shuffle_wire_state state = {
+            .code = SHUFFLE_STATE_WAITING, .text = bytes_text(sentence)};
+    uint8_t payload[128];
+    struct writer w = writer_of(payload, sizeof(payload));
+
+    n->local.clients[client].wait = LOCAL_WAIT_ACTIVE;
+    local_stash(&n->local, client, frame);
+    local_pause(&n->local, client, true);
+    shuffle_wire_encode(&w, SHUFFLE_TAG_STATE, &state);
+    local_push(&n->local, client, SHUFFLE_TAG_STATE, writer_bytes(&w),
+            bytes_of(NULL, 0));
+}
+
+static void continue_run(struct node *n, uint32_t client,
+        const struct shuffle_wire_attach *attach)
+{
+    struct bytes digits;
+    uint64_t since;
+
+    (void)shuffle_attach_number(attach, &digits);
+    if (shuffle_role_commits(attach->role) && bytes_to_u64(digits, &since)) {
+        shuffle_streams_since(&n->streams, node_program_of(client), since);
+        node_count_ended(n);
+    }
+}
+
+static void attach(struct node *n, uint32_t client, const struct frame *frame)
+{
+    struct shuffle_wire_attach attach;
+    struct error why;
+
+    if (!shuffle_wire_decode(SHUFFLE_TAG_ATTACH, frame->payload, &attach)) {
+        local_end(&n->local, client);
+    } else if (!node_may_stay(n, client, &why)) {
+        refuse_program(n, client, why.text);
+    } else if (n->state == NODE_JOINING) {
+        wait_until_active(
+                n, client, frame, "this node is still joining its cluster");
+    } else if (n->state != NODE_ACTIVE) {
+        refuse_program(n, client, "this node is leaving");
+    } else if (n->checkpoint.is_fenced) {
+        /* If others have declared this node dead, all streams will fail. */
+        wait_until_active(n, client, frame,
+                "this node was paused, and asks whether others declared it "
+                "dead");
+    } else {
+        shuffle_streams_attach(
+                &n->streams, n->now_ms, node_program_of(client), &attach);
+        continue_run(n, client, &attach);
+    }
+}
+
+static void take_call(struct node *n, uint32_t client, struct bytes payload)
+{
+    struct shuffle_wire_call call;
+
+    if (shuffle_wire_decode(SHUFFLE_TAG_CALL, payload, &call)) {
+        node_request(n, client, &call);
+    } else {
+        local_end(&n->local, client);
+    }
+}
+
+/* Takes ownership of `own`, the block that contains the frame, or NULL. */
+static void take_program_frame(struct node *n, uint32_t client,
+        const struct frame *frame, struct block *own)
+{
+    bool is_fine = true;
+
+    if (n->local.clients[client].wait == LOCAL_WAIT_ACTIVE) {
+        local_stash(&n->local, client, frame);
+    } else if (frame->tag == SHUFFLE_TAG_CALL) {
+        take_call(n, client, frame->payload);
+    } else if (frame->tag == SHUFFLE_TAG_ATTACH) {
+        attach(n, client, frame);
+    } else {
+        is_fine = shuffle_streams_client(&n->streams, n->now_ms,
+                node_program_of(client), frame->tag, frame->payload, own);
+        own = NULL;
+    }
+    block_free(own);
+    if (!is_fine) {
+        local_end(&n->local, client);
+    }
+}
+
+static void take_program_frames(struct node *n, uint32_t client)
+{
+    struct frame frame;
+    enum local_input input;
+
+    while ((input = local_next(&n->local, client, &frame)) == LOCAL_FRAME) {
+        take_program_frame(n, client, &frame, local_take(&n->local, client));
+    }
+    if (input == LOCAL_TOO_LONG &&
+            !shuffle_streams_client_too_long(
+                    &n->streams, n->now_ms, node_program_of(client))) {
+        local_end(&n->local, client);
+    }
+}
+
+void node_client_received(
+        struct node *n, uint64_t now_ms, uint32_t client, struct bytes bytes)
+{
+    n->now_ms = now_ms;
+    n->has_input = true;
+    local_feed(&n->local, client, bytes);
+    take_program_frames(n, client);
+}
+
+void node_forget_client(struct node *n, uint32_t client)
+{
+    checkpoint_cancel_request(&n->checkpoint, client);
+    shuffle_streams_client_gone(
+            &n->streams, n->now_ms, node_program_of(client));
+}
+
+void node_client_gone(struct node *n, uint64_t now_ms, uint32_t client)
+{
+    n->now_ms = now_ms;
+    local_forget(&n->local, client);
+    node_forget_client(n, client);
+}
+
+size_t node_client_output(struct node *n, uint32_t client,
+        struct bytes pieces[], size_t pieces_max)
+{
+    return local_output(&n->local, client, pieces, pieces_max);
+}
+
+void node_client_written(struct node *n, uint32_t client, size_t bytes)
+{
+    local_written(&n->local, client, bytes);
+}
+
+/* Handles the stored frames, starting with ATTACH. */
+static void take_stash(struct node *n, uint32_t client)
+{
+    struct block *stash = local_unstash(&n->local, client);
+    struct bytes rest = stash == NULL ? bytes_of(NULL, 0) : block_bytes(stash);
+    struct frame frame;
+    size_t size;
+
+    while (frame_peek(rest, &frame, &size) == FRAME_WHOLE) {
+        take_program_frame(n, client, &frame, NULL);
+        rest = bytes_skip(rest, size);
+    }
+    block_free(stash);
+}
+
+void node_attach_waiting(struct node *n)
+{
+    for (uint32_t i = 0; i < n->local.clients_count; i++) {
+        struct local_client *c = &n->local.clients[i];
+
+        if (c->role != LOCAL_FREE && c->wait == LOCAL_WAIT_ACTIVE) {
+            c->wait = LOCAL_WAIT_NONE;
+            local_pause(&n->local, i, false);
+            take_stash(n, i);
+        }
+    }
+}
+
+void node_retry_clients(struct node *n)
+{
+    for (uint32_t i = 0; i < n->local.clients_count; i++) {
+        if (local_retry(&n->local, i)) {
+            take_program_frames(n, i);
+        }
+    }
+}

@@ -1,0 +1,180 @@
+/* What happens between two events: `node_next` asks each core for its next action, until all
+ * are quiet.
+ *
+ *     an event: a datagram, bytes of a connection or a program, the time
+ *        │
+ *        ▼   asked in this order; after each action that another core got, from the top
+ *     own actions   stored keys, log messages, events
+ *     connections   frames ─► streams, checkpoints, commits, placements
+ *     gossip        changed members and keys ─► all others
+ *     streams       frames ─► connections;  answers ─► programs;  cuts ─► checkpoints, commits
+ *     placements, commits, checkpoints          ─► connections, streams, gossip
+ *     the node      joining ─► active ─► draining ─► left
+ *     programs      answers, and whether their sockets are read
+ *        │
+ *        ▼   returned: for the process, or for the simulator
+ *     send, write, read, store, log, stop
+ *
+ * The order matters. A new generation is stored before anything is sent under it. A cut
+ * counts the records that the streams have passed on. A node leaves after its last frame,
+ * and stops after its last answer. */
+#include "node/core/node_internal.h"
+
+enum step {
+    QUIET,
+    PASSED_ON, /* to another core, which may have actions now */
+    RETURNED, /* `action` is for the process */
+};
+
+/* Others are asked only while the log has room for two messages each, so that a cluster of
+ * many members is logged completely. */
+static bool has_room_to_log(const struct node *n)
+{
+    return n->own.count < NODE_OWN_MAX / 2;
+}
+
+static enum step next_own(struct node *n, struct node_action *action)
+{
+    const struct node_action *own = actions_pop(&n->own);
+
+    if (own == NULL) {
+        return QUIET;
+    }
+    *action = *own;
+    return RETURNED;
+}
+
+static enum step next_of_pool(struct node *n, struct node_action *action)
+{
+    enum step step = QUIET;
+
+    while (has_room_to_log(n) && shuffle_pool_next(&n->pool, &action->pool)) {
+        if (!node_pool_action(n, &action->pool)) {
+            action->type = NODE_POOL;
+            return RETURNED;
+        }
+        step = PASSED_ON;
+    }
+    return step;
+}
+
+static enum step next_of_gossip(struct node *n, struct node_action *action)
+{
+    struct gossip_action event;
+    enum step step = QUIET;
+
+    if (node_next_token_answer(n, action)) {
+        return RETURNED;
+    }
+    while (has_room_to_log(n) && gossip_next(&n->gossip, &event)) {
+        if (event.kind != GOSSIP_SEND) {
+            node_on_gossip(n, &event);
+            step = PASSED_ON;
+        } else if (node_encrypt(n, &event.to, &event.datagram)) {
+            action->type = NODE_SEND;
+            action->to = event.to;
+            action->datagram = event.datagram;
+            return RETURNED;
+        }
+    }
+    return node_update_changed(n) ? PASSED_ON : step;
+}
+
+static enum step next_of_streams(struct node *n, struct node_action *action)
+{
+    struct shuffle_streams_action next;
+    enum step step = QUIET;
+
+    (void)action;
+    if (n->placement_changed) {
+        n->placement_changed = false;
+        node_update_rotation(n);
+    }
+    while (shuffle_streams_next(&n->streams, &next)) {
+        node_streams_action(n, &next);
+        step = PASSED_ON;
+    }
+    return node_publish_changed_sinks(n) ? PASSED_ON : step;
+}
+
+static enum step next_of_placement(struct node *n, struct node_action *action)
+{
+    (void)action;
+    return node_settle_placement(n) ? PASSED_ON : QUIET;
+}
+
+static enum step next_of_commit(struct node *n, struct node_action *action)
+{
+    struct commit_action next;
+
+    node_update_commit(n);
+    if (!commit_next(&n->commit, &next)) {
+        return QUIET;
+    }
+    return node_commit_action(n, &next, action) ? RETURNED : PASSED_ON;
+}
+
+static enum step next_of_checkpoint(struct node *n, struct node_action *action)
+{
+    struct checkpoint_action next;
+
+    if (checkpoint_needs_blockers(&n->checkpoint)) {
+        node_report_blockers(n);
+    }
+    if (!checkpoint_next(&n->checkpoint, &next)) {
+        return QUIET;
+    }
+    return node_checkpoint_action(n, &next, action) ? RETURNED : PASSED_ON;
+}
+
+static enum step next_of_life(struct node *n, struct node_action *action)
+{
+    (void)action;
+    return node_advance(n) ? PASSED_ON : QUIET;
+}
+
+static enum step next_of_local(struct node *n, struct node_action *action)
+{
+    if (!local_next_action(&n->local, &action->local)) {
+        return QUIET;
+    }
+    action->type = NODE_LOCAL;
+    if (action->local.type == LOCAL_CLOSE) {
+        node_forget_client(n, action->local.client);
+    }
+    return RETURNED;
+}
+
+static enum step next_of_end(struct node *n, struct node_action *action)
+{
+    if (!n->stop_due) {
+        return QUIET;
+    }
+    n->stop_due = false;
+    action->type = NODE_STOPPED;
+    action->exit_code = n->exit_code;
+    return RETURNED;
+}
+
+bool node_next(struct node *n, struct node_action *action)
+{
+    static enum step (*const cores[])(struct node *, struct node_action *) = {
+            next_own, next_of_pool, next_of_gossip, next_of_streams,
+            next_of_placement, next_of_commit, next_of_checkpoint, next_of_life,
+            next_of_local, next_of_end};
+    size_t i = 0;
+
+    while (i < sizeof(cores) / sizeof(cores[0])) {
+        switch (cores[i](n, action)) {
+        case QUIET:
+            i++;
+            break;
+        case PASSED_ON:
+            i = 0;
+            break;
+        case RETURNED:
+            return true;
+        }
+    }
+    return false;
+}

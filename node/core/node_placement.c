@@ -1,0 +1,97 @@
+/* Connects the placement of plain stages to links and streams. */
+#include "node/core/node_internal.h"
+
+void node_placement_init(struct node *n)
+{
+    const struct placement_options options = {.id = n->options.id,
+            .interval_ms = n->options.gossip.interval_ms,
+            .seed = n->options.seed + 3};
+
+    placement_init(&n->placement, &options, &n->streams.members);
+}
+
+void node_take_placing(struct node *n, uint64_t peer, struct bytes text)
+{
+    struct control_placing message;
+
+    if (control_read_placing(&n->control, text, &message)) {
+        placement_receive(&n->placement, n->now_ms, peer, &message);
+    } else {
+        n->control_refused++;
+    }
+}
+
+/* An answer takes the peer's connection if there is none to it yet: the first record of a
+ * source waits for these messages. */
+static int send_text(struct node *n, uint64_t peer, struct bytes text)
+{
+    const uint8_t kind = SHUFFLE_CONTROL_PLACING;
+    uint32_t link = shuffle_pool_link_to(&n->pool, peer) == 0
+                            ? shuffle_pool_link_from(&n->pool, peer)
+                            : 0;
+
+    return link == 0 ? shuffle_pool_control(&n->pool, n->now_ms, peer,
+                               SHUFFLE_CONTROL_PLACING, text, NULL)
+                     : shuffle_pool_frame(&n->pool, n->now_ms, link,
+                               SHUFFLE_TAG_CONTROL, bytes_of(&kind, 1), text);
+}
+
+/* A message with more than 1,000 sinks may not fit: then the far end stops waiting for it,
+ * and goes on by itself. */
+static void send_placing_step(
+        struct node *n, const struct placement_action *action)
+{
+    if (control_write_placing(&action->message, n->value, sizeof(n->value)) ==
+                    0 &&
+            send_text(n, action->peer, bytes_text(n->value)) != 0) {
+        placement_unreachable(&n->placement, n->now_ms, action->peer);
+    }
+}
+
+static void report(struct node *n, const struct placement_action *action)
+{
+    struct shuffle_wire_sinks in_force;
+    struct shuffle_sink_id sink =
+            shuffle_streams_sink(&n->streams, action->message.stage, &in_force);
+
+    placement_report(
+            &n->placement, action->peer, &action->message, &sink, &in_force);
+}
+
+static void perform_placement(
+        struct node *n, const struct placement_action *action)
+{
+    struct bytes stage = action->message.stage;
+
+    switch (action->type) {
+    case PLACEMENT_SEND:
+        send_placing_step(n, action);
+        break;
+    case PLACEMENT_REPORT:
+        report(n, action);
+        break;
+    case PLACEMENT_PLACED:
+        shuffle_streams_placed(
+                &n->streams, n->now_ms, stage, &action->place.sinks);
+        break;
+    case PLACEMENT_FREE:
+        shuffle_streams_placed(&n->streams, n->now_ms, stage, NULL);
+        break;
+    }
+}
+
+bool node_settle_placement(struct node *n)
+{
+    struct placement_action action;
+    bool is_active = n->state == NODE_ACTIVE;
+    bool any = false;
+
+    if (is_active != n->placement.is_active) {
+        placement_state(&n->placement, n->now_ms, is_active);
+    }
+    while (placement_next(&n->placement, n->now_ms, &action)) {
+        perform_placement(n, &action);
+        any = true;
+    }
+    return any;
+}

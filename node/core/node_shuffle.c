@@ -1,0 +1,369 @@
+#include "node/core/node_internal.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "node/core/report_json.h"
+#include "shuffle/link/info.h"
+#include "shuffle/stream/named.h"
+
+/* --- from the pool --- */
+
+static void take_peer_frame(
+        struct node *n, const struct shuffle_pool_action *action)
+{
+    if (action->tag == SHUFFLE_TAG_CONTROL) {
+        node_take_control(n, action);
+        return;
+    }
+    if (!shuffle_streams_receive(&n->streams, n->now_ms, action->link,
+                action->peer, action->tag, action->payload)) {
+        shuffle_pool_reject(&n->pool, n->now_ms, action->link);
+    }
+}
+
+static void take_laminar(
+        struct node *n, const struct shuffle_pool_action *action)
+{
+    struct shuffle_wire_vnode_data data;
+
+    if (action->tag == SHUFFLE_TAG_BARRIER) {
+        node_take_barrier(n, action);
+        return;
+    }
+    if (action->tag != SHUFFLE_TAG_VNODE_DATA ||
+            !shuffle_wire_decode_vnode_data(action->payload, &data)) {
+        shuffle_pool_count_unused(&n->pool, action->link);
+        return;
+    }
+    if (!shuffle_streams_laminar(&n->streams, n->now_ms, action->link,
+                action->peer, &data, shuffle_pool_take(&n->pool))) {
+        shuffle_pool_no_memory(&n->pool, n->now_ms, action->link);
+    }
+}
+
+/* The live member if its port is open as long as its process runs, otherwise NULL. Members
+ * of earlier releases do not promise that. */
+static const struct gossip_member *member_with_port(
+        const struct node *n, uint64_t id)
+{
+    const struct gossip_member *m = node_member(n, id);
+
+    return m != NULL && m->is_live &&
+                           node_member_value(m, NODE_PORT_KEY).size > 0
+                   ? m
+                   : NULL;
+}
+
+void node_check_port(struct node *n, uint64_t id)
+{
+    if (n->state != NODE_LEFT && member_with_port(n, id) != NULL) {
+        shuffle_pool_want(&n->pool, n->now_ms, id);
+    }
+}
+
+static void take_closed_port(struct node *n, uint64_t id)
+{
+    const struct gossip_member *m = member_with_port(n, id);
+
+    if (m != NULL) {
+        gossip_port_closed(&n->gossip, n->now_ms, &m->id);
+    }
+}
+
+/* On links without acknowledgements, frames in transit may be lost. The system of a killed
+ * process closes its connections. */
+static void take_down(struct node *n, const struct shuffle_pool_action *action)
+{
+    if (action->reason == SHUFFLE_REASON_NONE ||
+            action->reason == SHUFFLE_REASON_LOST) {
+        node_check_port(n, action->peer);
+    }
+    shuffle_streams_link_down(&n->streams, n->now_ms, action->link);
+    if (action->outgoing) {
+        const struct shuffle_laminar_loss loss = {
+                action->unsent_frames, action->unacked_frames};
+
+        shuffle_streams_laminar_lost(
+                &n->streams, n->now_ms, action->peer, &loss, action->text);
+        checkpoint_disconnected(&n->checkpoint, action->peer);
+    }
+}
+
+/* The member is live for gossip, so no other message would show this. */
+static void log_unreachable(struct node *n, uint64_t peer, const char *why)
+{
+    const struct gossip_member *m = node_member(n, peer);
+
+    if (m != NULL && gossip_member_is_live(m) && node_is_active(n, peer) &&
+            node_is_due(n, &n->unreachable_logged_ms)) {
+        node_log(n, NODE_WARNING, "no connection to %s", why);
+    }
+}
+
+/* The frames that waited for the link were not sent. */
+static void take_unreachable(
+        struct node *n, const struct shuffle_pool_action *action)
+{
+    const struct shuffle_laminar_loss loss = {UINT64_MAX, UINT64_MAX};
+
+    log_unreachable(n, action->peer, action->text);
+    if (action->is_port_closed) {
+        take_closed_port(n, action->peer);
+    }
+    shuffle_streams_laminar_lost(
+            &n->streams, n->now_ms, action->peer, &loss, action->text);
+    shuffle_streams_unreachable(
+            &n->streams, n->now_ms, action->peer, action->text);
+    placement_unreachable(&n->placement, n->now_ms, action->peer);
+    checkpoint_unreachable(
+            &n->checkpoint, node_now_us(n), action->peer, action->text);
+}
+
+bool node_pool_action(struct node *n, const struct shuffle_pool_action *action)
+{
+    switch (action->type) {
+    case SHUFFLE_POOL_CONNECT:
+    case SHUFFLE_POOL_CLOSE:
+    case SHUFFLE_POOL_FINISH:
+    case SHUFFLE_POOL_WRITE:
+    case SHUFFLE_POOL_READ:
+        return false;
+    case SHUFFLE_POOL_RESOLVE:
+        node_update_member(n, action->peer);
+        break;
+    case SHUFFLE_POOL_UP:
+        if (!action->outgoing) {
+            node_note_connected(n);
+        }
+        if (action->dialect == SHUFFLE_WEFT_DIALECT) {
+            shuffle_streams_link_up(&n->streams, n->now_ms, action->link,
+                    action->peer, action->outgoing);
+            if (action->outgoing) {
+                checkpoint_connected(
+                        &n->checkpoint, node_now_us(n), action->peer);
+            }
+        }
+        break;
+    case SHUFFLE_POOL_DOWN:
+        take_down(n, action);
+        break;
+    case SHUFFLE_POOL_UNREACHABLE:
+        take_unreachable(n, action);
+        break;
+    case SHUFFLE_POOL_FRAME:
+        take_peer_frame(n, action);
+        break;
+    case SHUFFLE_POOL_LAMINAR:
+        take_laminar(n, action);
+        break;
+    case SHUFFLE_POOL_BARRIER_SENT:
+        shuffle_streams_barrier_sent(&n->streams, n->now_ms, action->peer,
+                action->checkpoint, action->code, action->text);
+        break;
+    case SHUFFLE_POOL_REFUSED:
+        node_refuse_connection(n, action);
+        break;
+    }
+    return true;
+}
+
+/* --- from the streams --- */
+
+/* Asks for a connection. If that takes long, waiting sources report the peer's name and
+ * address. */
+static void want(struct node *n, uint64_t peer)
+{
+    char text[NODE_PEER_BYTES + 4 + ADDR_TEXT_BYTES];
+    char address[ADDR_TEXT_BYTES];
+    char name[NODE_PEER_BYTES];
+    struct shuffle_info row;
+    size_t i = 0;
+
+    shuffle_pool_want(&n->pool, n->now_ms, peer);
+    if (shuffle_pool_link_to(&n->pool, peer) != 0) {
+        return;
+    }
+    while (shuffle_info_at(&n->pool, i, &row)) {
+        if (row.id == peer && row.outgoing && row.address.family != ADDR_NONE) {
+            (void)snprintf(text, sizeof(text), "%s at %s",
+                    node_peer_text(n, peer, name),
+                    addr_format(&row.address, address));
+            shuffle_streams_connecting(&n->streams, n->now_ms, peer, text);
+            return;
+        }
+        i++;
+    }
+}
+
+static void queue_block(struct node *n, uint32_t link, struct block *block)
+{
+    if (shuffle_pool_block(&n->pool, n->now_ms, link, block) != 0) {
+        block_free(block);
+    }
+}
+
+static void send_laminar(
+        struct node *n, const struct shuffle_streams_action *action)
+{
+    struct error err = {.text = ""};
+    int code = shuffle_pool_vnode_data(&n->pool, n->now_ms, action->peer,
+            action->vnode, block_bytes(action->block), action->block, &err);
+
+    shuffle_streams_laminar_sent(
+            &n->streams, n->now_ms, action->client, code, err.text);
+}
+
+/* Reports whether all frames queued for the peer have been written. */
+static void answer_flush(
+        struct node *n, const struct shuffle_streams_action *action)
+{
+    uint32_t link = shuffle_pool_link_to(&n->pool, action->peer);
+    bool is_written = link != 0 && !shuffle_pool_has_output(&n->pool, link);
+
+    shuffle_streams_laminar_sent(&n->streams, n->now_ms, action->client,
+            is_written ? 0 : ERR_FULL, "");
+}
+
+static void publish_place(
+        struct node *n, const struct shuffle_streams_action *action)
+{
+    char key[sizeof("weft:place:") + SHUFFLE_STAGE_MAX];
+
+    (void)snprintf(key, sizeof(key), "weft:place:%.*s", (int)action->stage.size,
+            (const char *)action->stage.data);
+    if (!action->has_placement) {
+        (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(key), NULL);
+    } else if (control_write_place(
+                       &action->sinks, n->value, sizeof(n->value)) == 0) {
+        node_publish(n, key, n->value);
+    } else {
+        node_log(n, NODE_ERROR, "%s has too many sinks to publish them", key);
+    }
+}
+
+static void answer_summary(
+        struct node *n, const struct shuffle_streams_action *action)
+{
+    char *json = report_summary(action->rows, action->rows_count);
+
+    node_answer(n, node_client_of(action->client), 0, 0, true, json);
+    report_free(json);
+}
+
+static void want_commit(
+        struct node *n, const struct shuffle_streams_action *action)
+{
+    struct shuffle_sink_id lost = {0};
+
+    if (action->on) {
+        lost = shuffle_wire_sink_at(&action->sinks, 0);
+    }
+    commit_want(
+            &n->commit, n->now_ms, action->stage, action->on ? &lost : NULL);
+}
+
+static void want_name(
+        struct node *n, const struct shuffle_streams_action *action)
+{
+    const struct shuffle_name wanted = {.stage = action->stage,
+            .name = action->name,
+            .node = n->options.id,
+            .generation = n->streams.options.generation,
+            .number = action->count};
+    char why[SHUFFLE_WAIT_BYTES];
+
+    commit_want_name(&n->commit, n->now_ms, &wanted, why);
+    shuffle_streams_name_waits(&n->streams, n->now_ms, action->count, why);
+}
+
+void node_streams_action(
+        struct node *n, const struct shuffle_streams_action *action)
+{
+    struct bytes none = bytes_of(NULL, 0);
+
+    switch (action->type) {
+    case SHUFFLE_STREAMS_WANT:
+        want(n, action->peer);
+        break;
+    case SHUFFLE_STREAMS_FRAME:
+        (void)shuffle_pool_frame(&n->pool, n->now_ms, action->link, action->tag,
+                action->payload, none);
+        break;
+    case SHUFFLE_STREAMS_BLOCK:
+        queue_block(n, action->link, action->block);
+        break;
+    case SHUFFLE_STREAMS_LINK_USED:
+        shuffle_pool_stream_open(&n->pool, n->now_ms, action->link, action->on);
+        break;
+    case SHUFFLE_STREAMS_CLIENT_FRAME:
+        local_push(&n->local, node_client_of(action->client), action->tag,
+                action->payload, none);
+        break;
+    case SHUFFLE_STREAMS_CLIENT_BLOCK:
+        local_push_block(
+                &n->local, node_client_of(action->client), action->block);
+        break;
+    case SHUFFLE_STREAMS_CLIENT_READ:
+        local_pause(&n->local, node_client_of(action->client), !action->on);
+        break;
+    case SHUFFLE_STREAMS_CLIENT_SUMMARY:
+        answer_summary(n, action);
+        break;
+    case SHUFFLE_STREAMS_CLIENT_CLOSE:
+        local_end(&n->local, node_client_of(action->client));
+        break;
+    case SHUFFLE_STREAMS_PUBLISH_SINKS:
+        n->sinks_changed = true;
+        break;
+    case SHUFFLE_STREAMS_PUBLISH_PLACE:
+        publish_place(n, action);
+        n->placement_changed = true;
+        break;
+    case SHUFFLE_STREAMS_PLACE:
+        placement_request(
+                &n->placement, n->now_ms, action->stage, action->count);
+        break;
+    case SHUFFLE_STREAMS_LAMINAR:
+        send_laminar(n, action);
+        break;
+    case SHUFFLE_STREAMS_LAMINAR_FLUSH:
+        answer_flush(n, action);
+        break;
+    case SHUFFLE_STREAMS_LAMINAR_PAUSE:
+        shuffle_pool_pause_laminar(&n->pool, n->now_ms, action->on);
+        break;
+    case SHUFFLE_STREAMS_LINK_HOLD:
+        shuffle_pool_pause(&n->pool, n->now_ms, action->link, action->on);
+        break;
+    case SHUFFLE_STREAMS_BARRIER:
+        shuffle_pool_barrier(
+                &n->pool, n->now_ms, action->peer, &action->barrier);
+        break;
+    case SHUFFLE_STREAMS_COMMIT_WRITTEN:
+        if (action->on) {
+            commit_written(&n->commit, n->now_ms, action->barrier.checkpoint,
+                    action->difference, &n->streams.commit.names);
+        } else {
+            commit_not_written(&n->commit, n->now_ms,
+                    action->barrier.checkpoint, &n->streams.commit.blocked);
+        }
+        break;
+    case SHUFFLE_STREAMS_COMMIT_BLOCKED:
+        commit_blocked(&n->commit, n->now_ms, &n->streams.commit.blocked);
+        break;
+    case SHUFFLE_STREAMS_NAME_WANTED:
+        want_name(n, action);
+        break;
+    case SHUFFLE_STREAMS_COMMIT_WANTED:
+        want_commit(n, action);
+        break;
+    case SHUFFLE_STREAMS_CUT:
+        checkpoint_cut(&n->checkpoint, node_now_us(n),
+                action->barrier.checkpoint, action->event, action->peer,
+                (const char *)action->text.data,
+                shuffle_streams_parked_bytes(&n->streams));
+        break;
+    }
+}

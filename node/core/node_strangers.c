@@ -1,0 +1,94 @@
+/* Logs refused strangers, which send gossip or connect without being nodes of this
+ * cluster. Each is logged at most once a minute, and at most NODE_STRANGERS_MAX in a
+ * minute; the others are counted. */
+#include "node/core/node_internal.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+/* The stranger's row; otherwise one that was logged at least a minute ago, or NULL. */
+static struct node_stranger *find(
+        struct node *n, const struct node_stranger *who)
+{
+    struct node_stranger *oldest = &n->strangers[0];
+
+    for (size_t i = 0; i < NODE_STRANGERS_MAX; i++) {
+        struct node_stranger *s = &n->strangers[i];
+
+        if (addr_same_host(&s->from, &who->from) && s->key == who->key &&
+                s->why == who->why) {
+            return s;
+        }
+        oldest = s->logged_ms < oldest->logged_ms ? s : oldest;
+    }
+    if (!node_is_due(n, &oldest->logged_ms)) {
+        return NULL;
+    }
+    *oldest = *who;
+    return oldest;
+}
+
+static void refuse(
+        struct node *n, const char *what, const struct node_stranger *who)
+{
+    struct node_stranger *s = find(n, who);
+    char address[ADDR_TEXT_BYTES];
+    char id[KEYRING_ID_TEXT_BYTES];
+    char key[KEYRING_ID_TEXT_BYTES + 8] = "";
+    char more[64] = "";
+
+    if (s == NULL || !node_is_due(n, &s->logged_ms)) {
+        n->strangers_unlogged++;
+        return;
+    }
+    if (who->key != 0) {
+        (void)snprintf(
+                key, sizeof(key), " (key %s)", keyring_id_text(who->key, id));
+    }
+    if (n->strangers_unlogged > 0) {
+        (void)snprintf(more, sizeof(more),
+                "; %" PRIu64 " more were refused before",
+                n->strangers_unlogged);
+        n->strangers_unlogged = 0;
+    }
+    node_log(n, NODE_WARNING, "refused %s from %s: %s%s%s", what,
+            addr_format(&who->from, address), who->why, key, more);
+}
+
+void node_refuse_gossip(struct node *n, const struct addr *from,
+        enum gossip_envelope_drop drop, uint64_t key)
+{
+    static const char *const why[GOSSIP_ENVELOPE_DROPS] = {
+            [GOSSIP_ENVELOPE_PLAIN] = "it is not encrypted",
+            [GOSSIP_ENVELOPE_UNKNOWN_KEY] = "its key is unknown here",
+            [GOSSIP_ENVELOPE_OTHER_CLUSTER] = "it is for another cluster",
+            [GOSSIP_ENVELOPE_FORGED] = "it is damaged or forged",
+    };
+    static const char removed[] =
+            "its key was removed here; if it is a node of yours that was away "
+            "then, run weft keys add FILE there, with a copy of the file keys "
+            "in this one's node.data_dir";
+    struct node_stranger who = {.from = *from, .key = key};
+
+    if (drop < GOSSIP_ENVELOPE_DROPS && why[drop] != NULL) {
+        who.why = node_has_removed_key(n, key) ? removed : why[drop];
+        refuse(n, "gossip", &who);
+    }
+}
+
+void node_refuse_connection(
+        struct node *n, const struct shuffle_pool_action *action)
+{
+    static const char *const why[SHUFFLE_DROP_COUNT] = {
+            [SHUFFLE_DROP_UNENCRYPTED] = "it is not encrypted",
+            [SHUFFLE_DROP_UNKNOWN_KEY] = "its key is unknown here",
+            [SHUFFLE_DROP_OTHER_CLUSTER] = "it is for another cluster",
+            [SHUFFLE_DROP_FORGED] = "it is damaged or forged",
+    };
+
+    assert(why[action->code] != NULL);
+    refuse(n, "a connection",
+            &(struct node_stranger){.from = action->address,
+                    .key = action->key,
+                    .why = why[action->code]});
+}

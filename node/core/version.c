@@ -1,0 +1,6 @@
+#include "node/core/version.h"
+
+const char *version_text(void)
+{
+    return WEFT_VERSION;
+}

@@ -1,0 +1,495 @@
+#define _GNU_SOURCE /* struct ucred */
+
+#include "node/daemon/local_uv.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/uio.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include "clients/protocol/client_posix.h"
+#include "clients/protocol/socket_path_posix.h"
+#include "node/core/node.h"
+
+enum {
+    PIECES_MAX = 64,
+    BACKLOG = 1024, /* many programs may start together */
+};
+
+static void on_client_event(uv_poll_t *poll, int status, int events);
+
+/* At shutdown the process's exit closes the descriptor: `weft leave` waits for that. */
+static void on_client_closed(uv_handle_t *handle)
+{
+    struct local_uv_client *client = handle->data;
+
+    if (!client->owner->closing) {
+        (void)close(client->fd);
+    }
+    free(client);
+}
+
+static bool is_closing(const struct local_uv_client *client)
+{
+    return uv_is_closing((const uv_handle_t *)&client->poll) != 0;
+}
+
+/* --- one client --- */
+
+static void watch(struct local_uv_client *client)
+{
+    int events = (client->reading ? UV_READABLE : 0) |
+                 (client->blocked ? UV_WRITABLE : 0);
+
+    if (events == 0) {
+        /* still detects that the peer closes */
+        events = UV_DISCONNECT;
+    }
+    (void)uv_poll_start(&client->poll, events, on_client_event);
+}
+
+static void remove_dirty(struct local_uv_client *client)
+{
+    struct local_uv_client **at = &client->owner->dirty;
+
+    while (client->dirty && *at != client) {
+        at = &(*at)->next_dirty;
+    }
+    if (client->dirty) {
+        *at = client->next_dirty;
+        client->dirty = false;
+    }
+}
+
+static void close_client(struct local_uv_client *client)
+{
+    remove_dirty(client);
+    client->owner->clients[client->number] = NULL;
+    uv_close((uv_handle_t *)&client->poll, on_client_closed);
+}
+
+/* The program has closed the connection: reports it to the node. */
+static void report_gone(struct local_uv_client *client)
+{
+    struct local_uv *self = client->owner;
+
+    close_client(client);
+    node_client_gone(self->node, uv_now(self->loop), client->number);
+    self->options.on_turn(self->options.owner);
+}
+
+/* A request may have had a key of the cluster; records are left, for speed. */
+static void wipe_request(const struct local_uv_client *client, size_t size)
+{
+    struct local_uv *self = client->owner;
+    enum local_role role = self->node->local.clients[client->number].role;
+
+    if (role != LOCAL_SOURCE && role != LOCAL_SINK) {
+        keyring_wipe(self->buffer, size);
+    }
+}
+
+/* Reads once; false if there was no data. */
+static bool read_client(struct local_uv_client *client)
+{
+    struct local_uv *self = client->owner;
+    ssize_t size = read(client->fd, self->buffer, SHUFFLE_CLIENT_READ_MAX);
+
+    if (size < 0 && (errno == EAGAIN || errno == EINTR)) {
+        return false;
+    }
+    if (size <= 0) {
+        report_gone(client);
+        return false;
+    }
+    node_client_received(self->node, uv_now(self->loop), client->number,
+            bytes_of(self->buffer, (size_t)size));
+    wipe_request(client, (size_t)size);
+    self->options.on_turn(self->options.owner);
+    return true;
+}
+
+/* Reads the remaining input before a connection is closed. After a failed write,
+ * the last frames of the program may still be unread, such as a sink's
+ * acknowledgements. */
+static void drain_input(struct local_uv_client *client)
+{
+    client->blocked = true; /* no more writes */
+    while (client->reading && !is_closing(client) && read_client(client)) {
+    }
+    if (!is_closing(client)) {
+        report_gone(client);
+    }
+}
+
+static size_t gather(struct local_uv_client *client,
+        struct iovec iov[static PIECES_MAX], size_t *bytes)
+{
+    struct bytes pieces[PIECES_MAX];
+    size_t count = node_client_output(
+            client->owner->node, client->number, pieces, PIECES_MAX);
+
+    *bytes = 0;
+    for (size_t i = 0; i < count; i++) {
+        iov[i].iov_base = (void *)(uintptr_t)pieces[i].data;
+        iov[i].iov_len = pieces[i].size;
+        *bytes += pieces[i].size;
+    }
+    return count;
+}
+
+/* Writes until the socket is full or all output is sent. */
+static void write_client(struct local_uv_client *client)
+{
+    struct local_uv *self = client->owner;
+    bool was_blocked = client->blocked;
+    struct iovec iov[PIECES_MAX];
+    size_t wanted;
+    size_t count;
+
+    client->blocked = false;
+    while ((count = gather(client, iov, &wanted)) > 0) {
+        struct msghdr message = {
+                .msg_iov = iov,
+                .msg_iovlen = (uint16_t)count, /* size_t, or int with musl */
+        };
+        ssize_t size = sendmsg(client->fd, &message, MSG_NOSIGNAL);
+
+        if (size < 0 && errno != EAGAIN && errno != EINTR) {
+            drain_input(client);
+            return;
+        }
+        if (size > 0) {
+            node_client_written(self->node, client->number, (size_t)size);
+        }
+        if (size < 0 || (size_t)size < wanted) {
+            client->blocked = true;
+            break;
+        }
+    }
+    if (client->blocked != was_blocked) {
+        watch(client);
+    }
+}
+
+static void on_client_event(uv_poll_t *poll, int status, int events)
+{
+    struct local_uv_client *client = poll->data;
+
+    if (status < 0) {
+        drain_input(client);
+        return;
+    }
+    if ((events & UV_WRITABLE) != 0) {
+        write_client(client);
+        client->owner->options.on_turn(client->owner->options.owner);
+    }
+    if ((events & UV_READABLE) != 0 && !is_closing(client)) {
+        (void)read_client(client);
+    } else if ((events & UV_DISCONNECT) != 0 && !is_closing(client)) {
+        report_gone(client);
+    }
+}
+
+/* --- the listener --- */
+
+/* Allows the same user and root. With a group, the socket's mode decides: the
+ * system knows all groups of a program, also in another container. */
+static bool is_trusted(const struct local_uv *self, int fd)
+{
+    struct ucred peer;
+    socklen_t size = sizeof(peer);
+
+    if (self->options.group != SOCKET_GROUP_NONE) {
+        return true;
+    }
+    return getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 &&
+           (peer.uid == 0 || peer.uid == geteuid());
+}
+
+static bool has_room(void *owner)
+{
+    struct local_uv *self = owner;
+
+    return node_has_client_room(self->node);
+}
+
+static void on_accepted(void *owner, int fd, const struct sockaddr *from)
+{
+    struct local_uv *self = owner;
+    struct local_uv_client *client = calloc(1, sizeof(*client));
+    int number;
+
+    (void)from;
+    if (client == NULL || !is_trusted(self, fd) ||
+            uv_poll_init(self->loop, &client->poll, fd) != 0) {
+        (void)close(fd);
+        free(client);
+        return;
+    }
+    client_widen(fd);
+    client->poll.data = client;
+    client->owner = self;
+    client->fd = fd;
+    client->reading = true;
+    number = node_client_accepted(self->node, uv_now(self->loop));
+    assert(number >= 0); /* has_room was true */
+    client->number = (uint32_t)number;
+    self->clients[number] = client;
+    watch(client);
+}
+
+static struct sockaddr_un address_of(const char *path)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+
+    assert(strlen(path) < sizeof(address.sun_path));
+    memcpy(address.sun_path, path, strlen(path) + 1);
+    return address;
+}
+
+/* The errno of a connection attempt: 0 or EAGAIN if a node listens, ECONNREFUSED if
+ * its process has ended, EACCES if the socket belongs to another user. */
+static int try_connect(const struct sockaddr_un *address)
+{
+    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    int reason = 0;
+
+    if (fd < 0) {
+        return errno;
+    }
+    if (connect(fd, (const struct sockaddr *)address, sizeof(*address)) != 0) {
+        reason = errno;
+    }
+    (void)close(fd);
+    return reason;
+}
+
+/* Removes the socket of a node that has crashed, and nothing else. */
+static int clear_path(
+        const char *path, const struct sockaddr_un *address, struct error *err)
+{
+    struct stat st;
+    int reason;
+
+    if (lstat(path, &st) != 0) {
+        return 0;
+    }
+    if (!S_ISSOCK(st.st_mode)) {
+        return error_set(err, ERR_IO,
+                "there is something else than a socket at \"%s\": set "
+                "[node] socket",
+                path);
+    }
+    reason = try_connect(address);
+    if (reason == 0 || reason == EAGAIN) {
+        return error_set(err, ERR_IO,
+                "another node answers at \"%s\": set [node] socket", path);
+    }
+    if (reason != ECONNREFUSED && reason != ENOENT) {
+        return error_set(err, ERR_IO,
+                "the socket at \"%s\" may be another user's node (%s): remove "
+                "it, or set [node] socket",
+                path, strerror(reason));
+    }
+    (void)unlink(path);
+    return 0;
+}
+
+/* Clients cannot connect before `listen`, so the mode is set in time. */
+static int bind_path(struct local_uv *self, int fd,
+        const struct sockaddr_un *address, struct error *err)
+{
+    gid_t group = self->options.group;
+    struct stat st = {.st_ino = 0};
+    int code;
+
+    if (bind(fd, (const struct sockaddr *)address, sizeof(*address)) != 0) {
+        return error_set(err, ERR_IO,
+                "cannot bind the local socket \"%s\" (%s): set [node] socket",
+                self->path, strerror(errno));
+    }
+    code = socket_path_give(self->path, group, err);
+    if (code == 0 &&
+            (chmod(self->path, group == SOCKET_GROUP_NONE ? 0600 : 0660) != 0 ||
+                    lstat(self->path, &st) != 0 || listen(fd, BACKLOG) != 0)) {
+        code = error_set(err, ERR_IO, "cannot listen at \"%s\": %s", self->path,
+                strerror(errno));
+    }
+    if (code != 0) {
+        (void)unlink(self->path);
+        return code;
+    }
+    self->device = st.st_dev;
+    self->inode = st.st_ino;
+    return 0;
+}
+
+/* A socket that listens at the path, or an error code. */
+static int listen_at_path(struct local_uv *self, struct error *err)
+{
+    struct sockaddr_un address = address_of(self->path);
+    int code = clear_path(self->path, &address, err);
+    int fd;
+
+    if (code != 0) {
+        return code;
+    }
+    fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd < 0) {
+        return error_set(err, ERR_IO, "cannot open the local socket: %s",
+                strerror(errno));
+    }
+    code = bind_path(self, fd, &address, err);
+    if (code != 0) {
+        (void)close(fd);
+        return code;
+    }
+    return fd;
+}
+
+/* --- the path --- */
+
+/* While the socket is open, no other file can have its inode. */
+static bool has_path(const struct local_uv *self)
+{
+    struct stat st;
+
+    return lstat(self->path, &st) == 0 && st.st_dev == self->device &&
+           st.st_ino == self->inode;
+}
+
+/* The new socket replaces the old descriptor, so that the handle stays valid. */
+static int listen_again(struct local_uv *self, struct error *err)
+{
+    int code = socket_path_prepare(self->path, self->options.group, err);
+    int fd = code == 0 ? listen_at_path(self, err) : code;
+
+    if (fd < 0) {
+        return fd;
+    }
+    shuffle_accept_replace(&self->listener, fd);
+    return 0;
+}
+
+void local_uv_check(struct local_uv *self)
+{
+    const struct local_uv_options *o = &self->options;
+    bool was_lost = self->is_lost;
+    struct error err;
+
+    if (self->closing) {
+        return;
+    }
+    self->is_lost = !has_path(self);
+    if (self->is_lost) {
+        (void)error_set(&err, 0, "it was removed");
+        self->is_lost = listen_again(self, &err) != 0;
+        if (!was_lost) {
+            o->on_path(o->owner, err.text);
+            was_lost = true;
+        }
+    }
+    if (was_lost && !self->is_lost) {
+        o->on_path(o->owner, NULL);
+    }
+}
+
+static void on_check(uv_timer_t *timer)
+{
+    local_uv_check(timer->data);
+}
+
+int local_uv_init(struct local_uv *self, uv_loop_t *loop, struct node *node,
+        const struct local_uv_options *options, struct error *err)
+{
+    int fd;
+    int code;
+
+    memset(self, 0, offsetof(struct local_uv, buffer));
+    self->loop = loop;
+    self->node = node;
+    self->options = *options;
+    self->listener.owner = self;
+    self->listener.on_accepted = on_accepted;
+    self->listener.has_room = has_room;
+    assert(strlen(options->path) < sizeof(self->path));
+    memcpy(self->path, options->path, strlen(options->path) + 1);
+    fd = listen_at_path(self, err);
+    if (fd < 0) {
+        return fd;
+    }
+    code = shuffle_accept_init(&self->listener, loop, fd);
+    if (code != 0) {
+        (void)unlink(self->path);
+        (void)close(fd);
+        return error_set(err, ERR_IO, "cannot wait at \"%s\": %s", self->path,
+                uv_strerror(code));
+    }
+    (void)uv_timer_init(loop, &self->check);
+    self->check.data = self;
+    (void)uv_timer_start(
+            &self->check, on_check, LOCAL_UV_CHECK_MS, LOCAL_UV_CHECK_MS);
+    return 0;
+}
+
+void local_uv_perform(struct local_uv *self, const struct local_action *action)
+{
+    struct local_uv_client *client = self->clients[action->client];
+
+    if (client == NULL) {
+        return;
+    }
+    switch (action->type) {
+    case LOCAL_WRITE:
+        if (!client->dirty) {
+            client->dirty = true;
+            client->next_dirty = self->dirty;
+            self->dirty = client;
+        }
+        break;
+    case LOCAL_READ:
+        client->reading = action->on;
+        watch(client);
+        break;
+    case LOCAL_CLOSE:
+        close_client(client);
+        break;
+    }
+}
+
+void local_uv_flush(struct local_uv *self)
+{
+    while (self->dirty != NULL) {
+        struct local_uv_client *client = self->dirty;
+
+        remove_dirty(client);
+        if (!client->blocked) {
+            write_client(client);
+        }
+    }
+}
+
+void local_uv_close(struct local_uv *self)
+{
+    if (self->closing) {
+        return;
+    }
+    self->closing = true;
+    for (size_t i = 0; i < LOCAL_CLIENTS_MAX; i++) {
+        if (self->clients[i] != NULL) {
+            close_client(self->clients[i]);
+        }
+    }
+    if (has_path(self)) {
+        (void)unlink(self->path);
+    }
+    shuffle_accept_close(&self->listener);
+    uv_close((uv_handle_t *)&self->check, NULL);
+}

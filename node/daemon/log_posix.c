@@ -1,0 +1,204 @@
+#include "node/daemon/log_posix.h"
+
+#include <inttypes.h>
+#include <poll.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/text/format.h"
+#include "base/text/write_json.h"
+
+enum {
+    LINE_BYTES = 1500, /* below PIPE_BUF, so that a write to a pipe is atomic */
+    TIME_BYTES = 40,
+    TEXT_BYTES = LINE_BYTES - 200, /* the message, escaped or quoted */
+};
+
+static const char *const level_names[] = {"debug", "info", "warn", "error"};
+
+void log_init(struct log *log, enum log_level level, bool json)
+{
+    *log = (struct log){.level = level, .json = json, .fd = STDERR_FILENO};
+}
+
+/* RFC 3339 in UTC, to the millisecond. */
+static void format_now(char text[static TIME_BYTES])
+{
+    struct timespec now;
+    struct tm utc;
+    size_t used;
+
+    (void)clock_gettime(CLOCK_REALTIME, &now);
+    (void)gmtime_r(&now.tv_sec, &utc);
+    used = strftime(text, TIME_BYTES, "%Y-%m-%dT%H:%M:%S", &utc);
+    (void)snprintf(
+            text + used, TIME_BYTES - used, ".%03ldZ", now.tv_nsec / 1000000);
+}
+
+static bool is_writable(int fd)
+{
+    struct pollfd p = {.fd = fd, .events = POLLOUT};
+
+    return poll(&p, 1, 0) == 1 && (p.revents & POLLOUT) != 0;
+}
+
+static int format_json(const struct log *log, const struct log_repeat *message,
+        const char *now, char line[static LINE_BYTES])
+{
+    char quoted[TEXT_BYTES];
+    char repeated[40] = "";
+
+    if (message->count > 0) {
+        (void)snprintf(repeated, sizeof(repeated), "\"repeated\":%" PRIu64 ",",
+                message->count);
+    }
+    json_quote(bytes_text(message->text.text), quoted, sizeof(quoted));
+    return snprintf(line, LINE_BYTES,
+            "{\"time\":\"%s\",\"level\":\"%s\",\"dropped\":%" PRIu64
+            ",%s\"message\":%s}\n",
+            now, level_names[message->level], log->dropped, repeated, quoted);
+}
+
+static int format_text(const struct log *log, const struct log_repeat *message,
+        const char *now, char line[static LINE_BYTES])
+{
+    char safe[TEXT_BYTES];
+    char repeated[40] = "";
+    char dropped[64] = "";
+
+    if (message->count > 0) {
+        (void)snprintf(repeated, sizeof(repeated), " (repeated: %" PRIu64 ")",
+                message->count);
+    }
+    if (log->dropped > 0) {
+        (void)snprintf(dropped, sizeof(dropped),
+                " (%" PRIu64 " lines were dropped before this)", log->dropped);
+    }
+    return snprintf(line, LINE_BYTES, "%s %-5s %s%s%s\n", now,
+            level_names[message->level],
+            format_printable(
+                    bytes_text(message->text.text), safe, sizeof(safe)),
+            repeated, dropped);
+}
+
+static void put(struct log *log, const struct log_repeat *message)
+{
+    char line[LINE_BYTES];
+    char now[TIME_BYTES];
+    int size;
+
+    format_now(now);
+    size = log->json ? format_json(log, message, now, line)
+                     : format_text(log, message, now, line);
+    if (!is_writable(log->fd) || write(log->fd, line, (size_t)size) < 0) {
+        log->dropped++;
+        return;
+    }
+    log->dropped = 0;
+}
+
+/* --- repetitions --- */
+
+/* The number of an epoch does not make another message. */
+static bool is_same_text(const char *a, const char *b)
+{
+    static const char epoch[] = "epoch ";
+    size_t size = 0;
+
+    while (*a == *b && *a != '\0') {
+        size = *a == epoch[size] ? size + 1 : *a == epoch[0] ? 1 : 0;
+        a++;
+        b++;
+        if (size == sizeof(epoch) - 1) {
+            a += strspn(a, "0123456789");
+            b += strspn(b, "0123456789");
+            size = 0;
+        }
+    }
+    return *a == *b;
+}
+
+static struct log_repeat *find(
+        struct log *log, const struct log_repeat *message)
+{
+    for (size_t i = 0; i < log->repeats_count; i++) {
+        if (log->repeats[i].level == message->level &&
+                is_same_text(log->repeats[i].text.text, message->text.text)) {
+            return &log->repeats[i];
+        }
+    }
+    return NULL;
+}
+
+/* Writes the count of the oldest message, and forgets it. */
+static void end_oldest(struct log *log)
+{
+    if (log->repeats[0].count > 0) {
+        put(log, &log->repeats[0]);
+    }
+    log->repeats_count--;
+    memmove(log->repeats, log->repeats + 1,
+            log->repeats_count * sizeof(log->repeats[0]));
+}
+
+static void remember(struct log *log, const struct log_repeat *message)
+{
+    if (log->repeats_count == LOG_REPEATS_MAX) {
+        end_oldest(log);
+    }
+    log->repeats[log->repeats_count++] = *message;
+}
+
+void log_end(struct log *log)
+{
+    while (log->repeats_count > 0) {
+        end_oldest(log);
+    }
+}
+
+/* A message that still repeats is written once in LOG_REPEAT_MS. */
+void log_tick(struct log *log, uint64_t now_ms)
+{
+    log->now_ms = now_ms;
+    while (log->repeats_count > 0 &&
+            now_ms - log->repeats[0].written_ms >= LOG_REPEAT_MS) {
+        struct log_repeat oldest = log->repeats[0];
+
+        end_oldest(log);
+        if (oldest.count > 0) {
+            oldest.count = 0;
+            oldest.written_ms = now_ms;
+            remember(log, &oldest);
+        }
+    }
+}
+
+void log_line(struct log *log, enum log_level level, const char *format, ...)
+{
+    struct log_repeat message = {.level = level, .written_ms = log->now_ms};
+    struct log_repeat *before;
+    va_list args;
+
+    if (level < log->level) {
+        return;
+    }
+    va_start(args, format);
+    (void)vsnprintf(message.text.text, sizeof(message.text.text), format, args);
+    va_end(args);
+    if (level < LOG_WARN) {
+        log_end(log);
+        put(log, &message);
+        return;
+    }
+    before = find(log, &message);
+    if (before != NULL) {
+        before->text = message.text;
+        before->count++;
+        return;
+    }
+    put(log, &message);
+    remember(log, &message);
+}

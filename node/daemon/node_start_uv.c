@@ -1,0 +1,762 @@
+#include "node/daemon/node_uv.h"
+
+#include <inttypes.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include "conf/key_file_posix.h"
+#include "node/core/identity.h"
+#include "node/core/node_options.h"
+#include "node/core/version.h"
+#include "node/daemon/advertise_posix.h"
+#include "node/daemon/notify_posix.h"
+
+enum {
+    ADDRESS_CHECK_MS = 1000,
+    ADDRESS_LOST_MS = 10000, /* before a worse address replaces it */
+    BIND_WAIT_MS = 10000, /* for the bind address to appear */
+    ANSWER_INTERVALS = 20, /* for which an answer shows that an address works */
+};
+
+/* --- identity --- */
+
+static uint64_t draw(void)
+{
+    uint64_t chance = 0;
+
+    if (uv_random(NULL, NULL, &chance, sizeof(chance), 0, NULL) != 0) {
+        chance = uv_hrtime() ^ (uint64_t)getpid();
+    }
+    return chance;
+}
+
+static void choose_name(struct process *p)
+{
+    size_t size = sizeof(p->name);
+
+    memcpy(p->name, p->conf->node.name, sizeof(p->name));
+    if (p->name[0] == '\0' && uv_os_gethostname(p->name, &size) != 0) {
+        memcpy(p->name, "weft", sizeof("weft"));
+    }
+}
+
+static uint64_t wall_clock_ms(void)
+{
+    uv_timeval64_t now;
+
+    (void)uv_gettimeofday(&now);
+    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_usec / 1000;
+}
+
+/* Chooses id and generation, and stores them before the first datagram. */
+static int choose_identity(struct process *p, struct error *err)
+{
+    int code = store_open(&p->store, p->conf->node.data_dir, err);
+    struct identity_facts facts = {
+            .configured_id = p->conf->node.id,
+            .kept_id = p->store.id,
+            .remembers = p->conf->node.data_dir[0] != '\0',
+            .name = bytes_text(p->name),
+            .chance = draw(),
+    };
+
+    if (code != 0) {
+        return code;
+    }
+    return store_save(&p->store, identity_id(&facts),
+            identity_generation(wall_clock_ms(), p->store.generation), err);
+}
+
+/* --- keys --- */
+
+/* Keys that were changed while a node ran count more than the key file, which may be
+ * read-only. */
+static int read_keys(struct process *p, struct error *err)
+{
+    const char *file = p->conf->security.key_file;
+    int code = keyring_init(&p->keys, bytes_text(p->conf->cluster.name), err);
+
+    if (code == 0) {
+        code = store_read_keys(&p->store, &p->keys, err);
+    }
+    if (code == ERR_NOT_FOUND) {
+        code = key_file_read(AT_FDCWD, file, &p->keys, err);
+        if (code != 0) {
+            (void)error_prefix(err, code, "security.key_file: \"%s\" ", file);
+        }
+    }
+    return code;
+}
+
+/* A core file would contain keys. */
+static int load_keys(struct process *p, struct error *err)
+{
+    if (p->conf->security.key_file[0] == '\0') {
+        return 0;
+    }
+    (void)prctl(PR_SET_DUMPABLE, 0);
+    return read_keys(p, err);
+}
+
+static void log_keys(struct process *p)
+{
+    const struct keyring *keys = &p->node.keys;
+    char key[KEYRING_ID_TEXT_BYTES];
+
+    if (keys->count == 0) {
+        return;
+    }
+    log_line(&p->log, LOG_INFO, "encrypted with key %s",
+            keyring_id_text(keys->keys[0].id, key));
+    if (!keys->is_locked) {
+        log_line(&p->log, LOG_WARN,
+                "the system may write the cluster's keys to its swap space: "
+                "memory cannot be locked; allow 64 KiB of it (ulimit -l, or "
+                "LimitMEMLOCK of a service)");
+    }
+    if (p->conf->security.insecure) {
+        log_line(&p->log, LOG_WARN,
+                "plain text is accepted too, until security.insecure is no");
+    }
+}
+
+/* --- addresses --- */
+
+/* The gossip address to advertise. */
+static struct advertise_choice gossip_address(const struct process *p)
+{
+    const struct addr *setting = &p->conf->gossip.advertise;
+    const struct addr *bound = gossip_udp_uv_bound(&p->gossip_udp_uv);
+    struct addr seeds[SEEDS_ADDRS_MAX];
+    struct advertise_choice choice = {.host = *setting, .rank = ADVERTISE_SEED};
+
+    if (setting->family == ADDR_NONE) {
+        choice = advertise_auto(bound, seeds, seeds_uv_addrs(&p->seeds, seeds));
+    }
+    if (choice.host.port == 0) {
+        choice.host.port = bound->port;
+    }
+    return choice;
+}
+
+/* The shuffle address to advertise; with a wildcard bind address, gossip's host. */
+static struct addr shuffle_address(
+        const struct process *p, const struct addr *gossip_addr)
+{
+    struct addr addr = p->conf->shuffle.advertise;
+
+    if (addr.family == ADDR_NONE) {
+        addr = p->shuffle_bound;
+    }
+    if (addr_is_wildcard(&addr)) {
+        addr = *gossip_addr;
+        addr.port = 0;
+    }
+    if (addr.port == 0) {
+        addr.port = p->shuffle_bound.port;
+    }
+    return addr;
+}
+
+/* True if a seed is another node, or may be: a name without addresses can be any
+ * node. */
+static bool has_others_to_ask(const struct process *p)
+{
+    struct addr seeds[SEEDS_ADDRS_MAX];
+    size_t count = seeds_uv_addrs(&p->seeds, seeds);
+
+    return p->conf->cluster.seed.count > 0 &&
+           (!seeds_uv_known(&p->seeds) ||
+                   advertise_has_others(gossip_udp_uv_bound(&p->gossip_udp_uv),
+                           &p->advertised.host, seeds, count));
+}
+
+/* --- node and sockets --- */
+
+static void fill_options(struct process *p, struct node_options *o,
+        const struct addr *gossip_addr)
+{
+    long cores = sysconf(_SC_NPROCESSORS_ONLN);
+
+    *o = node_options_of(p->conf);
+    o->has_seeds = has_others_to_ask(p);
+    o->id = p->store.id;
+    o->generation = p->store.generation;
+    o->name = p->name;
+    o->version = version_text();
+    o->gossip_addr = *gossip_addr;
+    o->checkpoint.keeps = p->store.dir_fd >= 0;
+    o->checkpoint.first_generation = p->store.first_generation;
+    o->checkpoint.epoch_floor = p->store.reserved_epoch;
+    o->decisions = p->store.decisions;
+    o->decisions_count = p->store.decisions_count;
+    o->keys = &p->keys;
+    o->is_insecure = p->conf->security.insecure;
+    o->cores = cores > 0 ? (unsigned)cores : 1;
+    o->memory_bytes = uv_get_total_memory();
+    o->seed = draw();
+}
+
+/* The node's end of a turn must run before that of the shuffle, which writes its
+ * output. libuv runs the handle that was started last first. */
+static void watch_turns(struct process *p)
+{
+    uv_prepare_init(&p->loop, &p->turn_end);
+    p->turn_end.data = p;
+    uv_prepare_start(&p->turn_end, process_on_turn_end);
+}
+
+static int start_shuffle(struct process *p, struct error *err)
+{
+    struct addr advertise;
+    int code;
+
+    p->shuffle_tcp.on_turn = process_on_fed;
+    p->shuffle_tcp.owner = p;
+    shuffle_tcp_init(&p->shuffle_tcp, &p->loop, &p->node.pool);
+    watch_turns(p);
+    code = shuffle_tcp_listen(
+            &p->shuffle_tcp, &p->conf->shuffle.bind, &p->shuffle_bound, err);
+    if (code != 0) {
+        return error_prefix(err, code, "shuffle.bind: ");
+    }
+    advertise = shuffle_address(p, &p->node.options.gossip_addr);
+    node_listening(&p->node, uv_now(&p->loop), &advertise);
+    return 0;
+}
+
+static int start_local(struct process *p, struct error *err)
+{
+    const struct local_uv_options options = {
+            .path = p->socket,
+            .group = p->socket_group,
+            .owner = p,
+            .on_turn = process_on_fed,
+            .on_path = process_on_path,
+    };
+    int code = local_uv_init(&p->local_uv, &p->loop, &p->node, &options, err);
+
+    if (code == 0 && p->socket_group != SOCKET_GROUP_NONE &&
+            !socket_path_is_open(p->socket, p->socket_group)) {
+        log_line(&p->log, LOG_WARN,
+                "programs of node.socket_group \"%s\" do not get to %s: "
+                "its "
+                "directory is closed to them; open it, or set node.socket",
+                p->conf->node.socket_group, p->socket);
+    }
+    return code;
+}
+
+/* A port that is taken matters only if it was configured: several nodes of one host share
+ * the default. */
+static int start_http(struct process *p, struct error *err)
+{
+    const struct addr *bind = &p->conf->admin.bind;
+    const char *file = p->conf->admin.token_file;
+    char text[ADDR_TEXT_BYTES];
+    int code = 0;
+
+    if (file[0] != '\0') {
+        code = key_file_read_token(file, p->http.token, err);
+        if (code != 0) {
+            return error_prefix(err, code, "admin.token_file: \"%s\" ", file);
+        }
+    }
+    if (bind->family == ADDR_NONE) {
+        return 0;
+    }
+    p->http.on_turn = process_on_http;
+    p->http.on_failed = process_on_http_failed;
+    p->http.owner = p;
+    code = admin_http_init(&p->http, &p->loop, bind, err);
+    if (code == 0) {
+        log_line(&p->log, LOG_INFO, "admin HTTP at http://%s",
+                addr_format(&p->http.bound, text));
+    } else if (conf_is_default(p->conf, "admin", "bind")) {
+        log_line(&p->log, LOG_INFO,
+                "no admin HTTP: %s is taken; set admin.bind to another port, "
+                "or to nothing",
+                addr_format(bind, text));
+        code = 0;
+    }
+    return code == 0 ? 0 : error_prefix(err, code, "admin.bind: ");
+}
+
+static void start_store_writer(struct process *p)
+{
+    p->store_writer.on_kept = process_on_kept;
+    p->store_writer.owner = p;
+    store_writer_init(&p->store_writer, &p->loop, &p->store);
+}
+
+static void register_peers(struct process *p)
+{
+    const struct conf_list *peers = &p->conf->shuffle.peer;
+
+    for (size_t i = 0; i < peers->count; i++) {
+        if (shuffle_pool_register(&p->node.pool, uv_now(&p->loop),
+                    peers->items[i].id, &peers->items[i].addr) != 0) {
+            log_line(&p->log, LOG_WARN,
+                    "shuffle.peer %" PRIu64 " is this node, or its address is "
+                    "invalid: it is not used",
+                    peers->items[i].id);
+        }
+    }
+}
+
+/* The system would kill the node at the limit of its container or service. */
+static void log_memory(struct process *p)
+{
+    uint64_t records = p->conf->shuffle.memory_budget_bytes;
+    uint64_t keys = p->conf->kv.max_remote_bytes;
+    uint64_t limit = uv_get_constrained_memory(); /* 0 = unknown */
+
+    log_line(&p->log, LOG_INFO,
+            "memory: %" PRIu64 " MiB for records in transit, %" PRIu64
+            " MiB for the keys of other nodes",
+            records >> 20, keys >> 20);
+    if (limit > 0 && limit < records + keys) {
+        log_line(&p->log, LOG_WARN,
+                "the system limits this node to %" PRIu64
+                " MiB, which is less: raise that limit, or set "
+                "shuffle.memory_budget and kv.max_remote to fit",
+                limit >> 20);
+    }
+}
+
+static void log_start(struct process *p)
+{
+    const struct conf *conf = p->conf;
+    char gossip[ADDR_TEXT_BYTES];
+    char shuffle[ADDR_TEXT_BYTES];
+
+    log_line(&p->log, LOG_INFO,
+            "weft %s, node %" PRIu64 " (%s), generation %" PRIu64
+            ", cluster %s; bound to %s UDP, %s TCP and %s",
+            version_text(), p->store.id, p->name, p->store.generation,
+            conf->cluster.name,
+            addr_format(gossip_udp_uv_bound(&p->gossip_udp_uv), gossip),
+            addr_format(&p->shuffle_bound, shuffle), p->socket);
+    log_memory(p);
+    log_keys(p);
+}
+
+/* A node without a configuration works, but joins no cluster. */
+static void log_alone(struct process *p)
+{
+    if (p->conf->cluster.seed.count == 0 &&
+            addr_is_loopback(gossip_udp_uv_bound(&p->gossip_udp_uv))) {
+        log_line(&p->log, LOG_INFO,
+                "this node is alone on loopback: to join nodes of other "
+                "machines, set cluster.seed to one of them, gossip.bind "
+                "and "
+                "shuffle.bind to an address that they reach, and "
+                "security.key_file to the key of the cluster");
+    }
+}
+
+/* Logs the advertised addresses at the start and after each change. */
+static void log_address(struct process *p)
+{
+    const struct advertise_choice *told = &p->advertised;
+    bool has_pending = told->pending.family != ADDR_NONE;
+    char gossip[ADDR_TEXT_BYTES];
+    char shuffle[ADDR_TEXT_BYTES];
+    char pending[ADDR_TEXT_BYTES];
+
+    (void)addr_format(&p->node.options.gossip_addr, gossip);
+    (void)addr_format(&p->node.shuffle_addr, shuffle);
+    if (told->rank < ADVERTISE_LINK_LOCAL) {
+        log_line(&p->log, LOG_INFO,
+                "others reach this node at %s UDP and %s TCP", gossip, shuffle);
+        return;
+    }
+    log_line(&p->log, LOG_WARN,
+            "advertised as %s UDP and %s TCP, which only this %s reaches; "
+            "the node waits for an address, as %s %s",
+            gossip, shuffle,
+            told->rank == ADVERTISE_LOOPBACK ? "machine" : "link",
+            has_pending ? addr_format(&told->pending, pending)
+                        : "no connected interface",
+            has_pending ? "is not ready yet" : "has a better one");
+}
+
+/* True if the node selects its address itself. */
+static bool looks_for_address(const struct process *p)
+{
+    return p->conf->gossip.advertise.family == ADDR_NONE &&
+           addr_is_wildcard(gossip_udp_uv_bound(&p->gossip_udp_uv));
+}
+
+/* If no peer has received anything yet, the generation stays. After a suspension the
+ * node must know of that first. */
+static void change_address(
+        struct process *p, const struct advertise_choice *choice)
+{
+    struct addr shuffle_addr = shuffle_address(p, &choice->host);
+    uint64_t now_ms;
+
+    p->advertised = *choice;
+    p->address_lost_ms = 0;
+    if (addr_equal(&choice->host, &p->node.options.gossip_addr)) {
+        return;
+    }
+    process_drain(p);
+    now_ms = uv_now(&p->loop);
+    if (p->gossip_udp_uv.counters.sent == 0) {
+        node_set_address(&p->node, now_ms, &choice->host, &shuffle_addr);
+    } else {
+        node_address_changed(&p->node, now_ms, &choice->host, &shuffle_addr);
+    }
+    process_drain(p);
+    log_address(p);
+}
+
+/* The lost address may come back. Until then it is replaced at once by one of the
+ * same rank, and after ADDRESS_LOST_MS by any that other machines can reach. */
+static bool replaces_lost_address(
+        const struct process *p, const struct advertise_choice *choice)
+{
+    return choice->rank <= p->advertised.rank ||
+           (choice->rank < ADVERTISE_LINK_LOCAL && p->address_lost_ms != 0 &&
+                   uv_now(&p->loop) >= p->address_lost_ms + ADDRESS_LOST_MS);
+}
+
+static void on_address_lost(struct process *p)
+{
+    struct advertise_choice choice = gossip_address(p);
+    char text[ADDR_TEXT_BYTES];
+
+    if (replaces_lost_address(p, &choice)) {
+        change_address(p, &choice);
+    } else if (p->address_lost_ms == 0) {
+        p->address_lost_ms = uv_now(&p->loop);
+        log_line(&p->log, LOG_WARN,
+                "this machine has lost the advertised address %s: the node "
+                "waits for an address",
+                addr_format(&p->node.options.gossip_addr, text));
+    }
+}
+
+/* Uses the address at which peers answer. */
+static void learn_address(struct process *p)
+{
+    uint64_t recent_ms = ANSWER_INTERVALS * p->conf->gossip.interval_ms;
+    struct advertise_choice choice = {.rank = ADVERTISE_SEED};
+    struct addr peers[GOSSIP_REACH_PEERS];
+    uint64_t now_ms = uv_now(&p->loop);
+    size_t count = gossip_reach_peers(&p->node.gossip.reach,
+            now_ms > recent_ms ? now_ms - recent_ms : 0, peers);
+
+    if (advertise_towards_peers(gossip_udp_uv_bound(&p->gossip_udp_uv),
+                &p->node.options.gossip_addr, peers, count, &choice.host)) {
+        change_address(p, &choice);
+    }
+}
+
+/* A few system calls for each of up to GOSSIP_REACH_PEERS peers. */
+static void on_check_address(uv_timer_t *timer)
+{
+    struct process *p = timer->data;
+    struct advertise_choice choice;
+
+    if (p->phase != RUNNING || p->stopping) {
+        return;
+    }
+    if (!advertise_is_here(&p->node.options.gossip_addr)) {
+        on_address_lost(p);
+        return;
+    }
+    if (p->address_lost_ms != 0) {
+        p->address_lost_ms = 0;
+        log_address(p);
+    }
+    learn_address(p);
+    if (p->advertised.rank != ADVERTISE_SEED) {
+        choice = gossip_address(p);
+        if (choice.rank < p->advertised.rank) {
+            change_address(p, &choice);
+        }
+    }
+}
+
+/* Starts the node and all its sockets. */
+static int start_node(struct process *p, const struct advertise_choice *choice,
+        struct error *err)
+{
+    struct node_options options;
+    struct addr seeds[SEEDS_ADDRS_MAX];
+    char *commits;
+    char *values = NULL;
+    int code;
+
+    p->advertised = *choice;
+    fill_options(p, &options, &choice->host);
+    commits = store_read_text(&p->store, STORE_COMMITS, err);
+    if (err->text[0] == '\0') {
+        values = store_read_text(&p->store, STORE_VALUES, err);
+    }
+    options.commits = commits;
+    options.values = values;
+    code = err->text[0] != '\0'
+                   ? ERR_IO
+                   : node_init(&p->node, &options, uv_now(&p->loop), err);
+    free(commits);
+    free(values);
+    keyring_close(&p->keys); /* where a removed key would stay */
+    if (code != 0) {
+        return code;
+    }
+    p->has_node = true;
+    p->phase = RUNNING;
+    p->suspended_us = process_suspended_us(uv_hrtime() / 1000);
+    start_store_writer(p);
+    code = start_shuffle(p, err);
+    if (code == 0) {
+        code = start_local(p, err);
+    }
+    if (code == 0) {
+        p->has_local = true;
+        p->http.node = &p->node;
+        register_peers(p);
+        node_seeds(&p->node, seeds, seeds_uv_addrs(&p->seeds, seeds));
+        log_start(p);
+        log_address(p);
+        log_alone(p);
+        notify("READY=1"); /* programs can attach now; joining the cluster may take longer */
+    }
+    if (code == 0 && looks_for_address(p)) {
+        uv_timer_start(&p->retry, on_check_address, ADDRESS_CHECK_MS,
+                ADDRESS_CHECK_MS);
+    }
+    return code;
+}
+
+static int open_gossip(struct process *p, struct error *err)
+{
+    int code;
+
+    p->gossip_udp_uv.owner = p;
+    p->gossip_udp_uv.on_datagram = process_on_datagram;
+    p->gossip_udp_uv.on_closed = process_on_adaptor_closed;
+    gossip_udp_uv_init(&p->gossip_udp_uv, &p->loop);
+    p->has_gossip = true;
+    code = gossip_udp_uv_open(&p->gossip_udp_uv, &p->conf->gossip.bind, err);
+    return code == 0 ? 0 : error_prefix(err, code, "gossip.bind: ");
+}
+
+static void try_to_start(struct process *p);
+
+static void on_retry(uv_timer_t *timer)
+{
+    try_to_start(timer->data);
+}
+
+/* The bind address of a setting that this machine does not have, or not yet. */
+static const struct addr *missing_bind_address(const struct conf *conf)
+{
+    if (!advertise_is_here(&conf->gossip.bind)) {
+        return &conf->gossip.bind;
+    }
+    return advertise_is_here(&conf->shuffle.bind) ? NULL : &conf->shuffle.bind;
+}
+
+/* After BIND_WAIT_MS the node binds anyway, to get the system's error message. */
+static bool waits_for_bind_address(struct process *p)
+{
+    const struct addr *missing = missing_bind_address(p->conf);
+    uint64_t now_ms = uv_now(&p->loop);
+    char text[ADDR_TEXT_BYTES];
+
+    if (missing == NULL) {
+        return false;
+    }
+    if (p->bind_deadline_ms == 0) {
+        p->bind_deadline_ms = now_ms + BIND_WAIT_MS;
+        log_line(&p->log, LOG_WARN,
+                "%s is not an address of this machine yet: the node waits "
+                "for "
+                "an address to bind to, for up to %d s",
+                addr_format(missing, text), BIND_WAIT_MS / 1000);
+    }
+    if (now_ms >= p->bind_deadline_ms) {
+        return false;
+    }
+    uv_timer_start(&p->retry, on_retry, ADDRESS_CHECK_MS, 0);
+    return true;
+}
+
+/* Waits for names that are being resolved if they may give a better address. */
+static void try_to_start(struct process *p)
+{
+    struct advertise_choice choice;
+    struct error err;
+
+    if (p->phase != RESOLVING ||
+            (!p->has_gossip && waits_for_bind_address(p))) {
+        return;
+    }
+    if (!p->has_gossip && open_gossip(p, &err) != 0) {
+        process_fail(p, 1, &err);
+        return;
+    }
+    choice = gossip_address(p);
+    if (choice.rank != ADVERTISE_SEED && !seeds_uv_settled(&p->seeds)) {
+        return;
+    }
+    if (start_node(p, &choice, &err) != 0) {
+        process_fail(p, 1, &err);
+    }
+}
+
+/* --- process --- */
+
+static void on_seeds_resolved(void *owner, const char *failure)
+{
+    struct process *p = owner;
+    struct addr addrs[SEEDS_ADDRS_MAX];
+
+    if (failure != NULL) {
+        log_line(&p->log, LOG_WARN, "%s", failure);
+    }
+    if (p->phase == RUNNING) {
+        node_has_seeds(&p->node, has_others_to_ask(p));
+        node_seeds(&p->node, addrs, seeds_uv_addrs(&p->seeds, addrs));
+        process_drain(p);
+    } else {
+        try_to_start(p); /* it may have been the last one to wait for */
+    }
+}
+
+static void init_log(struct log *log, const struct conf *conf)
+{
+    bool json = conf->log.format == CONF_LOG_JSON ||
+                (conf->log.format == CONF_LOG_AUTO && !isatty(STDERR_FILENO));
+
+    log_init(log, conf->log.level, json);
+}
+
+static int init_loop(struct process *p, struct error *err)
+{
+    int code = uv_loop_init(&p->loop);
+
+    if (code != 0) {
+        return error_set(err, ERR_IO, "cannot start an event loop: %s",
+                uv_strerror(code));
+    }
+    (void)uv_loop_configure(&p->loop, UV_METRICS_IDLE_TIME);
+    p->has_loop = true;
+    uv_timer_init(&p->loop, &p->deadline);
+    uv_timer_init(&p->loop, &p->retry);
+    p->deadline.data = p;
+    p->retry.data = p;
+    seeds_uv_init(&p->seeds, &p->loop, &p->conf->cluster.seed);
+    p->seeds.owner = p;
+    p->seeds.on_resolved = on_seeds_resolved;
+    return 0;
+}
+
+static void on_no_threads(int number)
+{
+    static const char sentence[] = "weft: cannot start threads: a limit on "
+                                   "processes and threads is "
+                                   "reached; raise it (ulimit -u, a "
+                                   "container's pids limit, TasksMax "
+                                   "of a service)\n";
+
+    (void)number;
+    (void)!write(STDERR_FILENO, sentence, sizeof(sentence) - 1);
+    _exit(1);
+}
+
+static void on_first_work(uv_work_t *work)
+{
+    (void)work;
+}
+
+/* libuv's thread pool resolves names and writes decisions. It starts all threads
+ * with the first job, and aborts if the system refuses one. This provokes that at
+ * the start, with a message, instead of at a checkpoint. */
+static void start_threads(struct process *p)
+{
+    void (*before)(int) = signal(SIGABRT, on_no_threads);
+
+    (void)uv_queue_work(&p->loop, &p->first_work, on_first_work, NULL);
+    (void)signal(SIGABRT, before);
+}
+
+static int watch_signals(struct process *p, struct error *err)
+{
+    static const int numbers[PROCESS_SIGNALS] = {SIGTERM, SIGINT, SIGHUP};
+    int code = 0;
+
+    (void)signal(SIGPIPE, SIG_IGN);
+    for (size_t i = 0; i < PROCESS_SIGNALS && code == 0; i++) {
+        code = uv_signal_init(&p->loop, &p->signals[i]);
+        if (code == 0) {
+            p->signals_count++;
+            p->signals[i].data = p;
+            code = uv_signal_start(
+                    &p->signals[i], process_on_signal, numbers[i]);
+        }
+    }
+    return code == 0 ? 0
+                     : error_set(err, ERR_IO, "cannot watch for signals: %s",
+                               uv_strerror(code));
+}
+
+/* Many peers need more descriptors than the usual soft limit. */
+static void raise_descriptors(void)
+{
+    struct rlimit limit;
+
+    if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
+        limit.rlim_cur = limit.rlim_max;
+        (void)setrlimit(RLIMIT_NOFILE, &limit);
+    }
+}
+
+int process_start(struct process *p, struct error *err)
+{
+    int code;
+
+    raise_descriptors();
+    init_log(&p->log, p->conf);
+    choose_name(p);
+    code = init_loop(p, err);
+    if (code == 0) {
+        start_threads(p);
+        code = watch_signals(p, err);
+    }
+    if (code == 0) {
+        code = socket_path(p->conf->node.socket, p->socket, err);
+    }
+    if (code == 0) {
+        code = socket_group(p->conf->node.socket_group, &p->socket_group, err);
+        if (code != 0) {
+            (void)error_prefix(err, code, "node.socket_group: ");
+        }
+    }
+    if (code == 0) {
+        code = socket_path_prepare(p->socket, p->socket_group, err);
+    }
+    if (code == 0) {
+        code = choose_identity(p, err);
+    }
+    if (code == 0) {
+        code = load_keys(p, err);
+    }
+    if (code == 0) {
+        code = start_http(p, err);
+    }
+    if (code == 0) {
+        seeds_uv_start(&p->seeds);
+        try_to_start(p); /* later failures call process_fail */
+    }
+    return code;
+}

@@ -1,0 +1,458 @@
+#include "node/daemon/node_run.h"
+
+#include <stdlib.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "node/daemon/node_uv.h"
+#include "node/daemon/notify_posix.h"
+
+enum {
+    CLOSE_MS =
+            150, /* for handles and threads to end; then the process exits anyway */
+};
+
+void process_fail(struct process *p, int exit_code, const struct error *err)
+{
+    if (p->phase != CLOSING) {
+        p->phase = CLOSING;
+        p->exit_code = exit_code;
+        p->failure = *err;
+        uv_stop(&p->loop);
+    }
+}
+
+/* --- actions --- */
+
+static void write_log(struct process *p, const struct node_action *action)
+{
+    static const enum log_level levels[] = {
+            [NODE_ERROR] = LOG_ERROR,
+            [NODE_WARNING] = LOG_WARN,
+            [NODE_NOTICE] = LOG_INFO,
+    };
+
+    log_line(&p->log, levels[action->urgency], "%s", action->text);
+}
+
+static void save_generation(struct process *p, uint64_t generation)
+{
+    struct error err;
+
+    if (store_save(&p->store, p->store.id, generation, &err) != 0) {
+        process_fail(p, 1, &err);
+    }
+}
+
+static void keep_keys(struct process *p)
+{
+    struct error err;
+    int code = store_keep_keys(&p->store, &p->node.keys, &err);
+
+    node_keys_kept(&p->node, uv_now(&p->loop), code == 0 ? NULL : err.text);
+}
+
+static void stopped(struct process *p, int exit_code)
+{
+    if (p->phase != CLOSING) {
+        p->phase = CLOSING;
+        p->exit_code = exit_code;
+        if (p->has_local) {
+            local_uv_flush(&p->local_uv);
+        }
+        admin_http_flush(&p->http);
+        uv_stop(&p->loop);
+    }
+}
+
+/* While a loopback address is advertised, only nodes on this machine can answer.
+ * Datagrams to other machines would spread that address after the network has come
+ * up. */
+static void send_gossip(struct process *p, const struct node_action *action)
+{
+    uint16_t own_port = gossip_udp_uv_bound(&p->gossip_udp_uv)->port;
+
+    if (p->advertised.rank != ADVERTISE_LOOPBACK ||
+            (addr_is_loopback(&action->to) && action->to.port != own_port)) {
+        gossip_udp_uv_send(&p->gossip_udp_uv, &action->to, action->datagram);
+    }
+}
+
+static void perform(struct process *p, const struct node_action *action)
+{
+    switch (action->type) {
+    case NODE_SEND:
+        send_gossip(p, action);
+        break;
+    case NODE_POOL:
+        shuffle_tcp_perform(&p->shuffle_tcp, &action->pool);
+        break;
+    case NODE_LOCAL:
+        local_uv_perform(&p->local_uv, &action->local);
+        admin_http_perform(&p->http, &action->local);
+        break;
+    case NODE_LOG:
+        write_log(p, action);
+        break;
+    case NODE_KEEP:
+        save_generation(p, action->generation);
+        break;
+    case NODE_KEEP_DECISION:
+        store_writer_decision(&p->store_writer, &action->decision);
+        break;
+    case NODE_KEEP_RESERVATION:
+        store_writer_reservation(&p->store_writer, action->epoch);
+        break;
+    case NODE_KEEP_COMMITS:
+        store_writer_text(&p->store_writer, STORE_WRITER_COMMITS, action->text);
+        break;
+    case NODE_KEEP_VALUES:
+        store_writer_text(&p->store_writer, STORE_WRITER_VALUES, action->text);
+        break;
+    case NODE_KEEP_KEYS:
+        keep_keys(p);
+        break;
+    case NODE_READY:
+        log_line(&p->log, LOG_INFO, "active in cluster %s",
+                p->conf->cluster.name);
+        break;
+    case NODE_DRAINING_BEGAN:
+        log_line(&p->log, LOG_INFO,
+                "draining; nothing new is taken, and a second signal ends at "
+                "once");
+        notify("STOPPING=1");
+        break;
+    case NODE_STOPPED:
+        stopped(p, action->exit_code);
+        break;
+    }
+}
+
+uint64_t process_suspended_us(uint64_t now_us)
+{
+    struct timespec t;
+    uint64_t since_boot_us;
+
+    if (clock_gettime(CLOCK_BOOTTIME, &t) != 0) {
+        return 0;
+    }
+    since_boot_us = (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
+    return since_boot_us > now_us ? since_boot_us - now_us : 0;
+}
+
+static void report_suspension(struct process *p, uint64_t now_us)
+{
+    uint64_t suspended_us = process_suspended_us(now_us);
+
+    if (suspended_us > p->suspended_us + 1000) {
+        node_suspended(&p->node, (suspended_us - p->suspended_us) / 1000);
+    }
+    p->suspended_us = suspended_us;
+}
+
+/* Updates the loop's time first: the microseconds must not be ahead of the
+ * milliseconds of the next events. */
+static void update_clock(struct process *p)
+{
+    uint64_t latest_us;
+    uint64_t now_us;
+
+    uv_update_time(&p->loop);
+    latest_us = uv_now(&p->loop) * 1000 + 999;
+    now_us = uv_hrtime() / 1000;
+    report_suspension(p, now_us);
+    node_clock(&p->node, now_us < latest_us ? now_us : latest_us);
+}
+
+void process_drain(struct process *p)
+{
+    struct node_action action;
+
+    if (p->phase == RUNNING) {
+        update_clock(p);
+    }
+    while (p->phase == RUNNING && node_next(&p->node, &action)) {
+        perform(p, &action);
+    }
+}
+
+/* --- turns of the loop --- */
+
+static void on_deadline(uv_timer_t *timer)
+{
+    struct process *p = timer->data;
+
+    update_clock(p);
+    node_tick(&p->node, uv_now(&p->loop));
+    process_drain(p);
+}
+
+static void arm_deadline(struct process *p)
+{
+    uint64_t now_ms = uv_now(&p->loop);
+    uint64_t deadline_ms = node_deadline_ms(&p->node);
+
+    if (deadline_ms == UINT64_MAX) {
+        uv_timer_stop(&p->deadline);
+        return;
+    }
+    uv_timer_start(&p->deadline, on_deadline,
+            deadline_ms > now_ms ? deadline_ms - now_ms : 0, 0);
+}
+
+/* Measures a turn without the wait for events, from the end of the turn before. */
+static void measure_turn(struct process *p)
+{
+    uint64_t now_ns = uv_hrtime();
+    uint64_t waited_ns = uv_metrics_idle_time(&p->loop);
+    uint64_t passed_ns = now_ns - p->turn_began_ns;
+    uint64_t turn_us = (passed_ns - (waited_ns - p->waited_ns)) / 1000;
+
+    if (p->turn_began_ns != 0) {
+        p->node.loop.turns++;
+        p->node.loop.busy_us += turn_us;
+        if (turn_us > p->node.loop.longest_turn_us) {
+            p->node.loop.longest_turn_us = turn_us;
+        }
+    }
+    p->turn_began_ns = now_ns;
+    p->waited_ns = waited_ns;
+}
+
+static void copy_counters(struct process *p)
+{
+    const struct gossip_udp_uv_counters *udp = &p->gossip_udp_uv.counters;
+    struct node_loop_facts *facts = &p->node.loop;
+
+    facts->udp_receive = udp->receive_errors;
+    facts->udp_refused = udp->receive_refused;
+    facts->udp_send = udp->send_errors;
+    facts->udp_full = udp->send_dropped;
+    facts->accept = p->shuffle_tcp.accept.errors;
+}
+
+/* Before the loop waits again: the node handles the events of the turn. */
+void process_on_turn_end(uv_prepare_t *prepare)
+{
+    struct process *p = prepare->data;
+
+    if (p->phase != RUNNING) {
+        return;
+    }
+    update_clock(p);
+    node_turn(&p->node, uv_now(&p->loop));
+    process_drain(p);
+    local_uv_flush(&p->local_uv);
+    process_drain(p);
+    if (p->phase == RUNNING) {
+        seeds_uv_joined(&p->seeds, !node_is_alone(&p->node));
+        arm_deadline(p);
+    }
+    log_tick(&p->log, uv_now(&p->loop));
+    copy_counters(p);
+    measure_turn(p);
+}
+
+/* --- events --- */
+
+void process_on_datagram(
+        void *owner, const struct addr *from, struct bytes datagram)
+{
+    struct process *p = owner;
+
+    if (p->phase == RUNNING) {
+        update_clock(p);
+        node_datagram(&p->node, uv_now(&p->loop), from, datagram);
+        process_drain(p);
+    }
+}
+
+/* The shuffle or the local socket has passed events to the node. If the process
+ * ends in this turn, no more may follow. */
+void process_on_fed(void *owner)
+{
+    struct process *p = owner;
+
+    process_drain(p);
+    if (p->phase == CLOSING) {
+        shuffle_tcp_close(&p->shuffle_tcp);
+    }
+}
+
+void process_on_http(void *owner)
+{
+    process_drain(owner);
+}
+
+void process_on_http_failed(void *owner, const char *why)
+{
+    struct process *p = owner;
+
+    log_line(&p->log, LOG_WARN, "admin HTTP is off: %s", why);
+}
+
+void process_on_path(void *owner, const char *why)
+{
+    struct process *p = owner;
+
+    if (why == NULL) {
+        log_line(&p->log, LOG_INFO, "the local socket %s is back", p->socket);
+    } else {
+        log_line(&p->log, LOG_WARN,
+                "the local socket %s is gone: %s; the node makes it again as "
+                "soon as it can",
+                p->socket, why);
+    }
+}
+
+/* If the outcome of a write is uncertain, the process ends without announcing the
+ * decision; the next start reads it from disk. */
+void process_on_kept(void *owner, enum store_writer_kind kind, const char *why)
+{
+    struct process *p = owner;
+    struct error err;
+
+    if (p->phase != RUNNING) {
+        return;
+    }
+    if (kind == STORE_WRITER_DECISION && p->store.in_doubt) {
+        (void)error_set(&err, ERR_IO, "%s", why);
+        process_fail(p, 1, &err);
+        return;
+    }
+    update_clock(p);
+    switch (kind) {
+    case STORE_WRITER_DECISION:
+        node_decision_kept(&p->node, uv_now(&p->loop), why);
+        break;
+    case STORE_WRITER_RESERVATION:
+        node_reservation_kept(&p->node, uv_now(&p->loop), why);
+        break;
+    case STORE_WRITER_COMMITS:
+        node_commits_kept(&p->node, uv_now(&p->loop), why);
+        break;
+    case STORE_WRITER_VALUES:
+        node_values_kept(&p->node, uv_now(&p->loop), why);
+        break;
+    }
+    process_drain(p);
+}
+
+/* Nothing to do: the loop runs until all handles are closed. */
+void process_on_adaptor_closed(void *owner)
+{
+    (void)owner;
+}
+
+void process_on_signal(uv_signal_t *handle, int number)
+{
+    struct process *p = handle->data;
+    struct error err;
+
+    if (number == SIGHUP) {
+        log_line(&p->log, LOG_INFO,
+                "settings are read at the start only: restart to change them");
+        if (p->has_local) {
+            local_uv_check(&p->local_uv);
+        }
+        return;
+    }
+    if (p->phase == RESOLVING) {
+        stopped(p, 0); /* the node has not been advertised yet */
+        return;
+    }
+    if (p->stopping) {
+        (void)error_set(&err, 0, "ended by a signal before it had left");
+        process_fail(p, 1, &err);
+        return;
+    }
+    p->stopping = true;
+    node_stop(&p->node, uv_now(&p->loop));
+    process_drain(p);
+}
+
+/* --- shutdown --- */
+
+static void on_close_late(uv_timer_t *timer)
+{
+    uv_stop(timer->loop);
+}
+
+static void close_handles(struct process *p)
+{
+    admin_http_close(&p->http);
+    if (p->has_gossip) {
+        gossip_udp_uv_close(&p->gossip_udp_uv);
+    }
+    if (p->has_local) {
+        local_uv_close(&p->local_uv);
+    }
+    if (p->has_node) {
+        shuffle_tcp_close(&p->shuffle_tcp);
+        uv_close((uv_handle_t *)&p->turn_end, NULL);
+        store_writer_close(&p->store_writer);
+    }
+    seeds_uv_close(&p->seeds);
+    uv_close((uv_handle_t *)&p->deadline, NULL);
+    for (size_t i = 0; i < p->signals_count; i++) {
+        uv_close((uv_handle_t *)&p->signals[i], NULL);
+    }
+}
+
+/* Closes all handles and runs the loop until they are closed. False if a thread
+ * still resolves a name or writes to disk and uses memory of the process. */
+static bool close_loop(struct process *p)
+{
+    /* handles a stop requested before the loop ran */
+    (void)uv_run(&p->loop, UV_RUN_NOWAIT);
+    close_handles(p);
+    uv_timer_start(&p->retry, on_close_late, CLOSE_MS, 0);
+    uv_unref((uv_handle_t *)&p->retry);
+    (void)uv_run(&p->loop, UV_RUN_DEFAULT);
+    uv_close((uv_handle_t *)&p->retry, NULL);
+    (void)uv_run(&p->loop, UV_RUN_NOWAIT);
+    return uv_loop_close(&p->loop) == 0;
+}
+
+/* A normal exit would wait for libuv's threads, which may hang in a lookup or on a
+ * disk. */
+static void leave_at_once(struct process *p, int exit_code)
+{
+    if (p->failure.text[0] != '\0') {
+        log_line(&p->log, LOG_ERROR, "%s", p->failure.text);
+    }
+    _exit(exit_code);
+}
+
+int node_run(const struct conf *conf, struct error *err)
+{
+    struct process *p = calloc(1, sizeof(*p));
+    int exit_code;
+
+    if (p == NULL) {
+        (void)error_set(err, ERR_FULL, "no memory for a node");
+        return 1;
+    }
+    p->conf = conf;
+    p->store = (struct store){.dir_fd = -1, .lock_fd = -1};
+    if (process_start(p, &p->failure) != 0) {
+        p->exit_code = 1;
+    } else if (p->phase != CLOSING) {
+        (void)uv_run(&p->loop, UV_RUN_DEFAULT);
+    }
+    p->phase = CLOSING;
+    log_end(&p->log);
+    *err = p->failure;
+    exit_code = p->exit_code;
+    if (p->has_loop && !close_loop(p)) {
+        leave_at_once(p, exit_code);
+    }
+    if (p->has_node) {
+        node_close(&p->node);
+    }
+    store_close(&p->store);
+    keyring_close(&p->keys);
+    keyring_wipe(p->http.token, sizeof(p->http.token));
+    free(p);
+    return exit_code;
+}

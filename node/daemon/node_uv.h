@@ -1,0 +1,112 @@
+/* Internal interface of the process that runs a node.
+ *
+ * The process has an event loop, the adaptors on it, and the node. Adaptors pass
+ * events to the node; after each, process_drain performs the node's actions. At the
+ * end of a turn, before the loop waits again, the node sends gathered records and
+ * the timer is set. */
+#pragma once
+
+#include <uv.h>
+
+#include "base/error.h"
+#include "clients/protocol/socket_path_posix.h"
+#include "conf/conf.h"
+#include "gossip/udp_uv.h"
+#include "node/core/node.h"
+#include "node/daemon/advertise_posix.h"
+#include "node/daemon/local_uv.h"
+#include "node/daemon/log_posix.h"
+#include "node/daemon/seeds_uv.h"
+#include "node/daemon/store_posix.h"
+#include "node/daemon/store_writer_uv.h"
+#include "node/http/http_uv.h"
+#include "shuffle/link/tcp_uv.h"
+
+enum {
+    PROCESS_SIGNALS = 3,
+};
+
+/* Phases of the process:
+ *
+ *   RESOLVING ──seeds resolved──► RUNNING ──node stopped──► CLOSING
+ *
+ * RESOLVING also waits for a configured bind address that the machine does not have
+ * yet. The route to a seed determines the advertised address, so with a concrete
+ * bind address or a seed's address there is no name to wait for. */
+enum phase {
+    RESOLVING,
+    RUNNING,
+    CLOSING,
+};
+
+struct process {
+    const struct conf *conf;
+    enum phase phase;
+    int exit_code;
+    struct error failure; /* why the exit code is not 0 */
+    struct log log;
+    struct store store; /* also has the id and the generation of this run */
+    struct keyring keys; /* until the node has its own copy */
+    char name[CONF_NAME_BYTES];
+    char socket[SOCKET_PATH_BYTES];
+    gid_t socket_group;
+
+    uv_loop_t loop;
+    uv_work_t first_work; /* starts the threads of libuv's pool */
+    uv_prepare_t turn_end;
+    uv_timer_t deadline;
+    uv_timer_t retry; /* to search for an address, then to close */
+    uv_signal_t signals[PROCESS_SIGNALS];
+    size_t signals_count; /* handles in use */
+    bool stopping; /* a signal was received */
+    bool has_loop; /* set up, and to be closed */
+    bool has_gossip;
+    bool has_node; /* with its shuffle, its turns and its store writer */
+    bool has_local;
+    struct advertise_choice advertised; /* the advertised gossip address */
+    uint64_t
+            address_lost_ms; /* since when the machine lacks this address, or 0 */
+    uint64_t bind_deadline_ms; /* end of the wait for a bind address, or 0 */
+    uint64_t turn_began_ns; /* 0 = before the first turn */
+    uint64_t waited_ns; /* total idle time at the start of the turn */
+    uint64_t suspended_us; /* total time that the machine was suspended */
+
+    struct seeds_uv seeds;
+    struct gossip_udp_uv gossip_udp_uv;
+    struct shuffle_tcp shuffle_tcp;
+    struct addr shuffle_bound;
+    struct local_uv local_uv;
+    struct admin_http http;
+    struct store_writer store_writer;
+    struct node node;
+};
+
+/* --- node_uv.c: event loop --- */
+
+/* The total time for which the machine was suspended: CLOCK_BOOTTIME minus the
+ * loop's clock, which is `now_us`. */
+uint64_t process_suspended_us(uint64_t now_us);
+
+/* Ends the process with an error message. */
+void process_fail(struct process *p, int exit_code, const struct error *err);
+
+/* Performs all actions of the node. */
+void process_drain(struct process *p);
+
+/* Callbacks of libuv and the adaptors; the owner is the process. */
+void process_on_turn_end(uv_prepare_t *prepare);
+void process_on_signal(uv_signal_t *handle, int number);
+void process_on_datagram(
+        void *owner, const struct addr *from, struct bytes datagram);
+void process_on_fed(void *owner);
+void process_on_http(void *owner);
+void process_on_http_failed(void *owner, const char *why);
+void process_on_path(void *owner, const char *why);
+void process_on_kept(void *owner, enum store_writer_kind kind, const char *why);
+void process_on_adaptor_closed(void *owner);
+
+/* --- node_start_uv.c: start --- */
+
+/* Prepares the process, and starts the node as soon as its addresses are known: at
+ * once or from the loop. Later failures call process_fail. */
+int process_start(struct process *p, struct error *err);

@@ -1,0 +1,477 @@
+#include "node/daemon/store_posix.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/bytes.h"
+#include "base/owner_posix.h"
+#include "base/text/format.h"
+#include "conf/key_file_posix.h"
+
+enum {
+    IDENTITY_BYTES_MAX = 3 * 21 + 1, /* "id generation first\n" and NUL */
+    DECISION_BYTES_MAX =
+            3 * 21 + 10, /* a longer word instead of the third number */
+    DECISIONS_BYTES_MAX = STORE_DECISIONS_MAX * DECISION_BYTES_MAX,
+    RESERVATION_BYTES_MAX = 32, /* "epoch\n", twenty digits */
+};
+
+/* --- opening --- */
+
+static bool exists(const char *dir)
+{
+    struct stat st;
+
+    return stat(dir, &st) == 0;
+}
+
+/* The system's reason, and what helps if the directory is missing or not this user's. */
+static int fail_at(
+        struct error *err, const char *what, const char *dir, const char *name)
+{
+    int reason = errno;
+    int code = error_set(err, ERR_IO, "cannot %s node.data_dir \"%s%s\": %s",
+            what, dir, name, strerror(reason));
+    size_t size = strlen(err->text);
+    char word[400];
+
+    if (reason == EACCES || reason == ENOENT) {
+        (void)snprintf(err->text + size, sizeof(err->text) - size,
+                "; as root, run %s%lu %s",
+                exists(dir) ? "chown -R " : "install -d -m 700 -o ",
+                (unsigned long)geteuid(),
+                format_shell_word(dir, word, sizeof(word)));
+    }
+    return code;
+}
+
+/* Opens a file for writing, which is made if it is missing. -1 after an error. */
+static int open_own(const struct store *s, const char *name, int flags)
+{
+    int fd = openat(
+            s->dir_fd, name, flags | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+
+    if (fd >= 0) {
+        owner_give(s->dir_fd, fd);
+    }
+    return fd;
+}
+
+static int lock_directory(struct store *s, const char *dir, struct error *err)
+{
+    struct flock whole = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
+
+    s->lock_fd = open_own(s, "lock", O_RDWR);
+    if (s->lock_fd < 0) {
+        return fail_at(err, "write", dir, "/lock");
+    }
+    if (fcntl(s->lock_fd, F_SETLK, &whole) != 0) {
+        return error_set(err, ERR_IO,
+                "node.data_dir \"%s\" is in use by another node: give each "
+                "node a directory of its own",
+                dir);
+    }
+    return 0;
+}
+
+/* "<id> <generation> <first generation>\n"; older files lack the last number. */
+static bool parse_identity(struct store *s, struct bytes text)
+{
+    struct bytes line = bytes_cut(&text, '\n');
+    struct bytes id = bytes_cut(&line, ' ');
+    struct bytes generation = bytes_cut(&line, ' ');
+
+    if (generation.data == NULL) {
+        generation = line;
+    }
+    return text.size == 0 && bytes_to_u64(id, &s->id) && s->id != 0 &&
+           bytes_to_u64(generation, &s->generation) &&
+           bytes_to_u64(line, &s->first_generation);
+}
+
+static bool is_same_attempt(const struct checkpoint_decision *a,
+        const struct checkpoint_decision *b)
+{
+    return a->leader == b->leader && a->generation == b->generation &&
+           a->epoch == b->epoch;
+}
+
+/* The index of the decision about the same attempt, or the count. */
+static size_t place_of(
+        const struct store *s, const struct checkpoint_decision *decision)
+{
+    size_t i = 0;
+
+    while (i < s->decisions_count &&
+            !is_same_attempt(&s->decisions[i], decision)) {
+        i++;
+    }
+    return i;
+}
+
+/* "<leader> <generation> <epoch> committed|aborted". */
+static bool parse_decision(
+        struct bytes line, struct checkpoint_decision *decision)
+{
+    struct bytes leader = bytes_cut(&line, ' ');
+    struct bytes generation = bytes_cut(&line, ' ');
+    struct bytes epoch = bytes_cut(&line, ' ');
+
+    decision->is_committed = bytes_equal_text(line, "committed");
+    return bytes_to_u64(leader, &decision->leader) && decision->leader != 0 &&
+           bytes_to_u64(generation, &decision->generation) &&
+           bytes_to_u64(epoch, &decision->epoch) &&
+           (decision->is_committed || bytes_equal_text(line, "aborted"));
+}
+
+/* At least one line, each about another attempt. */
+static bool parse_decisions(struct store *s, struct bytes text)
+{
+    while (text.size > 0 && s->decisions_count < STORE_DECISIONS_MAX) {
+        struct checkpoint_decision decision;
+
+        if (!parse_decision(bytes_cut(&text, '\n'), &decision) ||
+                place_of(s, &decision) < s->decisions_count) {
+            return false;
+        }
+        s->decisions[s->decisions_count++] = decision;
+    }
+    return text.size == 0 && s->decisions_count > 0;
+}
+
+/* "<epoch>\n", which is never 0. */
+static bool parse_reservation(struct store *s, struct bytes text)
+{
+    struct bytes line = bytes_cut(&text, '\n');
+
+    return text.size == 0 && bytes_to_u64(line, &s->reserved_epoch) &&
+           s->reserved_epoch != 0;
+}
+
+static const struct file {
+    const char *name;
+    bool (*parse)(struct store *s, struct bytes text);
+    const char *mistake; /* continues the file's path */
+} files[] = {
+        {"identity", parse_identity,
+                "is not a node's identity: move it away to start as a new "
+                "node"},
+        {"decisions", parse_decisions,
+                "does not hold a node's decisions: move it away to start "
+                "without them, which forgets what was committed"},
+        {"promise", parse_reservation,
+                "is not a node's promise: move it away to start without it, "
+                "which forgets what was acked"},
+};
+
+/* A missing file is no error. */
+static int read_file(struct store *s, const char *dir, const struct file *file,
+        struct error *err)
+{
+    uint8_t text[DECISIONS_BYTES_MAX + 1];
+    int fd = openat(s->dir_fd, file->name, O_RDONLY | O_CLOEXEC);
+    char name[32];
+    ssize_t size = -1;
+
+    if (fd < 0 && errno == ENOENT) {
+        return 0;
+    }
+    if (fd >= 0) {
+        size = read(fd, text, sizeof(text));
+        (void)close(fd);
+    }
+    if (size < 0) {
+        (void)snprintf(name, sizeof(name), "/%s", file->name);
+        return fail_at(err, "read", dir, name);
+    }
+    return file->parse(s, bytes_of(text, (size_t)size))
+                   ? 0
+                   : error_set(err, ERR_INVALID, "%s/%s %s", dir, file->name,
+                             file->mistake);
+}
+
+static int read_all(struct store *s, const char *dir, struct error *err)
+{
+    int code = 0;
+
+    for (size_t i = 0; code == 0 && i < sizeof(files) / sizeof(files[0]); i++) {
+        code = read_file(s, dir, &files[i], err);
+    }
+    if (code == 0 && fsync(s->dir_fd) != 0) {
+        code = error_set(err, ERR_IO, "cannot sync node.data_dir \"%s\": %s",
+                dir, strerror(errno));
+    }
+    return code;
+}
+
+/* A new directory survives a crash only after its parent was synced. */
+static int sync_parent(
+        const struct store *s, const char *dir, struct error *err)
+{
+    int fd = openat(s->dir_fd, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int code = 0;
+
+    if (fd < 0 || fsync(fd) != 0) {
+        code = error_set(err, ERR_IO,
+                "cannot sync the parent of node.data_dir \"%s\": %s", dir,
+                strerror(errno));
+    }
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    return code;
+}
+
+int store_open(struct store *s, const char *dir, struct error *err)
+{
+    bool is_new;
+    int code = 0;
+
+    *s = (struct store){.dir_fd = -1, .lock_fd = -1};
+    if (dir[0] == '\0') {
+        return 0;
+    }
+    is_new = mkdir(dir, 0700) == 0;
+    if (!is_new && errno != EEXIST) {
+        return fail_at(err, "make", dir, "");
+    }
+    s->dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (s->dir_fd < 0) {
+        return fail_at(err, "open", dir, "");
+    }
+    if (is_new) {
+        code = sync_parent(s, dir, err);
+    }
+    if (code == 0) {
+        code = lock_directory(s, dir, err);
+    }
+    if (code == 0) {
+        code = read_all(s, dir, err);
+    }
+    if (code != 0) {
+        store_close(s);
+    }
+    return code;
+}
+
+/* --- writing --- */
+
+static bool write_synced(
+        const struct store *s, const char *name, const char *text)
+{
+    size_t size = strlen(text);
+    int fd = open_own(s, name, O_WRONLY | O_TRUNC);
+    bool ok;
+
+    if (fd < 0) {
+        return false;
+    }
+    errno = ENOSPC; /* for a short write */
+    ok = write(fd, text, size) == (ssize_t)size && fsync(fd) == 0;
+    return close(fd) == 0 && ok;
+}
+
+/* Replaces a file. `is_replaced` is also set if only the directory could not be synced.
+ * `what` continues the error message. */
+static int replace(const struct store *s, const char *name, const char *text,
+        const char *what, bool *is_replaced, struct error *err)
+{
+    char beside[32];
+    char why[64];
+    int reason;
+
+    (void)snprintf(beside, sizeof(beside), "%s.new", name);
+    *is_replaced = write_synced(s, beside, text) &&
+                   renameat(s->dir_fd, beside, s->dir_fd, name) == 0;
+    if (*is_replaced && fsync(s->dir_fd) == 0) {
+        return 0;
+    }
+    reason = errno;
+    if (strerror_r(reason, why, sizeof(why)) != 0) { /* safe in any thread */
+        (void)snprintf(why, sizeof(why), "error %d", reason);
+    }
+    return error_set(err, ERR_IO, "cannot keep %s: %s", what, why);
+}
+
+int store_save(
+        struct store *s, uint64_t id, uint64_t generation, struct error *err)
+{
+    char text[IDENTITY_BYTES_MAX];
+    bool is_replaced;
+
+    if (s->id != id) {
+        s->first_generation = generation;
+    }
+    s->id = id;
+    s->generation = generation;
+    if (s->dir_fd < 0) {
+        return 0;
+    }
+    (void)snprintf(text, sizeof(text), "%" PRIu64 " %" PRIu64 " %" PRIu64 "\n",
+            id, generation, s->first_generation);
+    return replace(s, "identity", text, "the generation in node.data_dir",
+            &is_replaced, err);
+}
+
+static void write_decisions(const struct checkpoint_decision *decisions,
+        size_t count, char text[static DECISIONS_BYTES_MAX + 1])
+{
+    size_t size = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        const struct checkpoint_decision *d = &decisions[i];
+        int written = snprintf(&text[size], DECISIONS_BYTES_MAX + 1 - size,
+                "%" PRIu64 " %" PRIu64 " %" PRIu64 " %s\n", d->leader,
+                d->generation, d->epoch,
+                d->is_committed ? "committed" : "aborted");
+
+        assert(written > 0 && written <= DECISION_BYTES_MAX);
+        size += (size_t)written;
+    }
+}
+
+/* A decision enters the store only after it is on disk. */
+int store_keep_decision(struct store *s,
+        const struct checkpoint_decision *decision, struct error *err)
+{
+    struct checkpoint_decision kept[STORE_DECISIONS_MAX];
+    size_t place = place_of(s, decision);
+    size_t count = 0;
+    char text[DECISIONS_BYTES_MAX + 1];
+    char what[96];
+    bool is_replaced;
+    int code;
+
+    if (place < s->decisions_count &&
+            s->decisions[place].is_committed != decision->is_committed) {
+        return error_set(err, ERR_INVALID,
+                "epoch %" PRIu64 " of leader %" PRIu64 " was %s before, and "
+                "cannot be %s now",
+                decision->epoch, decision->leader,
+                decision->is_committed ? "aborted" : "committed",
+                decision->is_committed ? "committed" : "aborted");
+    }
+    if (s->dir_fd < 0) {
+        return 0;
+    }
+    if (place == STORE_DECISIONS_MAX) {
+        place = 0; /* the oldest one makes room */
+    }
+    for (size_t i = 0; i < s->decisions_count; i++) {
+        if (i != place) {
+            kept[count++] = s->decisions[i];
+        }
+    }
+    kept[count++] = *decision;
+    write_decisions(kept, count, text);
+    (void)snprintf(what, sizeof(what),
+            "in node.data_dir how epoch %" PRIu64 " was decided",
+            decision->epoch);
+    code = replace(s, "decisions", text, what, &is_replaced, err);
+    if (code != 0) {
+        s->in_doubt = is_replaced;
+        return code;
+    }
+    s->decisions_count = count;
+    memcpy(s->decisions, kept, count * sizeof(kept[0]));
+    return 0;
+}
+
+int store_keep_reservation(struct store *s, uint64_t epoch, struct error *err)
+{
+    char text[RESERVATION_BYTES_MAX];
+    bool is_replaced;
+    int code;
+
+    assert(epoch > s->reserved_epoch);
+    if (s->dir_fd < 0) {
+        return 0;
+    }
+    (void)snprintf(text, sizeof(text), "%" PRIu64 "\n", epoch);
+    code = replace(s, "promise", text, "in node.data_dir what is promised",
+            &is_replaced, err);
+    s->reserved_epoch = code == 0 ? epoch : s->reserved_epoch;
+    return code;
+}
+
+char *store_read_text(
+        const struct store *s, const char *name, struct error *err)
+{
+    int fd = s->dir_fd < 0 ? -1 : openat(s->dir_fd, name, O_RDONLY | O_CLOEXEC);
+    struct stat about = {.st_size = 0};
+    char *text = NULL;
+    ssize_t size = -1;
+
+    err->text[0] = '\0';
+    if (fd >= 0 && fstat(fd, &about) == 0 && about.st_size <= STORE_TEXT_MAX) {
+        text = malloc((size_t)about.st_size + 1);
+        size = text == NULL ? -1 : read(fd, text, (size_t)about.st_size);
+    }
+    if (size < 0) {
+        if (s->dir_fd >= 0 && errno != ENOENT) {
+            (void)error_set(err, ERR_IO, "cannot read node.data_dir/%s: %s",
+                    name, strerror(errno));
+        }
+        free(text);
+        text = NULL;
+    } else {
+        text[size] = '\0';
+    }
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    return text;
+}
+
+int store_keep_text(const struct store *s, const char *name, const char *text,
+        struct error *err)
+{
+    bool is_replaced;
+    char what[64];
+
+    (void)snprintf(what, sizeof(what), "%s in node.data_dir", name);
+    return replace(s, name, text, what, &is_replaced, err);
+}
+
+int store_read_keys(
+        const struct store *s, struct keyring *ring, struct error *err)
+{
+    int code = s->dir_fd < 0 ? ERR_NOT_FOUND
+                             : key_file_read(s->dir_fd, "keys", ring, err);
+
+    return code == 0 || code == ERR_NOT_FOUND
+                   ? code
+                   : error_prefix(err, code, "node.data_dir: keys ");
+}
+
+int store_keep_keys(
+        const struct store *s, const struct keyring *ring, struct error *err)
+{
+    char text[KEYRING_MAX * KEYRING_KEY_TEXT_BYTES + 1];
+    bool is_replaced;
+    int code;
+
+    text[keyring_format(ring, text)] = '\0';
+    code = replace(s, "keys", text, "the cluster's keys in node.data_dir",
+            &is_replaced, err);
+    keyring_wipe(text, sizeof(text));
+    return code;
+}
+
+void store_close(struct store *s)
+{
+    if (s->lock_fd >= 0) {
+        (void)close(s->lock_fd);
+    }
+    if (s->dir_fd >= 0) {
+        (void)close(s->dir_fd);
+    }
+    *s = (struct store){.dir_fd = -1, .lock_fd = -1};
+}

@@ -1,0 +1,95 @@
+/* Persistent state of a node in `[node] data_dir`: its identity, decided
+ * checkpoints, and the reserved epochs.
+ *
+ * Each file is replaced atomically: written under another name, synced, renamed,
+ * and the directory synced. After a crash the file has either the old or the new
+ * content. The directory is locked while the node runs, since two nodes with the
+ * same data would have the same identity.
+ *
+ * The files belong to the directory's owner. So that user's node can start again after
+ * root has run one.
+ *
+ *   identity     ID GENERATION FIRST-GENERATION
+ *   decisions    LEADER GENERATION EPOCH committed|aborted     newest last
+ *   promise      EPOCH
+ *   keys         the cluster's keys, after they were changed
+ *   commits      decided epochs of committing stages (node/commit/commit.h)
+ *   values       keys and values that the node sets again (node/core/node_values.c)
+ *
+ * Files are synced again at the start, before their content is used: the previous
+ * process may have died between rename and sync, and a decision that is announced
+ * but lost later could be contradicted. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/error.h"
+#include "base/keyring.h"
+#include "node/checkpoint/checkpoint.h"
+
+enum {
+    STORE_DECISIONS_MAX = 64, /* older ones are dropped */
+    STORE_TEXT_MAX = 16 << 20, /* bytes of a file */
+};
+
+#define STORE_COMMITS "commits"
+#define STORE_VALUES "values"
+
+struct store {
+    int dir_fd; /* -1 = no data_dir: nothing is stored */
+    int lock_fd;
+    uint64_t id; /* 0 = none stored yet */
+    uint64_t generation; /* 0 = none stored yet */
+    uint64_t first_generation; /* of `id` with this directory */
+    struct checkpoint_decision
+            decisions[STORE_DECISIONS_MAX]; /* oldest first */
+    size_t decisions_count;
+    uint64_t reserved_epoch; /* 0 = none stored yet */
+    bool in_doubt; /* see store_keep_decision */
+};
+
+/* Opens `dir`, creates it with mode 0700 if it is missing, and reads its files.
+ * With an empty `dir` nothing is stored. ERR_IO: a system error, or another node
+ * holds the lock. ERR_INVALID: a file has invalid content. */
+int store_open(struct store *s, const char *dir, struct error *err);
+
+/* Writes the identity to disk. After ERR_IO the old content is valid. */
+int store_save(
+        struct store *s, uint64_t id, uint64_t generation, struct error *err);
+
+/* Writes a decision to disk; a known one is written again. ERR_INVALID: the attempt
+ * was decided the other way. ERR_IO: a system error. The old content is valid after
+ * both, unless `in_doubt` is set: then the new file is in place, but the directory
+ * could not be synced, and either may survive a crash. The node must then end
+ * without announcing the decision.
+ *
+ * This function and store_keep_reservation may run on another thread, one call at a
+ * time; they share only the directory with the others. */
+int store_keep_decision(struct store *s,
+        const struct checkpoint_decision *decision, struct error *err);
+
+/* Writes an epoch reservation to disk; it only rises. After ERR_IO the new value
+ * may survive a crash, which does no harm. */
+int store_keep_reservation(struct store *s, uint64_t epoch, struct error *err);
+
+/* The text of the file STORE_COMMITS or STORE_VALUES, which the caller frees; NULL if there
+ * is none. Also NULL after an error, which `err` has. */
+char *store_read_text(
+        const struct store *s, const char *name, struct error *err);
+
+/* Writes it to disk. After ERR_IO either text may survive a crash, which does no harm:
+ * nothing was promised on it. */
+int store_keep_text(const struct store *s, const char *name, const char *text,
+        struct error *err);
+
+/* Adds the stored keys to the ring; ERR_NOT_FOUND if there are none. */
+int store_read_keys(
+        const struct store *s, struct keyring *ring, struct error *err);
+
+/* Writes the keys to disk. After ERR_IO the old ones are valid. */
+int store_keep_keys(
+        const struct store *s, const struct keyring *ring, struct error *err);
+
+void store_close(struct store *s);

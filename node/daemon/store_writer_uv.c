@@ -1,0 +1,124 @@
+#include "node/daemon/store_writer_uv.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+void store_writer_init(
+        struct store_writer *self, uv_loop_t *loop, struct store *store)
+{
+    assert(self->on_kept != NULL);
+    self->loop = loop;
+    self->store = store;
+    self->work.data = self;
+    self->first = 0;
+    self->count = 0;
+    self->closing = false;
+}
+
+/* Runs on a thread of the pool. Meanwhile the loop does not touch this job and its
+ * result. */
+static void on_work(uv_work_t *work)
+{
+    struct store_writer *self = work->data;
+    const struct store_writer_job *job = &self->waiting[self->first];
+
+    switch (job->kind) {
+    case STORE_WRITER_DECISION:
+        self->code =
+                store_keep_decision(self->store, &job->decision, &self->err);
+        break;
+    case STORE_WRITER_RESERVATION:
+        self->code =
+                store_keep_reservation(self->store, job->epoch, &self->err);
+        break;
+    case STORE_WRITER_COMMITS:
+        self->code = store_keep_text(
+                self->store, STORE_COMMITS, job->text, &self->err);
+        break;
+    case STORE_WRITER_VALUES:
+        self->code = store_keep_text(
+                self->store, STORE_VALUES, job->text, &self->err);
+        break;
+    }
+}
+
+static void on_worked(uv_work_t *work, int status);
+
+static void start_next_write(struct store_writer *self)
+{
+    int code = uv_queue_work(self->loop, &self->work, on_work, on_worked);
+
+    assert(code == 0);
+    (void)code;
+}
+
+/* Copies the result first, since the next job may run before the owner reads it. */
+static void on_worked(uv_work_t *work, int status)
+{
+    struct store_writer *self = work->data;
+    struct error err = self->err;
+    int code = self->code;
+    enum store_writer_kind kind = self->waiting[self->first].kind;
+
+    free(self->waiting[self->first].text);
+    self->first = (self->first + 1) % STORE_WRITER_JOBS_MAX;
+    self->count--;
+    if (self->closing) {
+        return;
+    }
+    assert(status == 0); /* only closing cancels */
+    (void)status;
+    if (self->count > 0) {
+        start_next_write(self);
+    }
+    self->on_kept(self->owner, kind, code == 0 ? NULL : err.text);
+}
+
+static void queue_write(
+        struct store_writer *self, const struct store_writer_job *job)
+{
+    assert(!self->closing && self->count < STORE_WRITER_JOBS_MAX);
+    self->waiting[(self->first + self->count) % STORE_WRITER_JOBS_MAX] = *job;
+    self->count++;
+    if (self->count == 1) {
+        start_next_write(self);
+    }
+}
+
+void store_writer_decision(
+        struct store_writer *self, const struct checkpoint_decision *decision)
+{
+    queue_write(self, &(struct store_writer_job){.decision = *decision});
+}
+
+void store_writer_reservation(struct store_writer *self, uint64_t epoch)
+{
+    queue_write(
+            self, &(struct store_writer_job){
+                          .kind = STORE_WRITER_RESERVATION, .epoch = epoch});
+}
+
+void store_writer_text(struct store_writer *self, enum store_writer_kind kind,
+        const char *text)
+{
+    char *copy = malloc(strlen(text) + 1);
+
+    if (copy == NULL) {
+        abort(); /* an answer waits for this write */
+    }
+    queue_write(self, &(struct store_writer_job){
+                              .kind = kind, .text = strcpy(copy, text)});
+}
+
+void store_writer_close(struct store_writer *self)
+{
+    if (!self->closing && self->count > 0) {
+        for (size_t i = 1; i < self->count; i++) {
+            free(self->waiting[(self->first + i) % STORE_WRITER_JOBS_MAX].text);
+        }
+        self->count = 1;
+        (void)uv_cancel((uv_req_t *)&self->work); /* if it has not started */
+    }
+    self->closing = true;
+}

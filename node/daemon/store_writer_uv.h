@@ -1,0 +1,68 @@
+/* Writes checkpoint decisions, epoch reservations, the state of commits, and keys that stay
+ * to disk without blocking the loop.
+ *
+ * Jobs run on a thread of libuv's pool, one at a time and in order, and each result
+ * is reported on the loop. At most STORE_WRITER_JOBS_MAX jobs may be queued, which is
+ * asserted: a node decides one checkpoint at a time, and writes anything else only after
+ * the previous one of its kind was written.
+ *
+ *   keep ──► waiting ──► on the pool ──► on_kept
+ *                 close: waiting jobs are dropped, the running one ends; neither is
+ *                 reported
+ *
+ * A decision whose result was not reported has not been announced. */
+#pragma once
+
+#include <uv.h>
+
+#include "base/error.h"
+#include "node/daemon/store_posix.h"
+
+enum {
+    STORE_WRITER_JOBS_MAX = 8, /* with the one that runs */
+};
+
+enum store_writer_kind {
+    STORE_WRITER_DECISION,
+    STORE_WRITER_RESERVATION, /* of `epoch` */
+    STORE_WRITER_COMMITS, /* `text` */
+    STORE_WRITER_VALUES, /* the same */
+};
+
+struct store_writer_job {
+    enum store_writer_kind kind;
+    uint64_t epoch;
+    struct checkpoint_decision decision;
+    char *text;
+};
+
+struct store_writer {
+    uv_loop_t *loop;
+    uv_work_t work;
+    struct store *store;
+    struct store_writer_job waiting[STORE_WRITER_JOBS_MAX]; /* a ring */
+    size_t first; /* the job that runs, if there is any */
+    size_t count;
+    int code; /* result of the job that runs */
+    struct error err;
+    bool closing;
+
+    void *owner;
+    /* The oldest job was written, or `why` has the error. For a decision, the store
+     * says if the outcome is uncertain. */
+    void (*on_kept)(void *owner, enum store_writer_kind kind, const char *why);
+};
+
+/* The caller sets `owner` and `on_kept` before. The store is borrowed until the loop
+ * has ended; the caller must not write decisions itself meanwhile. */
+void store_writer_init(
+        struct store_writer *self, uv_loop_t *loop, struct store *store);
+
+void store_writer_decision(
+        struct store_writer *self, const struct checkpoint_decision *decision);
+void store_writer_reservation(struct store_writer *self, uint64_t epoch);
+void store_writer_text(struct store_writer *self, enum store_writer_kind kind,
+        const char *text);
+
+/* May be called twice. The loop ends after the running job. */
+void store_writer_close(struct store_writer *self);

@@ -1,0 +1,169 @@
+#include "node/http/answer.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/frame.h"
+#include "shuffle/wire/wire.h"
+
+enum {
+    PIECES_MAX = 64,
+    RESULT_BYTES = FRAME_HEADER_BYTES + SHUFFLE_RESULT_HEAD_BYTES,
+};
+
+bool admin_answer_request(struct admin_answer *answer, struct node *node,
+        uint64_t now_ms, const struct request *request)
+{
+    uint8_t head[FRAME_HEADER_BYTES + 4] = {0};
+    char *json = request_format(request);
+    int client = json == NULL ? ERR_FULL : node_client_accepted(node, now_ms);
+
+    if (client >= 0) {
+        answer->node = node;
+        answer->client = (uint32_t)client;
+        frame_put_header(head, SHUFFLE_TAG_CALL, 4 + strlen(json));
+        node_client_received(
+                node, now_ms, answer->client, bytes_of(head, sizeof(head)));
+        node_client_received(node, now_ms, answer->client, bytes_text(json));
+    }
+    free(json);
+    return client >= 0;
+}
+
+/* Moves up to `size` bytes of the node's output to `out`. */
+static size_t take_output(struct admin_answer *answer, void *out, size_t size)
+{
+    struct bytes pieces[PIECES_MAX];
+    size_t taken = 0;
+    size_t count;
+
+    if (answer->client == ADMIN_NO_CLIENT) {
+        return 0;
+    }
+    count = node_client_output(
+            answer->node, answer->client, pieces, PIECES_MAX);
+    for (size_t i = 0; i < count && taken < size; i++) {
+        size_t part =
+                pieces[i].size < size - taken ? pieces[i].size : size - taken;
+
+        memcpy((uint8_t *)out + taken, pieces[i].data, part);
+        taken += part;
+    }
+    if (taken > 0) {
+        node_client_written(answer->node, answer->client, taken);
+    }
+    return taken;
+}
+
+/* A frame is queued whole, so its head is there. */
+bool admin_answer_next(struct admin_answer *answer)
+{
+    uint8_t head[RESULT_BYTES];
+    struct shuffle_wire_result result;
+
+    if (answer->has_result && answer->is_last) {
+        return false;
+    }
+    if (take_output(answer, head, sizeof(head)) < sizeof(head) ||
+            !shuffle_wire_decode(SHUFFLE_TAG_RESULT,
+                    bytes_skip(
+                            bytes_of(head, sizeof(head)), FRAME_HEADER_BYTES),
+                    &result)) {
+        return false;
+    }
+    answer->has_result = true;
+    answer->is_last = result.last;
+    answer->exit_code = result.exit;
+    answer->left_bytes = frame_length(head) - 1 - SHUFFLE_RESULT_HEAD_BYTES;
+    answer->glue = answer->is_stream ? "data: " : NULL;
+    return true;
+}
+
+static size_t take_glue(struct admin_answer *answer, char *out, size_t size)
+{
+    size_t left = strlen(answer->glue);
+    size_t taken = left < size ? left : size;
+
+    memcpy(out, answer->glue, taken);
+    answer->glue = taken == left ? NULL : answer->glue + taken;
+    return taken;
+}
+
+static size_t take_text(struct admin_answer *answer, char *out, size_t size)
+{
+    size_t taken = take_output(
+            answer, out, size < answer->left_bytes ? size : answer->left_bytes);
+
+    answer->left_bytes -= taken;
+    if (answer->left_bytes == 0) {
+        answer->glue = answer->is_stream ? "\n\n"
+                       : answer->is_last ? "\n"
+                                         : NULL;
+    }
+    return taken;
+}
+
+static size_t read_body(struct admin_answer *answer, char *out, size_t size)
+{
+    if (answer->glue == NULL && answer->left_bytes == 0) {
+        (void)admin_answer_next(answer);
+    }
+    if (answer->glue != NULL) {
+        return take_glue(answer, out, size);
+    }
+    return answer->left_bytes > 0 ? take_text(answer, out, size) : 0;
+}
+
+static bool is_body_read(const struct admin_answer *answer)
+{
+    return answer->has_result && answer->is_last && answer->left_bytes == 0 &&
+           answer->glue == NULL;
+}
+
+void admin_answer_pack(struct admin_answer *answer)
+{
+    if (!answer->is_last || answer->left_bytes >= ADMIN_PACKED_BYTES) {
+        answer->gzip = admin_gzip_open();
+    }
+}
+
+static size_t read_packed(struct admin_answer *answer, char *out, size_t size)
+{
+    struct admin_gzip *gzip = answer->gzip;
+    size_t packed = 0;
+
+    while (packed == 0 && !gzip->is_ended) {
+        if (gzip->left.size == 0) {
+            gzip->left = bytes_of(gzip->text,
+                    read_body(answer, gzip->text, sizeof(gzip->text)));
+        }
+        if (gzip->left.size == 0 && !is_body_read(answer)) {
+            break;
+        }
+        packed = admin_gzip_read(gzip, is_body_read(answer), out, size);
+    }
+    return packed;
+}
+
+size_t admin_answer_read(struct admin_answer *answer, char *out, size_t size)
+{
+    return answer->gzip == NULL ? read_body(answer, out, size)
+                                : read_packed(answer, out, size);
+}
+
+bool admin_answer_is_complete(const struct admin_answer *answer)
+{
+    return answer->gzip == NULL ? is_body_read(answer) : answer->gzip->is_ended;
+}
+
+void admin_answer_close(struct admin_answer *answer, uint64_t now_ms)
+{
+    uint32_t client = answer->client;
+
+    answer->client = ADMIN_NO_CLIENT;
+    admin_gzip_close(answer->gzip);
+    answer->gzip = NULL;
+    if (client != ADMIN_NO_CLIENT) {
+        node_client_gone(answer->node, now_ms, client);
+    }
+}

@@ -1,0 +1,50 @@
+/* The node's answer as the body of an HTTP response.
+ *
+ * The node gets a CALL, as from a client of the local socket, and the body is read from its
+ * RESULTs. Limits and the memory for unread answers are those of node/core/local.h.
+ *
+ * A body of ADMIN_PACKED_BYTES or more can be compressed. A read compresses until there is
+ * output: usually some 50 KiB, and at most 2 MiB, of one letter repeated. */
+#pragma once
+
+#include "clients/protocol/request.h"
+#include "node/core/node.h"
+#include "node/http/gzip.h"
+
+#define ADMIN_NO_CLIENT UINT32_MAX
+
+enum {
+    ADMIN_PACKED_BYTES = 4096,
+};
+
+struct admin_answer {
+    struct node *node;
+    uint32_t client; /* in the node, or ADMIN_NO_CLIENT */
+    bool is_stream; /* each RESULT is an event */
+    bool is_cut_off; /* by the node, before the answer was complete */
+
+    bool has_result; /* the latest RESULT's head was read */
+    bool is_last; /* of that RESULT */
+    unsigned exit_code;
+    size_t left_bytes; /* of its text */
+    const char *glue; /* text between events that is yet to be sent */
+    struct admin_gzip *gzip; /* NULL: the body is not compressed */
+};
+
+/* Sends the request. False if the node has no room for a client. */
+bool admin_answer_request(struct admin_answer *answer, struct node *node,
+        uint64_t now_ms, const struct request *request);
+
+/* Reads the head of the next RESULT, with `exit_code`. False if there is none yet. */
+bool admin_answer_next(struct admin_answer *answer);
+
+/* Compresses the body if it is large enough. Call it after the first head, and before the
+ * first read. */
+void admin_answer_pack(struct admin_answer *answer);
+
+/* Reads as much of the body as there is. 0: nothing yet, or nothing more. */
+size_t admin_answer_read(struct admin_answer *answer, char *out, size_t size);
+bool admin_answer_is_complete(const struct admin_answer *answer);
+
+/* Ends the node's client, if there is one. */
+void admin_answer_close(struct admin_answer *answer, uint64_t now_ms);

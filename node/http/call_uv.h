@@ -1,0 +1,39 @@
+/* Shared by the files of the HTTP server: http_uv.c has the connections and the loop,
+ * request_uv.c what a request gets. */
+#pragma once
+
+#include "node/http/answer.h"
+#include "node/http/http_uv.h"
+
+/* A connection, and its only request. */
+struct admin_call {
+    struct admin_call *next;
+    struct admin_http *self;
+    struct MHD_Connection *connection;
+    const struct admin_resource
+            *resource; /* NULL until the request is accepted */
+    uint64_t deadline_ms;
+    uint64_t progress_ms; /* when its client last took a part of the response */
+    bool is_sending; /* its client has yet to send the rest of the request */
+    bool is_answering;
+    bool is_suspended;
+    bool is_too_large; /* the body */
+    uint8_t *body;
+    size_t body_bytes;
+    struct admin_answer answer;
+};
+
+static inline const union MHD_ConnectionInfo *admin_call_fact(
+        const struct admin_call *call, enum MHD_ConnectionInfoType type)
+{
+    return call->self->mhd.get_connection_info(call->connection, type);
+}
+
+/* Until the node has an answer, or an event. */
+void admin_call_suspend(struct admin_call *call);
+
+/* The handler of libmicrohttpd: called with the head of the request, with each part of its
+ * body, at its end, and when a suspended connection goes on. */
+enum MHD_Result admin_request(void *owner, struct MHD_Connection *connection,
+        const char *path, const char *method, const char *version,
+        const char *data, size_t *data_bytes, void **context);

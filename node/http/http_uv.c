@@ -1,0 +1,342 @@
+#include "node/http/http_uv.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "base/addr_posix.h"
+#include "node/http/call_uv.h"
+
+enum {
+    SWEEP_MS = 1000,
+    FLUSH_TURNS = 8,
+};
+
+static uint64_t now_ms(const struct admin_http *self)
+{
+    return uv_now(self->loop);
+}
+
+/* --- connections --- */
+
+void admin_call_suspend(struct admin_call *call)
+{
+    call->is_suspended = true;
+    call->self->mhd.suspend_connection(call->connection);
+}
+
+static void on_again(uv_timer_t *timer);
+
+/* Runs libmicrohttpd again in this turn: it notices neither a resumed connection nor, at
+ * ADMIN_CONNECTIONS_MAX, that one has ended. */
+static void run_again(struct admin_http *self)
+{
+    (void)uv_timer_start(&self->again, on_again, 0, 0);
+}
+
+static void resume(struct admin_call *call)
+{
+    if (call->is_suspended) {
+        call->is_suspended = false;
+        call->self->mhd.resume_connection(call->connection);
+        run_again(call->self);
+    }
+}
+
+static int descriptor(const struct admin_call *call)
+{
+    return admin_call_fact(call, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+}
+
+/* Ends a connection whose client is too slow. */
+static void cut(struct admin_call *call)
+{
+    (void)shutdown(descriptor(call), SHUT_RDWR);
+    resume(call);
+    run_again(call->self);
+}
+
+/* True if the server waits for the client, or for one that has closed its end in the
+ * middle of its request. */
+static bool is_waited_for(const struct admin_call *call)
+{
+    uint64_t silent_ms = now_ms(call->self) - call->progress_ms;
+    ssize_t unread;
+    char next;
+
+    if (call->is_suspended) {
+        return false;
+    }
+    if (call->is_answering) {
+        return silent_ms >= ADMIN_STALLED_MS;
+    }
+    unread = recv(descriptor(call), &next, 1, MSG_PEEK | MSG_DONTWAIT);
+    return unread == 0 || (unread < 0 && silent_ms >= ADMIN_SILENT_MS);
+}
+
+static void on_sweep(uv_timer_t *timer);
+
+/* Keeps a place free: ends the connection that has been waited for longest. */
+static void make_room(struct admin_http *self)
+{
+    struct admin_call *slowest = NULL;
+
+    if (self->calls_count < ADMIN_CONNECTIONS_MAX - 1) {
+        return;
+    }
+    for (struct admin_call *call = self->calls; call != NULL;
+            call = call->next) {
+        if (is_waited_for(call) &&
+                (slowest == NULL ||
+                        call->progress_ms <= slowest->progress_ms)) {
+            slowest = call;
+        }
+    }
+    if (slowest != NULL) {
+        cut(slowest);
+    } else {
+        (void)uv_timer_start(&self->sweep, on_sweep, ADMIN_SILENT_MS, SWEEP_MS);
+    }
+}
+
+static void start_call(struct admin_http *self,
+        struct MHD_Connection *connection, void **context)
+{
+    const unsigned unacked_ms = ADMIN_ANSWER_MS;
+    struct admin_call *call = calloc(1, sizeof(*call));
+
+    assert(call != NULL);
+    make_room(self);
+    *call = (struct admin_call){.next = self->calls,
+            .self = self,
+            .connection = connection,
+            .answer = {.client = ADMIN_NO_CLIENT},
+            .progress_ms = now_ms(self),
+            .deadline_ms = now_ms(self) + ADMIN_READ_MS};
+    self->calls = call;
+    self->calls_count++;
+    *context = call;
+    /* The client's host may vanish without a word. */
+    (void)setsockopt(descriptor(call), IPPROTO_TCP, TCP_USER_TIMEOUT,
+            &unacked_ms, sizeof(unacked_ms));
+}
+
+static void end_call(struct admin_call *call)
+{
+    struct admin_http *self = call->self;
+    struct admin_call **at = &self->calls;
+
+    if (call->is_sending && call->is_answering) {
+        admin_linger_start(&self->linger, self->loop, descriptor(call));
+    }
+    admin_answer_close(&call->answer, now_ms(self));
+    while (*at != call) {
+        at = &(*at)->next;
+    }
+    *at = call->next;
+    self->calls_count--;
+    self->streams_count -= call->answer.is_stream ? 1 : 0;
+    free(call->body);
+    free(call);
+    run_again(self);
+}
+
+static void on_connection(void *owner, struct MHD_Connection *connection,
+        void **context, enum MHD_ConnectionNotificationCode code)
+{
+    if (code == MHD_CONNECTION_NOTIFY_STARTED) {
+        start_call(owner, connection, context);
+    } else {
+        end_call(*context);
+    }
+}
+
+/* Ends connections that are out of time. Sends a comment on quiet event streams: only a
+ * failed write shows that a suspended connection's client is gone. */
+static void on_sweep(uv_timer_t *timer)
+{
+    struct admin_http *self = timer->data;
+
+    for (struct admin_call *call = self->calls; call != NULL;
+            call = call->next) {
+        if (now_ms(self) < call->deadline_ms) {
+            continue;
+        }
+        if (call->answer.is_stream && call->is_suspended) {
+            call->answer.glue = ":\n\n";
+            resume(call);
+        } else {
+            cut(call);
+        }
+    }
+    admin_linger_sweep(&self->linger, now_ms(self));
+    make_room(self);
+}
+
+/* --- loop --- */
+
+static void run(struct admin_http *self)
+{
+    MHD_UNSIGNED_LONG_LONG wait_ms;
+
+    (void)self->mhd.run(self->daemon);
+    if (self->mhd.get_timeout(self->daemon, &wait_ms) == MHD_YES) {
+        (void)uv_timer_start(&self->again, on_again, wait_ms, 0);
+    }
+    self->on_turn(self->owner);
+}
+
+static void on_again(uv_timer_t *timer)
+{
+    run(timer->data);
+}
+
+static void on_ready(uv_poll_t *poll, int status, int events)
+{
+    (void)status;
+    (void)events;
+    run(poll->data);
+}
+
+void admin_http_perform(
+        struct admin_http *self, const struct local_action *action)
+{
+    struct admin_call *call = self->calls;
+
+    while (call != NULL && call->answer.client != action->client) {
+        call = call->next;
+    }
+    if (call == NULL || action->type == LOCAL_READ) {
+        return;
+    }
+    if (action->type == LOCAL_CLOSE) {
+        call->answer.client = ADMIN_NO_CLIENT;
+        call->answer.is_cut_off = true;
+    }
+    resume(call);
+}
+
+void admin_http_flush(struct admin_http *self)
+{
+    for (int i = 0; i < FLUSH_TURNS && self->daemon != NULL; i++) {
+        (void)self->mhd.run(self->daemon);
+    }
+}
+
+/* A text with %00 would end there: nothing is found under it. */
+static size_t unescape(
+        void *owner, struct MHD_Connection *connection, char *text)
+{
+    const struct admin_http *self = owner;
+
+    (void)connection;
+    if (strstr(text, "%00") != NULL) {
+        text[0] = '\0';
+    }
+    return self->mhd.http_unescape(text);
+}
+
+static void watch(struct admin_http *self)
+{
+    int fd = self->mhd.get_daemon_info(self->daemon, MHD_DAEMON_INFO_EPOLL_FD)
+                     ->epoll_fd;
+
+    (void)uv_poll_init(self->loop, &self->poll, fd);
+    (void)uv_timer_init(self->loop, &self->again);
+    (void)uv_timer_init(self->loop, &self->sweep);
+    self->poll.data = self;
+    self->again.data = self;
+    self->sweep.data = self;
+    (void)uv_poll_start(&self->poll, UV_READABLE, on_ready);
+    (void)uv_timer_start(&self->sweep, on_sweep, SWEEP_MS, SWEEP_MS);
+}
+
+static int start(struct admin_http *self, struct error *err)
+{
+    int code = microhttpd_load(&self->mhd, err);
+
+    if (code != 0) {
+        return code;
+    }
+    self->daemon = self->mhd.start_daemon(
+            MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME, 0, NULL, NULL,
+            admin_request, self, MHD_OPTION_LISTEN_SOCKET, self->listener,
+            MHD_OPTION_NOTIFY_CONNECTION, on_connection, self,
+            MHD_OPTION_UNESCAPE_CALLBACK, unescape, self,
+            MHD_OPTION_CONNECTION_LIMIT, (unsigned)ADMIN_CONNECTIONS_MAX,
+            MHD_OPTION_SIGPIPE_HANDLED_BY_APP, 1, MHD_OPTION_END);
+    if (self->daemon == NULL) {
+        return error_set(err, ERR_IO, "libmicrohttpd does not start: %s",
+                strerror(errno));
+    }
+    watch(self);
+    return 0;
+}
+
+/* From the first connection on, libmicrohttpd accepts them. */
+static void on_first(uv_poll_t *poll, int status, int events)
+{
+    struct admin_http *self = poll->data;
+    struct error err;
+
+    (void)status;
+    (void)events;
+    uv_close((uv_handle_t *)poll, NULL);
+    if (start(self, &err) == 0) {
+        run(self);
+        return;
+    }
+    self->on_failed(self->owner, err.text);
+    (void)close(self->listener);
+}
+
+int admin_http_init(struct admin_http *self, uv_loop_t *loop,
+        const struct addr *at, struct error *err)
+{
+    uv_timeval64_t now;
+
+    self->listener = addr_posix_listen(at, &self->bound, err);
+    if (self->listener < 0) {
+        return self->listener;
+    }
+    (void)uv_gettimeofday(&now);
+    self->start_s = (double)now.tv_sec + (double)now.tv_usec / 1e6;
+    self->loop = loop;
+    (void)uv_poll_init(loop, &self->first, self->listener);
+    self->first.data = self;
+    (void)uv_poll_start(&self->first, UV_READABLE, on_first);
+    return 0;
+}
+
+/* libmicrohttpd must not be stopped with suspended connections. */
+static void stop(struct admin_http *self)
+{
+    for (struct admin_call *call = self->calls; call != NULL;
+            call = call->next) {
+        resume(call);
+    }
+    (void)uv_poll_stop(&self->poll);
+    self->mhd.stop_daemon(self->daemon);
+    self->daemon = NULL;
+    admin_linger_close(&self->linger);
+    uv_close((uv_handle_t *)&self->poll, NULL);
+    uv_close((uv_handle_t *)&self->again, NULL);
+    uv_close((uv_handle_t *)&self->sweep, NULL);
+}
+
+void admin_http_close(struct admin_http *self)
+{
+    uv_handle_t *first = (uv_handle_t *)&self->first;
+
+    if (self->daemon != NULL) {
+        stop(self);
+    } else if (self->loop != NULL && !uv_is_closing(first)) {
+        uv_close(first, NULL);
+        (void)close(self->listener);
+    }
+}

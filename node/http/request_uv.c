@@ -1,0 +1,464 @@
+#include <assert.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "base/addr_posix.h"
+#include "node/core/report_json.h"
+#include "node/http/call_uv.h"
+#include "node/http/usage_uv.h"
+
+static uint64_t now_ms(const struct admin_call *call)
+{
+    return uv_now(call->self->loop);
+}
+
+static const char *header(const struct admin_call *call, const char *name)
+{
+    return call->self->mhd.lookup_connection_value(
+            call->connection, MHD_HEADER_KIND, name);
+}
+
+/* --- responses --- */
+
+static void add_header(const struct admin_call *call,
+        struct MHD_Response *response, const char *name, const char *value)
+{
+    (void)call->self->mhd.add_response_header(response, name, value);
+}
+
+static enum MHD_Result respond(struct admin_call *call, unsigned status,
+        const char *type, struct MHD_Response *response)
+{
+    const struct microhttpd *mhd = &call->self->mhd;
+    enum MHD_Result result;
+
+    add_header(call, response, "Content-Type", type);
+    add_header(call, response, "Cache-Control", "no-store");
+    add_header(call, response, "X-Content-Type-Options", "nosniff");
+    add_header(call, response, "Connection", "close");
+    if (status == MHD_HTTP_UNAUTHORIZED) {
+        add_header(call, response, "WWW-Authenticate", "Bearer");
+    }
+    call->is_answering = true;
+    call->progress_ms = now_ms(call);
+    call->deadline_ms = call->progress_ms + ADMIN_ANSWER_MS;
+    result = mhd->queue_response(call->connection, status, response);
+    mhd->destroy_response(response);
+    return result;
+}
+
+static struct MHD_Response *response_of(const struct admin_call *call,
+        struct bytes body, enum MHD_ResponseMemoryMode mode)
+{
+    return call->self->mhd.create_response_from_buffer(
+            body.size, (void *)(uintptr_t)body.data, mode);
+}
+
+static enum MHD_Result respond_text(
+        struct admin_call *call, unsigned status, const char *text)
+{
+    return respond(call, status, "text/plain; charset=utf-8",
+            response_of(call, bytes_text(text), MHD_RESPMEM_MUST_COPY));
+}
+
+static enum MHD_Result respond_page(
+        struct admin_call *call, const struct admin_resource *resource)
+{
+    struct MHD_Response *response =
+            response_of(call, *resource->page, MHD_RESPMEM_PERSISTENT);
+
+    add_header(call, response, "Content-Security-Policy",
+            "default-src 'none'; script-src 'self'; connect-src 'self'; "
+            "style-src 'unsafe-inline'; frame-ancestors 'none'; form-action "
+            "'self'");
+    return respond(call, MHD_HTTP_OK, resource->type, response);
+}
+
+/* {"error": SENTENCE}, as from the node. */
+static struct MHD_Response *error_of(
+        const struct admin_call *call, const char *sentence)
+{
+    return response_of(
+            call, bytes_text(report_error(sentence)), MHD_RESPMEM_MUST_FREE);
+}
+
+static enum MHD_Result respond_error(
+        struct admin_call *call, unsigned status, const char *sentence)
+{
+    return respond(call, status, "application/json", error_of(call, sentence));
+}
+
+/* The body of the response, as much as there is. */
+static ssize_t read_answer(void *owner, uint64_t at, char *out, size_t size)
+{
+    struct admin_call *call = owner;
+    size_t taken = admin_answer_read(&call->answer, out, size);
+
+    (void)at;
+    call->progress_ms = now_ms(call);
+    if (call->answer.is_stream) {
+        call->deadline_ms = call->progress_ms + ADMIN_ANSWER_MS;
+    }
+    if (taken > 0) {
+        return (ssize_t)taken;
+    }
+    if (admin_answer_is_complete(&call->answer)) {
+        return MHD_CONTENT_READER_END_OF_STREAM;
+    }
+    if (call->answer.is_cut_off) {
+        return MHD_CONTENT_READER_END_WITH_ERROR;
+    }
+    call->deadline_ms = now_ms(call) + ADMIN_PING_MS;
+    admin_call_suspend(call);
+    return 0;
+}
+
+static unsigned status_of(const struct admin_call *call)
+{
+    switch (call->answer.exit_code) {
+    case 0:
+        return MHD_HTTP_OK;
+    case 1:
+        return call->resource->failed;
+    case 2:
+        return MHD_HTTP_BAD_REQUEST;
+    default:
+        return MHD_HTTP_SERVICE_UNAVAILABLE;
+    }
+}
+
+/* Events are short, and each has to arrive at once. */
+static void pack(struct admin_call *call, struct MHD_Response *response)
+{
+    if (admin_gzip_is_accepted(header(call, MHD_HTTP_HEADER_ACCEPT_ENCODING))) {
+        admin_answer_pack(&call->answer);
+    }
+    if (call->answer.gzip != NULL) {
+        add_header(call, response, "Content-Encoding", "gzip");
+    }
+}
+
+static enum MHD_Result respond_answer(struct admin_call *call)
+{
+    const char *type = call->answer.is_stream ? "text/event-stream"
+                       : call->resource->command == REQUEST_METRICS
+                               ? "text/plain; version=0.0.4; charset=utf-8"
+                               : "application/json";
+    struct MHD_Response *response;
+
+    response = call->self->mhd.create_response_from_callback(
+            MHD_SIZE_UNKNOWN, 32 * 1024, read_answer, call, NULL);
+    if (call->answer.is_stream) {
+        add_header(call, response, "X-Accel-Buffering", "no"); /* for nginx */
+    } else {
+        pack(call, response);
+    }
+    return respond(call, status_of(call), type, response);
+}
+
+/* --- access --- */
+
+/* A proxy says for whom it asks. */
+static bool is_of_proxy(const char *name)
+{
+    static const char *const names[] = {"Forwarded", "Via", "X-Real-IP"};
+    static const char prefix[] = "X-Forwarded-";
+
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+        if (strcasecmp(name, names[i]) == 0) {
+            return true;
+        }
+    }
+    return strncasecmp(name, prefix, sizeof(prefix) - 1) == 0;
+}
+
+/* Ends the iteration at a header that a proxy has added. */
+static enum MHD_Result check_header(void *found, enum MHD_ValueKind kind,
+        const char *name, const char *value)
+{
+    (void)kind;
+    (void)value;
+    *(bool *)found = is_of_proxy(name);
+    return *(bool *)found ? MHD_NO : MHD_YES;
+}
+
+static bool is_local(const struct admin_call *call)
+{
+    const struct sockaddr *from =
+            admin_call_fact(call, MHD_CONNECTION_INFO_CLIENT_ADDRESS)
+                    ->client_addr;
+    bool is_proxied = false;
+    struct addr addr;
+
+    (void)call->self->mhd.get_connection_values(
+            call->connection, MHD_HEADER_KIND, check_header, &is_proxied);
+    return addr_posix_from_sockaddr(from, &addr) && addr_is_loopback(&addr) &&
+           admin_host_is_safe(header(call, "Host")) && !is_proxied;
+}
+
+/* The time does not depend on where the texts differ. */
+static bool has_token(const struct admin_call *call)
+{
+    static const char scheme[] = "Bearer ";
+    const char *token = call->self->token;
+    const char *given = header(call, "Authorization");
+    size_t size = strlen(token);
+    unsigned difference = 0;
+
+    if (size == 0 || given == NULL ||
+            strncasecmp(given, scheme, sizeof(scheme) - 1) != 0) {
+        return false;
+    }
+    given += sizeof(scheme) - 1;
+    if (strlen(given) != size) {
+        return false;
+    }
+    for (size_t i = 0; i < size; i++) {
+        difference |= (unsigned char)(given[i] ^ token[i]);
+    }
+    return difference == 0;
+}
+
+static bool is_allowed(const struct admin_call *call, enum admin_access access)
+{
+    return access == ADMIN_PROBE || has_token(call) ||
+           (access == ADMIN_READ && call->self->token[0] == '\0' &&
+                   is_local(call));
+}
+
+static enum MHD_Result respond_denied(struct admin_call *call)
+{
+    return call->self->token[0] == '\0'
+                   ? respond_error(call, MHD_HTTP_FORBIDDEN,
+                             "without a token, the node only answers reads "
+                             "from its own host, and not through a proxy: set "
+                             "admin.token_file")
+                   : respond_error(call, MHD_HTTP_UNAUTHORIZED,
+                             "this needs the header \"Authorization: Bearer "
+                             "TOKEN\", with the token of admin.token_file");
+}
+
+/* --- requests --- */
+
+/* The reason may name other nodes: a probe from elsewhere gets one word. */
+static enum MHD_Result respond_ready(struct admin_call *call)
+{
+    const struct node *node = call->self->node;
+    struct error reason;
+    bool is_ready;
+
+    (void)error_set(&reason, 0, "starting");
+    is_ready = node != NULL && node_is_healthy(node, &reason);
+    if (!is_allowed(call, ADMIN_READ)) {
+        (void)error_set(&reason, 0, is_ready ? "ready" : "not ready");
+    }
+    (void)strncat(
+            reason.text, "\n", sizeof(reason.text) - strlen(reason.text) - 1);
+    return respond_text(call,
+            is_ready ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE, reason.text);
+}
+
+static enum MHD_Result respond_too_large(struct admin_call *call)
+{
+    return respond_error(call, MHD_HTTP_CONTENT_TOO_LARGE,
+            "the value is larger than any that a node takes");
+}
+
+static bool has_body(const struct admin_call *call)
+{
+    return header(call, "Content-Length") != NULL ||
+           header(call, "Transfer-Encoding") != NULL;
+}
+
+static bool announces_too_much(const struct admin_call *call)
+{
+    const char *length = header(call, "Content-Length");
+    uint64_t bytes;
+
+    return length != NULL && bytes_to_u64(bytes_text(length), &bytes) &&
+           bytes > ADMIN_BODY_BYTES;
+}
+
+/* NULL if the request has none of that name. */
+static const char *argument(const struct admin_call *call, const char *name)
+{
+    return call->self->mhd.lookup_connection_value(
+            call->connection, MHD_GET_ARGUMENT_KIND, name);
+}
+
+/* Reads the argument `node`. Returns 0, or the status of an error. */
+static unsigned read_node(
+        const struct admin_call *call, uint64_t *id, struct error *err)
+{
+    const char *text = argument(call, "node");
+    const struct node *node = call->self->node;
+
+    if (text == NULL) {
+        return 0;
+    }
+    if (!bytes_to_u64(bytes_text(text), id) || *id == 0) {
+        (void)error_set(err, 0, "node must be a number from 1 to 2^64-1");
+        return MHD_HTTP_BAD_REQUEST;
+    }
+    if (node_member(node, *id) == NULL) {
+        (void)error_set(err, 0, "no node %" PRIu64 " is known here", *id);
+        return MHD_HTTP_NOT_FOUND;
+    }
+    if (call->resource->access == ADMIN_WRITE && *id != node->options.id) {
+        (void)error_set(err, 0,
+                "this request would change node %" PRIu64
+                ", and not node %" PRIu64,
+                node->options.id, *id);
+        return MHD_HTTP_BAD_REQUEST;
+    }
+    return 0;
+}
+
+static enum MHD_Result submit(struct admin_call *call, const char *path)
+{
+    const char *prefix = argument(call, "prefix");
+    const char *keep = argument(call, "keep");
+    struct request request = {.command = call->resource->command,
+            .key = admin_resource_key(call->resource, path),
+            .value = bytes_of(call->body, call->body_bytes),
+            .prefix = bytes_text(prefix == NULL ? "" : prefix),
+            .keep = keep != NULL && strcmp(keep, "true") == 0};
+    struct error err;
+    unsigned status;
+
+    if (call->is_too_large) {
+        return respond_too_large(call);
+    }
+    if (!bytes_is_utf8(request.key) || !bytes_is_utf8(request.value) ||
+            !bytes_is_utf8(request.prefix)) {
+        return respond_error(
+                call, MHD_HTTP_BAD_REQUEST, "keys and values are UTF-8 text");
+    }
+    status = read_node(call, &request.node, &err);
+    if (status != 0) {
+        return respond_error(call, status, err.text);
+    }
+    request.all = request.node == 0;
+    if (request.command == REQUEST_METRICS) {
+        call->self->node->process.start_s = call->self->start_s;
+        usage_measure(&call->self->node->process);
+    }
+    if (!admin_answer_request(
+                &call->answer, call->self->node, now_ms(call), &request)) {
+        return respond_error(call, MHD_HTTP_SERVICE_UNAVAILABLE,
+                "the node has no room for another client");
+    }
+    call->deadline_ms = UINT64_MAX; /* the node answers in time */
+    if (call->answer.is_stream) {
+        return respond_answer(call);
+    }
+    admin_call_suspend(call);
+    return MHD_YES;
+}
+
+static enum MHD_Result respond_not_found(
+        struct admin_call *call, const char *path)
+{
+    char methods[ADMIN_METHODS_BYTES];
+    struct MHD_Response *response;
+
+    if (!admin_resource_methods(path, methods)) {
+        return respond_error(call, MHD_HTTP_NOT_FOUND,
+                "there is no such resource: see weft(1)");
+    }
+    response = error_of(
+            call, "this resource has other methods: see the header Allow");
+    add_header(call, response, "Allow", methods);
+    return respond(
+            call, MHD_HTTP_METHOD_NOT_ALLOWED, "application/json", response);
+}
+
+/* Sets the resource of a request that the node may answer; responds to any other. */
+static enum MHD_Result begin(
+        struct admin_call *call, const char *path, const char *method)
+{
+    const struct admin_resource *resource = admin_resource_find(method, path);
+
+    if (resource == NULL) {
+        return respond_not_found(call, path);
+    }
+    if (!is_allowed(call, resource->access)) {
+        return respond_denied(call);
+    }
+    if (resource->kind == ADMIN_PAGE) {
+        return respond_page(call, resource);
+    }
+    if (resource->kind == ADMIN_LIVE) {
+        return respond_text(call, MHD_HTTP_OK, "alive\n");
+    }
+    if (resource->kind == ADMIN_READY) {
+        return respond_ready(call);
+    }
+    if (call->self->node == NULL) {
+        return respond_error(
+                call, MHD_HTTP_SERVICE_UNAVAILABLE, "the node is starting");
+    }
+    if (announces_too_much(call)) {
+        return respond_too_large(call);
+    }
+    if (resource->kind == ADMIN_EVENTS) {
+        if (call->self->streams_count >= ADMIN_STREAMS_MAX) {
+            return respond_error(call, MHD_HTTP_SERVICE_UNAVAILABLE,
+                    "16 event streams are open already: close one first");
+        }
+        call->answer.is_stream = true;
+        call->self->streams_count++;
+    }
+    call->resource = resource;
+    return MHD_YES;
+}
+
+static void add_body(struct admin_call *call, const char *data, size_t size)
+{
+    call->progress_ms = now_ms(call);
+    if (call->body_bytes + size > ADMIN_BODY_BYTES) {
+        call->is_too_large = true;
+        return;
+    }
+    call->body = realloc(call->body, call->body_bytes + size);
+    assert(call->body != NULL);
+    memcpy(call->body + call->body_bytes, data, size);
+    call->body_bytes += size;
+}
+
+enum MHD_Result admin_request(void *owner, struct MHD_Connection *connection,
+        const char *path, const char *method, const char *version,
+        const char *data, size_t *data_bytes, void **context)
+{
+    const struct admin_http *self = owner;
+    const union MHD_ConnectionInfo *info = self->mhd.get_connection_info(
+            connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT);
+    struct admin_call *call = info->socket_context;
+
+    (void)version;
+    (void)context;
+    if (call->resource == NULL) {
+        call->is_sending = has_body(call);
+        return begin(call, path, method);
+    }
+    if (*data_bytes > 0) {
+        add_body(call, data, *data_bytes);
+        *data_bytes = 0;
+        return MHD_YES;
+    }
+    call->is_sending = false;
+    if (call->answer.client == ADMIN_NO_CLIENT && !call->answer.is_cut_off) {
+        return submit(call, path);
+    }
+    if (admin_answer_next(&call->answer)) {
+        return respond_answer(call);
+    }
+    if (call->answer.is_cut_off) {
+        return respond_error(call, MHD_HTTP_SERVICE_UNAVAILABLE,
+                "the node has no memory for the answer");
+    }
+    admin_call_suspend(call);
+    return MHD_YES;
+}

@@ -1,0 +1,108 @@
+#include "node/http/resource.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/addr.h"
+
+/* Both are made from the files of that name. */
+static const uint8_t console_html[] = {
+#include "console.html.inc"
+};
+static const uint8_t console_js[] = {
+#include "console.js.inc"
+};
+static const struct bytes html = {console_html, sizeof(console_html)};
+static const struct bytes js = {console_js, sizeof(console_js)};
+
+/* clang-format off */
+static const struct admin_resource resources[] = {
+    {"GET", "/", ADMIN_PROBE, ADMIN_PAGE, 0, 0, "text/html; charset=utf-8", &html},
+    {"GET", "/console.js", ADMIN_PROBE, ADMIN_PAGE, 0, 0, "text/javascript; charset=utf-8", &js},
+    {"GET", "/livez", ADMIN_PROBE, ADMIN_LIVE, 0, 0, NULL, NULL},
+    {"GET", "/readyz", ADMIN_PROBE, ADMIN_READY, 0, 0, NULL, NULL},
+    {"GET", "/metrics", ADMIN_READ, ADMIN_REQUEST, REQUEST_METRICS, 500, NULL, NULL},
+    {"GET", "/v1/info", ADMIN_READ, ADMIN_REQUEST, REQUEST_INFO, 503, NULL, NULL},
+    {"GET", "/v1/members", ADMIN_READ, ADMIN_REQUEST, REQUEST_MEMBERS, 500, NULL, NULL},
+    {"GET", "/v1/stages", ADMIN_READ, ADMIN_REQUEST, REQUEST_STAGES, 500, NULL, NULL},
+    {"GET", "/v1/events", ADMIN_READ, ADMIN_EVENTS, REQUEST_EVENTS, 503, NULL, NULL},
+    {"GET", "/v1/checkpoints", ADMIN_READ, ADMIN_REQUEST, REQUEST_CHECKPOINTS, 500, NULL, NULL},
+    {"POST", "/v1/checkpoints", ADMIN_WRITE, ADMIN_REQUEST, REQUEST_BARRIER, 409, NULL, NULL},
+    {"POST", "/v1/leave", ADMIN_WRITE, ADMIN_REQUEST, REQUEST_LEAVE, 409, NULL, NULL},
+    {"GET", "/v1/kv", ADMIN_READ, ADMIN_REQUEST, REQUEST_KV_LS, 404, NULL, NULL},
+    {"GET", "/v1/kv/", ADMIN_READ, ADMIN_REQUEST, REQUEST_KV_GET, 404, NULL, NULL},
+    {"PUT", "/v1/kv/", ADMIN_WRITE, ADMIN_REQUEST, REQUEST_KV_SET, 400, NULL, NULL},
+    {"DELETE", "/v1/kv/", ADMIN_WRITE, ADMIN_REQUEST, REQUEST_KV_DEL, 400, NULL, NULL},
+};
+/* clang-format on */
+
+static bool has_key(const struct admin_resource *resource)
+{
+    return resource->kind != ADMIN_PAGE &&
+           resource->path[strlen(resource->path) - 1] == '/';
+}
+
+static bool is_at(const struct admin_resource *resource, const char *path)
+{
+    size_t size = strlen(resource->path);
+
+    return has_key(resource) ? strncmp(path, resource->path, size) == 0 &&
+                                       path[size] != '\0'
+                             : strcmp(path, resource->path) == 0;
+}
+
+const struct admin_resource *admin_resource_find(
+        const char *method, const char *path)
+{
+    if (strcmp(method, "HEAD") == 0) {
+        method = "GET";
+    }
+    for (size_t i = 0; i < sizeof(resources) / sizeof(resources[0]); i++) {
+        if (is_at(&resources[i], path) &&
+                strcmp(method, resources[i].method) == 0) {
+            return &resources[i];
+        }
+    }
+    return NULL;
+}
+
+bool admin_resource_methods(
+        const char *path, char methods[static ADMIN_METHODS_BYTES])
+{
+    size_t size = 0;
+
+    methods[0] = '\0';
+    for (size_t i = 0; i < sizeof(resources) / sizeof(resources[0]); i++) {
+        const char *method = resources[i].method;
+
+        if (is_at(&resources[i], path)) {
+            size += (size_t)snprintf(methods + size, ADMIN_METHODS_BYTES - size,
+                    "%s%s", size == 0 ? "" : ", ",
+                    strcmp(method, "GET") == 0 ? "GET, HEAD" : method);
+            assert(size < ADMIN_METHODS_BYTES);
+        }
+    }
+    return size > 0;
+}
+
+struct bytes admin_resource_key(
+        const struct admin_resource *resource, const char *path)
+{
+    return bytes_text(has_key(resource) ? path + strlen(resource->path) : "");
+}
+
+bool admin_host_is_safe(const char *host)
+{
+    static const char local[] = "localhost";
+    size_t size = sizeof(local) - 1;
+    struct addr addr;
+
+    if (host == NULL) {
+        return false;
+    }
+    return addr_parse(bytes_text(host), &addr) ||
+           addr_parse_host(bytes_text(host), &addr) ||
+           (strncmp(host, local, size) == 0 &&
+                   (host[size] == '\0' || host[size] == ':'));
+}

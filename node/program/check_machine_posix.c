@@ -1,0 +1,126 @@
+#include "node/program/check_machine_posix.h"
+
+#include <errno.h>
+#include <grp.h>
+#include <pwd.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "clients/commands/start_hint_posix.h"
+#include "clients/protocol/socket_path_posix.h"
+#include "conf/key_file_posix.h"
+#include "conf/table.h"
+
+static void add(struct settings *s, const char *section, const char *key,
+        const char *mistake)
+{
+    const struct conf_setting *setting = conf_find(section, key);
+    char origin[CONF_ORIGIN_BYTES];
+
+    conf_report_add(&s->report, "%s: %s.%s: %s",
+            conf_origin_text(&s->conf, setting,
+                    s->conf.origins[setting - conf_table], origin),
+            section, key, mistake);
+}
+
+/* --- secrets --- */
+
+/* The service gets a copy of a credential, which its user can read. */
+static bool is_credential(const char *file)
+{
+    return strncmp(file, CHECK_CREDENTIALS "/",
+                   sizeof(CHECK_CREDENTIALS "/") - 1) == 0;
+}
+
+static void check_token(struct settings *s)
+{
+    const char *file = s->conf.admin.token_file;
+    char token[CONF_TOKEN_BYTES];
+    struct error err;
+
+    if (file[0] != '\0' && key_file_read_token(file, token, &err) != 0) {
+        (void)error_prefix(&err, 0, "\"%s\" ", file);
+        add(s, "admin", "token_file", err.text);
+    }
+    keyring_wipe(token, sizeof(token));
+}
+
+static void check_secrets(struct settings *s, bool are_credentials)
+{
+    if (is_credential(s->conf.security.key_file) == are_credentials) {
+        settings_check_key_file(s);
+    }
+    if (is_credential(s->conf.admin.token_file) == are_credentials) {
+        check_token(s);
+    }
+}
+
+/* The installed service may not be allowed to read what root can. So root becomes the user
+ * to whom node.data_dir belongs, for good: what is left to do needs no rights. */
+static void become_service_user(const struct settings *s)
+{
+    const char *dir = s->conf.node.data_dir;
+    const struct passwd *user;
+    struct stat st;
+    int code;
+
+    if (geteuid() != 0 || !start_hint_has_service() || dir[0] == '\0' ||
+            stat(dir, &st) != 0 || st.st_uid == 0) {
+        return;
+    }
+    user = getpwuid(st.st_uid);
+    code = user == NULL ? setgroups(0, NULL)
+                        : initgroups(user->pw_name, user->pw_gid);
+    if (code == 0 && setgid(user == NULL ? st.st_gid : user->pw_gid) == 0) {
+        (void)!setuid(st.st_uid);
+    }
+}
+
+/* --- the rest --- */
+
+static void check_group(struct settings *s)
+{
+    struct error err;
+    gid_t group;
+
+    if (socket_group(s->conf.node.socket_group, &group, &err) != 0) {
+        add(s, "node", "socket_group", err.text);
+    }
+}
+
+/* The node makes the directory, but not its parents. */
+static void check_data_dir(struct settings *s)
+{
+    char dir[CONF_DIR_BYTES];
+    char mistake[2 * CONF_DIR_BYTES + 80];
+    char *slash;
+    struct stat st;
+
+    (void)snprintf(dir, sizeof(dir), "%s", s->conf.node.data_dir);
+    if (dir[0] == '\0' || stat(dir, &st) == 0 || errno != ENOENT) {
+        return;
+    }
+    slash = strrchr(dir, '/');
+    if (slash == NULL || slash == dir) {
+        return;
+    }
+    *slash = '\0';
+    if (stat(dir, &st) != 0 && errno == ENOENT) {
+        (void)snprintf(mistake, sizeof(mistake),
+                "\"%s\" cannot be made, for there is no \"%s\": make that "
+                "first",
+                s->conf.node.data_dir, dir);
+        add(s, "node", "data_dir", mistake);
+    }
+}
+
+void check_machine(struct settings *s)
+{
+    check_group(s);
+    check_data_dir(s);
+    check_secrets(s, true);
+    become_service_user(s);
+    check_secrets(s, false);
+}

@@ -1,0 +1,85 @@
+/* The commands that read the settings of a node: run and check-config. */
+#include "node/program/program.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/text/write_json.h"
+#include "clients/commands/settings_posix.h"
+#include "clients/commands/start_hint_posix.h"
+#include "node/daemon/node_run.h"
+#include "node/program/check_machine_posix.h"
+
+enum {
+    QUOTED_BYTES = 4096, /* one mistake, or a path, as JSON */
+};
+
+int cmd_run(const struct cli *cli)
+{
+    struct settings *s = settings_open(cli, NULL);
+    struct error err = {{0}};
+    int code;
+
+    conf_check(&s->conf, &s->report);
+    settings_check_key_file(s);
+    code = settings_check(s);
+    if (code == CLI_EXIT_DONE) {
+        code = node_run(&s->conf, &err);
+    }
+    if (err.text[0] != '\0' && code != CLI_EXIT_DONE) {
+        (void)cmd_fail(code, "%s", err.text);
+    }
+    settings_close(s);
+    return code;
+}
+
+static void print_check_json(const struct settings *s)
+{
+    const char *lines = conf_report_text(&s->report);
+    const char *comma = "";
+    char text[QUOTED_BYTES];
+
+    (void)printf("{\"file\":%s,\"mistakes\":[",
+            s->conf.file[0] == '\0'
+                    ? "null"
+                    : json_quote(bytes_text(s->conf.file), text, sizeof(text)));
+    while (*lines != '\0') {
+        size_t size = strcspn(lines, "\n");
+
+        (void)printf("%s%s", comma,
+                json_quote(bytes_of(lines, size), text, sizeof(text)));
+        comma = ",";
+        lines += size + (lines[size] == '\n');
+    }
+    (void)puts("]}");
+}
+
+/* The mistakes are the command's output. With --show the settings are, and mistakes go
+ * to standard error. */
+int cmd_check_config(const struct cli *cli)
+{
+    bool is_shown = cli->flag[CLI_SHOW].given;
+    struct settings *s;
+    bool is_right;
+
+    if (start_hint_has_service()) {
+        (void)setenv("CREDENTIALS_DIRECTORY", CHECK_CREDENTIALS, 0);
+    }
+    s = settings_open(cli, cli->arguments_count > 0 ? cli->arguments[0] : NULL);
+    conf_check(&s->conf, &s->report);
+    check_machine(s);
+    is_right = s->report.mistakes == 0;
+    if (cli_is_json(cli)) {
+        print_check_json(s);
+    } else if (!is_right) {
+        (void)fputs(conf_report_text(&s->report), is_shown ? stderr : stdout);
+    } else if (is_shown) {
+        conf_show(&s->conf, stdout);
+    } else if (s->conf.file[0] == '\0') {
+        (void)puts("there is no file, and every setting is right");
+    } else {
+        (void)printf("%s: every setting is right\n", s->conf.file);
+    }
+    settings_close(s);
+    return cmd_finish(is_right ? CLI_EXIT_DONE : CLI_EXIT_CONFIG);
+}

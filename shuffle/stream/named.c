@@ -1,0 +1,175 @@
+#include "shuffle/stream/named.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "shuffle/stream/open_send.h"
+#include "shuffle/stream/send.h"
+#include "shuffle/stream/streams.h"
+
+enum {
+    REPEAT_MS = 500, /* between two requests for a name */
+    NOTIFY_MS = 1000, /* until the program learns why it waits */
+};
+
+bool shuffle_named_may_open(
+        struct shuffle_streams *st, struct shuffle_source *source)
+{
+    const struct shuffle_streams_action action = {
+            .type = SHUFFLE_STREAMS_NAME_WANTED,
+            .stage = bytes_text(source->stage->name),
+            .count = source->number};
+    char text[2 * (SHUFFLE_STAGE_MAX + 1)];
+
+    if (source->name[0] == '\0' || source->has_name) {
+        return true;
+    }
+    if (source->waits_ms == 0) {
+        source->waits_ms = st->now_ms + 1;
+    }
+    if (st->now_ms >= source->name_ms) {
+        source->name_ms = st->now_ms + REPEAT_MS;
+        (void)snprintf(
+                text, sizeof(text), "%s%s", source->stage->name, source->name);
+        shuffle_actions_push(&st->actions, &action, bytes_text(text));
+    }
+    shuffle_streams_arm(st, source->name_ms);
+    return false;
+}
+
+/* The source's name as this node knows it. */
+static struct shuffle_name name_of(
+        const struct shuffle_streams *st, const struct shuffle_source *source)
+{
+    return (struct shuffle_name){.stage = bytes_text(source->stage->name),
+            .name = bytes_text(source->name),
+            .node = st->options.id,
+            .generation = st->options.generation,
+            .number = source->number};
+}
+
+static uint64_t committed_records(const struct shuffle_source *source)
+{
+    uint64_t records = 0;
+
+    for (size_t i = 0; i < source->streams_count; i++) {
+        records += source->streams[i]->committed_records;
+    }
+    return records;
+}
+
+void shuffle_named_count(struct shuffle_streams *st)
+{
+    const struct shuffle_cut *cut = &st->commit.cut;
+
+    shuffle_names_clear(&st->commit.names);
+    for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        struct shuffle_name name = name_of(st, s);
+        bool is_cut = shuffle_source_is_established(s) &&
+                      shuffle_cut_includes(cut, s->stage);
+
+        if (!s->has_name || s->leaves_ms != 0) {
+            continue;
+        }
+        name.records = s->base_records +
+                       (is_cut ? s->cut_records : committed_records(s));
+        if (is_cut && s->is_cut_final) {
+            name.node = 0;
+            name.ended = s->given_up == NULL ? cut->epoch : 0;
+        }
+        shuffle_names_set(&st->commit.names, &name);
+    }
+}
+
+void shuffle_named_fail(struct shuffle_streams *st)
+{
+    struct shuffle_source *next;
+
+    for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
+        next = s->next;
+        if (s->has_name && s->leaves_ms == 0) {
+            shuffle_source_fail(st, s,
+                    "a node has joined whose version of Weft knows no names "
+                    "of sources");
+        }
+    }
+}
+
+/* --- for the node --- */
+
+static void continue_source(struct shuffle_streams *st,
+        struct shuffle_source *source, const struct shuffle_name *name)
+{
+    if (!source->has_name) {
+        source->has_name = true;
+        source->base_records = name->records;
+        source->next_status_ms = st->now_ms;
+        shuffle_notify(st, source->client, SHUFFLE_TAG_GRANT,
+                &(struct shuffle_wire_grant){
+                        .taken = name->records, .is_paused = name->ended != 0});
+        shuffle_open_send_try(st, source);
+    }
+}
+
+static void end_former(struct shuffle_streams *st,
+        struct shuffle_source *source, const struct shuffle_name *name)
+{
+    char reason[SHUFFLE_MESSAGE_BYTES];
+
+    (void)snprintf(reason, sizeof(reason), "a source on node %llu continues %s",
+            (unsigned long long)name->node, source->name);
+    shuffle_source_fail(st, source, reason);
+}
+
+/* What the sinks have of the former source, and was not committed, they drop. */
+static void end_streams(
+        struct shuffle_streams *st, const struct shuffle_name *former)
+{
+    struct shuffle_instream *in = NULL;
+
+    while ((in = shuffle_instream_next(st, in)) != NULL) {
+        if (in->state == SHUFFLE_IN_OPEN && in->source.node == former->node &&
+                in->source.generation == former->generation &&
+                in->source.number == former->number) {
+            shuffle_instream_abort(
+                    st, in, "another source continues under its name");
+        }
+    }
+}
+
+void shuffle_streams_named(struct shuffle_streams *st, uint64_t now_ms,
+        const struct shuffle_name *name, const struct shuffle_name *former)
+{
+    struct shuffle_source *next;
+
+    shuffle_streams_begin(st, now_ms);
+    for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
+        const struct shuffle_name own = name_of(st, s);
+
+        next = s->next;
+        if (!bytes_equal(own.name, name->name) ||
+                !bytes_equal(own.stage, name->stage)) {
+            continue;
+        }
+        if (shuffle_name_has_same_source(&own, name)) {
+            continue_source(st, s, name);
+        } else if (s->has_name && s->leaves_ms == 0) {
+            end_former(st, s, name);
+        }
+    }
+    if (former->node != 0) {
+        end_streams(st, former);
+    }
+    shuffle_streams_unsettle(st);
+}
+
+void shuffle_streams_name_waits(struct shuffle_streams *st, uint64_t now_ms,
+        uint32_t number, const char *text)
+{
+    st->now_ms = now_ms;
+    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        if (s->number == number && now_ms >= s->waits_ms + NOTIFY_MS) {
+            shuffle_open_send_notify(st, s, text);
+        }
+    }
+}

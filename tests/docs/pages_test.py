@@ -1,0 +1,77 @@
+#!/usr/bin/env python3
+"""The pages for people name what exists: links lead to a file and a heading, and the
+architecture page names functions, tables, types and files of this tree."""
+
+import collections.abc
+import pathlib
+import re
+import textwrap
+import unittest
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+SOURCES = ("base", "clients", "conf", "gossip", "kv", "node", "shuffle", "tests")
+
+NAME = re.compile(  # of a file, of a type, or of a function or table
+    r"(?<![\w*/.])(?:[\w-]+/[\w./-]+\w|\w+\.[ch]|(?:struct|enum) \w+|[a-z]+_\w+)\b")
+FENCED = re.compile(r"^```.*?^```", re.MULTILINE | re.DOTALL)
+HEADING = re.compile(r"^#+ (.*)", re.MULTILINE)
+LINK = re.compile(r"\]\(([^)\s:]*)\)")  # without those of the web
+DECLARATION = re.compile(r"^(?! )[^\n;/#]*?\b(\w+)(?:\(|\[)", re.MULTILINE)
+TYPE = re.compile(r"^(?:static const )?((?:struct|enum) \w+) \{", re.MULTILINE)
+
+
+def declared_names(root: pathlib.Path) -> set[str]:
+    """What the source files declare at their left edge, and the files themselves."""
+    names: set[str] = set()
+    for folder in SOURCES:
+        for path in (root / folder).rglob("*.[ch]"):
+            text = path.read_text(encoding="utf-8")
+            names.update([path.name], TYPE.findall(text), DECLARATION.findall(text))
+    return names
+
+
+def wrong_names(page: str, names: set[str], root: pathlib.Path) -> list[str]:
+    """What looks like a name of the tree, and is none."""
+    return [name for name in NAME.findall(page)
+            if name not in names and not (root / name).exists()]
+
+
+def anchors(page: str) -> set[str]:
+    return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-")
+            for heading in HEADING.findall(FENCED.sub("", page))}
+
+
+def wrong_links(path: pathlib.Path) -> collections.abc.Iterator[str]:
+    page = path.read_text(encoding="utf-8")
+    for link in LINK.findall(FENCED.sub("", page)):
+        file, _, anchor = link.partition("#")
+        target = path.parent / file if file else path
+        if not target.exists() or (
+                anchor and anchor not in anchors(target.read_text(encoding="utf-8"))):
+            yield f"{path.name}: {link}"
+
+
+class Pages(unittest.TestCase):
+    def test_links_lead_somewhere(self) -> None:
+        pages = [*ROOT.glob("*.md"), *ROOT.glob("docs/*.md"), *ROOT.glob("clients/*/*.md")]
+        self.assertGreater(len(pages), 9)
+        self.assertEqual([wrong for path in pages for wrong in wrong_links(path)], [])
+
+    def test_the_python_manual_has_the_example_that_is_tested(self) -> None:
+        example = (ROOT / "docs/examples/totals.py").read_text(encoding="utf-8")
+        code = example.partition("\n\n")[2]  # behind its first sentence
+        self.assertIn(textwrap.indent(code, "    "),
+                      (ROOT / "clients/python/README.md").read_text(encoding="utf-8"))
+
+    def test_the_architecture_page_names_what_exists(self) -> None:
+        page = (ROOT / "docs/architecture.md").read_text(encoding="utf-8")
+        self.assertEqual(wrong_names(page, declared_names(ROOT), ROOT), [])
+
+    def test_a_wrong_name_is_found(self) -> None:
+        page = "`node_next` node_nxt, struct node, struct nod, `*_uv.c`, node.h, nod.h, `x/y.h`"
+        self.assertEqual(wrong_names(page, declared_names(ROOT), ROOT),
+                         ["node_nxt", "struct nod", "nod.h", "x/y.h"])
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,528 @@
+"""Batches: a program counts each record once, whatever is killed."""
+
+import asyncio
+import collections
+import contextlib
+import csv
+import json
+import os
+import resource
+import signal
+import socket
+import socketserver
+import sqlite3
+import struct
+import subprocess
+import sys
+import threading
+import time
+import unittest
+
+from cluster import REPEAT, ClusterTest, agree, seeded, wait_until
+
+ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
+SOURCES = os.path.join(ROOT, "clients", "python", "src")
+EXAMPLE = os.path.join(ROOT, "docs", "examples", "totals.py")
+CLIENT = os.environ.get("CLIENT", "build/release/tests/client")
+sys.path.insert(0, SOURCES)
+import weft  # noqa: E402
+import weft.aio  # noqa: E402
+
+FAST = {"shuffle.connect_timeout": "1s", "shuffle.reconnect_max": "1s",
+        "checkpoint.align_timeout": "3s"}
+RANDOM_S = 10 * REPEAT
+
+
+class Orders(threading.Thread):
+    """A source of CSV records that goes on: id, customer, and the id once more as the price."""
+
+    HEADER = b"id,customer,cents"
+
+    def __init__(self, test, node, *args):
+        super().__init__()
+        self.process = node.spawn("send", "orders", "--csv", "--key-field", "customer", *args,
+                                  stdin=subprocess.PIPE)
+        self.count = 0
+        self.enough = threading.Event()
+        test.addCleanup(self.finish)
+        self.start()
+
+    def run(self):
+        with contextlib.suppress(BrokenPipeError), self.process.stdin as out:
+            out.write(self.HEADER + b"\n")
+            while not self.enough.wait(0.02):
+                out.write(b"".join(map(self.record, range(self.count, self.count + 50))))
+                out.flush()
+                self.count += 50
+
+    @staticmethod
+    def record(number):
+        return b"%d,customer %d,%d\n" % (number, number % 97, number)
+
+    def finish(self):
+        """Its exit code, when all records are committed."""
+        self.enough.set()
+        self.join()
+        self.process.stdin = None  # communicate() would flush it
+        try:
+            self.error = self.process.communicate(timeout=60)[1]
+        except ValueError:
+            pass  # it was read before
+        return self.process.returncode
+
+    def totals(self):
+        totals = collections.Counter()
+        for number in range(self.count):
+            totals[f"customer {number % 97}"] += number
+        return totals
+
+
+class Batches(ClusterTest):
+    """Three nodes, each with a `data_dir`. The sources are at node 3."""
+
+    def setUp(self):
+        super().setUp()
+        self.directory = os.path.join(self.cluster.dir, "orders.batches")
+        self.nodes = [self.cluster.node(number, **FAST, **{"node.data_dir": os.path.join(
+            self.cluster.dir, f"data{number}")}).start() for number in (1, 2, 3)]
+        agree(self.nodes, (1, 2, 3))
+
+    def node(self, number=1):
+        return weft.connect(self.nodes[number - 1].socket)
+
+    def batches(self, number=1, after=0, timeout=30, **options):
+        found = self.node(number).batches("orders", self.directory, after, timeout=timeout,
+                                          **options)
+        self.addCleanup(found.close)
+        return found
+
+    def restart(self, node):
+        node.kill()
+        node.seeds = self.cluster.seeds()
+        node.start()
+
+    def send(self, *records, stage="orders"):
+        with weft.connect(self.nodes[2].socket).source(stage, timeout=30) as source:
+            source.send_many(list(records))
+
+
+class RandomKills(Batches):
+    """The program and its node are killed at any time. It also moves to another node, with its
+    directory."""
+
+    def start_program(self, node):
+        environment = {**os.environ, "WEFT_NODE_SOCKET": node.socket, "PYTHONPATH": SOURCES}
+        return subprocess.Popen([sys.executable, EXAMPLE], cwd=self.cluster.dir, env=environment)
+
+    def check(self, orders):
+        with contextlib.closing(sqlite3.connect(os.path.join(self.cluster.dir, "totals.db"))) as db:
+            self.assertEqual(dict(db.execute("SELECT * FROM totals")), orders.totals())
+            self.numbers = [n for (n,) in db.execute("SELECT batch FROM done ORDER BY rowid")]
+
+    def kill(self, program):
+        program.kill()
+        self.assertEqual(program.wait(10), -signal.SIGKILL, "it has ended before")
+
+    def test_each_order_is_counted_once(self):
+        chance = seeded()
+        at = 0
+        program = self.start_program(self.nodes[at])
+        self.addCleanup(lambda: program.kill())
+        orders = Orders(self, self.nodes[2])
+        end = time.monotonic() + RANDOM_S
+        while time.monotonic() < end:
+            time.sleep(chance.random() * 1.5)
+            what = chance.choice(["program", "program", "node", "both", "move", "stop"])
+            print(f"    {what}", flush=True)
+            if what == "stop":
+                program.send_signal(signal.SIGSTOP)
+                time.sleep(chance.random() * 4)
+                program.send_signal(signal.SIGCONT)
+                continue
+            if what != "node":
+                self.kill(program)
+            if what in ("node", "both"):
+                self.restart(self.nodes[at])
+            if what == "move":
+                at = 1 - at
+            if what != "node":
+                program = self.start_program(self.nodes[at])
+        agree(self.nodes, (1, 2, 3))
+        self.wait_for_sink(self.nodes[at])
+        self.assertEqual(orders.finish(), 0, orders.error)
+        self.assertEqual(program.wait(60), 0)
+        self.check(orders)
+        self.assertEqual(self.numbers, sorted(set(self.numbers)))
+        self.assertEqual(os.listdir(self.directory), [])
+
+    def wait_for_sink(self, node):
+        """The end of the input is for sinks that are attached."""
+        def commits():
+            return any(stage["name"] == "orders" and stage["sinks"] for stage in
+                       node.call("stages")[1])
+        wait_until("the program has a sink", commits)
+
+
+class RandomKillsOfC(RandomKills):
+    """The same for the example in C, which CMake builds if there is SQLite."""
+
+    def setUp(self):
+        if "TOTALS" not in os.environ:
+            self.skipTest("it needs libsqlite3-dev")
+        super().setUp()
+
+    def start_program(self, node):
+        return subprocess.Popen([os.environ["TOTALS"]], cwd=self.cluster.dir,
+                                env={**os.environ, "WEFT_NODE_SOCKET": node.socket})
+
+
+class Loops(Batches):
+    def test_records_are_as_they_were_sent(self):
+        records = [b"", b"\n", b"a\nb\x00\xff", b"x" * 300000, b'1,"two\nlines"\r', b"last"]
+        batches = self.batches()
+        self.send(*records)
+        found = []
+        for batch in batches:
+            self.assertEqual(list(batch), list(batch), "it can be read again")
+            self.assertEqual([text.encode("latin-1") for text in batch.text("latin-1")],
+                             list(batch))
+            self.assertEqual(batch.header, b"")
+            found += batch
+        self.assertEqual(sorted(found), sorted(records))
+        self.assertEqual(list(batches), [])
+        with self.assertRaisesRegex(weft.WeftError, "is counted, and was removed"):
+            list(batch)
+
+    def test_header_of_csv_records_is_no_record(self):
+        batches = self.batches(sources=0)
+        orders = Orders(self, self.nodes[2])
+        first = next(batches)
+        self.assertEqual(first.header, Orders.HEADER)
+        self.assertEqual(next(csv.DictReader(first.table())),
+                         {"id": "0", "customer": "customer 0", "cents": "0"})
+        self.assertEqual(list(csv.reader(first.text())),
+                         [record.decode().split(",") for record in first])
+        count = len(list(first))
+        batches.close()
+        others = self.batches(after=first.number, sources=0)  # joins a running source
+        second = next(others)
+        self.assertEqual(second.header, Orders.HEADER)
+        self.assertEqual(next(iter(second)).split(b",")[0], b"%d" % count)
+        self.assertEqual(orders.finish(), 0)
+
+    def test_slow_transaction_keeps_its_sink(self):
+        """Batches go on while the program has the first one."""
+        batches = self.batches()
+        orders = Orders(self, self.nodes[2])
+        first = next(batches)
+        time.sleep(4)
+        self.assertGreater(len(os.listdir(self.directory)), 3)
+        count = len(list(first))
+        orders.enough.set()
+        for batch in batches:
+            count += len(list(batch))
+        self.assertEqual(orders.finish(), 0)
+        self.assertEqual(count, orders.count)
+
+    def test_loop_goes_on_after_a_timeout(self):
+        batches = self.batches(timeout=0.3)
+        with self.assertRaisesRegex(TimeoutError, "the next batch waits: "):
+            next(batches)
+        batches.timeout = 30
+        self.send(b"one")
+        self.assertEqual([list(batch) for batch in batches], [[b"one"]])
+
+    def test_batches_that_were_not_counted_come_again(self):
+        batches = self.batches(sources=0)
+        self.send(b"one")
+        first = next(batches)
+        self.send(b"two")
+        second = next(batches)
+        batches.close()
+        batches = self.batches(after=first.number, sources=0)
+        again = next(batches)
+        self.assertEqual((again.number, list(again)), (second.number, [b"two"]))
+        batches.close()
+        batches = self.batches(after=second.number, sources=0, timeout=1)
+        with self.assertRaises(TimeoutError):
+            next(batches)
+        self.assertEqual(os.listdir(self.directory), [])
+
+    def test_lost_source_is_reported_after_the_last_batch(self):
+        batches = self.batches()
+        orders = Orders(self, self.nodes[2])
+        first = next(batches)
+        orders.process.kill()
+        records = list(first)
+        with self.assertRaisesRegex(weft.StreamError, "was lost") as caught:
+            for batch in batches:
+                records += batch
+        self.assertEqual(caught.exception.records, len(records) + 1, "and the header")
+        self.assertEqual(len(batches.lost), 1)
+
+    def test_dropped_loop_gives_up_its_directory(self):
+        for _ in range(3):
+            orders = Orders(self, self.nodes[2])
+            for batch in self.node().batches("orders", self.directory, 0, sources=0, timeout=30):
+                self.assertTrue(list(batch))
+                break
+            self.assertEqual(orders.process.poll(), None)
+            for batch in self.node().batches("orders", self.directory, batch.number, timeout=30):
+                orders.enough.set()
+            self.assertEqual(orders.finish(), 0)
+
+    def test_wrong_numbers_are_refused(self):
+        with self.assertRaisesRegex(TypeError, "after is None, and must be an int"):
+            self.batches(after=None)
+        with self.assertRaisesRegex(ValueError, "max_bytes is 0, and must be 1 or more"):
+            self.batches(max_bytes=0)
+
+    def test_directory_has_one_program(self):
+        batches = self.batches(sources=0)
+        self.send(b"one")
+        next(batches)
+        with self.assertRaisesRegex(weft.WeftError, "another program reads the batches"):
+            next(self.batches(number=2))
+
+    def test_child_does_not_keep_the_directory(self):
+        """A forked child cannot use the batches, and goes on when its parent is killed."""
+        program = """if True:
+            import os, sys, time, weft
+            batches = weft.connect(sys.argv[1]).batches("orders", sys.argv[2], 0, sources=0)
+            next(batches)
+            if os.fork() == 0:
+                try:
+                    next(batches)
+                except weft.WeftError as error:
+                    print(os.getpid(), error, flush=True)
+                time.sleep(60)
+            time.sleep(60)"""
+        parent = subprocess.Popen([sys.executable, "-c", program, self.nodes[0].socket,
+                                   self.directory], stdout=subprocess.PIPE, text=True,
+                                  env={**os.environ, "PYTHONPATH": SOURCES})
+        self.send(b"one")
+        with parent.stdout:
+            child, error = parent.stdout.readline().split(maxsplit=1)
+        self.addCleanup(os.kill, int(child), signal.SIGKILL)
+        self.assertIn("belong to the process", error)
+        parent.kill()
+        parent.wait()
+        self.assertEqual(list(next(self.batches(sources=0))), [b"one"])
+
+    def test_asyncio_loop_can_be_cancelled(self):
+        async def read():
+            node = await weft.aio.connect(self.nodes[0].socket)
+            found = []
+            async with node.batches("orders", self.directory, 0, timeout=30) as batches:
+                waiting = asyncio.ensure_future(batches.__anext__())
+                await asyncio.sleep(0.3)
+                waiting.cancel()
+                await asyncio.get_running_loop().run_in_executor(None, self.send, b"one", b"two")
+                async for batch in batches:
+                    found += batch
+            return found
+
+        self.assertEqual(sorted(asyncio.run(read())), [b"one", b"two"])
+
+    def test_committing_sink_gets_marks_and_outcomes(self):
+        events = []
+        sink = weft.connect(self.nodes[0].socket).committing_sink(
+            "orders", on_mark=events.append, on_outcome=events.append, timeout=30,
+            on_header=events.append)
+        orders = Orders(self, self.nodes[2])
+        events.append(next(sink))
+        orders.enough.set()
+        count = 1 + len(list(sink))
+        self.assertEqual(orders.finish(), 0)
+        self.assertEqual(events[:2], ["id,customer,cents", b"id,customer,cents"])
+        self.assertEqual(count, orders.count + 1)
+        committed = [event.epoch for event in events
+                     if isinstance(event, weft.Outcome) and event.state == "committed"]
+        marked = [event.epoch for event in events if isinstance(event, weft.Mark)]
+        self.assertTrue(committed and set(committed) <= set(marked), events)
+
+
+class Languages(Batches):
+    """The program starts again in the other language, with the same directory."""
+
+    def setUp(self):
+        super().setUp()
+        self.results = os.path.join(self.cluster.dir, "results")
+        self.last = 0
+
+    def count(self):
+        """The number of the last batch, after a new one was counted by the C program."""
+        program = subprocess.Popen([CLIENT, "batches", self.nodes[0].socket, "orders", "0",
+                                    self.directory, self.results], stdout=subprocess.DEVNULL)
+        self.addCleanup(program.kill)
+
+        def last():
+            with contextlib.suppress(FileNotFoundError), open(self.results + ".last",
+                                                              encoding="ascii") as file:
+                number, self.size = map(int, file.read().split())
+                return number
+            return 0
+
+        wait_until("the C program counts", lambda: last() > self.last)
+        program.kill()
+        program.wait()
+        return last()
+
+    def test_each_record_is_counted_once(self):
+        orders = Orders(self, self.nodes[2])
+        for _ in range(3):
+            self.last = self.count()
+            with open(self.results, "rb") as file:
+                records = file.read(self.size)
+            batches = self.batches(after=self.last, sources=0)
+            for batch, _ in zip(batches, range(2)):
+                self.assertEqual(batch.header, Orders.HEADER)
+                records += b"".join(record + b"\n" for record in batch)
+                self.last = batch.number
+            batches.close()
+            with open(self.results, "wb") as file:
+                file.write(records)
+            with open(self.results + ".last", "w", encoding="ascii") as file:
+                file.write(f"{self.last} {len(records)}")
+        orders.enough.set()
+        for batch in self.batches(after=self.last):
+            records += b"".join(record + b"\n" for record in batch)
+        self.assertEqual(orders.finish(), 0)
+        self.assertEqual(sorted(int(line.split(b",")[0]) for line in records.splitlines()),
+                         list(range(orders.count)))
+
+
+class Failures(Batches):
+    def test_cluster_that_counts_from_1_again_is_noticed(self):
+        with self.assertRaisesRegex(weft.StreamError, "batches up to 500 were counted, and the "
+                                    r"latest epoch is \d+: the cluster has lost its state"):
+            next(self.batches(after=500))
+        with open(os.path.join(self.cluster.dir, "results.last"), "w", encoding="ascii") as file:
+            file.write("500 0")
+        self.assertIn("the cluster has lost its state", self.run_c())
+
+    def test_failed_write_is_reported_after_the_batches_before(self):
+        """The size of files is limited."""
+        program = """if True:
+            import sys, weft
+            for batch in weft.connect(sys.argv[1]).batches("orders", sys.argv[2], 0):
+                print("batch", flush=True)"""
+        self.check_too_large([sys.executable, "-c", program, self.nodes[0].socket, self.directory],
+                             f"StreamError: cannot write batches to {self.directory}: File too")
+
+    def test_failed_write_is_reported_by_the_c_library(self):
+        self.check_too_large([CLIENT, "batches", self.nodes[0].socket, "orders", "1",
+                              self.directory, os.path.join(self.cluster.dir, "results")],
+                             f"error cannot write to {self.directory}/.orders-0+-1.*: File too")
+
+    def check_too_large(self, command, error):
+        """The sink writes one batch, and fails with a large record. Another program gets that."""
+        large = b"x" * 200_000
+        reader = subprocess.Popen(
+            command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+            env={**os.environ, "PYTHONPATH": SOURCES}, restore_signals=False,  # SIGXFSZ is ignored
+            preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (100_000, 100_000)))
+        self.addCleanup(reader.kill)
+        with reader.stdout, weft.connect(self.nodes[2].socket).source(
+                "orders", timeout=30) as source:
+            source.send(b"one")
+            self.assertRegex(reader.stdout.readline(), "^batch")
+            source.send(large)
+            source.flush()
+            self.assertRegex(reader.stdout.read(), error)
+            self.assertEqual(reader.wait(10), 1)
+            batches = self.batches()
+            self.assertEqual(list(next(batches)), [large])
+        self.assertEqual(list(batches), [])
+
+    def run_c(self, socket=None):
+        """What the C program prints, which ends with an error."""
+        program = subprocess.run([CLIENT, "batches", socket or self.nodes[0].socket, "orders", "1",
+                                  self.directory, os.path.join(self.cluster.dir, "results")],
+                                 capture_output=True, text=True, timeout=60, check=False)
+        self.assertEqual(program.returncode, 1, program)
+        return program.stdout
+
+    def test_file_that_no_batch_has_written_is_refused(self):
+        os.mkdir(self.directory)
+        name = os.path.join(self.directory, "orders-000000000001-2")
+        with open(name, "w", encoding="ascii") as file:
+            file.write("1,a,1\n")
+        batches = self.batches()
+        with self.assertRaisesRegex(weft.WeftError, f"{name} is damaged, or was not written for"):
+            list(next(batches))
+        batches.close()
+        self.assertIn(f"{name} is damaged, or was not written for batches: move it away",
+                      self.run_c())
+        os.rename(name, name + ".old")
+        batches = self.batches()
+        self.send(b"one")
+        self.assertEqual([list(batch) for batch in batches], [[b"one"]])
+
+    def test_file_whose_outcome_is_no_longer_known_is_reported(self):
+        path = os.path.join(self.cluster.dir, "mock")
+        os.mkdir(self.directory)
+        name = os.path.join(self.directory, ".orders-000000000003-2.77")
+        with open(name, "wb") as file:
+            file.write(b"\x89WB\x01\0\0\0\0\3\0\0\0one")
+        with Mock(path, {"outcome": "unknown", "decided": "9", "node": "1"}):
+            advice = "rename it to orders-000000000003-2 if its records are missing"
+            self.assertIn(advice, self.run_c(path))
+            batches = weft.connect(path).batches("orders", self.directory, 0, timeout=30)
+            with self.assertRaisesRegex(weft.StreamError, advice):
+                next(batches)
+            os.rename(name, os.path.join(self.directory, "orders-000000000003-2"))
+            batches = weft.connect(path).batches("orders", self.directory, 0, timeout=30)
+            self.assertEqual(list(next(batches)), [b"one"])
+            batches.close()
+
+    def test_file_of_an_epoch_that_was_counted_is_removed(self):
+        """A node that has restarted numbers marks without a cut from 1 again."""
+        path = os.path.join(self.cluster.dir, "mock")
+        os.mkdir(self.directory)
+        name = os.path.join(self.directory, ".orders-000000000001-2.77")
+        with open(os.path.join(self.cluster.dir, "results.last"), "w", encoding="ascii") as file:
+            file.write("5 0")
+        with Mock(path, {"outcome": "unknown", "decided": "9", "node": "1"}):
+            for start in (lambda: weft.connect(path).batches("orders", self.directory, 5).close,
+                          lambda: self.start_c(path).kill):
+                with open(name, "wb"):
+                    pass
+                end = start()
+                wait_until("the file is removed", lambda: not os.path.exists(name))
+                end()
+
+    def start_c(self, path):
+        program = subprocess.Popen([CLIENT, "batches", path, "orders", "1", self.directory,
+                                    os.path.join(self.cluster.dir, "results")])
+        self.addCleanup(program.wait)
+        return program
+
+
+class Mock(socketserver.ThreadingUnixStreamServer):
+    """A node that answers each request of a connection with the same object."""
+
+    daemon_threads = True
+
+    def __init__(self, path, answer):
+        super().__init__(path, None)
+        self.answer = json.dumps(answer).encode()
+
+    def __enter__(self):
+        threading.Thread(target=self.serve_forever, args=(0.05,)).start()
+        return self
+
+    def __exit__(self, *_):
+        self.shutdown()
+        self.server_close()
+
+    def finish_request(self, request, client_address):
+        head = request.recv(5, socket.MSG_WAITALL)
+        if len(head) == 5:
+            call = request.recv(struct.unpack(">IB", head)[0] - 1, socket.MSG_WAITALL)
+            request.sendall(struct.pack(">IB", 7 + len(self.answer), 0x41) + call[:4]
+                            + b"\0\1" + self.answer)
+
+
+if __name__ == "__main__":
+    unittest.main()

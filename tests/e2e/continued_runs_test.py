@@ -1,0 +1,239 @@
+"""A sink with `sources=N` that is killed: the next run knows which of them have ended."""
+
+import contextlib
+import os
+import re
+import sqlite3
+import subprocess
+import sys
+import unittest
+
+from cluster import WEFT, wait_until
+from commit_files_test import Files, lines_in
+from programs import DONE, Program, joined, lines_of
+from released import SECOND as SECOND_RELEASE
+from released import has_commit, released_weft
+
+ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
+CLIENT = os.environ.get("CLIENT", "build/release/tests/client")
+FIRST = [b"first %d" % n for n in range(1000)]
+SECOND = [b"second %d" % n for n in range(1000)]
+
+
+class Pipe:
+    """The output of a program, which waits when the pipe is full."""
+
+    def __init__(self, test):
+        self.reading, self.writing = os.pipe()
+        test.addCleanup(os.close, self.reading)
+        test.addCleanup(os.close, self.writing)
+
+    def fill(self):
+        os.set_blocking(self.writing, False)
+        for size in (4096, 1):
+            with contextlib.suppress(BlockingIOError):
+                while True:
+                    os.write(self.writing, b"x" * size)
+        os.set_blocking(self.writing, True)
+
+
+class Named(Files):
+    """Sources with names, each with the lines of a file."""
+
+    def send_named(self, number, name, lines):
+        path = os.path.join(self.cluster.dir, name)
+        with open(path, "wb") as f:
+            f.write(joined(lines))
+        return Program(self, self.nodes[number - 1], "send", self.stage(), path, "--name", name)
+
+
+class ContinuedFiles(Named):
+    """`weft recv --commit-to`."""
+
+    def kill(self, sink):
+        sink.process.kill()
+        sink.wait()
+
+    def check_files(self, *dirs):
+        found = sorted(line for directory in dirs for line in lines_in(directory))
+        self.assertEqual(found, sorted(FIRST + SECOND))
+        for directory in dirs:
+            self.assertEqual([n for n in os.listdir(directory) if n.startswith(".")], [])
+
+    def test_killed_after_the_first_source(self):
+        sink = self.sink(1, None, "--sources", "2")
+        self.end_well(self.send_named(2, "first", FIRST))
+        self.kill(sink)
+        sink = self.sink(1, None, "--sources", "2")
+        self.end_well(self.send_named(3, "second", SECOND), sink)
+        self.check_files(self.dirs[0])
+
+    def test_killed_at_the_very_end(self):
+        """All records are committed, and it has not learned yet that the sources have ended."""
+        errors = Pipe(self)
+        sink = self.recv(self.nodes[0], "--commit-to", self.dirs[0], "--sources", "2", "--quiet",
+                         "--marks", stderr=errors.writing)
+        self.end_well(self.send_named(2, "first", FIRST))
+        errors.fill()
+        source = self.send_named(3, "second", SECOND)
+        wait_until("all is committed", lambda: len(lines_in(self.dirs[0])) == 2000)
+        self.kill(sink)
+        self.end_well(self.sink(1, None, "--sources", "2"), source)
+        self.check_files(self.dirs[0])
+
+    def test_sources_that_ended_while_it_was_dead(self):
+        sinks = [self.sink(n, None, "--sources", "2") for n in (1, 2)]
+        self.placed(1, 2)
+        self.end_well(self.send_named(3, "first", FIRST))
+        self.kill(sinks[0])
+        sinks[0] = self.sink(1, None, "--sources", "2")
+        self.end_well(self.send_named(3, "second", SECOND), *sinks)
+        self.check_files(*self.dirs[:2])
+
+    def test_source_that_was_started_again_has_ended_once(self):
+        sink = self.sink(1, None, "--sources", "2")
+        self.end_well(self.send_named(2, "first", FIRST))
+        self.end_well(self.send_named(3, "first", FIRST))
+        self.kill(sink)
+        sink = self.sink(1, None, "--sources", "2")
+        self.end_well(self.send_named(2, "first", FIRST))
+        self.end_well(self.send_named(3, "second", SECOND), sink)
+        self.check_files(self.dirs[0])
+
+    def test_several_sinks_of_a_node_share_a_directory(self):
+        """All are killed after the first source."""
+        sinks = [self.sink(1, None, "--sources", "2") for _ in range(3)]
+        self.placed(1)
+        self.end_well(self.send_named(2, "first", FIRST))
+        for sink in sinks:
+            self.kill(sink)
+        sinks = [self.sink(1, None, "--sources", "2") for _ in range(3)]
+        self.end_well(self.send_named(3, "second", SECOND), *sinks)
+        self.check_files(self.dirs[0])
+
+    def test_node_that_has_just_joined_counts_no_earlier_source(self):
+        sink = self.sink(1)
+        self.placed(1)
+        self.end_well(self.send_named(2, "first", FIRST), sink)
+        self.nodes.append(self.cluster.node(4, **{**self.settings,
+                                                  "node.data_dir": self.path("data4")}).start())
+        self.dirs.append(self.path("files4"))
+        sink = self.sink(4)
+        self.placed(4)
+        self.end_well(self.send_named(2, "second", SECOND), sink)
+        self.assertEqual(sorted(lines_in(self.dirs[3])), sorted(SECOND))
+
+    def test_advice_for_a_run_that_is_given_up(self):
+        sink = self.sink(1, None, "--sources", "2")
+        self.end_well(self.send_named(2, "first", FIRST))
+        self.assertNotIn("earlier run", sink.said())
+        self.kill(sink)
+        sink = self.sink(1, None, "--sources", "2", "--quiet")
+        advice = "continues an earlier run, .* start again without the file (.*)\n"
+        wait_until("it says so", lambda: re.search(advice, sink.said()))
+        self.kill(sink)
+        os.unlink(re.search(advice, sink.said())[1])
+        sink = self.sink(1)
+        self.end_well(self.send_named(3, "second", SECOND), sink)
+        self.assertNotIn("earlier run", sink.said())
+        self.check_files(self.dirs[0])
+
+    def test_next_run_begins_anew(self):
+        for name, lines in (("first", FIRST), ("second", SECOND)):
+            sink = self.sink(1)
+            self.placed(1)
+            self.end_well(self.send_named(2, name, lines), sink)
+        self.check_files(self.dirs[0])
+
+
+@unittest.skipUnless(has_commit(SECOND_RELEASE), "this checkout has no history")
+class FilesOfReleasedNode(Files):
+    """A node of version 0.2 knows no runs."""
+
+    def setUp(self):
+        self.settings = {**self.settings, "weft": released_weft(SECOND_RELEASE)}
+        super().setUp()
+        for node in self.nodes:
+            node.weft = WEFT  # the commands are of this version
+
+    def test_sink_ends_with_its_source(self):
+        sink = self.sink(1)
+        self.placed(1)
+        sent = self.send(self.nodes[1], joined(FIRST))
+        self.assertEqual(sent.returncode, DONE, sent.stderr)
+        self.end_well(sink)
+        self.assertEqual(sorted(lines_in(self.dirs[0])), sorted(FIRST))
+
+
+class ContinuedBatches(Named):
+    """Batches of the Python client."""
+
+    PROGRAM = """if True:
+        import sqlite3, sys, weft
+        path, stage, directory, results = sys.argv[1:]
+        with sqlite3.connect(results) as db:
+            db.execute("CREATE TABLE IF NOT EXISTS records (batch INT, record TEXT)")
+        (last,) = db.execute("SELECT coalesce(max(batch), 0) FROM records").fetchone()
+        for batch in weft.connect(path).batches(stage, directory, last, sources=2):
+            print("batch", batch.number, flush=True)
+            with db:
+                db.executemany("INSERT INTO records VALUES (?, ?)",
+                               ((batch.number, text) for text in batch.text()))"""
+
+    def command(self, *arguments):
+        return [sys.executable, "-c", self.PROGRAM, *arguments]
+
+    def results(self):
+        with contextlib.closing(sqlite3.connect(self.path("results"))) as db:
+            return [text.encode() for (text,) in db.execute("SELECT record FROM records")]
+
+    def start_program(self, output=None):
+        program = subprocess.Popen(
+            self.command(self.nodes[0].socket, self.stage(), self.path("batches"),
+                         self.path("results")), stdout=output or subprocess.DEVNULL,
+            env={**os.environ, "PYTHONPATH": os.path.join(ROOT, "clients", "python", "src")})
+        self.addCleanup(program.wait)
+        self.addCleanup(program.kill)
+        return program
+
+    def check_end(self, program):
+        self.assertEqual(program.wait(60), 0)
+        self.assertEqual(sorted(self.results()), sorted(FIRST + SECOND))
+        self.assertEqual(os.listdir(self.path("batches")), [])
+
+    def test_killed_after_the_first_source(self):
+        program = self.start_program()
+        self.end_well(self.send_named(2, "first", FIRST))
+        program.kill()
+        program.wait()
+        program = self.start_program()
+        self.end_well(self.send_named(3, "second", SECOND))
+        self.check_end(program)
+
+    def test_killed_at_the_very_end(self):
+        """The sources have ended, and the program has not counted the last batch."""
+        output = Pipe(self)
+        program = self.start_program(output.writing)
+        self.end_well(self.send_named(2, "first", FIRST))
+        output.fill()
+        self.end_well(self.send_named(3, "second", SECOND))
+        self.assertLess(len(self.results()), 2000)
+        program.kill()
+        program.wait()
+        self.check_end(self.start_program())
+
+
+class ContinuedBatchesOfC(ContinuedBatches):
+    """The same of the C library."""
+
+    def command(self, *arguments):
+        path, stage, directory, results = arguments
+        return [CLIENT, "batches", path, stage, "2", directory, results]
+
+    def results(self):
+        with open(self.path("results"), "rb") as f:
+            return lines_of(f.read())
+
+
+if __name__ == "__main__":
+    unittest.main()

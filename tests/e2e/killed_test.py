@@ -1,0 +1,81 @@
+"""Killed processes, with the default settings: their systems close their ports, and the
+others declare them dead long before the failure detector would.
+
+Times are compared with the gossip interval and with the detector's threshold, which a
+crash took before.
+"""
+
+import os
+import time
+import unittest
+
+from checkpoints import COMMITTED, Barriers
+from cluster import ClusterTest, agree, wait_until
+
+INTERVAL_S = 0.5
+THRESHOLD_S = 8 * INTERVAL_S
+SETTINGS = {"gossip.interval": "500ms"}
+
+
+class Killed(ClusterTest, Barriers):
+    def start(self, count):
+        nodes = []
+        for number in range(1, count + 1):
+            data_dir = os.path.join(self.cluster.dir, f"data{number}")
+            nodes.append(self.cluster.node(
+                number, **{**SETTINGS, "node.data_dir": data_dir}).start())
+        agree(nodes, range(1, count + 1))
+        self.barrier(nodes[0])
+        return nodes
+
+    def check_intervals(self, what, start):
+        """Sooner than the failure detector can be."""
+        intervals = (time.monotonic() - start) / INTERVAL_S
+        print(f"    {what}: {intervals:.1f} intervals", flush=True)
+        self.assertLess(intervals, THRESHOLD_S / INTERVAL_S - 1)
+
+    def next_commit(self, victim):
+        nodes = self.start(3)
+        others = [n for n in nodes if n.number != victim]
+        nodes[victim - 1].kill()
+        start = time.monotonic()
+        wait_until("a checkpoint commits", lambda: others[0].call("barrier")[0] == COMMITTED,
+                   every=0.02)
+        self.check_intervals("the next commit", start)
+        agree(others, [n.number for n in others])
+        self.check_intervals("all know", start)
+
+    def test_the_next_commit_after_the_leader_is_killed(self):
+        self.next_commit(1)
+
+    def test_the_next_commit_after_a_follower_is_killed(self):
+        self.next_commit(3)
+
+    def test_records_of_a_killed_sink_are_in_other_files(self):
+        nodes = self.start(4)
+        files = [os.path.join(self.cluster.dir, f"files{n}") for n in (1, 2, 3)]
+        for node, directory in zip(nodes, files):
+            self.recv(node, "--commit-to", directory)
+        self.sinks_on(nodes[3], nodes[:3], key="weft:commits")
+        source = self.source(nodes[3], "--sinks", "3")
+
+        def lines():
+            found = set()
+            for directory in files:
+                for name in os.listdir(directory):
+                    if not name.startswith("."):
+                        with open(os.path.join(directory, name), "rb") as f:
+                            found.update(int(line) for line in f)
+            return found
+
+        source.write(b"%d" % n for n in range(1000))
+        wait_until("the first lines are in files", lambda: len(lines()) == 1000)
+        nodes[1].kill()
+        start = time.monotonic()
+        source.write(b"%d" % n for n in range(1000, 2000))
+        wait_until("all lines are in files", lambda: len(lines()) == 2000, every=0.02)
+        self.check_intervals("all lines are in files", start)
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=0)

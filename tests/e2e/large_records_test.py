@@ -1,0 +1,88 @@
+"""Records between 256 KiB and 16 MiB: to several nodes, into files, with little memory,
+and beside nodes of earlier releases."""
+
+import random
+import re
+import unittest
+
+from checkpoints import FAST
+from cluster import ClusterTest, agree
+from commit_files_test import Files, joined, lines_in
+from programs import DONE, NO, Stories
+from released import FIRST, SECOND, has_commit, released_weft
+
+MIB = 1 << 20
+SIZES = (16 * MIB, 1, 300_000, 262_132, 3 * MIB, 262_133, 5 * MIB, 100_000, 12 * MIB)
+
+
+def lines_of_sizes(sizes, seed=1):
+    """Each begins with its number, which is its key, and has other bytes."""
+    chance = random.Random(seed)
+    return [(b"%d\t" % i + chance.randbytes(size).translate(None, b"\n\t").ljust(size, b"."))[:size]
+            for i, size in enumerate(sizes)]
+
+
+class LargeRecords(ClusterTest, Stories):
+    def carry(self, nodes, lines):
+        sinks = [self.recv(node) for node in nodes[1:]]
+        self.sinks_on(nodes[0], nodes[1:])
+        sent = self.send(nodes[0], joined(lines), "--key-field", "1",
+                         "--sinks", str(len(sinks)))
+        self.assertEqual(sent.returncode, DONE, sent.stderr)
+        came = []
+        self.end_well(*sinks)
+        for sink in sinks:
+            came += sink.lines()
+        self.assertEqual(sorted(map(hash, came)), sorted(map(hash, lines)))
+
+    def test_each_arrives_at_its_owner(self):
+        nodes = self.cluster.start(3, **FAST)
+        self.carry(nodes, lines_of_sizes(SIZES * 3))
+
+    def test_they_pass_nodes_with_little_memory(self):
+        nodes = self.cluster.start(
+            3, **FAST, **{"shuffle.max_frame": "16MiB", "shuffle.memory_budget": "48MiB"})
+        refused = self.refusal(nodes, lines_of_sizes([7 * MIB]))
+        longest = int(re.search("it may have ([0-9,]+) bytes", refused)[1].replace(",", ""))
+        self.assertGreater(longest, MIB)
+        self.carry(nodes, lines_of_sizes([longest - 8, 10, MIB, 400_000] * 20))
+
+    def refusal(self, nodes, lines):
+        """What `weft send` says of a line that a node does not take."""
+        sink = self.recv(nodes[1])
+        self.sinks_on(nodes[0], nodes[1:2])
+        sent = self.send(nodes[0], joined(lines))
+        self.assertEqual(sent.returncode, NO, sent.stderr)
+        sink.wait()
+        return sent.stderr.decode()
+
+    @unittest.skipUnless(has_commit(SECOND), "this checkout has no history")
+    def test_nodes_of_earlier_releases_refuse_them(self):
+        for commit in (FIRST, SECOND):
+            with self.subTest(commit):
+                old = self.cluster.node(1, **FAST, weft=released_weft(commit)).start()
+                new = self.cluster.node(2, **FAST)
+                new.seeds = self.cluster.seeds()
+                agree([old, new.start()], (1, 2))
+                said = self.refusal([new, old], lines_of_sizes([300_000]))
+                self.assertIn("line 1 ", said)
+                self.assertIn("262,140", said)
+                self.carry([old, new], lines_of_sizes([262_132, 1]))
+                new.stop()
+                old.stop()
+
+
+class LargeRecordsInFiles(Files):
+    def test_each_is_in_one_file(self):
+        sinks = [self.sink(1), self.sink(2)]
+        self.placed(1, 2)
+        lines = lines_of_sizes(SIZES)
+        sent = self.send(self.nodes[2], joined(lines), "--key-field", "1", "--sinks", "2")
+        self.assertEqual(sent.returncode, DONE, sent.stderr)
+        self.end_well(*sinks)
+        came = [line for directory in self.dirs[:2] for line in lines_in(directory)]
+        self.assertEqual(sorted(map(hash, came)), sorted(map(hash, lines)))
+
+
+if __name__ == "__main__":
+    unittest.main()

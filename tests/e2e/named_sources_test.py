@@ -1,0 +1,163 @@
+"""Sources with names: after any failure, the same program continues."""
+
+import os
+import re
+import subprocess
+import sys
+import time
+import unittest
+
+from c_test import ROOT, build_example
+from cluster import REPEAT, agree, seeded, wait_until
+from commit_files_test import Files, lines_in
+from programs import DONE, NO, Program, joined
+
+LINES = 400000
+KILLS = 8 * REPEAT
+SOURCES = os.path.join(ROOT, "clients", "python", "src")
+sys.path.insert(0, SOURCES)
+import weft  # noqa: E402
+
+
+class NamedSources(Files):
+    """`weft send --name`."""
+
+    def input(self, lines):
+        path = os.path.join(self.cluster.dir, "input")
+        with open(path, "wb") as f:
+            f.write(joined(lines))
+        return path
+
+    def import_at(self, number, path, *args):
+        return Program(self, self.nodes[number - 1], "send", self.stage(), path,
+                       "--name", "import", *args)
+
+    def committed(self):
+        return sorted(line for directory in self.dirs if os.path.isdir(directory)
+                      for line in lines_in(directory))
+
+    def test_each_line_is_in_one_file_whatever_is_killed(self):
+        """The command, and now and then its node. It is started again on any node."""
+        chance = seeded()
+        lines = [b"line %07d" % n for n in range(LINES)]
+        path = self.input(lines)
+        sinks = [self.sink(n) for n in (2, 3)]
+        self.placed(2, 3)
+        for kill in range(KILLS):
+            source = self.import_at(1 + chance.randrange(3), path)
+            time.sleep(chance.random())
+            source.process.kill()
+            source.wait()
+            if kill % 3 == 2:
+                self.restart(self.nodes[0])
+                agree(self.nodes, (1, 2, 3))
+        self.assertEqual(self.import_at(2, path).wait(), DONE)
+        for sink in sinks:
+            self.assertEqual(sink.wait(), DONE, sink.said())
+        self.assertEqual(self.committed(), lines)
+
+    def test_an_input_that_is_committed_needs_no_sink(self):
+        path = self.input([b"a", b"b", b"c"])
+        sink = self.sink(1)
+        self.placed(1)
+        self.assertEqual(self.import_at(2, path).wait(), DONE)
+        self.assertEqual(sink.wait(), DONE, sink.said())
+        self.assertEqual(self.import_at(3, path).wait(), DONE)
+        shorter = self.import_at(1, self.input([b"a"]))
+        self.assertEqual(shorter.wait(), NO)
+        self.assertIn("is it another input?", shorter.said())
+        self.assertEqual(self.committed(), [b"a", b"b", b"c"])
+
+    def test_a_source_killed_before_its_end_ends_later(self):
+        sink = self.sink(1)
+        first = self.source(self.nodes[1], "--name", "import")
+        first.write([b"a"])
+        wait_until("it is committed", lambda: self.committed() == [b"a"])
+        first.process.kill()
+        second = self.import_at(3, self.input([b"a"]))
+        self.assertEqual(second.wait(), DONE, second.said())
+        self.assertEqual(sink.wait(), DONE, sink.said())
+        self.assertEqual(self.committed(), [b"a"])
+
+    def test_a_second_command_waits_for_the_first(self):
+        path = self.input([b"a"])
+        first = self.source(self.nodes[0], "--name", "import")
+        self.sink(2, None, "--follow")
+        first.write([b"a"])
+        wait_until("it is committed", lambda: self.committed() == [b"a"])
+        second = self.import_at(3, path)
+        wait_until("it says so", lambda: "the source on node 1" in second.said())
+        first.stdin.close()
+        self.assertEqual(first.wait(), DONE, first.said())
+        self.assertEqual(second.wait(), DONE, second.said())
+        self.assertEqual(self.committed(), [b"a"])
+
+    def test_a_header_is_no_record(self):
+        path = self.input([b"id,name", b"1,a", b"2,b"])
+        for _ in range(2):
+            sink = self.sink(1, None, "--follow")
+            self.placed(1)
+            source = self.import_at(2, path, "--csv", "--key-field", "id")
+            self.assertEqual(source.wait(), DONE, source.said())
+            sink.process.kill()
+            sink.wait()
+        self.assertEqual(self.committed(), [b"1,a", b"2,b", b"id,name"])
+
+
+class NamedProgram(Files):
+    """The example of the Python client's README."""
+
+    def setUp(self):
+        super().setUp()
+        with open(os.path.join(ROOT, "clients", "python", "README.md"), encoding="utf-8") as f:
+            code = re.search(r"^    import itertools\n(    .*\n|\n    .*\n)*", f.read(),
+                             re.MULTILINE)[0]
+        self.command = [sys.executable, "-c", re.sub("^    ", "", code, flags=re.MULTILINE)]
+
+    def start_program(self, number):
+        """It reads `orders.txt`, by name or as its standard input."""
+        environment = {**os.environ, "PYTHONPATH": SOURCES,
+                       "WEFT_NODE_SOCKET": self.nodes[number - 1].socket}
+        with open(self.path("orders.txt"), "rb+", buffering=0) as orders:
+            program = subprocess.Popen(self.command, cwd=self.cluster.dir, env=environment,
+                                       stdin=orders)
+        self.addCleanup(program.wait)
+        self.addCleanup(program.kill)
+        return program
+
+    def test_each_record_is_in_one_batch(self):
+        """The program is killed in the middle of its input, and goes on at another node."""
+        orders = [b"order %d" % n for n in range(2000)]
+        batches = weft.connect(self.nodes[0].socket).batches(
+            "orders", self.path("batches"), after=0, timeout=30)
+        self.addCleanup(batches.close)
+        os.mkfifo(self.path("orders.txt"))
+        program = self.start_program(2)
+        with open(self.path("orders.txt"), "wb") as first:
+            first.write(joined(orders[:1000]))
+            first.flush()
+            found = []
+            while len(found) < 1000:
+                found += next(batches)
+            program.kill()
+            program.wait()
+        os.remove(self.path("orders.txt"))
+        self.path("orders.txt", joined(orders))
+        program = self.start_program(3)
+        for batch in batches:
+            found += batch
+        self.assertEqual(program.wait(60), 0)
+        self.assertEqual(found, orders)
+        self.assertEqual(self.start_program(2).wait(60), 0, "it needs no sink")
+
+
+class NamedProgramInC(NamedProgram):
+    """The same of the C library."""
+
+    def setUp(self):
+        super().setUp()
+        self.command = [build_example(self.cluster.dir, "clients/c/README.md", 1)]
+
+
+if __name__ == "__main__":
+    unittest.main()

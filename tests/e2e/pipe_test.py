@@ -1,0 +1,270 @@
+"""`weft pipe`: a program between two stages, each record once whatever is killed."""
+
+import os
+import signal
+import subprocess
+import time
+import unittest
+
+from cluster import REPEAT, WEFT, agree, seeded, wait_until
+from commit_files_test import Files, lines_in
+from continued_runs_test import CLIENT, Pipe
+from programs import DONE, NO, Program, joined
+from released import SECOND, has_commit, released_weft
+
+LINES = 60000
+KILLS = 8 * REPEAT
+
+
+class Piped(Files):
+    def pipe(self, number, *program, flags=()):
+        """From `STAGE` to `STAGE.out`, on that node."""
+        directory = os.path.join(self.cluster.dir, f"pipe{number}")
+        return Program(self, self.nodes[number - 1], "pipe", self.stage(), self.stage() + ".out",
+                       "--dir", directory, *flags, "--", *program)
+
+    def output(self):
+        return self.sink(1, None, "--follow")
+
+    def lines(self):
+        return lines_in(self.dirs[0]) if os.path.isdir(self.dirs[0]) else []
+
+    def input(self, lines):
+        path = os.path.join(self.cluster.dir, "input")
+        with open(path, "wb") as f:
+            f.write(joined(lines))
+        return path
+
+    def sink(self, number, directory=None, *args):
+        return self.recv(self.nodes[number - 1], "--commit-to",
+                         directory or self.dirs[number - 1], *args, stage=self.stage() + ".out")
+
+    def pipes_on(self, *numbers):
+        on = [self.nodes[number - 1] for number in numbers]
+        for node in self.nodes:
+            self.sinks_on(node, on, key="weft:commits")
+
+    def status(self, number):
+        return [row["status"] for row in self.nodes[number - 1].info().get("programs", ())]
+
+
+class Pipes(Piped):
+    def test_the_end_of_the_input_passes_through(self):
+        sink = self.sink(1, None, "--sources", "2")
+        pipes = [self.pipe(n, "sed", "s/^/x/") for n in (2, 3)]
+        self.pipes_on(2, 3)
+        sent = self.send(self.nodes[0], joined(b"%d" % n for n in range(1000)))
+        self.assertEqual(sent.returncode, DONE, sent.stderr)
+        for program in (*pipes, sink):
+            self.assertEqual(program.wait(), DONE, program.said())
+        self.assertEqual(sorted(self.lines()), sorted(b"x%d" % n for n in range(1000)))
+
+    def test_a_program_that_fails_gets_the_same_records_again(self):
+        self.output()
+        mark = os.path.join(self.cluster.dir, "works")
+        pipe = self.pipe(2, "sh", "-c", f"cat; test -e {mark}", flags=["--follow"])
+        self.pipes_on(2)
+        self.assertEqual(self.send(self.nodes[0], b"a\nb\n").returncode, DONE)
+        wait_until("it says so", lambda: "sh has exited with 1; it runs again" in pipe.said())
+        wait_until("info has the error", lambda: any(
+            "sh has exited with 1; it runs again" in status for status in self.status(2)))
+        self.assertEqual(self.lines(), [])
+        with open(mark, "wb"):
+            pass
+        wait_until("it has run again", lambda: self.lines() == [b"a", b"b"])
+        wait_until("info has no status", lambda: self.status(2) == [])
+
+    def test_info_shows_how_long_the_program_runs(self):
+        pipe = self.pipe(2, "sleep", "600")
+        self.pipes_on(2)
+        self.assertEqual(self.send(self.nodes[0], b"a\n").returncode, DONE)
+        wait_until("it has run for a while", lambda: any(
+            row["age_ms"] >= 300 for row in self.nodes[1].info().get("programs", ())))
+        self.assertRegex(self.nodes[0].run("info", "--node", "2").stdout.decode(),
+                         rf"\n{self.stage()}, for [\d.]+ m?s: sleep runs\n")
+        pipe.process.terminate()
+        self.assertEqual(pipe.wait(), -signal.SIGTERM)
+        wait_until("info has no status", lambda: self.status(2) == [])
+
+    def test_long_status_is_cut_and_needs_a_stage(self):
+        self.assertEqual(self.nodes[0].call("status", key="no stage", value="x")[0], 2)
+        self.assertEqual(self.nodes[0].call("status", key="a", value="\u00e9" * 999),
+                         (0, {"ended": "0"}))
+
+    def test_each_record_has_one_output_whatever_is_killed(self):
+        """The source, a pipe, the last sink or the node of a pipe. The pipe of node 3 has little
+        room."""
+        flags = {2: ["--follow"], 3: ["--follow", "--max-bytes", "100KiB"]}
+        chance = seeded()
+        lines = [b"line %07d" % n for n in range(LINES)]
+        path = self.input(lines)
+        sink = self.output()
+        pipes = {n: self.pipe(n, "sed", "s/^/x/", flags=flags[n]) for n in (2, 3)}
+        self.pipes_on(2, 3)
+        part = LINES // KILLS
+        for kill in range(KILLS):
+            with open(path, "wb") as f:
+                f.write(joined(lines[:(kill + 1) * part]))
+            source = Program(self, self.nodes[chance.randrange(3)], "send", self.stage(), path,
+                             "--name", "import")
+            time.sleep(chance.random())
+            what = chance.choice(["source", "pipe", "pipe", "sink", "node"])
+            print(f"    {what}", flush=True)
+            number = 2 + chance.randrange(2)
+            if what == "source":
+                source.process.kill()
+            elif what == "sink":
+                sink.process.kill()
+                sink.wait()
+                sink = self.output()
+            else:
+                pipes[number].process.kill()
+                pipes[number].wait()
+                if what == "node":
+                    self.restart(self.nodes[number - 1])
+                    agree(self.nodes, (1, 2, 3))
+                pipes[number] = self.pipe(number, "sed", "s/^/x/", flags=flags[number])
+            source.wait()
+        with open(path, "wb") as f:
+            f.write(joined(lines))
+        last = Program(self, self.nodes[0], "send", self.stage(), path, "--name", "import")
+        self.assertEqual(last.wait(), DONE, last.said())
+        wait_until("all output is committed", lambda: len(self.lines()) >= LINES)
+        self.assertEqual(sorted(self.lines()), [b"x" + line for line in lines])
+
+
+class Programs(Piped):
+    """Programs and directories that are not as they should be."""
+
+    def through(self, data, *program, flags=()):
+        sink = self.sink(1)
+        pipe = self.pipe(2, *program, flags=flags)
+        self.pipes_on(2)
+        self.assertEqual(self.send(self.nodes[0], data).returncode, DONE)
+        self.end_well(pipe, sink)
+        return sorted(self.lines())
+
+    def refused(self, sentence, *program):
+        pipe = self.pipe(2, *program)
+        self.assertEqual(pipe.wait(), NO)
+        self.assertIn(sentence, pipe.said())
+
+    def test_program_that_cannot_start_is_refused(self):
+        self.refused("cannot start no-such-program: No such file", "no-such-program")
+        self.refused("Permission denied", self.path("text", "true\n"))
+        self.refused("Is a directory", self.cluster.dir)
+        self.assertFalse(os.path.exists(self.path("pipe2")))
+
+    def test_directory_has_one_pipe(self):
+        first = self.pipe(2, "cat")
+        self.pipes_on(2)
+        self.refused("each one needs a --dir of its own", "cat")
+        self.assertIsNone(first.process.poll())
+
+    def test_directory_with_batches_of_another_stage_is_refused(self):
+        os.makedirs(self.path("pipe2/in"))
+        self.path("pipe2/in/other-000000000001-2", "")
+        self.refused("other-000000000001-2 is a batch of another stage", "cat")
+
+    def test_program_that_closes_its_output_gets_all_input(self):
+        data = joined(b"%099d" % n for n in range(20000))
+        self.assertEqual(self.through(data, "sh", "-c", 'exec >>"$0"; cat', self.path("copy")), [])
+        self.assertEqual(os.path.getsize(self.path("copy")), len(data))
+
+    def test_program_needs_neither_its_input_nor_a_last_line_feed(self):
+        data = joined(b"%099d" % n for n in range(20000))
+        self.assertEqual(set(self.through(data, "printf", "x")), {b"x"})
+
+    def test_output_may_begin_like_another_format(self):
+        self.assertEqual(self.through(b"a\n", "printf", "PK\\003\\004\\n"), [b"PK\3\4"])
+
+    def test_line_that_is_too_long_can_be_skipped(self):
+        sink = self.sink(1)
+        pipe = self.pipe(2, "sh", "-c",
+                         "cat; head -c 17000000 /dev/zero | tr '\\0' x; echo; echo b")
+        self.pipes_on(2)
+        self.assertEqual(self.send(self.nodes[0], b"a\n", "--name", "once").returncode, DONE)
+        self.assertEqual(pipe.wait(), NO)
+        self.assertIn("--skip-long leaves such lines out", pipe.said())
+        self.end_well(self.pipe(2, "false", flags=["--skip-long"]), sink)
+        self.assertEqual(self.lines(), [b"a", b"b"])
+
+    def test_program_that_exits_with_0_at_a_signal_has_no_output(self):
+        """As Ctrl-C does, the signal goes to the pipe and its program."""
+        sink = self.sink(1)
+        started = self.path("started")
+        pipe = self.pipe(2, "sh", "-c", 'trap "exit 0" INT; head -n 1; echo $$ > "$0"; '
+                         "for i in $(seq 6000); do sleep 0.01; done", started)
+        self.pipes_on(2)
+        self.assertEqual(self.send(self.nodes[0], b"a\nb\n", "--name", "once").returncode, DONE)
+        wait_until("it has begun", lambda: os.path.exists(started) and os.path.getsize(started))
+        pipe.process.send_signal(signal.SIGSTOP)
+        with open(started, encoding="ascii") as f:
+            os.kill(int(f.read()), signal.SIGINT)
+        time.sleep(0.2)
+        pipe.process.send_signal(signal.SIGINT)
+        pipe.process.send_signal(signal.SIGCONT)
+        self.assertEqual(pipe.wait(), -signal.SIGINT)
+        self.end_well(self.pipe(2, "cat"), sink)
+        self.assertEqual(self.lines(), [b"a", b"b"])
+
+    def test_program_that_ignores_sigterm_is_killed(self):
+        started = self.path("started")
+        pipe = self.pipe(2, "sh", "-c", 'trap "" TERM; echo > "$0"; exec sleep 100 >&-', started)
+        self.pipes_on(2)
+        self.assertEqual(self.send(self.nodes[0], b"a\n").returncode, DONE)
+        wait_until("it has begun", lambda: os.path.exists(started))
+        pipe.process.terminate()
+        self.assertEqual(pipe.wait(), -signal.SIGTERM)
+
+    def test_end_passes_through_a_pipe_that_is_killed_behind_it(self):
+        pipe = self.pipe(2, "cat")
+        self.pipes_on(2)
+        self.assertEqual(self.send(self.nodes[0], b"a\n").returncode, DONE)
+        ended = self.path("pipe2/ended")
+        wait_until("its input has ended", lambda: os.path.exists(ended))
+        pipe.process.kill()
+        pipe.wait()
+        pipe = self.pipe(2, "cat")
+        self.end_well(self.sink(1), pipe)
+        self.assertIn(f"start again without the file {ended}\n", pipe.said())
+        self.assertEqual(self.lines(), [b"a"])
+        self.assertFalse(os.path.exists(ended))
+
+
+@unittest.skipUnless(has_commit(SECOND), "this checkout has no history")
+class PipeOfReleasedNode(Piped):
+    """A node of version 0.2 knows neither names nor the request "status"."""
+
+    def setUp(self):
+        self.settings = {**self.settings, "weft": released_weft(SECOND)}
+        super().setUp()
+        for node in self.nodes:
+            node.weft = WEFT  # the commands are of this version
+
+    def test_pipe_says_what_it_needs(self):
+        pipe = self.pipe(2, "cat")
+        self.assertEqual(pipe.wait(), NO)
+        self.assertIn("is of a release without pipes", pipe.said())
+
+    def test_batches_detach_without_a_status(self):
+        printed = Pipe(self)
+        printed.fill()
+        program = subprocess.Popen(
+            [CLIENT, "batches", self.nodes[0].socket, self.stage(), "0", self.path("batches"),
+             self.path("results")], stdout=printed.writing, env={**os.environ, "MAX_BYTES": "1"})
+        self.addCleanup(program.wait)
+        self.addCleanup(program.kill)
+        self.assertEqual(self.send(self.nodes[2], b"a\n").returncode, DONE)
+        source = self.source(self.nodes[2])
+        source.write([b"b"])
+        wait_until("the sink is detached", lambda: not any(
+            stage["sinks"] for stage in self.nodes[0].info()["stages"]))
+        os.read(printed.reading, 1 << 20)
+        source.stdin.close()
+        self.end_well(source)
+        wait_until("both are counted", lambda: os.path.getsize(self.path("results")) == 4)
+
+
+if __name__ == "__main__":
+    unittest.main()

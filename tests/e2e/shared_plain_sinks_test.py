@@ -1,0 +1,210 @@
+"""Several `weft recv` of one node share its keys."""
+
+import json
+import os
+import signal
+import subprocess
+import sys
+import unittest
+
+from cluster import ClusterTest, agree, wait_until
+from programs import DONE, NO, TIMED_OUT, Shared, Stories, joined, words
+from released import FIRST, ROOT, SECOND, has_commit, released_weft
+
+HEADER = b"number,city"
+ROWS = [b'%d,"city %d"' % (i, i % 200) if i % 2 else b"%d,city %d" % (i, i % 199)
+        for i in range(20000)]
+CSV = ("--csv", "--key-field", "city")
+WORKER = """import sys, weft
+for record in weft.connect(sys.argv[1]).sink(sys.argv[2], workers=2):
+    print(record.decode())
+"""
+
+
+def city(row):
+    return row.split(b",")[1].strip(b'"')
+
+
+class Shares(Stories):
+    def attached(self, node, count):
+        wait_until(f"node {node.number} has {count} sinks", lambda: count == sum(
+            s["sinks"] for s in node.info()["stages"] if s["name"] == self.stage()))
+
+    def check_shares(self, shares, records, key=lambda record: record):
+        self.assertEqual(sorted(r for share in shares for r in share), sorted(records))
+        keys = [set(map(key, share)) for share in shares]
+        self.assertEqual(sum(map(len, keys)), len(set(map(key, records))))
+
+    def check_rows(self, sinks):
+        """Returns how many of the sinks have rows."""
+        self.end_well(*sinks)
+        shares = [sink.lines() for sink in sinks if sink.lines()]
+        self.assertEqual({share[0] for share in shares}, {HEADER})
+        self.check_shares([share[1:] for share in shares], ROWS, city)
+        return sum(len(share) > 1 for share in shares)
+
+
+class PlainSinks(Shared, Shares):
+    def test_lines(self):
+        sinks = [self.recv(self.nodes[i % 2]) for i in range(5)]
+        self.attached(self.nodes[0], 3)
+        self.attached(self.nodes[1], 2)
+        lines = [*words(50000), b"long" * 500000]
+        self.assertEqual(self.send(self.nodes[0], joined(lines), "--sinks", "2").returncode, DONE)
+        self.end_well(*sinks)
+        self.check_shares([sink.lines() for sink in sinks], lines)
+        self.assertTrue(all(sink.lines() and not sink.said() for sink in sinks))
+
+    def test_csv(self):
+        sinks = [self.recv(self.nodes[i % 2], "--workers", "2") for i in range(4)]
+        sent = self.send(self.nodes[0], joined([HEADER, *ROWS]), "--sinks", "2", *CSV)
+        self.assertEqual(sent.returncode, DONE, sent.stderr)
+        self.assertEqual(self.check_rows(sinks), 4)
+
+    def test_json(self):
+        sinks = [self.recv(self.nodes[1], "--workers", "3") for _ in range(3)]
+        lines = [b'{"n":%d,"user":"u%d"}' % (i, i % 100) for i in range(5000)]
+        lines.append(b'{"user":"u1","n":"%s"}' % (b"long" * 100000))
+        self.assertEqual(self.send(self.nodes[0], joined(lines), "--json", "user").returncode, DONE)
+        self.end_well(*sinks)
+        self.check_shares([s.lines() for s in sinks], lines, lambda r: json.loads(r)["user"])
+
+    def test_a_source_waits_for_all_workers(self):
+        sinks = [self.recv(self.nodes[0], "--workers", "3") for _ in range(2)]
+        self.attached(self.nodes[0], 2)
+        source = self.source(self.nodes[0])
+        source.write(words(1000))
+        source.stdin.close()
+        wait_until("a sink says so", lambda: all(
+            "more of the 3 workers" in p.said() for p in (sinks[0], source)))
+        self.assertEqual(self.nodes[0].run("barrier").returncode, DONE)
+        self.assertIsNone(source.process.poll())
+        sinks.append(self.recv(self.nodes[0], "--workers", "3"))
+        self.end_well(source, *sinks)
+        self.check_shares([sink.lines() for sink in sinks], words(1000))
+        self.assertTrue(all(sink.lines() for sink in sinks))
+
+    def test_a_fixed_number_of_workers_lets_no_key_move(self):
+        def worker():
+            return self.recv(self.nodes[1], "--workers", "2", "--follow")
+
+        def restart():
+            sinks.pop().process.kill()
+            self.attached(self.nodes[1], 1)
+            self.assertEqual(self.send(self.nodes[1], b"a\n", "--timeout", "300ms").returncode,
+                             TIMED_OUT)
+            sinks.append(worker())
+            self.attached(self.nodes[1], 2)
+
+        sinks = [worker(), worker()]
+        self.attached(self.nodes[1], 2)
+        restart()
+        for flags, why in (("2", "has 2 sinks"), ("3", "another number of workers")):
+            further = self.recv(self.nodes[1], "--workers", flags, "--follow")
+            self.assertEqual(further.wait(), NO)
+            self.assertIn(why, further.said())
+        source = self.source(self.nodes[0])
+        source.write(words(1000))
+        wait_until("all are there", lambda: sum(len(s.lines()) for s in sinks) == 1000)
+        self.confirmed(self.nodes[0])
+        restart()
+        self.assertEqual(source.wait(), NO)
+        wait_until("the other says why", lambda: "another sink of this node" in sinks[0].said())
+        self.assertEqual(self.send(self.nodes[0], joined(words(1000))).returncode, DONE)
+        self.assertTrue(sinks[1].lines())
+
+    def test_python_workers(self):
+        environment = {**os.environ, "PYTHONPATH": os.path.join(ROOT, "clients/python/src")}
+        command = [sys.executable, "-B", "-c", WORKER, self.nodes[1].socket, self.stage()]
+        workers = [subprocess.Popen(command, stdout=subprocess.PIPE, env=environment)
+                   for _ in range(2)]
+        for worker in workers:
+            self.addCleanup(worker.kill)
+        self.assertEqual(self.send(self.nodes[0], joined(words(2000))).returncode, DONE)
+        shares = [worker.communicate(timeout=60)[0].split() for worker in workers]
+        self.check_shares(shares, words(2000))
+        self.assertTrue(all(shares))
+
+    def test_sinks_join_and_leave_while_a_source_runs(self):
+        first = self.recv(self.nodes[1], "--marks")
+        source = self.source(self.nodes[0])
+        source.write(words(1000))
+        wait_until("the first has all", lambda: len(first.lines()) == 1000)
+        self.confirmed(self.nodes[0])
+        second = self.recv(self.nodes[1], "--marks")
+        self.attached(self.nodes[1], 2)
+        source.write(words(1000))
+        wait_until("both have all", lambda: len(first.lines() + second.lines()) == 2000)
+        self.check_shares([first.lines()[1000:], second.lines()], words(1000))
+        self.assertTrue(second.lines())
+        self.assertEqual(self.nodes[0].run("barrier").returncode, DONE)
+        for sink in (first, second):
+            wait_until("it has the outcome", lambda s=sink: (
+                f"committed, {len(s.lines()):,} records" in s.said()))
+        first.process.kill()
+        self.attached(self.nodes[1], 1)
+        source.write(words(1000))
+        source.stdin.close()
+        self.end_well(source, second)
+        self.assertEqual(second.lines()[-1000:], words(1000))
+
+    def test_a_killed_sink_with_records_fails_the_source(self):
+        killed, other = (self.recv(self.nodes[1]) for _ in range(2))
+        self.attached(self.nodes[1], 2)
+        killed.process.send_signal(signal.SIGSTOP)
+        source = self.source(self.nodes[0])
+        source.write(words(1000))
+        wait_until("the other has records", other.lines)
+        killed.process.kill()
+        self.assertEqual((source.wait(), other.wait()), (NO, NO))
+        self.assertEqual(self.counts(source.said()), (1000, 1000))
+
+    def test_sinks_of_other_kinds_are_refused(self):
+        self.recv(self.nodes[1], "--follow")
+        self.attached(self.nodes[1], 1)
+        second = self.recv(self.nodes[1])
+        self.assertEqual(second.wait(), NO)
+        self.assertIn("use the same for all", second.said())
+        self.recv(self.nodes[1], "--follow")
+        self.attached(self.nodes[1], 2)
+
+
+@unittest.skipUnless(has_commit(FIRST), "this checkout has no history")
+class BesideEarlierReleases(ClusterTest, Shares):
+    def setUp(self):
+        super().setUp()
+        self.new = self.cluster.node(1).start()
+        self.old = [self.cluster.node(2 + i, weft=released_weft(commit)).start()
+                    for i, commit in enumerate((FIRST, SECOND))]
+        agree([self.new, *self.old], (1, 2, 3))
+
+    def test_their_sinks_get_records_without_hashes(self):
+        sinks = [self.recv(self.new, "--workers", "2") for _ in range(2)]
+        sinks += [self.recv(node) for node in self.old]
+        sent = self.send(self.new, joined([HEADER, *ROWS]), "--sinks", "3", *CSV)
+        self.assertEqual(sent.returncode, DONE, sent.stderr)
+        self.assertEqual(self.check_rows(sinks), 4)
+
+    def test_their_records_go_to_the_first_sink(self):
+        sinks = [self.recv(self.new, "--workers", "2") for _ in range(2)]
+        source = self.source(self.old[1], *CSV)
+        source.write([HEADER, *ROWS])
+        wait_until("a sink says why", lambda: "an earlier release" in sinks[0].said())
+        source.stdin.close()
+        self.end_well(source)
+        self.assertEqual(self.check_rows(sinks), 1)
+
+    def test_their_commands_share_a_new_node(self):
+        sinks = []
+        weft = self.new.weft
+        for node in self.old:
+            self.new.weft = node.weft
+            sinks.append(self.recv(self.new))
+        self.new.weft = weft
+        self.attached(self.new, 2)
+        self.assertEqual(self.send(self.new, joined([HEADER, *ROWS]), *CSV).returncode, DONE)
+        self.assertEqual(self.check_rows(sinks), 2)
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,37 @@
+/* Any text as a request at the local socket: it is read or refused with a
+ * sentence, and asked again in our own words it is the same request. */
+#include <stdlib.h>
+
+#include "clients/protocol/request_json.h"
+#include "tests/fuzz/fuzz.h"
+
+static void ask_again(const struct request *r)
+{
+    char *json = request_format(r);
+    struct request again;
+
+    assert(request_parse(&again, bytes_text(json), NULL) == 0);
+    assert(again.command == r->command && again.node == r->node);
+    assert(bytes_equal(again.key, r->key) &&
+            bytes_equal(again.value, r->value));
+    assert(bytes_equal(again.prefix, r->prefix) && again.wait == r->wait);
+    assert(again.ttl == r->ttl && again.all == r->all && again.dead == r->dead);
+    request_close(&again);
+    free(json);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct request r;
+    struct error err;
+
+    if (request_parse(&r, bytes_of(data, size), &err) != 0) {
+        assert(err.text[0] != '\0' && bytes_is_utf8(bytes_text(err.text)));
+        return 0;
+    }
+    assert(bytes_is_utf8(r.key) && bytes_is_utf8(r.value));
+    assert(bytes_is_utf8(r.prefix));
+    ask_again(&r);
+    request_close(&r);
+    return 0;
+}

@@ -1,0 +1,258 @@
+/* Batches that an earlier run has left in the directory. No node is needed for them. */
+#include <poll.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/bytes.h"
+#include "clients/c/weft.h"
+#include "tests/cmocka.h"
+
+/* The begin of a file without a header. */
+#define HEAD "\x89WB\x01\0\0\0\0"
+
+/* Text with NULs, and its size. */
+#define BYTES(text) bytes_of(text, sizeof(text) - 1)
+
+enum {
+    PATH_BYTES = 128,
+};
+
+static char directory[PATH_BYTES];
+
+static int begin(void **state)
+{
+    (void)state;
+    (void)snprintf(directory, sizeof(directory), "/tmp/weft-batches-XXXXXX");
+    return mkdtemp(directory) == NULL ? -1 : 0;
+}
+
+static int end(void **state)
+{
+    char command[PATH_BYTES + 16];
+
+    (void)state;
+    (void)snprintf(command, sizeof(command), "rm -r %s", directory);
+    return system(command); /* NOLINT(cert-env33-c): a fixed text */
+}
+
+static void path_of(const char *name, char path[static 2 * PATH_BYTES])
+{
+    (void)snprintf(path, 2 * PATH_BYTES, "%s/%s", directory, name);
+}
+
+static void put(const char *name, struct bytes content)
+{
+    char path[2 * PATH_BYTES];
+    FILE *file;
+
+    path_of(name, path);
+    file = fopen(path, "wb");
+    assert_non_null(file);
+    assert_int_equal(fwrite(content.data, 1, content.size, file), content.size);
+    assert_int_equal(fclose(file), 0);
+}
+
+static bool exists(const char *name)
+{
+    char path[2 * PATH_BYTES];
+
+    path_of(name, path);
+    return access(path, F_OK) == 0;
+}
+
+static struct weft_batches *open_batches(uint64_t after)
+{
+    struct weft_batches *batches =
+            weft_batches_open("/nonexistent/s", "words", 1, directory, after);
+
+    weft_batches_set_timeout(batches, 5000);
+    return batches;
+}
+
+static void expect_record(struct weft_batches *batches, const char *text)
+{
+    struct weft_record record;
+
+    assert_int_equal(weft_batches_record(batches, &record), WEFT_OK);
+    assert_int_equal(record.size, strlen(text));
+    assert_memory_equal(record.data, text, record.size);
+}
+
+static void expect_last(struct weft_batches *batches)
+{
+    struct weft_record record;
+
+    assert_int_equal(weft_batches_record(batches, &record), WEFT_END);
+}
+
+static void expect_none(struct weft_batches *batches, const char *reason)
+{
+    uint64_t number;
+
+    weft_batches_set_timeout(batches, 200);
+    assert_int_equal(weft_batches_next(batches, &number), WEFT_AGAIN);
+    assert_non_null(strstr(weft_batches_error(batches), reason));
+}
+
+TEST_WITH(batches_come_in_the_order_of_their_epochs, begin, end)
+{
+    struct weft_batches *batches;
+    uint64_t number;
+
+    put("words-000000000009-1", BYTES(HEAD "\1\0\0\0c"));
+    put("words-000000000008-3", BYTES(HEAD "\3\0\0\0a\nb\0\0\0\0"));
+    put("words-000000000007-2", BYTES(HEAD "\1\0\0\0x"));
+    put("words-8-000000000001-2", BYTES("of another stage"));
+    batches = open_batches(7);
+    assert_int_equal(weft_batches_next(batches, &number), WEFT_OK);
+    assert_int_equal(number, 8);
+    assert_string_equal(weft_batches_header(batches), "");
+    assert_false(exists("words-000000000007-2"));
+    expect_record(batches, "a\nb");
+    expect_record(batches, "");
+    expect_last(batches);
+    assert_int_equal(weft_batches_next(batches, &number), WEFT_OK);
+    assert_int_equal(number, 9);
+    assert_false(exists("words-000000000008-3"));
+    expect_none(batches, "no node answers at /nonexistent/s");
+    assert_false(exists("words-000000000009-1"));
+    assert_true(exists("words-8-000000000001-2"));
+    weft_batches_close(batches);
+}
+
+TEST_WITH(all_waiting_batches_with_one_header_are_taken_at_once, begin, end)
+{
+    struct weft_batches *batches;
+    uint64_t number;
+
+    put("words-000000000001-1", BYTES("\x89WB\x01\2\0\0\0id\1\0\0\0a"));
+    put("words-000000000002-1", BYTES("\x89WB\x01\2\0\0\0id\1\0\0\0b"));
+    put("words-000000000005-2", BYTES("\x89WB\x01\2\0\0\0id\1\0\0\0c"));
+    put("words-000000000006-2", BYTES("\x89WB\x01\2\0\0\0no\1\0\0\0d"));
+    batches = open_batches(0);
+    assert_int_equal(weft_batches_next_all(batches, &number), WEFT_OK);
+    assert_int_equal(number, 5);
+    assert_string_equal(weft_batches_header(batches), "id");
+    expect_record(batches, "a");
+    expect_record(batches, "b");
+    expect_record(batches, "c");
+    expect_last(batches);
+    assert_true(exists("words-000000000001-1"));
+    assert_int_equal(weft_batches_remove(batches, 6), WEFT_OK);
+    assert_false(exists("words-000000000005-2"));
+    assert_int_equal(weft_batches_next_all(batches, &number), WEFT_OK);
+    assert_int_equal(number, 6);
+    assert_string_equal(weft_batches_header(batches), "no");
+    expect_record(batches, "d");
+    weft_batches_close(batches);
+    assert_true(exists("words-000000000006-2"));
+}
+
+TEST_WITH(unfinished_file_of_any_node_holds_up_later_ones, begin, end)
+{
+    struct weft_batches *batches;
+    uint64_t number;
+
+    put("words-000000000003-2", BYTES(HEAD));
+    put(".words-000000000004-1.77", BYTES(HEAD));
+    put("words-000000000005-2", BYTES(HEAD));
+    batches = open_batches(0);
+    assert_int_equal(weft_batches_next_all(batches, &number), WEFT_OK);
+    assert_int_equal(number, 3);
+    expect_last(batches);
+    expect_none(batches, "no node answers");
+    assert_true(exists("words-000000000005-2"));
+    weft_batches_close(batches);
+}
+
+TEST_WITH(damaged_file_is_reported, begin, end)
+{
+    static const struct bytes damaged[] = {
+            {(const uint8_t *)HEAD "\2\0\0\0a", 13},
+            {(const uint8_t *)HEAD "\2\0\0", 11},
+            {(const uint8_t *)HEAD "\1\0\0\1a", 13},
+            {(const uint8_t *)HEAD, 7},
+            {(const uint8_t *)"a,b\n", 4},
+            {(const uint8_t *)"", 0},
+    };
+
+    for (size_t i = 0; i < sizeof(damaged) / sizeof(damaged[0]); i++) {
+        struct weft_batches *batches;
+        struct weft_record record;
+        uint64_t number;
+        int rc;
+
+        put("words-000000000001-1", damaged[i]);
+        batches = open_batches(0);
+        rc = weft_batches_next(batches, &number);
+        if (rc == WEFT_OK) {
+            rc = weft_batches_record(batches, &record);
+        }
+        assert_int_equal(rc, WEFT_ERROR);
+        assert_non_null(strstr(weft_batches_error(batches),
+                "words-000000000001-1 is damaged"));
+        weft_batches_close(batches);
+    }
+}
+
+TEST_WITH(event_loop_waits_for_a_batch, begin, end)
+{
+    struct weft_batches *batches;
+    uint64_t number;
+    int rc;
+
+    put("words-000000000001-1", BYTES(HEAD));
+    batches = open_batches(0);
+    weft_batches_set_timeout(batches, 0);
+    while ((rc = weft_batches_next(batches, &number)) == WEFT_AGAIN) {
+        struct weft_poll what = weft_batches_poll(batches);
+        struct pollfd fd = {what.fd, what.events, 0};
+
+        assert_int_equal(poll(&fd, 1, 5000), 1);
+    }
+    assert_int_equal(rc, WEFT_OK);
+    weft_batches_close(batches);
+}
+
+TEST_WITH(child_can_only_close_its_copy, begin, end)
+{
+    struct weft_batches *batches;
+    uint64_t number;
+    pid_t child;
+    int status;
+
+    put("words-000000000001-1", BYTES(HEAD "\1\0\0\0a"));
+    batches = open_batches(0);
+    assert_int_equal(weft_batches_next(batches, &number), WEFT_OK);
+    child = fork();
+    if (child == 0) {
+        int rc = weft_batches_next(batches, &number);
+        bool is_explained = strstr(weft_batches_error(batches),
+                                    "open another one after the fork") != NULL;
+
+        weft_batches_close(batches);
+        _exit(rc == WEFT_ERROR && is_explained ? 0 : 1);
+    }
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_int_equal(status, 0);
+    expect_record(batches, "a");
+    weft_batches_close(batches);
+}
+
+TEST_WITH(wrong_arguments_are_reported, begin, end)
+{
+    struct weft_batches *batches;
+    uint64_t number;
+
+    batches = weft_batches_open(NULL, "no stage/", 1, directory, 0);
+    assert_int_equal(weft_batches_next(batches, &number), WEFT_ERROR);
+    assert_non_null(strstr(weft_batches_error(batches), "batches need a"));
+    weft_batches_close(batches);
+    batches = weft_batches_open(NULL, "words", 1, "/nonexistent/words", 0);
+    assert_int_equal(weft_batches_next(batches, &number), WEFT_ERROR);
+    assert_non_null(strstr(weft_batches_error(batches),
+            "cannot create the directory /nonexistent/words"));
+    weft_batches_close(batches);
+    assert_int_equal(weft_batches_next(NULL, &number), WEFT_ERROR);
+    weft_batches_close(NULL);
+}

@@ -1,0 +1,663 @@
+/* `weft recv --commit-to`: the files after each event, and those of earlier runs. */
+#include "tests/unit/clients/ask.h"
+
+#include <dirent.h>
+#include <sys/file.h>
+#include <sys/resource.h>
+
+enum {
+    NAMES_BYTES = 1024,
+};
+
+struct story {
+    struct fake_node fake;
+    struct peer *p; /* of `fake` */
+    char files[80]; /* the directory of --commit-to */
+    uint64_t decided; /* the latest epoch in the node's log */
+    char since[24]; /* behind which ended sources count, as the sink says */
+    const char
+            *number; /* that it asks for at a node that has several; or NULL */
+};
+
+static void begin(struct story *s)
+{
+    *s = (struct story){.p = &s->fake.p};
+    open_fake(&s->fake);
+    listen_here(&s->fake);
+    (void)snprintf(s->files, sizeof(s->files), "%s/files", s->fake.dir);
+}
+
+static void path_of(
+        const struct story *s, const char *name, char path[static 256])
+{
+    (void)snprintf(path, 256, "%s/%s", s->files, name);
+}
+
+static int is_file(const struct dirent *entry)
+{
+    return strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0;
+}
+
+/* It says where a run has begun. */
+static int is_run(const struct dirent *entry)
+{
+    return strstr(entry->d_name, ".since") != NULL;
+}
+
+static int has_records(const struct dirent *entry)
+{
+    return is_file(entry) && !is_run(entry);
+}
+
+/* The chosen names in the directory, each followed by a space. */
+static void list(const struct story *s, int (*chosen)(const struct dirent *),
+        char names[static NAMES_BYTES])
+{
+    struct dirent **entries;
+    int count = scandir(s->files, &entries, chosen, alphasort);
+
+    names[0] = '\0';
+    assert_true(count >= 0);
+    for (int i = 0; i < count; i++) {
+        (void)strcat(strcat(names, entries[i]->d_name), " ");
+        free(entries[i]);
+    }
+    free(entries);
+}
+
+static void expect_names(const struct story *s, const char *wanted)
+{
+    char names[NAMES_BYTES];
+
+    list(s, has_records, names);
+    assert_string_equal(names, wanted);
+}
+
+static void expect_runs(const struct story *s, const char *wanted)
+{
+    char names[NAMES_BYTES];
+
+    list(s, is_run, names);
+    assert_string_equal(names, wanted);
+}
+
+static void expect_file(
+        const struct story *s, const char *name, const char *wanted)
+{
+    char text[PEER_TEXT_BYTES];
+    char path[256];
+    int fd;
+
+    path_of(s, name, path);
+    fd = open(path, O_RDONLY);
+    assert_true(fd >= 0);
+    text[peer_read(fd, text, sizeof(text) - 1)] = '\0';
+    assert_string_equal(text, wanted);
+    (void)close(fd);
+}
+
+/* A file of an earlier run. Returns it open. */
+static int create_file(
+        const struct story *s, const char *name, const char *text)
+{
+    char path[256];
+    int fd;
+
+    (void)mkdir(s->files, 0700);
+    path_of(s, name, path);
+    fd = open(path, O_WRONLY | O_CREAT | O_EXCL, 0600);
+    assert_true(fd >= 0);
+    assert_int_equal(write(fd, text, strlen(text)), (ssize_t)strlen(text));
+    return fd;
+}
+
+static void put_file(const struct story *s, const char *name, const char *text)
+{
+    (void)close(create_file(s, name, text));
+}
+
+/* As if another `weft recv` had it open. */
+static int lock_file(const struct story *s, const char *name)
+{
+    int fd = create_file(s, name, "");
+
+    assert_int_equal(flock(fd, LOCK_EX), 0);
+    return fd;
+}
+
+static void end_story(struct story *s)
+{
+    char names[NAMES_BYTES];
+    char path[256];
+
+    list(s, is_file, names);
+    for (char *name = strtok(names, " "); name != NULL;
+            name = strtok(NULL, " ")) {
+        path_of(s, name, path);
+        assert_int_equal(unlink(path), 0);
+    }
+    assert_int_equal(rmdir(s->files), 0);
+    close_fake(&s->fake);
+}
+
+/* --- the node's part --- */
+
+static void answer_outcome(struct story *s, uint64_t epoch, uint64_t checkpoint,
+        const char *outcome)
+{
+    char json[128];
+
+    (void)snprintf(json, sizeof(json),
+            "{\"cmd\":\"outcome\",\"epoch\":\"%d\",\"checkpoint\":\"%d\"}",
+            (int)epoch, (int)checkpoint);
+    expect_call(&s->fake, json);
+    (void)snprintf(json, sizeof(json),
+            "{\"outcome\":\"%s\",\"decided\":\"%d\",\"node\":\"3\"%s}", outcome,
+            (int)s->decided, s->number != NULL ? ",\"sinks\":\"shared\"" : "");
+    answer(&s->fake, 0, json);
+}
+
+/* Answers a request for an outcome on a connection of its own, while the sink may have
+ * another. */
+static void settle(struct story *s, uint64_t epoch, uint64_t checkpoint,
+        const char *outcome)
+{
+    struct client sink = s->p->node;
+
+    client_adopt(&s->p->node, -1);
+    take(&s->fake);
+    answer_outcome(s, epoch, checkpoint, outcome);
+    client_close(&s->p->node);
+    s->p->node = sink;
+}
+
+/* Starts the command and answers its first request. */
+static void start_recv(struct story *s, const char *flags)
+{
+    char line[256];
+
+    (void)snprintf(line, sizeof(line), "recv words --commit-to %s %s", s->files,
+            flags);
+    start(&s->fake, line, "");
+    answer_outcome(s, 0, 0, "unknown");
+}
+
+/* A new run waits until the node knows the latest epoch. */
+static void answer_latest(struct story *s)
+{
+    s->decided++;
+    answer_outcome(s, s->decided, 0, "unknown");
+    s->decided--;
+}
+
+static void run(struct story *s, const char *flags)
+{
+    start_recv(s, flags);
+    answer_latest(s);
+}
+
+static void attach(struct story *s)
+{
+    struct shuffle_wire_attach attach;
+    struct bytes number;
+    struct bytes since;
+
+    take(&s->fake);
+    peer_expect(s->p, SHUFFLE_TAG_ATTACH, &attach);
+    assert_int_equal(attach.role, s->number != NULL
+                                          ? SHUFFLE_ROLE_WORKER
+                                          : SHUFFLE_ROLE_COMMITTING_SINK);
+    number = shuffle_attach_number(&attach, &since);
+    assert_true(bytes_equal_text(number, s->number != NULL ? s->number : ""));
+    assert_int_equal(attach.format, SHUFFLE_FORMAT_WHOLE);
+    (void)snprintf(s->since, sizeof(s->since), "%.*s", (int)since.size,
+            (const char *)since.data);
+    peer_expect(s->p, SHUFFLE_TAG_GRANT, &s->p->grant);
+    peer_send_state(s->p, SHUFFLE_STATE_ATTACHED, "");
+    s->p->sent = 0;
+}
+
+/* A new directory for files, and the sink attached. */
+static void begin_attached(struct story *s, const char *flags)
+{
+    begin(s);
+    run(s, flags);
+    attach(s);
+}
+
+static void send_record(struct story *s, const char *text)
+{
+    peer_send_records(s->p, text);
+}
+
+/* Sends the mark of a checkpoint and waits for its echo, before which all records are acknowledged. */
+static void mark(struct story *s, uint64_t epoch)
+{
+    struct shuffle_wire_mark echo;
+
+    peer_send_mark(s->p, s->p->sent, 10 * epoch, epoch);
+    peer_expect_after_grants(s->p, SHUFFLE_TAG_MARK, &echo);
+    assert_true(echo.checkpoint == 10 * epoch && echo.epoch == epoch);
+    assert_true(s->p->grant.taken == s->p->sent);
+}
+
+static void end_epoch(
+        struct story *s, uint64_t epoch, enum shuffle_outcome_code code)
+{
+    peer_send_outcome(s->p, 10 * epoch, epoch, code, "");
+}
+
+static void commit(struct story *s, uint64_t epoch)
+{
+    mark(s, epoch);
+    end_epoch(s, epoch, SHUFFLE_OUTCOME_COMMITTED);
+}
+
+/* The end of the input, when everything is committed. */
+static void finish(struct story *s)
+{
+    struct shuffle_wire_done done;
+
+    peer_send_drain(s->p);
+    peer_expect_after_grants(s->p, SHUFFLE_TAG_DONE, &done);
+    assert_int_equal(peer_end(s->p), CLI_EXIT_DONE);
+}
+
+/* --- tests --- */
+
+TEST(each_epoch_with_records_has_a_file)
+{
+    struct story s;
+
+    begin_attached(&s, "");
+    send_record(&s, "a");
+    send_record(&s, "b");
+    mark(&s, 7);
+    expect_names(&s, ".words-000000000007-3.70 ");
+    send_record(&s, "c");
+    end_epoch(&s, 7, SHUFFLE_OUTCOME_COMMITTED);
+    mark(&s, 8);
+    expect_names(&s, ".words-000000000008-3.80 words-000000000007-3 ");
+    end_epoch(&s, 8, SHUFFLE_OUTCOME_COMMITTED);
+    commit(&s, 9);
+    finish(&s);
+    assert_string_equal(s.p->errors, "");
+    expect_names(&s, "words-000000000007-3 words-000000000008-3 ");
+    expect_file(&s, "words-000000000007-3", "a\nb\n");
+    expect_file(&s, "words-000000000008-3", "c\n");
+    end_story(&s);
+}
+
+TEST(records_of_an_aborted_epoch_are_in_the_next_file)
+{
+    struct story s;
+
+    begin_attached(&s, "--marks");
+    send_record(&s, "a");
+    mark(&s, 7);
+    send_record(&s, "b");
+    end_epoch(&s, 7, SHUFFLE_OUTCOME_ABORTED);
+    send_record(&s, "c");
+    mark(&s, 8);
+    end_epoch(&s, 8, SHUFFLE_OUTCOME_UNKNOWN);
+    end_epoch(&s, 8, SHUFFLE_OUTCOME_ABORTED);
+    commit(&s, 9);
+    finish(&s);
+    assert_string_equal(s.p->errors,
+            "weft: epoch 7 aborted, 1 record before it\n"
+            "weft: epoch 8 unknown, 3 records before it\n"
+            "weft: epoch 8 aborted, 3 records before it\n"
+            "weft: epoch 9 committed, 3 records before it\n");
+    expect_names(&s, "words-000000000009-3 ");
+    expect_file(&s, "words-000000000009-3", "a\nb\nc\n");
+    end_story(&s);
+}
+
+TEST(files_of_earlier_runs_are_settled_first)
+{
+    struct story s;
+    int locked;
+
+    begin(&s);
+    put_file(&s, ".words-000000000000-3.5", "never marked");
+    put_file(&s, ".words-000000000007-3.70", "kept");
+    put_file(&s, ".lines-000000000007-3.70", "of another stage");
+    put_file(&s, "words-000000000006-3", "final");
+    locked = lock_file(&s, ".words-000000000007-4.70");
+    run(&s, "");
+    settle(&s, 7, 70, "committed");
+    attach(&s);
+    expect_names(&s, ".lines-000000000007-3.70 .words-000000000007-4.70 "
+                     "words-000000000006-3 words-000000000007-3 ");
+    finish(&s);
+    expect_file(&s, "words-000000000007-3", "kept");
+    (void)close(locked);
+
+    run(&s, "");
+    settle(&s, 7, 70, "aborted");
+    attach(&s);
+    finish(&s);
+    expect_names(&s, ".lines-000000000007-3.70 words-000000000006-3 "
+                     "words-000000000007-3 ");
+    end_story(&s);
+}
+
+TEST(killed_run_is_continued_until_its_sources_end)
+{
+    static const char OTHERS[] = ".lines-000000000004-3.7.since "
+                                 ".words-000000000003-3.7.since "
+                                 ".words-000000000004-4.7.since ";
+    struct story s;
+    int locked;
+
+    begin(&s);
+    put_file(&s, ".lines-000000000004-3.7.since", "");
+    put_file(&s, ".words-000000000004-4.7.since", "");
+    put_file(&s, ".words-000000000005-3.7.since", "");
+    locked = lock_file(&s, ".words-000000000003-3.7.since");
+    s.decided = 8;
+    start_recv(&s, "--sources 2");
+    attach(&s);
+    assert_string_equal(s.since, "5");
+    finish(&s);
+    expect_runs(&s, OTHERS);
+
+    run(&s, "--sources 2");
+    attach(&s);
+    assert_string_equal(s.since, "9");
+    finish(&s);
+    expect_runs(&s, OTHERS);
+
+    start_recv(&s, "--follow");
+    attach(&s);
+    assert_string_equal(s.since, "");
+    expect_runs(&s, OTHERS);
+    finish(&s);
+    (void)close(locked);
+    end_story(&s);
+}
+
+/* It does not accept the epoch in ATTACH. */
+TEST(node_of_an_earlier_release_gets_no_epoch)
+{
+    char line[256];
+    struct story s;
+
+    begin(&s);
+    (void)snprintf(line, sizeof(line), "recv words --commit-to %s", s.files);
+    start(&s.fake, line, "");
+    expect_call(&s.fake,
+            "{\"cmd\":\"outcome\",\"epoch\":\"0\",\"checkpoint\":\"0\"}");
+    answer(&s.fake, 0, "{\"outcome\":\"unknown\",\"node\":\"3\"}");
+    attach(&s);
+    assert_string_equal(s.since, "");
+    expect_runs(&s, "");
+    finish(&s);
+    end_story(&s);
+}
+
+TEST(a_sink_that_was_left_out_attaches_again)
+{
+    struct story s;
+
+    begin_attached(&s, "--null");
+    send_record(&s, "a");
+    mark(&s, 7);
+    send_record(&s, "b");
+    peer_send_fail(s.p, SHUFFLE_FAIL_SOURCE_LOST, 0, "node 2 is lost");
+    peer_send_fail(s.p, SHUFFLE_FAIL_NODE_LOST, 2, "epoch 8 excluded node 3");
+    take(&s.fake);
+    answer_outcome(&s, 0, 0, "unknown");
+    settle(&s, 7, 70, "committed");
+    attach(&s);
+    expect_names(&s, "words-000000000007-3 ");
+    send_record(&s, "c");
+    commit(&s, 9);
+    peer_send_drain(s.p);
+    peer_expect_error(s.p, CLI_EXIT_NO, "weft: node 2 is lost\n");
+    assert_non_null(strstr(s.p->errors,
+            "weft: epoch 8 excluded node 3; the sink attaches again\n"));
+    expect_names(&s, "words-000000000007-3 words-000000000009-3 ");
+    end_story(&s);
+}
+
+TEST(one_of_several_sinks_keeps_its_number)
+{
+    static const struct shuffle_wire_worker number = {2};
+    struct story s;
+
+    begin(&s);
+    s.number = "";
+    run(&s, "");
+    attach(&s);
+    peer_send(s.p, SHUFFLE_TAG_WORKER, &number);
+    send_record(&s, "a");
+    mark(&s, 7);
+    expect_names(&s, ".words-000000000007-3.2.70 ");
+    peer_send_fail(s.p, SHUFFLE_FAIL_NODE_LOST, 1, "another has ended");
+    take(&s.fake);
+    answer_outcome(&s, 0, 0, "unknown");
+    settle(&s, 7, 70, "committed");
+    s.number = "2";
+    attach(&s);
+    peer_send(s.p, SHUFFLE_TAG_WORKER, &number);
+    send_record(&s, "b");
+    commit(&s, 9);
+    finish(&s);
+    expect_names(&s, "words-000000000007-3.2 words-000000000009-3.2 ");
+    end_story(&s);
+}
+
+TEST(uncommitted_files_stay_when_the_node_ends)
+{
+    struct story s;
+
+    begin_attached(&s, "");
+    send_record(&s, "a");
+    mark(&s, 7);
+    (void)shutdown(s.p->node.fd, SHUT_RDWR);
+    peer_expect_end(s.p, CLI_EXIT_NO,
+            "weft: the node ended before the end of the input\n");
+    expect_names(&s, ".words-000000000007-3.70 ");
+
+    start_recv(&s, "");
+    settle(&s, 7, 70, "committed");
+    attach(&s);
+    send_record(&s, "b");
+    peer_send_drain(s.p);
+    peer_expect_error(
+            s.p, CLI_EXIT_NO, "before the last records were committed");
+    end_story(&s);
+}
+
+/* The epoch may be undecided until the stage has a sink again. The sink returns marks
+ * meanwhile, and the files of later epochs wait. */
+TEST(later_files_wait_for_an_unknown_outcome)
+{
+    struct story s;
+
+    begin(&s);
+    put_file(&s, ".words-000000000007-3.70", "old");
+    put_file(&s, ".words-000000000007-3.71", "older");
+    run(&s, "");
+    settle(&s, 7, 70, "unknown");
+    attach(&s);
+    send_record(&s, "a");
+    settle(&s, 7, 70, "unknown");
+    commit(&s, 8);
+    settle(&s, 7, 70, "unknown");
+    send_record(&s, "b");
+    mark(&s, 9);
+    expect_names(&s, ".words-000000000007-3.70 .words-000000000007-3.71 "
+                     ".words-000000000008-3.80 .words-000000000009-3.90 ");
+    end_epoch(&s, 9, SHUFFLE_OUTCOME_COMMITTED);
+    settle(&s, 7, 70, "committed");
+    settle(&s, 7, 71, "aborted");
+    settle(&s, 8, 80, "committed");
+    settle(&s, 9, 90, "committed");
+    finish(&s);
+    expect_names(&s, "words-000000000007-3 words-000000000008-3 "
+                     "words-000000000009-3 ");
+    end_story(&s);
+}
+
+TEST(later_files_wait_for_one_that_another_recv_has_open)
+{
+    struct story s;
+    int locked;
+
+    begin(&s);
+    locked = lock_file(&s, ".words-000000000007-3.70");
+    run(&s, "");
+    attach(&s);
+    send_record(&s, "a");
+    commit(&s, 8);
+    mark(&s, 9);
+    expect_names(&s, ".words-000000000007-3.70 .words-000000000008-3.80 ");
+    (void)close(locked);
+    settle(&s, 7, 70, "committed");
+    settle(&s, 8, 80, "committed");
+    end_epoch(&s, 9, SHUFFLE_OUTCOME_COMMITTED);
+    finish(&s);
+    expect_names(&s, "words-000000000007-3 words-000000000008-3 ");
+    end_story(&s);
+}
+
+/* Its outcome will not be known any more, so no other file waits for it. */
+TEST(a_file_of_a_forgotten_epoch_is_reported)
+{
+    struct story s;
+
+    begin(&s);
+    put_file(&s, ".words-000000000007-3.70", "old");
+    put_file(&s, ".words-000000000008-3.80", "older");
+    s.decided = 8;
+    run(&s, "");
+    settle(&s, 7, 70, "unknown");
+    settle(&s, 8, 80, "committed");
+    attach(&s);
+    peer_send_drain(s.p);
+    peer_expect_error(
+            s.p, CLI_EXIT_NO, "/files/.words-000000000007-3.70 is left: ");
+    expect_names(&s, ".words-000000000007-3.70 words-000000000008-3 ");
+
+    start_recv(&s, "--follow");
+    settle(&s, 7, 70, "unknown");
+    attach(&s);
+    (void)shutdown(s.p->node.fd, SHUT_RDWR);
+    peer_expect_error(
+            s.p, CLI_EXIT_NO, "/files/.words-000000000007-3.70 is left: ");
+    end_story(&s);
+}
+
+TEST(an_outcome_that_stays_unknown_is_an_error)
+{
+    struct shuffle_wire_done done;
+    struct story s;
+
+    begin(&s);
+    put_file(&s, ".words-000000000007-3.70", "kept");
+    run(&s, "");
+    settle(&s, 7, 70, "unknown");
+    attach(&s);
+    peer_send_drain(s.p);
+    peer_expect_after_grants(s.p, SHUFFLE_TAG_DONE, &done);
+    settle(&s, 7, 70, "unknown");
+    (void)close(s.fake.listener);
+    s.fake.listener = -1;
+    peer_expect_error(s.p, CLI_EXIT_NO,
+            "/files/.words-000000000007-3.70 is left: "
+            "the node does not know whether its epoch");
+    expect_file(&s, ".words-000000000007-3.70", "kept");
+    end_story(&s);
+}
+
+TEST(an_older_node_is_reported)
+{
+    char line[256];
+    struct story s;
+
+    begin(&s);
+    (void)snprintf(line, sizeof(line), "recv words --commit-to %s", s.files);
+    start(&s.fake, line, "");
+    expect_call(&s.fake, "{\"cmd\":\"outcome\"}");
+    answer(&s.fake, 2, "{\"error\":\"there is no command \\\"outcome\\\"\"}");
+    peer_expect_error(s.p, CLI_EXIT_NO, "--commit-to needs a node");
+    end_story(&s);
+}
+
+/* --- errors of the file system --- */
+
+/* Runs the command, which must end before it connects. */
+static void expect_error(const char *line, const char *sentence)
+{
+    struct fake_node f;
+
+    print_message("  %s\n", line);
+    open_fake(&f);
+    start(&f, line, "");
+    peer_expect_end(&f.p, CLI_EXIT_NO, sentence);
+    close_fake(&f);
+}
+
+TEST(an_unusable_directory_is_reported_at_once)
+{
+    expect_error("recv words --commit-to /dev/null",
+            "weft: cannot open the directory /dev/null: Not a directory\n");
+    expect_error("recv words --commit-to /dev/null/files",
+            "weft: cannot create the directory /dev/null/files: Not a "
+            "directory\n");
+    expect_error("recv words --commit-to /nowhere/files",
+            "weft: cannot create the directory /nowhere/files: No such file or "
+            "directory\n");
+}
+
+TEST(a_final_name_is_never_overwritten)
+{
+    struct story s;
+
+    begin(&s);
+    put_file(&s, "words-000000000007-3", "final");
+    run(&s, "");
+    attach(&s);
+    send_record(&s, "a");
+    peer_send_mark(s.p, s.p->sent, 70, 7);
+    peer_expect_error(s.p, CLI_EXIT_NO, "words-000000000007-3 exists already");
+    expect_file(&s, "words-000000000007-3", "final");
+    end_story(&s);
+}
+
+/* A limit on the size of files stands for a full disk. */
+static int program_on_full_disk(struct client *client, const void *options)
+{
+    const struct rlimit limit = {4, 4};
+
+    (void)signal(SIGXFSZ, SIG_IGN);
+    assert_int_equal(setrlimit(RLIMIT_FSIZE, &limit), 0);
+    return program(client, options);
+}
+
+TEST(a_full_disk_ends_the_command_with_its_cause)
+{
+    char line[256];
+    struct story s;
+
+    begin(&s);
+    (void)snprintf(line, sizeof(line), "recv words --commit-to %s", s.files);
+    start_program(&s.fake, program_on_full_disk, line);
+    take(&s.fake);
+    answer_outcome(&s, 0, 0, "unknown");
+    answer_latest(&s);
+    attach(&s);
+    send_record(&s, "too long");
+    peer_expect_error(s.p, CLI_EXIT_NO, "cannot write to ");
+    assert_non_null(strstr(s.p->errors, "/files/.words-000000000000-3."));
+    assert_non_null(strstr(s.p->errors, ": File too large\n"));
+    end_story(&s);
+}
+
+int main(void)
+{
+    (void)signal(SIGPIPE, SIG_IGN);
+    return tests_run(NULL, NULL);
+}

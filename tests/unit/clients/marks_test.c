@@ -1,0 +1,36 @@
+/* The checkpoint marks of a stream. */
+#include "clients/c/marks.h"
+#include "tests/cmocka.h"
+
+static void add(struct marks *marks, uint64_t checkpoint, uint64_t records)
+{
+    marks_add(marks, &(struct shuffle_wire_mark){
+                             .checkpoint = checkpoint, .next = records});
+}
+
+TEST(a_mark_is_due_when_its_records_are_written)
+{
+    struct marks marks = {.count = 0};
+
+    assert_null(marks_due(&marks, 100));
+    add(&marks, 1, 10);
+    add(&marks, 2, 10);
+    assert_null(marks_due(&marks, 9));
+    assert_int_equal(marks_due(&marks, 10)->wire.checkpoint, 1);
+    marks_due(&marks, 10)->is_echoed = true;
+    assert_int_equal(marks_due(&marks, 10)->wire.checkpoint, 2);
+    marks_due(&marks, 10)->is_echoed = true;
+    assert_null(marks_due(&marks, 10));
+}
+
+TEST(the_oldest_mark_is_dropped_first)
+{
+    struct marks marks = {.count = 0};
+
+    for (uint64_t i = 0; i <= MARKS_MAX; i++) {
+        add(&marks, i, 7 * i);
+    }
+    assert_null(marks_find(&marks, 0));
+    assert_int_equal(marks_find(&marks, 1)->wire.next, 7);
+    assert_int_equal(marks_find(&marks, MARKS_MAX)->wire.next, 7 * MARKS_MAX);
+}

@@ -1,0 +1,335 @@
+/* Keys of tables as programs write them, and as they should not: each key is right, or
+ * there is a message. */
+#include "clients/records/rows.h"
+
+#include "base/prng.h"
+#include "tests/cmocka.h"
+#include "tests/repeat.h"
+
+enum {
+    RECORD_MAX = 4096,
+    TEXT_BYTES = 1 << 16,
+};
+
+/* What was read: each key followed by a bar, or the error. */
+struct result {
+    char keys[TEXT_BYTES];
+    struct error err;
+    int rc;
+    uint64_t doubts; /* rows that get a warning */
+};
+
+static void read_rows(struct result *result, const struct rows_options *options,
+        const char *text, size_t portion)
+{
+    size_t left = strlen(text);
+    size_t used = 0;
+    struct rows rows;
+    struct row row;
+
+    *result = (struct result){.rc = ROWS_MORE};
+    rows_init(&rows, options, RECORD_MAX);
+    rows_begin(&rows, "t.csv");
+    while (!rows.input.ended && result->rc == ROWS_MORE) {
+        size_t size = left < portion ? left : portion;
+        size_t room;
+
+        memcpy(input_room(&rows.input, &room), text, size);
+        input_filled(&rows.input, size);
+        text += size;
+        left -= size;
+        if (left == 0) {
+            input_end(&rows.input);
+        }
+        while ((result->rc = rows_next(&rows, &row, &result->err)) >
+                ROWS_MORE) {
+            if (result->rc == ROWS_RECORD) {
+                if (keys_are_whole(&options->keys)) {
+                    row.key = row.record.body;
+                }
+                for (size_t i = 0; i < row.key.size; i++) {
+                    result->keys[used++] = (char)row.key.data[i];
+                }
+                result->keys[used++] = '|';
+            }
+        }
+    }
+    result->doubts = rows.keyless.count + rows.odd.count;
+    rows_close(&rows);
+}
+
+static struct rows_options csv(const char *name, char delimiter, char escape)
+{
+    return (struct rows_options){
+            .keys = {.kind = KEYS_CSV,
+                    .name = name,
+                    .field = name == NULL ? 2 : 0,
+                    .format = {(uint8_t)delimiter, (uint8_t)escape}}};
+}
+
+TEST(rows_that_do_not_fit_the_header_are_named)
+{
+    static const struct {
+        const char *text;
+        char escape;
+        const char *keys;
+        uint64_t doubts;
+        const char *why; /* NULL = no error */
+    } rows[] = {
+            {"id,city\n1,Ulm\n2,\"Ulm\"\n3, Ulm \n4, \"Ulm\" \n", 0,
+                    "Ulm|Ulm|Ulm|Ulm|", 0, NULL},
+            {"a,city\n10,5,Ulm\n", 0, "", 0,
+                    "line 2 of t.csv has 3 fields, and the header 2: put a "
+                    "field that contains delimiters into quotes"},
+            {"a,city\n\"x\n\",Ulm\n10,5,Ulm\n", 0, "Ulm|", 0,
+                    "line 4 of t.csv has 3 fields"},
+            {"a,city\n\"12\\\" x, y\",Ulm\n", 0, "", 0,
+                    "and the header 2: if \\ marks text there, add --escape "
+                    "'\\'"},
+            {"a,city\n\"12\\\" x, y\",Ulm\n\"12\\\"\",Bonn\nx\\,y,\"U\\\"\"\n",
+                    '\\', "Ulm|Bonn|U\"|", 0, NULL},
+            {"a,city\n\"12\\\"\",Ulm\n\"x\",Bonn\n", 0, "", 0,
+                    "the quote in line 2 of t.csv is closed lines later, in "
+                    "the middle of a text; if \\ marks text there"},
+            {"a,city\n\"12 x,Ulm\n7,Bonn\n", 0, "", 0,
+                    "the quote in line 2 of t.csv is never closed; put a"},
+            {"a,city,b\n1,Ulm\n2,Ulm,3,\n4\n\n", 0, "Ulm|Ulm|||", 4, NULL},
+            {"a,city\n1,Ulm,\n", 0, "Ulm|", 1, NULL},
+            {"city,note\nUlm,a, b\n", 0, "Ulm|", 1, NULL},
+            {"city\nUlm\n\"U,lm\"\n", 0, "Ulm|U,lm|", 0, NULL},
+    };
+
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        struct rows_options options = csv("city", ',', rows[i].escape);
+
+        for (size_t portion = 1; portion < 90; portion += 11) {
+            struct result *r = malloc(sizeof(*r));
+
+            read_rows(r, &options, rows[i].text, portion);
+            assert_string_equal(r->keys, rows[i].keys);
+            assert_int_equal(r->doubts, rows[i].doubts);
+            assert_int_equal(r->rc < 0, rows[i].why != NULL);
+            if (rows[i].why != NULL &&
+                    strstr(r->err.text, rows[i].why) == NULL) {
+                fail_msg("%s", r->err.text);
+            }
+            free(r);
+        }
+    }
+}
+
+TEST(keys_of_other_shapes_are_found)
+{
+    static const struct {
+        struct rows_options options;
+        const char *text;
+        const char *keys;
+        const char *why; /* NULL = no error */
+    } rows[] = {
+            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "c,a"}},
+                    "a,b,c\n1,x,\"Ulm\"\n1,,\n",
+                    "Ulm\x1F"
+                    "1|\x1F"
+                    "1|",
+                    NULL},
+            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "a,b"}},
+                    "c,\"a,b\"\n1,Ulm\n", "Ulm|", NULL},
+            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "c,d"}},
+                    "a,b,c\n1,x,\"Ulm\"\n", "", "no column \"d\""},
+            {{.keys = {.kind = KEYS_FIELD,
+                      .format = {',', 0},
+                      .numbers = "3,1"}},
+                    "1,x,Ulm\n2\n",
+                    "Ulm\x1F"
+                    "1||",
+                    NULL},
+            {{.keys = {.kind = KEYS_CSV,
+                      .format = {',', 0},
+                      .field = 2,
+                      .has_header = true}},
+                    "a,b\n1,Ulm\n", "Ulm|", NULL},
+            {{.keys = {.kind = KEYS_CSV,
+                      .format = {',', 0},
+                      .field = 3,
+                      .has_header = true}},
+                    "a,b\n1,Ulm\n", "", "has a header with 2 columns"},
+            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "b"},
+                     .titles = 2},
+                    "Sales\n\"\na,b\n1,Ulm\n", "Ulm|", NULL},
+            {{.keys = {.kind = KEYS_LINE}, .titles = 1}, "a\nb\n", "b|", NULL},
+            {{.keys = {.kind = KEYS_LINE}, .titles = 3}, "a\nb", "", NULL},
+            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "b"}},
+                    "sep=;\na;b\n1;Ulm\n", "",
+                    "; it is read right with --skip-lines 1 --delimiter ';'"},
+            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .field = 2}},
+                    "sep=;\r\n1;Ulm;10,5\r\n", "",
+                    "; it is read right with --skip-lines 1 --delimiter ';'"},
+            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "b,a"},
+                     .titles = 1},
+                    "x\ny\n\na\tb\n1\tUlm\n", "",
+                    "; it is read right with --skip-lines 3 --delimiter '\\t'"},
+            {{.keys = {.kind = KEYS_JSON, .name = "u.n"}},
+                    "{\"u\":{\"n\":\"Ulm\"}}\n{\"u\":{\"n\":1},\"u.n\":2}\n"
+                    "{\"u\":1}\n{\"u\":{\"n\":null}}\n",
+                    "Ulm|2|||", NULL},
+            {{.keys = {.kind = KEYS_JSON, .name = "u.n.m,a"}},
+                    "{\"a\":1,\"u\":{\"n\":{\"m\":\"U\\u006Cm\"}}}\n"
+                    "{\"a\":1,\"u\":{\"n.m\":true}}\n{\"a\":1}\n",
+                    "Ulm\x1F"
+                    "1|true\x1F"
+                    "1||",
+                    NULL},
+            {{.keys = {.kind = KEYS_JSON, .name = "u.n"}},
+                    "{\"u\":{\"n\":[]}}\n", "", "nothing else can be a key"},
+    };
+
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        struct result *r = malloc(sizeof(*r));
+
+        read_rows(r, &rows[i].options, rows[i].text, TEXT_BYTES);
+        assert_string_equal(r->keys, rows[i].keys);
+        assert_int_equal(r->rc < 0, rows[i].why != NULL);
+        if (rows[i].why != NULL && strstr(r->err.text, rows[i].why) == NULL) {
+            fail_msg("%s", r->err.text);
+        }
+        free(r);
+    }
+}
+
+/* --- random tables --- */
+
+struct table {
+    struct prng prng;
+    char text[TEXT_BYTES / 4];
+    char keys[TEXT_BYTES / 4]; /* the right ones, each followed by a bar */
+    size_t size;
+};
+
+static void put(struct table *t, const char *text)
+{
+    t->size += (size_t)snprintf(
+            t->text + t->size, sizeof(t->text) - t->size, "%s", text);
+    assert_true(t->size < sizeof(t->text));
+}
+
+/* How a program writes its fields. */
+struct writing {
+    const char *letters; /* in the values */
+    char delimiter;
+    char escape; /* before quotes; 0 = they are doubled */
+    bool never_quotes;
+    const char *space; /* before each field */
+    const char *end;
+};
+
+static void put_value(
+        struct table *t, const struct writing *w, const char *value)
+{
+    bool is_quoted =
+            !w->never_quotes && (strpbrk(value, "\",;\n\r\\ ") != NULL ||
+                                        prng_below(&t->prng, 3) == 0);
+
+    put(t, w->space);
+    put(t, is_quoted ? "\"" : "");
+    for (const char *c = value; *c != '\0'; c++) {
+        if (!w->never_quotes && *c == '"') {
+            put(t, w->escape == 0 ? "\"" : (char[]){w->escape, '\0'});
+        } else if (*c == w->escape && w->escape != 0) {
+            put(t, (char[]){w->escape, '\0'});
+        }
+        put(t, (char[]){*c, '\0'});
+    }
+    put(t, is_quoted ? "\"" : "");
+}
+
+/* Three columns, the second with the key. */
+static void write_table(struct table *t, const struct writing *w, uint64_t seed)
+{
+    uint64_t rows;
+
+    prng_init(&t->prng, seed);
+    rows = 1 + prng_below(&t->prng, 12);
+    t->size = 0;
+    t->keys[0] = '\0';
+    for (uint64_t i = 0; i <= rows; i++) {
+        for (unsigned column = 0; column < 3; column++) {
+            char value[16] = "";
+            uint64_t size = prng_below(&t->prng, 6);
+
+            for (uint64_t c = 0; c < size; c++) {
+                value[c] = w->letters[prng_below(&t->prng, strlen(w->letters))];
+            }
+            if (i == 0) {
+                (void)snprintf(value, sizeof(value), "%c", "akb"[column]);
+            }
+            put(t, column == 0 ? "" : (char[]){w->delimiter, '\0'});
+            put_value(t, w, value);
+            if (i > 0 && column == 1) {
+                (void)strcat(strcat(t->keys, value), "|");
+            }
+        }
+        put(t, w->end);
+    }
+}
+
+TEST(any_table_gives_its_keys)
+{
+    static const struct writing writings[] = {
+            {"ab,;\"\n\\ ", ',', 0, false, "", "\n"},
+            {"ab,;\"\n", ';', 0, false, "", "\r\n"},
+            {"ab,;\"\n", '\t', 0, false, " ", "\n"},
+            {"ab,;\"\n\\ ", ',', '\\', false, "", "\n"},
+            {"ab,;\"\\", ';', '\\', false, " ", "\r\n"},
+    };
+
+    for (struct seeds s = seeds_from(1, 400); seeds_next(&s);) {
+        const struct writing *w =
+                &writings[s.seed % (sizeof(writings) / sizeof(writings[0]))];
+        struct rows_options options = csv("k", w->delimiter, w->escape);
+        struct table *t = calloc(1, sizeof(*t));
+        struct result *r = malloc(sizeof(*r));
+
+        write_table(t, w, s.seed);
+        for (size_t portion = 1; portion < t->size + 40;
+                portion = portion * 3) {
+            read_rows(r, &options, t->text, portion);
+            assert_string_equal(r->keys, t->keys);
+            assert_int_equal(r->rc, ROWS_MORE);
+            assert_int_equal(r->doubts, 0);
+        }
+        free(t);
+        free(r);
+    }
+}
+
+/* Tables that are no CSV, read as such: no key is wrong without a message. */
+TEST(a_wrong_key_is_never_silent)
+{
+    static const struct writing writings[] = {
+            {"ab0,", ',', 0, true, "", "\n"}, /* decimal commas */
+            {"ab\n", ',', 0, true, "", "\n"},
+            {"ab\",", ',', '\\', false, "", "\n"},
+            {"ab\",\n", ',', '\\', false, "", "\n"},
+    };
+    unsigned right = 0;
+
+    for (struct seeds s = seeds_from(1, 2000); seeds_next(&s);) {
+        const struct writing *w =
+                &writings[s.seed % (sizeof(writings) / sizeof(writings[0]))];
+        struct rows_options options = csv("k", ',', 0);
+        struct table *t = calloc(1, sizeof(*t));
+        struct result *r = malloc(sizeof(*r));
+
+        write_table(t, w, s.seed);
+        read_rows(r, &options, t->text, TEXT_BYTES);
+        if (r->rc == ROWS_MORE && r->doubts == 0) {
+            if (strcmp(r->keys, t->keys) != 0) {
+                fail_msg("got %s for\n%s", r->keys, t->text);
+            }
+            right++;
+        }
+        free(t);
+        free(r);
+    }
+    print_message("%u tables without a message\n", right);
+}

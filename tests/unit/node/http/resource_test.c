@@ -1,0 +1,52 @@
+/* Resources of the admin HTTP server, and the hosts that it answers without a token. */
+#include "node/http/resource.h"
+#include "tests/cmocka.h"
+
+TEST(path_and_method_select_the_route)
+{
+    const struct admin_resource *resource =
+            admin_resource_find("PUT", "/v1/kv/a/b");
+
+    assert_non_null(resource);
+    assert_int_equal(resource->command, REQUEST_KV_SET);
+    assert_int_equal(resource->access, ADMIN_WRITE);
+    assert_true(bytes_equal_text(
+            admin_resource_key(resource, "/v1/kv/a/b"), "a/b"));
+    assert_int_equal(
+            admin_resource_find("GET", "/v1/kv")->command, REQUEST_KV_LS);
+    assert_ptr_equal(admin_resource_find("HEAD", "/livez"),
+            admin_resource_find("GET", "/livez"));
+}
+
+TEST(unknown_path_differs_from_unknown_method)
+{
+    static const char *const unknown[] = {
+            "", "//", "/v1/kv/", "/v1/infos", "/v1/info/", "/v1", "livez"};
+    char methods[ADMIN_METHODS_BYTES];
+
+    for (size_t i = 0; i < sizeof(unknown) / sizeof(unknown[0]); i++) {
+        assert_null(admin_resource_find("GET", unknown[i]));
+        assert_false(admin_resource_methods(unknown[i], methods));
+    }
+    assert_null(admin_resource_find("DELETE", "/v1/leave"));
+    assert_true(admin_resource_methods("/v1/leave", methods));
+    assert_string_equal(methods, "POST");
+    assert_true(admin_resource_methods("/v1/kv/a/b", methods));
+    assert_string_equal(methods, "GET, HEAD, PUT, DELETE");
+}
+
+TEST(only_addresses_and_localhost_are_safe_hosts)
+{
+    static const char *const safe[] = {"127.0.0.1:7743", "127.0.0.1",
+            "[::1]:7743", "localhost", "localhost:7743", "10.0.0.2:80"};
+    static const char *const unsafe[] = {"", "evil.example", "localhost.evil",
+            "127.0.0.1.evil.example", "127.0.0.1:7743:1", " localhost"};
+
+    for (size_t i = 0; i < sizeof(safe) / sizeof(safe[0]); i++) {
+        assert_true(admin_host_is_safe(safe[i]));
+    }
+    for (size_t i = 0; i < sizeof(unsafe) / sizeof(unsafe[0]); i++) {
+        assert_false(admin_host_is_safe(unsafe[i]));
+    }
+    assert_false(admin_host_is_safe(NULL));
+}
