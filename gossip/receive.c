@@ -239,11 +239,16 @@ static void apply_delta(struct gossip *g, const struct gossip_message *m,
 
 /* --- messages ----------------------------------------------------------- */
 
-/* The digest has added the sender. If no other member is known, the message is
- * our own reply: a seed address leads back to this node. */
+/* Only a SynAck shows whether another member has this node's name: an Ack ends a peer's
+ * exchange, which may cover other members only.
+ *
+ * The digest has added the sender. If no other member is known, the message is our own
+ * reply: a seed address leads back to this node. */
 static void count_reply(struct gossip *g, const struct gossip_message *m)
 {
-    g->counters.exchanges += g->members.count > 1 ? 1 : 0;
+    if (m->type == GOSSIP_SYN_ACK && g->members.count > 1) {
+        g->counters.exchanges++;
+    }
     g->counters.truncated += m->is_truncated ? 1 : 0;
 }
 

@@ -55,7 +55,7 @@ enum gossip_refusal {
 struct gossip_counters {
     uint64_t rounds;
     uint64_t latest_round_ms; /* the longest delay of a round */
-    uint64_t exchanges; /* SynAcks and Acks received with this identity */
+    uint64_t exchanges; /* SynAcks received with this identity */
     uint64_t sent_packets;
     uint64_t sent_bytes;
     uint64_t received_packets;

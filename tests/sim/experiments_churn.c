@@ -118,13 +118,16 @@ static const struct experiment_row rows_of_clocks[] = {
 
 /* --- identities --------------------------------------------------------------- */
 
-/* The last node starts with the id of the first, and must exit. */
+/* The last node starts with the id of the first, and must exit. Answers to its previous
+ * process are no longer on their way: it would take one for the answer to its own Syn,
+ * announce itself, and end the streams of the first node. */
 static void run_duplicate_ids(struct trial *t)
 {
     struct world *w = trial_settled(t, NULL);
     uint64_t last = trial_row(t)->nodes;
 
     world_apply(w, last, WORLD_KILL);
+    world_run_intervals(w, 1);
     world_set_id(w, last, 1);
     world_restart(w, last, false);
     if (trial_within(t, w, world_is_down, last, MINUTE_MS,

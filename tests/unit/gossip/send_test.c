@@ -132,6 +132,28 @@ TEST(reply_begins_with_a_duplicate_id)
     world_close(&w);
 }
 
+/* A peer's exchange may cover a span without the member that has this node's name. */
+TEST(exchange_of_a_peer_is_no_answer_to_a_joining_node)
+{
+    struct world w = {.is_cut = true};
+    struct gossip_options o = gossip_options_default(INTERVAL_MS);
+    struct gossip *joining;
+    struct script *answer;
+
+    o.cluster = bytes_text("weft");
+    o.is_passive = true;
+    joining = world_add(&w, 1, o);
+    receive_heartbeats(&w, joining, 2, 1);
+    script_deliver(script_begin(GOSSIP_V0, GOSSIP_ACK), &w, joining, 2);
+    assert_int_equal(joining->counters.exchanges, 0);
+
+    answer = script_begin(GOSSIP_V0, GOSSIP_SYN_ACK);
+    script_digest_entry(answer, 2, 2, 0, 1);
+    script_deliver(answer, &w, joining, 2);
+    assert_int_equal(joining->counters.exchanges, 1);
+    world_close(&w);
+}
+
 /* Node 2 is an older Weft node: it has keys, but not weft:gossip. */
 TEST(large_datagrams_without_a_reply_are_reported)
 {
