@@ -91,7 +91,7 @@ target_compile_definitions(weft-sim PRIVATE
 target_link_libraries(weft-sim PRIVATE weft_flags weft_sim weft_clients)
 target_link_options(weft-sim PRIVATE ${WEFT_LINK_PARTS})
 # The small rows of all experiments; `./dev sim` has the others.
-add_test(NAME sim_experiments COMMAND weft-sim --small --seeds 1)
+add_test(NAME sim_experiments COMMAND weft-sim --small --seed 1)
 computing_test(sim_experiments 5000)
 
 # Fuzz targets: clang's builds search for inputs, all others replay those that are

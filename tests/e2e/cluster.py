@@ -310,8 +310,9 @@ def wait_until(what, condition, timeout=30.0, every=0.05, quiet=False):
 
 
 def seeded(chance=random.Random):
-    """All chance of a test, from a seed that is printed; WEFT_SEED repeats it."""
-    seed = int(SEED) if SEED is not None else random.randrange(2**32)
+    """All chance of a test, from a seed that is printed: WEFT_SEED, a new one in each run
+    of `./dev soak`, or 1."""
+    seed = int(SEED or (random.randrange(2**32) if REPEAT > 1 else 1))
     print(f"    WEFT_SEED={seed}", flush=True)
     return chance(seed)
 
