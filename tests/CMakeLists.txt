@@ -26,7 +26,7 @@ function(computing_test name cost)
 endfunction()
 
 function(weft_tests program)
-    cmake_parse_arguments(ARG "" "FOLDER" "SOURCES;LIBRARIES" ${ARGN})
+    cmake_parse_arguments(ARG "" "FOLDER;COST" "SOURCES;LIBRARIES" ${ARGN})
     set(names)
     foreach(source ${ARG_SOURCES})
         file(RELATIVE_PATH name ${CMAKE_CURRENT_SOURCE_DIR}/${ARG_FOLDER} ${source})
@@ -38,7 +38,7 @@ function(weft_tests program)
             COMPILE_OPTIONS "-Wno-missing-prototypes;-Wno-unused-parameter")
         add_test(NAME ${name} COMMAND ${program} ${name}
             WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
-        computing_test(${name} 3000)
+        computing_test(${name} ${ARG_COST})
         set_tests_properties(${name} PROPERTIES LABELS ${ARG_FOLDER})
     endforeach()
     file(CONFIGURE OUTPUT ${program}.inc CONTENT "${names}")
@@ -56,22 +56,18 @@ endfunction()
 foreach(folder base kv gossip shuffle conf clients node)
     file(GLOB_RECURSE sources CONFIGURE_DEPENDS
         ${CMAKE_CURRENT_SOURCE_DIR}/unit/${folder}/*_test.c)
-    weft_tests(${folder}_tests FOLDER unit SOURCES ${sources} LIBRARIES
+    weft_tests(${folder}_tests FOLDER unit COST 3000 SOURCES ${sources} LIBRARIES
         $<TARGET_NAME_IF_EXISTS:weft_${folder}_adaptors>
         $<TARGET_NAME_IF_EXISTS:weft_${folder}>)
 endforeach()
 target_link_libraries(clients_tests PRIVATE weft_node)
 target_sources(conf_tests PRIVATE ${PROJECT_SOURCE_DIR}/docs/settings_text.c)
-file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*_test.c)
-weft_tests(sim_tests FOLDER sim SOURCES ${sources}
+file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*_test.c)
+weft_tests(sim_tests FOLDER sim COST 4000 SOURCES ${sources}
     LIBRARIES weft_sim_adaptors weft_clients)
-set(commits sim/recv.c sim/directory.c sim/check_commits.c sim/progress.c
-    sim/commits.c)
+set(commits sim/commits/check.c sim/commits/commits.c sim/commits/directory.c
+    sim/commits/progress.c sim/commits/recv.c)
 target_sources(sim_tests PRIVATE ${commits})
-foreach(source ${sources})
-    get_filename_component(name ${source} NAME_WE)
-    set_tests_properties(${name} PROPERTIES COST 4000) # before the short ones
-endforeach()
 
 # The stories once more, with encrypted traffic.
 foreach(name gossip_stories_test checkpoint_stories_test)
@@ -81,10 +77,9 @@ foreach(name gossip_stories_test checkpoint_stories_test)
     set_tests_properties(${name}_encrypted PROPERTIES ENVIRONMENT WEFT_KEY=1)
 endforeach()
 
-# weft-sim measures Weft's guarantees in simulated clusters (tests/sim/experiment.h).
-file(GLOB experiments CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/experiments_*.c)
-add_executable(weft-sim
-    sim/weft_sim.c sim/tally.c sim/jobs.c sim/trial.c ${commits} ${experiments})
+# weft-sim measures Weft's guarantees in simulated clusters (tests/sim/experiments/experiment.h).
+file(GLOB experiments CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/experiments/*.c)
+add_executable(weft-sim ${commits} ${experiments})
 set_target_properties(weft-sim PROPERTIES C_STANDARD 11 C_EXTENSIONS OFF)
 target_compile_definitions(weft-sim PRIVATE
     _POSIX_C_SOURCE=200809L _DEFAULT_SOURCE)

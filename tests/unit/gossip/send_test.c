@@ -1,5 +1,5 @@
 /* Syns and their answers in small datagrams. Whole clusters are in
- * tests/sim/gossip_packets_test.c. */
+ * tests/sim/gossip/packets_test.c. */
 #include "tests/unit/gossip/fixture.h"
 
 enum {

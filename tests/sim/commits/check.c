@@ -1,0 +1,347 @@
+/* Invariant 13 of node/sim/check.c: committing stages, as the logs of the nodes and the
+ * files of their sinks show them. */
+#include "tests/sim/commits/recv.h"
+
+/* --- outcomes ------------------------------------------------------------------- */
+
+static bool is_committed(const struct world *w, uint64_t epoch, uint64_t cut)
+{
+    const struct recvs *all = recvs_of(w);
+
+    for (size_t i = all->decisions_count; i > 0; i--) {
+        const struct world_decision *f = &all->decisions[i - 1];
+
+        if (f->epoch == epoch && f->cut == cut) {
+            return f->code == SHUFFLE_OUTCOME_COMMITTED;
+        }
+    }
+    return false;
+}
+
+void world_check_decision(struct world *w, uint64_t node, uint64_t epoch,
+        uint64_t cut, enum shuffle_outcome_code code)
+{
+    struct recvs *all = recvs_of(w);
+    bool is_known = false;
+
+    if (code == SHUFFLE_OUTCOME_UNKNOWN) {
+        return;
+    }
+    for (size_t i = all->decisions_count; i > 0; i--) {
+        const struct world_decision *f = &all->decisions[i - 1];
+        bool is_same = f->epoch == epoch && f->cut == cut;
+
+        if ((is_same && f->code != code) ||
+                (!is_same && f->epoch == epoch && f->code == code &&
+                        code == SHUFFLE_OUTCOME_COMMITTED)) {
+            world_fail(w, node,
+                    "has epoch %" PRIu64 " with cut %" PRIx64
+                    " as %s; before, cut %" PRIx64 " was %s",
+                    epoch, cut,
+                    code == SHUFFLE_OUTCOME_COMMITTED ? "committed" : "aborted",
+                    f->cut,
+                    f->code == SHUFFLE_OUTCOME_COMMITTED ? "committed"
+                                                         : "aborted");
+        }
+        is_known = is_known || is_same;
+    }
+    if (!is_known) {
+        all->decisions = grow(all->decisions, all->decisions_count,
+                sizeof(all->decisions[0]));
+        all->decisions[all->decisions_count++] = (struct world_decision){
+                .epoch = epoch, .cut = cut, .code = code};
+    }
+}
+
+/* Epochs below this head were checked when this process decided them. */
+void world_check_log(struct world *w, struct world_node *n)
+{
+    const struct commit_log *log = &n->core.commit.log;
+    uint64_t *checked = &recvs_of(w)->heads[n->number];
+    uint64_t head = commit_log_head(log);
+
+    if (head != *checked) {
+        world_trace(w, n->number,
+                "knows epoch %" PRIu64 " of the commits, keeper %" PRIu64, head,
+                n->core.commit.keeper);
+    }
+    for (size_t i = 0; i < log->count && head != *checked; i++) {
+        const struct commit_range *r = &log->ranges[i];
+
+        for (uint64_t epoch = r->first; epoch <= r->last; epoch++) {
+            world_check_decision(w, n->number, epoch,
+                    commit_cut_number(r->leader, r->generation,
+                            r->attempt + (epoch - r->first)),
+                    SHUFFLE_OUTCOME_COMMITTED);
+        }
+    }
+    *checked = head;
+}
+
+/* --- where records are --------------------------------------------------------------- */
+
+/* Where a record is committed. */
+struct place {
+    uint64_t epoch; /* 0: nowhere */
+    uint64_t node;
+    const struct world_recv *recv; /* one of the node's */
+    size_t position; /* in the file */
+};
+
+/* The committed epoch of a file, or 0. */
+static uint64_t epoch_of(
+        const struct world *w, const struct world_recv *r, const char *name)
+{
+    struct commit_file file;
+
+    if (name[0] != '.') {
+        return strtoull(name + strlen(r->stage) + 1, NULL, 10);
+    }
+    return commit_files_parse(&file, bytes_text(r->stage), name) &&
+                           is_committed(w, file.epoch, file.checkpoint)
+                   ? file.epoch
+                   : 0;
+}
+
+static void add_place(struct world *w, const struct world_program *source,
+        struct place *places, uint64_t number, const struct place *place)
+{
+    const struct place *other = &places[number];
+
+    if (other->epoch != 0) {
+        world_fail(w, 0,
+                "record %" PRIu64 " of source %zu is committed twice: in epoch "
+                "%" PRIu64 " at node %" PRIu64 " and in epoch %" PRIu64
+                " at node %" PRIu64,
+                number, source->number, other->epoch, other->node, place->epoch,
+                place->node);
+    }
+    places[number] = *place;
+}
+
+/* `on_disk`: what is left if all hosts are lost now. */
+static void add_places(struct world *w, const struct world_program *source,
+        const struct world_recv *r, bool on_disk, struct place *places)
+{
+    const struct world_entries *entries =
+            on_disk ? &r->directory.synced : &r->directory.now;
+
+    for (size_t i = 0; i < entries->count; i++) {
+        const struct world_file *f = entries->items[i].file;
+        struct place place = {.epoch = epoch_of(w, r, entries->items[i].name),
+                .node = r->node,
+                .recv = r};
+
+        while (place.epoch != 0 &&
+                place.position < (on_disk ? f->synced : f->count)) {
+            const struct world_record *record = &f->records[place.position];
+
+            if (record->source == source->origin) {
+                add_place(w, source, places, record->number, &place);
+            }
+            place.position++;
+        }
+    }
+}
+
+/* How many records the source has sent, and others of its name. */
+static uint64_t last_of(
+        const struct world *w, const struct world_program *source)
+{
+    return w->programs[source->origin]->last;
+}
+
+/* The records of a key are in order, and in one file of an epoch. */
+static void check_order(struct world *w, const struct world_program *source,
+        const struct place *places)
+{
+    for (uint64_t key = 0; key < source->keys; key++) {
+        struct place last = {.epoch = 0};
+
+        for (uint64_t i = key; i < last_of(w, source); i += source->keys) {
+            const struct place *place = &places[i];
+            bool is_later =
+                    place->epoch > last.epoch ||
+                    (place->epoch == last.epoch && place->recv == last.recv &&
+                            place->position > last.position);
+
+            if (place->epoch != 0 && !is_later) {
+                world_fail(w, 0,
+                        "key %" PRIu64 " of source %zu is out of order: its "
+                        "record %" PRIu64 " is in epoch %" PRIu64
+                        " at node %" PRIu64 ", behind one in epoch %" PRIu64
+                        " at node %" PRIu64,
+                        key, source->number, i, place->epoch, place->node,
+                        last.epoch, last.node);
+            }
+            last = place->epoch != 0 ? *place : last;
+        }
+    }
+}
+
+/* Freed by the caller. */
+static struct place *find_places(
+        struct world *w, const struct world_program *source, bool on_disk)
+{
+    const struct recvs *all = recvs_of(w);
+    struct place *places = xcalloc(last_of(w, source) + 1, sizeof(*places));
+
+    for (size_t i = 0; i < all->count; i++) {
+        if (strcmp(all->items[i]->stage, source->stage) == 0) {
+            add_places(w, source, all->items[i], on_disk, places);
+        }
+    }
+    check_order(w, source, places);
+    return places;
+}
+
+void world_check_files(struct world *w, const char *stage)
+{
+    for (size_t i = 0; i < w->programs_count; i++) {
+        const struct world_program *c = w->programs[i];
+
+        if (c->role == WORLD_SOURCE && c->origin == c->number &&
+                strcmp(c->stage, stage) == 0) {
+            free(find_places(w, c, false));
+        }
+    }
+}
+
+/* A program that remembers the last file that it has read misses none. All files of the
+ * directory are of one stage and node, so their names are in the order of the epochs. */
+void world_check_name(
+        struct world *w, const struct world_recv *r, const char *name)
+{
+    for (size_t i = 0; i < r->directory.now.count; i++) {
+        const char *other = r->directory.now.items[i].name;
+
+        if (other[0] != '.' && strcmp(other, name) > 0) {
+            world_fail(w, r->node, "the file %s appears after %s", name, other);
+        }
+    }
+}
+
+/* --- cuts and sources -------------------------------------------------------------------- */
+
+/* The epochs up to that of the mark have the records before it, and no others. */
+static void check_cut(struct world *w, const struct world_program *source,
+        const struct place *places, const struct world_mark *mark)
+{
+    for (uint64_t i = 0; i < last_of(w, source); i++) {
+        bool is_before = i < mark->records;
+        bool is_in = places[i].epoch != 0 && places[i].epoch <= mark->epoch;
+
+        if (is_before != is_in) {
+            world_fail(w, 0,
+                    "epoch %" PRIu64 " is no cut: source %zu has sent %" PRIu64
+                    " records before its mark, and its record %" PRIu64
+                    " is in epoch %" PRIu64,
+                    mark->epoch, source->number, mark->records, i,
+                    places[i].epoch);
+        }
+    }
+}
+
+static const struct world_mark *mark_of(
+        const struct world_program *source, uint64_t cut)
+{
+    for (size_t i = source->marks_count; i > 0; i--) {
+        if (source->marks[i - 1].checkpoint == cut) {
+            return &source->marks[i - 1];
+        }
+    }
+    return NULL;
+}
+
+static void on_outcome(struct world *w, struct world_program *source,
+        const struct shuffle_wire_outcome *outcome)
+{
+    const struct world_mark *mark = mark_of(source, outcome->checkpoint);
+    struct place *places;
+
+    if (mark == NULL) {
+        return; /* of a checkpoint without committing stages */
+    }
+    world_check_decision(w, source->node, outcome->epoch, outcome->checkpoint,
+            (enum shuffle_outcome_code)outcome->code);
+    if (outcome->code == SHUFFLE_OUTCOME_COMMITTED) {
+        places = find_places(w, source, true);
+        check_cut(w, source, places, mark);
+        free(places);
+    }
+}
+
+/* What is committed of a source is its beginning. Returns how many records that are. */
+static uint64_t check_beginning(struct world *w,
+        const struct world_program *source, const struct place *places)
+{
+    uint64_t committed = 0;
+
+    while (committed < last_of(w, source) && places[committed].epoch != 0) {
+        committed++;
+    }
+    for (uint64_t i = committed; i < last_of(w, source); i++) {
+        if (places[i].epoch != 0) {
+            world_fail(w, 0,
+                    "record %" PRIu64
+                    " of source %zu is committed, and %" PRIu64 " is not",
+                    i, source->number, committed);
+        }
+    }
+    return committed;
+}
+
+static void on_end(struct world *w, struct world_program *source)
+{
+    struct place *places = find_places(w, source, true);
+    uint64_t committed = check_beginning(w, source, places);
+
+    for (size_t i = 0; i < source->marks_count; i++) {
+        if (is_committed(
+                    w, source->marks[i].epoch, source->marks[i].checkpoint)) {
+            check_cut(w, source, places, &source->marks[i]);
+        }
+    }
+    free(places);
+    if (committed < source->taken ||
+            (source->state == WORLD_DONE && committed != source->sent)) {
+        world_fail(w, 0,
+                "source %zu has sent %" PRIu64 " records, %" PRIu64
+                " were reported as committed, and %" PRIu64 " are",
+                source->number, source->sent, source->taken, committed);
+    }
+}
+
+void world_recv_check_source(struct world *w, size_t source)
+{
+    world_program(w, source)->on =
+            (struct world_handlers){.outcome = on_outcome, .ended = on_end};
+}
+
+static void check_settled(struct world *w, const struct world_recv *r)
+{
+    for (size_t i = 0; i < r->directory.now.count; i++) {
+        const char *name = r->directory.now.items[i].name;
+
+        if (name[0] == '.') {
+            world_fail(
+                    w, r->node, "has the unfinished file %s at the end", name);
+        }
+    }
+}
+
+void recvs_check_end(const struct recvs *all)
+{
+    struct world *w = all->w;
+
+    for (size_t i = 0; i < all->count; i++) {
+        check_settled(w, all->items[i]);
+    }
+    for (size_t i = 0; i < w->programs_count; i++) {
+        struct world_program *c = w->programs[i];
+
+        if (c->on.ended == on_end) {
+            on_end(w, c);
+        }
+    }
+}

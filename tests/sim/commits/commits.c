@@ -1,0 +1,559 @@
+#include "tests/sim/commits/commits.h"
+
+enum {
+    LARGE_BYTES = 300 << 10, /* of a record without credit */
+    GAP_MS =
+            3000, /* between two epochs: random disks and links take their time */
+    MARK_GAP_MS = 3800, /* the same if an epoch has to wait for a mark */
+    SLOW_MS = 3000, /* that slow sinks need for their part of an epoch */
+    SOURCES_MAX = 2, /* of a stage at one time */
+    KEYS_MAX = 20,
+    PLACES_MAX = 3,
+    LAST_RECORDS = 100,
+    EARLY = 100, /* one of so many looks finds a named source running, and starts another */
+    ENDING_MS = 120000,
+
+    PEER_TIMEOUT_MS = 4000,
+    CALM_MS = 8000, /* until connections and placements have recovered */
+    SETTLE_MS = 2000, /* from a fault or a start until progress is measured */
+    WATCH_MS = 4000,
+
+    LITTLE_BUDGET_BYTES = 32 << 20,
+};
+
+static uint64_t below(struct commits *c, uint64_t bound)
+{
+    return prng_below(c->trouble.chance, bound);
+}
+
+/* --- settings -------------------------------------------------------------------- */
+
+struct node_options commits_settings(uint32_t expect, uint64_t align_timeout_ms)
+{
+    struct node_options settings = *harness_settings(500, NULL);
+
+    settings.checkpoint.expect = expect;
+    settings.checkpoint.align_timeout_ms = align_timeout_ms;
+    settings.streams.align_timeout_ms = align_timeout_ms;
+    settings.streams.window_bytes = 256 * 1024;
+    settings.streams.peer_timeout_ms = PEER_TIMEOUT_MS;
+    settings.pool.peer_timeout_ms = PEER_TIMEOUT_MS;
+    return settings;
+}
+
+void commits_limit_memory(
+        struct node_options *settings, size_t memory_budget_bytes)
+{
+    settings->memory_budget_bytes = memory_budget_bytes;
+    settings->pool.max_frame_bytes = 1 << 20;
+    settings->streams.max_frame_bytes = 1 << 20;
+}
+
+static bool has_little_memory(const struct commits *c)
+{
+    return c->w->options.like->memory_budget_bytes <= LITTLE_BUDGET_BYTES;
+}
+
+/* Large records fill a little budget within seconds. */
+static size_t any_record_bytes(struct commits *c)
+{
+    if (!has_little_memory(c) && below(c, 8) == 0) {
+        return LARGE_BYTES;
+    }
+    return (size_t)(has_little_memory(c) ? 1024 : 16) << below(c, 6);
+}
+
+/* --- programs -------------------------------------------------------------------- */
+
+/* The command, running or not; NULL: none was started. */
+static struct world_recv *recv_at(const struct commits *c,
+        const struct commits_stage *stage, uint64_t node, size_t place)
+{
+    for (size_t i = 0; i < c->all.count; i++) {
+        struct world_recv *r = c->all.items[i];
+
+        if (r->node == node && r->place == place &&
+                strcmp(r->stage, stage->name) == 0) {
+            return r;
+        }
+    }
+    return NULL;
+}
+
+static bool is_running(const struct commits *c,
+        const struct commits_stage *stage, uint64_t node, size_t place)
+{
+    const struct world_recv *r = recv_at(c, stage, node, place);
+
+    return r != NULL && r->is_running;
+}
+
+static bool has_recv(const struct commits *c, const struct commits_stage *stage,
+        uint64_t node)
+{
+    size_t place = 0;
+
+    while (place < stage->places[node] && !is_running(c, stage, node, place)) {
+        place++;
+    }
+    return place < stage->places[node];
+}
+
+static void start_recvs(struct commits *c, const struct commits_stage *stage)
+{
+    for (uint64_t node = 1; node <= c->trouble.nodes; node++) {
+        for (size_t place = 0; place < stage->places[node]; place++) {
+            if (stage->has_sink[node] && world_node(c->w, node) != NULL &&
+                    !is_running(c, stage, node, place)) {
+                (void)world_recv_beside(c->w, node, stage->name, place);
+            }
+        }
+    }
+}
+
+/* At a node that is up. `records` 0: until it is told to end. */
+static size_t start_source(struct commits *c, const struct commits_stage *stage,
+        uint64_t node, uint64_t records)
+{
+    size_t bytes = any_record_bytes(c);
+    uint64_t pace_us = bytes < LARGE_BYTES ? 4000 : 200000;
+    size_t source =
+            world_source(c->w, &(struct world_source_options){.node = node,
+                                       .stage = stage->name,
+                                       .sinks = 1,
+                                       .records = records,
+                                       .pace_us = pace_us << below(c, 4),
+                                       .record_bytes = bytes,
+                                       .keys = 1 + below(c, KEYS_MAX)});
+
+    world_recv_check_source(c->w, source);
+    return source;
+}
+
+static uint64_t any_source_node(struct commits *c, struct commits_stage *stage)
+{
+    uint64_t node;
+
+    do {
+        node = trouble_any_node(&c->trouble);
+    } while (!stage->has_source[node]);
+    return node;
+}
+
+/* A source of any of these stages that has not ended. */
+static bool is_source(const struct world *w, size_t program)
+{
+    const struct world_program *p = world_program(w, program);
+
+    return p->role == WORLD_SOURCE && p->state < WORLD_DONE;
+}
+
+static bool is_source_of(const struct world *w, size_t program,
+        const struct commits_stage *stage)
+{
+    return is_source(w, program) &&
+           strcmp(world_program(w, program)->stage, stage->name) == 0;
+}
+
+static bool is_import_done(
+        const struct commits *c, const struct commits_stage *stage)
+{
+    return stage->import.records == 0 ||
+           (stage->imports > 0 &&
+                   world_program(c->w, stage->imports - 1)->state ==
+                           WORLD_DONE);
+}
+
+/* Unless it runs; sometimes although it does: then it waits for its name. */
+static void start_import(struct commits *c, struct commits_stage *stage)
+{
+    struct world_source_options options = stage->import;
+    bool runs = stage->imports > 0 && is_source(c->w, stage->imports - 1);
+
+    options.node = trouble_any_node(&c->trouble);
+    if (is_import_done(c, stage) || (runs && below(c, EARLY) > 0) ||
+            world_node(c->w, options.node) == NULL) {
+        return;
+    }
+    stage->imports = world_source(c->w, &options) + 1;
+    world_recv_check_source(c->w, stage->imports - 1);
+}
+
+static void start_programs(struct commits *c, struct commits_stage *stage)
+{
+    uint64_t node = any_source_node(c, stage);
+    uint64_t running = 0;
+
+    start_recvs(c, stage);
+    start_import(c, stage);
+    for (size_t i = 0; i < world_programs(c->w); i++) {
+        running += is_source_of(c->w, i, stage) &&
+                                   world_program(c->w, i)->name[0] == '\0'
+                           ? 1
+                           : 0;
+    }
+    if (running < stage->sources && world_node(c->w, node) != NULL) {
+        (void)start_source(
+                c, stage, node, below(c, 4) == 0 ? 1 + below(c, 4000) : 0);
+    }
+}
+
+static void start_all_programs(struct commits *c)
+{
+    for (size_t i = 0; i < c->stages_count; i++) {
+        start_programs(c, &c->stages[i]);
+    }
+}
+
+/* --- the beginning --------------------------------------------------------------- */
+
+bool commits_have_begun(struct world *w, uint64_t unused)
+{
+    (void)unused;
+    for (uint64_t i = 1; i <= w->options.nodes; i++) {
+        const struct commit *c = &w->nodes[i]->core.commit;
+
+        if (commit_log_head(&c->log) == 0 || c->has_changed || c->is_keeping) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void expect(struct commits *c, world_condition *holds, const char *what)
+{
+    if (!world_within(c->w, holds, 0, ENDING_MS)) {
+        world_print_nodes(c->w);
+        world_fail(c->w, 0, "not within %d s: %s", ENDING_MS / 1000, what);
+    }
+}
+
+/* Some stages are on most nodes, others on few. With little memory, a node has room
+ * for all its streams and some records. */
+static struct commits_stage any_stage(struct commits *c, const char *name)
+{
+    struct commits_stage stage = {.name = name,
+            .sources = has_little_memory(c) ? 1 : 1 + below(c, SOURCES_MAX)};
+    uint64_t share = 2 + below(c, 3);
+
+    for (uint64_t node = 1; node <= c->trouble.nodes; node++) {
+        stage.has_sink[node] = below(c, share) == 0;
+        stage.places[node] =
+                below(c, 2) == 0 ? 1 : 1 + (size_t)below(c, PLACES_MAX);
+        stage.has_source[node] = below(c, share) == 0;
+    }
+    stage.has_sink[trouble_any_node(&c->trouble)] = true;
+    stage.has_source[trouble_any_node(&c->trouble)] = true;
+    if (below(c, 2) == 0) {
+        stage.import = (struct world_source_options){.stage = name,
+                .name = "import",
+                .sinks = 1,
+                .records = 1 + below(c, 8000),
+                .pace_us = UINT64_C(1000) << below(c, 3),
+                .keys = 1 + below(c, KEYS_MAX)};
+    }
+    return stage;
+}
+
+void commits_begin(struct commits *c, struct world *w)
+{
+    static const char *const names[COMMITS_STAGES_MAX] = {
+            "orders", "events", "users"};
+
+    *c = (struct commits){.w = w, .trouble = trouble_of(w, true)};
+    recvs_open(&c->all, w);
+    c->stages_count =
+            1 + (size_t)below(c, has_little_memory(c) ? 2 : COMMITS_STAGES_MAX);
+    for (size_t i = 0; i < c->stages_count; i++) {
+        c->stages[i] = any_stage(c, names[i]);
+    }
+    expect(c, world_agrees, "the nodes agree on their members");
+    start_all_programs(c);
+    expect(c, commits_have_begun, "the first epoch is decided");
+}
+
+/* --- faults ---------------------------------------------------------------------- */
+
+static void disturb_recv(struct commits *c)
+{
+    struct commits_stage *stage = &c->stages[below(c, c->stages_count)];
+    uint64_t node = trouble_any_node(&c->trouble);
+    struct world_recv *r =
+            recv_at(c, stage, node, (size_t)below(c, stage->places[node]));
+    uint64_t kind = below(c, 9);
+
+    if (kind == 0) { /* the operator starts or removes a sink */
+        stage->has_sink[node] = !stage->has_sink[node];
+    } else if (r != NULL && kind == 1) {
+        r->write_us = below(c, 2) == 0 ? 0 : below(c, 5000000);
+        r->mark_us = below(c, 4) == 0 ? below(c, 5000000) : 0;
+    } else if (r != NULL && kind < 5) {
+        world_recv_kill(c->w, r);
+    } else if (r != NULL) {
+        world_recv_hang(c->w, r, kind < 7);
+    }
+}
+
+static void disturb_source(struct commits *c)
+{
+    size_t program = (size_t)below(c, world_programs(c->w));
+
+    if (!is_source(c->w, program)) {
+        return;
+    }
+    switch (below(c, 4)) {
+    case 0:
+        world_kill_program(c->w, program);
+        break;
+    case 1:
+        if (world_program(c->w, program)->name[0] == '\0') {
+            world_end_source(c->w, program);
+        }
+        break;
+    default:
+        world_hang_program(c->w, program, below(c, 2) == 0);
+        break;
+    }
+}
+
+/* In some clusters faults hardly ever overlap. */
+void commits_run(struct commits *c, uint64_t ms)
+{
+    uint64_t end_ms = world_now_ms(c->w) + ms;
+    uint64_t pace_ms = 50 + below(c, below(c, 2) == 0 ? 400 : 4000);
+
+    while (world_now_ms(c->w) < end_ms) {
+        start_all_programs(c);
+        switch (below(c, 4)) {
+        case 0:
+            disturb_recv(c);
+            break;
+        case 1:
+            disturb_source(c);
+            break;
+        default:
+            trouble_begin(&c->trouble);
+            break;
+        }
+        world_run(c->w, 1 + below(c, pace_ms));
+        trouble_end_some(&c->trouble);
+    }
+}
+
+static void end_faults(struct commits *c)
+{
+    for (size_t i = 0; i < c->all.count; i++) {
+        c->all.items[i]->write_us = 0;
+        c->all.items[i]->mark_us = 0;
+        world_recv_hang(c->w, c->all.items[i], false);
+    }
+    trouble_end(&c->trouble);
+}
+
+/* --- calm periods ---------------------------------------------------------------- */
+
+static void watch(struct commits *c)
+{
+    uint64_t end_ms = world_now_ms(c->w) + WATCH_MS;
+
+    for (size_t i = 0; i < c->stages_count; i++) {
+        c->stages[i].progress = progress_of(c->w, c->stages[i].name);
+    }
+    while (world_now_ms(c->w) < end_ms) {
+        world_run(c->w, PROGRESS_STEP_MS);
+        for (size_t i = 0; i < c->stages_count; i++) {
+            struct commits_stage *stage = &c->stages[i];
+
+            if (stage->is_watched &&
+                    progress_update(&stage->progress) > c->gap_ms) {
+                progress_print(&stage->progress);
+                world_fail(c->w, 0, "stage %s stands still", stage->name);
+            }
+        }
+    }
+}
+
+static bool has_part(const struct commits *c, const struct commits_stage *stage,
+        uint64_t node)
+{
+    for (size_t i = 0; i < world_programs(c->w); i++) {
+        if (is_source_of(c->w, i, stage) &&
+                world_program(c->w, i)->node == node) {
+            return true;
+        }
+    }
+    return has_recv(c, stage, node);
+}
+
+/* Another node than the leader. */
+static void hurt_node(struct commits *c)
+{
+    uint64_t node = 2 + below(c, c->trouble.nodes - 1);
+
+    for (size_t i = 0; i < c->stages_count; i++) {
+        c->stages[i].is_watched = !has_part(c, &c->stages[i], node);
+    }
+    trouble_hurt(&c->trouble, node);
+}
+
+/* All sinks of a stage are paused, or have slow disks, or need long for each mark. */
+static void hurt_stage(struct commits *c)
+{
+    struct commits_stage *stage = &c->stages[below(c, c->stages_count)];
+    uint64_t kind = below(c, 3);
+
+    stage->is_watched = false;
+    c->gap_ms = MARK_GAP_MS;
+    for (size_t i = 0; i < c->all.count; i++) {
+        struct world_recv *r = c->all.items[i];
+
+        if (strcmp(r->stage, stage->name) == 0) {
+            world_recv_hang(c->w, r, kind == 0);
+            r->write_us = kind == 1 ? SLOW_MS * 1000 : 0;
+            r->mark_us = kind == 2 ? SLOW_MS * 1000 : 0;
+        }
+    }
+}
+
+/* Each stage gets a source that sends records all the time, if its node has memory for
+ * one. */
+static void start_watched(struct commits *c)
+{
+    size_t sources[COMMITS_STAGES_MAX];
+
+    for (size_t i = 0; i < c->stages_count; i++) {
+        sources[i] = start_source(
+                c, &c->stages[i], any_source_node(c, &c->stages[i]), 0);
+    }
+    world_run(c->w, SETTLE_MS);
+    for (size_t i = 0; i < c->stages_count; i++) {
+        const struct world_program *source = world_program(c->w, sources[i]);
+
+        c->stages[i].is_watched = strstr(source->text, "memory budget") == NULL;
+    }
+}
+
+/* The second half has one fault. */
+void commits_calm(struct commits *c)
+{
+    double keep_fails = c->w->options.keep_fails;
+
+    c->gap_ms = GAP_MS;
+    end_faults(c);
+    for (size_t i = 0; i < c->stages_count; i++) {
+        struct commits_stage *stage = &c->stages[i];
+
+        stage->has_sink[trouble_any_node(&c->trouble)] = true;
+        start_recvs(c, stage);
+    }
+    world_run(c->w, CALM_MS);
+    for (size_t i = 0; i < c->stages_count; i++) {
+        start_recvs(c, &c->stages[i]); /* some have ended since */
+    }
+    start_watched(c);
+    watch(c);
+    if (c->trouble.nodes > 2 && below(c, 2) == 0) {
+        hurt_node(c);
+    } else {
+        hurt_stage(c);
+    }
+    world_run(c->w, SETTLE_MS);
+    watch(c);
+    c->w->options.keep_fails = keep_fails;
+}
+
+/* --- the end --------------------------------------------------------------------- */
+
+/* All sources have ended, and all sinks of nodes that are up have named their files. */
+static bool are_settled(struct world *w, uint64_t unused)
+{
+    (void)unused;
+    for (size_t i = 0; i < world_programs(w); i++) {
+        if (is_source(w, i)) {
+            return false;
+        }
+    }
+    for (size_t i = 0; i < recvs_of(w)->count; i++) {
+        const struct world_recv *r = recvs_of(w)->items[i];
+
+        if (world_node(w, r->node) != NULL && !world_recv_is_settled(r)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void end_programs(struct commits *c)
+{
+    for (size_t i = 0; i < c->stages_count; i++) {
+        start_recvs(c, &c->stages[i]);
+        start_import(c, &c->stages[i]);
+    }
+    for (size_t i = 0; i < world_programs(c->w); i++) {
+        if (is_source(c->w, i)) {
+            world_set_pace(c->w, i, 0);
+            if (world_program(c->w, i)->name[0] == '\0') {
+                world_end_source(c->w, i);
+            }
+        }
+    }
+}
+
+static bool are_imports_done(const struct commits *c)
+{
+    for (size_t i = 0; i < c->stages_count; i++) {
+        if (!is_import_done(c, &c->stages[i])) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void settle(struct commits *c, const char *what)
+{
+    uint64_t end_ms = world_now_ms(c->w) + ENDING_MS;
+
+    do {
+        end_programs(c);
+        if (world_now_ms(c->w) > end_ms) {
+            world_print_nodes(c->w);
+            world_fail(c->w, 0, "not within %d s: %s", ENDING_MS / 1000, what);
+        }
+    } while (!world_within(c->w, are_settled, 0, 1000) || !are_imports_done(c));
+}
+
+/* Less than half of the nodes, which stay down for now. */
+static void leave_some_down(struct commits *c)
+{
+    uint64_t most = (c->trouble.nodes - 1) / 2;
+
+    for (uint64_t i = 0; i < most; i++) {
+        uint64_t node = trouble_any_node(&c->trouble);
+
+        if (world_node(c->w, node) != NULL) {
+            world_apply(c->w, node, below(c, 2) == 0 ? WORLD_LOSE : WORLD_KILL);
+        }
+    }
+}
+
+void commits_end(struct commits *c)
+{
+    end_faults(c);
+    for (size_t i = 0; i < c->stages_count; i++) {
+        for (uint64_t node = 1; node <= c->trouble.nodes; node++) {
+            c->stages[i].has_sink[node] =
+                    true; /* a last run for each directory */
+        }
+    }
+    if (c->w->options.like->checkpoint.expect > 0) {
+        leave_some_down(c);
+        settle(c, "a majority ends its sources and names its files");
+        trouble_restart_all(&c->trouble);
+    }
+    for (size_t i = 0; i < c->stages_count; i++) {
+        (void)start_source(c, &c->stages[i], 1, LAST_RECORDS);
+    }
+    settle(c, "all sources end, and all files have their names");
+    recvs_check_end(&c->all);
+    world_check_end(c->w);
+}

@@ -1,0 +1,133 @@
+/* Sources with names continue where the last one was committed. */
+#include "tests/cmocka.h"
+#include "tests/sim/commits/commits.h"
+#include "tests/sim/expect.h"
+
+enum {
+    RECORDS = 5000,
+    PACE_US = 1000,
+    DONE_MS = 30000,
+};
+
+struct cluster {
+    struct node_options settings;
+    struct world *w;
+    struct recvs all;
+};
+
+/* Three nodes; the second and third have sinks. */
+static void open(struct cluster *c)
+{
+    *c = (struct cluster){.settings = commits_settings(3, 4000)};
+    c->w = world_open(&(struct world_options){.nodes = 3,
+            .seed = 1,
+            .link = {.delay_us = 200},
+            .keeps = true,
+            .like = &c->settings});
+    recvs_open(&c->all, c->w);
+    assert_true(world_within(c->w, world_agrees, 0, 10000));
+    (void)world_recv(c->w, 2, "orders");
+    (void)world_recv(c->w, 3, "orders");
+}
+
+static size_t start_source(struct cluster *c, uint64_t node)
+{
+    size_t source =
+            world_source(c->w, &(struct world_source_options){.node = node,
+                                       .stage = "orders",
+                                       .name = "import",
+                                       .sinks = 1,
+                                       .records = RECORDS,
+                                       .pace_us = PACE_US,
+                                       .keys = 10});
+
+    world_recv_check_source(c->w, source);
+    return source;
+}
+
+static void close(struct cluster *c)
+{
+    world_run(c->w, 3000); /* in which the sinks name their files */
+    recvs_check_end(&c->all);
+    world_free(c->w);
+    recvs_close(&c->all);
+}
+
+/* It has sent the rest, and all records are committed. */
+static void check_rest(struct cluster *c, size_t source)
+{
+    const struct world_program *p = world_program(c->w, source);
+
+    assert_true(world_within(c->w, world_is_over, source, DONE_MS));
+    assert_int_equal(p->state, WORLD_DONE);
+    assert_int_equal(p->taken, RECORDS);
+    assert_in_range(p->base, 1, RECORDS);
+}
+
+TEST(killed_source_continues_on_another_node)
+{
+    struct cluster c;
+    size_t first;
+
+    open(&c);
+    first = start_source(&c, 1);
+    world_run(c.w, 2000);
+    world_kill_program(c.w, first);
+    check_rest(&c, start_source(&c, 2));
+    close(&c);
+}
+
+TEST(source_of_lost_host_continues_on_another_node)
+{
+    struct cluster c;
+
+    open(&c);
+    (void)start_source(&c, 1);
+    world_run(c.w, 2500);
+    world_apply(c.w, 1, WORLD_LOSE);
+    check_rest(&c, start_source(&c, 3));
+    world_restart(c.w, 1, true);
+    close(&c);
+}
+
+/* Its node is cut off and declared dead; when it is back, it finds that another source has
+ * continued. */
+TEST(source_that_was_cut_off_is_replaced)
+{
+    struct cluster c;
+    size_t first;
+
+    open(&c);
+    first = start_source(&c, 1);
+    world_run(c.w, 2500);
+    for (uint64_t node = 2; node <= 3; node++) {
+        world_set_cut(c.w, 1, node, true);
+        world_set_cut(c.w, node, 1, true);
+    }
+    check_rest(&c, start_source(&c, 3));
+    for (uint64_t node = 2; node <= 3; node++) {
+        world_set_cut(c.w, 1, node, false);
+        world_set_cut(c.w, node, 1, false);
+    }
+    expect_exit(c.w, first, WORLD_FAILED, DONE_MS);
+    close(&c);
+}
+
+TEST(second_source_waits_for_the_first)
+{
+    struct cluster c;
+    size_t first;
+    size_t second;
+
+    open(&c);
+    first = start_source(&c, 1);
+    world_run(c.w, 1000);
+    second = start_source(&c, 2);
+    world_run(c.w, 2000);
+    assert_int_equal(world_program(c.w, second)->state, WORLD_WAITING);
+    assert_true(world_within(c.w, world_is_over, second, DONE_MS));
+    assert_int_equal(world_program(c.w, first)->state, WORLD_DONE);
+    assert_int_equal(world_program(c.w, second)->base, RECORDS);
+    check_rest(&c, second);
+    close(&c);
+}

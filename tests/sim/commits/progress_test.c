@@ -1,0 +1,564 @@
+/* A committing stage whose own nodes, links and programs are well commits about once a
+ * second, while exactly one thing is wrong elsewhere in the cluster.
+ *
+ *   node 1   leads
+ *   node 2   a sink of orders, the healthy stage
+ *   node 3   a sink and the source of orders
+ *   node 4   the only sink of events
+ *   node 5   the source of events
+ *   node 6   runs no programs */
+#include "tests/cmocka.h"
+#include "tests/sim/commits/commits.h"
+#include "tests/sim/commits/progress.h"
+
+enum {
+    NODES = 6,
+    LEADER = 1,
+    EVENTS_SINK = 4,
+    EVENTS_SOURCE = 5,
+    IDLE = 6,
+    ALIGN_MS = 4000,
+    SETTLE_MS = 2000, /* from a fault until the gaps are measured */
+    WATCH_MS = 10000, /* longer than any timeout of a node */
+    ENDING_MS = 30000,
+    FIRST_MS = 7000,
+    PACE_MS = 10, /* between two records */
+    SLOW_MS = 3000, /* that a slow sink needs for its part of an epoch */
+    MEMORY_BYTES = 17 << 20, /* the least memory_budget */
+};
+
+static const char orders[] = "orders";
+static const char events[] = "events";
+
+struct cluster {
+    struct node_options settings;
+    struct world *w;
+    struct recvs all;
+    struct progress progress; /* of orders */
+    uint64_t gap_ms; /* longest between two epochs of orders */
+    struct world_recv *events; /* its sink */
+};
+
+/* --- the cluster ----------------------------------------------------------------- */
+
+static uint32_t expect; /* nodes that the cluster expects, or 0 */
+
+static int set_up(void **context)
+{
+    struct cluster *c = xcalloc(1, sizeof(*c));
+
+    c->settings = commits_settings(expect, ALIGN_MS);
+    c->gap_ms = PROGRESS_GAP_MS;
+    *context = c;
+    return 0;
+}
+
+static int tear_down(void **context)
+{
+    struct cluster *c = *context;
+
+    world_free(c->w);
+    recvs_close(&c->all);
+    free(c);
+    return 0;
+}
+
+#define FIXTURE_TEST(name) TEST_WITH(name, set_up, tear_down)
+
+static void start_nodes(struct cluster *c)
+{
+    c->w = world_open(&(struct world_options){.nodes = NODES,
+            .seed = 1,
+            .link = {.delay_us = 200, .jitter_us = 300},
+            .keeps = true,
+            .keep_us = 10000,
+            .like = &c->settings});
+    recvs_open(&c->all, c->w);
+}
+
+static void join(struct cluster *c)
+{
+    assert_true(world_within(c->w, world_agrees, 0, 10000));
+}
+
+/* `records` 0: until the end of the test. */
+static size_t start_source(
+        struct cluster *c, uint64_t node, const char *stage, uint64_t records)
+{
+    size_t source =
+            world_source(c->w, &(struct world_source_options){.node = node,
+                                       .stage = stage,
+                                       .sinks = 1,
+                                       .records = records,
+                                       .pace_us = PACE_MS * 1000,
+                                       .keys = 20});
+
+    world_recv_check_source(c->w, source);
+    return source;
+}
+
+static void start_orders(struct cluster *c)
+{
+    (void)world_recv(c->w, 2, orders);
+    (void)world_recv(c->w, 3, orders);
+    (void)start_source(c, 3, orders, 0);
+}
+
+static void start_events(struct cluster *c)
+{
+    c->events = world_recv(c->w, EVENTS_SINK, events);
+    (void)start_source(c, EVENTS_SOURCE, events, 0);
+}
+
+/* --- progress -------------------------------------------------------------------- */
+
+/* Both stages run: their records are in files. */
+static bool have_begun(struct world *w, uint64_t stages)
+{
+    return progress_of(w, orders).records > 0 &&
+           (stages == 1 || progress_of(w, events).records > 0);
+}
+
+static void begin(struct cluster *c)
+{
+    start_nodes(c);
+    join(c);
+    start_orders(c);
+    start_events(c);
+    assert_true(world_within(c->w, have_begun, 2, 10000));
+}
+
+/* Orders has had its time after the fault. */
+static void settle(struct cluster *c)
+{
+    world_run(c->w, SETTLE_MS);
+    c->progress = progress_of(c->w, orders);
+}
+
+static bool has_progress(struct world *w, uint64_t before)
+{
+    return progress_of(w, orders).records > before;
+}
+
+static void fail_late(struct cluster *c)
+{
+    uint64_t since_ms = c->progress.since_ms;
+
+    progress_print(&c->progress);
+    if (world_within(c->w, has_progress, c->progress.records, ENDING_MS)) {
+        fail_msg("the next records were committed after %" PRIu64 " ms",
+                world_now_ms(c->w) - since_ms);
+    }
+    fail_msg("no record was committed within %d s", ENDING_MS / 1000);
+}
+
+static void watch(struct cluster *c, uint64_t ms)
+{
+    uint64_t end_ms = world_now_ms(c->w) + ms;
+
+    while (world_now_ms(c->w) < end_ms) {
+        world_run(c->w, PROGRESS_STEP_MS);
+        if (progress_update(&c->progress) > c->gap_ms) {
+            fail_late(c);
+        }
+    }
+}
+
+/* --- the end --------------------------------------------------------------------- */
+
+static bool are_sources_over(struct world *w, uint64_t unused)
+{
+    for (size_t i = 0; i < world_programs(w); i++) {
+        if (world_program(w, i)->role == WORLD_SOURCE && !world_is_over(w, i)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool are_files_named(struct world *w, uint64_t unused)
+{
+    for (size_t i = 0; i < recvs_of(w)->count; i++) {
+        if (!world_recv_is_settled(recvs_of(w)->items[i])) {
+            return false;
+        }
+    }
+    return are_sources_over(w, 0);
+}
+
+static void restart(struct cluster *c)
+{
+    for (uint64_t i = 1; i <= NODES; i++) {
+        if (world_node(c->w, i) == NULL) {
+            world_restart(c->w, i, true);
+        }
+    }
+    for (size_t i = 0; i < c->all.count; i++) {
+        const struct world_recv *r = c->all.items[i];
+
+        if (!r->is_running) {
+            (void)world_recv(c->w, r->node, r->stage);
+        }
+    }
+}
+
+/* Without the fault all stages go on: their sources end, and each record is in one file. */
+static void end(struct cluster *c)
+{
+    uint64_t end_ms = world_now_ms(c->w) + ENDING_MS;
+
+    world_heal(c->w);
+    for (size_t i = 0; i < c->all.count; i++) {
+        c->all.items[i]->write_us = 0;
+        c->all.items[i]->mark_us = 0;
+        world_recv_hang(c->w, c->all.items[i], false);
+    }
+    for (size_t i = 0; i < world_programs(c->w); i++) {
+        if (world_program(c->w, i)->role == WORLD_SOURCE) {
+            world_end_source(c->w, i);
+        }
+    }
+    do {
+        restart(c);
+        if (world_now_ms(c->w) > end_ms) {
+            world_print_nodes(c->w);
+            fail_msg("a source has not ended, or a file has no final name");
+        }
+    } while (!world_within(c->w, are_files_named, 0, 1000));
+    recvs_check_end(&c->all);
+    world_check_end(c->w);
+}
+
+static void expect_progress(struct cluster *c)
+{
+    settle(c);
+    watch(c, WATCH_MS);
+    end(c);
+}
+
+/* Without `expect`, the first epoch waits until all live nodes know whose disk decides: at
+ * the latest until a lost one is declared dead. */
+static void expect_first_epoch(struct cluster *c)
+{
+    assert_true(world_within(c->w, have_begun, 1, FIRST_MS));
+    expect_progress(c);
+}
+
+/* --- nodes without a part -------------------------------------------------------- */
+
+FIXTURE_TEST(healthy_cluster_commits_every_second)
+{
+    struct cluster *c = *state;
+
+    begin(c);
+    expect_progress(c);
+}
+
+FIXTURE_TEST(node_that_never_had_tcp_does_not_delay_commits)
+{
+    struct cluster *c = *state;
+
+    start_nodes(c);
+    world_isolate_tcp(c->w, IDLE);
+    join(c);
+    start_orders(c);
+    expect_first_epoch(c);
+}
+
+FIXTURE_TEST(idle_node_without_tcp_does_not_delay_commits)
+{
+    struct cluster *c = *state;
+
+    begin(c);
+    world_isolate_tcp(c->w, IDLE);
+    expect_progress(c);
+}
+
+FIXTURE_TEST(host_lost_before_the_first_epoch_does_not_delay_it)
+{
+    struct cluster *c = *state;
+
+    start_nodes(c);
+    join(c);
+    world_apply(c->w, IDLE, WORLD_LOSE);
+    start_orders(c);
+    expect_first_epoch(c);
+}
+
+FIXTURE_TEST(failing_disk_of_an_idle_node_does_not_delay_commits)
+{
+    struct cluster *c = *state;
+
+    begin(c);
+    world_fail_disk(c->w, IDLE, true);
+    expect_progress(c);
+}
+
+FIXTURE_TEST(hanging_disk_of_an_idle_node_does_not_delay_commits)
+{
+    struct cluster *c = *state;
+
+    begin(c);
+    world_hang_disk(c->w, IDLE, true);
+    expect_progress(c);
+}
+
+FIXTURE_TEST(restarts_of_an_idle_node_do_not_delay_commits)
+{
+    struct cluster *c = *state;
+
+    begin(c);
+    c->progress = progress_of(c->w, orders);
+    for (uint64_t ms = 0; ms < WATCH_MS; ms += 1500) {
+        world_apply(c->w, IDLE, WORLD_KILL);
+        watch(c, 500);
+        world_restart(c->w, IDLE, true);
+        watch(c, 1000);
+    }
+    end(c);
+}
+
+/* --- other stages ---------------------------------------------------------------- */
+
+FIXTURE_TEST(killed_sink_of_another_stage_does_not_delay_commits)
+{
+    struct cluster *c = *state;
+
+    begin(c);
+    world_recv_kill(c->w, c->events);
+    expect_progress(c);
+}
+
+FIXTURE_TEST(paused_sink_of_another_stage_does_not_delay_commits)
+{
+    struct cluster *c = *state;
+
+    begin(c);
+    world_recv_hang(c->w, c->events, true);
+    expect_progress(c);
+}
+
+FIXTURE_TEST(slow_disk_of_another_stage_does_not_delay_commits)
+{
+    struct cluster *c = *state;
+    uint64_t before;
+
+    begin(c);
+    before = progress_of(c->w, events).records;
+    c->events->write_us = SLOW_MS * 1000;
+    settle(c);
+    watch(c, 2 * WATCH_MS);
+    assert_true(progress_of(c->w, events).records >
+                before + 2 * WATCH_MS / PACE_MS / 4);
+    end(c);
+}
+
+/* Epochs with a stage whose program needs long for each mark take that long, but there are
+ * few of them. */
+FIXTURE_TEST(slow_program_of_another_stage_delays_few_commits)
+{
+    struct cluster *c = *state;
+    uint64_t before;
+    uint64_t events_before;
+
+    begin(c);
+    c->events->mark_us = SLOW_MS * 1000;
+    c->gap_ms = SLOW_MS + 1000;
+    settle(c);
+    before = commit_log_head(&world_node(c->w, LEADER)->commit.log);
+    events_before = progress_of(c->w, events).records;
+    watch(c, 2 * WATCH_MS);
+    assert_true(commit_log_head(&world_node(c->w, LEADER)->commit.log) >=
+                before + 2 * WATCH_MS / 1000 * 2 / 3);
+    assert_true(progress_of(c->w, events).records > events_before);
+    end(c);
+}
+
+FIXTURE_TEST(lost_source_of_another_stage_does_not_delay_commits)
+{
+    struct cluster *c = *state;
+
+    begin(c);
+    world_apply(c->w, EVENTS_SOURCE, WORLD_LOSE);
+    expect_progress(c);
+}
+
+/* --- what a stage gets over ------------------------------------------------------- */
+
+static void start_large_source(
+        struct cluster *c, uint64_t node, const char *stage, uint64_t pace_us)
+{
+    world_recv_check_source(c->w,
+            world_source(c->w, &(struct world_source_options){.node = node,
+                                       .stage = stage,
+                                       .sinks = 1,
+                                       .pace_us = pace_us,
+                                       .record_bytes = 32 * 1024,
+                                       .keys = 20}));
+}
+
+/* No epoch is decided for so long that the source's node sends no further records: those
+ * that it has read lie before the next cut. */
+FIXTURE_TEST(source_that_was_stopped_by_full_memory_goes_on)
+{
+    struct cluster *c = *state;
+
+    commits_limit_memory(&c->settings, 2 * MEMORY_BYTES);
+    start_nodes(c);
+    join(c);
+    (void)world_recv(c->w, 2, orders);
+    start_large_source(c, 3, orders, 2000);
+    assert_true(world_within(c->w, have_begun, 1, 10000));
+    world_apply(c->w, LEADER, WORLD_PAUSE);
+    world_run(c->w, 3000);
+    world_apply(c->w, LEADER, WORLD_RESUME);
+    expect_progress(c);
+}
+
+FIXTURE_TEST(sink_returns_to_a_node_with_full_memory)
+{
+    struct cluster *c = *state;
+    struct world_recv *sink;
+
+    commits_limit_memory(&c->settings, MEMORY_BYTES);
+    start_nodes(c);
+    join(c);
+    sink = world_recv(c->w, 3, orders);
+    start_large_source(c, 3, orders, 10000);
+    assert_true(world_within(c->w, have_begun, 1, 10000));
+    world_recv_kill(c->w, sink);
+    world_run(c->w, 5000);
+    (void)world_recv(c->w, 3, orders);
+    expect_progress(c);
+}
+
+/* Each of two nodes has the sink for the records that fill the other. */
+FIXTURE_TEST(sinks_return_to_two_nodes_with_full_memory)
+{
+    struct cluster *c = *state;
+    struct world_recv *sink;
+
+    commits_limit_memory(&c->settings, MEMORY_BYTES);
+    start_nodes(c);
+    join(c);
+    sink = world_recv(c->w, 3, orders);
+    c->events = world_recv(c->w, 4, events);
+    start_large_source(c, 4, orders, 10000);
+    start_large_source(c, 3, events, 10000);
+    assert_true(world_within(c->w, have_begun, 2, 10000));
+    world_recv_kill(c->w, sink);
+    world_recv_kill(c->w, c->events);
+    world_run(c->w, 5000);
+    (void)world_recv(c->w, 3, orders);
+    (void)world_recv(c->w, 4, events);
+    expect_progress(c);
+}
+
+/* The leader has another address for a moment, and does not notice it. A connection that
+ * it opens meanwhile is dead afterwards, and no packet says so. */
+FIXTURE_TEST(connection_that_dies_in_silence_is_replaced)
+{
+    struct cluster *c = *state;
+
+    begin(c);
+    world_break(c->w, LEADER, 2);
+    world_run(c->w, 0);
+    world_move(c->w, LEADER, world_free_address(c->w));
+    world_run(c->w, 1500);
+    world_move(c->w, LEADER, LEADER);
+    world_run(c->w, 10000);
+    expect_progress(c);
+}
+
+/* --- nodes that return or leave -------------------------------------------------- */
+
+/* Its records are committed within 3 s. */
+static void check_new_source(struct cluster *c, uint64_t node)
+{
+    size_t source = start_source(c, node, orders, 100);
+
+    if (!world_within(c->w, world_is_over, source, 3000)) {
+        world_print_nodes(c->w);
+        fail_msg("a source of node %" PRIu64 " has not ended within 3 s", node);
+    }
+    assert_int_equal(world_program(c->w, source)->state, WORLD_DONE);
+}
+
+static void restart_idle_node(struct cluster *c)
+{
+    world_apply(c->w, IDLE, WORLD_KILL);
+    world_run(c->w, 1000);
+    world_restart(c->w, IDLE, true);
+    assert_true(world_within(c->w, world_agrees, 0, 20000));
+}
+
+FIXTURE_TEST(restarted_node_finds_a_busy_stage)
+{
+    struct cluster *c = *state;
+
+    begin(c);
+    restart_idle_node(c);
+    check_new_source(c, IDLE);
+    end(c);
+}
+
+/* No epoch is decided after the start of the node, and tells it of the sinks. */
+FIXTURE_TEST(restarted_node_finds_a_quiet_stage)
+{
+    struct cluster *c = *state;
+
+    start_nodes(c);
+    join(c);
+    (void)world_recv(c->w, 2, orders);
+    check_new_source(c, 3);
+    restart_idle_node(c);
+    check_new_source(c, IDLE);
+    end(c);
+}
+
+/* Some of them start while a cut runs. */
+FIXTURE_TEST(new_sources_do_not_delay_commits)
+{
+    struct cluster *c = *state;
+
+    begin(c);
+    c->progress = progress_of(c->w, orders);
+    for (int i = 0; i < 100; i++) {
+        (void)start_source(c, IDLE, orders, 1);
+        watch(c, PROGRESS_STEP_MS);
+    }
+    watch(c, 5000);
+    end(c);
+}
+
+FIXTURE_TEST(leader_that_leaves_hands_over)
+{
+    struct cluster *c = *state;
+
+    begin(c);
+    world_apply(c->w, LEADER, WORLD_STOP);
+    expect_progress(c);
+}
+
+FIXTURE_TEST(leader_that_leaves_with_a_sink_hands_over)
+{
+    struct cluster *c = *state;
+
+    begin(c);
+    (void)world_recv(c->w, LEADER, orders);
+    world_run(c->w, 5000);
+    world_apply(c->w, LEADER, WORLD_STOP);
+    expect_progress(c);
+}
+
+int main(void)
+{
+    int failed;
+
+    expect = 0;
+    print_message("without expect\n");
+    failed = tests_run(NULL, NULL);
+    expect = NODES;
+    print_message("with expect\n");
+    return failed + tests_run(NULL, NULL);
+}

@@ -1,0 +1,112 @@
+/* `weft recv --commit-to` on a simulated host: the steps of clients/c/commit_files.h in a
+ * directory that a crash of the host sets back.
+ *
+ *   request ──► files of earlier runs ──► sink ──► end
+ *      ▲          ▲ outcome unknown: again │
+ *      │          └─── every 500 ms ◄──────┤
+ *      └────────────── left out ◄──────────┘
+ *
+ * Each step takes time, so that a fault can happen between any two. A run ends as the
+ * command does: with its node, its host, or the end of the input. The caller starts the
+ * next one, which finds the files of the last.
+ *
+ *   struct recvs all;
+ *
+ *   recvs_open(&all, w);
+ *   struct world_recv *r = world_recv(w, 1, "orders");
+ *   world_recv_check_source(w, world_source(w, ...));
+ *   ...
+ *   recvs_check_end(&all);
+ *   world_free(w);
+ *   recvs_close(&all);
+ *
+ * The files and the decided epochs are checked all the time: tests/sim/commits/check.c. */
+#pragma once
+
+#include "tests/sim/commits/directory.h"
+
+struct world_recv {
+    uint64_t node;
+    size_t place; /* among those of the same node and stage */
+    char stage[WORLD_STAGE_BYTES];
+    struct world_directory directory;
+
+    bool is_running;
+    bool hangs;
+    uint64_t write_us; /* that it needs more to sync new records */
+    uint64_t mark_us; /* and for each mark, also without new records */
+    bool has_records; /* since the latest mark */
+    uint64_t
+            at_us; /* of its next step, but for those of the sink; UINT64_MAX: none */
+
+    /* The sink. */
+    struct world_program *sink; /* NULL: not attached */
+    struct commit_files files;
+    uint32_t number; /* on its node; 0: none yet */
+    struct shuffle_wire_mark mark; /* to return to the node */
+
+    /* Files of earlier runs, in the order of their names. */
+    struct world_program *call; /* that requests an outcome; NULL: none */
+    struct commit_files earlier;
+    struct commit_file file; /* the present one */
+    char name[COMMIT_NAME_BYTES]; /* of it; empty: none */
+    bool is_any_unknown;
+};
+
+/* What became of a cut through the committing stages. */
+struct world_decision {
+    uint64_t epoch;
+    uint64_t cut;
+    enum shuffle_outcome_code code;
+};
+
+/* All commands of a world, and what is known of its committed epochs. */
+struct recvs {
+    struct world *w;
+    struct world_recv **items;
+    size_t count;
+    struct world_decision *decisions;
+    size_t decisions_count;
+    /* The latest decided epoch that was checked, by node. */
+    uint64_t heads[WORLD_SMALL_NODES + 1];
+};
+
+/* Sets the callbacks of the world, which must have none. */
+void recvs_open(struct recvs *all, struct world *w);
+/* After world_free. */
+void recvs_close(struct recvs *all);
+
+static inline struct recvs *recvs_of(const struct world *w)
+{
+    return w->options.owner;
+}
+
+/* Starts the command at a node that is up, with the directory that this node and stage
+ * had before. It must have ended there. */
+struct world_recv *world_recv(
+        struct world *w, uint64_t node, const char *stage);
+/* The same for one of several, each with its directory. */
+struct world_recv *world_recv_beside(
+        struct world *w, uint64_t node, const char *stage, size_t place);
+void world_recv_kill(struct world *w, struct world_recv *r);
+void world_recv_hang(struct world *w, struct world_recv *r, bool hangs);
+
+/* It is attached, and all files have their final names. */
+bool world_recv_is_settled(const struct world_recv *r);
+
+/* --- check.c --- */
+
+/* The log of the node's decided epochs. */
+void world_check_log(struct world *w, struct world_node *n);
+/* A program received this outcome of a cut. */
+void world_check_decision(struct world *w, uint64_t node, uint64_t epoch,
+        uint64_t cut, enum shuffle_outcome_code code);
+/* The files with final names. */
+void world_check_files(struct world *w, const char *stage);
+/* A file gets its final name. */
+void world_check_name(
+        struct world *w, const struct world_recv *r, const char *name);
+/* Checks the outcomes and the end of a source whose sinks are all such commands. */
+void world_recv_check_source(struct world *w, size_t source);
+/* At the end of a run each command has settled its files. */
+void recvs_check_end(const struct recvs *all);
