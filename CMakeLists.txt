@@ -162,7 +162,7 @@ set_source_files_properties(node/core/version.c PROPERTIES COMPILE_DEFINITIONS
     "WEFT_VERSION=\"${PROJECT_VERSION}\"")
 
 # The commit is looked up now, for tools that read compile_commands.json, and by each
-# build; only the program is linked anew when it has changed.
+# build; only the program is linked again when it has changed.
 set(commit_header ${PROJECT_BINARY_DIR}/weft_commit.h)
 set(find_commit ${CMAKE_COMMAND} -D SOURCE=${PROJECT_SOURCE_DIR} -D HEADER=${commit_header}
     -D COMMIT=${WEFT_COMMIT} -P ${PROJECT_SOURCE_DIR}/node/program/version.cmake)
@@ -230,7 +230,7 @@ endif()
 
 # The table in conf/table.c writes its own documents: the settings' part of
 # the manual page, and conf/weft.ini, which is kept in the repository and made
-# anew by `cmake --build BUILD --target sample`.
+# again by `cmake --build BUILD --target sample`.
 add_executable(weft_docs docs/settings.c docs/settings_text.c)
 set_target_properties(weft_docs PROPERTIES
     C_STANDARD 11 C_STANDARD_REQUIRED ON C_EXTENSIONS OFF)

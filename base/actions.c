@@ -62,7 +62,7 @@ static void add_block(struct actions *q, size_t size)
     q->kept = block;
 }
 
-void *actions_keep(struct actions *q, const void *data, size_t size)
+void *actions_copy(struct actions *q, const void *data, size_t size)
 {
     void *copy;
 
@@ -80,7 +80,7 @@ void *actions_keep(struct actions *q, const void *data, size_t size)
     return size == 0 ? copy : memcpy(copy, data, size);
 }
 
-static void make_room(struct actions *q)
+static void grow_queue(struct actions *q)
 {
     size_t capacity = q->capacity == 0 ? ITEMS_MIN : q->capacity * 2;
 
@@ -96,7 +96,7 @@ void *actions_push(struct actions *q)
     size_t at;
 
     if (q->count == q->capacity) {
-        make_room(q);
+        grow_queue(q);
     }
     at = (q->head + q->count) % q->capacity;
     q->count++;

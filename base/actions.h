@@ -30,12 +30,12 @@ void actions_init(struct actions *q, size_t item_bytes);
 void actions_close(struct actions *q);
 
 /* Copies bytes that the next actions refer to, aligned for any type. The copy is valid
- * until the queue has run empty and more is kept. */
-void *actions_keep(struct actions *q, const void *data, size_t size);
+ * until the queue has run empty and more is copied. */
+void *actions_copy(struct actions *q, const void *data, size_t size);
 
 /* Appends an item. Fill it in before the next call on the queue. */
 void *actions_push(struct actions *q);
 
 /* Removes the oldest item, valid until the next push; NULL if there is none. The
- * bytes that it refers to are valid until the next actions_keep. */
+ * bytes that it refers to are valid until the next actions_copy. */
 void *actions_pop(struct actions *q);

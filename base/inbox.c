@@ -48,7 +48,8 @@ static void give_back(struct inbox *in)
 }
 
 /* Gives the partial frame a block of at least `bytes`, from `pool`. */
-static bool make_room(struct inbox *in, struct block_pool *pool, size_t bytes)
+static bool grow_partial(
+        struct inbox *in, struct block_pool *pool, size_t bytes)
 {
     struct block *b = in->partial;
     size_t held = b == NULL ? 0 : b->size;
@@ -70,8 +71,8 @@ static bool make_room(struct inbox *in, struct block_pool *pool, size_t bytes)
 
 static bool make_short_room(struct inbox *in, size_t bytes)
 {
-    return make_room(in, in->shorts, bytes) ||
-           (in->shared != NULL && make_room(in, in->shared, bytes));
+    return grow_partial(in, in->shorts, bytes) ||
+           (in->shared != NULL && grow_partial(in, in->shared, bytes));
 }
 
 /* Moves `bytes` from the read buffer into the partial frame, which has room. They
@@ -205,7 +206,7 @@ enum inbox_status inbox_next(struct inbox *in, struct frame *frame)
 bool inbox_reserve(struct inbox *in, struct block_pool *pool)
 {
     assert(in->long_bytes > 0 && !in->reserved);
-    in->reserved = make_room(in, pool, in->long_bytes + in->spare_bytes);
+    in->reserved = grow_partial(in, pool, in->long_bytes + in->spare_bytes);
     return in->reserved;
 }
 
@@ -213,7 +214,7 @@ bool inbox_reserve(struct inbox *in, struct block_pool *pool)
 bool inbox_hold(struct inbox *in)
 {
     assert(in->long_bytes > 0 && !in->reserved);
-    return keep_rest(in, make_room(in, in->shorts, bytes_so_far(in)));
+    return keep_rest(in, grow_partial(in, in->shorts, bytes_so_far(in)));
 }
 
 struct block *inbox_take(struct inbox *in)

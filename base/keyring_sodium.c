@@ -66,7 +66,8 @@ static void derive(struct keyring_key *key, struct bytes cluster)
     memcpy(key->cluster_tag, tag, sizeof(key->cluster_tag));
 }
 
-static int add(struct keyring *ring, const uint8_t *secret, struct error *err)
+static int add_secret(
+        struct keyring *ring, const uint8_t *secret, struct error *err)
 {
     struct keyring_key *key = &ring->keys[ring->count];
 
@@ -86,7 +87,7 @@ static int add(struct keyring *ring, const uint8_t *secret, struct error *err)
 int keyring_add(struct keyring *ring,
         const uint8_t secret[static KEYRING_KEY_BYTES], struct error *err)
 {
-    int code = add(ring, secret, err);
+    int code = add_secret(ring, secret, err);
 
     sodium_stackzero(STACK_BYTES); /* the hash functions leave parts of it */
     return code;

@@ -22,7 +22,8 @@ static bool is_named(const char *variable, const char *name, const char *suffix)
            variable[size + suffix_size] == '=';
 }
 
-static const struct conf_setting *find(const char *variable, const char *suffix)
+static const struct conf_setting *find_setting(
+        const char *variable, const char *suffix)
 {
     char name[CONF_VARIABLE_BYTES];
 
@@ -109,10 +110,10 @@ void conf_read_env(
         if (strncmp(variable, "WEFT_", strlen("WEFT_")) != 0 || value == NULL) {
             continue;
         }
-        if ((setting = find(variable, "")) != NULL) {
+        if ((setting = find_setting(variable, "")) != NULL) {
             conf_assign(conf, setting, bytes_text(value + 1),
                     (struct conf_origin){.source = CONF_ENV}, report);
-        } else if ((setting = find(variable, "_FILE")) != NULL) {
+        } else if ((setting = find_setting(variable, "_FILE")) != NULL) {
             assign_file(conf, setting, value + 1, variables, report);
         } else if (!is_named(variable, "WEFT_CONFIG", "") &&
                    !is_kubernetes(variable)) {

@@ -76,7 +76,7 @@ int conf_ini_load(const char *path, void *data, size_t capacity,
 /* --- one line --- */
 
 /* The first `byte` in `b`, or its size. */
-static size_t find(struct bytes b, char byte)
+static size_t index_of(struct bytes b, char byte)
 {
     size_t i = 0;
 
@@ -113,7 +113,7 @@ static int check_bytes(struct bytes line, struct error *err)
 static int check_section(
         struct bytes line, struct bytes *name, struct error *err)
 {
-    size_t end = find(line, ']');
+    size_t end = index_of(line, ']');
     struct bytes behind =
             end == line.size ? line : conf_text_skip(bytes_skip(line, end + 1));
 
@@ -134,9 +134,9 @@ static int check_section(
 /* `value` is set to what follows the equals sign, with any comment. */
 static int check_pair(struct bytes line, struct bytes *value, struct error *err)
 {
-    size_t equals = find(line, '=');
+    size_t equals = index_of(line, '=');
 
-    if (equals == line.size || find(line, ':') < equals) {
+    if (equals == line.size || index_of(line, ':') < equals) {
         return conf_text_refuse(line, err, "must be written key = value");
     }
     if (equals == 0) {

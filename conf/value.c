@@ -309,7 +309,7 @@ static const struct type types[CONF_TYPES] = {
 /* --- any type --- */
 
 /* Names the unit that is missing or ambiguous, or else what the setting accepts. */
-static int refuse(const struct conf_setting *setting, struct bytes text,
+static int refuse_value(const struct conf_setting *setting, struct bytes text,
         struct error *err)
 {
     char number[CONF_TEXT_BYTES];
@@ -345,7 +345,7 @@ static int parse_item(struct conf_list *list,
         return 0;
     }
     if (!types[setting->type].parse(text, setting, &item)) {
-        return refuse(setting, text, err);
+        return refuse_value(setting, text, err);
     }
     if (list->count == setting->max) {
         return error_set(err, ERR_FULL, "is given more than %llu times",
@@ -410,7 +410,7 @@ int conf_value_parse(void *values, const struct conf_setting *setting,
     }
     return types[setting->type].parse(text, setting, out)
                    ? 0
-                   : refuse(setting, text, err);
+                   : refuse_value(setting, text, err);
 }
 
 const struct conf_list *conf_value_list(

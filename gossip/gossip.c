@@ -169,7 +169,7 @@ void gossip_update_clock(struct gossip *g, uint64_t now_ms)
 
 static void remove_member(struct gossip *g, struct gossip_member *m)
 {
-    gossip_suspects_forget(g, m);
+    gossip_suspects_remove(g, m);
     gossip_removed_put(&g->removed, &m->id, m->heartbeat);
     if (addr_is_target(&m->id.addr)) {
         gossip_versions_member_removed(&g->versions, m);

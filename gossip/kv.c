@@ -42,7 +42,7 @@ static int check_pair(struct bytes key, struct bytes value, size_t max_bytes,
 }
 
 /* `code` is the result of the write. */
-static int finish(struct gossip *g, int code, struct error *err)
+static int finish_write(struct gossip *g, int code, struct error *err)
 {
     if (code != 0) {
         return error_set(err, ERR_FULL,
@@ -70,7 +70,7 @@ static int set(struct gossip *g, struct bytes key, struct bytes value,
     (void)budget_take(&g->own_budget, reserve);
     code = kv_state_set(&g->self->state, key, value, status, now_ms);
     budget_give(&g->own_budget, reserve);
-    return finish(g, code, err);
+    return finish_write(g, code, err);
 }
 
 int gossip_kv_set(struct gossip *g, struct bytes key, struct bytes value,
@@ -91,7 +91,7 @@ int gossip_kv_publish(struct gossip *g, struct bytes key, struct bytes value,
     int code = check_pair(key, value, GOSSIP_PUBLISHED_MAX_BYTES, err);
 
     return code != 0 ? code
-                     : finish(g,
+                     : finish_write(g,
                                kv_state_set(
                                        &g->self->state, key, value, KV_SET, 0),
                                err);
@@ -109,7 +109,7 @@ int gossip_kv_delete(
         return error_set(err, ERR_NOT_FOUND, "this node has no key \"%.*s\"",
                 (int)key.size, (const char *)key.data);
     }
-    return finish(g, kv_state_delete(&g->self->state, key, now_ms), err);
+    return finish_write(g, kv_state_delete(&g->self->state, key, now_ms), err);
 }
 
 /* --- reading ------------------------------------------------------------ */

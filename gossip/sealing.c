@@ -53,7 +53,7 @@ void gossip_sealing_close(struct gossip_sealing *s)
 /* --- what is known of others --- */
 
 /* The slot of this key, or the free one where it would be. */
-static struct gossip_sealing_slot *find(
+static struct gossip_sealing_slot *find_slot(
         const struct gossip_sealing_table *t, uint64_t key)
 {
     size_t at = key % GOSSIP_SEALING_SLOTS;
@@ -69,7 +69,7 @@ static struct gossip_sealing_slot *find(
 static struct gossip_sealing_slot *find_or_add(
         struct gossip_sealing_table *t, uint64_t key)
 {
-    struct gossip_sealing_slot *slot = find(t, key);
+    struct gossip_sealing_slot *slot = find_slot(t, key);
 
     if (slot->key == 0 && t->count == FULL) {
         memset(t->slots, 0, GOSSIP_SEALING_SLOTS * SLOT_BYTES);
@@ -166,7 +166,7 @@ struct bytes gossip_seal(struct gossip_sealing *s,
         struct bytes message)
 {
     struct bytes datagram =
-            seal(s, key, find(&s->receivers, key_of(to))->value, message);
+            seal(s, key, find_slot(&s->receivers, key_of(to))->value, message);
 
     s->drops[GOSSIP_ENVELOPE_TOO_LARGE] += datagram.size == 0 ? 1 : 0;
     return datagram;

@@ -28,7 +28,7 @@ void gossip_sending_close(struct gossip_sending *s)
 /* --- messages ----------------------------------------------------------- */
 
 /* `limit_bytes` is the largest size of the message with its trailer. */
-static void begin(struct gossip *g, enum gossip_version version,
+static void begin_message(struct gossip *g, enum gossip_version version,
         enum gossip_type type, size_t limit_bytes)
 {
     size_t trailer_bytes =
@@ -41,7 +41,8 @@ static void begin(struct gossip *g, enum gossip_version version,
             g->sending.datagram);
 }
 
-static struct bytes finish(struct gossip *g, struct gossip_trailer *trailer)
+static struct bytes finish_message(
+        struct gossip *g, struct gossip_trailer *trailer)
 {
     struct bytes message = gossip_encode_finish(&g->encoder);
     struct writer w = writer_of(g->sending.datagram, GOSSIP_DATAGRAM_BYTES);
@@ -211,7 +212,7 @@ static struct bytes write_whole_reply(struct gossip *g)
     struct gossip_reply *r = &g->sending.reply;
 
     r->is_due = false;
-    begin(g, r->version, r->type, GOSSIP_DATAGRAM_BYTES);
+    begin_message(g, r->version, r->type, GOSSIP_DATAGRAM_BYTES);
     if (r->type == GOSSIP_BAD_CLUSTER) {
         return gossip_encode_finish(&g->encoder);
     }
@@ -219,7 +220,7 @@ static struct bytes write_whole_reply(struct gossip *g)
         write_digest(g, &r->to);
     }
     (void)write_delta(g);
-    return finish(g, &r->trailer);
+    return finish_message(g, &r->trailer);
 }
 
 /* True if a current member advertises this address: the member that runs there has no
@@ -251,9 +252,9 @@ static struct bytes write_whole_syn(
     struct bytes message;
 
     count_syn(g, version, to);
-    begin(g, version, GOSSIP_SYN, GOSSIP_DATAGRAM_BYTES);
+    begin_message(g, version, GOSSIP_SYN, GOSSIP_DATAGRAM_BYTES);
     write_digest(g, to);
-    message = finish(g, &trailer);
+    message = finish_message(g, &trailer);
     if (message.size > LARGE_BYTES &&
             gossip_versions_large_syn(&g->versions, to)) {
         g->too_large = *to;
@@ -334,7 +335,8 @@ static bool begin_reply(
     bool has_digest =
             r->type == GOSSIP_SYN_ACK && (!r->is_begun || has_entry(g, r));
 
-    begin(g, r->version, has_digest ? GOSSIP_SYN_ACK : GOSSIP_ACK, limit_bytes);
+    begin_message(g, r->version, has_digest ? GOSSIP_SYN_ACK : GOSSIP_ACK,
+            limit_bytes);
     return has_digest;
 }
 
@@ -351,7 +353,7 @@ static void write_full_digest(struct gossip *g, struct gossip_reply *r)
         (void)begin_reply(g, r, GOSSIP_DATAGRAM_BYTES);
         (void)write_wanted(g, r);
         count = write_entries(g, r, g->sending.span_bytes[r->version]);
-        bytes = finish(g, &r->trailer).size;
+        bytes = finish_message(g, &r->trailer).size;
         if (count > 1 && (bytes > GOSSIP_SMALL_BYTES || has_entry(g, r))) {
             estimate_room(g, r->version, bytes);
         }
@@ -396,12 +398,12 @@ static struct bytes write_reply(struct gossip *g)
     }
     r->is_begun = true;
     has_more = has_entry(g, r) || g->ranking.count > 0;
-    message = finish(g, &r->trailer);
+    message = finish_message(g, &r->trailer);
     r->is_due = has_more && message.size + GOSSIP_SMALL_BYTES <= r->left_bytes;
     r->left_bytes -= r->is_due ? message.size : 0;
     if (has_more && !r->is_due) {
         r->trailer.has_more = true;
-        message = finish(g, &r->trailer);
+        message = finish_message(g, &r->trailer);
     }
     return split_if_large(g, message, &r->to);
 }
@@ -419,7 +421,7 @@ static size_t write_span_entries(struct gossip *g,
     size_t bytes = 0;
     size_t i = syn->index;
 
-    begin(g, syn->version, GOSSIP_SYN, GOSSIP_DATAGRAM_BYTES);
+    begin_message(g, syn->version, GOSSIP_SYN, GOSSIP_DATAGRAM_BYTES);
     for (; i < g->members.count; i++) {
         const struct gossip_member *m = g->members.list[i];
 
@@ -449,7 +451,7 @@ static struct bytes write_fitting_span(struct gossip *g,
         *syn = start;
         count = write_span_entries(g, syn, g->sending.span_bytes[syn->version],
                 count_min, trailer);
-        message = finish(g, trailer);
+        message = finish_message(g, trailer);
         if (count > count_min &&
                 (message.size > GOSSIP_SMALL_BYTES || !trailer->is_to_last)) {
             estimate_room(g, syn->version, message.size);

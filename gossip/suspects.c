@@ -29,7 +29,8 @@ static struct gossip_suspect *find_suspect(
     return NULL;
 }
 
-static void drop(struct gossip_suspects *s, struct gossip_suspect *suspect)
+static void drop_suspect(
+        struct gossip_suspects *s, struct gossip_suspect *suspect)
 {
     *suspect = s->list[--s->count];
     if (s->count == 0) {
@@ -37,13 +38,13 @@ static void drop(struct gossip_suspects *s, struct gossip_suspect *suspect)
     }
 }
 
-void gossip_suspects_forget(
+void gossip_suspects_remove(
         struct gossip *g, const struct gossip_member *member)
 {
     struct gossip_suspect *suspect = find_suspect(g, member);
 
     if (suspect != NULL) {
-        drop(&g->suspects, suspect);
+        drop_suspect(&g->suspects, suspect);
     }
 }
 
@@ -104,7 +105,8 @@ static void ask_witnesses(
     }
 }
 
-static void ask(struct gossip *g, const struct gossip_suspect *suspect)
+static void ask_about_suspect(
+        struct gossip *g, const struct gossip_suspect *suspect)
 {
     send_question(g, suspect->member, &suspect->member->id.addr);
     if (suspect->was_port_closed) {
@@ -152,7 +154,7 @@ void gossip_port_closed(
     suspect->is_port_closed = true;
     if (!suspect->was_port_closed) {
         suspect->was_port_closed = true;
-        ask(g, suspect);
+        ask_about_suspect(g, suspect);
     }
 }
 
@@ -174,7 +176,7 @@ void gossip_suspects_asked(
     if (is_eligible(g, m) && find_suspect(g, m) == NULL) {
         suspect = add_suspect(g, m);
         if (suspect != NULL) {
-            ask(g, suspect);
+            ask_about_suspect(g, suspect);
         }
     }
 }
@@ -201,7 +203,7 @@ void gossip_suspects_message(struct gossip *g, const struct gossip_message *m,
             suspect->has_risen = true;
             suspect->is_port_closed = false;
             if (has_answered(suspect, from)) {
-                drop(&g->suspects, suspect);
+                drop_suspect(&g->suspects, suspect);
                 continue;
             }
         }
@@ -255,19 +257,19 @@ static void take_step(
 
     count_step(suspect, is_late);
     if (!is_eligible(g, m) || suspect->steps == GOSSIP_SUSPECT_STEPS_MAX) {
-        drop(&g->suspects, suspect);
+        drop_suspect(&g->suspects, suspect);
         return;
     }
     if (is_proven_dead(g, suspect)) {
         gossip_failure_detector_declare_dead(&g->members, m);
-        drop(&g->suspects, suspect);
+        drop_suspect(&g->suspects, suspect);
         return;
     }
     if (!suspect->is_port_closed &&
             suspect->silent_steps >= GOSSIP_SUSPECT_ASK_STEPS) {
         gossip_members_add_event(&g->members, m, GOSSIP_SUSPECTED);
     }
-    ask(g, suspect);
+    ask_about_suspect(g, suspect);
 }
 
 void gossip_suspects_restart(struct gossip *g)

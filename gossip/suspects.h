@@ -85,7 +85,7 @@ void gossip_suspects_restart(struct gossip *g);
 void gossip_suspects_tick(struct gossip *g);
 
 /* The member is removed from the table. */
-void gossip_suspects_forget(
+void gossip_suspects_remove(
         struct gossip *g, const struct gossip_member *member);
 
 /* Asserts the invariants. */

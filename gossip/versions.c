@@ -24,7 +24,7 @@ void gossip_versions_close(struct gossip_versions *v)
     *v = (struct gossip_versions){0};
 }
 
-static struct gossip_version_record *find(
+static struct gossip_version_record *find_address(
         const struct gossip_versions *v, const struct addr *addr)
 {
     /* The node is the first field of its record. */
@@ -35,13 +35,13 @@ static struct gossip_version_record *find(
 bool gossip_versions_has(
         const struct gossip_versions *v, const struct addr *addr)
 {
-    return find(v, addr) != NULL;
+    return find_address(v, addr) != NULL;
 }
 
 bool gossip_versions_is_seed(
         const struct gossip_versions *v, const struct addr *addr)
 {
-    const struct gossip_version_record *record = find(v, addr);
+    const struct gossip_version_record *record = find_address(v, addr);
 
     return record != NULL && record->is_seed;
 }
@@ -49,7 +49,7 @@ bool gossip_versions_is_seed(
 const struct gossip_member *gossip_versions_member(
         const struct gossip_versions *v, const struct addr *addr)
 {
-    const struct gossip_version_record *record = find(v, addr);
+    const struct gossip_version_record *record = find_address(v, addr);
 
     return record == NULL ? NULL : record->latest;
 }
@@ -69,7 +69,7 @@ static struct gossip_version_record *take_free(struct gossip_versions *v)
 static struct gossip_version_record *find_or_add(
         struct gossip_versions *v, const struct addr *addr)
 {
-    struct gossip_version_record *record = find(v, addr);
+    struct gossip_version_record *record = find_address(v, addr);
 
     if (record != NULL) {
         return record;
@@ -148,7 +148,7 @@ void gossip_versions_member_added(
 void gossip_versions_member_beating(
         struct gossip_versions *v, const struct gossip_member *member)
 {
-    struct gossip_version_record *record = find(v, &member->id.addr);
+    struct gossip_version_record *record = find_address(v, &member->id.addr);
 
     if (record != NULL) {
         take_over(record, member);
@@ -180,7 +180,7 @@ void gossip_versions_reassign(
     }
     for (size_t i = 0; i < members->count && has_vacant; i++) {
         const struct gossip_member *m = members->list[i];
-        struct gossip_version_record *record = find(v, &m->id.addr);
+        struct gossip_version_record *record = find_address(v, &m->id.addr);
 
         if (record != NULL && !m->is_self && is_vacant(record, members) &&
                 is_running(members, m)) {
@@ -192,7 +192,7 @@ void gossip_versions_reassign(
 void gossip_versions_member_removed(
         struct gossip_versions *v, const struct gossip_member *member)
 {
-    struct gossip_version_record *record = find(v, &member->id.addr);
+    struct gossip_version_record *record = find_address(v, &member->id.addr);
 
     assert(record != NULL && record->member_count > 0);
     record->member_count--;
@@ -205,7 +205,7 @@ void gossip_versions_member_removed(
 bool gossip_versions_foreign_seed(
         struct gossip_versions *v, const struct addr *from)
 {
-    struct gossip_version_record *record = find(v, from);
+    struct gossip_version_record *record = find_address(v, from);
 
     if (record == NULL || !record->is_seed || record->is_foreign) {
         return false;
@@ -236,7 +236,7 @@ static bool wants_v1(const struct gossip_versions *v,
 enum gossip_version gossip_versions_peek(
         const struct gossip_versions *v, const struct addr *to, uint64_t now_ms)
 {
-    const struct gossip_version_record *record = find(v, to);
+    const struct gossip_version_record *record = find_address(v, to);
 
     return wants_v1(v, record, now_ms) && record->unanswered < GOSSIP_MISSES_MAX
                    ? GOSSIP_V1
@@ -246,7 +246,7 @@ enum gossip_version gossip_versions_peek(
 enum gossip_version gossip_versions_begin_syn(struct gossip_versions *v,
         const struct addr *to, uint64_t now_ms, bool *is_new_refusal)
 {
-    struct gossip_version_record *record = find(v, to);
+    struct gossip_version_record *record = find_address(v, to);
 
     *is_new_refusal = false;
     if (!wants_v1(v, record, now_ms)) {
@@ -270,7 +270,7 @@ enum gossip_version gossip_versions_begin_syn(struct gossip_versions *v,
 void gossip_versions_message_received(struct gossip_versions *v,
         const struct addr *from, const struct gossip_message *m)
 {
-    struct gossip_version_record *record = find(v, from);
+    struct gossip_version_record *record = find_address(v, from);
 
     if (record != NULL && m->version == GOSSIP_V1) {
         clear_findings(record);
@@ -288,7 +288,7 @@ void gossip_versions_message_received(struct gossip_versions *v,
 enum gossip_form gossip_versions_form(
         const struct gossip_versions *v, const struct addr *to)
 {
-    const struct gossip_version_record *record = find(v, to);
+    const struct gossip_version_record *record = find_address(v, to);
 
     if (record == NULL || record->form != GOSSIP_FORM_UNKNOWN) {
         return record == NULL ? GOSSIP_FORM_UNKNOWN : record->form;
@@ -302,7 +302,7 @@ enum gossip_form gossip_versions_form(
 
 bool gossip_versions_large_syn(struct gossip_versions *v, const struct addr *to)
 {
-    struct gossip_version_record *record = find(v, to);
+    struct gossip_version_record *record = find_address(v, to);
 
     if (record == NULL || record->latest == NULL || !record->latest->is_live ||
             record->large_misses > GOSSIP_MISSES_MAX) {
@@ -329,7 +329,7 @@ static bool is_state_incomplete(const struct gossip_version_record *record,
 enum gossip_reader gossip_versions_reader(const struct gossip_versions *v,
         const struct addr *from, const struct gossip_message *m)
 {
-    const struct gossip_version_record *record = find(v, from);
+    const struct gossip_version_record *record = find_address(v, from);
 
     if (m->has_trailer ||
             (record != NULL && publishes(record, "weft:protocol"))) {

@@ -165,7 +165,7 @@ static struct kv_entry *timed_from(struct kv_entry *entry)
 }
 
 /* Adds the entry to the list and the counts, as an unreported change. */
-static void attach(struct kv_state *s, struct kv_entry *entry)
+static void attach_entry(struct kv_state *s, struct kv_entry *entry)
 {
     link_entry(s, entry);
     if (entry->after == s->unreported) {
@@ -179,7 +179,7 @@ static void attach(struct kv_state *s, struct kv_entry *entry)
     s->visible += kv_entry_is_visible(entry) ? 1 : 0;
 }
 
-static void detach(struct kv_state *s, struct kv_entry *entry)
+static void detach_entry(struct kv_state *s, struct kv_entry *entry)
 {
     if (entry == s->unreported) {
         s->unreported = entry->after;
@@ -207,13 +207,13 @@ static void destroy(struct kv_state *s, struct kv_entry *entry)
 
 /* --- writing ----------------------------------------------------------- */
 
-static struct kv_entry *find(const struct kv_state *s, struct bytes key)
+static struct kv_entry *find_entry(const struct kv_state *s, struct bytes key)
 {
     return entry_of(kv_tree_find(s->by_key, key));
 }
 
 /* An entry with a copy of the update, not yet attached. */
-static struct kv_entry *create(
+static struct kv_entry *create_entry(
         void *memory, const struct kv_update *update, uint64_t now_ms)
 {
     struct kv_entry *entry = memory;
@@ -245,15 +245,15 @@ static int store(struct kv_state *s, struct kv_entry *old,
         free(memory);
         return ERR_FULL;
     }
-    entry = create(memory, update, now_ms);
+    entry = create_entry(memory, update, now_ms);
     entry->node.priority = prng_u64(&s->chance);
     if (old != NULL) {
-        detach(s, old);
+        detach_entry(s, old);
         kv_tree_remove(&s->by_key, &old->node);
         free(old);
     }
     kv_tree_insert(&s->by_key, &entry->node);
-    attach(s, entry);
+    attach_entry(s, entry);
     kv_state_raise_max_version(s, update->version);
     return 0;
 }
@@ -267,7 +267,7 @@ static uint64_t next_version(const struct kv_state *s)
 int kv_state_set(struct kv_state *s, struct bytes key, struct bytes value,
         enum kv_status status, uint64_t now_ms)
 {
-    struct kv_entry *entry = find(s, key);
+    struct kv_entry *entry = find_entry(s, key);
 
     if (entry != NULL && entry->status == status &&
             bytes_equal(entry->value, value)) {
@@ -283,7 +283,7 @@ int kv_state_set(struct kv_state *s, struct bytes key, struct bytes value,
 
 int kv_state_delete(struct kv_state *s, struct bytes key, uint64_t now_ms)
 {
-    struct kv_entry *entry = find(s, key);
+    struct kv_entry *entry = find_entry(s, key);
 
     if (entry == NULL) {
         return 0;
@@ -299,7 +299,7 @@ int kv_state_delete(struct kv_state *s, struct bytes key, uint64_t now_ms)
 
 const struct kv_entry *kv_state_get(const struct kv_state *s, struct bytes key)
 {
-    const struct kv_entry *entry = find(s, key);
+    const struct kv_entry *entry = find_entry(s, key);
 
     return entry != NULL && kv_entry_is_visible(entry) ? entry : NULL;
 }
@@ -386,7 +386,7 @@ enum kv_decision kv_state_decide(
 
 static void remove_entry(struct kv_state *s, struct kv_entry *entry)
 {
-    detach(s, entry);
+    detach_entry(s, entry);
     kv_tree_remove(&s->by_key, &entry->node);
     destroy(s, entry);
 }
@@ -422,7 +422,7 @@ int kv_state_receive(struct kv_state *s, uint64_t known,
                     update->version <= s->last_gc_version)) {
         return 0;
     }
-    entry = find(s, update->key);
+    entry = find_entry(s, update->key);
     if (entry != NULL && entry->version >= update->version) {
         return 0;
     }
@@ -459,7 +459,7 @@ void kv_state_check(const struct kv_state *s)
 
     for (entry = s->first; entry != NULL; entry = entry->after) {
         assert(entry->version > version);
-        assert(find(s, entry->node.key) == entry);
+        assert(find_entry(s, entry->node.key) == entry);
         assert(kv_state_stale(s, entry->version) == entry->after);
         assert(kv_state_stale_count(s, entry->version) ==
                 s->entries - entries - 1);

@@ -28,15 +28,15 @@ void batch_files_head(
     writer_u32le(&w, (uint32_t)header_bytes);
 }
 
-static int fail(const struct batch_files *f, const char *action,
+static int fail_batch_file(const struct batch_files *f, const char *action,
         const char *name, struct error *err)
 {
     return error_set(err, ERR_IO, "cannot %s %.300s%s%s: %s", action, f->path,
             *name == '\0' ? "" : "/", name, strerror(errno));
 }
 
-static void name_of(const struct batch_files *f, const struct batch_name *name,
-        char text[static COMMIT_NAME_BYTES])
+static void name_batch(const struct batch_files *f,
+        const struct batch_name *name, char text[static COMMIT_NAME_BYTES])
 {
     struct commit_file file = {.epoch = name->epoch, .node = name->node};
 
@@ -51,7 +51,7 @@ int batch_files_open(struct batch_files *f, const char *path, const char *stage,
 {
     *f = (struct batch_files){.path = path, .stage = stage, .file_fd = -1};
     f->fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    return f->fd < 0 ? fail(f, "open the directory", "", err) : 0;
+    return f->fd < 0 ? fail_batch_file(f, "open the directory", "", err) : 0;
 }
 
 static void close_file(struct batch_files *f)
@@ -89,7 +89,7 @@ static int each_entry(const struct batch_files *f,
     int rc = 0;
 
     if (list == NULL) {
-        return fail(f, "list", "", err);
+        return fail_batch_file(f, "list", "", err);
     }
     while (rc == 0 && (errno = 0, entry = readdir(list)) != NULL) {
         rc = visit(context, entry->d_name);
@@ -97,7 +97,7 @@ static int each_entry(const struct batch_files *f,
     if (rc != 0) {
         (void)error_set(err, rc, "%s", CLIENT_NO_MEMORY);
     } else if (errno != 0) {
-        rc = fail(f, "list", "", err);
+        rc = fail_batch_file(f, "list", "", err);
     }
     (void)closedir(list);
     return rc;
@@ -134,7 +134,7 @@ int batch_files_scan(const struct batch_files *f, uint64_t *highest,
     return rc;
 }
 
-static int compare(const void *a, const void *b)
+static int compare_batches(const void *a, const void *b)
 {
     const struct batch_name *x = a;
     const struct batch_name *y = b;
@@ -161,7 +161,7 @@ static int add_entry(void *context, const char *name)
         return 0;
     }
     found = (struct batch_name){file.epoch, file.node};
-    if (compare(&found, &n->latest) <= 0) {
+    if (compare_batches(&found, &n->latest) <= 0) {
         return 0;
     }
     if (f->names_count == n->capacity) {
@@ -192,7 +192,7 @@ int batch_files_list(struct batch_files *f, struct error *err)
         f->names_count = known;
     } else if (f->names_count > known) {
         qsort(f->names + known, f->names_count - known, sizeof(*f->names),
-                compare);
+                compare_batches);
     }
     return rc;
 }
@@ -209,14 +209,14 @@ int batch_files_measure(const char *path, const char *stage, uint64_t ready,
     *usage = (struct batch_usage){.bytes = 0};
     rc = rc == 0 ? batch_files_list(&f, err) : rc;
     for (size_t i = 0; i < f.names_count; i++) {
-        name_of(&f, &f.names[i], name);
+        name_batch(&f, &f.names[i], name);
         if (fstatat(f.fd, name, &file, 0) == 0) {
             usage->bytes += (uint64_t)file.st_size;
         }
         readable += f.names[i].epoch <= ready;
     }
     if (readable > 0) {
-        name_of(&f, &f.names[(readable - 1) / 2], usage->middle);
+        name_batch(&f, &f.names[(readable - 1) / 2], usage->middle);
     }
     batch_files_close(&f);
     return rc;
@@ -228,9 +228,9 @@ int batch_files_remove(struct batch_files *f, uint64_t epoch, struct error *err)
     size_t count = 0;
 
     while (count < f->names_count && f->names[count].epoch <= epoch) {
-        name_of(f, &f->names[count], name);
+        name_batch(f, &f->names[count], name);
         if (unlinkat(f->fd, name, 0) != 0 && errno != ENOENT) {
-            return fail(f, "remove", name, err);
+            return fail_batch_file(f, "remove", name, err);
         }
         count++;
     }
@@ -243,7 +243,9 @@ int batch_files_remove(struct batch_files *f, uint64_t epoch, struct error *err)
     f->names_count -= count;
     f->names_first = count < f->names_first ? f->names_first - count : 0;
     memmove(f->names, f->names + count, f->names_count * sizeof(*f->names));
-    return fsync(f->fd) != 0 && errno != EINVAL ? fail(f, "sync", "", err) : 0;
+    return fsync(f->fd) != 0 && errno != EINVAL
+                   ? fail_batch_file(f, "sync", "", err)
+                   : 0;
 }
 
 /* --- a file --- */
@@ -273,8 +275,8 @@ static int fill(struct batch_files *f, size_t size, struct error *err)
                 f->file_fd, f->data + f->end, f->capacity - f->end, f->offset);
 
         if (got < 0 && errno != EINTR) {
-            name_of(f, &f->names[f->names_first - 1], name);
-            return fail(f, "read", name, err);
+            name_batch(f, &f->names[f->names_first - 1], name);
+            return fail_batch_file(f, "read", name, err);
         }
         if (got == 0) {
             return 0;
@@ -289,7 +291,7 @@ static int fail_format(const struct batch_files *f, struct error *err)
 {
     char name[COMMIT_NAME_BYTES];
 
-    name_of(f, &f->names[f->names_first - 1], name);
+    name_batch(f, &f->names[f->names_first - 1], name);
     return error_set(err, ERR_INVALID,
             "%.300s/%s is damaged, or was not written for batches: move it "
             "away, or choose another directory",
@@ -372,10 +374,10 @@ int batch_files_next(struct batch_files *f, uint64_t *epoch, struct error *err)
         return 0;
     }
     close_file(f);
-    name_of(f, &f->names[f->names_first], name);
+    name_batch(f, &f->names[f->names_first], name);
     f->file_fd = openat(f->fd, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
     if (f->file_fd < 0) {
-        return fail(f, "open", name, err);
+        return fail_batch_file(f, "open", name, err);
     }
     *epoch = f->names[f->names_first++].epoch;
     rc = read_header(f, err);
@@ -393,10 +395,10 @@ static int has_same_header(const struct batch_files *f,
     bool is_same;
     int fd;
 
-    name_of(f, name, text);
+    name_batch(f, name, text);
     fd = openat(f->fd, text, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
     if (found == NULL || fd < 0) {
-        int rc = fail(f, "open", text, err);
+        int rc = fail_batch_file(f, "open", text, err);
 
         free(found);
         if (fd >= 0) {

@@ -120,7 +120,7 @@ static bool pause_thread(struct batch_sink *s, uint64_t until_ms)
 }
 
 /* The node may accept the sink later: it is restarting, or another program is ending. */
-static int refuse(struct batch_sink *s, const char *reason)
+static int note_refusal(struct batch_sink *s, const char *reason)
 {
     uint64_t now_ms = client_now_ms();
 
@@ -328,7 +328,7 @@ static void explain_attached(struct batch_sink *s)
     }
 }
 
-static int on_event(void *context, const struct weft_event *event)
+static int on_batch_event(void *context, const struct weft_event *event)
 {
     struct batch_sink *s = context;
 
@@ -383,7 +383,7 @@ static int settle_if_due(struct batch_sink *s)
     return rc;
 }
 
-static void detach(struct batch_sink *s)
+static void detach_batch_sink(struct batch_sink *s)
 {
     weft_sink_close(s->sink);
     s->sink = NULL;
@@ -403,8 +403,8 @@ static int on_lost(struct batch_sink *s)
         return ERR_IO; /* the sink has failed for a reason of ours */
     }
     (void)error_set(&why, 0, "%s", weft_sink_error(s->sink));
-    detach(s);
-    return refuse(s, why.text);
+    detach_batch_sink(s);
+    return note_refusal(s, why.text);
 }
 
 /* Writes all records that are there: WEFT_AGAIN, WEFT_END, or WEFT_ERROR with s->error. */
@@ -522,7 +522,7 @@ static int on_no_room(struct batch_sink *s)
     set_reason(s, why.text);
     status_report(&s->status, s->socket, s->stage, why.text);
     count_ended(s);
-    detach(s);
+    detach_batch_sink(s);
     s->error.text[0] = '\0';
     rc = wait_for_room(s, why.text);
     status_close(&s->status);
@@ -550,7 +550,7 @@ static int check_latest(
             "%" PRIu64 ": the cluster has lost its state, and counts from 1 "
             "again; begin with a new directory and number",
             s->settle.counted, latest);
-    return refuse(s, err.text);
+    return note_refusal(s, err.text);
 }
 
 /* The sink ends after so many sources, also if some have ended before this program began. */
@@ -578,7 +578,7 @@ static int connect_node(struct batch_sink *s, struct client *client)
         return READY;
     }
     if (rc != ERR_NOT_FOUND && rc != ERR_FULL) {
-        return refuse(s, err.text);
+        return note_refusal(s, err.text);
     }
     s->refused_ms = 0;
     set_reason(s, err.text);
@@ -586,7 +586,7 @@ static int connect_node(struct batch_sink *s, struct client *client)
 }
 
 /* Asks the node for its id: READY if it has one. */
-static int begin(struct batch_sink *s)
+static int request_node_id(struct batch_sink *s)
 {
     struct client_answer answer;
     struct client client;
@@ -597,9 +597,9 @@ static int begin(struct batch_sink *s)
     }
     if (settle_request(&client, &(struct commit_file){0},
                 client_now_ms() + ANSWER_MS, &answer, NULL) != 0) {
-        rc = refuse(s, "the node does not answer");
+        rc = note_refusal(s, "the node does not answer");
     } else if (!settle_begin(&s->settle, &answer)) {
-        rc = refuse(s, "the node has no committing sinks: update it");
+        rc = note_refusal(s, "the node has no committing sinks: update it");
     } else {
         rc = check_latest(s, &answer);
         rc = rc == READY ? begin_run(s, &client, &answer) : rc;
@@ -609,10 +609,10 @@ static int begin(struct batch_sink *s)
 }
 
 /* Attaches a sink, and writes its records until it is lost or has ended. */
-static int attach(struct batch_sink *s)
+static int attach_batch_sink(struct batch_sink *s)
 {
     struct client client;
-    int rc = begin(s);
+    int rc = request_node_id(s);
 
     if (rc == READY) {
         rc = settle_if_due(s);
@@ -629,11 +629,11 @@ static int attach(struct batch_sink *s)
     s->sink = weft_sink_attach_since(s->node_fd, s->stage, s->sources,
             WEFT_WHOLE, run_file_epoch(&s->run));
     weft_sink_set_timeout(s->sink, 0);
-    weft_sink_on_event(s->sink, on_event, s);
+    weft_sink_on_event(s->sink, on_batch_event, s);
     rc = receive(s);
     status_close(&s->status);
     rc = rc == NO_ROOM ? on_no_room(s) : rc;
-    detach(s);
+    detach_batch_sink(s);
     return rc;
 }
 
@@ -651,13 +651,13 @@ static int settle_last(struct batch_sink *s)
     return rc == 0 ? ENDED : rc;
 }
 
-static void *run(void *context)
+static void *run_sink_thread(void *context)
 {
     struct batch_sink *s = context;
     int rc = prepare(s);
 
     while (rc == AGAIN) {
-        rc = attach(s);
+        rc = attach_batch_sink(s);
     }
     if (rc == ENDED) {
         rc = settle_last(s);
@@ -732,7 +732,7 @@ struct batch_sink *batch_sink_open(const char *socket, const char *stage,
     (void)error_set(&s->news.reason, 0, "the directory is being read");
     (void)pthread_mutex_init(&s->mutex, NULL);
     if (!is_copied || s->news_fd < 0 || s->close_fd < 0 ||
-            !thread_start(&s->thread, run, s)) {
+            !thread_start(&s->thread, run_sink_thread, s)) {
         free_sink(s);
         return NULL;
     }

@@ -143,7 +143,7 @@ static int put_header(struct commit_directory *d)
 
 /* Between open and flock another `recv` may take the file for one that was left behind,
  * and remove it. */
-static int create(struct commit_directory *d, const char *name)
+static int create_segment(struct commit_directory *d, const char *name)
 {
     struct stat file = {.st_nlink = 0};
 
@@ -172,7 +172,7 @@ static int check_free(const struct commit_directory *d, const char *name)
 
 /* File systems without RENAME_NOREPLACE, such as NFS, return EINVAL. No other process
  * creates this name, which contains stage, epoch and node. */
-static int publish(const struct commit_directory *d, const char *name,
+static int rename_to_final(const struct commit_directory *d, const char *name,
         const char *final_name)
 {
     if (renameat2(d->fd, name, d->fd, final_name, RENAME_NOREPLACE) == 0) {
@@ -205,7 +205,8 @@ static int mark(struct commit_directory *d, const struct commit_step *step)
     return renameat(d->fd, step->name, d->fd, step->to);
 }
 
-static int resume(struct commit_directory *d, const struct commit_step *step)
+static int resume_segment(
+        struct commit_directory *d, const struct commit_step *step)
 {
     close_file(&d->current_fd);
     d->current_header_bytes = d->marked_header_bytes;
@@ -228,12 +229,12 @@ static int fail_final(
             d->path, name);
 }
 
-static int perform(struct commit_directory *d, const struct commit_step *step,
-        struct error *err)
+static int perform_step(struct commit_directory *d,
+        const struct commit_step *step, struct error *err)
 {
     switch (step->kind) {
     case COMMIT_CREATE:
-        return create(d, step->name) == 0
+        return create_segment(d, step->name) == 0
                        ? 0
                        : commit_files_fail(d, "create", step->name, err);
     case COMMIT_CHECK:
@@ -252,11 +253,11 @@ static int perform(struct commit_directory *d, const struct commit_step *step,
                        ? 0
                        : commit_files_fail(d, "write to", step->to, err);
     case COMMIT_RESUME:
-        return resume(d, step) == 0
+        return resume_segment(d, step) == 0
                        ? 0
                        : commit_files_fail(d, "rename", step->name, err);
     case COMMIT_PUBLISH:
-        if (publish(d, step->name, step->to) != 0) {
+        if (rename_to_final(d, step->name, step->to) != 0) {
             return fail_final(d, step->to, err);
         }
         close_file(&d->marked_fd);
@@ -289,7 +290,7 @@ int commit_files_perform(struct commit_directory *d, struct error *err)
     struct commit_step step;
 
     while (commit_files_next(&d->files, &step)) {
-        int rc = perform(d, &step, err);
+        int rc = perform_step(d, &step, err);
 
         if (rc != 0) {
             return note_failure(d, rc);

@@ -23,7 +23,7 @@ static void pause_thread(struct linger *l)
     (void)pthread_cond_timedwait(&l->changed, &l->mutex, &until);
 }
 
-static void *run(void *context)
+static void *run_linger_thread(void *context)
 {
     struct linger *l = context;
 
@@ -42,7 +42,7 @@ static void *run(void *context)
     return NULL;
 }
 
-static bool start(struct linger *l)
+static bool start_linger_thread(struct linger *l)
 {
     pthread_mutexattr_t recursive;
     pthread_condattr_t monotonic;
@@ -57,7 +57,7 @@ static bool start(struct linger *l)
     (void)pthread_condattr_destroy(&monotonic);
 
     (void)pthread_mutex_lock(&l->mutex); /* the caller will unlock it */
-    l->is_running = thread_start(&l->thread, run, l);
+    l->is_running = thread_start(&l->thread, run_linger_thread, l);
     if (!l->is_running) {
         (void)pthread_mutex_unlock(&l->mutex);
         (void)pthread_mutex_destroy(&l->mutex);
@@ -71,7 +71,7 @@ void linger_begin(struct linger *l)
     l->is_due = true;
     if (l->is_running) {
         (void)pthread_cond_signal(&l->changed);
-    } else if (!start(l)) {
+    } else if (!start_linger_thread(l)) {
         l->is_due = false;
         (void)l->flush(l->owner);
     }

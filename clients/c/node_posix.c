@@ -85,13 +85,13 @@ void weft_node_set_timeout(struct weft_node *n, int timeout_ms)
 
 /* --- requests and answers --- */
 
-static int fail(struct weft_node *n, const char *reason)
+static int fail_request(struct weft_node *n, const char *reason)
 {
     return error_set(&n->error, WEFT_ERROR, "%s", reason);
 }
 
 /* Ends the request before. */
-static int begin(struct weft_node *n, bool is_endless)
+static int prepare_request(struct weft_node *n, bool is_endless)
 {
     end_request(n);
     n->process = getpid();
@@ -108,9 +108,9 @@ static int begin(struct weft_node *n, bool is_endless)
 int weft_node_begin(struct weft_node *n, const char *request, int is_endless)
 {
     if (n != NULL && request == NULL) {
-        return fail(n, "a request is JSON, and not NULL");
+        return fail_request(n, "a request is JSON, and not NULL");
     }
-    if (n == NULL || begin(n, is_endless != 0) != WEFT_OK) {
+    if (n == NULL || prepare_request(n, is_endless != 0) != WEFT_OK) {
         return WEFT_ERROR;
     }
     client_call_json(&n->client, bytes_text(request));
@@ -120,7 +120,7 @@ int weft_node_begin(struct weft_node *n, const char *request, int is_endless)
 static int begin_request(
         struct weft_node *n, const struct request *request, bool is_endless)
 {
-    if (n == NULL || begin(n, is_endless) != WEFT_OK) {
+    if (n == NULL || prepare_request(n, is_endless) != WEFT_OK) {
         return WEFT_ERROR;
     }
     client_call(&n->client, request);
@@ -139,7 +139,7 @@ struct weft_poll weft_node_poll(const struct weft_node *n)
 }
 
 /* Keeps an answer, or its sentence if the node has rejected the request. */
-static int take(struct weft_node *n, const struct client_answer *answer)
+static int take_answer(struct weft_node *n, const struct client_answer *answer)
 {
     struct bytes error = fields_find(answer->json, "error");
     struct writer w = writer_of(n->error.text, sizeof(n->error.text) - 1);
@@ -153,7 +153,7 @@ static int take(struct weft_node *n, const struct client_answer *answer)
     }
     text = realloc(n->text, answer->json.size + 1);
     if (text == NULL) {
-        return fail(n, CLIENT_NO_MEMORY);
+        return fail_request(n, CLIENT_NO_MEMORY);
     }
     (void)snprintf(text, answer->json.size + 1, "%.*s", (int)answer->json.size,
             (const char *)answer->json.data);
@@ -177,14 +177,14 @@ int weft_node_answer(struct weft_node *n, const char **json)
                  : client_answer_whole(
                            &n->client, deadline_ms, &answer, &n->error);
     if (rc == CLIENT_TIMED_OUT) {
-        (void)fail(n, "the node has not answered in time");
+        (void)fail_request(n, "the node has not answered in time");
         return WEFT_AGAIN;
     }
     if (rc != 0) {
         n->is_answered = true;
         return WEFT_ERROR;
     }
-    rc = take(n, &answer);
+    rc = take_answer(n, &answer);
     if (rc == WEFT_OK) {
         *json = n->text;
     }
@@ -244,7 +244,7 @@ const char *weft_node_checkpoint(struct weft_node *n)
     return answer_of(n, begin_request(n, &request, false));
 }
 
-static int perform(struct weft_node *n, const struct request *request)
+static int perform_request(struct weft_node *n, const struct request *request)
 {
     const char *json;
     int rc = begin_request(n, request, false);
@@ -256,7 +256,7 @@ static int perform(struct weft_node *n, const struct request *request)
 static bool is_text(struct weft_node *n, const char *text)
 {
     if (n != NULL && (text == NULL || !bytes_is_utf8(bytes_text(text)))) {
-        (void)fail(n, "keys and values are UTF-8, and this is not");
+        (void)fail_request(n, "keys and values are UTF-8, and this is not");
         return false;
     }
     return n != NULL;
@@ -265,7 +265,8 @@ static bool is_text(struct weft_node *n, const char *text)
 int weft_node_set(struct weft_node *n, const char *key, const char *value)
 {
     return is_text(n, key) && is_text(n, value)
-                   ? perform(n, &(struct request){.command = REQUEST_KV_SET,
+                   ? perform_request(
+                             n, &(struct request){.command = REQUEST_KV_SET,
                                         .key = bytes_text(key),
                                         .value = bytes_text(value)})
                    : WEFT_ERROR;
@@ -274,7 +275,8 @@ int weft_node_set(struct weft_node *n, const char *key, const char *value)
 int weft_node_delete(struct weft_node *n, const char *key)
 {
     return is_text(n, key)
-                   ? perform(n, &(struct request){.command = REQUEST_KV_DEL,
+                   ? perform_request(
+                             n, &(struct request){.command = REQUEST_KV_DEL,
                                         .key = bytes_text(key)})
                    : WEFT_ERROR;
 }
@@ -324,7 +326,7 @@ static int decode_key(
     struct writer w = writer_of(memory, object.size + 2);
 
     if (memory == NULL) {
-        return fail(n, CLIENT_NO_MEMORY);
+        return fail_request(n, CLIENT_NO_MEMORY);
     }
     n->key_text = memory;
     key->node = 0;
@@ -333,8 +335,9 @@ static int decode_key(
     (void)fields_digits(object, "version", &key->version);
     key->key = decode_text(&w, fields_find(object, "key"));
     key->value = decode_text(&w, fields_find(object, "value"));
-    return key->key == NULL ? fail(n, "the node's answer cannot be read")
-                            : WEFT_OK;
+    return key->key == NULL
+                   ? fail_request(n, "the node's answer cannot be read")
+                   : WEFT_OK;
 }
 
 /* A list has all keys in one array, a watch has one in each answer. */

@@ -323,7 +323,7 @@ static void on_first_source(struct weft_sink *s)
 
 /* The node sends ATTACHED twice: without a text when the sink is attached, and with one
  * when the first source is, which may have no record for this sink. */
-static void on_state(struct weft_sink *s, struct bytes payload)
+static void on_sink_state(struct weft_sink *s, struct bytes payload)
 {
     struct stream *st = &s->stream;
     struct shuffle_wire_state state;
@@ -341,7 +341,7 @@ static void on_state(struct weft_sink *s, struct bytes payload)
     }
 }
 
-static void on_mark(struct weft_sink *s, struct bytes payload)
+static void on_sink_mark(struct weft_sink *s, struct bytes payload)
 {
     struct shuffle_wire_mark mark;
 
@@ -403,13 +403,13 @@ static bool on_frame(struct weft_sink *s, const struct frame *frame,
 {
     switch (frame->tag) {
     case SHUFFLE_TAG_STATE:
-        on_state(s, frame->payload);
+        on_sink_state(s, frame->payload);
         break;
     case SHUFFLE_TAG_DATA:
         on_first_source(s);
         return shuffle_wire_decode(SHUFFLE_TAG_DATA, frame->payload, data);
     case SHUFFLE_TAG_MARK:
-        on_mark(s, frame->payload);
+        on_sink_mark(s, frame->payload);
         break;
     case SHUFFLE_TAG_OUTCOME:
         stream_on_outcome(&s->stream, frame->payload);
@@ -487,7 +487,8 @@ int weft_sink_advance(struct weft_sink *s)
 }
 
 /* Sends and receives once; waits before, except in the first attempt of a call. */
-static int step(struct weft_sink *s, bool waits, uint64_t deadline_ms)
+static int exchange_sink_frames(
+        struct weft_sink *s, bool waits, uint64_t deadline_ms)
 {
     if (waits) {
         if (s->stream.timeout_ms != 0) {
@@ -525,7 +526,7 @@ int weft_sink_take(struct weft_sink *s, const void **records, size_t *size)
         if (waits && deadline_ms == 0) {
             deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
         }
-        if (step(s, waits, deadline_ms) != WEFT_OK) {
+        if (exchange_sink_frames(s, waits, deadline_ms) != WEFT_OK) {
             return WEFT_AGAIN;
         }
         waits = true;
@@ -537,7 +538,7 @@ int weft_sink_take(struct weft_sink *s, const void **records, size_t *size)
 }
 
 /* Waits until the node has the last frames. */
-static int finish(struct weft_sink *s)
+static int flush_last_frames(struct weft_sink *s)
 {
     uint64_t deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
 
@@ -566,7 +567,7 @@ static int next_batch(struct weft_sink *s)
     if (rc == WEFT_OK) {
         s->batch = batch_of(s, bytes_of(records, size));
     } else if (rc == WEFT_END) {
-        rc = finish(s);
+        rc = flush_last_frames(s);
         if (rc == WEFT_END && s->lost > 0) {
             rc = error_set(&s->stream.error, WEFT_ERROR, "%s", s->loss.text);
         }

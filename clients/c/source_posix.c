@@ -75,7 +75,7 @@ void weft_source_on_event(
 /* --- from the node --- */
 
 /* `waiting` has the program's reason once it has failed the source. */
-static void on_state(struct weft_source *s, struct bytes payload)
+static void on_source_state(struct weft_source *s, struct bytes payload)
 {
     struct stream *st = &s->stream;
     struct shuffle_wire_state state;
@@ -105,7 +105,7 @@ static void on_result(struct weft_source *s, struct bytes payload)
     }
 }
 
-static void on_mark(struct weft_source *s, struct bytes payload)
+static void on_source_mark(struct weft_source *s, struct bytes payload)
 {
     struct shuffle_wire_mark mark;
 
@@ -178,7 +178,7 @@ static void on_frame(struct weft_source *s, const struct frame *frame)
     s->awaits_answer = false;
     switch (frame->tag) {
     case SHUFFLE_TAG_STATE:
-        on_state(s, frame->payload);
+        on_source_state(s, frame->payload);
         break;
     case SHUFFLE_TAG_RESULT:
         on_result(s, frame->payload);
@@ -187,7 +187,7 @@ static void on_frame(struct weft_source *s, const struct frame *frame)
         on_grant(s, frame->payload);
         break;
     case SHUFFLE_TAG_MARK:
-        on_mark(s, frame->payload);
+        on_source_mark(s, frame->payload);
         break;
     case SHUFFLE_TAG_OUTCOME:
         stream_on_outcome(&s->stream, frame->payload);
@@ -274,7 +274,7 @@ static struct weft_poll wanted(const struct weft_source *s)
 }
 
 /* Waits, sends and receives once. */
-static int step(struct weft_source *s, uint64_t deadline_ms)
+static int exchange_frames(struct weft_source *s, uint64_t deadline_ms)
 {
     int rc = stream_wait(&s->stream, wanted(s), deadline_ms);
 
@@ -289,7 +289,7 @@ static bool is_ready(const struct weft_source *s)
 }
 
 /* Inline, as `put` is, because they run for every record. */
-static inline bool add(struct weft_source *s, const struct item *item)
+static inline bool pack_item(struct weft_source *s, const struct item *item)
 {
     switch (item->format) {
     case WEFT_WHOLE:
@@ -322,7 +322,7 @@ static int add_in_next_frame(struct weft_source *s, const struct item *item)
         return stream_fail(&s->stream, CLIENT_NO_MEMORY);
     }
     packer_begin(&s->packer, memory, room);
-    is_added = add(s, item);
+    is_added = pack_item(s, item);
     assert(is_added);
     return WEFT_OK;
 }
@@ -342,7 +342,7 @@ size_t weft_source_record_max(const struct weft_source *s)
 }
 
 /* Rejects a record, which leaves the source as it was. */
-static int check(struct weft_source *s, const struct item *item)
+static int check_item(struct weft_source *s, const struct item *item)
 {
     size_t most = weft_source_record_max(s);
     struct error *err = &s->stream.error;
@@ -368,23 +368,26 @@ static int add_when_ready(struct weft_source *s, const struct item *item)
     uint64_t deadline_ms;
     int rc;
 
-    if (stream_result(&s->stream) != WEFT_OK || check(s, item) != WEFT_OK) {
+    if (stream_result(&s->stream) != WEFT_OK ||
+            check_item(s, item) != WEFT_OK) {
         return WEFT_ERROR;
     }
     deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
     while (!is_ready(s)) {
-        rc = step(s, deadline_ms);
+        rc = exchange_frames(s, deadline_ms);
         if (rc != WEFT_OK) {
             return rc;
         }
     }
-    return check(s, item) == WEFT_OK ? add_in_next_frame(s, item) : WEFT_ERROR;
+    return check_item(s, item) == WEFT_OK ? add_in_next_frame(s, item)
+                                          : WEFT_ERROR;
 }
 
-static inline int put(struct weft_source *s, const struct item *item)
+static inline int put_item(struct weft_source *s, const struct item *item)
 {
-    return s->format == item->format && add(s, item) ? WEFT_OK
-                                                     : add_when_ready(s, item);
+    return s->format == item->format && pack_item(s, item)
+                   ? WEFT_OK
+                   : add_when_ready(s, item);
 }
 
 static int send_whole(struct weft_source *s, struct bytes body)
@@ -397,7 +400,7 @@ static int send_whole(struct weft_source *s, struct bytes body)
         item.format = WEFT_KEYED;
         item.key = bytes_line(body);
     }
-    return put(s, &item);
+    return put_item(s, &item);
 }
 
 /* Inline, because it runs for every record. */
@@ -424,7 +427,7 @@ static int flush(struct weft_source *s)
     }
     close_frame(s);
     while (rc == WEFT_OK && client_queued(&s->stream.client) > 0) {
-        rc = step(s, deadline_ms);
+        rc = exchange_frames(s, deadline_ms);
     }
     return rc;
 }
@@ -436,7 +439,7 @@ static int wait_for_name(struct weft_source *s)
 
     while (rc == WEFT_OK && !s->has_name &&
             s->stream.state == STREAM_ATTACHING) {
-        rc = step(s, deadline_ms);
+        rc = exchange_frames(s, deadline_ms);
     }
     return rc;
 }
@@ -456,7 +459,7 @@ static void put_drain(struct weft_source *s)
     s->is_draining = true;
 }
 
-static int finish(struct weft_source *s)
+static int finish_source(struct weft_source *s)
 {
     uint64_t deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
     int rc = stream_result(&s->stream);
@@ -470,7 +473,7 @@ static int finish(struct weft_source *s)
                 !s->is_failing) {
             put_drain(s);
         }
-        rc = step(s, deadline_ms);
+        rc = exchange_frames(s, deadline_ms);
     }
     return rc == WEFT_END ? WEFT_OK : rc;
 }
@@ -499,7 +502,7 @@ static void put_failure(struct weft_source *s, const char *reason)
 
 /* To ask the system for the process takes longer than a record. So that is done once in
  * LINGER_MS, and before the source sends or receives. */
-static inline bool enter(struct weft_source *s)
+static inline bool lock_source(struct weft_source *s)
 {
     if (s == NULL || (s->stream.timeout_ms != 0 && !s->linger.is_due &&
                              stream_check_process(&s->stream) != WEFT_OK)) {
@@ -509,7 +512,7 @@ static inline bool enter(struct weft_source *s)
     return true;
 }
 
-static inline int leave(struct weft_source *s, int rc)
+static inline int unlock_source(struct weft_source *s, int rc)
 {
     if (s->stream.timeout_ms != 0 && !s->linger.is_due &&
             (s->packer.records > s->packer.first ||
@@ -522,7 +525,8 @@ static inline int leave(struct weft_source *s, int rc)
 
 int weft_source_send(struct weft_source *s, const void *record, size_t size)
 {
-    return enter(s) ? leave(s, send_one(s, record, size)) : WEFT_ERROR;
+    return lock_source(s) ? unlock_source(s, send_one(s, record, size))
+                          : WEFT_ERROR;
 }
 
 int weft_source_send_many(struct weft_source *s,
@@ -531,7 +535,7 @@ int weft_source_send_many(struct weft_source *s,
     int rc = WEFT_OK;
 
     *sent = 0;
-    if (!enter(s)) {
+    if (!lock_source(s)) {
         return WEFT_ERROR;
     }
     for (; *sent < count; ++*sent) {
@@ -540,12 +544,12 @@ int weft_source_send_many(struct weft_source *s,
             break;
         }
     }
-    return leave(s, rc);
+    return unlock_source(s, rc);
 }
 
 static inline int send_item(struct weft_source *s, const struct item *item)
 {
-    return enter(s) ? leave(s, put(s, item)) : WEFT_ERROR;
+    return lock_source(s) ? unlock_source(s, put_item(s, item)) : WEFT_ERROR;
 }
 
 int weft_source_send_keyed(struct weft_source *s, const void *record,
@@ -581,7 +585,7 @@ int weft_source_send_laminar(struct weft_source *s, const void *record,
 
 int weft_source_committed(struct weft_source *s, uint64_t *records)
 {
-    int rc = enter(s) ? leave(s, wait_for_name(s)) : WEFT_ERROR;
+    int rc = lock_source(s) ? unlock_source(s, wait_for_name(s)) : WEFT_ERROR;
 
     *records = rc == WEFT_OK ? s->committed : 0;
     return rc;
@@ -595,35 +599,35 @@ int weft_source_has_ended(const struct weft_source *s)
 void weft_source_set_header(
         struct weft_source *s, const void *header, size_t size)
 {
-    if (size <= SHUFFLE_HEADER_MAX && enter(s)) {
+    if (size <= SHUFFLE_HEADER_MAX && lock_source(s)) {
         close_frame(s);
         client_put(&s->stream.client, SHUFFLE_TAG_HEADER,
                 bytes_of(header, size), bytes_of(NULL, 0));
-        (void)leave(s, WEFT_OK);
+        (void)unlock_source(s, WEFT_OK);
     }
 }
 
 int weft_source_flush(struct weft_source *s)
 {
-    return enter(s) ? leave(s, flush(s)) : WEFT_ERROR;
+    return lock_source(s) ? unlock_source(s, flush(s)) : WEFT_ERROR;
 }
 
 int weft_source_finish(struct weft_source *s)
 {
-    return enter(s) ? leave(s, finish(s)) : WEFT_ERROR;
+    return lock_source(s) ? unlock_source(s, finish_source(s)) : WEFT_ERROR;
 }
 
 void weft_source_fail(struct weft_source *s, const char *reason)
 {
-    if (enter(s)) {
+    if (lock_source(s)) {
         put_failure(s, reason);
-        (void)leave(s, WEFT_OK);
+        (void)unlock_source(s, WEFT_OK);
     }
 }
 
 int weft_source_advance(struct weft_source *s)
 {
-    return enter(s) ? leave(s, advance(s)) : WEFT_ERROR;
+    return lock_source(s) ? unlock_source(s, advance(s)) : WEFT_ERROR;
 }
 
 /* These two are for event loops, which have no thread. */

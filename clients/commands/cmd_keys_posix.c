@@ -83,7 +83,7 @@ static const char added[] = "every node has";
 static const char used[] = "every node encrypts with";
 static const char removed[] = "no node has";
 
-static int add(struct change *c, const char *path)
+static int add_key_file(struct change *c, const char *path)
 {
     char text[KEYRING_MAX * KEYRING_KEY_TEXT_BYTES];
     struct keyring ring;
@@ -147,7 +147,7 @@ int cmd_keys_change(const struct cli *cli)
     (void)prctl(PR_SET_DUMPABLE, 0); /* a core file would contain keys */
     progress_init(&c.progress, !cli->flag[CLI_QUIET].given, false);
     if (cli->verb == CLI_KEYS_ADD) {
-        code = add(&c, cli->arguments[0]);
+        code = add_key_file(&c, cli->arguments[0]);
     } else if (cli->verb == CLI_KEYS_USE) {
         code = change(&c, REQUEST_KEYS_USE, cli->arguments[0], used);
     } else if (cli->verb == CLI_KEYS_REMOVE) {

@@ -62,7 +62,8 @@ void client_widen(int fd)
     (void)setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &bytes, sizeof(bytes));
 }
 
-static int refuse(const char *path, int reason, struct error *err)
+static int explain_no_connection(
+        const char *path, int reason, struct error *err)
 {
     if (reason == EACCES || reason == EPERM) {
         return error_set(err, ERR_DENIED,
@@ -83,19 +84,20 @@ int client_connect(struct client *c, const char *path, struct error *err)
         return ERR_DENIED;
     }
     if (strlen(path) >= sizeof(address.sun_path)) {
-        return refuse(path, ENAMETOOLONG, err);
+        return explain_no_connection(path, ENAMETOOLONG, err);
     }
     (void)snprintf(address.sun_path, sizeof(address.sun_path), "%s", path);
     fd = socket(AF_UNIX, SOCK_STREAM, 0);
     if (fd < 0) {
-        return refuse(path, errno, err);
+        return explain_no_connection(path, errno, err);
     }
     client_adopt(c, fd); /* before connect, which must not block either */
     if (connect(fd, (struct sockaddr *)&address, sizeof(address)) != 0) {
         int reason = errno;
 
         client_close(c);
-        return reason == EAGAIN ? CLIENT_BUSY : refuse(path, reason, err);
+        return reason == EAGAIN ? CLIENT_BUSY
+                                : explain_no_connection(path, reason, err);
     }
     return 0;
 }
@@ -117,7 +119,8 @@ void client_close(struct client *c)
 
 /* Makes room for `size` bytes after the data, which moves to the front if needed. False
  * if there is no memory. */
-static bool make_room(struct client *c, struct client_buffer *b, size_t size)
+static bool reserve_buffer(
+        struct client *c, struct client_buffer *b, size_t size)
 {
     size_t held = b->end - b->start;
     size_t wanted = b->capacity == 0 ? 1 << 12 : b->capacity;
@@ -152,7 +155,7 @@ static int fail_without_memory(struct error *err)
 }
 
 /* Removes `size` bytes from the front. */
-static void drop(struct client_buffer *b, size_t size)
+static void drop_front(struct client_buffer *b, size_t size)
 {
     b->start += size;
     if (b->start == b->end) {
@@ -163,7 +166,7 @@ static void drop(struct client_buffer *b, size_t size)
 
 uint8_t *client_room(struct client *c, size_t size)
 {
-    return make_room(c, &c->out, size) ? c->out.data + c->out.end : NULL;
+    return reserve_buffer(c, &c->out, size) ? c->out.data + c->out.end : NULL;
 }
 
 void client_packed(struct client *c, size_t size)
@@ -223,17 +226,17 @@ void client_flush(struct client *c)
         if (sent < 0) {
             c->is_cut_off = true;
         } else {
-            drop(&c->out, (size_t)sent);
+            drop_front(&c->out, (size_t)sent);
         }
     }
-    drop(&c->out, client_queued(c));
+    drop_front(&c->out, client_queued(c));
 }
 
 int client_fill(struct client *c, struct error *err)
 {
     ssize_t got;
 
-    if (!make_room(c, &c->in, CLIENT_READ_BYTES) || c->lacks_memory) {
+    if (!reserve_buffer(c, &c->in, CLIENT_READ_BYTES) || c->lacks_memory) {
         return fail_without_memory(err);
     }
     got = recv(
@@ -275,7 +278,7 @@ int client_next(struct client *c, struct frame *frame, struct error *err)
     if (status == FRAME_PARTIAL) {
         return 0;
     }
-    drop(&c->in, size);
+    drop_front(&c->in, size);
     return 1;
 }
 
@@ -380,7 +383,7 @@ int client_answer_whole(struct client *c, uint64_t deadline_ms,
 
     do {
         rc = client_answer(c, deadline_ms, answer, err);
-        if (rc == 0 && !make_room(c, &c->whole, answer->json.size + 1)) {
+        if (rc == 0 && !reserve_buffer(c, &c->whole, answer->json.size + 1)) {
             rc = fail_without_memory(err);
         }
         if (rc == 0) {

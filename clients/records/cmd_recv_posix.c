@@ -13,7 +13,8 @@ enum {
     PAUSE_MS = 20,
 };
 
-static int attach(const struct cli *cli, const struct recv_options *options)
+static int connect_and_receive(
+        const struct cli *cli, const struct recv_options *options)
 {
     struct client client;
     int code = cmd_connect(cli, options->deadline_ms, &client);
@@ -103,7 +104,7 @@ static int settle_and_attach(
     if (code == CLI_EXIT_DONE && settle_files(options->settle, &err) != 0) {
         return cmd_fail(CLI_EXIT_NO, "%s", err.text);
     }
-    return code == CLI_EXIT_DONE ? attach(cli, options) : code;
+    return code == CLI_EXIT_DONE ? connect_and_receive(cli, options) : code;
 }
 
 /* An outcome may become known only when the last records are committed. */
@@ -211,5 +212,6 @@ int cmd_recv(const struct cli *cli)
             .shows_marks = flag[CLI_MARKS].given,
     };
 
-    return commits ? commit_to(cli, &options) : attach(cli, &options);
+    return commits ? commit_to(cli, &options)
+                   : connect_and_receive(cli, &options);
 }

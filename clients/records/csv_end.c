@@ -49,7 +49,7 @@ static enum csv_state next_state(struct csv_end *e, uint8_t c)
 }
 
 /* True if the record ends at this byte. */
-static bool parse(struct csv_end *e, uint8_t c)
+static bool parse_byte(struct csv_end *e, uint8_t c)
 {
     if (e->is_escaped || (c == e->format.escape && c != 0)) {
         e->is_escaped = !e->is_escaped;
@@ -70,7 +70,7 @@ enum {
     PLAIN_MAX = 255 * BLOCK_BYTES, /* each byte of a block can count to 255 */
 };
 
-static inline uint32_t find(block b, uint8_t c)
+static inline uint32_t bits_of_byte(block b, uint8_t c)
 {
     return block_bits((block)(b == c));
 }
@@ -94,7 +94,7 @@ static inline uint32_t below(uint32_t bits)
 }
 
 /* The number of bits among the lowest 16. */
-static inline uint32_t count(uint32_t bits)
+static inline uint32_t count_bits(uint32_t bits)
 {
     bits -= bits >> 1 & 0x5555;
     bits = (bits & 0x3333) + (bits >> 2 & 0x3333);
@@ -129,7 +129,7 @@ static uint32_t find_inside(struct carry *carry, block b, uint32_t quotes,
     closing = quotes & ~inside;
     borders = quotes | (delimiters & ~inside);
     behind = closing << 1 | carry->closed;
-    returns = behind & find(b, '\r');
+    returns = behind & bits_of_byte(b, '\r');
     *odd = (quotes & inside & ~(borders << 1 | carry->opens)) |
            (behind & ~(borders | feeds | returns) & 0xFFFF) |
            ((returns << 1 | carry->returned) & ~feeds & 0xFFFF);
@@ -150,18 +150,18 @@ static bool find_quoted_end(
 
     for (; at + BLOCK_BYTES <= text.size; at += BLOCK_BYTES) {
         block b = block_load(text.data + at);
-        uint32_t feeds = find(b, '\n');
-        uint32_t delimiters = find(b, e->format.delimiter);
+        uint32_t feeds = bits_of_byte(b, '\n');
+        uint32_t delimiters = bits_of_byte(b, e->format.delimiter);
         uint32_t odd;
-        uint32_t inside =
-                find_inside(&carry, b, find(b, '"'), delimiters, feeds, &odd);
+        uint32_t inside = find_inside(
+                &carry, b, bits_of_byte(b, '"'), delimiters, feeds, &odd);
         uint32_t before = below(feeds & ~inside);
 
         if ((odd & before) != 0) {
             return false;
         }
-        e->delimiters += count(delimiters & ~inside & before);
-        e->feeds += count(feeds & inside & before);
+        e->delimiters += count_bits(delimiters & ~inside & before);
+        e->feeds += count_bits(feeds & inside & before);
         if ((feeds & ~inside) != 0) {
             *size = at + (size_t)__builtin_ctz(feeds & ~inside);
             return true;
@@ -191,7 +191,7 @@ static bool find_fast(struct csv_end *e, struct bytes text, size_t *size)
         if (text.data[*size] == '"') {
             return find_quoted_end(e, text, at, size);
         }
-        e->delimiters += count(block_bits(found) & below(ends));
+        e->delimiters += count_bits(block_bits(found) & below(ends));
         return true;
     }
     return false;
@@ -223,7 +223,7 @@ bool csv_end_find(struct csv_end *e, struct bytes text, size_t *size)
         }
     }
     while (!has_end && e->at < text.size) {
-        has_end = parse(e, text.data[e->at]);
+        has_end = parse_byte(e, text.data[e->at]);
         e->at += !has_end;
     }
     *size = e->at;

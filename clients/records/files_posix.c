@@ -25,7 +25,7 @@ static bool is_input(const char *path)
     return strcmp(path, "-") == 0;
 }
 
-static const char *name_of(const char *path)
+static const char *input_name(const char *path)
 {
     return is_input(path) ? "standard input" : path;
 }
@@ -108,7 +108,7 @@ static int refuse_magic(const struct files_options *options, size_t index,
 {
     char *text = suggestion(options, index, magic, SUGGESTION_MAX);
 
-    (void)cmd_fail(0, "%s %s", name_of(path_at(options, index)), text);
+    (void)cmd_fail(0, "%s %s", input_name(path_at(options, index)), text);
     free(text);
     return ERR_INVALID;
 }
@@ -126,7 +126,7 @@ static int check_rows(
     struct row row;
     int rc;
 
-    rows_begin(rows, name_of(path));
+    rows_begin(rows, input_name(path));
     text = input_room(&rows->input, &room);
     size = files_peek(path, text, room);
     input_filled(&rows->input, size);
@@ -156,8 +156,8 @@ int files_check(const struct files_options *options)
         int reason = check_readable(path);
 
         rc = reason == 0 ? check_rows(options, i, &rows)
-                         : cmd_fail(ERR_IO, "cannot read %s: %s", name_of(path),
-                                   strerror(reason));
+                         : cmd_fail(ERR_IO, "cannot read %s: %s",
+                                   input_name(path), strerror(reason));
     }
     rows_close(&rows);
     return rc == 0 ? CLI_EXIT_DONE : CLI_EXIT_NO;
@@ -247,15 +247,15 @@ static int open_next(struct files *f, struct error *err)
     f->fd = is_input(path) ? STDIN_FILENO
                            : open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (f->fd < 0) {
-        return error_set(err, ERR_IO, "cannot read %s: %s", name_of(path),
+        return error_set(err, ERR_IO, "cannot read %s: %s", input_name(path),
                 strerror(errno));
     }
-    rows_begin(&f->rows, name_of(path));
+    rows_begin(&f->rows, input_name(path));
     return 0;
 }
 
 /* Opens the first file, if none is open yet. */
-static int begin(struct files *f, uint64_t committed, struct error *err)
+static int open_first(struct files *f, uint64_t committed, struct error *err)
 {
     int rc = 0;
 
@@ -290,7 +290,7 @@ int files_begin(struct files *f, struct bytes sinks, struct error *err)
     if (!f->options->rows.is_raw) {
         f->rows.input.line_max = weft_source_record_max(f->source);
     }
-    return begin(f, committed, err);
+    return open_first(f, committed, err);
 }
 
 int files_read(struct files *f, struct error *err)
@@ -318,8 +318,8 @@ int files_read(struct files *f, struct error *err)
 
 /* The source is ready, so it takes the record unless it has failed. `hash` is that of the
  * key, if the format needs it. Inline, as it runs for every record. */
-static inline int put(struct files *f, const struct row *row, uint64_t hash,
-        struct error *err)
+static inline int send_row(struct files *f, const struct row *row,
+        uint64_t hash, struct error *err)
 {
     const uint8_t *data = row->record.body.data;
     size_t size = row->record.body.size;
@@ -373,7 +373,7 @@ static int put_header(struct files *f, struct error *err)
     }
     f->sinks_at = end;
     f->headers++;
-    return put(f, &row, vnode, err);
+    return send_row(f, &row, vnode, err);
 }
 
 /* Checks the first bytes of a file before any of its lines is sent. `needs_input` is
@@ -444,8 +444,8 @@ static int send_next(struct files *f, struct error *err)
     } else if (status == ROWS_RECORD && f->passed < f->committed) {
         f->passed++;
     } else if (status == ROWS_RECORD) {
-        rc = put(f, &row, f->format == WEFT_HASHED ? hash_xxh3(row.key) : 0,
-                err);
+        rc = send_row(f, &row,
+                f->format == WEFT_HASHED ? hash_xxh3(row.key) : 0, err);
     }
     return rc == 0 ? status : rc;
 }
@@ -501,7 +501,7 @@ static bool can_go_on(const struct files *f)
 
 int files_pass(struct files *f, uint64_t committed, struct error *err)
 {
-    int rc = begin(f, committed, err);
+    int rc = open_first(f, committed, err);
 
     if (rc == 0) {
         rc = files_send(f, err);

@@ -121,7 +121,7 @@ static int spawn(const struct filter *f, int in_fd, int out_fd, pid_t *process)
     return rc;
 }
 
-static int start(struct run *r, struct error *err)
+static int start_program(struct run *r, struct error *err)
 {
     int in[2];
     int out[2];
@@ -276,7 +276,7 @@ static int explain_exit(const struct run *r, struct error *err)
 }
 
 /* The signal comes first, or the program would take the end of its input for the real one. */
-static void stop(struct run *r)
+static void stop_program(struct run *r)
 {
     (void)kill(r->process, SIGTERM);
     close_end(&r->to);
@@ -319,7 +319,7 @@ static int exchange(struct run *r, struct error *err)
 int filter_run(const struct filter *filter, struct error *err)
 {
     struct run r = {.filter = filter, .to = -1, .from = -1};
-    int rc = start(&r, err);
+    int rc = start_program(&r, err);
 
     if (rc == 0) {
         add_header(&r);
@@ -327,7 +327,7 @@ int filter_run(const struct filter *filter, struct error *err)
         if (rc == 0) {
             rc = explain_exit(&r, err);
         } else {
-            stop(&r);
+            stop_program(&r);
         }
     }
     close_end(&r.to);

@@ -56,7 +56,7 @@ static size_t joined_bytes(const struct keys *k)
     return KEYS_FIELDS_MAX * (k->record_max + 1);
 }
 
-static void make_room(struct keys *k, size_t record_bytes)
+static void reserve_key(struct keys *k, size_t record_bytes)
 {
     k->record_max = record_bytes < FIRST_BYTES ? FIRST_BYTES : 2 * record_bytes;
     k->room = xrealloc(k->room, k->record_max);
@@ -174,7 +174,7 @@ static inline bool find_field(struct keys *k, struct bytes record,
     return is_found && field.size < record.size; /* else nothing was split */
 }
 
-static void join(struct writer *w, struct bytes text)
+static void append_key_part(struct writer *w, struct bytes text)
 {
     writer_put(w, text);
     writer_u8(w, KEYS_SEPARATOR);
@@ -194,7 +194,7 @@ static bool find_several(struct keys *k, struct bytes record, struct bytes *key)
         if (!find_field(k, record, k->fields[i], &text)) {
             return false;
         }
-        join(&w, text);
+        append_key_part(&w, text);
     }
     *key = joined(&w);
     return true;
@@ -255,7 +255,7 @@ static enum keys_status find_json(
     }
     do {
         status = keys_json_find(record, take_part(&list), k->room, key);
-        join(&w, *key);
+        append_key_part(&w, *key);
     } while (status == KEYS_FOUND && list.size > 0);
     *key = status == KEYS_FOUND ? joined(&w) : bytes_of(NULL, 0);
     return status;
@@ -265,7 +265,7 @@ enum keys_status keys_find(
         struct keys *k, struct bytes record, uint64_t fields, struct bytes *key)
 {
     if (record.size > k->record_max || k->room == NULL) {
-        make_room(k, record.size);
+        reserve_key(k, record.size);
     }
     switch (k->options.kind) {
     case KEYS_LINE:

@@ -37,7 +37,7 @@ bool output_has_frame(const struct output *o)
 }
 
 /* Any record fits into an empty batch, which grows for it. */
-static bool make_room(struct output *o, size_t size)
+static bool reserve_output(struct output *o, size_t size)
 {
     if (size > o->capacity - o->end) {
         if (o->end > 0) {
@@ -54,7 +54,7 @@ static uint8_t *place(struct output *o, size_t size)
 {
     uint8_t *at;
 
-    if (!make_room(o, size)) {
+    if (!reserve_output(o, size)) {
         return NULL;
     }
     at = o->batch + o->end;
@@ -77,7 +77,7 @@ static void copy_lines(struct output *o)
             shuffle_records_next_keyed(&records, &record)) {
         if (record.body.size >= o->capacity - end) {
             o->end = end;
-            if (!make_room(o, record.body.size + 1)) {
+            if (!reserve_output(o, record.body.size + 1)) {
                 records.at = record.whole.data; /* it is read again */
                 break;
             }

@@ -61,7 +61,8 @@ struct pipe {
     int exit; /* of the thread */
 };
 
-static int fail(const struct pipe *p, const char *action, const char *name)
+static int fail_in_directory(
+        const struct pipe *p, const char *action, const char *name)
 {
     return cmd_fail(CLI_EXIT_NO, "cannot %s %s/%s: %s", action, p->path, name,
             strerror(errno));
@@ -75,7 +76,7 @@ static void name_done(uint64_t epoch, char name[static NAME_BYTES])
 }
 
 /* The batches of this output are removed. */
-static int release(const struct pipe *p, uint64_t epoch)
+static int release_output(const struct pipe *p, uint64_t epoch)
 {
     char name[NAME_BYTES];
     struct stat file;
@@ -86,7 +87,7 @@ static int release(const struct pipe *p, uint64_t epoch)
                                : renameat(p->fd, name, p->spool.fd,
                                          name + sizeof(DONE) - 1)) != 0 ||
             fsync(p->spool.fd) != 0 || fsync(p->fd) != 0) {
-        return fail(p, "release", name);
+        return fail_in_directory(p, "release", name);
     }
     return CLI_EXIT_DONE;
 }
@@ -126,7 +127,7 @@ static int end_input(const struct pipe *p)
     return !find_run(p, path) || (renameat(AT_FDCWD, path, p->fd, ENDED) == 0 &&
                                          fsync(p->fd) == 0)
                    ? CLI_EXIT_DONE
-                   : fail(p, "create", ENDED);
+                   : fail_in_directory(p, "create", ENDED);
 }
 
 static int remove_batches(const struct pipe *p, uint64_t epoch)
@@ -190,7 +191,7 @@ static int run_program(const struct pipe *p, struct error *err)
     return rc;
 }
 
-static void report(struct pipe *p, const struct error *status)
+static void report_program(struct pipe *p, const struct error *status)
 {
     status_report(&p->status, p->socket, p->cli->arguments[0], status->text);
 }
@@ -204,11 +205,11 @@ static int run_until_done(struct pipe *p)
     int rc;
 
     (void)error_set(&status, 0, "%s runs", p->command[0]);
-    report(p, &status);
+    report_program(p, &status);
     while ((rc = run_program(p, &err)) == FILTER_FAILED) {
         (void)error_set(&status, 0, "%s; it runs again in %d s", err.text,
                 pause_ms / 1000);
-        report(p, &status);
+        report_program(p, &status);
         (void)cmd_fail(0, "%s", status.text);
         if (is_stopped(p, pause_ms)) {
             return FILTER_STOPPED;
@@ -218,7 +219,7 @@ static int run_until_done(struct pipe *p)
             return cmd_fail(ERR_IO, "%s", weft_batches_error(p->batches));
         }
         (void)error_set(&status, 0, "%s; it runs again", err.text);
-        report(p, &status);
+        report_program(p, &status);
     }
     return rc < 0 ? cmd_fail(rc, "%s", err.text) : rc;
 }
@@ -237,7 +238,7 @@ static bool wait_for_room(struct pipe *p)
     while (!(has_room = spool_bytes(&p->spool) < p->part_bytes) &&
             !is_stopped(p, ROOM_MS)) {
         if (p->status.fd < 0) {
-            report(p, &status);
+            report_program(p, &status);
         }
     }
     status_close(&p->status);
@@ -256,12 +257,12 @@ static int filter_batches(struct pipe *p, uint64_t epoch)
     }
     name_done(epoch, name);
     if (renameat(p->fd, OUTPUT, p->fd, name) != 0 || fsync(p->fd) != 0) {
-        return fail(p, "complete", name);
+        return fail_in_directory(p, "complete", name);
     }
     if (weft_batches_remove(p->batches, epoch) != WEFT_OK) {
         return cmd_fail(CLI_EXIT_NO, "%s", weft_batches_error(p->batches));
     }
-    return release(p, epoch);
+    return release_output(p, epoch);
 }
 
 /* WEFT_AGAIN: the thread must end. */
@@ -284,7 +285,7 @@ static int next_batches(const struct pipe *p, uint64_t *epoch)
 
 /* --- the thread --- */
 
-static void *run(void *context)
+static void *run_batches(void *context)
 {
     struct pipe *p = context;
     uint64_t epoch;
@@ -303,7 +304,7 @@ static void *run(void *context)
     return NULL;
 }
 
-static int start(struct pipe *p)
+static int start_thread(struct pipe *p)
 {
     const struct cli_value *flag = p->cli->flag;
     uint32_t sources = flag[CLI_FOLLOW].given ? 0
@@ -317,12 +318,13 @@ static int start(struct pipe *p)
     weft_batches_set_timeout(p->batches, 0);
     weft_batches_set_max_bytes(p->batches, p->part_bytes);
     p->stop_fd = eventfd(0, EFD_CLOEXEC);
-    return p->stop_fd >= 0 && pthread_create(&p->thread, NULL, run, p) == 0
+    return p->stop_fd >= 0 &&
+                           pthread_create(&p->thread, NULL, run_batches, p) == 0
                    ? CLI_EXIT_DONE
                    : cmd_fail(CLI_EXIT_NO, "no thread is left");
 }
 
-static void stop(struct pipe *p)
+static void stop_thread(struct pipe *p)
 {
     const uint64_t one = 1;
 
@@ -340,7 +342,7 @@ static int end_run(const struct pipe *p)
     return (unlinkat(p->fd, ENDED, 0) == 0 ? fsync(p->fd) == 0
                                            : errno == ENOENT)
                    ? CLI_EXIT_DONE
-                   : fail(p, "remove", ENDED);
+                   : fail_in_directory(p, "remove", ENDED);
 }
 
 static int send_output(struct pipe *p)
@@ -358,11 +360,11 @@ static int send_output(struct pipe *p)
         options.stop_fd = cmd_catch_signals();
         options.socket = p->socket;
         p->signal_fd = options.stop_fd;
-        code = p->has_ended ? CLI_EXIT_DONE : start(p);
+        code = p->has_ended ? CLI_EXIT_DONE : start_thread(p);
     }
     if (code == CLI_EXIT_DONE) {
         code = send_run(client_release(&client), &options);
-        stop(p);
+        stop_thread(p);
     }
     weft_batches_close(p->batches);
     code = code == CLI_EXIT_DONE ? end_run(p) : code;
@@ -376,15 +378,15 @@ static int open_directory(struct pipe *p)
     (void)snprintf(p->in, sizeof(p->in), "%s/in", p->path);
     (void)snprintf(p->out, sizeof(p->out), "%s/out", p->path);
     if (mkdir(p->path, DIRECTORY_MODE) != 0 && errno != EEXIST) {
-        return fail(p, "create", "");
+        return fail_in_directory(p, "create", "");
     }
     p->fd = open(p->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (p->fd < 0) {
-        return fail(p, "open", "");
+        return fail_in_directory(p, "open", "");
     }
     if (access(p->path, W_OK) != 0 ||
             (mkdir(p->in, DIRECTORY_MODE) != 0 && errno != EEXIST)) {
-        return fail(p, "create files in", "");
+        return fail_in_directory(p, "create files in", "");
     }
     if (flock(p->fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
         return cmd_fail(CLI_EXIT_NO,
@@ -425,7 +427,7 @@ static int recover(const struct pipe *p)
     }
     epoch = strtoull(name + sizeof(DONE) - 1, NULL, 10);
     code = remove_batches(p, epoch);
-    return code == CLI_EXIT_DONE ? release(p, epoch) : code;
+    return code == CLI_EXIT_DONE ? release_output(p, epoch) : code;
 }
 
 /* With --follow there is no run that could be continued. */

@@ -72,7 +72,7 @@ static void end_with(struct recv *r, struct bytes text)
 }
 
 /* With --follow it is reported at once, because the output may never end. */
-static void report(struct recv *r, const char *text)
+static void report_loss(struct recv *r, const char *text)
 {
     if (r->options->sources == 0) {
         progress_clear(&r->progress);
@@ -131,7 +131,7 @@ static void on_header(struct recv *r, const char *header)
                 "a source of %s has other columns than the one before: send "
                 "them to different stages",
                 r->options->stage);
-        report(r, err.text);
+        report_loss(r, err.text);
     }
     free(r->header);
     r->header = xmalloc(size + 2);
@@ -237,7 +237,7 @@ static void on_left_out(struct recv *r, const char *text)
 }
 
 /* Fails the sink if the command has ended. */
-static int on_event(void *context, const struct weft_event *event)
+static int on_sink_event(void *context, const struct weft_event *event)
 {
     struct recv *r = context;
 
@@ -264,7 +264,7 @@ static int on_event(void *context, const struct weft_event *event)
         on_outcome(r, event, SHUFFLE_OUTCOME_UNKNOWN);
         break;
     case WEFT_SOURCE_LOST:
-        report(r, event->text);
+        report_loss(r, event->text);
         break;
     case WEFT_LEFT_OUT:
         on_left_out(r, event->text);
@@ -410,7 +410,7 @@ enum {
 
 /* The output is watched without pending bytes too, to notice that its reader has gone.
  */
-static void watch(const struct recv *r, struct pollfd fds[static WATCHED])
+static void watched_fds(const struct recv *r, struct pollfd fds[static WATCHED])
 {
     struct weft_poll node = weft_sink_poll(r->sink);
 
@@ -433,13 +433,13 @@ static int wait(struct recv *r, struct pollfd fds[static WATCHED])
         until_ms = r->still_ms + RECV_STILL_MS;
     }
 
-    watch(r, fds);
+    watched_fds(r, fds);
     ready = poll(fds, WATCHED, 0);
     if (ready != 0) {
         return ready;
     }
     weft_sink_flush(r->sink);
-    watch(r, fds);
+    watched_fds(r, fds);
     return poll(fds, WATCHED,
             progress_left_ms(&r->progress, client_left_ms(until_ms)));
 }
@@ -466,7 +466,7 @@ static void wait_and_act(struct recv *r)
     }
 }
 
-/* Without a progress line a message says that nobody reads the output. */
+/* Without a progress line a message says that the output is not read. */
 static void check_reader(struct recv *r, uint64_t now_ms)
 {
     if (r->progress.has_line || output_pending(&r->output).size == 0) {
@@ -498,7 +498,7 @@ static void show_progress(struct recv *r)
     }
 }
 
-static void run(struct recv *r)
+static void receive_all(struct recv *r)
 {
     while (r->state != ENDED) {
         take_records(r);
@@ -547,7 +547,7 @@ static void print_sentences(const struct recv *r)
     }
 }
 
-static struct weft_sink *attach(int fd, const struct recv_options *options)
+static struct weft_sink *attach_sink(int fd, const struct recv_options *options)
 {
     if (options->is_shared) {
         return weft_sink_attach_shared(fd, options->stage, options->sources,
@@ -571,7 +571,7 @@ int recv_run(int fd, const struct recv_options *options)
 {
     struct recv r = {
             .options = options,
-            .sink = attach(fd, options),
+            .sink = attach_sink(fd, options),
             .files = options->files,
             .out = {.fd = -1},
             .deadline_ms = options->deadline_ms,
@@ -583,11 +583,11 @@ int recv_run(int fd, const struct recv_options *options)
     output_init(&r.output, options->mode);
     progress_init(&r.progress, options->shows_progress, false);
     weft_sink_set_timeout(r.sink, 0);
-    weft_sink_on_event(r.sink, on_event, &r);
+    weft_sink_on_event(r.sink, on_sink_event, &r);
     if (r.files != NULL) {
         report_lost_file(&r);
     }
-    run(&r);
+    receive_all(&r);
     send_the_rest(&r);
     progress_clear(&r.progress);
     print_sentences(&r);

@@ -96,11 +96,11 @@ static void send_files(struct send *s)
 
 /* --- the source's events --- */
 
-static void end(struct send *s, int exit, const char *format, ...)
+static void end_with_error(struct send *s, int exit, const char *format, ...)
         __attribute__((format(printf, 3, 4)));
 
 /* Ends with an error message. */
-static void end(struct send *s, int exit, const char *format, ...)
+static void end_with_error(struct send *s, int exit, const char *format, ...)
 {
     va_list args;
 
@@ -208,7 +208,7 @@ static void on_commit(struct send *s, const struct weft_event *event)
     }
 }
 
-static int on_event(void *context, const struct weft_event *event)
+static int on_source_event(void *context, const struct weft_event *event)
 {
     struct send *s = context;
 
@@ -254,7 +254,7 @@ static void advance(struct send *s)
     } else if (rc == WEFT_ERROR && s->state == GIVING_UP) {
         end_given_up(s);
     } else if (rc == WEFT_ERROR) {
-        end(s, CLI_EXIT_NO, "%s", weft_source_error(s->source));
+        end_with_error(s, CLI_EXIT_NO, "%s", weft_source_error(s->source));
     } else if (s->has_no_input) {
         s->has_no_input = false;
         give_up(s, CLI_EXIT_NO);
@@ -269,7 +269,7 @@ static void on_deadline(struct send *s)
         end_given_up(s);
         return;
     }
-    end(s, CLI_EXIT_TIMED_OUT,
+    end_with_error(s, CLI_EXIT_TIMED_OUT,
             "the time has passed before anything was sent: the source %s",
             s->progress.waiting.text[0] == '\0' ? "was not attached"
                                                 : s->progress.waiting.text);
@@ -348,7 +348,7 @@ static void wait_and_act(struct send *s)
 /* --- progress --- */
 
 /* The object of an array with this text in `field`, or NULL. */
-static struct json_object *find(
+static struct json_object *find_object(
         struct json_object *array, const char *field, struct bytes text)
 {
     size_t i = 0;
@@ -369,7 +369,7 @@ static void request_blocker(struct weft_node *node, const char *stage,
     struct json_object *info =
             json == NULL ? NULL : json_parse(bytes_text(json));
     struct bytes id = json_text(
-            find(json_field(info, "stages"), "name", bytes_text(stage)),
+            find_object(json_field(info, "stages"), "name", bytes_text(stage)),
             "waits_for");
 
     text[0] = '\0';
@@ -379,7 +379,7 @@ static void request_blocker(struct weft_node *node, const char *stage,
         const char *rows = weft_node_members(node, 0);
         struct json_object *members =
                 rows == NULL ? NULL : json_parse(bytes_text(rows));
-        struct bytes name = json_text(find(members, "id", id), "name");
+        struct bytes name = json_text(find_object(members, "id", id), "name");
 
         (void)snprintf(text, BLOCKER_BYTES, "waits for node %.*s%s%.*s%s",
                 (int)id.size, (const char *)id.data, name.size == 0 ? "" : " (",
@@ -581,7 +581,7 @@ int send_run(int fd, const struct send_options *options)
             options->sinks, s.files.format, options->files.name);
     s.files.source = s.source;
     weft_source_set_timeout(s.source, 0);
-    weft_source_on_event(s.source, on_event, &s);
+    weft_source_on_event(s.source, on_source_event, &s);
     while (s.state != ENDED) {
         bool was_waiting = s.state == WAITING;
 
@@ -663,7 +663,7 @@ struct send_options send_options_of(const struct cli *cli)
             .stop_fd = -1};
 }
 
-static int run(const struct cli *cli, struct send_options *options)
+static int connect_and_send(const struct cli *cli, struct send_options *options)
 {
     char socket[CONF_SOCKET_BYTES];
     struct client client;
@@ -691,7 +691,7 @@ static int run_from(const struct cli *cli, struct send_options options)
     atomic_store(&spool.is_followed, cli->flag[CLI_FOLLOW].given);
     options.files.spool = &spool;
     options.files.name = spool.source;
-    code = run(cli, &options);
+    code = connect_and_send(cli, &options);
     spool_close(&spool);
     return code;
 }
@@ -712,5 +712,5 @@ int cmd_send(const struct cli *cli)
                 files_format(&options.files));
         return code;
     }
-    return run(cli, &options);
+    return connect_and_send(cli, &options);
 }

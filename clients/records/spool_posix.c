@@ -27,8 +27,8 @@ enum {
 static const char PREFIX[] = ".sent-";
 static const char SOURCE[] = ".source"; /* file with the source's name */
 
-static int fail(const struct spool *s, const char *action, const char *name,
-        struct error *err)
+static int fail_file(const struct spool *s, const char *action,
+        const char *name, struct error *err)
 {
     return error_set(err, ERR_IO, "cannot %s %.300s%s%s: %s", action, s->path,
             *name == '\0' ? "" : "/", name, strerror(errno));
@@ -45,7 +45,7 @@ static int read_source(struct spool *s, struct error *err)
         (void)close(fd);
     }
     if (size < 0) {
-        return errno == ENOENT ? 0 : fail(s, "read", SOURCE, err);
+        return errno == ENOENT ? 0 : fail_file(s, "read", SOURCE, err);
     }
     s->source[size] = '\0';
     return shuffle_wire_is_stage(bytes_text(s->source))
@@ -76,7 +76,7 @@ static int make_source(struct spool *s, struct error *err)
     if (fd >= 0) {
         (void)close(fd);
     }
-    return ok ? 0 : fail(s, "write", SOURCE, err);
+    return ok ? 0 : fail_file(s, "write", SOURCE, err);
 }
 
 /* --- taken files --- */
@@ -90,7 +90,8 @@ static bool read_number(struct bytes digits, uint64_t *number)
     return bytes_to_u64(digits, number);
 }
 
-static bool parse(const char *name, uint64_t *begin, uint64_t *serial)
+static bool parse_taken_name(
+        const char *name, uint64_t *begin, uint64_t *serial)
 {
     struct bytes rest = bytes_text(name);
 
@@ -102,7 +103,8 @@ static bool parse(const char *name, uint64_t *begin, uint64_t *serial)
            read_number(rest, serial);
 }
 
-static struct spool_file *add(struct spool *s, const char *name, uint64_t begin)
+static struct spool_file *add_taken_file(
+        struct spool *s, const char *name, uint64_t begin)
 {
     struct spool_file *file;
 
@@ -114,7 +116,7 @@ static struct spool_file *add(struct spool *s, const char *name, uint64_t begin)
 }
 
 /* The files are in the order of their names. */
-static int compare(const void *a, const void *b)
+static int compare_names(const void *a, const void *b)
 {
     const struct spool_file *left = a;
     const struct spool_file *right = b;
@@ -138,13 +140,13 @@ static int scan(struct spool *s, char *next, struct error *err)
     uint64_t serial;
 
     if (list == NULL) {
-        return fail(s, "list", "", err);
+        return fail_file(s, "list", "", err);
     }
     while ((errno = 0, entry = readdir(list)) != NULL) {
         const char *name = entry->d_name;
 
-        if (next == NULL && parse(name, &begin, &serial)) {
-            (void)add(s, name, begin);
+        if (next == NULL && parse_taken_name(name, &begin, &serial)) {
+            (void)add_taken_file(s, name, begin);
             s->serial = serial > s->serial ? serial : s->serial;
         } else if (next != NULL && name[0] != '.' &&
                    (*next == '\0' || strcmp(name, next) < 0) &&
@@ -153,13 +155,13 @@ static int scan(struct spool *s, char *next, struct error *err)
         }
     }
     (void)closedir(list);
-    return errno == 0 ? 0 : fail(s, "list", "", err);
+    return errno == 0 ? 0 : fail_file(s, "list", "", err);
 }
 
 static int remove_first(struct spool *s, struct error *err)
 {
     if (unlinkat(s->fd, s->files[0].name, 0) != 0 && errno != ENOENT) {
-        return fail(s, "remove", s->files[0].name, err);
+        return fail_file(s, "remove", s->files[0].name, err);
     }
     s->count--;
     s->next--;
@@ -191,15 +193,15 @@ static int lock(struct spool *s, struct error *err)
                    ? error_set(err, ERR_IO,
                              "another command sends the files of %.300s",
                              s->path)
-                   : fail(s, "lock", "", err);
+                   : fail_file(s, "lock", "", err);
 }
 
-static int watch(struct spool *s, struct error *err)
+static int watch_directory(struct spool *s, struct error *err)
 {
     s->watch_fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
     return s->watch_fd < 0 || inotify_add_watch(s->watch_fd, s->path,
                                       IN_MOVED_TO | IN_CREATE | IN_ATTRIB) < 0
-                   ? fail(s, "watch", "", err)
+                   ? fail_file(s, "watch", "", err)
                    : 0;
 }
 
@@ -210,12 +212,12 @@ int spool_open(
 
     *s = (struct spool){.path = path, .fd = -1, .watch_fd = -1};
     if (mkdir(path, DIRECTORY_MODE) != 0 && errno != EEXIST) {
-        return fail(s, "create the directory", "", err);
+        return fail_file(s, "create the directory", "", err);
     }
     s->fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    rc = s->fd < 0 ? fail(s, "open the directory", "", err) : lock(s, err);
+    rc = s->fd < 0 ? fail_file(s, "open the directory", "", err) : lock(s, err);
     if (rc == 0) {
-        rc = watch(s, err);
+        rc = watch_directory(s, err);
     }
     if (rc == 0 && name != NULL) {
         (void)snprintf(s->source, sizeof(s->source), "%s", name);
@@ -253,7 +255,7 @@ int spool_begin(
     if (rc != 0 || s->count == 0) {
         return rc;
     }
-    qsort(s->files, s->count, sizeof(*s->files), compare);
+    qsort(s->files, s->count, sizeof(*s->files), compare_names);
     if (s->files[0].begin > committed) {
         return error_set(err, ERR_INVALID,
                 "%.300s/%s begins behind %" PRIu64
@@ -298,15 +300,15 @@ static int make_durable(struct spool *s, const char *name, struct error *err)
     int rc;
 
     if (fd < 0) {
-        return fail(s, "read", name, err);
+        return fail_file(s, "read", name, err);
     }
     s->is_busy = !s->is_of_pipe && has_writer(s, fd);
-    rc = s->is_busy || fsync(fd) == 0 ? 0 : fail(s, "sync", name, err);
+    rc = s->is_busy || fsync(fd) == 0 ? 0 : fail_file(s, "sync", name, err);
     (void)close(fd);
     return rc;
 }
 
-static int take(struct spool *s, const char *name, struct error *err)
+static int take_file(struct spool *s, const char *name, struct error *err)
 {
     char taken[SPOOL_NAME_BYTES];
     uint64_t begin = next_begin(s);
@@ -314,9 +316,9 @@ static int take(struct spool *s, const char *name, struct error *err)
     (void)snprintf(taken, sizeof(taken), "%s%020" PRIu64 "-%020" PRIu64, PREFIX,
             begin, s->serial + 1);
     if (renameat(s->fd, name, s->fd, taken) != 0 || fsync(s->fd) != 0) {
-        return fail(s, "rename", name, err);
+        return fail_file(s, "rename", name, err);
     }
-    (void)add(s, taken, begin);
+    (void)add_taken_file(s, taken, begin);
     s->serial++;
     return 0;
 }
@@ -341,7 +343,7 @@ static int take_first(struct spool *s, struct error *err)
     if (rc != 0 || s->is_busy) {
         return rc;
     }
-    rc = take(s, name, err);
+    rc = take_file(s, name, err);
     return rc == 0 ? 1 : rc;
 }
 

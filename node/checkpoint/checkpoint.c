@@ -23,7 +23,8 @@ void checkpoint_init(struct checkpoint *c,
     c->leaderless_us = now_us;
     c->epoch = options->epoch_floor;
     c->held.epoch = options->epoch_floor;
-    c->reservation.stored = options->keeps ? options->epoch_floor : UINT64_MAX;
+    c->reservation.stored =
+            options->has_disk ? options->epoch_floor : UINT64_MAX;
     actions_init(&c->actions, sizeof(struct checkpoint_action));
 }
 

@@ -104,7 +104,7 @@ struct checkpoint_options {
     uint32_t patience; /* failures until suspension; 0 = never */
     uint32_t expect; /* members of the whole cluster; 0 = any number commits */
     uint64_t epoch_floor; /* reserved by earlier generations, or 0 */
-    bool keeps; /* there is a disk for decisions and reservations */
+    bool has_disk; /* there is a disk for decisions and reservations */
     uint64_t first_generation; /* of this node with this disk */
 };
 

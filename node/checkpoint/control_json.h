@@ -128,7 +128,7 @@ enum control_why {
     CONTROL_WHY_WELL, /* the answer: yes */
     CONTROL_WHY_AWAKE, /* I was paused: did you declare me dead? */
     CONTROL_WHY_ALIVE, /* the answer: no */
-    CONTROL_WHY_BURIED, /* the answer: yes, or a newer generation exists */
+    CONTROL_WHY_DECLARED_DEAD, /* the answer: yes, or a newer generation exists */
 };
 
 struct control_request {

@@ -12,7 +12,7 @@ static bool is_active(const struct checkpoint_peer *peer)
 }
 
 /* Their Prepare names no members: all that are live and active here are listed. */
-static void begin(struct checkpoint *c, uint64_t now_us,
+static void begin_laminar_attempt(struct checkpoint *c, uint64_t now_us,
         const struct checkpoint_peer *leader, uint64_t version,
         const struct control_announcement *a)
 {
@@ -32,7 +32,7 @@ static void begin(struct checkpoint *c, uint64_t now_us,
     free(ids);
 }
 
-static void end(struct checkpoint *c, uint64_t now_us,
+static void end_laminar_attempt(struct checkpoint *c, uint64_t now_us,
         const struct control_announcement *a)
 {
     const struct control_announcement *attempt = &c->participant.attempt;
@@ -71,13 +71,13 @@ void checkpoint_laminar_announced(struct checkpoint *c, uint64_t now_us,
     if (a->phase != CONTROL_PREPARE) {
         if (is_same_leader && last->epoch == a->epoch &&
                 version > last->attempt) {
-            end(c, now_us, a);
+            end_laminar_attempt(c, now_us, a);
         }
     } else if (checkpoint_takes_part(c) && c->lead.state == LEADER_IDLE &&
                !(is_same_leader && version <= last->attempt)) {
         checkpoint_participant_give_up(
                 c, now_us, 0, "node %" PRIu64 " has begun another", from);
-        begin(c, now_us, peer, version, a);
+        begin_laminar_attempt(c, now_us, peer, version, a);
     }
 }
 

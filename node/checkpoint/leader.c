@@ -366,7 +366,7 @@ static void commit(struct checkpoint *c, uint64_t now_us)
     free_places(&record);
 }
 
-static void decide(struct checkpoint *c, uint64_t now_us)
+static void decide_commit(struct checkpoint *c, uint64_t now_us)
 {
     const struct control_announcement *attempt = &c->lead.attempt;
 
@@ -374,7 +374,7 @@ static void decide(struct checkpoint *c, uint64_t now_us)
     c->lead.places_max = count_places_that_fit(c);
     checkpoint_entry_step(
             checkpoint_entry_of(c, attempt), CHECKPOINT_DECIDED, now_us);
-    if (!c->options.keeps) {
+    if (!c->options.has_disk) {
         commit(c, now_us);
         return;
     }
@@ -561,7 +561,7 @@ void checkpoint_leader_reply(struct checkpoint *c, uint64_t now_us, uint64_t id,
         note_refusal(lead, id, ack);
     }
     if (lead->acks == members) {
-        decide(c, now_us);
+        decide_commit(c, now_us);
     } else if (lead->replied == members ||
                (!ack->ok && now_us < lead->gather_us)) {
         checkpoint_leader_abort(c, now_us, lead->failed_members,

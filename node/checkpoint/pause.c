@@ -86,7 +86,7 @@ void checkpoint_pause_answer(struct checkpoint *c, uint64_t now_us,
 
     if (request->generation < known->generation ||
             (is_current && known->declared_dead)) {
-        answer.why = CONTROL_WHY_BURIED;
+        answer.why = CONTROL_WHY_DECLARED_DEAD;
     } else if (c->is_fenced) {
         peer->was_paused = is_current;
         return;

@@ -161,7 +161,7 @@ void checkpoint_outcome_ask(struct checkpoint *c, uint64_t now_us)
 static bool is_presumed_aborted(
         const struct checkpoint *c, const struct control_request *request)
 {
-    if (!c->options.keeps || c->is_storing ||
+    if (!c->options.has_disk || c->is_storing ||
             request->leader != c->options.id ||
             request->generation < c->options.first_generation ||
             request->generation >= c->options.generation) {
@@ -368,7 +368,7 @@ static uint64_t answered_token(
 /* True when the attempt answers our requests. An attempt that does not list this node
  * still ends what the same leader began before, and is watched if a program here
  * requested it. */
-static bool join(struct checkpoint *c, uint64_t now_us,
+static bool join_attempt(struct checkpoint *c, uint64_t now_us,
         const struct checkpoint_peer *leader,
         const struct control_announcement *a)
 {
@@ -414,7 +414,7 @@ static void receive_prepare(struct checkpoint *c, uint64_t now_us,
     } else if (version != 0 && is_same_leader && checkpoint_is_running(c)) {
         return; /* the key came before the frame with the previous outcome */
     } else {
-        bool is_ours = join(c, now_us, peer, a);
+        bool is_ours = join_attempt(c, now_us, peer, a);
 
         checkpoint_requests_bind(c, now_us, answered_token(c, a), is_ours);
     }

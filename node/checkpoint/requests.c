@@ -10,7 +10,7 @@ enum {
 static const uint32_t DRAIN_CLIENT = UINT32_MAX;
 
 /* `reason`: why no checkpoint was started; `entry` is NULL then. */
-static void answer(struct checkpoint *c, uint32_t client,
+static void answer_request(struct checkpoint *c, uint32_t client,
         const struct checkpoint_entry *entry, const char *reason)
 {
     if (client != DRAIN_CLIENT) {
@@ -50,7 +50,8 @@ void checkpoint_request(struct checkpoint *c, uint64_t now_us, uint32_t client)
     bool is_new = find_client(c, client) == c->clients_count;
 
     if (is_new && c->clients_count >= CHECKPOINT_CLIENTS_MAX) {
-        answer(c, client, NULL, "too many programs wait for a checkpoint");
+        answer_request(
+                c, client, NULL, "too many programs wait for a checkpoint");
     } else if (is_new) {
         add_client(c, now_us, client);
     }
@@ -104,7 +105,7 @@ static void refuse_clients(struct checkpoint *c, const char *reason)
         if (c->clients[i].is_bound) {
             i++;
         } else {
-            answer(c, c->clients[i].client, NULL, reason);
+            answer_request(c, c->clients[i].client, NULL, reason);
             remove_client(c, i);
         }
     }
@@ -191,7 +192,7 @@ void checkpoint_requests_answer(
             client->is_bound = false;
             client->token = ++c->token;
         } else {
-            answer(c, client->client, entry, NULL);
+            answer_request(c, client->client, entry, NULL);
             remove_client(c, i);
         }
     }
@@ -282,7 +283,7 @@ static void refuse_late(struct checkpoint *c, uint32_t client)
                 "%" PRIu64 " s",
                 c->leader, wait_ms(c) / 1000);
     }
-    answer(c, client, NULL, reason);
+    answer_request(c, client, NULL, reason);
 }
 
 void checkpoint_requests_tick(struct checkpoint *c, uint64_t now_us)
@@ -401,7 +402,7 @@ void checkpoint_requested(struct checkpoint *c, uint64_t now_us, uint64_t from,
         checkpoint_pause_answer(c, now_us, peer, request);
         break;
     case CONTROL_WHY_ALIVE:
-    case CONTROL_WHY_BURIED:
+    case CONTROL_WHY_DECLARED_DEAD:
         checkpoint_pause_answered(c, now_us, request);
         break;
     }

@@ -20,33 +20,33 @@ void *checkpoint_allocate(size_t count, size_t bytes)
 static const char *keep_text(struct checkpoint *c, const char *text)
 {
     return text == NULL ? NULL
-                        : actions_keep(&c->actions, text, strlen(text) + 1);
+                        : actions_copy(&c->actions, text, strlen(text) + 1);
 }
 
 static void keep_bytes(struct actions *q, struct bytes *bytes)
 {
-    bytes->data = actions_keep(q, bytes->data, bytes->size);
+    bytes->data = actions_copy(q, bytes->data, bytes->size);
 }
 
 static void keep_order(struct actions *q, struct shuffle_cut_order *o)
 {
     struct bytes *rotate =
-            actions_keep(q, o->rotate, o->rotate_count * sizeof(*rotate));
+            actions_copy(q, o->rotate, o->rotate_count * sizeof(*rotate));
 
     for (size_t i = 0; i < o->rotate_count; i++) {
         keep_bytes(q, &rotate[i]);
     }
     o->rotate = rotate;
     o->members =
-            actions_keep(q, o->members, o->members_count * sizeof(*o->members));
-    o->excluded = actions_keep(
+            actions_copy(q, o->members, o->members_count * sizeof(*o->members));
+    o->excluded = actions_copy(
             q, o->excluded, o->excluded_count * sizeof(*o->excluded));
 }
 
 static void keep_places(struct actions *q, struct shuffle_cut_outcome *o)
 {
     struct shuffle_cut_placement *places =
-            actions_keep(q, o->places, o->places_count * sizeof(*places));
+            actions_copy(q, o->places, o->places_count * sizeof(*places));
 
     for (size_t i = 0; i < o->places_count; i++) {
         keep_bytes(q, &places[i].stage);

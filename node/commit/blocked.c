@@ -355,7 +355,7 @@ static void ask_silent(struct commit *c)
 }
 
 /* Also who takes part: a stage that was blocked by a silent member may go on. */
-static void tell_waiting(struct commit *c)
+static void report_waiting(struct commit *c)
 {
     uint64_t *ids =
             shuffle_allocated(calloc(c->members->count + 1, sizeof(*ids)));
@@ -397,7 +397,7 @@ void commit_blocked_tick(struct commit *c, uint64_t now_ms)
     commit_blocked_update(c, now_ms);
     commit_waiting_update(c, now_ms);
     if (was_waiting || c->waiting.count > 0) {
-        tell_waiting(c);
+        report_waiting(c);
         c->watch_ms = now_ms + WATCH_MS;
     }
     if (c->lead.state >= COMMIT_LEADING) {

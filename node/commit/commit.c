@@ -5,8 +5,8 @@
 #include <string.h>
 
 enum {
-    KEEP_RETRY_MS = 1000,
-    KEEP_MOST_MS = 2000, /* a write that takes longer counts as failing */
+    STORE_RETRY_MS = 1000,
+    STORE_MAX_MS = 2000, /* a write that takes longer counts as failing */
     ASK_MS = 500, /* for a stage to be placed, before the leader is asked */
     DISK_MS = 1000, /* between two reports of a failing disk */
     WAITING_MS = 250, /* between two searches for stages that wait */
@@ -27,18 +27,18 @@ static void free_value(struct commit_accepted *value)
 static struct bytes keep_bytes(struct commit *c, struct bytes bytes)
 {
     return bytes_of(
-            actions_keep(&c->actions, bytes.data, bytes.size), bytes.size);
+            actions_copy(&c->actions, bytes.data, bytes.size), bytes.size);
 }
 
 static const struct control_commit *keep_record(
         struct commit *c, const struct control_commit *r)
 {
     struct control_commit copy = *r;
-    struct shuffle_cut_placement *places = actions_keep(
+    struct shuffle_cut_placement *places = actions_copy(
             &c->actions, r->places, r->places_count * sizeof(*places));
-    struct shuffle_wait *without = actions_keep(
+    struct shuffle_wait *without = actions_copy(
             &c->actions, r->without, r->without_count * sizeof(*without));
-    struct shuffle_name *names = actions_keep(
+    struct shuffle_name *names = actions_copy(
             &c->actions, r->names, r->names_count * sizeof(*names));
 
     for (size_t i = 0; i < r->places_count; i++) {
@@ -56,13 +56,13 @@ static const struct control_commit *keep_record(
     copy.names = names;
     copy.places = places;
     copy.without = without;
-    copy.members = actions_keep(
+    copy.members = actions_copy(
             &c->actions, r->members, r->members_count * sizeof(*r->members));
     copy.behind_count = 0;
     copy.log = bytes_of(NULL, 0);
     copy.accepted = bytes_of(NULL, 0);
     copy.reason = bytes_of(NULL, 0);
-    return actions_keep(&c->actions, &copy, sizeof(copy));
+    return actions_copy(&c->actions, &copy, sizeof(copy));
 }
 
 void commit_emit(struct commit *c, struct commit_action action)
@@ -72,7 +72,7 @@ void commit_emit(struct commit *c, struct commit_action action)
     }
     if (action.text != NULL) {
         action.text =
-                actions_keep(&c->actions, action.text, strlen(action.text) + 1);
+                actions_copy(&c->actions, action.text, strlen(action.text) + 1);
     }
     *(struct commit_action *)actions_push(&c->actions) = action;
 }
@@ -180,23 +180,23 @@ struct control_commit commit_read_value(
 
 static void store_state(struct commit *c, uint64_t now_ms)
 {
-    if (c->is_keeping || !c->has_changed || now_ms < c->keep_ms ||
+    if (c->is_storing || !c->has_changed || now_ms < c->store_ms ||
             !write_state(c, CONTROL_STATE, 0, "")) {
         return;
     }
-    c->is_keeping = true;
-    c->keep_begun_ms = now_ms;
+    c->is_storing = true;
+    c->store_begun_ms = now_ms;
     c->has_changed = false;
-    c->kept_to = c->answer_to;
-    c->kept = c->answer;
+    c->stored_to = c->answer_to;
+    c->stored = c->answer;
     c->answer_to = 0;
     commit_emit(
-            c, (struct commit_action){.type = COMMIT_KEEP, .text = c->text});
+            c, (struct commit_action){.type = COMMIT_STORE, .text = c->text});
 }
 
 /* Sends PROMISE, WRITTEN or ACCEPTED when the present state is on disk. A later answer
  * replaces an earlier one, which belongs to a lower term or an earlier step. */
-static void answer_when_kept(struct commit *c, uint64_t now_ms, uint64_t to,
+static void answer_when_stored(struct commit *c, uint64_t now_ms, uint64_t to,
         enum control_step answer)
 {
     c->answer_to = to;
@@ -246,7 +246,7 @@ static void send_blocked(struct commit *c, uint64_t to)
     shuffle_waits_clear(&waits);
 }
 
-static void answer(struct commit *c, uint64_t to, enum control_step step)
+static void answer_step(struct commit *c, uint64_t to, enum control_step step)
 {
     const struct control_commit accepted = {.step = CONTROL_ACCEPTED,
             .round = c->accepted.term.round,
@@ -265,27 +265,27 @@ static void answer(struct commit *c, uint64_t to, enum control_step step)
     }
 }
 
-void commit_kept(struct commit *c, uint64_t now_ms, const char *error)
+void commit_stored(struct commit *c, uint64_t now_ms, const char *error)
 {
-    assert(c->is_keeping);
-    c->is_keeping = false;
+    assert(c->is_storing);
+    c->is_storing = false;
     c->is_disk_failing = error != NULL;
     if (error == NULL) {
         /* If a later answer waits, the state that this one reports is not on disk. */
-        if (c->kept_to != 0 && c->answer_to == 0) {
-            answer(c, c->kept_to, c->kept);
+        if (c->stored_to != 0 && c->answer_to == 0) {
+            answer_step(c, c->stored_to, c->stored);
         }
     } else {
         commit_emit(
                 c, (struct commit_action){.type = COMMIT_LOG, .text = error});
-        c->keep_ms = now_ms + KEEP_RETRY_MS;
+        c->store_ms = now_ms + STORE_RETRY_MS;
         c->has_changed = true;
         if (c->answer_to == 0) {
-            c->answer_to = c->kept_to;
-            c->answer = c->kept;
+            c->answer_to = c->stored_to;
+            c->answer = c->stored;
         }
     }
-    c->kept_to = 0;
+    c->stored_to = 0;
     commit_tick(c, now_ms);
 }
 
@@ -474,7 +474,7 @@ static void on_elect(struct commit *c, uint64_t now_ms, uint64_t from,
         return;
     }
     c->promised = commit_term_of(r);
-    answer_when_kept(c, now_ms, from, CONTROL_PROMISE);
+    answer_when_stored(c, now_ms, from, CONTROL_PROMISE);
 }
 
 /* True if a stage with a sink here is cut. */
@@ -500,7 +500,7 @@ static void on_prepare(struct commit *c, uint64_t now_ms, uint64_t from,
         return;
     }
     if (c->cut == cut) {
-        if (!c->has_changed && !c->is_keeping) {
+        if (!c->has_changed && !c->is_storing) {
             send_written(c); /* the first one may be lost */
         }
         return;
@@ -529,8 +529,8 @@ void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut,
     c->is_written = true;
     c->difference = difference;
     commit_names_count(c, names);
-    if (c->has_sinks && (c->has_changed || c->is_keeping)) {
-        answer_when_kept(c, now_ms, c->cut_by, CONTROL_WRITTEN);
+    if (c->has_sinks && (c->has_changed || c->is_storing)) {
+        answer_when_stored(c, now_ms, c->cut_by, CONTROL_WRITTEN);
     } else {
         send_written(c);
     }
@@ -574,7 +574,7 @@ static void on_accept(struct commit *c, uint64_t now_ms, uint64_t from,
         return;
     }
     c->promised = commit_term_of(r);
-    answer_when_kept(c, now_ms, from, CONTROL_ACCEPTED);
+    answer_when_stored(c, now_ms, from, CONTROL_ACCEPTED);
 }
 
 static void on_decided(struct commit *c, uint64_t now_ms, uint64_t from,
@@ -601,7 +601,7 @@ static void on_cancel(struct commit *c, const struct control_commit *r)
 }
 
 /* Another node's state may have more epochs: then that node follows another leader. */
-static void on_state(
+static void on_member_state(
         struct commit *c, uint64_t now_ms, const struct control_commit *r)
 {
     if (r->epoch > commit_log_head(&c->log)) {
@@ -631,7 +631,7 @@ bool commit_receive(struct commit *c, uint64_t now_ms, uint64_t from,
     if (!control_read_commit(memory, text, &r)) {
         return false;
     }
-    if (!c->options.keeps) {
+    if (!c->options.has_disk) {
         return true;
     }
     if (from == commit_leader(c)) {
@@ -654,7 +654,7 @@ bool commit_receive(struct commit *c, uint64_t now_ms, uint64_t from,
         on_cancel(c, &r);
         break;
     case CONTROL_STATE:
-        on_state(c, now_ms, &r);
+        on_member_state(c, now_ms, &r);
         break;
     case CONTROL_BLOCKED:
         on_blocked(c, now_ms, from, &r);
@@ -709,7 +709,7 @@ int commit_init(struct commit *c, const struct commit_options *options,
             &c->own, &(struct shuffle_member){.id = options->id,
                              .generation = options->generation,
                              .live = true,
-                             .can_commit = options->keeps,
+                             .can_commit = options->has_disk,
                              .epochs = {.is_known = true, .can_lead = true}});
     c->must_plan = true;
     c->ask_ms = UINT64_MAX;
@@ -771,8 +771,8 @@ static void members_changed(struct commit *c, uint64_t now_ms)
 
 void commit_state(struct commit *c, uint64_t now_ms, bool active, bool draining)
 {
-    commit_self(c)->active = active && c->options.keeps;
-    commit_self(c)->draining = draining && c->options.keeps;
+    commit_self(c)->active = active && c->options.has_disk;
+    commit_self(c)->draining = draining && c->options.has_disk;
     if (active && !c->has_joined) {
         c->has_joined = true;
         c->asked = 0;
@@ -814,7 +814,7 @@ void commit_member_changed(struct commit *c, uint64_t now_ms, uint64_t id)
     const struct shuffle_member_entry *entry =
             shuffle_members_find(c->members, id);
 
-    if (c->options.keeps && entry != NULL) {
+    if (c->options.has_disk && entry != NULL) {
         learn_epochs(c, now_ms, &entry->facts);
     }
     members_changed(c, now_ms);
@@ -861,7 +861,7 @@ void commit_want(struct commit *c, uint64_t now_ms, struct bytes stage,
 
 /* A node that has just joined may lack what was decided before. A leader of version 0.2
  * answers only then. */
-static void ask(struct commit *c, uint64_t now_ms)
+static void ask_for_state(struct commit *c, uint64_t now_ms)
 {
     uint64_t leader = commit_leader(c);
 
@@ -891,10 +891,10 @@ static void update_epochs(struct commit *c, uint64_t now_ms)
                     c->accepted.keeper != 0 &&
                     c->accepted.epoch > c->keeper_epoch;
 
-    if (c->is_keeping && now_ms >= c->keep_begun_ms + KEEP_MOST_MS) {
+    if (c->is_storing && now_ms >= c->store_begun_ms + STORE_MAX_MS) {
         c->is_disk_failing = true;
     }
-    if ((!c->has_changed && !c->is_keeping) ||
+    if ((!c->has_changed && !c->is_storing) ||
             (c->is_disk_failing && (c->keeper != 0 || has_next))) {
         own->keeper = has_next ? c->accepted.keeper : c->keeper;
         own->epoch = has_next ? c->accepted.epoch : c->keeper_epoch;
@@ -924,7 +924,7 @@ static void report_disk(struct commit *c, uint64_t now_ms)
 
 void commit_tick(struct commit *c, uint64_t now_ms)
 {
-    if (!c->options.keeps) {
+    if (!c->options.has_disk) {
         return;
     }
     store_state(c, now_ms);
@@ -936,7 +936,7 @@ void commit_tick(struct commit *c, uint64_t now_ms)
         commit_waiting_update(c, now_ms);
     }
     if (now_ms >= c->ask_ms) {
-        ask(c, now_ms);
+        ask_for_state(c, now_ms);
     }
     if (now_ms >= c->sign_ms) {
         c->sign_ms = now_ms + SIGN_MS;
@@ -951,22 +951,22 @@ static uint64_t earlier(uint64_t a, uint64_t b)
 
 uint64_t commit_deadline_ms(const struct commit *c)
 {
-    uint64_t keep_ms = c->is_keeping    ? c->keep_begun_ms + KEEP_MOST_MS
-                       : c->has_changed ? c->keep_ms
-                                        : UINT64_MAX;
+    uint64_t store_ms = c->is_storing    ? c->store_begun_ms + STORE_MAX_MS
+                        : c->has_changed ? c->store_ms
+                                         : UINT64_MAX;
 
-    if (!c->options.keeps) {
+    if (!c->options.has_disk) {
         return UINT64_MAX;
     }
-    if (c->is_keeping && c->is_disk_failing) {
-        keep_ms = UINT64_MAX;
+    if (c->is_storing && c->is_disk_failing) {
+        store_ms = UINT64_MAX;
     }
-    return earlier(earlier(commit_lead_deadline_ms(c), keep_ms), c->sign_ms);
+    return earlier(earlier(commit_lead_deadline_ms(c), store_ms), c->sign_ms);
 }
 
 bool commit_must_stay(const struct commit *c)
 {
-    return c->options.keeps && c->keeper == c->options.id &&
+    return c->options.has_disk && c->keeper == c->options.id &&
            commit_leader(c) != 0 && commit_leader(c) != c->options.id;
 }
 

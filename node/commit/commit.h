@@ -17,7 +17,7 @@
  * every member has written its part, and the sum of what sources have sent equals the sum of
  * what sinks have received.
  *
- * One outcome. A former leader may have accepted a cut that nobody else knows. The first
+ * One outcome. A former leader may have accepted a cut that no other node knows. The first
  * epoch that a new leader proposes has no cut: once it is decided, that cut never can be.
  * So members may report an unfinished cut as aborted when the next one begins.
  *
@@ -69,7 +69,7 @@ enum {
 
 enum commit_action_type {
     COMMIT_SEND, /* peer, text: a CONTROL frame; the peer may be this node */
-    COMMIT_KEEP, /* text: replace the stored state, then call commit_kept */
+    COMMIT_STORE, /* text: replace the stored state, then call commit_stored */
     COMMIT_CUT, /* record: PREPARE_CUT; answer with commit_written */
     COMMIT_DECIDED, /* cut, epoch, outcome: of this node's part, unless cut is 0; record:
             with new placements, or NULL */
@@ -96,7 +96,7 @@ struct commit_options {
     uint64_t generation;
     uint64_t align_timeout_ms;
     uint32_t expect; /* nodes of the whole cluster; 0 = unknown */
-    bool keeps; /* there is a disk */
+    bool has_disk; /* there is a disk */
     const char *stored; /* state of an earlier run, or NULL */
 };
 
@@ -212,18 +212,18 @@ struct commit {
     size_t asked; /* times that the leader was asked whether they have */
 
     /* An answer waits until the state that it reports is on disk. */
-    bool is_keeping;
+    bool is_storing;
     bool has_changed; /* since the write that is running began */
-    uint64_t keep_begun_ms;
-    uint64_t keep_ms; /* retry after a failed write */
+    uint64_t store_begun_ms;
+    uint64_t store_ms; /* retry after a failed write */
     bool is_disk_failing; /* the latest write has failed, or takes long */
     uint64_t
             disk_ms; /* when the leader is told again that sinks wait for that; 0 = it was
             told that they do not */
     uint64_t answer_to; /* 0 = none */
     enum control_step answer;
-    uint64_t kept_to; /* the same for the write that is running */
-    enum control_step kept;
+    uint64_t stored_to; /* the same for the write that is running */
+    enum control_step stored;
 
     /* This node's part in the latest cut. */
     uint64_t cut; /* 0 = none, or decided */
@@ -320,8 +320,8 @@ void commit_not_written(struct commit *c, uint64_t now_ms, uint64_t cut,
 void commit_blocked(
         struct commit *c, uint64_t now_ms, const struct shuffle_waits *blocked);
 
-/* COMMIT_KEEP is done; `error` is NULL or the system's. */
-void commit_kept(struct commit *c, uint64_t now_ms, const char *error);
+/* COMMIT_STORE is done; `error` is NULL or the system's. */
+void commit_stored(struct commit *c, uint64_t now_ms, const char *error);
 
 /* Asks the leader for an epoch. `sink`: a sink of the stage that a local source has lost,
  * or NULL. Repeat it while it is needed. */

@@ -199,7 +199,7 @@ void commit_add_lost(struct commit *c, uint64_t now_ms, struct bytes stage,
         const struct shuffle_sink_id *sink);
 
 /* Members have taken part in a cut: sinks that they have since may be placed again. */
-void commit_forget_lost(struct commit *c, uint64_t now_ms);
+void commit_remove_lost(struct commit *c, uint64_t now_ms);
 
 /* Stages with a committing sink on a live node. */
 size_t commit_list_stages(

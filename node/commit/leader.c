@@ -10,8 +10,8 @@ enum {
 };
 
 /* The state begins: its voters are asked. */
-static void enter(struct commit *c, uint64_t now_ms, enum commit_state state,
-        bool with_silent)
+static void enter_state(struct commit *c, uint64_t now_ms,
+        enum commit_state state, bool with_silent)
 {
     commit_set_voters(c, now_ms, with_silent);
     c->lead.state = state;
@@ -75,7 +75,7 @@ static void send_elect(struct commit *c, uint64_t now_ms)
 
 static void begin_election(struct commit *c, uint64_t now_ms)
 {
-    enter(c, now_ms, COMMIT_ELECTING, true);
+    enter_state(c, now_ms, COMMIT_ELECTING, true);
     if (c->seen_round < c->promised.round) {
         c->seen_round = c->promised.round;
     }
@@ -85,7 +85,7 @@ static void begin_election(struct commit *c, uint64_t now_ms)
 
 /* --- deciding --- */
 
-static void decide(struct commit *c, uint64_t now_ms)
+static void decide_epoch(struct commit *c, uint64_t now_ms)
 {
     struct control_commit r = commit_read_value(c, &c->lead.value);
 
@@ -95,7 +95,7 @@ static void decide(struct commit *c, uint64_t now_ms)
     c->lead.begin_ms = now_ms;
     if (r.has_cut) {
         commit_blocked_decided(c, now_ms);
-        commit_forget_lost(c, now_ms);
+        commit_remove_lost(c, now_ms);
     }
     commit_set_voters(c, now_ms, true);
     for (size_t i = 0; i < c->lead.voters_count; i++) {
@@ -125,7 +125,7 @@ static void send_accept(struct commit *c, uint64_t now_ms)
 
 static void begin_accepting(struct commit *c, uint64_t now_ms)
 {
-    enter(c, now_ms, COMMIT_ACCEPTING, true);
+    enter_state(c, now_ms, COMMIT_ACCEPTING, true);
     send_accept(c, now_ms);
 }
 
@@ -215,7 +215,7 @@ static void send_prepare(struct commit *c, uint64_t now_ms)
 
 static void begin_cut(struct commit *c, uint64_t now_ms)
 {
-    enter(c, now_ms, COMMIT_CUTTING, false);
+    enter_state(c, now_ms, COMMIT_CUTTING, false);
     c->lead.wait_ms = commit_blocked_wait_ms(c);
     c->lead.difference = 0;
     shuffle_names_clear(&c->lead.names);
@@ -363,7 +363,7 @@ static void on_accepted(struct commit *c, uint64_t now_ms, uint64_t from,
 {
     if (c->lead.state == COMMIT_ACCEPTING && is_present(c, r) &&
             commit_count_answer(&c->lead, from) && commit_has_quorum(c)) {
-        decide(c, now_ms);
+        decide_epoch(c, now_ms);
     }
 }
 
@@ -490,7 +490,7 @@ void commit_lead_members_changed(struct commit *c, uint64_t now_ms)
 {
     if (c->lead.state == COMMIT_ACCEPTING && commit_gets_keeper(c) &&
             commit_has_quorum(c)) {
-        decide(c, now_ms); /* gossip has told the others */
+        decide_epoch(c, now_ms); /* gossip has told the others */
     }
     for (size_t i = 0;
             c->lead.state == COMMIT_CUTTING && i < c->lead.voters_count; i++) {
@@ -529,7 +529,7 @@ static void repeat(struct commit *c, uint64_t now_ms)
         if (is_electing) {
             end_election(c, now_ms);
         } else {
-            decide(c, now_ms);
+            decide_epoch(c, now_ms);
         }
     } else if (is_electing) {
         send_elect(c, now_ms);

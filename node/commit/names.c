@@ -142,7 +142,7 @@ bool commit_names_complete(struct commit *c)
 /* --- decided names --- */
 
 /* Tells the streams that the name has another source. */
-static void tell(struct commit *c, const struct shuffle_name *name)
+static void report_name(struct commit *c, const struct shuffle_name *name)
 {
     const struct shuffle_name *known = find_known(c, name);
     struct shuffle_name pair[2] = {
@@ -178,7 +178,7 @@ void commit_names_apply(struct commit *c, const struct control_commit *r)
 {
     for (size_t i = 0; i < r->names_count; i++) {
         if (r->names[i].node != 0) {
-            tell(c, &r->names[i]);
+            report_name(c, &r->names[i]);
         }
         set_name(c, &r->names[i]);
     }
@@ -188,7 +188,7 @@ void commit_names_apply(struct commit *c, const struct control_commit *r)
 void commit_names_replace(struct commit *c, const struct control_commit *r)
 {
     for (size_t i = 0; i < r->names_count; i++) {
-        tell(c, &r->names[i]);
+        report_name(c, &r->names[i]);
     }
     if (r->names_count > 0) {
         shuffle_names_clear(&c->names);

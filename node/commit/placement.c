@@ -96,7 +96,7 @@ static bool has_sink(struct bytes packed, const struct shuffle_sink_id *sink)
     return false;
 }
 
-static bool is_lost(const struct commit *c, struct bytes stage,
+static bool is_sink_lost(const struct commit *c, struct bytes stage,
         const struct shuffle_sink_id *sink)
 {
     for (size_t i = 0; i < c->lost_count; i++) {
@@ -119,7 +119,7 @@ static bool is_placed(const struct commit *c, struct bytes stage,
 void commit_add_lost(struct commit *c, uint64_t now_ms, struct bytes stage,
         const struct shuffle_sink_id *sink)
 {
-    if (is_placed(c, stage, sink) && !is_lost(c, stage, sink) &&
+    if (is_placed(c, stage, sink) && !is_sink_lost(c, stage, sink) &&
             c->lost_count < COMMIT_LOST_MAX) {
         struct commit_lost *entry = &c->lost[c->lost_count++];
 
@@ -131,7 +131,7 @@ void commit_add_lost(struct commit *c, uint64_t now_ms, struct bytes stage,
 
 /* A member in a cut has applied the placement without its lost sink, and has ended that
  * sink if it had any records. What it publishes some time later is a sink without a past. */
-void commit_forget_lost(struct commit *c, uint64_t now_ms)
+void commit_remove_lost(struct commit *c, uint64_t now_ms)
 {
     for (size_t i = 0; i < c->lost_count;) {
         const struct commit_lost *lost = &c->lost[i];
@@ -182,7 +182,7 @@ static struct bytes list_sinks(const struct commit *c, struct writer *w,
 
         if (can_commit(entry) &&
                 (facts->active || (with_leaving && facts->draining)) &&
-                sink.number != 0 && !is_lost(c, stage, &sink) &&
+                sink.number != 0 && !is_sink_lost(c, stage, &sink) &&
                 (!commit_is_silent(c, facts->id) ||
                         is_placed(c, stage, &sink))) {
             shuffle_wire_put_sink(w, &sink);
@@ -222,8 +222,8 @@ uint64_t commit_find_unable(const struct commit *c)
     return 0;
 }
 
-static void add(struct commit_plan *plan, struct bytes stage, uint64_t epoch,
-        struct bytes packed)
+static void add_planned(struct commit_plan *plan, struct bytes stage,
+        uint64_t epoch, struct bytes packed)
 {
     if (packed.size > 0) {
         plan->places[plan->count++] = (struct shuffle_cut_placement){
@@ -249,13 +249,13 @@ static void plan_stage(const struct commit *c, struct commit_plan *plan,
     }
     if (left.size > 0 && left.size == current.size) {
         if (plan->has_cut && !bytes_equal(staying, current)) {
-            add(plan, stage, epoch, staying);
+            add_planned(plan, stage, epoch, staying);
         }
     } else if (!plan->has_cut) {
         if (left.size == 0 && commit_find_unable(c) != 0) {
             return;
         }
-        add(plan, stage, epoch, left.size > 0 ? left : staying);
+        add_planned(plan, stage, epoch, left.size > 0 ? left : staying);
     }
 }
 
@@ -303,7 +303,7 @@ bool commit_lacks_places(const struct commit *c)
 }
 
 /* A lost sink is remembered until neither its node nor the placement names it. */
-static void forget_lost(struct commit *c, struct writer *w)
+static void remove_lost(struct commit *c, struct writer *w)
 {
     struct commit_lost *kept = c->lost;
     size_t count = c->lost_count;
@@ -333,7 +333,7 @@ void commit_plan(struct commit *c, struct commit_plan *plan)
     *plan = (struct commit_plan){.has_sinks = count > 0};
     plan->memory = shuffle_allocated(malloc(PLAN_BYTES));
     w = writer_of(plan->memory, PLAN_BYTES);
-    forget_lost(c, &w);
+    remove_lost(c, &w);
     for (int has_cut = 0; has_cut < 2 && plan->count == 0; has_cut++) {
         plan->has_cut = has_cut != 0;
         for (size_t i = 0; i < count; i++) {

@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 enum {
-    PATIENCE_MS = 1000, /* shorter waits are not reported */
+    WAIT_MIN_MS = 1000, /* shorter waits are not reported */
     UNANSWERED_MS = 2000,
 };
 
@@ -29,7 +29,7 @@ static bool find_own_trouble(const struct commit *c, uint64_t now_ms,
 {
     bool is_stuck = (c->lead.state == COMMIT_ELECTING ||
                             c->lead.state == COMMIT_ACCEPTING) &&
-                    now_ms >= c->lead.begun_ms + PATIENCE_MS;
+                    now_ms >= c->lead.begun_ms + WAIT_MIN_MS;
     uint64_t other = find_unanswered(c);
 
     if (!is_stuck) {
@@ -78,7 +78,7 @@ static bool find_trouble(const struct commit *c, uint64_t now_ms,
     return find_own_trouble(c, now_ms, text);
 }
 
-static void add(struct shuffle_waits *found, struct bytes stage,
+static void add_reason(struct shuffle_waits *found, struct bytes stage,
         const struct shuffle_wait *reason)
 {
     shuffle_waits_add(found, stage, "%.*s", (int)reason->text.size,
@@ -96,12 +96,12 @@ void commit_waiting_update(struct commit *c, uint64_t now_ms)
     for (size_t i = 0; i < c->without.count; i++) {
         const struct shuffle_wait *reason = &c->without.items[i];
 
-        if (now_ms >= reason->since_ms + PATIENCE_MS) {
-            add(&found, reason->stage, reason);
+        if (now_ms >= reason->since_ms + WAIT_MIN_MS) {
+            add_reason(&found, reason->stage, reason);
         }
     }
     for (size_t i = 0; now_ms < c->told_until_ms && i < c->told.count; i++) {
-        add(&found, c->told.items[i].stage, &c->told.items[i]);
+        add_reason(&found, c->told.items[i].stage, &c->told.items[i]);
     }
     for (size_t i = 0; i < count && unable != 0; i++) {
         if (commit_find_place(c, names[i]) == NULL) {

@@ -9,8 +9,8 @@ uint64_t identity_id(const struct identity_facts *facts)
     if (facts->configured_id != 0) {
         return facts->configured_id;
     }
-    if (facts->kept_id != 0) {
-        return facts->kept_id;
+    if (facts->stored_id != 0) {
+        return facts->stored_id;
     }
     if (facts->remembers) {
         return facts->chance % UINT32_MAX + 1;

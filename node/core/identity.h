@@ -10,7 +10,7 @@
 
 struct identity_facts {
     uint64_t configured_id; /* 0 = none */
-    uint64_t kept_id; /* 0 = none */
+    uint64_t stored_id; /* 0 = none */
     bool remembers; /* there is a data_dir */
     struct bytes name;
     uint64_t chance;

@@ -55,7 +55,8 @@ static uint32_t *before_at(
                                   : &l->clients[client].places[name].before;
 }
 
-static void list(struct local *l, enum local_list_name name, uint32_t client)
+static void add_to_list(
+        struct local *l, enum local_list_name name, uint32_t client)
 {
     struct local_place *place = &l->clients[client].places[name];
 
@@ -82,7 +83,7 @@ static struct local_client *client_at(struct local *l, uint32_t client)
 {
     assert(client < l->clients_count);
     assert(l->clients[client].role != LOCAL_FREE);
-    list(l, LOCAL_CHANGED, client);
+    add_to_list(l, LOCAL_CHANGED, client);
     return &l->clients[client];
 }
 
@@ -135,7 +136,7 @@ static void end_idle(struct local *l)
 }
 
 /* Doubles the table; false if there is no memory for it. */
-static bool grow(struct local *l)
+static bool grow_clients(struct local *l)
 {
     uint32_t count =
             l->clients_count == 0 ? FIRST_CLIENTS : 2 * l->clients_count;
@@ -161,7 +162,8 @@ static uint32_t find_slot(struct local *l)
 {
     uint32_t slot = 0;
 
-    if (local_is_full(l) || (l->used_count == l->clients_count && !grow(l))) {
+    if (local_is_full(l) ||
+            (l->used_count == l->clients_count && !grow_clients(l))) {
         return LOCAL_NOBODY;
     }
     while (l->clients[slot].role != LOCAL_FREE) {
@@ -185,14 +187,14 @@ int local_accept(struct local *l, uint64_t now_ms)
             l->max_frame_bytes + SHUFFLE_MAX_FRAME_EXTRA);
     outbox_init(&c->out, &l->longs, &l->shorts, LOCAL_QUEUE_BYTES);
     l->used_count++;
-    list(l, LOCAL_TIMED, slot);
+    add_to_list(l, LOCAL_TIMED, slot);
     if (local_is_full(l)) {
         end_idle(l);
     }
     return (int)slot;
 }
 
-void local_forget(struct local *l, uint32_t client)
+void local_remove(struct local *l, uint32_t client)
 {
     struct local_client *c = client_at(l, client);
 
@@ -210,7 +212,7 @@ void local_close(struct local *l)
 {
     for (uint32_t i = 0; i < l->clients_count; i++) {
         if (l->clients[i].role != LOCAL_FREE) {
-            local_forget(l, i);
+            local_remove(l, i);
         }
     }
     free(l->clients);
@@ -286,7 +288,7 @@ static enum local_input broken(struct local *l, uint32_t client)
 }
 
 /* Reserves memory for a long frame; without memory the client is not read. */
-static bool reserve(struct local *l, struct local_client *c)
+static bool reserve_long_frame(struct local *l, struct local_client *c)
 {
     bool is_record = c->role == LOCAL_SOURCE && !c->is_laminar &&
                      c->in.long_bytes <= RECORD_FRAME_BYTES;
@@ -312,7 +314,7 @@ enum local_input local_next(
         case INBOX_MORE:
             return LOCAL_MORE;
         case INBOX_LONG:
-            if (!reserve(l, c)) {
+            if (!reserve_long_frame(l, c)) {
                 return inbox_hold(&c->in) ? LOCAL_MORE : broken(l, client);
             }
             break;
@@ -381,7 +383,8 @@ struct block *local_unstash(struct local *l, uint32_t client)
 bool local_retry(struct local *l, uint32_t client)
 {
     return client < l->clients_count && l->clients[client].role != LOCAL_FREE &&
-           l->clients[client].starved && reserve(l, client_at(l, client));
+           l->clients[client].starved &&
+           reserve_long_frame(l, client_at(l, client));
 }
 
 /* Even short frames may exceed the reserve, if many programs get one in the same turn. */
@@ -409,7 +412,7 @@ static void push(
         c->wants_close = true;
     }
     c->wants_write = true;
-    list(l, LOCAL_TIMED, client);
+    add_to_list(l, LOCAL_TIMED, client);
 }
 
 /* True for a caller that leaves its answers unread. */
@@ -528,7 +531,7 @@ void local_tick(struct local *l, uint64_t now_ms)
         if (now_ms >= c->since_ms + limit) {
             c->ending = true;
             c->wants_close = true;
-            list(l, LOCAL_CHANGED, i);
+            add_to_list(l, LOCAL_CHANGED, i);
         }
     }
 }
@@ -559,7 +562,7 @@ static bool next_of(struct local *l, uint32_t i, struct local_action *action)
     action->client = i;
     if (c->wants_close) {
         action->type = LOCAL_CLOSE;
-        local_forget(l, i);
+        local_remove(l, i);
         return true;
     }
     if (c->wants_write) {
@@ -584,7 +587,7 @@ static void settle(struct local *l, uint32_t i)
     if (limit_ms(l, &l->clients[i]) == UINT64_MAX) {
         unlist(l, LOCAL_TIMED, i);
     } else {
-        list(l, LOCAL_TIMED, i);
+        add_to_list(l, LOCAL_TIMED, i);
     }
 }
 

@@ -36,7 +36,7 @@
  * Time. A caller that takes nothing of an answer for LOCAL_ANSWER_MS is ended, unless it
  * is long-lived. While all slots are taken, or half of the memory for long answers,
  * LOCAL_CROWDED_MS is the limit for that and for the first frame, so that slow programs
- * keep nobody out. Sources and sinks may be idle or slow for any time. */
+ * block no other client. Sources and sinks may be idle or slow for any time. */
 #pragma once
 
 #include "base/error.h"
@@ -221,7 +221,7 @@ void local_pause(struct local *l, uint32_t client, bool hold);
 void local_end(struct local *l, uint32_t client);
 
 /* The connection is closed: frees the client. */
-void local_forget(struct local *l, uint32_t client);
+void local_remove(struct local *l, uint32_t client);
 
 /* The next output (see outbox_gather), and how much of it was written. */
 size_t local_output(struct local *l, uint32_t client, struct bytes pieces[],

@@ -55,7 +55,7 @@ void node_log(
     va_end(args);
     node_act(n, &(struct node_action){.type = NODE_LOG,
                         .urgency = urgency,
-                        .text = actions_keep(
+                        .text = actions_copy(
                                 &n->own, line.text, strlen(line.text) + 1)});
 }
 
@@ -155,7 +155,7 @@ static void start_shuffle(struct node *n, uint64_t now_ms)
     streams.blocks = &n->blocks;
     streams.budget = &n->budget;
     streams.seed = n->options.seed + 2;
-    streams.can_commit = n->options.checkpoint.keeps;
+    streams.can_commit = n->options.checkpoint.has_disk;
     streams.asks_for_placement = true;
     shuffle_streams_init(&n->streams, &streams, now_ms);
 }
@@ -220,7 +220,7 @@ void node_listening(
     n->now_ms = now_ms;
     n->shuffle_addr = *advertised;
     n->pool.listening = *advertised;
-    node_forget_connected(n);
+    node_clear_connected(n);
     node_publish_shuffle(n);
 }
 

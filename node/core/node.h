@@ -130,12 +130,12 @@ enum node_action_type {
     NODE_POOL, /* `pool`: for the TCP adaptor */
     NODE_LOCAL, /* `local`: for the local socket's adaptor */
     NODE_LOG, /* `urgency`, `text`: a message for the operator */
-    NODE_KEEP, /* store `generation` before the next datagram */
-    NODE_KEEP_DECISION, /* store `decision`, then call node_decision_kept */
-    NODE_KEEP_RESERVATION, /* store `epoch`, then call node_reservation_kept */
-    NODE_KEEP_COMMITS, /* store `text`, then call node_commits_kept */
-    NODE_KEEP_VALUES, /* store `text`, then call node_values_kept */
-    NODE_KEEP_KEYS, /* store the node's `keys`, then call node_keys_kept */
+    NODE_STORE_GENERATION, /* store `generation` before the next datagram */
+    NODE_STORE_DECISION, /* store `decision`, then call node_decision_stored */
+    NODE_STORE_RESERVATION, /* store `epoch`, then call node_reservation_stored */
+    NODE_STORE_COMMITS, /* store `text`, then call node_commits_stored */
+    NODE_STORE_VALUES, /* store `text`, then call node_values_stored */
+    NODE_STORE_KEYS, /* store the node's `keys`, then call node_keys_stored */
     NODE_READY, /* `active` is published */
     NODE_DRAINING_BEGAN, /* new streams are rejected from now on */
     NODE_STOPPED, /* exit with `exit_code` */
@@ -197,7 +197,7 @@ enum {
     NODE_STRANGERS_MAX = 8,
 };
 
-/* Somebody who was refused. */
+/* A peer that was refused. */
 struct node_stranger {
     struct addr from;
     uint64_t key; /* fingerprint of the key that it used; 0 = none */
@@ -382,20 +382,20 @@ size_t node_client_output(struct node *n, uint32_t client,
         struct bytes pieces[], size_t pieces_max);
 void node_client_written(struct node *n, uint32_t client, size_t bytes);
 
-/* NODE_KEEP_DECISION is done; `why` is NULL or the system's error message. */
-void node_decision_kept(struct node *n, uint64_t now_ms, const char *why);
+/* NODE_STORE_DECISION is done; `why` is NULL or the system's error message. */
+void node_decision_stored(struct node *n, uint64_t now_ms, const char *why);
 
-/* The same for NODE_KEEP_RESERVATION. */
-void node_reservation_kept(struct node *n, uint64_t now_ms, const char *why);
+/* The same for NODE_STORE_RESERVATION. */
+void node_reservation_stored(struct node *n, uint64_t now_ms, const char *why);
 
-/* The same for NODE_KEEP_COMMITS. */
-void node_commits_kept(struct node *n, uint64_t now_ms, const char *why);
+/* The same for NODE_STORE_COMMITS. */
+void node_commits_stored(struct node *n, uint64_t now_ms, const char *why);
 
-/* The same for NODE_KEEP_VALUES. */
-void node_values_kept(struct node *n, uint64_t now_ms, const char *why);
+/* The same for NODE_STORE_VALUES. */
+void node_values_stored(struct node *n, uint64_t now_ms, const char *why);
 
-/* The same for NODE_KEEP_KEYS. */
-void node_keys_kept(struct node *n, uint64_t now_ms, const char *why);
+/* The same for NODE_STORE_KEYS. */
+void node_keys_stored(struct node *n, uint64_t now_ms, const char *why);
 
 /* The time in microseconds, on the clock of `now_ms`, for the checkpoint log. Call
  * it before the other functions of a turn; it is optional. */

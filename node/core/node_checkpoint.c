@@ -293,11 +293,11 @@ bool node_checkpoint_action(struct node *n,
         node_event_checkpoint(n, &action->outcome);
         break;
     case CHECKPOINT_STORE_DECISION:
-        for_process->type = NODE_KEEP_DECISION;
+        for_process->type = NODE_STORE_DECISION;
         for_process->decision = action->decision;
         return true;
     case CHECKPOINT_RESERVE_EPOCHS:
-        for_process->type = NODE_KEEP_RESERVATION;
+        for_process->type = NODE_STORE_RESERVATION;
         for_process->epoch = action->epoch;
         return true;
     case CHECKPOINT_ANSWER:
@@ -339,13 +339,13 @@ bool node_publish_changed_sinks(struct node *n)
     return true;
 }
 
-void node_decision_kept(struct node *n, uint64_t now_ms, const char *why)
+void node_decision_stored(struct node *n, uint64_t now_ms, const char *why)
 {
     n->now_ms = now_ms;
     checkpoint_decision_stored(&n->checkpoint, node_now_us(n), why);
 }
 
-void node_reservation_kept(struct node *n, uint64_t now_ms, const char *why)
+void node_reservation_stored(struct node *n, uint64_t now_ms, const char *why)
 {
     n->now_ms = now_ms;
     checkpoint_epochs_reserved(&n->checkpoint, node_now_us(n), why);

@@ -20,7 +20,7 @@ int node_commit_init(struct node *n, struct error *err)
             .generation = n->options.generation,
             .align_timeout_ms = n->options.checkpoint.align_timeout_ms,
             .expect = n->options.checkpoint.expect,
-            .keeps = n->options.checkpoint.keeps,
+            .has_disk = n->options.checkpoint.has_disk,
             .stored = n->options.commits};
 
     n->options.commits = NULL;
@@ -42,7 +42,7 @@ void node_publish_commits(struct node *n)
     struct shuffle_member_sink sinks[SHUFFLE_COMMIT_SINKS_MAX];
     size_t count;
 
-    if (!n->options.checkpoint.keeps) {
+    if (!n->options.checkpoint.has_disk) {
         return;
     }
     count = shuffle_streams_sinks(
@@ -70,7 +70,7 @@ void node_update_commit(struct node *n)
                      n->now_ms >= settled_ms(n);
     bool is_draining = n->state == NODE_DRAINING;
 
-    if (n->options.checkpoint.keeps &&
+    if (n->options.checkpoint.has_disk &&
             (is_active != commit_self(&n->commit)->active ||
                     is_draining != commit_self(&n->commit)->draining)) {
         commit_state(&n->commit, n->now_ms, is_active, is_draining);
@@ -79,7 +79,7 @@ void node_update_commit(struct node *n)
 
 void node_publish_epochs(struct node *n)
 {
-    if (n->options.checkpoint.keeps) {
+    if (n->options.checkpoint.has_disk) {
         n->published_epochs = commit_self(&n->commit)->epochs;
         (void)control_write_epochs(
                 &n->published_epochs, n->value, sizeof(n->value));
@@ -167,7 +167,7 @@ void node_count_ended(struct node *n)
     }
 }
 
-static void decide(struct node *n, const struct commit_action *action)
+static void pass_outcome(struct node *n, const struct commit_action *action)
 {
     const struct control_commit *r = action->record;
     struct shuffle_cut_outcome outcome = {.checkpoint = action->cut,
@@ -190,15 +190,15 @@ bool node_commit_action(struct node *n, const struct commit_action *action,
     case COMMIT_SEND:
         send_commit_step(n, action);
         break;
-    case COMMIT_KEEP:
-        for_process->type = NODE_KEEP_COMMITS;
+    case COMMIT_STORE:
+        for_process->type = NODE_STORE_COMMITS;
         for_process->text = action->text;
         return true;
     case COMMIT_CUT:
         begin_cut(n, action->record);
         break;
     case COMMIT_DECIDED:
-        decide(n, action);
+        pass_outcome(n, action);
         break;
     case COMMIT_MISSED:
         shuffle_streams_commit_missed(&n->streams, n->now_ms,
@@ -228,8 +228,8 @@ void node_take_commit(struct node *n, uint64_t peer, struct bytes text)
     }
 }
 
-void node_commits_kept(struct node *n, uint64_t now_ms, const char *why)
+void node_commits_stored(struct node *n, uint64_t now_ms, const char *why)
 {
     n->now_ms = now_ms;
-    commit_kept(&n->commit, now_ms, why);
+    commit_stored(&n->commit, now_ms, why);
 }

@@ -125,8 +125,8 @@ static void raise_generation(struct node *n, uint64_t past)
     } while (!gossip_change_identity(
             &n->gossip, generation, &n->options.gossip_addr));
     n->options.generation = generation;
-    node_act(n,
-            &(struct node_action){.type = NODE_KEEP, .generation = generation});
+    node_act(n, &(struct node_action){.type = NODE_STORE_GENERATION,
+                        .generation = generation});
     n->pool.options.generation = generation;
 }
 
@@ -279,7 +279,7 @@ void node_address_changed(struct node *n, uint64_t now_ms,
     n->options.gossip_addr = *gossip_addr;
     n->shuffle_addr = *shuffle_addr;
     n->pool.listening = *shuffle_addr;
-    node_forget_connected(n);
+    node_clear_connected(n);
     shuffle_pool_address_changed(&n->pool, now_ms);
     if (goes_on) {
         raise_generation(n, n->options.generation);

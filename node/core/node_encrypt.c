@@ -72,7 +72,7 @@ static void report_unknown_key(struct node *n, uint64_t id)
         return;
     }
     (void)keyring_id_text(id, key);
-    if (n->options.checkpoint.keeps && n->keys.count > 0) {
+    if (n->options.checkpoint.has_disk && n->keys.count > 0) {
         node_log(n, NODE_WARNING,
                 "peers use key %s, which this node does not have: copy the "
                 "file with their keys here, which is keys in node.data_dir of "

@@ -143,7 +143,7 @@ static void explain_refusal(const struct node *n, const struct node_refusal *r,
 /* Others connect to this node when they have records for it. When nothing has come by such
  * a connection for a while, it asks them a question whose answer does (node_remote.c). */
 
-void node_forget_connected(struct node *n)
+void node_clear_connected(struct node *n)
 {
     n->asked_back = 0;
     n->ask_back_ms = n->now_ms + ASK_BACK_MS;

@@ -146,7 +146,7 @@ bool node_asks_caller(struct node *n, const struct addr *from, uint64_t key);
 bool node_is_unanswered(const struct node *n);
 
 /* The others are told another address of the shuffle: nothing is known of it. */
-void node_forget_connected(struct node *n);
+void node_clear_connected(struct node *n);
 
 /* A peer has connected, or has sent something by its connection. */
 void node_note_connected(struct node *n);
@@ -247,7 +247,7 @@ enum {
 
 /* The keys could not be stored, or were. */
 void node_keys_failed(struct node *n, const char *why);
-void node_keys_stored(struct node *n);
+void node_keys_recovered(struct node *n);
 
 /* A program has given or repeated this order. */
 void node_key_ordered(struct node *n, const struct node_key_order *order);
@@ -393,7 +393,7 @@ bool node_may_stay(struct node *n, uint32_t client, struct error *why);
 void node_attach_waiting(struct node *n);
 
 /* The client is gone; its number may be reused. */
-void node_forget_client(struct node *n, uint32_t client);
+void node_remove_client(struct node *n, uint32_t client);
 
 /* Continues with clients that waited for memory. */
 void node_retry_clients(struct node *n);

@@ -29,7 +29,7 @@ void node_keys_failed(struct node *n, const char *why)
     n->keys_retry_ms = n->now_ms + RETRY_MS;
 }
 
-void node_keys_stored(struct node *n)
+void node_keys_recovered(struct node *n)
 {
     if (n->keys_retry_ms != 0) {
         n->keys_retry_ms = 0;
@@ -179,7 +179,7 @@ void node_check_keys(struct node *n)
 {
     if (n->keys_retry_ms != 0 && n->now_ms >= n->keys_retry_ms) {
         n->keys_retry_ms = n->now_ms + RETRY_MS;
-        node_act(n, &(struct node_action){.type = NODE_KEEP_KEYS});
+        node_act(n, &(struct node_action){.type = NODE_STORE_KEYS});
     }
     log_rotation(n);
     check_order(n);

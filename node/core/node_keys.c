@@ -64,7 +64,7 @@ void node_publish_keys(struct node *n)
         size += (size_t)snprintf(text + size, sizeof(text) - size, "%s%s",
                 i == 0 ? "" : " ", keyring_id_text(n->keys.keys[i].id, id));
     }
-    if (!n->options.checkpoint.keeps) {
+    if (!n->options.checkpoint.has_disk) {
         (void)snprintf(text + size, sizeof(text) - size, " %s", FIXED);
     }
     node_publish(n, KEYS, text);
@@ -222,12 +222,12 @@ static int obey(
 
     if (code == 0 &&
             !node_key_is_done(n->gossip.self, order->verb, order->key)) {
-        node_act(n, &(struct node_action){.type = NODE_KEEP_KEYS});
+        node_act(n, &(struct node_action){.type = NODE_STORE_KEYS});
     }
     return code;
 }
 
-void node_keys_kept(struct node *n, uint64_t now_ms, const char *why)
+void node_keys_stored(struct node *n, uint64_t now_ms, const char *why)
 {
     size_t next = 0;
     const struct gossip_member *m;
@@ -238,7 +238,7 @@ void node_keys_kept(struct node *n, uint64_t now_ms, const char *why)
         node_keys_failed(n, why);
         return;
     }
-    node_keys_stored(n);
+    node_keys_recovered(n);
     node_publish_keys(n);
     while ((m = node_next_holder(n, &next)) != NULL) {
         if (gossip_member_node_id(m, &id)) {
@@ -382,7 +382,7 @@ void node_take_key_order(struct node *n,
     int code = ERR_DENIED;
 
     if (shuffle_pool_is_encrypted(&n->pool, action->link) &&
-            n->options.checkpoint.keeps) {
+            n->options.checkpoint.has_disk) {
         code = read_order(&order, text, &err);
     }
     if (code == 0) {

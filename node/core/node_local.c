@@ -82,7 +82,8 @@ static void continue_run(struct node *n, uint32_t client,
     }
 }
 
-static void attach(struct node *n, uint32_t client, const struct frame *frame)
+static void attach_client(
+        struct node *n, uint32_t client, const struct frame *frame)
 {
     struct shuffle_wire_attach attach;
     struct error why;
@@ -130,7 +131,7 @@ static void take_program_frame(struct node *n, uint32_t client,
     } else if (frame->tag == SHUFFLE_TAG_CALL) {
         take_call(n, client, frame->payload);
     } else if (frame->tag == SHUFFLE_TAG_ATTACH) {
-        attach(n, client, frame);
+        attach_client(n, client, frame);
     } else {
         is_fine = shuffle_streams_client(&n->streams, n->now_ms,
                 node_program_of(client), frame->tag, frame->payload, own);
@@ -166,7 +167,7 @@ void node_client_received(
     take_program_frames(n, client);
 }
 
-void node_forget_client(struct node *n, uint32_t client)
+void node_remove_client(struct node *n, uint32_t client)
 {
     checkpoint_cancel_request(&n->checkpoint, client);
     shuffle_streams_client_gone(
@@ -176,8 +177,8 @@ void node_forget_client(struct node *n, uint32_t client)
 void node_client_gone(struct node *n, uint64_t now_ms, uint32_t client)
 {
     n->now_ms = now_ms;
-    local_forget(&n->local, client);
-    node_forget_client(n, client);
+    local_remove(&n->local, client);
+    node_remove_client(n, client);
 }
 
 size_t node_client_output(struct node *n, uint32_t client,

@@ -140,7 +140,7 @@ static enum step next_of_local(struct node *n, struct node_action *action)
     }
     action->type = NODE_LOCAL;
     if (action->local.type == LOCAL_CLOSE) {
-        node_forget_client(n, action->local.client);
+        node_remove_client(n, action->local.client);
     }
     return RETURNED;
 }

@@ -48,7 +48,7 @@ static void send_placing_step(
     }
 }
 
-static void report(struct node *n, const struct placement_action *action)
+static void report_sink(struct node *n, const struct placement_action *action)
 {
     struct shuffle_wire_sinks in_force;
     struct shuffle_sink_id sink =
@@ -68,7 +68,7 @@ static void perform_placement(
         send_placing_step(n, action);
         break;
     case PLACEMENT_REPORT:
-        report(n, action);
+        report_sink(n, action);
         break;
     case PLACEMENT_PLACED:
         shuffle_streams_placed(

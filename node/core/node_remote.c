@@ -19,7 +19,8 @@ enum {
 
 static const char error_head[] = "{\"error\"";
 
-static void fail(struct node *n, uint32_t client, const struct error *err)
+static void answer_error(
+        struct node *n, uint32_t client, const struct error *err)
 {
     struct local_client *c = &n->local.clients[client];
     char *report = report_error(err->text);
@@ -43,7 +44,7 @@ void node_ask_member(struct node *n, uint32_t client, uint64_t peer)
                 SHUFFLE_CONTROL_ASK_INFO, bytes_text(text), &err) != 0) {
         (void)error_prefix(
                 &err, ERR_IO, "node %" PRIu64 " cannot be asked: ", peer);
-        fail(n, client, &err);
+        answer_error(n, client, &err);
     }
 }
 
@@ -121,7 +122,7 @@ void node_expire_questions(struct node *n)
                     " does not answer: it is busy, gone, or of an earlier "
                     "release",
                     c->wait_node);
-            fail(n, i, &err);
+            answer_error(n, i, &err);
         }
     }
 }

@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 /* The stranger's row; otherwise one that was logged at least a minute ago, or NULL. */
-static struct node_stranger *find(
+static struct node_stranger *find_stranger(
         struct node *n, const struct node_stranger *who)
 {
     struct node_stranger *oldest = &n->strangers[0];
@@ -28,10 +28,10 @@ static struct node_stranger *find(
     return oldest;
 }
 
-static void refuse(
+static void log_stranger(
         struct node *n, const char *what, const struct node_stranger *who)
 {
-    struct node_stranger *s = find(n, who);
+    struct node_stranger *s = find_stranger(n, who);
     char address[ADDR_TEXT_BYTES];
     char id[KEYRING_ID_TEXT_BYTES];
     char key[KEYRING_ID_TEXT_BYTES + 8] = "";
@@ -72,7 +72,7 @@ void node_refuse_gossip(struct node *n, const struct addr *from,
 
     if (drop < GOSSIP_ENVELOPE_DROPS && why[drop] != NULL) {
         who.why = node_has_removed_key(n, key) ? removed : why[drop];
-        refuse(n, "gossip", &who);
+        log_stranger(n, "gossip", &who);
     }
 }
 
@@ -87,7 +87,7 @@ void node_refuse_connection(
     };
 
     assert(why[action->code] != NULL);
-    refuse(n, "a connection",
+    log_stranger(n, "a connection",
             &(struct node_stranger){.from = action->address,
                     .key = action->key,
                     .why = why[action->code]});

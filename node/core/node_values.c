@@ -136,13 +136,13 @@ static void write(struct node *n)
     n->values.text = format(n);
     n->values.writing = n->values.changes;
     node_act(n, &(struct node_action){
-                        .type = NODE_KEEP_VALUES, .text = n->values.text});
+                        .type = NODE_STORE_VALUES, .text = n->values.text});
 }
 
 int node_value_may_stay(const struct node *n, struct bytes key,
         struct bytes value, struct error *err)
 {
-    if (!n->options.checkpoint.keeps) {
+    if (!n->options.checkpoint.has_disk) {
         return error_set(err, ERR_INVALID,
                 "this node has no disk for keys that stay: set node.data_dir");
     }
@@ -172,7 +172,7 @@ uint64_t node_value_changed(struct node *n, struct bytes key, bool stays)
     return n->values.changes;
 }
 
-void node_values_kept(struct node *n, uint64_t now_ms, const char *why)
+void node_values_stored(struct node *n, uint64_t now_ms, const char *why)
 {
     uint64_t written = n->values.writing;
 

@@ -7,7 +7,7 @@
 #include "shuffle/link/info.h"
 
 enum {
-    PATIENCE_MS = 1000, /* shorter waits are not reported */
+    WAIT_MIN_MS = 1000, /* shorter waits are not reported */
 };
 
 static void add_traffic(struct json_object *object, const char *name,
@@ -137,7 +137,7 @@ static void add_wait(
     const struct shuffle_wait *wait =
             shuffle_waits_find(&n->streams.waits, stage);
     bool is_told =
-            wait != NULL && n->now_ms >= wait->since_ms + PATIENCE_MS &&
+            wait != NULL && n->now_ms >= wait->since_ms + WAIT_MIN_MS &&
             shuffle_waits_find(&n->streams.commit.waiting, stage) == NULL;
 
     json_add_bytes(object, "obstacle", is_told ? wait->text : bytes_of("", 0));

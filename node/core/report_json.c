@@ -50,7 +50,7 @@ char *report_outcome(const struct node *n, enum shuffle_outcome_code outcome)
     struct json_object *object = json_object_new_object();
 
     json_add_text(object, "outcome", shuffle_outcome_name(outcome));
-    if (n->options.checkpoint.keeps || commit_log_head(&n->commit.log) > 0) {
+    if (n->options.checkpoint.has_disk || commit_log_head(&n->commit.log) > 0) {
         json_add_digits(object, "decided", commit_log_head(&n->commit.log));
     } else {
         json_object_object_add(object, "decided", NULL);

@@ -155,7 +155,7 @@ char *report_members(const struct node *n)
 
 /* --- keys --- */
 
-static void reserve(struct writer *w, size_t bytes)
+static void reserve_text(struct writer *w, size_t bytes)
 {
     if (bytes > w->capacity - w->size) {
         w->capacity = 2 * w->capacity + bytes;
@@ -176,7 +176,8 @@ static void write_digits_or_null(struct writer *w, uint64_t number)
 /* As text, and not by way of an object: a cluster can have a great many keys. */
 static void write_key(struct writer *w, const struct report_key *key)
 {
-    reserve(w, KEY_FIELDS_BYTES +
+    reserve_text(
+            w, KEY_FIELDS_BYTES +
                        JSON_BYTES_PER_BYTE * (key->key.size + key->value.size));
     json_write(w, "{\"node\":");
     write_digits_or_null(w, key->node);
@@ -193,9 +194,9 @@ static void write_key(struct writer *w, const struct report_key *key)
     json_write(w, "}");
 }
 
-static char *finish(struct writer *w)
+static char *terminate_text(struct writer *w)
 {
-    reserve(w, 1);
+    reserve_text(w, 1);
     writer_u8(w, '\0');
     assert(!w->failed);
     return (char *)w->data;
@@ -206,7 +207,7 @@ char *report_key(const struct report_key *key)
     struct writer w = {.data = NULL};
 
     write_key(&w, key);
-    return finish(&w);
+    return terminate_text(&w);
 }
 
 static void list_keys(
@@ -220,7 +221,7 @@ static void list_keys(
                 .version = e->version};
 
         (void)gossip_member_node_id(m, &key.node);
-        reserve(w, 1);
+        reserve_text(w, 1);
         json_write(w, w->size == 0 ? "[" : ",");
         write_key(w, &key);
     }
@@ -241,7 +242,7 @@ char *report_keys(const struct node *n, const struct report_keys_filter *filter)
         }
     }
     free(members);
-    reserve(&w, 2);
+    reserve_text(&w, 2);
     json_write(&w, w.size == 0 ? "[]" : "]");
-    return finish(&w);
+    return terminate_text(&w);
 }

@@ -84,7 +84,7 @@ static int format_text(const struct log *log, const struct log_repeat *message,
             repeated, dropped);
 }
 
-static void put(struct log *log, const struct log_repeat *message)
+static void write_line(struct log *log, const struct log_repeat *message)
 {
     char line[LINE_BYTES];
     char now[TIME_BYTES];
@@ -121,7 +121,7 @@ static bool is_same_text(const char *a, const char *b)
     return *a == *b;
 }
 
-static struct log_repeat *find(
+static struct log_repeat *find_repeat(
         struct log *log, const struct log_repeat *message)
 {
     for (size_t i = 0; i < log->repeats_count; i++) {
@@ -137,7 +137,7 @@ static struct log_repeat *find(
 static void end_oldest(struct log *log)
 {
     if (log->repeats[0].count > 0) {
-        put(log, &log->repeats[0]);
+        write_line(log, &log->repeats[0]);
     }
     log->repeats_count--;
     memmove(log->repeats, log->repeats + 1,
@@ -190,15 +190,15 @@ void log_line(struct log *log, enum log_level level, const char *format, ...)
     va_end(args);
     if (level < LOG_WARN) {
         log_end(log);
-        put(log, &message);
+        write_line(log, &message);
         return;
     }
-    before = find(log, &message);
+    before = find_repeat(log, &message);
     if (before != NULL) {
         before->text = message.text;
         before->count++;
         return;
     }
-    put(log, &message);
+    write_line(log, &message);
     remember(log, &message);
 }

@@ -59,7 +59,7 @@ static int choose_identity(struct process *p, struct error *err)
     int code = store_open(&p->store, p->conf->node.data_dir, err);
     struct identity_facts facts = {
             .configured_id = p->conf->node.id,
-            .kept_id = p->store.id,
+            .stored_id = p->store.id,
             .remembers = p->conf->node.data_dir[0] != '\0',
             .name = bytes_text(p->name),
             .chance = draw(),
@@ -190,7 +190,7 @@ static void fill_options(struct process *p, struct node_options *o,
     o->name = p->name;
     o->version = version_text();
     o->gossip_addr = *gossip_addr;
-    o->checkpoint.keeps = p->store.dir_fd >= 0;
+    o->checkpoint.has_disk = p->store.dir_fd >= 0;
     o->checkpoint.first_generation = p->store.first_generation;
     o->checkpoint.epoch_floor = p->store.reserved_epoch;
     o->decisions = p->store.decisions;
@@ -289,7 +289,7 @@ static int start_http(struct process *p, struct error *err)
 
 static void start_store_writer(struct process *p)
 {
-    p->store_writer.on_kept = process_on_kept;
+    p->store_writer.on_stored = process_on_stored;
     p->store_writer.owner = p;
     store_writer_init(&p->store_writer, &p->loop, &p->store);
 }

@@ -44,12 +44,12 @@ static void save_generation(struct process *p, uint64_t generation)
     }
 }
 
-static void keep_keys(struct process *p)
+static void store_cluster_keys(struct process *p)
 {
     struct error err;
-    int code = store_keep_keys(&p->store, &p->node.keys, &err);
+    int code = store_write_keys(&p->store, &p->node.keys, &err);
 
-    node_keys_kept(&p->node, uv_now(&p->loop), code == 0 ? NULL : err.text);
+    node_keys_stored(&p->node, uv_now(&p->loop), code == 0 ? NULL : err.text);
 }
 
 static void stopped(struct process *p, int exit_code)
@@ -78,7 +78,7 @@ static void send_gossip(struct process *p, const struct node_action *action)
     }
 }
 
-static void perform(struct process *p, const struct node_action *action)
+static void perform_action(struct process *p, const struct node_action *action)
 {
     switch (action->type) {
     case NODE_SEND:
@@ -94,23 +94,23 @@ static void perform(struct process *p, const struct node_action *action)
     case NODE_LOG:
         write_log(p, action);
         break;
-    case NODE_KEEP:
+    case NODE_STORE_GENERATION:
         save_generation(p, action->generation);
         break;
-    case NODE_KEEP_DECISION:
+    case NODE_STORE_DECISION:
         store_writer_decision(&p->store_writer, &action->decision);
         break;
-    case NODE_KEEP_RESERVATION:
+    case NODE_STORE_RESERVATION:
         store_writer_reservation(&p->store_writer, action->epoch);
         break;
-    case NODE_KEEP_COMMITS:
+    case NODE_STORE_COMMITS:
         store_writer_text(&p->store_writer, STORE_WRITER_COMMITS, action->text);
         break;
-    case NODE_KEEP_VALUES:
+    case NODE_STORE_VALUES:
         store_writer_text(&p->store_writer, STORE_WRITER_VALUES, action->text);
         break;
-    case NODE_KEEP_KEYS:
-        keep_keys(p);
+    case NODE_STORE_KEYS:
+        store_cluster_keys(p);
         break;
     case NODE_READY:
         log_line(&p->log, LOG_INFO, "active in cluster %s",
@@ -172,7 +172,7 @@ void process_drain(struct process *p)
         update_clock(p);
     }
     while (p->phase == RUNNING && node_next(&p->node, &action)) {
-        perform(p, &action);
+        perform_action(p, &action);
     }
 }
 
@@ -307,7 +307,8 @@ void process_on_path(void *owner, const char *why)
 
 /* If the outcome of a write is uncertain, the process ends without announcing the
  * decision; the next start reads it from disk. */
-void process_on_kept(void *owner, enum store_writer_kind kind, const char *why)
+void process_on_stored(
+        void *owner, enum store_writer_kind kind, const char *why)
 {
     struct process *p = owner;
     struct error err;
@@ -323,16 +324,16 @@ void process_on_kept(void *owner, enum store_writer_kind kind, const char *why)
     update_clock(p);
     switch (kind) {
     case STORE_WRITER_DECISION:
-        node_decision_kept(&p->node, uv_now(&p->loop), why);
+        node_decision_stored(&p->node, uv_now(&p->loop), why);
         break;
     case STORE_WRITER_RESERVATION:
-        node_reservation_kept(&p->node, uv_now(&p->loop), why);
+        node_reservation_stored(&p->node, uv_now(&p->loop), why);
         break;
     case STORE_WRITER_COMMITS:
-        node_commits_kept(&p->node, uv_now(&p->loop), why);
+        node_commits_stored(&p->node, uv_now(&p->loop), why);
         break;
     case STORE_WRITER_VALUES:
-        node_values_kept(&p->node, uv_now(&p->loop), why);
+        node_values_stored(&p->node, uv_now(&p->loop), why);
         break;
     }
     process_drain(p);

@@ -102,7 +102,8 @@ void process_on_fed(void *owner);
 void process_on_http(void *owner);
 void process_on_http_failed(void *owner, const char *why);
 void process_on_path(void *owner, const char *why);
-void process_on_kept(void *owner, enum store_writer_kind kind, const char *why);
+void process_on_stored(
+        void *owner, enum store_writer_kind kind, const char *why);
 void process_on_adaptor_closed(void *owner);
 
 /* --- node_start_uv.c: start --- */

@@ -11,7 +11,7 @@
 void notify(const char *state)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
-    struct timeval patience = {.tv_sec = NOTIFY_PATIENCE_S};
+    struct timeval patience = {.tv_sec = NOTIFY_TIMEOUT_S};
     const char *path = getenv("NOTIFY_SOCKET");
     size_t size = path == NULL ? 0 : strlen(path);
     int fd;

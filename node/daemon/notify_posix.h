@@ -3,8 +3,7 @@
 #pragma once
 
 enum {
-    NOTIFY_PATIENCE_S =
-            1, /* longest wait, for instance while systemd reloads */
+    NOTIFY_TIMEOUT_S = 1, /* longest wait, for instance while systemd reloads */
 };
 
 /* Sends "READY=1" or "STOPPING=1"; no effect without $NOTIFY_SOCKET. It may block

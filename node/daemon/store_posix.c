@@ -167,7 +167,8 @@ static const struct file {
                 "does not hold a node's decisions: move it away to start "
                 "without them, which forgets what was committed"},
         {"promise", parse_reservation,
-                "is not a node's promise: move it away to start without it, "
+                "is not a node's reservation of epochs: move it away to start "
+                "without it, "
                 "which forgets what was acked"},
 };
 
@@ -338,7 +339,7 @@ static void write_decisions(const struct checkpoint_decision *decisions,
 }
 
 /* A decision enters the store only after it is on disk. */
-int store_keep_decision(struct store *s,
+int store_write_decision(struct store *s,
         const struct checkpoint_decision *decision, struct error *err)
 {
     struct checkpoint_decision kept[STORE_DECISIONS_MAX];
@@ -384,7 +385,7 @@ int store_keep_decision(struct store *s,
     return 0;
 }
 
-int store_keep_reservation(struct store *s, uint64_t epoch, struct error *err)
+int store_write_reservation(struct store *s, uint64_t epoch, struct error *err)
 {
     char text[RESERVATION_BYTES_MAX];
     bool is_replaced;
@@ -395,7 +396,7 @@ int store_keep_reservation(struct store *s, uint64_t epoch, struct error *err)
         return 0;
     }
     (void)snprintf(text, sizeof(text), "%" PRIu64 "\n", epoch);
-    code = replace(s, "promise", text, "in node.data_dir what is promised",
+    code = replace(s, "promise", text, "the reserved epochs in node.data_dir",
             &is_replaced, err);
     s->reserved_epoch = code == 0 ? epoch : s->reserved_epoch;
     return code;
@@ -430,7 +431,7 @@ char *store_read_text(
     return text;
 }
 
-int store_keep_text(const struct store *s, const char *name, const char *text,
+int store_write_text(const struct store *s, const char *name, const char *text,
         struct error *err)
 {
     bool is_replaced;
@@ -451,7 +452,7 @@ int store_read_keys(
                    : error_prefix(err, code, "node.data_dir: keys ");
 }
 
-int store_keep_keys(
+int store_write_keys(
         const struct store *s, const struct keyring *ring, struct error *err)
 {
     char text[KEYRING_MAX * KEYRING_KEY_TEXT_BYTES + 1];

@@ -47,7 +47,7 @@ struct store {
             decisions[STORE_DECISIONS_MAX]; /* oldest first */
     size_t decisions_count;
     uint64_t reserved_epoch; /* 0 = none stored yet */
-    bool in_doubt; /* see store_keep_decision */
+    bool in_doubt; /* see store_write_decision */
 };
 
 /* Opens `dir`, creates it with mode 0700 if it is missing, and reads its files.
@@ -65,14 +65,14 @@ int store_save(
  * could not be synced, and either may survive a crash. The node must then end
  * without announcing the decision.
  *
- * This function and store_keep_reservation may run on another thread, one call at a
+ * This function and store_write_reservation may run on another thread, one call at a
  * time; they share only the directory with the others. */
-int store_keep_decision(struct store *s,
+int store_write_decision(struct store *s,
         const struct checkpoint_decision *decision, struct error *err);
 
 /* Writes an epoch reservation to disk; it only rises. After ERR_IO the new value
  * may survive a crash, which does no harm. */
-int store_keep_reservation(struct store *s, uint64_t epoch, struct error *err);
+int store_write_reservation(struct store *s, uint64_t epoch, struct error *err);
 
 /* The text of the file STORE_COMMITS or STORE_VALUES, which the caller frees; NULL if there
  * is none. Also NULL after an error, which `err` has. */
@@ -80,8 +80,8 @@ char *store_read_text(
         const struct store *s, const char *name, struct error *err);
 
 /* Writes it to disk. After ERR_IO either text may survive a crash, which does no harm:
- * nothing was promised on it. */
-int store_keep_text(const struct store *s, const char *name, const char *text,
+ * no answer has relied on it. */
+int store_write_text(const struct store *s, const char *name, const char *text,
         struct error *err);
 
 /* Adds the stored keys to the ring; ERR_NOT_FOUND if there are none. */
@@ -89,7 +89,7 @@ int store_read_keys(
         const struct store *s, struct keyring *ring, struct error *err);
 
 /* Writes the keys to disk. After ERR_IO the old ones are valid. */
-int store_keep_keys(
+int store_write_keys(
         const struct store *s, const struct keyring *ring, struct error *err);
 
 void store_close(struct store *s);

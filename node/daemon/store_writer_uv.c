@@ -7,7 +7,7 @@
 void store_writer_init(
         struct store_writer *self, uv_loop_t *loop, struct store *store)
 {
-    assert(self->on_kept != NULL);
+    assert(self->on_stored != NULL);
     self->loop = loop;
     self->store = store;
     self->work.data = self;
@@ -26,18 +26,18 @@ static void on_work(uv_work_t *work)
     switch (job->kind) {
     case STORE_WRITER_DECISION:
         self->code =
-                store_keep_decision(self->store, &job->decision, &self->err);
+                store_write_decision(self->store, &job->decision, &self->err);
         break;
     case STORE_WRITER_RESERVATION:
         self->code =
-                store_keep_reservation(self->store, job->epoch, &self->err);
+                store_write_reservation(self->store, job->epoch, &self->err);
         break;
     case STORE_WRITER_COMMITS:
-        self->code = store_keep_text(
+        self->code = store_write_text(
                 self->store, STORE_COMMITS, job->text, &self->err);
         break;
     case STORE_WRITER_VALUES:
-        self->code = store_keep_text(
+        self->code = store_write_text(
                 self->store, STORE_VALUES, job->text, &self->err);
         break;
     }
@@ -72,7 +72,7 @@ static void on_worked(uv_work_t *work, int status)
     if (self->count > 0) {
         start_next_write(self);
     }
-    self->on_kept(self->owner, kind, code == 0 ? NULL : err.text);
+    self->on_stored(self->owner, kind, code == 0 ? NULL : err.text);
 }
 
 static void queue_write(

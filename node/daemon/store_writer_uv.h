@@ -6,7 +6,7 @@
  * asserted: a node decides one checkpoint at a time, and writes anything else only after
  * the previous one of its kind was written.
  *
- *   keep ──► waiting ──► on the pool ──► on_kept
+ *   store ─► waiting ──► on the pool ──► on_stored
  *                 close: waiting jobs are dropped, the running one ends; neither is
  *                 reported
  *
@@ -50,10 +50,11 @@ struct store_writer {
     void *owner;
     /* The oldest job was written, or `why` has the error. For a decision, the store
      * says if the outcome is uncertain. */
-    void (*on_kept)(void *owner, enum store_writer_kind kind, const char *why);
+    void (*on_stored)(
+            void *owner, enum store_writer_kind kind, const char *why);
 };
 
-/* The caller sets `owner` and `on_kept` before. The store is borrowed until the loop
+/* The caller sets `owner` and `on_stored` before. The store is borrowed until the loop
  * has ended; the caller must not write decisions itself meanwhile. */
 void store_writer_init(
         struct store_writer *self, uv_loop_t *loop, struct store *store);

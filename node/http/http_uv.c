@@ -39,7 +39,7 @@ static void run_again(struct admin_http *self)
     (void)uv_timer_start(&self->again, on_again, 0, 0);
 }
 
-static void resume(struct admin_call *call)
+static void resume_call(struct admin_call *call)
 {
     if (call->is_suspended) {
         call->is_suspended = false;
@@ -57,7 +57,7 @@ static int descriptor(const struct admin_call *call)
 static void cut(struct admin_call *call)
 {
     (void)shutdown(descriptor(call), SHUT_RDWR);
-    resume(call);
+    resume_call(call);
     run_again(call->self);
 }
 
@@ -82,7 +82,7 @@ static bool is_waited_for(const struct admin_call *call)
 static void on_sweep(uv_timer_t *timer);
 
 /* Keeps a place free: ends the connection that has been waited for longest. */
-static void make_room(struct admin_http *self)
+static void free_a_place(struct admin_http *self)
 {
     struct admin_call *slowest = NULL;
 
@@ -111,7 +111,7 @@ static void start_call(struct admin_http *self,
     struct admin_call *call = calloc(1, sizeof(*call));
 
     assert(call != NULL);
-    make_room(self);
+    free_a_place(self);
     *call = (struct admin_call){.next = self->calls,
             .self = self,
             .connection = connection,
@@ -169,18 +169,18 @@ static void on_sweep(uv_timer_t *timer)
         }
         if (call->answer.is_stream && call->is_suspended) {
             call->answer.glue = ":\n\n";
-            resume(call);
+            resume_call(call);
         } else {
             cut(call);
         }
     }
     admin_linger_sweep(&self->linger, now_ms(self));
-    make_room(self);
+    free_a_place(self);
 }
 
 /* --- loop --- */
 
-static void run(struct admin_http *self)
+static void run_daemon(struct admin_http *self)
 {
     MHD_UNSIGNED_LONG_LONG wait_ms;
 
@@ -193,14 +193,14 @@ static void run(struct admin_http *self)
 
 static void on_again(uv_timer_t *timer)
 {
-    run(timer->data);
+    run_daemon(timer->data);
 }
 
 static void on_ready(uv_poll_t *poll, int status, int events)
 {
     (void)status;
     (void)events;
-    run(poll->data);
+    run_daemon(poll->data);
 }
 
 void admin_http_perform(
@@ -218,7 +218,7 @@ void admin_http_perform(
         call->answer.client = ADMIN_NO_CLIENT;
         call->answer.is_cut_off = true;
     }
-    resume(call);
+    resume_call(call);
 }
 
 void admin_http_flush(struct admin_http *self)
@@ -241,7 +241,7 @@ static size_t unescape(
     return self->mhd.http_unescape(text);
 }
 
-static void watch(struct admin_http *self)
+static void watch_daemon(struct admin_http *self)
 {
     int fd = self->mhd.get_daemon_info(self->daemon, MHD_DAEMON_INFO_EPOLL_FD)
                      ->epoll_fd;
@@ -256,7 +256,7 @@ static void watch(struct admin_http *self)
     (void)uv_timer_start(&self->sweep, on_sweep, SWEEP_MS, SWEEP_MS);
 }
 
-static int start(struct admin_http *self, struct error *err)
+static int start_server(struct admin_http *self, struct error *err)
 {
     int code = microhttpd_load(&self->mhd, err);
 
@@ -274,7 +274,7 @@ static int start(struct admin_http *self, struct error *err)
         return error_set(err, ERR_IO, "libmicrohttpd does not start: %s",
                 strerror(errno));
     }
-    watch(self);
+    watch_daemon(self);
     return 0;
 }
 
@@ -287,8 +287,8 @@ static void on_first(uv_poll_t *poll, int status, int events)
     (void)status;
     (void)events;
     uv_close((uv_handle_t *)poll, NULL);
-    if (start(self, &err) == 0) {
-        run(self);
+    if (start_server(self, &err) == 0) {
+        run_daemon(self);
         return;
     }
     self->on_failed(self->owner, err.text);
@@ -314,11 +314,11 @@ int admin_http_init(struct admin_http *self, uv_loop_t *loop,
 }
 
 /* libmicrohttpd must not be stopped with suspended connections. */
-static void stop(struct admin_http *self)
+static void stop_server(struct admin_http *self)
 {
     for (struct admin_call *call = self->calls; call != NULL;
             call = call->next) {
-        resume(call);
+        resume_call(call);
     }
     (void)uv_poll_stop(&self->poll);
     self->mhd.stop_daemon(self->daemon);
@@ -334,7 +334,7 @@ void admin_http_close(struct admin_http *self)
     uv_handle_t *first = (uv_handle_t *)&self->first;
 
     if (self->daemon != NULL) {
-        stop(self);
+        stop_server(self);
     } else if (self->loop != NULL && !uv_is_closing(first)) {
         uv_close(first, NULL);
         (void)close(self->listener);

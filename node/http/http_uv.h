@@ -12,7 +12,7 @@
  * ADMIN_PING_MS it sends a sign of life, which fails if the client is gone, and it ends
  * when its client takes nothing for ADMIN_ANSWER_MS or leaves 1 MiB unread.
  *
- * One place is kept free, so that slow clients keep nobody out. When only that one is left,
+ * One place is kept free, so that slow clients block no others. When only that one is left,
  * the connection ends whose client has been silent longest: for ADMIN_SILENT_MS in the
  * middle of its request, or ADMIN_STALLED_MS in the middle of the response. A client that
  * has closed its end in the middle of its request goes at once, which libmicrohttpd does

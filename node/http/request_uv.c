@@ -376,7 +376,7 @@ static enum MHD_Result respond_not_found(
 }
 
 /* Sets the resource of a request that the node may answer; responds to any other. */
-static enum MHD_Result begin(
+static enum MHD_Result begin_call(
         struct admin_call *call, const char *path, const char *method)
 {
     const struct admin_resource *resource = admin_resource_find(method, path);
@@ -441,7 +441,7 @@ enum MHD_Result admin_request(void *owner, struct MHD_Connection *connection,
     (void)context;
     if (call->resource == NULL) {
         call->is_sending = has_body(call);
-        return begin(call, path, method);
+        return begin_call(call, path, method);
     }
     if (*data_bytes > 0) {
         add_body(call, data, *data_bytes);

@@ -344,7 +344,7 @@ static void announce(struct placement *p, const struct placement_list *list,
     }
 }
 
-static void finish(struct placement *p, uint64_t now_ms, size_t at)
+static void finish_list(struct placement *p, uint64_t now_ms, size_t at)
 {
     struct placement_list list = p->lists[at];
     const struct shuffle_wire_sinks *in_force = latest_in_force(&list);
@@ -435,7 +435,7 @@ void placement_lists_tick(struct placement *p, uint64_t now_ms)
         }
         if (now_ms >= p->lists[i].late_ms || is_complete(p, &p->lists[i])) {
             note_silent(p, &p->lists[i]);
-            finish(p, now_ms, i);
+            finish_list(p, now_ms, i);
         } else {
             i++;
         }

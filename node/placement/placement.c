@@ -33,7 +33,7 @@ void placement_close(struct placement *p)
 static struct bytes copy_bytes(struct placement *p, struct bytes b)
 {
     return b.size == 0 ? bytes_of(NULL, 0)
-                       : bytes_of(actions_keep(&p->actions, b.data, b.size),
+                       : bytes_of(actions_copy(&p->actions, b.data, b.size),
                                  b.size);
 }
 
@@ -171,7 +171,7 @@ static void remove_request(
 }
 
 /* Asks the leader, or lists the sinks here. */
-static void ask(
+static void ask_for_placement(
         struct placement *p, uint64_t now_ms, struct placement_request *request)
 {
     const struct control_placing message = {.step = CONTROL_ASK,
@@ -204,7 +204,7 @@ static void requests_tick(struct placement *p, uint64_t now_ms)
             continue;
         }
         if (now_ms >= request->due_ms) {
-            ask(p, now_ms, request);
+            ask_for_placement(p, now_ms, request);
         }
         i++;
     }
@@ -288,7 +288,7 @@ static void take_list(struct placement *p, uint64_t now_ms, uint64_t from,
     }
 }
 
-static void take(struct placement *p, uint64_t now_ms, uint64_t from,
+static void take_placing(struct placement *p, uint64_t now_ms, uint64_t from,
         const struct control_placing *message)
 {
     if (message->ballot > p->ballot) {
@@ -323,7 +323,7 @@ void placement_receive(struct placement *p, uint64_t now_ms, uint64_t from,
 
     if (from == p->options.id || (entry != NULL && placement_is_asked(entry))) {
         note_answer(p, from);
-        take(p, now_ms, from, message);
+        take_placing(p, now_ms, from, message);
     }
     placement_tick(p, now_ms);
 }

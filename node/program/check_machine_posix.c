@@ -13,8 +13,8 @@
 #include "conf/key_file_posix.h"
 #include "conf/table.h"
 
-static void add(struct settings *s, const char *section, const char *key,
-        const char *mistake)
+static void add_mistake(struct settings *s, const char *section,
+        const char *key, const char *mistake)
 {
     const struct conf_setting *setting = conf_find(section, key);
     char origin[CONF_ORIGIN_BYTES];
@@ -42,7 +42,7 @@ static void check_token(struct settings *s)
 
     if (file[0] != '\0' && key_file_read_token(file, token, &err) != 0) {
         (void)error_prefix(&err, 0, "\"%s\" ", file);
-        add(s, "admin", "token_file", err.text);
+        add_mistake(s, "admin", "token_file", err.text);
     }
     keyring_wipe(token, sizeof(token));
 }
@@ -86,7 +86,7 @@ static void check_group(struct settings *s)
     gid_t group;
 
     if (socket_group(s->conf.node.socket_group, &group, &err) != 0) {
-        add(s, "node", "socket_group", err.text);
+        add_mistake(s, "node", "socket_group", err.text);
     }
 }
 
@@ -112,7 +112,7 @@ static void check_data_dir(struct settings *s)
                 "\"%s\" cannot be made, for there is no \"%s\": make that "
                 "first",
                 s->conf.node.data_dir, dir);
-        add(s, "node", "data_dir", mistake);
+        add_mistake(s, "node", "data_dir", mistake);
     }
 }
 

@@ -11,7 +11,8 @@ enum {
 /* --- attempts ----------------------------------------------------------------------- */
 
 /* NULL: nothing was seen of the checkpoint. */
-static struct world_attempt *find(const struct world *w, uint64_t checkpoint)
+static struct world_attempt *find_attempt(
+        const struct world *w, uint64_t checkpoint)
 {
     for (size_t i = w->attempts_count; i > 0; i--) {
         if (w->attempts[i - 1].checkpoint == checkpoint) {
@@ -25,7 +26,7 @@ static struct world_attempt *find(const struct world *w, uint64_t checkpoint)
 static struct world_attempt *find_or_add(
         struct world *w, uint64_t checkpoint, uint64_t leader, uint64_t epoch)
 {
-    struct world_attempt *a = find(w, checkpoint);
+    struct world_attempt *a = find_attempt(w, checkpoint);
 
     if (a == NULL) {
         w->attempts =
@@ -87,7 +88,7 @@ static void on_prepare(struct world *w, const struct world_node *n,
 static void check_number(const struct world *w, const struct world_attempt *a)
 {
     bool is_expected = false;
-    bool was_lost = !w->options.keeps;
+    bool was_lost = !w->options.has_disk;
 
     for (uint64_t id = 1; id <= w->options.nodes; id++) {
         const struct world_node *n = w->nodes[id];
@@ -154,7 +155,7 @@ void world_check_outcome(struct world *w, const struct world_program *c,
         const struct shuffle_wire_outcome *outcome)
 {
     struct world_attempt *a =
-            w->shares_ids ? NULL : find(w, outcome->checkpoint);
+            w->shares_ids ? NULL : find_attempt(w, outcome->checkpoint);
 
     if (a != NULL) {
         on_outcome(w, a, (enum shuffle_outcome_code)outcome->code, "a program",
@@ -164,7 +165,7 @@ void world_check_outcome(struct world *w, const struct world_program *c,
 
 bool world_is_committed(const struct world *w, uint64_t checkpoint)
 {
-    const struct world_attempt *a = find(w, checkpoint);
+    const struct world_attempt *a = find_attempt(w, checkpoint);
 
     return a != NULL && a->outcome == SHUFFLE_OUTCOME_COMMITTED;
 }
@@ -198,7 +199,7 @@ static bool was_replaced(const struct world_attempt *a)
 static void on_ack(
         struct world *w, struct world_node *n, const struct control_ack *ack)
 {
-    struct world_attempt *a = find(w, ack->checkpoint_id);
+    struct world_attempt *a = find_attempt(w, ack->checkpoint_id);
     struct world_listed *me = NULL;
 
     if (was_replaced(a)) {

@@ -19,7 +19,7 @@ static bool is_earlier(const struct world_event *a, const struct world_event *b)
                                   : a->number < b->number;
 }
 
-static struct world_event *add(struct world *w, struct world_event event)
+static struct world_event *push_event(struct world *w, struct world_event event)
 {
     size_t i = w->heap_count++;
 
@@ -35,9 +35,9 @@ static struct world_event *add(struct world *w, struct world_event event)
 struct world_event *world_at(
         struct world *w, uint64_t due_us, world_handler *handler)
 {
-    return add(w, (struct world_event){.due_us = due_us,
-                          .number = w->next_number++,
-                          .handler = handler});
+    return push_event(w, (struct world_event){.due_us = due_us,
+                                 .number = w->next_number++,
+                                 .handler = handler});
 }
 
 static struct world_event take_first(struct world *w)
@@ -80,10 +80,10 @@ void world_wake_at(struct world *w, struct world_node *n, uint64_t at_us)
 {
     n->wake_us = at_us;
     if (n->is_up && !n->is_paused && at_us != UINT64_MAX) {
-        add(w, (struct world_event){.due_us = at_us,
-                       .number = TURNS + n->number,
-                       .handler = on_turn,
-                       .node = n->number});
+        push_event(w, (struct world_event){.due_us = at_us,
+                              .number = TURNS + n->number,
+                              .handler = on_turn,
+                              .node = n->number});
     }
 }
 
@@ -104,7 +104,7 @@ uint64_t world_now_ms(const struct world *w)
 }
 
 /* Performs the next event, unless it is due after `end_us`. */
-static bool step(struct world *w, uint64_t end_us)
+static bool perform_next_event(struct world *w, uint64_t end_us)
 {
     struct world_event event;
 
@@ -127,7 +127,7 @@ void world_run(struct world *w, uint64_t ms)
     uint64_t moment_us = w->now_us;
     size_t steps = 0;
 
-    while (step(w, end_us)) {
+    while (perform_next_event(w, end_us)) {
         steps = w->now_us == moment_us ? steps + 1 : 0;
         moment_us = w->now_us;
         if (steps > most) {

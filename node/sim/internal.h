@@ -61,7 +61,7 @@ struct world_packet {
 /* To a data_dir. */
 struct world_write {
     enum node_action_type
-            type; /* NODE_KEEP_DECISION, _RESERVATION, _COMMITS or _VALUES */
+            type; /* NODE_STORE_DECISION, _RESERVATION, _COMMITS or _VALUES */
     struct checkpoint_decision decision;
     uint64_t epoch; /* reserved */
     char *text; /* owned */

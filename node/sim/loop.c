@@ -250,7 +250,7 @@ static bool feed_one(struct world *w, struct world_node *n)
 /* --- output ----------------------------------------------------------------------------------- */
 
 /* Copies the pieces that have room into one. */
-static struct bytes join(
+static struct bytes join_pieces(
         struct world *w, const struct bytes *pieces, size_t count, size_t room)
 {
     size_t size = 0;
@@ -272,7 +272,7 @@ static void write_link(
     struct bytes pieces[PIECES_MAX];
     size_t count = shuffle_pool_output(
             &n->core.pool, end->link, pieces, PIECES_MAX, WORLD_READ_BYTES);
-    struct bytes bytes = join(w, pieces, count, world_room(w, end));
+    struct bytes bytes = join_pieces(w, pieces, count, world_room(w, end));
 
     world_write(w, end, bytes);
     shuffle_pool_written(
@@ -330,7 +330,7 @@ static bool write_client(
         return false;
     }
     count = node_client_output(&n->core, c->client, pieces, PIECES_MAX);
-    bytes = join(w, pieces, count, room);
+    bytes = join_pieces(w, pieces, count, room);
     if (bytes.size == 0) {
         return false;
     }
@@ -411,7 +411,7 @@ static void perform_local(struct world *w, struct world_node *n,
     } /* LOCAL_WRITE is performed at the end of the turn */
 }
 
-static void perform(
+static void perform_simulated(
         struct world *w, struct world_node *n, const struct node_action *action)
 {
     static const char *const urgencies[] = {[NODE_ERROR] = "error",
@@ -432,23 +432,23 @@ static void perform(
         world_trace(w, n->number, "%s: %s", urgencies[action->urgency],
                 action->text);
         break;
-    case NODE_KEEP:
+    case NODE_STORE_GENERATION:
         n->settings.generation = action->generation;
-        n->store.generation = w->options.keeps ? action->generation : 0;
+        n->store.generation = w->options.has_disk ? action->generation : 0;
         break;
-    case NODE_KEEP_DECISION:
+    case NODE_STORE_DECISION:
         world_trace(w, n->number, "keeps that epoch %" PRIu64 " is %s",
                 action->decision.epoch,
                 action->decision.is_committed ? "committed" : "aborted");
         world_write_store(w, n, action);
         break;
-    case NODE_KEEP_RESERVATION:
-    case NODE_KEEP_COMMITS:
-    case NODE_KEEP_VALUES:
+    case NODE_STORE_RESERVATION:
+    case NODE_STORE_COMMITS:
+    case NODE_STORE_VALUES:
         world_write_store(w, n, action);
         break;
-    case NODE_KEEP_KEYS:
-        node_keys_kept(&n->core, world_now_ms(w), NULL);
+    case NODE_STORE_KEYS:
+        node_keys_stored(&n->core, world_now_ms(w), NULL);
         break;
     case NODE_READY:
         world_trace(w, n->number, "is active");
@@ -473,7 +473,7 @@ static void drain_one(struct world *w, struct world_node *n)
         world_check_node(w, n);
         return;
     }
-    perform(w, n, &action);
+    perform_simulated(w, n, &action);
     if (n->is_up) {
         world_count_effect(w, n);
     }

@@ -49,7 +49,7 @@ void world_create_node(struct world *w, uint64_t number)
     o->pool.vnodes = o->streams.vnodes;
     o->pool.reserve_bytes = 8 * 1024 * 1024;
     o->pool.links_max = 256;
-    o->checkpoint.keeps = w->options.keeps;
+    o->checkpoint.has_disk = w->options.has_disk;
     w->nodes[number] = n;
     w->at[number] = number;
 }
@@ -109,7 +109,7 @@ void world_start_process(struct world *w, struct world_node *n)
     world_wake_at(w, n, w->now_us);
 }
 
-static void start(struct world *w, struct world_node *n)
+static void start_node(struct world *w, struct world_node *n)
 {
     uint64_t wall_ms = wall_clock_ms + w->now_us / 1000 + (uint64_t)n->wall_ms;
     uint64_t generation = identity_generation(wall_ms, n->store.generation);
@@ -117,7 +117,7 @@ static void start(struct world *w, struct world_node *n)
     if (n->store.generation == 0) {
         n->store.first_generation = generation;
     }
-    n->store.generation = w->options.keeps ? generation : 0;
+    n->store.generation = w->options.has_disk ? generation : 0;
     n->settings.generation = generation;
     world_start_process(w, n);
 }
@@ -125,7 +125,7 @@ static void start(struct world *w, struct world_node *n)
 void world_start_first(struct world *w, const struct world_event *event)
 {
     if (w->nodes[event->node]->is_starting) {
-        start(w, w->nodes[event->node]);
+        start_node(w, w->nodes[event->node]);
     }
 }
 
@@ -142,7 +142,7 @@ void world_restart(struct world *w, uint64_t node, bool with_data)
         free(n->store.values);
         n->store = (struct world_store){.was_lost = true};
     }
-    start(w, n);
+    start_node(w, n);
 }
 
 /* --- ending ---------------------------------------------------------------------- */
@@ -286,9 +286,9 @@ static void begin_write(struct world *w, const struct world_node *n,
         const struct world_write *write)
 {
     uint64_t due_us =
-            w->now_us + WRITE_US + world_random(w, w->options.keep_us);
+            w->now_us + WRITE_US + world_random(w, w->options.store_us);
     bool is_good =
-            !world_random_bool(w, w->options.keep_fails) && !n->disk_fails;
+            !world_random_bool(w, w->options.store_fails) && !n->disk_fails;
     struct world_event *event = world_at(w, due_us, on_written);
 
     event->node = n->number;
@@ -304,7 +304,8 @@ void world_write_store(struct world *w, const struct world_node *n,
             .decision = action->decision,
             .epoch = action->epoch};
 
-    if (action->type == NODE_KEEP_COMMITS || action->type == NODE_KEEP_VALUES) {
+    if (action->type == NODE_STORE_COMMITS ||
+            action->type == NODE_STORE_VALUES) {
         size_t size = strlen(action->text) + 1;
 
         write.text = memcpy(xmalloc(size), action->text, size);
@@ -314,13 +315,13 @@ void world_write_store(struct world *w, const struct world_node *n,
 
 static void store(struct world_store *s, struct world_write *write)
 {
-    char **text = write->type == NODE_KEEP_VALUES ? &s->values : &s->commits;
+    char **text = write->type == NODE_STORE_VALUES ? &s->values : &s->commits;
     char *former = *text;
 
-    if (write->type == NODE_KEEP_DECISION) {
+    if (write->type == NODE_STORE_DECISION) {
         s->decisions[s->decisions_written++ % WORLD_DECISIONS_MAX] =
                 write->decision;
-    } else if (write->type == NODE_KEEP_RESERVATION) {
+    } else if (write->type == NODE_STORE_RESERVATION) {
         s->reserved_epoch = write->epoch;
     } else {
         *text = write->text;
@@ -331,10 +332,10 @@ static void store(struct world_store *s, struct world_write *write)
 static void on_written(struct world *w, const struct world_event *event)
 {
     static void (*const kept[])(struct node *, uint64_t, const char *) = {
-            [NODE_KEEP_DECISION] = node_decision_kept,
-            [NODE_KEEP_RESERVATION] = node_reservation_kept,
-            [NODE_KEEP_COMMITS] = node_commits_kept,
-            [NODE_KEEP_VALUES] = node_values_kept};
+            [NODE_STORE_DECISION] = node_decision_stored,
+            [NODE_STORE_RESERVATION] = node_reservation_stored,
+            [NODE_STORE_COMMITS] = node_commits_stored,
+            [NODE_STORE_VALUES] = node_values_stored};
     struct world_node *n = w->nodes[event->node];
     struct world_write write = event->write;
     bool is_same_process = n->life == event->life;
@@ -345,7 +346,7 @@ static void on_written(struct world *w, const struct world_event *event)
         return;
     }
     /* A process that has died meanwhile may have finished the write. */
-    if (event->is_good && w->options.keeps && is_same_process &&
+    if (event->is_good && w->options.has_disk && is_same_process &&
             (n->is_up || world_random(w, 1) == 0)) {
         store(&n->store, &write);
     }

@@ -104,9 +104,9 @@ struct world_options {
     size_t seeds; /* seed addresses per node; 0: all others, or WORLD_SEEDS */
     struct world_link link; /* initially, of all pairs */
     size_t buffer_bytes; /* of each socket, each way */
-    bool keeps; /* nodes have a data_dir */
-    uint64_t keep_us; /* maximum duration of a write there */
-    double keep_fails; /* share of these writes that fail */
+    bool has_disk; /* nodes have a data_dir */
+    uint64_t store_us; /* maximum duration of a write there */
+    double store_fails; /* share of these writes that fail */
     /* Settings of all nodes: gossip, pool, streams, checkpoint, memory_budget_bytes and
      * keys are copied. */
     const struct node_options *like;

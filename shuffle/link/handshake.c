@@ -177,7 +177,7 @@ static bool goes_before(
 
 /* At a limit, ends a link other than the newest, so that the next peer finds a place.
  * `from` is the address of that peer. */
-static void make_room(struct shuffle_pool *pool, const struct addr *from,
+static void evict_link(struct shuffle_pool *pool, const struct addr *from,
         const struct shuffle_link *newest)
 {
     struct shuffle_ending ending = {SHUFFLE_REASON_BUSY, refusal(pool, from),
@@ -213,7 +213,7 @@ int shuffle_pool_accepted(struct shuffle_pool *pool, uint64_t now_ms,
         link = shuffle_link_open(pool, false, from);
         drop = SHUFFLE_DROP_LINKS;
     }
-    make_room(pool, from, link);
+    evict_link(pool, from, link);
     if (link == NULL) {
         pool->drops[drop]++;
         return ERR_FULL;

@@ -305,7 +305,8 @@ static bool reserve_at_once(
 }
 
 /* For a frame that may have to wait for its sink. */
-static bool reserve(const struct shuffle_pool *pool, struct shuffle_link *link)
+static bool reserve_for_frame(
+        const struct shuffle_pool *pool, struct shuffle_link *link)
 {
     return budget_can_spare(
                    pool->options.blocks->budget, link->in.long_bytes) &&
@@ -346,7 +347,7 @@ static void handle_long(struct shuffle_pool *pool, struct shuffle_link *link)
         }
         return;
     }
-    if (pool->waiting == NULL && reserve(pool, link)) {
+    if (pool->waiting == NULL && reserve_for_frame(pool, link)) {
         return;
     }
     if (!inbox_hold(&link->in)) {
@@ -360,7 +361,7 @@ bool shuffle_input_retry(struct shuffle_pool *pool)
 {
     struct shuffle_link *link = pool->waiting;
 
-    if (link == NULL || !reserve(pool, link)) {
+    if (link == NULL || !reserve_for_frame(pool, link)) {
         return false;
     }
     shuffle_link_stop_waiting(pool, link);

@@ -161,7 +161,7 @@ void shuffle_link_emit(struct shuffle_pool *pool, struct shuffle_link *link,
 
 /* Reports the link as DOWN and detaches it from its peer, whose newer link may have
  * waited for that. */
-static void detach(struct shuffle_pool *pool, struct shuffle_link *link,
+static void detach_link(struct shuffle_pool *pool, struct shuffle_link *link,
         const struct shuffle_ending *ending)
 {
     struct shuffle_peer *peer = shuffle_link_peer(pool, link);
@@ -184,7 +184,7 @@ static void detach(struct shuffle_pool *pool, struct shuffle_link *link,
 }
 
 /* Frees the link and adds its counters to the peer's. */
-static void release(struct shuffle_pool *pool, struct shuffle_link *link)
+static void free_link(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     struct shuffle_peer *peer = shuffle_link_peer(pool, link);
 
@@ -207,10 +207,10 @@ void shuffle_link_end(struct shuffle_pool *pool, struct shuffle_link *link,
         const struct shuffle_ending *ending)
 {
     if (!shuffle_link_is_over(link)) {
-        detach(pool, link, ending);
+        detach_link(pool, link, ending);
     }
     shuffle_pool_emit(pool, SHUFFLE_POOL_CLOSE)->action.link = link->number;
-    release(pool, link);
+    free_link(pool, link);
 }
 
 /* A node never writes to a connection that a LaminarDB peer has opened. */
@@ -253,7 +253,7 @@ void shuffle_link_close(struct shuffle_pool *pool, struct shuffle_link *link,
         shuffle_link_end(pool, link, ending);
         return;
     }
-    detach(pool, link, ending);
+    detach_link(pool, link, ending);
     shuffle_link_set_state(link, SHUFFLE_LINK_CLOSING);
     link->deadline_ms = pool->now_ms + SHUFFLE_CLOSE_MS;
     shuffle_pool_arm(pool, link->deadline_ms);

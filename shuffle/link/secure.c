@@ -51,7 +51,7 @@ static void begin_noise(struct shuffle_secure *s, const struct keyring_key *key)
     s->key = key->id;
 }
 
-static struct shuffle_secure *create(
+static struct shuffle_secure *create_session(
         const struct keyring *ring, bool is_initiator)
 {
     struct shuffle_secure *s = calloc(1, sizeof(*s));
@@ -65,7 +65,7 @@ static struct shuffle_secure *create(
 struct shuffle_secure *shuffle_secure_connect(const struct keyring *ring,
         const struct keyring_key *key, struct block_pool *blocks)
 {
-    struct shuffle_secure *s = create(ring, true);
+    struct shuffle_secure *s = create_session(ring, true);
     struct writer w;
 
     s->written = block_new(blocks, SHUFFLE_SECURE_FIRST_BYTES);
@@ -84,7 +84,7 @@ struct shuffle_secure *shuffle_secure_connect(const struct keyring *ring,
 
 struct shuffle_secure *shuffle_secure_accept(const struct keyring *ring)
 {
-    return create(ring, false);
+    return create_session(ring, false);
 }
 
 void shuffle_secure_close(struct shuffle_secure *s)
@@ -97,7 +97,7 @@ void shuffle_secure_close(struct shuffle_secure *s)
     }
 }
 
-static enum shuffle_secure_status fail(
+static enum shuffle_secure_status fail_session(
         struct shuffle_secure *s, enum shuffle_drop drop)
 {
     s->drop = drop;
@@ -154,7 +154,7 @@ static enum shuffle_secure_status answer_first(
     if (!shuffle_noise_read(&s->noise, r.rest, &none) ||
             !shuffle_noise_write(
                     &s->noise, bytes_of(NULL, 0), w.data + w.size)) {
-        return fail(s, SHUFFLE_DROP_FORGED);
+        return fail_session(s, SHUFFLE_DROP_FORGED);
     }
     block_grow(s->written, SECOND_BYTES);
     shuffle_noise_split(&s->noise, &s->in, &s->out);
@@ -169,7 +169,7 @@ static enum shuffle_secure_status read_second(struct shuffle_secure *s)
     uint8_t none;
 
     if (!shuffle_noise_read(&s->noise, message, &none)) {
-        return fail(s, SHUFFLE_DROP_FORGED);
+        return fail_session(s, SHUFFLE_DROP_FORGED);
     }
     shuffle_noise_split(&s->noise, &s->out, &s->in);
     return SHUFFLE_SECURE_READY;
@@ -327,7 +327,7 @@ enum shuffle_secure_status shuffle_secure_next(struct shuffle_secure *s,
         size = decrypt(s, at, SHUFFLE_SECURE_BUFFER_BYTES);
     }
     if (size == SIZE_MAX) {
-        return fail(s, SHUFFLE_DROP_FORGED);
+        return fail_session(s, SHUFFLE_DROP_FORGED);
     }
     if (size == 0) {
         return keep_rest(s, blocks);

@@ -456,7 +456,7 @@ static struct shuffle_tcp_conn *new_conn(struct shuffle_tcp *self)
     return conn;
 }
 
-static void attach(struct shuffle_tcp_conn *conn, uint32_t link)
+static void bind_to_link(struct shuffle_tcp_conn *conn, uint32_t link)
 {
     conn->link = link;
     conn->self->conns[shuffle_link_slot(link)] = conn;
@@ -493,7 +493,7 @@ static void on_accepted(void *owner, int fd, const struct sockaddr *from)
     }
     address = addr_unmap(&address);
     if (shuffle_pool_accepted(self->pool, now_ms(self), &address, &link) == 0) {
-        attach(conn, link);
+        bind_to_link(conn, link);
         conn->is_connected = true;
         update_reading(conn);
     } else {
@@ -557,7 +557,7 @@ static void connect_to(
     struct sockaddr_storage address;
     int status;
 
-    attach(conn, link);
+    bind_to_link(conn, link);
     (void)addr_posix_to_sockaddr(to, &address);
     conn->connecting.data = conn;
     status = uv_tcp_connect(&conn->connecting, &conn->tcp,

@@ -26,7 +26,7 @@ void shuffle_actions_push(struct actions *q,
         const struct shuffle_streams_action *action, struct bytes copied)
 {
     if (copied.size > 0) {
-        copied.data = actions_keep(q, copied.data, copied.size);
+        copied.data = actions_copy(q, copied.data, copied.size);
     }
     *(struct item *)actions_push(q) =
             (struct item){.action = *action, .copied = copied};

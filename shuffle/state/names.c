@@ -45,7 +45,7 @@ static void free_bytes(const struct shuffle_name *name)
 }
 
 /* The list grows at each power of two. */
-static struct shuffle_name *add(struct shuffle_names *names)
+static struct shuffle_name *append_name(struct shuffle_names *names)
 {
     if ((names->count & (names->count - 1)) == 0) {
         size_t most = names->count == 0 ? 1 : 2 * names->count;
@@ -64,7 +64,7 @@ void shuffle_names_set(
             shuffle_names_find(names, name->stage, name->name);
 
     if (known == NULL) {
-        *add(names) = copy;
+        *append_name(names) = copy;
     } else {
         free_bytes(known);
         names->items[known - names->items] = copy;

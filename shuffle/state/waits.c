@@ -55,7 +55,8 @@ static void grow(struct shuffle_waits *r)
 }
 
 /* One allocation holds the bytes of both. */
-static void add(struct shuffle_waits *r, struct bytes stage, struct bytes text)
+static void add_wait(
+        struct shuffle_waits *r, struct bytes stage, struct bytes text)
 {
     uint8_t *copy;
 
@@ -83,7 +84,7 @@ void shuffle_waits_add(
     va_start(args, format);
     (void)vsnprintf(text, sizeof(text), format, args);
     va_end(args);
-    add(r, stage, bytes_text(text));
+    add_wait(r, stage, bytes_text(text));
 }
 
 void shuffle_waits_clear(struct shuffle_waits *r)
@@ -101,7 +102,7 @@ void shuffle_waits_set(
 {
     shuffle_waits_clear(r);
     for (size_t i = 0; i < count; i++) {
-        add(r, items[i].stage, items[i].text);
+        add_wait(r, items[i].stage, items[i].text);
     }
 }
 
@@ -110,7 +111,7 @@ void shuffle_waits_set_names(
 {
     shuffle_waits_clear(r);
     for (size_t i = 0; i < count; i++) {
-        add(r, names[i], bytes_of(NULL, 0));
+        add_wait(r, names[i], bytes_of(NULL, 0));
     }
 }
 
@@ -124,7 +125,7 @@ void shuffle_waits_extend(const struct shuffle_waits *r,
         if (shuffle_waits_find(by, wait->stage) == NULL &&
                 wait->found_ms >= wait->since_ms + long_ms &&
                 now_ms < wait->found_ms + end_ms) {
-            add(by, wait->stage, wait->text);
+            add_wait(by, wait->stage, wait->text);
             by->items[by->count - 1].found_ms = wait->found_ms;
         }
     }

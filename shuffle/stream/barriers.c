@@ -97,7 +97,7 @@ static void end_cut(struct shuffle_streams *st, bool is_committed)
     st->barriers.peers_count = 0;
 }
 
-static void release(struct shuffle_streams *st)
+static void release_cut(struct shuffle_streams *st)
 {
     shuffle_cut_release_sources(st, &st->barriers.cut);
     shuffle_open_accept_resume(st);
@@ -107,7 +107,7 @@ void shuffle_barriers_clear_failed(struct shuffle_streams *st)
 {
     if (st->barriers.cut.phase == SHUFFLE_PHASE_FAILED) {
         end_cut(st, false);
-        release(st);
+        release_cut(st);
     }
 }
 
@@ -540,7 +540,7 @@ void shuffle_streams_outcome(struct shuffle_streams *st, uint64_t now_ms,
     }
     shuffle_rotate_decided(st, outcome, is_current);
     if (cut->phase == SHUFFLE_PHASE_NONE) {
-        release(st);
+        release_cut(st);
     }
     shuffle_streams_unsettle(st);
 }

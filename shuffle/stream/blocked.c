@@ -164,7 +164,7 @@ bool shuffle_blocked_fails_cut(const struct shuffle_streams *st)
     return false;
 }
 
-static void report(struct shuffle_streams *st)
+static void report_blocked(struct shuffle_streams *st)
 {
     st->commit.reported_ms = st->now_ms;
     shuffle_actions_push(&st->actions,
@@ -189,7 +189,7 @@ void shuffle_blocked_flush(struct shuffle_streams *st)
         shuffle_blocked_find(st);
         if (!shuffle_waits_equal(&before, &commit->blocked) ||
                 st->now_ms >= commit->reported_ms + REPORT_MS) {
-            report(st);
+            report_blocked(st);
         }
         shuffle_waits_clear(&before);
     }

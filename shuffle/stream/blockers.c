@@ -19,10 +19,10 @@ struct list {
 
 /* Adds an item behind a semicolon. An item that does not fit is omitted
  * whole. */
-static void add(struct list *a, const char *format, ...)
+static void add_blocker(struct list *a, const char *format, ...)
         __attribute__((format(printf, 2, 3)));
 
-static void add(struct list *a, const char *format, ...)
+static void add_blocker(struct list *a, const char *format, ...)
 {
     char part[SHUFFLE_CUT_TEXT_BYTES];
     const char *glue = a->size == 0 ? "" : "; ";
@@ -62,12 +62,12 @@ static void add_barriers(struct list *a)
 
     for (size_t i = 0; i < b->peers_count; i++) {
         if (b->peers[i].speaks_weft && !b->peers[i].has_barrier) {
-            add(a, "barrier of node %" PRIu64, b->peers[i].id);
+            add_blocker(a, "barrier of node %" PRIu64, b->peers[i].id);
             add_node(a, b->peers[i].id);
         }
     }
     while ((link = shuffle_laminar_next_blocker(a->st, link)) != NULL) {
-        add(a, "barrier of node %" PRIu64, link->peer);
+        add_blocker(a, "barrier of node %" PRIu64, link->peer);
         add_node(a, link->peer);
     }
 }
@@ -79,7 +79,7 @@ static void add_due(struct list *a)
 
     for (size_t i = 0; i < b->peers_count; i++) {
         if (b->peers[i].is_due) {
-            add(a, "a stream to node %" PRIu64, b->peers[i].id);
+            add_blocker(a, "a stream to node %" PRIu64, b->peers[i].id);
             add_node(a, b->peers[i].id);
         }
     }
@@ -92,8 +92,8 @@ static void add_marks(struct list *a)
 
     while ((in = shuffle_cut_next_stream(a->st, cut, in)) != NULL) {
         if (!shuffle_cut_is_aligned(cut, in)) {
-            add(a, "mark of node %" PRIu64 " on stage %s", in->source.node,
-                    in->stage);
+            add_blocker(a, "mark of node %" PRIu64 " on stage %s",
+                    in->source.node, in->stage);
             add_node(a, in->source.node);
         }
     }
@@ -148,14 +148,17 @@ static void add_rest(struct list *a, const char *stage, const struct rest *rest)
     char count[SHUFFLE_COUNT_BYTES];
 
     if (rest->bytes >= 1 << 20) {
-        add(a, "stage %s, %" PRIu64 " MiB unread", stage, rest->bytes >> 20);
+        add_blocker(a, "stage %s, %" PRIu64 " MiB unread", stage,
+                rest->bytes >> 20);
     } else if (rest->bytes >= 1 << 10) {
-        add(a, "stage %s, %" PRIu64 " KiB unread", stage, rest->bytes >> 10);
+        add_blocker(a, "stage %s, %" PRIu64 " KiB unread", stage,
+                rest->bytes >> 10);
     } else if (rest->bytes > 0) {
-        add(a, "stage %s, %" PRIu64 " bytes unread", stage, rest->bytes);
+        add_blocker(
+                a, "stage %s, %" PRIu64 " bytes unread", stage, rest->bytes);
     }
     if (rest->records > 0) {
-        add(a, "stage %s, %s %s to come", stage,
+        add_blocker(a, "stage %s, %s %s to come", stage,
                 shuffle_count_text(rest->records, count),
                 shuffle_records_word(rest->records));
     }
@@ -173,7 +176,7 @@ static void add_sink(struct list *a, const struct shuffle_sink *sink)
     count_deliveries(sink, &rest);
     if (sink->cut == SHUFFLE_SINK_CUT_MARKED) {
         if (rest.bytes == 0) {
-            add(a, "echo of the sink of %s", sink->stage->name);
+            add_blocker(a, "echo of the sink of %s", sink->stage->name);
         }
     } else {
         for (const struct shuffle_instream *in = sink->streams; in != NULL;

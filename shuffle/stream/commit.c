@@ -121,7 +121,7 @@ static uint64_t weight(const struct shuffle_source_id *source,
 /* ---- the cut ---- */
 
 /* A cut that is not written has failed because of `blocked`. */
-static void answer(struct shuffle_streams *st, bool is_written)
+static void answer_cut(struct shuffle_streams *st, bool is_written)
 {
     struct shuffle_streams_action action = {
             .type = SHUFFLE_STREAMS_COMMIT_WRITTEN,
@@ -226,7 +226,7 @@ void shuffle_streams_commit(struct shuffle_streams *st, uint64_t now_ms,
     copy_order(st, order);
     shuffle_blocked_find(st);
     if (shuffle_blocked_fails_cut(st)) {
-        answer(st, false);
+        answer_cut(st, false);
         return;
     }
     shuffle_cut_mark_sources(st, &st->commit.cut);
@@ -281,7 +281,7 @@ void shuffle_commit_sink_left(
         shuffle_blocked_add(st, sink->stage,
                 "waits for a sink that replaces the one of node %" PRIu64,
                 st->options.id);
-        answer(st, false);
+        answer_cut(st, false);
     }
 }
 
@@ -780,7 +780,7 @@ static void report_lost(struct shuffle_streams *st)
     }
 }
 
-static void ask(struct shuffle_streams *st)
+static void ask_for_epoch(struct shuffle_streams *st)
 {
     struct shuffle_commit *commit = &st->commit;
     bool has_lost = has_lost_sink(st);
@@ -819,7 +819,7 @@ static void wait_for_sinks(struct shuffle_streams *st)
         shuffle_blocked_add_late(st);
     }
     if ((is_late || st->commit.is_split) && shuffle_blocked_fails_cut(st)) {
-        answer(st, false);
+        answer_cut(st, false);
     } else {
         shuffle_streams_arm(st, late_ms(st));
     }
@@ -831,9 +831,9 @@ void shuffle_commit_flush(struct shuffle_streams *st)
     shuffle_pace_flush(st);
     shuffle_blocked_flush(st);
     if (!shuffle_cut_is_running(&st->commit.cut)) {
-        ask(st);
+        ask_for_epoch(st);
     } else if (shuffle_cut_is_written(st, &st->commit.cut)) {
-        answer(st, true);
+        answer_cut(st, true);
     } else {
         wait_for_sinks(st);
     }

@@ -13,7 +13,7 @@
 
 /* ---- links and buckets ---- */
 
-static struct shuffle_instream **bucket(
+static struct shuffle_instream **instream_bucket(
         struct shuffle_streams *st, uint32_t link, uint32_t number)
 {
     return &st->in_buckets[(link * 31 + number) % SHUFFLE_BUCKETS];
@@ -21,7 +21,7 @@ static struct shuffle_instream **bucket(
 
 static void unbind(struct shuffle_streams *st, struct shuffle_instream *in)
 {
-    struct shuffle_instream **at = bucket(st, in->link, in->number);
+    struct shuffle_instream **at = instream_bucket(st, in->link, in->number);
     uint32_t link = in->link;
 
     if (link == 0) {
@@ -38,7 +38,7 @@ static void unbind(struct shuffle_streams *st, struct shuffle_instream *in)
 void shuffle_instream_bind(struct shuffle_streams *st,
         struct shuffle_instream *in, uint32_t link, uint32_t number)
 {
-    struct shuffle_instream **first = bucket(st, link, number);
+    struct shuffle_instream **first = instream_bucket(st, link, number);
 
     unbind(st, in);
     in->link = link;
@@ -73,7 +73,8 @@ struct shuffle_instream *shuffle_instream_of_source(
 }
 
 /* The stream is in no list any more. */
-static void release(struct shuffle_streams *st, struct shuffle_instream *in)
+static void free_instream(
+        struct shuffle_streams *st, struct shuffle_instream *in)
 {
     struct shuffle_instream **at =
             &st->source_buckets[source_bucket(&in->source)];
@@ -410,7 +411,8 @@ static uint64_t remember_until(const struct shuffle_streams *st)
 }
 
 /* Removes the stream from its link and its sink. */
-static void detach(struct shuffle_streams *st, struct shuffle_instream *in)
+static void detach_instream(
+        struct shuffle_streams *st, struct shuffle_instream *in)
 {
     unbind(st, in);
     shuffle_window_release(st, in);
@@ -441,7 +443,7 @@ void shuffle_instream_end(struct shuffle_streams *st,
     if (in->link != 0) {
         shuffle_instream_report_end(st, in, in->link);
     }
-    detach(st, in);
+    detach_instream(st, in);
     in->sink = NULL;
     in->expires_ms = remember_until(st);
     shuffle_streams_arm(st, in->expires_ms);
@@ -453,8 +455,8 @@ void shuffle_instream_end(struct shuffle_streams *st,
 void shuffle_instream_free(
         struct shuffle_streams *st, struct shuffle_instream *in)
 {
-    detach(st, in);
-    release(st, in);
+    detach_instream(st, in);
+    free_instream(st, in);
 }
 
 /* The latest are the first in the list, and expire last. */
@@ -472,7 +474,7 @@ uint64_t shuffle_instream_expire(struct shuffle_streams *st, size_t max)
         struct shuffle_instream *in = *at;
 
         *at = in->next;
-        release(st, in);
+        free_instream(st, in);
     }
     return next_ms;
 }

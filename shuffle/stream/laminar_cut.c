@@ -91,7 +91,7 @@ static void set_held(
 }
 
 /* Reads the link again. */
-static void release(
+static void release_link(
         struct shuffle_streams *st, struct shuffle_laminar_link *link)
 {
     set_held(st, link, false);
@@ -162,7 +162,8 @@ void shuffle_laminar_barrier(struct shuffle_streams *st, uint32_t link,
     }
     from = link_of(&st->laminar, link, peer);
     if (from->has_barrier) {
-        release(st, from); /* the peer has given up the earlier checkpoint */
+        release_link(
+                st, from); /* the peer has given up the earlier checkpoint */
     }
     from->checkpoint = barrier->checkpoint;
     from->epoch = barrier->epoch;
@@ -185,7 +186,7 @@ void shuffle_laminar_expire(struct shuffle_streams *st)
             continue;
         }
         if (st->now_ms >= at_ms) {
-            release(st, link);
+            release_link(st, link);
         } else {
             shuffle_streams_arm(st, at_ms);
         }
@@ -206,7 +207,7 @@ void shuffle_laminar_release(
         if (link->has_barrier &&
                 (has_barrier_of(link, &st->barriers.cut) ? announced
                                                          : others)) {
-            release(st, link);
+            release_link(st, link);
         }
         if (link->link != 0 || link->has_barrier) {
             l->links[kept++] = *link;

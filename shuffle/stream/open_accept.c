@@ -224,7 +224,7 @@ static void accept_stream(struct shuffle_streams *st, uint32_t link,
 
 /* Answers OPEN of a present stream: it goes on, unless the placement
  * differs. */
-static void resume(struct shuffle_streams *st, uint32_t link,
+static void resume_stream(struct shuffle_streams *st, uint32_t link,
         const struct shuffle_wire_open *open, struct shuffle_instream *in)
 {
     if (in->state == SHUFFLE_IN_LOST) {
@@ -285,7 +285,7 @@ static void handle(struct shuffle_streams *st, uint32_t link, uint64_t peer,
         return;
     }
     if (in != NULL && in->sink != NULL) {
-        resume(st, link, open, in);
+        resume_stream(st, link, open, in);
         return;
     }
     if (stage != NULL && stage->sink != NULL) {

@@ -462,8 +462,8 @@ static void want_links(
 }
 
 /* Asks the node for the placement, once. */
-static void ask(struct shuffle_streams *st, struct shuffle_source *source,
-        const struct shuffle_wire_sinks *live)
+static void ask_node_to_place(struct shuffle_streams *st,
+        struct shuffle_source *source, const struct shuffle_wire_sinks *live)
 {
     const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_PLACE,
             .stage = bytes_text(source->stage->name),
@@ -527,7 +527,7 @@ void shuffle_open_send_try(
     if (sinks.packed.size > 0) {
         open_first_streams(st, source, &sinks);
     } else if (st->options.asks_for_placement) {
-        ask(st, source, &live);
+        ask_node_to_place(st, source, &live);
     } else {
         choose(st, source, &live);
     }

@@ -17,7 +17,7 @@ enum {
                   SHUFFLE_DATA_HEAD_BYTES, /* before the records */
 };
 
-static struct shuffle_outstream **bucket(
+static struct shuffle_outstream **outstream_bucket(
         struct shuffle_streams *st, uint32_t number)
 {
     return &st->out_buckets[number % SHUFFLE_BUCKETS];
@@ -34,7 +34,7 @@ struct shuffle_outstream *shuffle_outstream_new(struct shuffle_streams *st,
             .state = SHUFFLE_OUT_WANTED,
             .number = ++st->streams_count,
             .sink = *sink};
-    first = bucket(st, out->number);
+    first = outstream_bucket(st, out->number);
     out->next_in_bucket = *first;
     *first = out;
     return out;
@@ -43,7 +43,7 @@ struct shuffle_outstream *shuffle_outstream_new(struct shuffle_streams *st,
 static void remove_from_bucket(
         struct shuffle_streams *st, struct shuffle_outstream *out)
 {
-    struct shuffle_outstream **at = bucket(st, out->number);
+    struct shuffle_outstream **at = outstream_bucket(st, out->number);
 
     while (*at != out) {
         at = &(*at)->next_in_bucket;
@@ -72,7 +72,7 @@ static size_t filling_bytes(const struct shuffle_outstream *out)
 
 /* Finishes the filling block, which can then be sent or wait as the full
  * one. */
-static struct block *seal(struct shuffle_outstream *out)
+static struct block *seal_block(struct shuffle_outstream *out)
 {
     struct block *block = out->filling;
     size_t bytes = filling_bytes(out);
@@ -234,7 +234,7 @@ bool shuffle_outstream_take_back(struct shuffle_streams *st,
         block_list_push(to, block);
     }
     while (out->full != NULL || out->filling != NULL) {
-        struct block *block = out->full != NULL ? out->full : seal(out);
+        struct block *block = out->full != NULL ? out->full : seal_block(out);
 
         out->full = NULL;
         out->routed_bytes -= block->size;
@@ -517,7 +517,7 @@ bool shuffle_outstream_finish_filling(
         struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     if (out->filling != NULL && out->full == NULL) {
-        out->full = seal(out);
+        out->full = seal_block(out);
         shuffle_outstream_pump(st, out);
     }
     return out->filling == NULL && out->full == NULL;
@@ -571,7 +571,7 @@ void shuffle_outstream_flush(
     }
     /* A slow source would otherwise hold 64 KiB for each of its frames. */
     send_records(st, out,
-            block_shrink(st->options.blocks, seal(out), COPY_MAX_BYTES));
+            block_shrink(st->options.blocks, seal_block(out), COPY_MAX_BYTES));
 }
 
 /* A turn brings each of many sinks only a few KiB. Whole frames save a copy, and most of the

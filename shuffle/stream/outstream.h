@@ -182,8 +182,8 @@ void shuffle_outstream_fail(struct shuffle_streams *st,
         const char *text);
 
 /* The most memory that blocks of all streams may take between sending and their ack, or
- * their epoch: half of the budget, as long as 4 MiB stay free, or two thirds of what nobody
- * has reserved. */
+ * their epoch: half of the budget, as long as 4 MiB stay free, or two thirds of what is
+ * not reserved. */
 size_t shuffle_outstream_kept_max(const struct shuffle_streams *st);
 
 /* True if the sink node gives credit for what is packed, and memory is short. */

@@ -7,7 +7,7 @@
 
 /* ---- by number ---- */
 
-static struct shuffle_program **bucket(
+static struct shuffle_program **program_bucket(
         struct shuffle_streams *st, uint32_t client)
 {
     return &st->programs.buckets[client % SHUFFLE_PROGRAM_BUCKETS];
@@ -16,7 +16,7 @@ static struct shuffle_program **bucket(
 void shuffle_program_add(
         struct shuffle_streams *st, struct shuffle_program *program)
 {
-    struct shuffle_program **first = bucket(st, program->client);
+    struct shuffle_program **first = program_bucket(st, program->client);
 
     program->next_in_bucket = *first;
     *first = program;
@@ -71,7 +71,7 @@ static void remove_due(
 void shuffle_program_remove(
         struct shuffle_streams *st, struct shuffle_program *program)
 {
-    struct shuffle_program **at = bucket(st, program->client);
+    struct shuffle_program **at = program_bucket(st, program->client);
 
     remove_due(st, program);
     while (*at != program) {
@@ -186,7 +186,7 @@ void shuffle_programs_settle(struct shuffle_streams *st)
     }
 }
 
-static void check(
+static void check_program(
         const struct shuffle_streams *st, const struct shuffle_program *program)
 {
     assert(program->client == 0 ||
@@ -198,9 +198,9 @@ static void check(
 void shuffle_programs_check(const struct shuffle_streams *st)
 {
     for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
-        check(st, &s->program);
+        check_program(st, &s->program);
     }
     for (const struct shuffle_sink *s = st->sinks; s != NULL; s = s->next) {
-        check(st, &s->program);
+        check_program(st, &s->program);
     }
 }

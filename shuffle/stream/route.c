@@ -16,7 +16,7 @@ enum {
 
 /* Makes room for a record in the frame that is filling for that sink. False: there is
  * none. */
-static inline bool make_room(
+static inline bool reserve_in_frame(
         struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes)
 {
     return bytes <= (size_t)(out->end - out->at) ||
@@ -42,7 +42,7 @@ static void route_to_one(struct shuffle_streams *st,
     struct shuffle_record record;
 
     while (shuffle_records_next_keyed(&next, &record) &&
-            make_room(st, out, record.whole.size)) {
+            reserve_in_frame(st, out, record.whole.size)) {
         const uint8_t *start = records->at;
         uint32_t count = shuffle_records_skip(
                 records, UINT64_MAX, (size_t)(out->end - out->at));
@@ -85,7 +85,7 @@ __attribute__((always_inline)) static inline void route_all(
                                       ? bytes_of(at, (size_t)(records->at - at))
                                       : record.whole;
 
-        if (!make_room(st, out, onward.size)) {
+        if (!reserve_in_frame(st, out, onward.size)) {
             records->at = at; /* it is read again */
             break;
         }

@@ -26,7 +26,8 @@ enum {
     BACK_MS = 60000, /* that a sink which was left out has to attach again */
 };
 
-static void publish(struct shuffle_streams *st, const struct shuffle_sink *sink)
+static void publish_sinks(
+        struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     struct shuffle_streams_action action = {
             .type = SHUFFLE_STREAMS_PUBLISH_SINKS};
@@ -78,7 +79,7 @@ static void start_if_gathered(
     if (sink->state == SHUFFLE_SINK_GATHERING &&
             shuffle_workers_missing(sink) == 0) {
         sink->state = SHUFFLE_SINK_RUNNING;
-        publish(st, sink);
+        publish_sinks(st, sink);
         st->has_facts = true;
     }
 }
@@ -87,7 +88,7 @@ static void start_if_gathered(
 void shuffle_sink_gather(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     if (!shuffle_sink_is_run_over(sink)) {
-        publish(st, sink);
+        publish_sinks(st, sink);
         sink->state = SHUFFLE_SINK_GATHERING;
         sink->adopted_epoch = 0;
         sink->packed_bytes = 0;
@@ -95,7 +96,7 @@ void shuffle_sink_gather(struct shuffle_streams *st, struct shuffle_sink *sink)
 }
 
 /* Another sink of the stage on this node. */
-static void join(struct shuffle_streams *st, struct shuffle_sink *sink,
+static void join_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
         uint32_t client, const struct shuffle_wire_attach *attach)
 {
     char text[SHUFFLE_MESSAGE_BYTES];
@@ -134,7 +135,7 @@ void shuffle_sink_attach(struct shuffle_streams *st, uint32_t client,
     struct shuffle_sink *sink = stage->sink;
 
     if (sink != NULL) {
-        join(st, sink, client, attach);
+        join_sink(st, sink, client, attach);
         return;
     }
     if (commits && !st->commit.is_possible) {
@@ -169,7 +170,7 @@ void shuffle_sink_attach(struct shuffle_streams *st, uint32_t client,
 }
 
 /* What the sink waits for, or NULL; `text` is memory for it. */
-static const char *obstacle(struct shuffle_streams *st,
+static const char *why_sink_waits(struct shuffle_streams *st,
         struct shuffle_sink *sink, char text[static SHUFFLE_MESSAGE_BYTES])
 {
     if (sink->commits) {
@@ -202,7 +203,7 @@ static const char *obstacle(struct shuffle_streams *st,
 void shuffle_sink_update(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     char text[SHUFFLE_MESSAGE_BYTES];
-    const char *why = obstacle(st, sink, text);
+    const char *why = why_sink_waits(st, sink, text);
 
     if (why == NULL && sink->is_waiting) {
         shuffle_notify_state(st, sink->client, SHUFFLE_STATE_ATTACHED, "");
@@ -471,7 +472,7 @@ static void note_delivery(struct shuffle_sink *sink,
 
 /* Moves the records that credit and marks allow to a new block; NULL when there
  * are none. */
-static struct block *split(struct shuffle_streams *st,
+static struct block *split_block(struct shuffle_streams *st,
         const struct shuffle_instream *in, struct block *block, uint64_t credit,
         uint64_t records_max)
 {
@@ -535,7 +536,7 @@ static bool deliver(struct shuffle_streams *st, struct shuffle_sink *sink,
         credit = block->size;
     }
     if (block->size > credit || block->records > unparked) {
-        block = split(st, in, block, credit, unparked);
+        block = split_block(st, in, block, credit, unparked);
         if (block == NULL) {
             return false;
         }
@@ -629,7 +630,7 @@ void shuffle_sink_take_header(struct shuffle_streams *st,
 
 /* The client has written so many records since the start. False: more than it
  * got. */
-static bool acked(
+static bool take_ack(
         struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t records)
 {
     uint64_t more = records - sink->acked_records;
@@ -668,7 +669,7 @@ bool shuffle_sink_granted(struct shuffle_streams *st, struct shuffle_sink *sink,
         sink->credit_limit = grant->limit;
     }
     sink->record_max = grant->record_max;
-    return acked(st, sink, grant->taken);
+    return take_ack(st, sink, grant->taken);
 }
 
 bool shuffle_sink_echoed(struct shuffle_streams *st, struct shuffle_sink *sink,
@@ -683,16 +684,16 @@ bool shuffle_sink_echoed(struct shuffle_streams *st, struct shuffle_sink *sink,
     if (shuffle_own_mark_echoed(st, sink, mark)) {
         shuffle_pace_written(st, sink);
     }
-    return acked(st, sink, mark->next);
+    return take_ack(st, sink, mark->next);
 }
 
 /* ---- the end ---- */
 
-static void detach(struct shuffle_streams *st, struct shuffle_sink *sink)
+static void detach_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     assert(sink->streams == NULL);
     if (sink->state == SHUFFLE_SINK_RUNNING) {
-        publish(st, sink);
+        publish_sinks(st, sink);
     }
     st->has_facts = true;
     shuffle_sink_close(st, sink);
@@ -717,10 +718,10 @@ bool shuffle_sink_done(struct shuffle_streams *st, struct shuffle_sink *sink,
     if (!sink->is_end_sent || done->taken != sink->delivered_records) {
         return false;
     }
-    (void)acked(st, sink, done->taken);
+    (void)take_ack(st, sink, done->taken);
     end_streams(st, sink, SHUFFLE_IN_DONE, SHUFFLE_FAIL_NOT_STARTED);
     shuffle_notify_close(st, sink->client);
-    detach(st, sink);
+    detach_sink(st, sink);
     return true;
 }
 
@@ -738,20 +739,21 @@ void shuffle_sink_abandon(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     leave_cut(st, sink);
     end_streams(st, sink, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_SINK_LEFT);
-    detach(st, sink);
+    detach_sink(st, sink);
 }
 
-static void fail(struct shuffle_streams *st, struct shuffle_sink *sink,
+static void fail_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
         enum shuffle_fail_code code, const char *text)
 {
     shuffle_notify_fail(st, sink->client, sink->acked_records, code, text);
     shuffle_notify_close(st, sink->client);
     leave_cut(st, sink);
     end_streams(st, sink, SHUFFLE_IN_FAILED, code);
-    detach(st, sink);
+    detach_sink(st, sink);
 }
 
-static void leave(struct shuffle_streams *st, struct shuffle_sink *sink)
+static void fail_for_leaving(
+        struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     char text[SHUFFLE_MESSAGE_BYTES];
 
@@ -759,7 +761,7 @@ static void leave(struct shuffle_streams *st, struct shuffle_sink *sink)
             "node %llu is leaving, and the sink of "
             "%s with it",
             (unsigned long long)st->options.id, sink->stage->name);
-    fail(st, sink, SHUFFLE_FAIL_DRAINING, text);
+    fail_sink(st, sink, SHUFFLE_FAIL_DRAINING, text);
 }
 
 void shuffle_sink_leave_out(
@@ -773,7 +775,7 @@ void shuffle_sink_leave_out(
             sink->ended - (sink->counts_names ? sink->named_ended : 0);
     sink->stage->left_want = sink->want;
     sink->stage->left_ms = st->now_ms + 1;
-    fail(st, sink, SHUFFLE_FAIL_NODE_LOST, text);
+    fail_sink(st, sink, SHUFFLE_FAIL_NODE_LOST, text);
 }
 
 void shuffle_sink_declared_dead(
@@ -788,7 +790,7 @@ void shuffle_sink_declared_dead(
             (unsigned long long)st->options.id, fate,
             shuffle_count_text(sink->delivered_records, got), sink->stage->name,
             shuffle_count_text(sink->acked_records, acked));
-    fail(st, sink, SHUFFLE_FAIL_NODE_LOST, text);
+    fail_sink(st, sink, SHUFFLE_FAIL_NODE_LOST, text);
 }
 
 void shuffle_sink_drain(
@@ -801,7 +803,7 @@ void shuffle_sink_drain(
                    (!sink->commits || shuffle_commit_is_clean(sink));
 
     if (is_over || is_idle) {
-        leave(st, sink);
+        fail_for_leaving(st, sink);
     }
 }
 
@@ -935,7 +937,7 @@ static void end_run(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     if (sink->state == SHUFFLE_SINK_RUNNING && shuffle_sink_is_run_over(sink) &&
             (!sink->commits || shuffle_commit_is_clean(sink))) {
-        publish(st, sink);
+        publish_sinks(st, sink);
         sink->state = SHUFFLE_SINK_ENDING;
     }
     if (sink->state == SHUFFLE_SINK_ENDING && !sink->is_end_sent &&

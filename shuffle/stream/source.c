@@ -95,7 +95,8 @@ void shuffle_source_close(
 }
 
 /* Frees the source, and publishes the stage without it. */
-static void detach(struct shuffle_streams *st, struct shuffle_source *source)
+static void detach_source(
+        struct shuffle_streams *st, struct shuffle_source *source)
 {
     struct shuffle_stage *stage = source->stage;
     bool was_established = shuffle_source_is_established(source);
@@ -181,7 +182,7 @@ static void end_failed(struct shuffle_streams *st,
     notify_summary(st, source);
     shuffle_notify_fail(st, source->client, acked_records(source), code, text);
     shuffle_notify_close(st, source->client);
-    detach(st, source);
+    detach_source(st, source);
 }
 
 /* The client gets DONE. Frees the source. */
@@ -189,14 +190,14 @@ static void complete(struct shuffle_streams *st, struct shuffle_source *source)
 {
     notify_summary(st, source);
     shuffle_notify_done(st, source->client, source->read_records);
-    detach(st, source);
+    detach_source(st, source);
 }
 
 /* Fails the source because of one stream, or of none (NULL). The text has `reason`
  * and how many of `records` are lost. A source without records to lose ends well. */
-static void fail(struct shuffle_streams *st, struct shuffle_source *source,
-        const struct shuffle_outstream *culprit, enum shuffle_fail_code code,
-        const char *reason, uint64_t records)
+static void fail_source(struct shuffle_streams *st,
+        struct shuffle_source *source, const struct shuffle_outstream *culprit,
+        enum shuffle_fail_code code, const char *reason, uint64_t records)
 {
     bool is_all = culprit == NULL;
     uint64_t acked =
@@ -219,7 +220,7 @@ static void fail(struct shuffle_streams *st, struct shuffle_source *source,
 void shuffle_source_fail(struct shuffle_streams *st,
         struct shuffle_source *source, const char *reason)
 {
-    fail(st, source, NULL, SHUFFLE_FAIL_NODE_LOST, reason,
+    fail_source(st, source, NULL, SHUFFLE_FAIL_NODE_LOST, reason,
             source->read_records);
 }
 
@@ -233,7 +234,8 @@ void shuffle_source_fail_excluded(
             (unsigned long long)out->sink.node, out->source->stage->name);
     /* The node may only be paused, and should not wait for more records. */
     shuffle_outstream_fail(st, out, SHUFFLE_FAIL_SOURCE_LOST, reason);
-    fail(st, out->source, out, SHUFFLE_FAIL_NODE_LOST, reason, out->cut_next);
+    fail_source(st, out->source, out, SHUFFLE_FAIL_NODE_LOST, reason,
+            out->cut_next);
 }
 
 static void fail_sink_left(
@@ -246,7 +248,7 @@ static void fail_sink_left(
     }
     (void)snprintf(reason, sizeof(reason), "the sink of %s on node %llu left",
             out->source->stage->name, (unsigned long long)out->sink.node);
-    fail(st, out->source, out, SHUFFLE_FAIL_SINK_LEFT, reason,
+    fail_source(st, out->source, out, SHUFFLE_FAIL_SINK_LEFT, reason,
             out->routed_records);
 }
 
@@ -263,7 +265,7 @@ static void fail_node(struct shuffle_streams *st, struct shuffle_outstream *out,
     }
     (void)snprintf(reason, sizeof(reason), "node %llu, with a sink of %s, %s",
             (unsigned long long)out->sink.node, out->source->stage->name, how);
-    fail(st, out->source, out, code, reason, out->routed_records);
+    fail_source(st, out->source, out, code, reason, out->routed_records);
 }
 
 /* The node commits what it has read, and fails the source then. */
@@ -317,7 +319,7 @@ void shuffle_source_abandon(
     for (size_t i = 0; i < source->streams_count; i++) {
         shuffle_outstream_fail(st, source->streams[i], code, why);
     }
-    detach(st, source);
+    detach_source(st, source);
 }
 
 void shuffle_source_cancel(
@@ -350,7 +352,7 @@ void shuffle_source_drain(
     if (is_over) {
         (void)snprintf(reason, sizeof(reason), "node %llu is leaving",
                 (unsigned long long)st->options.id);
-        fail(st, source, NULL, SHUFFLE_FAIL_DRAINING, reason,
+        fail_source(st, source, NULL, SHUFFLE_FAIL_DRAINING, reason,
                 source->read_records);
     }
 }
@@ -447,7 +449,8 @@ static bool has_ended(const struct shuffle_source *source)
 
 /* Ends the stream; true if it was the last one, and the source has ended
  * too. */
-static bool finish(struct shuffle_streams *st, struct shuffle_outstream *out)
+static bool finish_stream(
+        struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     struct shuffle_source *source = out->source;
 
@@ -491,7 +494,7 @@ static bool is_complete(const struct shuffle_outstream *out)
            out->acked_records == out->routed_records;
 }
 
-static bool is_lost(
+static bool is_stream_lost(
         struct shuffle_streams *st, const struct shuffle_outstream *out)
 {
     return has_timed_out(st, out) || has_restarted(st, out) ||
@@ -510,7 +513,7 @@ static bool check_stream(
         return false;
     }
     if (is_complete(out)) {
-        return is_lost(st, out) && finish(st, out);
+        return is_stream_lost(st, out) && finish_stream(st, out);
     }
     if (has_timed_out(st, out)) {
         if (is_established) {
@@ -586,7 +589,7 @@ static void reopened(struct shuffle_streams *st, struct shuffle_outstream *out,
         const struct shuffle_wire_opened *opened)
 {
     if (opened->code != SHUFFLE_OPENED_OK && is_complete(out)) {
-        (void)finish(st, out);
+        (void)finish_stream(st, out);
         return;
     }
     if (opened->code == SHUFFLE_OPENED_NO_SINK) {
@@ -651,7 +654,7 @@ bool shuffle_source_done(struct shuffle_streams *st,
         if (out->state == SHUFFLE_OUT_OPEN &&
                 (out->source->leaves_ms != 0 ||
                         !shuffle_commit_needs_mark(out))) {
-            (void)finish(st, out);
+            (void)finish_stream(st, out);
         }
         return true;
     }
@@ -661,7 +664,7 @@ bool shuffle_source_done(struct shuffle_streams *st,
         return false;
     }
     out->acked_records = done->taken;
-    (void)finish(st, out);
+    (void)finish_stream(st, out);
     return true;
 }
 
@@ -679,7 +682,7 @@ bool shuffle_source_failed(struct shuffle_streams *st,
         return true;
     }
     if (is_complete(out)) {
-        (void)finish(st, out);
+        (void)finish_stream(st, out);
         return true;
     }
     switch ((enum shuffle_fail_code)fail->code) {

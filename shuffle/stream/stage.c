@@ -9,7 +9,7 @@
 #include "shuffle/stream/streams.h"
 #include "shuffle/stream/workers.h"
 
-static size_t bucket(struct bytes name)
+static size_t stage_bucket(struct bytes name)
 {
     return (size_t)hash_xxh3(name) % SHUFFLE_STAGE_BUCKETS;
 }
@@ -17,7 +17,7 @@ static size_t bucket(struct bytes name)
 struct shuffle_stage *shuffle_stage_find(
         const struct shuffle_streams *st, struct bytes name)
 {
-    struct shuffle_stage *stage = st->stage_buckets[bucket(name)];
+    struct shuffle_stage *stage = st->stage_buckets[stage_bucket(name)];
 
     while (stage != NULL && !bytes_equal_text(name, stage->name)) {
         stage = stage->next_in_bucket;
@@ -27,7 +27,7 @@ struct shuffle_stage *shuffle_stage_find(
 
 void shuffle_stage_add(struct shuffle_streams *st, struct shuffle_stage *stage)
 {
-    size_t at = bucket(bytes_text(stage->name));
+    size_t at = stage_bucket(bytes_text(stage->name));
 
     stage->next_in_bucket = st->stage_buckets[at];
     st->stage_buckets[at] = stage;
@@ -37,7 +37,7 @@ static void remove_idle_stage(
         struct shuffle_streams *st, const struct shuffle_stage *stage)
 {
     struct shuffle_stage **at =
-            &st->stage_buckets[bucket(bytes_text(stage->name))];
+            &st->stage_buckets[stage_bucket(bytes_text(stage->name))];
 
     while (*at != stage) {
         at = &(*at)->next_in_bucket;
@@ -51,7 +51,7 @@ static bool is_unused(const struct shuffle_stage *stage)
 }
 
 /* At SHUFFLE_STAGES_MAX, frees the oldest stage without a client. */
-static void make_room(struct shuffle_streams *st)
+static void evict_stage(struct shuffle_streams *st)
 {
     struct shuffle_stage **unused = NULL;
     size_t count = 0;
@@ -83,7 +83,7 @@ struct shuffle_stage *shuffle_stage_of(
     if (stage != NULL) {
         return stage;
     }
-    make_room(st);
+    evict_stage(st);
     stage = shuffle_allocated(calloc(1, sizeof(*stage)));
     memcpy(stage->name, name.data, name.size);
     shuffle_stage_add(st, stage);

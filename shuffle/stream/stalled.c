@@ -8,7 +8,7 @@
 #include "shuffle/wire/record.h"
 
 enum {
-    PATIENCE_MS = 1000,
+    WAIT_MIN_MS = 1000,
     END_MS = 3000, /* for which records move before a long wait is over */
 };
 
@@ -24,7 +24,7 @@ bool shuffle_stalled_is_long(
 
 static bool is_still(const struct shuffle_streams *st, uint64_t progress_ms)
 {
-    return st->now_ms >= progress_ms + PATIENCE_MS;
+    return st->now_ms >= progress_ms + WAIT_MIN_MS;
 }
 
 /* "waits for the sink of words on node 2, which takes no records" */

@@ -356,7 +356,7 @@ void shuffle_streams_unreachable(struct shuffle_streams *st, uint64_t now_ms,
 /* ---- frames ---- */
 
 /* False: malformed, or not a frame of a stream. */
-static bool decode(
+static bool decode_frame(
         uint8_t tag, struct bytes payload, union shuffle_wire_frame *frame)
 {
     return tag >= SHUFFLE_TAG_OPEN && tag <= SHUFFLE_TAG_NEED &&
@@ -371,7 +371,7 @@ static bool to_sink(struct shuffle_streams *st, uint32_t link, uint64_t peer,
     union shuffle_wire_frame frame;
     struct shuffle_instream *in;
 
-    if (!decode(tag, payload, &frame)) {
+    if (!decode_frame(tag, payload, &frame)) {
         return false;
     }
     in = shuffle_instream_find(st, link, frame.stream);
@@ -412,7 +412,7 @@ static bool to_source(struct shuffle_streams *st, uint32_t link, uint8_t tag,
     union shuffle_wire_frame frame;
     struct shuffle_outstream *out;
 
-    if (!decode(tag, payload, &frame)) {
+    if (!decode_frame(tag, payload, &frame)) {
         return false;
     }
     out = shuffle_outstream_find(st, link, frame.stream);
@@ -691,7 +691,7 @@ bool shuffle_streams_client(struct shuffle_streams *st, uint64_t now_ms,
     struct shuffle_laminar_source *laminar =
             program == NULL ? shuffle_laminar_find(&st->laminar, client) : NULL;
     union shuffle_wire_frame frame;
-    bool is_fine = decode(tag, payload, &frame) && frame.stream == 0;
+    bool is_fine = decode_frame(tag, payload, &frame) && frame.stream == 0;
 
     st->now_ms = now_ms;
     if (program != NULL && program->worker != NULL) {

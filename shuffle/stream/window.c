@@ -19,7 +19,7 @@ static size_t backing(size_t window)
 }
 
 /* False: the budget has no room. */
-static bool reserve(
+static bool reserve_window(
         struct shuffle_instream *in, struct budget *budget, size_t window)
 {
     size_t more = backing(window) - in->reserved_bytes;
@@ -36,9 +36,9 @@ static bool reserve(
 bool shuffle_window_open(
         struct shuffle_streams *st, struct shuffle_instream *in, bool is_urgent)
 {
-    return reserve(in, st->options.budget, SHUFFLE_FIRST_WINDOW_BYTES) ||
-           (is_urgent &&
-                   reserve(in, &st->commit_budget, SHUFFLE_FIRST_WINDOW_BYTES));
+    return reserve_window(in, st->options.budget, SHUFFLE_FIRST_WINDOW_BYTES) ||
+           (is_urgent && reserve_window(in, &st->commit_budget,
+                                 SHUFFLE_FIRST_WINDOW_BYTES));
 }
 
 /* What a credit up to `limit` takes beyond the window. */
@@ -136,7 +136,7 @@ void shuffle_window_grow(
     }
     more = backing(window) - in->reserved_bytes;
     if (4 * more <= left && more + st->options.max_frame_bytes <= left) {
-        (void)reserve(in, in->budget, window);
+        (void)reserve_window(in, in->budget, window);
     }
 }
 

@@ -187,7 +187,7 @@ static void step_of(struct fuzz *f, uint32_t client, struct reader *r)
         if (fuzz_is(r)) {
             local_end(&f->local, client);
         } else {
-            local_forget(&f->local, client);
+            local_remove(&f->local, client);
             f->is_there[client] = false;
         }
         break;

@@ -75,7 +75,7 @@ static void live_again(const char *dir, const struct store *before)
     }
     last = s.decisions[s.decisions_count - 1];
     last.is_committed = !last.is_committed;
-    assert(store_keep_decision(&s, &last, &err) == ERR_INVALID);
+    assert(store_write_decision(&s, &last, &err) == ERR_INVALID);
     store_close(&s);
 }
 
@@ -94,7 +94,7 @@ static void live(const char *dir, struct reader *r)
     }
     assert(s.decisions_count <= STORE_DECISIONS_MAX);
     assert(store_save(&s, 1 + fuzz_below(r, 9), fuzz_number(r), &err) == 0);
-    if (store_keep_decision(&s, &decision, &err) == 0) {
+    if (store_write_decision(&s, &decision, &err) == 0) {
         assert(is_same(&s.decisions[s.decisions_count - 1], &decision));
     }
     store_close(&s);

@@ -582,7 +582,7 @@ static inline bool world_has_bad_disk(const struct world *w, uint64_t node)
 static inline void world_heal(struct world *w)
 {
     world_end_faults(w);
-    w->options.keep_fails = 0.0;
+    w->options.store_fails = 0.0;
     for (uint64_t i = 1; i <= w->options.nodes; i++) {
         w->nodes[i]->strike = NULL;
         world_hang_disk(w, i, false);

@@ -20,8 +20,8 @@ static inline struct world_options with_disks(size_t nodes, uint64_t seed)
     return (struct world_options){.nodes = nodes,
             .seed = seed,
             .link = {.delay_us = 200, .jitter_us = 300},
-            .keeps = true,
-            .keep_us = 3000,
+            .has_disk = true,
+            .store_us = 3000,
             .like = harness_settings(500, align_soon)};
 }
 

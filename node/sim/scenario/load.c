@@ -147,7 +147,7 @@ static void add_programs(struct run *r, const struct scenario_stage *stage,
     }
 }
 
-static void start(struct run *r, struct run_program *p)
+static void start_load_program(struct run *r, struct run_program *p)
 {
     const struct world_sink_options sink = {
             .node = p->node, .stage = p->stage->name};
@@ -228,7 +228,7 @@ static void observe_program(struct run *r, struct run_program *p)
         p->next_ms = run_now_ms(r) + RESTART_MS;
     }
     if (may_start(r, p)) {
-        start(r, p);
+        start_load_program(r, p);
     }
 }
 

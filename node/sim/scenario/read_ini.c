@@ -254,8 +254,8 @@ static void on_pair(void *owner, unsigned line, const char *section,
 }
 
 /* Checks the operator's settings while their lines are known. */
-static void begin(struct scenario *s, struct conf *conf, const char *file,
-        struct conf_report *report)
+static void begin_scenario(struct scenario *s, struct conf *conf,
+        const char *file, struct conf_report *report)
 {
     struct conf *copy = xmalloc(sizeof(*copy));
 
@@ -263,7 +263,7 @@ static void begin(struct scenario *s, struct conf *conf, const char *file,
     s->conf = conf;
     s->report = report;
     s->runs = 10;
-    s->keeps = conf->node.data_dir[0] != '\0';
+    s->has_disk = conf->node.data_dir[0] != '\0';
     s->value_bytes = 64;
     s->every_ms = 10000;
     for (size_t i = 0; i < CONF_SETTINGS; i++) {
@@ -306,7 +306,7 @@ static void check_load(const struct scenario *s)
     }
 }
 
-static void finish(const struct scenario *s)
+static void finish_scenario(const struct scenario *s)
 {
     const char *file = s->conf->file;
 
@@ -338,10 +338,10 @@ void scenario_read(struct scenario *s, struct conf *conf, const char *file,
 {
     const struct conf_ini_reader reader = {s, on_section, on_pair};
 
-    begin(s, conf, file, report);
+    begin_scenario(s, conf, file, report);
     if (text != NULL ? conf_ini_read(*text, file, &reader, report)
                      : conf_ini_read_file(file, &reader, report)) {
-        finish(s);
+        finish_scenario(s);
     }
 }
 

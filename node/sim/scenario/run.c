@@ -4,7 +4,7 @@ enum {
     OBSERVE_MS = 20,
     LINK_DELAY_US = 500, /* default delay, and jitter */
     BUFFER_BYTES = 64 * 1024, /* of a socket */
-    KEEP_US = 5000, /* maximum duration of a write to the data_dir */
+    STORE_US = 5000, /* maximum duration of a write to the data_dir */
     MINUTE_MS = 60 * 1000,
     RETURN_MS = 20 * 1000, /* maximum time until churn restarts a node */
 };
@@ -210,8 +210,8 @@ static void open(struct run *r)
     o.link.delay_us = LINK_DELAY_US;
     o.link.jitter_us = LINK_DELAY_US;
     o.buffer_bytes = BUFFER_BYTES;
-    o.keeps = r->scenario->keeps;
-    o.keep_us = o.keeps ? KEEP_US : 0;
+    o.has_disk = r->scenario->has_disk;
+    o.store_us = o.has_disk ? STORE_US : 0;
     o.news = on_gossip;
     o.ended = on_end;
     o.owner = r;

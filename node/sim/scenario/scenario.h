@@ -95,7 +95,7 @@ struct scenario {
     uint64_t duration_ms;
     uint64_t runs;
     uint64_t seed; /* valid if its line is not 0 */
-    bool keeps; /* nodes have a data_dir */
+    bool has_disk; /* nodes have a data_dir */
     bool shows_nodes; /* a run prints their state at its end */
     uint64_t keys; /* that each node writes */
     uint64_t value_bytes;

@@ -33,7 +33,7 @@ enum {
     PROBES = 20,
     PROBE_GAP_MS = 700,
     KILLS = 2,
-    PATIENCE_MS = 60000,
+    WAIT_MIN_MS = 60000,
     LOOK_MS = 5,
     NODES_MAX = 1000,
 };
@@ -115,7 +115,7 @@ static void measure_convergence(struct model *m)
         snprintf(key, sizeof(key), "key-%zu", probe);
         world_set(m->w, writer, key, "x");
         while (!all_have(m, writer, key) &&
-                world_now_ms(m->w) - began_ms <= PATIENCE_MS) {
+                world_now_ms(m->w) - began_ms <= WAIT_MIN_MS) {
             world_run(m->w, LOOK_MS);
         }
         add(m, (double)(world_now_ms(m->w) - began_ms));
@@ -141,7 +141,7 @@ static void wait_until_all_miss(struct model *m, uint64_t victim)
 
         for (uint64_t node = 1; node <= m->nodes; node++) {
             if (waits[node] &&
-                    (ms > PATIENCE_MS || !world_is_live(m->w, node, victim))) {
+                    (ms > WAIT_MIN_MS || !world_is_live(m->w, node, victim))) {
                 waits[node] = false;
                 waiting--;
                 add(m, (double)ms);

@@ -28,11 +28,11 @@ static void on_verb(void *owner, uint64_t id)
     }
 }
 
-static void begin(struct flow *f, uint64_t seed, double keep_fails)
+static void begin(struct flow *f, uint64_t seed, double store_fails)
 {
     struct world_options options = with_disks(3, seed);
 
-    options.keep_fails = keep_fails;
+    options.store_fails = store_fails;
     options.hook = on_verb;
     options.owner = f;
     *f = (struct flow){.w = NULL};

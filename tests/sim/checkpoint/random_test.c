@@ -283,9 +283,9 @@ static void begin(struct run *r, uint64_t seed)
             .seed = seed,
             .link = {.delay_us = 200, .jitter_us = 300},
             .buffer_bytes = (size_t)4096 << prng_below(&chance, 6),
-            .keeps = prng_below(&chance, 2) == 0,
-            .keep_us = prng_below(&chance, 50000),
-            .keep_fails = prng_below(&chance, 4) == 0 ? 0.05 : 0.0,
+            .has_disk = prng_below(&chance, 2) == 0,
+            .store_us = prng_below(&chance, 50000),
+            .store_fails = prng_below(&chance, 4) == 0 ? 0.05 : 0.0,
             .like = harness_settings(500, tune)});
     r->chance = world_rng(r->w);
     r->trouble = trouble_of(r->w, false);

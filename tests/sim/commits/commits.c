@@ -213,7 +213,7 @@ bool commits_have_begun(struct world *w, uint64_t unused)
     for (uint64_t i = 1; i <= w->options.nodes; i++) {
         const struct commit *c = &w->nodes[i]->core.commit;
 
-        if (commit_log_head(&c->log) == 0 || c->has_changed || c->is_keeping) {
+        if (commit_log_head(&c->log) == 0 || c->has_changed || c->is_storing) {
             return false;
         }
     }
@@ -436,7 +436,7 @@ static void start_watched(struct commits *c)
 /* The second half has one fault. */
 void commits_calm(struct commits *c)
 {
-    double keep_fails = c->w->options.keep_fails;
+    double store_fails = c->w->options.store_fails;
 
     c->gap_ms = GAP_MS;
     end_faults(c);
@@ -459,7 +459,7 @@ void commits_calm(struct commits *c)
     }
     world_run(c->w, SETTLE_MS);
     watch(c);
-    c->w->options.keep_fails = keep_fails;
+    c->w->options.store_fails = store_fails;
 }
 
 /* --- the end --------------------------------------------------------------------- */

@@ -172,8 +172,8 @@ static void run_seed(uint64_t seed)
     begin(&r, &(struct world_options){.nodes = 1 + prng_below(&chance, 3),
                       .seed = seed,
                       .link = {.delay_us = 200, .jitter_us = 300},
-                      .keeps = true,
-                      .keep_us = prng_below(&chance, 20000),
+                      .has_disk = true,
+                      .store_us = prng_below(&chance, 20000),
                       .like = &settings});
     start_sinks(&r);
     world_run(r.w, 3000);
@@ -207,8 +207,8 @@ TEST(source_that_attaches_during_an_epoch_does_not_delay_it)
     begin(&r, &(struct world_options){.nodes = 2,
                       .seed = 1,
                       .link = {.delay_us = 200},
-                      .keeps = true,
-                      .keep_us = 20000});
+                      .has_disk = true,
+                      .store_us = 20000});
     (void)world_recv(r.w, 2, committing);
     world_run(r.w, 3000);
     r.options[0] = (struct world_source_options){

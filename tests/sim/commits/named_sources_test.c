@@ -22,7 +22,7 @@ static void open(struct cluster *c)
     c->w = world_open(&(struct world_options){.nodes = 3,
             .seed = 1,
             .link = {.delay_us = 200},
-            .keeps = true,
+            .has_disk = true,
             .like = &c->settings});
     recvs_open(&c->all, c->w);
     assert_true(world_within(c->w, world_agrees, 0, 10000));

@@ -70,8 +70,8 @@ static void start_nodes(struct cluster *c)
     c->w = world_open(&(struct world_options){.nodes = NODES,
             .seed = 1,
             .link = {.delay_us = 200, .jitter_us = 300},
-            .keeps = true,
-            .keep_us = 10000,
+            .has_disk = true,
+            .store_us = 10000,
             .like = &c->settings});
     recvs_open(&c->all, c->w);
 }

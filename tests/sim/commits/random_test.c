@@ -33,9 +33,9 @@ static void run_seed(uint64_t seed)
                         .seed = seed,
                         .link = {.delay_us = 200, .jitter_us = 300},
                         .buffer_bytes = (size_t)4096 << prng_below(&chance, 6),
-                        .keeps = true,
-                        .keep_us = prng_below(&chance, 50000),
-                        .keep_fails = prng_below(&chance, 4) == 0 ? 0.05 : 0.0,
+                        .has_disk = true,
+                        .store_us = prng_below(&chance, 50000),
+                        .store_fails = prng_below(&chance, 4) == 0 ? 0.05 : 0.0,
                         .like = &settings}));
     commits_run(&c, TROUBLE_MS);
     commits_calm(&c);
@@ -79,7 +79,7 @@ TEST(lost_decision_does_not_hold_up_a_source)
     struct world *w = world_open(&(struct world_options){.nodes = 3,
             .seed = 1,
             .link = {.delay_us = 5000},
-            .keeps = true,
+            .has_disk = true,
             .like = &settings});
     uint64_t before;
     size_t source;

@@ -142,7 +142,7 @@ static bool on_step(struct world *w, struct world_program *c)
     if (!step(w, r, &r->files)) {
         return false;
     }
-    c->next_us = w->now_us + STEP_US + world_random(w, w->options.keep_us);
+    c->next_us = w->now_us + STEP_US + world_random(w, w->options.store_us);
     return true;
 }
 
@@ -332,7 +332,7 @@ static void end_pass(struct world *w, struct world_recv *r)
 static void settle_next(struct world *w, struct world_recv *r)
 {
     if (step(w, r, &r->earlier)) {
-        schedule(w, r, STEP_US + world_random(w, w->options.keep_us));
+        schedule(w, r, STEP_US + world_random(w, w->options.store_us));
     } else if (r->files.steps_first < r->files.steps_count) {
         schedule(w, r, STEP_US); /* the command does one thing at a time */
     } else if (!w->nodes[r->node]->is_up) {

@@ -95,8 +95,8 @@ static void run_seed(uint64_t seed)
     struct story s = {.w = world_open(&(struct world_options){.nodes = NODES,
                               .seed = seed,
                               .link = {.delay_us = 200, .jitter_us = 300},
-                              .keeps = true,
-                              .keep_us = 5000,
+                              .has_disk = true,
+                              .store_us = 5000,
                               .like = &settings})};
     size_t source;
 

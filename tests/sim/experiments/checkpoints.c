@@ -21,8 +21,8 @@ static struct world *cluster(
         struct trial *t, void (*tune)(struct node_options *o))
 {
     struct world_link link = near;
-    struct world_options o = {.keeps = true,
-            .keep_us = 3000,
+    struct world_options o = {.has_disk = true,
+            .store_us = 3000,
             .like = harness_settings(500, tune != NULL ? tune : trial_often)};
 
     link.loss = trial_row(t)->loss;

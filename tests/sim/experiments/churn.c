@@ -58,7 +58,8 @@ static const struct experiment_row rows_of_churn[] = {
 /* All nodes lose power and restart. */
 static void run_mass_restart(struct trial *t)
 {
-    struct world *w = trial_settled(t, &(struct world_options){.keeps = true});
+    struct world *w =
+            trial_settled(t, &(struct world_options){.has_disk = true});
     size_t nodes = trial_row(t)->nodes;
     uint64_t start_ms;
 
@@ -90,7 +91,8 @@ static const struct experiment_row rows_of_restarts[] = {
  * newer generation. */
 static void run_clocks(struct trial *t)
 {
-    struct world *w = trial_settled(t, &(struct world_options){.keeps = true});
+    struct world *w =
+            trial_settled(t, &(struct world_options){.has_disk = true});
     int64_t step_ms = (int64_t)trial_row(t)->ms;
 
     world_step_clock(w, 1, step_ms);

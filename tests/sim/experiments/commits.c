@@ -5,7 +5,7 @@
 
 enum {
     ALIGN_MS = 3000,
-    KEEP_US = 20000,
+    STORE_US = 20000,
 };
 
 static void run(struct trial *t, uint32_t expect)
@@ -16,8 +16,8 @@ static void run(struct trial *t, uint32_t expect)
             t, &(struct world_options){.link = {.delay_us = 200,
                                                .jitter_us = 300,
                                                .loss = trial_row(t)->loss},
-                       .keeps = true,
-                       .keep_us = KEEP_US,
+                       .has_disk = true,
+                       .store_us = STORE_US,
                        .like = &settings});
 
     commits_begin(&c, w);

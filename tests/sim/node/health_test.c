@@ -28,7 +28,7 @@ static struct world *begin(size_t nodes, uint64_t count)
         struct world_node *n = world_node_at(w, node);
 
         n->settings.keys = &rings[node <= count ? 0 : 1];
-        n->settings.checkpoint.keeps = true;
+        n->settings.checkpoint.has_disk = true;
         n->seeds_count = nodes == 1 ? 0 : nodes;
     }
     story_start(w, 1, nodes);

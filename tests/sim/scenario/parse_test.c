@@ -49,7 +49,7 @@ TEST(all_sections_are_parsed)
     assert_int_equal(s->duration_ms, 600000);
     assert_int_equal(s->runs, 20);
     assert_int_equal(s->seed, 7);
-    assert_true(s->keeps);
+    assert_true(s->has_disk);
     assert_int_equal(scenario_count(&s->groups[2].nodes), 6);
     assert_int_equal(scenario_count(&s->groups[3].nodes), 12);
     assert_int_equal(s->keys, 20);
@@ -133,7 +133,7 @@ TEST(other_spellings_are_accepted)
     fixture_expect(f, "");
     assert_int_equal(s->nodes, 4);
     assert_int_equal(s->duration_ms, 90000);
-    assert_true(s->keeps);
+    assert_true(s->has_disk);
     assert_int_equal(s->events[0].link.delay_us, 300);
     assert_true(s->events[0].link.loss == 0.005);
     assert_int_equal(s->value_bytes, 1024);

@@ -23,7 +23,7 @@ static void run(struct run_fixture *f, const char *text, uint64_t seed)
             "[scenario]\nnodes = 3\nduration = 2m\n%s", text);
     fixture_parse(f->base, file);
     fixture_expect(f->base, "");
-    f->base->scenario.keeps = true;
+    f->base->scenario.has_disk = true;
     f->like = node_options_of(&f->base->conf);
     f->result = (struct scenario_result){.runs = 0};
     f->file = tmpfile();

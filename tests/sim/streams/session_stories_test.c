@@ -19,8 +19,8 @@ static struct load begin(uint64_t seed)
     struct load l = {.w = world_open(&(struct world_options){.nodes = NODES,
                              .seed = seed,
                              .link = {.delay_us = 200, .jitter_us = 300},
-                             .keeps = true,
-                             .keep_us = 3000})};
+                             .has_disk = true,
+                             .store_us = 3000})};
 
     assert_true(world_within(l.w, world_agrees, 0, 30000));
     for (uint64_t i = 0; i < NODES; i++) {

@@ -325,7 +325,7 @@ TEST(a_node_without_v1_drops_v1_datagrams)
 TEST(a_hung_disk_delays_checkpoints_until_it_is_released)
 {
     struct world *w = agreed(&(struct world_options){
-            .nodes = 2, .seed = 15, .link = quick, .keeps = true});
+            .nodes = 2, .seed = 15, .link = quick, .has_disk = true});
     size_t call;
 
     world_hang_disk(w, 1, true);

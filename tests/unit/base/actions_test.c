@@ -16,7 +16,7 @@ static struct actions begin(void)
 
 static void push(struct actions *q, unsigned number)
 {
-    const unsigned *kept = actions_keep(q, &number, sizeof(number));
+    const unsigned *kept = actions_copy(q, &number, sizeof(number));
 
     *(struct item *)actions_push(q) =
             (struct item){.number = number, .kept = kept};
@@ -62,8 +62,8 @@ TEST(what_they_point_at_is_aligned_and_stays_until_more_is_kept)
     uint64_t number = 42;
     const uint64_t *kept;
 
-    (void)actions_keep(&q, "abc", 3);
-    kept = actions_keep(&q, &number, sizeof(number));
+    (void)actions_copy(&q, "abc", 3);
+    kept = actions_copy(&q, &number, sizeof(number));
     assert_int_equal((uintptr_t)kept % 8, 0);
     (void)actions_push(&q);
     (void)actions_pop(&q);
@@ -80,9 +80,9 @@ TEST(an_action_may_refer_to_several_buffers_of_any_size)
 
     push(&q, 0);
     assert_pops(&q, 0);
-    first = actions_keep(&q, "a", 1);
-    second = actions_keep(&q, large, sizeof(large));
-    (void)actions_keep(&q, NULL, 0);
+    first = actions_copy(&q, "a", 1);
+    second = actions_copy(&q, large, sizeof(large));
+    (void)actions_copy(&q, NULL, 0);
     assert_int_equal(*first, 'a');
     assert_memory_equal(second, large, sizeof(large));
     actions_close(&q);

@@ -9,7 +9,7 @@
 #include "tests/cmocka.h"
 
 enum {
-    PATIENCE_MS = 10000, /* the time after which a test fails */
+    WAIT_MIN_MS = 10000, /* the time after which a test fails */
     KEPT_BYTES = 65536,
 };
 
@@ -99,7 +99,7 @@ static int setup(void **state)
     assert_int_equal(uv_loop_init(&f->loop), 0);
     assert_int_equal(uv_timer_init(&f->loop, &f->patience), 0);
     f->patience.data = f;
-    assert_int_equal(uv_timer_start(&f->patience, on_late, PATIENCE_MS, 0), 0);
+    assert_int_equal(uv_timer_start(&f->patience, on_late, WAIT_MIN_MS, 0), 0);
     init_node(f, &f->a);
     init_node(f, &f->b);
     *state = f;

@@ -12,8 +12,8 @@ TEST(the_id_comes_from_the_first_source_available)
         uint64_t id;
     } ROWS[] = {
             {"configured",
-                    {.configured_id = 7, .kept_id = 8, .remembers = true}, 7},
-            {"kept", {.kept_id = 8, .remembers = true, .chance = 99}, 8},
+                    {.configured_id = 7, .stored_id = 8, .remembers = true}, 7},
+            {"kept", {.stored_id = 8, .remembers = true, .chance = 99}, 8},
             {"drawn, lowest", {.remembers = true, .chance = 0}, 1},
             {"drawn, highest", {.remembers = true, .chance = UINT32_MAX - 1},
                     UINT32_MAX},

@@ -161,7 +161,7 @@ FIXTURE_TEST(the_first_frame_decides_the_role)
         } else {
             feed_whole(f, client, bytes, size);
             assert_int_equal(f->local.clients[client].role, ROWS[i].taken);
-            local_forget(&f->local, client);
+            local_remove(&f->local, client);
         }
         expect_nothing(f);
     }
@@ -202,7 +202,7 @@ FIXTURE_TEST(a_role_may_send_only_its_own_frames)
                     allowed ? LOCAL_MORE : LOCAL_BROKEN);
             assert_int_equal(frames, allowed ? 1 : 0);
             if (allowed) {
-                local_forget(&f->local, client);
+                local_remove(&f->local, client);
             } else {
                 expect(f, LOCAL_CLOSE, client);
             }
@@ -368,7 +368,7 @@ FIXTURE_TEST(the_number_of_clients_is_limited)
         assert_int_equal(connect_at(f, 0), i);
     }
     assert_int_equal(local_accept(&f->local, 0), ERR_FULL);
-    local_forget(&f->local, 7);
+    local_remove(&f->local, 7);
     assert_int_equal(local_accept(&f->local, 0), 7);
 }
 
@@ -389,7 +389,7 @@ FIXTURE_TEST(long_lived_clients_leave_slots_for_requests)
     late = connect_at(f, 0);
     assert_false(local_may_stay(&f->local, late));
     assert_true(local_may_stay(&f->local, first)); /* it does already */
-    local_forget(&f->local, first);
+    local_remove(&f->local, first);
     assert_true(local_may_stay(&f->local, late));
 }
 

@@ -4,7 +4,7 @@
 #include "tests/cmocka.h"
 
 enum {
-    PATIENCE_MS = 20000,
+    WAIT_MIN_MS = 20000,
 };
 
 struct fixture {
@@ -45,7 +45,7 @@ static int open_loop(void **context)
     assert_int_equal(uv_loop_init(&f->loop), 0);
     assert_int_equal(uv_timer_init(&f->loop, &f->patience), 0);
     f->patience.data = f;
-    uv_timer_start(&f->patience, on_patience, PATIENCE_MS, 0);
+    uv_timer_start(&f->patience, on_patience, WAIT_MIN_MS, 0);
     *context = f;
     return 0;
 }

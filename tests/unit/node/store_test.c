@@ -260,7 +260,7 @@ static void keep_decision(struct fixture *f, uint64_t epoch, bool is_committed)
 {
     struct checkpoint_decision decision = decision_of(epoch, is_committed);
 
-    if (store_keep_decision(&f->s, &decision, &f->err) != 0) {
+    if (store_write_decision(&f->s, &decision, &f->err) != 0) {
         fail_msg("%s", f->err.text);
     }
 }
@@ -293,7 +293,7 @@ FIXTURE_TEST(decisions_are_read_again_in_their_order)
     assert_int_equal(f->s.decisions_count, 0);
     keep_decision(f, 1, true);
     keep_decision(f, 2, false);
-    assert_int_equal(store_keep_decision(&f->s, &largest, &f->err), 0);
+    assert_int_equal(store_write_decision(&f->s, &largest, &f->err), 0);
     store_close(&f->s);
     snprintf(path, sizeof(path), "%s/decisions", f->dir);
     file = fopen(path, "r");
@@ -343,13 +343,13 @@ FIXTURE_TEST(an_attempt_is_decided_once)
     assert_int_equal(f->s.decisions_count, 2);
     assert_decision(&f->s, 0, 2, true);
     assert_decision(&f->s, 1, 1, true);
-    assert_int_equal(store_keep_decision(&f->s, &other, &f->err), ERR_INVALID);
+    assert_int_equal(store_write_decision(&f->s, &other, &f->err), ERR_INVALID);
     assert_string_equal(f->err.text,
             "epoch 1 of leader 1 was committed before, and cannot be aborted "
             "now");
     assert_false(f->s.in_doubt);
     other.generation++; /* another life of the leader may */
-    assert_int_equal(store_keep_decision(&f->s, &other, &f->err), 0);
+    assert_int_equal(store_write_decision(&f->s, &other, &f->err), 0);
     open_store(f);
     assert_int_equal(f->s.decisions_count, 3);
     assert_decision(&f->s, 1, 1, true);
@@ -449,7 +449,8 @@ FIXTURE_TEST(a_failed_decision_is_not_written_later)
         snprintf(path, sizeof(path), "%s/%s", f->dir, IN_THE_WAY[i]);
         (void)unlink(path);
         assert_int_equal(mkdir(path, 0700), 0);
-        assert_int_equal(store_keep_decision(&f->s, &refused, &f->err), ERR_IO);
+        assert_int_equal(
+                store_write_decision(&f->s, &refused, &f->err), ERR_IO);
         assert_contains(f->err.text, "epoch 7");
         assert_contains(f->err.text, "data_dir");
         assert_false(f->s.in_doubt);
@@ -476,7 +477,7 @@ FIXTURE_TEST(a_directory_that_may_not_be_written_refuses)
     }
     open_store(f);
     assert_int_equal(chmod(f->dir, 0500), 0);
-    assert_int_equal(store_keep_decision(&f->s, &decision, &f->err), ERR_IO);
+    assert_int_equal(store_write_decision(&f->s, &decision, &f->err), ERR_IO);
     assert_contains(f->err.text, "ermission");
     assert_int_equal(chmod(f->dir, 0700), 0);
 }
@@ -492,7 +493,7 @@ FIXTURE_TEST(a_failed_sync_after_the_rename_is_uncertain)
     assert_int_equal(close(f->s.dir_fd), 0);
     f->s.dir_fd = open(f->dir, O_PATH | O_DIRECTORY);
     assert_true(f->s.dir_fd >= 0);
-    assert_int_equal(store_keep_decision(&f->s, &decision, &f->err), ERR_IO);
+    assert_int_equal(store_write_decision(&f->s, &decision, &f->err), ERR_IO);
     assert_true(f->s.in_doubt);
     open_store(f); /* this time the new text was left */
     assert_false(f->s.in_doubt);
@@ -508,7 +509,7 @@ FIXTURE_TEST(a_reservation_is_read_again_and_rises)
     assert_int_equal(f->s.reserved_epoch, 0);
     for (size_t i = 0; i < 3; i++) {
         assert_int_equal(
-                store_keep_reservation(&f->s, PROMISES[i], &f->err), 0);
+                store_write_reservation(&f->s, PROMISES[i], &f->err), 0);
         assert_true(f->s.reserved_epoch == PROMISES[i]);
         open_store(f);
         assert_true(f->s.reserved_epoch == PROMISES[i]);
@@ -536,10 +537,10 @@ FIXTURE_TEST(a_failed_reservation_leaves_the_old_one)
     char path[96];
 
     open_store(f);
-    assert_int_equal(store_keep_reservation(&f->s, 1024, &f->err), 0);
+    assert_int_equal(store_write_reservation(&f->s, 1024, &f->err), 0);
     snprintf(path, sizeof(path), "%s/promise.new", f->dir);
     assert_int_equal(mkdir(path, 0700), 0);
-    assert_int_equal(store_keep_reservation(&f->s, 2048, &f->err), ERR_IO);
+    assert_int_equal(store_write_reservation(&f->s, 2048, &f->err), ERR_IO);
     assert_contains(f->err.text, "data_dir");
     assert_int_equal(f->s.reserved_epoch, 1024);
     assert_int_equal(rmdir(path), 0);

@@ -10,7 +10,7 @@
 #include "tests/cmocka.h"
 
 enum {
-    PATIENCE_MS = 20000,
+    WAIT_MIN_MS = 20000,
     ANSWERS_MAX = 16,
 };
 
@@ -40,7 +40,7 @@ static void keep(struct fixture *f, uint64_t epoch)
     store_writer_decision(&f->keeper, &decision);
 }
 
-static void on_kept(void *owner, enum store_writer_kind kind, const char *why)
+static void on_stored(void *owner, enum store_writer_kind kind, const char *why)
 {
     struct fixture *f = owner;
     uint64_t next = f->next_epoch;
@@ -94,9 +94,9 @@ static int setup(void **context)
     assert_int_equal(uv_timer_init(&f->loop, &f->ticks), 0);
     f->patience.data = f;
     f->ticks.data = f;
-    uv_timer_start(&f->patience, on_patience, PATIENCE_MS, 0);
+    uv_timer_start(&f->patience, on_patience, WAIT_MIN_MS, 0);
     f->keeper.owner = f;
-    f->keeper.on_kept = on_kept;
+    f->keeper.on_stored = on_stored;
     store_writer_init(&f->keeper, &f->loop, &f->store);
     *context = f;
     return 0;

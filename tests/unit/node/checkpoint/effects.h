@@ -180,7 +180,7 @@ static inline void h_write_reservation(
 {
     struct h_node *n = h->nodes[i];
 
-    assert_true(n->options.keeps);
+    assert_true(n->options.has_disk);
     if (n->reserve_hangs) {
         return;
     }

@@ -312,7 +312,7 @@ static inline void h_note_ack(
             continue;
         }
         if (a->member_generation == n->generation ||
-                (n->options.keeps && a->disk == n->disks)) {
+                (n->options.has_disk && a->disk == n->disks)) {
             assert_int_equal(a->leader, ack.leader);
             assert_int_equal(a->leader_generation, p->generation);
         }

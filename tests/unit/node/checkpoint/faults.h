@@ -15,12 +15,12 @@ static inline struct bytes fault_stage(struct choices c)
 static inline void fault_start(
         struct harness *h, struct choices c, size_t count)
 {
-    bool keeps = choose(c, 2) == 0;
+    bool has_disk = choose(c, 2) == 0;
 
     for (size_t i = 0; i < count; i++) {
         h_add(h, 10 * (i + 1));
         h->nodes[i]->options.interval_ms = 100 + choose(c, 1000);
-        h->nodes[i]->options.keeps = keeps;
+        h->nodes[i]->options.has_disk = has_disk;
     }
     h_boot_all(h);
 }

@@ -159,7 +159,7 @@ H_TEST(other_nodes_cannot_decide_what_we_are_storing)
     struct h_made_prepare prepare;
 
     h_create(h, 1);
-    h->nodes[0]->options.keeps = true;
+    h->nodes[0]->options.has_disk = true;
     h->nodes[0]->store_us = 20 * H_MS;
     h_boot(h, 0);
     h->has_fake_records = true;

@@ -114,7 +114,7 @@ static inline void h_start(struct harness *h, size_t count)
 static inline void h_start_with_disk(struct harness *h, uint64_t store_us)
 {
     h_create(h, 2);
-    h->nodes[0]->options.keeps = true;
+    h->nodes[0]->options.has_disk = true;
     h->nodes[0]->store_us = store_us;
     h_boot_all(h);
 }
@@ -400,7 +400,7 @@ static inline void h_start_under_node_2(struct harness *h, uint64_t store_us)
 {
     h_create(h, 3);
     h->nodes[0]->is_active = false;
-    h->nodes[1]->options.keeps = true;
+    h->nodes[1]->options.has_disk = true;
     h->nodes[1]->store_us = store_us;
     h_boot_all(h);
     h_run(h, 10);

@@ -228,7 +228,7 @@ H_TEST(nothing_is_presumed_of_epochs_before_a_full_history)
 
     h_start(h, 2);
     c = &h->nodes[0]->cp;
-    c->options.keeps = true;
+    c->options.has_disk = true;
     c->options.first_generation = 1;
     for (uint64_t i = 0; i < CHECKPOINT_HISTORY_MAX; i++) {
         checkpoint_restore(

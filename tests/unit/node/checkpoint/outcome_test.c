@@ -156,7 +156,7 @@ TEST(a_leader_may_pause_between_any_two_actions)
             h_init(&h, after);
             for (size_t i = 0; i < 3; i++) {
                 h_add(&h, i + 1);
-                h.nodes[i]->options.keeps = after % 2 == 0;
+                h.nodes[i]->options.has_disk = after % 2 == 0;
                 h_boot(&h, i);
             }
             h_gossip_all(&h);
@@ -300,7 +300,7 @@ H_TEST(a_decision_being_stored_is_not_presumed_aborted)
 
     h_create(h, 1);
     n = h->nodes[0];
-    n->options.keeps = true;
+    n->options.has_disk = true;
     n->store_us = 20 * H_MS;
     h_boot(h, 0);
     h_begin(h, 0);

@@ -147,7 +147,7 @@ H_TEST(two_answers_start_one_new_generation)
 {
     struct harness *h = *state;
     const struct control_request word = {
-            .why = CONTROL_WHY_BURIED, .generation = 1002};
+            .why = CONTROL_WHY_DECLARED_DEAD, .generation = 1002};
 
     h_start(h, 3);
     checkpoint_paused(&h->nodes[1]->cp, h->now_us, 100);

@@ -10,7 +10,7 @@ static void start(struct harness *h, size_t count, uint32_t expect)
 {
     h_create(h, count);
     for (size_t i = 0; i < count; i++) {
-        h->nodes[i]->options.keeps = true;
+        h->nodes[i]->options.has_disk = true;
         h->nodes[i]->options.expect = expect;
     }
     h_boot_all(h);
@@ -92,7 +92,7 @@ H_TEST(one_write_reserves_a_thousand_epochs)
 
     h_create(h, 2);
     for (size_t i = 0; i < 2; i++) {
-        h->nodes[i]->options.keeps = true;
+        h->nodes[i]->options.has_disk = true;
         h->nodes[i]->options.interval_ms = 10;
     }
     h_boot_all(h);
@@ -169,7 +169,7 @@ H_TEST(a_leader_without_a_reservation_refuses_requests)
     struct harness *h = *state;
 
     h_create(h, 1);
-    h->nodes[0]->options.keeps = true;
+    h->nodes[0]->options.has_disk = true;
     h->nodes[0]->reserve_hangs = true;
     h_boot(h, 0);
     h_refuse(h, 0, H_ALIGN_MS + 100,

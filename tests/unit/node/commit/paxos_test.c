@@ -212,7 +212,7 @@ static void settle(struct cluster *c, size_t at)
         case COMMIT_SEND:
             push(&c->links[at][action.peer - 1], action.text);
             break;
-        case COMMIT_KEEP:
+        case COMMIT_STORE:
             assert_null(n->writing);
             n->writing = copy(action.text);
             break;
@@ -278,7 +278,7 @@ static void start(struct cluster *c, size_t at)
             .generation = ++n->generation,
             .align_timeout_ms = ALIGN_MS,
             .expect = c->expect,
-            .keeps = true,
+            .has_disk = true,
             .stored = n->stored};
 
     set_sinks(sinks);
@@ -325,7 +325,7 @@ static void end_write(struct cluster *c, size_t at)
         free(n->stored);
         n->stored = n->writing;
         n->writing = NULL;
-        commit_kept(&n->commit, c->now_ms, NULL);
+        commit_stored(&n->commit, c->now_ms, NULL);
     }
 }
 
@@ -336,7 +336,7 @@ static void fail_write(struct cluster *c, size_t at)
     if (n->is_up && n->writing != NULL) {
         free(n->writing);
         n->writing = NULL;
-        commit_kept(&n->commit, c->now_ms, "the disk is full");
+        commit_stored(&n->commit, c->now_ms, "the disk is full");
         settle(c, at);
     }
 }
@@ -496,7 +496,7 @@ static bool have_all(const struct cluster *c, uint64_t epoch)
         const struct commit *commit = &c->nodes[i].commit;
 
         if (commit_log_head(&commit->log) < epoch || commit->has_changed ||
-                commit->is_keeping) {
+                commit->is_storing) {
             return false;
         }
     }
