@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "base/text/format.h"
-#include "clients/c/fields.h"
+#include "clients/protocol/fields.h"
 #include "clients/c/status_posix.h"
 #include "clients/c/stream_posix.h"
 #include "clients/c/thread_posix.h"

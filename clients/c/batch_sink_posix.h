@@ -21,7 +21,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "clients/c/batch_files_posix.h"
+#include "clients/c/files/batch_files_posix.h"
 #include "clients/c/run_file_posix.h"
 #include "clients/c/settle_posix.h"
 

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/text/json_walk.h"
-#include "clients/c/fields.h"
+#include "clients/protocol/fields.h"
 #include "clients/c/stream_posix.h"
 
 enum {

@@ -9,9 +9,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/entries_posix.h"
-#include "base/owner_posix.h"
-#include "clients/c/fields.h"
+#include "base/files/entries_posix.h"
+#include "base/files/owner_posix.h"
+#include "clients/protocol/fields.h"
 #include "clients/c/settle_posix.h"
 #include "clients/c/weft.h"
 

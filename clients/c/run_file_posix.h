@@ -13,7 +13,7 @@
  * Functions return 0, or ERR_IO with a message that names the file and the cause. */
 #pragma once
 
-#include "clients/c/commit_files_posix.h"
+#include "clients/c/files/commit_files_posix.h"
 #include "clients/protocol/client_posix.h"
 
 enum {

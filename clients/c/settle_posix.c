@@ -8,8 +8,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/entries_posix.h"
-#include "clients/c/fields.h"
+#include "base/files/entries_posix.h"
+#include "clients/protocol/fields.h"
 #include "clients/c/stream_posix.h"
 
 /* --- finding files --- */

@@ -5,7 +5,7 @@
  * attaches its sink meanwhile, and calls settle_files from time to time. */
 #pragma once
 
-#include "clients/c/commit_files_posix.h"
+#include "clients/c/files/commit_files_posix.h"
 #include "clients/c/weft.h"
 #include "clients/protocol/client_posix.h"
 

@@ -3,7 +3,7 @@
 #include <poll.h>
 #include <unistd.h>
 
-#include "clients/c/fields.h"
+#include "clients/protocol/fields.h"
 #include "clients/commands/cmd.h"
 #include "clients/commands/settings_posix.h"
 

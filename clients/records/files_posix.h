@@ -1,10 +1,10 @@
 /* The input of `weft send`: reads files and standard input, and sends their rows
- * (clients/records/rows.h). */
+ * (clients/formats/rows.h). */
 #pragma once
 
 #include "base/error.h"
 #include "clients/c/weft.h"
-#include "clients/records/rows.h"
+#include "clients/formats/rows.h"
 #include "clients/records/spool_posix.h"
 
 struct cli;

@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "base/text/xmalloc.h"
-#include "base/writeback_posix.h"
+#include "base/files/writeback_posix.h"
 
 enum {
     BUFFER_BYTES = 256 << 10, /* also of each pipe, if the system allows it */
@@ -35,7 +35,7 @@ struct run {
     size_t start;
     size_t end;
     size_t capacity;
-    size_t pending_bytes; /* of the output, for base/writeback_posix.h */
+    size_t pending_bytes; /* of the output, for base/files/writeback_posix.h */
     bool is_over; /* no other records follow */
 };
 

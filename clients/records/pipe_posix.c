@@ -17,7 +17,7 @@
 
 #include "base/text/format.h"
 #include "base/text/xmalloc.h"
-#include "clients/c/batch_files_posix.h"
+#include "clients/c/files/batch_files_posix.h"
 #include "clients/c/batches_posix.h"
 #include "clients/c/run_file_posix.h"
 #include "clients/c/status_posix.h"

@@ -11,12 +11,12 @@
  *
  * Output. Records go to standard output, which must not block, because the node's frames
  * must be handled while the reader is slow. With --commit-to they go into files: see
- * clients/c/commit_files.h. */
+ * clients/c/files/commit_files.h. */
 #pragma once
 
 #include "clients/c/run_file_posix.h"
 #include "clients/c/settle_posix.h"
-#include "clients/records/output.h"
+#include "clients/formats/output.h"
 
 enum {
     RECV_SENTENCES_MAX = 64, /* messages kept; further ones are counted */

@@ -14,7 +14,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/entries_posix.h"
+#include "base/files/entries_posix.h"
 #include "base/keyring.h"
 #include "base/text/xmalloc.h"
 

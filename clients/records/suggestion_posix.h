@@ -3,7 +3,7 @@
 #pragma once
 
 #include "clients/records/files_posix.h"
-#include "clients/records/magic.h"
+#include "clients/formats/magic.h"
 
 /* "is compressed; try gzip -dc a.gz | weft send words": continues the name of a file,
  * whose index is given. Without the command if there is none, or if it is longer than

@@ -6,6 +6,10 @@
 
 #include "node/commit/commit.h"
 
+enum {
+    COMMIT_SIGN_MS = 400, /* between signs of life while a cut is written */
+};
+
 static inline struct commit_term commit_term_of(const struct control_commit *r)
 {
     return (struct commit_term){.round = r->round, .leader = r->by};
@@ -35,6 +39,12 @@ static inline bool commit_leaves_out(
 
 /* --- commit.c --- */
 
+/* Sends WANT to the leader. */
+void commit_want_record(
+        struct commit *c, uint64_t now_ms, const struct control_commit *want);
+
+/* --- send.c --- */
+
 void commit_emit(struct commit *c, struct commit_action action);
 
 /* Sends a record, unless it is too long. */
@@ -44,6 +54,10 @@ void commit_send(
 /* The members of the next cut, for this node's streams. */
 void commit_set_members(struct commit *c, const struct control_commit *r);
 
+/* Writes this node's state to `c->text`. False: it is too long. */
+bool commit_write_state(struct commit *c, enum control_step step,
+        uint64_t attempt, const char *reason);
+
 /* Sends this node's state: as STATE, PROMISE or, with a reason, REFUSE. */
 void commit_send_state(struct commit *c, uint64_t peer, enum control_step step,
         uint64_t attempt, const char *reason);
@@ -52,13 +66,33 @@ void commit_send_state(struct commit *c, uint64_t peer, enum control_step step,
 bool commit_copy_value(struct commit *c, struct commit_accepted *value,
         const struct control_commit *r);
 
+void commit_free_value(struct commit_accepted *value);
+
 /* Reads a stored record; valid until the next call. */
 struct control_commit commit_read_value(
         struct commit *c, const struct commit_accepted *value);
 
-/* Sends WANT to the leader. */
-void commit_want_record(
-        struct commit *c, uint64_t now_ms, const struct control_commit *want);
+/* --- acceptor.c --- */
+
+/* Begins to write the state to disk, if it has changed and no write is running. */
+void commit_store_state(struct commit *c, uint64_t now_ms);
+
+/* Reports the stages that cannot be cut here, which is also a sign of life. */
+void commit_send_blocked(struct commit *c, uint64_t to);
+
+/* REFUSE with this node's state. A receiver that has more epochs answers with its own. */
+void commit_send_refusal(struct commit *c, uint64_t to, uint64_t attempt);
+
+/* --- decided.c --- */
+
+/* Ends this node's part in the running cut, if there is one. */
+void commit_cancel_cut(struct commit *c, enum shuffle_outcome_code outcome);
+
+/* The placements of the earlier run are still in force. */
+void commit_confirm_places(struct commit *c);
+
+/* Replaces the placements by those of a stored or received state. */
+void commit_take_places(struct commit *c, const struct control_commit *r);
 
 /* The next epoch is decided. */
 void commit_apply(

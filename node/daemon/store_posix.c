@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
-#include "base/owner_posix.h"
+#include "base/files/owner_posix.h"
 #include "base/text/format.h"
 #include "conf/key_file_posix.h"
 

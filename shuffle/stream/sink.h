@@ -172,6 +172,14 @@ void shuffle_sink_fail_streams(struct shuffle_streams *st,
 /* Back to GATHERING, unless the run is over. The sink has no open stream. */
 void shuffle_sink_gather(struct shuffle_streams *st, struct shuffle_sink *sink);
 
+/* Delivers what credit and marks allow, a block of each stream in turn. */
+void shuffle_sink_deliver(
+        struct shuffle_streams *st, struct shuffle_sink *sink);
+
+/* The client has written so many records since the start. False: more than it got. */
+bool shuffle_sink_acked(struct shuffle_streams *st, struct shuffle_sink *sink,
+        uint64_t records);
+
 /* A delivery that is not acked in full, by its order. */
 struct shuffle_delivery *shuffle_sink_delivery(
         struct shuffle_sink *sink, size_t index);

@@ -26,6 +26,15 @@
  * `connect_timeout`, and the stream goes on without loss or repetition. A
  * stream to our own node is the same object without a connection.
  *
+ * The files of this folder:
+ *
+ *   all           streams, stage, programs, send, stalled
+ *   source side   source ─► open_send ─► route ─► outstream
+ *   sink side     open_accept ─► instream ─► window ─► sink ─► workers, shares
+ *   cuts          cuts; of checkpoints: barriers, rotate;
+ *                 of committing stages: commit, blocked, pace, own_mark, named
+ *   LaminarDB     laminar
+ *
  * A core: verbs in, actions out. The node reports members, links, and the
  * frames of peers and local clients. It calls `shuffle_streams_flush` at the
  * end of each turn of its loop, and drains `shuffle_streams_next` after every
@@ -273,6 +282,9 @@ void shuffle_streams_begin(struct shuffle_streams *st, uint64_t now_ms);
 
 /* The same in the middle of one: another turn follows, and all are due. */
 void shuffle_streams_unsettle(struct shuffle_streams *st);
+
+/* Applies what is known of the members to sources and sinks. */
+void shuffle_streams_apply_facts(struct shuffle_streams *st);
 
 /* Asks for a tick at `at_ms`. */
 void shuffle_streams_arm(struct shuffle_streams *st, uint64_t at_ms);

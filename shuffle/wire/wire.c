@@ -428,3 +428,10 @@ bool shuffle_wire_decode(uint8_t tag, struct bytes payload, void *frame)
     }
     return !r.failed && r.rest.size == 0 && is_consistent(tag, frame);
 }
+
+bool shuffle_wire_decode_stream(
+        uint8_t tag, struct bytes payload, union shuffle_wire_frame *frame)
+{
+    return tag >= SHUFFLE_TAG_OPEN && tag <= SHUFFLE_TAG_NEED &&
+           shuffle_wire_decode(tag, payload, frame);
+}

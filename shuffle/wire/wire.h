@@ -278,6 +278,10 @@ union shuffle_wire_frame {
     struct shuffle_wire_fail fail;
 };
 
+/* False: malformed, or not a frame of a stream. */
+bool shuffle_wire_decode_stream(
+        uint8_t tag, struct bytes payload, union shuffle_wire_frame *frame);
+
 struct shuffle_wire_call {
     uint32_t id;
     struct bytes json;

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/writer.h"
-#include "clients/records/input.h"
+#include "clients/formats/input.h"
 #include "tests/fuzz/fuzz.h"
 
 /* The records in order, each after its length. */

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "base/writer.h"
-#include "clients/records/input.h"
-#include "clients/records/keys.h"
+#include "clients/formats/input.h"
+#include "clients/formats/keys.h"
 #include "tests/fuzz/fuzz.h"
 
 enum {

@@ -1,4 +1,4 @@
-/* `weft recv --commit-to` on a simulated host: the steps of clients/c/commit_files.h in a
+/* `weft recv --commit-to` on a simulated host: the steps of clients/c/files/commit_files.h in a
  * directory that a crash of the host sets back.
  *
  *   request ──► files of earlier runs ──► sink ──► end

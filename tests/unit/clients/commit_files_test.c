@@ -1,7 +1,7 @@
 /* Exactly-once output into files: the steps of each event, and random runs on a model
  * disk that loses what was not synced. */
 #include "base/prng.h"
-#include "clients/c/commit_files.h"
+#include "clients/c/files/commit_files.h"
 #include "tests/cmocka.h"
 #include "tests/repeat.h"
 

@@ -1,5 +1,5 @@
 /* CSV text as RFC 4180 and spreadsheets have it. */
-#include "clients/records/csv_end.h"
+#include "clients/formats/csv_end.h"
 #include "tests/cmocka.h"
 
 enum {

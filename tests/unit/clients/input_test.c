@@ -1,7 +1,7 @@
-#include "clients/records/input.h"
+#include "clients/formats/input.h"
 
 #include "clients/c/packer.h"
-#include "clients/records/output.h"
+#include "clients/formats/output.h"
 #include "tests/cmocka.h"
 
 enum {

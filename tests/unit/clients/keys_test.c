@@ -1,7 +1,7 @@
 /* The same key in every kind of file, and what JSON values become as keys. */
-#include "clients/records/keys.h"
+#include "clients/formats/keys.h"
 
-#include "clients/records/csv_end.h"
+#include "clients/formats/csv_end.h"
 #include "tests/cmocka.h"
 
 enum {

@@ -1,4 +1,4 @@
-#include "clients/records/magic.h"
+#include "clients/formats/magic.h"
 #include "tests/cmocka.h"
 
 #define BYTES(text) bytes_of(text, sizeof(text) - 1)

@@ -1,6 +1,6 @@
 /* Keys of tables as programs write them, and as they should not: each key is right, or
  * there is a message. */
-#include "clients/records/rows.h"
+#include "clients/formats/rows.h"
 
 #include "base/prng.h"
 #include "tests/cmocka.h"

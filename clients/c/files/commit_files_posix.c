@@ -1,5 +1,5 @@
 #define _GNU_SOURCE /* renameat2 */
-#include "clients/c/commit_files_posix.h"
+#include "clients/c/files/commit_files_posix.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -11,8 +11,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/owner_posix.h"
-#include "base/writeback_posix.h"
+#include "base/files/owner_posix.h"
+#include "base/files/writeback_posix.h"
 
 enum {
     FILE_MODE = 0666, /* and the umask */

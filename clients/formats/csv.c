@@ -1,4 +1,4 @@
-#include "clients/records/csv.h"
+#include "clients/formats/csv.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -6,7 +6,7 @@
 
 #include "base/edit.h"
 #include "base/text/xmalloc.h"
-#include "clients/records/block.h"
+#include "clients/formats/block.h"
 
 enum {
     LIST_BYTES = 300, /* of names in a message */

@@ -1,4 +1,4 @@
-#include "clients/records/input.h"
+#include "clients/formats/input.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -6,7 +6,7 @@
 
 #include "base/reader.h"
 #include "base/text/xmalloc.h"
-#include "clients/records/block.h"
+#include "clients/formats/block.h"
 
 static void grow(struct input *in, size_t capacity)
 {

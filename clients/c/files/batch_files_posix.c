@@ -1,4 +1,4 @@
-#include "clients/c/batch_files_posix.h"
+#include "clients/c/files/batch_files_posix.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/entries_posix.h"
+#include "base/files/entries_posix.h"
 #include "base/writer.h"
 #include "clients/protocol/client_posix.h"
 #include "shuffle/wire/record.h"

@@ -1,12 +1,12 @@
-#include "clients/records/keys.h"
+#include "clients/formats/keys.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/text/xmalloc.h"
 #include "base/writer.h"
-#include "clients/records/input.h"
-#include "clients/records/keys_json.h"
+#include "clients/formats/input.h"
+#include "clients/formats/keys_json.h"
 
 enum {
     FIRST_BYTES = 4096,

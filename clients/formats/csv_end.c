@@ -1,8 +1,8 @@
-#include "clients/records/csv_end.h"
+#include "clients/formats/csv_end.h"
 
 #include <string.h>
 
-#include "clients/records/block.h"
+#include "clients/formats/block.h"
 
 /* --- byte by byte --- */
 

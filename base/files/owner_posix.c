@@ -1,4 +1,4 @@
-#include "base/owner_posix.h"
+#include "base/files/owner_posix.h"
 
 #include <sys/stat.h>
 #include <unistd.h>

@@ -5,13 +5,13 @@
  *     read into rows.input …  rows_filled(&rows, n);
  *     while (rows_next(&rows, &row, &err) == ROWS_RECORD) …
  *
- * Joins the cutter (clients/records/input.h) and the finder of keys (clients/records/keys.h).
+ * Joins the cutter (clients/formats/input.h) and the finder of keys (clients/formats/keys.h).
  * No I/O. */
 #pragma once
 
 #include "base/error.h"
-#include "clients/records/input.h"
-#include "clients/records/keys.h"
+#include "clients/formats/input.h"
+#include "clients/formats/keys.h"
 
 enum {
     ROWS_FIELD_BYTES = 80, /* name of a key's field, in a message */

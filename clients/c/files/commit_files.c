@@ -1,4 +1,4 @@
-#include "clients/c/commit_files.h"
+#include "clients/c/files/commit_files.h"
 
 #include <assert.h>
 #include <inttypes.h>

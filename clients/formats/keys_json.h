@@ -3,7 +3,7 @@
  * `name` is a member of the object, or else a path: in a.b it is the member b of a. */
 #pragma once
 
-#include "clients/records/keys.h"
+#include "clients/formats/keys.h"
 
 /* `text` is borrowed from the record, or written to `room`, which has at least the record's
  * size. */

@@ -4,7 +4,7 @@
  *   line    none                            the whole line
  *   field   --key-field N[,N]               field N, split at every delimiter
  *   csv     --csv --key-field N[,N] or NAME[,NAME]
- *                                           the field without quotes (clients/records/csv.h)
+ *                                           the field without quotes (clients/formats/csv.h)
  *           --csv                           the whole record
  *   json    --json FIELD[,FIELD]            the field's value as text
  *
@@ -29,7 +29,7 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
-#include "clients/records/csv.h"
+#include "clients/formats/csv.h"
 
 enum {
     KEYS_FIELDS_MAX = 16,

@@ -1,4 +1,4 @@
-#include "clients/records/output.h"
+#include "clients/formats/output.h"
 
 #include <assert.h>
 #include <stdlib.h>

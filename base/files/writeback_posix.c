@@ -1,5 +1,5 @@
 #define _GNU_SOURCE /* sync_file_range */
-#include "base/writeback_posix.h"
+#include "base/files/writeback_posix.h"
 
 #include <fcntl.h>
 #include <unistd.h>

@@ -1,4 +1,4 @@
-#include "clients/records/magic.h"
+#include "clients/formats/magic.h"
 
 #include <string.h>
 

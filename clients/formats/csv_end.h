@@ -1,4 +1,4 @@
-/* Finds the end of each CSV record, and counts its fields (clients/records/csv.h).
+/* Finds the end of each CSV record, and counts its fields (clients/formats/csv.h).
  *
  * Usually all of a record has arrived, and its quotes are where RFC 4180 has them: it is
  * searched 64 bytes at a time. Any other one is parsed byte by byte, in portions as it
@@ -10,7 +10,7 @@
  */
 #pragma once
 
-#include "clients/records/csv.h"
+#include "clients/formats/csv.h"
 
 enum csv_state {
     CSV_FIELD, /* before a field, or in the space before it */

@@ -1,4 +1,4 @@
-/* The files of a committing sink: performs the steps of clients/c/commit_files.h in one
+/* The files of a committing sink: performs the steps of clients/c/files/commit_files.h in one
  * directory, for `weft recv --commit-to` and for batches (batches_posix.c).
  *
  * Each file of CSV records begins with their header. A sink that joins running sources
@@ -11,7 +11,7 @@
  * Functions return 0, or ERR_IO with a message that names the file and the cause. */
 #pragma once
 
-#include "clients/c/commit_files.h"
+#include "clients/c/files/commit_files.h"
 
 struct commit_directory {
     struct commit_files files;
@@ -23,7 +23,7 @@ struct commit_directory {
     size_t blank_bytes; /* a header of this size is replaced when a longer one is known */
     size_t current_header_bytes; /* at the begin of the current file */
     size_t marked_header_bytes;
-    size_t pending_bytes; /* for base/writeback_posix.h */
+    size_t pending_bytes; /* for base/files/writeback_posix.h */
     bool is_full; /* a step or a write has failed for lack of room on the disk */
 };
 

@@ -1,4 +1,4 @@
-#include "base/entries_posix.h"
+#include "base/files/entries_posix.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -14,7 +14,7 @@
 
 #include <sys/types.h>
 
-#include "clients/c/commit_files.h"
+#include "clients/c/files/commit_files.h"
 
 enum {
     BATCH_HEAD_BYTES = 8, /* before the header */

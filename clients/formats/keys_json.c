@@ -1,4 +1,4 @@
-#include "clients/records/keys_json.h"
+#include "clients/formats/keys_json.h"
 
 #include <string.h>
 

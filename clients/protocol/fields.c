@@ -1,4 +1,4 @@
-#include "clients/c/fields.h"
+#include "clients/protocol/fields.h"
 
 #include <string.h>
 

@@ -1,11 +1,11 @@
-#include "clients/records/rows.h"
+#include "clients/formats/rows.h"
 
 #include <stdio.h>
 #include <string.h>
 
 #include "base/hash.h"
 #include "base/text/format.h"
-#include "clients/records/block.h"
+#include "clients/formats/block.h"
 
 void rows_init(
         struct rows *r, const struct rows_options *options, size_t record_max)

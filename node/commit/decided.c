@@ -1,0 +1,161 @@
+/* Paxos learner: applies decided epochs, one by one or from another node's state. */
+#include "node/commit/internal.h"
+
+/* What became of this node's part in the latest cut. */
+static struct commit_action end_cut(
+        struct commit *c, enum shuffle_outcome_code outcome)
+{
+    struct commit_action action = {.type = COMMIT_DECIDED,
+            .cut = c->cut,
+            .epoch = c->epoch,
+            .outcome = outcome};
+
+    c->cut = 0;
+    c->sign_ms = UINT64_MAX;
+    return action;
+}
+
+void commit_cancel_cut(struct commit *c, enum shuffle_outcome_code outcome)
+{
+    if (c->cut != 0) {
+        commit_emit(c, end_cut(c, outcome));
+    }
+}
+
+static void set_decided(struct commit *c, uint64_t now_ms, uint64_t keeper)
+{
+    if (c->keeper != keeper || c->keeper_epoch == 0) {
+        c->keeper = keeper;
+        c->keeper_epoch = commit_log_head(&c->log);
+    }
+    if (c->accepted.epoch <= commit_log_head(&c->log)) {
+        commit_free_value(&c->accepted);
+    }
+    c->has_changed = true;
+    commit_store_state(c, now_ms);
+}
+
+/* The cut of the latest epoch included all stages but those in `without`. */
+static void note_cut(struct commit *c, const struct control_commit *r)
+{
+    for (size_t i = 0; i < c->places_count; i++) {
+        if (!commit_leaves_out(r, bytes_text(c->places[i].stage))) {
+            c->places[i].cut_epoch = r->epoch;
+        }
+    }
+    c->cut_epoch = r->epoch;
+}
+
+void commit_confirm_places(struct commit *c)
+{
+    struct shuffle_cut_placement places[COMMIT_STAGES_MAX];
+    const struct control_commit r = {
+            .places = places, .places_count = c->places_count};
+
+    for (size_t i = 0; i < c->places_count; i++) {
+        places[i] = (struct shuffle_cut_placement){
+                bytes_text(c->places[i].stage), c->places[i].sinks};
+    }
+    if (c->is_unsure) {
+        commit_emit(c,
+                (struct commit_action){.type = COMMIT_DECIDED, .record = &r});
+    }
+    c->is_unsure = false;
+}
+
+void commit_apply(
+        struct commit *c, uint64_t now_ms, const struct control_commit *r)
+{
+    uint64_t cut = commit_cut_number(r->leader, r->generation, r->attempt);
+    struct commit_action action =
+            end_cut(c, c->cut == cut ? SHUFFLE_OUTCOME_COMMITTED
+                                     : SHUFFLE_OUTCOME_ABORTED);
+
+    assert(r->epoch == commit_log_head(&c->log) + 1);
+    commit_confirm_places(c);
+    commit_log_add(&c->log, r->epoch, r->leader, r->generation, r->attempt);
+    if (r->has_cut) {
+        note_cut(c, r);
+    }
+    if (action.outcome == SHUFFLE_OUTCOME_COMMITTED) {
+        c->is_cut_off = false; /* the leader has this node's answer */
+    }
+    commit_set_places(c, r->places, r->places_count);
+    action.record = r;
+    commit_emit(c, action);
+    commit_names_apply(c, r);
+    set_decided(c, now_ms, r->keeper);
+}
+
+void commit_take_places(struct commit *c, const struct control_commit *r)
+{
+    c->cut_epoch = r->cut_epoch;
+    commit_clear_places(c);
+    commit_set_places(c, r->places, r->places_count);
+    for (size_t i = 0; i < r->behind_count; i++) {
+        struct commit_place *place =
+                (struct commit_place *)(uintptr_t)commit_find_place(
+                        c, r->behind[i].stage);
+
+        if (place != NULL) {
+            place->cut_epoch = r->behind[i].epoch;
+        }
+    }
+}
+
+/* Ends this node's part in the stages that had a cut without it since epoch `head`. `own`
+ * is the epoch of a cut with it, or 0. */
+static void end_missed(struct commit *c, uint64_t head, uint64_t own)
+{
+    struct shuffle_wait spared[COMMIT_STAGES_MAX];
+    struct control_commit r = {.step = CONTROL_BLOCKED, .without = spared};
+
+    for (size_t i = 0; i < c->places_count; i++) {
+        const struct commit_place *place = &c->places[i];
+
+        if (place->cut_epoch <= head || place->cut_epoch == own) {
+            spared[r.without_count++] =
+                    (struct shuffle_wait){.stage = bytes_text(place->stage)};
+        }
+    }
+    commit_emit(c, (struct commit_action){.type = COMMIT_MISSED, .record = &r});
+}
+
+void commit_catch_up(
+        struct commit *c, uint64_t now_ms, const struct control_commit *r)
+{
+    uint64_t head = commit_log_head(&c->log);
+    enum shuffle_outcome_code outcome;
+    struct commit_action action;
+    uint64_t own;
+
+    if (r->epoch == head && c->has_joined) {
+        commit_confirm_places(c);
+    }
+    if (r->epoch <= head || !commit_log_merge(&c->log, r->log)) {
+        return;
+    }
+    if (!c->has_joined) {
+        commit_take_places(c, r);
+        commit_names_replace(c, r);
+        c->is_unsure = true;
+        set_decided(c, now_ms, r->keeper);
+        return;
+    }
+    outcome = c->cut == 0 ? SHUFFLE_OUTCOME_UNKNOWN
+                          : commit_log_find(&c->log, c->epoch, c->cut);
+    own = outcome == SHUFFLE_OUTCOME_COMMITTED ? c->epoch : 0;
+    action = end_cut(c, outcome);
+    commit_take_places(c, r);
+    if (r->cut_epoch > head && r->cut_epoch != own && !c->is_unsure) {
+        commit_emit(c,
+                action); /* before the new placements, which may have new sinks */
+        end_missed(c, head, own);
+        action = (struct commit_action){.type = COMMIT_DECIDED};
+    }
+    action.record = r;
+    commit_emit(c, action);
+    commit_names_replace(c, r);
+    c->is_unsure = false;
+    set_decided(c, now_ms, r->keeper);
+}

@@ -1,0 +1,262 @@
+/* Local clients: which may attach, and where their frames go. */
+#include "shuffle/stream/streams.h"
+
+#include <assert.h>
+#include <stdio.h>
+
+#include "shuffle/stream/route.h"
+#include "shuffle/stream/send.h"
+#include "shuffle/stream/workers.h"
+#include "shuffle/wire/record.h"
+
+static size_t count_committing(const struct shuffle_streams *st)
+{
+    size_t count = 0;
+
+    for (const struct shuffle_sink *s = shuffle_sink_from(st->sinks, true);
+            s != NULL; s = shuffle_sink_from(s->next, true)) {
+        count++;
+    }
+    return count;
+}
+
+/* True if the program would be a committing sink that other nodes see. */
+static bool adds_committing(const struct shuffle_streams *st,
+        const struct shuffle_wire_attach *attach)
+{
+    const struct shuffle_stage *stage = shuffle_stage_find(st, attach->stage);
+
+    return shuffle_role_commits(attach->role) &&
+           (stage == NULL || stage->sink == NULL);
+}
+
+static bool is_number(struct bytes digits)
+{
+    uint64_t number;
+
+    return digits.size == 0 || bytes_to_u64(digits, &number);
+}
+
+static const char *object_to_name(const struct shuffle_streams *st,
+        const struct shuffle_wire_attach *attach)
+{
+    struct bytes since;
+    struct bytes number = shuffle_attach_number(attach, &since);
+
+    if (shuffle_role_commits(attach->role)) {
+        return is_number(since) && is_number(number)
+                       ? NULL
+                       : "a committing sink names the epoch since which "
+                         "sources "
+                         "count, and the number that it had, in digits";
+    }
+    if (attach->role == SHUFFLE_ROLE_SINK) {
+        uint64_t workers = shuffle_attach_workers(attach);
+
+        return workers >= 1 && workers <= SHUFFLE_WORKERS_MAX
+                       ? NULL
+                       : "a sink waits for 1 to 256 workers";
+    }
+    if (!shuffle_wire_is_stage(attach->name)) {
+        return "a source is named as a stage is: with 1 to 64 letters, digits, "
+               "dots, dashes and underscores";
+    }
+    return st->commit.is_possible ? NULL
+                                  : "this node has no disk for names of "
+                                    "sources: set node.data_dir";
+}
+
+/* NULL, or why the client may not attach; `text` is memory for the reason. */
+static const char *objection(const struct shuffle_streams *st,
+        const struct shuffle_wire_attach *attach,
+        char text[static SHUFFLE_MESSAGE_BYTES])
+{
+    if (st->drain_at_ms != 0) {
+        return "the node is draining";
+    }
+    if (!shuffle_wire_is_stage(attach->stage)) {
+        return "a stage is named with 1 to 64 letters, digits, dots, dashes "
+               "and underscores";
+    }
+    if (!shuffle_record_is_format(attach->format)) {
+        (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
+                "there is no record format %u: 1 to 4 exist", attach->format);
+        return text;
+    }
+    if (attach->name.size > 0 && object_to_name(st, attach) != NULL) {
+        return object_to_name(st, attach);
+    }
+    if (attach->role != SHUFFLE_ROLE_SOURCE &&
+            attach->format == SHUFFLE_FORMAT_HASHED) {
+        return "record format 4 is for sources: a sink takes 1 or 2";
+    }
+    if (shuffle_role_commits(attach->role) &&
+            attach->format == SHUFFLE_FORMAT_LAMINAR) {
+        return "records of LaminarDB cannot be committed";
+    }
+    if ((attach->role == SHUFFLE_ROLE_WORKER ||
+                shuffle_attach_workers(attach) > 1) &&
+            attach->format != SHUFFLE_FORMAT_WHOLE) {
+        return "a sink that others may share takes records of format 1";
+    }
+    if (adds_committing(st, attach) &&
+            count_committing(st) >= SHUFFLE_COMMIT_SINKS_MAX) {
+        (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
+                "%d committing sinks are attached to this node already: end "
+                "one first, or use another node",
+                SHUFFLE_COMMIT_SINKS_MAX);
+        return text;
+    }
+    if ((attach->format == SHUFFLE_FORMAT_LAMINAR) !=
+            bytes_equal_text(attach->stage, "laminar")) {
+        return "the stage laminar takes records of format 3, and no other "
+               "stage does";
+    }
+    return NULL;
+}
+
+void shuffle_streams_attach(struct shuffle_streams *st, uint64_t now_ms,
+        uint32_t client, const struct shuffle_wire_attach *attach)
+{
+    char text[SHUFFLE_MESSAGE_BYTES];
+    const char *why = objection(st, attach, text);
+
+    shuffle_streams_begin(st, now_ms);
+    assert(client != 0 && shuffle_source_find(st, client) == NULL &&
+            shuffle_sink_find(st, client) == NULL);
+    if (why != NULL) {
+        shuffle_notify_refused(st, client, why);
+    } else if (attach->role != SHUFFLE_ROLE_SOURCE) {
+        shuffle_sink_attach(st, client, attach);
+    } else if (attach->format == SHUFFLE_FORMAT_LAMINAR) {
+        shuffle_laminar_attach(st, client);
+    } else {
+        shuffle_source_attach(st, client, attach);
+    }
+}
+
+void shuffle_streams_since(
+        struct shuffle_streams *st, uint32_t client, uint64_t since)
+{
+    const struct shuffle_program *program = shuffle_program_find(st, client);
+    struct shuffle_sink *sink = program == NULL ? NULL
+                                : program->worker != NULL
+                                        ? program->worker->sink
+                                        : program->sink;
+    bool is_first = sink != NULL &&
+                    (sink->workers == NULL || sink->workers->count == 1);
+
+    if (is_first && !sink->counts_names) {
+        sink->counts_names = true;
+        sink->names_since = since;
+    }
+}
+
+void shuffle_streams_ended(
+        struct shuffle_streams *st, uint32_t client, uint64_t sources)
+{
+    struct shuffle_sink *sink = shuffle_sink_find(st, client);
+
+    if (sink != NULL && sources > sink->named_ended) {
+        sink->ended += sources - sink->named_ended;
+        sink->named_ended = sources; /* names may be forgotten later */
+        shuffle_streams_unsettle(st);
+    }
+}
+
+static bool from_source(struct shuffle_streams *st,
+        struct shuffle_source *source, uint8_t tag,
+        const union shuffle_wire_frame *frame, struct block **own)
+{
+    switch (tag) {
+    case SHUFFLE_TAG_DATA:
+        return shuffle_route_data(st, source, &frame->data, own);
+    case SHUFFLE_TAG_MARK:
+        return shuffle_route_mark(st, source, &frame->mark);
+    case SHUFFLE_TAG_FAIL:
+        shuffle_source_cancel(st, source);
+        return true;
+    default:
+        return false;
+    }
+}
+
+static bool from_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
+        uint8_t tag, const union shuffle_wire_frame *frame)
+{
+    uint32_t client = sink->client;
+
+    switch (tag) {
+    case SHUFFLE_TAG_GRANT:
+        return shuffle_sink_granted(st, sink, &frame->grant);
+    case SHUFFLE_TAG_DONE:
+        return shuffle_sink_done(st, sink, &frame->done);
+    case SHUFFLE_TAG_MARK:
+        return shuffle_sink_echoed(st, sink, &frame->mark);
+    case SHUFFLE_TAG_FAIL:
+        shuffle_sink_abandon(st, sink);
+        shuffle_notify_close(st, client);
+        return true;
+    default:
+        return false;
+    }
+}
+
+static bool from_program(struct shuffle_streams *st,
+        const struct shuffle_program *program, uint8_t tag,
+        const union shuffle_wire_frame *frame, struct block **own)
+{
+    return program->source != NULL
+                   ? from_source(st, program->source, tag, frame, own)
+                   : from_sink(st, program->sink, tag, frame);
+}
+
+bool shuffle_streams_client(struct shuffle_streams *st, uint64_t now_ms,
+        uint32_t client, uint8_t tag, struct bytes payload, struct block *own)
+{
+    struct shuffle_program *program = shuffle_program_find(st, client);
+    struct shuffle_laminar_source *laminar =
+            program == NULL ? shuffle_laminar_find(&st->laminar, client) : NULL;
+    union shuffle_wire_frame frame;
+    bool is_fine = shuffle_wire_decode_stream(tag, payload, &frame) &&
+                   frame.stream == 0;
+
+    st->now_ms = now_ms;
+    if (program != NULL && program->worker != NULL) {
+        is_fine = is_fine &&
+                  shuffle_worker_receive(st, program->worker, tag, &frame);
+    } else if (program != NULL && program->source != NULL &&
+               tag == SHUFFLE_TAG_HEADER) {
+        is_fine = shuffle_route_header(program->source, payload);
+    } else if (program != NULL) {
+        shuffle_program_make_due(st, program);
+        is_fine = is_fine && from_program(st, program, tag, &frame, &own);
+    } else if (laminar != NULL) {
+        is_fine = is_fine &&
+                  shuffle_laminar_client(st, laminar, tag, &frame, &own);
+    } else {
+        is_fine = true; /* the client has ended already */
+    }
+    block_free(own);
+    return is_fine;
+}
+
+void shuffle_streams_client_gone(
+        struct shuffle_streams *st, uint64_t now_ms, uint32_t client)
+{
+    struct shuffle_source *source = shuffle_source_find(st, client);
+    struct shuffle_sink *sink = shuffle_sink_find(st, client);
+    const struct shuffle_program *program = shuffle_program_find(st, client);
+
+    shuffle_streams_begin(st, now_ms);
+    if (program != NULL && program->worker != NULL) {
+        shuffle_worker_gone(st, program->worker);
+    }
+    if (source != NULL) {
+        shuffle_source_abandon(st, source);
+    }
+    if (sink != NULL) {
+        shuffle_sink_abandon(st, sink);
+    }
+    shuffle_laminar_client_gone(st, client);
+}

@@ -1,0 +1,204 @@
+/* What the node reports of members and links, and its effect on the streams. */
+#include "shuffle/stream/streams.h"
+
+#include <assert.h>
+
+#include "shuffle/stream/open_send.h"
+
+void shuffle_streams_apply_facts(struct shuffle_streams *st)
+{
+    struct shuffle_instream *in = NULL;
+    struct shuffle_source *next_source;
+
+    st->has_facts = false;
+    shuffle_programs_make_due(st);
+    for (struct shuffle_source *s = st->sources; s != NULL; s = next_source) {
+        next_source = s->next;
+        if (!shuffle_source_check_nodes(st, s)) {
+            shuffle_open_send_try(st, s);
+        }
+    }
+    while ((in = shuffle_instream_next(st, in)) != NULL) {
+        shuffle_instream_check_node(st, in);
+    }
+    for (struct shuffle_sink *s = st->sinks; s != NULL; s = s->next) {
+        shuffle_sink_update(st, s);
+    }
+}
+
+void shuffle_streams_member(struct shuffle_streams *st, uint64_t now_ms,
+        const struct shuffle_member *member)
+{
+    assert(member->id != st->options.id);
+    shuffle_streams_begin(st, now_ms);
+    shuffle_members_set(&st->members, member);
+    st->has_facts = true;
+}
+
+void shuffle_streams_member_gone(
+        struct shuffle_streams *st, uint64_t now_ms, uint64_t id)
+{
+    shuffle_streams_begin(st, now_ms);
+    shuffle_members_remove(&st->members, id);
+    st->has_facts = true;
+}
+
+void shuffle_streams_received_at(
+        struct shuffle_streams *st, uint64_t id, uint64_t received_ms)
+{
+    struct shuffle_member_entry *entry = shuffle_members_find(&st->members, id);
+
+    if (entry != NULL && received_ms > entry->received_ms) {
+        entry->received_ms = received_ms;
+    }
+}
+
+void shuffle_streams_placed(struct shuffle_streams *st, uint64_t now_ms,
+        struct bytes stage, const struct shuffle_wire_sinks *sinks)
+{
+    const struct shuffle_stage *known = shuffle_stage_find(st, stage);
+
+    shuffle_streams_begin(st, now_ms);
+    for (struct shuffle_source *s = known == NULL ? NULL : known->sources;
+            s != NULL; s = s->next_of_stage) {
+        shuffle_open_send_placed(st, s, sinks);
+    }
+}
+
+static void streams_up(struct shuffle_streams *st, uint64_t peer)
+{
+    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        for (size_t i = 0; i < s->streams_count; i++) {
+            if (s->streams[i]->sink.node == peer) {
+                shuffle_source_link_up(st, s->streams[i]);
+            }
+        }
+    }
+}
+
+static void streams_down(struct shuffle_streams *st, uint32_t link)
+{
+    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        for (size_t i = 0; i < s->streams_count; i++) {
+            if (s->streams[i]->link == link) {
+                shuffle_source_link_down(st, s->streams[i]);
+            }
+        }
+    }
+}
+
+/* Our link to the member has ended, or is replaced. */
+static void lose_link(
+        struct shuffle_streams *st, struct shuffle_member_entry *entry)
+{
+    uint32_t link = entry->link;
+    uint64_t peer = entry->facts.id;
+
+    entry->link = 0;
+    streams_down(st, link);
+    shuffle_barriers_link_down(st, peer);
+}
+
+void shuffle_streams_link_up(struct shuffle_streams *st, uint64_t now_ms,
+        uint32_t link, uint64_t peer, bool outgoing)
+{
+    struct shuffle_member_entry *entry;
+
+    assert(link != 0 && link < SHUFFLE_LINK_SELF_BACK);
+    shuffle_streams_begin(st, now_ms);
+    if (outgoing) {
+        entry = shuffle_members_entry(&st->members, peer);
+        if (entry->link != 0 && entry->link != link) {
+            lose_link(st, entry);
+        }
+        entry->link = link;
+        streams_up(st, peer);
+    }
+    entry = shuffle_members_find(&st->members, peer);
+    if (entry != NULL) { /* else gossip does not know the node yet */
+        entry->received_ms = now_ms;
+    }
+}
+
+void shuffle_streams_claimed(struct shuffle_streams *st, uint32_t link,
+        uint64_t peer, uint64_t generation)
+{
+    struct shuffle_member_entry *entry =
+            shuffle_members_find(&st->members, peer);
+    struct shuffle_instream *in = NULL;
+
+    if (entry != NULL && entry->claimed_generation == generation) {
+        return; /* older ones are lost already */
+    }
+    while ((in = shuffle_instream_next(st, in)) != NULL) {
+        if (in->source.node == peer && in->source.generation < generation &&
+                in->state == SHUFFLE_IN_OPEN) {
+            shuffle_program_make_due(st, &in->sink->program);
+            shuffle_instream_lose(st, in);
+        }
+    }
+    if (entry != NULL) {
+        st->has_facts |= shuffle_members_note_claim(entry, link, generation);
+    }
+}
+
+void shuffle_streams_link_down(
+        struct shuffle_streams *st, uint64_t now_ms, uint32_t link)
+{
+    struct shuffle_member_entry *entry =
+            shuffle_members_link_down(&st->members, link);
+    struct shuffle_instream *in = NULL;
+
+    shuffle_streams_begin(st, now_ms);
+    if (entry == NULL) {
+        shuffle_open_accept_cancel(st, link, 0);
+        shuffle_laminar_link_down(st, link);
+        while ((in = shuffle_instream_next(st, in)) != NULL) {
+            if (in->link == link) {
+                shuffle_instream_link_down(st, in);
+            }
+        }
+        return;
+    }
+    entry->received_ms = now_ms;
+    lose_link(st, entry);
+    if (!entry->is_member) {
+        shuffle_members_remove(&st->members, entry->facts.id);
+    }
+    st->has_facts = true;
+}
+
+/* The source's stream to that node; NULL if it has none. */
+static struct shuffle_outstream *stream_to(
+        const struct shuffle_source *s, uint64_t peer)
+{
+    size_t at = shuffle_placement_find(&s->placement, peer);
+
+    return at < s->placement.sinks_count ? s->streams[at] : NULL;
+}
+
+void shuffle_streams_connecting(struct shuffle_streams *st, uint64_t now_ms,
+        uint64_t peer, const char *to)
+{
+    shuffle_streams_begin(st, now_ms);
+    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        struct shuffle_outstream *out = stream_to(s, peer);
+
+        if (out != NULL) {
+            shuffle_source_connecting(st, out, to);
+        }
+    }
+}
+
+void shuffle_streams_unreachable(struct shuffle_streams *st, uint64_t now_ms,
+        uint64_t peer, const char *text)
+{
+    shuffle_streams_begin(st, now_ms);
+    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        struct shuffle_outstream *out = stream_to(s, peer);
+
+        if (out != NULL) {
+            shuffle_source_unreachable(st, out, text);
+        }
+    }
+}
