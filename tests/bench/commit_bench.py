@@ -6,10 +6,10 @@ real nodes on loopback, `weft recv --commit-to`.
 
 The same lines go from one node to a sink on another: into committed files, the same behind
 `weft pipe` with `cat`, and through a plain `recv` into one file, which is synced at the
-end. Two and four sinks share the keys of a node, in turns with one. Then three sinks take lines
-at a steady rate, and one of them gets kill -9, or its node does: the time counts until all lines
-that were sent by then are in files. At last the leader of three nodes gets kill -9, until the
-next checkpoint commits.
+end. Two and four sinks share the keys of a node, in turns with one. Single lines are timed until they
+are in a file. Then three sinks take lines at a steady rate, and one of them gets kill -9, or its
+node does: the time counts until all lines that were sent by then are in files. At last the leader
+of three nodes gets kill -9, until the next checkpoint commits.
 """
 
 import glob
@@ -144,6 +144,35 @@ def bench_shared(cluster, rounds):
                   statistics.median(r / o for r, o in zip(rates, one)))
 
 
+# --- a record that comes alone ---
+
+
+def tell_quantiles(what, took):
+    took.sort()
+    for quantile, at in (("p50", len(took) // 2), ("p99", -1)):
+        rows.tell(f"{what}, {quantile}", took[at], "ms")
+
+
+def bench_alone(cluster, rounds):
+    """Each line comes after a pause, at another moment of the epochs' interval."""
+    import cluster as e2e
+
+    nodes = start(cluster, 2)
+    directory = os.path.join(cluster.dir, "alone")
+    nodes[1].spawn("recv", "alone", "--commit-to", directory, "-q")
+    send = nodes[0].spawn("send", "alone", "-q", stdin=subprocess.PIPE)
+    took = []
+    for turn in range(rounds + 1):  # the first one waits for the placement
+        time.sleep(2 + turn / (rounds + 1))
+        begin = time.monotonic()
+        send.stdin.write(b"%d\n" % turn)
+        send.stdin.flush()
+        e2e.wait_until("the line is in a file", lambda: b"%d" % turn in committed([directory]),
+                       every=0.001)
+        took.append((time.monotonic() - begin) * 1e3)
+    tell_quantiles("a single line until it is in a file", took[1:])
+
+
 # --- what a failure takes ---
 
 
@@ -174,12 +203,6 @@ def committed(directories):
             with open(name, "rb") as f:
                 lines.update(f.read().split())
     return lines
-
-
-def tell_quantiles(what, took):
-    took.sort()
-    for quantile, at in (("p50", len(took) // 2), ("p99", -1)):
-        rows.tell(f"{what}, {quantile}", took[at], "ms")
 
 
 def bench_failures(cluster, rounds, what):
@@ -229,6 +252,7 @@ def main():
     arguments = rows.begin(__doc__.splitlines()[0])
     rows.run((lambda c: bench_cost(c, arguments.rounds),
               lambda c: bench_shared(c, arguments.rounds),
+              lambda c: bench_alone(c, arguments.rounds),
               lambda c: bench_failures(c, arguments.rounds, "sink"),
               lambda c: bench_failures(c, arguments.rounds, "node"),
               lambda c: bench_leader(c, arguments.rounds)))

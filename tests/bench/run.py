@@ -150,6 +150,7 @@ TARGETS = {
     "static: lines between two nodes": (AT_MOST, 1.15, 1.0),
     "static: lines, encrypted": (AT_MOST, 1.15, 1.0),
     "static: lines into committed files": (AT_MOST, 1.3, 1.0),
+    "a single line until it is in a file, p99": (AT_MOST, 50, 10),
     "kill -9 of a sink until its lines are in files, p99": (AT_MOST, 1000, 1000),
     "kill -9 of a node until its lines are in files, p99": (AT_MOST, 1000, 1000),
     "kill -9 of the leader until the next checkpoint, p99": (AT_MOST, 1000, 1000),
