@@ -232,7 +232,8 @@ static bool wait_for_room(struct pipe *p)
     bool has_room;
 
     (void)error_set(&status, 0,
-            "%s waits: its output for %s has reached its limit of %s",
+            "%s waits: its output for %s has reached %s, a third of "
+            "--max-bytes",
             p->command[0], p->cli->arguments[1],
             format_bytes(p->part_bytes, limit));
     while (!(has_room = spool_bytes(&p->spool) < p->part_bytes) &&

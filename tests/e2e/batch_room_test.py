@@ -170,7 +170,7 @@ class RoomOfPipes(Room):
         max_bytes = 3 * (PART_BYTES + 1000)
         pipe = self.pipe(1, "cat", flags=["--max-bytes", str(max_bytes)])
         source = self.send_until(
-            f"cat waits: its output for {self.stage()}.out has reached its limit of 20.5 KiB")
+            f"cat waits: its output for {self.stage()}.out has reached 20.5 KiB, a third of")
         self.send_until("the sink is detached", source)
         self.assertLessEqual(size_of(self.path("pipe1")), max_bytes + PART_BYTES)
         self.check_end(source, pipe)
