@@ -1,7 +1,6 @@
 #include "base/text/write_json.h"
 
 #include <assert.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -10,12 +9,17 @@ void json_write(struct writer *w, const char *text)
     writer_put(w, bytes_text(text));
 }
 
+/* snprintf would take a third of the time of a long list of keys. */
 void json_write_number(struct writer *w, uint64_t number)
 {
-    char text[24];
+    char digits[20];
+    size_t first = sizeof(digits);
 
-    (void)snprintf(text, sizeof(text), "%" PRIu64, number);
-    json_write(w, text);
+    do {
+        digits[--first] = (char)('0' + number % 10);
+        number /= 10;
+    } while (number > 0);
+    writer_put(w, bytes_of(digits + first, sizeof(digits) - first));
 }
 
 void json_write_digits(struct writer *w, uint64_t number)
