@@ -6,7 +6,7 @@ set(CPACK_GENERATOR DEB)
 set(CPACK_SET_DESTDIR ON)
 set(CPACK_INSTALL_PREFIX /usr)
 set(CPACK_STRIP_FILES ON)
-set(CPACK_PRE_BUILD_SCRIPTS ${debian}/stage.cmake)
+set(CPACK_PRE_BUILD_SCRIPTS ${debian}/before_packing.cmake)
 
 set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "") # each component has its own
 set(CPACK_DEB_COMPONENT_INSTALL ON)

@@ -10,8 +10,8 @@
 
 enum {
     CONF_VALUE_BYTES = 256, /* any value as text, with its NUL */
-    CONF_PHRASE_BYTES =
-            128, /* description of the accepted text, with its NUL */
+    /* description of the accepted text, with its NUL */
+    CONF_PHRASE_BYTES = 128,
 };
 
 /* `values` is a struct conf, or another struct in which `setting->at` is an offset.

@@ -319,8 +319,8 @@ void gossip_tick(struct gossip *g, uint64_t now_ms)
 {
     gossip_update_clock(g, now_ms);
     if (now_ms >= g->next_round_ms) {
-        gossip_send_discard(
-                g); /* it may refer to members that are removed now */
+        /* it may refer to members that are removed now */
+        gossip_send_discard(g);
         run_round(g);
     } else {
         gossip_failure_detector_check(&g->members, true);

@@ -102,8 +102,8 @@ enum {
     GOSSIP_REMOVED_MAX = 5000, /* removed members remembered */
     GOSSIP_REMOVED_TRIED = 64, /* the latest ones, whose addresses are tried */
     GOSSIP_REMOVED_TRY_MS = 30000, /* between two attempts */
-    GOSSIP_COLLECTIONS =
-            16, /* garbage collections per tombstone_grace, at most */
+    /* garbage collections per tombstone_grace, at most */
+    GOSSIP_COLLECTIONS = 16,
     GOSSIP_UNCONFIRMED_INTERVALS = 8, /* in a full table, without a heartbeat */
     GOSSIP_SPREAD_INTERVALS = 2, /* until all nodes have a new heartbeat */
 };

@@ -26,8 +26,8 @@
 #include "gossip/wire/envelope.h"
 
 enum {
-    GOSSIP_SEALING_SLOTS =
-            8192, /* of windows, and of receivers; a power of 2 */
+    /* of windows, and of receivers; a power of 2 */
+    GOSSIP_SEALING_SLOTS = 8192,
     GOSSIP_SEALING_ANSWERS_MAX = 100, /* each second */
     GOSSIP_SEALING_WINDOW = 64, /* counters */
 };
@@ -73,8 +73,8 @@ struct gossip_opened {
     struct bytes message; /* borrowed until the next call; empty: dropped */
     struct bytes answer; /* a datagram to send back, or empty */
     const struct keyring_key *key; /* NULL if it is unknown or not encrypted */
-    uint64_t
-            key_id; /* the fingerprint in the datagram, also of an unknown key */
+    /* the fingerprint in the datagram, also of an unknown key */
+    uint64_t key_id;
     enum gossip_envelope_drop why; /* GOSSIP_ENVELOPE_OPENED: not dropped */
     bool must_repeat; /* the sender did not accept a message of this node, but will
             accept the next one */

@@ -45,9 +45,8 @@ struct gossip_pending_syn {
     struct addr to;
     uint32_t index; /* of the first member of the next span */
     bool is_single; /* no further spans follow */
-    struct bytes
-            wanted; /* the name of a suspect (gossip/suspects.h), or nothing; in its
-            member's memory */
+    /* the name of a suspect (gossip/suspects.h), or nothing; in its member's memory */
+    struct bytes wanted;
     bool is_open; /* the first span was sent */
     bool is_misaddressed; /* no member advertises `to` */
     enum gossip_version version;
@@ -72,8 +71,8 @@ struct gossip_reply {
 };
 
 struct gossip_sending {
-    struct gossip_pending_syn pending
-            [GOSSIP_PENDING_MAX]; /* those with further spans take turns */
+    /* those with further spans take turns */
+    struct gossip_pending_syn pending[GOSSIP_PENDING_MAX];
     size_t pending_count;
     struct bytes span; /* the latest span of a Syn, while `datagram` holds it */
     struct gossip_pending_syn span_start; /* its Syn before and after it */
@@ -81,9 +80,8 @@ struct gossip_sending {
     struct gossip_reply reply;
     struct gossip_split split; /* of `datagram`, if that is too large */
     struct addr split_to;
-    size_t span_bytes
-            [GOSSIP_VERSIONS]; /* estimated plain size of the entries that
-            fit into a Syn */
+    /* estimated plain size of the entries that fit into a Syn */
+    size_t span_bytes[GOSSIP_VERSIONS];
     size_t rotation; /* index of the member with which the next exchange
             starts */
     uint8_t *datagram; /* GOSSIP_DATAGRAM_BYTES */

@@ -40,8 +40,8 @@
 enum {
     GOSSIP_SUSPECTS_MAX = 8,
     GOSSIP_SUSPECT_STEPS = 5, /* per interval */
-    GOSSIP_SUSPECT_STEP_MIN_MS =
-            50, /* with a short interval: answers take time */
+    /* with a short interval: answers take time */
+    GOSSIP_SUSPECT_STEP_MIN_MS = 50,
     GOSSIP_SUSPECT_ASK_STEPS = 2,
     GOSSIP_SUSPECT_STEPS_MAX = 40,
     GOSSIP_SUSPECT_WITNESSES = 2, /* members asked per step */
@@ -56,8 +56,8 @@ struct gossip_suspect {
     bool has_answer; /* another member listed it in this step */
     unsigned steps;
     unsigned silent_steps; /* the latest ones, without a new heartbeat */
-    unsigned
-            unanswered_steps; /* the latest ones, without an answer of another member */
+    /* the latest ones, without an answer of another member */
+    unsigned unanswered_steps;
 };
 
 struct gossip_suspects {

@@ -55,9 +55,9 @@ struct kv_state {
     struct kv_tree_node *by_key;
     struct kv_entry *by_version;
     struct kv_entry *first; /* by version */
-    struct kv_entry
-            *timed; /* the next one to collect: the first that is not KV_SET.
-            A copy learns of higher versions later. */
+    /* the next one to collect: the first that is not KV_SET. A copy learns of higher versions
+     * later. */
+    struct kv_entry *timed;
     struct kv_entry *unreported; /* the next result of kv_state_next_change */
     uint64_t max_version;
     uint64_t last_gc_version;

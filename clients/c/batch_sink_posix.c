@@ -20,8 +20,8 @@
 
 enum {
     PAUSE_MS = 100, /* between two attempts */
-    REFUSED_MS =
-            10000, /* until a refusal is an error: the node may be ending */
+    /* until a refusal is an error: the node may be ending */
+    REFUSED_MS = 10000,
     ANSWER_MS = 2000, /* for the first answer, and for the last frames */
     LOCK_MS = 5000, /* for a program that is ending */
     FULL_MS = 1000, /* the first pause for a full disk */

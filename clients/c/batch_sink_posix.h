@@ -34,8 +34,8 @@ enum batch_sink_state {
 /* What the program may know. */
 struct batch_news {
     enum batch_sink_state state;
-    uint64_t
-            ready; /* the epoch up to which the program may read files, or `after` */
+    /* the epoch up to which the program may read files, or `after` */
+    uint64_t ready;
     uint64_t lost; /* sources */
     struct error loss; /* the first of them */
     struct error reason; /* of the failure, or what the sink waits for */
@@ -58,18 +58,18 @@ struct batch_sink {
     uint64_t records; /* that the present sink has written */
     uint64_t bytes;
     uint64_t highest; /* epoch of a file with its final name */
-    uint64_t
-            refused_ms; /* since when the node refuses the sink; 0 = it does not */
+    /* since when the node refuses the sink; 0 = it does not */
+    uint64_t refused_ms;
     char *header; /* of CSV records; NULL = none yet */
     uint8_t *head; /* the first bytes of a file with that header */
     uint8_t blank[BATCH_HEAD_BYTES]; /* the same without one */
     struct bytes dropped; /* records like this are the header */
-    struct batch_usage
-            usage; /* at the latest look, with the bytes written since */
+    /* at the latest look, with the bytes written since */
+    struct batch_usage usage;
     bool is_at_limit; /* records would have exceeded `max_bytes` */
     bool was_detached; /* for lack of room, at any time */
-    uint64_t
-            full_ms; /* the latest pause for a full disk; 0 = none since a batch */
+    /* the latest pause for a full disk; 0 = none since a batch */
+    uint64_t full_ms;
     struct client status; /* why the sink is detached */
     struct error error;
 

@@ -20,8 +20,8 @@ struct linger {
     pthread_cond_t changed;
     pthread_t thread;
     bool is_running;
-    atomic_bool
-            is_due; /* there are records to send; also read without the lock */
+    /* there are records to send; also read without the lock */
+    atomic_bool is_due;
     bool is_closing;
     bool (*flush)(void *owner); /* false: call again after LINGER_MS */
     void *owner;

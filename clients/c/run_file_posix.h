@@ -17,8 +17,8 @@
 #include "clients/protocol/client_posix.h"
 
 enum {
-    RUN_LATEST_MS =
-            10000, /* a node that joins knows it after a few gossip intervals */
+    /* a node that joins knows it after a few gossip intervals */
+    RUN_LATEST_MS = 10000,
 };
 
 #define RUN_FILE_SUFFIX ".since"
@@ -34,8 +34,8 @@ struct run_file {
     int fd; /* locked; -1 = no run has begun */
     bool is_continued; /* the file is that of an earlier program */
     bool is_counting; /* the node counts ended sources */
-    uint64_t
-            next; /* epoch that the node must know before a new run; 0 = none yet */
+    /* epoch that the node must know before a new run; 0 = none yet */
+    uint64_t next;
     uint64_t deadline_ms; /* for that */
 };
 

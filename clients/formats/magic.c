@@ -3,8 +3,8 @@
 #include <string.h>
 
 enum {
-    PARTS_BYTES =
-            1024, /* of a zip file, where a spreadsheet has its first names */
+    /* of a zip file, where a spreadsheet has its first names */
+    PARTS_BYTES = 1024,
 };
 
 #define ROW(bytes, what, command, filter)                                      \

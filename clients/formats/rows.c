@@ -410,8 +410,8 @@ static void compare_first(struct rows *r, struct bytes record)
 }
 
 enum {
-    LATER_HEADER =
-            ROWS_HEADER + 1, /* equal to that of the first file: not sent */
+    /* equal to that of the first file: not sent */
+    LATER_HEADER = ROWS_HEADER + 1,
 };
 
 /* The first record of a file may be a header. Not inline, so that the hot path stays

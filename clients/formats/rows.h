@@ -46,8 +46,8 @@ struct rows {
     struct rows_doubt foreign; /* its row */
     uint64_t first_line; /* of the first file without a header: its hash */
     uint64_t first_fields; /* and the sum of those of its fields */
-    struct rows_doubt
-            mixed; /* the same fields begin another file in another order */
+    /* the same fields begin another file in another order */
+    struct rows_doubt mixed;
     struct rows_doubt odd; /* fields are missing, or quotes misplaced */
 };
 

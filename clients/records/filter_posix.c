@@ -102,8 +102,8 @@ static int spawn(const struct filter *f, int in_fd, int out_fd, pid_t *process)
     sigset_t signals;
     int rc;
 
-    (void)signal(
-            SIGCHLD, SIG_DFL); /* if it is ignored, the exit code is lost */
+    /* if it is ignored, the exit code is lost */
+    (void)signal(SIGCHLD, SIG_DFL);
     (void)posix_spawn_file_actions_init(&files);
     (void)posix_spawn_file_actions_adddup2(&files, in_fd, STDIN_FILENO);
     (void)posix_spawn_file_actions_adddup2(&files, out_fd, STDOUT_FILENO);

@@ -44,8 +44,8 @@ struct spool {
     size_t next; /* of them, to be read */
     uint64_t serial; /* N of the latest one */
     uint64_t committed; /* records under the source's name */
-    uint64_t
-            missing; /* of them, those that files of an earlier source must still have */
+    /* of them, those that files of an earlier source must still have */
+    uint64_t missing;
     char file[SPOOL_NAME_BYTES * 2]; /* path of the latest one */
 };
 

@@ -35,8 +35,8 @@ enum {
 
 /* A reply has the version of the message that it answers. */
 enum gossip_version {
-    GOSSIP_V0 =
-            0, /* the digest is a count and entries; all chitchats read it */
+    /* the digest is a count and entries; all chitchats read it */
+    GOSSIP_V0 = 0,
     GOSSIP_V1 = 1, /* the digest is a block stream; since chitchat 0.12 */
 };
 

@@ -18,9 +18,8 @@
 #include "gossip/wire/message.h"
 
 enum {
-    GOSSIP_SMALL_BYTES =
-            1200 - 80, /* 1,200 with encryption (gossip/wire/envelope.h),
-            which fit every path that carries IPv6 */
+    /* 1,200 with encryption (gossip/wire/envelope.h), which fit every path that carries IPv6 */
+    GOSSIP_SMALL_BYTES = 1200 - 80,
     GOSSIP_PART_HEADER_BYTES = GOSSIP_HEADER_BYTES + 8 + 1 + 1,
     GOSSIP_PART_BYTES = GOSSIP_SMALL_BYTES - GOSSIP_PART_HEADER_BYTES,
     GOSSIP_PARTS_MAX =

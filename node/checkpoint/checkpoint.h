@@ -80,8 +80,8 @@ enum {
     CHECKPOINT_TEXT_BYTES = 60 * 1024, /* one control record, with its NUL */
 
     CHECKPOINT_RETRY_MS = 1000, /* for requests without an answer */
-    CHECKPOINT_OUTCOME_MS =
-            2000, /* after the deadline, for the leader's word */
+    /* after the deadline, for the leader's word */
+    CHECKPOINT_OUTCOME_MS = 2000,
     CHECKPOINT_DRAIN_MS = 4000, /* for moving our own stages away */
     CHECKPOINT_PROBE_MS = 5000, /* between probes of suspended members */
     CHECKPOINT_UNPROBED_MS = 60000, /* suspension of a LaminarDB member */
@@ -339,8 +339,8 @@ struct checkpoint {
     struct checkpoint_stages rotate; /* stages whose placement is out of date */
     struct checkpoint_stages leaving; /* stages of draining members */
     struct checkpoint_rotation rotation;
-    struct shuffle_member_sink
-            sinks[CHECKPOINT_SINKS_MAX]; /* ascending stages */
+    /* ascending stages */
+    struct shuffle_member_sink sinks[CHECKPOINT_SINKS_MAX];
     uint8_t sink_names[CHECKPOINT_SINKS_MAX][SHUFFLE_STAGE_MAX];
     size_t sinks_count;
     struct checkpoint_drain drain;

@@ -167,42 +167,41 @@ struct control_commit {
     enum control_step step;
     uint64_t round; /* of the leader's term; 0 = none */
     uint64_t by; /* the leader of that term */
-    uint64_t
-            epoch; /* to decide; in PROMISE, REFUSE and STATE the latest decided one */
+    /* to decide; in PROMISE, REFUSE and STATE the latest decided one */
+    uint64_t epoch;
 
     /* PREPARE_CUT, ACCEPT, DECIDED, CANCEL: what is to be decided. */
     uint64_t leader; /* with generation and attempt, identifies the cut */
     uint64_t generation;
     uint64_t attempt; /* also in WRITTEN, REFUSE and BLOCKED */
     bool has_cut; /* false: only placements */
-    uint64_t
-            keeper; /* node whose disk alone has the decision; 0 = a majority */
+    /* node whose disk alone has the decision; 0 = a majority */
+    uint64_t keeper;
 
-    const struct shuffle_cut_placement
-            *places; /* new placements; in PROMISE, REFUSE
-            and STATE all of them; in WANT lost sinks */
+    /* new placements; in PROMISE, REFUSE and STATE all of them; in WANT lost sinks */
+    const struct shuffle_cut_placement *places;
     size_t places_count;
-    const uint64_t
-            *members; /* PREPARE_CUT, and BLOCKED by a leader: ascending ids */
+    /* PREPARE_CUT, and BLOCKED by a leader: ascending ids */
+    const uint64_t *members;
     size_t members_count;
     uint64_t wait_ms; /* PREPARE_CUT: for sinks; 0: no stage can be left out */
-    const struct shuffle_wait *
-            without; /* stages that are left out; in BLOCKED those that cannot be cut */
+    /* stages that are left out; in BLOCKED those that cannot be cut */
+    const struct shuffle_wait *without;
     size_t without_count;
     uint64_t difference; /* WRITTEN: of the records sent and received */
-    uint64_t
-            keeper_epoch; /* PROMISE, REFUSE, STATE: the first with the keeper */
+    /* PROMISE, REFUSE, STATE: the first with the keeper */
+    uint64_t keeper_epoch;
     uint64_t cut_epoch; /* PROMISE, REFUSE, STATE: the latest with a cut */
-    const struct control_stage_epoch
-            *behind; /* the same: stages that this cut left out */
+    /* the same: stages that this cut left out */
+    const struct control_stage_epoch *behind;
     size_t behind_count;
-    const struct shuffle_name
-            *names; /* of sources: ACCEPT, DECIDED and WRITTEN have
-            those that change, PROMISE, REFUSE and STATE all, WANT one that is requested */
+    /* of sources: ACCEPT, DECIDED and WRITTEN have those that change, PROMISE, REFUSE and STATE
+     * all, WANT one that is requested */
+    const struct shuffle_name *names;
     size_t names_count;
     struct bytes log; /* PROMISE, REFUSE, STATE: node/commit/log.h */
-    struct bytes
-            accepted; /* PROMISE, REFUSE, STATE: an ACCEPT record, or empty */
+    /* PROMISE, REFUSE, STATE: an ACCEPT record, or empty */
+    struct bytes accepted;
     struct bytes reason; /* REFUSE, CANCEL */
 };
 
@@ -220,10 +219,10 @@ struct control_placing {
     struct bytes stage;
     uint64_t ballot; /* LIST and SINK; REJECT: the highest known */
     uint64_t generation; /* SINK: of the sender's session */
-    uint64_t
-            number; /* SINK: of its sink; 0 = it has none. ASK: sinks to wait for */
-    const struct shuffle_cut_placement *
-            places; /* up to one: SINK: in force at the sink; PLACED: the answer */
+    /* SINK: of its sink; 0 = it has none. ASK: sinks to wait for */
+    uint64_t number;
+    /* up to one: SINK: in force at the sink; PLACED: the answer */
+    const struct shuffle_cut_placement *places;
     size_t places_count;
 };
 

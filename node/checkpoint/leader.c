@@ -6,8 +6,8 @@
 #include "base/writer.h"
 
 enum {
-    ANSWER_MS =
-            500, /* for refusals after `left_ms`, if `align_timeout` is far */
+    /* for refusals after `left_ms`, if `align_timeout` is far */
+    ANSWER_MS = 500,
 };
 
 static bool has_id(const uint64_t *ids, size_t count, uint64_t id)

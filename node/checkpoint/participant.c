@@ -5,8 +5,8 @@
 #include <string.h>
 
 enum {
-    LEFT_MAX =
-            8, /* times our `align_timeout`: the most that Prepare may give */
+    /* times our `align_timeout`: the most that Prepare may give */
+    LEFT_MAX = 8,
 };
 
 bool checkpoint_is_running(const struct checkpoint *c)

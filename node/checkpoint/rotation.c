@@ -7,8 +7,8 @@ enum {
     FIRST_LEFT_MS = 500, /* `left_ms` of the first one; doubles after each */
     WAIT_FACTOR = 4, /* a wait is this times `left_ms` */
     TRIES_MAX = 7, /* until the waits stay the same, at 256 s */
-    COMMITTED_TRIES =
-            3, /* after which 8 s pass: nodes publish the new placements */
+    /* after which 8 s pass: nodes publish the new placements */
+    COMMITTED_TRIES = 3,
 };
 
 void checkpoint_rotate_soon(struct checkpoint *c, uint64_t now_us, uint64_t due)

@@ -172,8 +172,8 @@ static void on_prepare(struct commit *c, uint64_t now_ms, uint64_t from,
         return;
     }
     c->promised = commit_term_of(r);
-    commit_cancel_cut(
-            c, SHUFFLE_OUTCOME_ABORTED); /* its leader has given it up */
+    /* its leader has given it up */
+    commit_cancel_cut(c, SHUFFLE_OUTCOME_ABORTED);
     c->cut = cut;
     c->is_written = false;
     c->epoch = r->epoch;

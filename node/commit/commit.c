@@ -96,8 +96,8 @@ void commit_generation(struct commit *c, uint64_t generation)
     assert(generation > c->options.generation);
     c->options.generation = generation;
     commit_self(c)->generation = generation;
-    commit_cancel_cut(
-            c, SHUFFLE_OUTCOME_UNKNOWN); /* other members may commit it */
+    /* other members may commit it */
+    commit_cancel_cut(c, SHUFFLE_OUTCOME_UNKNOWN);
     commit_lead_close(&c->lead);
     c->must_plan = true;
 }

@@ -87,8 +87,8 @@ struct commit_action {
     uint64_t epoch;
     enum shuffle_outcome_code outcome;
     const char *text; /* this and the next are valid until the next call */
-    const struct control_commit
-            *record; /* without log, accepted value and reason */
+    /* without log, accepted value and reason */
+    const struct control_commit *record;
 };
 
 struct commit_options {
@@ -164,8 +164,8 @@ struct commit_voter {
     uint64_t id;
     uint64_t generation;
     bool has_answered; /* in the present state */
-    uint64_t
-            heard_ms; /* of its latest message in that state, or of our first */
+    /* of its latest message in that state, or of our first */
+    uint64_t heard_ms;
 };
 
 struct commit_lead {
@@ -179,8 +179,8 @@ struct commit_lead {
     bool is_own; /* it has proposed the value, and not found it in a promise */
     uint64_t difference;
     struct shuffle_names names; /* with new counts, in the cut */
-    struct commit_accepted
-            value; /* to decide; ELECTING: found in the promises */
+    /* to decide; ELECTING: found in the promises */
+    struct commit_accepted value;
     uint64_t begun_ms; /* of a cut, or an election */
     uint64_t wait_ms; /* that sinks have for their part of the cut */
     uint64_t deadline_ms; /* of a cut */
@@ -217,9 +217,8 @@ struct commit {
     uint64_t store_begun_ms;
     uint64_t store_ms; /* retry after a failed write */
     bool is_disk_failing; /* the latest write has failed, or takes long */
-    uint64_t
-            disk_ms; /* when the leader is told again that sinks wait for that; 0 = it was
-            told that they do not */
+    /* when the leader is told again that sinks wait for that; 0 = it was told that they do not */
+    uint64_t disk_ms;
     uint64_t answer_to; /* 0 = none */
     enum control_step answer;
     uint64_t stored_to; /* the same for the write that is running */
@@ -235,18 +234,18 @@ struct commit {
     struct shuffle_names counted; /* its names with new counts */
     uint64_t cut_by; /* the leader to answer */
     bool is_split; /* that leader can leave out blocked stages */
-    uint64_t
-            sign_ms; /* when it gets the next sign of life; UINT64_MAX = never */
+    /* when it gets the next sign of life; UINT64_MAX = never */
+    uint64_t sign_ms;
     struct shuffle_waits blocked; /* stages that cannot be cut here */
 
     struct commit_lead lead;
     uint64_t seen_round; /* the highest of any term */
     uint64_t ask_ms; /* when this node asks for missing placements (again) */
-    uint64_t
-            unanswered_ms; /* since when the leader ignores `want`; 0 = it does not */
+    /* since when the leader ignores `want`; 0 = it does not */
+    uint64_t unanswered_ms;
     bool is_wanted; /* a member has asked the leader for an epoch */
-    uint64_t
-            wanted_epoch; /* the latest that has to be decided, with or without a cut */
+    /* the latest that has to be decided, with or without a cut */
+    uint64_t wanted_epoch;
     bool must_plan; /* placements may have to change */
     struct shuffle_names requested; /* that the next epoch can give */
     bool must_count; /* a name is requested whose source may have ended: a cut shows it */
@@ -265,10 +264,10 @@ struct commit {
     uint64_t watch_ms; /* when all this is checked again; UINT64_MAX = never */
 
     uint64_t waiting_ms; /* when `waiting` is found again */
-    struct shuffle_waits
-            waiting; /* stages that get no epochs for a second or more */
-    struct shuffle_waits
-            told; /* of these, what the leader has told this node */
+    /* stages that get no epochs for a second or more */
+    struct shuffle_waits waiting;
+    /* of these, what the leader has told this node */
+    struct shuffle_waits told;
     uint64_t told_until_ms; /* unless the leader repeats it */
 
     struct control_memory memory; /* of stored records while they are read */

@@ -382,8 +382,8 @@ static void on_refuse(struct commit *c, uint64_t now_ms, uint64_t from,
     }
     if (c->lead.state == COMMIT_CUTTING && r->attempt == c->lead.attempts) {
         if (!commit_can_split(c)) {
-            c->silent_count =
-                    0; /* a stage may need them: all are asked again */
+            /* a stage may need them: all are asked again */
+            c->silent_count = 0;
         }
         cancel(c, now_ms, RETRY_MS);
     }
@@ -416,8 +416,8 @@ static void on_want(struct commit *c, uint64_t now_ms, uint64_t from,
         c->wanted_epoch = r->epoch;
     }
     if (r->epoch != 0 && r->epoch <= commit_log_head(&c->log)) {
-        commit_send_state(
-                c, from, CONTROL_STATE, 0, ""); /* it lacks that one */
+        /* it lacks that one */
+        commit_send_state(c, from, CONTROL_STATE, 0, "");
     }
     for (size_t i = 0; i < r->places_count; i++) {
         const struct shuffle_cut_placement *lost = &r->places[i];

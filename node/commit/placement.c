@@ -6,8 +6,8 @@
 
 enum {
     PLAN_BYTES = 4 * SHUFFLE_SINKS_MAX * SHUFFLE_SINK_BYTES,
-    LOST_MS =
-            5000, /* until all nodes have the keys of a member without its lost sink */
+    /* until all nodes have the keys of a member without its lost sink */
+    LOST_MS = 5000,
 };
 
 /* --- placements in force --- */

@@ -52,12 +52,12 @@ enum {
     LOCAL_RESERVE_BYTES = 4 * 1024 * 1024,
     LOCAL_INPUT_BYTES = 96 * 1024 * 1024, /* incomplete frames of all clients */
     LOCAL_SHORT_BYTES = 16 * 1024, /* longest answer that uses the reserve */
-    LOCAL_UNREAD_BYTES =
-            16 * 1024, /* unread answers of a caller that may use the reserve */
+    /* unread answers of a caller that may use the reserve */
+    LOCAL_UNREAD_BYTES = 16 * 1024,
     LOCAL_FIRST_FRAME_MS = 5000,
     LOCAL_ANSWER_MS = 60000, /* without taking anything of an answer */
-    LOCAL_CROWDED_MS =
-            1000, /* instead of both, while places or memory are few */
+    /* instead of both, while places or memory are few */
+    LOCAL_CROWDED_MS = 1000,
     LOCAL_PREFIX_BYTES = 255, /* of a watch */
     LOCAL_STASH_BYTES = 512 * 1024, /* more than one read can bring */
     LOCAL_NOBODY = LOCAL_CLIENTS_MAX, /* instead of a number */
@@ -116,13 +116,13 @@ struct local_client {
     bool wants_write; /* output was queued since the latest WRITE action */
     bool wants_close;
     uint64_t since_ms; /* when it was accepted, or seen to be active */
-    uint64_t
-            heard; /* serial number of its latest input or output among all clients */
+    /* serial number of its latest input or output among all clients */
+    uint64_t heard;
     uint64_t seen; /* `heard` at since_ms */
     struct inbox in;
     struct outbox out;
-    struct block
-            *stash; /* frames received before the node was active, or NULL */
+    /* frames received before the node was active, or NULL */
+    struct block *stash;
 
     enum local_wait wait;
     uint32_t wait_call;

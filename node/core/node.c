@@ -11,8 +11,8 @@
 enum {
     BLOCKS_KEPT_BYTES = 16 * 1024 * 1024, /* free blocks kept for reuse */
     ALONE_AFTER_MS = 10000, /* without an answer from any seed */
-    LISTEN_INTERVALS =
-            3, /* after the first exchange, to learn about all members */
+    /* after the first exchange, to learn about all members */
+    LISTEN_INTERVALS = 3,
     DRAIN_MS = 6000, /* for running streams */
     STOP_MS = 7800, /* for the whole shutdown */
     LEFT_ROUNDS = 3,

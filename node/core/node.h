@@ -83,24 +83,24 @@ struct node_options {
     const char *version; /* of Weft */
     struct addr gossip_addr; /* the advertised one */
     unsigned cores; /* of the machine, published as `load:cores` */
-    uint64_t
-            memory_bytes; /* of the machine, published as `load:memory_bytes` */
+    /* of the machine, published as `load:memory_bytes` */
+    uint64_t memory_bytes;
     bool has_seeds; /* other than this node itself */
     uint64_t seed; /* for all random choices */
 
     struct gossip_options gossip; /* the node fills in cluster, self and seed */
-    struct shuffle_pool_options
-            pool; /* the node fills in id, generation, blocks and so on */
+    /* the node fills in id, generation, blocks and so on */
+    struct shuffle_pool_options pool;
     struct shuffle_streams_options streams; /* as for `pool` */
     struct checkpoint_options checkpoint; /* as for `pool` */
     const struct checkpoint_decision *decisions; /* of earlier runs */
     size_t decisions_count;
-    const char
-            *commits; /* state of earlier runs, or NULL; only for node_init */
+    /* state of earlier runs, or NULL; only for node_init */
+    const char *commits;
     const char *values; /* the same of keys that stay */
     size_t memory_budget_bytes;
-    const struct keyring
-            *keys; /* copied; NULL or empty: nothing is encrypted */
+    /* copied; NULL or empty: nothing is encrypted */
+    const struct keyring *keys;
     bool is_insecure; /* with keys: plain text for members without a common key */
 
     /* Receives each event of gossip before the node handles it, to observe
@@ -118,8 +118,8 @@ enum node_urgency {
 enum {
     NODE_OWN_MAX = 16, /* own actions that wait; further messages are dropped */
     NODE_VALUE_BYTES = 64 * 1024, /* longest value of a key, with its NUL */
-    NODE_PLACES_MAX =
-            1024, /* published placements of one member; more are ignored */
+    /* published placements of one member; more are ignored */
+    NODE_PLACES_MAX = 1024,
     NODE_SINK_LISTS = 4, /* keys with the plain sinks of a member */
     NODE_SINKS_MAX = (1 + NODE_SINK_LISTS) * CONTROL_STAGES_MAX,
     NODE_PLACES_BYTES = 256 * 1024, /* their sinks */
@@ -172,8 +172,8 @@ struct node_loop_facts {
     uint64_t udp_receive; /* failed receives */
     uint64_t udp_refused; /* datagrams from an unusable address */
     uint64_t udp_send; /* failed sends */
-    uint64_t
-            udp_full; /* datagrams dropped because the socket buffer was full */
+    /* datagrams dropped because the socket buffer was full */
+    uint64_t udp_full;
     uint64_t accept; /* failed accepts */
 };
 
@@ -186,11 +186,11 @@ enum {
 struct node_totals {
     uint64_t detections; /* members that were declared dead */
     uint64_t detection_ms; /* their silence until then */
-    uint64_t outcomes
-            [NODE_OUTCOMES]; /* of checkpoints, by shuffle_outcome_code */
+    /* of checkpoints, by shuffle_outcome_code */
+    uint64_t outcomes[NODE_OUTCOMES];
     uint64_t duration_us; /* of all checkpoints */
-    uint64_t
-            durations[NODE_DURATION_BUCKETS]; /* checkpoints up to each bound */
+    /* checkpoints up to each bound */
+    uint64_t durations[NODE_DURATION_BUCKETS];
 };
 
 enum {
@@ -244,8 +244,8 @@ struct node {
     struct gossip gossip;
     struct shuffle_pool pool;
     struct shuffle_streams streams;
-    struct control_memory
-            control; /* for the control message that is being read */
+    /* for the control message that is being read */
+    struct control_memory control;
     struct control_memory sink_memory[NODE_SINK_LISTS]; /* as `control` */
     uint64_t control_refused; /* invalid control messages */
     struct placement placement;
@@ -257,11 +257,11 @@ struct node {
     struct local local;
     struct {
         struct budget budget;
-        struct kv_state
-                names; /* of the keys that stay; their values are those of gossip */
+        /* of the keys that stay; their values are those of gossip */
+        struct kv_state names;
         uint64_t changes;
-        uint64_t
-                writing; /* the change up to which they are being stored; 0 = none */
+        /* the change up to which they are being stored; 0 = none */
+        uint64_t writing;
         char *text; /* what is written */
     } values;
     uint64_t asked; /* questions to other nodes */
@@ -277,12 +277,12 @@ struct node {
     struct bytes token_answer; /* a datagram to send before all others */
     struct addr token_answer_to;
     bool is_next_plain; /* to an address of no member, in an insecure node */
-    uint64_t
-            key_logged_ms; /* latest log message about an unknown key; 0 = none */
+    /* latest log message about an unknown key; 0 = none */
+    uint64_t key_logged_ms;
 
     uint64_t keys_retry_ms; /* when to store the keys again; 0 = they are */
-    uint64_t
-            keys_by; /* node that has ordered their latest change; 0 = this one */
+    /* node that has ordered their latest change; 0 = this one */
+    uint64_t keys_by;
     uint64_t logged_key; /* the primary one, according to the log */
     uint64_t rotation_logged_ms;
     uint64_t removed_keys[KEYRING_MAX]; /* a ring */
@@ -303,8 +303,8 @@ struct node {
     uint64_t stop_ms; /* time of node_stop */
     uint64_t left_round; /* gossip round in which `left` was published */
     uint64_t duplicate_logged_ms; /* latest log message about a duplicate id */
-    uint64_t
-            clone_logged_ms; /* the same about a clone of this node's identity */
+    /* the same about a clone of this node's identity */
+    uint64_t clone_logged_ms;
     struct node_refusal refusals[NODE_REFUSALS_MAX];
     struct addr caller; /* sends gossip with a key that this node lacks */
     bool is_caller_asked; /* its latest datagram was answered with a question */
@@ -313,8 +313,8 @@ struct node {
     bool has_others; /* at the latest check another member was live */
     unsigned asked_back; /* members that were asked to connect, in vain */
     uint64_t ask_back_ms; /* when to ask the next one */
-    uint64_t
-            unreached_logged_ms; /* latest log message that no other node reaches this one */
+    /* latest log message that no other node reaches this one */
+    uint64_t unreached_logged_ms;
     uint64_t unreachable_logged_ms; /* the same about an unreachable member */
     uint64_t shared_logged_ms; /* the same about two members with one address */
     size_t checked_member; /* index of the member that was checked last for a shared address */
@@ -323,10 +323,10 @@ struct node {
     uint64_t now_ms; /* of the latest call */
     uint64_t clock_us; /* from node_clock, or 0 */
 
-    struct addr
-            shuffle_addr; /* the advertised one; ADDR_NONE before the node listens */
-    uint64_t
-            changed_id; /* member whose changes the other cores do not know yet, or 0 */
+    /* the advertised one; ADDR_NONE before the node listens */
+    struct addr shuffle_addr;
+    /* member whose changes the other cores do not know yet, or 0 */
+    uint64_t changed_id;
 
     struct actions own; /* the node's own actions; texts are offsets */
     bool stop_due;
@@ -336,8 +336,8 @@ struct node {
     /* node_init does not clear the rest: pages that are never used take no memory */
     struct node_gone gone[NODE_GONE_MAX]; /* by the time of removal */
     struct checkpoint checkpoint;
-    struct shuffle_member_placement
-            places[NODE_PLACES_MAX]; /* of the member that is being updated */
+    /* of the member that is being updated */
+    struct shuffle_member_placement places[NODE_PLACES_MAX];
     uint8_t place_sinks[NODE_PLACES_BYTES]; /* which they point to */
     char value[NODE_VALUE_BYTES]; /* that is being written */
 };

@@ -116,8 +116,8 @@ void node_checkpoint_key(
             !gossip_member_node_id(m, &id) || node_member(n, id) != m) {
         return;
     }
-    (void)node_update_changed(
-            n); /* reports first whether the member speaks Weft */
+    /* reports first whether the member speaks Weft */
+    (void)node_update_changed(n);
     receive_record(n, id, e->version, kind, e->value);
 }
 

@@ -13,8 +13,8 @@
 enum {
     REFUSED_MS = 30000, /* for which a refusal counts */
     REFUSED_INTERVALS = 20, /* and this time besides */
-    CALLED_MS =
-            60000, /* after the start, in which a caller may be the cluster */
+    /* after the start, in which a caller may be the cluster */
+    CALLED_MS = 60000,
     LOST_TEXT_BYTES = 400, /* of the names of lost members */
     CONNECTED_MS = 10000, /* without a question after a sign of a connection */
     ASK_BACK_MS = 3000, /* between two questions in vain */

@@ -13,8 +13,8 @@
 
 enum {
     ANSWER_MS = 3000, /* an earlier release never answers */
-    INFO_BYTES =
-            256 * 1024, /* longest answer: it uses memory for urgent frames */
+    /* longest answer: it uses memory for urgent frames */
+    INFO_BYTES = 256 * 1024,
 };
 
 static const char error_head[] = "{\"error\"";

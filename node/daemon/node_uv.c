@@ -8,8 +8,8 @@
 #include "node/daemon/notify_posix.h"
 
 enum {
-    CLOSE_MS =
-            150, /* for handles and threads to end; then the process exits anyway */
+    /* for handles and threads to end; then the process exits anyway */
+    CLOSE_MS = 150,
 };
 
 void process_fail(struct process *p, int exit_code, const struct error *err)

@@ -64,8 +64,8 @@ struct process {
     bool has_node; /* with its shuffle, its turns and its store writer */
     bool has_local;
     struct advertise_choice advertised; /* the advertised gossip address */
-    uint64_t
-            address_lost_ms; /* since when the machine lacks this address, or 0 */
+    /* since when the machine lacks this address, or 0 */
+    uint64_t address_lost_ms;
     uint64_t bind_deadline_ms; /* end of the wait for a bind address, or 0 */
     uint64_t turn_began_ns; /* 0 = before the first turn */
     uint64_t waited_ns; /* total idle time at the start of the turn */

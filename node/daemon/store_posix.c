@@ -17,8 +17,8 @@
 
 enum {
     IDENTITY_BYTES_MAX = 3 * 21 + 1, /* "id generation first\n" and NUL */
-    DECISION_BYTES_MAX =
-            3 * 21 + 10, /* a longer word instead of the third number */
+    /* a longer word instead of the third number */
+    DECISION_BYTES_MAX = 3 * 21 + 10,
     DECISIONS_BYTES_MAX = STORE_DECISIONS_MAX * DECISION_BYTES_MAX,
     RESERVATION_BYTES_MAX = 32, /* "epoch\n", twenty digits */
 };

@@ -43,8 +43,8 @@ struct store {
     uint64_t id; /* 0 = none stored yet */
     uint64_t generation; /* 0 = none stored yet */
     uint64_t first_generation; /* of `id` with this directory */
-    struct checkpoint_decision
-            decisions[STORE_DECISIONS_MAX]; /* oldest first */
+    /* oldest first */
+    struct checkpoint_decision decisions[STORE_DECISIONS_MAX];
     size_t decisions_count;
     uint64_t reserved_epoch; /* 0 = none stored yet */
     bool in_doubt; /* see store_write_decision */

@@ -10,8 +10,8 @@ struct admin_call {
     struct admin_call *next;
     struct admin_http *self;
     struct MHD_Connection *connection;
-    const struct admin_resource
-            *resource; /* NULL until the request is accepted */
+    /* NULL until the request is accepted */
+    const struct admin_resource *resource;
     uint64_t deadline_ms;
     uint64_t progress_ms; /* when its client last took a part of the response */
     bool is_sending; /* its client has yet to send the rest of the request */

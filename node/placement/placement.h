@@ -40,8 +40,8 @@
 
 enum {
     PLACEMENT_STAGES_MAX = 256,
-    PLACEMENT_FORCES_MAX =
-            8, /* different placements in the answers to one list */
+    /* different placements in the answers to one list */
+    PLACEMENT_FORCES_MAX = 8,
     PLACEMENT_REPEAT_MS = 100, /* of messages without an answer */
     PLACEMENT_KEPT_MS = 1000, /* for which new sinks may have to wait */
 };

@@ -18,8 +18,8 @@ enum {
     WORLD_READ_BYTES = 128 * 1024, /* of one read */
     WORLD_SCRATCH_BYTES = 512 * 1024,
     WORLD_DECISIONS_MAX = 64, /* in a data_dir */
-    WORLD_DELAY_US =
-            60, /* maximum, from an input to the turn that processes it */
+    /* maximum, from an input to the turn that processes it */
+    WORLD_DELAY_US = 60,
 };
 
 /* Returns `items` with room for one more than `count`. The capacity is the next power of
@@ -60,8 +60,8 @@ struct world_packet {
 
 /* To a data_dir. */
 struct world_write {
-    enum node_action_type
-            type; /* NODE_STORE_DECISION, _RESERVATION, _COMMITS or _VALUES */
+    /* NODE_STORE_DECISION, _RESERVATION, _COMMITS or _VALUES */
+    enum node_action_type type;
     struct checkpoint_decision decision;
     uint64_t epoch; /* reserved */
     char *text; /* owned */
@@ -193,8 +193,8 @@ struct world_node {
     struct world_packet *socket[WORLD_SOCKET_MAX];
     size_t socket_count;
     struct world_endpoint *ends;
-    uint8_t *
-            input; /* the latest read; the core uses it until it has no actions */
+    /* the latest read; the core uses it until it has no actions */
+    uint8_t *input;
     struct world_program *first_client; /* that is connected */
     bool has_sigterm;
 
@@ -237,13 +237,13 @@ struct world_program {
     size_t number; /* in the order of creation */
     char stage[WORLD_STAGE_BYTES];
     char text[WORLD_TEXT_BYTES]; /* the latest message or JSON */
-    uint64_t
-            sent; /* records of a source, with those committed under its name before */
+    /* records of a source, with those committed under its name before */
+    uint64_t sent;
     char name[WORLD_STAGE_BYTES]; /* of a source; "" = none */
     size_t origin; /* the first source with this name; or the program itself */
     uint64_t base; /* records that were committed under the name before */
-    uint64_t
-            last; /* of an origin: the most that any source of the name has sent */
+    /* of an origin: the most that any source of the name has sent */
+    uint64_t last;
     uint64_t taken; /* records that a sink, or at its end a source, has acked */
     struct world_record *records; /* of a sink */
     size_t records_count;

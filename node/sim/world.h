@@ -112,8 +112,8 @@ struct world_options {
     const struct node_options *like;
 
     /* Callbacks with the number of the node; each may be NULL. */
-    void (*hook)(
-            void *owner, uint64_t node); /* after each call into its core */
+    /* after each call into its core */
+    void (*hook)(void *owner, uint64_t node);
     void (*news)(void *owner, uint64_t node, const struct gossip_action *news);
     /* Its process; WORLD_STOP: it has exited by itself. */
     void (*ended)(void *owner, uint64_t node, enum world_fault why);
@@ -225,8 +225,8 @@ struct world_sink_options {
     uint64_t pace_us; /* processing time of one record */
     size_t window_bytes; /* credit; 0: 64 KiB */
     bool commits; /* as `recv --commit-to`; the caller handles its records */
-    uint32_t
-            number; /* that it had before, with `commits`; else of workers; 0: none */
+    /* that it had before, with `commits`; else of workers; 0: none */
+    uint32_t number;
 };
 
 /* Each starts a program at a node that is up and returns its number. */

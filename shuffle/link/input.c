@@ -17,13 +17,13 @@
 /* The state and direction of a link, which decide what frames are allowed. */
 enum phase {
     PHASE_FIRST = 1 << 0, /* accepted, before Hello */
-    PHASE_SECOND =
-            1 << 1, /* accepted, after Hello: GREET or a frame of LaminarDB */
+    /* accepted, after Hello: GREET or a frame of LaminarDB */
+    PHASE_SECOND = 1 << 1,
     PHASE_FROM_LAMINAR = 1 << 2, /* accepted, from a LaminarDB peer */
     PHASE_FROM_WEFT = 1 << 3, /* accepted, from a Weft peer */
     PHASE_HELD = 1 << 4, /* accepted, greeted, waits for WELCOME */
-    PHASE_TO_LAMINAR =
-            1 << 5, /* outgoing, to a LaminarDB peer, which never answers */
+    /* outgoing, to a LaminarDB peer, which never answers */
+    PHASE_TO_LAMINAR = 1 << 5,
     PHASE_WELCOME = 1 << 6, /* outgoing, waits for WELCOME */
     PHASE_TO_WEFT = 1 << 7, /* outgoing, to a Weft peer */
 

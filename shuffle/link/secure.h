@@ -56,8 +56,8 @@ struct shuffle_secure {
     struct shuffle_noise noise; /* during the handshake */
     struct shuffle_noise_cipher in;
     struct shuffle_noise_cipher out;
-    uint8_t greeting
-            [SHUFFLE_SECURE_FIRST_BYTES]; /* the peer's, until it is whole */
+    /* the peer's, until it is whole */
+    uint8_t greeting[SHUFFLE_SECURE_FIRST_BYTES];
     size_t greeting_bytes;
     struct bytes rest; /* received, and not decrypted yet */
     struct block *partial; /* an incomplete message with its length */

@@ -26,8 +26,8 @@ void shuffle_sent_note(struct shuffle_sent *sent, uint64_t bytes,
 {
     uint64_t ended = frames - out->queued_frames;
     uint64_t begun = out->flight.head == NULL ? 0 : out->flight.head->frames;
-    uint64_t doubtful =
-            begun == 0 ? 0 : begun - 1; /* the last of them is not complete */
+    /* the last of them is not complete */
+    uint64_t doubtful = begun == 0 ? 0 : begun - 1;
     size_t i = next_mark(sent, bytes);
 
     sent->marks[(sent->first + i) % SHUFFLE_SENT_MARKS] =

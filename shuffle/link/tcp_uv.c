@@ -16,8 +16,8 @@ enum {
     PIECES_MAX = 64, /* in one write */
     HELD_MIN_BYTES = 4 << 10, /* of output that may be held back */
     HELD_MAX_BYTES = 512 << 10,
-    HELD_ALL_BYTES =
-            1536 << 10, /* of all connections: it should stay in the cache */
+    /* of all connections: it should stay in the cache */
+    HELD_ALL_BYTES = 1536 << 10,
 };
 
 /* One connection. It outlives its link until the close callback. */
@@ -605,8 +605,8 @@ void shuffle_tcp_perform(
         conn->is_unread = !action->on;
         update_reading(conn);
         if (conn->is_unread && conn->is_connected) {
-            mark_dirty(
-                    conn); /* a write detects the peer's end while reading is paused */
+            /* a write detects the peer's end while reading is paused */
+            mark_dirty(conn);
         }
         break;
     default:

@@ -24,8 +24,8 @@ struct shuffle_member_placement {
  * Version 0.2 of Weft does not publish it. */
 struct shuffle_member_epochs {
     bool is_known;
-    uint64_t
-            keeper; /* node whose disk alone has the decisions; 0 = a majority */
+    /* node whose disk alone has the decisions; 0 = a majority */
+    uint64_t keeper;
     uint64_t epoch; /* a decided one at which that was true */
     bool can_lead; /* its disk works, and it reaches other nodes */
     bool is_waiting; /* it needs an epoch, and the leader does not answer */

@@ -562,8 +562,8 @@ static void end_cut(
         }
     }
     shuffle_cut_end(st, cut, outcome->code == SHUFFLE_OUTCOME_COMMITTED);
-    st->commit.has_lost_source =
-            true; /* what waited for the outcome is settled now */
+    /* what waited for the outcome is settled now */
+    st->commit.has_lost_source = true;
 }
 
 void shuffle_streams_commit_outcome(struct shuffle_streams *st, uint64_t now_ms,
@@ -576,8 +576,8 @@ void shuffle_streams_commit_outcome(struct shuffle_streams *st, uint64_t now_ms,
     if (outcome->checkpoint != 0) {
         end_cut(st, outcome);
         if (outcome->code == SHUFFLE_OUTCOME_COMMITTED) {
-            st->commit.wanted_ms =
-                    now_ms; /* all nodes need the next one later */
+            /* all nodes need the next one later */
+            st->commit.wanted_ms = now_ms;
         }
     }
     for (size_t i = 0; i < outcome->places_count; i++) {

@@ -63,8 +63,8 @@ struct shuffle_commit {
     uint64_t checked_ms; /* when these were found last */
     uint64_t reported_ms;
     struct shuffle_waits waiting; /* stages that get no epochs, for programs */
-    struct shuffle_names
-            names; /* of sources, with their records before the cut */
+    /* of sources, with their records before the cut */
+    struct shuffle_names names;
     bool has_lost_source; /* a sink may have records of it that it must drop */
 };
 

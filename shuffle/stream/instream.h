@@ -69,8 +69,8 @@ struct shuffle_instream {
     struct budget *extra_budget; /* the shared one, or `record_budget` */
 
     struct block_list waiting; /* for the local sink's credit */
-    uint64_t
-            keyed_at; /* records from there on wait with keys; UINT64_MAX: none do */
+    /* records from there on wait with keys; UINT64_MAX: none do */
+    uint64_t keyed_at;
     bool is_tail_full; /* no more records are added to the last block */
     uint64_t waiting_bytes;
     uint64_t expires_ms; /* without a link, or remembered; UINT64_MAX = never */

@@ -162,8 +162,8 @@ void shuffle_laminar_barrier(struct shuffle_streams *st, uint32_t link,
     }
     from = link_of(&st->laminar, link, peer);
     if (from->has_barrier) {
-        release_link(
-                st, from); /* the peer has given up the earlier checkpoint */
+        /* the peer has given up the earlier checkpoint */
+        release_link(st, from);
     }
     from->checkpoint = barrier->checkpoint;
     from->epoch = barrier->epoch;

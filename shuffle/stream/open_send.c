@@ -18,8 +18,8 @@
 enum {
     RETRY_MIN_MS = 50,
     RETRY_MAX_MS = 200,
-    ASK_NOTIFY_MS =
-            1000, /* until STATE 1 says that the placement is asked for */
+    /* until STATE 1 says that the placement is asked for */
+    ASK_NOTIFY_MS = 1000,
 };
 
 /* ---- STATE 1 ---- */

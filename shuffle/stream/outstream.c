@@ -13,8 +13,8 @@
 enum {
     COPY_MAX_BYTES = 16 << 10, /* of a frame that is sent in a smaller block */
     SPARE_MAX_BYTES = 4 << 20, /* that kept blocks leave to others */
-    FRAME_BYTES = FRAME_HEADER_BYTES +
-                  SHUFFLE_DATA_HEAD_BYTES, /* before the records */
+    /* before the records */
+    FRAME_BYTES = FRAME_HEADER_BYTES + SHUFFLE_DATA_HEAD_BYTES,
 };
 
 static struct shuffle_outstream **outstream_bucket(
@@ -468,8 +468,8 @@ void shuffle_outstream_pump(
     if (!may_send(st, out, block->size)) {
         ask_for_credit(st, out, block);
         if (out->no_credit_ms == 0) {
-            out->no_credit_ms =
-                    st->now_ms + 1; /* 0 means that it does not wait */
+            /* 0 means that it does not wait */
+            out->no_credit_ms = st->now_ms + 1;
         }
         return;
     }

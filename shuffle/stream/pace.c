@@ -3,11 +3,11 @@
 #include "shuffle/stream/own_mark.h"
 
 enum {
-    PAUSE_MS =
-            100, /* until the sources have paused, and the last records are here */
+    /* until the sources have paused, and the last records are here */
+    PAUSE_MS = 100,
     QUICK_MS = 250, /* to write everything: other stages can wait for that */
-    TURN_SHARE =
-            4, /* pause between two cuts, in times that other stages waited */
+    /* pause between two cuts, in times that other stages waited */
+    TURN_SHARE = 4,
 };
 
 static void enter(struct shuffle_streams *st, struct shuffle_sink *sink,

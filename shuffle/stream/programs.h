@@ -25,15 +25,15 @@ struct shuffle_program {
     struct shuffle_worker *worker;
     struct shuffle_program *next_in_bucket;
     struct shuffle_program *next_due;
-    struct shuffle_program *
-            *due_at; /* what points to it; NULL: it is not due */
+    /* what points to it; NULL: it is not due */
+    struct shuffle_program **due_at;
 };
 
 struct shuffle_programs {
     struct shuffle_program *buckets[SHUFFLE_PROGRAM_BUCKETS];
     struct shuffle_program *due; /* in the order in which they became due */
-    struct shuffle_program *
-            *due_end; /* where the next one goes, behind others */
+    /* where the next one goes, behind others */
+    struct shuffle_program **due_end;
     bool are_all_due;
 };
 

@@ -649,8 +649,8 @@ bool shuffle_source_done(struct shuffle_streams *st,
         struct shuffle_outstream *out, const struct shuffle_wire_done *done)
 {
     if (out->source->commits) {
-        out->is_done =
-                true; /* the sink's node may have the outcome before this one */
+        /* the sink's node may have the outcome before this one */
+        out->is_done = true;
         if (out->state == SHUFFLE_OUT_OPEN &&
                 (out->source->leaves_ms != 0 ||
                         !shuffle_commit_needs_mark(out))) {

@@ -89,8 +89,8 @@ struct shuffle_source {
     uint8_t *hint; /* the placement that a refusal named */
     struct shuffle_wire_sinks hint_sinks;
     char waits_for[SHUFFLE_WAIT_BYTES]; /* text of the latest STATE 1 */
-    uint64_t
-            still_ms; /* since when it waits once established; 0 = it does not */
+    /* since when it waits once established; 0 = it does not */
+    uint64_t still_ms;
     uint64_t found_ms; /* when it was found waiting last */
     bool is_stalled; /* the client knows of that wait */
     char obstacle[192]; /* to the latest OPENs; empty = none */

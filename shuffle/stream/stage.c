@@ -56,8 +56,8 @@ static void evict_stage(struct shuffle_streams *st)
     struct shuffle_stage **unused = NULL;
     size_t count = 0;
 
-    assert(st->stages !=
-            NULL); /* the last one is the stage laminar, which stays */
+    /* the last one is the stage laminar, which stays */
+    assert(st->stages != NULL);
     for (struct shuffle_stage **s = &st->stages; (*s)->next != NULL;
             s = &(*s)->next) {
         count++;

@@ -323,8 +323,8 @@ struct shuffle_streams {
     /* Streams by number. */
     struct shuffle_outstream *out_buckets[SHUFFLE_BUCKETS];
     struct shuffle_instream *in_buckets[SHUFFLE_BUCKETS];
-    struct shuffle_instream
-            *source_buckets[SHUFFLE_BUCKETS]; /* also of ended streams */
+    /* also of ended streams */
+    struct shuffle_instream *source_buckets[SHUFFLE_BUCKETS];
     bool has_facts; /* that sources and sinks have not seen yet */
     bool is_unsettled; /* another turn is due, without waiting for the node */
 
@@ -333,11 +333,11 @@ struct shuffle_streams {
     struct budget window_budget;
     struct block_pool windows;
     struct budget commit_budget; /* for first windows of committing sinks */
-    struct budget
-            record_budget; /* for one large record when the shared one is full */
+    /* for one large record when the shared one is full */
+    struct budget record_budget;
     struct budget granted_budget; /* of `granted` */
-    struct block_pool
-            granted; /* for large records that arrive, which are reserved */
+    /* for large records that arrive, which are reserved */
+    struct block_pool granted;
     uint32_t record_max; /* that our sinks take, with its header */
 
     struct shuffle_barriers barriers;

@@ -319,8 +319,8 @@ static bool is_for_active(const struct shuffle_sink *sink, enum shuffle_tag tag,
     switch (tag) {
     case SHUFFLE_TAG_HEADER:
     case SHUFFLE_TAG_OUTCOME:
-        return sink
-                ->commits; /* a plain worker may lose its share behind the mark */
+        /* a plain worker may lose its share behind the mark */
+        return sink->commits;
     case SHUFFLE_TAG_MARK:
         return (mark->flags & SHUFFLE_FLAG_DRAIN) == 0;
     case SHUFFLE_TAG_FAIL:

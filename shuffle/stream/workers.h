@@ -45,8 +45,8 @@ struct shuffle_worker {
     uint32_t record_max;
     struct shuffle_pending_echoes echoes;
     struct block *part; /* of the block that is being divided */
-    uint64_t
-            ends[SHUFFLE_WORKER_SPANS]; /* delivered_records behind each span */
+    /* delivered_records behind each span */
+    uint64_t ends[SHUFFLE_WORKER_SPANS];
 };
 
 /* Consecutive records of the sink. */
@@ -59,8 +59,8 @@ struct shuffle_workers {
     struct shuffle_worker *first;
     size_t count;
     size_t expected; /* the fixed number of them; 1 = any */
-    struct shuffle_worker
-            *active[SHUFFLE_WORKERS_MAX]; /* the first of the list */
+    /* the first of the list */
+    struct shuffle_worker *active[SHUFFLE_WORKERS_MAX];
     size_t active_count;
     struct shuffle_worker *slots[SHUFFLE_WORKER_SLOTS];
     size_t done_count; /* that have ended with the input */

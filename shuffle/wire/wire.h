@@ -48,8 +48,8 @@ enum shuffle_tag {
 };
 
 enum {
-    SHUFFLE_FRAME_MAX =
-            1 << 20, /* length field of all frames but 05 and DATA */
+    /* length field of all frames but 05 and DATA */
+    SHUFFLE_FRAME_MAX = 1 << 20,
     SHUFFLE_DATA_FRAME_MAX = 64 << 10, /* of DATA with several records */
     SHUFFLE_CLIENT_READ_MAX = 256 << 10, /* read at once from a local program */
     SHUFFLE_MAX_FRAME_EXTRA = 64, /* by which a 05 may exceed `max_frame` */

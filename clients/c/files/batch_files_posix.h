@@ -62,8 +62,8 @@ int batch_files_list(struct batch_files *f, struct error *err);
 /* The committed files of a directory. */
 struct batch_usage {
     uint64_t bytes;
-    char middle
-            [COMMIT_NAME_BYTES]; /* of those that the program may read; "" = none */
+    /* of those that the program may read; "" = none */
+    char middle[COMMIT_NAME_BYTES];
 };
 
 /* The program may read the files up to epoch `ready`, and may remove them meanwhile. */

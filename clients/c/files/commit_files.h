@@ -74,8 +74,8 @@ struct commit_file {
     char stage[SHUFFLE_STAGE_MAX + 1];
     uint64_t epoch; /* 0 = current file, not marked */
     uint64_t node;
-    uint64_t
-            worker; /* number of a shared sink; 0 = the first, or the only one */
+    /* number of a shared sink; 0 = the first, or the only one */
+    uint64_t worker;
     uint64_t checkpoint; /* of a current file: the run */
 };
 
@@ -92,8 +92,8 @@ struct commit_files {
     bool is_marked; /* an outcome is expected, with or without a file */
     uint64_t earliest; /* epoch of the first one to settle; UINT64_MAX = none */
     size_t waiting; /* segments left behind it */
-    uint64_t
-            published; /* the highest epoch of a file that got its final name, or 0 */
+    /* the highest epoch of a file that got its final name, or 0 */
+    uint64_t published;
     struct commit_step steps[COMMIT_STEPS_MAX];
     size_t steps_first;
     size_t steps_count;

@@ -10,8 +10,8 @@
 #include "node/sim/scenario/run_internal.h"
 
 enum {
-    SOURCES_DELAY_MS =
-            2000, /* after their node is active; sinks start at once */
+    /* after their node is active; sinks start at once */
+    SOURCES_DELAY_MS = 2000,
     RESTART_MS = 1000,
     DRAIN_MS = 120 * 1000, /* for the sources at the end */
 };

@@ -44,8 +44,8 @@ struct scenario_samples {
 
 struct scenario_moment {
     uint64_t at_ms;
-    char kind
-            [SCENARIO_KIND_BYTES]; /* event, members, leader, checkpoint, keys, records */
+    /* event, members, leader, checkpoint, keys, records */
+    char kind[SCENARIO_KIND_BYTES];
     char text[SCENARIO_TEXT_BYTES];
 };
 

@@ -51,7 +51,7 @@ static inline struct gossip_id id_of_node(size_t number, char name[static 32])
             .addr = addr_of_node(number)};
 }
 
-/* chitchat's defaults, for which its numbered cases are written, without
+/* chitchat's defaults, for which its own tests are written, without
  * detection of pauses. */
 static inline struct gossip_options reference_options(void)
 {
