@@ -177,7 +177,7 @@ if(TARGET weft)
         OUTPUT_VARIABLE python OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
     set(WEFT_TESTED $<TARGET_FILE:weft> CACHE STRING
         "The program of the end-to-end tests: a file called weft, as the static executable")
-    add_library(suspended MODULE e2e/suspended.c) # loaded ahead of sanitizers
+    add_library(suspended MODULE e2e/support/suspended.c) # loaded ahead of sanitizers
     target_compile_options(suspended PRIVATE -Wall -Wextra -Wconversion -Wshadow)
     set(client)
     if(TARGET libweft)

@@ -43,7 +43,7 @@ def text_file(directory):
 
 
 def start(cluster, count):
-    import cluster as e2e
+    from support import cluster as e2e
 
     nodes = []
     for number in range(1, count + 1):
@@ -55,7 +55,7 @@ def start(cluster, count):
 
 def wait_for_sink(node, stage, key):
     """Until `node` knows the sink of node 2, so that the start of the programs is not measured."""
-    import cluster as e2e
+    from support import cluster as e2e
 
     e2e.wait_until("the sink is known", lambda: stage in json.loads(node.get(key, 2) or "{}"))
 
@@ -155,7 +155,7 @@ def tell_quantiles(what, took):
 
 def bench_alone(cluster, rounds):
     """Each line comes after a pause, at another moment of the epochs' interval."""
-    import cluster as e2e
+    from support import cluster as e2e
 
     nodes = start(cluster, 2)
     directory = os.path.join(cluster.dir, "alone")
@@ -230,7 +230,7 @@ def bench_failures(cluster, rounds, what):
 
 
 def bench_leader(cluster, rounds):
-    import cluster as e2e
+    from support import cluster as e2e
 
     nodes = start(cluster, 3)
     took = []

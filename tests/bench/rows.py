@@ -13,7 +13,7 @@ JSON = False
 
 
 def begin(description):
-    """Reads the command line; then `import cluster` finds the program."""
+    """Reads the command line; then `support.cluster` finds the program."""
     global JSON
     parser = argparse.ArgumentParser(description=description)
     parser.add_argument("--weft", default="build/release/weft")
@@ -27,7 +27,7 @@ def begin(description):
 
 def run(benches):
     """Runs each bench in a new cluster of the program that `begin` was given."""
-    import cluster as e2e  # reads WEFT
+    from support import cluster as e2e  # reads WEFT
 
     e2e.VERBOSE = False
     for bench in benches:

@@ -25,7 +25,7 @@ CALLS = 300
 LISTS = 30
 COMMANDS = 50
 
-Nodes = list[Any]  # of tests/e2e/cluster.py, which is imported when the program is known
+Nodes = list[Any]  # of tests/e2e/support/cluster.py, which is imported when the program is known
 
 
 def send_lines(nodes: Nodes, path: str, *recv_flags: str) -> None:
@@ -54,7 +54,7 @@ def run_commands(nodes: Nodes, _: str) -> None:
 
 
 def start(cluster: Any, weft: str, is_encrypted: bool) -> Nodes:
-    import cluster as e2e
+    from support import cluster as e2e
 
     directory = os.path.join(cluster.dir, str(len(cluster.nodes)))
     settings = {"weft": weft, "admin.bind": "", "gossip.interval": "500ms"}

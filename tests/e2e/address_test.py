@@ -5,12 +5,12 @@ import subprocess
 import time
 import unittest
 
-from cluster import agree, wait_until
-from flow import Flow, check_done
-from healing import Healing
-from hosts import HostsTest, main
-from programs import DONE, lines_of
-from released import has_commit, released_weft
+from support.cluster import agree, wait_until
+from support.flow import Flow, check_done
+from support.healing import Healing
+from support.hosts import HostsTest, main
+from support.programs import DONE, lines_of
+from support.released import has_commit, released_weft
 
 
 class Moving(HostsTest, Healing):

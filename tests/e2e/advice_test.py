@@ -14,10 +14,10 @@ import time
 import unittest
 import zipfile
 
-from cluster import WEFT, ClusterTest, agree, allow_files, wait_until
 from http_test import ask
-from proxy import free_port
-from released import ROOT
+from support import ROOT
+from support.cluster import WEFT, ClusterTest, agree, allow_files, wait_until
+from support.proxy import free_port
 
 DONE, NO, USAGE, NO_NODE, CONFIG = 0, 1, 2, 3, 78
 RIGHT = "every setting is right"
@@ -112,7 +112,6 @@ class Advice(ClusterTest):
         result = node.run(*args, **kwargs)
         self.assertEqual(result.returncode, DONE, result.stderr.decode())
         return result.stdout.decode()
-
 
 
 class Configurations(Advice):

@@ -17,10 +17,11 @@ import threading
 import time
 import unittest
 
-from cluster import CALL, ClusterTest, agree, wait_until
 from http_test import ask, served
-from metrics import ROOT, promtool
-from programs import Stories
+from support import ROOT
+from support.cluster import CALL, ClusterTest, agree, wait_until
+from support.metrics import promtool
+from support.programs import Stories
 
 RULES = os.path.join(ROOT, "conf", "alerts.yml")
 INTERVALS = (15, 60)  # of scrapes, in seconds of Prometheus

@@ -16,8 +16,8 @@ import threading
 import time
 import unittest
 
-from cluster import INTERVAL_MS, ClusterTest, agree, wait_until
-from programs import DONE, FAST, NO, Stories, joined, number
+from support.cluster import INTERVAL_MS, ClusterTest, agree, wait_until
+from support.programs import DONE, FAST, NO, Stories, joined, number
 
 SUSPEND = os.environ.get("SUSPEND")
 BACK = "back"  # the stage that flows from the sleeper

@@ -16,15 +16,15 @@ import threading
 import time
 import unittest
 
-from checkpoints import (
+from support.checkpoints import (
     ABORTED, ALIGN_S, COMMITTED, FAILOVER_S, FAST, UNKNOWN, Barriers
 )
-from cluster import REPEAT, ClusterTest, agree, everything, seeded, wait_until
-from flow import (
+from support.cluster import REPEAT, ClusterTest, agree, everything, seeded, wait_until
+from support.flow import (
     Flow, check_cut, check_cuts, check_done, check_owners, check_whole, committed, marks
 )
-from programs import Shared as AnyShared
-from proxy import TcpProxy, free_port
+from support.programs import Shared as AnyShared
+from support.proxy import TcpProxy, free_port
 
 STORM_S = 5 * REPEAT  # of each of the two
 

@@ -7,11 +7,12 @@ import subprocess
 import sys
 import unittest
 
-from cluster import wait_until
 from commit_files_test import lines_in
-from continued_runs_test import CLIENT, ROOT, Pipe
+from continued_runs_test import CLIENT, Pipe
 from pipe_test import Piped
-from programs import DONE, lines_of
+from support import ROOT
+from support.cluster import wait_until
+from support.programs import DONE, lines_of
 
 PART_BYTES = 20_000
 MAX_BYTES = 50_000

@@ -18,9 +18,9 @@ import threading
 import time
 import unittest
 
-from cluster import REPEAT, ClusterTest, agree, seeded, wait_until
+from support import ROOT
+from support.cluster import REPEAT, ClusterTest, agree, seeded, wait_until
 
-ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 SOURCES = os.path.join(ROOT, "clients", "python", "src")
 EXAMPLE = os.path.join(ROOT, "docs", "examples", "totals.py")
 CLIENT = os.environ.get("CLIENT", "build/release/tests/client")

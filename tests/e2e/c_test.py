@@ -6,9 +6,9 @@ import signal
 import subprocess
 import unittest
 
-from cluster import ClusterTest, SharedClusterTest, memory_kib, wait_until
+from support import ROOT
+from support.cluster import ClusterTest, SharedClusterTest, memory_kib, wait_until
 
-ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 CLIENT = os.environ.get("CLIENT", "build/release/tests/client")
 HEADER = os.path.join(ROOT, "clients", "c", "weft.h")
 LIBRARY = os.path.dirname(os.path.dirname(os.path.abspath(CLIENT)))  # its folder

@@ -7,10 +7,10 @@ import signal
 import time
 import unittest
 
-from cluster import REPEAT, ClusterTest, agree, everything, seeded, wait_until
-from flow import Flow
-from programs import DONE, NO, Stories, joined
-from programs import FAST as QUICK
+from support.cluster import REPEAT, ClusterTest, agree, everything, seeded, wait_until
+from support.flow import Flow
+from support.programs import DONE, NO, Stories, joined
+from support.programs import FAST as QUICK
 
 FAST = {**QUICK, "checkpoint.align_timeout": "3s"}
 RANDOM_S = 10 * REPEAT

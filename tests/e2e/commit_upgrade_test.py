@@ -2,9 +2,9 @@
 
 import unittest
 
-from cluster import agree
 from commit_files_test import Files, final_names
-from released import SECOND, has_commit, released_weft
+from support.cluster import agree
+from support.released import SECOND, has_commit, released_weft
 
 
 @unittest.skipUnless(has_commit(SECOND), "this checkout has no history")

@@ -2,11 +2,11 @@
 
 import os
 
-from browser import Browser
-from cluster import ClusterTest, agree, wait_until
 from http_test import TOKEN, port_of, served
-from nginx import Nginx
-from programs import Stories
+from support.browser import Browser
+from support.cluster import ClusterTest, agree, wait_until
+from support.nginx import Nginx
+from support.programs import Stories
 
 SCREENSHOTS = os.environ.get("SCREENSHOTS")  # a folder, to look at them
 

@@ -8,13 +8,13 @@ import subprocess
 import sys
 import unittest
 
-from cluster import WEFT, wait_until
 from commit_files_test import Files, lines_in
-from programs import DONE, Program, joined, lines_of
-from released import SECOND as SECOND_RELEASE
-from released import has_commit, released_weft
+from support import ROOT
+from support.cluster import WEFT, wait_until
+from support.programs import DONE, Program, joined, lines_of
+from support.released import SECOND as SECOND_RELEASE
+from support.released import has_commit, released_weft
 
-ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 CLIENT = os.environ.get("CLIENT", "build/release/tests/client")
 FIRST = [b"first %d" % n for n in range(1000)]
 SECOND = [b"second %d" % n for n in range(1000)]

@@ -8,12 +8,12 @@ record accounted for on both ends. The last one does all of it.
 import collections
 import time
 
-from checkpoints import FAST
-from cluster import REPEAT, agree, seeded, wait_until
-from healing import (
+from support.checkpoints import FAST
+from support.cluster import REPEAT, agree, seeded, wait_until
+from support.healing import (
     CONVERGENCE_S, DETECTION_S, INTERVAL_S, LOSSY_CONVERGENCE_S, Healing
 )
-from hosts import GOSSIP_PORT, SHUFFLE_PORT, HostsTest, main
+from support.hosts import GOSSIP_PORT, SHUFFLE_PORT, HostsTest, main
 
 STORM_S = 6 * REPEAT
 SHORT_S, LONG_S = 3 * INTERVAL_S, 25 * INTERVAL_S  # no node is declared dead, and each is

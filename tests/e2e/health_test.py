@@ -4,9 +4,9 @@ import re
 import time
 import unittest
 
-from cluster import ClusterTest, agree, wait_until
 from http_test import ask, served
-from released import FIRST, SECOND, has_commit, released_weft
+from support.cluster import ClusterTest, agree, wait_until
+from support.released import FIRST, SECOND, has_commit, released_weft
 
 WRONG = {"gossip.advertise": "127.0.0.1:9"}
 

@@ -18,9 +18,9 @@ import threading
 import time
 import unittest
 
-from cluster import REPEAT, ClusterTest, agree, seeded, wait_until
-from frames import HELLO, addr_of, frame, hello
-from proxy import reset
+from support.cluster import REPEAT, ClusterTest, agree, seeded, wait_until
+from support.frames import HELLO, addr_of, frame, hello
+from support.proxy import reset
 
 DATAGRAMS = 24000 * REPEAT
 FRAMES = 3000 * REPEAT

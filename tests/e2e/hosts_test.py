@@ -6,9 +6,9 @@ import subprocess
 import sys
 import time
 
-from cluster import agree, wait_until
-from hosts import HostsTest, main
 from http_test import TOKEN, token_file
+from support.cluster import agree, wait_until
+from support.hosts import HostsTest, main
 
 COUNTS = re.compile(r"(\d+) of (\d+) records not confirmed")
 

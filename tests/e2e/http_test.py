@@ -12,9 +12,10 @@ import time
 import unittest
 import urllib.parse
 
-from cluster import WEFT, Cluster, ClusterTest, SharedClusterTest, agree, wait_until
-from metrics import ROOT, Prometheus, promtool
-from nginx import Nginx
+from support import ROOT
+from support.cluster import WEFT, Cluster, ClusterTest, SharedClusterTest, agree, wait_until
+from support.metrics import Prometheus, promtool
+from support.nginx import Nginx
 
 TOKEN = "0123456789abcdef"
 STREAMS, CONNECTIONS = 16, 48  # node/http/http_uv.h

@@ -11,12 +11,12 @@ import struct
 import time
 import unittest
 
-from capture import Capture
-from cluster import CALL, REPEAT, ClusterTest, agree, wait_until
-from flow import Flow, whole
-from frames import addr_of, frame, hello
-from programs import DONE, Stories
-from released import has_commit, released_weft
+from support.capture import Capture
+from support.cluster import CALL, REPEAT, ClusterTest, agree, wait_until
+from support.flow import Flow, whole
+from support.frames import addr_of, frame, hello
+from support.programs import DONE, Stories
+from support.released import has_commit, released_weft
 
 HALF_OPEN = 10000  # connections
 REPLAYED = 50000 * REPEAT  # datagrams

@@ -9,8 +9,8 @@ import os
 import time
 import unittest
 
-from checkpoints import COMMITTED, Barriers
-from cluster import ClusterTest, agree, wait_until
+from support.checkpoints import COMMITTED, Barriers
+from support.cluster import ClusterTest, agree, wait_until
 
 INTERVAL_S = 0.5
 THRESHOLD_S = 8 * INTERVAL_S

@@ -8,9 +8,9 @@ import subprocess
 import sys
 import time
 
-from cluster import ClusterTest, agree, wait_until
-from hosts import Hosts, main
-from released import ROOT
+from support import ROOT
+from support.cluster import ClusterTest, agree, wait_until
+from support.hosts import Hosts, main
 
 PODS = (1, 2, 3)
 IPV4, IPV6 = "10.77.0.%d", "2001:db8::%d"

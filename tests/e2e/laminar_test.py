@@ -12,8 +12,8 @@ import threading
 import time
 import unittest
 
-from cluster import ClusterTest, wait_until
-from frames import addr_of, frame, hello
+from support.cluster import ClusterTest, wait_until
+from support.frames import addr_of, frame, hello
 
 PEER = 42
 QUEUED_BYTES = 400 << 10  # less than a full queue of frames of 60 KB, which is 512 KiB

@@ -5,11 +5,11 @@ import random
 import re
 import unittest
 
-from checkpoints import FAST
-from cluster import ClusterTest, agree
 from commit_files_test import Files, joined, lines_in
-from programs import DONE, NO, Stories
-from released import FIRST, SECOND, has_commit, released_weft
+from support.checkpoints import FAST
+from support.cluster import ClusterTest, agree
+from support.programs import DONE, NO, Stories
+from support.released import FIRST, SECOND, has_commit, released_weft
 
 MIB = 1 << 20
 SIZES = (16 * MIB, 1, 300_000, 262_132, 3 * MIB, 262_133, 5 * MIB, 100_000, 12 * MIB)

@@ -15,12 +15,12 @@ import os
 import time
 import unittest
 
-from checkpoints import FAST
-from cluster import WEFT, ClusterTest, agree, wait_until
-from flow import Flow
-from healing import Healing
-from programs import DONE, joined, words
-from proxy import TcpProxy, free_port
+from support.checkpoints import FAST
+from support.cluster import WEFT, ClusterTest, agree, wait_until
+from support.flow import Flow
+from support.healing import Healing
+from support.programs import DONE, joined, words
+from support.proxy import TcpProxy, free_port
 
 ROUNDS = int(os.environ.pop("WEFT_LEAK_ROUNDS", "4"))
 GROWTH_KIB = 512  # in all of them: two windows

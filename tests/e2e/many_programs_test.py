@@ -5,7 +5,7 @@ import os
 import socket
 import struct
 
-from cluster import ClusterTest, allow_files, wait_until
+from support.cluster import ClusterTest, allow_files, wait_until
 
 PROGRAMS = 1024  # node/core/local.h
 ATTACH, STATE = 0x42, 0x43

@@ -5,7 +5,7 @@ import signal
 import socket
 import unittest
 
-from cluster import ClusterTest, agree, wait_until
+from support.cluster import ClusterTest, agree, wait_until
 
 
 class Members(ClusterTest):

@@ -7,10 +7,11 @@ import sys
 import time
 import unittest
 
-from c_test import ROOT, build_example
-from cluster import REPEAT, agree, seeded, wait_until
+from c_test import build_example
 from commit_files_test import Files, lines_in
-from programs import DONE, NO, Program, joined
+from support import ROOT
+from support.cluster import REPEAT, agree, seeded, wait_until
+from support.programs import DONE, NO, Program, joined
 
 LINES = 400000
 KILLS = 8 * REPEAT

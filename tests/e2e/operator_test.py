@@ -10,7 +10,7 @@ import subprocess
 import time
 import unittest
 
-from cluster import WEFT, ClusterTest, wait_until
+from support.cluster import WEFT, ClusterTest, wait_until
 
 OK, NO, USAGE, NO_NODE, TIMED_OUT, CONFIG = 0, 1, 2, 3, 5, 78
 

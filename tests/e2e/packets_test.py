@@ -4,9 +4,9 @@ import base64
 import os
 import unittest
 
-from cluster import agree, wait_until
-from hosts import HostsTest, main
-from released import has_commit, released_weft
+from support.cluster import agree, wait_until
+from support.hosts import HostsTest, main
+from support.released import has_commit, released_weft
 
 KEYS = 60
 

@@ -6,11 +6,11 @@ import subprocess
 import time
 import unittest
 
-from cluster import REPEAT, WEFT, agree, seeded, wait_until
 from commit_files_test import Files, lines_in
 from continued_runs_test import CLIENT, Pipe
-from programs import DONE, NO, Program, joined
-from released import SECOND, has_commit, released_weft
+from support.cluster import REPEAT, WEFT, agree, seeded, wait_until
+from support.programs import DONE, NO, Program, joined
+from support.released import SECOND, has_commit, released_weft
 
 LINES = 60000
 KILLS = 8 * REPEAT

@@ -9,9 +9,10 @@ import threading
 import time
 import unittest
 
-from cluster import ClusterTest, SharedClusterTest, agree, wait_until
+from support import ROOT
+from support.cluster import ClusterTest, SharedClusterTest, agree, wait_until
 
-CLIENT = os.path.join(os.path.dirname(__file__), "..", "..", "clients", "python")
+CLIENT = os.path.join(ROOT, "clients", "python")
 sys.path.insert(0, os.path.join(CLIENT, "src"))
 import weft  # noqa: E402
 import weft.aio  # noqa: E402

@@ -7,7 +7,7 @@ import socket
 import subprocess
 import unittest
 
-from cluster import WEFT, ClusterTest, wait_until
+from support.cluster import WEFT, ClusterTest, wait_until
 
 OK, NO, NO_NODE, CONFIG = 0, 1, 3, 78
 OWNER, FRIEND, FAKE_PEER = 45671, 45672, 45673  # users without names

@@ -7,9 +7,10 @@ import subprocess
 import sys
 import unittest
 
-from cluster import ClusterTest, agree, wait_until
-from programs import DONE, NO, TIMED_OUT, Shared, Stories, joined, words
-from released import FIRST, ROOT, SECOND, has_commit, released_weft
+from support import ROOT
+from support.cluster import ClusterTest, agree, wait_until
+from support.programs import DONE, NO, TIMED_OUT, Shared, Stories, joined, words
+from support.released import FIRST, SECOND, has_commit, released_weft
 
 HEADER = b"number,city"
 ROWS = [b'%d,"city %d"' % (i, i % 200) if i % 2 else b"%d,city %d" % (i, i % 199)

@@ -4,10 +4,10 @@ import os
 import re
 import unittest
 
-from cluster import WEFT, agree, wait_until
 from commit_files_test import Files, final_names
-from programs import NO
-from released import SECOND, has_commit, released_weft
+from support.cluster import WEFT, agree, wait_until
+from support.programs import NO
+from support.released import SECOND, has_commit, released_weft
 
 
 class Shared(Files):

@@ -7,9 +7,9 @@ import signal
 import socket
 import unittest
 
-from cluster import ClusterTest, agree, wait_until
 from hostile_test import addr_of
-from programs import DONE
+from support.cluster import ClusterTest, agree, wait_until
+from support.programs import DONE
 
 STRANGERS = 20
 

@@ -11,7 +11,7 @@ import tempfile
 import time
 import unittest
 
-from cluster import REPEAT, WEFT
+from support.cluster import REPEAT, WEFT
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 SAMPLES = sorted((ROOT / "conf").glob("sim-*.ini"))

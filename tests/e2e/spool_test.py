@@ -4,9 +4,9 @@ import os
 import time
 import unittest
 
-from cluster import REPEAT, seeded, wait_until
 from commit_files_test import Files, lines_in
-from programs import DONE, NO, Program, joined
+from support.cluster import REPEAT, seeded, wait_until
+from support.programs import DONE, NO, Program, joined
 
 KILLS = 6 * REPEAT
 LINES = 50000  # of each file

@@ -13,7 +13,7 @@ import subprocess
 import time
 import unittest
 
-from cluster import WEFT, ClusterTest, agree, wait_until
+from support.cluster import WEFT, ClusterTest, agree, wait_until
 
 
 class Terminal:

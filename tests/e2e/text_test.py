@@ -6,7 +6,7 @@ import os
 import subprocess
 import unittest
 
-from cluster import WEFT, ClusterTest, wait_until
+from support.cluster import WEFT, ClusterTest, wait_until
 
 NAME = "Zürich"
 KEYS = {

@@ -16,9 +16,9 @@ import subprocess
 import time
 import unittest
 
-from checkpoints import COMMITTED
-from cluster import Cluster, Node, everything, wait_until
-from healing import Healing, Streaming
+from support.checkpoints import COMMITTED
+from support.cluster import Cluster, Node, everything, wait_until
+from support.healing import Healing, Streaming
 
 COMPOSE = shlex.split(os.environ.get("COMPOSE", ""))
 COUNT = 20

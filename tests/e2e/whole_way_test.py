@@ -12,9 +12,9 @@ import time
 import unittest
 
 from batches_test import EXAMPLE, SOURCES
-from cluster import REPEAT, agree, seeded, wait_until
 from commit_files_test import Files
-from programs import Program
+from support.cluster import REPEAT, agree, seeded, wait_until
+from support.programs import Program
 
 RANDOM_S = 10 * REPEAT
 CUSTOMERS = 97

@@ -8,10 +8,10 @@ chance comes from one seed, printed first; WEFT_SEED repeats it.
 import time
 import unittest
 
-from checkpoints import FAST
-from cluster import ClusterTest, agree, seeded, wait_until
-from healing import INTERVAL_S, LOSSY_CONVERGENCE_S, Healing
-from proxy import TcpProxy, UdpProxy, free_port
+from support.checkpoints import FAST
+from support.cluster import ClusterTest, agree, seeded, wait_until
+from support.healing import INTERVAL_S, LOSSY_CONVERGENCE_S, Healing
+from support.proxy import TcpProxy, UdpProxy, free_port
 
 RUNS = 3  # of what is repeated
 

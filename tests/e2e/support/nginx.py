@@ -3,9 +3,9 @@
 import os
 import subprocess
 
-from cluster import wait_until
-from metrics import program
-from proxy import free_port
+from support.cluster import wait_until
+from support.metrics import program
+from support.proxy import free_port
 
 CONFIG = """\
 daemon off;

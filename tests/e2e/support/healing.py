@@ -8,10 +8,10 @@ printed; so is how long it all took since the fault was over.
 import re
 import time
 
-from checkpoints import FAILOVER_S, Barriers
-from cluster import INTERVAL_MS, agree, wait_until
-from flow import Flow, check_done, check_owners, check_whole, whole
-from programs import DONE, NO, number
+from support.checkpoints import FAILOVER_S, Barriers
+from support.cluster import INTERVAL_MS, agree, wait_until
+from support.flow import Flow, check_done, check_owners, check_whole, whole
+from support.programs import DONE, NO, number
 
 INTERVAL_S = INTERVAL_MS / 1000
 # Ten times the promises: convergence without loss and with, detection, healing.

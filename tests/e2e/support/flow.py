@@ -13,7 +13,7 @@ import subprocess
 import threading
 import time
 
-from programs import DONE, Program, lines_of
+from support.programs import DONE, Program, lines_of
 
 KEYS = 199
 EVERY_S = 0.03  # each write wakes the source, its node, and every sink and its node

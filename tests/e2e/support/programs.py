@@ -6,7 +6,7 @@ import os
 import re
 import subprocess
 
-from cluster import SharedClusterTest, everything, wait_until
+from support.cluster import SharedClusterTest, everything, wait_until
 
 DONE, NO, TIMED_OUT = 0, 1, 5
 FAST = {"shuffle.connect_timeout": "1s", "shuffle.reconnect_max": "1s"}

@@ -6,7 +6,7 @@ import http.client
 import json
 import subprocess
 
-from cluster import wait_until
+from support.cluster import wait_until
 
 
 class Browser:

@@ -7,9 +7,10 @@ import shutil
 import subprocess
 import tempfile
 
+from support import ROOT
+
 FIRST = "46fdcfd"  # 0.1
 SECOND = "1c6a257"  # 0.2, with committed files
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 FOLDER = os.path.join(ROOT, "build", "released")
 SETTINGS = ["-DWEFT_TESTS=OFF", "-DCMAKE_BUILD_TYPE=Debug", "-DCMAKE_C_FLAGS_DEBUG=-O0"]
 

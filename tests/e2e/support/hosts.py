@@ -13,7 +13,7 @@ import subprocess
 import sys
 import unittest
 
-from cluster import ClusterTest, agree
+from support.cluster import ClusterTest, agree
 
 NAME = f"weft{os.getpid()}"
 SKIPPED = 77

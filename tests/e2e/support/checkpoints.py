@@ -3,10 +3,10 @@
 import json
 import signal
 
-from cluster import everything, wait_until
-from flow import Flow
-from programs import FAST as QUICK
-from programs import Stories
+from support.cluster import everything, wait_until
+from support.flow import Flow
+from support.programs import FAST as QUICK
+from support.programs import Stories
 
 COMMITTED, ABORTED, UNKNOWN = 0, 1, 5
 ALIGN_S = 3
