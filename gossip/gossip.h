@@ -153,7 +153,7 @@ struct gossip {
     struct addr seeds[GOSSIP_SEEDS_MAX];
     size_t seed_count;
 
-    /* To be reported; 0 or ADDR_NONE: nothing. */
+    /* Pending reports; 0 or ADDR_NONE: nothing. */
     uint64_t pause_ms;
     struct addr unanswered;
     struct addr foreign;

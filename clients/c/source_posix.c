@@ -30,7 +30,7 @@ struct weft_source {
     bool awaits_answer; /* it has a name, and has received nothing yet */
     bool has_name; /* `committed` is known */
     bool has_ended; /* a source of that name, with these records */
-    size_t record_max; /* with its header, as the node says; 0 = no large one */
+    size_t record_max; /* with its header, as the node reports it; 0 = no large one */
     bool is_draining; /* the input has ended */
     bool is_failing; /* the program has failed the source */
 };
@@ -500,7 +500,7 @@ static void put_failure(struct weft_source *s, const char *reason)
 
 /* --- what the program calls, with the lock --- */
 
-/* To ask the system for the process takes longer than a record. So that is done once in
+/* getpid takes longer than a record. So that is done once in
  * LINGER_MS, and before the source sends or receives. */
 static inline bool lock_source(struct weft_source *s)
 {

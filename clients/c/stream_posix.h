@@ -62,7 +62,7 @@ bool stream_notify(
 bool stream_notify_mark(
         struct stream *st, const struct shuffle_wire_mark *mark);
 
-/* To RUNNING; from then on the stream usually waits for this. */
+/* Enters RUNNING; from then on the stream usually waits for this. */
 void stream_run(struct stream *st, const char *waits_for);
 
 /* Handle the frames that sources and sinks get alike. */

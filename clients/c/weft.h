@@ -98,13 +98,13 @@ int weft_source_committed(struct weft_source *source, uint64_t *records);
 int weft_source_has_ended(const struct weft_source *source);
 
 /* Frees the source and closes its connection. Unless weft_source_finish has returned
- * WEFT_OK, the sinks are told that the source has failed. */
+ * WEFT_OK, the sinks are notified that the source has failed. */
 void weft_source_close(struct weft_source *source);
 
 /* The reason of the last WEFT_ERROR or WEFT_AGAIN, valid until the next call. */
 const char *weft_source_error(const struct weft_source *source);
 
-/* Of each call, in milliseconds; -1 = none. */
+/* Timeout of each call, in milliseconds; -1 = none. */
 void weft_source_set_timeout(struct weft_source *source, int timeout_ms);
 
 /* Sends a copy of a record of up to 16 MiB. The whole record is its key, without a

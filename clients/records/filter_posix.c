@@ -255,7 +255,7 @@ static int take_output(struct run *r, struct error *err)
 
 /* --- the end --- */
 
-/* A child of the program may have its input, so only waitpid tells. */
+/* A child of the program may have its input, so only waitpid shows its end. */
 static bool has_exited(struct run *r)
 {
     return waitpid(r->process, &r->status, WNOHANG) != 0;

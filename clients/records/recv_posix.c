@@ -100,7 +100,7 @@ static void write_files(struct recv *r)
     }
 }
 
-/* Of a mark or an outcome. False if the command has ended: a mark is not returned then. */
+/* Applies a mark or an outcome to the files. False if the command has ended: a mark is not returned then. */
 static bool settle_files_at(struct recv *r, const struct weft_event *event)
 {
     struct error err;

@@ -299,7 +299,7 @@ static bool wants_input(const struct send *s)
     return s->state <= SENDING && s->files.needs_input && s->files.fd >= 0;
 }
 
-/* To wait for; -1 = nothing. */
+/* The descriptor to wait for; -1 = none. */
 static int input_fd(const struct send *s)
 {
     return wants_input(s)     ? s->files.fd

@@ -293,7 +293,7 @@ static bool has_writer(const struct spool *s, int fd)
     return false;
 }
 
-/* What is sent must still be there after a crash of the system. Sets `is_busy`. */
+/* A file that is sent must survive a crash of the system. Sets `is_busy`. */
 static int make_durable(struct spool *s, const char *name, struct error *err)
 {
     int fd = openat(s->fd, name, O_RDONLY | O_CLOEXEC | O_NONBLOCK);

@@ -4,7 +4,7 @@
  *
  * Regular files are taken in the order of their names. A file that appears must be complete: a
  * program writes it elsewhere, or under a name that begins with a dot, and renames it. As a
- * guard, a file is not taken while a program has it open for writing; the system tells that to
+ * guard, a file is not taken while a program has it open for writing; the system reports that only to
  * its owner and to root.
  *
  * RECORDS is the number of records that the source had sent under its name before the file, and
@@ -34,7 +34,8 @@ struct spool {
     int fd; /* of the directory, which is locked */
     int watch_fd; /* readable when another file may be there */
     atomic_bool is_followed; /* other files will come */
-    atomic_bool has_failed; /* their writer has: it has said why */
+    atomic_bool
+            has_failed; /* their writer has failed, and printed the reason */
     atomic_bool is_interrupted; /* the command has got a signal */
     bool is_of_pipe; /* its files are known to be complete */
     bool is_busy; /* the next file is being written */

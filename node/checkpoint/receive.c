@@ -229,7 +229,7 @@ void checkpoint_outcome_answer(struct checkpoint *c, uint64_t from,
 
 /* --- refusing a Prepare --- */
 
-/* We acked that stages get a new placement, and the other leader has not said whether
+/* We acked that stages get a new placement, and the other leader has not announced whether
  * they do: joining another attempt now would fail our sources if they do. */
 static bool awaits_placement(
         const struct checkpoint *c, const struct control_announcement *a)

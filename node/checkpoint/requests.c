@@ -147,7 +147,7 @@ static void take_request(struct checkpoint *c, struct checkpoint_peer *peer,
 
 /* --- at other nodes --- */
 
-/* What fails at once must not be requested again at once. */
+/* Backoff: a checkpoint that fails at once is not requested again at once. */
 static void delay_request(struct checkpoint *c, uint64_t now_us)
 {
     c->request_due_us = now_us + checkpoint_us(CHECKPOINT_RETRY_MS);

@@ -3,7 +3,7 @@
 
 enum {
     STORE_RETRY_MS = 1000,
-    TOLD_MS = 3000, /* that the leader's list of waiting stages is valid */
+    REPORTED_MS = 3000, /* that the leader's list of waiting stages is valid */
 };
 
 /* --- the disk --- */
@@ -277,15 +277,15 @@ static void on_member_state(
     commit_catch_up(c, now_ms, r);
 }
 
-/* The leader tells which stages wait; members tell the leader what blocks them. */
+/* BLOCKED of the leader lists the stages that wait; that of a member, those it cannot cut. */
 static void on_blocked(struct commit *c, uint64_t now_ms, uint64_t from,
         const struct control_commit *r)
 {
     if (commit_leader(c) == c->options.id) {
         commit_lead_receive(c, now_ms, from, r);
     } else {
-        shuffle_waits_set(&c->told, r->without, r->without_count);
-        c->told_until_ms = now_ms + TOLD_MS;
+        shuffle_waits_set(&c->reported, r->without, r->without_count);
+        c->reported_until_ms = now_ms + REPORTED_MS;
         commit_set_members(c, r);
     }
 }

@@ -1,4 +1,4 @@
-/* What takes no part in the next cuts, so that the other stages go on.
+/* Stages and members that the next cuts exclude, so that the other stages go on.
  *
  *   blocked stage   a member reports it, with the reason, and repeats that every second
  *   silent member   it has not answered for a second; its sinks' stages are left out

@@ -78,7 +78,7 @@ void commit_close(struct commit *c)
     commit_blocked_close(c);
     shuffle_waits_clear(&c->blocked);
     shuffle_waits_clear(&c->waiting);
-    shuffle_waits_clear(&c->told);
+    shuffle_waits_clear(&c->reported);
     commit_clear_places(c);
     shuffle_members_close(&c->own);
     shuffle_names_clear(&c->names);

@@ -217,7 +217,7 @@ struct commit {
     uint64_t store_begun_ms;
     uint64_t store_ms; /* retry after a failed write */
     bool is_disk_failing; /* the latest write has failed, or takes long */
-    /* when the leader is told again that sinks wait for that; 0 = it was told that they do not */
+    /* next report to the leader that sinks wait for that; 0 = the last one said they do not */
     uint64_t disk_ms;
     uint64_t answer_to; /* 0 = none */
     enum control_step answer;
@@ -266,9 +266,9 @@ struct commit {
     uint64_t waiting_ms; /* when `waiting` is found again */
     /* stages that get no epochs for a second or more */
     struct shuffle_waits waiting;
-    /* of these, what the leader has told this node */
-    struct shuffle_waits told;
-    uint64_t told_until_ms; /* unless the leader repeats it */
+    /* those of them that the leader has reported */
+    struct shuffle_waits reported;
+    uint64_t reported_until_ms; /* unless the leader repeats it */
 
     struct control_memory memory; /* of stored records while they are read */
     char *text; /* the record that is being written */

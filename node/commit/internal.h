@@ -177,7 +177,7 @@ bool commit_blocked_leaves_any(const struct commit *c);
 /* A cut has been decided: stages in it that were quick are slow no longer. */
 void commit_blocked_decided(struct commit *c, uint64_t now_ms);
 
-/* Once a second: tells members which stages wait, and asks silent ones for an answer. */
+/* Once a second: reports waiting stages to the members, and asks silent ones for an answer. */
 void commit_blocked_tick(struct commit *c, uint64_t now_ms);
 
 /* --- names.c: sources that continue --- */

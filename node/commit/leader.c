@@ -397,7 +397,7 @@ static void on_refuse(struct commit *c, uint64_t now_ms, uint64_t from,
     }
 }
 
-/* What a member has asked for before it wrote its part of a cut, that cut brings. */
+/* A cut answers the requests that a member sent before it wrote its part. */
 static bool is_coming(const struct commit *c, uint64_t from)
 {
     const struct commit_voter *voter = commit_find_voter(&c->lead, from);
@@ -490,7 +490,7 @@ void commit_lead_members_changed(struct commit *c, uint64_t now_ms)
 {
     if (c->lead.state == COMMIT_ACCEPTING && commit_gets_keeper(c) &&
             commit_has_quorum(c)) {
-        decide_epoch(c, now_ms); /* gossip has told the others */
+        decide_epoch(c, now_ms); /* the others know it by gossip */
     }
     for (size_t i = 0;
             c->lead.state == COMMIT_CUTTING && i < c->lead.voters_count; i++) {

@@ -141,7 +141,7 @@ bool commit_names_complete(struct commit *c)
 
 /* --- decided names --- */
 
-/* Tells the streams that the name has another source. */
+/* Reports to the streams that the name has another source. */
 static void report_name(struct commit *c, const struct shuffle_name *name)
 {
     const struct shuffle_name *known = find_known(c, name);

@@ -1,5 +1,5 @@
 /* Why committing stages get no epochs, for people: `weft info`, the waiting programs, and
- * the log. The leader knows it for all, and tells the others once a second. */
+ * the log. The leader knows it for all, and reports it to the others once a second. */
 #include "node/commit/internal.h"
 
 #include <stdio.h>
@@ -52,7 +52,7 @@ static bool find_own_trouble(const struct commit *c, uint64_t now_ms,
     return c->is_disk_failing || c->options.expect > 0 || other != 0;
 }
 
-/* What holds up all stages. */
+/* The reason for which all stages wait. */
 static bool find_trouble(const struct commit *c, uint64_t now_ms,
         char text[static SHUFFLE_WAIT_BYTES])
 {
@@ -100,8 +100,9 @@ void commit_waiting_update(struct commit *c, uint64_t now_ms)
             add_reason(&found, reason->stage, reason);
         }
     }
-    for (size_t i = 0; now_ms < c->told_until_ms && i < c->told.count; i++) {
-        add_reason(&found, c->told.items[i].stage, &c->told.items[i]);
+    for (size_t i = 0; now_ms < c->reported_until_ms && i < c->reported.count;
+            i++) {
+        add_reason(&found, c->reported.items[i].stage, &c->reported.items[i]);
     }
     for (size_t i = 0; i < count && unable != 0; i++) {
         if (commit_find_place(c, names[i]) == NULL) {

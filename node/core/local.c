@@ -6,7 +6,7 @@
 #include "shuffle/wire/record.h"
 
 enum {
-    /* Of the longest frame with a record of a stream. */
+    /* the longest frame with a common record */
     RECORD_FRAME_BYTES = FRAME_HEADER_BYTES + SHUFFLE_DATA_HEAD_BYTES +
                          SHUFFLE_RECORD_COMMON_MAX,
     KEPT_BYTES = 256 * 1024, /* of free blocks of each kind */
@@ -126,7 +126,7 @@ static void end_idle(struct local *l)
     for (uint32_t i = 0; i < l->clients_count; i++) {
         if (is_idle(&l->clients[i]) &&
                 (idlest == LOCAL_NOBODY ||
-                        l->clients[i].heard < l->clients[idlest].heard)) {
+                        l->clients[i].fed_at < l->clients[idlest].fed_at)) {
             idlest = i;
         }
     }
@@ -182,7 +182,7 @@ int local_accept(struct local *l, uint64_t now_ms)
     }
     c = &l->clients[slot];
     *c = (struct local_client){
-            .role = LOCAL_NEW, .since_ms = now_ms, .told_read = true};
+            .role = LOCAL_NEW, .since_ms = now_ms, .is_read_on = true};
     inbox_init(&c->in, &l->inputs, NULL,
             l->max_frame_bytes + SHUFFLE_MAX_FRAME_EXTRA);
     outbox_init(&c->out, &l->longs, &l->shorts, LOCAL_QUEUE_BYTES);
@@ -228,7 +228,7 @@ void local_feed(struct local *l, uint32_t client, struct bytes bytes)
 {
     struct local_client *c = client_at(l, client);
 
-    c->heard = ++l->feeds;
+    c->fed_at = ++l->feeds;
     if (!c->ending && !c->refused) {
         inbox_feed(&c->in, bytes);
     }
@@ -485,7 +485,7 @@ void local_written(struct local *l, uint32_t client, size_t bytes)
 {
     struct local_client *c = client_at(l, client);
 
-    c->heard = ++l->feeds;
+    c->fed_at = ++l->feeds;
     outbox_advance(&c->out, bytes);
     if (c->ending && outbox_is_empty(&c->out)) {
         c->wants_close = true;
@@ -524,8 +524,8 @@ void local_tick(struct local *l, uint64_t now_ms)
         if (limit == UINT64_MAX) {
             continue;
         }
-        if (c->role == LOCAL_CALLER && c->seen != c->heard) {
-            c->seen = c->heard;
+        if (c->role == LOCAL_CALLER && c->seen != c->fed_at) {
+            c->seen = c->fed_at;
             c->since_ms = now_ms;
         }
         if (now_ms >= c->since_ms + limit) {
@@ -570,10 +570,10 @@ static bool next_of(struct local *l, uint32_t i, struct local_action *action)
         c->wants_write = false;
         return true;
     }
-    if (read != c->told_read) {
+    if (read != c->is_read_on) {
         action->type = LOCAL_READ;
         action->on = read;
-        c->told_read = read;
+        c->is_read_on = read;
         return true;
     }
     return false;

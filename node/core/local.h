@@ -112,13 +112,13 @@ struct local_client {
     bool hold; /* the node has paused reading it */
     bool starved; /* a long frame waits for memory */
     bool is_laminar; /* a source whose long frames are taken over, not copied */
-    bool told_read; /* the latest READ action said on */
+    bool is_read_on; /* the latest READ action said on */
     bool wants_write; /* output was queued since the latest WRITE action */
     bool wants_close;
     uint64_t since_ms; /* when it was accepted, or seen to be active */
     /* serial number of its latest input or output among all clients */
-    uint64_t heard;
-    uint64_t seen; /* `heard` at since_ms */
+    uint64_t fed_at;
+    uint64_t seen; /* `fed_at` at since_ms */
     struct inbox in;
     struct outbox out;
     /* frames received before the node was active, or NULL */

@@ -120,7 +120,7 @@ void node_update_member(struct node *n, uint64_t id);
  * by key; this passes them on together. False if there is none. */
 bool node_update_changed(struct node *n);
 
-/* Reports to the streams when each dead member was last heard on a connection. */
+/* Reports to the streams when a connection last brought data from each dead member. */
 void node_report_silence(struct node *n);
 
 /* --- node_sinks.c: published sinks --- */
@@ -145,7 +145,7 @@ bool node_asks_caller(struct node *n, const struct addr *from, uint64_t key);
 /* True if the node has seeds and none has ever answered. */
 bool node_is_unanswered(const struct node *n);
 
-/* The others are told another address of the shuffle: nothing is known of it. */
+/* The node advertises another shuffle address, to which no peer has connected yet. */
 void node_clear_connected(struct node *n);
 
 /* A peer has connected, or has sent something by its connection. */
@@ -274,7 +274,7 @@ void node_streams_action(
 void node_checkpoint_init(struct node *n);
 void node_checkpoint_close(struct node *n);
 
-/* Says what earlier lives may have acked, if there were any. */
+/* Publishes the highest epoch that earlier generations may have acked, if there were any. */
 void node_publish_floor(struct node *n);
 
 /* The checkpoint core's time. */
@@ -327,7 +327,7 @@ void node_publish_commits(struct node *n);
 /* A CONTROL frame. */
 void node_take_commit(struct node *n, uint64_t peer, struct bytes text);
 
-/* Tells the commit core whether this node may take part. A node that is fenced may have been
+/* Reports to the commit core whether this node may take part. A node that is fenced may have been
  * declared dead: another one leads. */
 void node_update_commit(struct node *n);
 void node_count_ended(struct node *n);

@@ -88,7 +88,7 @@ void node_values_close(struct node *n)
 
 /* --- writing --- */
 
-/* Of all keys that stay, but for this one. */
+/* The size of all stored keys except this one. */
 static size_t bytes_without(const struct node *n, struct bytes key)
 {
     size_t bytes = 0;

@@ -186,7 +186,7 @@ static void add_obstacle(
     json_add_text(object, "obstacle", text);
 }
 
-/* Of sources, where there are any. */
+/* The names of sources, if there are any. */
 static void add_names(
         struct json_object *object, const struct shuffle_names *names)
 {

@@ -118,8 +118,9 @@ static bool is_ourselves(const struct addr *seed, const struct addr *bind)
 }
 
 /* A host name may also have addresses of a family that the socket does not serve. */
-bool advertise_has_others(const struct addr *bind, const struct addr *told,
-        const struct addr *seeds, size_t seed_count)
+bool advertise_has_others(const struct addr *bind,
+        const struct addr *advertised, const struct addr *seeds,
+        size_t seed_count)
 {
     size_t ours = 0;
 
@@ -127,7 +128,8 @@ bool advertise_has_others(const struct addr *bind, const struct addr *told,
         if (!is_served(bind, &seeds[i])) {
             continue;
         }
-        if (!addr_equal(&seeds[i], told) && !is_ourselves(&seeds[i], bind)) {
+        if (!addr_equal(&seeds[i], advertised) &&
+                !is_ourselves(&seeds[i], bind)) {
             return true;
         }
         ours++;
@@ -233,8 +235,9 @@ static size_t count_host(
     return same;
 }
 
-bool advertise_towards_peers(const struct addr *bind, const struct addr *told,
-        const struct addr *peers, size_t peer_count, struct addr *best)
+bool advertise_towards_peers(const struct addr *bind,
+        const struct addr *advertised, const struct addr *peers,
+        size_t peer_count, struct addr *best)
 {
     struct addr hosts[GOSSIP_REACH_PEERS] = {{.family = ADDR_NONE}};
     size_t count = 0;
@@ -243,14 +246,14 @@ bool advertise_towards_peers(const struct addr *bind, const struct addr *told,
     for (size_t i = 0; i < peer_count && i < GOSSIP_REACH_PEERS; i++) {
         count += address_towards_peer(bind, &peers[i], &hosts[count]) ? 1 : 0;
     }
-    *best = *told;
-    most = 2 * count_host(hosts, count, told);
+    *best = *advertised;
+    most = 2 * count_host(hosts, count, advertised);
     for (size_t i = 0; i < count; i++) {
         if (count_host(hosts, count, &hosts[i]) > most) {
             most = count_host(hosts, count, &hosts[i]);
             *best = hosts[i];
         }
     }
-    best->port = told->port;
+    best->port = advertised->port;
     return count > 0;
 }

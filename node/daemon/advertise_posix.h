@@ -52,16 +52,18 @@ struct advertise_choice advertise_auto(
         const struct addr *bind, const struct addr *seeds, size_t seed_count);
 
 /* False only if all seeds are this node itself, which is bound to `bind` and
- * advertises `told`. */
-bool advertise_has_others(const struct addr *bind, const struct addr *told,
-        const struct addr *seeds, size_t seed_count);
+ * advertises `advertised`. */
+bool advertise_has_others(const struct addr *bind,
+        const struct addr *advertised, const struct addr *seeds,
+        size_t seed_count);
 
-/* The address to advertise instead of `told`, by the routes to peers that have answered
+/* The address to advertise instead of `advertised`, by the routes to peers that have answered
  * (at most GOSSIP_REACH_PEERS). It stays unless more than twice as many of them are
  * reached from another one. False if no peer is on another machine: then nothing is
  * known. */
-bool advertise_towards_peers(const struct addr *bind, const struct addr *told,
-        const struct addr *peers, size_t peer_count, struct addr *best);
+bool advertise_towards_peers(const struct addr *bind,
+        const struct addr *advertised, const struct addr *peers,
+        size_t peer_count, struct addr *best);
 
 /* True if this machine has the address and can use it; the port is ignored. */
 bool advertise_is_here(const struct addr *addr);

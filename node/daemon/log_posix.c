@@ -133,7 +133,7 @@ static struct log_repeat *find_repeat(
     return NULL;
 }
 
-/* Writes the count of the oldest message, and forgets it. */
+/* Writes the count of the oldest message, and removes it. */
 static void end_oldest(struct log *log)
 {
     if (log->repeats[0].count > 0) {

@@ -363,15 +363,15 @@ static void log_alone(struct process *p)
 /* Logs the advertised addresses at the start and after each change. */
 static void log_address(struct process *p)
 {
-    const struct advertise_choice *told = &p->advertised;
-    bool has_pending = told->pending.family != ADDR_NONE;
+    const struct advertise_choice *choice = &p->advertised;
+    bool has_pending = choice->pending.family != ADDR_NONE;
     char gossip[ADDR_TEXT_BYTES];
     char shuffle[ADDR_TEXT_BYTES];
     char pending[ADDR_TEXT_BYTES];
 
     (void)addr_format(&p->node.options.gossip_addr, gossip);
     (void)addr_format(&p->node.shuffle_addr, shuffle);
-    if (told->rank < ADVERTISE_LINK_LOCAL) {
+    if (choice->rank < ADVERTISE_LINK_LOCAL) {
         log_line(&p->log, LOG_INFO,
                 "others reach this node at %s UDP and %s TCP", gossip, shuffle);
         return;
@@ -380,8 +380,8 @@ static void log_address(struct process *p)
             "advertised as %s UDP and %s TCP, which only this %s reaches; "
             "the node waits for an address, as %s %s",
             gossip, shuffle,
-            told->rank == ADVERTISE_LOOPBACK ? "machine" : "link",
-            has_pending ? addr_format(&told->pending, pending)
+            choice->rank == ADVERTISE_LOOPBACK ? "machine" : "link",
+            has_pending ? addr_format(&choice->pending, pending)
                         : "no connected interface",
             has_pending ? "is not ready yet" : "has a better one");
 }

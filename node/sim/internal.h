@@ -58,7 +58,7 @@ struct world_packet {
     uint8_t bytes[];
 };
 
-/* To a data_dir. */
+/* A write to a data_dir. */
 struct world_write {
     /* NODE_STORE_DECISION, _RESERVATION, _COMMITS or _VALUES */
     enum node_action_type type;
@@ -106,7 +106,7 @@ struct world_endpoint {
     bool is_read; /* the node reads from it */
     bool has_output; /* of the node */
 
-    /* To the other endpoint. */
+    /* Data for the other endpoint. */
     struct world_bytes outbound; /* written, and not received yet */
     size_t arrived_bytes; /* of these; there may be no room for them */
     size_t unacked_bytes; /* received, but the way back is cut */
@@ -220,7 +220,7 @@ struct world_handlers {
     bool (*step)(struct world *w, struct world_program *c);
     void (*record)(struct world *w, struct world_program *c,
             const struct world_record *record);
-    /* Of a sink; it returns the mark later. */
+    /* A sink gets a mark, and returns it later. */
     void (*mark)(struct world *w, struct world_program *c,
             const struct shuffle_wire_mark *mark);
     void (*outcome)(struct world *w, struct world_program *c,

@@ -144,7 +144,7 @@ bool world_within(
 
 /* --- faults of nodes ------------------------------------------------------ */
 
-/* Of a node that is up; one that is down can also be resumed and thawed. */
+/* The node must be up; one that is down can also be resumed and thawed. */
 void world_apply(struct world *w, uint64_t node, enum world_fault fault);
 
 /* Starts a new process of a node that is down, with a higher generation. `with_data`:

@@ -335,7 +335,7 @@ static void attempt_failed(
     set_deadline(pool, peer, pool->now_ms + next_backoff_ms(pool, peer));
 }
 
-/* The address leads nowhere, or to another node: forgets it if it was discovered,
+/* The address leads nowhere, or to another node: removes it if it was discovered,
  * and looks for another. */
 static void address_failed(struct shuffle_pool *pool, struct shuffle_peer *peer)
 {

@@ -8,7 +8,7 @@
 #include "shuffle/link/pool.h"
 
 enum {
-    /* To write Close, then to wait for the peer's end. */
+    /* Time to write Close, then to wait for the peer's end. */
     SHUFFLE_CLOSE_MS = 1000,
     SHUFFLE_PING_AFTER_MS = 2000, /* without data, while a stream is open */
     /* An incomplete frame must make progress in each period of this length: at

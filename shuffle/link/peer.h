@@ -1,8 +1,8 @@
 /* A peer: its identity, its addresses, and the frames that wait for a connection to
  * it.
  *
- * There are two addresses. A registered one is tried first and never forgotten. The
- * discovered one is published by the peer and is forgotten when a connection to it
+ * There are two addresses. A registered one is tried first and never removed. The
+ * discovered one is published by the peer and is removed when a connection to it
  * fails. The state of connecting:
  *
  *   IDLE ─► RESOLVING ─► CONNECTING ─► LINKED        (wanted, address, up)

@@ -11,7 +11,7 @@
  * publishes. If none is known, RESOLVE asks the node to read `shuffle:addr` and to
  * report it with `shuffle_pool_peer`, within `connect_timeout`. CONNECT gives the
  * address to the adaptor, which reports `_connected` or `_connect_failed`. After a
- * failure a discovered address is forgotten and resolved again; if there is no
+ * failure a discovered address is removed and resolved again; if there is no
  * other, the pool reports UNREACHABLE. While the peer is wanted, it is tried again
  * after a back-off of `reconnect_min` to `reconnect_max`, doubling, with jitter. A
  * new connection starts with:

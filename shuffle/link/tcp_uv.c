@@ -139,7 +139,7 @@ static void ask_for_more(struct shuffle_tcp *self)
 
 /* --- the end of a connection --- */
 
-/* Subtracts the bytes of a write that the pool has not been told about. */
+/* Subtracts the bytes of a write that was not reported to the pool yet. */
 static uint64_t without(int bytes, size_t unreported_bytes)
 {
     size_t all = bytes < 0 ? 0 : (size_t)bytes;

@@ -105,7 +105,7 @@ void shuffle_streams_commit_missed(struct shuffle_streams *st, uint64_t now_ms,
 void shuffle_streams_commit_members(struct shuffle_streams *st, uint64_t now_ms,
         const uint64_t *members, size_t count);
 
-/* Replaces the list of stages that get no epochs now. Their programs are told why. */
+/* Replaces the list of stages that get no epochs now. Their programs get the reason. */
 void shuffle_streams_commit_waiting(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_waits *waiting);
 

@@ -152,7 +152,7 @@ static void hold(struct shuffle_streams *st, struct shuffle_source *source,
     }
 }
 
-/* What a committing source has in its spill is behind the cut. A source that is not
+/* Records in the spill of a committing source are behind the cut. A source that is not
  * established has sent nothing, but some of its streams may be open. */
 static void mark_source(
         struct shuffle_streams *st, struct shuffle_source *source)

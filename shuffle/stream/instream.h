@@ -115,7 +115,7 @@ void shuffle_instream_block(struct shuffle_streams *st,
 bool shuffle_instream_need(struct shuffle_streams *st,
         struct shuffle_instream *in, const struct shuffle_wire_need *need);
 
-/* To DRAINED, if all records before the end have arrived. */
+/* Enters DRAINED if all records before the end have arrived. */
 void shuffle_instream_settle(struct shuffle_instream *in);
 
 /* MARK, of the end or of a cut. False: not a possible one. */

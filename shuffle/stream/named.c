@@ -121,7 +121,7 @@ static void end_former(struct shuffle_streams *st,
     shuffle_source_fail(st, source, reason);
 }
 
-/* What the sinks have of the former source, and was not committed, they drop. */
+/* The sinks drop the records of the former source that were not committed. */
 static void end_streams(
         struct shuffle_streams *st, const struct shuffle_name *former)
 {

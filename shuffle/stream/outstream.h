@@ -126,7 +126,7 @@ bool shuffle_outstream_take_back(struct shuffle_streams *st,
 void shuffle_outstream_unlink(
         struct shuffle_streams *st, struct shuffle_outstream *out);
 
-/* To DONE. */
+/* Enters DONE. */
 void shuffle_outstream_finish(
         struct shuffle_streams *st, struct shuffle_outstream *out);
 

@@ -25,7 +25,7 @@ static void enter(struct shuffle_streams *st, struct shuffle_sink *sink,
     for (struct shuffle_instream *in = sink->streams; in != NULL;
             in = in->next) {
         if (in->state == SHUFFLE_IN_OPEN) {
-            in->is_grant_due = true; /* it tells the source */
+            in->is_grant_due = true; /* GRANT carries the pause */
             shuffle_sink_serve(in);
         }
     }

@@ -283,7 +283,7 @@ static struct block *new_spill(struct shuffle_streams *st, size_t bytes)
                          : shuffle_allocated(block_new(&st->windows, capacity));
 }
 
-/* Of a record that keeps its hash. */
+/* The bytes that its hash adds to a record of this stream. */
 static size_t hash_bytes(const struct shuffle_outstream *out)
 {
     return out->format == SHUFFLE_FORMAT_HASHED

@@ -161,7 +161,7 @@ void shuffle_sink_attach(struct shuffle_streams *st, uint32_t client,
         shuffle_workers_add(st, sink, client, attach);
     }
     start_if_gathered(st, sink);
-    sink->is_waiting = true; /* until it is told otherwise */
+    sink->is_waiting = true; /* until STATE 0 is sent */
     shuffle_sink_update(st, sink);
 }
 

@@ -81,7 +81,7 @@ struct shuffle_sink {
     uint64_t committed_records;
     enum shuffle_sink_pace pace;
     uint64_t pace_ms; /* since when */
-    uint64_t paused_ms; /* when its sources were told to pause, or to go on */
+    uint64_t paused_ms; /* when its sources were paused or resumed */
     uint64_t emptying_ms; /* when it began to write in advance */
     uint64_t wrote_ms; /* for how long it did so */
     uint64_t pause_cut; /* the one that ended its pause */

@@ -151,7 +151,7 @@ uint8_t shuffle_window_format(const struct shuffle_instream *in)
     return in->keyed_at != UINT64_MAX ? in->format : in->sink->format;
 }
 
-/* Of the block that begins with this record. */
+/* The format of the block that begins with this record. */
 static uint8_t format_at(const struct shuffle_instream *in, uint64_t record)
 {
     return record >= in->keyed_at ? in->format : in->sink->format;

@@ -49,7 +49,7 @@ struct scenario_moment {
     char text[SCENARIO_TEXT_BYTES];
 };
 
-/* Of several runs; all zero at first. */
+/* The measures of several runs; all zero at first. */
 struct scenario_result {
     struct scenario_samples samples[SCENARIO_MEASURES];
     struct scenario_moment *moments; /* by time */
@@ -58,7 +58,7 @@ struct scenario_result {
     size_t runs;
 };
 
-/* Of `options`, the seed, the settings and all about output are used. The result goes to
+/* Uses the seed, the settings and the fields for output of `options`. The result goes to
  * `out`, for another process of the same program. */
 void scenario_run(const struct scenario *s, const struct world_options *options,
         FILE *out);
