@@ -228,7 +228,7 @@ if(TARGET weft)
                 set_tests_properties(${name} PROPERTIES COST ${cost}
                     TIMEOUT 600 SKIP_RETURN_CODE 77
                     ENVIRONMENT "WEFT=${WEFT_TESTED};SUSPEND=$<TARGET_FILE:suspended>;${client}")
-                if(class STREQUAL "AlertsOfRecords") # a node has to use a whole core
+                if(class STREQUAL "AlertsOfLoops") # a node has to use a whole core
                     set_tests_properties(${name} PROPERTIES RUN_SERIAL TRUE)
                 endif()
             endif()
