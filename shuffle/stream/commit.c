@@ -242,6 +242,11 @@ void shuffle_streams_commit(struct shuffle_streams *st, uint64_t now_ms,
 void shuffle_commit_marked(struct shuffle_streams *st,
         struct shuffle_instream *in, const struct shuffle_wire_mark *mark)
 {
+    if (mark->epoch == 0) {
+        in->has_header = mark->header.size > 0;
+        shuffle_sink_take_header(st, in->sink, mark->header);
+        return;
+    }
     if (shuffle_cut_find_finished(&st->commit.cut, mark->checkpoint) != NULL ||
             mark->epoch <= in->sink->epoch ||
             in->mark.checkpoint == mark->checkpoint ||

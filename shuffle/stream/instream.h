@@ -52,6 +52,7 @@ struct shuffle_instream {
 
     /* At a committing sink. */
     uint64_t committed_records;
+    bool has_header; /* its records are CSV: a mark has brought their header */
     bool is_end_marked; /* it had ended when the sink got its latest own mark */
     bool is_shown; /* the client has handled the outcome of its last records */
 

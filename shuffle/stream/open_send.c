@@ -651,6 +651,7 @@ bool shuffle_open_send_answered(struct shuffle_streams *st,
     out->was_open = true;
     out->retry_ms = 0;
     out->credit_limit = opened->limit;
+    shuffle_outstream_send_header(st, out);
     shuffle_cut_stream_opened(st, out);
     if (out->source->opening_count > 0) {
         return true;

@@ -98,16 +98,20 @@ __attribute__((always_inline)) static inline void route_all(
     source->stage->bytes_in += bytes;
 }
 
-static void keep_header(struct shuffle_source *source, struct bytes header)
+static void set_header(struct shuffle_streams *st,
+        struct shuffle_source *source, struct bytes header)
 {
     source->header = shuffle_allocated(malloc(header.size + 1));
     source->header_bytes = header.size;
     memcpy(source->header, header.data, header.size);
+    for (size_t i = 0; i < source->streams_count; i++) {
+        shuffle_outstream_send_header(st, source->streams[i]);
+    }
 }
 
 /* A header is the first record, and has a vnode instead of a hash: it goes to each sink.
  * Marks repeat it, as a sink may join later. */
-static void note_header(const struct shuffle_streams *st,
+static void note_header(struct shuffle_streams *st,
         struct shuffle_source *source, struct shuffle_records records)
 {
     struct shuffle_record record;
@@ -117,16 +121,17 @@ static void note_header(const struct shuffle_streams *st,
             shuffle_records_next(&records, &record) &&
             key_hash(&record, true) < st->options.vnodes &&
             record.body.size <= SHUFFLE_HEADER_MAX) {
-        keep_header(source, record.body);
+        set_header(st, source, record.body);
     }
 }
 
-bool shuffle_route_header(struct shuffle_source *source, struct bytes header)
+bool shuffle_route_header(struct shuffle_streams *st,
+        struct shuffle_source *source, struct bytes header)
 {
     bool is_first = !source->is_begun && source->header == NULL;
 
     if (is_first && header.size > 0 && header.size <= SHUFFLE_HEADER_MAX) {
-        keep_header(source, header);
+        set_header(st, source, header);
     }
     return is_first;
 }

@@ -26,7 +26,8 @@ bool shuffle_route_mark(struct shuffle_streams *st,
         struct shuffle_source *source, const struct shuffle_wire_mark *mark);
 
 /* HEADER of the client: that of its CSV records, which is no record itself. */
-bool shuffle_route_header(struct shuffle_source *source, struct bytes header);
+bool shuffle_route_header(struct shuffle_streams *st,
+        struct shuffle_source *source, struct bytes header);
 
 /* Routes what is in the spill. When it is empty, marks the end if the client
  * has, or reads the client's socket again. */

@@ -257,16 +257,18 @@ static struct shuffle_worker *owner_of(
     return all->slots[hash >> (64 - SHUFFLE_WORKER_SLOT_BITS)];
 }
 
-/* A CSV header has a vnode instead of a hash. */
+/* A CSV header has a vnode instead of a hash. `ends_header`: the record is the first of a
+ * source without one. */
 static void add_hashed(struct shuffle_streams *st, struct shuffle_sink *sink,
-        const struct shuffle_record *record, bool is_first, size_t share_bytes)
+        const struct shuffle_record *record, bool ends_header,
+        size_t share_bytes)
 {
     const struct shuffle_workers *all = sink->workers;
     struct reader key = reader_of(record->key);
     uint64_t hash = reader_u64le(&key);
 
     if (hash >= st->options.vnodes) {
-        if (is_first) {
+        if (ends_header) {
             shuffle_sink_take_header(st, sink, bytes_of(NULL, 0));
         }
         add_record(st, owner_of(all, hash), record->body, share_bytes);
@@ -286,17 +288,17 @@ static void divide(struct shuffle_streams *st, struct shuffle_sink *sink,
     struct shuffle_records records =
             shuffle_records_of(block_bytes(block), format, SHUFFLE_RECORD_MAX);
     size_t share_bytes = block->size / all->active_count + PART_SPARE_BYTES;
-    bool is_first = in->delivered_records == 0;
+    bool ends_header = in->delivered_records == 0 && !in->has_header;
     struct shuffle_record record;
 
     while (shuffle_records_next(&records, &record)) {
         if (format == SHUFFLE_FORMAT_HASHED) {
-            add_hashed(st, sink, &record, is_first, share_bytes);
+            add_hashed(st, sink, &record, ends_header, share_bytes);
         } else {
             add_record(st, owner_of(all, hash_xxh3(record.key)), record.body,
                     share_bytes);
         }
-        is_first = false;
+        ends_header = false;
     }
     assert(!records.failed);
 }

@@ -608,6 +608,7 @@ static void reopened(struct shuffle_streams *st, struct shuffle_outstream *out,
     if (opened->limit > out->credit_limit) {
         out->credit_limit = opened->limit;
     }
+    shuffle_outstream_send_header(st, out);
     shuffle_outstream_mark_cut(st, out);
     if (out->source->state == SHUFFLE_SOURCE_DRAINING || out->is_leaving) {
         shuffle_outstream_mark_end(st, out);

@@ -253,7 +253,7 @@ static void note_header(struct shuffle_streams *st,
 
     if (reader_u64le(&hash) < st->options.vnodes) {
         shuffle_sink_take_header(st, in->sink, record->body);
-    } else if (is_first && !shuffle_source_has_name(&in->source)) {
+    } else if (is_first && !in->has_header) {
         shuffle_sink_take_header(st, in->sink, bytes_of(NULL, 0));
     }
 }

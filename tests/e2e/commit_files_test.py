@@ -3,6 +3,7 @@
 import contextlib
 import fcntl
 import os
+import pathlib
 import signal
 import time
 import unittest
@@ -326,6 +327,35 @@ class CsvFiles(Files):
         wait_until("it is told", lambda: "send them to different stages" in sink.said())
         with open(os.path.join(self.dirs[0], final_names(self.dirs[0])[-1]), "rb") as f:
             self.assertEqual(f.read(), b"id,city\n1,a\n")
+
+    def texts(self):
+        return [pathlib.Path(self.dirs[0], name).read_bytes() for name in final_names(self.dirs[0])]
+
+    def test_sources_with_names_have_their_own_headers(self):
+        self.sink(1, None, "--follow")
+        tables = [b"id,city\n1,a\n", b"city,id\nb,2\n", b"3,c\n", b"id,city\n4,d\n"]
+        for number, table in enumerate(tables):
+            key = "city" if b"city" in table else "2"
+            sent = self.send(self.nodes[number % 2], table, "--csv", "--key-field", key,
+                             "--name", f"day{number}")
+            self.assertEqual(sent.returncode, DONE, sent.stderr)
+        self.assertEqual(self.texts(), tables)
+
+    def test_records_that_are_sent_again_have_their_header(self):
+        """The source is interrupted while the stage has no sink."""
+        sink = self.sink(1, None, "--follow")
+        source = self.source(self.nodes[1], "--csv", "--key-field", "city")
+        source.write([b"id,city", b"1,a"])
+        self.commits(self.dirs[0])
+        sink.process.send_signal(signal.SIGSTOP)
+        source.write([b"2,b"])
+        wait_until("it is on its way", lambda: any(
+            peer["unconfirmed_records"] for peer in self.nodes[1].info()["shuffle"]["peers"]))
+        sink.end()
+        source.process.terminate()
+        self.sink(1, None, "--follow")
+        wait_until("it is in a file", lambda: b"2,b" in b"".join(self.texts()))
+        self.assertEqual(self.texts(), [b"id,city\n1,a\n", b"id,city\n2,b\n"])
 
 
 class RandomEnds(Files):
