@@ -5,6 +5,7 @@
 #include "shuffle/stream/open_send.h"
 #include "shuffle/stream/send.h"
 #include "shuffle/stream/streams.h"
+#include "shuffle/stream/workers.h"
 #include "shuffle/wire/record.h"
 
 enum {
@@ -188,10 +189,13 @@ static bool is_sink_awaited(
 static void update_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
         struct shuffle_waits *found)
 {
-    char text[SHUFFLE_WAIT_BYTES];
+    char text[SHUFFLE_MESSAGE_BYTES];
 
     if (sink->commits) {
         shuffle_sink_update(st, sink);
+    } else if (sink->state == SHUFFLE_SINK_GATHERING) {
+        (void)shuffle_workers_why_waiting(st, sink, text);
+        shuffle_waits_add(found, bytes_text(sink->stage->name), "%s", text);
     } else if (is_still(st, sink->progress_ms) && is_sink_awaited(st, sink)) {
         name_sink(sink->stage, st->options.id, text);
         shuffle_waits_add(found, bytes_text(sink->stage->name), "%s", text);

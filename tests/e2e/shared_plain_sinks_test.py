@@ -78,6 +78,8 @@ class PlainSinks(Shared, Shares):
         source.stdin.close()
         wait_until("a sink says so", lambda: all(
             "more of the 3 workers" in p.said() for p in (sinks[0], source)))
+        wait_until("its node says so",
+                   lambda: b"more of the 3 workers" in self.nodes[0].run("info").stdout)
         self.assertEqual(self.nodes[0].run("barrier").returncode, DONE)
         self.assertIsNone(source.process.poll())
         sinks.append(self.recv(self.nodes[0], "--workers", "3"))
