@@ -285,7 +285,7 @@ static void doubt(const struct rows *r, struct rows_doubt *d)
 {
     if (d->count++ == 0) {
         d->line = input_last_line(&r->input);
-        d->file = r->name;
+        (void)snprintf(d->file, sizeof(d->file), "%s", r->name);
     }
 }
 

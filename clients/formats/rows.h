@@ -14,6 +14,7 @@
 #include "clients/formats/keys.h"
 
 enum {
+    ROWS_NAME_BYTES = 512, /* name of a file, in a message */
     ROWS_FIELD_BYTES = 80, /* name of a key's field, in a message */
 };
 
@@ -30,7 +31,7 @@ struct rows_options {
 struct rows_doubt {
     uint64_t count;
     uint64_t line; /* of the first one */
-    const char *file;
+    char file[ROWS_NAME_BYTES];
 };
 
 struct rows {

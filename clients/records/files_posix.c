@@ -250,7 +250,8 @@ static int open_next(struct files *f, struct error *err)
         return error_set(err, ERR_IO, "cannot read %s: %s", input_name(path),
                 strerror(errno));
     }
-    rows_begin(&f->rows, input_name(path));
+    rows_begin(&f->rows, f->options->spool != NULL ? f->options->spool->shown
+                                                   : input_name(path));
     return 0;
 }
 
@@ -376,6 +377,18 @@ static int put_header(struct files *f, struct error *err)
     return send_row(f, &row, vnode, err);
 }
 
+/* The present file has an error. A spool gives it its name back if none of its records counts. */
+static int reject_file(struct files *f, int rc)
+{
+    struct spool *spool = f->options->spool;
+
+    if (spool != NULL &&
+            (f->passed + f->records > f->before || !spool_return(spool))) {
+        f->kept = spool->file;
+    }
+    return rc;
+}
+
 /* Checks the first bytes of a file before any of its lines is sent. `needs_input` is
  * set if more bytes are needed. */
 static int check_begin(struct files *f, struct error *err)
@@ -398,7 +411,7 @@ static int check_begin(struct files *f, struct error *err)
             sizeof(err->text) - strlen(f->rows.name) - 2);
     (void)error_set(err, ERR_INVALID, "%s %s", f->rows.name, text);
     free(text);
-    return ERR_INVALID;
+    return reject_file(f, ERR_INVALID);
 }
 
 /* Sends lines that are their own keys, up to the first one that needs next_record or finds
@@ -436,6 +449,9 @@ static int send_next(struct files *f, struct error *err)
     int status = rows_next(&f->rows, &row, err);
     int rc = 0;
 
+    if (status < 0) {
+        return reject_file(f, status);
+    }
     if (status == ROWS_HEADER && f->options->name != NULL) {
         weft_source_set_header(
                 f->source, row.record.body.data, row.record.body.size);

@@ -472,7 +472,7 @@ static void warn_of_keyless(const struct files *f)
             "%s of %s lines lack the field %s, and went to one node, as lines "
             "with an empty key; the first is line %llu of %s",
             format_count(missing->count, keyless),
-            format_count(f->records - f->headers, lines),
+            format_count(f->passed + f->records - f->headers, lines),
             rows_field(&f->rows, name), (unsigned long long)missing->line,
             missing->file);
 }
@@ -547,6 +547,12 @@ static void print_end(const struct send *s)
     }
     if (s->failure.text[0] != '\0') {
         (void)cmd_fail(s->exit, "%s", s->failure.text);
+        if (s->files.kept != NULL) {
+            (void)cmd_fail(0,
+                    "correct %s, but not its lines before the error, and start "
+                    "again",
+                    s->files.kept);
+        }
         return;
     }
     if (s->files.rows.keyless.count > 0) {

@@ -1,4 +1,4 @@
-#define _GNU_SOURCE /* F_SETLEASE */
+#define _GNU_SOURCE /* F_SETLEASE, renameat2 */
 #include "clients/records/spool_posix.h"
 
 #include <errno.h>
@@ -22,9 +22,11 @@ enum {
     DIRECTORY_MODE = 0777,
     FILE_MODE = 0666,
     ID_BYTES = 16, /* of a random name */
+    NUMBER_BYTES = 20, /* digits of each number in the name of a taken file */
 };
 
 static const char PREFIX[] = ".sent-";
+static const size_t NUMBERS_END = sizeof(PREFIX) + (size_t)2 * NUMBER_BYTES;
 static const char SOURCE[] = ".source"; /* file with the source's name */
 
 static int fail_file(const struct spool *s, const char *action,
@@ -95,12 +97,20 @@ static bool parse_taken_name(
 {
     struct bytes rest = bytes_text(name);
 
-    if (!bytes_starts_with(rest, bytes_text(PREFIX))) {
+    if (!bytes_starts_with(rest, bytes_text(PREFIX)) ||
+            rest.size < NUMBERS_END) {
         return false;
     }
+    rest.size = NUMBERS_END;
     rest = bytes_skip(rest, sizeof(PREFIX) - 1);
     return read_number(bytes_cut(&rest, '-'), begin) &&
            read_number(rest, serial);
+}
+
+/* The name of a taken file before it was taken, or NULL. */
+static const char *former_name(const char *taken)
+{
+    return taken[NUMBERS_END] == '-' ? taken + NUMBERS_END + 1 : NULL;
 }
 
 static struct spool_file *add_taken_file(
@@ -260,7 +270,8 @@ int spool_begin(
         return error_set(err, ERR_INVALID,
                 "%.300s/%s begins behind %" PRIu64
                 " records of the source %s, and the cluster knows of %" PRIu64
-                ": it has lost its state",
+                ": it has lost its state, or the file was sent to another "
+                "stage",
                 s->path, s->files[0].name, s->files[0].begin, s->source,
                 committed);
     }
@@ -315,6 +326,10 @@ static int take_file(struct spool *s, const char *name, struct error *err)
 
     (void)snprintf(taken, sizeof(taken), "%s%020" PRIu64 "-%020" PRIu64, PREFIX,
             begin, s->serial + 1);
+    if (!s->is_of_pipe && NUMBERS_END + 1 + strlen(name) < sizeof(taken)) {
+        taken[NUMBERS_END] = '-';
+        memcpy(taken + NUMBERS_END + 1, name, strlen(name) + 1);
+    }
     if (renameat(s->fd, name, s->fd, taken) != 0 || fsync(s->fd) != 0) {
         return fail_file(s, "rename", name, err);
     }
@@ -349,6 +364,7 @@ static int take_first(struct spool *s, struct error *err)
 
 int spool_next(struct spool *s, struct error *err)
 {
+    const char *name;
     int rc;
 
     if (s->next == s->count && s->missing > 0) {
@@ -362,9 +378,26 @@ int spool_next(struct spool *s, struct error *err)
     if (rc != 1) {
         return rc;
     }
-    (void)snprintf(s->file, sizeof(s->file), "%s/%s", s->path,
-            s->files[s->next++].name);
+    name = s->files[s->next++].name;
+    (void)snprintf(s->file, sizeof(s->file), "%s/%s", s->path, name);
+    (void)snprintf(s->shown, sizeof(s->shown), "%s/%s", s->path,
+            former_name(name) != NULL ? former_name(name) : name);
     return 1;
+}
+
+/* Later files begin behind its records, so only the last one can return. */
+bool spool_return(struct spool *s)
+{
+    const struct spool_file *file = &s->files[s->next - 1];
+    const char *name = former_name(file->name);
+
+    if (name == NULL || s->next < s->count || file->begin < s->committed ||
+            renameat2(s->fd, file->name, s->fd, name, RENAME_NOREPLACE) != 0) {
+        return false;
+    }
+    s->count--;
+    s->next--;
+    return true;
 }
 
 int spool_end(struct spool *s, uint64_t records, struct error *err)

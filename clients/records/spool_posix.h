@@ -1,6 +1,6 @@
 /* A directory whose files are sent and then removed: `weft send --from DIR`.
  *
- *   NAME ──taken──► .sent-RECORDS-N ──its records are committed──► removed
+ *   NAME ──taken──► .sent-RECORDS-N-NAME ──its records are committed──► removed
  *
  * Regular files are taken in the order of their names. A file that appears must be complete: a
  * program writes it elsewhere, or under a name that begins with a dot, and renames it. As a
@@ -8,9 +8,9 @@
  * its owner and to root.
  *
  * RECORDS is the number of records that the source had sent under its name before the file, and
- * N counts the files, since some may have no records. The directory is synced before the first record of a
- * file is sent. So after a crash the next source knows which of the records that are left it
- * has to skip. */
+ * N counts the files, since some may have no records. A long NAME is left out. The directory is
+ * synced before the first record of a file is sent. So after a crash the next source knows which
+ * of the records that are left it has to skip. */
 #pragma once
 
 #include <stdatomic.h>
@@ -48,6 +48,8 @@ struct spool {
     /* of them, those that files of an earlier source must still have */
     uint64_t missing;
     char file[SPOOL_NAME_BYTES * 2]; /* path of the latest one */
+    char shown[SPOOL_NAME_BYTES *
+               2]; /* its path before it was taken, for messages */
 };
 
 /* Creates the directory if it is missing. `name` is that of the source; with NULL the directory
@@ -62,6 +64,10 @@ int spool_begin(
 
 /* Takes the next file, whose path is `file`: 1, or 0 if there is none. */
 int spool_next(struct spool *s, struct error *err);
+
+/* Gives the latest file its name back. False if some of its records may be committed, or the
+ * name is in use or unknown. */
+bool spool_return(struct spool *s);
 
 /* All `records` of the latest file are read. */
 int spool_end(struct spool *s, uint64_t records, struct error *err);

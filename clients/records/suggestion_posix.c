@@ -127,6 +127,9 @@ char *suggestion(const struct files_options *options, size_t index,
     if (magic->command != NULL && options->spool == NULL) {
         (void)fputs("; try ", out);
         print_command(options, index, magic, out);
+    } else if (magic->command != NULL) {
+        (void)fputs("; replace it by the output of ", out);
+        print_converter(options->spool->shown, magic, out);
     }
     (void)fclose(out);
     if (size > bytes_max) {

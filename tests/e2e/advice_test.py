@@ -73,6 +73,7 @@ ELSEWHERE = (
     "is damaged, or was not written for batches: move it away",  # batches_test.py
     "rename it to %s if its records are missing, or remove it",  # batches_test.py
     "for a new run, start again without the file",  # continued_runs_test.py
+    "but not its lines before the error, and start again",  # spool_test.py
     "is still being written; start again when it is complete",  # spool_test.py
     "are committed; start again for the next files",
     "the system has no random numbers: give --seed N",  # sim_test.py

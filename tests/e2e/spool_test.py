@@ -1,12 +1,15 @@
 """`weft send --from`: the files of a directory, each record once."""
 
+import gzip
 import os
+import re
+import subprocess
 import time
 import unittest
 
 from commit_files_test import Files, lines_in
 from support.cluster import REPEAT, seeded, wait_until
-from support.programs import DONE, NO, Program, joined
+from support.programs import DONE, NO, Program, joined, lines_of
 
 KILLS = 6 * REPEAT
 LINES = 50000  # of each file
@@ -100,6 +103,55 @@ class Spool(Files):
         self.assertIn("1 of its records are committed; start again for the next", source.said())
         self.end_well(self.send_from(1, "--name", "n"))
         self.assertEqual(lines_in(self.dirs[1]), [b"1", b"2", b"3", b"4"])
+
+    def fails(self, *args):
+        source = self.send_from(1, *args)
+        self.assertEqual(source.wait(), NO, source.said())
+        return source.said()
+
+    def test_file_with_other_columns_can_go_to_another_stage(self):
+        self.sink(2, None, "--follow")
+        self.put("monday", [b"id,price", b"1,2"])
+        self.put("tuesday", [b"id,weight", b"5,6"])
+        keys = ("--csv", "--key-field", "id")
+        self.assertIn(f"{self.spool}/tuesday has other columns", self.fails(*keys))
+        self.assertEqual(self.left(), ["tuesday"])
+        other = self.recv(self.nodes[2], "--commit-to", self.dirs[2], stage="other")
+        self.end_well(Program(self, self.nodes[0], "send", "other", "--from", self.spool, *keys),
+                      other)
+        self.assertEqual(lines_in(self.dirs[1]), [b"id,price", b"1,2"])
+        self.assertEqual(lines_in(self.dirs[2]), [b"id,weight", b"5,6"])
+
+    def test_compressed_file_is_replaced_as_advised(self):
+        self.sink(2, None, "--follow")
+        path = os.path.join(self.spool, "two lines.gz")
+        with gzip.open(path, "wb") as f:
+            f.write(b"1\n2\n")
+        command = self.fails().split("replace it by the output of ")[1].split(";")[0]
+        self.put("converted", lines_of(subprocess.check_output(command, shell=True)))
+        os.unlink(path)
+        self.end_well(self.send_from(1))
+        self.assertEqual(lines_in(self.dirs[1]), [b"1", b"2"])
+
+    def test_file_that_is_partly_sent_is_corrected_as_advised(self):
+        self.sink(2, None, "--follow")
+        lines = [b'{"a":1}', b'{"a":2}', b'{"a":3}']
+        self.put("n" * 255, lines[:1])
+        self.put("second", [lines[1], b"oops"])
+        said = self.fails("--json", "a")
+        self.assertIn(f"line 2 of {self.spool}/second is no JSON", said)
+        with open(re.search("correct (.*), but not its lines before the error", said)[1], "wb") as f:
+            f.write(joined(lines[1:]))
+        self.end_well(self.send_from(1, "--json", "a"))
+        self.assertEqual((lines_in(self.dirs[1]), self.left()), (lines, []))
+
+    def test_warning_names_its_file(self):
+        self.sink(2)
+        self.put("first", [b'{"a":1}', b"{}"])
+        self.put("second", [b'{"a":2}'])
+        source = self.send_from(1, "--json", "a")
+        self.end_well(source)
+        self.assertIn(f"the first is line 2 of {self.spool}/first", source.said())
 
     def test_one_command_at_a_time(self):
         first = self.send_from(1, "--follow")
