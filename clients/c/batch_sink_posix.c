@@ -270,6 +270,20 @@ static int clear_header(struct batch_sink *s)
     return 0;
 }
 
+static void note_mixed(struct batch_sink *s)
+{
+    struct error err;
+
+    if (!s->has_mixed) {
+        s->has_mixed = true;
+        (void)error_set(&err, 0,
+                "a batch of %s has records of sources with different columns: "
+                "send them to different stages",
+                s->stage);
+        add_loss(s, err.text);
+    }
+}
+
 /* Each file begins with the header, which is dropped among the records. If sources with other
  * columns begin in the middle of a file, their header stays there. */
 static int set_header(struct batch_sink *s, const char *text)
@@ -285,6 +299,9 @@ static int set_header(struct batch_sink *s, const char *text)
         free(header);
         return error_set(&s->error, ERR_FULL,
                 "there is no memory for a CSV header of %zu bytes", size);
+    }
+    if (is_other && s->files.files.has_current) {
+        note_mixed(s);
     }
     batch_files_head(size, head);
     memcpy(head + BATCH_HEAD_BYTES, text, size);
@@ -365,6 +382,9 @@ static int on_end(struct batch_sink *s)
         return error_set(&s->error, ERR_INVALID,
                 "the node ended the input before the last records were "
                 "committed");
+    }
+    if (run_file_complete(&s->run, &s->error) != 0) {
+        return ERR_IO;
     }
     while (weft_sink_flush(s->sink), weft_sink_poll(s->sink).fd >= 0 &&
                                              client_left_ms(deadline_ms) > 0) {
@@ -472,7 +492,7 @@ static void count_ended(struct batch_sink *s)
             client_answer(&s->status, client_now_ms() + ANSWER_MS, &answer,
                     NULL) == 0 &&
             fields_digits(answer.json, "ended", &ended)) {
-        s->sources = ended < s->sources ? s->sources - (uint32_t)ended : 1;
+        s->ended = ended < s->sources ? (uint32_t)ended : s->sources - 1;
     }
 }
 
@@ -601,6 +621,7 @@ static int request_node_id(struct batch_sink *s)
     } else if (!settle_begin(&s->settle, &answer)) {
         rc = note_refusal(s, "the node has no committing sinks: update it");
     } else {
+        s->can_share = settle_can_share(&answer);
         rc = check_latest(s, &answer);
         rc = rc == READY ? begin_run(s, &client, &answer) : rc;
     }
@@ -616,6 +637,7 @@ static int attach_batch_sink(struct batch_sink *s)
 
     if (rc == READY) {
         rc = settle_if_due(s);
+        rc = rc == 0 && s->run.is_complete ? ENDED : rc;
         rc = rc == 0 ? measure(s) : rc;
         rc = rc == 0 ? connect_node(s, &client) : rc;
     }
@@ -626,8 +648,11 @@ static int attach_batch_sink(struct batch_sink *s)
     s->bytes = 0;
     (void)clear_header(s);
     s->node_fd = client_release(&client);
-    s->sink = weft_sink_attach_since(s->node_fd, s->stage, s->sources,
-            WEFT_WHOLE, run_file_epoch(&s->run));
+    s->sink = s->can_share ? weft_sink_attach_shared(s->node_fd, s->stage,
+                                     s->sources, 0, run_file_epoch(&s->run),
+                                     s->ended)
+                           : weft_sink_attach(s->node_fd, s->stage, s->sources,
+                                     WEFT_WHOLE, true);
     weft_sink_set_timeout(s->sink, 0);
     weft_sink_on_event(s->sink, on_batch_event, s);
     rc = receive(s);

@@ -46,10 +46,12 @@ struct batch_sink {
     char *stage;
     char *path; /* of the directory */
     uint64_t after;
+    uint32_t sources; /* after which the input ends; 0 = never */
     atomic_uint_least64_t max_bytes; /* of the directory */
 
     /* The thread's. */
-    uint32_t sources; /* that the next sink waits for; 0 = no end */
+    uint32_t ended; /* sources without a name, when the sink last detached */
+    bool can_share; /* the node takes several such programs */
     struct commit_directory files;
     struct settle settle;
     struct run_file run;
@@ -63,6 +65,7 @@ struct batch_sink {
     char *header; /* of CSV records; NULL = none yet */
     uint8_t *head; /* the first bytes of a file with that header */
     uint8_t blank[BATCH_HEAD_BYTES]; /* the same without one */
+    bool has_mixed; /* a file has records with different columns */
     struct bytes dropped; /* records like this are the header */
     /* at the latest look, with the bytes written since */
     struct batch_usage usage;

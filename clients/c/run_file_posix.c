@@ -84,6 +84,7 @@ static int open_file(struct run_file *r, int flags, struct error *err)
                      : commit_files_fail(r->directory, "lock", name, err);
     } else if (found.st_nlink > 0) {
         r->fd = fd;
+        r->is_complete = found.st_size > 0;
         return 0;
     }
     (void)close(fd);
@@ -179,6 +180,18 @@ int run_file_begin(struct run_file *r, struct bytes stage, bool is_sole,
 uint64_t run_file_epoch(const struct run_file *r)
 {
     return r->is_counting && r->fd >= 0 ? r->file.epoch : WEFT_NO_EPOCH;
+}
+
+/* The size alone counts, which needs no room on a full disk. */
+int run_file_complete(struct run_file *r, struct error *err)
+{
+    char name[NAME_BYTES];
+
+    if (r->fd < 0 || (ftruncate(r->fd, 1) == 0 && fsync(r->fd) == 0)) {
+        return 0;
+    }
+    name_of(&r->file, name);
+    return commit_files_fail(r->directory, "write", name, err);
 }
 
 int run_file_end(struct run_file *r, struct error *err)

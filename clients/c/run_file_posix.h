@@ -6,6 +6,9 @@
  *
  *     .STAGE-EPOCH-NODE.RUN.since     EPOCH: the latest that was decided before; RUN is random
  *
+ * Batches may still wait when the sources have ended. Then the file gets a byte, and the next
+ * program attaches no sink, also if the sources had no names.
+ *
  * It is locked while its program lives: several programs of a node may share the directory, and
  * each has a file of its own. A node of version 0.2 does not count ended sources, and its
  * programs have no file.
@@ -25,7 +28,7 @@ enum {
 
 /* The message of a command, before the path of the file. */
 #define RUN_FILE_CONTINUES                                                     \
-    "continues an earlier run, whose ended sources count; "                    \
+    "continues an earlier run, whose ended sources with names count; "         \
     "for a new run, start again without the file "
 
 struct run_file {
@@ -33,6 +36,7 @@ struct run_file {
     struct commit_file file; /* its `checkpoint` is RUN */
     int fd; /* locked; -1 = no run has begun */
     bool is_continued; /* the file is that of an earlier program */
+    bool is_complete; /* its sources have ended, and all records are in files */
     bool is_counting; /* the node counts ended sources */
     /* epoch that the node must know before a new run; 0 = none yet */
     uint64_t next;
@@ -52,10 +56,13 @@ int run_file_begin(struct run_file *r, struct bytes stage, bool is_sole,
         struct client *client, const struct client_answer *answer,
         struct error *err);
 
-/* For weft_sink_attach_since. */
+/* For weft_sink_attach_shared. */
 uint64_t run_file_epoch(const struct run_file *r);
 
-/* The sources have ended, and all records are in files: removes the file. */
+/* The sources have ended, and all records are in files: notes that in the file. */
+int run_file_complete(struct run_file *r, struct error *err);
+
+/* The program is done with the records too: removes the file. */
 int run_file_end(struct run_file *r, struct error *err);
 
 /* Leaves the file for the next program. */

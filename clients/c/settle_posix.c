@@ -110,6 +110,11 @@ int settle_request(struct client *client, const struct commit_file *file,
     return client_answer(client, deadline_ms, answer, err);
 }
 
+bool settle_can_share(const struct client_answer *answer)
+{
+    return bytes_equal_text(fields_find(answer->json, "sinks"), "\"shared\"");
+}
+
 bool settle_begin(struct settle *s, const struct client_answer *answer)
 {
     uint64_t node;

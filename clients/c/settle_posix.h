@@ -53,3 +53,6 @@ bool settle_has_lost(const struct settle *s);
  * client_answer. */
 int settle_request(struct client *client, const struct commit_file *file,
         uint64_t deadline_ms, struct client_answer *answer, struct error *err);
+
+/* True if the node of that answer lets several programs share a committing sink. */
+bool settle_can_share(const struct client_answer *answer);

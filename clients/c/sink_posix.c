@@ -250,13 +250,14 @@ struct weft_sink *weft_sink_attach_since(int fd, const char *stage,
     return open_committing(NULL, fd, stage, sources, format, since);
 }
 
-/* The name is [EPOCH.][NUMBER]. */
+/* The name is [EPOCH.][NUMBER][+ENDED]. */
 struct weft_sink *weft_sink_attach_shared(int fd, const char *stage,
-        uint32_t sources, uint32_t number, uint64_t since)
+        uint32_t sources, uint32_t number, uint64_t since, uint32_t ended)
 {
     char epoch[EPOCH_BYTES] = "";
     char former[EPOCH_BYTES] = "";
-    char name[2 * EPOCH_BYTES];
+    char counted[EPOCH_BYTES] = "";
+    char name[3 * EPOCH_BYTES];
 
     if (since != WEFT_NO_EPOCH) {
         (void)snprintf(epoch, sizeof(epoch), "%" PRIu64 ".", since);
@@ -264,7 +265,10 @@ struct weft_sink *weft_sink_attach_shared(int fd, const char *stage,
     if (number != 0) {
         (void)snprintf(former, sizeof(former), "%" PRIu32, number);
     }
-    (void)snprintf(name, sizeof(name), "%s%s", epoch, former);
+    if (ended != 0) {
+        (void)snprintf(counted, sizeof(counted), "+%" PRIu32, ended);
+    }
+    (void)snprintf(name, sizeof(name), "%s%s%s", epoch, former, counted);
     return open_sink(NULL, fd, stage,
             &(struct shuffle_wire_attach){.role = SHUFFLE_ROLE_WORKER,
                     .format = WEFT_WHOLE,

@@ -210,7 +210,8 @@ struct weft_batches;
 
 /* The sink ends after so many sources have ended; 0: never. `directory` is created if it is
  * missing, and belongs to this stage and to one program at a time. Batches up to `after` were
- * counted: they are removed. Does not wait for the node. */
+ * counted: they are removed. Several programs of one node share its keys. Does not wait for the
+ * node. */
 struct weft_batches *weft_batches_open(const char *path, const char *stage,
         uint32_t sources, const char *directory, uint64_t after);
 
@@ -391,10 +392,11 @@ struct weft_sink *weft_sink_attach_since(int fd, const char *stage,
         uint32_t sources, enum weft_format format, uint64_t since);
 
 /* The same for a committing sink of WEFT_WHOLE, of which a node may have several: each gets
- * the records of some keys. `number` is what it had before it was left out, or 0. Earlier
- * nodes end the connection: docs/local.md, the request `outcome`. */
+ * the records of some keys. `number` is what it had before it was left out, or 0. `ended` of its
+ * sources had ended when it detached (the request `status`). Earlier nodes end the connection:
+ * docs/local.md, the request `outcome`. */
 struct weft_sink *weft_sink_attach_shared(int fd, const char *stage,
-        uint32_t sources, uint32_t number, uint64_t since);
+        uint32_t sources, uint32_t number, uint64_t since, uint32_t ended);
 
 /* With a name, or NULL. */
 struct weft_source *weft_source_attach_named(int fd, const char *stage,

@@ -3,7 +3,6 @@
 #include <poll.h>
 #include <unistd.h>
 
-#include "clients/protocol/fields.h"
 #include "clients/commands/cmd.h"
 #include "clients/commands/settings_posix.h"
 
@@ -64,8 +63,7 @@ static int begin_files(struct recv_options *options, struct client *client,
                 "--commit-to needs a node of the same release: restart the "
                 "node");
     }
-    options->is_shared =
-            bytes_equal_text(fields_find(answer->json, "sinks"), "\"shared\"");
+    options->is_shared = settle_can_share(answer);
     return settle_begin(options->settle, answer)
                    ? begin_run(options, client, answer)
                    : cmd_fail_answer(answer);

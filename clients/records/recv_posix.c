@@ -551,7 +551,7 @@ static struct weft_sink *attach_sink(int fd, const struct recv_options *options)
 {
     if (options->is_shared) {
         return weft_sink_attach_shared(fd, options->stage, options->sources,
-                options->number, run_file_epoch(options->run));
+                options->number, run_file_epoch(options->run), 0);
     }
     if (options->workers > 1) {
         return weft_sink_attach_workers(

@@ -72,10 +72,9 @@ static void wait_until_active(struct node *n, uint32_t client,
 static void continue_run(struct node *n, uint32_t client,
         const struct shuffle_wire_attach *attach)
 {
-    struct bytes digits;
+    struct bytes digits = shuffle_attach_parts(attach).since;
     uint64_t since;
 
-    (void)shuffle_attach_number(attach, &digits);
     if (shuffle_role_commits(attach->role) && bytes_to_u64(digits, &since)) {
         shuffle_streams_since(&n->streams, node_program_of(client), since);
         node_count_ended(n);

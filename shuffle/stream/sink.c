@@ -111,16 +111,19 @@ static void join_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
     shuffle_sink_update(st, sink);
 }
 
-/* The sources that have ended for a sink which was left out and attaches again. */
+/* The sources that have ended for a sink which was left out, or has detached, and attaches again. */
 static uint64_t ended_before(const struct shuffle_streams *st,
         struct shuffle_stage *stage, const struct shuffle_wire_attach *attach)
 {
     bool is_same = shuffle_role_commits(attach->role) && stage->left_ms != 0 &&
                    attach->want == stage->left_want &&
                    st->now_ms < stage->left_ms + BACK_MS;
+    uint64_t reported = 0;
 
     stage->left_ms = 0;
-    return is_same ? stage->left_ended : 0;
+    (void)bytes_to_u64(shuffle_attach_parts(attach).ended, &reported);
+    return is_same && stage->left_ended > reported ? stage->left_ended
+                                                   : reported;
 }
 
 void shuffle_sink_attach(struct shuffle_streams *st, uint32_t client,

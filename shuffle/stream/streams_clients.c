@@ -40,11 +40,11 @@ static bool is_number(struct bytes digits)
 static const char *object_to_name(const struct shuffle_streams *st,
         const struct shuffle_wire_attach *attach)
 {
-    struct bytes since;
-    struct bytes number = shuffle_attach_number(attach, &since);
+    struct shuffle_attach_parts parts = shuffle_attach_parts(attach);
 
     if (shuffle_role_commits(attach->role)) {
-        return is_number(since) && is_number(number)
+        return is_number(parts.since) && is_number(parts.number) &&
+                               is_number(parts.ended)
                        ? NULL
                        : "a committing sink names the epoch since which "
                          "sources "
@@ -227,7 +227,7 @@ bool shuffle_streams_client(struct shuffle_streams *st, uint64_t now_ms,
                   shuffle_worker_receive(st, program->worker, tag, &frame);
     } else if (program != NULL && program->source != NULL &&
                tag == SHUFFLE_TAG_HEADER) {
-        is_fine = shuffle_route_header(program->source, payload);
+        is_fine = shuffle_route_header(st, program->source, payload);
     } else if (program != NULL) {
         shuffle_program_make_due(st, program);
         is_fine = is_fine && from_program(st, program, tag, &frame, &own);

@@ -221,9 +221,8 @@ void shuffle_workers_add(struct shuffle_streams *st, struct shuffle_sink *sink,
         uint32_t client, const struct shuffle_wire_attach *attach)
 {
     struct shuffle_workers *all = sink->workers;
-    struct bytes since;
     const struct shuffle_worker *worker = new_worker(st, sink, client,
-            choose_number(all, shuffle_attach_number(attach, &since)));
+            choose_number(all, shuffle_attach_parts(attach).number));
 
     all->expected = (size_t)shuffle_attach_workers(attach);
     if (all->active_count == 0) {

@@ -82,6 +82,27 @@ void shuffle_wire_encode_data_head(
     writer_u64le(w, first);
 }
 
+struct shuffle_attach_parts shuffle_attach_parts(
+        const struct shuffle_wire_attach *attach)
+{
+    struct shuffle_attach_parts parts = {.since = attach->name};
+    struct bytes rest = attach->name;
+    size_t size;
+
+    if (attach->role != SHUFFLE_ROLE_WORKER) {
+        return parts;
+    }
+    parts.since = bytes_cut(&rest, '.');
+    size = rest.size;
+    parts.number = bytes_cut(&rest, '+');
+    if (rest.size == size) {
+        parts.number = rest;
+    } else {
+        parts.ended = rest;
+    }
+    return parts;
+}
+
 const char *shuffle_outcome_name(enum shuffle_outcome_code outcome)
 {
     static const char *const names[] = {

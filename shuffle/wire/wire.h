@@ -311,26 +311,22 @@ struct shuffle_wire_attach {
     uint8_t format;
     uint32_t want; /* sinks or sources to wait for; 0 for a sink: no end */
     struct bytes stage; /* not checked: the error message quotes it */
-    /* Under which a source continues. Of a committing sink an epoch, in digits: sources with
-     * names that have ended since count. Of a worker the number that it had before. Of a plain
-     * sink the number of workers that it waits for. Or empty. */
+    /* A source continues under it. For a plain sink it is the number of workers, for a
+     * committing one see shuffle_attach_parts. Or empty. */
     struct bytes name;
 };
 
-/* The parts of a committing sink's name, in digits, each of which may be missing: the epoch, and
- * the number that one of several had before. */
-static inline struct bytes shuffle_attach_number(
-        const struct shuffle_wire_attach *attach, struct bytes *since)
-{
-    struct bytes number = attach->name;
+/* The parts of a committing sink's name, in digits: [SINCE.][NUMBER][+ENDED] of a worker, and
+ * [SINCE] of another one. */
+struct shuffle_attach_parts {
+    struct bytes
+            since; /* sources with names that have ended behind this epoch count */
+    struct bytes number; /* that the worker had before */
+    struct bytes ended; /* other sources that had ended when it detached */
+};
 
-    if (attach->role != SHUFFLE_ROLE_WORKER) {
-        *since = attach->name;
-        return bytes_of(NULL, 0);
-    }
-    *since = bytes_cut(&number, '.');
-    return number;
-}
+struct shuffle_attach_parts shuffle_attach_parts(
+        const struct shuffle_wire_attach *attach);
 
 /* How many plain sinks must share the stage on the node before it takes records. 0 if the
  * name is no number. */

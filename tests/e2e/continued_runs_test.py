@@ -1,6 +1,7 @@
 """A sink with `sources=N` that is killed: the next run knows which of them have ended."""
 
 import contextlib
+import glob
 import os
 import re
 import sqlite3
@@ -218,6 +219,18 @@ class ContinuedBatches(Named):
         output.fill()
         self.end_well(self.send_named(3, "second", SECOND))
         self.assertLess(len(self.results()), 2000)
+        program.kill()
+        program.wait()
+        self.check_end(self.start_program())
+
+    def test_killed_after_sources_without_names(self):
+        output = Pipe(self)
+        output.fill()
+        program = self.start_program(output.writing)
+        for lines in (FIRST, SECOND):
+            self.assertEqual(self.send(self.nodes[1], joined(lines)).returncode, DONE)
+        wait_until("it has noted the end", lambda: any(
+            os.path.getsize(path) for path in glob.glob(self.path("batches/.*.since"))))
         program.kill()
         program.wait()
         self.check_end(self.start_program())

@@ -207,7 +207,8 @@ static void attach(struct story *s)
     assert_int_equal(attach.role, s->number != NULL
                                           ? SHUFFLE_ROLE_WORKER
                                           : SHUFFLE_ROLE_COMMITTING_SINK);
-    number = shuffle_attach_number(&attach, &since);
+    number = shuffle_attach_parts(&attach).number;
+    since = shuffle_attach_parts(&attach).since;
     assert_true(bytes_equal_text(number, s->number != NULL ? s->number : ""));
     assert_int_equal(attach.format, SHUFFLE_FORMAT_WHOLE);
     (void)snprintf(s->since, sizeof(s->since), "%.*s", (int)since.size,

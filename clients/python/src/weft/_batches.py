@@ -141,7 +141,9 @@ class BatchSink:
         self._path = path
         self._stage = stage
         self._directory_path = os.path.abspath(directory)
-        self._sources = sources  # that the next sink waits for
+        self._sources = sources
+        self._ended = 0  # of them, without a name, when the sink last detached
+        self._can_share = False  # the node takes several such programs
         self._directory: Optional[Directory] = None
         self._writer: Optional[Writer] = None
         self._known: list[File] = []  # committed files that the program has not opened
@@ -327,6 +329,7 @@ class BatchSink:
                           "begin with a new directory and number")
             return False
         writer.begin(int(answer["node"]))
+        self._can_share = answer.get("sinks") == "shared"
         if self._sources > 0 and answer["decided"] is not None:
             self._begin_run(int(answer["node"]), latest)
         return True
@@ -350,16 +353,19 @@ class BatchSink:
 
     def _attach(self) -> bool:
         """True after the end of the input; False if the sink was lost."""
-        writer = self._writer
-        assert writer is not None
+        directory, writer = self._directory, self._writer
+        assert directory is not None and writer is not None
         if not self._begin(writer):
             return False
         writer.settle(self._outcome)
         writer.measure()
         self.on_change()
+        if self._sources > 0 and directory.is_run_complete():
+            return True
         self._columns, self._dropped = "", None
         stream = SinkStream(self._stage, self._sources, self._on_mark, self._on_outcome,
-                            self._on_header, is_committing=True, since=self._since)
+                            self._on_header, is_committing=True, since=self._since,
+                            is_shared=self._can_share, ended=self._ended)
         self._steps = _Steps(self._path, stream)
         self._pause(0)  # close() has shut this sink, or is seen here
         try:
@@ -389,15 +395,17 @@ class BatchSink:
             self._records += stream.acknowledged()
         if not writer.is_settled:
             raise WeftError("the node ended the input before the last records were committed")
+        directory.complete_run()
         return True
 
     def _detach(self, writer: Writer, seconds: float, reason: str) -> None:
         """Until the program has made room, or for so many seconds."""
         self._waits_for = f"the sink is detached: {reason}"
+        self._refused_since = None
         status = _Status(self._path, self._stage, self._waits_for)
         with contextlib.closing(status):
             if self._sources > 0:
-                self._sources = max(1, self._sources - status.ended())
+                self._ended = min(self._sources - 1, status.ended())
             self._close_sink()
             writer.release()
             writer.must_settle = True  # removes the current file
@@ -466,6 +474,10 @@ class BatchSink:
         assert writer is not None
         columns = columns_of(header)
         is_other = bool(header and self._columns) and columns != self._columns
+        mixed = (f"a batch of {self._stage} has records of sources with different columns: send "
+                 "them to different stages")
+        if is_other and writer.has_current and mixed not in self.lost:
+            self.lost.append(mixed)
         self._columns = columns or self._columns
         self._dropped = (header.encode() if header and not (is_other and writer.has_current)
                          else None)

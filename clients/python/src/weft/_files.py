@@ -7,7 +7,7 @@ it the number of the epoch; when that has committed, the file gets its final nam
     .STAGE-EPOCH-NODE.CHECKPOINT    marked, and without an outcome
     STAGE-EPOCH-NODE                committed: a batch
 
-    .STAGE-EPOCH-NODE.RUN.since     empty: the run began behind this epoch
+    .STAGE-EPOCH-NODE.RUN.since     the run began behind this epoch; one byte: its sources have ended
 
 A run ends with its sources. If its program is killed before, the next one continues it.
 
@@ -118,13 +118,26 @@ class Directory:
         if files:
             self.sync()
 
-    def find_run(self) -> Optional[int]:
-        """The epoch behind which a run began that has not ended."""
+    def _runs(self) -> Iterator[tuple[File, str]]:
+        """Runs that have not ended, with their paths."""
         for name in os.listdir(self.path):
             file = parse(self.stage, name[:-len(SINCE)]) if name.endswith(SINCE) else None
             if file is not None:
-                return file.epoch
-        return None
+                yield file, os.path.join(self.path, name)
+
+    def find_run(self) -> Optional[int]:
+        """The epoch behind which a run began that has not ended."""
+        return next((file.epoch for file, _ in self._runs()), None)
+
+    def is_run_complete(self) -> bool:
+        return any(os.path.getsize(path) > 0 for _, path in self._runs())
+
+    def complete_run(self) -> None:
+        """The sources have ended: the next program only counts the batches that are left."""
+        for _, path in self._runs():
+            with open(path, "r+b") as file:
+                file.truncate(1)
+                os.fsync(file.fileno())
 
     def begin_run(self, node: int, epoch: int) -> None:
         path = self.path_of(File(epoch, node, secrets.randbits(64))) + SINCE
@@ -137,10 +150,9 @@ class Directory:
 
     def end_run(self) -> None:
         """The next program begins a new one. It may have, if this one has given up the lock."""
-        for name in os.listdir(self.path) if self.fd >= 0 else ():
-            if name.endswith(SINCE) and parse(self.stage, name[:-len(SINCE)]) is not None:
-                os.unlink(os.path.join(self.path, name))
-                self.sync()
+        for _, path in self._runs() if self.fd >= 0 else ():
+            os.unlink(path)
+            self.sync()
 
     def give(self, fd: int) -> None:
         """Files that root creates belong to the directory's owner."""

@@ -18,7 +18,7 @@ _Event = TypeVar("_Event")
 DATA, GRANT, MARK, DONE, FAIL = 0x32, 0x33, 0x34, 0x35, 0x36
 CALL, RESULT, ATTACH, STATE, OUTCOME, HEADER = 0x40, 0x41, 0x42, 0x43, 0x44, 0x45
 ATTACHED, WAITING = 0, 1
-SOURCE, SINK, COMMITTING_SINK = 1, 2, 3
+SOURCE, SINK, COMMITTING_SINK, SHARED_SINK = 1, 2, 3, 4
 WHOLE, KEYED = 1, 2
 DRAIN = 2  # flag of a MARK
 NODE_LOST, SOURCE_LOST = 3, 5  # codes of a FAIL; a committing sink was left out with the first
@@ -363,10 +363,15 @@ class SinkStream(Stream):
                  on_outcome: Optional[Callable[[Outcome], None]],
                  on_header: Optional[Callable[[str], None]] = None,
                  is_committing: bool = False, since: Optional[int] = None,
-                 workers: int = 1) -> None:
+                 workers: int = 1, is_shared: bool = False, ended: int = 0) -> None:
+        """Several programs of a node may have a committing sink that `is_shared`. `ended` of its
+        sources had ended when it detached."""
         number = since if workers == 1 else workers
-        super().__init__(COMMITTING_SINK if is_committing else SINK, stage, WHOLE, sources,
-                         on_mark, on_outcome, "" if number is None else str(number))
+        role = COMMITTING_SINK if is_committing else SINK
+        name = "" if number is None else str(number)
+        if is_shared:
+            role, name = SHARED_SINK, f"{name}.+{ended}"
+        super().__init__(role, stage, WHOLE, sources, on_mark, on_outcome, name)
         self.lost: list[str] = []
         self._on_header = on_header
         self._is_committing = is_committing
