@@ -1,6 +1,6 @@
 # One program of cmocka tests for each top-level folder, and one for simulated clusters.
-# The file unit/shuffle/cut_test.c is called shuffle_cut_test, as is its main() if it has one:
-#   shuffle_tests shuffle_cut_test
+# The file unit/shuffle/pool_test.c is called shuffle_pool_test, as is its main() if it has one:
+#   shuffle_tests shuffle_pool_test
 # runs the tests that it defines with TEST (cmocka.h).
 # Most tests have no use for cmocka's parameter `state`, so no warning asks for it.
 # Test code is compiled without optimization, which takes a fifth of the time.
@@ -69,6 +69,17 @@ set(commits sim/commits/check.c sim/commits/commits.c sim/commits/directory.c
     sim/commits/progress.c sim/commits/recv.c)
 target_sources(sim_tests PRIVATE ${commits})
 
+# The tests of streams and their fuzz target tap the streams of each node (sim/streams/tap.h).
+function(tap_streams program)
+    target_sources(${program} PRIVATE
+        sim/streams/cluster.c sim/streams/script.c sim/streams/tap.c)
+    foreach(name rotate_stale_stages streams_attach streams_client streams_cut
+            streams_member streams_next streams_outcome streams_receive)
+        target_link_options(${program} PRIVATE LINKER:--wrap=shuffle_${name})
+    endforeach()
+endfunction()
+tap_streams(sim_tests)
+
 # The stories once more, with encrypted traffic.
 foreach(name gossip_stories_test checkpoint_stories_test)
     add_test(NAME ${name}_encrypted COMMAND sim_tests ${name}
@@ -119,6 +130,8 @@ foreach(source ${fuzz_targets})
 endforeach()
 
 target_link_libraries(node_core_fuzz PRIVATE weft_sim weft_clients)
+target_link_libraries(shuffle_cluster_fuzz PRIVATE weft_sim weft_clients)
+tap_streams(shuffle_cluster_fuzz)
 
 # Benches are built by the target `bench` and run by bench/run.py, not by ctest.
 add_custom_target(bench)
