@@ -94,6 +94,10 @@ void shuffle_barriers_stray_mark(struct shuffle_streams *st, uint64_t peer,
 bool shuffle_barriers_stream_ends(
         struct shuffle_streams *st, struct shuffle_instream *in, uint64_t next);
 
+/* The first records of a stream arrive. */
+void shuffle_barriers_first_records(
+        struct shuffle_streams *st, struct shuffle_instream *in);
+
 /* A stream begins at a plain sink, or is lost; or the sink ends before its run does. */
 void shuffle_barriers_stream_begins(
         struct shuffle_streams *st, struct shuffle_instream *in);

@@ -216,6 +216,22 @@ void shuffle_barriers_stream_begins(
     }
 }
 
+/* A Barrier follows all marks of its node, so a stream that begins behind it is behind the cut.
+ * It has no mark if that node has acked the checkpoint and then given up waiting. */
+void shuffle_barriers_first_records(
+        struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    const struct shuffle_cut *cut = &st->barriers.cut;
+    const struct shuffle_barriers_peer *peer =
+            shuffle_barriers_peer(st, in->source.node);
+    const struct shuffle_wire_mark mark = shuffle_cut_mark(cut, 0);
+
+    if (cut->phase == SHUFFLE_PHASE_ALIGNING && !in->sink->commits &&
+            in->mark.checkpoint == 0 && peer != NULL && peer->has_barrier) {
+        shuffle_cut_park(in, &mark);
+    }
+}
+
 void shuffle_barriers_stream_lost(
         struct shuffle_streams *st, const struct shuffle_instream *in)
 {

@@ -164,6 +164,9 @@ bool shuffle_instream_data(struct shuffle_streams *st,
             !is_allowed(in, data->records.size)) {
         return false;
     }
+    if (in->received_records == 0) {
+        shuffle_barriers_first_records(st, in);
+    }
     shuffle_window_copy(st, in, data->records, &t);
     /* Records in front of a malformed one count. */
     in->received_records += t.count;

@@ -347,9 +347,7 @@ static void check_source(const struct script *source,
     assert_int_equal(arrived, counted);
 }
 
-/* A source without a MARK has all its records behind the cut. That does not hold if its node
- * had given the cut up: a stream that begins and ends while its sink's node aligns is before
- * the cut there. */
+/* A source without a MARK has all its records behind the cut. */
 void cluster_check_cut(struct tap_attempt *a)
 {
     a->is_checked = true;
@@ -358,8 +356,7 @@ void cluster_check_cut(struct tap_attempt *a)
         uint64_t node = s->program->node;
 
         if (!s->is_sink && a->is_listed[node] &&
-                (mark != NULL ||
-                        (script_is_attached(s) && !a->at[node].was_given_up))) {
+                (mark != NULL || script_is_attached(s))) {
             check_source(s, a, mark != NULL ? mark->records : 0);
         }
     }

@@ -448,3 +448,22 @@ CLUSTER_TEST(a_node_declared_dead_fails_its_clients_with_exact_counts, 2)
     shuffle_streams_generation(
             cluster_streams(1), world_generation(world, 1) + 1);
 }
+
+/* Its source ends while the node of the sink still waits for the Barrier of node 3. */
+CLUSTER_TEST(stream_of_a_node_that_gave_up_is_behind_the_cut, 3)
+{
+    struct script *sink = script_sink(2, "words", 0);
+    struct tap_attempt *a = cluster_propose(NULL);
+
+    world_set_tcp_cut(world, 3, 2, true);
+    cluster_prepare(a, ALL_NODES);
+    cluster_run(100);
+    assert_true(a->at[1].is_written);
+    cluster_decide(a, 1, unknown);
+    script_source(1, "words", 1, 100);
+    cluster_run(500);
+    world_set_tcp_cut(world, 3, 2, false);
+    assert_true(cluster_run_cut(a, 2000));
+    assert_int_equal(a->code, committed);
+    assert_int_equal(cluster_mark(sink, a)->records, 0);
+}

@@ -107,8 +107,6 @@ WRAP(void, shuffle_streams_outcome, struct shuffle_streams *st, uint64_t now_ms,
 
     if (a != NULL && outcome->code != SHUFFLE_OUTCOME_UNKNOWN) {
         a->code = outcome->code;
-    } else if (a != NULL) {
-        a->at[st->options.id].was_given_up = a->code == 0;
     }
     if (a != NULL && outcome->places_count > 0) {
         const struct shuffle_wire_sinks *sinks = &outcome->places[0].sinks;

@@ -18,7 +18,6 @@ struct tap_cut {
     bool is_marked;
     uint64_t aligned_us; /* 0: not aligned */
     bool is_written;
-    bool was_given_up; /* with the outcome `unknown`, before the leader had decided */
     bool has_failed;
     uint64_t failed_by;
     char text[SHUFFLE_CUT_TEXT_BYTES];
