@@ -12,7 +12,7 @@
  *   5  a checkpoint (leader, generation, epoch) has one content and one outcome in all
  *      nodes, programs, keys and disks
  *   6  a member acks an epoch for one leader generation only, and never an epoch below
- *      one that it has acked
+ *      one that it has acked. With its data_dir this holds across its restarts
  *   7  a checkpoint is committed only after all listed members have acked it
  *   8  buffered records fit into the windows of their streams
  *   9  a checkpoint ends within `align_timeout` and two seconds on each running node

@@ -172,13 +172,14 @@ bool world_is_committed(const struct world *w, uint64_t checkpoint)
 
 /* --- acks ---------------------------------------------------------------------------- */
 
-/* Each epoch is acked once, in ascending order. */
+/* Each epoch is acked once, in ascending order; with a data_dir also across generations. */
 static void check_epoch(struct world *w, struct world_node *n,
         uint64_t generation, const struct control_ack *ack)
 {
     const struct world_acked *past = &n->acked;
 
-    if (past->generation == generation && past->epoch >= ack->epoch) {
+    if ((past->generation == generation || w->options.keeps) &&
+            past->epoch >= ack->epoch) {
         world_fail(w, n->number,
                 "acks epoch %" PRIu64 " for %" PRIx64 ", after epoch %" PRIu64
                 " for %" PRIx64,

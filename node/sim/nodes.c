@@ -141,6 +141,7 @@ void world_restart(struct world *w, uint64_t node, bool with_data)
         free(n->store.commits);
         free(n->store.values);
         n->store = (struct world_store){.was_lost = true};
+        n->acked = (struct world_acked){.epoch = 0};
     }
     start_node(w, n);
 }
