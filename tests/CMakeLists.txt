@@ -69,17 +69,6 @@ set(commits sim/commits/check.c sim/commits/commits.c sim/commits/directory.c
     sim/commits/progress.c sim/commits/recv.c)
 target_sources(sim_tests PRIVATE ${commits})
 
-# The tests of streams and their fuzz target tap the streams of each node (sim/streams/tap.h).
-function(tap_streams program)
-    target_sources(${program} PRIVATE
-        sim/streams/cluster.c sim/streams/script.c sim/streams/tap.c)
-    foreach(name rotate_stale_stages streams_attach streams_client streams_cut
-            streams_member streams_next streams_outcome streams_receive)
-        target_link_options(${program} PRIVATE LINKER:--wrap=shuffle_${name})
-    endforeach()
-endfunction()
-tap_streams(sim_tests)
-
 # The stories once more, with encrypted traffic.
 foreach(name gossip_stories_test checkpoint_stories_test)
     add_test(NAME ${name}_encrypted COMMAND sim_tests ${name}
@@ -129,9 +118,35 @@ foreach(source ${fuzz_targets})
     computing_test(${name} 3000)
 endforeach()
 
-target_link_libraries(node_core_fuzz PRIVATE weft_sim weft_clients)
-target_link_libraries(shuffle_cluster_fuzz PRIVATE weft_sim weft_clients)
-tap_streams(shuffle_cluster_fuzz)
+foreach(name node_checkpoint node_core shuffle_cluster)
+    target_link_libraries(${name}_fuzz PRIVATE weft_sim weft_clients)
+endforeach()
+
+# Taps: calls of FUNCTIONS, which LIBRARY has, go to __wrap_NAME in SOURCES, and that may call
+# __real_NAME. Calls between shared libraries pass no linker, so there the program's own
+# definition takes the library's place.
+function(tap)
+    cmake_parse_arguments(ARG "" "LIBRARY" "PROGRAMS;SOURCES;FUNCTIONS" ${ARGN})
+    foreach(program ${ARG_PROGRAMS})
+        target_sources(${program} PRIVATE ${ARG_SOURCES})
+        foreach(name ${ARG_FUNCTIONS})
+            if(WEFT_SHARED)
+                target_link_options(${ARG_LIBRARY} PRIVATE LINKER:--defsym=__real_${name}=${name})
+                target_link_options(${program} PRIVATE LINKER:--defsym=${name}=__wrap_${name})
+            else()
+                target_link_options(${program} PRIVATE LINKER:--wrap=${name})
+            endif()
+        endforeach()
+    endforeach()
+endfunction()
+
+tap(PROGRAMS sim_tests node_checkpoint_fuzz SOURCES sim/checkpoint/tap.c LIBRARY weft_node
+    FUNCTIONS checkpoint_blockers checkpoint_cut checkpoint_next node_take_control)
+tap(PROGRAMS sim_tests shuffle_cluster_fuzz
+    SOURCES sim/streams/cluster.c sim/streams/script.c sim/streams/tap.c LIBRARY weft_shuffle
+    FUNCTIONS shuffle_rotate_stale_stages shuffle_streams_attach shuffle_streams_client
+    shuffle_streams_cut shuffle_streams_member shuffle_streams_next shuffle_streams_outcome
+    shuffle_streams_receive)
 
 # Benches are built by the target `bench` and run by bench/run.py, not by ctest.
 add_custom_target(bench)

@@ -178,7 +178,7 @@ static void check_epoch(struct world *w, struct world_node *n,
 {
     const struct world_acked *past = &n->acked;
 
-    if ((past->generation == generation || w->options.keeps) &&
+    if ((past->generation == generation || w->options.has_disk) &&
             past->epoch >= ack->epoch) {
         world_fail(w, n->number,
                 "acks epoch %" PRIu64 " for %" PRIx64 ", after epoch %" PRIu64

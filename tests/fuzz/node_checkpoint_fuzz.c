@@ -1,13 +1,11 @@
-/* Several checkpoint cores with faults in an order that the input chooses: nodes
- * are killed, paused between two actions, cut off, drained and restarted with or
- * without their disk; frames are lost, late and repeated. The harness asserts its
- * invariants after each step; at the end all faults stop, and a checkpoint commits
- * with all members.
+/* Checkpoints of whole nodes under the faults of tests/sim/checkpoint/disturb.h, in an order
+ * that the input chooses. The simulator checks its invariants after each step; at the end
+ * all faults stop, and a checkpoint commits with all members.
  *
- * In half of the runs another node sends made-up records in the name of any member,
- * with numbers near the valid ones. Outcomes may contradict then, but no core may
- * fail or exceed its bounds. */
-#include "tests/unit/node/checkpoint/faults.h"
+ * In half of the runs the checkpoint cores get made-up records in the name of any member,
+ * with numbers near the valid ones. Outcomes may contradict then, but no core may fail or
+ * exceed its bounds. */
+#include "tests/sim/checkpoint/disturb.h"
 
 enum {
     STEPS_MAX = 60,
@@ -16,24 +14,20 @@ enum {
 };
 
 struct fuzz {
-    struct harness h;
+    struct world *w;
+    struct trouble trouble;
+    struct control_memory memory;
     struct reader r;
     struct choices choices; /* from it */
     char text[CHECKPOINT_TEXT_BYTES];
-    uint64_t ids[H_MEMBERS_MAX];
-    uint64_t generations[H_MEMBERS_MAX];
+    uint64_t ids[TAP_NODES_MAX + 1];
+    uint64_t generations[TAP_NODES_MAX + 1];
     struct bytes stages[2];
     struct control_asked asked;
     struct shuffle_member_sink sinks[2];
     struct shuffle_cut_placement place;
     uint8_t packed[2 * SHUFFLE_SINK_BYTES];
 };
-
-static struct h_node *any_node(struct fuzz *f, size_t *i)
-{
-    *i = fuzz_below(&f->r, f->h.nodes_count);
-    return f->h.nodes[*i];
-}
 
 /* --- made-up records --- */
 
@@ -54,19 +48,14 @@ static uint64_t near(struct fuzz *f, uint64_t known)
 
 static uint64_t any_id(struct fuzz *f)
 {
-    size_t i = fuzz_below(&f->r, f->h.nodes_count + 1);
+    uint64_t id = fuzz_below(&f->r, f->w->options.nodes + 1);
 
-    return i < f->h.nodes_count ? f->h.nodes[i]->id : FAKE_PEER;
+    return id == 0 ? FAKE_PEER : id;
 }
 
 static uint64_t generation_of(const struct fuzz *f, uint64_t id)
 {
-    for (size_t i = 0; i < f->h.nodes_count; i++) {
-        if (f->h.nodes[i]->id == id) {
-            return f->h.nodes[i]->generation;
-        }
-    }
-    return 1000 + id;
+    return id == FAKE_PEER ? 1000 + id : world_generation(f->w, id);
 }
 
 static size_t some_members(struct fuzz *f)
@@ -74,10 +63,10 @@ static size_t some_members(struct fuzz *f)
     size_t mask = fuzz_below(&f->r, 256);
     size_t count = 0;
 
-    for (size_t i = 0; i < f->h.nodes_count; i++) {
-        if ((mask >> i & 1) != 0) {
-            f->ids[count] = f->h.nodes[i]->id;
-            f->generations[count++] = near(f, f->h.nodes[i]->generation);
+    for (uint64_t id = 1; id <= f->w->options.nodes; id++) {
+        if ((mask >> id & 1) != 0) {
+            f->ids[count] = id;
+            f->generations[count++] = near(f, generation_of(f, id));
         }
     }
     if ((mask & 0x80) != 0) {
@@ -93,24 +82,25 @@ static void some_place(struct fuzz *f, struct control_announcement *a)
     struct shuffle_sink_id sink = {any_id(f), fuzz_number(&f->r), 1};
 
     shuffle_wire_put_sink(&w, &sink);
-    f->place = (struct shuffle_cut_placement){.stage = fault_stage(f->choices),
-            .sinks = {near(f, a->epoch), writer_bytes(&w)}};
+    f->place =
+            (struct shuffle_cut_placement){.stage = disturb_stage(f->choices),
+                    .sinks = {near(f, a->epoch), writer_bytes(&w)}};
     a->places = &f->place;
     a->places_count = 1;
 }
 
 static struct control_announcement made_up_announcement(
-        struct fuzz *f, const struct h_node *to)
+        struct fuzz *f, const struct checkpoint *to)
 {
     struct control_announcement a = {
             .phase = (enum control_phase)fuzz_below(&f->r, 3),
-            .epoch = near(f, to->cp.epoch),
+            .epoch = near(f, to->epoch),
             .is_weft = fuzz_below(&f->r, 4) != 0,
             .leader = any_id(f),
             .left_ms = fuzz_number(&f->r)};
 
     a.generation = near(f, generation_of(f, a.leader));
-    a.attempt = near(f, to->cp.participant.attempt.attempt);
+    a.attempt = near(f, to->participant.attempt.attempt);
     a.checkpoint_id =
             near(f, checkpoint_attempt_id(a.leader, a.generation, a.epoch));
     a.min_watermark.is_set = fuzz_is(&f->r);
@@ -118,7 +108,7 @@ static struct control_announcement made_up_announcement(
     a.members = f->ids;
     a.generations = f->generations;
     a.members_count = some_members(f);
-    f->stages[0] = fault_stage(f->choices);
+    f->stages[0] = disturb_stage(f->choices);
     a.rotate = f->stages;
     a.rotate_count = fuzz_below(&f->r, 2);
     f->asked = (struct control_asked){any_id(f), fuzz_number(&f->r)};
@@ -134,26 +124,22 @@ static struct control_announcement made_up_announcement(
 }
 
 /* Written and read again: only valid records reach the cores. */
-static void announce(struct fuzz *f)
+static void announce(
+        struct fuzz *f, struct checkpoint *c, uint64_t at_us, uint64_t from)
 {
-    size_t i;
-    struct h_node *n = any_node(f, &i);
-    struct control_announcement a = made_up_announcement(f, n);
-    uint64_t from = any_id(f);
+    struct control_announcement a = made_up_announcement(f, c);
     uint64_t version = fuzz_is(&f->r) ? fuzz_number(&f->r) : 0;
 
-    if (h_runs(n) && from != n->id &&
-            control_write_announcement(&a, f->text, sizeof(f->text)) == 0 &&
-            control_read_announcement(&f->h.memory, bytes_text(f->text), &a)) {
-        h_announce(&f->h, i, from, version, a);
+    if (control_write_announcement(&a, f->text, sizeof(f->text)) == 0 &&
+            control_read_announcement(&f->memory, bytes_text(f->text), &a)) {
+        checkpoint_announced(c, at_us, from, version, &a);
     }
 }
 
-static void acknowledge(struct fuzz *f)
+static void acknowledge(
+        struct fuzz *f, struct checkpoint *c, uint64_t at_us, uint64_t from)
 {
-    size_t i;
-    struct h_node *n = any_node(f, &i);
-    const struct control_announcement *attempt = &n->cp.lead.attempt;
+    const struct control_announcement *attempt = &c->lead.attempt;
     struct control_ack ack = {.epoch = near(f, attempt->epoch),
             .ok = fuzz_is(&f->r),
             .is_weft = fuzz_below(&f->r, 4) != 0,
@@ -162,7 +148,6 @@ static void acknowledge(struct fuzz *f)
             .attempt = near(f, attempt->attempt),
             .sinks = f->sinks,
             .missing = f->ids};
-    uint64_t from = any_id(f);
     uint64_t version = fuzz_is(&f->r) ? fuzz_number(&f->r) : 0;
 
     ack.has_error = !ack.ok;
@@ -170,44 +155,39 @@ static void acknowledge(struct fuzz *f)
     ack.local_watermark.is_set = fuzz_is(&f->r);
     ack.local_watermark.ms = (int64_t)fuzz_number(&f->r);
     f->sinks[0] = (struct shuffle_member_sink){
-            fault_stage(f->choices), fuzz_number(&f->r), false};
+            disturb_stage(f->choices), fuzz_number(&f->r), false};
     ack.sinks_count = fuzz_below(&f->r, 2);
     ack.missing_count = some_members(f);
-    if (h_runs(n) && from != n->id &&
-            control_write_ack(&ack, f->text, sizeof(f->text)) == 0 &&
-            control_read_ack(&f->h.memory, bytes_text(f->text), &ack)) {
-        h_ack(&f->h, i, from, version, ack);
+    if (control_write_ack(&ack, f->text, sizeof(f->text)) == 0 &&
+            control_read_ack(&f->memory, bytes_text(f->text), &ack)) {
+        checkpoint_acked(c, at_us, from, version, &ack);
     }
 }
 
-static void demand(struct fuzz *f)
+static void demand(
+        struct fuzz *f, struct checkpoint *c, uint64_t at_us, uint64_t from)
 {
-    size_t i;
-    struct h_node *n = any_node(f, &i);
     struct control_request request = {
             .why = (enum control_why)fuzz_below(&f->r, 8),
             .asked = fuzz_number(&f->r),
             .leader = any_id(f),
-            .epoch = near(f, n->cp.epoch),
+            .epoch = near(f, c->epoch),
             .stages = f->stages,
             .stages_count = fuzz_below(&f->r, 2)};
-    uint64_t from = any_id(f);
 
     request.generation = near(f, generation_of(f, request.leader));
-    f->stages[0] = fault_stage(f->choices);
-    if (h_runs(n) && from != n->id &&
-            control_write_request(&request, f->text, sizeof(f->text)) == 0 &&
-            control_read_request(&f->h.memory, bytes_text(f->text), &request)) {
-        h_requested(&f->h, i, from, &request);
+    f->stages[0] = disturb_stage(f->choices);
+    if (control_write_request(&request, f->text, sizeof(f->text)) == 0 &&
+            control_read_request(&f->memory, bytes_text(f->text), &request)) {
+        checkpoint_requested(c, at_us, from, &request);
     }
 }
 
-static void tell_of(struct fuzz *f)
+static void tell_of(
+        struct fuzz *f, struct checkpoint *c, uint64_t at_us, uint64_t from)
 {
-    size_t i;
-    struct h_node *n = any_node(f, &i);
     uint8_t how = reader_u8(&f->r);
-    struct checkpoint_member facts = {.id = any_id(f),
+    struct checkpoint_member facts = {.id = from,
             .live = (how & 1) != 0,
             .active = (how & 2) != 0,
             .draining = (how & 4) != 0,
@@ -215,69 +195,72 @@ static void tell_of(struct fuzz *f)
             .declared_dead = (how & 16) != 0};
 
     facts.generation = near(f, generation_of(f, facts.id));
-    if (!h_runs(n) || facts.id == n->id) {
-        return;
-    }
     if ((how & 32) != 0) {
-        checkpoint_member_gone(&n->cp, f->h.now_us, facts.id);
-        h_drain(&f->h, i);
+        checkpoint_member_gone(c, at_us, from);
     } else {
-        h_member_changed(&f->h, i, facts);
+        checkpoint_member_changed(c, at_us, &facts);
     }
 }
 
 /* --- a run --- */
 
-static void step(struct fuzz *f)
+static void forge(struct fuzz *f)
 {
-    static void (*const fakes[])(struct fuzz *) = {
+    static void (*const fakes[])(
+            struct fuzz *, struct checkpoint *, uint64_t, uint64_t) = {
             announce, announce, acknowledge, acknowledge, demand, tell_of};
-    static const uint64_t ms[] = {0, 1, 10, 100, 500, 1000, 2000, 2500};
-    size_t choice = fuzz_below(&f->r, f->h.has_fake_records ? 16 : 10);
+    uint64_t to = 1 + fuzz_below(&f->r, f->w->options.nodes);
+    uint64_t from = any_id(f);
 
-    if (choice < 2) {
-        h_run(&f->h, ms[fuzz_below(&f->r, 8)]);
-    } else if (choice < 10) {
-        fault_any(&f->h, f->choices);
-    } else {
-        fakes[choice - 10](f);
+    if (from != to && is_running(f->w, to)) {
+        fakes[fuzz_below(&f->r, 6)](f, core(f->w, to), now_us(f->w, to), from);
+        settle(f->w, to);
     }
-    h_run(&f->h, 1);
 }
 
-static void assert_bounds(const struct harness *h)
+static void step(struct fuzz *f)
 {
-    for (size_t i = 0; i < h->nodes_count; i++) {
-        const struct h_node *n = h->nodes[i];
+    static const uint64_t ms[] = {0, 1, 10, 100, 500, 1000, 2000, 3500};
+    size_t choice = fuzz_below(&f->r, f->w->has_forger ? 16 : 10);
 
-        if (n->is_up) {
-            checkpoint_check(&n->cp);
-            assert(n->cp.peers_count <= PEERS_MAX);
-            assert(n->cp.clients_count <= CHECKPOINT_CLIENTS_MAX);
+    if (choice < 2) {
+        world_run(f->w, ms[fuzz_below(&f->r, 8)]);
+    } else if (choice < 10) {
+        disturb_any(&f->trouble, f->choices);
+    } else {
+        forge(f);
+    }
+    world_run(f->w, 1);
+    for (uint64_t id = 1; id <= f->w->options.nodes; id++) {
+        if (!world_is_down(f->w, id)) {
+            assert(core(f->w, id)->peers_count <= PEERS_MAX);
+            assert(core(f->w, id)->clients_count <= CHECKPOINT_CLIENTS_MAX);
         }
     }
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct fuzz *f = calloc(1, sizeof(*f));
+    struct fuzz *f = xcalloc(1, sizeof(*f));
+    uint64_t seed;
 
-    assert(f != NULL);
     fuzz_fail_aloud();
+    control_memory_init(&f->memory);
     f->r = reader_of(bytes_of(data, size));
     f->choices.input = &f->r;
-    h_init(&f->h, reader_u8(&f->r));
-    f->h.has_fake_records = fuzz_is(&f->r);
-    f->h.is_watched = !f->h.has_fake_records;
-    fault_start(&f->h, f->choices, 2 + fuzz_below(&f->r, 3));
+    seed = reader_u8(&f->r);
+    f->trouble = disturb_start(f->choices, seed, 2 + fuzz_below(&f->r, 3));
+    f->w = f->trouble.w;
+    f->w->has_forger = fuzz_is(&f->r);
+    f->w->shares_ids = f->w->has_forger; /* no checks of published records */
     for (size_t i = 0; i < STEPS_MAX && fuzz_goes_on(&f->r); i++) {
         step(f);
-        assert_bounds(&f->h);
     }
-    if (!f->h.has_fake_records) {
-        fault_end(&f->h);
+    if (!f->w->has_forger) {
+        disturb_end(&f->trouble);
     }
-    h_close(&f->h);
+    (void)tap_close(NULL);
+    control_memory_close(&f->memory);
     free(f);
     return 0;
 }

@@ -35,8 +35,8 @@ struct fuzz {
     uint8_t datagram[GOSSIP_DATAGRAM_BYTES];
     uint64_t heartbeat;
     uint64_t version; /* of its keys */
-    uint32_t links
-            [LINKS]; /* from the first node to the simulated peer; 0 = none */
+    /* from the first node to the simulated peer; 0 = none */
+    uint32_t links[LINKS];
     FILE *nowhere;
     char text[FRAME_BYTES];
     uint8_t frame[FRAME_BYTES];

@@ -26,8 +26,8 @@ struct harness {
     struct probe probes[PROBES_MAX];
     size_t probes_count;
     uint64_t *received; /* by node: a hash of its datagrams */
-    uint64_t *
-            removed; /* by pair: the process of the second that the first removed */
+    /* by pair: the process of the second that the first removed */
+    uint64_t *removed;
     uint32_t *dropped_v1; /* by pair */
     bool *ignores_v1; /* by node */
     uint8_t *awaits; /* by probe and node */

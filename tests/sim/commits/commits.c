@@ -2,8 +2,8 @@
 
 enum {
     LARGE_BYTES = 300 << 10, /* of a record without credit */
-    GAP_MS =
-            3000, /* between two epochs: random disks and links take their time */
+    /* between two epochs: random disks and links take their time */
+    GAP_MS = 3000,
     MARK_GAP_MS = 3800, /* the same if an epoch has to wait for a mark */
     SLOW_MS = 3000, /* that slow sinks need for their part of an epoch */
     SOURCES_MAX = 2, /* of a stage at one time */
@@ -541,8 +541,8 @@ void commits_end(struct commits *c)
     end_faults(c);
     for (size_t i = 0; i < c->stages_count; i++) {
         for (uint64_t node = 1; node <= c->trouble.nodes; node++) {
-            c->stages[i].has_sink[node] =
-                    true; /* a last run for each directory */
+            /* a last run for each directory */
+            c->stages[i].has_sink[node] = true;
         }
     }
     if (c->w->options.like->checkpoint.expect > 0) {

@@ -36,8 +36,8 @@ struct commits_stage {
     size_t places[WORLD_SMALL_NODES + 1]; /* sinks of a node that has any */
     bool has_source[WORLD_SMALL_NODES + 1]; /* at some time */
     uint64_t sources; /* at one time, without names */
-    struct world_source_options
-            import; /* one that continues; no records: none */
+    /* one that continues; no records: none */
+    struct world_source_options import;
     size_t imports; /* the latest program of that name, plus 1 */
     struct progress progress;
     bool is_watched;

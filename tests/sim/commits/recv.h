@@ -36,8 +36,8 @@ struct world_recv {
     uint64_t write_us; /* that it needs more to sync new records */
     uint64_t mark_us; /* and for each mark, also without new records */
     bool has_records; /* since the latest mark */
-    uint64_t
-            at_us; /* of its next step, but for those of the sink; UINT64_MAX: none */
+    /* of its next step, but for those of the sink; UINT64_MAX: none */
+    uint64_t at_us;
 
     /* The sink. */
     struct world_program *sink; /* NULL: not attached */

@@ -62,8 +62,8 @@ static void run_deaths(struct trial *t, const struct strike *strike)
     for (uint64_t victim = 2; victim < 2 + victims; victim++) {
         strike->strikes(w, victim);
         measure_death(t, w, victim, strike);
-        world_run_intervals(
-                w, 5); /* the victim has declared others dead, too */
+        /* the victim has declared others dead, too */
+        world_run_intervals(w, 5);
         (void)trial_claim(t, !strike->goes_on || is_alone(w, victim),
                 "the isolated node still has live members");
         strike->mends(w, victim);

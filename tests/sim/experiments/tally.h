@@ -10,8 +10,8 @@ struct tally {
     size_t started;
     size_t done;
     size_t failed;
-    uint64_t
-            worst_seed; /* of the first failure, or else of the largest sample */
+    /* of the first failure, or else of the largest sample */
+    uint64_t worst_seed;
     char why[JOB_TEXT_BYTES];
     char *output; /* of this trial */
     double largest; /* sample */

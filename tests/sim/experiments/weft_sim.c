@@ -50,8 +50,8 @@ struct settings {
 
 struct run {
     struct settings settings;
-    struct experiment_row
-            rows[TALLIES_MAX]; /* for --nodes with a size that has no row */
+    /* for --nodes with a size that has no row */
+    struct experiment_row rows[TALLIES_MAX];
     struct tally tallies[TALLIES_MAX];
     size_t tallies_count;
     struct jobs jobs;

@@ -262,8 +262,8 @@ TEST(older_program_at_an_address_is_live_soon)
         start(w, 2, OLD);
         world_run_intervals(w, 5);
         assert_true(world_knows(w, 1, 2));
-        assert_true(
-                world_dropped_v1(w, 1, 2) <= 3 + 1); /* and one duplicated */
+        /* and one duplicated */
+        assert_true(world_dropped_v1(w, 1, 2) <= 3 + 1);
         world_free(w);
     }
 }

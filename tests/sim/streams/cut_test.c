@@ -206,8 +206,8 @@ CLUSTER_TEST(a_stream_that_begins_after_alignment_is_behind_the_cut, 2)
             2, SHUFFLE_ROLE_SINK, SHUFFLE_FORMAT_WHOLE, 0, "words");
     struct tap_attempt *a;
 
-    script_source(
-            1, "words", 1, 5000); /* the sink has no credit for them yet */
+    /* the sink has no credit for them yet */
+    script_source(1, "words", 1, 5000);
     cluster_run(200);
     a = cluster_cut(NULL);
     cluster_run(50);

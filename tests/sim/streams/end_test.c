@@ -97,8 +97,8 @@ CLUSTER_TEST(a_new_source_of_a_newer_generation_ends_older_ones, 2)
 {
     struct flow f = cluster_flow(100000, 10, 300);
 
-    streams_tap.nodes[1].is_stale =
-            true; /* only the connection shows the restart */
+    /* only the connection shows the restart */
+    streams_tap.nodes[1].is_stale = true;
     world_apply(world, 1, WORLD_KILL);
     cluster_run(500);
     world_restart(world, 1, false);

@@ -46,8 +46,8 @@ struct script {
     uint64_t sent;
     uint64_t read; /* of these, by the node */
     size_t record_bytes; /* at least 16 */
-    const struct script
-            *input; /* the sink whose records it forwards, or NULL */
+    /* the sink whose records it forwards, or NULL */
+    const struct script *input;
     struct shuffle_summary_row rows[SCRIPT_ROWS_MAX];
     size_t rows_count;
 
@@ -59,8 +59,8 @@ struct script {
     size_t echoed; /* marks */
     bool is_mute; /* echoes no mark */
     unsigned lost; /* sources that were reported lost */
-    const struct script
-            *output; /* the source that forwards its records, or NULL */
+    /* the source that forwards its records, or NULL */
+    const struct script *output;
 };
 
 /* All scripts of the cluster, the latest first. */

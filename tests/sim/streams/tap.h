@@ -61,8 +61,8 @@ struct tap {
     /* Prepare and outcomes wait for cluster_prepare and cluster_decide, and the leader starts
      * no checkpoint by itself. */
     bool holds_checkpoints;
-    const char *
-            rotate; /* the stage that checkpoints rotate; NULL: the stale ones, or none */
+    /* the stage that checkpoints rotate; NULL: the stale ones, or none */
+    const char *rotate;
     bool are_earlier; /* to the streams, all members seem to run an earlier release */
     struct tap_attempt *attempts; /* the latest first */
     struct tap_node nodes[TAP_NODES_MAX + 1];

@@ -15,8 +15,8 @@ struct story {
     char files[80]; /* the directory of --commit-to */
     uint64_t decided; /* the latest epoch in the node's log */
     char since[24]; /* behind which ended sources count, as the sink says */
-    const char
-            *number; /* that it asks for at a node that has several; or NULL */
+    /* that it asks for at a node that has several; or NULL */
+    const char *number;
 };
 
 static void begin(struct story *s)

@@ -370,8 +370,8 @@ struct directory {
 struct disk {
     struct inode inodes[FILES];
     size_t inodes_count;
-    struct directory
-            states[HISTORY]; /* the first is synced, the last is in force */
+    /* the first is synced, the last is in force */
+    struct directory states[HISTORY];
     size_t states_count;
 };
 
@@ -391,8 +391,8 @@ struct run {
     uint64_t epoch_of[RECORDS]; /* 0 = not committed */
     uint32_t source_next; /* number of the next new record */
     uint32_t send_next; /* the same for this sink, which skips committed ones */
-    uint32_t
-            cut; /* the records below it, if not committed, are before the mark */
+    /* the records below it, if not committed, are before the mark */
+    uint32_t cut;
     bool is_marked;
     bool is_echoed;
     uint64_t epoch;

@@ -32,8 +32,8 @@ struct peer {
     struct shuffle_wire_grant grant; /* the latest of a sink */
     uint64_t sent; /* records to a sink */
     size_t output_bytes;
-    char output
-            [PEER_TEXT_BYTES]; /* set by peer_end: what the test has not read */
+    /* set by peer_end: what the test has not read */
+    char output[PEER_TEXT_BYTES];
     char errors[PEER_TEXT_BYTES]; /* set by peer_end: standard error */
 };
 

@@ -292,8 +292,8 @@ WORLD_TEST(syn_of_another_cluster_gets_bad_cluster)
     assert_int_equal(a->self->heartbeat, 2);
     assert_int_equal(a->counters.refused[GOSSIP_REFUSED_FOREIGN_CLUSTER], 1);
     assert_int_equal(b->counters.refused[GOSSIP_REFUSED_BAD_CLUSTER], 1);
-    assert_int_equal(
-            logged_count(w->nodes[1], GOSSIP_FOREIGN), 0); /* not a seed */
+    /* not a seed */
+    assert_int_equal(logged_count(w->nodes[1], GOSSIP_FOREIGN), 0);
     seeds[0] = seeds[2] = a->self->id.addr;
     gossip_seeds(b, seeds, 1);
     exchange(w, b, a);

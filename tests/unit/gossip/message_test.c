@@ -28,10 +28,12 @@ TEST(trailer_has_its_golden_bytes)
     put_hex(&w, "77656674"); /* "weft" */
     put_hex(&w, "09"); /* flags: from the first member, more is left */
     put_hex(&w, "0807060504030201"); /* the cluster */
+    /* places */
     put_hex(&w, "13000000"
-                "02010000"); /* places */
+                "02010000");
+    /* "node-7" */
     put_hex(&w, "06"
-                "6e6f64652d37"); /* "node-7" */
+                "6e6f64652d37");
     assert_true(bytes_equal(encode(&FULL, memory), writer_bytes(&w)));
 }
 

@@ -126,8 +126,8 @@ TEST(oldest_incomplete_message_is_replaced)
     }
     assert_true(take(&joins, &p[GOSSIP_JOINS_MAX], 1, &joined));
     assert_true(take(&joins, &p[1], 1, &joined));
-    assert_false(
-            take(&joins, &p[0], 1, &joined)); /* its first part was dropped */
+    /* its first part was dropped */
+    assert_false(take(&joins, &p[0], 1, &joined));
     for (size_t m = 0; m <= GOSSIP_JOINS_MAX; m++) {
         free_parts(&p[m]);
         free((void *)messages[m].data);

@@ -455,8 +455,8 @@ FIXTURE_TEST(a_failed_decision_is_not_written_later)
         assert_contains(f->err.text, "data_dir");
         assert_false(f->s.in_doubt);
         assert_int_equal(rmdir(path), 0);
-        keep_decision(
-                f, 7, false); /* the opposite, which was never announced */
+        /* the opposite, which was never announced */
+        keep_decision(f, 7, false);
         keep_decision(f, 8, true);
         open_store(f);
         assert_int_equal(f->s.decisions_count, 2);

@@ -202,8 +202,8 @@ TEST(a_reset_at_any_moment_leaves_nothing_behind)
         for (size_t j = 0; j < 3 && resets[i].said[j] != NULL; j++) {
             peer_writes(net, wire, resets[i].said[j]);
         }
-        net->fake_peer_address =
-                addr_ipv4(10, 1, 1, 1, 1); /* no further attempt */
+        /* no further attempt */
+        net->fake_peer_address = addr_ipv4(10, 1, 1, 1, 1);
         shuffle_pool_closed(pool_of(net), net->now_ms, wire->link[side],
                 "connection reset by peer");
         net_run(net);

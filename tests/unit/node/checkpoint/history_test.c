@@ -1,5 +1,5 @@
 /* The history of outcomes, and the small types of the checkpoint core. */
-#include "tests/unit/node/checkpoint/harness.h"
+#include "tests/unit/node/checkpoint/fixture.h"
 
 #include "node/checkpoint/internal.h"
 
@@ -191,20 +191,20 @@ TEST(attempts_of_two_leaders_have_different_ids)
             checkpoint_attempt_cut(1, 2, 3, 5));
 }
 
-H_TEST(the_latest_unknown_outcome_is_requested_each_time)
+F_TEST(the_latest_unknown_outcome_is_requested_each_time)
 {
-    struct harness *h = *state;
+    struct fixture *f = *state;
     struct checkpoint *c;
     struct checkpoint_action action;
     unsigned times[11] = {0};
 
-    h_start(h, 2);
-    c = &h->nodes[0]->cp;
+    f_start_beside(f, 1, f_member(2));
+    c = &f->cp;
     for (uint64_t epoch = 1; epoch <= 10; epoch++) {
         add(&c->history, 2, epoch)->outcome = SHUFFLE_OUTCOME_UNKNOWN;
     }
     for (int round = 0; round < 3; round++) {
-        checkpoint_outcome_ask(c, h->now_us);
+        checkpoint_outcome_ask(c, f->now_us);
         while (checkpoint_next(c, &action)) {
             const char *epoch = strstr(action.text, "\"epoch\":\"");
 
@@ -220,14 +220,14 @@ H_TEST(the_latest_unknown_outcome_is_requested_each_time)
 }
 
 /* An older epoch may have been committed and dropped from the history. */
-H_TEST(nothing_is_presumed_of_epochs_before_a_full_history)
+F_TEST(nothing_is_presumed_of_epochs_before_a_full_history)
 {
-    struct harness *h = *state;
+    struct fixture *f = *state;
     struct checkpoint_action action;
     struct checkpoint *c;
 
-    h_start(h, 2);
-    c = &h->nodes[0]->cp;
+    f_start_beside(f, 1, f_member(2));
+    c = &f->cp;
     c->options.has_disk = true;
     c->options.first_generation = 1;
     for (uint64_t i = 0; i < CHECKPOINT_HISTORY_MAX; i++) {
@@ -259,29 +259,4 @@ TEST(a_repeated_prepare_renews_a_request_once)
     }
     checkpoint_requests_bind(&c, 0, 6, true);
     assert_true(c.clients[0].is_bound);
-}
-
-H_TEST(every_step_is_timed)
-{
-    struct harness *h = *state;
-    const struct checkpoint_entry *entry;
-
-    h_start(h, 2);
-    assert_non_null(h_request(h, 0, 100));
-    h_run(h, 1);
-    entry = h_latest(h, 0);
-    for (int step = 0; step < CHECKPOINT_STEPS; step++) {
-        assert_true(entry->has_step[step]);
-        assert_true(
-                step == 0 || entry->step_us[step] >= entry->step_us[step - 1]);
-    }
-    assert_int_equal(entry->step_us[CHECKPOINT_WRITTEN], 300);
-    assert_int_equal(entry->step_us[CHECKPOINT_DECIDED], 300 + 2 * H_FRAME_US);
-    assert_int_equal(entry->parked_bytes, 4096);
-    assert_int_equal(entry->last, 2);
-    assert_int_equal(entry->members_count, 2);
-    assert_string_equal(entry->reason, "");
-    entry = h_latest(h, 1);
-    assert_false(entry->has_step[CHECKPOINT_DECIDED]);
-    assert_int_equal(entry->step_us[CHECKPOINT_KNOWN], 300 + 2 * H_FRAME_US);
 }

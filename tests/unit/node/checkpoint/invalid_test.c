@@ -1,62 +1,61 @@
 /* Records that another node made up, or got wrong. */
-#include "tests/unit/node/checkpoint/harness.h"
+#include "tests/unit/node/checkpoint/fixture.h"
 
-static void start(struct harness *h)
+static void start(struct fixture *f)
 {
-    h_start(h, 2);
-    h->is_watched = false;
-    h->has_fake_records = true;
-    h_member_changed(h, 0, h_member(9));
-    h->nodes[0]->is_stuck = true; /* its cuts never end */
+    f_start_beside(f, 1, f_member(2));
+    f->has_invalid_records = true;
+    f_member_changed(f, f_member(9));
+    f->is_stuck = true; /* its cuts never end */
 }
 
-H_TEST(an_endless_deadline_in_prepare_is_limited)
+F_TEST(an_endless_deadline_in_prepare_is_limited)
 {
-    struct harness *h = *state;
-    struct h_made_prepare prepare;
+    struct fixture *f = *state;
+    struct f_made_prepare prepare;
 
-    start(h);
-    h_make_prepare(h, 0, 9, 50, &prepare);
+    start(f);
+    f_make_prepare(f, 9, 50, &prepare);
     prepare.a.left_ms = UINT64_MAX;
-    h_announce(h, 0, 9, 5, prepare.a);
-    assert_true(checkpoint_is_running(&h->nodes[0]->cp));
-    h_run(h, 8 * H_ALIGN_MS + CHECKPOINT_OUTCOME_MS);
-    assert_false(checkpoint_is_running(&h->nodes[0]->cp));
+    f_announce(f, 9, 5, prepare.a);
+    assert_true(checkpoint_is_running(&f->cp));
+    f_run(f, 8 * F_ALIGN_MS + CHECKPOINT_OUTCOME_MS);
+    assert_false(checkpoint_is_running(&f->cp));
 }
 
-H_TEST(a_commit_without_our_ack_is_ignored)
+F_TEST(a_commit_without_our_ack_is_ignored)
 {
-    struct harness *h = *state;
-    struct h_made_prepare prepare;
+    struct fixture *f = *state;
+    struct f_made_prepare prepare;
 
-    start(h);
-    h_prepare(h, 9, 50, &prepare);
-    h_decide(h, &prepare, CONTROL_COMMIT);
-    assert_int_equal(h->nodes[0]->cp.contradictions, 1);
-    assert_int_equal(h->nodes[0]->commits, 0);
-    h_decide(h, &prepare, CONTROL_ABORT);
-    assert_int_equal(h->nodes[0]->aborts, 1);
+    start(f);
+    f_prepare(f, 9, 50, &prepare);
+    f_decide(f, &prepare, CONTROL_COMMIT);
+    assert_int_equal(f->cp.contradictions, 1);
+    assert_int_equal(f->seen.commits, 0);
+    f_decide(f, &prepare, CONTROL_ABORT);
+    assert_int_equal(f->seen.aborts, 1);
 }
 
-H_TEST(a_placement_of_a_future_epoch_is_ignored)
+F_TEST(a_placement_of_a_future_epoch_is_ignored)
 {
-    struct harness *h = *state;
+    struct fixture *f = *state;
     const struct shuffle_cut_placement place = {
             .stage = bytes_text("words"), .sinks = {.epoch = UINT64_MAX}};
     struct control_announcement commit;
-    struct h_made_prepare prepare;
+    struct f_made_prepare prepare;
 
-    start(h);
-    h->nodes[0]->is_stuck = false;
-    h_prepare(h, 9, 50, &prepare);
-    h_run(h, 1);
-    commit = h_outcome_of(&prepare, CONTROL_COMMIT);
+    start(f);
+    f->is_stuck = false;
+    f_prepare(f, 9, 50, &prepare);
+    f_run(f, 1);
+    commit = f_outcome_of(&prepare, CONTROL_COMMIT);
     commit.places = &place;
     commit.places_count = 1;
-    h_announce(h, 0, 9, 0, commit);
-    assert_int_equal(h->nodes[0]->cp.contradictions, 1);
-    assert_int_equal(h->nodes[0]->commits, 0);
+    f_announce(f, 9, 0, commit);
+    assert_int_equal(f->cp.contradictions, 1);
+    assert_int_equal(f->seen.commits, 0);
     commit.places_count = 0;
-    h_announce(h, 0, 9, 0, commit);
-    assert_int_equal(h->nodes[0]->commits, 1);
+    f_announce(f, 9, 0, commit);
+    assert_int_equal(f->seen.commits, 1);
 }

@@ -1,189 +1,185 @@
 /* LaminarDB nodes as leaders and members. Such a leader reuses epochs and reads acks by epoch alone. */
-#include "tests/unit/node/checkpoint/harness.h"
+#include "tests/unit/node/checkpoint/fixture.h"
 
-static void receive_from(struct harness *h, uint64_t from, uint64_t epoch,
+static void receive_from(struct fixture *f, uint64_t from, uint64_t epoch,
         uint64_t version, enum control_phase phase)
 {
-    h_announce(h, 0, from, version,
+    f_announce(f, from, version,
             (struct control_announcement){
                     .epoch = epoch, .checkpoint_id = 42, .phase = phase});
 }
 
 static void receive(
-        struct harness *h, uint64_t version, enum control_phase phase)
+        struct fixture *f, uint64_t version, enum control_phase phase)
 {
-    receive_from(h, 1, 5, version, phase);
-    h_run(h, 1);
+    receive_from(f, 1, 5, version, phase);
+    f_run(f, 1);
 }
 
-H_TEST(the_ack_is_deleted_after_an_abort)
+F_TEST(the_ack_is_deleted_after_an_abort)
 {
-    struct harness *h = *state;
+    struct fixture *f = *state;
 
-    h_start_beside(h, 5, h_laminar(1));
-    receive(h, 10, CONTROL_PREPARE);
-    assert_contains(h->nodes[0]->ack.text, "\"ok\":true");
-    receive(h, 11, CONTROL_ABORT);
-    assert_string_equal(h->nodes[0]->ack.text, "");
-    h->nodes[0]->is_stuck = true;
-    receive(h, 12, CONTROL_PREPARE);
-    assert_string_equal(h->nodes[0]->ack.text, "");
+    f_start_beside(f, 5, f_laminar(1));
+    receive(f, 10, CONTROL_PREPARE);
+    assert_contains(f->seen.ack, "\"ok\":true");
+    receive(f, 11, CONTROL_ABORT);
+    assert_string_equal(f->seen.ack, "");
+    f->is_stuck = true;
+    receive(f, 12, CONTROL_PREPARE);
+    assert_string_equal(f->seen.ack, "");
 }
 
 /* The leader would take it for an answer to each following attempt. */
-H_TEST(a_refusal_is_deleted_after_an_abort)
+F_TEST(a_refusal_is_deleted_after_an_abort)
 {
-    struct harness *h = *state;
+    struct fixture *f = *state;
 
-    h_start_beside(h, 5, h_laminar(1));
-    h->nodes[0]->is_stuck = true;
-    h->nodes[0]->blockers = "stage words, 41 KiB unread";
-    receive(h, 10, CONTROL_PREPARE);
-    h_run(h, H_ALIGN_MS);
-    assert_contains(h->nodes[0]->ack.text, "\"ok\":false");
-    receive(h, 11, CONTROL_ABORT);
-    assert_string_equal(h->nodes[0]->ack.text, "");
+    f_start_beside(f, 5, f_laminar(1));
+    f->is_stuck = true;
+    receive(f, 10, CONTROL_PREPARE);
+    f_run(f, F_ALIGN_MS);
+    assert_contains(f->seen.ack, "\"ok\":false");
+    receive(f, 11, CONTROL_ABORT);
+    assert_string_equal(f->seen.ack, "");
 }
 
 /* A LaminarDB leader that fails after its Commit begins the same epoch again. */
-H_TEST(the_ack_is_deleted_after_a_commit_or_unknown_outcome)
+F_TEST(the_ack_is_deleted_after_a_commit_or_unknown_outcome)
 {
-    struct harness *h = *state;
+    struct fixture *f = *state;
 
-    h_start_beside(h, 5, h_laminar(1));
-    receive(h, 10, CONTROL_PREPARE);
-    receive(h, 11, CONTROL_COMMIT);
-    assert_string_equal(h->nodes[0]->ack.text, "");
-    receive(h, 12, CONTROL_PREPARE);
-    assert_contains(h->nodes[0]->ack.text, "\"ok\":true");
-    h_run(h, CHECKPOINT_LAMINAR_MS + CHECKPOINT_OUTCOME_MS);
-    assert_int_equal(h->nodes[0]->unknowns, 1);
-    assert_string_equal(h->nodes[0]->ack.text, "");
-    receive(h, 13, CONTROL_COMMIT);
-    assert_int_equal(h->nodes[0]->commits, 2);
-    assert_string_equal(h->nodes[0]->ack.text, "");
+    f_start_beside(f, 5, f_laminar(1));
+    receive(f, 10, CONTROL_PREPARE);
+    receive(f, 11, CONTROL_COMMIT);
+    assert_string_equal(f->seen.ack, "");
+    receive(f, 12, CONTROL_PREPARE);
+    assert_contains(f->seen.ack, "\"ok\":true");
+    f_run(f, CHECKPOINT_LAMINAR_MS + CHECKPOINT_OUTCOME_MS);
+    assert_int_equal(f->seen.unknowns, 1);
+    assert_string_equal(f->seen.ack, "");
+    receive(f, 13, CONTROL_COMMIT);
+    assert_int_equal(f->seen.commits, 2);
+    assert_string_equal(f->seen.ack, "");
 }
 
 /* Node 9 acks epoch 7 of node 3. The next leader is LaminarDB node 5. */
-static void ack_weft_leader(struct harness *h, struct h_made_prepare *prepare)
+static void ack_weft_leader(struct fixture *f, struct f_made_prepare *prepare)
 {
-    h_start_beside(h, 9, h_member(3));
-    h->is_watched = false;
-    h_member_changed(h, 0, h_laminar(5));
-    h_prepare(h, 3, 7, prepare);
-    h_run(h, 1);
+    f_start_beside(f, 9, f_member(3));
+    f_member_changed(f, f_laminar(5));
+    f_prepare(f, 3, 7, prepare);
+    f_run(f, 1);
 }
 
 /* The new leader would take it for an ack to its own epoch 7. */
-H_TEST(the_ack_to_a_weft_leader_is_deleted_when_laminar_leads)
+F_TEST(the_ack_to_a_weft_leader_is_deleted_when_laminar_leads)
 {
-    struct harness *h = *state;
-    struct checkpoint_member leader = h_member(3);
-    struct h_made_prepare prepare;
+    struct fixture *f = *state;
+    struct checkpoint_member leader = f_member(3);
+    struct f_made_prepare prepare;
 
-    ack_weft_leader(h, &prepare);
-    h_decide(h, &prepare, CONTROL_COMMIT);
-    assert_contains(h->nodes[0]->ack.text, "\"ok\":true");
+    ack_weft_leader(f, &prepare);
+    f_decide(f, &prepare, CONTROL_COMMIT);
+    assert_contains(f->seen.ack, "\"ok\":true");
     leader.live = false;
-    h_member_changed(h, 0, leader);
-    assert_int_equal(checkpoint_leader(&h->nodes[0]->cp), 5);
-    assert_string_equal(h->nodes[0]->ack.text, "");
+    f_member_changed(f, leader);
+    assert_int_equal(checkpoint_leader(&f->cp), 5);
+    assert_string_equal(f->seen.ack, "");
 }
 
 /* Neither the ack to the previous attempt nor the one to the running attempt. */
-H_TEST(acks_to_a_weft_leader_are_not_published_while_laminar_leads)
+F_TEST(acks_to_a_weft_leader_are_not_published_while_laminar_leads)
 {
-    struct harness *h = *state;
-    struct checkpoint_member leader = h_member(3);
-    struct h_made_prepare prepare;
+    struct fixture *f = *state;
+    struct checkpoint_member leader = f_member(3);
+    struct f_made_prepare prepare;
 
-    ack_weft_leader(h, &prepare);
-    h_decide(h, &prepare, CONTROL_ABORT);
-    assert_contains(h->nodes[0]->ack.text, "\"ok\":true");
-    h->nodes[0]->cut_us = 10 * H_MS;
-    h_prepare(h, 3, 8, &prepare);
+    ack_weft_leader(f, &prepare);
+    f_decide(f, &prepare, CONTROL_ABORT);
+    assert_contains(f->seen.ack, "\"ok\":true");
+    f->cut_us = 10 * F_MS;
+    f_prepare(f, 3, 8, &prepare);
     leader.active = false;
-    h_member_changed(h, 0, leader);
-    assert_int_equal(checkpoint_leader(&h->nodes[0]->cp), 5);
-    assert_string_equal(h->nodes[0]->ack.text, "");
-    h_run(h, 20);
-    assert_int_equal(h->nodes[0]->cp.participant.state, PARTICIPANT_ACKED);
-    assert_string_equal(h->nodes[0]->ack.text, "");
-    h_decide(h, &prepare, CONTROL_COMMIT);
-    assert_int_equal(h->nodes[0]->commits, 1);
-    assert_string_equal(h->nodes[0]->ack.text, "");
+    f_member_changed(f, leader);
+    assert_int_equal(checkpoint_leader(&f->cp), 5);
+    assert_string_equal(f->seen.ack, "");
+    f_run(f, 20);
+    assert_int_equal(f->cp.participant.state, PARTICIPANT_ACKED);
+    assert_string_equal(f->seen.ack, "");
+    f_decide(f, &prepare, CONTROL_COMMIT);
+    assert_int_equal(f->seen.commits, 1);
+    assert_string_equal(f->seen.ack, "");
 }
 
-H_TEST(a_laminar_leader_may_reuse_an_epoch)
+F_TEST(a_laminar_leader_may_reuse_an_epoch)
 {
-    struct harness *h = *state;
+    struct fixture *f = *state;
     uint64_t cut;
 
-    h_start_beside(h, 5, h_laminar(1));
-    h_member_changed(h, 0, h_member(7));
-    receive(h, 10, CONTROL_PREPARE);
-    cut = h->nodes[0]->order.checkpoint;
-    assert_int_equal(h->nodes[0]->order.announced, 42);
-    assert_int_equal(h->nodes[0]->order.members_count, 2);
-    assert_int_equal(h->nodes[0]->order_weft, 1);
+    f_start_beside(f, 5, f_laminar(1));
+    f_member_changed(f, f_member(7));
+    receive(f, 10, CONTROL_PREPARE);
+    cut = f->seen.order.checkpoint;
+    assert_int_equal(f->seen.order.announced, 42);
+    assert_int_equal(f->seen.order.members_count, 2);
+    assert_int_equal(f->seen.order_weft, 1);
     assert_int_equal(cut, checkpoint_attempt_cut(1, 1001, 5, 10));
-    assert_string_equal(h->nodes[0]->ack.text,
-            "{\"epoch\":5,\"ok\":true,\"error\":null,"
-            "\"local_watermark_ms\":null}");
-    receive_from(h, 1, 5, 10, CONTROL_PREPARE); /* the same version */
-    receive_from(h, 1, 5, 11, CONTROL_ABORT);
-    assert_int_equal(h->nodes[0]->aborts, 1);
-    receive(h, 12, CONTROL_PREPARE);
-    assert_int_equal(h->nodes[0]->cuts, 2);
-    assert_int_not_equal(h->nodes[0]->order.checkpoint, cut);
-    receive_from(h, 1, 5, 13, CONTROL_COMMIT);
-    assert_int_equal(h->nodes[0]->commits, 1);
-    assert_int_equal(h->nodes[0]->cp.contradictions, 0);
+    assert_string_equal(f->seen.ack, "{\"epoch\":5,\"ok\":true,\"error\":null,"
+                                     "\"local_watermark_ms\":null}");
+    receive_from(f, 1, 5, 10, CONTROL_PREPARE); /* the same version */
+    receive_from(f, 1, 5, 11, CONTROL_ABORT);
+    assert_int_equal(f->seen.aborts, 1);
+    receive(f, 12, CONTROL_PREPARE);
+    assert_int_equal(f->seen.cuts, 2);
+    assert_int_not_equal(f->seen.order.checkpoint, cut);
+    receive_from(f, 1, 5, 13, CONTROL_COMMIT);
+    assert_int_equal(f->seen.commits, 1);
+    assert_int_equal(f->cp.contradictions, 0);
 }
 
-H_TEST(an_outcome_that_laminar_overwrote_is_unknown)
+F_TEST(an_outcome_that_laminar_overwrote_is_unknown)
 {
-    struct harness *h = *state;
+    struct fixture *f = *state;
 
-    h_start_beside(h, 5, h_laminar(1));
-    receive(h, 10, CONTROL_PREPARE);
-    receive_from(h, 1, 6, 12, CONTROL_PREPARE); /* version 11 was never seen */
-    assert_int_equal(h->nodes[0]->unknowns, 1);
-    assert_int_equal(h->nodes[0]->cuts, 2);
-    h_run(h, 40000); /* a LaminarDB leader may take 30 s */
-    assert_int_equal(h->nodes[0]->unknowns, 2);
-    receive_from(h, 1, 6, 13, CONTROL_COMMIT);
-    assert_int_equal(h->nodes[0]->commits, 1);
+    f_start_beside(f, 5, f_laminar(1));
+    receive(f, 10, CONTROL_PREPARE);
+    receive_from(f, 1, 6, 12, CONTROL_PREPARE); /* version 11 was never seen */
+    assert_int_equal(f->seen.unknowns, 1);
+    assert_int_equal(f->seen.cuts, 2);
+    f_run(f, 40000); /* a LaminarDB leader may take 30 s */
+    assert_int_equal(f->seen.unknowns, 2);
+    receive_from(f, 1, 6, 13, CONTROL_COMMIT);
+    assert_int_equal(f->seen.commits, 1);
 }
 
-H_TEST(laminar_records_of_other_nodes_are_ignored)
+F_TEST(laminar_records_of_other_nodes_are_ignored)
 {
-    struct harness *h = *state;
+    struct fixture *f = *state;
 
-    h_start_beside(h, 1, h_laminar(9));
-    h_member_changed(h, 0, h_member(7));
-    receive_from(h, 9, 5, 10, CONTROL_PREPARE); /* not the leader */
-    receive_from(
-            h, 7, 6, 10, CONTROL_PREPARE); /* a Weft node, invalid fields */
-    assert_int_equal(h->nodes[0]->cuts, 0);
+    f_start_beside(f, 1, f_laminar(9));
+    f_member_changed(f, f_member(7));
+    receive_from(f, 9, 5, 10, CONTROL_PREPARE); /* not the leader */
+    /* a Weft node, invalid fields */
+    receive_from(f, 7, 6, 10, CONTROL_PREPARE);
+    assert_int_equal(f->seen.cuts, 0);
 }
 
-H_TEST(a_laminar_member_that_acks_unlisted_is_readmitted)
+F_TEST(a_laminar_member_that_acks_unlisted_is_readmitted)
 {
-    struct harness *h = *state;
+    struct fixture *f = *state;
     uint64_t epoch;
 
-    h_start_beside(h, 1, h_laminar(2));
-    h->is_watched = false;
+    f_start_beside(f, 1, f_laminar(2));
     for (int i = 0; i < 2; i++) {
-        h_begin(h, 0);
-        h_run(h, H_ALIGN_MS);
+        f_begin(f);
+        f_run(f, F_ALIGN_MS);
     }
-    assert_true(h_is_suspended(h, 2));
-    h_begin(h, 0);
-    h_run(h, 1);
-    epoch = h_latest(h, 0)->epoch;
-    assert_int_equal(h->nodes[0]->commits, 1);
-    h_ack(h, 0, 2, 5, (struct control_ack){.epoch = epoch, .ok = true});
-    assert_false(h_is_suspended(h, 2));
+    assert_true(f_is_suspended(f, 2));
+    f_begin(f);
+    f_run(f, 1);
+    epoch = f_latest(f)->epoch;
+    assert_int_equal(f->seen.commits, 1);
+    f_ack(f, 2, 5, (struct control_ack){.epoch = epoch, .ok = true});
+    assert_false(f_is_suspended(f, 2));
 }

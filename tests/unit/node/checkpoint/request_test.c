@@ -1,268 +1,206 @@
 /* Requests for checkpoints, and the interval. */
-#include "tests/unit/node/checkpoint/harness.h"
-
-H_TEST(requests_during_an_attempt_share_the_next_one)
-{
-    struct harness *h = *state;
-
-    h_start(h, 3);
-    h->nodes[1]->cut_us = 5 * H_MS;
-    h_begin(h, 0);
-    h_run(h, 1);
-    for (uint32_t client = 10; client < 15; client++) {
-        for (size_t i = 0; i < 3; i++) {
-            checkpoint_request(&h->nodes[i]->cp, h->now_us, client);
-            h_drain(h, i);
-        }
-    }
-    h_run(h, 100);
-    assert_int_equal(h->nodes[0]->answers_count, 6);
-    assert_int_equal(h->nodes[0]->answers[0].epoch, 1);
-    assert_int_equal(h->nodes[0]->cuts, 2);
-    for (size_t i = 0; i < 3; i++) {
-        size_t first = i == 0 ? 1 : 0;
-
-        assert_int_equal(h->nodes[i]->answers_count, first + 5);
-        for (size_t k = first; k < first + 5; k++) {
-            assert_int_equal(h->nodes[i]->answers[k].epoch, 2);
-            assert_int_equal(h->nodes[i]->answers[k].client, 10 + k - first);
-        }
-    }
-}
-
-H_TEST(a_request_is_sent_to_the_new_leader)
-{
-    struct harness *h = *state;
-
-    h_start(h, 3);
-    h_kill(h, 0);
-    h_commit(h, 2, 10000);
-}
+#include "tests/unit/node/checkpoint/fixture.h"
 
 /* The sender saw the previous leader die a moment earlier. */
-H_TEST(a_request_may_come_before_the_node_leads)
+F_TEST(a_request_may_come_before_the_node_leads)
 {
-    struct harness *h = *state;
+    struct fixture *f = *state;
     const struct control_request ask = {.why = CONTROL_WHY_BARRIER, .asked = 5};
-    struct checkpoint_member leader = h_member(1);
+    struct checkpoint_member leader = f_member(1);
 
-    h_start_beside(h, 2, leader);
-    h->is_watched = false;
-    h_member_changed(h, 0, h_member(3));
-    h_requested(h, 0, 3, &ask);
-    assert_int_equal(h->nodes[0]->cuts, 0);
+    f_start_beside(f, 2, leader);
+    f_member_changed(f, f_member(3));
+    f_requested(f, 3, &ask);
+    assert_int_equal(f->seen.cuts, 0);
     leader.live = false;
-    h_member_changed(h, 0, leader);
-    assert_int_equal(h->nodes[0]->cuts, 1);
+    f_member_changed(f, leader);
+    assert_int_equal(f->seen.cuts, 1);
+}
+
+F_TEST(a_request_to_a_node_that_is_not_active_is_dropped)
+{
+    struct fixture *f = *state;
+    const struct control_request ask = {.why = CONTROL_WHY_BARRIER, .asked = 5};
+
+    f_start_beside(f, 1, f_member(2));
+    checkpoint_state(&f->cp, f->now_us, false, false);
+    f_requested(f, 2, &ask);
+    checkpoint_state(&f->cp, f->now_us, true, false);
+    f_run(f, 100);
+    assert_int_equal(f->seen.cuts, 0);
 }
 
 /* It may know the outcome of its previous generation's attempts. */
-H_TEST(a_returning_member_is_asked_for_unknown_outcomes)
+F_TEST(a_returning_member_is_asked_for_unknown_outcomes)
 {
-    struct harness *h = *state;
-    struct checkpoint_member leader = h_member(1);
-    struct h_made_prepare prepare;
+    struct fixture *f = *state;
+    struct checkpoint_member leader = f_member(1);
+    struct f_made_prepare prepare;
     size_t before;
 
-    h_start_beside(h, 2, leader);
-    h->is_watched = false;
-    h_prepare(h, 1, 7, &prepare);
-    h_run(h, 10);
+    f_start_beside(f, 2, leader);
+    f_prepare(f, 1, 7, &prepare);
+    f_run(f, 10);
     leader.live = false;
-    h_member_changed(h, 0, leader);
-    assert_int_equal(h_latest(h, 0)->outcome, SHUFFLE_OUTCOME_UNKNOWN);
-    h_assert_missing(h, 1);
-    before = h->nodes[0]->sent;
+    f_member_changed(f, leader);
+    assert_int_equal(f_latest(f)->outcome, SHUFFLE_OUTCOME_UNKNOWN);
+    f_assert_missing(f, 1);
+    before = f->seen.sent;
     leader.live = true;
     leader.generation++;
-    h_member_changed(h, 0, leader);
-    assert_int_equal(h->nodes[0]->sent, before + 1);
-    assert_contains(h->nodes[0]->last_sent, "\"why\":\"outcome\"");
+    f_member_changed(f, leader);
+    assert_int_equal(f->seen.sent, before + 1);
+    assert_contains(f->seen.last_sent, "\"why\":\"outcome\"");
 }
 
-H_TEST(a_repeated_request_starts_one_attempt)
+F_TEST(a_repeated_request_starts_one_attempt)
 {
-    struct harness *h = *state;
+    struct fixture *f = *state;
     const struct control_request ask = {.why = CONTROL_WHY_BARRIER, .asked = 5};
 
-    h_start(h, 1);
-    h->nodes[0]->cut_us = 10 * H_MS;
-    h_member_changed(
-            h, 0, (struct checkpoint_member){.id = 2, .generation = 1002});
+    f_start(f, 1);
+    f->cut_us = 10 * F_MS;
+    f_member_changed(
+            f, (struct checkpoint_member){.id = 2, .generation = 1002});
     for (int i = 0; i < 3; i++) {
-        h_requested(h, 0, 2, &ask);
-        h_run(h, 2);
+        f_requested(f, 2, &ask);
+        f_run(f, 2);
     }
-    h_run(h, 100);
-    assert_int_equal(h->nodes[0]->cuts, 1);
+    f_run(f, 100);
+    assert_int_equal(f->seen.cuts, 1);
     /* A later repetition means that the member missed the answer. */
-    h_requested(h, 0, 2, &ask);
-    assert_int_equal(h->nodes[0]->cuts, 2);
+    f_requested(f, 2, &ask);
+    assert_int_equal(f->seen.cuts, 2);
 }
 
-H_TEST(a_lost_request_is_repeated)
+F_TEST(a_request_is_refused_when_the_leader_is_unreachable)
 {
-    struct harness *h = *state;
-    const struct h_answer *answer;
-
-    h_start(h, 2);
-    h->cut_off[1][0] = true;
-    checkpoint_request(&h->nodes[1]->cp, h->now_us, 5);
-    h_drain(h, 1);
-    h->cut_off[1][0] = false;
-    h_run(h, 1100);
-    assert_int_equal(h->nodes[1]->answers_count, 1);
-    answer = &h->nodes[1]->answers[0];
-    assert_int_equal(answer->outcome, SHUFFLE_OUTCOME_COMMITTED);
-}
-
-H_TEST(a_request_is_refused_when_the_leader_is_unreachable)
-{
-    struct harness *h = *state;
+    struct fixture *f = *state;
     static const char why[] = "node 1 at 10.0.0.1:7742: no connection";
 
-    h_start(h, 2);
-    h->cut_off[1][0] = true;
-    checkpoint_request(&h->nodes[1]->cp, h->now_us, 5);
-    h_drain(h, 1);
-    checkpoint_unreachable(&h->nodes[1]->cp, h->now_us, 1, why);
-    h_run(h, 4999);
-    assert_int_equal(h->nodes[1]->answers_count, 0);
-    h_run(h, 1);
-    assert_int_equal(h->nodes[1]->answers_count, 1);
-    assert_true(h->nodes[1]->answers[0].is_refused);
-    assert_contains(h->nodes[1]->answers[0].reason, why);
+    f_start_beside(f, 2, f_member(1));
+    f_begin(f);
+    checkpoint_unreachable(&f->cp, f->now_us, 1, why);
+    f_run(f, 4999);
+    assert_int_equal(f->seen.answers_count, 0);
+    f_run(f, 1);
+    assert_int_equal(f->seen.answers_count, 1);
+    assert_true(f->seen.answers[0].is_refused);
+    assert_contains(f->seen.answers[0].reason, why);
 }
 
-H_TEST(a_request_without_a_leader_is_refused_after_ten_seconds)
+F_TEST(a_request_without_a_leader_is_refused_after_ten_seconds)
 {
-    struct harness *h = *state;
+    struct fixture *f = *state;
 
-    h_create(h, 1);
-    h->nodes[0]->is_active = false;
-    h_boot(h, 0);
-    h_begin(h, 0);
-    h_run(h, 9999);
-    assert_int_equal(h->nodes[0]->answers_count, 0);
-    h_run(h, 1);
-    assert_true(h->nodes[0]->answers[0].is_refused);
-    assert_string_equal(h->nodes[0]->answers[0].reason, "no leader for 10 s");
+    f_create(f, 1);
+    f->is_active = false;
+    f_boot(f);
+    f_begin(f);
+    f_run(f, 9999);
+    assert_int_equal(f->seen.answers_count, 0);
+    f_run(f, 1);
+    assert_true(f->seen.answers[0].is_refused);
+    assert_string_equal(f->seen.answers[0].reason, "no leader for 10 s");
 }
 
-H_TEST(a_request_is_refused_when_the_leader_begins_nothing)
+F_TEST(a_request_is_refused_when_the_leader_begins_nothing)
 {
-    struct harness *h = *state;
+    struct fixture *f = *state;
 
-    h_start_beside(h, 5, h_member(1));
-    h_begin(h, 0);
-    h_run(h, 15000);
-    assert_true(h->nodes[0]->answers[0].is_refused);
-    assert_string_equal(h->nodes[0]->answers[0].reason,
+    f_start_beside(f, 5, f_member(1));
+    f_begin(f);
+    f_run(f, 15000);
+    assert_true(f->seen.answers[0].is_refused);
+    assert_string_equal(f->seen.answers[0].reason,
             "the leader, node 1, has begun no checkpoint in 14 s");
 }
 
-H_TEST(a_cancelled_request_gets_no_answer)
+F_TEST(a_request_beyond_the_bound_is_refused)
 {
-    struct harness *h = *state;
+    struct fixture *f = *state;
 
-    h_start(h, 2);
-    h_begin(h, 1);
-    checkpoint_cancel_request(&h->nodes[1]->cp, 1);
-    h_run(h, 100);
-    assert_int_equal(h->nodes[1]->answers_count, 0);
+    f_start_beside(f, 2, f_member(1));
     for (uint32_t client = 0; client <= CHECKPOINT_CLIENTS_MAX; client++) {
-        checkpoint_request(&h->nodes[1]->cp, h->now_us, client);
+        checkpoint_request(&f->cp, f->now_us, client);
     }
-    h_drain(h, 1);
-    assert_int_equal(h->nodes[1]->answers_count, 1);
-    assert_true(h->nodes[1]->answers[0].is_refused);
+    f_drain(f);
+    assert_int_equal(f->seen.answers_count, 1);
+    assert_true(f->seen.answers[0].is_refused);
 }
 
-H_TEST(requests_are_refused_while_laminar_leads)
+F_TEST(requests_are_refused_while_laminar_leads)
 {
-    struct harness *h = *state;
+    struct fixture *f = *state;
 
-    h_start_beside(h, 5, h_laminar(1));
-    h_begin(h, 0);
-    assert_true(h->nodes[0]->answers[0].is_refused);
-    assert_string_equal(h->nodes[0]->answers[0].reason,
+    f_start_beside(f, 5, f_laminar(1));
+    f_begin(f);
+    assert_true(f->seen.answers[0].is_refused);
+    assert_string_equal(f->seen.answers[0].reason,
             "node 1 leads; it is a LaminarDB server, and takes no requests");
 }
 
-H_TEST(a_suspended_member_gets_the_outcome_it_requested)
+F_TEST(requests_are_refused_after_the_last_epoch)
 {
-    struct harness *h = *state;
+    struct fixture *f = *state;
 
-    h_start(h, 3);
-    h->nodes[0]->cp.peers[1].is_suspended = true; /* node 3 */
-    h->nodes[0]->cp.probe_due_us = UINT64_MAX;
-    h->cut_off[2][0] = false;
-    h_commit(h, 2, 2000);
-    assert_int_equal(h->nodes[2]->cuts, 0);
-    assert_int_equal(h_latest(h, 2)->members_count, 2);
-}
-
-H_TEST(requests_are_refused_after_the_last_epoch)
-{
-    struct harness *h = *state;
-
-    h_create(h, 1);
-    h->nodes[0]->options.epoch_floor = UINT64_MAX; /* restored from disk */
-    h_boot(h, 0);
-    h_refuse(h, 0, 10,
+    f_create(f, 1);
+    f->options.epoch_floor = UINT64_MAX; /* restored from disk */
+    f_boot(f);
+    f_refuse(f, 10,
             "there is no epoch above 18446744073709551615, which node 1 has "
             "named");
 }
 
-H_TEST(the_next_epoch_is_above_every_named_one)
+F_TEST(the_next_epoch_is_above_every_named_one)
 {
-    struct harness *h = *state;
+    struct fixture *f = *state;
     struct control_announcement a = {.epoch = 41, .phase = CONTROL_ABORT};
 
-    h_start(h, 1);
-    h_member_changed(
-            h, 0, (struct checkpoint_member){.id = 9, .generation = 1});
-    h_announce(h, 0, 9, 4, a); /* dead nodes and LaminarDB's count too */
-    assert_int_equal(h_request(h, 0, 10)->epoch, 42);
-    h_ack(h, 0, 9, 5, (struct control_ack){.epoch = 50});
-    assert_int_equal(h_request(h, 0, 10)->epoch, 51);
+    f_start(f, 1);
+    f_member_changed(f, (struct checkpoint_member){.id = 9, .generation = 1});
+    f_announce(f, 9, 4, a); /* dead nodes and LaminarDB's count too */
+    assert_int_equal(f_request(f, 10)->epoch, 42);
+    f_ack(f, 9, 5, (struct control_ack){.epoch = 50});
+    assert_int_equal(f_request(f, 10)->epoch, 51);
 }
 
-H_TEST(the_leader_begins_an_attempt_each_interval)
+F_TEST(a_member_list_that_does_not_fit_is_refused_each_interval)
 {
-    struct harness *h = *state;
+    struct fixture *f = *state;
 
-    h_create(h, 3);
-    for (size_t i = 0; i < 3; i++) {
-        h->nodes[i]->options.interval_ms = 1000;
-    }
-    h_boot_all(h);
-    h_run(h, 10500);
-    assert_int_equal(h->nodes[0]->cuts, 10);
-    assert_int_equal(h->nodes[2]->commits, 10);
-    h_kill(h, 0);
-    h_run(h, 5000);
-    assert_true(
-            h->nodes[1]->commits > 10); /* as soon as node 1 is declared dead */
-}
-
-H_TEST(a_member_list_that_does_not_fit_is_refused_each_interval)
-{
-    struct harness *h = *state;
-
-    h_create(h, 1);
-    h->nodes[0]->options.interval_ms = 1000;
-    h_boot(h, 0);
+    f_create(f, 1);
+    f->options.interval_ms = 1000;
+    f_boot(f);
     for (uint64_t i = 0; i < 1500; i++) {
-        struct checkpoint_member member = h_member(UINT64_MAX - i);
+        struct checkpoint_member member = f_member(UINT64_MAX - i);
 
         member.generation = UINT64_MAX;
-        checkpoint_member_changed(&h->nodes[0]->cp, h->now_us, &member);
+        checkpoint_member_changed(&f->cp, f->now_us, &member);
     }
-    h_run(h, 1500); /* asserts that nothing stays due */
-    assert_int_equal(h->nodes[0]->cuts, 0);
-    assert_string_equal(h->nodes[0]->warning,
+    f_run(f, 1500); /* asserts that nothing stays due */
+    assert_int_equal(f->seen.cuts, 0);
+    assert_string_equal(f->seen.warning,
             "cannot begin a checkpoint: 1501 members and 0 stages do not fit "
             "into "
             "one record of 60 KiB");
+}
+
+/* Node 2 does not answer. */
+F_TEST(checkpoints_for_later_sinks_back_off_and_suspend_nobody)
+{
+    struct fixture *f = *state;
+    uint64_t begun_us;
+
+    f_start_beside(f, 1, f_member(2));
+    begun_us = f->cp.begun_us;
+    checkpoint_rotate_soon(&f->cp, f->now_us, 5);
+    f_run(f, 60000);
+    assert_in_range(f->cp.attempts, 4, 6);
+    assert_int_equal(f->seen.commits, 0);
+    assert_false(f_is_suspended(f, 2));
+    assert_int_equal(f->cp.begun_us, begun_us); /* for `interval` */
+    checkpoint_rotate_soon(&f->cp, f->now_us, 6);
+    f_run(f, 1000);
+    assert_in_range(f->cp.attempts, 5, 7);
 }

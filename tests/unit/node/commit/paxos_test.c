@@ -14,8 +14,8 @@ enum {
     CUTS_MAX = 4096,
     STEPS = 4000,
     CALM_STEPS = 20000,
-    CALM_MS =
-            20000, /* for the epochs of a calm period, after a cut that times out */
+    /* for the epochs of a calm period, after a cut that times out */
+    CALM_MS = 20000,
     ALIGN_MS = 10000,
     STAGES = 2,
 };
@@ -57,8 +57,8 @@ struct cluster {
     uint32_t expect;
     uint64_t now_ms;
     struct node nodes[NODES_MAX];
-    struct shuffle_member_epochs
-            epochs[NODES_MAX]; /* as each has published them */
+    /* as each has published them */
+    struct shuffle_member_epochs epochs[NODES_MAX];
     struct link links[NODES_MAX][NODES_MAX];
     struct cut cuts[CUTS_MAX];
     size_t cuts_count;
