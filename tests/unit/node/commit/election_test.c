@@ -1,0 +1,103 @@
+/* A leader's election, with promises that the test writes. Whole clusters are in paxos_test.c. */
+#include "node/commit/commit.h"
+#include "tests/cmocka.h"
+
+enum {
+    NODES = 5,
+    TEXT_BYTES = 4096,
+};
+
+struct leader {
+    struct shuffle_members members;
+    struct commit commit;
+    struct control_memory memory;
+    uint64_t round; /* of its ELECT */
+    uint64_t attempt; /* of the value in its ACCEPT; 0 = none was sent */
+};
+
+static void take_actions(struct leader *l)
+{
+    struct commit_action action;
+    struct control_commit r;
+
+    while (commit_next(&l->commit, &action)) {
+        if (action.type == COMMIT_SEND &&
+                control_read_commit(&l->memory, bytes_text(action.text), &r)) {
+            l->round = r.step == CONTROL_ELECT ? r.round : l->round;
+            l->attempt = r.step == CONTROL_ACCEPT ? r.attempt : l->attempt;
+        }
+    }
+}
+
+/* Node 1 has a committing sink, and has sent ELECT. */
+static void begin_election(struct leader *l)
+{
+    const struct shuffle_member_sink sink = {
+            .stage = bytes_text("words"), .number = 1, .commits = true};
+    const struct commit_options options = {.id = 1,
+            .generation = 1,
+            .align_timeout_ms = 10000,
+            .expect = NODES,
+            .has_disk = true};
+
+    *l = (struct leader){.round = 0};
+    control_memory_init(&l->memory);
+    for (uint64_t id = 2; id <= NODES; id++) {
+        shuffle_members_set(&l->members, &(struct shuffle_member){.id = id,
+                                                 .generation = 1,
+                                                 .live = true,
+                                                 .active = true,
+                                                 .speaks_weft = true,
+                                                 .can_commit = true});
+    }
+    assert_int_equal(commit_init(&l->commit, &options, &l->members, NULL), 0);
+    commit_sinks(&l->commit, 0, &sink, 1);
+    commit_state(&l->commit, 0, true, false);
+    take_actions(l);
+    assert_int_not_equal(l->round, 0);
+}
+
+/* The member has accepted an attempt at epoch 1 in a term of node `by`, or nothing if that is 0.
+ * The attempt has the same number. */
+static void promise(struct leader *l, uint64_t from, uint64_t by)
+{
+    char accepted[TEXT_BYTES];
+    char text[TEXT_BYTES];
+    const struct control_commit value = {.step = CONTROL_ACCEPT,
+            .round = l->round,
+            .by = by,
+            .epoch = 1,
+            .leader = by,
+            .generation = 1,
+            .attempt = by};
+    struct control_commit r = {
+            .step = CONTROL_PROMISE, .round = l->round, .by = 1};
+
+    if (by != 0) {
+        assert_int_equal(
+                control_write_commit(&value, accepted, sizeof(accepted)), 0);
+        r.accepted = bytes_text(accepted);
+    }
+    assert_int_equal(control_write_commit(&r, text, sizeof(text)), 0);
+    assert_true(
+            commit_receive(&l->commit, 0, from, &l->memory, bytes_text(text)));
+    take_actions(l);
+}
+
+TEST(leader_completes_the_value_of_the_highest_term)
+{
+    static const uint64_t terms[][NODES] = {{0, 2, 3, 0, 0}, {0, 3, 2, 0, 0}};
+
+    for (size_t i = 0; i < 2; i++) {
+        struct leader l;
+
+        begin_election(&l);
+        for (uint64_t id = 1; id <= NODES && l.attempt == 0; id++) {
+            promise(&l, id, terms[i][id - 1]);
+        }
+        assert_int_equal(l.attempt, 3);
+        commit_close(&l.commit);
+        shuffle_members_close(&l.members);
+        control_memory_close(&l.memory);
+    }
+}
