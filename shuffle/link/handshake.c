@@ -326,9 +326,9 @@ static int check_protocol(const struct shuffle_wire_greet *ours,
     }
     if (theirs->vnodes != ours->vnodes) {
         return error_set(err, SHUFFLE_REASON_VNODES,
-                "this node has %" PRIu32
-                " vnodes and was greeted with %" PRIu32,
-                ours->vnodes, theirs->vnodes);
+                "shuffle.vnodes is %" PRIu32 " on node %" PRIu64
+                ", and %" PRIu32 " on node %" PRIu64,
+                ours->vnodes, ours->own_id, theirs->vnodes, theirs->own_id);
     }
     return SHUFFLE_REASON_NONE;
 }

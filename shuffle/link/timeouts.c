@@ -176,6 +176,14 @@ static bool is_in_use(const struct shuffle_link *link)
            (link->outgoing && link->progress_ms > link->received_ms);
 }
 
+/* Since when the peer owes an answer. A connection that was idle gets its time from the PING on. */
+static uint64_t silent_since_ms(const struct shuffle_link *link)
+{
+    return link->ping_ms > link->received_ms + SHUFFLE_PING_AFTER_MS
+                   ? link->ping_ms - SHUFFLE_PING_AFTER_MS
+                   : link->received_ms;
+}
+
 /* Keepalive while a connection is in use. The connecting node sends PING after a silence
  * in either direction, since a source that has sent everything may wait for a slow
  * sink. The accepting node only checks that data arrives, unless it has paused
@@ -191,7 +199,7 @@ static void tick_silent(struct shuffle_pool *pool, struct shuffle_link *link)
             (!link->outgoing && link->unread)) {
         return;
     }
-    if (awaits && pool->now_ms - link->received_ms >= timeout_ms) {
+    if (awaits && pool->now_ms - silent_since_ms(link) >= timeout_ms) {
         end_timed_out(pool, link, SHUFFLE_DROP_SILENT, "nothing was heard",
                 timeout_ms);
         return;
@@ -205,7 +213,7 @@ static void tick_silent(struct shuffle_pool *pool, struct shuffle_link *link)
         awaits = true;
     }
     shuffle_pool_arm(pool,
-            awaits ? link->received_ms + timeout_ms
+            awaits ? silent_since_ms(link) + timeout_ms
                    : quiet_ms + earlier(SHUFFLE_PING_AFTER_MS, timeout_ms));
 }
 

@@ -1,6 +1,7 @@
 """Membership: nodes join, die, are stopped, continue, and return."""
 
 import os
+import pathlib
 import signal
 import socket
 import unittest
@@ -50,6 +51,15 @@ class Members(ClusterTest):
         node.kill()
         node.start()
         self.assertEqual([node.get(key) for key in values], [None, "", values["text"], None])
+
+    def test_kept_key_that_is_deleted_while_the_disk_fails_stays_deleted(self):
+        data_dir = pathlib.Path(self.cluster.dir, "data")
+        node = self.cluster.node(1, **{"node.data_dir": str(data_dir)}).start()
+        self.assertEqual(node.run("kv", "set", "colour", "madder", "--keep").returncode, 0)
+        (data_dir / "values.new").mkdir()
+        self.assertIn(b"not on disk", node.run("kv", "del", "colour").stderr)
+        (data_dir / "values.new").rmdir()
+        wait_until("it is written", lambda: "colour" not in (data_dir / "values").read_text())
 
     def test_a_damaged_file_of_kept_keys_stays_as_it_is(self):
         data_dir = os.path.join(self.cluster.dir, "data")

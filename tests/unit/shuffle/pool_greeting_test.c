@@ -369,6 +369,23 @@ POOL_TEST(with_a_stream_the_connector_pings_and_times_out)
     assert_int_equal(drops(net, 0, SHUFFLE_DROP_SILENT), 1);
 }
 
+/* The answer to a CONTROL frame comes on another connection. */
+POOL_TEST(ping_after_a_long_silence_has_its_full_time)
+{
+    struct net *net = begin(1, true);
+    struct wire *wire = greet_stranger(net);
+
+    net_advance(net, 40000);
+    assert_int_equal(shuffle_pool_control(pool_of(net, 0), net->now_ms, 3,
+                             SHUFFLE_CONTROL_ASK_INFO, bytes_text("0"), NULL),
+            0);
+    net_advance(net, 27000);
+    net_expect_log(net, 0, "");
+    peer_writes(net, wire, "00000009 22 0000000000000000");
+    net_advance(net, 100000);
+    assert_int_equal(drops(net, 0, SHUFFLE_DROP_SILENT), 0);
+}
+
 /* Otherwise the accepting node would time out. */
 POOL_TEST(the_connector_pings_when_it_only_listens)
 {
