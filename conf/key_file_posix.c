@@ -30,7 +30,7 @@ static int check_mode(int fd, struct error *err)
         return error_set(err, ERR_INVALID, "is not a file");
     }
     if ((file.st_mode & S_IROTH) != 0 && (mount.f_flag & ST_RDONLY) == 0) {
-        return error_set(err, ERR_INVALID,
+        return error_set(err, ERR_DENIED,
                 "can be read by every user: run chmod o-r on it");
     }
     return 0;

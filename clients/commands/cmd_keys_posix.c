@@ -107,10 +107,11 @@ static int add_key_file(struct change *c, const char *path)
     return code;
 }
 
-/* Adds a new key, uses it, and removes all others. */
+/* Adds a new key, uses it, and removes all others that a node had before. One that has missed a
+ * rotation has others than this node. */
 static int rotate(struct change *c)
 {
-    char old[KEYRING_MAX][ANSWER_TEXT_BYTES];
+    char old[REQUEST_KEYS_MAX][ANSWER_TEXT_BYTES];
     char key[KEYRING_KEY_TEXT_BYTES];
     char id[KEYRING_ID_TEXT_BYTES];
     struct client client;
@@ -122,7 +123,7 @@ static int rotate(struct change *c)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    while (count < KEYRING_MAX &&
+    while (count < REQUEST_KEYS_MAX &&
             answer_text(answer.json, count, "fingerprint", old[count])) {
         count++;
     }

@@ -286,6 +286,10 @@ static void put_missing(struct json_object *member, FILE *out)
 {
     put(out, member, "; node {id} ([{name}, ]{gossip_addr}) is ");
     if (!json_flag(member, "live")) {
+        /* A new member is live only after some heartbeats. */
+        if (bytes_equal_text(json_text(member, "state"), "joining")) {
+            (void)fputs("joining or ", out);
+        }
         put(out, member,
                 json_field(member, "last_heard_ms") == NULL
                         ? "dead, and was never heard"

@@ -440,6 +440,7 @@ void node_tick(struct node *n, uint64_t now_ms)
     node_commit_tick(n);
     node_check_waits(n);
     node_check_keys(n);
+    node_check_values(n);
     local_tick(&n->local, now_ms);
     node_check_members(n);
     node_answer_members(n); /* a suspension may have ended */

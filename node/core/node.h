@@ -263,6 +263,7 @@ struct node {
         /* the change up to which they are being stored; 0 = none */
         uint64_t writing;
         char *text; /* what is written */
+        uint64_t retry_ms; /* of a write that has failed; 0 = none has */
     } values;
     uint64_t asked; /* questions to other nodes */
     struct node_loop_facts loop;

@@ -10,6 +10,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "shuffle/link/info.h"
+
 enum {
     REFUSED_MS = 30000, /* for which a refusal counts */
     REFUSED_INTERVALS = 20, /* and this time besides */
@@ -210,6 +212,19 @@ static bool is_unconnected(const struct node *n)
     return n->asked_back > asked_max && !node_is_alone(n);
 }
 
+/* The sentence of a peer that has refused this node for its number of vnodes, or NULL. */
+static const char *find_other_vnodes(const struct node *n)
+{
+    struct shuffle_info row;
+    const char *found = NULL;
+
+    for (size_t i = 0; found == NULL && shuffle_info_at(&n->pool, i, &row);
+            i++) {
+        found = strstr(row.last_error, "shuffle.vnodes is");
+    }
+    return found;
+}
+
 /* --- a node that is alone --- */
 
 struct lost {
@@ -347,6 +362,13 @@ static bool is_included(const struct node *n, struct error *reason)
                 "no other node reaches this one at %s, which it advertises: "
                 "set gossip.advertise to an address at which they do",
                 addr_format(&n->options.gossip_addr, text));
+        return false;
+    }
+    if (is_unconnected(n) && find_other_vnodes(n) != NULL) {
+        (void)error_set(reason, 0,
+                "no other node connects to this one: %s; set the same number "
+                "on all nodes",
+                find_other_vnodes(n));
         return false;
     }
     if (is_unconnected(n)) {

@@ -259,6 +259,12 @@ void node_key_obstacle(const struct node *n, const struct gossip_member *m,
 /* At each tick: stores the keys again if that has failed, and logs what is due. */
 void node_check_keys(struct node *n);
 
+/* Changes to the key of the others if none of them has the one that this node encrypts with. */
+void node_follow_keys(struct node *n);
+
+/* The member's key with this index, 0 being the one that it encrypts with. False: it has fewer. */
+bool node_key_at(const struct gossip_member *m, size_t index, uint64_t *key);
+
 /* --- node_shuffle.c: between pool, streams and clients --- */
 
 /* Connects to a member that may have been killed, to see whether its port is closed. */
@@ -360,6 +366,9 @@ void node_values_init(struct node *n);
 /* Sets the stored ones again. */
 int node_values_restore(struct node *n, struct error *err);
 void node_values_close(struct node *n);
+
+/* Repeats a write that has failed. Otherwise a key that was deleted meanwhile would return. */
+void node_check_values(struct node *n);
 
 int node_value_may_stay(const struct node *n, struct bytes key,
         struct bytes value, struct error *err);

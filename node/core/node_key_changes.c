@@ -181,6 +181,7 @@ void node_check_keys(struct node *n)
         n->keys_retry_ms = n->now_ms + RETRY_MS;
         node_act(n, &(struct node_action){.type = NODE_STORE_KEYS});
     }
+    node_follow_keys(n);
     log_rotation(n);
     check_order(n);
 }

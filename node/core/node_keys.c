@@ -104,6 +104,16 @@ enum node_key_relation node_key_relation(
     return NODE_KEY_MISSING;
 }
 
+bool node_key_at(const struct gossip_member *m, size_t index, uint64_t *key)
+{
+    struct bytes keys = keys_of(m);
+
+    for (size_t i = 0; i < index; i++) {
+        (void)take_word(&keys);
+    }
+    return index < KEYRING_MAX && keyring_id_parse(take_word(&keys), key);
+}
+
 static bool is_fixed(const struct gossip_member *m)
 {
     struct bytes keys = keys_of(m);
@@ -225,6 +235,36 @@ static int obey(
         node_act(n, &(struct node_action){.type = NODE_STORE_KEYS});
     }
     return code;
+}
+
+/* A node that was paused may have got a new key, and missed the order to use it. */
+void node_follow_keys(struct node *n)
+{
+    const struct gossip_member *m;
+    size_t next = 0;
+    uint64_t used = 0;
+    uint64_t by = 0;
+
+    if (n->keys.count < 2 || !n->options.checkpoint.has_disk) {
+        return;
+    }
+    while ((m = node_next_holder(n, &next)) != NULL) {
+        if (!m->is_self &&
+                (node_key_relation(m, n->keys.keys[0].id) != NODE_KEY_MISSING ||
+                        !node_key_at(m, 0, &used) ||
+                        keyring_find(&n->keys, used) == NULL)) {
+            return;
+        }
+        if (!m->is_self) {
+            (void)gossip_member_node_id(m, &by);
+        }
+    }
+    if (used != 0) {
+        n->keys_by = by;
+        (void)obey(n,
+                &(struct node_key_order){.verb = NODE_KEY_USE, .key = used},
+                NULL);
+    }
 }
 
 void node_keys_stored(struct node *n, uint64_t now_ms, const char *why)

@@ -91,14 +91,16 @@ static void take_down(struct node *n, const struct shuffle_pool_action *action)
     }
 }
 
-/* The member is live for gossip, so no other message would show this. */
+/* The member is live for gossip, so no other message would show this. `why` is "node 2 at
+ * ADDRESS: …", or a sentence if no address was tried. */
 static void log_unreachable(struct node *n, uint64_t peer, const char *why)
 {
     const struct gossip_member *m = node_member(n, peer);
 
     if (m != NULL && gossip_member_is_live(m) && node_is_active(n, peer) &&
             node_is_due(n, &n->unreachable_logged_ms)) {
-        node_log(n, NODE_WARNING, "no connection to %s", why);
+        node_log(n, NODE_WARNING, "no connection%s %s",
+                strstr(why, " at ") != NULL ? " to" : ":", why);
     }
 }
 

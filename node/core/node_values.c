@@ -9,6 +9,7 @@
 #include "node/core/node_internal.h"
 
 enum {
+    RETRY_MS = 1000,
     ESCAPED_MAX = 6, /* bytes of JSON for one of text */
     AROUND_BYTES = 8, /* quotes, colon, comma, NUL */
 };
@@ -178,8 +179,17 @@ void node_values_stored(struct node *n, uint64_t now_ms, const char *why)
 
     n->now_ms = now_ms;
     n->values.writing = 0;
+    n->values.retry_ms = why == NULL ? 0 : now_ms + RETRY_MS;
     node_answer_stored(n, written, why);
     if (n->values.changes > written) {
+        write(n);
+    }
+}
+
+void node_check_values(struct node *n)
+{
+    if (n->values.retry_ms != 0 && n->now_ms >= n->values.retry_ms &&
+            n->values.writing == 0) {
         write(n);
     }
 }

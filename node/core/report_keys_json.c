@@ -3,6 +3,8 @@
 #include <json-c/json.h>
 
 #include "base/text/build_json.h"
+#include "base/text/read_json.h"
+#include "clients/protocol/request.h"
 #include "node/core/node_internal.h"
 
 static void add_fingerprint(struct json_object *object, uint64_t key)
@@ -30,19 +32,44 @@ static struct json_object *nodes_with(
     return ids;
 }
 
+/* Adds the row of a key, unless it is `listed` already. */
+static void add_key(const struct node *n, struct json_object *rows,
+        uint64_t key, uint64_t listed[static REQUEST_KEYS_MAX])
+{
+    size_t count = json_count(rows);
+    struct json_object *row;
+
+    for (size_t i = 0; i < count; i++) {
+        if (listed[i] == key) {
+            return;
+        }
+    }
+    if (count == REQUEST_KEYS_MAX) {
+        return;
+    }
+    listed[count] = key;
+    row = json_append_object(rows);
+    add_fingerprint(row, key);
+    json_add(row, "used_by", nodes_with(n, key, NODE_KEY_USED));
+    json_add(row, "held_by", nodes_with(n, key, NODE_KEY_HELD));
+    json_add(row, "missing", nodes_with(n, key, NODE_KEY_MISSING));
+}
+
 char *report_keyring(const struct node *n)
 {
     struct json_object *rows = json_object_new_array();
+    uint64_t listed[REQUEST_KEYS_MAX] = {0};
+    const struct gossip_member *m;
+    size_t next = 0;
+    uint64_t key;
 
     for (size_t i = 0; i < n->keys.count; i++) {
-        struct json_object *row = json_object_new_object();
-        uint64_t key = n->keys.keys[i].id;
-
-        add_fingerprint(row, key);
-        json_add(row, "used_by", nodes_with(n, key, NODE_KEY_USED));
-        json_add(row, "held_by", nodes_with(n, key, NODE_KEY_HELD));
-        json_add(row, "missing", nodes_with(n, key, NODE_KEY_MISSING));
-        (void)json_object_array_add(rows, row);
+        add_key(n, rows, n->keys.keys[i].id, listed);
+    }
+    while (n->keys.count > 0 && (m = node_next_holder(n, &next)) != NULL) {
+        for (size_t i = 0; !m->is_self && node_key_at(m, i, &key); i++) {
+            add_key(n, rows, key, listed);
+        }
     }
     return json_finish(rows);
 }

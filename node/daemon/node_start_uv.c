@@ -85,6 +85,7 @@ static int read_keys(struct process *p, struct error *err)
         code = store_read_keys(&p->store, &p->keys, err);
     }
     if (code == ERR_NOT_FOUND) {
+        err->text[0] = '\0'; /* no failure: the keys were never changed */
         code = key_file_read(AT_FDCWD, file, &p->keys, err);
         if (code != 0) {
             (void)error_prefix(err, code, "security.key_file: \"%s\" ", file);

@@ -447,6 +447,11 @@ int store_read_keys(
     int code = s->dir_fd < 0 ? ERR_NOT_FOUND
                              : key_file_read(s->dir_fd, "keys", ring, err);
 
+    if (code == ERR_INVALID) {
+        return error_set(err, code,
+                "node.data_dir: the file keys is damaged: copy that of another "
+                "node");
+    }
     return code == 0 || code == ERR_NOT_FOUND
                    ? code
                    : error_prefix(err, code, "node.data_dir: keys ");

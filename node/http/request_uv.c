@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <strings.h>
 
 #include "base/addr_posix.h"
 #include "node/core/report_json.h"
@@ -324,7 +325,7 @@ static enum MHD_Result submit(struct admin_call *call, const char *path)
             .key = admin_resource_key(call->resource, path),
             .value = bytes_of(call->body, call->body_bytes),
             .prefix = bytes_text(prefix == NULL ? "" : prefix),
-            .keep = keep != NULL && strcmp(keep, "true") == 0};
+            .keep = keep != NULL && strcasecmp(keep, "true") == 0};
     struct error err;
     unsigned status;
 
@@ -335,6 +336,10 @@ static enum MHD_Result submit(struct admin_call *call, const char *path)
             !bytes_is_utf8(request.prefix)) {
         return respond_error(
                 call, MHD_HTTP_BAD_REQUEST, "keys and values are UTF-8 text");
+    }
+    if (keep != NULL && !request.keep && strcasecmp(keep, "false") != 0) {
+        return respond_error(
+                call, MHD_HTTP_BAD_REQUEST, "keep must be true or false");
     }
     status = read_node(call, &request.node, &err);
     if (status != 0) {

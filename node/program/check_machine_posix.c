@@ -116,10 +116,45 @@ static void check_data_dir(struct settings *s)
     }
 }
 
+/* Permissions are not checked: the node may have another user than this command. */
+static void check_writable(struct settings *s)
+{
+    const char *dir = s->conf.node.data_dir;
+    char mistake[CONF_DIR_BYTES + 80];
+    struct stat st;
+    int reason;
+
+    if (dir[0] == '\0' || stat(dir, &st) != 0) {
+        return;
+    }
+    reason = !S_ISDIR(st.st_mode)                       ? ENOTDIR
+             : access(dir, W_OK) != 0 && errno == EROFS ? EROFS
+                                                        : 0;
+    if (reason != 0) {
+        (void)snprintf(mistake, sizeof(mistake),
+                "no file can be made in \"%s\": %s", dir, strerror(reason));
+        add_mistake(s, "node", "data_dir", mistake);
+    }
+}
+
+/* Both are TCP ports. */
+static void check_ports(struct settings *s)
+{
+    const struct addr *admin = &s->conf.admin.bind;
+    const struct addr *shuffle = &s->conf.shuffle.bind;
+
+    if (admin->port != 0 && addr_equal(admin, shuffle)) {
+        add_mistake(s, "admin", "bind",
+                "shuffle.bind is the same, and each needs a port of its own");
+    }
+}
+
 void check_machine(struct settings *s)
 {
     check_group(s);
     check_data_dir(s);
+    check_writable(s);
+    check_ports(s);
     check_secrets(s, true);
     become_service_user(s);
     check_secrets(s, false);

@@ -38,6 +38,9 @@ SETTINGS = (
     ("[gossip]\nintervall = 1s\n", "the nearest is gossip.interval", "[gossip]\ninterval = 1s\n"),
     ("[gossip]\ninterval = 1\n", "as in 1s", "[gossip]\ninterval = 1s\n"),
     ("[node]\ndata_dir = {dir}/a/b\n", "make that first", "[node]\ndata_dir = {dir}/b\n"),
+    ("[node]\ndata_dir = /dev/null\n", "Not a directory", "[node]\ndata_dir = {dir}\n"),
+    ("[shuffle]\nbind = 127.0.0.1:7743\n", "each needs a port of its own",
+     "[shuffle]\nbind = 127.0.0.1:7743\n[admin]\nbind = 127.0.0.1:7744\n"),
     ("[node]\nsocket_group = no-such\n", "set the group's number", "[node]\nsocket_group = 1\n"),
     ("[gossip]\nbind = 0.0.0.0:7741\n[shuffle]\nbind = 0.0.0.0:7742\n",
      "allow it with security.insecure = yes",
@@ -74,6 +77,8 @@ ELSEWHERE = (
     "rename it to %s if its records are missing, or remove it",  # batches_test.py
     "for a new run, start again without the file",  # continued_runs_test.py
     "but not its lines before the error, and start again",  # spool_test.py
+    "the file keys is damaged: copy that of another node",  # keys_test.py
+    "set the same number on all nodes",  # health_test.py
     "is still being written; start again when it is complete",  # spool_test.py
     "are committed; start again for the next files",
     "the system has no random numbers: give --seed N",  # sim_test.py
@@ -602,7 +607,7 @@ class Keys(Advice):
                 shutil.copy(self.path("data1/keys"), self.path("copied"))
                 self.works(b, "keys", "add", self.path("copied"))
                 agree([a, b], [1, 2])
-                (key,) = a.call("keys")[1]
+                key = a.call("keys")[1][0]
                 wait_until("it encrypts with it", lambda: a.call("keys")[1][0]["used_by"]
                            == ["1", "2"])
                 b.stop()

@@ -40,6 +40,16 @@ class Health(ClusterTest):
         self.assertEqual(self.verdicts(first), (True, True))
         self.assertIn("it has lost node 2 (n2)", first.call("health")[1]["reason"])
 
+    def test_other_number_of_vnodes_is_named(self):
+        first = self.cluster.node(1).start()
+        second = self.cluster.node(2, **{"shuffle.vnodes": "128"}).start()
+        wait_until("it is unhealthy", lambda: "shuffle.vnodes is 256 on node 1, and 128 on node 2"
+                   in second.call("health")[1]["reason"], 120)
+        second.stop()
+        del second.settings["shuffle.vnodes"]
+        agree([first, second.start()], [1, 2])
+        wait_until("a checkpoint commits", lambda: second.call("barrier")[0] == 0)
+
     @unittest.skipUnless(has_commit(), "this checkout has no history")
     def test_nodes_beside_earlier_releases(self):
         old = [self.cluster.node(i, weft=released_weft(commit)).start()

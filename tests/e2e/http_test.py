@@ -158,6 +158,8 @@ class HttpAnswers(SharedClusterTest):
                 (405, "POST", "/v1/info", None),
                 (400, "PUT", "/v1/kv/node:state", b"x"),
                 (400, "PUT", "/v1/kv/x", b"\xff"),
+                (400, "PUT", "/v1/kv/x?keep=1", b"x"),
+                (400, "PUT", "/v1/kv/x?keep=True", b"x"),  # this node has no data_dir
                 (400, "PUT", "/v1/kv/%ff", b"x"),
                 (400, "PUT", "/v1/kv/x", b"x" * 40000),
                 (413, "PUT", "/v1/kv/x", b"x" * 100000),

@@ -6,6 +6,8 @@ import json
 import os
 import re
 import secrets
+import shutil
+import signal
 import socket
 import struct
 import time
@@ -231,6 +233,37 @@ class Changing(Keys):
         late.stop()
         late.start()  # with the stored key, not that of the key file
         agree(nodes, [1, 2, 3])
+
+    def keys_file(self, node):
+        return os.path.join(node.settings["node.data_dir"], "keys")
+
+    def test_node_that_missed_the_end_of_a_rotation_follows(self):
+        """It has both keys, and encrypts with the one that the others have removed."""
+        nodes = self.start_keyed(3)
+        (old,) = nodes[0].call("keys")[1]
+        self.assertEqual(nodes[0].run("keys", "add", self.key_file("new.key")).returncode, DONE)
+        new = nodes[0].call("keys")[1][1]["fingerprint"]
+        nodes[2].process.send_signal(signal.SIGSTOP)
+        agree(nodes[:2], [1, 2])
+        for step in (("use", new), ("remove", old["fingerprint"])):
+            self.assertEqual(nodes[0].run("keys", *step).returncode, DONE)
+        nodes[2].process.send_signal(signal.SIGCONT)
+        wait_until("all use the new key", lambda: [
+            (key["used_by"], key["held_by"]) for key in nodes[0].call("keys")[1]
+        ] == [(["1", "2", "3"], []), ([], ["3"])], 120)
+
+        self.assertEqual(nodes[0].run("keys", "rotate", timeout=70).returncode, DONE)
+        self.assertEqual(len(nodes[2].call("keys")[1]), 1)
+
+    def test_damaged_file_of_keys_is_copied_from_another_node(self):
+        nodes = self.start_keyed(2)
+        self.assertEqual(nodes[0].run("keys", "rotate", timeout=70).returncode, DONE)
+        nodes[1].stop()
+        os.truncate(self.keys_file(nodes[1]), 10)
+        self.assertEqual(nodes[1].start(wait=False).process.wait(60), 1)
+        self.assertIn("the file keys is damaged: copy that of another node", nodes[1].log())
+        shutil.copy(self.keys_file(nodes[0]), self.keys_file(nodes[1]))
+        agree([nodes[0], nodes[1].start()], [1, 2])
 
     def test_what_would_part_nodes_is_refused(self):
         file, new = self.key_file(), self.key_file("new.key")

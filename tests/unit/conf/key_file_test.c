@@ -31,9 +31,10 @@ static int read_bytes(
 static void expect(const char *data, size_t size, mode_t mode, const char *why)
 {
     struct error err = {.text = ""};
+    int refusal = (mode & S_IROTH) != 0 ? ERR_DENIED : ERR_INVALID;
 
     assert_int_equal(
-            read_bytes(data, size, mode, &err), why == NULL ? 0 : ERR_INVALID);
+            read_bytes(data, size, mode, &err), why == NULL ? 0 : refusal);
     if (why != NULL) {
         assert_contains(err.text, why);
     }
