@@ -229,36 +229,20 @@ static int take_room(struct batch_sink *s, size_t size)
     return s->is_at_limit ? ERR_FULL : rc;
 }
 
-static int write_part(
-        struct batch_sink *s, const uint8_t *from, const uint8_t *to)
-{
-    return from == to ? 0
-                      : commit_files_write(&s->files,
-                                bytes_of(from, (size_t)(to - from)), &s->error);
-}
-
-/* The file has them as the frame has, without their header. */
+/* The file has them as the frame has. */
 static int write_records(struct batch_sink *s, struct bytes frame)
 {
-    struct shuffle_records rest =
-            shuffle_records_of(frame, SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX);
-    const uint8_t *from = rest.at;
-    struct shuffle_record record;
+    size_t count;
     int rc = take_room(s, frame.size);
 
-    while (rc == 0 && shuffle_records_next_keyed(&rest, &record)) {
-        s->records++;
-        if (s->dropped.size > 0 && bytes_equal(record.body, s->dropped)) {
-            rc = write_part(s, from, record.whole.data);
-            from = rest.at;
-        }
-    }
-    if (rest.failed) {
+    if (!shuffle_records_count(
+                frame, SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX, &count)) {
         return error_set(&s->error, ERR_INVALID,
                 "the node sent records that are cut short");
     }
+    s->records += count;
     s->bytes += frame.size;
-    return rc == 0 ? write_part(s, from, rest.end) : rc;
+    return rc == 0 ? commit_files_write(&s->files, frame, &s->error) : rc;
 }
 
 /* Until a source with a header comes. */
@@ -266,7 +250,6 @@ static int clear_header(struct batch_sink *s)
 {
     batch_files_head(0, s->blank);
     s->files.header = bytes_of(s->blank, sizeof(s->blank));
-    s->dropped.size = 0;
     return 0;
 }
 
@@ -284,8 +267,7 @@ static void note_mixed(struct batch_sink *s)
     }
 }
 
-/* Each file begins with the header, which is dropped among the records. If sources with other
- * columns begin in the middle of a file, their header stays there. */
+/* Each file begins with the header of its first records. */
 static int set_header(struct batch_sink *s, const char *text)
 {
     size_t size = strlen(text);
@@ -310,8 +292,6 @@ static int set_header(struct batch_sink *s, const char *text)
     s->head = head;
     s->header = header;
     s->files.header = bytes_of(head, BATCH_HEAD_BYTES + size);
-    s->dropped =
-            bytes_of(header, is_other && s->files.files.has_current ? 0 : size);
     return 0;
 }
 
@@ -383,7 +363,9 @@ static int on_end(struct batch_sink *s)
                 "the node ended the input before the last records were "
                 "committed");
     }
-    if (run_file_complete(&s->run, &s->error) != 0) {
+    if (run_file_complete(&s->run,
+                s->news.lost > 0 ? RUN_ENDED_WITH_LOSS : RUN_ENDED,
+                &s->error) != 0) {
         return ERR_IO;
     }
     while (weft_sink_flush(s->sink), weft_sink_poll(s->sink).fd >= 0 &&
@@ -637,7 +619,7 @@ static int attach_batch_sink(struct batch_sink *s)
 
     if (rc == READY) {
         rc = settle_if_due(s);
-        rc = rc == 0 && s->run.is_complete ? ENDED : rc;
+        rc = rc == 0 && s->run.end != RUN_OPEN ? ENDED : rc;
         rc = rc == 0 ? measure(s) : rc;
         rc = rc == 0 ? connect_node(s, &client) : rc;
     }
@@ -683,6 +665,9 @@ static void *run_sink_thread(void *context)
 
     while (rc == AGAIN) {
         rc = attach_batch_sink(s);
+    }
+    if (s->run.end == RUN_ENDED_WITH_LOSS) {
+        add_loss(s, RUN_FILE_LOSS);
     }
     if (rc == ENDED) {
         rc = settle_last(s);

@@ -66,7 +66,6 @@ struct batch_sink {
     uint8_t *head; /* the first bytes of a file with that header */
     uint8_t blank[BATCH_HEAD_BYTES]; /* the same without one */
     bool has_mixed; /* a file has records with different columns */
-    struct bytes dropped; /* records like this are the header */
     /* at the latest look, with the bytes written since */
     struct batch_usage usage;
     bool is_at_limit; /* records would have exceeded `max_bytes` */

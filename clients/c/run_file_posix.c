@@ -84,7 +84,9 @@ static int open_file(struct run_file *r, int flags, struct error *err)
                      : commit_files_fail(r->directory, "lock", name, err);
     } else if (found.st_nlink > 0) {
         r->fd = fd;
-        r->is_complete = found.st_size > 0;
+        r->end = found.st_size < RUN_ENDED_WITH_LOSS
+                         ? (enum run_end)found.st_size
+                         : RUN_ENDED_WITH_LOSS;
         return 0;
     }
     (void)close(fd);
@@ -183,11 +185,11 @@ uint64_t run_file_epoch(const struct run_file *r)
 }
 
 /* The size alone counts, which needs no room on a full disk. */
-int run_file_complete(struct run_file *r, struct error *err)
+int run_file_complete(struct run_file *r, enum run_end end, struct error *err)
 {
     char name[NAME_BYTES];
 
-    if (r->fd < 0 || (ftruncate(r->fd, 1) == 0 && fsync(r->fd) == 0)) {
+    if (r->fd < 0 || (ftruncate(r->fd, end) == 0 && fsync(r->fd) == 0)) {
         return 0;
     }
     name_of(&r->file, name);

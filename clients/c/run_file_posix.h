@@ -6,8 +6,8 @@
  *
  *     .STAGE-EPOCH-NODE.RUN.since     EPOCH: the latest that was decided before; RUN is random
  *
- * Batches may still wait when the sources have ended. Then the file gets a byte, and the next
- * program attaches no sink, also if the sources had no names.
+ * Batches may still wait when the sources have ended. Then the file's size is enum run_end, and
+ * the next program attaches no sink, also if the sources had no names.
  *
  * It is locked while its program lives: several programs of a node may share the directory, and
  * each has a file of its own. A node of version 0.2 does not count ended sources, and its
@@ -31,12 +31,20 @@ enum {
     "continues an earlier run, whose ended sources with names count; "         \
     "for a new run, start again without the file "
 
+enum run_end {
+    RUN_OPEN,
+    RUN_ENDED, /* its sources have, and all records are in files */
+    RUN_ENDED_WITH_LOSS, /* of a source */
+};
+
+#define RUN_FILE_LOSS "the program before this one has lost a source"
+
 struct run_file {
     const struct commit_directory *directory; /* open; borrowed */
     struct commit_file file; /* its `checkpoint` is RUN */
     int fd; /* locked; -1 = no run has begun */
     bool is_continued; /* the file is that of an earlier program */
-    bool is_complete; /* its sources have ended, and all records are in files */
+    enum run_end end; /* as an earlier program has noted it */
     bool is_counting; /* the node counts ended sources */
     /* epoch that the node must know before a new run; 0 = none yet */
     uint64_t next;
@@ -60,7 +68,7 @@ int run_file_begin(struct run_file *r, struct bytes stage, bool is_sole,
 uint64_t run_file_epoch(const struct run_file *r);
 
 /* The sources have ended, and all records are in files: notes that in the file. */
-int run_file_complete(struct run_file *r, struct error *err);
+int run_file_complete(struct run_file *r, enum run_end end, struct error *err);
 
 /* The program is done with the records too: removes the file. */
 int run_file_end(struct run_file *r, struct error *err);

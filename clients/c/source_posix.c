@@ -28,7 +28,7 @@ struct weft_source {
     uint64_t acked;
     uint64_t committed; /* under its name, before it started */
     bool awaits_answer; /* it has a name, and has received nothing yet */
-    bool has_name; /* `committed` is known */
+    bool has_grant; /* `committed` is known, and the node accepts HEADER */
     bool has_ended; /* a source of that name, with these records */
     size_t record_max; /* with its header, as the node reports it; 0 = no large one */
     bool is_draining; /* the input has ended */
@@ -151,7 +151,7 @@ static void on_grant(struct weft_source *s, struct bytes payload)
         s->record_max = grant.record_max;
         s->committed = grant.taken;
         s->has_ended |= grant.is_paused != 0;
-        s->has_name = true;
+        s->has_grant = true;
     }
 }
 
@@ -437,7 +437,7 @@ static int wait_for_name(struct weft_source *s)
     uint64_t deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
     int rc = stream_result(&s->stream);
 
-    while (rc == WEFT_OK && !s->has_name &&
+    while (rc == WEFT_OK && !s->has_grant &&
             s->stream.state == STREAM_ATTACHING) {
         rc = exchange_frames(s, deadline_ms);
     }
@@ -599,12 +599,15 @@ int weft_source_has_ended(const struct weft_source *s)
 void weft_source_set_header(
         struct weft_source *s, const void *header, size_t size)
 {
-    if (size <= SHUFFLE_HEADER_MAX && lock_source(s)) {
+    if (size > SHUFFLE_HEADER_MAX || !lock_source(s)) {
+        return;
+    }
+    if (s->has_grant) { /* earlier nodes would end the connection */
         close_frame(s);
         client_put(&s->stream.client, SHUFFLE_TAG_HEADER,
                 bytes_of(header, size), bytes_of(NULL, 0));
-        (void)unlock_source(s, WEFT_OK);
     }
+    (void)unlock_source(s, WEFT_OK);
 }
 
 int weft_source_flush(struct weft_source *s)

@@ -402,7 +402,8 @@ struct weft_sink *weft_sink_attach_shared(int fd, const char *stage,
 struct weft_source *weft_source_attach_named(int fd, const char *stage,
         uint32_t sinks, enum weft_format format, const char *name);
 
-/* The header of its CSV records, for committing sinks. It is no record, and comes first. */
+/* The header of its CSV records, for committing sinks. It is no record. Call it when the
+ * source is ready, before the first record. One above 64 KiB is ignored. */
 void weft_source_set_header(
         struct weft_source *source, const void *header, size_t size);
 

@@ -69,7 +69,6 @@ static void copy_lines(struct output *o)
     uint8_t separator = o->mode == OUTPUT_LINES ? '\n' : '\0';
     struct shuffle_records records = o->records;
     struct shuffle_record record;
-    struct bytes header = o->header;
     size_t count = o->ends_count;
     size_t end = o->end;
 
@@ -81,12 +80,6 @@ static void copy_lines(struct output *o)
                 records.at = record.whole.data; /* it is read again */
                 break;
             }
-        }
-        if (record.body.size == header.size && header.size > 0 &&
-                memcmp(record.body.data, header.data, header.size) == 0) {
-            o->written_bytes += record.body.size + 1; /* without a separator */
-            o->ends[count++] = end;
-            continue;
         }
         memcpy(o->batch + end, record.body.data, record.body.size);
         end += record.body.size;

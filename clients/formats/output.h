@@ -38,7 +38,6 @@ struct output {
     size_t written_end; /* the one before it, or 0 */
     size_t ends_count;
 
-    struct bytes header; /* records like this are not written; borrowed */
     struct shuffle_records records; /* rest of the frame */
     bool is_malformed; /* the frame is invalid */
 

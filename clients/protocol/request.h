@@ -4,6 +4,10 @@
 
 #include "base/bytes.h"
 
+enum {
+    REQUEST_KEYS_MAX = 64, /* rows in the answer to `keys` */
+};
+
 enum request_command {
     REQUEST_MEMBERS,
     REQUEST_INFO,

@@ -349,10 +349,15 @@ static inline int send_row(struct files *f, const struct row *row,
                    : error_set(err, ERR_IO, "%s", weft_source_error(f->source));
 }
 
-/* The first file's header goes to every sink, so that each of them writes a complete CSV
- * file. */
+/* The first file's header goes to every sink, so that each of them writes a complete CSV file:
+ * to committing ones as HEADER, and to plain ones and earlier releases as a record. */
 static void take_header(struct files *f, struct bytes header)
 {
+    weft_source_set_header(f->source, header.data, header.size);
+    f->has_long_header = header.size > SHUFFLE_HEADER_MAX;
+    if (f->options->name != NULL) {
+        return;
+    }
     f->header_bytes = header.size;
     f->header = xmalloc(f->header_bytes + 1);
     memcpy(f->header, header.data, f->header_bytes);
@@ -452,10 +457,7 @@ static int send_next(struct files *f, struct error *err)
     if (status < 0) {
         return reject_file(f, status);
     }
-    if (status == ROWS_HEADER && f->options->name != NULL) {
-        weft_source_set_header(
-                f->source, row.record.body.data, row.record.body.size);
-    } else if (status == ROWS_HEADER) {
+    if (status == ROWS_HEADER) {
         take_header(f, row.record.body);
     } else if (status == ROWS_RECORD && f->passed < f->committed) {
         f->passed++;

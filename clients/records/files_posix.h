@@ -39,6 +39,7 @@ struct files {
             kept; /* path of a file of the spool that stays after an error in it, or NULL */
     size_t next; /* file to open */
     int fd; /* -1 = none */
+    bool has_long_header; /* which committing sinks do not get */
     bool needs_input; /* all bytes that were read are sent */
     bool is_idle; /* waits for another file of the spool */
 };

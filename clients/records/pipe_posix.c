@@ -369,6 +369,9 @@ static int send_output(struct pipe *p)
     }
     weft_batches_close(p->batches);
     code = code == CLI_EXIT_DONE ? end_run(p) : code;
+    if (code == CLI_EXIT_DONE) {
+        spool_end_source(&p->spool);
+    }
     return code == CLI_EXIT_DONE ? p->exit : code;
 }
 
@@ -435,14 +438,18 @@ static int recover(const struct pipe *p)
 static int continue_run(struct pipe *p)
 {
     char path[RUN_BYTES];
+    struct stat ended;
 
     if (p->cli->flag[CLI_FOLLOW].given) {
         return end_run(p);
     }
     (void)snprintf(path, sizeof(path), "%s/%s", p->path, ENDED);
-    p->has_ended = access(path, F_OK) == 0;
+    p->has_ended = stat(path, &ended) == 0;
     if (p->has_ended || find_run(p, path)) {
         (void)cmd_fail(0, RUN_FILE_CONTINUES "%s", path);
+    }
+    if (p->has_ended && ended.st_size == RUN_ENDED_WITH_LOSS) {
+        p->exit = cmd_fail(CLI_EXIT_NO, RUN_FILE_LOSS);
     }
     return CLI_EXIT_DONE;
 }

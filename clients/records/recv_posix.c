@@ -30,6 +30,7 @@ struct recv {
     struct progress progress;
     struct commit_directory *files; /* NULL = the output is `out` */
     struct stdout_file out;
+    bool has_other_columns; /* a source had another header */
     char *header; /* of CSV records in `files`; NULL = none yet */
     bool is_attached; /* the node has answered */
     int flags; /* RECV_LEFT_OUT, RECV_IS_OVER */
@@ -112,8 +113,7 @@ static bool settle_files_at(struct recv *r, const struct weft_event *event)
     return true;
 }
 
-/* Each file begins with the header, which is dropped among the records. If sources with
- * other columns begin in the middle of a file, their header stays there. */
+/* Each file begins with the header of its first records. */
 static void on_header(struct recv *r, const char *header)
 {
     size_t size = strlen(header);
@@ -122,11 +122,11 @@ static void on_header(struct recv *r, const char *header)
     struct error err;
 
     if (size == 0) {
-        r->output.header.size = 0;
         r->files->header.size = 0;
         return;
     }
-    if (is_other) {
+    if (is_other && !r->has_other_columns) {
+        r->has_other_columns = true;
         (void)error_set(&err, ERR_INVALID,
                 "a source of %s has other columns than the one before: send "
                 "them to different stages",
@@ -140,8 +140,6 @@ static void on_header(struct recv *r, const char *header)
         r->header[size] = '\0';
     }
     r->files->header = bytes_of(r->header, size + 1);
-    r->output.header = bytes_of(
-            r->header, is_other && r->files->files.has_current ? 0 : size);
 }
 
 /* With --follow it is reported at once, because the command may never end. */

@@ -558,6 +558,10 @@ static void print_end(const struct send *s)
     if (s->files.rows.keyless.count > 0) {
         warn_of_keyless(&s->files);
     }
+    if (s->files.has_long_header) {
+        (void)cmd_fail(0, "the header has more than 64 KiB, so committed files "
+                          "do not begin with it");
+    }
     if (s->files.rows.foreign.count > 0) {
         warn_of_foreign(&s->files.rows);
     }
@@ -698,6 +702,9 @@ static int run_from(const struct cli *cli, struct send_options options)
     options.files.spool = &spool;
     options.files.name = spool.source;
     code = connect_and_send(cli, &options);
+    if (code == CLI_EXIT_DONE) {
+        spool_end_source(&spool);
+    }
     spool_close(&spool);
     return code;
 }

@@ -232,6 +232,7 @@ int spool_open(
     if (rc == 0 && name != NULL) {
         (void)snprintf(s->source, sizeof(s->source), "%s", name);
     } else if (rc == 0) {
+        s->has_own_name = true;
         rc = read_source(s, err);
         rc = rc == 0 ? make_source(s, err) : rc > 0 ? 0 : rc;
     }
@@ -407,6 +408,13 @@ int spool_end(struct spool *s, uint64_t records, struct error *err)
     file->end = file->begin + records;
     s->missing -= records < s->missing ? records : s->missing;
     return spool_committed(s, s->committed, err);
+}
+
+void spool_end_source(struct spool *s)
+{
+    if (s->has_own_name && s->count == 0 && fsync(s->fd) == 0) {
+        (void)unlinkat(s->fd, SOURCE, 0);
+    }
 }
 
 uint64_t spool_bytes(const struct spool *s)

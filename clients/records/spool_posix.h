@@ -37,6 +37,7 @@ struct spool {
     atomic_bool
             has_failed; /* their writer has failed, and printed the reason */
     atomic_bool is_interrupted; /* the command has got a signal */
+    bool has_own_name; /* that of the source is in the directory */
     bool is_of_pipe; /* its files are known to be complete */
     bool is_busy; /* the next file is being written */
     char source[SHUFFLE_STAGE_MAX + 1]; /* the source's name */
@@ -74,6 +75,10 @@ int spool_end(struct spool *s, uint64_t records, struct error *err);
 
 /* So many records are committed under the source's name: removes files. */
 int spool_committed(struct spool *s, uint64_t records, struct error *err);
+
+/* The source has ended. If the directory keeps its name, the next command gets another one, and
+ * so counts as another source. */
+void spool_end_source(struct spool *s);
 
 /* The size of all files. Another thread may call it. */
 uint64_t spool_bytes(const struct spool *s);

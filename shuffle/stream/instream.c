@@ -126,9 +126,6 @@ struct shuffle_instream *shuffle_instream_new(struct shuffle_streams *st,
     st->source_buckets[source_bucket(&in->source)] = in;
     st->instreams_count++;
     shuffle_sink_add(st, sink, in);
-    if (in->format != SHUFFLE_FORMAT_HASHED) {
-        shuffle_sink_take_header(st, sink, bytes_of(NULL, 0));
-    }
     shuffle_barriers_stream_begins(st, in);
     return in;
 }
@@ -419,6 +416,8 @@ static void detach_instream(
 {
     unbind(st, in);
     shuffle_window_release(st, in);
+    free(in->header);
+    in->header = NULL;
     shuffle_sink_remove(in->sink, in);
     st->instreams_count--;
 }

@@ -52,7 +52,10 @@ struct shuffle_instream {
 
     /* At a committing sink. */
     uint64_t committed_records;
-    bool has_header; /* its records are CSV: a mark has brought their header */
+    uint8_t *
+            header; /* of its CSV records, up to SHUFFLE_HEADER_MAX; NULL = none */
+    size_t header_bytes;
+    uint64_t header_hash; /* 0 without a header */
     bool is_end_marked; /* it had ended when the sink got its latest own mark */
     bool is_shown; /* the client has handled the outcome of its last records */
 

@@ -648,7 +648,6 @@ void shuffle_outstream_mark_cut(
                      (source->is_cut_final && source->given_up == NULL
                                      ? SHUFFLE_FLAG_DRAIN
                                      : 0);
-        mark.header = bytes_of(source->header, source->header_bytes);
     }
     if (out->state == SHUFFLE_OUT_OPEN && out->has_cut_mark &&
             !out->is_cut_mark_sent) {

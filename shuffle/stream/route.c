@@ -98,51 +98,28 @@ __attribute__((always_inline)) static inline void route_all(
     source->stage->bytes_in += bytes;
 }
 
-static void set_header(struct shuffle_streams *st,
+bool shuffle_route_header(struct shuffle_streams *st,
         struct shuffle_source *source, struct bytes header)
 {
-    source->header = shuffle_allocated(malloc(header.size + 1));
+    if (source->read_records > 0 || source->header != NULL) {
+        return false;
+    }
+    if (header.size == 0 || header.size > SHUFFLE_HEADER_MAX) {
+        return true;
+    }
+    source->header = shuffle_allocated(malloc(header.size));
     source->header_bytes = header.size;
     memcpy(source->header, header.data, header.size);
     for (size_t i = 0; i < source->streams_count; i++) {
         shuffle_outstream_send_header(st, source->streams[i]);
     }
-}
-
-/* A header is the first record, and has a vnode instead of a hash: it goes to each sink.
- * Marks repeat it, as a sink may join later. */
-static void note_header(struct shuffle_streams *st,
-        struct shuffle_source *source, struct shuffle_records records)
-{
-    struct shuffle_record record;
-
-    source->is_begun = true;
-    if (source->commits && source->header == NULL &&
-            shuffle_records_next(&records, &record) &&
-            key_hash(&record, true) < st->options.vnodes &&
-            record.body.size <= SHUFFLE_HEADER_MAX) {
-        set_header(st, source, record.body);
-    }
-}
-
-bool shuffle_route_header(struct shuffle_streams *st,
-        struct shuffle_source *source, struct bytes header)
-{
-    bool is_first = !source->is_begun && source->header == NULL;
-
-    if (is_first && header.size > 0 && header.size <= SHUFFLE_HEADER_MAX) {
-        set_header(st, source, header);
-    }
-    return is_first;
+    return true;
 }
 
 static void route(struct shuffle_streams *st, struct shuffle_source *source,
         struct shuffle_records *records)
 {
     if (records->format == SHUFFLE_FORMAT_HASHED) {
-        if (!source->is_begun) {
-            note_header(st, source, *records);
-        }
         route_all(st, source, records, true);
     } else if (source->placement.sinks_count == 1) {
         route_to_one(st, source, records);

@@ -96,7 +96,7 @@ static void put_vnodes(struct writer *w, const struct shuffle_placement *place)
 }
 
 /* GRANT has the largest record that all its sinks take, and again the number of records that
- * are committed under the source's name. */
+ * are committed under the source's name. It also shows that this node accepts HEADER. */
 static void notify_record_max(
         struct shuffle_streams *st, const struct shuffle_source *source)
 {
@@ -108,7 +108,7 @@ static void notify_record_max(
             grant.record_max = source->streams[i]->record_max;
         }
     }
-    if (grant.record_max > 0 || source->has_name) {
+    if (grant.record_max > 0 || source->commits) {
         shuffle_notify(st, source->client, SHUFFLE_TAG_GRANT, &grant);
     }
 }

@@ -257,26 +257,28 @@ static struct shuffle_worker *owner_of(
     return all->slots[hash >> (64 - SHUFFLE_WORKER_SLOT_BITS)];
 }
 
-/* A CSV header has a vnode instead of a hash. `ends_header`: the record is the first of a
- * source without one. */
-static void add_hashed(struct shuffle_streams *st, struct shuffle_sink *sink,
-        const struct shuffle_record *record, bool ends_header,
+/* A CSV header has a vnode instead of a hash. Each plain worker gets it. Committing ones have it
+ * from HEADER, if the stream has one. */
+static void add_hashed(struct shuffle_streams *st,
+        const struct shuffle_instream *in, const struct shuffle_record *record,
         size_t share_bytes)
 {
-    const struct shuffle_workers *all = sink->workers;
+    const struct shuffle_workers *all = in->sink->workers;
     struct reader key = reader_of(record->key);
     uint64_t hash = reader_u64le(&key);
+    bool is_header =
+            hash < st->options.vnodes &&
+            (!in->sink->commits ||
+                    (in->header != NULL &&
+                            bytes_equal(record->body,
+                                    bytes_of(in->header, in->header_bytes))));
 
-    if (hash >= st->options.vnodes) {
-        if (ends_header) {
-            shuffle_sink_take_header(st, sink, bytes_of(NULL, 0));
-        }
+    if (!is_header) {
         add_record(st, owner_of(all, hash), record->body, share_bytes);
-        return;
-    }
-    shuffle_sink_take_header(st, sink, record->body);
-    for (size_t i = 0; i < all->active_count; i++) {
-        add_record(st, all->active[i], record->body, share_bytes);
+    } else if (!in->sink->commits) {
+        for (size_t i = 0; i < all->active_count; i++) {
+            add_record(st, all->active[i], record->body, share_bytes);
+        }
     }
 }
 
@@ -288,17 +290,15 @@ static void divide(struct shuffle_streams *st, struct shuffle_sink *sink,
     struct shuffle_records records =
             shuffle_records_of(block_bytes(block), format, SHUFFLE_RECORD_MAX);
     size_t share_bytes = block->size / all->active_count + PART_SPARE_BYTES;
-    bool ends_header = in->delivered_records == 0 && !in->has_header;
     struct shuffle_record record;
 
     while (shuffle_records_next(&records, &record)) {
         if (format == SHUFFLE_FORMAT_HASHED) {
-            add_hashed(st, sink, &record, ends_header, share_bytes);
+            add_hashed(st, in, &record, share_bytes);
         } else {
             add_record(st, owner_of(all, hash_xxh3(record.key)), record.body,
                     share_bytes);
         }
-        ends_header = false;
     }
     assert(!records.failed);
 }

@@ -2,7 +2,8 @@
  *
  * The upper bits of a key's hash choose a slot, and each slot has a worker. The lower bits have
  * chosen the vnode, and so the node. A worker that joins or leaves moves only the slots that it
- * gets or had. A CSV header goes to each worker.
+ * gets or had. Each worker gets a CSV header: a plain one as a record, a committing one as
+ * HEADER.
  *
  * Acks. The sink gets the ack of a span of records when each worker has acked its part.
  *

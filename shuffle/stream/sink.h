@@ -184,11 +184,6 @@ bool shuffle_sink_acked(struct shuffle_streams *st, struct shuffle_sink *sink,
 struct shuffle_delivery *shuffle_sink_delivery(
         struct shuffle_sink *sink, size_t index);
 
-/* The client of a committing sink gets the CSV header of its records, if that is new. It is
- * empty for sources without one. */
-void shuffle_sink_take_header(struct shuffle_streams *st,
-        struct shuffle_sink *sink, struct bytes header);
-
 bool shuffle_sink_has_open_stream(const struct shuffle_sink *sink);
 
 /* True if no record that has arrived waits for the client's credit. */

@@ -3,7 +3,6 @@
 
 #include <assert.h>
 
-#include "base/hash.h"
 #include "shuffle/stream/cuts.h"
 #include "shuffle/stream/own_mark.h"
 #include "shuffle/stream/pace.h"
@@ -92,12 +91,19 @@ static bool is_large(const struct block *block)
     return block->records == 1 && block->size > SHUFFLE_RECORD_COMMON_MAX;
 }
 
-/* Returns the bytes that the client gets. */
+/* Returns the bytes that the client gets. HEADER comes first if these records have another one
+ * than those before. */
 static size_t hand_over(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_instream *in, struct block *block)
 {
     size_t bytes = block->size;
 
+    if (sink->header_hash != in->header_hash) {
+        sink->header_hash = in->header_hash;
+        shuffle_notify(st, sink->client, SHUFFLE_TAG_HEADER,
+                &(struct shuffle_wire_header){
+                        bytes_of(in->header, in->header_bytes)});
+    }
     if (sink->workers != NULL) {
         return shuffle_shares_deliver(st, sink, in, block);
     }
@@ -114,6 +120,7 @@ static bool deliver(struct shuffle_streams *st, struct shuffle_sink *sink,
     uint64_t unparked = in->park_at - in->delivered_records;
     struct block *block = in->waiting.head;
     size_t bytes;
+    size_t handed_bytes;
     uint32_t records;
 
     if (block == NULL || (sink->deliveries_count == SHUFFLE_DELIVERIES_MAX &&
@@ -134,9 +141,13 @@ static bool deliver(struct shuffle_streams *st, struct shuffle_sink *sink,
     bytes = block->size;
     records = block->records;
     in->waiting_bytes -= bytes;
+    handed_bytes = hand_over(st, sink, in, block);
     note_delivery(sink, in, records,
-            bytes + shuffle_window_extra_bytes(in, records),
-            hand_over(st, sink, in, block));
+            bytes + shuffle_window_extra_bytes(in, records), handed_bytes);
+    if (handed_bytes == 0) {
+        shuffle_shares_grant(
+                st, sink); /* a header alone, which no worker acks */
+    }
     return true;
 }
 
@@ -199,19 +210,6 @@ void shuffle_sink_deliver(struct shuffle_streams *st, struct shuffle_sink *sink)
                             : deliver_round(st, sink))) {
         }
     } while (shuffle_cut_mark_sink(st, sink));
-}
-
-void shuffle_sink_take_header(struct shuffle_streams *st,
-        struct shuffle_sink *sink, struct bytes header)
-{
-    uint64_t hash = header.size == 0 ? 0 : hash_xxh3(header);
-
-    if (sink->commits && sink->header_hash != hash &&
-            header.size <= SHUFFLE_HEADER_MAX) {
-        sink->header_hash = hash;
-        shuffle_notify(st, sink->client, SHUFFLE_TAG_HEADER,
-                &(struct shuffle_wire_header){header});
-    }
 }
 
 /* ---- acks ---- */

@@ -73,7 +73,6 @@ struct shuffle_source {
     uint64_t read_records; /* from the client */
     uint8_t *header; /* of CSV records to committing sinks; NULL = none */
     size_t header_bytes;
-    bool is_begun; /* its first record is routed */
     uint64_t cut_records; /* of a committing source: before the latest cut */
     uint64_t leaves_ms; /* all is committed: when it ends at the latest; or 0 */
     struct block_list replay; /* records of lost sinks, before all others */

@@ -142,8 +142,10 @@ void shuffle_window_grow(
 
 void shuffle_window_keep_keys(struct shuffle_instream *in)
 {
-    in->keyed_at = in->received_records;
-    in->is_tail_full = true;
+    if (in->keyed_at == UINT64_MAX) {
+        in->keyed_at = in->received_records;
+        in->is_tail_full = true;
+    }
 }
 
 uint8_t shuffle_window_format(const struct shuffle_instream *in)
@@ -243,21 +245,6 @@ static void copy_as_is(struct shuffle_streams *st, struct shuffle_instream *in,
     t->records.failed = next.failed;
 }
 
-/* A CSV header has a vnode instead of a hash. It is the first record of its source, but may
- * come later if it was sent to a lost sink before. */
-static void note_header(struct shuffle_streams *st,
-        const struct shuffle_instream *in, const struct shuffle_record *record,
-        bool is_first)
-{
-    struct reader hash = reader_of(record->key);
-
-    if (reader_u64le(&hash) < st->options.vnodes) {
-        shuffle_sink_take_header(st, in->sink, record->body);
-    } else if (is_first && !in->has_header) {
-        shuffle_sink_take_header(st, in->sink, bytes_of(NULL, 0));
-    }
-}
-
 /* Copies records of format 2 or 4 as records of format 1. */
 static void copy_without_keys(struct shuffle_streams *st,
         struct shuffle_instream *in, struct shuffle_window_intake *t)
@@ -278,10 +265,6 @@ static void copy_without_keys(struct shuffle_streams *st,
         w = writer_of(block_end(tail), block_room(tail));
         shuffle_record_put_whole(&w, record.body);
         assert(!w.failed);
-        if (in->format == SHUFFLE_FORMAT_HASHED) {
-            note_header(st, in, &record,
-                    t->count == 0 && in->received_records == 0);
-        }
         block_grow(tail, w.size);
         tail->records++;
         in->waiting_bytes += size;

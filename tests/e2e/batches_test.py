@@ -210,6 +210,32 @@ class Loops(Batches):
         self.assertEqual(next(iter(second)).split(b",")[0], b"%d" % count)
         self.assertEqual(orders.finish(), 0)
 
+    def test_header_may_have_another_encoding_and_equal_a_record(self):
+        batches = self.batches()
+        table = "Größe\n1\nGröße\n"
+        sent = self.nodes[2].run("send", "orders", "--csv", "--key-field", "1", "--header",
+                                 input=table.encode("cp1252"))
+        self.assertEqual(sent.returncode, 0, sent.stderr)
+        self.assertEqual([list(batch.table("cp1252")) for batch in batches], [table.split()])
+
+    def test_loop_that_is_closed_meanwhile_does_not_end_normally(self):
+        batches = self.batches()
+        threading.Timer(0.3, batches.close).start()
+        with self.assertRaisesRegex(weft.WeftError, "closed"):
+            next(batches)
+
+    def test_sources_that_take_turns_have_their_own_batches(self):
+        batches = self.batches(sources=2)
+        send = ("send", "orders", "--csv", "--key-field", "k")
+        first = self.nodes[2].spawn(*send, stdin=subprocess.PIPE)
+        first.stdin.write(b"k,v\n1,a\n")
+        first.stdin.flush()
+        self.assertEqual(list(next(batches).table()), ["k,v", "1,a"])
+        self.assertEqual(self.nodes[1].run(*send, input=b"v,k\nb,2\n").returncode, 0)
+        first.communicate(b"3,c\n", timeout=60)
+        self.assertEqual([list(batch.table()) for batch in batches],
+                         [["v,k", "b,2"], ["k,v", "3,c"]])
+
     def test_batch_with_different_columns_is_reported(self):
         batches = self.batches(sources=2)
         sources = [self.nodes[2].spawn("send", "orders", "--csv", "--key-field", "id", "--name", name,
@@ -276,7 +302,7 @@ class Loops(Batches):
         with self.assertRaisesRegex(weft.StreamError, "was lost") as caught:
             for batch in batches:
                 records += batch
-        self.assertEqual(caught.exception.records, len(records) + 1, "and the header")
+        self.assertEqual(caught.exception.records, len(records))
         self.assertEqual(len(batches.lost), 1)
 
     def test_dropped_loop_gives_up_its_directory(self):

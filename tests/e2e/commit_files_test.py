@@ -341,6 +341,23 @@ class CsvFiles(Files):
             self.assertEqual(sent.returncode, DONE, sent.stderr)
         self.assertEqual(self.texts(), tables)
 
+    def test_record_that_equals_the_header_is_kept(self):
+        """A large record follows a header that no sink acknowledges."""
+        self.sink(1, None, "--follow")
+        table = b"word\n" + b"x" * 300_000 + b"\nword\nloom\n"
+        for number, name in enumerate(((), ("--name", "words"))):
+            sent = self.send(self.nodes[1], table, "--csv", "--key-field", "word", *name)
+            self.assertEqual(sent.returncode, DONE, sent.stderr)
+            rows = [row for text in self.texts() for row in text.splitlines()[1:]]
+            self.assertTrue(rows == table.splitlines()[1:] * (number + 1))
+
+    def test_header_that_is_too_long_is_reported(self):
+        self.sink(1)
+        sent = self.send(self.nodes[1], b"id," + b"x" * 70_000 + b"\n1,2\n", "--csv",
+                         "--key-field", "id")
+        self.assertEqual(sent.returncode, DONE)
+        self.assertIn(b"the header has more than 64 KiB", sent.stderr)
+
     def test_records_that_are_sent_again_have_their_header(self):
         """The source is interrupted while the stage has no sink."""
         sink = self.sink(1, None, "--follow")

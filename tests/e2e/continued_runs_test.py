@@ -197,6 +197,12 @@ class ContinuedBatches(Named):
         self.addCleanup(program.kill)
         return program
 
+    def kill_at_the_end(self, program):
+        wait_until("it has noted the end", lambda: any(
+            os.path.getsize(path) for path in glob.glob(self.path("batches/.*.since"))))
+        program.kill()
+        program.wait()
+
     def check_end(self, program):
         self.assertEqual(program.wait(60), 0)
         self.assertEqual(sorted(self.results()), sorted(FIRST + SECOND))
@@ -229,11 +235,21 @@ class ContinuedBatches(Named):
         program = self.start_program(output.writing)
         for lines in (FIRST, SECOND):
             self.assertEqual(self.send(self.nodes[1], joined(lines)).returncode, DONE)
-        wait_until("it has noted the end", lambda: any(
-            os.path.getsize(path) for path in glob.glob(self.path("batches/.*.since"))))
-        program.kill()
-        program.wait()
+        self.kill_at_the_end(program)
         self.check_end(self.start_program())
+
+    def test_killed_after_the_loss_of_a_source(self):
+        output = Pipe(self)
+        output.fill()
+        program = self.start_program(output.writing)
+        self.assertEqual(self.send(self.nodes[1], joined(FIRST)).returncode, DONE)
+        source = self.source(self.nodes[1])
+        source.write(SECOND)
+        wait_until("it runs", lambda: any(stage["records_in"] > len(FIRST)
+                                          for stage in self.nodes[1].info()["stages"]))
+        source.end()
+        self.kill_at_the_end(program)
+        self.assertEqual(self.start_program().wait(60), 1)
 
 
 class ContinuedBatchesOfC(ContinuedBatches):

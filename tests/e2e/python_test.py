@@ -257,6 +257,53 @@ class PythonClient(SharedClusterTest):
 
         self.assertEqual(asyncio.run(story()), [b"%d" % i for i in range(20)])
 
+    def test_asyncio_streams_attach_in_time(self):
+        async def story():
+            node = await weft.aio.connect(self.nodes[0].socket)
+            source = node.source("attached")
+            with self.assertRaisesRegex(weft.WeftError, "async with"):
+                print(source.committed)
+            with self.assertRaises(asyncio.TimeoutError):
+                await source.send("never", timeout=0.1)
+            async with node.sink("attached") as sink:
+                await source.send("now", timeout=30)
+                self.assertEqual(await sink.__anext__(), b"now")
+
+        asyncio.run(asyncio.wait_for(story(), 60))
+
+    def test_asyncio_sink_lets_other_tasks_run(self):
+        """The loop is blocked while two frames arrive, so the sink never has to wait."""
+        async def story():
+            node = await weft.aio.connect(self.nodes[0].socket)
+            async with node.sink("busy") as sink, node.source("busy") as source:
+                for record in ("1", "2"):
+                    await source.send(record)
+                    await source.flush()
+                    time.sleep(0.2)
+                turns = []
+                asyncio.get_running_loop().call_soon(turns.append, "another task")
+                turns.append(await sink.__anext__())
+                self.assertEqual(turns, ["another task", b"1"])
+                await asyncio.gather(source.close(), read_all(sink))
+
+        async def read_all(sink):
+            return [record async for record in sink]
+
+        asyncio.run(asyncio.wait_for(story(), 60))
+
+    def test_sink_is_closed_while_another_thread_reads(self):
+        for turn in range(100):
+            reader = Reader(self, self.nodes[0], f"closed{turn}")
+            with weft.connect(self.nodes[0].socket).source(f"closed{turn}", timeout=30) as source:
+                source.send("x")
+            reader.sink.close()
+            reader.join(60)
+            self.assertEqual(reader.records, [b"x"])
+
+    def test_request_that_is_too_large_is_refused(self):
+        with self.assertRaisesRegex(weft.WeftError, "bytes are too many"):
+            weft.connect(self.nodes[0].socket).kv.set("large", "x" * 2_000_000)
+
     def test_asyncio_does_the_same(self):
         async def story():
             node = await weft.aio.connect(self.nodes[0].socket)

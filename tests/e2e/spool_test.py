@@ -67,6 +67,15 @@ class Spool(Files):
         sink = self.sink(2)
         self.end_well(self.send_from(1), sink)
 
+    def test_each_run_is_a_source_even_without_files(self):
+        sink = self.sink(2, None, "--sources", "3")
+        for lines in ([b"1"], [b"2"], []):
+            if lines:
+                self.put("today", lines)
+            self.end_well(self.send_from(1))
+        self.end_well(sink)
+        self.assertEqual(lines_in(self.dirs[1]), [b"1", b"2"])
+
     def test_hidden_files_and_other_entries_stay(self):
         sink = self.sink(2)
         os.mkdir(os.path.join(self.spool, "directory"))

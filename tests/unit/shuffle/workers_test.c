@@ -201,10 +201,12 @@ static void send_records(struct fixture *f, uint32_t count)
     static uint8_t bytes[RECORDS_MAX * 16];
     struct writer w = writer_of(bytes, sizeof(bytes));
 
-    shuffle_wire_encode_data_head(&w, 0, f->sent + (f->has_header ? 1 : 0));
-    if (f->sent == 0) {
+    shuffle_wire_encode_data_head(
+            &w, 0, f->sent + (f->sent > 0 && f->has_header ? 1 : 0));
+    if (f->sent == 0 && f->has_header) {
+        assert_true(shuffle_streams_client(&f->st, f->now_ms, SOURCE,
+                SHUFFLE_TAG_HEADER, bytes_text(HEADER), NULL));
         shuffle_record_put_hashed(&w, VNODE, bytes_text(HEADER));
-        f->has_header = true;
     }
     for (uint32_t i = 0; i < count; i++) {
         uint32_t number = (uint32_t)f->sent++;
@@ -375,11 +377,12 @@ FIXTURE_TEST(each_key_has_one_worker)
 {
     struct fixture *f = *state;
 
+    f->has_header = true;
     send_records(f, 1000);
     assert_int_equal(check_owners(f, 0), 3);
     for (uint32_t client = 1; client < WORKERS; client++) {
         assert_int_equal(f->workers[client].number, client);
-        assert_int_equal(f->workers[client].headers, 1);
+        assert_int_equal(f->workers[client].headers, 0);
         assert_int_equal(f->workers[client].announced, 1);
     }
 }
@@ -407,6 +410,7 @@ FIXTURE_TEST(new_worker_gets_keys_when_an_epoch_has_committed)
     struct fixture *f = *state;
     uint64_t first;
 
+    f->has_header = true;
     send_records(f, 500);
     attach(f, WORKERS);
     write_cut(f);
@@ -445,7 +449,19 @@ TEST_WITH(waiting_records_are_not_divided_without_keys, set_up_one, tear_down)
     send_records(f, 500);
     decide(f, SHUFFLE_OUTCOME_COMMITTED);
     assert_int_equal(check_owners(f, first), 2);
-    assert_int_equal(f->workers[1].headers, 1);
+}
+
+TEST_WITH(worker_that_joins_gets_the_header, set_up_one, tear_down)
+{
+    struct fixture *f = *state;
+
+    f->has_header = true;
+    f->credit = CREDIT;
+    acknowledge(f, 1);
+    send_records(f, 10);
+    attach(f, 2);
+    write_cut(f);
+    decide(f, SHUFFLE_OUTCOME_COMMITTED);
     assert_int_equal(f->workers[2].announced, 1);
 }
 
@@ -497,7 +513,7 @@ FIXTURE_TEST(slow_worker_holds_back_acknowledgements)
     acknowledge(f, 3);
     assert_int_equal(sink->acked_records, 0);
     acknowledge(f, 2);
-    assert_int_equal(sink->acked_records, f->sent + 1);
+    assert_int_equal(sink->acked_records, f->sent);
 }
 
 FIXTURE_TEST(more_records_than_the_spans_hold_are_acknowledged)
@@ -547,7 +563,7 @@ FIXTURE_TEST(all_workers_end_with_the_input)
 {
     struct fixture *f = *state;
     const struct shuffle_wire_mark end = {
-            .next = 501, .flags = SHUFFLE_FLAG_DRAIN};
+            .next = 500, .flags = SHUFFLE_FLAG_DRAIN};
 
     send_records(f, 500);
     assert_true(put(f, SOURCE, SHUFFLE_TAG_MARK, &end));

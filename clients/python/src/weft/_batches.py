@@ -14,7 +14,8 @@ from typing import Any, Callable, Iterator, Optional
 
 from . import _steps
 from ._blocking import run
-from ._files import Directory, File, Writer, columns_of, encode, head_of, read_parts
+from ._files import (ENDED, ENDED_WITH_LOSS, Directory, File, Writer, columns_of, encode, head_of,
+                     read_parts)
 from ._link import left_to_parent
 from ._protocol import (LeftOutError, Mark, NoNodeError, Outcome, SinkStream, StreamError,
                         WeftError)
@@ -149,7 +150,6 @@ class BatchSink:
         self._known: list[File] = []  # committed files that the program has not opened
         self._in_hand: list[File] = []
         self._columns = ""
-        self._dropped: Optional[bytes] = None  # records like this are the header
         self._steps: Optional[_Steps] = None
         self._refused_since: Optional[float] = None
         self._since: Optional[int] = None  # the epoch behind which the run began
@@ -177,6 +177,7 @@ class BatchSink:
         """The next batch. None if there is none yet, or `has_ended` is true. Raises what has ended
         the thread, or the loss of a source."""
         is_over = self._is_over  # no batch follows
+        self.check()
         batch = self._take()
         if batch is None and is_over:
             if self._error is None and self._directory is not None:
@@ -360,9 +361,12 @@ class BatchSink:
         writer.settle(self._outcome)
         writer.measure()
         self.on_change()
-        if self._sources > 0 and directory.is_run_complete():
+        end = directory.end_of_run() if self._sources > 0 else 0
+        if end == ENDED_WITH_LOSS:
+            self.lost.append("the program before this one has lost a source")
+        if end != 0:
             return True
-        self._columns, self._dropped = "", None
+        self._columns = ""
         stream = SinkStream(self._stage, self._sources, self._on_mark, self._on_outcome,
                             self._on_header, is_committing=True, since=self._since,
                             is_shared=self._can_share, ended=self._ended)
@@ -395,7 +399,7 @@ class BatchSink:
             self._records += stream.acknowledged()
         if not writer.is_settled:
             raise WeftError("the node ended the input before the last records were committed")
-        directory.complete_run()
+        directory.complete_run(ENDED_WITH_LOSS if self.lost else ENDED)
         return True
 
     def _detach(self, writer: Writer, seconds: float, reason: str) -> None:
@@ -433,8 +437,6 @@ class BatchSink:
                 self.on_change()
 
     def _write(self, records: list[bytes], writer: Writer) -> None:
-        if self._dropped is not None and self._dropped in records:
-            records = [record for record in records if record != self._dropped]
         if records:
             data = encode(records)
             if not writer.take_room(len(data), self._max_bytes):
@@ -468,8 +470,7 @@ class BatchSink:
         self.on_change()
 
     def _on_header(self, header: str) -> None:
-        """Each file begins with the header, which is dropped among the records. If sources with
-        other columns begin in the middle of a file, their header stays there."""
+        """Each file begins with the header of its first records."""
         writer = self._writer
         assert writer is not None
         columns = columns_of(header)
@@ -479,9 +480,7 @@ class BatchSink:
         if is_other and writer.has_current and mixed not in self.lost:
             self.lost.append(mixed)
         self._columns = columns or self._columns
-        self._dropped = (header.encode() if header and not (is_other and writer.has_current)
-                         else None)
-        writer.head = head_of(header.encode())
+        writer.head = head_of(header.encode(errors="surrogateescape"))
 
 
 class Batches:

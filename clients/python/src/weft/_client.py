@@ -371,8 +371,14 @@ class Sink(_Stream):
                 raise StopIteration
 
     def close(self) -> None:
-        """Sources are told which records were acknowledged."""
-        self._steps.close()
+        """Sources learn which records were acknowledged. A thread that waits for more fails."""
+        if not self._lock.acquire(blocking=False):
+            self._steps.shut()  # that thread has acknowledged them
+            return
+        try:
+            self._steps.close()
+        finally:
+            self._lock.release()
 
     def __enter__(self) -> Sink:
         return self

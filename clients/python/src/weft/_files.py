@@ -7,7 +7,7 @@ it the number of the epoch; when that has committed, the file gets its final nam
     .STAGE-EPOCH-NODE.CHECKPOINT    marked, and without an outcome
     STAGE-EPOCH-NODE                committed: a batch
 
-    .STAGE-EPOCH-NODE.RUN.since     the run began behind this epoch; one byte: its sources have ended
+    .STAGE-EPOCH-NODE.RUN.since     the run began behind this epoch
 
 A run ends with its sources. If its program is killed before, the next one continues it.
 
@@ -32,6 +32,7 @@ from ._protocol import Mark, Outcome, WeftError
 
 MAGIC = b"\x89WB\x01"
 SINCE = ".since"  # the end of the name
+ENDED, ENDED_WITH_LOSS = 1, 2  # the size of that file when the sources have ended
 WAITING_MAX = 64  # committed files behind one without an outcome
 _LENGTH = struct.Struct("<I")
 _PART_BYTES = 1024 * 1024
@@ -129,14 +130,15 @@ class Directory:
         """The epoch behind which a run began that has not ended."""
         return next((file.epoch for file, _ in self._runs()), None)
 
-    def is_run_complete(self) -> bool:
-        return any(os.path.getsize(path) > 0 for _, path in self._runs())
+    def end_of_run(self) -> int:
+        """ENDED, ENDED_WITH_LOSS, or 0 while sources may come."""
+        return max((os.path.getsize(path) for _, path in self._runs()), default=0)
 
-    def complete_run(self) -> None:
+    def complete_run(self, end: int) -> None:
         """The sources have ended: the next program only counts the batches that are left."""
         for _, path in self._runs():
             with open(path, "r+b") as file:
-                file.truncate(1)
+                file.truncate(end)
                 os.fsync(file.fileno())
 
     def begin_run(self, node: int, epoch: int) -> None:

@@ -19,6 +19,7 @@ DATA, GRANT, MARK, DONE, FAIL = 0x32, 0x33, 0x34, 0x35, 0x36
 CALL, RESULT, ATTACH, STATE, OUTCOME, HEADER = 0x40, 0x41, 0x42, 0x43, 0x44, 0x45
 ATTACHED, WAITING = 0, 1
 SOURCE, SINK, COMMITTING_SINK, SHARED_SINK = 1, 2, 3, 4
+FRAME_BYTES_MAX = 1 << 20  # of a request, with its tag
 WHOLE, KEYED = 1, 2
 DRAIN = 2  # flag of a MARK
 NODE_LOST, SOURCE_LOST = 3, 5  # codes of a FAIL; a committing sink was left out with the first
@@ -92,6 +93,8 @@ def check_text(text: str) -> str:
 def request(command: str, fields: dict[str, Any]) -> bytes:
     # Without escapes, half of a surrogate pair is refused here and not changed there.
     text = json.dumps({"cmd": command, **fields}, ensure_ascii=False).encode()
+    if 1 + _LENGTH.size + len(text) > FRAME_BYTES_MAX:
+        raise WeftError(f"no node takes this {command}: {len(text):,} bytes are too many")
     return frame(CALL, _LENGTH.pack(1) + text)
 
 
@@ -433,7 +436,7 @@ class SinkStream(Stream):
             self._grant()
             self.output += frame(MARK, payload)
         elif tag == HEADER:
-            self._report(self._on_header, payload.decode())
+            self._report(self._on_header, payload.decode(errors="surrogateescape"))
         elif tag == FAIL:
             self._handle_fail(payload)
 

@@ -23,7 +23,8 @@ from typing import (Any, AsyncIterable, AsyncIterator, Awaitable, Callable, Iter
 from . import _steps
 from ._batches import MAX_BYTES, Batch, BatchSink
 from ._link import Link, socket_path
-from ._protocol import KeyOf, Mark, Outcome, Record, SinkStream, SourceStream, check_text
+from ._protocol import (KeyOf, Mark, Outcome, Record, SinkStream, SourceStream, WeftError,
+                        check_text)
 from ._steps import Steps
 
 _Result = TypeVar("_Result")
@@ -239,6 +240,9 @@ class Source:
     @property
     def committed(self) -> int:
         """As `weft.Source.committed`, within `async with`."""
+        if self._reading is None:
+            raise WeftError("`committed` is not known before the source is attached: use "
+                            "`async with`")
         return self._stream.committed
 
     @property
@@ -258,9 +262,9 @@ class Source:
     async def _do(self, steps: Steps[_Result], deadline: float) -> _Result:
         return await _run(steps, deadline, self._missing)
 
-    async def _attach(self) -> None:
+    async def _attach(self, deadline: float = math.inf) -> None:
         if self._reading is None:
-            await self._do(self._steps.begin(), _deadline(self._attach_timeout))
+            await self._do(self._steps.begin(), min(deadline, _deadline(self._attach_timeout)))
         if self._reading is None:
             self._reading = asyncio.create_task(_read(self._steps))
 
@@ -287,7 +291,7 @@ class Source:
 
     async def _prepare(self, deadline: float) -> None:
         if not self._stream.is_collecting:
-            await self._attach()
+            await self._attach(deadline)
             await asyncio.sleep(0)  # for other tasks, after each frame
             await self._do(self._steps.prepare(), deadline)
 
@@ -307,15 +311,17 @@ class Source:
         self._steps.flush_now()
 
     async def flush(self, timeout: Optional[float] = None) -> None:
-        await self._attach()
-        await self._do(self._steps.flush(), self._deadline(timeout))
+        deadline = self._deadline(timeout)
+        await self._attach(deadline)
+        await self._do(self._steps.flush(), deadline)
 
     async def close(self, timeout: Optional[float] = None) -> None:
         if self._reading is None and self._steps.is_open:
             self._steps.close()  # an attempt to attach was given up
         else:
-            await self._attach()
-            await self._do(self._steps.finish(), self._deadline(timeout))
+            deadline = self._deadline(timeout)
+            await self._attach(deadline)
+            await self._do(self._steps.finish(), deadline)
 
     async def __aenter__(self) -> Source:
         try:
@@ -349,9 +355,13 @@ class Sink:
     def lost(self) -> list[str]:
         return self._steps.stream.lost
 
-    async def _fill(self) -> bool:
-        return await _run(self._steps.fill(), _deadline(self.timeout),
+    async def _do(self, steps: Steps[_Result]) -> _Result:
+        return await _run(steps, _deadline(self.timeout),
                           lambda: f"the stream waits: {self._steps.waits_for}")
+
+    async def _fill(self) -> bool:
+        await asyncio.sleep(0)  # for other tasks, also if records wait
+        return await self._do(self._steps.fill())
 
     def batches(self) -> AsyncIterator[list[bytes]]:
         return _Batches(self)
@@ -370,6 +380,7 @@ class Sink:
         self._steps.close()
 
     async def __aenter__(self) -> Sink:
+        await self._do(self._steps.open())
         return self
 
     async def __aexit__(self, *_: object) -> None:
