@@ -230,7 +230,7 @@ static bool is_proven_dead(
         const struct gossip *g, const struct gossip_suspect *suspect)
 {
     return suspect->is_port_closed &&
-           suspect->silent_steps >= GOSSIP_SUSPECT_STEPS &&
+           suspect->silent_steps > GOSSIP_SUSPECT_STEPS &&
            (suspect->unanswered_steps < 2 || !has_other_members(g, suspect));
 }
 

@@ -12,12 +12,13 @@
  *     Syn(wanted: node-3) ─────► Syn ────────────────────►
  *                      ◄─────── SynAck(heartbeat of 3)
  *   … every GOSSIP_SUSPECT_STEPS-th part of an interval
- *   no new heartbeat for an interval: dead
+ *   no new heartbeat for an interval and a step: dead
  *
  * A Syn raises the heartbeat of a node that runs, and it answers at once, so each step is a
  * test of its own. A step counts only if this node was not late itself. While other
  * members are live, one of them must have answered in the last two steps. So a node that
- * has lost its own network declares no other node dead.
+ * has lost its own network declares no other node dead. A suspect that receives nothing
+ * sends only one Syn in each interval; the extra step allows for its jitter.
  *
  * The port must have been closed since the latest heartbeat. Otherwise a node that is
  * paused after a firewall has let it through again would be declared dead.

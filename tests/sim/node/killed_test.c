@@ -80,14 +80,14 @@ static void kill_one(size_t nodes, uint64_t victim)
     world_free(w);
 }
 
-TEST(killed_leader_is_dead_after_an_interval)
+TEST(killed_leader_is_dead_within_two_intervals)
 {
     kill_one(2, 1);
     kill_one(3, 1);
     kill_one(8, 1);
 }
 
-TEST(killed_follower_is_dead_after_an_interval)
+TEST(killed_follower_is_dead_within_two_intervals)
 {
     kill_one(2, 2);
     kill_one(3, 3);
@@ -114,7 +114,7 @@ TEST(nodes_without_a_connection_detect_the_death_as_well)
     }
     assert_true(without > 0);
     world_apply(w, 8, WORLD_KILL);
-    assert_true(world_within(w, world_agrees_down, 8, SOON_MS));
+    assert_true(world_within(w, world_agrees_down, 8, 2 * SOON_MS));
     world_free(w);
 }
 
@@ -198,13 +198,15 @@ TEST(node_behind_a_rejecting_firewall_is_not_declared_dead)
     world_free(w);
 }
 
-/* A proxy without a backend rejects everything for the node, whose own packets take
- * another way. */
-TEST(node_behind_a_rejecting_proxy_is_not_declared_dead)
+/* A proxy without a backend rejects everything for node 2, whose own packets take
+ * another way. It hears no question, so its heartbeats are an interval apart, and jitter. */
+static void reject_by_proxy(uint64_t seed)
 {
-    struct world *w = connected(3, 1);
+    struct world *w = connected(3, seed);
 
     for (uint64_t other = 1; other <= 3; other += 2) {
+        world_set_link(w, 2, other,
+                &(struct world_link){.delay_us = 500, .jitter_us = 80000});
         set_firewall(w, other, 2, true, true);
         world_break(w, other, 2);
     }
@@ -215,6 +217,13 @@ TEST(node_behind_a_rejecting_proxy_is_not_declared_dead)
     world_run_intervals(w, 12);
     expect_no_deaths(w);
     world_free(w);
+}
+
+TEST(node_behind_a_rejecting_proxy_is_not_declared_dead)
+{
+    for (struct seeds s = seeds_from(1, 20); seeds_next(&s);) {
+        reject_by_proxy(s.seed);
+    }
 }
 
 /* Its system still accepts connections. */
