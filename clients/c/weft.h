@@ -283,7 +283,7 @@ enum weft_event_type {
     WEFT_LEFT_OUT, /* other sinks get the uncommitted records of a committing sink */
     WEFT_REPORT, /* of a source: `text` is JSON with a row for each sink node */
     WEFT_CONFIRMED, /* the node's final count of a source's acknowledged records */
-    WEFT_HEADER, /* of a committing sink: `text` is the header of its CSV records */
+    WEFT_HEADER, /* of a sink: `text` is the header of its CSV records */
     WEFT_NUMBER /* of a shared sink: `records` is its number on this node, from 1 on */
 };
 
@@ -402,7 +402,7 @@ struct weft_sink *weft_sink_attach_shared(int fd, const char *stage,
 struct weft_source *weft_source_attach_named(int fd, const char *stage,
         uint32_t sinks, enum weft_format format, const char *name);
 
-/* The header of its CSV records, for committing sinks. It is no record. Call it when the
+/* The header of its CSV records, for the event WEFT_HEADER. It is no record. Call it when the
  * source is ready, before the first record. One above 64 KiB is ignored. */
 void weft_source_set_header(
         struct weft_source *source, const void *header, size_t size);

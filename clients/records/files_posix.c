@@ -350,7 +350,7 @@ static inline int send_row(struct files *f, const struct row *row,
 }
 
 /* The first file's header goes to every sink, so that each of them writes a complete CSV file:
- * to committing ones as HEADER, and to plain ones and earlier releases as a record. */
+ * as HEADER, and to plain ones and earlier releases as a record. */
 static void take_header(struct files *f, struct bytes header)
 {
     weft_source_set_header(f->source, header.data, header.size);

@@ -31,7 +31,7 @@ struct recv {
     struct commit_directory *files; /* NULL = the output is `out` */
     struct stdout_file out;
     bool has_other_columns; /* a source had another header */
-    char *header; /* of CSV records in `files`; NULL = none yet */
+    char *header; /* the latest one of CSV records; NULL = none yet */
     bool is_attached; /* the node has answered */
     int flags; /* RECV_LEFT_OUT, RECV_IS_OVER */
     uint64_t deadline_ms;
@@ -113,35 +113,6 @@ static bool settle_files_at(struct recv *r, const struct weft_event *event)
     return true;
 }
 
-/* Each file begins with the header of its first records. */
-static void on_header(struct recv *r, const char *header)
-{
-    size_t size = strlen(header);
-    bool is_other =
-            r->header != NULL && !commit_files_same_columns(r->header, header);
-    struct error err;
-
-    if (size == 0) {
-        r->files->header.size = 0;
-        return;
-    }
-    if (is_other && !r->has_other_columns) {
-        r->has_other_columns = true;
-        (void)error_set(&err, ERR_INVALID,
-                "a source of %s has other columns than the one before: send "
-                "them to different stages",
-                r->options->stage);
-        report_loss(r, err.text);
-    }
-    free(r->header);
-    r->header = xmalloc(size + 2);
-    (void)snprintf(r->header, size + 2, "%s\n", header);
-    if (r->options->mode == OUTPUT_NULS) {
-        r->header[size] = '\0';
-    }
-    r->files->header = bytes_of(r->header, size + 1);
-}
-
 /* With --follow it is reported at once, because the command may never end. */
 static void report_lost_file(struct recv *r)
 {
@@ -165,6 +136,45 @@ static void settle_if_due(struct recv *r)
 }
 
 /* --- the sink's events --- */
+
+/* A file would have records under the wrong header. Standard output has the header of each
+ * source, and its reader may want both tables, to join them: that is only a warning. */
+static void report_other_columns(struct recv *r)
+{
+    struct error err;
+
+    r->has_other_columns = true;
+    (void)error_set(&err, ERR_INVALID,
+            "a source of %s has other columns than the one before: send them "
+            "to different stages",
+            r->options->stage);
+    if (r->files != NULL) {
+        report_loss(r, err.text);
+    } else {
+        progress_clear(&r->progress);
+        (void)cmd_fail(0, "%s", err.text);
+    }
+}
+
+/* Each file begins with the header of its first records; "" = they have none. */
+static void on_header(struct recv *r, const char *header)
+{
+    size_t size = strlen(header);
+
+    if (size > 0) {
+        if (r->header != NULL && !r->has_other_columns &&
+                !commit_files_same_columns(r->header, header)) {
+            report_other_columns(r);
+        }
+        free(r->header);
+        r->header = xmalloc(size + 2);
+        (void)snprintf(r->header, size + 2, "%s%c", header,
+                r->options->mode == OUTPUT_NULS ? '\0' : '\n');
+    }
+    if (r->files != NULL) {
+        r->files->header = bytes_of(r->header, size > 0 ? size + 1 : 0);
+    }
+}
 
 static void on_first_source(struct recv *r)
 {

@@ -239,30 +239,9 @@ void shuffle_streams_commit(struct shuffle_streams *st, uint64_t now_ms,
 
 /* ---- at the sinks ---- */
 
-/* A source without a name sends its header as a record too. Workers do not get that one, which
- * shuffle/stream/shares.c knows by its hash. */
-static void set_header(struct shuffle_instream *in, struct bytes header)
-{
-    if (in->header != NULL || header.size == 0 ||
-            header.size > SHUFFLE_HEADER_MAX) {
-        return;
-    }
-    in->header = shuffle_allocated(malloc(header.size));
-    in->header_bytes = header.size;
-    in->header_hash = hash_xxh3(header);
-    memcpy(in->header, header.data, header.size);
-    if (in->sink->workers != NULL && !shuffle_source_has_name(&in->source)) {
-        shuffle_window_keep_keys(in);
-    }
-}
-
 void shuffle_commit_marked(struct shuffle_streams *st,
         struct shuffle_instream *in, const struct shuffle_wire_mark *mark)
 {
-    if (mark->epoch == 0) {
-        set_header(in, mark->header);
-        return;
-    }
     if (shuffle_cut_find_finished(&st->commit.cut, mark->checkpoint) != NULL ||
             mark->epoch <= in->sink->epoch ||
             in->mark.checkpoint == mark->checkpoint ||

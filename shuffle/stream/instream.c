@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/hash.h"
 #include "shuffle/stream/cuts.h"
 #include "shuffle/stream/pace.h"
 #include "shuffle/stream/send.h"
@@ -288,9 +289,31 @@ void shuffle_instream_flush(
 
 /* ---- the end ---- */
 
+/* A source without a name sends its header as a record too. Committing workers do not get that
+ * one, which shuffle/stream/shares.c knows by its hash. */
+static void set_header(struct shuffle_instream *in, struct bytes header)
+{
+    if (in->header != NULL || header.size == 0 ||
+            header.size > SHUFFLE_HEADER_MAX) {
+        return;
+    }
+    in->header = shuffle_allocated(malloc(header.size));
+    in->header_bytes = header.size;
+    in->header_hash = hash_xxh3(header);
+    memcpy(in->header, header.data, header.size);
+    if (in->sink->commits && in->sink->workers != NULL &&
+            !shuffle_source_has_name(&in->source)) {
+        shuffle_window_keep_keys(in);
+    }
+}
+
 bool shuffle_instream_mark(struct shuffle_streams *st,
         struct shuffle_instream *in, const struct shuffle_wire_mark *mark)
 {
+    if ((mark->flags & SHUFFLE_FLAG_COMMIT) != 0 && mark->epoch == 0) {
+        set_header(in, mark->header);
+        return true;
+    }
     if ((mark->flags & SHUFFLE_FLAG_COMMIT) != 0) {
         if (in->sink->commits) {
             shuffle_commit_marked(st, in, mark);

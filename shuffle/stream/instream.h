@@ -52,8 +52,7 @@ struct shuffle_instream {
 
     /* At a committing sink. */
     uint64_t committed_records;
-    uint8_t *
-            header; /* of its CSV records, up to SHUFFLE_HEADER_MAX; NULL = none */
+    uint8_t *header; /* of its CSV records; NULL = none */
     size_t header_bytes;
     uint64_t header_hash; /* 0 without a header */
     bool is_end_marked; /* it had ended when the sink got its latest own mark */

@@ -618,14 +618,13 @@ void shuffle_outstream_mark_end(
     }
 }
 
-/* Release 0.2 would take this mark for that of a cut. */
+/* Earlier releases would take this mark for that of a cut. */
 void shuffle_outstream_send_header(
         struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     const struct shuffle_source *source = out->source;
 
-    if (source->commits && source->header != NULL &&
-            out->state == SHUFFLE_OUT_OPEN &&
+    if (source->header != NULL && out->state == SHUFFLE_OUT_OPEN &&
             !shuffle_members_is_earlier(&st->members, out->sink.node)) {
         shuffle_send(st, out->link, SHUFFLE_TAG_MARK,
                 &(struct shuffle_wire_mark){.stream = out->number,

@@ -169,7 +169,7 @@ void shuffle_outstream_flush_all(
 void shuffle_outstream_mark_end(
         struct shuffle_streams *st, struct shuffle_outstream *out);
 
-/* Sends the CSV header of a committing source, if it has one, ahead of the next records. */
+/* Sends the CSV header of the source, if it has one, ahead of the next records. */
 void shuffle_outstream_send_header(
         struct shuffle_streams *st, struct shuffle_outstream *out);
 

@@ -2,8 +2,7 @@
  *
  * The upper bits of a key's hash choose a slot, and each slot has a worker. The lower bits have
  * chosen the vnode, and so the node. A worker that joins or leaves moves only the slots that it
- * gets or had. Each worker gets a CSV header: a plain one as a record, a committing one as
- * HEADER.
+ * gets or had. Each worker gets a CSV header as HEADER, and a plain one as a record too.
  *
  * Acks. The sink gets the ack of a span of records when each worker has acked its part.
  *

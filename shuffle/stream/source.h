@@ -71,7 +71,7 @@ struct shuffle_source {
     struct shuffle_pending_outcomes outcomes;
     struct shuffle_pending_outcomes held_by; /* cuts without an outcome */
     uint64_t read_records; /* from the client */
-    uint8_t *header; /* of CSV records to committing sinks; NULL = none */
+    uint8_t *header; /* of its CSV records; NULL = none */
     size_t header_bytes;
     uint64_t cut_records; /* of a committing source: before the latest cut */
     uint64_t leaves_ms; /* all is committed: when it ends at the latest; or 0 */

@@ -171,6 +171,19 @@ class KeysInFiles(Shared):
             [[str(i), f'a, "b"\nc{i}'] for i in range(90)],
         )
 
+    def test_sources_with_other_columns_are_reported_and_delivered(self):
+        first = b"customer,cents\nann,100\n"
+        for name, second, is_other in (("same", b'"customer",cents\r\nbob,200\r\n', False),
+                                       ("other", b"cents,customer\n200,bob\n", True)):
+            with self.subTest(name):
+                sink = self.recv(self.nodes[1], "--sources", "2", stage=name)
+                for node, data in zip(self.nodes, (first, second)):
+                    sent = self.send(node, data, "--csv", "--key-field", "customer", stage=name)
+                    self.assertEqual(sent.returncode, DONE, sent.stderr)
+                self.end_well(sink)
+                self.assertEqual(joined(sink.lines()), first + second)
+                self.assertEqual("has other columns" in sink.said(), is_other, sink.said())
+
     def test_a_wrong_column_of_a_file_is_reported_before_any_sink_is_there(self):
         path = os.path.join(self.cluster.dir, "towns.csv")
         with open(path, "w", encoding="utf-8") as f:
