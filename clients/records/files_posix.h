@@ -35,8 +35,8 @@ struct files {
     uint64_t committed; /* records under the source's name before it started */
     uint64_t passed; /* of them, read and not sent */
     uint64_t before; /* records that were read before this file of the spool */
-    const char *
-            kept; /* path of a file of the spool that stays after an error in it, or NULL */
+    /* path of a file of the spool that stays after an error in it, or NULL */
+    const char *kept;
     size_t next; /* file to open */
     int fd; /* -1 = none */
     bool has_long_header; /* which committing sinks do not get */

@@ -34,8 +34,7 @@ struct spool {
     int fd; /* of the directory, which is locked */
     int watch_fd; /* readable when another file may be there */
     atomic_bool is_followed; /* other files will come */
-    atomic_bool
-            has_failed; /* their writer has failed, and printed the reason */
+    atomic_bool has_failed; /* their writer has, and printed the reason */
     atomic_bool is_interrupted; /* the command has got a signal */
     bool has_own_name; /* that of the source is in the directory */
     bool is_of_pipe; /* its files are known to be complete */
@@ -49,8 +48,8 @@ struct spool {
     /* of them, those that files of an earlier source must still have */
     uint64_t missing;
     char file[SPOOL_NAME_BYTES * 2]; /* path of the latest one */
-    char shown[SPOOL_NAME_BYTES *
-               2]; /* its path before it was taken, for messages */
+    /* its path before it was taken, for messages */
+    char shown[SPOOL_NAME_BYTES * 2];
 };
 
 /* Creates the directory if it is missing. `name` is that of the source; with NULL the directory

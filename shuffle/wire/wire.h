@@ -319,8 +319,8 @@ struct shuffle_wire_attach {
 /* The parts of a committing sink's name, in digits: [SINCE.][NUMBER][+ENDED] of a worker, and
  * [SINCE] of another one. */
 struct shuffle_attach_parts {
-    struct bytes
-            since; /* sources with names that have ended behind this epoch count */
+    /* sources with names that have ended behind this epoch count */
+    struct bytes since;
     struct bytes number; /* that the worker had before */
     struct bytes ended; /* other sources that had ended when it detached */
 };
