@@ -34,9 +34,9 @@ struct spool {
     int fd; /* of the directory, which is locked */
     int watch_fd; /* readable when another file may be there */
     atomic_bool is_followed; /* other files will come */
-    atomic_bool has_failed; /* their writer has, and printed the reason */
+    atomic_bool has_failed; /* the writer, which has said why */
     atomic_bool is_interrupted; /* the command has got a signal */
-    bool has_own_name; /* that of the source is in the directory */
+    bool has_own_name; /* the directory stores the source's name */
     bool is_of_pipe; /* its files are known to be complete */
     bool is_busy; /* the next file is being written */
     char source[SHUFFLE_STAGE_MAX + 1]; /* the source's name */

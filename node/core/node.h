@@ -194,11 +194,11 @@ struct node_totals {
 };
 
 enum {
-    NODE_STRANGERS_MAX = 8,
+    NODE_UNKNOWN_SENDERS_MAX = 8,
 };
 
 /* A peer that was refused. */
-struct node_stranger {
+struct node_unknown_sender {
     struct addr from;
     uint64_t key; /* fingerprint of the key that it used; 0 = none */
     const char *why; /* static */
@@ -290,8 +290,9 @@ struct node {
     size_t removed_count; /* since the start */
     struct node_key_wait key_wait;
 
-    struct node_stranger strangers[NODE_STRANGERS_MAX]; /* logged last */
-    uint64_t strangers_unlogged; /* refused since the latest such message */
+    /* those that were logged last */
+    struct node_unknown_sender unknown_senders[NODE_UNKNOWN_SENDERS_MAX];
+    uint64_t unknown_senders_unlogged; /* refused since the latest message */
 
     enum node_state state;
     uint64_t session; /* the generation with which it began */

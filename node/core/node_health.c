@@ -107,7 +107,7 @@ static const struct node_refusal *find_refusal(const struct node *n)
 
 /* A first node without seeds sends gossip to no other node, so none can refuse its key. If the
  * cluster has changed the key while this node was away, the others send gossip to it soon after
- * its start. Gossip that comes later is from strangers, and does not make it unhealthy. */
+ * its start. Gossip that comes later is from unknown senders, and does not make it unhealthy. */
 bool node_asks_caller(struct node *n, const struct addr *from, uint64_t key)
 {
     if (!node_is_alone(n)) {
@@ -223,6 +223,25 @@ static const char *find_other_vnodes(const struct node *n)
         found = strstr(row.last_error, "shuffle.vnodes is");
     }
     return found;
+}
+
+static void explain_unconnected(const struct node *n, struct error *reason)
+{
+    const char *other_vnodes = find_other_vnodes(n);
+    char text[ADDR_TEXT_BYTES];
+
+    if (other_vnodes != NULL) {
+        (void)error_set(reason, 0,
+                "no other node connects to this one: %s; set the same number "
+                "on all nodes",
+                other_vnodes);
+    } else {
+        (void)error_set(reason, 0,
+                "no other node connects to this one at %s, which it "
+                "advertises: set shuffle.advertise to an address at which they "
+                "can, or open this TCP port in the firewall",
+                addr_format(&n->shuffle_addr, text));
+    }
 }
 
 /* --- a node that is alone --- */
@@ -364,19 +383,8 @@ static bool is_included(const struct node *n, struct error *reason)
                 addr_format(&n->options.gossip_addr, text));
         return false;
     }
-    if (is_unconnected(n) && find_other_vnodes(n) != NULL) {
-        (void)error_set(reason, 0,
-                "no other node connects to this one: %s; set the same number "
-                "on all nodes",
-                find_other_vnodes(n));
-        return false;
-    }
     if (is_unconnected(n)) {
-        (void)error_set(reason, 0,
-                "no other node connects to this one at %s, which it "
-                "advertises: set shuffle.advertise to an address at which they "
-                "can, or open this TCP port in the firewall",
-                addr_format(&n->shuffle_addr, text));
+        explain_unconnected(n, reason);
         return false;
     }
     return true;

@@ -177,7 +177,7 @@ bool node_decrypt(
 /* The datagram that answers one without a valid token. */
 bool node_next_token_answer(struct node *n, struct node_action *action);
 
-/* --- node_strangers.c: refused strangers --- */
+/* --- node_unknown_senders.c: gossip and connections from outside the cluster --- */
 
 /* Gossip that was dropped before it was decrypted. */
 void node_refuse_gossip(struct node *n, const struct addr *from,

@@ -249,15 +249,15 @@ void node_follow_keys(struct node *n)
         return;
     }
     while ((m = node_next_holder(n, &next)) != NULL) {
-        if (!m->is_self &&
-                (node_key_relation(m, n->keys.keys[0].id) != NODE_KEY_MISSING ||
-                        !node_key_at(m, 0, &used) ||
-                        keyring_find(&n->keys, used) == NULL)) {
+        if (m->is_self) {
+            continue;
+        }
+        if (node_key_relation(m, n->keys.keys[0].id) != NODE_KEY_MISSING ||
+                !node_key_at(m, 0, &used) ||
+                keyring_find(&n->keys, used) == NULL) {
             return;
         }
-        if (!m->is_self) {
-            (void)gossip_member_node_id(m, &by);
-        }
+        (void)gossip_member_node_id(m, &by);
     }
     if (used != 0) {
         n->keys_by = by;

@@ -89,7 +89,7 @@ TEST(committed_cuts_are_exact)
         }
         cluster_close();
     }
-    print_message("%u committed, %u aborted, %u placed a stage anew\n",
+    print_message("%u committed, %u aborted, %u changed a placement\n",
             counts[SHUFFLE_OUTCOME_COMMITTED], counts[SHUFFLE_OUTCOME_ABORTED],
             rotated);
     assert_true(rotated > 0 || s.is_replay);

@@ -1,19 +1,19 @@
-/* Logs refused strangers, which send gossip or connect without being nodes of this
- * cluster. Each is logged at most once a minute, and at most NODE_STRANGERS_MAX in a
+/* Logs unknown senders, which send gossip or connect without being nodes of this
+ * cluster. Each is logged at most once a minute, and at most NODE_UNKNOWN_SENDERS_MAX in a
  * minute; the others are counted. */
 #include "node/core/node_internal.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
-/* The stranger's row; otherwise one that was logged at least a minute ago, or NULL. */
-static struct node_stranger *find_stranger(
-        struct node *n, const struct node_stranger *who)
+/* The sender's row; otherwise one that was logged at least a minute ago, or NULL. */
+static struct node_unknown_sender *find_sender(
+        struct node *n, const struct node_unknown_sender *who)
 {
-    struct node_stranger *oldest = &n->strangers[0];
+    struct node_unknown_sender *oldest = &n->unknown_senders[0];
 
-    for (size_t i = 0; i < NODE_STRANGERS_MAX; i++) {
-        struct node_stranger *s = &n->strangers[i];
+    for (size_t i = 0; i < NODE_UNKNOWN_SENDERS_MAX; i++) {
+        struct node_unknown_sender *s = &n->unknown_senders[i];
 
         if (addr_same_host(&s->from, &who->from) && s->key == who->key &&
                 s->why == who->why) {
@@ -28,28 +28,28 @@ static struct node_stranger *find_stranger(
     return oldest;
 }
 
-static void log_stranger(
-        struct node *n, const char *what, const struct node_stranger *who)
+static void log_refusal(
+        struct node *n, const char *what, const struct node_unknown_sender *who)
 {
-    struct node_stranger *s = find_stranger(n, who);
+    struct node_unknown_sender *s = find_sender(n, who);
     char address[ADDR_TEXT_BYTES];
     char id[KEYRING_ID_TEXT_BYTES];
     char key[KEYRING_ID_TEXT_BYTES + 8] = "";
     char more[64] = "";
 
     if (s == NULL || !node_is_due(n, &s->logged_ms)) {
-        n->strangers_unlogged++;
+        n->unknown_senders_unlogged++;
         return;
     }
     if (who->key != 0) {
         (void)snprintf(
                 key, sizeof(key), " (key %s)", keyring_id_text(who->key, id));
     }
-    if (n->strangers_unlogged > 0) {
+    if (n->unknown_senders_unlogged > 0) {
         (void)snprintf(more, sizeof(more),
                 "; %" PRIu64 " more were refused before",
-                n->strangers_unlogged);
-        n->strangers_unlogged = 0;
+                n->unknown_senders_unlogged);
+        n->unknown_senders_unlogged = 0;
     }
     node_log(n, NODE_WARNING, "refused %s from %s: %s%s%s", what,
             addr_format(&who->from, address), who->why, key, more);
@@ -68,11 +68,11 @@ void node_refuse_gossip(struct node *n, const struct addr *from,
             "its key was removed here; if it is a node of yours that was away "
             "then, run weft keys add FILE there, with a copy of the file keys "
             "in this one's node.data_dir";
-    struct node_stranger who = {.from = *from, .key = key};
+    struct node_unknown_sender who = {.from = *from, .key = key};
 
     if (drop < GOSSIP_ENVELOPE_DROPS && why[drop] != NULL) {
         who.why = node_has_removed_key(n, key) ? removed : why[drop];
-        log_stranger(n, "gossip", &who);
+        log_refusal(n, "gossip", &who);
     }
 }
 
@@ -87,8 +87,8 @@ void node_refuse_connection(
     };
 
     assert(why[action->code] != NULL);
-    log_stranger(n, "a connection",
-            &(struct node_stranger){.from = action->address,
+    log_refusal(n, "a connection",
+            &(struct node_unknown_sender){.from = action->address,
                     .key = action->key,
                     .why = why[action->code]});
 }
