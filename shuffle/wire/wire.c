@@ -11,7 +11,7 @@ static bool is_weft(uint8_t tag)
     return (tag >= SHUFFLE_TAG_GREET && tag <= SHUFFLE_TAG_WELCOME) ||
            (tag >= SHUFFLE_TAG_CONTROL && tag <= SHUFFLE_TAG_PONG) ||
            (tag >= SHUFFLE_TAG_OPEN && tag <= SHUFFLE_TAG_NEED) ||
-           (tag >= SHUFFLE_TAG_CALL && tag <= SHUFFLE_TAG_WORKER) ||
+           (tag >= SHUFFLE_TAG_CALL && tag <= SHUFFLE_TAG_POSITION) ||
            tag == SHUFFLE_TAG_CLOSE;
 }
 
@@ -312,6 +312,8 @@ static const struct item layouts[][10] = {
                 AT(TEXT, outcome, text)},
         [SHUFFLE_TAG_HEADER] = {AT(BYTES, header, text)},
         [SHUFFLE_TAG_WORKER] = {AT(U32, worker, number), REST},
+        [SHUFFLE_TAG_POSITION] = {AT(U64, position, records),
+                AT(BYTES, position, position)},
 };
 
 /* True if the item is a LATER that is not 0. */
@@ -424,6 +426,7 @@ static bool is_consistent(uint8_t tag, const void *frame)
 {
     const struct shuffle_wire_open *open = frame;
     const struct shuffle_wire_opened *opened = frame;
+    const struct shuffle_wire_position *position = frame;
 
     switch (tag) {
     case SHUFFLE_TAG_OPEN:
@@ -432,6 +435,8 @@ static bool is_consistent(uint8_t tag, const void *frame)
     case SHUFFLE_TAG_OPENED:
         return (opened->code == SHUFFLE_OPENED_OTHER_PLACEMENT) ==
                (opened->sinks.packed.size > 0);
+    case SHUFFLE_TAG_POSITION:
+        return position->position.size <= SHUFFLE_POSITION_MAX;
     default:
         return true;
     }

@@ -44,6 +44,7 @@ enum shuffle_tag {
     SHUFFLE_TAG_OUTCOME = 0x44,
     SHUFFLE_TAG_HEADER = 0x45,
     SHUFFLE_TAG_WORKER = 0x46,
+    SHUFFLE_TAG_POSITION = 0x47,
     SHUFFLE_TAG_CLOSE = 0xFF,
 };
 
@@ -55,6 +56,7 @@ enum {
     SHUFFLE_MAX_FRAME_EXTRA = 64, /* by which a 05 may exceed `max_frame` */
     SHUFFLE_SINKS_MAX = 4096, /* in one placement */
     SHUFFLE_STAGE_MAX = 64, /* bytes of a stage name */
+    SHUFFLE_POSITION_MAX = 64, /* bytes of a source's position */
     SHUFFLE_VERSION = 1, /* of the protocol, in GREET */
     SHUFFLE_HASH_XXH3 = 1,
 
@@ -73,6 +75,7 @@ enum {
     SHUFFLE_DONE_BYTES = 12,
     SHUFFLE_FAIL_HEAD_BYTES = 13,
     SHUFFLE_RESULT_HEAD_BYTES = 6,
+    SHUFFLE_POSITION_HEAD_BYTES = 8,
     SHUFFLE_ATTACH_MAX = 6 + 1 + 255 + SHUFFLE_STAGE_MAX,
 };
 
@@ -378,4 +381,17 @@ struct shuffle_wire_header {
 
 struct shuffle_wire_worker {
     uint32_t number; /* from 1 on */
+};
+
+/* A place in the input of a named source, in a form that only its program understands.
+ *
+ * The node sends POSITION before the GRANT that gives a source its name. It contains the last
+ * committed position, which is empty if there is none, and `records` counts all records under
+ * the name before that position. The frame also announces that the node accepts POSITION.
+ *
+ * A program sends POSITION after the DATA frames with the records before the position. Here
+ * `records` counts only the records of this connection, and the position is not empty. */
+struct shuffle_wire_position {
+    uint64_t records;
+    struct bytes position; /* up to SHUFFLE_POSITION_MAX bytes, checked by decode */
 };
