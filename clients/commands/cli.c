@@ -373,6 +373,8 @@ static const struct rule {
         {CLI_NAME, CLI_RAW, false},
         {CLI_FROM, CLI_RAW, false},
         {CLI_FROM, CLI_SKIP_LINES, false},
+        {CLI_INCLUDE, CLI_FROM, true},
+        {CLI_SUFFIX, CLI_COMMIT_TO, true},
 };
 
 static int check_rules(const struct cli *cli, struct error *err)

@@ -53,10 +53,14 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
     [CLI_TO] = {0, "to", "ID", CLI_NUMBER, 1, UINT64_MAX, "with --raw: the LaminarDB node to send to"},
     [CLI_MARKS] = {0, "marks", NULL, CLI_NOTHING, 0, 0, "report each checkpoint and the records before it"},
     [CLI_COMMIT_TO] = {0, "commit-to", "DIR", CLI_TEXT, 0, 0, "write files, one for each committed epoch"},
+    [CLI_SUFFIX] = {0, "suffix", "TEXT", CLI_TEXT, 0, 0, "with --commit-to: append TEXT, such as .csv, to file names"},
     [CLI_NAME] = {0, "name", "NAME", CLI_TEXT, 0, 0, "continue behind what is committed under this name"},
     [CLI_FROM] = {0, "from", "DIR", CLI_TEXT, 0, 0, "send the files of DIR; each is removed when it is committed"},
+    [CLI_INCLUDE] = {0, "include", "PATTERN", CLI_TEXT, 0, 0, "with --from: send only files that match, such as '*.csv'"},
     [CLI_DIR] = {0, "dir", "DIR", CLI_TEXT, 0, 0, "directory for the records on their way"},
     [CLI_MAX_BYTES] = {0, "max-bytes", "SIZE", CLI_SIZE, 0, 0, "limit of --dir; input waits when it is full (4GiB)"},
+    [CLI_OK_EXIT] = {0, "ok-exit", "N,N,…", CLI_TEXT, 0, 0, "exit codes that mean success, in addition to 0 (grep: 1)"},
+    [CLI_MAX_FAILURES] = {0, "max-failures", "N", CLI_NUMBER, 1, UINT32_MAX, "after N failed runs, set their input aside and continue"},
     [CLI_CHECKPOINTS] = {0, "checkpoints", NULL, CLI_NOTHING, 0, 0, "the latest 64 checkpoints, step by step"},
     [CLI_SHOW] = {0, "show", NULL, CLI_NOTHING, 0, 0, "print the settings in force, each with its origin"},
     [CLI_VERBOSE] = {0, "verbose", NULL, CLI_NOTHING, 0, 0, "also the commit and the libraries"},
@@ -111,7 +115,8 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
     [CLI_SEND] = {"send", "STAGE [FILE…]", 1, MANY, CLI_FOR_EVER,
         BIT(CLI_SINKS) | BIT(CLI_KEY_FIELD) | BIT(CLI_DELIMITER) |
             BIT(CLI_CSV) | BIT(CLI_ESCAPE) | BIT(CLI_HEADER) | BIT(CLI_SKIP_LINES) | BIT(CLI_JSON) | BIT(CLI_NULL) |
-            BIT(CLI_SKIP_LONG) | BIT(CLI_RAW) | BIT(CLI_TO) | BIT(CLI_NAME) | BIT(CLI_FROM) | BIT(CLI_FOLLOW),
+            BIT(CLI_SKIP_LONG) | BIT(CLI_RAW) | BIT(CLI_TO) | BIT(CLI_NAME) | BIT(CLI_FROM) | BIT(CLI_FOLLOW) |
+            BIT(CLI_INCLUDE),
         "send each line to the node that owns its key",
         "Reads standard input if there is no FILE, and for the file `-`. A line may have\n"
         "16 MiB, for sinks of earlier releases 256 KiB. --timeout limits the wait for sinks.\n"
@@ -127,7 +132,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "tr -s ' ' '\\n' < /usr/share/common-licenses/GPL-3 | weft send words"},
     [CLI_RECV] = {"recv", "STAGE", 1, 1, CLI_FOR_EVER,
         BIT(CLI_SOURCES) | BIT(CLI_FOLLOW) | BIT(CLI_NULL) | BIT(CLI_RAW) |
-            BIT(CLI_MARKS) | BIT(CLI_COMMIT_TO) | BIT(CLI_WORKERS),
+            BIT(CLI_MARKS) | BIT(CLI_COMMIT_TO) | BIT(CLI_SUFFIX) | BIT(CLI_WORKERS),
         "receive the lines whose keys this node owns",
         "Ends when its sources have ended. --timeout limits the wait for the first one. The\n"
         "exit code is 1 if a source was lost. Several of them on one node share its keys.\n"
@@ -137,7 +142,8 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
     [CLI_PIPE] = {"pipe", "STAGE STAGE -- PROGRAM [ARGUMENT…]", 3, MANY, CLI_FOR_EVER,
         BIT(CLI_DIR) | BIT(CLI_SOURCES) | BIT(CLI_FOLLOW) | BIT(CLI_SINKS) | BIT(CLI_KEY_FIELD) |
             BIT(CLI_DELIMITER) | BIT(CLI_CSV) | BIT(CLI_ESCAPE) | BIT(CLI_HEADER) | BIT(CLI_JSON) |
-            BIT(CLI_NULL) | BIT(CLI_SKIP_LONG) | BIT(CLI_MAX_BYTES),
+            BIT(CLI_NULL) | BIT(CLI_SKIP_LONG) | BIT(CLI_MAX_BYTES) | BIT(CLI_OK_EXIT) |
+            BIT(CLI_MAX_FAILURES),
         "run a program between two stages, each record once",
         "The program runs again and again. It reads some records of the first stage that this\n"
         "node owns, and its output goes to the second one, for recv --commit-to or another\n"
