@@ -89,6 +89,7 @@ static int release_output(const struct pipe *p, uint64_t epoch)
             fsync(p->spool.fd) != 0 || fsync(p->fd) != 0) {
         return fail_in_directory(p, "release", name);
     }
+    spool_wake(&p->spool);
     return CLI_EXIT_DONE;
 }
 
@@ -485,7 +486,7 @@ int cmd_pipe(const struct cli *cli)
             .fd = -1,
             .part_bytes = part_bytes_of(cli),
             .command = command_of(cli),
-            .spool = {.fd = -1, .watch_fd = -1},
+            .spool = SPOOL_CLOSED,
             .status = {.fd = -1},
             .stop_fd = -1};
     int code = settings_socket(cli, p.socket);

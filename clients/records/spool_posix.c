@@ -251,7 +251,7 @@ void spool_close(struct spool *s)
         (void)close(s->watch_fd);
     }
     free(s->files);
-    *s = (struct spool){.fd = -1, .watch_fd = -1};
+    *s = SPOOL_CLOSED;
 }
 
 /* --- sending --- */
@@ -443,6 +443,11 @@ void spool_finish(struct spool *s, bool is_fine)
     } else {
         atomic_store(&s->has_failed, true);
     }
+    spool_wake(s);
+}
+
+void spool_wake(const struct spool *s)
+{
     (void)futimens(s->fd, NULL); /* makes `watch_fd` readable */
 }
 

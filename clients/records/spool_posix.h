@@ -52,6 +52,9 @@ struct spool {
     char shown[SPOOL_NAME_BYTES * 2];
 };
 
+/* The value of a spool that is not open. spool_close accepts it. */
+#define SPOOL_CLOSED ((struct spool){.fd = -1, .watch_fd = -1})
+
 /* Creates the directory if it is missing. `name` is that of the source; with NULL the directory
  * keeps a random one. Functions return 0, or a negative code with a message. */
 int spool_open(
@@ -84,6 +87,9 @@ uint64_t spool_bytes(const struct spool *s);
 
 /* No other file will come, or their writer has failed. Another thread may call it. */
 void spool_finish(struct spool *s, bool is_fine);
+
+/* Tells the sender at once that a file has been added. Another thread may call it. */
+void spool_wake(const struct spool *s);
 
 /* Makes `watch_fd` unreadable. */
 void spool_woken(const struct spool *s);
