@@ -11,6 +11,7 @@ from support import ROOT
 
 FIRST = "46fdcfd"  # 0.1
 SECOND = "1c6a257"  # 0.2, with committed files
+THIRD = "2b00565"  # 0.3, with batches, pipes and named sources
 FOLDER = os.path.join(ROOT, "build", "released")
 SETTINGS = ["-DWEFT_TESTS=OFF", "-DCMAKE_BUILD_TYPE=Debug", "-DCMAKE_C_FLAGS_DEBUG=-O0"]
 
