@@ -4,8 +4,12 @@
  * the last one there, and is closed when it is full or when the queue is sent.
  *
  * Backpressure. A record that needs another frame waits while SOURCE_QUEUE_BYTES are
- * queued. The node does not read the socket while a sink is slow. */
-#include "clients/c/weft.h"
+ * queued. The node does not read the socket while a sink is slow.
+ *
+ * Positions. A program may set a position after every record, so setting one does not close
+ * the open frame. Only the newest position is kept, and it follows the next frame that is
+ * closed. */
+#include "clients/c/source_posix.h"
 
 #include <assert.h>
 #include <poll.h>
@@ -20,6 +24,16 @@ enum {
     SOURCE_QUEUE_BYTES = 256 << 10, /* in closed frames */
 };
 
+static_assert(WEFT_POSITION_MAX == SHUFFLE_POSITION_MAX,
+        "weft.h has the limit of the protocol");
+
+/* A place in the program's input. */
+struct position {
+    uint64_t records; /* the number of records before this place */
+    size_t size; /* 0 if there is no position */
+    uint8_t data[WEFT_POSITION_MAX];
+};
+
 struct weft_source {
     struct stream stream;
     struct linger linger;
@@ -27,6 +41,10 @@ struct weft_source {
     struct packer packer;
     uint64_t acked;
     uint64_t committed; /* under its name, before it started */
+    struct position stored; /* counts all records under the name */
+    struct position unsent; /* counts the records of this connection */
+    bool has_name;
+    bool node_stores_positions;
     bool awaits_answer; /* it has a name, and has received nothing yet */
     bool has_grant; /* `committed` is known, and the node accepts HEADER */
     bool has_ended; /* a source of that name, with these records */
@@ -45,6 +63,38 @@ struct item {
 };
 
 /* --- state --- */
+
+static void store_position(
+        struct position *p, uint64_t records, struct bytes position)
+{
+    assert(position.size > 0 && position.size <= sizeof(p->data));
+    p->records = records;
+    p->size = position.size;
+    memcpy(p->data, position.data, position.size);
+}
+
+/* Returns the number of committed records after the stored position. */
+static uint64_t records_to_skip(const struct weft_source *s)
+{
+    return s->committed - s->stored.records;
+}
+
+/* A position is held back until the source has started, as records are. */
+static bool is_position_due(const struct weft_source *s)
+{
+    return s->unsent.size > 0 && s->stream.state == STREAM_RUNNING;
+}
+
+static bool has_unsent_data(const struct weft_source *s)
+{
+    return s->packer.records > s->packer.first ||
+           client_queued(&s->stream.client) > 0 || is_position_due(s);
+}
+
+bool source_node_stores_positions(const struct weft_source *s)
+{
+    return s != NULL && s->node_stores_positions;
+}
 
 const char *weft_source_error(const struct weft_source *s)
 {
@@ -142,7 +192,22 @@ static void on_end(
     }
 }
 
-/* Comes before the source starts. */
+/* The node sends POSITION before the GRANT that gives the source its name. */
+static void on_position(struct weft_source *s, struct bytes payload)
+{
+    struct shuffle_wire_position frame;
+
+    if (!shuffle_wire_decode(SHUFFLE_TAG_POSITION, payload, &frame)) {
+        return;
+    }
+    s->node_stores_positions = true;
+    s->stored = (struct position){0};
+    if (frame.position.size > 0) {
+        store_position(&s->stored, frame.records, frame.position);
+    }
+}
+
+/* The node sends GRANT before the source starts. */
 static void on_grant(struct weft_source *s, struct bytes payload)
 {
     struct shuffle_wire_grant grant;
@@ -182,6 +247,9 @@ static void on_frame(struct weft_source *s, const struct frame *frame)
         break;
     case SHUFFLE_TAG_RESULT:
         on_result(s, frame->payload);
+        break;
+    case SHUFFLE_TAG_POSITION:
+        on_position(s, frame->payload);
         break;
     case SHUFFLE_TAG_GRANT:
         on_grant(s, frame->payload);
@@ -241,11 +309,28 @@ static void receive(struct weft_source *s)
 
 /* --- to the node --- */
 
-/* The frame's memory belongs to the queue from then on. */
+static void queue_position(struct weft_source *s)
+{
+    uint8_t payload[SHUFFLE_POSITION_HEAD_BYTES + SHUFFLE_POSITION_MAX];
+    struct writer w = writer_of(payload, sizeof(payload));
+
+    shuffle_wire_encode(&w, SHUFFLE_TAG_POSITION,
+            &(struct shuffle_wire_position){
+                    .records = s->unsent.records,
+                    .position = bytes_of(s->unsent.data, s->unsent.size),
+            });
+    client_put_payload(&s->stream.client, SHUFFLE_TAG_POSITION, &w);
+    s->unsent.size = 0;
+}
+
+/* Queues the open frame, followed by the newest position. */
 static void close_frame(struct weft_source *s)
 {
     client_packed(&s->stream.client, packer_close(&s->packer));
     s->packer.capacity = 0;
+    if (is_position_due(s)) {
+        queue_position(s);
+    }
 }
 
 static int advance(struct weft_source *s)
@@ -266,10 +351,7 @@ static struct weft_poll wanted(const struct weft_source *s)
     }
     return (struct weft_poll){
             .fd = s->stream.client.fd,
-            .events = client_queued(&s->stream.client) > 0 ||
-                                      s->packer.records > s->packer.first
-                              ? POLLIN | POLLOUT
-                              : POLLIN,
+            .events = has_unsent_data(s) ? POLLIN | POLLOUT : POLLIN,
     };
 }
 
@@ -444,6 +526,47 @@ static int wait_for_name(struct weft_source *s)
     return rc;
 }
 
+static void put_position(struct weft_source *s, struct bytes position)
+{
+    if (s->node_stores_positions && !s->is_draining && !s->is_failing) {
+        store_position(&s->unsent, s->packer.records, position);
+    }
+}
+
+/* A position that the program passes while it skips committed records would be stored as if all
+ * of those records came before it. The next run would then send some of them again. */
+static bool may_be_skipping(const struct weft_source *s)
+{
+    return s->packer.records == 0 && (!s->has_grant || records_to_skip(s) > 0);
+}
+
+static int set_position(struct weft_source *s, struct bytes position)
+{
+    struct error *err = &s->stream.error;
+
+    if (s->stream.state == STREAM_FAILED) {
+        return WEFT_ERROR;
+    }
+    if (!s->has_name) {
+        return error_set(err, WEFT_ERROR,
+                "only a named source can set a position: open the source "
+                "with a name");
+    }
+    if (position.size == 0 || position.size > WEFT_POSITION_MAX) {
+        return error_set(err, WEFT_ERROR,
+                "the position has %zu bytes, and must have between 1 and %d",
+                position.size, WEFT_POSITION_MAX);
+    }
+    if (s->stream.state == STREAM_ENDED || s->is_draining || s->is_failing) {
+        return error_set(err, WEFT_ERROR,
+                "a position cannot be set after the end of the input");
+    }
+    if (!may_be_skipping(s)) {
+        put_position(s, position);
+    }
+    return WEFT_OK;
+}
+
 static void put_drain(struct weft_source *s)
 {
     uint8_t payload[SHUFFLE_MARK_BYTES];
@@ -514,9 +637,7 @@ static inline bool lock_source(struct weft_source *s)
 
 static inline int unlock_source(struct weft_source *s, int rc)
 {
-    if (s->stream.timeout_ms != 0 && !s->linger.is_due &&
-            (s->packer.records > s->packer.first ||
-                    client_queued(&s->stream.client) > 0)) {
+    if (s->stream.timeout_ms != 0 && !s->linger.is_due && has_unsent_data(s)) {
         linger_begin(&s->linger);
     }
     linger_unlock(&s->linger);
@@ -589,6 +710,38 @@ int weft_source_committed(struct weft_source *s, uint64_t *records)
 
     *records = rc == WEFT_OK ? s->committed : 0;
     return rc;
+}
+
+int weft_source_position(
+        struct weft_source *s, struct weft_record *position, uint64_t *skip)
+{
+    uint64_t committed;
+    int rc = weft_source_committed(s, &committed);
+
+    *position = (struct weft_record){"", 0};
+    *skip = 0;
+    if (rc == WEFT_OK) {
+        position->data = (const char *)s->stored.data;
+        position->size = s->stored.size;
+        *skip = records_to_skip(s);
+    }
+    return rc;
+}
+
+int weft_source_set_position(
+        struct weft_source *s, const void *position, size_t size)
+{
+    return lock_source(s)
+                   ? unlock_source(s, set_position(s, bytes_of(position, size)))
+                   : WEFT_ERROR;
+}
+
+void source_put_position(struct weft_source *s, struct bytes position)
+{
+    if (lock_source(s)) {
+        put_position(s, position);
+        (void)unlock_source(s, WEFT_OK);
+    }
 }
 
 int weft_source_has_ended(const struct weft_source *s)
@@ -668,6 +821,7 @@ static struct weft_source *open_source(const char *path, int fd,
     if (s != NULL) {
         s->linger = (struct linger){.flush = send_rest, .owner = s};
         s->format = format;
+        s->has_name = name != NULL && name[0] != '\0';
         s->awaits_answer = name != NULL;
         stream_open(&s->stream, path, fd, stage,
                 &(struct shuffle_wire_attach){.role = SHUFFLE_ROLE_SOURCE,

@@ -89,9 +89,29 @@ struct weft_source *weft_source_open(
 struct weft_source *weft_source_open_named(
         const char *path, const char *stage, uint32_t sinks, const char *name);
 
-/* Waits until the source has its name, and sets the number of records that are committed under
- * it. The program sends those behind them. */
+/* Waits until the source holds its name, and returns the number of records that are committed
+ * under that name. The program skips that many records of its input and sends the rest. */
 int weft_source_committed(struct weft_source *source, uint64_t *records);
+
+#define WEFT_POSITION_MAX 64 /* bytes */
+
+/* Waits like weft_source_committed, and returns the last committed position of the name. The
+ * program reads its input from `position`, skips `skip` records, and sends the rest. If no
+ * position is stored, its size is 0 and the program reads from the beginning. The position
+ * remains valid until the source is closed. */
+int weft_source_position(struct weft_source *source,
+        struct weft_record *position, uint64_t *skip);
+
+/* Declares that all records before this place in the input have been sent. A position is 1 to
+ * WEFT_POSITION_MAX bytes of the program's choice, such as a file offset or a Kafka offset, and is
+ * committed together with those records. Reading from it must always yield the same records in
+ * the same order. Only a named source can set a position.
+ *
+ * This function never waits, and is cheap enough to call after every record. It ignores positions
+ * while the program may still be skipping: until the source holds its name and, if `skip` is not
+ * 0, until the first record is sent. Nodes of release 0.3 and earlier do not store positions. */
+int weft_source_set_position(
+        struct weft_source *source, const void *position, size_t size);
 
 /* True after weft_source_committed if a source of that name has ended with these records. Its
  * sinks may have ended too, and weft_source_finish needs none unless further records follow. */
