@@ -242,6 +242,8 @@ struct world_program {
     char name[WORLD_STAGE_BYTES]; /* of a source; "" = none */
     size_t origin; /* the first source with this name; or the program itself */
     uint64_t base; /* records that were committed under the name before */
+    uint64_t
+            resumed_at; /* of them, the records before the committed position */
     /* of an origin: the most that any source of the name has sent */
     uint64_t last;
     uint64_t taken; /* records that a sink, or at its end a source, has acked */

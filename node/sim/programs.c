@@ -7,6 +7,8 @@
 enum {
     RECORD_BYTES = 16, /* program and number; the rest is padding */
     BATCH_MAX = 64, /* records in one frame of a source */
+    /* The input of a named source has a position after each group of this many records. */
+    GROUP_RECORDS = 7,
 };
 
 struct world_program *world_program(const struct world *w, size_t number)
@@ -141,6 +143,7 @@ union message {
     struct shuffle_wire_outcome outcome;
     struct shuffle_wire_header header;
     struct shuffle_wire_worker worker;
+    struct shuffle_wire_position position;
     struct shuffle_wire_done done;
     struct shuffle_wire_fail fail;
     struct shuffle_wire_result result;
@@ -208,15 +211,37 @@ static void on_data(
     put_grant(w, c);
 }
 
+/* A named source resumes as a real program does: it seeks to the group of records that its
+ * position names, and skips the committed records that follow. */
+static void on_position(
+        struct world *w, struct world_program *c, const union message *m)
+{
+    struct reader position = reader_of(m->position.position);
+    uint64_t group = position.rest.size == 0 ? 0 : reader_u64le(&position);
+
+    if (position.failed || group * GROUP_RECORDS != m->position.records) {
+        world_fail(w, c->node,
+                "gives source %zu the position of group %" PRIu64
+                " with %" PRIu64 " records before it",
+                c->number, group, m->position.records);
+    }
+    c->resumed_at = m->position.records;
+}
+
 /* Comes to a source before its state. */
 static void on_grant(
         struct world *w, struct world_program *c, const union message *m)
 {
-    (void)w;
-    if (c->role == WORLD_SOURCE && c->state == WORLD_WAITING) {
-        c->base = m->grant.taken;
-        c->sent = c->base;
+    if (c->role != WORLD_SOURCE || c->state != WORLD_WAITING ||
+            c->name[0] == '\0') {
+        return;
     }
+    if (m->grant.taken < c->resumed_at) {
+        world_fail(w, c->node, "gives source %zu an uncommitted position",
+                c->number);
+    }
+    c->base = m->grant.taken;
+    c->sent = c->base;
 }
 
 static void add_mark(struct world_program *c,
@@ -336,6 +361,7 @@ static bool read_frame(struct world *w, struct world_program *c)
             [SHUFFLE_TAG_OUTCOME] = on_outcome,
             [SHUFFLE_TAG_HEADER] = ignore,
             [SHUFFLE_TAG_WORKER] = on_worker,
+            [SHUFFLE_TAG_POSITION] = on_position,
             [SHUFFLE_TAG_DONE] = on_done,
             [SHUFFLE_TAG_FAIL] = on_fail,
             [SHUFFLE_TAG_RESULT] = on_result,
@@ -412,10 +438,29 @@ static void send_batch(struct world *w, struct world_program *c)
     world_put_frame(w, c, SHUFFLE_TAG_DATA, writer_bytes(&payload));
 }
 
+/* Reports the start of the present group, unless that lies before this source's records. */
+static void put_position(struct world *w, struct world_program *c)
+{
+    uint64_t group = c->sent / GROUP_RECORDS;
+    uint8_t memory[sizeof(group)];
+    struct writer position = writer_of(memory, sizeof(memory));
+
+    if (group * GROUP_RECORDS >= c->base) {
+        writer_u64le(&position, group);
+        world_put(w, c, SHUFFLE_TAG_POSITION,
+                &(struct shuffle_wire_position){
+                        .records = group * GROUP_RECORDS - c->base,
+                        .position = writer_bytes(&position)});
+    }
+}
+
 static void step_source(struct world *w, struct world_program *c)
 {
     while (has_due(w, c) && c->to_node.size < WORLD_LOCAL_BYTES / 2) {
         send_batch(w, c);
+        if (c->name[0] != '\0') {
+            put_position(w, c);
+        }
     }
     if (c->sent == c->records_max) {
         const struct shuffle_wire_mark mark = {

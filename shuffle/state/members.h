@@ -29,6 +29,8 @@ struct shuffle_member_epochs {
     uint64_t epoch; /* a decided one at which that was true */
     bool can_lead; /* its disk works, and it reaches other nodes */
     bool is_waiting; /* it needs an epoch, and the leader does not answer */
+    /* It can remove source names. Weft 0.3 cannot. */
+    bool can_forget;
 };
 
 struct shuffle_member {

@@ -13,6 +13,21 @@ bool shuffle_name_has_same_source(
                    (a->generation == b->generation && a->number == b->number));
 }
 
+bool shuffle_name_is_generated(const struct shuffle_name *name)
+{
+    if (name->name.size != SHUFFLE_GENERATED_NAME_BYTES) {
+        return false;
+    }
+    for (size_t i = 0; i < name->name.size; i++) {
+        uint8_t c = name->name.data[i];
+
+        if ((c < '0' || c > '9') && (c < 'a' || c > 'f')) {
+            return false;
+        }
+    }
+    return true;
+}
+
 const struct shuffle_name *shuffle_names_find(const struct shuffle_names *names,
         struct bytes stage, struct bytes name)
 {
@@ -25,17 +40,24 @@ const struct shuffle_name *shuffle_names_find(const struct shuffle_names *names,
     return NULL;
 }
 
-/* One allocation holds the bytes of both. */
+static struct bytes put_copy(struct writer *w, struct bytes bytes)
+{
+    const uint8_t *start = w->data + w->size;
+
+    writer_put(w, bytes);
+    return bytes_of(start, bytes.size);
+}
+
+/* One allocation holds the stage, the name and the position, in this order. */
 static struct shuffle_name copy_of(const struct shuffle_name *name)
 {
     struct shuffle_name copy = *name;
-    uint8_t *bytes =
-            shuffle_allocated(malloc(name->stage.size + name->name.size + 1));
+    size_t size = name->stage.size + name->name.size + name->position.size + 1;
+    struct writer w = writer_of(shuffle_allocated(malloc(size)), size);
 
-    memcpy(bytes, name->stage.data, name->stage.size);
-    memcpy(bytes + name->stage.size, name->name.data, name->name.size);
-    copy.stage = bytes_of(bytes, name->stage.size);
-    copy.name = bytes_of(bytes + name->stage.size, name->name.size);
+    copy.stage = put_copy(&w, name->stage);
+    copy.name = put_copy(&w, name->name);
+    copy.position = put_copy(&w, name->position);
     return copy;
 }
 

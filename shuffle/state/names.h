@@ -1,16 +1,31 @@
-/* Names under which sources continue, each with the number of its committed records. */
+/* A list of source names, each with what has been committed under it. */
 #pragma once
 
 #include "base/bytes.h"
 
+enum {
+    SHUFFLE_GENERATED_NAME_BYTES = 32,
+};
+
 struct shuffle_name {
     struct bytes stage;
     struct bytes name;
-    uint64_t node; /* that has the name's source; 0 = there is none */
+
+    /* The source that holds the name, or held it last. `node` is 0 once it is released. */
+    uint64_t node;
     uint64_t generation;
-    uint64_t number; /* of the source */
-    uint64_t records; /* committed */
-    uint64_t ended; /* epoch with the last record; 0 = others may follow */
+    uint64_t number;
+
+    /* The number of committed records. */
+    uint64_t records;
+    /* The epoch in which the source reached the end of its input; 0 if it has not. */
+    uint64_t ended;
+    /* The last committed position (shuffle/state/positions.h), which may be empty. */
+    struct bytes position;
+    /* The number of records before the position. It never exceeds `records`. */
+    uint64_t position_at;
+    /* In a request or an epoch: the name is to be removed from the table. */
+    bool is_removed;
 };
 
 /* Each stage and name at most once. Zero-initialised, the list is empty. */
@@ -22,6 +37,9 @@ struct shuffle_names {
 /* True if both have the same source, or none. */
 bool shuffle_name_has_same_source(
         const struct shuffle_name *a, const struct shuffle_name *b);
+
+/* True for names of 32 hexadecimal digits, which pipes and `send --from` generate. */
+bool shuffle_name_is_generated(const struct shuffle_name *name);
 
 /* NULL if the list does not have the stage's name. */
 const struct shuffle_name *shuffle_names_find(const struct shuffle_names *names,

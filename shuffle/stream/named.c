@@ -58,6 +58,32 @@ static uint64_t committed_records(const struct shuffle_source *source)
     return records;
 }
 
+bool shuffle_named_position(struct shuffle_source *source, struct bytes payload)
+{
+    struct shuffle_wire_position position;
+    uint64_t routed = 0;
+
+    for (size_t i = 0; i < source->streams_count; i++) {
+        routed += source->streams[i]->routed_records;
+    }
+    return source->has_name &&
+           shuffle_wire_decode(SHUFFLE_TAG_POSITION, payload, &position) &&
+           position.records <= source->read_records &&
+           shuffle_positions_add(&source->positions, &position, routed);
+}
+
+static void add_cut_position(
+        const struct shuffle_source *source, struct shuffle_name *name)
+{
+    const struct shuffle_position *position =
+            shuffle_positions_find(&source->positions, source->cut_records);
+
+    if (position != NULL) {
+        name->position = bytes_of(position->data, position->size);
+        name->position_at = source->base_records + position->records;
+    }
+}
+
 void shuffle_named_count(struct shuffle_streams *st)
 {
     const struct shuffle_cut *cut = &st->commit.cut;
@@ -73,6 +99,9 @@ void shuffle_named_count(struct shuffle_streams *st)
         }
         name.records = s->base_records +
                        (is_cut ? s->cut_records : committed_records(s));
+        if (is_cut) {
+            add_cut_position(s, &name);
+        }
         if (is_cut && s->is_cut_final) {
             name.node = 0;
             name.ended = s->given_up == NULL ? cut->epoch : 0;
@@ -104,6 +133,9 @@ static void continue_source(struct shuffle_streams *st,
         source->has_name = true;
         source->base_records = name->records;
         source->next_status_ms = st->now_ms;
+        shuffle_notify(st, source->client, SHUFFLE_TAG_POSITION,
+                &(struct shuffle_wire_position){.records = name->position_at,
+                        .position = name->position});
         shuffle_notify(st, source->client, SHUFFLE_TAG_GRANT,
                 &(struct shuffle_wire_grant){
                         .taken = name->records, .is_paused = name->ended != 0});
@@ -118,7 +150,10 @@ static void end_former(struct shuffle_streams *st,
 
     (void)snprintf(reason, sizeof(reason), "a source on node %llu continues %s",
             (unsigned long long)name->node, source->name);
-    shuffle_source_fail(st, source, reason);
+    shuffle_source_fail(st, source,
+            name->node != 0 ? reason
+                            : "its name was released while its node was "
+                              "considered dead");
 }
 
 /* The sinks drop the records of the former source that were not committed. */
@@ -161,6 +196,24 @@ void shuffle_streams_named(struct shuffle_streams *st, uint64_t now_ms,
         end_streams(st, former);
     }
     shuffle_streams_unsettle(st);
+}
+
+void shuffle_streams_name_removed(struct shuffle_streams *st, uint64_t now_ms,
+        const struct shuffle_name *name)
+{
+    const struct shuffle_name released = {
+            .stage = name->stage, .name = name->name};
+    const struct shuffle_stage *stage = shuffle_stage_find(st, name->stage);
+    struct shuffle_sink *sink = stage == NULL ? NULL : stage->sink;
+
+    /* The sink has counted this source as ended, but the table no longer lists it. */
+    if (sink != NULL && sink->counts_names && sink->named_ended > 0 &&
+            name->ended > sink->names_since) {
+        sink->named_ended--;
+    }
+    if (name->node != 0) {
+        shuffle_streams_named(st, now_ms, &released, name);
+    }
 }
 
 void shuffle_streams_name_waits(struct shuffle_streams *st, uint64_t now_ms,

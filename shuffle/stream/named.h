@@ -1,13 +1,14 @@
-/* Sources with a name continue behind the records that are committed under it.
+/* Named sources resume after the records that have been committed under their name.
  *
  *   WAITING ──NAME_WANTED──► all nodes agree ──shuffle_streams_named──► OPENING
  *
- * A name belongs to one source at a time. The nodes agree on that, and on the number of its
- * records before each epoch's cut (node/commit/names.c). So a program that starts again, on any
- * node, learns how many records it need not send.
+ * A name belongs to one source at a time. The nodes agree on its holder, and on its record count
+ * and position at each cut (node/commit/names.c). A program that starts again, on any node,
+ * therefore learns where to resume.
  *
- * When the nodes give the name to another source, the former one has ended, or its node was
- * lost. If that node returns, its source fails, and sinks drop what they have of it. */
+ * A name passes to another source, or is removed, only if its previous source has ended or its
+ * node is considered dead. If that node returns, the previous source fails, and the sinks drop
+ * its uncommitted records. */
 #pragma once
 
 #include "shuffle/state/names.h"
@@ -17,7 +18,12 @@
 bool shuffle_named_may_open(
         struct shuffle_streams *st, struct shuffle_source *source);
 
-/* Lists the present sources that have their names, with the records that the cut includes. */
+/* Takes a POSITION frame from the source's program. Returns false if the frame is invalid. */
+bool shuffle_named_position(
+        struct shuffle_source *source, struct bytes payload);
+
+/* Lists the local sources that hold a name, each with its record count at the cut. The position
+ * is empty unless the cut includes one that the source has reported. */
 void shuffle_named_count(struct shuffle_streams *st);
 
 /* A node has joined that does not know names: their sources end. */
@@ -28,6 +34,10 @@ void shuffle_named_fail(struct shuffle_streams *st);
 /* The name belongs to that source from now on; `former` had it before. */
 void shuffle_streams_named(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_name *name, const struct shuffle_name *former);
+
+/* The name has been removed from the table. `name` is its last entry. */
+void shuffle_streams_name_removed(struct shuffle_streams *st, uint64_t now_ms,
+        const struct shuffle_name *name);
 
 /* Why the source with that number does not have its name yet. */
 void shuffle_streams_name_waits(struct shuffle_streams *st, uint64_t now_ms,

@@ -26,6 +26,7 @@
 
 #include "shuffle/state/marks.h"
 #include "shuffle/state/placement.h"
+#include "shuffle/state/positions.h"
 #include "shuffle/state/waits.h"
 #include "shuffle/stream/outstream.h"
 #include "shuffle/stream/programs.h"
@@ -49,6 +50,8 @@ struct shuffle_source {
     char name[SHUFFLE_STAGE_MAX + 1]; /* shuffle/stream/named.h; "" = none */
     bool has_name; /* the nodes have agreed that this source continues it */
     uint64_t base_records; /* committed under the name before */
+    /* Their record counts do not include `base_records`. */
+    struct shuffle_positions positions;
     uint64_t name_ms; /* when the name is requested (again) */
     uint64_t waits_ms; /* since when it waits for the name, plus 1; or 0 */
     uint32_t want; /* sinks to wait for */

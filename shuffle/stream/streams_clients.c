@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <stdio.h>
 
+#include "shuffle/stream/named.h"
 #include "shuffle/stream/route.h"
 #include "shuffle/stream/send.h"
 #include "shuffle/stream/workers.h"
@@ -159,7 +160,7 @@ void shuffle_streams_ended(
 
     if (sink != NULL && sources > sink->named_ended) {
         sink->ended += sources - sink->named_ended;
-        sink->named_ended = sources; /* names may be forgotten later */
+        sink->named_ended = sources;
         shuffle_streams_unsettle(st);
     }
 }
@@ -228,6 +229,9 @@ bool shuffle_streams_client(struct shuffle_streams *st, uint64_t now_ms,
     } else if (program != NULL && program->source != NULL &&
                tag == SHUFFLE_TAG_HEADER) {
         is_fine = shuffle_route_header(st, program->source, payload);
+    } else if (program != NULL && program->source != NULL &&
+               tag == SHUFFLE_TAG_POSITION) {
+        is_fine = shuffle_named_position(program->source, payload);
     } else if (program != NULL) {
         shuffle_program_make_due(st, program);
         is_fine = is_fine && from_program(st, program, tag, &frame, &own);
