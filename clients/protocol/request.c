@@ -31,6 +31,7 @@ static const char *const names[] = {
         [REQUEST_KEYS_USE] = "keys_use",
         [REQUEST_KEYS_REMOVE] = "keys_remove",
         [REQUEST_STATUS] = "status",
+        [REQUEST_FORGET_SOURCE] = "forget_source",
 };
 
 const char *request_name(enum request_command command)
@@ -66,7 +67,8 @@ static void add_flag(struct writer *w, const char *name, bool flag)
 char *request_format(const struct request *r)
 {
     size_t capacity =
-            ESCAPE_MAX * (r->key.size + r->value.size + r->prefix.size) +
+            ESCAPE_MAX * (r->key.size + r->value.size + r->prefix.size +
+                                 r->stage.size + r->name.size) +
             FIELDS_BYTES;
     char *json = malloc(capacity);
     struct writer w = writer_of(json, capacity);
@@ -79,6 +81,10 @@ char *request_format(const struct request *r)
     add_text(&w, ",\"key\":", r->key);
     add_text(&w, ",\"value\":", r->value);
     add_text(&w, ",\"prefix\":", r->prefix);
+    if (r->command == REQUEST_FORGET_SOURCE) {
+        add_text(&w, ",\"stage\":", r->stage);
+        add_text(&w, ",\"name\":", r->name);
+    }
     if (r->node != 0) {
         add_digits(&w, ",\"node\":", r->node);
     }

@@ -29,6 +29,7 @@ enum request_command {
     REQUEST_KEYS_USE,
     REQUEST_KEYS_REMOVE,
     REQUEST_STATUS, /* `value` says what a program of the stage `key` does */
+    REQUEST_FORGET_SOURCE, /* removes the source `name` of `stage` */
 };
 
 enum {
@@ -40,6 +41,8 @@ struct request {
     struct bytes key;
     struct bytes value;
     struct bytes prefix;
+    struct bytes stage;
+    struct bytes name;
     uint64_t node; /* 0 = this node */
     uint64_t wait; /* for members: how many must be live and active */
     uint64_t epoch;

@@ -67,6 +67,8 @@ static int read_fields(
     r->key = json_text(object, "key");
     r->value = json_text(object, "value");
     r->prefix = json_text(object, "prefix");
+    r->stage = json_text(object, "stage");
+    r->name = json_text(object, "name");
     r->wait = json_number(object, "wait");
     r->ttl = json_flag(object, "ttl");
     r->keep = json_flag(object, "keep");

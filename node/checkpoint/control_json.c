@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text/base64.h"
 #include "base/text/json_walk.h"
 #include "base/text/write_json.h"
 
@@ -11,7 +12,7 @@
  * `phases`; Weft's have one bit per phase that they belong to. */
 
 enum {
-    FIELDS_MAX = 21,
+    FIELDS_MAX = 22,
     WORD_BYTES = 32, /* longer than any name or word below */
     PREPARE = 1 << CONTROL_PREPARE,
     COMMIT = 1 << CONTROL_COMMIT,
@@ -24,9 +25,8 @@ enum {
             1 << CONTROL_CANCEL,
     STATE = 1 << CONTROL_PROMISE | 1 << CONTROL_REFUSE | 1 << CONTROL_STATE,
 
-    OPTIONAL =
-            1
-            << 30, /* absent if it is 0 or empty; version 0.2 does not know it */
+    /* The field is absent if it is 0, false or empty. Earlier releases ignore it. */
+    OPTIONAL = 1 << 30,
 };
 
 enum kind {
@@ -45,6 +45,7 @@ enum kind {
     TEXT,
     TEXT_OR_NULL, /* `count_at` is that of the flag */
     STAGE,
+    POSITION, /* "AAE=", in base64 */
     PLACE, /* {"epoch":"5","sinks":[…]} */
     PACKED_SINKS, /* [["1","1767225600000","3"]], packed as on the wire */
     NAME, /* {"stage":"words","name":"import",…} */
@@ -159,6 +160,7 @@ static const struct field STEPS[] = {
                 1 << CONTROL_ACCEPT | 1 << CONTROL_DECIDED |
                         1 << CONTROL_WRITTEN | 1 << CONTROL_WANT | STATE |
                         OPTIONAL},
+        {"removal_epoch", DIGITS, S(removal_epoch), 0, STATE | OPTIONAL},
         {"log", TEXT, S(log), 0, STATE},
         {"accepted", TEXT, S(accepted), 0, STATE},
         {"reason", TEXT, S(reason), 0,
@@ -179,6 +181,7 @@ static const struct field EPOCHS_FIELDS[] = {
         {"epoch", DIGITS, M(epoch), 0, 0},
         {"can_lead", BOOLEAN, M(can_lead), 0, 0},
         {"is_waiting", BOOLEAN, M(is_waiting), 0, 0},
+        {"can_forget", BOOLEAN, M(can_forget), 0, OPTIONAL},
 };
 
 static const struct field PLACE_FIELDS[] = {
@@ -194,6 +197,9 @@ static const struct field NAME_FIELDS[] = {
         {"number", DIGITS, N(number), 0, 0},
         {"records", DIGITS, N(records), 0, 0},
         {"ended", DIGITS, N(ended), 0, 0},
+        {"position", POSITION, N(position), 0, OPTIONAL},
+        {"position_at", DIGITS, N(position_at), 0, OPTIONAL},
+        {"removed", BOOLEAN, N(is_removed), 0, OPTIONAL},
 };
 
 static_assert(COUNT_OF(ANNOUNCEMENT) <= FIELDS_MAX, "room for all values");
@@ -323,6 +329,28 @@ static bool read_text(
 
     *text = end_text(m, &w);
     return ok;
+}
+
+static bool read_position(
+        struct control_memory *m, struct bytes value, struct bytes *position)
+{
+    uint8_t memory[2 * SHUFFLE_POSITION_MAX];
+    struct writer text = writer_of(memory, sizeof(memory));
+    struct writer w = begin_text(m);
+    bool ok = json_walk_text(value, &text) &&
+              base64_decode(&w, writer_bytes(&text));
+
+    *position = end_text(m, &w);
+    return ok && position->size <= SHUFFLE_POSITION_MAX;
+}
+
+/* Lists are read into memory that is not cleared, so optional fields are reset first. */
+static bool read_name(
+        struct control_memory *m, struct bytes value, struct shuffle_name *name)
+{
+    *name = (struct shuffle_name){.node = 0};
+    return read_object(m, value, NAME_FIELDS, COUNT_OF(NAME_FIELDS), name) &&
+           name->position_at <= name->records;
 }
 
 /* --- packed sinks --- */
@@ -465,7 +493,9 @@ static bool read_value(struct control_memory *m, enum kind kind,
     case PACKED_SINKS:
         return read_packed(m, value, at);
     case NAME:
-        return read_object(m, value, NAME_FIELDS, COUNT_OF(NAME_FIELDS), at);
+        return read_name(m, value, at);
+    case POSITION:
+        return read_position(m, value, at);
     case GENERATIONS:
         members = *count;
         return read_list(m, &LISTS[kind], value, at, count) &&
@@ -523,6 +553,11 @@ static void put_value(
     case TEXT_OR_NULL:
     case STAGE:
         json_write_text(w, *(const struct bytes *)at);
+        break;
+    case POSITION:
+        json_write(w, "\"");
+        base64_encode(w, *(const struct bytes *)at);
+        json_write(w, "\"");
         break;
     case PLACE:
         put_object(w, PLACE_FIELDS, COUNT_OF(PLACE_FIELDS), 0, at);
@@ -693,12 +728,18 @@ static bool find_values(struct bytes object, const struct field *fields,
     return true;
 }
 
-/* Reads LaminarDB's fields (`phases` is 0), or those of a phase. */
+/* True if the field belongs to every phase of its record. */
+static bool is_common(const struct field *f)
+{
+    return (f->phases & ~(unsigned)OPTIONAL) == 0;
+}
+
+/* Reads the common fields if `phases` is 0, and otherwise the fields of these phases. */
 static bool read_values(struct control_memory *m, const struct field *fields,
         size_t count, const struct value *values, unsigned phases, void *record)
 {
     for (size_t i = 0; i < count; i++) {
-        bool is_read = phases == 0 ? fields[i].phases == 0
+        bool is_read = phases == 0 ? is_common(&fields[i])
                                    : (fields[i].phases & phases) != 0;
 
         if (is_read && !read_field(m, &fields[i], &values[i], record)) {
@@ -719,16 +760,26 @@ static bool read_object(struct control_memory *m, struct bytes object,
 
 static bool is_absent(const struct field *f, const uint8_t *record)
 {
-    return (f->phases & OPTIONAL) != 0 &&
-           (f->kind >= IDS ? *(const size_t *)(record + f->count_at)
-                           : *(const uint64_t *)(record + f->at)) == 0;
+    const void *at = record + f->at;
+
+    if ((f->phases & OPTIONAL) == 0) {
+        return false;
+    }
+    if (f->kind == BOOLEAN) {
+        return !*(const bool *)at;
+    }
+    if (f->kind == POSITION) {
+        return ((const struct bytes *)at)->size == 0;
+    }
+    return (f->kind >= IDS ? *(const size_t *)(record + f->count_at)
+                           : *(const uint64_t *)at) == 0;
 }
 
 static void put_object(struct writer *w, const struct field *fields,
         size_t count, unsigned phases, const void *record)
 {
     for (size_t i = 0; i < count; i++) {
-        if ((fields[i].phases == 0 || (fields[i].phases & phases) != 0) &&
+        if ((is_common(&fields[i]) || (fields[i].phases & phases) != 0) &&
                 !is_absent(&fields[i], record)) {
             json_write(w, i == 0 ? "{\"" : ",\"");
             put_field(w, &fields[i], record);

@@ -37,7 +37,8 @@
  *
  *   weft:sinks         {"lines":"4","words":"3"}       stage and sink number
  *   weft:commits       the same for committing sinks; published by nodes that commit
- *   weft:epochs        {"keeper":"1","epoch":"12","can_lead":true,"is_waiting":false}
+ *   weft:epochs        {"keeper":"1","epoch":"12","can_lead":true,"is_waiting":false,
+ *                       "can_forget":true}
  *   weft:place:STAGE   {"epoch":"0","sinks":[["1","1767225600000","3"]]}
  *                                       of each sink: node, generation, number
  *
@@ -199,6 +200,8 @@ struct control_commit {
      * all, WANT one that is requested */
     const struct shuffle_name *names;
     size_t names_count;
+    /* PROMISE, REFUSE, STATE: the latest epoch that removed a name, or 0 */
+    uint64_t removal_epoch;
     struct bytes log; /* PROMISE, REFUSE, STATE: node/commit/log.h */
     /* PROMISE, REFUSE, STATE: an ACCEPT record, or empty */
     struct bytes accepted;

@@ -34,7 +34,7 @@ static bool restore(struct commit *c, const char *stored)
         c->keeper = r.keeper;
         c->keeper_epoch = r.keeper_epoch != 0 ? r.keeper_epoch : r.epoch;
         commit_take_places(c, &r);
-        commit_names_replace(c, &r);
+        commit_names_replace(c, &r, 0);
         c->is_unsure = c->places_count > 0;
     }
     control_memory_close(&memory);
@@ -47,12 +47,13 @@ int commit_init(struct commit *c, const struct commit_options *options,
     memset(c, 0, sizeof(*c));
     c->options = *options;
     c->members = members;
-    shuffle_members_set(
-            &c->own, &(struct shuffle_member){.id = options->id,
-                             .generation = options->generation,
-                             .live = true,
-                             .can_commit = options->has_disk,
-                             .epochs = {.is_known = true, .can_lead = true}});
+    shuffle_members_set(&c->own, &(struct shuffle_member){.id = options->id,
+                                         .generation = options->generation,
+                                         .live = true,
+                                         .can_commit = options->has_disk,
+                                         .epochs = {.is_known = true,
+                                                 .can_lead = true,
+                                                 .can_forget = true}});
     c->must_plan = true;
     c->ask_ms = UINT64_MAX;
     c->sign_ms = UINT64_MAX;
@@ -331,6 +332,7 @@ void commit_check(const struct commit *c)
     assert(commit_compare_terms(c->accepted.term, c->promised) <= 0);
     assert(c->cut == 0 || c->epoch == head + 1);
     assert(c->cut_epoch <= head);
+    assert(c->names.count <= CONTROL_NAMES_MAX);
     for (size_t i = 1; i < c->log.count; i++) {
         assert(c->log.ranges[i - 1].last <= c->log.ranges[i].last);
     }

@@ -44,8 +44,8 @@
  * decided epochs gets them with the state; if one of them had a cut of a stage without this
  * node, its sources and sinks of that stage end, for others have taken their place.
  *
- * Names. Epochs also record under which names sources continue, and how many of their records
- * are committed (node/commit/names.c).
+ * Names. Epochs also maintain the table of source names, with the committed record count and
+ * position of each (node/commit/names.c).
  *
  * Only nodes with a `data_dir` take part. A stage is placed for the first time only when
  * every live node is one of them.
@@ -65,6 +65,15 @@ enum {
     COMMIT_STAGES_MAX = CONTROL_STAGES_MAX,
     COMMIT_LOST_MAX = 256, /* lost sinks that are still in a placement */
     COMMIT_SLOW_MAX = 16,
+    /* Users who have no more source names than this never lose one by eviction. */
+    COMMIT_USER_NAMES_KEPT = CONTROL_NAMES_MAX / 2,
+};
+
+/* Why a source name has left the table. */
+enum commit_removal {
+    COMMIT_FORGOTTEN, /* by `weft forget source` */
+    COMMIT_EVICTED, /* to make room for another name */
+    COMMIT_REMOVED_MEANWHILE, /* in an epoch that this node has missed */
 };
 
 enum commit_action_type {
@@ -77,6 +86,7 @@ enum commit_action_type {
             BLOCKED, with those that go on */
     COMMIT_MEMBERS, /* record: BLOCKED, with those of the next cut */
     COMMIT_NAMED, /* record: a source has a name from now on; the second one had it before */
+    COMMIT_NAME_REMOVED, /* removal; record: the last entry of the name */
     COMMIT_LOG, /* text */
 };
 
@@ -86,6 +96,7 @@ struct commit_action {
     uint64_t cut;
     uint64_t epoch;
     enum shuffle_outcome_code outcome;
+    enum commit_removal removal;
     const char *text; /* this and the next are valid until the next call */
     /* without log, accepted value and reason */
     const struct control_commit *record;
@@ -201,6 +212,7 @@ struct commit {
     uint64_t keeper_epoch; /* the first with that keeper; or a later one */
     uint64_t cut_epoch; /* the latest with a cut */
     struct shuffle_names names; /* of sources */
+    uint64_t removal_epoch; /* the latest that removed a name */
 
     struct commit_place places[COMMIT_STAGES_MAX];
     size_t places_count;
@@ -247,7 +259,8 @@ struct commit {
     /* the latest that has to be decided, with or without a cut */
     uint64_t wanted_epoch;
     bool must_plan; /* placements may have to change */
-    struct shuffle_names requested; /* that the next epoch can give */
+    /* Names that the next epoch should grant or remove. */
+    struct shuffle_names requested;
     bool must_count; /* a name is requested whose source may have ended: a cut shows it */
     struct commit_lost lost[COMMIT_LOST_MAX];
     size_t lost_count;
@@ -332,7 +345,13 @@ void commit_want(struct commit *c, uint64_t now_ms, struct bytes stage,
 void commit_want_name(struct commit *c, uint64_t now_ms,
         const struct shuffle_name *wanted, char why[static SHUFFLE_WAIT_BYTES]);
 
-/* The number of sources with names that have ended behind that epoch. */
+/* Asks the leader to remove the name of a source; only `stage` and `name` are used. `since` is
+ * the latest decided epoch at the first call. Repeat the call until COMMIT_NAME_REMOVED, or until
+ * it returns an error because the name does not exist, is in use or cannot be removed. */
+int commit_forget_name(struct commit *c, uint64_t now_ms,
+        const struct shuffle_name *name, uint64_t since, struct error *err);
+
+/* The number of the stage's named sources that have ended after the epoch `since`. */
 uint64_t commit_names_ended(
         const struct commit *c, struct bytes stage, uint64_t since);
 

@@ -137,7 +137,7 @@ void commit_catch_up(
     }
     if (!c->has_joined) {
         commit_take_places(c, r);
-        commit_names_replace(c, r);
+        commit_names_replace(c, r, head);
         c->is_unsure = true;
         set_decided(c, now_ms, r->keeper);
         return;
@@ -155,7 +155,7 @@ void commit_catch_up(
     }
     action.record = r;
     commit_emit(c, action);
-    commit_names_replace(c, r);
+    commit_names_replace(c, r, head);
     c->is_unsure = false;
     set_decided(c, now_ms, r->keeper);
 }

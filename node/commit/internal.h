@@ -8,6 +8,12 @@
 
 enum {
     COMMIT_SIGN_MS = 400, /* between signs of life while a cut is written */
+    /* The value of `ended` in the entry that evicts a name. Weft 0.3 ignores `removed`, and
+     * evicts the name that ended first. No source ends in epoch 1, which never has a cut, so
+     * those nodes evict the same name. */
+    COMMIT_EVICTED_EPOCH = 1,
+    /* A name that is still held after this many epochs has a running source. */
+    COMMIT_FORGET_EPOCHS = 4,
 };
 
 static inline struct commit_term commit_term_of(const struct control_commit *r)
@@ -180,14 +186,24 @@ void commit_blocked_decided(struct commit *c, uint64_t now_ms);
 /* Once a second: reports waiting stages to the members, and asks silent ones for an answer. */
 void commit_blocked_tick(struct commit *c, uint64_t now_ms);
 
-/* --- names.c: sources that continue --- */
+/* --- name_requests.c: granting and removing source names --- */
 
-/* WANT: notes the names that can be given to sources of that node. */
+/* At the leader: notes the requests of a WANT from that node. */
 void commit_names_request(
         struct commit *c, uint64_t from, const struct control_commit *r);
 
-/* Those that the next epoch gives; freed by the caller. */
-struct shuffle_names commit_names_give(struct commit *c);
+/* Turns the noted requests into the changes of the next epoch. The caller frees the list. */
+struct shuffle_names commit_names_plan(struct commit *c);
+
+/* --- names.c: the table of source names --- */
+
+/* The table's entry with the same stage and name, or NULL. */
+const struct shuffle_name *commit_names_find(
+        const struct commit *c, const struct shuffle_name *name);
+
+/* True if the node of the name's source is live and has not been restarted since. */
+bool commit_names_is_held(
+        const struct commit *c, const struct shuffle_name *name);
 
 /* This node's part of a cut: the sources that have names here. */
 void commit_names_count(struct commit *c, const struct shuffle_names *present);
@@ -197,9 +213,13 @@ void commit_names_count(struct commit *c, const struct shuffle_names *present);
 void commit_names_collect(struct commit *c, const struct control_commit *r);
 bool commit_names_complete(struct commit *c);
 
-/* An epoch is decided, or another node's state has more of them. */
+/* Applies the changes of a decided epoch. */
 void commit_names_apply(struct commit *c, const struct control_commit *r);
-void commit_names_replace(struct commit *c, const struct control_commit *r);
+
+/* Replaces the table by the one of a stored or received state. `head` is the latest epoch that
+ * this node knew before. */
+void commit_names_replace(
+        struct commit *c, const struct control_commit *r, uint64_t head);
 
 /* --- waiting.c: why stages wait, for people --- */
 

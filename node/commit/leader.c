@@ -272,7 +272,7 @@ static uint64_t next_keeper(
 static void propose(
         struct commit *c, uint64_t now_ms, const struct commit_plan *plan)
 {
-    struct shuffle_names names = commit_names_give(c);
+    struct shuffle_names names = commit_names_plan(c);
     bool has_cut = names.count == 0 && must_cut(c, plan);
     bool is_useful = has_cut || c->must_plan || c->lead.is_new ||
                      names.count > 0 || is_outcome_wanted(c);

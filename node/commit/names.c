@@ -1,14 +1,19 @@
-/* Names under which sources continue (shuffle/stream/named.h).
+/* The replicated table of source names (shuffle/stream/named.h).
  *
- * An epoch without a cut gives a name to the source that requests it, if the former one has
- * ended, or its node is not live. An epoch with a cut has the number of records that are
- * committed then. Both are parts of the decided value, so all nodes agree on them. */
+ * The table changes only through decided epochs, so all nodes hold the same table at the same
+ * epoch. An epoch without a cut grants names to sources and removes names
+ * (node/commit/name_requests.c). An epoch with a cut updates the record count and the position
+ * of each name whose source took part in the cut. */
 #include "node/commit/internal.h"
 
-#include <stdio.h>
+const struct shuffle_name *commit_names_find(
+        const struct commit *c, const struct shuffle_name *name)
+{
+    return shuffle_names_find(&c->names, name->stage, name->name);
+}
 
-/* The node that has the name's source is live, and has not been restarted since. */
-static bool is_held(const struct commit *c, const struct shuffle_name *name)
+bool commit_names_is_held(
+        const struct commit *c, const struct shuffle_name *name)
 {
     const struct shuffle_member_entry *entry =
             name->node == 0 ? NULL : commit_find_node(c, name->node);
@@ -17,95 +22,44 @@ static bool is_held(const struct commit *c, const struct shuffle_name *name)
            entry->facts.generation == name->generation;
 }
 
-/* The name that ended first, or the number of names. */
-static size_t find_oldest(const struct shuffle_names *names)
+uint64_t commit_names_ended(
+        const struct commit *c, struct bytes stage, uint64_t since)
 {
-    size_t oldest = names->count;
+    uint64_t count = 0;
 
-    for (size_t i = 0; i < names->count; i++) {
-        if (names->items[i].ended != 0 && names->items[i].node == 0 &&
-                (oldest == names->count ||
-                        names->items[i].ended < names->items[oldest].ended)) {
-            oldest = i;
-        }
+    for (size_t i = 0; i < c->names.count; i++) {
+        count += c->names.items[i].ended > since &&
+                                 bytes_equal(c->names.items[i].stage, stage)
+                         ? 1
+                         : 0;
     }
-    return oldest;
+    return count;
 }
 
-static bool has_room(const struct commit *c)
+/* --- counts and positions in a cut --- */
+
+/* A source that has reported no position yet keeps the position that it resumed from. */
+static void count_source(struct commit *c, struct shuffle_name name)
 {
-    return c->names.count < CONTROL_NAMES_MAX ||
-           find_oldest(&c->names) < c->names.count;
-}
+    const struct shuffle_name *known = commit_names_find(c, &name);
 
-static const struct shuffle_name *find_known(
-        const struct commit *c, const struct shuffle_name *name)
-{
-    return shuffle_names_find(&c->names, name->stage, name->name);
-}
-
-static bool is_free(const struct commit *c, const struct shuffle_name *wanted)
-{
-    const struct shuffle_name *known = find_known(c, wanted);
-
-    return known == NULL ? has_room(c) : !is_held(c, known);
-}
-
-/* --- requests --- */
-
-void commit_names_request(
-        struct commit *c, uint64_t from, const struct control_commit *r)
-{
-    for (size_t i = 0; i < r->names_count && commit_can_split(c); i++) {
-        const struct shuffle_name *wanted = &r->names[i];
-        const struct shuffle_name *known = find_known(c, wanted);
-
-        if (known != NULL && shuffle_name_has_same_source(known, wanted)) {
-            commit_send_state(c, from, CONTROL_STATE, 0, "");
-        } else if (is_free(c, wanted)) {
-            shuffle_names_set(&c->requested, wanted);
-        } else {
-            c->must_count = true;
-            c->is_wanted = true;
-        }
+    if (known != NULL && name.position.size == 0) {
+        name.position = known->position;
+        name.position_at = known->position_at;
     }
-}
-
-struct shuffle_names commit_names_give(struct commit *c)
-{
-    struct shuffle_names given = {.items = NULL};
-
-    for (size_t i = 0; i < c->requested.count; i++) {
-        struct shuffle_name name = c->requested.items[i];
-        const struct shuffle_name *known = find_known(c, &name);
-
-        if (is_free(c, &name)) {
-            name.records = known == NULL ? 0 : known->records;
-            name.ended = known == NULL ? 0 : known->ended;
-            shuffle_names_set(&given, &name);
-        }
+    if (known == NULL || known->records != name.records ||
+            known->position_at != name.position_at ||
+            !bytes_equal(known->position, name.position) ||
+            !shuffle_name_has_same_source(known, &name)) {
+        shuffle_names_set(&c->counted, &name);
     }
-    shuffle_names_clear(&c->requested);
-    return given;
-}
-
-/* --- counts --- */
-
-static bool has_changed(const struct commit *c, const struct shuffle_name *name)
-{
-    const struct shuffle_name *known = find_known(c, name);
-
-    return known == NULL || known->records != name->records ||
-           !shuffle_name_has_same_source(known, name);
 }
 
 void commit_names_count(struct commit *c, const struct shuffle_names *present)
 {
     shuffle_names_clear(&c->counted);
     for (size_t i = 0; i < present->count; i++) {
-        if (has_changed(c, &present->items[i])) {
-            shuffle_names_set(&c->counted, &present->items[i]);
-        }
+        count_source(c, present->items[i]);
     }
     for (size_t i = 0; i < c->names.count; i++) {
         struct shuffle_name name = c->names.items[i];
@@ -113,7 +67,7 @@ void commit_names_count(struct commit *c, const struct shuffle_names *present)
         if (name.node == c->options.id &&
                 name.generation == c->options.generation &&
                 shuffle_names_find(present, name.stage, name.name) == NULL) {
-            name.node = 0; /* its source has failed */
+            name.node = 0; /* Its source has failed, so the name is released. */
             shuffle_names_set(&c->counted, &name);
         }
     }
@@ -136,15 +90,16 @@ bool commit_names_complete(struct commit *c)
     r = commit_read_value(c, &c->lead.value);
     r.names = c->lead.names.items;
     r.names_count = c->lead.names.count;
-    return commit_can_split(c) && commit_copy_value(c, &c->lead.value, &r);
+    return r.names_count <= CONTROL_NAMES_MAX && commit_can_split(c) &&
+           commit_copy_value(c, &c->lead.value, &r);
 }
 
-/* --- decided names --- */
+/* --- decided epochs --- */
 
-/* Reports to the streams that the name has another source. */
-static void report_name(struct commit *c, const struct shuffle_name *name)
+/* Tells the streams if the name now belongs to another source. */
+static void report_holder(struct commit *c, const struct shuffle_name *name)
 {
-    const struct shuffle_name *known = find_known(c, name);
+    const struct shuffle_name *known = commit_names_find(c, name);
     struct shuffle_name pair[2] = {
             *name, {.stage = name->stage, .name = name->name}};
     const struct control_commit r = {
@@ -159,15 +114,54 @@ static void report_name(struct commit *c, const struct shuffle_name *name)
     }
 }
 
-/* A source that is started again after its end has still ended until it has more records. */
+/* `known` is an entry of the table, or NULL. */
+static void remove_name(struct commit *c, const struct shuffle_name *known,
+        enum commit_removal removal)
+{
+    const struct control_commit r = {
+            .step = CONTROL_DECIDED, .names = known, .names_count = 1};
+
+    if (known != NULL) {
+        commit_emit(c, (struct commit_action){.type = COMMIT_NAME_REMOVED,
+                               .removal = removal,
+                               .record = &r});
+        shuffle_names_remove(&c->names, (size_t)(known - c->names.items));
+    }
+}
+
+/* A leader of Weft 0.3 does not list evictions. It expects every node with a full table to
+ * evict the released name that ended first, and it may grant more names than can be evicted.
+ * Returns false if there is no room. */
+static bool make_room(struct commit *c)
+{
+    const struct shuffle_name *oldest = NULL;
+
+    for (size_t i = 0;
+            c->names.count == CONTROL_NAMES_MAX && i < c->names.count; i++) {
+        const struct shuffle_name *name = &c->names.items[i];
+
+        if (name->ended != 0 && name->node == 0 &&
+                (oldest == NULL || name->ended < oldest->ended)) {
+            oldest = name;
+        }
+    }
+    remove_name(c, oldest, COMMIT_EVICTED);
+    return c->names.count < CONTROL_NAMES_MAX;
+}
+
+/* A grant for which there is no room is ignored, and its source requests the name again. */
 static void set_name(struct commit *c, const struct shuffle_name *name)
 {
-    const struct shuffle_name *known = find_known(c, name);
+    const struct shuffle_name *known = commit_names_find(c, name);
     struct shuffle_name next = *name;
 
-    if (known == NULL && c->names.count == CONTROL_NAMES_MAX) {
-        shuffle_names_remove(&c->names, find_oldest(&c->names));
+    if (known == NULL && !make_room(c)) {
+        return;
     }
+    if (name->node != 0) {
+        report_holder(c, name);
+    }
+    /* A finished source that is started again counts as ended until it adds records. */
     if (known != NULL && name->ended == 0 && name->records == known->records) {
         next.ended = known->ended;
     }
@@ -177,84 +171,42 @@ static void set_name(struct commit *c, const struct shuffle_name *name)
 void commit_names_apply(struct commit *c, const struct control_commit *r)
 {
     for (size_t i = 0; i < r->names_count; i++) {
-        if (r->names[i].node != 0) {
-            report_name(c, &r->names[i]);
-        }
-        set_name(c, &r->names[i]);
-    }
-}
+        const struct shuffle_name *name = &r->names[i];
 
-/* Nodes of version 0.2 have no names in their states: then these have not changed. */
-void commit_names_replace(struct commit *c, const struct control_commit *r)
-{
-    for (size_t i = 0; i < r->names_count; i++) {
-        report_name(c, &r->names[i]);
-    }
-    if (r->names_count > 0) {
-        shuffle_names_clear(&c->names);
-    }
-    for (size_t i = 0; i < r->names_count; i++) {
-        shuffle_names_set(&c->names, &r->names[i]);
-    }
-}
-
-uint64_t commit_names_ended(
-        const struct commit *c, struct bytes stage, uint64_t since)
-{
-    uint64_t count = 0;
-
-    for (size_t i = 0; i < c->names.count; i++) {
-        count += c->names.items[i].ended > since &&
-                                 bytes_equal(c->names.items[i].stage, stage)
-                         ? 1
-                         : 0;
-    }
-    return count;
-}
-
-/* --- for the source that waits --- */
-
-static uint64_t find_earlier_version(const struct commit *c)
-{
-    for (size_t i = 0; i < c->members->count; i++) {
-        const struct shuffle_member_entry *entry = &c->members->items[i];
-
-        if (commit_is_voter(entry) && !entry->facts.epochs.is_known) {
-            return entry->facts.id;
+        if (name->is_removed) {
+            remove_name(c, commit_names_find(c, name),
+                    name->ended == COMMIT_EVICTED_EPOCH ? COMMIT_EVICTED
+                                                        : COMMIT_FORGOTTEN);
+            c->removal_epoch = r->epoch;
+        } else {
+            set_name(c, name);
         }
     }
-    return 0;
 }
 
-void commit_want_name(struct commit *c, uint64_t now_ms,
-        const struct shuffle_name *wanted, char why[static SHUFFLE_WAIT_BYTES])
+void commit_names_replace(
+        struct commit *c, const struct control_commit *r, uint64_t head)
 {
-    const struct shuffle_name *known = find_known(c, wanted);
-    uint64_t earlier = find_earlier_version(c);
-    int size = (int)wanted->name.size;
-    const char *name = (const char *)wanted->name.data;
+    struct shuffle_names names = {.items = NULL};
 
-    if (earlier != 0) {
-        (void)snprintf(why, SHUFFLE_WAIT_BYTES,
-                "waits for an upgrade of node %" PRIu64
-                ", whose version of Weft knows no names of sources",
-                earlier);
+    /* The state of a Weft 0.2 node has no names at all, which does not remove ours. */
+    if (r->names_count == 0 && r->removal_epoch <= head) {
         return;
     }
-    if (known != NULL && is_held(c, known)) {
-        (void)snprintf(why, SHUFFLE_WAIT_BYTES,
-                "waits for the source on node %" PRIu64
-                " that has the name %.*s",
-                known->node, size, name);
-    } else if (known == NULL && !has_room(c)) {
-        (void)snprintf(why, SHUFFLE_WAIT_BYTES,
-                "waits until one of %d sources with other names has ended",
-                CONTROL_NAMES_MAX);
-    } else {
-        (void)snprintf(why, SHUFFLE_WAIT_BYTES,
-                "waits until all nodes know its name %.*s", size, name);
+    for (size_t i = 0; i < r->names_count; i++) {
+        report_holder(c, &r->names[i]);
+        shuffle_names_set(&names, &r->names[i]);
     }
-    commit_want_record(c, now_ms,
-            &(struct control_commit){
-                    .step = CONTROL_WANT, .names = wanted, .names_count = 1});
+    for (size_t i = c->names.count; i > 0; i--) {
+        const struct shuffle_name *known = &c->names.items[i - 1];
+
+        if (shuffle_names_find(&names, known->stage, known->name) == NULL) {
+            remove_name(c, known, COMMIT_REMOVED_MEANWHILE);
+        }
+    }
+    shuffle_names_clear(&c->names);
+    c->names = names;
+    if (c->removal_epoch < r->removal_epoch) {
+        c->removal_epoch = r->removal_epoch;
+    }
 }

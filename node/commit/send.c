@@ -38,6 +38,7 @@ static const struct control_commit *copy_record(
     for (size_t i = 0; i < r->names_count; i++) {
         names[i].stage = copy_bytes(c, names[i].stage);
         names[i].name = copy_bytes(c, names[i].name);
+        names[i].position = copy_bytes(c, names[i].position);
     }
     copy.names = names;
     copy.places = places;
@@ -103,6 +104,7 @@ bool commit_write_state(struct commit *c, enum control_step step,
             .behind = behind,
             .names = c->names.items,
             .names_count = c->names.count,
+            .removal_epoch = c->removal_epoch,
             .accepted = bytes_text(
                     c->accepted.text == NULL ? "" : c->accepted.text),
             .reason = bytes_text(reason)};

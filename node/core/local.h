@@ -82,6 +82,8 @@ enum local_wait {
     LOCAL_WAIT_NODE, /* for the answer of `wait_node` to question `wait_count` */
     LOCAL_WAIT_EVENTS, /* for changes of members, keys and checkpoints */
     LOCAL_WAIT_DISK, /* until change `wait_count` of the keys that stay is stored */
+    /* until the name in `prefix` is removed; `wait_count` is the epoch at the request */
+    LOCAL_WAIT_FORGET,
     LOCAL_WAIT_STATUS, /* for nothing: `prefix` is "STAGE TEXT", since `wait_count` ms */
 };
 

@@ -251,6 +251,8 @@ struct node {
     struct placement placement;
     struct commit commit;
     struct control_memory commit_memory; /* as `control` */
+    /* When requests to forget a source name are repeated; UINT64_MAX if there are none. */
+    uint64_t forget_ms;
     struct shuffle_member_epochs published_epochs;
     struct shuffle_waits reported_waits; /* stages whose wait is in the log */
     uint64_t waits_ms; /* when waits are looked for next */

@@ -24,6 +24,7 @@ int node_commit_init(struct node *n, struct error *err)
             .stored = n->options.commits};
 
     n->options.commits = NULL;
+    n->forget_ms = UINT64_MAX;
     n->published_epochs = (struct shuffle_member_epochs){.is_known = false};
     control_memory_init(&n->commit_memory);
     return commit_init(&n->commit, &options, &n->streams.members, err);
@@ -105,6 +106,9 @@ uint64_t node_commit_deadline_ms(const struct node *n)
     uint64_t due_ms = commit_deadline_ms(&n->commit);
     uint64_t settles_ms = settled_ms(n);
 
+    if (n->forget_ms < due_ms) {
+        due_ms = n->forget_ms;
+    }
     return n->state == NODE_ACTIVE && n->now_ms < settles_ms &&
                            settles_ms < due_ms
                    ? settles_ms
@@ -113,6 +117,7 @@ uint64_t node_commit_deadline_ms(const struct node *n)
 
 void node_commit_tick(struct node *n)
 {
+    node_repeat_forgetting(n);
     commit_tick(&n->commit, n->now_ms);
     shuffle_streams_commit_waiting(&n->streams, n->now_ms, &n->commit.waiting);
     update_epochs(n);
@@ -211,6 +216,9 @@ bool node_commit_action(struct node *n, const struct commit_action *action,
     case COMMIT_NAMED:
         shuffle_streams_named(&n->streams, n->now_ms, &action->record->names[0],
                 &action->record->names[1]);
+        break;
+    case COMMIT_NAME_REMOVED:
+        node_name_removed(n, &action->record->names[0], action->removal);
         break;
     case COMMIT_LOG:
         node_log(n, NODE_WARNING, "cannot store committed epochs: %s",

@@ -435,6 +435,19 @@ void node_answer_liveness(struct node *n, const struct gossip_member *m);
 void node_answer_barrier(
         struct node *n, const struct checkpoint_action *answer);
 
+/* --- node_names.c: removal of source names --- */
+
+/* Begins to remove the name for a client that waits with LOCAL_WAIT_FORGET. */
+void node_forget_name(
+        struct node *n, uint32_t client, struct bytes stage, struct bytes name);
+
+/* Repeats the requests of these clients when that is due, or answers with an error. */
+void node_repeat_forgetting(struct node *n);
+
+/* Logs the removal, and tells the streams and the waiting clients. */
+void node_name_removed(struct node *n, const struct shuffle_name *name,
+        enum commit_removal removal);
+
 /* --- node_remote.c: requests about other nodes --- */
 
 /* Asks the peer for its `info`; the client waits for it. */

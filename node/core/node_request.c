@@ -554,6 +554,26 @@ static void request_outcome(
     answer_report(n, client, call, 0, report_outcome(n, outcome));
 }
 
+static void request_forget_source(
+        struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    struct error err;
+
+    if (!shuffle_wire_is_stage(r->stage) || !shuffle_wire_is_stage(r->name)) {
+        (void)error_set(&err, ERR_INVALID,
+                "the name of a stage or a source has 1 to 64 letters, digits, "
+                "dots, dashes and underscores");
+        answer_error(n, client, call, 2, &err);
+    } else if (!n->options.checkpoint.has_disk) {
+        (void)error_set(&err, ERR_INVALID,
+                "this node has no node.data_dir, so it does not know the names "
+                "of sources; use a node that has one");
+        answer_error(n, client, call, 1, &err);
+    } else if (begin_waiting(n, client, LOCAL_WAIT_FORGET, call)) {
+        node_forget_name(n, client, r->stage, r->name);
+    }
+}
+
 /* `info` shows the status as long as the connection is open. */
 static void request_status(
         struct node *n, uint32_t client, uint32_t call, const struct request *r)
@@ -620,6 +640,9 @@ static void dispatch(
         break;
     case REQUEST_STATUS:
         request_status(n, client, call, r);
+        break;
+    case REQUEST_FORGET_SOURCE:
+        request_forget_source(n, client, call, r);
         break;
     case REQUEST_KEYS:
         answer_report(n, client, call, 0, report_keyring(n));

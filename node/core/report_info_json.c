@@ -186,6 +186,23 @@ static void add_obstacle(
     json_add_text(object, "obstacle", text);
 }
 
+static void add_name(struct json_object *row, const struct shuffle_name *name)
+{
+    json_add_bytes(row, "stage", name->stage);
+    json_add_bytes(row, "name", name->name);
+    json_add_number(row, "records", name->records);
+    json_add_digits_or_null(row, "node", name->node);
+    json_add_digits_or_null(row, "ended", name->ended);
+}
+
+char *report_name(const struct shuffle_name *name)
+{
+    struct json_object *object = json_object_new_object();
+
+    add_name(object, name);
+    return json_finish(object);
+}
+
 /* The names of sources, if there are any. */
 static void add_names(
         struct json_object *object, const struct shuffle_names *names)
@@ -194,14 +211,7 @@ static void add_names(
             names->count == 0 ? NULL : json_add_array(object, "names");
 
     for (size_t i = 0; i < names->count; i++) {
-        const struct shuffle_name *name = &names->items[i];
-        struct json_object *row = json_append_object(rows);
-
-        json_add_bytes(row, "stage", name->stage);
-        json_add_bytes(row, "name", name->name);
-        json_add_number(row, "records", name->records);
-        json_add_digits_or_null(row, "node", name->node);
-        json_add_digits_or_null(row, "ended", name->ended);
+        add_name(json_append_object(rows), &names->items[i]);
     }
 }
 

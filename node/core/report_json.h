@@ -31,6 +31,9 @@ char *report_checkpoints(const struct node *n);
 char *report_checkpoint(
         const struct node *n, const struct checkpoint_entry *entry);
 
+/* An entry of the table of source names, as `info` lists it. */
+char *report_name(const struct shuffle_name *name);
+
 /* {"error": sentence} */
 char *report_error(const char *sentence);
 

@@ -22,7 +22,8 @@
  *  12  bounds hold: queued bytes, keys of other nodes, members, size of datagrams
  *  13  committing stages: each record is in one committed epoch, with those of its key in
  *      order. An epoch is a consistent cut and has one outcome. What was reported as
- *      committed survives the loss of all hosts
+ *      committed survives the loss of all hosts. A named source that resumes from its position
+ *      sends each record once, and nodes at the same epoch hold the same table of names
  *  14  no node finds that others cannot reach it, unless it has moved without notice
  *  15  no key of a plain stage has two owners at a time, unless nodes were cut off or
  *      paused

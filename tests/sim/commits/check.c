@@ -53,6 +53,46 @@ void world_check_decision(struct world *w, uint64_t node, uint64_t epoch,
     }
 }
 
+static bool is_same_name(
+        const struct shuffle_name *a, const struct shuffle_name *b)
+{
+    return bytes_equal(a->stage, b->stage) && bytes_equal(a->name, b->name) &&
+           shuffle_name_has_same_source(a, b) && a->records == b->records &&
+           a->ended == b->ended && a->position_at == b->position_at &&
+           bytes_equal(a->position, b->position);
+}
+
+static bool are_same_names(
+        const struct shuffle_names *a, const struct shuffle_names *b)
+{
+    for (size_t i = 0; a->count == b->count && i < a->count; i++) {
+        if (!is_same_name(&a->items[i], &b->items[i])) {
+            return false;
+        }
+    }
+    return a->count == b->count;
+}
+
+/* Nodes at the same epoch hold identical tables of source names. */
+static void check_names(struct world *w, const struct world_node *n)
+{
+    const struct commit *own = &n->core.commit;
+
+    for (uint64_t i = 1; i <= w->options.nodes; i++) {
+        const struct node *other = world_node(w, i);
+
+        if (other != NULL &&
+                commit_log_head(&other->commit.log) ==
+                        commit_log_head(&own->log) &&
+                !are_same_names(&own->names, &other->commit.names)) {
+            world_fail(w, n->number,
+                    "has other source names than node %" PRIu64
+                    " at epoch %" PRIu64,
+                    i, commit_log_head(&own->log));
+        }
+    }
+}
+
 /* Epochs below this head were checked when this process decided them. */
 void world_check_log(struct world *w, struct world_node *n)
 {
@@ -64,6 +104,7 @@ void world_check_log(struct world *w, struct world_node *n)
         world_trace(w, n->number,
                 "knows epoch %" PRIu64 " of the commits, keeper %" PRIu64, head,
                 n->core.commit.keeper);
+        check_names(w, n);
     }
     for (size_t i = 0; i < log->count && head != *checked; i++) {
         const struct commit_range *r = &log->ranges[i];

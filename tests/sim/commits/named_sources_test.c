@@ -62,6 +62,7 @@ static void check_rest(struct cluster *c, size_t source)
     assert_int_equal(p->state, WORLD_DONE);
     assert_int_equal(p->taken, RECORDS);
     assert_in_range(p->base, 1, RECORDS);
+    assert_in_range(p->resumed_at, 1, p->base);
 }
 
 TEST(killed_source_continues_on_another_node)

@@ -229,6 +229,7 @@ static void settle(struct cluster *c, size_t at)
             break;
         case COMMIT_MEMBERS:
         case COMMIT_NAMED:
+        case COMMIT_NAME_REMOVED:
         case COMMIT_MISSED:
         case COMMIT_LOG:
             break;

@@ -1,0 +1,115 @@
+/* Removal of source names: the request `forget_source`, and the log of evictions. */
+#include "node/core/node_internal.h"
+
+#include <inttypes.h>
+
+#include "node/core/report_json.h"
+#include "shuffle/stream/named.h"
+
+enum {
+    REPEAT_MS = 100, /* between two requests to the leader */
+};
+
+static bool is_forgetting(const struct local_client *c)
+{
+    return c->role == LOCAL_CALLER && c->wait == LOCAL_WAIT_FORGET;
+}
+
+/* The name that a waiting client wants to remove. It is stored as "STAGE NAME". */
+static struct shuffle_name wanted_by(const struct local_client *c)
+{
+    struct shuffle_name name = {.name = bytes_of(c->prefix, c->prefix_bytes)};
+
+    name.stage = bytes_cut(&name.name, ' ');
+    return name;
+}
+
+static void answer(struct node *n, uint32_t client, int exit_code, char *report)
+{
+    struct local_client *c = &n->local.clients[client];
+
+    c->wait = LOCAL_WAIT_NONE;
+    node_answer(n, client, c->wait_call, exit_code, true, report);
+    report_free(report);
+}
+
+void node_forget_name(
+        struct node *n, uint32_t client, struct bytes stage, struct bytes name)
+{
+    struct local_client *c = &n->local.clients[client];
+    struct writer w = writer_of(c->prefix, sizeof(c->prefix));
+
+    writer_put(&w, stage);
+    writer_put(&w, bytes_text(" "));
+    writer_put(&w, name);
+    assert(!w.failed);
+    c->prefix_bytes = w.size;
+    c->wait_count = commit_log_head(&n->commit.log);
+    n->forget_ms = n->now_ms;
+}
+
+void node_repeat_forgetting(struct node *n)
+{
+    if (n->now_ms < n->forget_ms) {
+        return;
+    }
+    n->forget_ms = UINT64_MAX;
+    for (uint32_t i = 0; i < n->local.clients_count; i++) {
+        const struct local_client *c = &n->local.clients[i];
+        struct shuffle_name name;
+        struct error err;
+
+        if (!is_forgetting(c)) {
+            continue;
+        }
+        name = wanted_by(c);
+        if (commit_forget_name(
+                    &n->commit, n->now_ms, &name, c->wait_count, &err) != 0) {
+            answer(n, i, 1, report_error(err.text));
+        } else {
+            n->forget_ms = n->now_ms + REPEAT_MS;
+        }
+    }
+}
+
+static void log_removal(struct node *n, const struct shuffle_name *name,
+        enum commit_removal removal)
+{
+    bool is_loss =
+            removal == COMMIT_EVICTED && !shuffle_name_is_generated(name);
+    const char *why = "while this node was away";
+
+    if (removal == COMMIT_FORGOTTEN) {
+        why = "on request";
+    } else if (removal == COMMIT_EVICTED) {
+        why = "because the table of names is full";
+    }
+    node_log(n, is_loss ? NODE_WARNING : NODE_NOTICE,
+            "the source name %.*s of stage %.*s (%" PRIu64
+            " records) was removed %s%s",
+            (int)name->name.size, (const char *)name->name.data,
+            (int)name->stage.size, (const char *)name->stage.data,
+            name->records, why,
+            is_loss ? "; sending its input again would duplicate them" : "");
+}
+
+void node_name_removed(struct node *n, const struct shuffle_name *name,
+        enum commit_removal removal)
+{
+    log_removal(n, name, removal);
+    shuffle_streams_name_removed(&n->streams, n->now_ms, name);
+    node_count_ended(n);
+    for (uint32_t i = 0; i < n->local.clients_count; i++) {
+        const struct local_client *c = &n->local.clients[i];
+        struct shuffle_name wanted;
+
+        if (!is_forgetting(c)) {
+            continue;
+        }
+        wanted = wanted_by(c);
+        if (bytes_equal(wanted.stage, name->stage) &&
+                bytes_equal(wanted.name, name->name)) {
+            answer(n, i, 0, report_name(name));
+        }
+    }
+}
