@@ -119,7 +119,7 @@ weft_folder(conf WITHOUT static CORE weft_base ADAPTORS PkgConfig::WEFT_INIH)
 weft_folder(clients/protocol CORE weft_shuffle weft_conf)
 weft_folder(clients/c CORE weft_clients_protocol
     ADAPTORS weft_clients_protocol_adaptors weft_base_adaptors)
-weft_folder(clients WITHOUT "c|protocol" CORE weft_clients_c
+weft_folder(clients WITHOUT "c|protocol" CORE weft_clients_c PkgConfig::WEFT_ZLIB PkgConfig::WEFT_ZSTD
     ADAPTORS weft_clients_c_adaptors weft_conf_adaptors weft_base_adaptors)
 
 weft_folder(node WITHOUT "sim|program" CORE weft_gossip weft_shuffle weft_clients_protocol

@@ -56,8 +56,8 @@ LIBRARIES = {
     r"json-c/.*|json\.h": r".*_json\.[ch]|node/program/build_uv\.c",
     r"sodium\.h|sodium/.*": r".*_sodium\.[ch]|node/program/build_uv\.c",
     r"microhttpd\.h": r"node/http/microhttpd_posix\.h",
-    r"zstd.*\.h": r"gossip/wire/blocks\.c|node/program/build_uv\.c",
-    r"zlib\.h": r"node/http/gzip\.[ch]|node/program/build_uv\.c",
+    r"zstd.*\.h": r"gossip/wire/blocks\.c|clients/formats/decompress\.c|node/program/build_uv\.c",
+    r"zlib\.h": r"node/http/gzip\.[ch]|clients/formats/decompress\.c|node/program/build_uv\.c",
     r"arpa/inet\.h": r"base/addr\.c|.*_(posix|uv)\.c",
     r"xxhash\.h|xxh3\.h": r"base/hash\.c|node/program/build_uv\.c",
 }
