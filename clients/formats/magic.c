@@ -5,6 +5,7 @@
 enum {
     /* of a zip file, where a spreadsheet has its first names */
     PARTS_BYTES = 1024,
+    TAR_MAGIC_OFFSET = 257,
 };
 
 #define ROW(bytes, what, command, filter)                                      \
@@ -12,6 +13,11 @@ enum {
         bytes, sizeof(bytes) - 1, what, command, filter                        \
     }
 #define PACKED(bytes, command) ROW(bytes, "is compressed", command, command)
+#define UNSUPPORTED(bytes, program)                                            \
+    ROW(bytes,                                                                 \
+            "is compressed with " program                                      \
+            ", but only gzip and zstd can be read directly",                   \
+            program " -dc", program " -dc")
 #define UTF16(bytes) ROW(bytes, "is UTF-16", TO_UTF8, TO_UTF8)
 #define SPREADSHEET                                                            \
     "is a spreadsheet: save it as CSV in UTF-8, and send that file"
@@ -19,11 +25,12 @@ enum {
 
 /* `?` stands for a digit from 1 to 9. The digits of pi begin each block of bzip2. */
 static const struct magic magics[] = {
-        PACKED("BZh?\x31\x41\x59\x26\x53\x59", "bzip2 -dc"),
+        UNSUPPORTED("BZh?\x31\x41\x59\x26\x53\x59", "bzip2"),
         PACKED("\x1F\x8B\x08", "gzip -dc"),
         PACKED("\x28\xB5\x2F\xFD", "zstd -dc"),
-        PACKED("\xFD\x37zXZ\x00", "xz -dc"),
-        PACKED("\x04\x22\x4D\x18", "lz4 -dc"),
+        PACKED("\x50\x2A\x4D\x18", "zstd -dc"),
+        UNSUPPORTED("\xFD\x37zXZ\x00", "xz"),
+        UNSUPPORTED("\x04\x22\x4D\x18", "lz4"),
         ROW("PK\x03\x04", "is a zip file", "unzip -p", "funzip"),
         UTF16("\xFF\xFE"),
         UTF16("\xFE\xFF"),
@@ -70,6 +77,23 @@ static bool is_spreadsheet(struct bytes begin)
         i++;
     }
     return begin.data[0] == 'P' && i < sizeof(parts) / sizeof(parts[0]);
+}
+
+static const struct magic tar = ROW("",
+        "is a tar archive (if it contains several files, extract them and send "
+        "them separately)",
+        "tar -xOf", "tar -xOf -");
+
+/* Recognizes POSIX and GNU archives. The header has no line feed before its magic number, so no
+ * line is complete before the number has arrived. */
+static bool is_tar(struct bytes begin)
+{
+    if (begin.size < TAR_MAGIC_OFFSET) {
+        return false;
+    }
+    begin = bytes_skip(begin, TAR_MAGIC_OFFSET);
+    return bytes_starts_with(begin, bytes_of("ustar", sizeof("ustar"))) ||
+           bytes_starts_with(begin, bytes_of("ustar  ", sizeof("ustar  ")));
 }
 
 /* Python keeps numbers of any size, and jq 1.6 does not. */
@@ -131,6 +155,9 @@ enum magic_status magic_find(struct bytes begin, bool is_all, bool is_json,
     }
     if (status == MAGIC_FOUND && is_spreadsheet(begin)) {
         *found = &spreadsheet;
+    } else if (status == MAGIC_NONE && is_tar(begin)) {
+        *found = &tar;
+        status = MAGIC_FOUND;
     } else if (status == MAGIC_NONE && find_wide(begin) != NULL) {
         *found = find_wide(begin);
         status = MAGIC_FOUND;

@@ -1,5 +1,8 @@
-/* Recognizes input that is not lines: compressed files, spreadsheets and UTF-16, by their
- * first bytes, files whose lines end with a carriage return alone, and JSON arrays. */
+/* Recognizes input that does not consist of lines: compressed files, archives, spreadsheets,
+ * UTF-16, JSON arrays, and text whose lines end with a carriage return alone.
+ *
+ * A gzip or zstd file is decompressed before it gets here (clients/formats/decompress.h), so
+ * these two formats are found only in a file that was compressed twice. */
 #pragma once
 
 #include "base/bytes.h"

@@ -10,6 +10,7 @@
 
 #include "base/text/xmalloc.h"
 #include "clients/commands/cli.h"
+#include "clients/records/input_file_posix.h"
 
 enum {
     BEGIN_BYTES = 4096, /* of each other file */
@@ -39,9 +40,15 @@ static void print_file(const char *path, FILE *out)
     free(whole);
 }
 
-/* `gzip -dc a.gz`, or `… | gzip -dc`. */
-static void print_converter(
-        const char *path, const struct magic *magic, FILE *out)
+/* Why a file was rejected. `magic` is NULL for a file that is fine. */
+struct rejection {
+    enum compression compression;
+    const struct magic *magic; /* of the decompressed content */
+};
+
+/* Prints a pipeline that turns the file into lines, such as `xz -dc a.xz` or
+ * `… | gzip -dc | tar -xOf -`. */
+static void print_converter(const char *path, struct rejection r, FILE *out)
 {
     char input[PATH_MAX];
 
@@ -49,39 +56,52 @@ static void print_converter(
         path = redirected(input);
     }
     if (path == NULL) {
-        (void)fprintf(out, "… | %s", magic->filter);
+        (void)fputs("… | ", out);
+    }
+    if (r.compression == COMPRESSION_NONE) {
+        (void)fputs(path == NULL ? r.magic->filter : r.magic->command, out);
     } else {
-        (void)fputs(magic->command, out);
+        (void)fprintf(out, "%s -dc", decompress_name(r.compression));
+    }
+    if (path != NULL) {
         print_file(path, out);
+    }
+    if (r.compression != COMPRESSION_NONE) {
+        (void)fprintf(out, " | %s", r.magic->filter);
     }
 }
 
-/* What converts another file, or NULL if it is fine, or cannot be read now. */
-static const struct magic *magic_of(
-        const struct files_options *options, const char *path)
+/* Looks at one of the other files. A file that cannot be previewed counts as fine. */
+static struct rejection examine(const struct files_options *options,
+        const char *path, bool decompresses)
 {
     uint8_t begin[BEGIN_BYTES];
-    const struct magic *magic;
-    size_t size = files_peek(path, begin, sizeof(begin));
+    struct input_file_preview preview =
+            input_file_peek(path, decompresses, begin, sizeof(begin));
+    struct rejection r = {.compression = preview.compression};
 
-    return size > 0 && magic_find(bytes_of(begin, size), size < sizeof(begin),
-                               options->rows.keys.kind == KEYS_JSON,
-                               &magic) == MAGIC_FOUND
-                   ? magic
-                   : NULL;
+    if (preview.size == 0 ||
+            magic_find(bytes_of(begin, preview.size), preview.is_complete,
+                    options->rows.keys.kind == KEYS_JSON,
+                    &r.magic) != MAGIC_FOUND) {
+        r.magic = NULL;
+    }
+    return r;
 }
 
-/* Several files keep their order: the converted ones are read through a pipe of the
- * shell. */
-static void print_files(const struct files_options *options, FILE *out)
+/* Several files keep their order, because the converted ones are read through the shell's
+ * process substitution. */
+static void print_files(const struct files_options *options, size_t index,
+        struct rejection rejection, bool decompresses, FILE *out)
 {
     for (size_t i = 0; i < options->paths_count; i++) {
         const char *path = options->paths[i];
-        const struct magic *magic = magic_of(options, path);
+        struct rejection r =
+                i == index ? rejection : examine(options, path, decompresses);
 
-        if (magic != NULL && magic->command != NULL) {
+        if (r.magic != NULL && r.magic->command != NULL) {
             (void)fputs(" <(", out);
-            print_converter(path, magic, out);
+            print_converter(path, r, out);
             (void)fputs(")", out);
         } else if (strcmp(path, "-") == 0) {
             (void)fputs(" -", out);
@@ -92,28 +112,29 @@ static void print_files(const struct files_options *options, FILE *out)
 }
 
 static void print_command(const struct files_options *options, size_t index,
-        const struct magic *magic, FILE *out)
+        struct rejection rejection, bool decompresses, FILE *out)
 {
     bool is_alone = options->paths_count <= 1;
 
     if (is_alone) {
         print_converter(options->paths_count == 0 ? "-" : options->paths[index],
-                magic, out);
+                rejection, out);
         (void)fputs(" | ", out);
     }
     (void)fputs("weft send", out);
     cli_print_word(options->stage, out);
     if (!is_alone) {
-        print_files(options, out);
+        print_files(options, index, rejection, decompresses, out);
     }
     if (options->cli != NULL) {
         cli_print_flags(options->cli, out);
     }
 }
 
-char *suggestion(const struct files_options *options, size_t index,
-        const struct magic *magic, size_t bytes_max)
+static char *compose(const struct files_options *options, size_t index,
+        struct rejection rejection, bool decompresses, size_t bytes_max)
 {
+    const struct magic *magic = rejection.magic;
     char *text = NULL;
     size_t size;
     FILE *out = open_memstream(&text, &size);
@@ -122,18 +143,37 @@ char *suggestion(const struct files_options *options, size_t index,
     if (out == NULL) {
         abort();
     }
+    if (rejection.compression != COMPRESSION_NONE) {
+        (void)fprintf(out, "is a %s file whose content ",
+                decompress_name(rejection.compression));
+    }
     (void)fputs(magic->what, out);
     command_at = ftell(out);
     if (magic->command != NULL && options->spool == NULL) {
         (void)fputs("; try ", out);
-        print_command(options, index, magic, out);
+        print_command(options, index, rejection, decompresses, out);
     } else if (magic->command != NULL) {
         (void)fputs("; replace it by the output of ", out);
-        print_converter(options->spool->shown, magic, out);
+        print_converter(options->spool->shown, rejection, out);
     }
     (void)fclose(out);
     if (size > bytes_max) {
         text[command_at] = '\0';
     }
     return text;
+}
+
+char *suggestion_for(const struct files_options *options, size_t index,
+        enum compression compression, const struct magic *magic,
+        size_t bytes_max)
+{
+    return compose(options, index, (struct rejection){compression, magic}, true,
+            bytes_max);
+}
+
+char *suggestion(const struct files_options *options, size_t index,
+        const struct magic *magic, size_t bytes_max)
+{
+    return compose(options, index, (struct rejection){COMPRESSION_NONE, magic},
+            false, bytes_max);
 }

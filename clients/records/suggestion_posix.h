@@ -1,12 +1,19 @@
-/* The command that sends what `weft send` has rejected: the same files and flags, with a
- * program that makes lines of those that are none. */
+/* Suggests a command for input that `weft send` has rejected: the same files and flags, with a
+ * program that converts each rejected file to lines. */
 #pragma once
 
-#include "clients/records/files_posix.h"
+#include "clients/formats/decompress.h"
 #include "clients/formats/magic.h"
+#include "clients/records/files_posix.h"
 
-/* "is compressed; try gzip -dc a.gz | weft send words": continues the name of a file,
- * whose index is given. Without the command if there is none, or if it is longer than
- * `bytes_max`. The caller frees it. */
+/* Returns a message that continues the name of file number `index`, such as "is UTF-16; try
+ * iconv … | weft send words". `compression` is that of the file, and `magic` describes its
+ * decompressed content. The command is left out if there is none, or if the message would be
+ * longer than `bytes_max`. The caller frees the message. */
+char *suggestion_for(const struct files_options *options, size_t index,
+        enum compression compression, const struct magic *magic,
+        size_t bytes_max);
+
+/* The same for a caller that does not decompress any file. */
 char *suggestion(const struct files_options *options, size_t index,
         const struct magic *magic, size_t bytes_max);

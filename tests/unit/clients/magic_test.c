@@ -102,3 +102,19 @@ TEST(other_formats_than_lines_are_recognized)
         assert_true(!is_found || strstr(magic->what, rows[i].what) != NULL);
     }
 }
+
+TEST(tar_archives_are_recognized_but_text_that_mentions_them_is_not)
+{
+    static const char *const magics[] = {"ustar", "ustar  ", "ustar is text"};
+    const struct magic *magic;
+
+    for (size_t i = 0; i < sizeof(magics) / sizeof(magics[0]); i++) {
+        char header[512] = "orders.csv";
+
+        memcpy(header + 257, magics[i], strlen(magics[i]) + 1);
+        assert_int_equal(magic_find(bytes_of(header, sizeof(header)), false,
+                                 false, &magic),
+                i < 2 ? MAGIC_FOUND : MAGIC_NONE);
+        assert_true(i == 2 || strstr(magic->what, "tar archive") != NULL);
+    }
+}
