@@ -8,9 +8,12 @@
 
 #include "base/text/format.h"
 #include "base/text/xmalloc.h"
+#include "shuffle/wire/wire.h"
 
 enum {
     MANY = 1 << 20, /* no limit but the system's */
+    /* The highest value of gossip.members_max, plus the node itself. */
+    MEMBERS_MAX = 65535 + 1,
     VERB_COLUMN = 14, /* width of a command's name in the help */
     FLAG_COLUMN = 28, /* width of a flag and its value */
 };
@@ -29,14 +32,14 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
     [CLI_QUIET] = {'q', "quiet", NULL, CLI_NOTHING, 0, 0, "no progress line"},
     [CLI_HELP] = {'h', "help", NULL, CLI_NOTHING, 0, 0, "this help; after a command, the help of it"},
     [CLI_PROGRAM_VERSION] = {'v', "version", NULL, CLI_NOTHING, 0, 0, "the version of weft"},
-    [CLI_WAIT] = {0, "wait", "N", CLI_NUMBER, 1, UINT32_MAX, "wait until N members are live and active"},
+    [CLI_WAIT] = {0, "wait", "N", CLI_NUMBER, 1, MEMBERS_MAX, "wait until N members are live and active"},
     [CLI_NODE] = {0, "node", "ID", CLI_NUMBER, 1, UINT64_MAX, "read the keys of that node"},
     [CLI_TTL] = {0, "ttl", NULL, CLI_NOTHING, 0, 0, "delete the key after tombstone_grace"},
     [CLI_KEEP] = {0, "keep", NULL, CLI_NOTHING, 0, 0, "store the key in node.data_dir"},
     [CLI_ALL] = {0, "all", NULL, CLI_NOTHING, 0, 0, "keys of all live members"},
     [CLI_DEAD] = {0, "dead", NULL, CLI_NOTHING, 0, 0, "with --all: of dead members too"},
     [CLI_COUNT] = {0, "count", "N", CLI_NUMBER, 1, UINT64_MAX, "end after N lines"},
-    [CLI_SINKS] = {0, "sinks", "N", CLI_NUMBER, 1, UINT32_MAX, "wait until N nodes have a sink (1)"},
+    [CLI_SINKS] = {0, "sinks", "N", CLI_NUMBER, 1, SHUFFLE_SINKS_MAX, "wait until N nodes have a sink (1)"},
     [CLI_KEY_FIELD] = {0, "key-field", "N|NAME", CLI_FIELD, 1, UINT32_MAX, "field with the key, from 1 (else: the whole line)"},
     [CLI_DELIMITER] = {0, "delimiter", "C", CLI_BYTE, 0, 0, "character between fields (tab; with --csv: comma)"},
     [CLI_CSV] = {0, "csv", NULL, CLI_NOTHING, 0, 0, "fields may be quoted, and contain line ends"},
