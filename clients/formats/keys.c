@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "base/text/xmalloc.h"
-#include "base/writer.h"
 #include "clients/formats/input.h"
 #include "clients/formats/keys_json.h"
 
@@ -16,10 +15,9 @@ enum {
 
 static void add_field(struct keys *k, uint64_t number)
 {
-    if (k->fields_count < KEYS_FIELDS_MAX) {
-        k->fields[k->fields_count++] = number;
-        k->last = number > k->last ? number : k->last;
-    }
+    k->fields = xrealloc(k->fields, (k->fields_count + 1) * sizeof(*k->fields));
+    k->fields[k->fields_count++] = number;
+    k->last = number > k->last ? number : k->last;
 }
 
 /* The part of a list up to its next comma, which is removed from it. */
@@ -50,24 +48,18 @@ void keys_init(struct keys *k, const struct keys_options *options)
     }
 }
 
-/* Each key of several fields may be the whole record. */
-static size_t joined_bytes(const struct keys *k)
-{
-    return KEYS_FIELDS_MAX * (k->record_max + 1);
-}
-
 static void reserve_key(struct keys *k, size_t record_bytes)
 {
     k->record_max = record_bytes < FIRST_BYTES ? FIRST_BYTES : 2 * record_bytes;
     k->room = xrealloc(k->room, k->record_max);
-    k->joined = xrealloc(k->joined, joined_bytes(k));
 }
 
 void keys_close(struct keys *k)
 {
     csv_header_close(&k->header);
     free(k->room);
-    free(k->joined);
+    free(k->fields);
+    free(k->joined.data);
     *k = (struct keys){0};
 }
 
@@ -174,29 +166,36 @@ static inline bool find_field(struct keys *k, struct bytes record,
     return is_found && field.size < record.size; /* else nothing was split */
 }
 
-static void append_key_part(struct writer *w, struct bytes text)
+static void append_key_part(struct keys *k, struct bytes text)
 {
+    struct writer *w = &k->joined;
+
+    if (w->capacity - w->size <= text.size) {
+        w->capacity = 2 * (w->size + text.size) + FIRST_BYTES;
+        w->data = xrealloc(w->data, w->capacity);
+    }
     writer_put(w, text);
     writer_u8(w, KEYS_SEPARATOR);
 }
 
-static struct bytes joined(const struct writer *w)
+/* The parts without the last separator. */
+static struct bytes joined(const struct keys *k)
 {
-    return bytes_of(w->data, w->size - 1);
+    return bytes_of(k->joined.data, k->joined.size - 1);
 }
 
 static bool find_several(struct keys *k, struct bytes record, struct bytes *key)
 {
-    struct writer w = writer_of(k->joined, joined_bytes(k));
     struct bytes text;
 
+    k->joined.size = 0;
     for (size_t i = 0; i < k->fields_count; i++) {
         if (!find_field(k, record, k->fields[i], &text)) {
             return false;
         }
-        append_key_part(&w, text);
+        append_key_part(k, text);
     }
-    *key = joined(&w);
+    *key = joined(k);
     return true;
 }
 
@@ -246,18 +245,18 @@ static enum keys_status find_csv(
 static enum keys_status find_json(
         struct keys *k, struct bytes record, struct bytes *key)
 {
-    struct writer w = writer_of(k->joined, joined_bytes(k));
     struct bytes list = bytes_text(k->options.name);
     enum keys_status status = keys_json_find(record, list, k->room, key);
 
     if (status != KEYS_MISSING || memchr(list.data, ',', list.size) == NULL) {
         return status;
     }
+    k->joined.size = 0;
     do {
         status = keys_json_find(record, take_part(&list), k->room, key);
-        append_key_part(&w, *key);
+        append_key_part(k, *key);
     } while (status == KEYS_FOUND && list.size > 0);
-    *key = status == KEYS_FOUND ? joined(&w) : bytes_of(NULL, 0);
+    *key = status == KEYS_FOUND ? joined(k) : bytes_of(NULL, 0);
     return status;
 }
 

@@ -29,10 +29,10 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
+#include "base/writer.h"
 #include "clients/formats/csv.h"
 
 enum {
-    KEYS_FIELDS_MAX = 16,
     KEYS_SEPARATOR = 0x1F, /* the unit separator of ASCII */
 };
 
@@ -54,14 +54,15 @@ struct keys_options {
 
 struct keys {
     struct keys_options options;
-    uint64_t fields[KEYS_FIELDS_MAX];
+    uint64_t *fields; /* the numbers of the key's fields */
     size_t fields_count;
     uint64_t last; /* the highest of them */
     struct csv_header header; /* of the first file */
     uint64_t columns; /* fields of each CSV record; 0 = not known yet */
     uint8_t *room; /* for keys without their quotes or escapes */
-    uint8_t *joined; /* keys of several fields */
-    size_t record_max; /* for which both have memory */
+    size_t record_max; /* the size of `room` */
+    struct writer
+            joined; /* the latest key of several fields; it grows as needed */
 };
 
 /* The key is the whole record. */

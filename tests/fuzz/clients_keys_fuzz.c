@@ -48,8 +48,12 @@ static void take_header(struct keys *keys, struct bytes record)
     bool is_first;
 
     if (keys_take_header(keys, record, &is_first, &err) != 0) {
-        keys->fields[0] = 1;
-        keys->fields_count = 1;
+        struct keys_options first_field = keys->options;
+
+        first_field.name = NULL;
+        first_field.field = 1;
+        keys_close(keys);
+        keys_init(keys, &first_field);
     }
 }
 

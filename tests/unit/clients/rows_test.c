@@ -35,7 +35,7 @@ static void read_rows(struct result *result, const struct rows_options *options,
         size_t room;
 
         memcpy(input_room(&rows.input, &room), text, size);
-        input_filled(&rows.input, size);
+        rows_filled(&rows, size);
         text += size;
         left -= size;
         if (left == 0) {
@@ -194,6 +194,33 @@ TEST(keys_of_other_shapes_are_found)
         }
         free(r);
     }
+}
+
+TEST(key_has_all_of_its_fields_however_many_there_are)
+{
+    enum {
+        FIELDS = 40
+    };
+    char list[4 * FIELDS] = "";
+    char key[4 * FIELDS] = "";
+    char table[8 * FIELDS + 2];
+    const struct rows_options options[] = {
+            {.keys = {.kind = KEYS_FIELD, .format = {',', 0}, .numbers = list},
+                    .titles = 1},
+            {.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = list}},
+    };
+    struct result *r = malloc(sizeof(*r));
+
+    for (int i = 1; i <= FIELDS; i++) {
+        (void)sprintf(list + strlen(list), "%d%s", i, i < FIELDS ? "," : "");
+        (void)sprintf(key + strlen(key), "%d%s", i, i < FIELDS ? "\x1F" : "|");
+    }
+    (void)snprintf(table, sizeof(table), "%s\n%s\n", list, list);
+    for (size_t i = 0; i < sizeof(options) / sizeof(options[0]); i++) {
+        read_rows(r, &options[i], table, TEXT_BYTES);
+        assert_string_equal(r->keys, key);
+    }
+    free(r);
 }
 
 /* --- random tables --- */
