@@ -6,6 +6,7 @@
 #include "base/hash.h"
 #include "base/text/format.h"
 #include "clients/formats/block.h"
+#include "clients/formats/quotes.h"
 
 void rows_init(
         struct rows *r, const struct rows_options *options, size_t record_max)
@@ -350,6 +351,11 @@ static bool is_usual(const uint8_t *text, size_t at, size_t end)
     return is_right && block_bits(wrong) == 0;
 }
 
+static bool has_quote(struct bytes text)
+{
+    return memchr(text.data, '"', text.size) != NULL;
+}
+
 void rows_filled(struct rows *r, size_t size)
 {
     struct input *in = &r->input;
@@ -358,6 +364,10 @@ void rows_filled(struct rows *r, size_t size)
     r->has_other =
             (r->has_other && in->start < in->end) ||
             (!is_ascii(text) && !is_usual(in->data, in->end, in->end + size));
+    r->checks_quotes = r->keys.options.kind == KEYS_FIELD &&
+                       r->quoted.count == 0 &&
+                       ((r->checks_quotes && has_quote(input_unread(in))) ||
+                               has_quote(text));
     input_filled(in, size);
 }
 
@@ -406,6 +416,25 @@ static void compare_first(struct rows *r, struct bytes record)
         r->first_fields = sum;
     } else if (sum == r->first_fields && line != r->first_line) {
         doubt(r, &r->mixed);
+    }
+}
+
+/* Notes the first line in which a quoted delimiter comes before the end of the key. A line that
+ * lacks the key's field is reported for that reason instead. */
+__attribute__((noinline)) static void check_quotes(
+        struct rows *r, const struct row *row)
+{
+    struct bytes line = bytes_line(row->record.body);
+    uint8_t delimiter = r->keys.options.format.delimiter;
+    struct bytes last = row->key;
+
+    if (r->keys.fields_count > 1) {
+        (void)input_field(line, r->keys.last, delimiter, &last);
+    }
+    if (quotes_hide_delimiter(
+                line, (size_t)(last.data - line.data) + last.size, delimiter)) {
+        doubt(r, &r->quoted);
+        r->checks_quotes = false;
     }
 }
 
@@ -476,6 +505,8 @@ int rows_next(struct rows *r, struct row *row, struct error *err)
     rows_check_key(r, row->key);
     if (found == KEYS_MISSING) {
         doubt(r, &r->keyless);
+    } else if (r->checks_quotes) {
+        check_quotes(r, row);
     }
     if (found == KEYS_UNEVEN ||
             (r->input.kind == INPUT_CSV && row->record.is_odd)) {

@@ -50,6 +50,11 @@ struct rows {
     /* the same fields begin another file in another order */
     struct rows_doubt mixed;
     struct rows_doubt odd; /* fields are missing, or quotes misplaced */
+    /* Without --csv, the first line in which quotes seem to hide a delimiter before or inside
+     * the key (clients/formats/quotes.h). Later lines are not checked, so the count is 0 or 1. */
+    struct rows_doubt quoted;
+    /* No such line has been found yet, and the unread input may contain a quote. */
+    bool checks_quotes;
 };
 
 enum rows_status {

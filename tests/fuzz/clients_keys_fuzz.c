@@ -7,6 +7,7 @@
 #include "base/writer.h"
 #include "clients/formats/input.h"
 #include "clients/formats/keys.h"
+#include "clients/formats/quotes.h"
 #include "tests/fuzz/fuzz.h"
 
 enum {
@@ -38,6 +39,8 @@ static void add_record(struct result *result, struct keys *keys,
         assert(status < KEYS_MISSING || key.size == 0);
         writer_put(&result->w, key);
     }
+    (void)quotes_hide_delimiter(
+            bytes_of(copy, record.size), record.size / 2, ',');
     assert(!result->w.failed);
     free(copy);
 }

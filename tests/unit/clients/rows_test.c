@@ -17,6 +17,7 @@ struct result {
     struct error err;
     int rc;
     uint64_t doubts; /* rows that get a warning */
+    uint64_t quoted_line; /* with a delimiter in quotes; 0 = none */
 };
 
 static void read_rows(struct result *result, const struct rows_options *options,
@@ -55,6 +56,7 @@ static void read_rows(struct result *result, const struct rows_options *options,
         }
     }
     result->doubts = rows.keyless.count + rows.odd.count;
+    result->quoted_line = rows.quoted.line;
     rows_close(&rows);
 }
 
@@ -219,6 +221,53 @@ TEST(key_has_all_of_its_fields_however_many_there_are)
     for (size_t i = 0; i < sizeof(options) / sizeof(options[0]); i++) {
         read_rows(r, &options[i], table, TEXT_BYTES);
         assert_string_equal(r->keys, key);
+    }
+    free(r);
+}
+
+TEST(delimiter_in_quotes_is_noticed_only_if_it_affects_the_key)
+{
+    static const struct {
+        const char *text;
+        const char *fields;
+        char delimiter;
+        uint64_t line;
+    } rows[] = {
+            {"1,Anna,Ulm\n2,\"Smith, John\",Ulm\n3,\"a,b\",c\n", "3", ',', 2},
+            {"1,\"Smith, John\",Ulm\n", "2", ',', 1},
+            {"1,\"Smith, John\",Ulm\n", "1", ',', 0},
+            {"1,2,\"Smith, John\",Ulm\n", "2,1", ',', 0},
+            {"1,2,\"Smith, John\",Ulm\n", "3,1", ',', 1},
+            {"\xEF\xBB\xBF\"a;b\";Ulm", "2", ';', 1},
+            {"1,\"a,b\"\r\n", "2", ',', 1},
+            {"1, \"a,b\" ,Ulm\n", "3", ',', 1},
+            {"1\t\"a\tb\"\tUlm\n", "3", '\t', 1},
+            {"1,\"say \"\"a\"\" and, b\",Ulm\n", "3", ',', 1},
+            {"1,\"\"\"a\"\", b\",Ulm\n", "3", ',', 1},
+            {"1,\"12\\\" x, y\",Ulm\n", "3", ',', 1},
+            {"5\" pipe,\"a long name before the comma, b\",Ulm\n", "3", ',', 1},
+            {"\"1\",\"Anna\",\"\",\"C:\\\",\"Ulm\",\"a,b\"\n", "5", ',', 0},
+            {"1,5\" pipe,Ulm,3\" nail\n2,5\",Ulm,7\"\n", "3", ',', 0},
+            {"1,\"Heroes\" by Bowie,Ulm,12\"\n", "3", ',', 0},
+            {"1,\"never closed,Ulm\n", "3", ',', 0},
+            {"::1 - - [now] \"GET / HTTP/1.1\" 200\n", "1", ' ', 0},
+            {"::1 - - [now] \"GET / HTTP/1.1\" 200\n", "4", ' ', 0},
+            {"::1 - - [now] \"GET / HTTP/1.1\" 200\n", "8", ' ', 1},
+    };
+    struct result *r = malloc(sizeof(*r));
+
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        const struct rows_options options = {
+                .keys = {.kind = KEYS_FIELD,
+                        .format = {(uint8_t)rows[i].delimiter, 0},
+                        .numbers = rows[i].fields}};
+
+        for (size_t portion = 1; portion < 90; portion += 11) {
+            read_rows(r, &options, rows[i].text, portion);
+            if (r->rc != ROWS_MORE || r->quoted_line != rows[i].line) {
+                fail_msg("wrong result for %s", rows[i].text);
+            }
+        }
     }
     free(r);
 }
