@@ -2,10 +2,22 @@
 
 /* Every function below stops at an error, which `failed` keeps. */
 
-static void fail(struct json_walk *s)
+/* Records an error in the token that begins at `from`. Any error at the end of the text means
+ * that the text is truncated. */
+static void fail_from(
+        struct json_walk *s, struct bytes from, enum json_walk_fault fault)
 {
+    if (!s->failed) {
+        s->fault = s->rest.size == 0 ? JSON_WALK_TRUNCATED : fault;
+        s->fault_distance = s->rest.size == 0 ? 0 : from.size;
+    }
     s->failed = true;
     s->rest = bytes_of(NULL, 0);
+}
+
+static void fail(struct json_walk *s, enum json_walk_fault fault)
+{
+    fail_from(s, s->rest, fault);
 }
 
 static int peek(const struct json_walk *s)
@@ -22,10 +34,10 @@ static bool take(struct json_walk *s, int c)
     return true;
 }
 
-static void expect(struct json_walk *s, int c)
+static void expect(struct json_walk *s, int c, enum json_walk_fault fault)
 {
     if (!take(s, c)) {
-        fail(s);
+        fail(s, fault);
     }
 }
 
@@ -43,10 +55,10 @@ static bool is_digit(int c)
     return c >= '0' && c <= '9';
 }
 
-static void skip_digits(struct json_walk *s)
+static void skip_digits(struct json_walk *s, struct bytes number)
 {
     if (!is_digit(peek(s))) {
-        fail(s);
+        fail_from(s, number, JSON_WALK_BAD_VALUE);
     }
     while (is_digit(peek(s))) {
         s->rest = bytes_skip(s->rest, 1);
@@ -55,16 +67,20 @@ static void skip_digits(struct json_walk *s)
 
 static void skip_number(struct json_walk *s)
 {
+    struct bytes number = s->rest;
+
     (void)take(s, '-');
     if (!take(s, '0')) {
-        skip_digits(s);
+        skip_digits(s, number);
+    } else if (is_digit(peek(s))) {
+        fail_from(s, number, JSON_WALK_LEADING_ZERO);
     }
     if (take(s, '.')) {
-        skip_digits(s);
+        skip_digits(s, number);
     }
     if (take(s, 'e') || take(s, 'E')) {
         (void)(take(s, '+') || take(s, '-'));
-        skip_digits(s);
+        skip_digits(s, number);
     }
 }
 
@@ -77,7 +93,7 @@ static uint32_t take_hex4(struct json_walk *s)
         int letter = c | 0x20; /* in lower case */
 
         if (!is_digit(c) && (letter < 'a' || letter > 'f')) {
-            fail(s);
+            fail(s, JSON_WALK_BAD_ESCAPE);
             return 0;
         }
         code = code << 4 |
@@ -98,7 +114,7 @@ static int take_escape(struct json_walk *s)
             return values[i];
         }
     }
-    fail(s);
+    fail(s, JSON_WALK_BAD_ESCAPE);
     return -1;
 }
 
@@ -117,9 +133,9 @@ static void skip_plain(struct json_walk *s)
 
 static void skip_string(struct json_walk *s)
 {
-    expect(s, '"');
+    expect(s, '"', JSON_WALK_BAD_NAME);
     while (skip_plain(s), !s->failed && !take(s, '"')) {
-        expect(s, '\\'); /* not a control character, nor the end */
+        expect(s, '\\', JSON_WALK_CONTROL);
         if (!s->failed && take_escape(s) == 'u') {
             (void)take_hex4(s);
         }
@@ -141,7 +157,7 @@ static struct bytes take_name(struct json_walk *s)
     skip_string(s);
     name = passed(s, from);
     skip_space(s);
-    expect(s, ':');
+    expect(s, ':', JSON_WALK_NO_COLON);
     skip_space(s);
     return name;
 }
@@ -154,7 +170,7 @@ static bool skip_comma(struct json_walk *s, int end)
     if (peek(s) == end) {
         return false;
     }
-    expect(s, ',');
+    expect(s, ',', JSON_WALK_NO_COMMA);
     skip_space(s);
     return !s->failed;
 }
@@ -166,11 +182,13 @@ static void skip_group(struct json_walk *s, int depth)
     int begin = peek(s);
     int end = begin == '{' ? '}' : ']';
 
+    if (depth == JSON_WALK_DEPTH_MAX) {
+        fail(s, JSON_WALK_TOO_DEEP);
+        return;
+    }
     (void)take(s, begin);
     skip_space(s);
-    if (depth == JSON_WALK_DEPTH_MAX) {
-        fail(s);
-    } else if (peek(s) != end) {
+    if (peek(s) != end) {
         do {
             if (begin == '{') {
                 (void)take_name(s);
@@ -178,13 +196,17 @@ static void skip_group(struct json_walk *s, int depth)
             skip_value(s, depth + 1);
         } while (skip_comma(s, end));
     }
-    expect(s, end);
+    expect(s, end, JSON_WALK_NO_COMMA);
 }
 
 static void skip_word(struct json_walk *s, const char *word)
 {
+    struct bytes from = s->rest;
+
     for (; *word != '\0'; word++) {
-        expect(s, *word);
+        if (!take(s, *word)) {
+            fail_from(s, from, JSON_WALK_BAD_VALUE);
+        }
     }
 }
 
@@ -252,7 +274,7 @@ bool json_walk_next(
     skip_value(s, 0);
     *value = passed(s, from);
     if (skip_comma(s, end) && peek(s) == end) {
-        fail(s);
+        fail(s, name != NULL ? JSON_WALK_BAD_NAME : JSON_WALK_BAD_VALUE);
     }
     return !s->failed;
 }
@@ -264,6 +286,25 @@ bool json_walk_is_complete(const struct json_walk *walk)
 
     skip_space(&s);
     return is_end && s.rest.size == 0;
+}
+
+struct json_walk_error json_walk_check_object(struct bytes text)
+{
+    struct json_walk s = {.rest = text};
+    struct bytes name;
+    struct bytes value;
+
+    skip_space(&s);
+    expect(&s, '{', JSON_WALK_NOT_OBJECT);
+    skip_space(&s);
+    while (json_walk_next(&s, &name, &value)) {
+    }
+    expect(&s, '}', JSON_WALK_NO_COMMA);
+    skip_space(&s);
+    if (s.rest.size > 0) {
+        fail(&s, JSON_WALK_TRAILING);
+    }
+    return (struct json_walk_error){s.fault, text.size - s.fault_distance};
 }
 
 bool json_walk_bool(struct bytes value, bool *is_true)
@@ -306,15 +347,15 @@ static void decode_u(struct json_walk *s, struct writer *w)
     if (code >= 0xD800 && code <= 0xDBFF) {
         uint32_t low;
 
-        expect(s, '\\');
-        expect(s, 'u');
+        expect(s, '\\', JSON_WALK_BAD_ESCAPE);
+        expect(s, 'u', JSON_WALK_BAD_ESCAPE);
         low = take_hex4(s);
         code = low >= 0xDC00 && low <= 0xDFFF
                        ? 0x10000 + ((code - 0xD800) << 10) + (low - 0xDC00)
                        : 0xDC00; /* invalid */
     }
     if (code >= 0xDC00 && code <= 0xDFFF) {
-        fail(s);
+        fail(s, JSON_WALK_BAD_ESCAPE);
         return;
     }
     put_utf8(w, code);
@@ -324,7 +365,7 @@ bool json_walk_text(struct bytes value, struct writer *w)
 {
     struct json_walk s = {.rest = value};
 
-    expect(&s, '"');
+    expect(&s, '"', JSON_WALK_BAD_VALUE);
     while (!s.failed && !w->failed && !take(&s, '"')) {
         int c = peek(&s);
 

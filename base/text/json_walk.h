@@ -19,11 +19,38 @@ enum {
 /* True if all of the text is one value in UTF-8, with optional space around it. */
 bool json_walk_document(struct bytes text, struct bytes *value);
 
+enum json_walk_fault {
+    JSON_WALK_VALID,
+    JSON_WALK_NOT_OBJECT,
+    JSON_WALK_TRUNCATED,
+    JSON_WALK_BAD_VALUE,
+    JSON_WALK_LEADING_ZERO,
+    JSON_WALK_BAD_NAME,
+    JSON_WALK_NO_COLON,
+    JSON_WALK_NO_COMMA,
+    JSON_WALK_CONTROL, /* a control character in a string */
+    JSON_WALK_BAD_ESCAPE,
+    JSON_WALK_TOO_DEEP,
+    JSON_WALK_TRAILING, /* text after the object */
+};
+
 /* Iterates over an array or an object. */
 struct json_walk {
     struct bytes rest;
     bool failed; /* the text is not JSON */
+    /* The first error, and the number of bytes from there to the end of the text. */
+    enum json_walk_fault fault;
+    size_t fault_distance;
 };
+
+struct json_walk_error {
+    enum json_walk_fault fault;
+    /* Where the error is. Before the end of the text, unless the text is truncated or blank. */
+    size_t offset;
+};
+
+/* Finds the first error that a walk over this object would meet. */
+struct json_walk_error json_walk_check_object(struct bytes text);
 
 /* `begin` is `{` for an object, and `[` for an array. False for any other value. */
 bool json_walk_enter(struct bytes value, char begin, struct json_walk *walk);

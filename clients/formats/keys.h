@@ -75,8 +75,9 @@ enum keys_status {
     KEYS_FOUND,
     KEYS_UNEVEN, /* found, but empty fields are missing at the end, or too many */
     KEYS_MISSING, /* the record lacks the field; its key is empty */
-    KEYS_NO_KEY, /* a JSON array, object, or half a surrogate pair */
-    KEYS_NO_OBJECT, /* the line is no JSON object */
+    KEYS_NO_KEY, /* the JSON value is an array or an object */
+    KEYS_SURROGATE, /* the JSON string contains an unpaired surrogate */
+    KEYS_NO_OBJECT, /* the line is not a valid JSON object */
     KEYS_SHIFTED, /* a CSV record with more fields than `columns` */
 };
 

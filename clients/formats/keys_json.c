@@ -80,10 +80,11 @@ enum keys_status keys_json_find(struct bytes record, struct bytes name,
     if (value.size == 0 || bytes_equal_text(value, "null")) {
         return KEYS_MISSING;
     }
-    if (value.data[0] == '{' || value.data[0] == '[' ||
-            (value.data[0] == '"' &&
-                    !decode(value, room, record.size, &value))) {
+    if (value.data[0] == '{' || value.data[0] == '[') {
         return KEYS_NO_KEY;
+    }
+    if (value.data[0] == '"' && !decode(value, room, record.size, &value)) {
+        return KEYS_SURROGATE;
     }
     *text = value;
     return KEYS_FOUND;

@@ -6,6 +6,7 @@
 #include "base/hash.h"
 #include "base/text/format.h"
 #include "clients/formats/block.h"
+#include "clients/formats/json_error.h"
 #include "clients/formats/quotes.h"
 
 void rows_init(
@@ -125,12 +126,18 @@ __attribute__((noinline)) static int refuse_key(const struct rows *r,
                 keys_has_header(k) ? "the header" : "those before it",
                 (unsigned long long)k->columns, advice(r, record->body));
     }
+    if (status == KEYS_NO_OBJECT) {
+        (void)json_error_explain(bytes_line(record->body), err);
+        return error_prefix(
+                err, ERR_INVALID, "line %llu of %s ", line, r->name);
+    }
     return error_set(err, ERR_INVALID,
             status == KEYS_NO_KEY
-                    ? "line %llu of %s has no text, number, true or false in "
-                      "its field \"%s\", and nothing else can be a key"
-                    : "line %llu of %s is no JSON object; --json takes one a "
-                      "line, as jq -c writes them",
+                    ? "line %llu of %s has an array or an object in its field "
+                      "\"%s\"; a key must be a string, a number, true or false"
+                    : "line %llu of %s has an unpaired surrogate (\\uD800 to "
+                      "\\uDFFF) in its field \"%s\"; a key must be valid "
+                      "Unicode",
             line, r->name, k->options.name);
 }
 

@@ -6,6 +6,7 @@
 
 #include "base/writer.h"
 #include "clients/formats/input.h"
+#include "clients/formats/json_error.h"
 #include "clients/formats/keys.h"
 #include "clients/formats/quotes.h"
 #include "tests/fuzz/fuzz.h"
@@ -38,6 +39,12 @@ static void add_record(struct result *result, struct keys *keys,
         assert(key.size <= 3 * (record.size + 1));
         assert(status < KEYS_MISSING || key.size == 0);
         writer_put(&result->w, key);
+    }
+    if (status == KEYS_NO_OBJECT) {
+        struct bytes line = bytes_line(bytes_of(copy, record.size));
+        struct error err;
+
+        assert(json_error_explain(line, &err) == ERR_INVALID);
     }
     (void)quotes_hide_delimiter(
             bytes_of(copy, record.size), record.size / 2, ',');

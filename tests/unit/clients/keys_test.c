@@ -110,7 +110,7 @@ TEST(a_json_value_is_compared_as_text)
             {"{\"k\":1,\"k\":2}", KEYS_FOUND, "2"},
             {"{\"k\":{}}", KEYS_NO_KEY, ""},
             {"{\"k\":[1]}", KEYS_NO_KEY, ""},
-            {"{\"k\":\"\\ud800\"}", KEYS_NO_KEY, ""},
+            {"{\"k\":\"\\ud800\"}", KEYS_SURROGATE, ""},
             {"{\"k\":1", KEYS_NO_OBJECT, ""},
             {"{\"k\":1}}", KEYS_NO_OBJECT, ""},
             {"{\"k\":1} {\"k\":2}", KEYS_NO_OBJECT, ""},

@@ -182,7 +182,7 @@ TEST(keys_of_other_shapes_are_found)
                     "1||",
                     NULL},
             {{.keys = {.kind = KEYS_JSON, .name = "u.n"}},
-                    "{\"u\":{\"n\":[]}}\n", "", "nothing else can be a key"},
+                    "{\"u\":{\"n\":[]}}\n", "", "has an array or an object"},
     };
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
@@ -269,6 +269,69 @@ TEST(delimiter_in_quotes_is_noticed_only_if_it_affects_the_key)
             }
         }
     }
+    free(r);
+}
+
+TEST(invalid_json_is_rejected_with_its_cause_and_column)
+{
+    static const struct {
+        const char *text;
+        const char *why;
+    } rows[] = {
+            {"{\"k\":1,\"x\":NaN}", "column 12: JSON does not allow NaN"},
+            {"{\"k\":[-Infinity]}", "column 7: JSON does not allow NaN or Inf"},
+            {"{\"k\":nan}", "column 6: JSON does not allow NaN"},
+            {"{\"\xC3\xA4\":None}", "column 6: True, False and None"},
+            {"{\"k\":\"ab", "column 9: the line ends inside the object; it is"},
+            {"{\"k\":tr", "column 8: the line ends inside"},
+            {"{\r\n  \"k\": 1\r\n}", "pretty-printed"},
+            {"{\"k\":1, }", "column 9: JSON does not allow a trailing comma"},
+            {"{\"k\":[1,]}", "column 9: JSON does not allow a trailing comma"},
+            {"{'k':1}", "column 2: JSON strings need double quotes"},
+            {"{\"k\":'a'}", "column 6: JSON strings need double quotes"},
+            {"{k:1}", "column 2: expected a field name"},
+            {"{\"k\" 1}", "column 6: expected a colon"},
+            {"{\"k\":\"5\" x\"}", "column 10: expected a comma"},
+            {"{\"k\":1 /* x */}", "column 8: JSON does not allow comments"},
+            {"{\"k\":007}", "column 6: a number has a leading zero"},
+            {"{\"k\":1.}", "column 6: expected a string, a number"},
+            {"{\"k\":\"a\tb\"}", "column 8: a string contains a control"},
+            {"{\"k\":\"C:\\dir\"}", "column 10: a string contains an invalid"},
+            {"{\"k\":\"\\u12x\"}", "column 11: a string contains an invalid"},
+            {"{\"k\":1}{\"k\":2}", "column 8: there is text after the object"},
+            {" 12", "line 1 of t.csv has no JSON object at column 2"},
+            {"{\"k\":\"\\ud800\"}", "has an unpaired surrogate"},
+    };
+    const struct rows_options options = {
+            .keys = {.kind = KEYS_JSON, .name = "k"}};
+    struct result *r = malloc(sizeof(*r));
+
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        read_rows(r, &options, rows[i].text, TEXT_BYTES);
+        if (r->rc != ERR_INVALID || strstr(r->err.text, rows[i].why) == NULL) {
+            fail_msg("%s: %s", rows[i].text, r->err.text);
+        }
+    }
+    free(r);
+}
+
+TEST(json_is_accepted_up_to_the_depth_that_the_message_states)
+{
+    const struct rows_options options = {
+            .keys = {.kind = KEYS_JSON, .name = "k"}};
+    struct result *r = malloc(sizeof(*r));
+
+    for (size_t depth = 128; depth <= 129; depth++) {
+        char text[512] = "{\"k\":1,\"x\":";
+
+        memset(text + strlen(text), '[', depth);
+        memset(text + strlen(text), ']', depth);
+        text[strlen(text)] = '}';
+        read_rows(r, &options, text, TEXT_BYTES);
+        assert_int_equal(r->rc, depth == 128 ? ROWS_MORE : ERR_INVALID);
+    }
+    assert_non_null(strstr(r->err.text, "nested too deeply at column 140"));
+    assert_non_null(strstr(r->err.text, "at most 128 levels"));
     free(r);
 }
 

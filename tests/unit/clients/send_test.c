@@ -257,9 +257,9 @@ TEST(lines_without_a_key_are_counted_and_invalid_ones_rejected)
             {&JSON, "{\"k\":1}\n\n{\"k\":null}", CLI_EXIT_DONE,
                     "2 of 3 lines lack the field \"k\""},
             {&JSON, "{\"k\":1}\n{\"k\":1\n", CLI_EXIT_NO,
-                    "line 2 of standard input is no JSON object"},
+                    "line 2 of standard input has invalid JSON at column 7"},
             {&JSON, "{\"k\":1}\n\n{\"k\":[]}\n", CLI_EXIT_NO,
-                    "line 3 of standard input has no text, number"},
+                    "line 3 of standard input has an array or an object"},
     };
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
