@@ -1,10 +1,16 @@
 #include "clients/commands/cli.h"
 
+#include <ctype.h>
 #include <string.h>
 
 #include "base/edit.h"
 #include "conf/text.h"
 #include "shuffle/wire/wire.h"
+
+enum {
+    SUFFIX_BYTES_MAX = 32,
+    EXIT_CODES = 256,
+};
 
 struct parse {
     struct cli *cli;
@@ -433,10 +439,69 @@ static int check_names(const struct cli *cli, struct error *err)
     return 0;
 }
 
-/* An empty path is usually a shell variable that is not set. */
-static bool is_empty(const struct cli_value *path)
+/* Marks each code of a comma-separated list. Returns false if the list is malformed. */
+static bool read_exit_codes(const char *text, bool is_listed[EXIT_CODES])
 {
-    return path->given && path->text[0] == '\0';
+    for (const char *at = text;; at++) {
+        size_t size = strcspn(at, ",");
+        uint64_t code;
+
+        if (!bytes_to_u64(bytes_of(at, size), &code) || code >= EXIT_CODES) {
+            return false;
+        }
+        is_listed[code] = true;
+        at += size;
+        if (*at == '\0') {
+            return true;
+        }
+    }
+}
+
+static int check_exit_codes(const struct cli *cli, struct error *err)
+{
+    const struct cli_value *codes = &cli->flag[CLI_OK_EXIT];
+    bool is_listed[EXIT_CODES];
+
+    if (codes->given && !read_exit_codes(codes->text, is_listed)) {
+        return error_set(err, ERR_INVALID,
+                "--ok-exit is \"%.100s\", but must be a list of exit codes "
+                "from "
+                "0 to 255, such as 1 or 1,3",
+                codes->text);
+    }
+    return 0;
+}
+
+/* A suffix begins with a dot and a letter, so that it cannot be mistaken for the worker number
+ * at the end of a file name. */
+static bool is_suffix(const char *text)
+{
+    struct bytes suffix = bytes_text(text);
+
+    return suffix.size <= SUFFIX_BYTES_MAX && text[0] == '.' &&
+           isalpha((unsigned char)text[1]) != 0 &&
+           shuffle_wire_is_stage(suffix);
+}
+
+static int check_suffix(const struct cli *cli, struct error *err)
+{
+    const struct cli_value *suffix = &cli->flag[CLI_SUFFIX];
+
+    if (suffix->given && !is_suffix(suffix->text)) {
+        return error_set(err, ERR_INVALID,
+                "--suffix is \"%.100s\", but must begin with a dot and a "
+                "letter, "
+                "as .csv does, and consist of at most %d of the characters A-Z "
+                "a-z 0-9 . _ -",
+                suffix->text, SUFFIX_BYTES_MAX);
+    }
+    return 0;
+}
+
+/* An empty value is usually a shell variable that is not set. */
+static bool is_empty(const struct cli_value *value)
+{
+    return value->given && value->text[0] == '\0';
 }
 
 static int check_values(const struct cli *cli, struct error *err)
@@ -457,6 +522,8 @@ static int check_values(const struct cli *cli, struct error *err)
             {is_empty(&flag[CLI_FROM]),
                     "--from needs a path, and \"\" is none"},
             {is_empty(&flag[CLI_DIR]), "--dir needs a path, and \"\" is none"},
+            {is_empty(&flag[CLI_INCLUDE]), "--include is empty, but must be a "
+                                           "pattern such as '*.csv'"},
             {cli->verb == CLI_PIPE && !flag[CLI_DIR].given,
                     "pipe needs --dir DIR, where it stores the records on "
                     "their way"},
@@ -508,7 +575,8 @@ static int check_values(const struct cli *cli, struct error *err)
 int cli_parse(struct cli *cli, int argc, char **argv, struct error *err)
 {
     static int (*const checks[])(const struct cli *, struct error *) = {
-            check_arguments, check_rules, check_names, check_values};
+            check_arguments, check_rules, check_names, check_values,
+            check_exit_codes, check_suffix};
     struct parse p = {cli, argv + 1, argc < 1 ? 0 : argc - 1, 0, 0, err};
     int rc;
 
@@ -548,6 +616,17 @@ bool cli_is_numbers(const struct cli_value *value)
         count++;
     }
     return count > 0 && bytes_to_u64(list, &number) && number > 0;
+}
+
+bool cli_is_ok_exit(const struct cli *cli, uint8_t code)
+{
+    const struct cli_value *codes = &cli->flag[CLI_OK_EXIT];
+    bool is_listed[EXIT_CODES] = {[0] = true};
+
+    if (codes->given) {
+        (void)read_exit_codes(codes->text, is_listed);
+    }
+    return is_listed[code];
 }
 
 uint64_t cli_timeout_ms(const struct cli *cli)

@@ -167,6 +167,9 @@ int cli_parse(struct cli *cli, int argc, char **argv, struct error *err);
 /* True if the value of a CLI_FIELD is a list of numbers. */
 bool cli_is_numbers(const struct cli_value *value);
 
+/* True if this exit code of a pipe's program means success: it is 0, or listed in --ok-exit. */
+bool cli_is_ok_exit(const struct cli *cli, uint8_t code);
+
 /* --timeout, or the default of the verb. */
 uint64_t cli_timeout_ms(const struct cli *cli);
 

@@ -51,6 +51,8 @@ static const struct accepted accepted[] = {
         {"weft members --wait 3", CLI_MEMBERS, 0, CLI_WAIT, 3},
         {"weft --wait 3 members", CLI_MEMBERS, 0, CLI_WAIT, 3},
         {"weft --wait=3 members", CLI_MEMBERS, 0, CLI_WAIT, 3},
+        {"weft recv a --commit-to d --suffix .a_-.567890123456789012345678901",
+                CLI_RECV, 1, CLI_SUFFIX, 0},
         {"weft -o json info", CLI_INFO, 0, CLI_OUTPUT, 1},
         {"weft info -ojson", CLI_INFO, 0, CLI_OUTPUT, 1},
         {"weft info -qo json", CLI_INFO, 0, CLI_OUTPUT, 1},
@@ -148,6 +150,21 @@ static const struct refused refused[] = {
         {"weft pipe a b --dir d --max-bytes 0 -- cat", "a size like 64MiB"},
         {"weft pipe a a --dir d -- cat", "pipe needs two different stages"},
         {"weft pipe a laminar --dir d -- cat", "pipe needs lines"},
+        {"weft pipe a b --dir d --ok-exit= -- cat", "a list of exit codes"},
+        {"weft pipe a b --dir d --ok-exit 1, -- cat", "a list of exit codes"},
+        {"weft pipe a b --dir d --ok-exit ,1 -- cat", "a list of exit codes"},
+        {"weft pipe a b --dir d --ok-exit -1 -- cat", "a list of exit codes"},
+        {"weft pipe a b --dir d --ok-exit 1-3 -- cat", "a list of exit codes"},
+        {"weft pipe a b --dir d --ok-exit 1,256 -- cat", "from 0 to 255"},
+        {"weft pipe a b --dir d --max-failures 0 -- cat", "from 1 to"},
+        {"weft send a --from d --include=", "--include is empty"},
+        {"weft recv a --commit-to d --suffix=", "a dot and a letter"},
+        {"weft recv a --commit-to d --suffix .", "a dot and a letter"},
+        {"weft recv a --commit-to d --suffix csv", "a dot and a letter"},
+        {"weft recv a --commit-to d --suffix .7z", "a dot and a letter"},
+        {"weft recv a --commit-to d --suffix .a/b", "A-Z a-z 0-9"},
+        {"weft recv a --commit-to d --suffix .a2345678901234567890123456789012",
+                "at most 32"},
         {"weft recv words --commit-to=", "--commit-to needs a path"},
         {"weft recv laminar --raw --commit-to out", "--raw exclude"},
         {"weft info -o yaml", "text or json"},
@@ -197,6 +214,18 @@ TEST(wrong_usage_is_rejected_with_a_hint)
         assert_int_equal(parse(&line, refused[i].line), ERR_INVALID);
         print_message("    %s\n", line.err.text);
         assert_non_null(strstr(line.err.text, refused[i].part));
+    }
+}
+
+TEST(zero_and_the_listed_exit_codes_mean_success)
+{
+    struct line line;
+
+    assert_int_equal(
+            parse(&line, "weft pipe a b --dir d --ok-exit 1,255 -- cat"), 0);
+    for (int code = 0; code <= UINT8_MAX; code++) {
+        assert_int_equal(cli_is_ok_exit(&line.cli, (uint8_t)code),
+                code <= 1 || code == UINT8_MAX);
     }
 }
 
