@@ -1,12 +1,10 @@
-#define _GNU_SOURCE /* pipe2, splice, environ */
+#define _GNU_SOURCE /* pipe2, splice */
 #include "clients/records/filter_posix.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <poll.h>
-#include <signal.h>
-#include <spawn.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,16 +19,14 @@
 enum {
     BUFFER_BYTES = 256 << 10, /* also of each pipe, if the system allows it */
     COPY_BYTES = 32 << 10,
-    EXIT_MS = 20, /* between two looks at a program without output */
-    STOP_MS = 2000, /* from SIGTERM to SIGKILL */
 };
 
 struct run {
     const struct filter *filter;
-    pid_t process;
-    int status; /* of waitpid */
-    int to; /* its standard input; -1 = it is closed */
-    int from; /* its output; -1 = the same */
+    bool has_exited;
+    int status; /* as waitpid reports it; valid if has_exited is set */
+    int to; /* the program's standard input; -1 = closed */
+    int from; /* the program's standard output; -1 = closed */
     char *input; /* records that it has yet to read */
     size_t start;
     size_t end;
@@ -94,33 +90,6 @@ int filter_check(const char *name, struct error *err)
                                  name, strerror(reason));
 }
 
-/* The program gets the signals that this process ignores or blocks. */
-static int spawn(const struct filter *f, int in_fd, int out_fd, pid_t *process)
-{
-    posix_spawn_file_actions_t files;
-    posix_spawnattr_t attributes;
-    sigset_t signals;
-    int rc;
-
-    /* if it is ignored, the exit code is lost */
-    (void)signal(SIGCHLD, SIG_DFL);
-    (void)posix_spawn_file_actions_init(&files);
-    (void)posix_spawn_file_actions_adddup2(&files, in_fd, STDIN_FILENO);
-    (void)posix_spawn_file_actions_adddup2(&files, out_fd, STDOUT_FILENO);
-    (void)posix_spawnattr_init(&attributes);
-    (void)sigemptyset(&signals);
-    (void)posix_spawnattr_setsigmask(&attributes, &signals);
-    (void)sigaddset(&signals, SIGPIPE);
-    (void)posix_spawnattr_setsigdefault(&attributes, &signals);
-    (void)posix_spawnattr_setflags(
-            &attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF);
-    rc = posix_spawnp(
-            process, f->command[0], &files, &attributes, f->command, environ);
-    (void)posix_spawnattr_destroy(&attributes);
-    (void)posix_spawn_file_actions_destroy(&files);
-    return rc;
-}
-
 static int start_program(struct run *r, struct error *err)
 {
     int in[2];
@@ -136,7 +105,10 @@ static int start_program(struct run *r, struct error *err)
         (void)close(in[1]);
         return rc;
     }
-    rc = spawn(r->filter, in[0], out[1], &r->process);
+    rc = supervisor_start(r->filter->supervisor, r->filter->command,
+            &(struct supervisor_files){.in_fd = in[0],
+                    .out_fd = out[1],
+                    .lock_fd = r->filter->out_fd});
     (void)close(in[0]);
     (void)close(out[1]);
     r->to = in[1];
@@ -255,12 +227,6 @@ static int take_output(struct run *r, struct error *err)
 
 /* --- the end --- */
 
-/* A child of the program may have its input, so only waitpid shows its end. */
-static bool has_exited(struct run *r)
-{
-    return waitpid(r->process, &r->status, WNOHANG) != 0;
-}
-
 static int explain_exit(const struct run *r, struct error *err)
 {
     const char *name = r->filter->command[0];
@@ -275,34 +241,31 @@ static int explain_exit(const struct run *r, struct error *err)
                              name, WEXITSTATUS(r->status));
 }
 
-/* The signal comes first, or the program would take the end of its input for the real one. */
-static void stop_program(struct run *r)
+/* A run that has failed is over at once, even if a child of the program keeps its output open. */
+static int take_status(struct run *r, struct error *err)
 {
-    (void)kill(r->process, SIGTERM);
-    close_end(&r->to);
-    close_end(&r->from);
-    for (int waited_ms = 0; waited_ms < STOP_MS; waited_ms += EXIT_MS) {
-        if (has_exited(r)) {
-            return;
-        }
-        (void)poll(NULL, 0, EXIT_MS);
-    }
-    (void)kill(r->process, SIGKILL);
-    (void)waitpid(r->process, NULL, 0);
+    r->has_exited = supervisor_read_status(r->filter->supervisor, &r->status);
+    return r->has_exited
+                   ? explain_exit(r, err)
+                   : error_set(err, ERR_IO,
+                             "the supervisor process of %s was killed; "
+                             "stop what is left of the program, and start "
+                             "the pipe again",
+                             r->filter->command[0]);
 }
 
-/* A program that has closed its output may still read its input. */
+/* A program that has closed its output may still read its input, and a child of a program that
+ * has exited may still write output. */
 static int exchange(struct run *r, struct error *err)
 {
-    int pause_ms = 0;
     int rc = 0;
 
-    while (rc == 0 && (r->from >= 0 || !has_exited(r))) {
+    while (rc == 0 && (r->from >= 0 || !r->has_exited)) {
         struct pollfd fds[] = {{r->from, POLLIN, 0}, {r->to, POLLOUT, 0},
+                {r->has_exited ? -1 : r->filter->supervisor->fd, POLLIN, 0},
                 {r->filter->stop_fd, POLLIN, 0}};
 
-        pause_ms += r->from < 0 && pause_ms < EXIT_MS;
-        (void)poll(fds, 3, r->from >= 0 ? -1 : pause_ms);
+        (void)poll(fds, 4, -1);
         if (fds[0].revents != 0) {
             rc = take_output(r, err);
         }
@@ -310,6 +273,9 @@ static int exchange(struct run *r, struct error *err)
             rc = feed(r, err);
         }
         if (rc == 0 && fds[2].revents != 0) {
+            rc = take_status(r, err);
+        }
+        if (rc == 0 && fds[3].revents != 0) {
             rc = FILTER_STOPPED;
         }
     }
@@ -324,11 +290,10 @@ int filter_run(const struct filter *filter, struct error *err)
     if (rc == 0) {
         add_header(&r);
         rc = exchange(&r, err);
-        if (rc == 0) {
-            rc = explain_exit(&r, err);
-        } else {
-            stop_program(&r);
-        }
+    }
+    /* Signal the program before closing its input, or it would take that for the real end. */
+    if (rc != FILTER_DONE) {
+        supervisor_terminate(filter->supervisor);
     }
     close_end(&r.to);
     close_end(&r.from);

@@ -53,6 +53,7 @@ struct pipe {
     struct spool spool;
     char **command; /* the program, with its arguments and NULL */
     struct weft_batches *batches;
+    struct supervisor supervisor;
     struct client status; /* of the program, for `weft info` */
     bool has_ended; /* the input, in an earlier run */
     int signal_fd; /* which the main thread reads */
@@ -164,11 +165,24 @@ static bool is_interrupted(const struct pipe *p)
     return poll(&pending, 1, 0) > 0 || atomic_load(&p->spool.is_interrupted);
 }
 
+/* If a pipe was killed, its supervisor holds the lock on the output file until it has stopped the
+ * program. Returns false if this pipe is stopped first. */
+static bool lock_output(const struct pipe *p, int fd)
+{
+    while (flock(fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
+        if (is_stopped(p, ROOM_MS)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* Writes the program's output for the present batch; returns as filter_run. */
-static int run_program(const struct pipe *p, struct error *err)
+static int run_program(struct pipe *p, struct error *err)
 {
     struct filter filter = {.command = p->command,
             .batches = p->batches,
+            .supervisor = &p->supervisor,
             .terminator = p->cli->flag[CLI_NULL].given ? '\0' : '\n',
             .stop_fd = p->stop_fd,
             .out_fd = openat(p->fd, OUTPUT,
@@ -179,6 +193,10 @@ static int run_program(const struct pipe *p, struct error *err)
         return error_set(err, filter_result_of(errno),
                 "cannot create %s/%s: %s", p->path, OUTPUT, strerror(errno));
     }
+    if (!lock_output(p, filter.out_fd)) {
+        (void)close(filter.out_fd);
+        return FILTER_STOPPED;
+    }
     rc = filter_run(&filter, err);
     rc = is_interrupted(p) ? FILTER_STOPPED : rc;
     if (rc == FILTER_DONE && fsync(filter.out_fd) != 0) {
@@ -186,9 +204,17 @@ static int run_program(const struct pipe *p, struct error *err)
                 p->path, OUTPUT, strerror(errno));
     }
     (void)close(filter.out_fd);
-    if (rc != FILTER_DONE) {
-        (void)unlinkat(p->fd, OUTPUT, 0);
+    if (rc == FILTER_DONE) {
+        supervisor_release(&p->supervisor);
+        return rc;
     }
+    if (!supervisor_stop(&p->supervisor)) {
+        (void)cmd_fail(0,
+                "some processes of %s could not be killed, and are still "
+                "running",
+                p->command[0]);
+    }
+    (void)unlinkat(p->fd, OUTPUT, 0);
     return rc;
 }
 
@@ -470,11 +496,12 @@ static int check_stage(const struct pipe *p)
                    : CLI_EXIT_DONE;
 }
 
-static int check_program(const struct pipe *p)
+static int prepare_program(struct pipe *p)
 {
     struct error err;
 
-    return filter_check(p->command[0], &err) == 0
+    return filter_check(p->command[0], &err) == 0 &&
+                           supervisor_open(&p->supervisor, &err) == 0
                    ? CLI_EXIT_DONE
                    : cmd_fail(CLI_EXIT_NO, "%s", err.text);
 }
@@ -487,12 +514,13 @@ int cmd_pipe(const struct cli *cli)
             .part_bytes = part_bytes_of(cli),
             .command = command_of(cli),
             .spool = SPOOL_CLOSED,
+            .supervisor = SUPERVISOR_CLOSED,
             .status = {.fd = -1},
             .stop_fd = -1};
     int code = settings_socket(cli, p.socket);
 
     if (code == CLI_EXIT_DONE) {
-        code = check_program(&p);
+        code = prepare_program(&p);
     }
     if (code == CLI_EXIT_DONE) {
         code = open_directory(&p);
@@ -511,6 +539,7 @@ int cmd_pipe(const struct cli *cli)
     if (code == CLI_EXIT_DONE) {
         code = send_output(&p);
     }
+    supervisor_close(&p.supervisor, code == CLI_EXIT_DONE);
     spool_close(&p.spool);
     free(p.command);
     if (p.fd >= 0) {

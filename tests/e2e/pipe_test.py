@@ -8,7 +8,7 @@ import unittest
 
 from commit_files_test import Files, lines_in
 from continued_runs_test import CLIENT, Pipe
-from support.cluster import REPEAT, WEFT, agree, seeded, wait_until
+from support.cluster import REPEAT, WEFT, ClusterTest, agree, seeded, wait_until
 from support.programs import DONE, NO, Program, joined
 from support.released import SECOND, has_commit, released_weft
 
@@ -46,6 +46,21 @@ class Piped(Files):
 
     def status(self, number):
         return [row["status"] for row in self.nodes[number - 1].info().get("programs", ())]
+
+
+class OneNode(Piped):
+    """A single node, which is quicker to start than a cluster."""
+
+    def setUp(self):
+        ClusterTest.setUp(self)
+        settings = {**self.settings, "node.data_dir": self.path("data1")}
+        self.nodes = [self.cluster.node(1, **settings).start()]
+        self.dirs = [self.path("files1")]
+
+    def feed(self, data, *flags):
+        self.pipes_on(1)
+        sent = self.send(self.nodes[0], data, *flags)
+        self.assertEqual(sent.returncode, DONE, sent.stderr)
 
 
 class Pipes(Piped):
