@@ -9,31 +9,47 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/text/xmalloc.h"
 #include "base/files/writeback_posix.h"
+#include "clients/commands/cli.h"
 
 enum {
     BUFFER_BYTES = 256 << 10, /* also of each pipe, if the system allows it */
     COPY_BYTES = 32 << 10,
+    EXIT_NOT_EXECUTABLE = 126, /* as shells, env and timeout report it */
+    EXIT_NOT_FOUND = 127,
 };
 
 struct run {
     const struct filter *filter;
+    struct filter_outcome outcome; /* counts the input as it is buffered */
     bool has_exited;
-    int status; /* as waitpid reports it; valid if has_exited is set */
     int to; /* the program's standard input; -1 = closed */
+    int unread_fd; /* the program's end of that pipe, which shows what it has not read */
     int from; /* the program's standard output; -1 = closed */
-    char *input; /* records that it has yet to read */
+    char terminator; /* of each record */
+    char *input; /* the bytes from `start` to `end` have yet to be written */
     size_t start;
     size_t end;
     size_t capacity;
+    uint64_t written_bytes; /* of the input */
     size_t pending_bytes; /* of the output, for base/files/writeback_posix.h */
-    bool is_over; /* no other records follow */
+    bool is_over; /* the last record has been buffered */
 };
+
+static struct run run_of(const struct filter *filter)
+{
+    return (struct run){.filter = filter,
+            .to = -1,
+            .unread_fd = -1,
+            .from = -1,
+            .terminator = filter->cli->flag[CLI_NULL].given ? '\0' : '\n'};
+}
 
 static void close_end(int *fd)
 {
@@ -97,10 +113,12 @@ static int start_program(struct run *r, struct error *err)
     int rc;
 
     if (pipe2(in, O_CLOEXEC) != 0) {
-        return error_set(err, ERR_IO, "no pipe is left: %s", strerror(errno));
+        return error_set(
+                err, ERR_IO, "cannot create a pipe: %s", strerror(errno));
     }
     if (pipe2(out, O_CLOEXEC) != 0) {
-        rc = error_set(err, ERR_IO, "no pipe is left: %s", strerror(errno));
+        rc = error_set(
+                err, ERR_IO, "cannot create a pipe: %s", strerror(errno));
         (void)close(in[0]);
         (void)close(in[1]);
         return rc;
@@ -109,15 +127,15 @@ static int start_program(struct run *r, struct error *err)
             &(struct supervisor_files){.in_fd = in[0],
                     .out_fd = out[1],
                     .lock_fd = r->filter->out_fd});
-    (void)close(in[0]);
     (void)close(out[1]);
+    r->unread_fd = in[0];
     r->to = in[1];
     r->from = out[0];
     (void)fcntl(r->to, F_SETFL, O_NONBLOCK);
     (void)fcntl(r->to, F_SETPIPE_SZ, BUFFER_BYTES);
     (void)fcntl(r->from, F_SETPIPE_SZ, BUFFER_BYTES);
     return rc == 0 ? 0
-                   : error_set(err, FILTER_FAILED, "cannot start %s: %s",
+                   : error_set(err, FILTER_HINDERED, "cannot start %s: %s",
                              r->filter->command[0], strerror(rc));
 }
 
@@ -127,14 +145,15 @@ static void add_record(struct run *r, const struct weft_record *record)
 {
     size_t size = record->size + 1;
 
-    if (r->end + size > r->capacity) {
+    if (r->input == NULL || r->end + size > r->capacity) {
         r->capacity = r->end + size > BUFFER_BYTES ? r->end + size
                                                    : (size_t)BUFFER_BYTES;
         r->input = xrealloc(r->input, r->capacity);
     }
     memcpy(r->input + r->end, record->data, record->size);
-    r->input[r->end + record->size] = r->filter->terminator;
+    r->input[r->end + record->size] = r->terminator;
     r->end += size;
+    r->outcome.bytes += size;
 }
 
 /* The header of CSV records is the first line. */
@@ -158,6 +177,7 @@ static int fill(struct run *r, struct error *err)
             (rc = weft_batches_record(r->filter->batches, &record)) ==
                     WEFT_OK) {
         add_record(r, &record);
+        r->outcome.records++;
     }
     r->is_over = rc != WEFT_OK;
     return rc == WEFT_ERROR ? error_set(err, ERR_IO, "%s",
@@ -165,16 +185,21 @@ static int fill(struct run *r, struct error *err)
                             : 0;
 }
 
-/* A program that closes its input needs no more of it. */
+/* The write cannot fail with EPIPE, because `unread_fd` is a reader. If the program closes its
+ * input, the pipe just stays full. */
 static int feed(struct run *r, struct error *err)
 {
     ssize_t written = write(r->to, r->input + r->start, r->end - r->start);
 
-    if (written < 0 && errno != EAGAIN && errno != EINTR) {
-        close_end(&r->to);
-        return 0;
+    if (written < 0) {
+        return errno == EAGAIN || errno == EINTR
+                       ? 0
+                       : error_set(err, ERR_IO,
+                                 "cannot write the input of %s: %s",
+                                 r->filter->command[0], strerror(errno));
     }
-    r->start += written > 0 ? (size_t)written : 0;
+    r->start += (size_t)written;
+    r->written_bytes += (size_t)written;
     if (r->start < r->end) {
         return 0;
     }
@@ -185,11 +210,57 @@ static int feed(struct run *r, struct error *err)
     return fill(r, err);
 }
 
+/* After the run: counts the rest of the input, and the bytes that the program has not read. */
+static int measure_input(struct run *r, struct error *err)
+{
+    int buffered_bytes = 0;
+    int rc = 0;
+
+    while (rc == 0 && !r->is_over) {
+        rc = fill(r, err);
+    }
+    (void)ioctl(r->unread_fd, FIONREAD, &buffered_bytes);
+    r->outcome.unread_bytes =
+            r->outcome.bytes - r->written_bytes + (uint64_t)buffered_bytes;
+    return rc;
+}
+
+/* Returns false and sets errno if a write fails. */
+static bool write_all(int fd, const char *data, size_t size)
+{
+    ssize_t written = 0;
+
+    for (size_t at = 0; at < size && written >= 0; at += (size_t)written) {
+        written = write(fd, data + at, size - at);
+    }
+    return written >= 0;
+}
+
+int filter_copy_input(const struct filter *filter, struct error *err)
+{
+    struct run r = run_of(filter);
+    int rc = FILTER_DONE;
+
+    add_header(&r);
+    while (rc == FILTER_DONE) {
+        if (!write_all(filter->out_fd, r.input, r.end)) {
+            rc = error_set(err, filter_result_of(errno),
+                    "cannot write a copy of the input: %s", strerror(errno));
+        } else if (r.is_over) {
+            break;
+        } else {
+            rc = fill(&r, err);
+        }
+    }
+    free(r.input);
+    return rc;
+}
+
 /* --- output --- */
 
 int filter_result_of(int reason)
 {
-    return reason == ENOSPC || reason == EDQUOT ? FILTER_FAILED : ERR_IO;
+    return reason == ENOSPC || reason == EDQUOT ? FILTER_HINDERED : ERR_IO;
 }
 
 /* For file systems without splice; returns the same. */
@@ -197,12 +268,10 @@ static ssize_t copy_output(const struct run *r)
 {
     char output[COPY_BYTES];
     ssize_t size = read(r->from, output, sizeof(output));
-    ssize_t written = 0;
 
-    for (ssize_t at = 0; at < size && written >= 0; at += written) {
-        written = write(r->filter->out_fd, output + at, (size_t)(size - at));
-    }
-    return written < 0 ? -1 : size;
+    return size <= 0 || write_all(r->filter->out_fd, output, (size_t)size)
+                   ? size
+                   : -1;
 }
 
 static int take_output(struct run *r, struct error *err)
@@ -230,21 +299,30 @@ static int take_output(struct run *r, struct error *err)
 static int explain_exit(const struct run *r, struct error *err)
 {
     const char *name = r->filter->command[0];
+    int status = r->outcome.status;
+    int code = WEXITSTATUS(status);
 
-    if (WIFSIGNALED(r->status)) {
+    if (WIFSIGNALED(status)) {
         return error_set(err, FILTER_FAILED, "%s was ended by signal %d", name,
-                WTERMSIG(r->status));
+                WTERMSIG(status));
     }
-    return WEXITSTATUS(r->status) == 0
-                   ? FILTER_DONE
-                   : error_set(err, FILTER_FAILED, "%s has exited with %d",
-                             name, WEXITSTATUS(r->status));
+    if (cli_is_ok_exit(r->filter->cli, (uint8_t)code)) {
+        return FILTER_DONE;
+    }
+    if (code == EXIT_NOT_EXECUTABLE || code == EXIT_NOT_FOUND) {
+        return error_set(err, FILTER_HINDERED,
+                "%s has exited with %d, which means that a command is missing "
+                "or cannot be executed",
+                name, code);
+    }
+    return error_set(err, FILTER_FAILED, "%s has exited with %d", name, code);
 }
 
 /* A run that has failed is over at once, even if a child of the program keeps its output open. */
 static int take_status(struct run *r, struct error *err)
 {
-    r->has_exited = supervisor_read_status(r->filter->supervisor, &r->status);
+    r->has_exited =
+            supervisor_read_status(r->filter->supervisor, &r->outcome.status);
     return r->has_exited
                    ? explain_exit(r, err)
                    : error_set(err, ERR_IO,
@@ -282,9 +360,10 @@ static int exchange(struct run *r, struct error *err)
     return rc;
 }
 
-int filter_run(const struct filter *filter, struct error *err)
+int filter_run(const struct filter *filter, struct filter_outcome *outcome,
+        struct error *err)
 {
-    struct run r = {.filter = filter, .to = -1, .from = -1};
+    struct run r = run_of(filter);
     int rc = start_program(&r, err);
 
     if (rc == 0) {
@@ -295,7 +374,13 @@ int filter_run(const struct filter *filter, struct error *err)
     if (rc != FILTER_DONE) {
         supervisor_terminate(filter->supervisor);
     }
+    if ((rc == FILTER_DONE || rc == FILTER_FAILED) &&
+            measure_input(&r, err) != 0) {
+        rc = ERR_IO;
+    }
+    *outcome = r.outcome;
     close_end(&r.to);
+    close_end(&r.unread_fd);
     close_end(&r.from);
     free(r.input);
     return rc;

@@ -1,6 +1,7 @@
-/* A program whose standard input are records of a stage, and whose output goes into a file.
+/* One run of a pipe's program: its standard input is the current batch of records, and its output
+ * is written to a file.
  *
- * Weft reads the output through a pipe, since a program may not notice that it cannot write to
+ * Weft reads the output through a pipe, because a program may not notice that it cannot write to
  * a full disk. */
 #pragma once
 
@@ -8,27 +9,46 @@
 #include "clients/c/weft.h"
 #include "clients/records/supervisor_posix.h"
 
+struct cli;
+
 enum filter_result {
-    FILTER_DONE, /* it has exited with 0 */
-    FILTER_FAILED, /* another code, a signal or a full disk; the message says which */
-    FILTER_STOPPED, /* `stop_fd` has become readable */
+    FILTER_DONE, /* the program exited with 0, or with a code of --ok-exit */
+    FILTER_FAILED, /* it exited with another code, or was killed; its input may be the cause */
+    FILTER_HINDERED, /* it could not be started, or the disk is full */
+    FILTER_STOPPED, /* `stop_fd` became readable */
 };
 
 struct filter {
+    const struct cli *cli;
     char *const *command; /* with its arguments; ends with NULL */
-    struct weft_batches *batches; /* the present batch is the input */
+    struct weft_batches *batches; /* the current batch is the input */
     struct supervisor *supervisor;
-    char terminator; /* of each record */
     int out_fd;
     int stop_fd;
 };
 
-/* ERR_INVALID if there is no such program, or it may not be executed. */
+/* Valid after FILTER_DONE and FILTER_FAILED. */
+struct filter_outcome {
+    int status; /* as waitpid reports it */
+    uint64_t records; /* in the input */
+    uint64_t
+            bytes; /* of the input, including the CSV header and the terminators */
+    uint64_t
+            unread_bytes; /* at the end of the input, which the program did not read */
+};
+
+/* Returns ERR_INVALID if there is no such program, or if it may not be executed. */
 int filter_check(const char *name, struct error *err);
 
-/* For the errno of a write: FILTER_FAILED if the disk is full, otherwise ERR_IO. */
+/* Classifies the errno of a write: FILTER_HINDERED if the disk is full, otherwise ERR_IO. */
 int filter_result_of(int reason);
 
-/* Returns enum filter_result, or a negative code if it is not the program's fault. The caller
- * then ends the run with supervisor_release or supervisor_stop. */
-int filter_run(const struct filter *filter, struct error *err);
+/* Returns enum filter_result, or a negative code if a retry will not help. FILTER_FAILED,
+ * FILTER_HINDERED and negative codes come with a message. The caller then ends the run with
+ * supervisor_release or supervisor_stop. */
+int filter_run(const struct filter *filter, struct filter_outcome *outcome,
+        struct error *err);
+
+/* Writes the input to `out_fd`, exactly as the program would read it. Returns FILTER_DONE, or
+ * else FILTER_HINDERED or a negative code with a message. */
+int filter_copy_input(const struct filter *filter, struct error *err);

@@ -15,30 +15,23 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/text/format.h"
 #include "base/text/xmalloc.h"
 #include "clients/c/files/batch_files_posix.h"
 #include "clients/c/batches_posix.h"
 #include "clients/c/run_file_posix.h"
-#include "clients/c/status_posix.h"
 #include "clients/commands/cmd.h"
 #include "clients/commands/settings_posix.h"
 #include "clients/protocol/client_posix.h"
-#include "clients/records/filter_posix.h"
+#include "clients/records/runner_posix.h"
 #include "clients/records/send_posix.h"
 
 enum {
     DIRECTORY_MODE = 0777,
-    FILE_MODE = 0666,
-    RETRY_MS = 1000, /* of a program that has failed */
-    RETRY_MAX_MS = 60000,
-    ROOM_MS = 50, /* between two looks at a spool without room */
     PATH_BYTES = 4096,
     NAME_BYTES = 256,
     RUN_BYTES = PATH_BYTES + NAME_BYTES,
 };
 
-static const char OUTPUT[] = "output";
 static const char DONE[] = "done-";
 static const char ENDED[] = "ended";
 
@@ -54,8 +47,10 @@ struct pipe {
     char **command; /* the program, with its arguments and NULL */
     struct weft_batches *batches;
     struct supervisor supervisor;
-    struct client status; /* of the program, for `weft info` */
+    struct set_aside set_aside;
+    struct runner runner;
     bool has_ended; /* the input, in an earlier run */
+    bool is_finished; /* the input has ended, and all output is committed */
     int signal_fd; /* which the main thread reads */
     int stop_fd; /* an eventfd: the thread must end */
     pthread_t thread;
@@ -148,149 +143,37 @@ static int remove_batches(const struct pipe *p, uint64_t epoch)
 
 /* --- the program --- */
 
-/* True if the thread must end. */
-static bool is_stopped(const struct pipe *p, int for_ms)
+/* The commit point of a run: gives the runner's file its `name`, and removes the batches up to
+ * `epoch`. */
+static int complete(const struct pipe *p, const char *name, uint64_t epoch)
 {
-    struct pollfd stop = {p->stop_fd, POLLIN, 0};
-
-    return poll(&stop, 1, for_ms) > 0;
-}
-
-/* Ctrl-C and service managers signal the program too, which may then exit with 0 in the middle
- * of its input. The main thread sets the flag before it takes the signal. */
-static bool is_interrupted(const struct pipe *p)
-{
-    struct pollfd pending = {p->signal_fd, POLLIN, 0};
-
-    return poll(&pending, 1, 0) > 0 || atomic_load(&p->spool.is_interrupted);
-}
-
-/* If a pipe was killed, its supervisor holds the lock on the output file until it has stopped the
- * program. Returns false if this pipe is stopped first. */
-static bool lock_output(const struct pipe *p, int fd)
-{
-    while (flock(fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
-        if (is_stopped(p, ROOM_MS)) {
-            return false;
-        }
-    }
-    return true;
-}
-
-/* Writes the program's output for the present batch; returns as filter_run. */
-static int run_program(struct pipe *p, struct error *err)
-{
-    struct filter filter = {.command = p->command,
-            .batches = p->batches,
-            .supervisor = &p->supervisor,
-            .terminator = p->cli->flag[CLI_NULL].given ? '\0' : '\n',
-            .stop_fd = p->stop_fd,
-            .out_fd = openat(p->fd, OUTPUT,
-                    O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, FILE_MODE)};
-    int rc;
-
-    if (filter.out_fd < 0) {
-        return error_set(err, filter_result_of(errno),
-                "cannot create %s/%s: %s", p->path, OUTPUT, strerror(errno));
-    }
-    if (!lock_output(p, filter.out_fd)) {
-        (void)close(filter.out_fd);
-        return FILTER_STOPPED;
-    }
-    rc = filter_run(&filter, err);
-    rc = is_interrupted(p) ? FILTER_STOPPED : rc;
-    if (rc == FILTER_DONE && fsync(filter.out_fd) != 0) {
-        rc = error_set(err, filter_result_of(errno), "cannot sync %s/%s: %s",
-                p->path, OUTPUT, strerror(errno));
-    }
-    (void)close(filter.out_fd);
-    if (rc == FILTER_DONE) {
-        supervisor_release(&p->supervisor);
-        return rc;
-    }
-    if (!supervisor_stop(&p->supervisor)) {
-        (void)cmd_fail(0,
-                "some processes of %s could not be killed, and are still "
-                "running",
-                p->command[0]);
-    }
-    (void)unlinkat(p->fd, OUTPUT, 0);
-    return rc;
-}
-
-static void report_program(struct pipe *p, const struct error *status)
-{
-    status_report(&p->status, p->socket, p->cli->arguments[0], status->text);
-}
-
-/* The program may depend on something that is not there now. */
-static int run_until_done(struct pipe *p)
-{
-    int pause_ms = RETRY_MS;
-    struct error status;
-    struct error err;
-    int rc;
-
-    (void)error_set(&status, 0, "%s runs", p->command[0]);
-    report_program(p, &status);
-    while ((rc = run_program(p, &err)) == FILTER_FAILED) {
-        (void)error_set(&status, 0, "%s; it runs again in %d s", err.text,
-                pause_ms / 1000);
-        report_program(p, &status);
-        (void)cmd_fail(0, "%s", status.text);
-        if (is_stopped(p, pause_ms)) {
-            return FILTER_STOPPED;
-        }
-        pause_ms = 2 * pause_ms < RETRY_MAX_MS ? 2 * pause_ms : RETRY_MAX_MS;
-        if (weft_batches_repeat(p->batches) != WEFT_OK) {
-            return cmd_fail(ERR_IO, "%s", weft_batches_error(p->batches));
-        }
-        (void)error_set(&status, 0, "%s; it runs again", err.text);
-        report_program(p, &status);
-    }
-    return rc < 0 ? cmd_fail(rc, "%s", err.text) : rc;
-}
-
-/* Output waits if the second stage is slow, or has no sink. False: the thread must end. */
-static bool wait_for_room(struct pipe *p)
-{
-    char limit[FORMAT_TEXT_BYTES];
-    struct error status;
-    bool has_room;
-
-    (void)error_set(&status, 0,
-            "%s waits: its output for %s has reached %s, a third of "
-            "--max-bytes",
-            p->command[0], p->cli->arguments[1],
-            format_bytes(p->part_bytes, limit));
-    while (!(has_room = spool_bytes(&p->spool) < p->part_bytes) &&
-            !is_stopped(p, ROOM_MS)) {
-        if (p->status.fd < 0) {
-            report_program(p, &status);
-        }
-    }
-    status_close(&p->status);
-    return has_room;
-}
-
-/* The present batches, up to `epoch`. */
-static int filter_batches(struct pipe *p, uint64_t epoch)
-{
-    char name[NAME_BYTES];
-    int rc = wait_for_room(p) ? run_until_done(p) : FILTER_STOPPED;
-
-    status_close(&p->status);
-    if (rc != FILTER_DONE) {
-        return rc;
-    }
-    name_done(epoch, name);
-    if (renameat(p->fd, OUTPUT, p->fd, name) != 0 || fsync(p->fd) != 0) {
+    if (renameat(p->fd, RUNNER_OUTPUT, p->fd, name) != 0 || fsync(p->fd) != 0) {
         return fail_in_directory(p, "complete", name);
     }
-    if (weft_batches_remove(p->batches, epoch) != WEFT_OK) {
-        return cmd_fail(CLI_EXIT_NO, "%s", weft_batches_error(p->batches));
+    return weft_batches_remove(p->batches, epoch) == WEFT_OK
+                   ? CLI_EXIT_DONE
+                   : cmd_fail(
+                             CLI_EXIT_NO, "%s", weft_batches_error(p->batches));
+}
+
+/* Processes the current batches, up to `epoch`. Returns false if the thread must exit. */
+static bool filter_batches(struct pipe *p, uint64_t epoch)
+{
+    char name[NAME_BYTES];
+
+    switch (runner_run(&p->runner)) {
+    case RUNNER_DONE:
+        name_done(epoch, name);
+        return complete(p, name, epoch) == CLI_EXIT_DONE &&
+               release_output(p, epoch) == CLI_EXIT_DONE;
+    case RUNNER_GAVE_UP:
+        set_aside_name(epoch, p->runner.outcome.records, name);
+        return complete(p, name, epoch) == CLI_EXIT_DONE &&
+               set_aside_publish(&p->set_aside, name) == CLI_EXIT_DONE;
+    case RUNNER_STOPPED:
+        break;
     }
-    return release_output(p, epoch);
+    return false;
 }
 
 /* WEFT_AGAIN: the thread must end. */
@@ -320,16 +203,34 @@ static void *run_batches(void *context)
     int rc = WEFT_OK;
 
     while (rc == WEFT_OK && (rc = next_batches(p, &epoch)) == WEFT_OK) {
-        rc = filter_batches(p, epoch) == FILTER_DONE ? WEFT_OK : WEFT_AGAIN;
+        rc = filter_batches(p, epoch) ? WEFT_OK : WEFT_AGAIN;
     }
     if (rc == WEFT_ERROR) {
         p->exit = cmd_fail(CLI_EXIT_NO, "%s", weft_batches_error(p->batches));
     }
-    if (!is_interrupted(p)) {
+    runner_report_unread(&p->runner);
+    if (!runner_is_interrupted(&p->runner)) {
         spool_finish(&p->spool,
                 batches_are_over(p->batches) && end_input(p) == CLI_EXIT_DONE);
     }
     return NULL;
+}
+
+static struct runner runner_of(struct pipe *p)
+{
+    return (struct runner){.filter = {.cli = p->cli,
+                                   .command = p->command,
+                                   .batches = p->batches,
+                                   .supervisor = &p->supervisor,
+                                   .stop_fd = p->stop_fd},
+            .path = p->path,
+            .fd = p->fd,
+            .socket = p->socket,
+            .spool = &p->spool,
+            .set_aside = &p->set_aside,
+            .part_bytes = p->part_bytes,
+            .signal_fd = p->signal_fd,
+            .status = {.fd = -1}};
 }
 
 static int start_thread(struct pipe *p)
@@ -346,6 +247,7 @@ static int start_thread(struct pipe *p)
     weft_batches_set_timeout(p->batches, 0);
     weft_batches_set_max_bytes(p->batches, p->part_bytes);
     p->stop_fd = eventfd(0, EFD_CLOEXEC);
+    p->runner = runner_of(p);
     return p->stop_fd >= 0 &&
                            pthread_create(&p->thread, NULL, run_batches, p) == 0
                    ? CLI_EXIT_DONE
@@ -396,10 +298,13 @@ static int send_output(struct pipe *p)
     }
     weft_batches_close(p->batches);
     code = code == CLI_EXIT_DONE ? end_run(p) : code;
-    if (code == CLI_EXIT_DONE) {
-        spool_end_source(&p->spool);
+    if (code != CLI_EXIT_DONE) {
+        return code;
     }
-    return code == CLI_EXIT_DONE ? p->exit : code;
+    spool_end_source(&p->spool);
+    p->is_finished = true;
+    return set_aside_report(&p->set_aside) == CLI_EXIT_DONE ? p->exit
+                                                            : CLI_EXIT_NO;
 }
 
 static int open_directory(struct pipe *p)
@@ -424,6 +329,8 @@ static int open_directory(struct pipe *p)
                 "another pipe has %s: each one needs a --dir of its own",
                 p->path);
     }
+    p->set_aside = (struct set_aside){
+            .path = p->path, .fd = p->fd, .stage = p->cli->arguments[0]};
     return spool_open(&p->spool, p->out, NULL, &err) == 0
                    ? CLI_EXIT_DONE
                    : cmd_fail(CLI_EXIT_NO, "%s", err.text);
@@ -446,13 +353,18 @@ static uint64_t part_bytes_of(const struct cli *cli)
     return ((max->given ? max->number : WEFT_BATCHES_MAX_BYTES) - 1) / 3 + 1;
 }
 
-/* What an earlier run has completed. */
-static int recover(const struct pipe *p)
+/* Finishes the steps of a pipe that crashed after the commit point of a run. */
+static int recover(struct pipe *p)
 {
     char name[NAME_BYTES];
     uint64_t epoch;
     int code;
 
+    if (find_name(p->path, SET_ASIDE_PENDING, name)) {
+        code = remove_batches(p, set_aside_epoch(name));
+        return code == CLI_EXIT_DONE ? set_aside_publish(&p->set_aside, name)
+                                     : code;
+    }
     if (!find_name(p->path, "done-[0-9]*", name)) {
         return CLI_EXIT_DONE;
     }
@@ -468,6 +380,8 @@ static int continue_run(struct pipe *p)
     struct stat ended;
 
     if (p->cli->flag[CLI_FOLLOW].given) {
+        /* This pipe never reaches the end of its input, so it reports earlier files now. */
+        (void)set_aside_report(&p->set_aside);
         return end_run(p);
     }
     (void)snprintf(path, sizeof(path), "%s/%s", p->path, ENDED);
@@ -515,7 +429,6 @@ int cmd_pipe(const struct cli *cli)
             .command = command_of(cli),
             .spool = SPOOL_CLOSED,
             .supervisor = SUPERVISOR_CLOSED,
-            .status = {.fd = -1},
             .stop_fd = -1};
     int code = settings_socket(cli, p.socket);
 
@@ -539,7 +452,7 @@ int cmd_pipe(const struct cli *cli)
     if (code == CLI_EXIT_DONE) {
         code = send_output(&p);
     }
-    supervisor_close(&p.supervisor, code == CLI_EXIT_DONE);
+    supervisor_close(&p.supervisor, p.is_finished);
     spool_close(&p.spool);
     free(p.command);
     if (p.fd >= 0) {

@@ -1,20 +1,22 @@
-/* `weft pipe`: a program between two stages, each record once.
+/* `weft pipe`: runs a program between two stages, with exactly-once output.
  *
  *   DIR/in ──the program──► DIR/output ──complete──► DIR/done-EPOCH ──► DIR/out ──► stage
  *   batches                  unfinished                │      ▲          spool
  *      ▲                                               ▼      │
  *      └──────────────────────────── removed up to EPOCH ─────┘
  *
- * A thread runs the program on all waiting batches at once, and completes its output. Then it
- * removes the batches, and only then releases the output, which the main thread sends. After a
- * crash between any two steps, the next run repeats the program if its output was not complete,
- * and goes on behind it otherwise. So each batch has one output.
+ * A thread runs the program on all waiting batches at once (runner_posix.h), and completes its
+ * output. It then removes the batches, and only then releases the output, which the main thread
+ * sends. After a crash between any two steps, the next pipe runs the program again if its output
+ * was not complete, and resumes with the next step otherwise. So each batch has one output. Input
+ * that is set aside takes the same steps to DIR/failed (set_aside_posix.h).
  *
- * The end. After the last batch, the file of the run (run_file_posix.h) becomes DIR/ended. It is
- * removed when the output has ended too. Until then the next command only sends the rest.
+ * After the last batch, the run file (run_file_posix.h) becomes DIR/ended. It is removed when all
+ * output has been committed. Until then, a restarted pipe only sends the remaining output.
  *
- * Limit. The batches may take a third of --max-bytes; then their sink detaches. The program does
- * not start while the spool has another third. The last third is for the output of one run. */
+ * The batches may use a third of --max-bytes, after which their sink detaches. The program does
+ * not start while the spool and DIR/failed use another third. The last third is for the output of
+ * one run. */
 #pragma once
 
 struct cli;

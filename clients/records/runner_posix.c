@@ -1,0 +1,433 @@
+#include "clients/records/runner_posix.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/text/format.h"
+#include "clients/c/status_posix.h"
+#include "clients/commands/cmd.h"
+#include "clients/records/send_posix.h"
+#include "shuffle/wire/record.h"
+
+enum {
+    FILE_MODE = 0666,
+    RETRY_MS = 1000,
+    RETRY_MAX_MS = 60000,
+    WAIT_MS = 50, /* between two checks for room or for a lock */
+    SHUTDOWN_MS =
+            1000, /* from a signal for the program to the one for the pipe */
+    UNREAD_EVERY_MS = 60000, /* between two reports of unread input */
+    EXIT_TIMED_OUT =
+            124, /* from here on, exit codes are those of timeout and of shells */
+};
+
+/* Waits for up to `for_ms`. Returns true if the thread must exit. */
+static bool is_stopped(const struct runner *r, int for_ms)
+{
+    struct pollfd stop = {r->filter.stop_fd, POLLIN, 0};
+
+    return poll(&stop, 1, for_ms) > 0;
+}
+
+/* The main thread sets the flag before it reads the signal. */
+bool runner_is_interrupted(const struct runner *r)
+{
+    struct pollfd pending = {r->signal_fd, POLLIN, 0};
+
+    return poll(&pending, 1, 0) > 0 || atomic_load(&r->spool->is_interrupted);
+}
+
+static const char *program_of(const struct runner *r)
+{
+    return r->filter.command[0];
+}
+
+static void show_status(struct runner *r, const struct error *status)
+{
+    status_report(
+            &r->status, r->socket, r->filter.cli->arguments[0], status->text);
+}
+
+/* --- the output file --- */
+
+static int fail_output(
+        const struct runner *r, const char *action, struct error *err)
+{
+    return error_set(err, filter_result_of(errno), "cannot %s %s/%s: %s",
+            action, r->path, RUNNER_OUTPUT, strerror(errno));
+}
+
+/* If an earlier pipe was killed, its supervisor holds the lock on the file until it has stopped
+ * the program. Returns as filter_run does. */
+static int open_output(struct runner *r, struct error *err)
+{
+    int fd = openat(r->fd, RUNNER_OUTPUT,
+            O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, FILE_MODE);
+
+    if (fd < 0) {
+        return fail_output(r, "create", err);
+    }
+    while (flock(fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
+        if (is_stopped(r, WAIT_MS)) {
+            (void)close(fd);
+            return FILTER_STOPPED;
+        }
+    }
+    r->filter.out_fd = fd;
+    return FILTER_DONE;
+}
+
+/* Syncs the file if `rc` is FILTER_DONE. Ctrl-C and service managers signal the program too, and
+ * it may then exit with 0 in the middle of its input, so an interruption overrides any result. */
+static int close_output(struct runner *r, int rc, struct error *err)
+{
+    if (runner_is_interrupted(r)) {
+        rc = FILTER_STOPPED;
+    }
+    if (rc == FILTER_DONE && fsync(r->filter.out_fd) != 0) {
+        rc = fail_output(r, "sync", err);
+    }
+    (void)close(r->filter.out_fd);
+    return rc;
+}
+
+static int read_rows(
+        const struct runner *r, struct rows *rows, struct error *err)
+{
+    off_t offset = 0;
+    ssize_t size;
+    int rc;
+
+    do {
+        struct row row;
+        size_t room;
+        uint8_t *to = input_room(&rows->input, &room);
+
+        size = pread(r->filter.out_fd, to, room, offset);
+        if (size < 0) {
+            return fail_output(r, "read", err);
+        }
+        if (size == 0) {
+            rows_end(rows);
+        }
+        rows_filled(rows, (size_t)size);
+        offset += size;
+        while ((rc = rows_next(rows, &row, err)) > ROWS_MORE) {
+        }
+    } while (rc == ROWS_MORE && size > 0);
+    return rc < 0 ? FILTER_FAILED : FILTER_DONE;
+}
+
+/* Parses the output as the sender will. Once the output is complete its input is gone, so a line
+ * that the sender refuses can only make the run fail now. */
+static int check_output(const struct runner *r, struct error *err)
+{
+    struct send_options options = send_options_of(r->filter.cli);
+    char name[ROWS_NAME_BYTES];
+    struct rows rows;
+    int rc;
+
+    (void)snprintf(name, sizeof(name), "the output of %.200s", program_of(r));
+    rows_init(&rows, &options.files.rows, SHUFFLE_BODY_MAX);
+    rows_begin(&rows, name);
+    rc = read_rows(r, &rows, err);
+    rows_close(&rows);
+    return rc;
+}
+
+/* --- one run --- */
+
+/* Returns as filter_run does. */
+static int run_once(struct runner *r, struct error *err)
+{
+    int rc = open_output(r, err);
+
+    if (rc != FILTER_DONE) {
+        return rc;
+    }
+    rc = filter_run(&r->filter, &r->outcome, err);
+    if (rc == FILTER_DONE && r->filter.cli->flag[CLI_MAX_FAILURES].given) {
+        rc = check_output(r, err);
+    }
+    rc = close_output(r, rc, err);
+    if (rc == FILTER_DONE) {
+        supervisor_release(r->filter.supervisor);
+        return rc;
+    }
+    if (!supervisor_stop(r->filter.supervisor)) {
+        (void)cmd_fail(0,
+                "some processes of %s could not be killed, and are still "
+                "running",
+                program_of(r));
+    }
+    (void)unlinkat(r->fd, RUNNER_OUTPUT, 0);
+    return rc;
+}
+
+void runner_report_unread(struct runner *r)
+{
+    char runs[FORMAT_TEXT_BYTES];
+    char size[FORMAT_TEXT_BYTES];
+
+    if (r->unread.runs > 0) {
+        (void)cmd_fail(0,
+                "%s left input unread in %s more run%s, %s in total; those "
+                "records count as processed",
+                program_of(r), format_count(r->unread.runs, runs),
+                r->unread.runs == 1 ? "" : "s",
+                format_bytes(r->unread.bytes, size));
+    }
+    r->unread =
+            (struct runner_unread){.due_ms = client_now_ms() + UNREAD_EVERY_MS};
+}
+
+/* Programs such as `head` stop reading on purpose, so this is a warning. The first run is
+ * reported at once, and later runs are summed up. */
+static void note_unread(struct runner *r)
+{
+    const struct filter_outcome *run = &r->outcome;
+    char text[3][FORMAT_TEXT_BYTES];
+
+    if (run->unread_bytes > 0 && r->unread.due_ms == 0) {
+        (void)cmd_fail(0,
+                "%s exited with %d without reading the last %s of its input "
+                "(%s "
+                "record%s, %s); the unread records count as processed, so "
+                "unless "
+                "that is intended, make the program read to the end of its "
+                "input",
+                program_of(r), WEXITSTATUS(run->status),
+                format_bytes(run->unread_bytes, text[0]),
+                format_count(run->records, text[1]),
+                run->records == 1 ? "" : "s",
+                format_bytes(run->bytes, text[2]));
+        r->unread.due_ms = client_now_ms() + UNREAD_EVERY_MS;
+    } else if (run->unread_bytes > 0) {
+        r->unread.runs++;
+        r->unread.bytes += run->unread_bytes;
+    }
+    if (r->unread.runs > 0 && client_now_ms() >= r->unread.due_ms) {
+        runner_report_unread(r);
+    }
+}
+
+/* --- failures --- */
+
+static int rewind_input(const struct runner *r, struct error *err)
+{
+    return weft_batches_repeat(r->filter.batches) == WEFT_OK
+                   ? FILTER_DONE
+                   : error_set(err, ERR_IO, "%s",
+                             weft_batches_error(r->filter.batches));
+}
+
+/* The first file may have any size, so that one bad record never blocks the stage. */
+static int check_room_for_input(const struct runner *r, struct error *err)
+{
+    uint64_t used_bytes = set_aside_measure(r->set_aside).bytes;
+    char limit[FORMAT_TEXT_BYTES];
+
+    if (used_bytes > 0 && used_bytes + r->outcome.bytes > r->part_bytes) {
+        return error_set(err, FILTER_HINDERED,
+                "%.300s/" SET_ASIDE_DIRECTORY " would exceed %s, a third of "
+                "--max-bytes; move its files elsewhere, or raise the limit",
+                r->path, format_bytes(r->part_bytes, limit));
+    }
+    if (set_aside_prepare(r->set_aside) != 0) {
+        return error_set(err, filter_result_of(errno),
+                "cannot create %.300s/" SET_ASIDE_DIRECTORY ": %s", r->path,
+                strerror(errno));
+    }
+    return FILTER_DONE;
+}
+
+/* Writes the input into the output file. Returns as filter_run does. */
+static int copy_input(struct runner *r, struct error *err)
+{
+    int status = r->outcome.status;
+    bool was_signalled =
+            WIFSIGNALED(status) || WEXITSTATUS(status) > CLI_EXIT_SIGNAL;
+    int rc;
+
+    /* A shutdown may signal the program shortly before it signals the pipe. */
+    if (is_stopped(r, was_signalled ? SHUTDOWN_MS : 0)) {
+        return FILTER_STOPPED;
+    }
+    rc = check_room_for_input(r, err);
+    rc = rc == FILTER_DONE ? rewind_input(r, err) : rc;
+    rc = rc == FILTER_DONE ? open_output(r, err) : rc;
+    if (rc != FILTER_DONE) {
+        return rc;
+    }
+    rc = close_output(r, filter_copy_input(&r->filter, err), err);
+    if (rc != FILTER_DONE) {
+        (void)unlinkat(r->fd, RUNNER_OUTPUT, 0);
+    }
+    return rc;
+}
+
+/* grep, diff and similar programs use small exit codes for results. A program that exits before
+ * the end of its input is less likely to have one. */
+static bool may_mean_success(const struct runner *r)
+{
+    int code = WEXITSTATUS(r->outcome.status);
+
+    return WIFEXITED(r->outcome.status) && code < EXIT_TIMED_OUT &&
+           !cli_is_ok_exit(r->filter.cli, (uint8_t)code) &&
+           (code == 1 || r->outcome.unread_bytes == 0);
+}
+
+/* Prints what has happened, and the flags that may help. `failures` counts the failures of this
+ * input, and is 0 if the input is not the cause. */
+static void report_failure(
+        const struct runner *r, const char *what, uint64_t failures)
+{
+    const struct cli_value *listed = &r->filter.cli->flag[CLI_OK_EXIT];
+    int code = WEXITSTATUS(r->outcome.status);
+    struct error ok_exit = {""};
+
+    if (failures > 0 && may_mean_success(r)) {
+        (void)error_set(&ok_exit, 0,
+                "; if exit code %d is not an error%s, use --ok-exit %s%s%d",
+                code, code == 1 ? ", as with grep when nothing matches" : "",
+                listed->given ? listed->text : "", listed->given ? "," : "",
+                code);
+    }
+    (void)cmd_fail(0, "%s%s%s", what, ok_exit.text,
+            failures > 1 && !r->filter.cli->flag[CLI_MAX_FAILURES].given
+                    ? "; to set aside input that keeps failing, add "
+                      "--max-failures 3"
+                    : "");
+}
+
+/* Returns FILTER_DONE if the input is ready to be set aside, and FILTER_FAILED if the program has
+ * to run again because there is no room for that. */
+static int give_up(struct runner *r, uint64_t failures, struct error *err)
+{
+    struct error why;
+    int rc = copy_input(r, &why);
+
+    if (rc == FILTER_DONE) {
+        (void)error_set(&why, 0,
+                "%s; giving up on this input after %llu failed run%s",
+                err->text, (unsigned long long)failures,
+                failures == 1 ? "" : "s");
+        report_failure(r, why.text, failures);
+    } else if (rc == FILTER_HINDERED) {
+        (void)cmd_fail(0, "cannot set the input aside: %s", why.text);
+        rc = FILTER_FAILED;
+    } else if (rc < 0) {
+        *err = why;
+    }
+    return rc;
+}
+
+/* Reports a failure, and waits until the next run is due. */
+static int prepare_retry(
+        struct runner *r, uint64_t failures, int pause_ms, struct error *err)
+{
+    struct error status;
+
+    (void)error_set(&status, 0, "%s; it runs again in %d s", err->text,
+            pause_ms / 1000);
+    show_status(r, &status);
+    report_failure(r, status.text, failures);
+    if (is_stopped(r, pause_ms)) {
+        return FILTER_STOPPED;
+    }
+    (void)error_set(&status, 0, "%s; it runs again", err->text);
+    show_status(r, &status);
+    return rewind_input(r, err);
+}
+
+static enum runner_result run_with_retries(struct runner *r)
+{
+    const struct cli_value *max = &r->filter.cli->flag[CLI_MAX_FAILURES];
+    int pause_ms = RETRY_MS;
+    uint64_t failures = 0;
+    struct error err;
+    int rc;
+
+    do {
+        rc = run_once(r, &err);
+        if (rc == FILTER_DONE) {
+            note_unread(r);
+            return RUNNER_DONE;
+        }
+        failures += rc == FILTER_FAILED;
+        if (rc == FILTER_FAILED && max->given && failures >= max->number) {
+            rc = give_up(r, failures, &err);
+        }
+        if (rc == FILTER_DONE) {
+            return RUNNER_GAVE_UP;
+        }
+        if (rc == FILTER_FAILED || rc == FILTER_HINDERED) {
+            rc = prepare_retry(
+                    r, rc == FILTER_FAILED ? failures : 0, pause_ms, &err);
+        }
+        pause_ms = 2 * pause_ms < RETRY_MAX_MS ? 2 * pause_ms : RETRY_MAX_MS;
+    } while (rc == FILTER_DONE);
+    if (rc < 0) {
+        (void)cmd_fail(0, "%s", err.text);
+    }
+    return RUNNER_STOPPED;
+}
+
+/* --- room --- */
+
+/* Waiting output shares its third of --max-bytes with the input that was set aside. That input
+ * alone never blocks the program, because only the user can remove it. */
+static bool has_room(const struct runner *r)
+{
+    uint64_t waiting_bytes = spool_bytes(r->spool);
+
+    return waiting_bytes == 0 ||
+           waiting_bytes + set_aside_measure(r->set_aside).bytes <
+                   r->part_bytes;
+}
+
+/* Output piles up if the second stage is slow, or has no sink. Returns false if the thread must
+ * exit. */
+static bool wait_for_room(struct runner *r)
+{
+    char limit[FORMAT_TEXT_BYTES];
+    struct error status;
+    bool is_ready;
+
+    (void)error_set(&status, 0,
+            "%s waits: its output for %s%s has reached %s, a third of "
+            "--max-bytes",
+            program_of(r), r->filter.cli->arguments[1],
+            set_aside_measure(r->set_aside).bytes == 0
+                    ? ""
+                    : ", together with the input that was set aside,",
+            format_bytes(r->part_bytes, limit));
+    while (!(is_ready = has_room(r)) && !is_stopped(r, WAIT_MS)) {
+        if (r->status.fd < 0) {
+            show_status(r, &status);
+        }
+    }
+    status_close(&r->status);
+    return is_ready;
+}
+
+enum runner_result runner_run(struct runner *r)
+{
+    enum runner_result result;
+    struct error status;
+
+    if (!has_room(r) && !wait_for_room(r)) {
+        return RUNNER_STOPPED;
+    }
+    (void)error_set(&status, 0, "%s runs", program_of(r));
+    show_status(r, &status);
+    result = run_with_retries(r);
+    status_close(&r->status);
+    return result;
+}

@@ -1,0 +1,53 @@
+/* The retry policy of `weft pipe`: runs the program on the current batch until it succeeds, or
+ * until --max-failures says to set the input aside.
+ *
+ * The pause between two runs doubles from one second to one minute. Only a failure that the input
+ * may have caused counts towards --max-failures: an exit code, a signal, or output that `weft
+ * send` would refuse. A full disk, a program that cannot be started and an interruption of the
+ * pipe do not count. The count is not stored, so it begins at zero after a restart.
+ *
+ * Either way the result is the synced file DIR/output, which the caller renames. */
+#pragma once
+
+#include "clients/protocol/client_posix.h"
+#include "clients/records/filter_posix.h"
+#include "clients/records/set_aside_posix.h"
+#include "clients/records/spool_posix.h"
+
+#define RUNNER_OUTPUT "output"
+
+enum runner_result {
+    RUNNER_DONE, /* the file holds the program's output */
+    RUNNER_GAVE_UP, /* the file holds the program's input */
+    RUNNER_STOPPED, /* the pipe is stopping, or an error has been reported */
+};
+
+/* Successful runs that did not read all of their input. */
+struct runner_unread {
+    uint64_t runs; /* since the last report */
+    uint64_t bytes; /* that these runs left unread */
+    uint64_t due_ms; /* earliest time of the next report */
+};
+
+/* The caller sets the fields up to `signal_fd`; all pointers and descriptors are borrowed. */
+struct runner {
+    struct filter filter; /* without `out_fd` */
+    const char *path; /* of the pipe's directory */
+    int fd; /* of the pipe's directory */
+    const char *socket; /* of the node */
+    const struct spool *spool;
+    const struct set_aside *set_aside;
+    uint64_t part_bytes; /* a third of --max-bytes */
+    int signal_fd; /* which the main thread reads */
+    struct client status; /* tells `weft info` what the program is doing */
+    struct filter_outcome outcome; /* of the latest run */
+    struct runner_unread unread;
+};
+
+enum runner_result runner_run(struct runner *r);
+
+/* True if the pipe has received SIGINT or SIGTERM. */
+bool runner_is_interrupted(const struct runner *r);
+
+/* Reports the runs with unread input that have not been reported yet. */
+void runner_report_unread(struct runner *r);

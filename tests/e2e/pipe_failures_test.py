@@ -1,0 +1,221 @@
+"""`weft pipe` with programs that fail, or that do not read their input."""
+
+import os
+import pathlib
+import re
+import signal
+import subprocess
+import unittest
+
+from pipe_test import OneNode
+from support.cluster import WEFT, wait_until
+from support.programs import DONE, NO, joined
+from support.released import THIRD, has_commit, released_weft
+
+# Copies its input, but fails at a line that contains "bad".
+PICKY = ("awk", "/bad/ { exit 2 } { print }")
+
+
+class Reported(OneNode):
+    def says(self, pipe, text, times=1):
+        wait_until(f"the pipe says {text!r}", lambda: pipe.said().count(text) >= times)
+
+    def arrives(self, *lines):
+        wait_until("the output is committed", lambda: self.lines() == list(lines))
+
+    def failed(self):
+        """The contents of the files that were set aside."""
+        paths = pathlib.Path(self.path("pipe1")).glob("failed/*")
+        return [path.read_bytes() for path in sorted(paths)]
+
+
+class ExitCodes(Reported):
+    def test_grep_without_a_match_needs_ok_exit(self):
+        self.output()
+        pipe = self.pipe(1, "grep", "ERROR", flags=["--follow"])
+        self.feed(b"all is well\n")
+        self.says(pipe, "add --max-failures")
+        self.assertRegex(pipe.said(), r"again in 1 s;.* use --ok-exit 1\n")
+        pipe.process.terminate()
+        pipe.wait()
+        pipe = self.pipe(1, "grep", "ERROR", flags=["--follow", "--ok-exit", "3,1"])
+        self.feed(b"ERROR 1\n")
+        self.arrives(b"ERROR 1")
+        self.assertNotIn("exited", pipe.said())
+
+    def test_other_exit_codes_and_signals_still_fail(self):
+        self.output()
+        pipe = self.pipe(1, "sh", "-c", 'cat; test -e "$0" && exit 2; : > "$0"; kill -HUP $$',
+                         self.path("again"), flags=["--ok-exit", "0,1"])
+        self.feed(b"a\n")
+        self.says(pipe, "sh has exited with 2")
+        self.assertIn("use --ok-exit 0,1,2;", pipe.said())
+        self.assertIn("sh was ended by signal 1; it runs again in 1 s\n", pipe.said())
+        self.assertEqual(self.lines(), [])
+
+    def test_large_unread_input_is_reported(self):
+        sink = self.sink(1)
+        pipe = self.pipe(1, "head", "-n", "1")
+        self.feed(joined(b"%099d" % n for n in range(20000)))
+        self.end_well(pipe, sink)
+        self.assertIn("head exited with 0 without reading the last", pipe.said())
+
+    def test_small_unread_input_is_reported_once_and_then_summed_up(self):
+        self.output()
+        pipe = self.pipe(1, "sh", "-c", 'read -r line; echo "$line"', flags=["--follow"])
+        inputs = [b"a\n", b"b\n123\n", b"c\n1\n", b"d\n12\n"]
+        for count, data in enumerate(inputs, 1):
+            self.feed(data)
+            self.arrives(*[b"a", b"b", b"c", b"d"][:count])
+        self.assertEqual(re.findall(r"without reading (.*?);", pipe.said()),
+                         ["the last 4 B of its input (2 records, 6 B)"])
+        self.assertNotIn("more run", pipe.said())
+        pipe.process.terminate()
+        pipe.wait()
+        self.assertIn("sh left input unread in 2 more runs, 5 B in total", pipe.said())
+
+
+class SettingAside(Reported):
+    def test_input_is_set_aside_with_its_header_and_the_pipe_continues(self):
+        self.output()
+        csv = ["--csv", "--key-field", "id"]
+        pipe = self.pipe(1, *PICKY, flags=["--follow", "--max-failures", "2", *csv])
+        data = b'id,text\n1,"two\nlines"\n2,bad\n'
+        self.feed(data, *csv)
+        self.says(pipe, "set aside 2 unprocessed records in " + self.path("pipe1/failed/"))
+        self.assertEqual(pipe.said().count("awk has exited with 2"), 2)
+        self.feed(b"id,text\n3,good\n", *csv)
+        self.arrives(b"id,text", b"3,good")
+        self.assertEqual(self.failed(), [data])
+
+    def test_exit_code_is_1_until_the_files_are_removed(self):
+        def job(data, code, *flags):
+            sink = self.sink(1)
+            pipe = self.pipe(1, *PICKY, flags=flags)
+            self.feed(data)
+            self.assertEqual(pipe.wait(), code, pipe.said())
+            self.end_well(sink)
+            wait_until("the sink has detached", lambda: self.stage() not in
+                       (self.nodes[0].get("weft:commits", 1) or ""))
+            return pipe.said()
+
+        large = joined(b"bad %099d" % n for n in range(5000))
+        self.assertIn("were set aside", job(large, NO, "--max-failures", "1"))
+        self.assertEqual(b"".join(self.failed()), large)
+        self.assertIn("were set aside", job(b"a\n", NO))
+        for path in pathlib.Path(self.path("pipe1/failed")).iterdir():
+            path.unlink()
+        job(b"b\n", DONE)
+        self.assertEqual(self.lines(), [b"a", b"b"])
+
+    def test_crash_after_the_commit_point_does_not_process_the_input(self):
+        """Builds the directory that such a crash leaves. The file's name is already in use."""
+        sink = self.sink(1)
+        pipe = self.pipe(1, "false")
+        self.feed(b"a\n")
+        self.says(pipe, "false has exited with 1")
+        pipe.process.kill()
+        pipe.wait()
+        (batch,) = pathlib.Path(self.path("pipe1/in")).glob(self.stage() + "-*")
+        epoch = int(batch.name.split("-")[-2])
+        self.path(f"pipe1/failed-{epoch:020}-1", "a\n")
+        os.mkdir(self.path("pipe1/failed"))
+        self.path(f"pipe1/failed/{self.stage()}-{epoch:012}", "older\n")
+        pipe = self.pipe(1, "cat")
+        self.assertEqual(pipe.wait(), NO)
+        self.end_well(sink)
+        self.assertIn("set aside 1 unprocessed record in", pipe.said())
+        self.assertEqual((self.lines(), self.failed()), ([], [b"older\n", b"a\n"]))
+
+    @unittest.skipUnless(has_commit(THIRD), "this checkout has no history")
+    def test_input_that_blocks_a_released_pipe_is_set_aside(self):
+        sink = self.sink(1)
+        self.nodes[0].weft = released_weft(THIRD)
+        pipe = self.pipe(1, *PICKY)
+        self.nodes[0].weft = WEFT
+        self.feed(b"bad\n", "--name", "once")
+        self.says(pipe, "awk has exited with 2")
+        pipe.process.terminate()
+        pipe.wait()
+        self.assertEqual(self.pipe(1, *PICKY, flags=["--max-failures", "1"]).wait(), NO)
+        self.end_well(sink)
+        self.assertEqual(self.failed(), [b"bad\n"])
+
+    def test_files_are_limited_by_max_bytes(self):
+        self.output()
+        pipe = self.pipe(1, *PICKY, flags=["--follow", "--max-failures", "1", "--max-bytes", "3KiB"])
+        first = b"bad" * 400 + b"\n"
+        self.feed(first)
+        self.says(pipe, "set aside 1")
+        for lines in ([b"a"], [b"a", b"b"]):
+            self.feed(lines[-1] + b"\n")
+            self.arrives(*lines)
+        self.feed(b"bad\n")
+        self.says(pipe, "a third of --max-bytes; move its files elsewhere")
+        self.assertEqual(self.failed(), [first])
+        os.rename(self.path("pipe1/failed"), self.path("elsewhere"))
+        self.says(pipe, "set aside 1", 2)
+        self.assertEqual(self.failed(), [b"bad\n"])
+
+    def test_program_that_cannot_start_sets_nothing_aside(self):
+        sink = self.sink(1)
+        program = self.path("program", "#!/no/such/interpreter\n", 0o700)
+        pipe = self.pipe(1, program, flags=["--max-failures", "1"])
+        self.feed(b"a\n")
+        self.says(pipe, "cannot start")
+        os.rename(self.path("new", "#!/bin/sh\nno-such-command\n", 0o700), program)
+        self.says(pipe, "exited with 127")
+        os.rename(self.path("new", "#!/bin/sh\ncat\n", 0o700), program)
+        self.end_well(pipe, sink)
+        self.assertEqual((self.lines(), self.failed()), ([b"a"], []))
+
+    def test_interruption_sets_nothing_aside(self):
+        """The program fails just after the pipe has received SIGTERM."""
+        self.output()
+        pipe = self.pipe(1, "sh", "-c", 'until test -s "$0"; do sleep 0.05; done; '
+                         'kill $(cat "$0"); exit 1', self.path("pid"), flags=["--max-failures", "1"])
+        self.path("pid", str(pipe.process.pid))
+        self.feed(b"a\n")
+        self.assertEqual(pipe.wait(), -signal.SIGTERM)
+        self.assertEqual(self.failed(), [])
+
+    def test_full_disk_sets_nothing_aside(self):
+        inside = ["unshare", "--user", "--map-root-user", "--mount", "sh", "-c",
+                  'mount -t tmpfs -o size=256k none "$0" && exec "$@"', self.path("small")]
+        os.mkdir(self.path("small"))
+        if subprocess.run([*inside, "true"], check=False).returncode != DONE:
+            self.skipTest("this system cannot create namespaces")
+        command = self.nodes[0].command("pipe", self.stage(), "other", "--dir", self.path("small"),
+                                        "--max-failures", "1", "--", "head", "-c", "1M", "/dev/zero")
+        log = pathlib.Path(self.path("log"))
+        with log.open("wb") as stderr:
+            pipe = subprocess.Popen([*inside, *command], stderr=stderr)
+        self.addCleanup(pipe.wait)
+        self.addCleanup(pipe.kill)
+        self.feed(b"a\n")
+        wait_until("it retries", lambda: b"No space left on device; it runs" in log.read_bytes())
+        self.assertNotIn(b"aside", log.read_bytes())
+
+    def test_refused_output_is_a_failure_of_the_run(self):
+        self.output()
+        pipe = self.pipe(1, "cat", flags=["--follow", "--json", "k", "--max-failures", "1"])
+        self.feed(b"oops\n")
+        self.says(pipe, "set aside 1")
+        self.assertIn("line 1 of the output of cat", pipe.said())
+        self.feed(b'{"k":1}\n')
+        self.arrives(b'{"k":1}')
+        self.assertEqual(self.failed(), [b"oops\n"])
+
+    def test_refused_output_can_be_corrected_without_max_failures(self):
+        sink = self.sink(1)
+        pipe = self.pipe(1, "cat", flags=["--json", "k"])
+        self.feed(b"oops\n", "--name", "once")
+        self.assertEqual(pipe.wait(), NO)
+        (path,) = set(re.findall(re.escape(self.path("pipe1/out/")) + r"[.\w-]*\w", pipe.said()))
+        pathlib.Path(path).write_bytes(b'{"k":1}\n')
+        self.end_well(self.pipe(1, "false", flags=["--json", "k"]), sink)
+        self.assertEqual(self.lines(), [b'{"k":1}'])
+
+
+if __name__ == "__main__":
+    unittest.main()
