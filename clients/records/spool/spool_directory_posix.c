@@ -1,0 +1,160 @@
+#define _GNU_SOURCE /* renameat2 */
+#include "clients/records/spool/spool_directory_posix.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#include "base/keyring.h"
+
+enum {
+    FILE_MODE = 0666,
+    ID_BYTES = 16, /* of a random name */
+};
+
+static const char LOCK_FILE[] = SPOOL_SOURCE_FILE ".lock";
+static const char NEW_SOURCE_FILE[] = SPOOL_SOURCE_FILE ".new";
+
+/* The numbers are those of statfs(2); older kernel headers lack several of them. */
+enum spool_leases spool_directory_leases(int fd)
+{
+    struct statfs system;
+
+    if (fstatfs(fd, &system) != 0) {
+        return SPOOL_LEASES_PARTIAL;
+    }
+    switch ((uint32_t)system.f_type) {
+    case 0x00006969: /* NFS */
+    case 0x0000517B: /* SMB */
+    case 0xFE534D42: /* SMB2 */
+    case 0xFF534D42: /* CIFS */
+        return SPOOL_LEASES_USELESS;
+    case 0x65735546: /* FUSE, including sshfs and virtiofs */
+    case 0x01021997: /* 9P */
+    case 0x00C36400: /* Ceph */
+    case 0x0BD00BD0: /* Lustre */
+    case 0x01161970: /* GFS2 */
+    case 0x7461636F: /* OCFS2 */
+        return SPOOL_LEASES_PARTIAL;
+    default:
+        return SPOOL_LEASES_COMPLETE;
+    }
+}
+
+int spool_directory_fail(const char *path, const char *action, const char *name,
+        struct error *err)
+{
+    return error_set(err, ERR_IO, "cannot %s %.300s%s%s: %s", action, path,
+            *name == '\0' ? "" : "/", name, strerror(errno));
+}
+
+static int lock(int fd, const char *path, struct error *err)
+{
+    if (flock(fd, LOCK_EX | LOCK_NB) == 0) {
+        return 0;
+    }
+    return errno == EWOULDBLOCK
+                   ? error_set(err, ERR_DENIED,
+                             "another command is already sending the files of "
+                             "%.300s",
+                             path)
+                   : spool_directory_fail(path, "lock", "", err);
+}
+
+int spool_directory_lock(
+        int fd, const char *path, int *lock_fd, struct error *err)
+{
+    int rc = lock(fd, path, err);
+
+    *lock_fd = -1;
+    if (rc == ERR_DENIED ||
+            (rc == 0 && spool_directory_leases(fd) == SPOOL_LEASES_COMPLETE)) {
+        return rc;
+    }
+    /* NFS grants an exclusive lock only on a file that is open for writing. */
+    *lock_fd = openat(fd, LOCK_FILE, O_RDWR | O_CREAT | O_CLOEXEC, FILE_MODE);
+    return *lock_fd < 0 ? spool_directory_fail(path, "create", LOCK_FILE, err)
+                        : lock(*lock_fd, path, err);
+}
+
+/* The name is written to another file first, so that a crash cannot leave an empty one. */
+int spool_directory_store_source(
+        int fd, const char *path, const char *source, struct error *err)
+{
+    int file = openat(fd, NEW_SOURCE_FILE,
+            O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, FILE_MODE);
+    bool ok = file >= 0 &&
+              write(file, source, strlen(source)) == (ssize_t)strlen(source) &&
+              fsync(file) == 0 &&
+              renameat(fd, NEW_SOURCE_FILE, fd, SPOOL_SOURCE_FILE) == 0 &&
+              fsync(fd) == 0;
+    int rc = ok ? 0
+                : error_set(err, ERR_IO,
+                          "cannot write %.300s/" SPOOL_SOURCE_FILE
+                          ": %s; the directory must be writable, because its "
+                          "files are removed after they are sent",
+                          path, strerror(errno));
+
+    if (file >= 0) {
+        (void)close(file);
+    }
+    return rc;
+}
+
+static int create_source(
+        int fd, const char *path, char *source, struct error *err)
+{
+    uint8_t id[ID_BYTES];
+
+    keyring_random(id, sizeof(id));
+    for (size_t i = 0; i < sizeof(id); i++) {
+        (void)snprintf(source + 2 * i, 3, "%02x", id[i]);
+    }
+    return spool_directory_store_source(fd, path, source, err);
+}
+
+int spool_directory_load_source(int fd, const char *path,
+        char source[static SHUFFLE_STAGE_MAX + 1], struct error *err)
+{
+    int file = openat(fd, SPOOL_SOURCE_FILE, O_RDONLY | O_CLOEXEC);
+    ssize_t size = file < 0 ? -1 : read(file, source, SHUFFLE_STAGE_MAX);
+
+    if (file >= 0) {
+        (void)close(file);
+    }
+    if (size < 0) {
+        return errno == ENOENT ? create_source(fd, path, source, err)
+                               : spool_directory_fail(
+                                         path, "read", SPOOL_SOURCE_FILE, err);
+    }
+    source[size] = '\0';
+    return shuffle_wire_is_stage(bytes_text(source))
+                   ? 0
+                   : error_set(err, ERR_INVALID,
+                             "%.300s/" SPOOL_SOURCE_FILE
+                             " does not contain a valid source name",
+                             path);
+}
+
+bool spool_directory_rename_new(int fd, const char *from, const char *to)
+{
+    struct stat existing;
+
+    if (renameat2(fd, from, fd, to, RENAME_NOREPLACE) == 0) {
+        return true;
+    }
+    if (errno != EINVAL && errno != ENOSYS && errno != EOPNOTSUPP) {
+        return false;
+    }
+    /* NFS does not support the flag. */
+    if (fstatat(fd, to, &existing, AT_SYMLINK_NOFOLLOW) == 0) {
+        errno = EEXIST;
+        return false;
+    }
+    return errno == ENOENT && renameat(fd, from, fd, to) == 0;
+}

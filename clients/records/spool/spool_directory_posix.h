@@ -1,0 +1,44 @@
+/* Directory-level operations of a spool: locking, and the stored name of its source.
+ *
+ * Each function takes an open directory. Its `path` is used only in messages. */
+#pragma once
+
+#include "base/error.h"
+#include "shuffle/wire/wire.h"
+
+/* Holds the source's name. The names of the spool's other bookkeeping files begin with it. */
+#define SPOOL_SOURCE_FILE ".source"
+/* The names of files that are being sent begin with this prefix. */
+#define SPOOL_TAKEN_PREFIX ".sent-"
+
+/* What a file lease reveals about the writers of a file. */
+enum spool_leases {
+    SPOOL_LEASES_COMPLETE, /* a local file system: it reveals all writers */
+    SPOOL_LEASES_PARTIAL, /* a shared one: it misses writers on other hosts */
+    SPOOL_LEASES_USELESS, /* NFS and SMB also refuse it if there is no writer */
+};
+
+enum spool_leases spool_directory_leases(int fd);
+
+/* Writes "cannot ACTION PATH/NAME: REASON" with the reason in errno, and returns ERR_IO. `name`
+ * is "" for the directory itself. */
+int spool_directory_fail(const char *path, const char *action, const char *name,
+        struct error *err);
+
+/* Locks the directory against other commands until `fd` and `*lock_fd` are closed. Where a lock
+ * on the directory is unsupported or invisible to other hosts, `*lock_fd` is a lock file;
+ * otherwise it is -1. Returns 0, ERR_DENIED if another command holds the lock, or ERR_IO if the
+ * file system cannot lock. */
+int spool_directory_lock(
+        int fd, const char *path, int *lock_fd, struct error *err);
+
+/* Reads the source's name. If the directory has none, stores a new random name. */
+int spool_directory_load_source(int fd, const char *path,
+        char source[static SHUFFLE_STAGE_MAX + 1], struct error *err);
+
+/* Stores the source's name durably, replacing any other. */
+int spool_directory_store_source(
+        int fd, const char *path, const char *source, struct error *err);
+
+/* Renames a file unless `to` exists. Returns false and sets errno on failure. */
+bool spool_directory_rename_new(int fd, const char *from, const char *to);
