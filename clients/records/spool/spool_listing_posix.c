@@ -1,0 +1,313 @@
+#define _GNU_SOURCE /* F_SETLEASE */
+#include "clients/records/spool/spool_listing_posix.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/files/entries_posix.h"
+#include "base/text/xmalloc.h"
+#include "clients/protocol/client_posix.h"
+#include "clients/records/spool/spool_names_posix.h"
+
+enum {
+    /* A new file is visible a moment before the kernel counts its writer. */
+    CREATION_MS = 1000,
+};
+
+struct spool_version spool_listing_version(const struct stat *file)
+{
+    return (struct spool_version){.size = (uint64_t)file->st_size,
+            .modified_ns = (uint64_t)file->st_mtim.tv_sec * 1000000000 +
+                           (uint64_t)file->st_mtim.tv_nsec};
+}
+
+bool spool_listing_same_version(struct spool_version a, struct spool_version b)
+{
+    return a.size == b.size && a.modified_ns == b.modified_ns;
+}
+
+bool spool_listing_is_blocked(const struct spool_entry *entry)
+{
+    return entry->state == SPOOL_BEING_WRITTEN ||
+           entry->state == SPOOL_UNREADABLE || entry->state == SPOOL_UNMOVABLE;
+}
+
+static void free_entries(struct spool_entry *entries, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        free(entries[i].name);
+    }
+    free(entries);
+}
+
+void spool_listing_clear(struct spool_listing *l)
+{
+    free_entries(l->entries, l->count);
+    *l = (struct spool_listing){0};
+}
+
+/* --- reading the directory --- */
+
+static bool is_own_file(const char *name)
+{
+    struct bytes text = bytes_text(name);
+
+    return strcmp(name, ".") == 0 || strcmp(name, "..") == 0 ||
+           bytes_starts_with(text, bytes_text(SPOOL_SOURCE_FILE)) ||
+           bytes_starts_with(text, bytes_text(SPOOL_TAKEN_PREFIX));
+}
+
+/* Needs no system call, so that ignored files cost very little. */
+static enum spool_state classify(
+        const struct spool_listing *l, const struct dirent *found)
+{
+    const char *name = found->d_name;
+
+    return name[0] == '.'                               ? SPOOL_HIDDEN
+           : found->d_type == DT_DIR                    ? SPOOL_SUBDIRECTORY
+           : !spool_names_match(name, l->include)       ? SPOOL_NOT_INCLUDED
+           : spool_names_is_temporary(name, l->include) ? SPOOL_TEMPORARY
+                                                        : SPOOL_READY;
+}
+
+static const struct dirent *next_entry(DIR *list)
+{
+    const struct dirent *found;
+
+    do {
+        errno = 0;
+        found = readdir(list);
+    } while (found != NULL && is_own_file(found->d_name));
+    return found;
+}
+
+static void append(struct spool_listing *l, size_t *capacity, const char *name,
+        enum spool_state state)
+{
+    size_t size = strlen(name) + 1;
+
+    if (l->count == *capacity) {
+        *capacity = 2 * *capacity + 16;
+        l->entries = xrealloc(l->entries, *capacity * sizeof(*l->entries));
+    }
+    l->entries[l->count++] = (struct spool_entry){
+            .name = memcpy(xmalloc(size), name, size), .state = state};
+}
+
+/* readdir may miss a file that arrives while it runs, and yet return one that arrives later. To
+ * keep files in order, a first pass finds the last name, and the second pass leaves later names
+ * for the next listing. Returns 0 or an errno. */
+static int read_entries(struct spool_listing *l, DIR *list)
+{
+    char last[SPOOL_NAME_BYTES] = "";
+    const struct dirent *found;
+    size_t capacity = 0;
+
+    while ((found = next_entry(list)) != NULL) {
+        if (strcmp(found->d_name, last) > 0 &&
+                classify(l, found) == SPOOL_READY) {
+            (void)snprintf(last, sizeof(last), "%s", found->d_name);
+        }
+    }
+    if (errno != 0) {
+        return errno;
+    }
+    rewinddir(list);
+    while ((found = next_entry(list)) != NULL) {
+        enum spool_state state = classify(l, found);
+
+        if (state != SPOOL_READY || strcmp(found->d_name, last) <= 0) {
+            append(l, &capacity, found->d_name, state);
+        }
+    }
+    return errno;
+}
+
+static int compare_names(const void *a, const void *b)
+{
+    const struct spool_entry *left = a;
+    const struct spool_entry *right = b;
+
+    return strcmp(left->name, right->name);
+}
+
+/* Copies the history of each name from the previous listing. */
+static void inherit(struct spool_listing *l, const struct spool_listing *old)
+{
+    size_t at = 0;
+
+    for (size_t i = 0; i < l->count; i++) {
+        struct spool_entry *entry = &l->entries[i];
+        struct spool_entry history = {
+                .appeared_ms = l->listed_ms, .is_initial = old->listed_ms == 0};
+
+        while (at < old->count && compare_names(&old->entries[at], entry) < 0) {
+            at++;
+        }
+        if (at < old->count && compare_names(&old->entries[at], entry) == 0 &&
+                old->entries[at].state != SPOOL_GONE) {
+            history = old->entries[at];
+        }
+        history.name = entry->name;
+        history.state = entry->state;
+        *entry = history;
+    }
+}
+
+/* --- examining files --- */
+
+/* Updates the entry's version. A `stable_ms` of 0 means that this version is new. */
+static enum spool_state observe(
+        struct spool_entry *entry, const struct stat *file)
+{
+    struct spool_version version = spool_listing_version(file);
+
+    if (entry->stable_ms != 0 &&
+            !spool_listing_same_version(version, entry->version)) {
+        entry->has_changed = true;
+        entry->stable_ms = 0;
+    }
+    entry->version = version;
+    return S_ISREG(file->st_mode)   ? SPOOL_READY
+           : S_ISDIR(file->st_mode) ? SPOOL_SUBDIRECTORY
+                                    : SPOOL_NOT_REGULAR;
+}
+
+/* The state of an entry after stat or open has failed with errno. */
+static enum spool_state explain_failure(
+        int directory, struct spool_entry *entry)
+{
+    struct stat link;
+
+    entry->error = errno;
+    if (errno != ENOENT && errno != ESTALE && errno != ELOOP &&
+            errno != ENOTDIR) {
+        /* The holder of a write lease, such as Samba, makes open fail with EWOULDBLOCK. */
+        return errno == EWOULDBLOCK ? SPOOL_BEING_WRITTEN : SPOOL_UNREADABLE;
+    }
+    return fstatat(directory, entry->name, &link, AT_SYMLINK_NOFOLLOW) == 0 &&
+                           S_ISLNK(link.st_mode)
+                   ? SPOOL_NOT_REGULAR
+                   : SPOOL_GONE;
+}
+
+/* All new versions get the same time, so that they settle together and stay in order. */
+static void observe_all(struct spool_listing *l, int directory)
+{
+    struct stat file;
+    uint64_t now_ms;
+
+    for (size_t i = 0; i < l->count; i++) {
+        struct spool_entry *entry = &l->entries[i];
+
+        if (entry->state == SPOOL_READY) {
+            entry->state = fstatat(directory, entry->name, &file, 0) == 0
+                                   ? observe(entry, &file)
+                                   : explain_failure(directory, entry);
+        }
+    }
+    now_ms = client_now_ms();
+    for (size_t i = 0; i < l->count; i++) {
+        if (l->entries[i].state == SPOOL_READY &&
+                l->entries[i].stable_ms == 0) {
+            l->entries[i].stable_ms = now_ms;
+        }
+    }
+}
+
+bool spool_listing_refresh(struct spool_listing *l, int directory)
+{
+    struct spool_listing old = *l;
+    DIR *list = entries_open(directory);
+    int reason;
+
+    if (list == NULL) {
+        return false;
+    }
+    l->entries = NULL;
+    l->count = 0;
+    l->listed_ms = client_now_ms();
+    if (old.listed_ms == 0) {
+        l->leases = spool_directory_leases(directory);
+    }
+    reason = read_entries(l, list);
+    (void)closedir(list);
+    if (reason != 0) {
+        free_entries(l->entries, l->count);
+        *l = old;
+        errno = reason;
+        return false;
+    }
+    if (l->count > 0) {
+        qsort(l->entries, l->count, sizeof(*l->entries), compare_names);
+    }
+    inherit(l, &old);
+    free_entries(old.entries, old.count);
+    observe_all(l, directory);
+    return true;
+}
+
+/* Returns 0 if a read lease is granted, EAGAIN if the file has a writer, or another errno. A
+ * writer that arrives during the lease causes a signal; SIGURG is ignored by default. */
+static int try_lease(int fd)
+{
+    if (fcntl(fd, F_SETSIG, SIGURG) != 0 ||
+            fcntl(fd, F_SETLEASE, F_RDLCK) != 0) {
+        return errno;
+    }
+    (void)fcntl(fd, F_SETLEASE, F_UNLCK);
+    return 0;
+}
+
+static bool is_stable_for(const struct spool_listing *l,
+        const struct spool_entry *entry, uint64_t duration_ms)
+{
+    return entry->stable_ms != 0 &&
+           l->listed_ms >= entry->stable_ms + duration_ms;
+}
+
+static enum spool_state check_complete(
+        const struct spool_listing *l, const struct spool_entry *entry, int fd)
+{
+    int lease = l->leases == SPOOL_LEASES_USELESS ? ENOTSUP : try_lease(fd);
+
+    if (lease == EAGAIN) {
+        return SPOOL_BEING_WRITTEN;
+    }
+    if (lease == 0 && l->leases == SPOOL_LEASES_COMPLETE) {
+        return l->is_followed && entry->version.size == 0 &&
+                               !is_stable_for(l, entry, CREATION_MS)
+                       ? SPOOL_JUST_CREATED
+                       : SPOOL_READY;
+    }
+    return is_stable_for(l, entry, SPOOL_SETTLE_MS) ? SPOOL_READY
+           : entry->has_changed                     ? SPOOL_BEING_WRITTEN
+                                                    : SPOOL_SETTLING;
+}
+
+int spool_listing_open(
+        const struct spool_listing *l, int directory, struct spool_entry *entry)
+{
+    int fd = openat(directory, entry->name,
+            O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
+    struct stat file;
+
+    entry->state = fd >= 0 && fstat(fd, &file) == 0
+                           ? observe(entry, &file)
+                           : explain_failure(directory, entry);
+    if (entry->state == SPOOL_READY && !l->is_trusted) {
+        entry->state = check_complete(l, entry, fd);
+    }
+    if (entry->state == SPOOL_READY) {
+        return fd;
+    }
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    return -1;
+}

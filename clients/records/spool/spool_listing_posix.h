@@ -1,0 +1,89 @@
+/* A sorted snapshot of a spool directory, which records why each entry cannot be sent yet.
+ *
+ * One listing serves all the files in it. A refresh carries over what is known about each name:
+ * how long the file has been unchanged, and what has been reported about it.
+ *
+ * A file is complete when no program has it open for writing, which a read lease reveals. Leases
+ * are available only to the file's owner and to root, and say nothing about other hosts. Without
+ * them, a file is complete once its size and modification time have stayed the same for
+ * SPOOL_SETTLE_MS. That time is measured on our monotonic clock, so the clock of a file server
+ * does not matter, and it runs for all files of a listing at once. */
+#pragma once
+
+#include <sys/stat.h>
+
+#include "clients/records/spool/spool_directory_posix.h"
+
+enum {
+    SPOOL_SETTLE_MS = 5000,
+};
+
+enum spool_state {
+    SPOOL_READY, /* no obstacle is known */
+    SPOOL_GONE, /* it was taken, or has disappeared */
+    /* Files that probably become ready soon. */
+    SPOOL_JUST_CREATED, /* it is empty, and its writer may be about to open it */
+    SPOOL_SETTLING, /* it has not been observed for SPOOL_SETTLE_MS yet */
+    /* Files that should be sent, but cannot be. */
+    SPOOL_BEING_WRITTEN,
+    SPOOL_UNREADABLE,
+    SPOOL_UNMOVABLE,
+    /* Entries that are ignored. */
+    SPOOL_HIDDEN,
+    SPOOL_TEMPORARY,
+    SPOOL_NOT_INCLUDED,
+    SPOOL_SUBDIRECTORY,
+    SPOOL_NOT_REGULAR,
+};
+
+enum {
+    SPOOL_STATES = SPOOL_NOT_REGULAR + 1
+};
+
+/* Changes whenever a file's contents do. */
+struct spool_version {
+    uint64_t size;
+    uint64_t modified_ns;
+};
+
+struct spool_entry {
+    char *name;
+    enum spool_state state;
+    int error; /* the errno of SPOOL_UNREADABLE and SPOOL_UNMOVABLE */
+    struct spool_version version;
+    uint64_t appeared_ms; /* when the name was first listed */
+    uint64_t stable_ms; /* when `version` was first seen; 0 = never */
+    uint16_t reported; /* one bit for each state that has been reported */
+    bool has_changed; /* more than one version has been seen */
+    bool is_initial; /* it was in the first listing */
+};
+
+struct spool_listing {
+    /* The caller sets these three before each refresh. */
+    const char *include; /* a shell pattern; NULL = all names */
+    bool is_trusted; /* every file is known to be complete */
+    bool is_followed; /* the command keeps running, so waiting is cheap */
+
+    enum spool_leases leases;
+    struct spool_entry *entries; /* sorted by name */
+    size_t count;
+    uint64_t listed_ms; /* when the latest refresh began; 0 = never */
+};
+
+struct spool_version spool_listing_version(const struct stat *file);
+bool spool_listing_same_version(struct spool_version a, struct spool_version b);
+
+/* Lists the directory again, leaving out the spool's own files. Returns false and sets errno on
+ * failure. */
+bool spool_listing_refresh(struct spool_listing *l, int directory);
+
+/* Checks that a SPOOL_READY entry is readable and complete. Returns the open file, or -1 after
+ * changing the entry's state to the obstacle. */
+int spool_listing_open(const struct spool_listing *l, int directory,
+        struct spool_entry *entry);
+
+/* True if the file should be sent, but cannot be. */
+bool spool_listing_is_blocked(const struct spool_entry *entry);
+
+/* Frees all entries. The next refresh counts as the first. */
+void spool_listing_clear(struct spool_listing *l);

@@ -1,0 +1,48 @@
+#include "clients/records/spool/spool_schedule_posix.h"
+
+enum {
+    IDLE_PAUSE_MS = 2000, /* the limit, plus 1 ms for each entry */
+    WAITING_PAUSE_MS = 200, /* the limit while a file waits, plus: */
+    WAITING_ENTRIES_PER_MS = 10,
+    /* Bounds the cost of a large directory that changes all the time. */
+    CHANGED_ENTRIES_PER_MS = 50,
+};
+
+bool spool_schedule_is_due(
+        struct spool_schedule *s, struct spool_version version, uint64_t now_ms)
+{
+    if (now_ms < s->earliest_ms) {
+        return false;
+    }
+    if (!spool_listing_same_version(version, s->version)) {
+        *s = (struct spool_schedule){.version = version};
+    }
+    return now_ms >= s->latest_ms;
+}
+
+static bool has_waiting_file(const struct spool_listing *l)
+{
+    for (size_t i = 0; i < l->count; i++) {
+        const struct spool_entry *entry = &l->entries[i];
+
+        if (spool_listing_is_blocked(entry) || entry->state == SPOOL_SETTLING ||
+                entry->state == SPOOL_JUST_CREATED) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void spool_schedule_pause(struct spool_schedule *s,
+        const struct spool_listing *l, uint64_t now_ms)
+{
+    uint64_t limit_ms =
+            has_waiting_file(l)
+                    ? WAITING_PAUSE_MS + l->count / WAITING_ENTRIES_PER_MS
+                    : IDLE_PAUSE_MS + l->count;
+    uint64_t doubled_ms = 2 * s->pause_ms + SPOOL_POLL_MS;
+
+    s->pause_ms = doubled_ms < limit_ms ? doubled_ms : limit_ms;
+    s->earliest_ms = now_ms + l->count / CHANGED_ENTRIES_PER_MS;
+    s->latest_ms = now_ms + s->pause_ms;
+}
