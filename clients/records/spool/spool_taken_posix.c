@@ -1,0 +1,150 @@
+#include "clients/records/spool/spool_taken_posix.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/files/entries_posix.h"
+#include "base/text/xmalloc.h"
+
+enum {
+    NUMBER_BYTES = 20, /* digits of RECORDS, and of SERIAL */
+    NUMBERS_END = sizeof(SPOOL_TAKEN_PREFIX) + (size_t)2 * NUMBER_BYTES,
+};
+
+/* Numbers in names have leading zeros, so that the names sort in the order of the files. */
+static bool read_number(struct bytes digits, uint64_t *number)
+{
+    while (digits.size > 1 && digits.data[0] == '0') {
+        digits = bytes_skip(digits, 1);
+    }
+    return bytes_to_u64(digits, number);
+}
+
+static bool parse_name(const char *name, uint64_t *begin, uint64_t *serial)
+{
+    struct bytes rest = bytes_text(name);
+
+    if (!bytes_starts_with(rest, bytes_text(SPOOL_TAKEN_PREFIX)) ||
+            rest.size < NUMBERS_END) {
+        return false;
+    }
+    rest.size = NUMBERS_END;
+    rest = bytes_skip(rest, strlen(SPOOL_TAKEN_PREFIX));
+    return read_number(bytes_cut(&rest, '-'), begin) &&
+           read_number(rest, serial);
+}
+
+const char *spool_taken_former_name(const struct spool_file *file)
+{
+    return file->name[NUMBERS_END] == '-' ? file->name + NUMBERS_END + 1
+                                          : file->name;
+}
+
+struct spool_file *spool_taken_at(const struct spool_taken *t, size_t index)
+{
+    assert(index < t->count);
+    return &t->slots[t->first + index];
+}
+
+/* When the last slot is used, the files move to the front of an array twice their number. */
+static void append(struct spool_taken *t, const char *name, uint64_t begin)
+{
+    struct spool_file *file;
+
+    if (t->first + t->count == t->capacity) {
+        if (t->count > 0) {
+            memmove(t->slots, t->slots + t->first, t->count * sizeof(*file));
+        }
+        t->first = 0;
+        t->capacity = 2 * t->count + 16;
+        t->slots = xrealloc(t->slots, t->capacity * sizeof(*file));
+    }
+    file = &t->slots[t->first + t->count++];
+    *file = (struct spool_file){.begin = begin, .end = UINT64_MAX};
+    (void)snprintf(file->name, sizeof(file->name), "%s", name);
+}
+
+static int compare_names(const void *a, const void *b)
+{
+    const struct spool_file *left = a;
+    const struct spool_file *right = b;
+
+    return strcmp(left->name, right->name);
+}
+
+bool spool_taken_load(struct spool_taken *t, int directory)
+{
+    DIR *list = entries_open(directory);
+    const struct dirent *entry;
+    uint64_t begin;
+    uint64_t serial;
+    int reason;
+
+    assert(t->first == 0 && t->count == 0);
+    if (list == NULL) {
+        return false;
+    }
+    while ((errno = 0, entry = readdir(list)) != NULL) {
+        if (parse_name(entry->d_name, &begin, &serial)) {
+            append(t, entry->d_name, begin);
+            t->serial = serial > t->serial ? serial : t->serial;
+        }
+    }
+    reason = errno;
+    (void)closedir(list);
+    if (t->count > 0) {
+        qsort(t->slots, t->count, sizeof(*t->slots), compare_names);
+    }
+    errno = reason;
+    return reason == 0;
+}
+
+void spool_taken_close(struct spool_taken *t)
+{
+    free(t->slots);
+    *t = (struct spool_taken){0};
+}
+
+bool spool_taken_push(struct spool_taken *t, int directory, const char *name,
+        uint64_t begin, bool keeps_name)
+{
+    char taken[SPOOL_NAME_BYTES];
+
+    (void)snprintf(taken, sizeof(taken),
+            SPOOL_TAKEN_PREFIX "%020" PRIu64 "-%020" PRIu64, begin,
+            t->serial + 1);
+    if (keeps_name && NUMBERS_END + 1 + strlen(name) < sizeof(taken)) {
+        taken[NUMBERS_END] = '-';
+        memcpy(taken + NUMBERS_END + 1, name, strlen(name) + 1);
+    }
+    if (renameat(directory, name, directory, taken) != 0) {
+        return false;
+    }
+    append(t, taken, begin);
+    t->serial++;
+    return true;
+}
+
+void spool_taken_pop(struct spool_taken *t)
+{
+    assert(t->count > 0);
+    t->first++;
+    t->count--;
+}
+
+bool spool_taken_undo(struct spool_taken *t, int directory)
+{
+    const struct spool_file *file = spool_taken_at(t, t->count - 1);
+    const char *name = spool_taken_former_name(file);
+
+    if (name == file->name ||
+            !spool_directory_rename_new(directory, file->name, name)) {
+        return false;
+    }
+    t->count--;
+    return true;
+}

@@ -1,0 +1,48 @@
+/* The queue of files that a spool has taken: renamed, and not yet committed.
+ *
+ * A taken file is called .sent-RECORDS-SERIAL-NAME. RECORDS is the number of records that the
+ * source sent before this file. SERIAL numbers the files, since some may have no records. NAME is
+ * the former name, and is left out if it is too long. Every operation on the queue takes
+ * amortised constant time. */
+#pragma once
+
+#include "clients/records/spool/spool_directory_posix.h"
+#include "clients/records/spool/spool_names_posix.h"
+
+struct spool_file {
+    uint64_t begin; /* RECORDS */
+    uint64_t end; /* RECORDS of the next file; UINT64_MAX until it is read */
+    uint64_t size; /* in bytes, when it was opened for sending */
+    char name[SPOOL_NAME_BYTES];
+};
+
+struct spool_taken {
+    struct spool_file *slots;
+    size_t capacity;
+    size_t first; /* slot of the oldest file */
+    size_t count;
+    uint64_t serial; /* of the newest file */
+};
+
+/* Fills an empty queue with the taken files of a directory. Returns false and sets errno on
+ * failure. */
+bool spool_taken_load(struct spool_taken *t, int directory);
+void spool_taken_close(struct spool_taken *t);
+
+/* Index 0 is the oldest file. The pointer is valid until the next push. */
+struct spool_file *spool_taken_at(const struct spool_taken *t, size_t index);
+
+/* Renames the file `name` and appends it, without syncing the directory. Returns false and sets
+ * errno on failure. */
+bool spool_taken_push(struct spool_taken *t, int directory, const char *name,
+        uint64_t begin, bool keeps_name);
+
+/* Forgets the oldest file. */
+void spool_taken_pop(struct spool_taken *t);
+
+/* Renames the newest file back and forgets it. Returns false if its former name is unknown or
+ * in use. */
+bool spool_taken_undo(struct spool_taken *t, int directory);
+
+/* The name that the file had before it was taken, or its present name if that is unknown. */
+const char *spool_taken_former_name(const struct spool_file *file);
