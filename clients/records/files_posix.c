@@ -217,41 +217,38 @@ void files_close(struct files *f)
     free(f->header);
 }
 
-/* The path of the next file; NULL if the spool has none now, or after an error. */
-static const char *next_path(struct files *f, int *rc, struct error *err)
+/* Opens the spool's next file, or sets `is_idle` if no file is ready. */
+static int open_spooled(struct files *f, struct error *err)
 {
     struct spool *spool = f->options->spool;
+    int rc = spool_next(spool, &f->fd, err);
 
-    *rc = 0;
-    if (spool == NULL) {
-        return path_at(f->options, f->next++);
-    }
     f->next = 1;
-    *rc = spool_next(spool, err);
-    f->is_idle = *rc == 0;
+    f->is_idle = rc != 1;
     f->before = f->passed + f->records;
-    return *rc == 1 ? spool->file : NULL;
+    if (rc == 1) {
+        rows_begin(&f->rows, spool->shown);
+    }
+    return rc == 1 ? 0 : rc;
 }
 
 /* Without O_NONBLOCK, opening a named pipe would wait for its writer. poll waits for it
  * as well, and for signals too. */
 static int open_next(struct files *f, struct error *err)
 {
-    int rc;
-    const char *path = next_path(f, &rc, err);
+    const char *path;
 
-    if (path == NULL) {
-        return rc;
+    if (f->options->spool != NULL) {
+        return open_spooled(f, err);
     }
-
+    path = path_at(f->options, f->next++);
     f->fd = is_input(path) ? STDIN_FILENO
                            : open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (f->fd < 0) {
         return error_set(err, ERR_IO, "cannot read %s: %s", input_name(path),
                 strerror(errno));
     }
-    rows_begin(&f->rows, f->options->spool != NULL ? f->options->spool->shown
-                                                   : input_name(path));
+    rows_begin(&f->rows, input_name(path));
     return 0;
 }
 
@@ -487,7 +484,6 @@ static int end_of_input(const struct files *f, struct error *err)
 
 static int next_spooled(struct files *f, struct error *err)
 {
-    bool is_over = !atomic_load(&f->options->spool->is_followed);
     int rc = f->is_idle ? 0
                         : spool_end(f->options->spool,
                                   f->passed + f->records - f->before, err);
@@ -498,7 +494,9 @@ static int next_spooled(struct files *f, struct error *err)
     if (rc == 0) {
         rc = open_next(f, err);
     }
-    return rc == 0 && f->is_idle && is_over ? end_of_input(f, err) : rc;
+    return rc == 0 && f->is_idle && f->options->spool->is_exhausted
+                   ? end_of_input(f, err)
+                   : rc;
 }
 
 /* The present file is read. */

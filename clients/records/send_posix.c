@@ -75,6 +75,11 @@ static void pass_files(struct send *s)
             (committed == 0 && s->options->files.spool == NULL)) {
         return;
     }
+    /* weft_source_committed delivers events, so the source may have started meanwhile, and
+     * may have failed to open its first file. */
+    if (s->state != WAITING) {
+        return;
+    }
     rc = files_pass(&s->files, committed, &s->failure);
     if (rc < 0 || (rc == 1 && weft_source_has_ended(s->source))) {
         s->exit = rc < 0 ? CLI_EXIT_NO : CLI_EXIT_DONE;
@@ -303,7 +308,7 @@ static bool wants_input(const struct send *s)
 static int input_fd(const struct send *s)
 {
     return wants_input(s)     ? s->files.fd
-           : s->files.is_idle ? s->options->files.spool->watch_fd
+           : s->files.is_idle ? s->options->files.spool->wake_fd
                               : -1;
 }
 
@@ -311,12 +316,12 @@ static int wait_ms(const struct send *s)
 {
     bool can_send = s->state == SENDING && !wants_input(s) &&
                     !s->files.is_idle && weft_source_is_ready(s->source);
-    bool is_busy = s->files.is_idle && s->options->files.spool->is_busy;
+    int left_ms =
+            progress_left_ms(&s->progress, client_left_ms(s->deadline_ms));
 
-    return can_send  ? 0
-           : is_busy ? SPOOL_BUSY_MS
-                     : progress_left_ms(
-                               &s->progress, client_left_ms(s->deadline_ms));
+    return can_send           ? 0
+           : s->files.is_idle ? spool_wait_ms(s->options->files.spool, left_ms)
+                              : left_ms;
 }
 
 static void wait_and_act(struct send *s)
@@ -577,6 +582,18 @@ static void print_end(const struct send *s)
     }
 }
 
+/* Prints a message of the spool. --quiet suppresses notices, but not problems. */
+static void print_spool_message(
+        void *context, bool is_problem, const char *text)
+{
+    struct send *s = context;
+
+    if (is_problem || s->options->shows_progress) {
+        progress_show(&s->progress, bytes_text(""));
+        (void)cmd_fail(0, "%s", text);
+    }
+}
+
 int send_run(int fd, const struct send_options *options)
 {
     struct send s = {
@@ -587,6 +604,10 @@ int send_run(int fd, const struct send_options *options)
     files_init(&s.files, &options->files);
     progress_init(&s.progress, options->shows_progress,
             files_are_typed(&options->files));
+    if (options->files.spool != NULL && !options->files.spool->is_of_pipe) {
+        options->files.spool->report = (struct spool_report){
+                .print = print_spool_message, .context = &s};
+    }
     s.source = weft_source_attach_named(fd, options->files.stage,
             options->sinks, s.files.format, options->files.name);
     s.files.source = s.source;
@@ -698,12 +719,20 @@ static int run_from(const struct cli *cli, struct send_options options)
                 &err) != 0) {
         return cmd_fail(CLI_EXIT_NO, "%s", err.text);
     }
+    if (spool.was_created && options.shows_progress) {
+        (void)cmd_fail(
+                0, "created the directory %s, which did not exist", spool.path);
+    }
+    spool.include = cli->flag[CLI_INCLUDE].text;
     atomic_store(&spool.is_followed, cli->flag[CLI_FOLLOW].given);
     options.files.spool = &spool;
     options.files.name = spool.source;
     code = connect_and_send(cli, &options);
     if (code == CLI_EXIT_DONE) {
         spool_end_source(&spool);
+        if (spool_check_all_sent(&spool, &err) != 0) {
+            code = cmd_fail(CLI_EXIT_NO, "%s", err.text);
+        }
     }
     spool_close(&spool);
     return code;

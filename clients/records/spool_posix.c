@@ -1,218 +1,70 @@
-#define _GNU_SOURCE /* F_SETLEASE, renameat2 */
+#define _GNU_SOURCE /* sync_file_range */
 #include "clients/records/spool_posix.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <signal.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <sys/file.h>
-#include <sys/inotify.h>
-#include <sys/stat.h>
-#include <time.h>
+#include <sys/eventfd.h>
 #include <unistd.h>
 
 #include "base/files/entries_posix.h"
-#include "base/keyring.h"
-#include "base/text/xmalloc.h"
+#include "base/text/format.h"
+#include "clients/protocol/client_posix.h"
+#include "clients/records/spool/spool_plan_posix.h"
 
 enum {
     DIRECTORY_MODE = 0777,
-    FILE_MODE = 0666,
-    ID_BYTES = 16, /* of a random name */
-    NUMBER_BYTES = 20, /* digits of each number in the name of a taken file */
+    PLAN_MIN = 4, /* for fewer files, a plan costs more syncs than it saves */
 };
 
-static const char PREFIX[] = ".sent-";
-static const size_t NUMBERS_END = sizeof(PREFIX) + (size_t)2 * NUMBER_BYTES;
-static const char SOURCE[] = ".source"; /* file with the source's name */
+static const char KEPT_PREFIX[] = ".kept-";
 
 static int fail_file(const struct spool *s, const char *action,
         const char *name, struct error *err)
 {
-    return error_set(err, ERR_IO, "cannot %s %.300s%s%s: %s", action, s->path,
-            *name == '\0' ? "" : "/", name, strerror(errno));
+    return spool_directory_fail(s->path, action, name, err);
 }
 
-/* --- the source's name --- */
-
-static int read_source(struct spool *s, struct error *err)
+/* True if errno says that a file or its directory has been removed. */
+static bool is_gone(void)
 {
-    int fd = openat(s->fd, SOURCE, O_RDONLY | O_CLOEXEC);
-    ssize_t size = fd < 0 ? -1 : read(fd, s->source, sizeof(s->source) - 1);
+    return errno == ENOENT || errno == ESTALE;
+}
 
-    if (fd >= 0) {
-        (void)close(fd);
+static int sync_directory(struct spool *s, struct error *err)
+{
+    if (s->needs_sync && fsync(s->fd) != 0 && !is_gone()) {
+        return fail_file(s, "sync", "", err);
     }
-    if (size < 0) {
-        return errno == ENOENT ? 0 : fail_file(s, "read", SOURCE, err);
-    }
-    s->source[size] = '\0';
-    return shuffle_wire_is_stage(bytes_text(s->source))
-                   ? 1
-                   : error_set(err, ERR_INVALID,
-                             "%.300s/%s has no name of a source", s->path,
-                             SOURCE);
-}
-
-/* Under another name first, so that it is never empty. */
-static int make_source(struct spool *s, struct error *err)
-{
-    static const char new_name[] = ".source.new";
-    uint8_t id[ID_BYTES];
-    int fd = openat(s->fd, new_name, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC,
-            FILE_MODE);
-    bool ok;
-
-    keyring_random(id, sizeof(id));
-    for (size_t i = 0; i < sizeof(id); i++) {
-        (void)snprintf(s->source + 2 * i, 3, "%02x", id[i]);
-    }
-    ok = fd >= 0 &&
-         write(fd, s->source, strlen(s->source)) ==
-                 (ssize_t)strlen(s->source) &&
-         fsync(fd) == 0 && renameat(s->fd, new_name, s->fd, SOURCE) == 0 &&
-         fsync(s->fd) == 0;
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return ok ? 0 : fail_file(s, "write", SOURCE, err);
-}
-
-/* --- taken files --- */
-
-/* Numbers in names have leading zeros, so that they sort. */
-static bool read_number(struct bytes digits, uint64_t *number)
-{
-    while (digits.size > 1 && digits.data[0] == '0') {
-        digits = bytes_skip(digits, 1);
-    }
-    return bytes_to_u64(digits, number);
-}
-
-static bool parse_taken_name(
-        const char *name, uint64_t *begin, uint64_t *serial)
-{
-    struct bytes rest = bytes_text(name);
-
-    if (!bytes_starts_with(rest, bytes_text(PREFIX)) ||
-            rest.size < NUMBERS_END) {
-        return false;
-    }
-    rest.size = NUMBERS_END;
-    rest = bytes_skip(rest, sizeof(PREFIX) - 1);
-    return read_number(bytes_cut(&rest, '-'), begin) &&
-           read_number(rest, serial);
-}
-
-/* The name of a taken file before it was taken, or NULL. */
-static const char *former_name(const char *taken)
-{
-    return taken[NUMBERS_END] == '-' ? taken + NUMBERS_END + 1 : NULL;
-}
-
-static struct spool_file *add_taken_file(
-        struct spool *s, const char *name, uint64_t begin)
-{
-    struct spool_file *file;
-
-    s->files = xrealloc(s->files, (s->count + 1) * sizeof(*s->files));
-    file = &s->files[s->count++];
-    *file = (struct spool_file){.begin = begin, .end = UINT64_MAX};
-    (void)snprintf(file->name, sizeof(file->name), "%s", name);
-    return file;
-}
-
-/* The files are in the order of their names. */
-static int compare_names(const void *a, const void *b)
-{
-    const struct spool_file *left = a;
-    const struct spool_file *right = b;
-
-    return strcmp(left->name, right->name);
-}
-
-static bool is_regular(const struct spool *s, const char *name)
-{
-    struct stat file;
-
-    return fstatat(s->fd, name, &file, 0) == 0 && S_ISREG(file.st_mode);
-}
-
-/* Finds the taken files, or with `next` the first one that is not. */
-static int scan(struct spool *s, char *next, struct error *err)
-{
-    DIR *list = entries_open(s->fd);
-    const struct dirent *entry;
-    uint64_t begin;
-    uint64_t serial;
-
-    if (list == NULL) {
-        return fail_file(s, "list", "", err);
-    }
-    while ((errno = 0, entry = readdir(list)) != NULL) {
-        const char *name = entry->d_name;
-
-        if (next == NULL && parse_taken_name(name, &begin, &serial)) {
-            (void)add_taken_file(s, name, begin);
-            s->serial = serial > s->serial ? serial : s->serial;
-        } else if (next != NULL && name[0] != '.' &&
-                   (*next == '\0' || strcmp(name, next) < 0) &&
-                   is_regular(s, name)) {
-            (void)snprintf(next, SPOOL_NAME_BYTES, "%s", name);
-        }
-    }
-    (void)closedir(list);
-    return errno == 0 ? 0 : fail_file(s, "list", "", err);
-}
-
-static int remove_first(struct spool *s, struct error *err)
-{
-    if (unlinkat(s->fd, s->files[0].name, 0) != 0 && errno != ENOENT) {
-        return fail_file(s, "remove", s->files[0].name, err);
-    }
-    s->count--;
-    s->next--;
-    memmove(s->files, s->files + 1, s->count * sizeof(*s->files));
+    s->needs_sync = false;
     return 0;
-}
-
-int spool_committed(struct spool *s, uint64_t records, struct error *err)
-{
-    int rc = 0;
-
-    if (records > s->committed) {
-        s->committed = records;
-    }
-    while (rc == 0 && s->next > 0 && s->files[0].end <= s->committed) {
-        rc = remove_first(s, err);
-    }
-    return rc;
 }
 
 /* --- life cycle --- */
 
-static int lock(struct spool *s, struct error *err)
+static void close_fd(int fd)
 {
-    if (flock(s->fd, LOCK_EX | LOCK_NB) == 0) {
-        return 0;
+    if (fd >= 0) {
+        (void)close(fd);
     }
-    return errno == EWOULDBLOCK
-                   ? error_set(err, ERR_IO,
-                             "another command sends the files of %.300s",
-                             s->path)
-                   : fail_file(s, "lock", "", err);
 }
 
-static int watch_directory(struct spool *s, struct error *err)
+/* A file system without locks is no reason to fail: the cluster also refuses a second source
+ * with the same name. */
+static int open_directory(struct spool *s, struct error *err)
 {
-    s->watch_fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
-    return s->watch_fd < 0 || inotify_add_watch(s->watch_fd, s->path,
-                                      IN_MOVED_TO | IN_CREATE | IN_ATTRIB) < 0
-                   ? fail_file(s, "watch", "", err)
-                   : 0;
+    s->fd = open(s->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (s->fd < 0) {
+        return fail_file(s, "open the directory", "", err);
+    }
+    if (spool_directory_lock(s->fd, s->path, &s->lock_fd, &s->lock_failure) ==
+            ERR_DENIED) {
+        return error_set(err, ERR_IO, "%s", s->lock_failure.text);
+    }
+    return 0;
 }
 
 int spool_open(
@@ -220,21 +72,20 @@ int spool_open(
 {
     int rc;
 
-    *s = (struct spool){.path = path, .fd = -1, .watch_fd = -1};
-    if (mkdir(path, DIRECTORY_MODE) != 0 && errno != EEXIST) {
+    *s = SPOOL_CLOSED;
+    s->path = path;
+    s->was_created = mkdir(path, DIRECTORY_MODE) == 0;
+    if (!s->was_created && errno != EEXIST) {
         return fail_file(s, "create the directory", "", err);
     }
-    s->fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    rc = s->fd < 0 ? fail_file(s, "open the directory", "", err) : lock(s, err);
-    if (rc == 0) {
-        rc = watch_directory(s, err);
-    }
+    s->wake_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+    rc = s->wake_fd < 0 ? fail_file(s, "create an eventfd for", "", err)
+                        : open_directory(s, err);
     if (rc == 0 && name != NULL) {
         (void)snprintf(s->source, sizeof(s->source), "%s", name);
     } else if (rc == 0) {
         s->has_own_name = true;
-        rc = read_source(s, err);
-        rc = rc == 0 ? make_source(s, err) : rc > 0 ? 0 : rc;
+        rc = spool_directory_load_source(s->fd, path, s->source, err);
     }
     if (rc != 0) {
         spool_close(s);
@@ -244,178 +95,517 @@ int spool_open(
 
 void spool_close(struct spool *s)
 {
-    if (s->fd >= 0) {
-        (void)close(s->fd);
-    }
-    if (s->watch_fd >= 0) {
-        (void)close(s->watch_fd);
-    }
-    free(s->files);
+    close_fd(s->fd);
+    close_fd(s->lock_fd);
+    close_fd(s->wake_fd);
+    spool_listing_clear(&s->listing);
+    spool_taken_close(&s->taken);
     *s = SPOOL_CLOSED;
 }
-
-/* --- sending --- */
 
 int spool_begin(
         struct spool *s, uint64_t committed, uint64_t *skip, struct error *err)
 {
-    int rc = scan(s, NULL, err);
+    const struct spool_file *first;
 
     *skip = 0;
     s->committed = committed;
-    if (rc != 0 || s->count == 0) {
-        return rc;
+    if (s->lock_failure.text[0] != '\0') {
+        spool_report_line(&s->report, true,
+                "%s; make sure that no other command sends its files",
+                s->lock_failure.text);
     }
-    qsort(s->files, s->count, sizeof(*s->files), compare_names);
-    if (s->files[0].begin > committed) {
+    if (!spool_taken_load(&s->taken, s->fd)) {
+        return fail_file(s, "list", "", err);
+    }
+    if (s->taken.count == 0) {
+        spool_plan_remove(s->fd);
+        return 0;
+    }
+    first = spool_taken_at(&s->taken, 0);
+    if (first->begin > committed) {
         return error_set(err, ERR_INVALID,
-                "%.300s/%s begins behind %" PRIu64
-                " records of the source %s, and the cluster knows of %" PRIu64
-                ": it has lost its state, or the file was sent to another "
-                "stage",
-                s->path, s->files[0].name, s->files[0].begin, s->source,
-                committed);
+                "%.200s/%s follows record %" PRIu64
+                " of the source %s, but the cluster has committed only %" PRIu64
+                "; either the cluster has lost its state, or the file was "
+                "being sent to another stage",
+                s->path, first->name, first->begin, s->source, committed);
     }
-    *skip = committed - s->files[0].begin;
-    s->missing = *skip;
-    return 0;
-}
-
-/* The number of the file's first record. */
-static uint64_t next_begin(const struct spool *s)
-{
-    return s->count == 0 ? s->committed : s->files[s->count - 1].end;
-}
-
-/* A read lease is refused while there is a writer. One that comes meanwhile causes a signal,
- * and SIGURG does nothing. A new file is visible a moment before it has its writer. */
-static bool has_writer(const struct spool *s, int fd)
-{
-    struct stat file;
-
-    if (atomic_load(&s->is_followed) && fstat(fd, &file) == 0 &&
-            file.st_size == 0 && labs(time(NULL) - file.st_ctime) <= 1) {
-        return true;
-    }
-    if (fcntl(fd, F_SETSIG, SIGURG) != 0 ||
-            fcntl(fd, F_SETLEASE, F_RDLCK) != 0) {
-        return errno == EAGAIN;
-    }
-    (void)fcntl(fd, F_SETLEASE, F_UNLCK);
-    return false;
-}
-
-/* A file that is sent must survive a crash of the system. Sets `is_busy`. */
-static int make_durable(struct spool *s, const char *name, struct error *err)
-{
-    int fd = openat(s->fd, name, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    int rc;
-
-    if (fd < 0) {
-        return fail_file(s, "read", name, err);
-    }
-    s->is_busy = !s->is_of_pipe && has_writer(s, fd);
-    rc = s->is_busy || fsync(fd) == 0 ? 0 : fail_file(s, "sync", name, err);
-    (void)close(fd);
-    return rc;
-}
-
-static int take_file(struct spool *s, const char *name, struct error *err)
-{
-    char taken[SPOOL_NAME_BYTES];
-    uint64_t begin = next_begin(s);
-
-    (void)snprintf(taken, sizeof(taken), "%s%020" PRIu64 "-%020" PRIu64, PREFIX,
-            begin, s->serial + 1);
-    if (!s->is_of_pipe && NUMBERS_END + 1 + strlen(name) < sizeof(taken)) {
-        taken[NUMBERS_END] = '-';
-        memcpy(taken + NUMBERS_END + 1, name, strlen(name) + 1);
-    }
-    if (renameat(s->fd, name, s->fd, taken) != 0 || fsync(s->fd) != 0) {
-        return fail_file(s, "rename", name, err);
-    }
-    (void)add_taken_file(s, taken, begin);
-    s->serial++;
-    return 0;
-}
-
-/* Takes the first file, if it is complete: 1, or 0 if there is none. */
-static int take_first(struct spool *s, struct error *err)
-{
-    char name[SPOOL_NAME_BYTES] = "";
-    int rc = scan(s, name, err);
-
-    s->is_busy = false;
-    if (rc != 0 || name[0] == '\0') {
-        return rc;
-    }
-    rc = make_durable(s, name, err);
-    if (s->is_busy && !atomic_load(&s->is_followed)) {
-        return error_set(err, ERR_IO,
-                "%.200s/%s is still being written; start again when it is "
-                "complete",
-                s->path, name);
-    }
-    if (rc != 0 || s->is_busy) {
-        return rc;
-    }
-    rc = take_file(s, name, err);
-    return rc == 0 ? 1 : rc;
-}
-
-int spool_next(struct spool *s, struct error *err)
-{
-    const char *name;
-    int rc;
-
-    if (s->next == s->count && s->missing > 0) {
-        /* The source would skip so many records of new files. */
-        return error_set(err, ERR_INVALID,
-                "a file of %.300s was removed while it was sent, and %" PRIu64
-                " of its records are committed; start again for the next files",
-                s->path, s->missing);
-    }
-    rc = s->next == s->count ? take_first(s, err) : 1;
-    if (rc != 1) {
-        return rc;
-    }
-    name = s->files[s->next++].name;
-    (void)snprintf(s->file, sizeof(s->file), "%s/%s", s->path, name);
-    (void)snprintf(s->shown, sizeof(s->shown), "%s/%s", s->path,
-            former_name(name) != NULL ? former_name(name) : name);
-    return 1;
-}
-
-/* Later files begin behind its records, so only the last one can return. */
-bool spool_return(struct spool *s)
-{
-    const struct spool_file *file = &s->files[s->next - 1];
-    const char *name = former_name(file->name);
-
-    if (name == NULL || s->next < s->count || file->begin < s->committed ||
-            renameat2(s->fd, file->name, s->fd, name, RENAME_NOREPLACE) != 0) {
-        return false;
-    }
-    s->count--;
-    s->next--;
-    return true;
-}
-
-int spool_end(struct spool *s, uint64_t records, struct error *err)
-{
-    struct spool_file *file = &s->files[s->next - 1];
-
-    file->end = file->begin + records;
-    s->missing -= records < s->missing ? records : s->missing;
-    return spool_committed(s, s->committed, err);
+    *skip = committed - first->begin;
+    s->to_skip = *skip;
+    /* The previous command may have been killed between a rename and its sync. */
+    s->needs_sync = true;
+    return sync_directory(s, err);
 }
 
 void spool_end_source(struct spool *s)
 {
-    if (s->has_own_name && s->count == 0 && fsync(s->fd) == 0) {
-        (void)unlinkat(s->fd, SOURCE, 0);
+    if (s->has_own_name && s->taken.count == 0 && fsync(s->fd) == 0) {
+        (void)unlinkat(s->fd, SPOOL_SOURCE_FILE, 0);
     }
 }
+
+/* --- taking files --- */
+
+static bool push_file(struct spool *s, const char *name)
+{
+    size_t count = s->taken.count;
+    uint64_t begin = count == 0 ? s->committed
+                                : spool_taken_at(&s->taken, count - 1)->end;
+
+    if (!spool_taken_push(&s->taken, s->fd, name, begin, !s->is_of_pipe)) {
+        return false;
+    }
+    s->needs_sync = true;
+    return true;
+}
+
+/* Plans the next ready files, and starts writing them to disk together. A plan is no longer than
+ * the current streak, so plans that keep being abandoned waste only constant time per file. */
+static void plan_files(struct spool *s)
+{
+    const struct spool_entry *files[SPOOL_PLAN_MAX];
+    size_t limit = s->streak < SPOOL_PLAN_MAX ? s->streak : SPOOL_PLAN_MAX;
+    size_t count = 0;
+
+    for (size_t i = s->cursor; i < s->listing.count && count < limit; i++) {
+        struct spool_entry *entry = &s->listing.entries[i];
+        int fd = entry->state == SPOOL_READY
+                         ? spool_listing_open(&s->listing, s->fd, entry)
+                         : -1;
+
+        if (fd >= 0) {
+            (void)sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WRITE);
+            (void)close(fd);
+            files[count++] = entry;
+        }
+    }
+    if (count >= PLAN_MIN &&
+            spool_plan_store(s->fd, s->taken.serial + 1, files, count)) {
+        s->planned = count;
+    } else {
+        spool_plan_remove(s->fd);
+    }
+}
+
+/* Ensures that recovery finds the latest rename, even after a power failure. */
+static int secure_rename(struct spool *s, struct error *err)
+{
+    int rc;
+
+    if (s->planned > 0) {
+        s->planned--;
+        return 0;
+    }
+    rc = sync_directory(s, err);
+    if (rc == 0) {
+        plan_files(s);
+    }
+    return rc;
+}
+
+/* Syncs and renames a file. If that is not possible, the entry's state says why. */
+static bool claim(struct spool *s, struct spool_entry *entry)
+{
+    int fd = spool_listing_open(&s->listing, s->fd, entry);
+    bool is_claimed;
+
+    if (fd < 0) {
+        return false;
+    }
+    /* A link may lead to a read-only file system, which has nothing to sync. */
+    if (fsync(fd) != 0 && errno != EINVAL && errno != EROFS) {
+        is_claimed = false;
+        entry->state = SPOOL_UNREADABLE;
+    } else {
+        is_claimed = push_file(s, entry->name);
+        entry->state = is_claimed || is_gone() ? SPOOL_GONE : SPOOL_UNMOVABLE;
+    }
+    entry->error = errno;
+    (void)close(fd);
+    return is_claimed;
+}
+
+/* Takes the next ready file of the listing. Returns 1, or 0 if there is none. */
+static int take_listed(struct spool *s, struct error *err)
+{
+    while (s->cursor < s->listing.count) {
+        struct spool_entry *entry = &s->listing.entries[s->cursor++];
+        struct spool_version expected = entry->version;
+        bool is_claimed = false;
+
+        if (entry->state == SPOOL_READY) {
+            is_claimed = claim(s, entry);
+            s->streak++;
+            if (!is_claimed ||
+                    !spool_listing_same_version(expected, entry->version)) {
+                s->planned = 0;
+                s->streak = 0;
+            }
+        }
+        if (is_claimed) {
+            return secure_rename(s, err) == 0 ? 1 : ERR_IO;
+        }
+        /* The output of a pipe must stay in order. */
+        if (s->is_of_pipe && spool_listing_is_blocked(entry)) {
+            spool_report_describe(entry, s->path, err);
+            return ERR_IO;
+        }
+    }
+    return 0;
+}
+
+/* --- following the path --- */
+
+/* Stores the source's name in a directory that has replaced ours. */
+static int adopt(const struct spool *s, struct spool *next, struct error *err)
+{
+    int rc = open_directory(next, err);
+
+    if (rc == 0 && !spool_taken_load(&next->taken, next->fd)) {
+        rc = fail_file(s, "list", "", err);
+    }
+    if (rc == 0 && next->taken.count > 0) {
+        rc = error_set(err, ERR_INVALID,
+                "%.300s was replaced by a directory with partly sent files; "
+                "run the command again to resume them",
+                s->path);
+    }
+    return rc == 0 && s->has_own_name ? spool_directory_store_source(next->fd,
+                                                s->path, s->source, err)
+                                      : rc;
+}
+
+/* The old directory gives up the source's name first, so that no two directories share it. A
+ * directory that cannot be used yet, for example before its chown, is tried again later. */
+static int move_to_new_directory(struct spool *s, struct error *err)
+{
+    struct spool next = SPOOL_CLOSED;
+    struct error reason;
+    int rc;
+
+    next.path = s->path;
+    spool_end_source(s);
+    rc = adopt(s, &next, &reason);
+    if (rc == 0) {
+        close_fd(s->fd);
+        close_fd(s->lock_fd);
+        s->fd = next.fd;
+        s->lock_fd = next.lock_fd;
+        next.fd = next.lock_fd = -1;
+        spool_listing_clear(&s->listing);
+        s->cursor = 0;
+        s->is_detached = false;
+        spool_report_line(&s->report, false,
+                "now sending the files of the new directory %s; any files that "
+                "remain in the old one are not sent",
+                s->path);
+    } else if (rc == ERR_IO && strcmp(reason.text, s->obstacle.text) != 0) {
+        spool_report_line(&s->report, true, "%s; retrying", reason.text);
+    }
+    (void)error_set(&s->obstacle, 0, "%s", rc == 0 ? "" : reason.text);
+    spool_close(&next);
+    return rc == ERR_INVALID ? error_set(err, rc, "%s", reason.text) : 0;
+}
+
+static bool is_open_directory(const struct spool *s, const struct stat *found)
+{
+    struct stat own;
+
+    return fstat(s->fd, &own) == 0 && own.st_dev == found->st_dev &&
+           own.st_ino == found->st_ino;
+}
+
+/* Checks what the path leads to. Returns 1 if it is time to list the open directory, else 0. */
+static int check_path(struct spool *s, bool is_followed, struct error *err)
+{
+    struct stat found;
+    bool exists = stat(s->path, &found) == 0;
+    int rc;
+
+    if (exists && is_open_directory(s, &found)) {
+        s->is_detached = false;
+        return spool_schedule_is_due(
+                &s->schedule, spool_listing_version(&found), client_now_ms());
+    }
+    if (!s->is_detached) {
+        s->is_detached = true;
+        spool_report_line(&s->report, true,
+                "the directory %s was removed or renamed%s", s->path,
+                is_followed ? "; waiting for a new one at that path" : "");
+        return 1;
+    }
+    if (!is_followed) {
+        return 1;
+    }
+    if (!exists || s->taken.count > 0) {
+        return 0;
+    }
+    rc = move_to_new_directory(s, err);
+    return rc == 0 ? !s->is_detached : rc;
+}
+
+/* --- listing --- */
+
+/* Without --follow, the command waits only for files that were there when it started. */
+static bool awaits_initial_file(const struct spool_listing *l)
+{
+    for (size_t i = 0; i < l->count; i++) {
+        if (l->entries[i].state == SPOOL_SETTLING && l->entries[i].is_initial) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Taken files cannot be resumed without the source's name, which someone may have deleted. */
+static int restore_source(const struct spool *s, struct error *err)
+{
+    return s->has_own_name && faccessat(s->fd, SPOOL_SOURCE_FILE, F_OK, 0) != 0
+                   ? spool_directory_store_source(
+                             s->fd, s->path, s->source, err)
+                   : 0;
+}
+
+static int refresh(struct spool *s, bool is_followed, struct error *err)
+{
+    struct spool_listing *l = &s->listing;
+
+    spool_report_listing(&s->report, l, s->path);
+    l->include = s->include;
+    l->is_trusted = s->is_of_pipe;
+    l->is_followed = is_followed;
+    if (!spool_listing_refresh(l, s->fd)) {
+        if (!is_gone()) {
+            return fail_file(s, "list", "", err);
+        }
+        spool_listing_clear(l);
+    }
+    s->cursor = 0;
+    s->planned = 0;
+    spool_report_listing(&s->report, l, s->path);
+    return 0;
+}
+
+/* Lists the directory if that is due, and takes its first ready file. Returns as take_listed. */
+static int take_unlisted(struct spool *s, struct error *err)
+{
+    /* This is read before the listing, so that a pipe's last file cannot be missed. */
+    bool is_followed = atomic_load(&s->is_followed);
+    int rc = s->is_of_pipe ? 1 : check_path(s, is_followed, err);
+    bool is_first = s->listing.listed_ms == 0 && s->taken.serial == 0;
+
+    if (rc != 1) {
+        return rc;
+    }
+    rc = refresh(s, is_followed, err);
+    rc = rc == 0 ? take_listed(s, err) : rc;
+    s->is_exhausted =
+            rc == 0 && !is_followed && !awaits_initial_file(&s->listing);
+    if (rc == 1) {
+        s->schedule = (struct spool_schedule){0};
+        return restore_source(s, err) == 0 || is_gone() ? 1 : ERR_IO;
+    }
+    spool_report_listing(&s->report, &s->listing, s->path);
+    spool_schedule_pause(&s->schedule, &s->listing, client_now_ms());
+    if (rc == 0 && is_first && s->listing.count == 0) {
+        spool_report_line(&s->report, false, "%s contains no files%s", s->path,
+                is_followed ? " yet; waiting for some" : " to send");
+    }
+    return rc;
+}
+
+/* --- sending --- */
+
+/* False if records that must be skipped were in a file that no longer exists. The source would
+ * skip that many records of the following files instead. */
+static bool can_skip_safely(const struct spool *s)
+{
+    return s->to_skip == 0 ||
+           (s->opened < s->taken.count &&
+                   spool_taken_at(&s->taken, s->opened)->begin + s->to_skip <=
+                           s->committed);
+}
+
+static int open_taken(struct spool *s, int *fd, struct error *err)
+{
+    struct spool_file *file = spool_taken_at(&s->taken, s->opened++);
+    struct stat status;
+
+    (void)snprintf(s->file, sizeof(s->file), "%s/%s", s->path, file->name);
+    (void)snprintf(s->shown, sizeof(s->shown), "%s/%s", s->path,
+            spool_taken_former_name(file));
+    *fd = openat(s->fd, file->name, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    if (*fd < 0 || fstat(*fd, &status) != 0) {
+        return fail_file(s, "read", file->name, err);
+    }
+    file->size = (uint64_t)status.st_size;
+    return 1;
+}
+
+/* Forgets the newest file if it has disappeared between its rename and its opening. */
+static int open_new(struct spool *s, int *fd, struct error *err)
+{
+    int rc = open_taken(s, fd, err);
+
+    if (rc == 1 || *fd >= 0 || !is_gone()) {
+        return rc;
+    }
+    s->planned = 0;
+    return spool_end(s, 0, err);
+}
+
+int spool_next(struct spool *s, int *fd, struct error *err)
+{
+    int rc;
+
+    *fd = -1;
+    if (!can_skip_safely(s)) {
+        return error_set(err, ERR_INVALID,
+                "a file in %.300s was removed while it was being sent, and "
+                "%" PRIu64 " of its records are committed; run the command "
+                "again to send the remaining files",
+                s->path, s->to_skip);
+    }
+    if (s->opened < s->taken.count) {
+        return open_taken(s, fd, err);
+    }
+    rc = take_listed(s, err);
+    rc = rc == 0 ? take_unlisted(s, err) : rc;
+    return rc == 1 ? open_new(s, fd, err) : rc;
+}
+
+int spool_wait_ms(const struct spool *s, int timeout_ms)
+{
+    return s->is_of_pipe || (timeout_ms >= 0 && timeout_ms < SPOOL_POLL_MS)
+                   ? timeout_ms
+                   : SPOOL_POLL_MS;
+}
+
+/* A plan is valid only as the continuation of a taken file. */
+static void drop_plan_if_unanchored(struct spool *s)
+{
+    if (s->taken.count == 0) {
+        s->planned = 0;
+        spool_plan_remove(s->fd);
+    }
+}
+
+/* The numbers of later files include this file's records, so only the newest can be returned. */
+bool spool_return(struct spool *s)
+{
+    assert(s->opened > 0);
+    if (s->opened < s->taken.count ||
+            spool_taken_at(&s->taken, s->opened - 1)->begin < s->committed ||
+            !spool_taken_undo(&s->taken, s->fd)) {
+        return false;
+    }
+    s->opened--;
+    s->planned = 0;
+    drop_plan_if_unanchored(s);
+    return true;
+}
+
+/* If more records are committed than the taken files contain, a power failure may have undone
+ * the next rename. It must be repeated before the preceding file is removed. */
+static int redo_planned_rename(struct spool *s, struct error *err)
+{
+    char name[SPOOL_NAME_BYTES];
+
+    if (s->to_skip == 0 || s->opened < s->taken.count ||
+            !spool_plan_find(s->fd, s->taken.serial + 1, name)) {
+        return 0;
+    }
+    return push_file(s, name) ? sync_directory(s, err)
+                              : fail_file(s, "rename", name, err);
+}
+
+int spool_end(struct spool *s, uint64_t records, struct error *err)
+{
+    struct spool_file *file = spool_taken_at(&s->taken, s->opened - 1);
+    int rc;
+
+    file->end = file->begin + records;
+    s->to_skip -= records < s->to_skip ? records : s->to_skip;
+    rc = redo_planned_rename(s, err);
+    return rc == 0 ? spool_committed(s, s->committed, err) : rc;
+}
+
+/* --- removing committed files --- */
+
+/* Removing a file that has changed could lose records, and sending it again would repeat some. */
+static int keep_file(
+        struct spool *s, const struct spool_file *file, struct error *err)
+{
+    char name[SPOOL_NAME_BYTES];
+
+    memcpy(name, file->name, sizeof(name));
+    memcpy(name, KEPT_PREFIX, sizeof(KEPT_PREFIX) - 1);
+    if (!spool_directory_rename_new(s->fd, file->name, name)) {
+        return fail_file(s, "set aside the modified file", file->name, err);
+    }
+    s->kept++;
+    spool_report_line(&s->report, true,
+            "%s/%s was modified while it was being sent, and only its first "
+            "%" PRIu64 " records are committed; it is kept as %s/%s",
+            s->path, spool_taken_former_name(file), file->end - file->begin,
+            s->path, name);
+    return 0;
+}
+
+static int remove_file(
+        struct spool *s, const struct spool_file *file, struct error *err)
+{
+    struct stat status;
+
+    if (fstatat(s->fd, file->name, &status, 0) == 0 &&
+            (uint64_t)status.st_size != file->size) {
+        return keep_file(s, file, err);
+    }
+    return unlinkat(s->fd, file->name, 0) == 0 || is_gone()
+                   ? 0
+                   : fail_file(s, "remove", file->name, err);
+}
+
+int spool_committed(struct spool *s, uint64_t records, struct error *err)
+{
+    if (records > s->committed) {
+        s->committed = records;
+    }
+    while (s->opened > 0 && spool_taken_at(&s->taken, 0)->end <= s->committed) {
+        int rc = sync_directory(s, err);
+
+        rc = rc == 0 ? remove_file(s, spool_taken_at(&s->taken, 0), err) : rc;
+        if (rc != 0) {
+            return rc;
+        }
+        spool_taken_pop(&s->taken);
+        s->opened--;
+        drop_plan_if_unanchored(s);
+    }
+    return 0;
+}
+
+int spool_check_all_sent(const struct spool *s, struct error *err)
+{
+    char number[FORMAT_TEXT_BYTES];
+    uint64_t count = s->kept;
+
+    for (size_t i = 0; i < s->listing.count; i++) {
+        count += spool_listing_is_blocked(&s->listing.entries[i]) ? 1 : 0;
+    }
+    return count == 0 ? 0
+                      : error_set(err, ERR_IO,
+                                "%s file%s in %.300s could not be sent%s",
+                                format_count(count, number),
+                                count == 1 ? "" : "s", s->path,
+                                s->kept > 0
+                                        ? " completely"
+                                        : "; run the command again when the "
+                                          "cause is resolved, or use --follow");
+}
+
+/* --- calls from the thread of a pipe --- */
 
 uint64_t spool_bytes(const struct spool *s)
 {
@@ -425,8 +615,10 @@ uint64_t spool_bytes(const struct spool *s)
     struct stat file;
 
     while (list != NULL && (entry = readdir(list)) != NULL) {
-        if (fstatat(s->fd, entry->d_name, &file, 0) == 0 &&
-                S_ISREG(file.st_mode) && strcmp(entry->d_name, SOURCE) != 0) {
+        if (!bytes_starts_with(
+                    bytes_text(entry->d_name), bytes_text(SPOOL_SOURCE_FILE)) &&
+                fstatat(s->fd, entry->d_name, &file, 0) == 0 &&
+                S_ISREG(file.st_mode)) {
             bytes += (uint64_t)file.st_size;
         }
     }
@@ -448,13 +640,12 @@ void spool_finish(struct spool *s, bool is_fine)
 
 void spool_wake(const struct spool *s)
 {
-    (void)futimens(s->fd, NULL); /* makes `watch_fd` readable */
+    (void)eventfd_write(s->wake_fd, 1);
 }
 
 void spool_woken(const struct spool *s)
 {
-    char events[4096];
+    eventfd_t wakes;
 
-    while (read(s->watch_fd, events, sizeof(events)) > 0) {
-    }
+    (void)eventfd_read(s->wake_fd, &wakes);
 }

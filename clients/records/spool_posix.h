@@ -1,95 +1,120 @@
-/* A directory whose files are sent and then removed: `weft send --from DIR`.
+/* A spool directory, whose files are sent exactly once and then removed: `weft send --from DIR`.
  *
- *   NAME ──taken──► .sent-RECORDS-N-NAME ──its records are committed──► removed
+ *   NAME ──taken──► .sent-RECORDS-SERIAL-NAME ──its records are committed──► removed
  *
- * Regular files are taken in the order of their names. A file that appears must be complete: a
- * program writes it elsewhere, or under a name that begins with a dot, and renames it. As a
- * guard, a file is not taken while a program has it open for writing; the system reports that only to
- * its owner and to root.
+ * The directory is polled, and the regular files of each listing are taken in the order of their
+ * names. A producer should write a file under a hidden or temporary name and then rename it. As a
+ * safeguard, a file that is still being written is passed over until it is complete, and a file
+ * that changes after it was taken is renamed to .kept-… instead of being removed.
  *
- * RECORDS is the number of records that the source had sent under its name before the file, and
- * N counts the files, since some may have no records. A long NAME is left out. The directory is
- * synced before the first record of a file is sent. So after a crash the next source knows which
- * of the records that are left it has to skip. */
+ * Crash safety. RECORDS is the number of records that the source sent before the file, so after a
+ * crash the next command knows how many records to skip. Before a file's first record is sent,
+ * its contents are synced, and its rename is either synced or covered by a durable plan
+ * (spool/spool_plan_posix.h). The directory is synced before files are removed, so the oldest
+ * taken file always has its new name on disk.
+ *
+ * If the path stops leading to the open directory, that directory is listed one last time. A
+ * follower then moves to the directory at the path, but only after every taken file is committed,
+ * so that the files in flight are never spread over two directories.
+ *
+ * Functions return 0, or a negative code with a message, unless they say otherwise. */
 #pragma once
 
 #include <stdatomic.h>
 
-#include "base/error.h"
-#include "shuffle/wire/wire.h"
-
-enum {
-    SPOOL_NAME_BYTES = 256,
-    SPOOL_BUSY_MS = 100, /* between two looks at a file that is being written */
-};
-
-struct spool_file {
-    uint64_t begin; /* records under the source's name before it */
-    uint64_t end; /* UINT64_MAX = it is not read yet */
-    char name[SPOOL_NAME_BYTES];
-};
+#include "clients/records/spool/spool_report_posix.h"
+#include "clients/records/spool/spool_schedule_posix.h"
+#include "clients/records/spool/spool_taken_posix.h"
 
 struct spool {
     const char *path; /* borrowed */
-    int fd; /* of the directory, which is locked */
-    int watch_fd; /* readable when another file may be there */
-    atomic_bool is_followed; /* other files will come */
-    atomic_bool has_failed; /* the writer, which has said why */
-    atomic_bool is_interrupted; /* the command has got a signal */
-    bool has_own_name; /* the directory stores the source's name */
-    bool is_of_pipe; /* its files are known to be complete */
-    bool is_busy; /* the next file is being written */
+    int fd; /* the directory, which is locked */
+    int lock_fd; /* a lock file; -1 = none is needed */
+    int wake_fd; /* an eventfd, readable after spool_wake */
     char source[SHUFFLE_STAGE_MAX + 1]; /* the source's name */
-    struct spool_file *files; /* that are taken, in their order */
-    size_t count;
-    size_t next; /* of them, to be read */
-    uint64_t serial; /* N of the latest one */
-    uint64_t committed; /* records under the source's name */
-    /* of them, those that files of an earlier source must still have */
-    uint64_t missing;
-    char file[SPOOL_NAME_BYTES * 2]; /* path of the latest one */
-    /* its path before it was taken, for messages */
+    bool has_own_name; /* the directory stores the source's name */
+    bool was_created; /* spool_open created the directory */
+    struct error lock_failure; /* why the directory is not locked, or "" */
+
+    /* The owner sets these after spool_open. */
+    const char *include; /* a shell pattern that selects files; NULL = all */
+    bool is_of_pipe; /* files are complete, and announced by spool_wake */
+    struct spool_report report;
+
+    /* These are shared between threads. */
+    atomic_bool is_followed; /* more files may arrive */
+    atomic_bool has_failed; /* the writer has failed, and has reported why */
+    atomic_bool is_interrupted; /* the command has received a signal */
+
+    /* Files that are waiting. */
+    struct spool_listing listing;
+    size_t cursor; /* the next entry of the listing to try */
+    struct spool_schedule schedule;
+    bool is_detached; /* `path` no longer leads to `fd` */
+    struct error obstacle; /* why the new directory cannot be used, or "" */
+    bool is_exhausted; /* no file is left to take, and none will arrive */
+
+    /* Files that are taken. */
+    struct spool_taken taken;
+    size_t opened; /* how many of them have been opened */
+    uint64_t committed; /* records committed under the source's name */
+    uint64_t to_skip; /* committed records not yet found in the taken files */
+    size_t planned; /* upcoming files that the plan covers */
+    size_t streak; /* files taken since the last unexpected obstacle */
+    bool needs_sync; /* a rename may not be on disk yet */
+    uint64_t kept; /* files that changed after they were taken */
+
+    /* For messages: the path of the current file, now and before it was taken. */
+    char file[SPOOL_NAME_BYTES * 2];
     char shown[SPOOL_NAME_BYTES * 2];
 };
 
 /* The value of a spool that is not open. spool_close accepts it. */
-#define SPOOL_CLOSED ((struct spool){.fd = -1, .watch_fd = -1})
+#define SPOOL_CLOSED ((struct spool){.fd = -1, .lock_fd = -1, .wake_fd = -1})
 
-/* Creates the directory if it is missing. `name` is that of the source; with NULL the directory
- * keeps a random one. Functions return 0, or a negative code with a message. */
+/* Creates the directory if it is missing. `name` is the source's name; if it is NULL, the
+ * directory stores a random one. */
 int spool_open(
         struct spool *s, const char *path, const char *name, struct error *err);
 void spool_close(struct spool *s);
 
-/* The source has its name: `*skip` records of the first files are committed. */
+/* Resumes after `committed` records. The caller must skip the first `*skip` records it reads. */
 int spool_begin(
         struct spool *s, uint64_t committed, uint64_t *skip, struct error *err);
 
-/* Takes the next file, whose path is `file`: 1, or 0 if there is none. */
-int spool_next(struct spool *s, struct error *err);
+/* Takes the next file. Returns 1 and a descriptor that the caller closes, or 0 if no file is
+ * ready. In that case the input has ended if `is_exhausted` is set. Otherwise, call again after
+ * spool_wait_ms or when `wake_fd` is readable. */
+int spool_next(struct spool *s, int *fd, struct error *err);
 
-/* Gives the latest file its name back. False if some of its records may be committed, or the
- * name is in use or unknown. */
+/* Shortens a poll timeout (-1 = none) to the time until spool_next should be called again. */
+int spool_wait_ms(const struct spool *s, int timeout_ms);
+
+/* Gives the current file its name back. Returns false if some of its records may be committed,
+ * or if the name is in use or unknown. */
 bool spool_return(struct spool *s);
 
-/* All `records` of the latest file are read. */
+/* The current file has been read to its end, and contained this many records. */
 int spool_end(struct spool *s, uint64_t records, struct error *err);
 
-/* So many records are committed under the source's name: removes files. */
+/* This many records are committed under the source's name. Removes the files that held them. */
 int spool_committed(struct spool *s, uint64_t records, struct error *err);
 
-/* The source has ended. If the directory keeps its name, the next command gets another one, and
- * so counts as another source. */
+/* The source has ended. If the directory stores the source's name, this removes it, so that the
+ * next command counts as another source. */
 void spool_end_source(struct spool *s);
 
-/* The size of all files. Another thread may call it. */
+/* After the end of the input: fails if a file that should have been sent was not. */
+int spool_check_all_sent(const struct spool *s, struct error *err);
+
+/* The total size of the files. Another thread may call this for the spool of a pipe. */
 uint64_t spool_bytes(const struct spool *s);
 
-/* No other file will come, or their writer has failed. Another thread may call it. */
+/* No more files will arrive, or their writer has failed. Another thread may call this. */
 void spool_finish(struct spool *s, bool is_fine);
 
-/* Tells the sender at once that a file has been added. Another thread may call it. */
+/* Tells the sender at once that a file has been added. Another thread may call this. */
 void spool_wake(const struct spool *s);
 
-/* Makes `watch_fd` unreadable. */
+/* Makes `wake_fd` unreadable again. */
 void spool_woken(const struct spool *s);

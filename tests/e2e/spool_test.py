@@ -3,12 +3,14 @@
 import gzip
 import os
 import re
+import shutil
 import subprocess
 import time
 import unittest
 
 from commit_files_test import Files, lines_in
-from support.cluster import REPEAT, seeded, wait_until
+from support import released
+from support.cluster import REPEAT, WEFT, seeded, wait_until
 from support.programs import DONE, NO, Program, joined, lines_of
 
 KILLS = 6 * REPEAT
@@ -63,9 +65,13 @@ class Spool(Files):
         self.assertEqual(lines_in(self.dirs[1]), lines)
         self.assertEqual(self.left(), [])
 
-    def test_empty_directory_is_an_empty_input(self):
+    def test_missing_directory_is_created_and_reported(self):
         sink = self.sink(2)
-        self.end_well(self.send_from(1), sink)
+        os.rmdir(self.spool)
+        source = self.send_from(1)
+        self.end_well(source, sink)
+        self.assertIn(f"created the directory {self.spool}", source.said())
+        self.assertIn("contains no files to send", source.said())
 
     def test_each_run_is_a_source_even_without_files(self):
         sink = self.sink(2, None, "--sources", "3")
@@ -83,24 +89,29 @@ class Spool(Files):
         os.symlink("nothing", os.path.join(self.spool, "link"))
         self.put(".hidden", [b"1"])
         self.put("z", [b"2"])
-        self.end_well(self.send_from(1), sink)
+        source = self.send_from(1)
+        self.end_well(source, sink)
+        for name in self.left():
+            self.assertEqual(source.said().count(f"{self.spool}/{name}"), 1, source.said())
         self.assertEqual(lines_in(self.dirs[1]), [b"2"])
         self.assertEqual(sorted(self.left()), [".hidden", "directory", "fifo", "link"])
 
-    def test_file_that_is_being_written_waits(self):
+    def test_open_file_waits_without_blocking_the_others(self):
         self.sink(2, None, "--follow")
         with open(os.path.join(self.spool, "a"), "wb", buffering=0) as f:
             f.write(b"1\nhalf")
-            source = self.send_from(1)
-            self.assertEqual(source.wait(), NO)
-            self.assertIn("a is still being written; start again when it is complete",
-                          source.said())
-            self.send_from(1, "--follow")
-            time.sleep(1)
-            self.assertEqual(self.left(), ["a"])
+            self.put("b", [b"b"])
+            for _ in range(2):
+                self.assertIn("/a is still being written", self.fails())
+                self.assertEqual(self.left(), ["a"])
+            source = self.send_from(1, "--follow")
+            self.put("c", [b"c"])
+            wait_until("the other file is sent", lambda: self.left() == ["a"])
             f.write(b" a line\n")
         wait_until("it is sent", lambda: self.left() == [])
-        wait_until("it is in a file", lambda: lines_in(self.dirs[1]) == [b"1", b"half a line"])
+        wait_until("it is in a file", lambda: len(lines_in(self.dirs[1])) == 4)
+        self.assertEqual(lines_in(self.dirs[1]), [b"b", b"c", b"1", b"half a line"])
+        self.assertEqual(source.said().count("/a is still being written"), 1)
 
     def test_file_that_was_removed_half_way_takes_no_lines_of_the_next(self):
         self.sink(2, None, "--follow")
@@ -109,7 +120,7 @@ class Spool(Files):
         self.put("next", [b"3", b"4"])
         source = self.send_from(1, "--name", "n")
         self.assertEqual(source.wait(), NO)
-        self.assertIn("1 of its records are committed; start again for the next", source.said())
+        self.assertIn("1 of its records are committed; run the command again", source.said())
         self.end_well(self.send_from(1, "--name", "n"))
         self.assertEqual(lines_in(self.dirs[1]), [b"1", b"2", b"3", b"4"])
 
@@ -162,12 +173,170 @@ class Spool(Files):
         self.end_well(source)
         self.assertIn(f"the first is line 2 of {self.spool}/first", source.said())
 
+    def arrives(self, lines):
+        wait_until("the lines are committed",
+                   lambda: os.path.isdir(self.dirs[1]) and lines_in(self.dirs[1]) == lines)
+
+    def traced(self, options, *args):
+        """Runs `send --from` under strace, and returns the result and the traced calls."""
+        if shutil.which("strace") is None or subprocess.run(
+                ["strace", "-o", os.devnull, "true"], check=False).returncode != 0:
+            self.skipTest("strace does not work here")
+        trace = os.path.join(self.cluster.dir, "trace")
+        result = subprocess.run(
+            ["strace", "-o", trace, *options, WEFT, "send", self.stage(), "--from", self.spool,
+             "-S", self.nodes[0].socket, *args], capture_output=True, text=True, timeout=120,
+            check=False, env={**os.environ, "ASAN_OPTIONS": "detect_leaks=0"})
+        with open(trace, encoding="utf-8") as f:
+            return result, f.read()
+
+    def test_temporary_names_are_sent_only_if_the_pattern_spells_them_out(self):
+        self.sink(2, None, "--follow")
+        temporary = ["o.FilePart", "o.part", "o.tmp", "o~", "~$o", "\x1b[2J\n.swp"]
+        for name in (*temporary, "o.csv", "p.csv"):
+            self.put(name, [name.encode()])
+        for pattern, sent in (("o*", "o.csv"), ("*.p*", None), ("*.tmp", "o.tmp"),
+                              ("*.*", "p.csv"), ("~$*", "~$o")):
+            before = set(self.left())
+            source = self.send_from(1, "--include", pattern)
+            self.end_well(source)
+            self.assertEqual(before - set(self.left()), {sent} - {None})
+            self.assertNotIn("\x1b", source.said())
+        source = self.send_from(1)
+        self.end_well(source)
+        self.assertEqual(source.said().count("has a temporary name"), 4)
+        self.assertEqual(lines_in(self.dirs[1]), [b"o.csv", b"o.tmp", b"p.csv", b"~$o"])
+
+    def test_many_files_share_listings_syncs_and_messages(self):
+        self.sink(2, None, "--follow")
+        lines = [b"%04d" % n for n in range(600)]
+        for line in lines:
+            self.put(line.decode(), [line])
+            self.put(line.decode() + ".part", [])
+        result, calls = self.traced(["-y", "-e", "trace=getdents64,fsync"])
+        self.assertEqual(result.returncode, DONE, result.stderr)
+        self.arrives(lines)
+        self.assertEqual(len(self.left()), len(lines))
+        self.assertLess(calls.count("getdents64("), 100)
+        self.assertLess(calls.count(f"{self.spool}>)"), len(lines) / 2)
+        self.assertEqual(result.stderr.count(".part"), 6)
+        self.assertIn("595 more files with temporary names", result.stderr)
+
+    def test_rename_that_a_power_failure_undid_is_repeated_from_the_plan(self):
+        self.sink(2, None, "--follow")
+        lines = [b"%02d" % n for n in range(20)]
+        for line in lines:
+            self.put(line.decode(), [line])
+        # The command is killed at the 11th rename, which belongs to a plan for files 10 to 18.
+        self.traced(["-e", "trace=/rename", "-e", "inject=/rename:signal=KILL:when=11"],
+                    "--name", "n")
+        # Now the cluster gets ahead of the directory, as if later renames had been lost.
+        ahead = os.path.join(self.cluster.dir, "ahead")
+        shutil.copytree(self.spool, ahead, ignore=shutil.ignore_patterns("1[3-9]"))
+        self.end_well(Program(self, self.nodes[0], "send", self.stage(), "--from", ahead,
+                              "--name", "n"))
+        self.put("0-new", [b"new"])
+        self.end_well(self.send_from(1, "--name", "n"))
+        self.arrives([*lines[:13], b"new", *lines[13:]])
+        self.assertEqual(self.left(), [])
+
+    def test_files_settle_together_where_leases_fail(self):
+        self.sink(2, None, "--follow")
+        for number, skew in enumerate((-86400, 0, 86400)):
+            self.put(str(number), [b"%d" % number])
+            os.utime(os.path.join(self.spool, str(number)), (0, time.time() + skew))
+        with open(os.path.join(self.spool, "growing"), "wb") as f:
+            writer = subprocess.Popen(
+                ["sh", "-c", "for i in $(seq 600); do echo x; sleep 0.2; done"], stdout=f)
+        self.addCleanup(writer.wait)
+        self.addCleanup(writer.kill)
+        paths = [word for name in self.left()
+                 for word in ("-P", os.path.join(self.spool, name))]
+        result, _ = self.traced([*paths, "-e", "inject=fcntl:error=EINVAL"])
+        self.assertEqual(result.returncode, NO, result.stderr)
+        self.assertIn("/0 will be sent once it has not changed", result.stderr)
+        self.assertIn("/growing is still being written", result.stderr)
+        self.assertEqual(self.left(), ["growing"])
+        self.arrives([b"0", b"1", b"2"])
+
+    def test_file_that_cannot_be_read_or_renamed_is_reported(self):
+        self.sink(2, None, "--follow")
+        for name in "abc":
+            self.put(name, [name.encode()])
+        for options, message, left in (
+                (["-e", "inject=/rename:error=EROFS"], "cannot rename {}/a", ["a", "b", "c"]),
+                (["-P", "a", "-e", "inject=openat:error=EACCES"], "cannot read {}/a", ["a"])):
+            result, _ = self.traced(options, "--name", "n")
+            self.assertEqual(result.returncode, NO, result.stderr)
+            self.assertIn(message.format(self.spool), result.stderr)
+            self.assertEqual(sorted(self.left()), left)
+        result, _ = self.traced(["-e", "inject=flock:error=ENOLCK"], "--name", "n")
+        self.assertEqual(result.returncode, DONE, result.stderr)
+        self.assertIn("cannot lock", result.stderr)
+        self.arrives([b"b", b"c", b"a"])
+
+    def test_error_before_the_first_file_is_reported_when_the_sink_is_ready(self):
+        self.sink(2, None, "--follow")
+        self.placed(2)
+        self.put(f".sent-{7:020}-{1:020}", [b"1"])
+        for _ in range(3):
+            self.assertIn("follows record 7", self.fails())
+
+    def test_file_that_grows_after_it_was_taken_is_kept(self):
+        self.put("a", [b"1"])
+        other_name = os.path.join(self.cluster.dir, "link")
+        os.link(os.path.join(self.spool, "a"), other_name)
+        source = self.send_from(1)
+        wait_until("the file is taken", lambda: "a" not in self.left())
+        wait_until("the source waits", lambda: "sink" in source.said())
+        with open(other_name, "ab") as f:
+            f.write(b"2\n")
+        self.sink(2, None, "--follow")
+        self.assertEqual(source.wait(), NO, source.said())
+        self.assertIn("/a was modified while it was being sent", source.said())
+        self.assertEqual([name[:6] for name in self.left()], [".kept-"])
+
+    def test_follower_moves_to_a_directory_that_replaces_its_own(self):
+        self.sink(2, None, "--follow")
+        source = self.send_from(1, "--follow")
+        lines = []
+        for replace in (shutil.rmtree, lambda path: os.rename(path, path + ".old"), None):
+            lines.append(b"%d" % len(lines))
+            self.put("file", lines[-1:])
+            self.arrives(lines)
+            wait_until("the file is removed", lambda: self.left() == [])
+            if replace is not None:
+                replace(self.spool)
+                os.mkdir(self.spool)
+        self.assertEqual(os.listdir(self.spool + ".old"), [])
+        self.assertEqual(source.said().count("was removed or renamed"), 2)
+        self.put("last", [b"last"])
+        source.process.kill()
+        source.wait()
+        self.end_well(self.send_from(1))
+        self.arrives([*lines, b"last"])
+
+    @unittest.skipUnless(released.has_commit(released.THIRD), "needs the repository's history")
+    def test_directory_left_by_the_third_release_is_resumed(self):
+        self.put("a", [b"1"])
+        self.put("b", [b"2"])
+        with subprocess.Popen([released.released_weft(released.THIRD), "send", self.stage(),
+                               "--from", self.spool, "-S", self.nodes[0].socket],
+                              stderr=subprocess.DEVNULL) as old:
+            try:
+                wait_until("it takes a file", lambda: "a" not in self.left())
+            finally:
+                old.kill()
+        sink = self.sink(2)
+        self.end_well(self.send_from(1), sink)
+        self.assertEqual((lines_in(self.dirs[1]), self.left()), ([b"1", b"2"], []))
+
     def test_one_command_at_a_time(self):
         first = self.send_from(1, "--follow")
         wait_until("it has begun", lambda: ".source" in os.listdir(self.spool))
         second = self.send_from(2)
         self.assertEqual(second.wait(), NO)
-        self.assertIn("another command sends the files", second.said())
+        self.assertIn("another command is already sending the files", second.said())
         self.assertIsNone(first.process.poll())
 
 
