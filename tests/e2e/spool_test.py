@@ -159,7 +159,7 @@ class Spool(Files):
         self.put("n" * 255, lines[:1])
         self.put("second", [lines[1], b"oops"])
         said = self.fails("--json", "a")
-        self.assertIn(f"line 2 of {self.spool}/second is no JSON", said)
+        self.assertIn(f"line 2 of {self.spool}/second has no JSON object", said)
         with open(re.search("correct (.*), but not its lines before the error", said)[1], "wb") as f:
             f.write(joined(lines[1:]))
         self.end_well(self.send_from(1, "--json", "a"))
