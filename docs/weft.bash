@@ -30,7 +30,7 @@ _weft_command() {
             shift || return 0
             ;;
         -*) ;;
-        kv | keys)
+        kv | keys | forget)
             echo "$word"
             ;;
         *)
@@ -56,7 +56,7 @@ _weft() {
     *)
         if [[ $word == -* ]]; then
             choices=$(_weft_flags "${command[@]}")
-        elif [[ ${#command[@]} == 0 || ${command[*]} == @(kv|keys) ]]; then
+        elif [[ ${#command[@]} == 0 || ${command[*]} == @(kv|keys|forget) ]]; then
             choices=$(_weft_commands "${command[@]}")
         fi
         ;;

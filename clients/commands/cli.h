@@ -37,6 +37,7 @@ enum cli_verb_id {
     CLI_SEND,
     CLI_RECV,
     CLI_PIPE,
+    CLI_FORGET_SOURCE,
     CLI_BARRIER,
     CLI_HEALTH,
     CLI_LEAVE,

@@ -109,6 +109,8 @@ static const char *missing_event(const struct cli *cli)
         return "the node has not left";
     case CLI_BARRIER:
         return "the checkpoint has not ended";
+    case CLI_FORGET_SOURCE:
+        return "the cluster has not committed the removal (see weft info)";
     case CLI_KV_WATCH:
         return "the watch has ended";
     case CLI_SEND:

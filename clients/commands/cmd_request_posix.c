@@ -38,6 +38,7 @@ static const struct kind kinds[] = {
         [CLI_HEALTH] = {REQUEST_HEALTH, "state", show_health},
         [CLI_BARRIER] = {REQUEST_BARRIER, "outcome", show_barrier},
         [CLI_LEAVE] = {REQUEST_LEAVE, "state", NULL},
+        [CLI_FORGET_SOURCE] = {REQUEST_FORGET_SOURCE, "name", NULL},
         [CLI_KV_GET] = {REQUEST_KV_GET, "value", show_value},
         [CLI_KV_SET] = {REQUEST_KV_SET, "key", NULL},
         [CLI_KV_DEL] = {REQUEST_KV_DEL, "key", NULL},
@@ -64,7 +65,10 @@ static struct request request_of(const struct cli *cli)
     };
     bool is_prefix = cli->verb == CLI_KV_LS || cli->verb == CLI_KV_WATCH;
 
-    if (cli->arguments_count > 0) {
+    if (cli->verb == CLI_FORGET_SOURCE) {
+        r.stage = bytes_text(cli->arguments[0]);
+        r.name = bytes_text(cli->arguments[1]);
+    } else if (cli->arguments_count > 0) {
         *(is_prefix ? &r.prefix : &r.key) = bytes_text(cli->arguments[0]);
     }
     return r;

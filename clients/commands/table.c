@@ -154,6 +154,13 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "fails, it gets the same records again. The flags for keys are those of its output.",
         "weft pipe orders totals --dir /var/lib/shop -- awk -F, '{ n[$2] += $3 } END { for (c in "
         "n) print c \",\" n[c] }'"},
+    [CLI_FORGET_SOURCE] = {"forget source", "STAGE NAME", 2, 2, 10000, 0,
+        "remove the name of a source from the cluster",
+        "The next source with this name starts at the beginning of its input. Records that\n"
+        "were committed under the name stay committed, so sending them again duplicates them.\n"
+        "The exit code is 1 if the name does not exist or a running source uses it.\n"
+        "weft info -o json lists all names.",
+        "weft forget source orders import"},
     [CLI_BARRIER] = {"barrier", "", 0, 0, 12000, 0,
         "make a checkpoint of the cluster, and wait for it",
         "Works on any node. Requests that arrive during a checkpoint share the next one.\n"
