@@ -119,6 +119,52 @@ bool commit_files_parse_final(
     return file->worker != 1 && strcmp(written, name) == 0;
 }
 
+/* Copies the first `size` bytes of a name. False if they are too many for a valid name. */
+static bool copy_stem(
+        const char *name, size_t size, char stem[static COMMIT_NAME_BYTES])
+{
+    if (size >= COMMIT_NAME_BYTES) {
+        return false;
+    }
+    memcpy(stem, name, size);
+    stem[size] = '\0';
+    return true;
+}
+
+static bool begins_suffix(const char *text)
+{
+    return text[0] == '.' && ((text[1] >= 'a' && text[1] <= 'z') ||
+                                     (text[1] >= 'A' && text[1] <= 'Z'));
+}
+
+/* The search for the suffix starts after the stage, which may contain dots and letters. */
+bool commit_files_parse_output(
+        struct commit_file *file, struct bytes stage, const char *name)
+{
+    char stem[COMMIT_NAME_BYTES];
+    size_t size = stage.size;
+
+    if (strlen(name) < size) {
+        return false;
+    }
+    while (name[size] != '\0' && !begins_suffix(name + size)) {
+        size++;
+    }
+    return copy_stem(name, size, stem) &&
+           commit_files_parse_final(file, stage, stem);
+}
+
+bool commit_files_parse_marker(
+        struct commit_file *file, struct bytes stage, const char *name)
+{
+    const char *suffix = strrchr(name, '.');
+    char stem[COMMIT_NAME_BYTES];
+
+    return suffix != NULL && strcmp(suffix, COMMIT_MARKER_SUFFIX) == 0 &&
+           copy_stem(name, (size_t)(suffix - name), stem) &&
+           commit_files_parse(file, stage, stem);
+}
+
 /* --- steps --- */
 
 static struct commit_step *add_step(

@@ -30,6 +30,8 @@
  *   marked segment:  .STAGE-EPOCH-NODE.CHECKPOINT
  *   current file:    .STAGE-000000000000-NODE.RUN     RUN differs in each run
  *
+ * sink_dir_posix.h decides where these files are stored, and may add a suffix to final names.
+ *
  * This core decides, and an adaptor performs its steps in order:
  *
  *     commit_files_mark(&files, checkpoint, epoch, &err);     an event
@@ -42,6 +44,9 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "shuffle/wire/wire.h"
+
+/* Ends the name of a run marker (clients/c/run_file_posix.h). */
+#define COMMIT_MARKER_SUFFIX ".since"
 
 enum {
     COMMIT_NAME_BYTES = SHUFFLE_STAGE_MAX + 4 * 21 + 2, /* with the NUL */
@@ -136,6 +141,14 @@ bool commit_files_parse(
 
 /* The same for a final name, which has no checkpoint. */
 bool commit_files_parse_final(
+        struct commit_file *file, struct bytes stage, const char *name);
+
+/* Parses a final name that may have a suffix, which begins with a dot and a letter. */
+bool commit_files_parse_output(
+        struct commit_file *file, struct bytes stage, const char *name);
+
+/* Parses the name of a run marker: an unfinished name followed by COMMIT_MARKER_SUFFIX. */
+bool commit_files_parse_marker(
         struct commit_file *file, struct bytes stage, const char *name);
 
 /* True if a pass visits `a` before `b`. */

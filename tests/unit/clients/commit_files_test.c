@@ -50,6 +50,35 @@ static void mark(struct commit_files *f, uint64_t checkpoint, uint64_t epoch,
     expect_end(f);
 }
 
+TEST(final_names_in_an_output_directory_may_have_any_suffix)
+{
+    static const struct {
+        const char *name;
+        bool is_final;
+        uint64_t worker;
+    } CASES[] = {
+            {"a.b-000000000007-3", true, 0},
+            {"a.b-000000000007-3.csv", true, 0},
+            {"a.b-000000000007-3.2.csv", true, 2},
+            {"a.b-000000000007-3.V2.1-x", true, 0},
+            {"a.b-000000000007-3.", false, 0},
+            {"a.b-000000000007-3csv", false, 0},
+            {"a.c-000000000007-3.csv", false, 0},
+            {".a.b-000000000007-3.70", false, 0},
+            {"a", false, 0},
+    };
+    struct commit_file file;
+
+    for (size_t i = 0; i < sizeof(CASES) / sizeof(CASES[0]); i++) {
+        assert_int_equal(commit_files_parse_output(
+                                 &file, bytes_text("a.b"), CASES[i].name),
+                CASES[i].is_final);
+        assert_true(
+                !CASES[i].is_final || (file.epoch == 7 && file.node == 3 &&
+                                              file.worker == CASES[i].worker));
+    }
+}
+
 TEST(a_committed_epoch_gets_its_final_name)
 {
     struct commit_files f;
