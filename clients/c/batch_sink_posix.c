@@ -141,7 +141,7 @@ static int lock_directory(struct batch_sink *s)
 {
     uint64_t deadline_ms = client_now_ms() + LOCK_MS;
 
-    while (flock(s->files.fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
+    while (flock(s->dir.fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
         if (client_left_ms(deadline_ms) == 0) {
             return error_set(&s->error, ERR_DENIED,
                     "another program reads the batches in %.300s: each one "
@@ -169,7 +169,7 @@ static int clean(struct batch_sink *s)
         rc = batch_files_remove(&found, s->after, &s->error);
     }
     if (rc == 0 && fsync(found.fd) != 0 && errno != EINVAL) {
-        rc = commit_files_fail(&s->files, "sync", "", &s->error);
+        rc = sink_dir_fail(&s->dir, "sync", "", &s->error);
     }
     if (rc == 0) {
         rc = batch_files_scan(
@@ -185,14 +185,8 @@ static int clean(struct batch_sink *s)
 
 static int prepare(struct batch_sink *s)
 {
-    int rc = commit_files_open(&s->files, s->path, &s->error);
+    int rc = sink_dir_open(&s->dir, &s->error);
 
-    s->files.blank_bytes = BATCH_HEAD_BYTES;
-    if (rc == 0) {
-        rc = settle_open(&s->settle, s->path, s->socket, &s->files.files,
-                bytes_text(s->stage), &s->error);
-        s->settle.is_sole = true;
-    }
     if (rc == 0) {
         rc = lock_directory(s);
     }
@@ -207,7 +201,7 @@ static int measure(struct batch_sink *s)
     int rc = batch_files_measure(
             s->path, s->stage, s->settle.counted, &s->usage, &s->error);
 
-    if (fstat(s->files.current_fd, &current) == 0) {
+    if (fstat(s->files.current.fd, &current) == 0) {
         s->usage.bytes += (uint64_t)current.st_size;
     }
     return rc;
@@ -493,7 +487,7 @@ static uint64_t next_attempt_ms(struct batch_sink *s)
 static bool has_made_room(const struct batch_sink *s)
 {
     return s->usage.middle[0] != '\0' &&
-           faccessat(s->files.fd, s->usage.middle, F_OK, 0) != 0;
+           faccessat(s->dir.fd, s->usage.middle, F_OK, 0) != 0;
 }
 
 /* The first pass removes the current file. A node that restarts gets the status again. */
@@ -559,9 +553,9 @@ static int check_latest(
 static int begin_run(struct batch_sink *s, struct client *client,
         const struct client_answer *answer)
 {
-    int rc = s->sources == 0 ? 0
-                             : run_file_begin(&s->run, bytes_text(s->stage),
-                                       true, client, answer, &s->error);
+    int rc = s->sources == 0
+                     ? 0
+                     : run_file_begin(&s->run, true, client, answer, &s->error);
 
     if (rc == 1) {
         set_reason(s, "the node learns the latest epoch");
@@ -699,9 +693,7 @@ static void close_files(struct batch_sink *s)
             (void)close(fds[i]);
         }
     }
-    run_file_close(&s->run);
-    commit_files_close(&s->settle.directory);
-    commit_files_close(&s->files);
+    sink_dir_close(&s->dir);
 }
 
 static void free_sink(struct batch_sink *s)
@@ -735,10 +727,13 @@ struct batch_sink *batch_sink_open(const char *socket, const char *stage,
     s->node_fd = -1;
     s->news_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     s->close_fd = eventfd(0, EFD_CLOEXEC);
-    s->files = (struct commit_directory){
-            .fd = -1, .current_fd = -1, .marked_fd = -1};
-    s->settle.directory = s->files;
-    run_file_init(&s->run, &s->settle.directory);
+    sink_dir_init(
+            &s->dir, s->path, bytes_text(is_copied ? s->stage : ""), NULL);
+    commit_files_bind(&s->files, &s->dir);
+    s->files.blank_bytes = BATCH_HEAD_BYTES;
+    settle_init(&s->settle, &s->dir, s->socket, &s->files.files);
+    s->settle.is_sole = true;
+    run_file_init(&s->run, &s->dir);
     (void)error_set(&s->news.reason, 0, "the directory is being read");
     (void)pthread_mutex_init(&s->mutex, NULL);
     if (!is_copied || s->news_fd < 0 || s->close_fd < 0 ||

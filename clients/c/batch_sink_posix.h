@@ -52,6 +52,7 @@ struct batch_sink {
     /* The thread's. */
     uint32_t ended; /* sources without a name, when the sink last detached */
     bool can_share; /* the node takes several such programs */
+    struct sink_dir dir;
     struct commit_directory files;
     struct settle settle;
     struct run_file run;

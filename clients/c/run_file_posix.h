@@ -6,6 +6,8 @@
  *
  *     .STAGE-EPOCH-NODE.RUN.since     EPOCH: the latest that was decided before; RUN is random
  *
+ * In an output directory, this marker is among the unfinished files (sink_dir_posix.h).
+ *
  * Batches may still wait when the sources have ended. Then the file's size is enum run_end, and
  * the next program attaches no sink, also if the sources had no names.
  *
@@ -24,7 +26,7 @@ enum {
     RUN_LATEST_MS = 10000,
 };
 
-#define RUN_FILE_SUFFIX ".since"
+#define RUN_FILE_SUFFIX COMMIT_MARKER_SUFFIX
 
 /* The message of a command, before the path of the file. */
 #define RUN_FILE_CONTINUES                                                     \
@@ -40,9 +42,9 @@ enum run_end {
 #define RUN_FILE_LOSS "the program before this one has lost a source"
 
 struct run_file {
-    const struct commit_directory *directory; /* open; borrowed */
+    struct sink_dir *dir; /* borrowed */
     struct commit_file file; /* its `checkpoint` is RUN */
-    int fd; /* locked; -1 = no run has begun */
+    struct sink_file marker; /* closed until a run has begun */
     bool is_continued; /* the file is that of an earlier program */
     enum run_end end; /* as an earlier program has noted it */
     bool is_counting; /* the node counts ended sources */
@@ -51,8 +53,12 @@ struct run_file {
     uint64_t deadline_ms; /* for that */
 };
 
-void run_file_init(
-        struct run_file *r, const struct commit_directory *directory);
+/* `dir` tracks the marker from now on. Closing `dir` leaves the marker for the next program. */
+void run_file_init(struct run_file *r, struct sink_dir *dir);
+
+/* For a program that begins no run: moves the markers that an earlier release left for `node`
+ * into the subdirectory of an output directory. */
+int run_file_migrate(struct run_file *r, uint64_t node, struct error *err);
 
 /* Begins a run, or continues that of a program which has ended: of any node if the directory
  * belongs to one program (`is_sole`). `answer` is that of `client` to settle_request for epoch
@@ -60,9 +66,8 @@ void run_file_init(
  *
  * 1 if the node may lack the latest epochs, as one that has just joined: the caller tries again
  * soon. After RUN_LATEST_MS the sink attaches without a file, and the node does not count. */
-int run_file_begin(struct run_file *r, struct bytes stage, bool is_sole,
-        struct client *client, const struct client_answer *answer,
-        struct error *err);
+int run_file_begin(struct run_file *r, bool is_sole, struct client *client,
+        const struct client_answer *answer, struct error *err);
 
 /* For weft_sink_attach_shared. */
 uint64_t run_file_epoch(const struct run_file *r);
@@ -72,6 +77,3 @@ int run_file_complete(struct run_file *r, enum run_end end, struct error *err);
 
 /* The program is done with the records too: removes the file. */
 int run_file_end(struct run_file *r, struct error *err);
-
-/* Leaves the file for the next program. */
-void run_file_close(struct run_file *r);

@@ -1,104 +1,63 @@
 #include "clients/c/settle_posix.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
-#include <sys/file.h>
 #include <sys/random.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
-#include "base/files/entries_posix.h"
 #include "clients/protocol/fields.h"
 #include "clients/c/stream_posix.h"
 
 /* --- finding files --- */
 
-/* False if the file was renamed or removed after it was opened. */
-static bool has_name(const struct commit_directory *d, int fd, const char *name)
-{
-    struct stat file;
-    struct stat entry;
-
-    return fstat(fd, &file) == 0 &&
-           fstatat(d->fd, name, &entry, AT_SYMLINK_NOFOLLOW) == 0 &&
-           file.st_ino == entry.st_ino && file.st_dev == entry.st_dev;
-}
-
-enum lock {
-    FILE_LOCKED,
-    FILE_HELD, /* by another process */
-    FILE_GONE, /* renamed or removed meanwhile */
+struct file_search {
+    const struct settle *settle;
+    struct commit_file after;
+    struct commit_file next; /* valid if `is_found` */
+    bool is_found;
 };
 
-/* Returns enum lock, or ERR_IO. */
-static int lock_file(struct commit_directory *d, const struct commit_file *file,
-        struct error *err)
+static int consider_file(void *context, const char *name, bool is_legacy)
 {
-    char name[COMMIT_NAME_BYTES];
-    int fd;
+    struct file_search *search = context;
+    const struct settle *s = search->settle;
+    bool (*precedes)(const struct commit_file *, const struct commit_file *) =
+            s->is_sole ? commit_files_is_earlier : commit_files_precedes;
+    struct commit_file file;
 
-    commit_files_name(file, name);
-    fd = openat(d->fd, name, O_RDWR | O_NOFOLLOW | O_CLOEXEC);
-    if (fd < 0) {
-        return errno == ENOENT ? FILE_GONE
-                               : commit_files_fail(d, "open", name, err);
+    (void)is_legacy;
+    if (commit_files_parse(&file, s->directory.dir->stage, name) &&
+            precedes(&search->after, &file) &&
+            (!search->is_found || precedes(&file, &search->next))) {
+        search->next = file;
+        search->is_found = true;
     }
-    if (flock(fd, LOCK_EX | LOCK_NB) != 0) {
-        int rc = errno == EWOULDBLOCK ? FILE_HELD
-                                      : commit_files_fail(d, "lock", name, err);
-
-        (void)close(fd);
-        return rc;
-    }
-    if (!has_name(d, fd, name)) {
-        (void)close(fd);
-        return FILE_GONE;
-    }
-    d->marked_fd = fd;
-    return FILE_LOCKED;
+    return 0;
 }
 
-/* Replaces `file` by the unfinished file of the stage that a pass visits next: 1, or 0 if
- * there is none. */
+/* Replaces `file` by the unfinished file of the stage that a pass visits next. Returns 1, or 0
+ * if there is none. */
 static int next_file(
         const struct settle *s, struct commit_file *file, struct error *err)
 {
-    bool (*precedes)(const struct commit_file *, const struct commit_file *) =
-            s->is_sole ? commit_files_is_earlier : commit_files_precedes;
-    const struct commit_directory *d = &s->directory;
-    DIR *list = entries_open(d->fd);
-    struct commit_file next = *file;
-    struct commit_file found;
-    const struct dirent *entry;
-    int rc = 0;
+    struct file_search search = {.settle = s, .after = *file};
+    int rc = sink_dir_follow(s->directory.dir, err);
 
-    if (list == NULL) {
-        return commit_files_fail(d, "list", "", err);
+    if (rc == 0) {
+        rc = sink_dir_list(s->directory.dir, consider_file, &search, err);
     }
-    while (errno = 0, (entry = readdir(list)) != NULL) {
-        if (commit_files_parse(&found, s->stage, entry->d_name) &&
-                precedes(file, &found) &&
-                (rc == 0 || precedes(&found, &next))) {
-            next = found;
-            rc = 1;
-        }
+    if (rc != 0 || !search.is_found) {
+        return rc;
     }
-    if (errno != 0) {
-        rc = commit_files_fail(d, "list", "", err);
-    }
-    (void)closedir(list);
-    *file = next;
-    return rc;
+    *file = search.next;
+    return 1;
 }
 
 /* --- settling them --- */
 
-int settle_open(struct settle *s, const char *path, const char *socket,
-        struct commit_files *run, struct bytes stage, struct error *err)
+void settle_init(struct settle *s, struct sink_dir *dir, const char *socket,
+        struct commit_files *run)
 {
-    *s = (struct settle){.socket = socket, .run = run, .stage = stage};
-    return commit_files_open(&s->directory, path, err);
+    *s = (struct settle){.socket = socket, .run = run};
+    commit_files_bind(&s->directory, dir);
 }
 
 int settle_request(struct client *client, const struct commit_file *file,
@@ -124,7 +83,7 @@ bool settle_begin(struct settle *s, const struct client_answer *answer)
             getrandom(&run, sizeof(run), 0) != sizeof(run)) {
         return false;
     }
-    commit_files_init(s->run, s->stage, node, run);
+    commit_files_init(s->run, s->directory.dir->stage, node, run);
     s->due_ms = 0;
     return true;
 }
@@ -170,15 +129,14 @@ static enum shuffle_outcome_code find_outcome(const struct settle *s,
     return outcome;
 }
 
-/* Keeps a sentence about the file, which is printed if nothing changes. */
-static void leave(
-        struct settle *s, const struct commit_file *file, const char *why)
+/* Records why the file that was locked last, or could not be locked, remains unsettled. The
+ * message is printed unless a later pass settles the file. */
+static void leave(struct settle *s, const char *why)
 {
-    char name[COMMIT_NAME_BYTES];
+    const struct commit_directory *d = &s->directory;
 
-    commit_files_name(file, name);
-    (void)error_set(
-            &s->left, 0, "%.300s/%s is left: %s", s->directory.path, name, why);
+    (void)error_set(&s->left, 0, "%.300s/%s%s is left: %s", d->dir->path,
+            sink_dir_prefix(d->dir, &d->marked), d->marked.name, why);
 }
 
 static int fail_counted(uint64_t epoch, uint64_t counted, struct error *err)
@@ -204,7 +162,7 @@ static int check_sole(const struct settle *s, const struct commit_file *file,
                 "whether the epoch of %.200s/%s has committed is no longer "
                 "known: rename it to %s if its records are missing, or remove "
                 "it",
-                s->directory.path, name, final_name);
+                s->directory.dir->path, name, final_name);
     }
     return file->epoch > s->counted
                    ? 0
@@ -243,7 +201,13 @@ static int settle_locked(
         commit_files_settle(&s->directory.files, file, outcome);
         return commit_files_perform(&s->directory, err);
     }
-    leave(s, file, "the node does not know whether its epoch has committed");
+    /* A legacy file that stays for good must not remain among the committed files. One whose
+     * outcome is pending is not moved, because an older recv may be waiting for it. */
+    if (is_dropped &&
+            sink_dir_keep(s->directory.dir, &s->directory.marked, err) != 0) {
+        return ERR_IO;
+    }
+    leave(s, "the node does not know whether its epoch has committed");
     if (!is_dropped) {
         s->due_ms = client_now_ms() + SETTLE_RETRY_MS;
     }
@@ -262,20 +226,23 @@ static bool is_of_this_sink(
 static int settle_file(
         struct settle *s, const struct commit_file *file, struct error *err)
 {
-    int rc = lock_file(&s->directory, file, err);
+    char name[COMMIT_NAME_BYTES];
+    int rc;
 
-    if (rc == FILE_LOCKED) {
+    commit_files_name(file, name);
+    rc = sink_dir_lock(s->directory.dir, &s->directory.marked, name, err);
+    if (rc == SINK_LOCKED) {
         rc = settle_locked(s, file, err);
         commit_files_release(&s->directory);
         return rc;
     }
-    if (rc != FILE_HELD || file->epoch == 0) {
+    if (rc != SINK_HELD || file->epoch == 0) {
         return rc < 0 ? rc : FILE_SETTLED;
     }
     if (!s->is_sole && !is_of_this_sink(s, file)) {
         return FILE_OF_OTHER;
     }
-    leave(s, file, "another program has it open");
+    leave(s, "another program has it open");
     s->due_ms = client_now_ms() + SETTLE_RETRY_MS;
     return FILE_LEFT;
 }

@@ -17,7 +17,6 @@ enum {
 struct settle {
     const char *socket; /* path; borrowed, or NULL for the default */
     struct commit_files *run; /* the sink's files, which may wait; borrowed */
-    struct bytes stage;
     struct commit_directory directory; /* locks one file at a time */
     uint64_t due_ms; /* next pass; UINT64_MAX = it would find nothing to do */
     struct error left; /* a file that the last pass left, and why; or empty */
@@ -29,9 +28,9 @@ struct settle {
     uint64_t counted;
 };
 
-/* Opens the directory, which is created if it is missing, and which the caller closes. */
-int settle_open(struct settle *s, const char *path, const char *socket,
-        struct commit_files *run, struct bytes stage, struct error *err);
+/* `dir` is borrowed, and must be open before the first pass. */
+void settle_init(struct settle *s, struct sink_dir *dir, const char *socket,
+        struct commit_files *run);
 
 /* Begins a run of the sink. `answer` is that to settle_request for epoch 0. False if it does
  * not name the node, whose id is a part of the files' names. */

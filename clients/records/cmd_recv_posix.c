@@ -27,11 +27,8 @@ static int connect_and_receive(
 /* The command may end at once, which removes the file. */
 static void show_continued(const struct run_file *run)
 {
-    char name[COMMIT_NAME_BYTES];
-
-    commit_files_name(&run->file, name);
-    (void)cmd_fail(0, RUN_FILE_CONTINUES "%s/%s" RUN_FILE_SUFFIX,
-            run->directory->path, name);
+    (void)cmd_fail(0, RUN_FILE_CONTINUES "%s/%s%s", run->dir->path,
+            sink_dir_prefix(run->dir, &run->marker), run->marker.name);
 }
 
 /* With --follow there is no run that could be continued. */
@@ -40,10 +37,11 @@ static int begin_run(const struct recv_options *options, struct client *client,
 {
     bool was_continued = options->run->is_continued;
     struct error err;
-    int rc = options->sources == 0
-                     ? 0
-                     : run_file_begin(options->run, bytes_text(options->stage),
-                               false, client, answer, &err);
+    int rc =
+            options->sources == 0
+                    ? run_file_migrate(options->run,
+                              options->files->files.current.node, &err)
+                    : run_file_begin(options->run, false, client, answer, &err);
 
     if (options->run->is_continued && !was_continued) {
         show_continued(options->run);
@@ -155,12 +153,27 @@ static int run_with_files(const struct cli *cli, struct recv_options *options)
     return code == CLI_EXIT_DONE ? lost : code;
 }
 
+/* After an error, unfinished files must be where the next command will look for them. */
+static int leave_directory(struct sink_dir *dir, int code)
+{
+    struct error err;
+
+    if (sink_dir_has_open_files(dir) && sink_dir_follow(dir, &err) != 0) {
+        code = cmd_fail(CLI_EXIT_NO, "%s", err.text);
+    }
+    if (dir->rotation.text[0] != '\0') {
+        (void)cmd_fail(0, "%s", dir->rotation.text);
+    }
+    return code;
+}
+
 static int commit_to(const struct cli *cli, const struct recv_options *options)
 {
+    const struct cli_value *suffix = &cli->flag[CLI_SUFFIX];
     struct recv_options with_files = *options;
-    const char *path = cli->flag[CLI_COMMIT_TO].text;
     struct commit_directory files;
     char socket[CONF_SOCKET_BYTES];
+    struct sink_dir dir;
     struct settle settle;
     struct run_file run;
     struct error err;
@@ -169,22 +182,18 @@ static int commit_to(const struct cli *cli, const struct recv_options *options)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    if (commit_files_open(&files, path, &err) != 0) {
-        return cmd_fail(CLI_EXIT_NO, "%s", err.text);
-    }
-    if (settle_open(&settle, path, socket, &files.files,
-                bytes_text(options->stage), &err) != 0) {
-        code = cmd_fail(CLI_EXIT_NO, "%s", err.text);
-    } else {
-        with_files.files = &files;
-        with_files.settle = &settle;
-        with_files.run = &run;
-        run_file_init(&run, &files);
-        code = run_with_files(cli, &with_files);
-        run_file_close(&run);
-        commit_files_close(&settle.directory);
-    }
-    commit_files_close(&files);
+    sink_dir_init(&dir, cli->flag[CLI_COMMIT_TO].text,
+            bytes_text(options->stage), suffix->given ? suffix->text : "");
+    commit_files_bind(&files, &dir);
+    settle_init(&settle, &dir, socket, &files.files);
+    run_file_init(&run, &dir);
+    with_files.files = &files;
+    with_files.settle = &settle;
+    with_files.run = &run;
+    code = sink_dir_open(&dir, &err) == 0
+                   ? leave_directory(&dir, run_with_files(cli, &with_files))
+                   : cmd_fail(CLI_EXIT_NO, "%s", err.text);
+    sink_dir_close(&dir);
     return code;
 }
 

@@ -35,6 +35,7 @@ struct recv {
     bool is_attached; /* the node has answered */
     int flags; /* RECV_LEFT_OUT, RECV_IS_OVER */
     uint64_t deadline_ms;
+    uint64_t rotation_due_ms; /* the next check of the output directory */
     uint64_t still_ms; /* since when the output is not read; 0 = it is */
     struct error waiting; /* the node's reason for a wait */
     char *sentences[RECV_SENTENCES_MAX]; /* printed after all output */
@@ -122,11 +123,34 @@ static void report_lost_file(struct recv *r)
     }
 }
 
+/* Every commit checks the path of the directory. This check covers the time in between, so that
+ * a crash long after a rotation does not strand unfinished files in the old directory. */
+static void follow_rotation(struct recv *r)
+{
+    struct sink_dir *dir = r->files->dir;
+    uint64_t now_ms = client_now_ms();
+    struct error err;
+
+    if (now_ms >= r->rotation_due_ms && sink_dir_has_open_files(dir)) {
+        r->rotation_due_ms = now_ms + RECV_ROTATION_MS;
+        if (sink_dir_follow(dir, &err) != 0) {
+            end_with(r, bytes_text(err.text));
+        }
+    }
+    if (dir->rotation.text[0] != '\0') {
+        progress_clear(&r->progress);
+        (void)cmd_fail(0, "%s", dir->rotation.text);
+        dir->rotation.text[0] = '\0';
+        /* The new directory may contain files of earlier runs. */
+        r->options->settle->due_ms = 0;
+    }
+}
+
 static void settle_if_due(struct recv *r)
 {
     struct error err;
 
-    if (r->files == NULL || client_now_ms() < r->options->settle->due_ms) {
+    if (r->state == ENDED || client_now_ms() < r->options->settle->due_ms) {
         return;
     }
     if (settle_files(r->options->settle, &err) != 0) {
@@ -436,6 +460,10 @@ static int wait(struct recv *r, struct pollfd fds[static WATCHED])
     if (r->files != NULL && r->options->settle->due_ms < until_ms) {
         until_ms = r->options->settle->due_ms;
     }
+    if (r->files != NULL && sink_dir_has_open_files(r->files->dir) &&
+            r->rotation_due_ms < until_ms) {
+        until_ms = r->rotation_due_ms;
+    }
     if (r->still_ms != 0 && !r->progress.is_reported &&
             r->still_ms + RECV_STILL_MS < until_ms) {
         until_ms = r->still_ms + RECV_STILL_MS;
@@ -510,7 +538,10 @@ static void receive_all(struct recv *r)
 {
     while (r->state != ENDED) {
         take_records(r);
-        settle_if_due(r);
+        if (r->files != NULL && r->state != ENDED) {
+            follow_rotation(r);
+            settle_if_due(r);
+        }
         if (r->state == ENDED) {
             break;
         }

@@ -11,7 +11,7 @@
  *
  * Output. Records go to standard output, which must not block, because the node's frames
  * must be handled while the reader is slow. With --commit-to they go into files: see
- * clients/c/files/commit_files.h. */
+ * clients/c/files/commit_files.h, and sink_dir_posix.h for the layout of the directory. */
 #pragma once
 
 #include "clients/c/run_file_posix.h"
@@ -21,6 +21,7 @@
 enum {
     RECV_SENTENCES_MAX = 64, /* messages kept; further ones are counted */
     RECV_STILL_MS = 10000, /* without a reader of the output, until a message */
+    RECV_ROTATION_MS = 500, /* between checks of the output directory's path */
     RECV_LEFT_OUT = 1 << 8, /* added to the exit code */
     RECV_IS_OVER = 1 << 9, /* the same */
 };

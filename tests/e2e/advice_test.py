@@ -72,6 +72,7 @@ ELSEWHERE = (
     "run this release of Weft there",  # interop/
     "set gossip.advertise and shuffle.advertise of each to an address of its own",  # members_test.py
     "needs a node of the same release: restart the node",  # commit_upgrade_test.py
+    "before restarting, move any hidden files from",  # cmd_recv_test.c
     "send them to different stages",  # commit_files_test.py
     "is damaged, or was not written for batches: move it away",  # batches_test.py
     "rename it to %s if its records are missing, or remove it",  # batches_test.py

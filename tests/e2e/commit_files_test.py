@@ -21,10 +21,17 @@ def final_names(directory):
     return sorted(name for name in os.listdir(directory) if not name.startswith("."))
 
 
+def hidden_names(directory):
+    """Paths, relative to the directory, of unfinished files and run markers. Batches, pipes and
+    earlier releases keep them in the directory itself, and `recv` keeps them in .weft."""
+    names = [name for name in os.listdir(directory) if name.startswith(".") and name != ".weft"]
+    with contextlib.suppress(FileNotFoundError):
+        names += [f".weft/{name}" for name in os.listdir(os.path.join(directory, ".weft"))]
+    return sorted(names)
+
+
 def unfinished_names(directory):
-    """Without the file that says where a run has begun."""
-    return sorted(name for name in os.listdir(directory)
-                  if name.startswith(".") and not name.endswith(".since"))
+    return [name for name in hidden_names(directory) if not name.endswith(".since")]
 
 
 def marked_names(directory):

@@ -1,100 +1,27 @@
-#define _GNU_SOURCE /* renameat2 */
 #include "clients/c/files/commit_files_posix.h"
 
 #include <errno.h>
-#include <fcntl.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
-#include <sys/file.h>
 #include <sys/sendfile.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/files/owner_posix.h"
 #include "base/files/writeback_posix.h"
 
 enum {
-    FILE_MODE = 0666, /* and the umask */
-    DIRECTORY_MODE = 0777,
     APPEND_BYTES = 1 << 30, /* per call; the system copies up to 2 GiB */
 };
 
-/* Reports errno. A long path is cut, so that the cause stays. */
-int commit_files_fail(const struct commit_directory *d, const char *action,
-        const char *name, struct error *err)
+void commit_files_bind(struct commit_directory *d, struct sink_dir *dir)
 {
-    return error_set(err, ERR_IO, "cannot %s %.300s%s%s: %s", action, d->path,
-            *name == '\0' ? "" : "/", name, strerror(errno));
-}
-
-static void close_file(int *fd)
-{
-    if (*fd >= 0) {
-        (void)close(*fd);
-        *fd = -1;
-    }
-}
-
-/* --- the directory --- */
-
-/* Some file systems, such as CIFS, cannot sync a directory: they return EINVAL. */
-static int sync_directory(int fd)
-{
-    return fsync(fd) != 0 && errno != EINVAL ? -1 : 0;
-}
-
-int commit_files_sync(const struct commit_directory *d, struct error *err)
-{
-    return sync_directory(d->fd) == 0 ? 0
-                                      : commit_files_fail(d, "sync", "", err);
-}
-
-/* The entry of a new directory is in its parent. */
-static int sync_parent(const struct commit_directory *d)
-{
-    int parent = openat(d->fd, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int rc = parent < 0 ? -1 : sync_directory(parent);
-
-    close_file(&parent);
-    return rc;
-}
-
-int commit_files_open(
-        struct commit_directory *d, const char *path, struct error *err)
-{
-    bool is_new = mkdir(path, DIRECTORY_MODE) == 0;
-
-    *d = (struct commit_directory){
-            .path = path, .fd = -1, .current_fd = -1, .marked_fd = -1};
-    if (!is_new && errno != EEXIST) {
-        return commit_files_fail(d, "create the directory", "", err);
-    }
-    d->fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (d->fd < 0) {
-        return commit_files_fail(d, "open the directory", "", err);
-    }
-    if (faccessat(d->fd, ".", W_OK | X_OK, AT_EACCESS) != 0) {
-        (void)commit_files_fail(d, "create files in", "", err);
-    } else if (is_new && sync_parent(d) != 0) {
-        (void)commit_files_fail(d, "sync the parent of", "", err);
-    } else {
-        return 0;
-    }
-    commit_files_close(d);
-    return ERR_IO;
+    *d = (struct commit_directory){.dir = dir};
+    sink_dir_track(dir, &d->current);
+    sink_dir_track(dir, &d->marked);
 }
 
 void commit_files_release(struct commit_directory *d)
 {
-    close_file(&d->current_fd);
-    close_file(&d->marked_fd);
-}
-
-void commit_files_close(struct commit_directory *d)
-{
-    commit_files_release(d);
-    close_file(&d->fd);
+    sink_dir_release(&d->current);
+    sink_dir_release(&d->marked);
 }
 
 /* --- headers --- */
@@ -130,9 +57,9 @@ static int put_header(struct commit_directory *d)
     if (size <= old || old > d->blank_bytes) {
         return 0;
     }
-    if (shift(d->current_fd, size - old) != 0 ||
-            pwrite(d->current_fd, d->header.data, size, 0) != (ssize_t)size ||
-            lseek(d->current_fd, 0, SEEK_END) < 0) {
+    if (shift(d->current.fd, size - old) != 0 ||
+            pwrite(d->current.fd, d->header.data, size, 0) != (ssize_t)size ||
+            lseek(d->current.fd, 0, SEEK_END) < 0) {
         return -1;
     }
     d->current_header_bytes = size;
@@ -141,49 +68,16 @@ static int put_header(struct commit_directory *d)
 
 /* --- steps --- */
 
-/* Between open and flock another `recv` may take the file for one that was left behind,
- * and remove it. */
-static int create_segment(struct commit_directory *d, const char *name)
+static int create_segment(
+        struct commit_directory *d, const char *name, struct error *err)
 {
-    struct stat file = {.st_nlink = 0};
-
-    while (file.st_nlink == 0) {
-        close_file(&d->current_fd);
-        d->current_fd = openat(
-                d->fd, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, FILE_MODE);
-        if (d->current_fd < 0 || flock(d->current_fd, LOCK_EX) != 0 ||
-                fstat(d->current_fd, &file) != 0) {
-            return -1;
-        }
-        owner_give(d->fd, d->current_fd);
+    if (sink_dir_create(d->dir, &d->current, name, true, err) != SINK_LOCKED) {
+        return ERR_IO;
     }
     d->current_header_bytes = 0;
-    return put_header(d);
-}
-
-static int check_free(const struct commit_directory *d, const char *name)
-{
-    if (faccessat(d->fd, name, F_OK, AT_SYMLINK_NOFOLLOW) == 0) {
-        errno = EEXIST;
-        return -1;
-    }
-    return errno == ENOENT ? 0 : -1;
-}
-
-/* File systems without RENAME_NOREPLACE, such as NFS, return EINVAL. No other process
- * creates this name, which contains stage, epoch and node. */
-static int rename_to_final(const struct commit_directory *d, const char *name,
-        const char *final_name)
-{
-    if (renameat2(d->fd, name, d->fd, final_name, RENAME_NOREPLACE) == 0) {
-        return 0;
-    }
-    if (errno != EINVAL && errno != ENOSYS) {
-        return -1;
-    }
-    return check_free(d, final_name) != 0
-                   ? -1
-                   : renameat(d->fd, name, d->fd, final_name);
+    return put_header(d) == 0
+                   ? 0
+                   : sink_dir_fail_file(d->dir, "create", &d->current, err);
 }
 
 static int append_current(const struct commit_directory *d)
@@ -192,41 +86,42 @@ static int append_current(const struct commit_directory *d)
     ssize_t copied;
 
     do {
-        copied = sendfile(d->marked_fd, d->current_fd, &from, APPEND_BYTES);
+        copied = sendfile(d->marked.fd, d->current.fd, &from, APPEND_BYTES);
     } while (copied > 0);
     return copied < 0 ? -1 : 0;
 }
 
-static int mark(struct commit_directory *d, const struct commit_step *step)
+static int mark(struct commit_directory *d, const char *name, struct error *err)
 {
+    if (sink_dir_rename(d->dir, &d->current, name, err) != 0) {
+        return ERR_IO;
+    }
     d->marked_header_bytes = d->current_header_bytes;
-    d->marked_fd = d->current_fd;
-    d->current_fd = -1;
-    return renameat(d->fd, step->name, d->fd, step->to);
+    d->marked = d->current;
+    d->current.fd = -1;
+    return 0;
 }
 
 static int resume_segment(
-        struct commit_directory *d, const struct commit_step *step)
+        struct commit_directory *d, const char *name, struct error *err)
 {
-    close_file(&d->current_fd);
+    if (sink_dir_rename(d->dir, &d->marked, name, err) != 0) {
+        return ERR_IO;
+    }
+    sink_dir_release(&d->current);
     d->current_header_bytes = d->marked_header_bytes;
-    d->current_fd = d->marked_fd;
-    d->marked_fd = -1;
-    return renameat(d->fd, step->name, d->fd, step->to);
+    d->current = d->marked;
+    d->marked.fd = -1;
+    return 0;
 }
 
-/* A final name that exists belongs to another cluster, or to one that has lost its
- * `data_dir` and counts epochs from 1 again. */
-static int fail_final(
-        const struct commit_directory *d, const char *name, struct error *err)
+/* Closing the segment would destroy its records if someone had deleted it. */
+static int leave_segment(struct commit_directory *d, struct error *err)
 {
-    if (errno != EEXIST) {
-        return commit_files_fail(d, "create", name, err);
-    }
-    return error_set(err, ERR_IO,
-            "%.300s/%s exists already, and is not overwritten; did another "
-            "cluster write it? choose another directory",
-            d->path, name);
+    int rc = sink_dir_keep(d->dir, &d->marked, err);
+
+    sink_dir_release(&d->marked);
+    return rc;
 }
 
 static int perform_step(struct commit_directory *d,
@@ -234,45 +129,31 @@ static int perform_step(struct commit_directory *d,
 {
     switch (step->kind) {
     case COMMIT_CREATE:
-        return create_segment(d, step->name) == 0
-                       ? 0
-                       : commit_files_fail(d, "create", step->name, err);
+        return create_segment(d, step->name, err);
     case COMMIT_CHECK:
-        return check_free(d, step->name) == 0 ? 0
-                                              : fail_final(d, step->name, err);
+        return sink_dir_follow(d->dir, err) == 0
+                       ? sink_dir_check_unused(d->dir, step->name, err)
+                       : ERR_IO;
     case COMMIT_SYNC:
-        return put_header(d) == 0 && fsync(d->current_fd) == 0
+        return put_header(d) == 0 && fsync(d->current.fd) == 0
                        ? 0
-                       : commit_files_fail(d, "sync", step->name, err);
+                       : sink_dir_fail_file(d->dir, "sync", &d->current, err);
     case COMMIT_MARK:
-        return mark(d, step) == 0
-                       ? 0
-                       : commit_files_fail(d, "rename", step->name, err);
+        return mark(d, step->to, err);
     case COMMIT_APPEND:
-        return append_current(d) == 0
-                       ? 0
-                       : commit_files_fail(d, "write to", step->to, err);
+        return append_current(d) == 0 ? 0
+                                      : sink_dir_fail_file(d->dir, "write to",
+                                                &d->marked, err);
     case COMMIT_RESUME:
-        return resume_segment(d, step) == 0
-                       ? 0
-                       : commit_files_fail(d, "rename", step->name, err);
+        return resume_segment(d, step->to, err);
     case COMMIT_PUBLISH:
-        if (rename_to_final(d, step->name, step->to) != 0) {
-            return fail_final(d, step->to, err);
-        }
-        close_file(&d->marked_fd);
-        return 0;
+        return sink_dir_publish(d->dir, &d->marked, step->to, err);
     case COMMIT_LEAVE:
-        close_file(&d->marked_fd);
-        return 0;
+        return leave_segment(d, err);
     case COMMIT_REMOVE:
-        if (unlinkat(d->fd, step->name, 0) != 0) {
-            return commit_files_fail(d, "remove", step->name, err);
-        }
-        close_file(&d->marked_fd);
-        return 0;
+        return sink_dir_remove(d->dir, &d->marked, err);
     case COMMIT_SYNC_DIRECTORY:
-        return commit_files_sync(d, err);
+        return sink_dir_sync(d->dir, err);
     case COMMIT_ECHO:
         break;
     }
@@ -302,20 +183,19 @@ int commit_files_perform(struct commit_directory *d, struct error *err)
 int commit_files_write(
         struct commit_directory *d, struct bytes records, struct error *err)
 {
-    char name[COMMIT_NAME_BYTES];
     int rc;
 
     commit_files_records(&d->files);
     rc = commit_files_perform(d, err);
     while (rc == 0 && records.size > 0) {
-        ssize_t written = write(d->current_fd, records.data, records.size);
+        ssize_t written = write(d->current.fd, records.data, records.size);
 
         if (written >= 0) {
             records = bytes_skip(records, (size_t)written);
-            writeback_add(d->current_fd, &d->pending_bytes, (size_t)written);
+            writeback_add(d->current.fd, &d->pending_bytes, (size_t)written);
         } else if (errno != EINTR) {
-            commit_files_name(&d->files.current, name);
-            rc = note_failure(d, commit_files_fail(d, "write to", name, err));
+            rc = note_failure(d,
+                    sink_dir_fail_file(d->dir, "write to", &d->current, err));
         }
     }
     return rc;

@@ -4,6 +4,7 @@
 #include <dirent.h>
 #include <sys/file.h>
 #include <sys/resource.h>
+#include <sys/wait.h>
 
 enum {
     NAMES_BYTES = 1024,
@@ -35,7 +36,9 @@ static void path_of(
 
 static int is_file(const struct dirent *entry)
 {
-    return strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0;
+    return strcmp(entry->d_name, ".") != 0 &&
+           strcmp(entry->d_name, "..") != 0 &&
+           strcmp(entry->d_name, ".weft") != 0;
 }
 
 /* It says where a run has begun. */
@@ -49,20 +52,32 @@ static int has_records(const struct dirent *entry)
     return is_file(entry) && !is_run(entry);
 }
 
-/* The chosen names in the directory, each followed by a space. */
+/* Appends the chosen names in DIRECTORY/PREFIX, each with the prefix and followed by a space. */
+static void append_names(const char *directory, const char *prefix,
+        int (*chosen)(const struct dirent *), char names[static NAMES_BYTES])
+{
+    struct dirent **entries;
+    char path[256];
+    int count;
+
+    (void)snprintf(path, sizeof(path), "%s/%s", directory, prefix);
+    count = scandir(path, &entries, chosen, alphasort);
+    for (int i = 0; i < count; i++) {
+        (void)strcat(strcat(strcat(names, prefix), entries[i]->d_name), " ");
+        free(entries[i]);
+    }
+    if (count >= 0) {
+        free(entries);
+    }
+}
+
+/* Lists the subdirectory of unfinished files, and then the directory itself. */
 static void list(const struct story *s, int (*chosen)(const struct dirent *),
         char names[static NAMES_BYTES])
 {
-    struct dirent **entries;
-    int count = scandir(s->files, &entries, chosen, alphasort);
-
     names[0] = '\0';
-    assert_true(count >= 0);
-    for (int i = 0; i < count; i++) {
-        (void)strcat(strcat(names, entries[i]->d_name), " ");
-        free(entries[i]);
-    }
-    free(entries);
+    append_names(s->files, ".weft/", chosen, names);
+    append_names(s->files, "", chosen, names);
 }
 
 static void expect_names(const struct story *s, const char *wanted)
@@ -104,6 +119,10 @@ static int create_file(
     int fd;
 
     (void)mkdir(s->files, 0700);
+    path_of(s, ".weft", path);
+    if (strchr(name, '/') != NULL) {
+        (void)mkdir(path, 0700);
+    }
     path_of(s, name, path);
     fd = open(path, O_WRONLY | O_CREAT | O_EXCL, 0600);
     assert_true(fd >= 0);
@@ -125,7 +144,7 @@ static int lock_file(const struct story *s, const char *name)
     return fd;
 }
 
-static void end_story(struct story *s)
+static void remove_files(const struct story *s)
 {
     char names[NAMES_BYTES];
     char path[256];
@@ -136,7 +155,14 @@ static void end_story(struct story *s)
         path_of(s, name, path);
         assert_int_equal(unlink(path), 0);
     }
+    path_of(s, ".weft", path);
+    (void)rmdir(path);
     assert_int_equal(rmdir(s->files), 0);
+}
+
+static void end_story(struct story *s)
+{
+    remove_files(s);
     close_fake(&s->fake);
 }
 
@@ -274,11 +300,11 @@ TEST(each_epoch_with_records_has_a_file)
     send_record(&s, "a");
     send_record(&s, "b");
     mark(&s, 7);
-    expect_names(&s, ".words-000000000007-3.70 ");
+    expect_names(&s, ".weft/.words-000000000007-3.70 ");
     send_record(&s, "c");
     end_epoch(&s, 7, SHUFFLE_OUTCOME_COMMITTED);
     mark(&s, 8);
-    expect_names(&s, ".words-000000000008-3.80 words-000000000007-3 ");
+    expect_names(&s, ".weft/.words-000000000008-3.80 words-000000000007-3 ");
     end_epoch(&s, 8, SHUFFLE_OUTCOME_COMMITTED);
     commit(&s, 9);
     finish(&s);
@@ -320,16 +346,17 @@ TEST(files_of_earlier_runs_are_settled_first)
     int locked;
 
     begin(&s);
-    put_file(&s, ".words-000000000000-3.5", "never marked");
-    put_file(&s, ".words-000000000007-3.70", "kept");
-    put_file(&s, ".lines-000000000007-3.70", "of another stage");
+    put_file(&s, ".weft/.words-000000000000-3.5", "never marked");
+    put_file(&s, ".weft/.words-000000000007-3.70", "kept");
+    put_file(&s, ".weft/.lines-000000000007-3.70", "of another stage");
     put_file(&s, "words-000000000006-3", "final");
-    locked = lock_file(&s, ".words-000000000007-4.70");
+    locked = lock_file(&s, ".weft/.words-000000000007-4.70");
     run(&s, "");
     settle(&s, 7, 70, "committed");
     attach(&s);
-    expect_names(&s, ".lines-000000000007-3.70 .words-000000000007-4.70 "
-                     "words-000000000006-3 words-000000000007-3 ");
+    expect_names(&s,
+            ".weft/.lines-000000000007-3.70 .weft/.words-000000000007-4.70 "
+            "words-000000000006-3 words-000000000007-3 ");
     finish(&s);
     expect_file(&s, "words-000000000007-3", "kept");
     (void)close(locked);
@@ -338,24 +365,24 @@ TEST(files_of_earlier_runs_are_settled_first)
     settle(&s, 7, 70, "aborted");
     attach(&s);
     finish(&s);
-    expect_names(&s, ".lines-000000000007-3.70 words-000000000006-3 "
+    expect_names(&s, ".weft/.lines-000000000007-3.70 words-000000000006-3 "
                      "words-000000000007-3 ");
     end_story(&s);
 }
 
 TEST(killed_run_is_continued_until_its_sources_end)
 {
-    static const char OTHERS[] = ".lines-000000000004-3.7.since "
-                                 ".words-000000000003-3.7.since "
-                                 ".words-000000000004-4.7.since ";
+    static const char OTHERS[] = ".weft/.lines-000000000004-3.7.since "
+                                 ".weft/.words-000000000003-3.7.since "
+                                 ".weft/.words-000000000004-4.7.since ";
     struct story s;
     int locked;
 
     begin(&s);
-    put_file(&s, ".lines-000000000004-3.7.since", "");
-    put_file(&s, ".words-000000000004-4.7.since", "");
-    put_file(&s, ".words-000000000005-3.7.since", "");
-    locked = lock_file(&s, ".words-000000000003-3.7.since");
+    put_file(&s, ".weft/.lines-000000000004-3.7.since", "");
+    put_file(&s, ".weft/.words-000000000004-4.7.since", "");
+    put_file(&s, ".weft/.words-000000000005-3.7.since", "");
+    locked = lock_file(&s, ".weft/.words-000000000003-3.7.since");
     s.decided = 8;
     start_recv(&s, "--sources 2");
     attach(&s);
@@ -434,7 +461,7 @@ TEST(one_of_several_sinks_keeps_its_number)
     peer_send(s.p, SHUFFLE_TAG_WORKER, &number);
     send_record(&s, "a");
     mark(&s, 7);
-    expect_names(&s, ".words-000000000007-3.2.70 ");
+    expect_names(&s, ".weft/.words-000000000007-3.2.70 ");
     peer_send_fail(s.p, SHUFFLE_FAIL_NODE_LOST, 1, "another has ended");
     take(&s.fake);
     answer_outcome(&s, 0, 0, "unknown");
@@ -459,7 +486,7 @@ TEST(uncommitted_files_stay_when_the_node_ends)
     (void)shutdown(s.p->node.fd, SHUT_RDWR);
     peer_expect_end(s.p, CLI_EXIT_NO,
             "weft: the node ended before the end of the input\n");
-    expect_names(&s, ".words-000000000007-3.70 ");
+    expect_names(&s, ".weft/.words-000000000007-3.70 ");
 
     start_recv(&s, "");
     settle(&s, 7, 70, "committed");
@@ -478,8 +505,8 @@ TEST(later_files_wait_for_an_unknown_outcome)
     struct story s;
 
     begin(&s);
-    put_file(&s, ".words-000000000007-3.70", "old");
-    put_file(&s, ".words-000000000007-3.71", "older");
+    put_file(&s, ".weft/.words-000000000007-3.70", "old");
+    put_file(&s, ".weft/.words-000000000007-3.71", "older");
     run(&s, "");
     settle(&s, 7, 70, "unknown");
     attach(&s);
@@ -489,8 +516,9 @@ TEST(later_files_wait_for_an_unknown_outcome)
     settle(&s, 7, 70, "unknown");
     send_record(&s, "b");
     mark(&s, 9);
-    expect_names(&s, ".words-000000000007-3.70 .words-000000000007-3.71 "
-                     ".words-000000000008-3.80 .words-000000000009-3.90 ");
+    expect_names(&s,
+            ".weft/.words-000000000007-3.70 .weft/.words-000000000007-3.71 "
+            ".weft/.words-000000000008-3.80 .weft/.words-000000000009-3.90 ");
     end_epoch(&s, 9, SHUFFLE_OUTCOME_COMMITTED);
     settle(&s, 7, 70, "committed");
     settle(&s, 7, 71, "aborted");
@@ -508,13 +536,14 @@ TEST(later_files_wait_for_one_that_another_recv_has_open)
     int locked;
 
     begin(&s);
-    locked = lock_file(&s, ".words-000000000007-3.70");
+    locked = lock_file(&s, ".weft/.words-000000000007-3.70");
     run(&s, "");
     attach(&s);
     send_record(&s, "a");
     commit(&s, 8);
     mark(&s, 9);
-    expect_names(&s, ".words-000000000007-3.70 .words-000000000008-3.80 ");
+    expect_names(&s,
+            ".weft/.words-000000000007-3.70 .weft/.words-000000000008-3.80 ");
     (void)close(locked);
     settle(&s, 7, 70, "committed");
     settle(&s, 8, 80, "committed");
@@ -530,24 +559,24 @@ TEST(a_file_of_a_forgotten_epoch_is_reported)
     struct story s;
 
     begin(&s);
-    put_file(&s, ".words-000000000007-3.70", "old");
-    put_file(&s, ".words-000000000008-3.80", "older");
+    put_file(&s, ".weft/.words-000000000007-3.70", "old");
+    put_file(&s, ".weft/.words-000000000008-3.80", "older");
     s.decided = 8;
     run(&s, "");
     settle(&s, 7, 70, "unknown");
     settle(&s, 8, 80, "committed");
     attach(&s);
     peer_send_drain(s.p);
-    peer_expect_error(
-            s.p, CLI_EXIT_NO, "/files/.words-000000000007-3.70 is left: ");
-    expect_names(&s, ".words-000000000007-3.70 words-000000000008-3 ");
+    peer_expect_error(s.p, CLI_EXIT_NO,
+            "/files/.weft/.words-000000000007-3.70 is left: ");
+    expect_names(&s, ".weft/.words-000000000007-3.70 words-000000000008-3 ");
 
     start_recv(&s, "--follow");
     settle(&s, 7, 70, "unknown");
     attach(&s);
     (void)shutdown(s.p->node.fd, SHUT_RDWR);
-    peer_expect_error(
-            s.p, CLI_EXIT_NO, "/files/.words-000000000007-3.70 is left: ");
+    peer_expect_error(s.p, CLI_EXIT_NO,
+            "/files/.weft/.words-000000000007-3.70 is left: ");
     end_story(&s);
 }
 
@@ -557,7 +586,7 @@ TEST(an_outcome_that_stays_unknown_is_an_error)
     struct story s;
 
     begin(&s);
-    put_file(&s, ".words-000000000007-3.70", "kept");
+    put_file(&s, ".weft/.words-000000000007-3.70", "kept");
     run(&s, "");
     settle(&s, 7, 70, "unknown");
     attach(&s);
@@ -567,9 +596,9 @@ TEST(an_outcome_that_stays_unknown_is_an_error)
     (void)close(s.fake.listener);
     s.fake.listener = -1;
     peer_expect_error(s.p, CLI_EXIT_NO,
-            "/files/.words-000000000007-3.70 is left: "
+            "/files/.weft/.words-000000000007-3.70 is left: "
             "the node does not know whether its epoch");
-    expect_file(&s, ".words-000000000007-3.70", "kept");
+    expect_file(&s, ".weft/.words-000000000007-3.70", "kept");
     end_story(&s);
 }
 
@@ -584,6 +613,279 @@ TEST(an_older_node_is_reported)
     expect_call(&s.fake, "{\"cmd\":\"outcome\"}");
     answer(&s.fake, 2, "{\"error\":\"there is no command \\\"outcome\\\"\"}");
     peer_expect_error(s.p, CLI_EXIT_NO, "--commit-to needs a node");
+    end_story(&s);
+}
+
+/* --- suffixes --- */
+
+TEST(only_committed_files_have_the_suffix)
+{
+    struct story s;
+
+    begin_attached(&s, "--suffix .csv");
+    send_record(&s, "a");
+    commit(&s, 7);
+    send_record(&s, "b");
+    mark(&s, 8);
+    expect_names(
+            &s, ".weft/.words-000000000008-3.80 words-000000000007-3.csv ");
+    (void)shutdown(s.p->node.fd, SHUT_RDWR);
+    peer_expect_error(s.p, CLI_EXIT_NO, "the node ended");
+
+    start_recv(&s, "--suffix .v2.txt");
+    settle(&s, 8, 80, "committed");
+    attach(&s);
+    finish(&s);
+    expect_names(&s, "words-000000000007-3.csv words-000000000008-3.v2.txt ");
+    end_story(&s);
+}
+
+TEST(epoch_that_exists_with_another_suffix_is_not_published_again)
+{
+    static const char *const FLAGS[] = {"", "--suffix .txt", "--suffix .csv"};
+
+    for (size_t i = 0; i < 3; i++) {
+        struct story s;
+
+        begin(&s);
+        put_file(&s, "words-000000000007-3.csv", "a\n");
+        put_file(&s, ".weft/.words-000000000007-3.70", "a\n");
+        run(&s, FLAGS[i]);
+        settle(&s, 7, 70, "committed");
+        peer_expect_error(
+                s.p, CLI_EXIT_NO, "words-000000000007-3.csv exists already");
+        end_story(&s);
+    }
+}
+
+TEST(file_with_both_names_after_a_power_failure_is_published_once)
+{
+    char unfinished[256];
+    char published[256];
+    struct story s;
+
+    begin(&s);
+    put_file(&s, ".weft/.words-000000000007-3.70", "a\n");
+    path_of(&s, ".weft/.words-000000000007-3.70", unfinished);
+    path_of(&s, "words-000000000007-3.csv", published);
+    assert_int_equal(link(unfinished, published), 0);
+    run(&s, "");
+    settle(&s, 7, 70, "committed");
+    attach(&s);
+    finish(&s);
+    expect_names(&s, "words-000000000007-3.csv ");
+    end_story(&s);
+}
+
+/* --- files of releases 0.2 and 0.3 --- */
+
+TEST(legacy_files_are_settled_in_order_with_the_others)
+{
+    struct story s;
+    int locked[2];
+
+    begin(&s);
+    put_file(&s, ".words-000000000000-3.5", "never marked");
+    put_file(&s, ".words-000000000002-3.20", "forgotten");
+    put_file(&s, ".words-000000000004-3.7.since", "");
+    put_file(&s, ".words-000000000006-3.60", "aborted");
+    put_file(&s, ".weft/.words-000000000007-3.70", "new");
+    put_file(&s, ".words-000000000008-3.80", "old");
+    put_file(&s, ".words-000000000008-4.80", "undecided");
+    locked[0] = lock_file(&s, ".words-000000000000-3.2.5");
+    locked[1] = lock_file(&s, ".words-000000000003-3.9.since");
+    s.decided = 7;
+    start_recv(&s, "--suffix .csv");
+    settle(&s, 2, 20, "unknown");
+    settle(&s, 6, 60, "aborted");
+    settle(&s, 7, 70, "committed");
+    settle(&s, 8, 80, "committed");
+    settle(&s, 8, 80, "unknown");
+    attach(&s);
+    assert_string_equal(s.since, "4");
+    expect_names(&s, ".weft/.words-000000000002-3.20 "
+                     ".words-000000000000-3.2.5 .words-000000000008-4.80 "
+                     "words-000000000007-3.csv words-000000000008-3.csv ");
+    expect_runs(&s, ".weft/.words-000000000004-3.7.since "
+                    ".words-000000000003-3.9.since ");
+    expect_file(&s, "words-000000000008-3.csv", "old");
+    (void)shutdown(s.p->node.fd, SHUT_RDWR);
+    peer_expect_error(s.p, CLI_EXIT_NO, "/.weft/.words-000000000004-3.7.since");
+    (void)close(locked[0]);
+    (void)close(locked[1]);
+    end_story(&s);
+}
+
+TEST(follow_moves_the_legacy_markers_of_its_node)
+{
+    struct story s;
+
+    begin(&s);
+    put_file(&s, ".words-000000000004-3.7.since", "");
+    put_file(&s, ".words-000000000004-3.8.since", "");
+    put_file(&s, ".words-000000000004-4.7.since", "");
+    start_recv(&s, "--follow");
+    attach(&s);
+    finish(&s);
+    expect_runs(&s, ".weft/.words-000000000004-3.7.since "
+                    ".weft/.words-000000000004-3.8.since "
+                    ".words-000000000004-4.7.since ");
+    end_story(&s);
+}
+
+/* --- rotation --- */
+
+/* Epoch 6 is published, epoch 7 awaits its outcome, and a later record is being written. */
+static void begin_with_open_files(struct story *s)
+{
+    start_recv(s, "--follow");
+    attach(s);
+    send_record(s, "a");
+    commit(s, 6);
+    send_record(s, "b");
+    mark(s, 7);
+    send_record(s, "c");
+}
+
+/* Renames the directory. Afterwards `old` describes it under its new name. */
+static void rename_directory(const struct story *s, struct story *old)
+{
+    (void)snprintf(old->files, sizeof(old->files), "%s/old", s->fake.dir);
+    assert_int_equal(rename(s->files, old->files), 0);
+}
+
+static void finish_in_new_directory(struct story *s, const char *message)
+{
+    end_epoch(s, 7, SHUFFLE_OUTCOME_COMMITTED);
+    send_record(s, "d");
+    commit(s, 8);
+    finish(s);
+    assert_non_null(strstr(s->p->errors, message));
+    expect_names(s, "words-000000000007-3 words-000000000008-3 ");
+    expect_file(s, "words-000000000007-3", "b\n");
+    expect_file(s, "words-000000000008-3", "c\nd\n");
+}
+
+TEST(epoch_that_commits_after_a_rename_is_in_the_new_directory)
+{
+    struct story old;
+    struct story s;
+
+    begin(&s);
+    begin_with_open_files(&s);
+    rename_directory(&s, &old);
+    finish_in_new_directory(&s, "/files was renamed or replaced; new files go");
+    assert_non_null(strstr(s.p->errors, "/old\n"));
+    expect_names(&old, "words-000000000006-3 ");
+    remove_files(&old);
+    end_story(&s);
+}
+
+TEST(epoch_that_aborts_after_a_rename_is_in_the_next_file)
+{
+    struct story old;
+    struct story s;
+
+    begin(&s);
+    begin_with_open_files(&s);
+    rename_directory(&s, &old);
+    end_epoch(&s, 7, SHUFFLE_OUTCOME_ABORTED);
+    send_record(&s, "d");
+    commit(&s, 8);
+    finish(&s);
+    expect_names(&s, "words-000000000008-3 ");
+    expect_file(&s, "words-000000000008-3", "b\nc\nd\n");
+    expect_names(&old, "words-000000000006-3 ");
+    remove_files(&old);
+    end_story(&s);
+}
+
+/* The command is stopped so that it cannot recreate files while they are being removed. */
+TEST(open_files_are_restored_when_the_directory_is_removed)
+{
+    struct story s;
+
+    begin(&s);
+    begin_with_open_files(&s);
+    assert_int_equal(kill(s.p->pid, SIGSTOP), 0);
+    assert_int_equal(waitpid(s.p->pid, NULL, WUNTRACED), s.p->pid);
+    remove_files(&s);
+    assert_int_equal(kill(s.p->pid, SIGCONT), 0);
+    finish_in_new_directory(&s, "/files was removed; new files go");
+    end_story(&s);
+}
+
+TEST(deleted_segment_is_restored_before_it_is_published)
+{
+    char path[256];
+    struct story s;
+
+    begin(&s);
+    begin_with_open_files(&s);
+    path_of(&s, ".weft/.words-000000000007-3.70", path);
+    assert_int_equal(unlink(path), 0);
+    end_epoch(&s, 7, SHUFFLE_OUTCOME_COMMITTED);
+    commit(&s, 8);
+    finish(&s);
+    expect_file(&s, "words-000000000007-3", "b\n");
+    end_story(&s);
+}
+
+/* A crash after this point would leave the files where the next command looks for them. */
+TEST(unfinished_files_follow_a_rename_without_an_event)
+{
+    char path[256];
+    struct story old;
+    struct story s;
+
+    begin_attached(&s, "");
+    send_record(&s, "a");
+    mark(&s, 7);
+    put_file(&s, ".weft/.words-000000000006-4.60", "of a recv that has died");
+    put_file(&s, ".weft/.lines-000000000006-4.60", "of another stage");
+    rename_directory(&s, &old);
+    settle(&s, 6, 60, "committed");
+    path_of(&s, ".weft/.words-000000000007-3.70", path);
+    assert_int_equal(access(path, F_OK), 0);
+    expect_runs(&old, "");
+    end_epoch(&s, 7, SHUFFLE_OUTCOME_COMMITTED);
+    finish(&s);
+    expect_names(&s, "words-000000000006-4 words-000000000007-3 ");
+    expect_names(&old, ".weft/.lines-000000000006-4.60 ");
+    remove_files(&old);
+    end_story(&s);
+}
+
+TEST(unusable_replacement_is_an_error_with_advice_that_works)
+{
+    char from[256];
+    char to[256];
+    struct story old;
+    struct story s;
+
+    begin_attached(&s, "");
+    send_record(&s, "a");
+    mark(&s, 7);
+    assert_int_equal(kill(s.p->pid, SIGSTOP), 0);
+    assert_int_equal(waitpid(s.p->pid, NULL, WUNTRACED), s.p->pid);
+    rename_directory(&s, &old);
+    assert_int_equal(symlink("nowhere", s.files), 0);
+    end_epoch(&s, 7, SHUFFLE_OUTCOME_COMMITTED);
+    assert_int_equal(kill(s.p->pid, SIGCONT), 0);
+    peer_expect_error(
+            s.p, CLI_EXIT_NO, "/old/.weft to .weft in the new directory");
+
+    assert_int_equal(unlink(s.files), 0);
+    assert_int_equal(mkdir(s.files, 0700), 0);
+    path_of(&old, ".weft", from);
+    path_of(&s, ".weft", to);
+    assert_int_equal(rename(from, to), 0);
+    start_recv(&s, "");
+    settle(&s, 7, 70, "committed");
+    attach(&s);
+    finish(&s);
+    expect_file(&s, "words-000000000007-3", "a\n");
+    remove_files(&old);
     end_story(&s);
 }
 
@@ -652,7 +954,7 @@ TEST(a_full_disk_ends_the_command_with_its_cause)
     attach(&s);
     send_record(&s, "too long");
     peer_expect_error(s.p, CLI_EXIT_NO, "cannot write to ");
-    assert_non_null(strstr(s.p->errors, "/files/.words-000000000000-3."));
+    assert_non_null(strstr(s.p->errors, "/files/.weft/.words-000000000000-3."));
     assert_non_null(strstr(s.p->errors, ": File too large\n"));
     end_story(&s);
 }
