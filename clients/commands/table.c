@@ -128,7 +128,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "to every sink. With a number, the first line is a record, unless there is --header.\n"
         "A key may have several fields: --key-field city,year, or --json user.name,year.\n"
         "Lines without the key field have an empty key, and are counted; if no line has\n"
-        "the field, the command fails. Compressed files and UTF-16 are rejected.\n"
+        "the field, the command fails. gzip and zstd input is decompressed.\n"
         "With --name, for recv --commit-to: if the command or its node fails, start it again\n"
         "with the same input, on any node. It sends what is not committed yet. --from sends\n"
         "files that are moved into DIR, each record once, and with --follow waits for more.",

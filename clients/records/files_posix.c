@@ -52,13 +52,6 @@ enum weft_format files_format(const struct files_options *options)
 
 /* --- checks before anything is sent --- */
 
-static bool is_regular(const char *path)
-{
-    struct stat st;
-
-    return !is_input(path) && stat(path, &st) == 0 && S_ISREG(st.st_mode);
-}
-
 /* 0, or the errno of reading the file. */
 static int check_readable(const char *path)
 {
@@ -75,21 +68,6 @@ static int check_readable(const char *path)
                                            : 0;
 }
 
-/* A named pipe is not even opened, because its writer would notice. */
-size_t files_peek(const char *path, uint8_t *begin, size_t capacity)
-{
-    int fd = is_input(path)     ? STDIN_FILENO
-             : is_regular(path) ? open(path, O_RDONLY | O_CLOEXEC)
-                                : -1;
-    off_t at = lseek(fd, 0, SEEK_CUR);
-    ssize_t got = at < 0 ? 0 : pread(fd, begin, capacity, at);
-
-    if (!is_input(path) && fd >= 0) {
-        (void)close(fd);
-    }
-    return got > 0 ? (size_t)got : 0;
-}
-
 static bool is_checked(const struct rows_options *options)
 {
     return !options->is_raw && !options->ends_with_nul &&
@@ -104,9 +82,9 @@ static enum magic_status find_magic(const struct input *in,
 }
 
 static int refuse_magic(const struct files_options *options, size_t index,
-        const struct magic *magic)
+        enum compression compression, const struct magic *magic)
 {
-    char *text = suggestion(options, index, magic, SUGGESTION_MAX);
+    char *text = suggestion(options, index, compression, magic, SUGGESTION_MAX);
 
     (void)cmd_fail(0, "%s %s", input_name(path_at(options, index)), text);
     free(text);
@@ -121,21 +99,21 @@ static int check_rows(
     struct error err;
     size_t room;
     uint8_t *text;
-    size_t size;
+    struct input_file_preview preview;
     const struct magic *magic;
     struct row row;
     int rc;
 
     rows_begin(rows, input_name(path));
     text = input_room(&rows->input, &room);
-    size = files_peek(path, text, room);
-    input_filled(&rows->input, size);
-    if (size < room) {
+    preview = input_file_peek(path, is_checked(rows->options), text, room);
+    input_filled(&rows->input, preview.size);
+    if (preview.is_complete) {
         input_end(&rows->input);
     }
-    if (size > 0 && is_checked(rows->options) &&
+    if (preview.size > 0 && is_checked(rows->options) &&
             find_magic(&rows->input, options, &magic) == MAGIC_FOUND) {
-        return refuse_magic(options, index, magic);
+        return refuse_magic(options, index, preview.compression, magic);
     }
     while ((rc = rows_next(rows, &row, &err)) > ROWS_MORE) {
     }
@@ -212,9 +190,18 @@ static void close_file(struct files *f)
 void files_close(struct files *f)
 {
     close_file(f);
+    input_file_close(&f->file);
     rows_close(&f->rows);
     free(f->sinks);
     free(f->header);
+}
+
+/* `fd` has been opened. `name` is for messages. */
+static void begin_file(struct files *f, const char *name)
+{
+    rows_begin(&f->rows, name);
+    input_file_close(&f->file);
+    input_file_init(&f->file, f->fd, name, is_checked(f->rows.options));
 }
 
 /* Opens the spool's next file, or sets `is_idle` if no file is ready. */
@@ -227,7 +214,7 @@ static int open_spooled(struct files *f, struct error *err)
     f->is_idle = rc != 1;
     f->before = f->passed + f->records;
     if (rc == 1) {
-        rows_begin(&f->rows, spool->shown);
+        begin_file(f, spool->shown);
     }
     return rc == 1 ? 0 : rc;
 }
@@ -248,7 +235,7 @@ static int open_next(struct files *f, struct error *err)
         return error_set(err, ERR_IO, "cannot read %s: %s", input_name(path),
                 strerror(errno));
     }
-    rows_begin(&f->rows, input_name(path));
+    begin_file(f, input_name(path));
     return 0;
 }
 
@@ -291,24 +278,33 @@ int files_begin(struct files *f, struct bytes sinks, struct error *err)
     return open_first(f, committed, err);
 }
 
+/* The current file has an error. A spool restores its name if none of its records was sent. */
+static int reject_file(struct files *f, int rc)
+{
+    struct spool *spool = f->options->spool;
+
+    if (spool != NULL &&
+            (f->passed + f->records > f->before || !spool_return(spool))) {
+        f->kept = spool->file;
+    }
+    return rc;
+}
+
 int files_read(struct files *f, struct error *err)
 {
     size_t room;
     uint8_t *to = input_room(&f->rows.input, &room);
-    ssize_t got = read(f->fd, to,
-            room < INPUT_READ_BYTES ? room : (size_t)INPUT_READ_BYTES);
+    size_t size;
+    int rc = input_file_read(&f->file, to, INPUT_READ_BYTES, &size, err);
 
-    if (got < 0) {
-        return errno == EINTR || errno == EAGAIN
-                       ? 0
-                       : error_set(err, ERR_IO, "cannot read %s: %s",
-                                 f->rows.name, strerror(errno));
+    if (rc < 0) {
+        return reject_file(f, rc);
     }
-    if (got == 0) {
+    if (rc == INPUT_FILE_END) {
         rows_end(&f->rows);
         close_file(f);
     }
-    rows_filled(&f->rows, (size_t)got);
+    rows_filled(&f->rows, size);
     return 0;
 }
 
@@ -379,18 +375,6 @@ static int put_header(struct files *f, struct error *err)
     return send_row(f, &row, vnode, err);
 }
 
-/* The present file has an error. A spool gives it its name back if none of its records counts. */
-static int reject_file(struct files *f, int rc)
-{
-    struct spool *spool = f->options->spool;
-
-    if (spool != NULL &&
-            (f->passed + f->records > f->before || !spool_return(spool))) {
-        f->kept = spool->file;
-    }
-    return rc;
-}
-
 /* Checks the first bytes of a file before any of its lines is sent. `needs_input` is
  * set if more bytes are needed. */
 static int check_begin(struct files *f, struct error *err)
@@ -409,7 +393,7 @@ static int check_begin(struct files *f, struct error *err)
     if (status != MAGIC_FOUND) {
         return 0;
     }
-    text = suggestion(f->options, f->next - 1, magic,
+    text = suggestion(f->options, f->next - 1, f->file.compression, magic,
             sizeof(err->text) - strlen(f->rows.name) - 2);
     (void)error_set(err, ERR_INVALID, "%s %s", f->rows.name, text);
     free(text);

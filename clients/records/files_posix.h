@@ -5,6 +5,7 @@
 #include "base/error.h"
 #include "clients/c/weft.h"
 #include "clients/formats/rows.h"
+#include "clients/records/input_file_posix.h"
 #include "clients/records/spool_posix.h"
 
 struct cli;
@@ -39,6 +40,7 @@ struct files {
     const char *kept;
     size_t next; /* file to open */
     int fd; /* -1 = none */
+    struct input_file file; /* reads and decompresses `fd` */
     bool has_long_header; /* which committing sinks do not get */
     bool needs_input; /* all bytes that were read are sent */
     bool is_idle; /* waits for another file of the spool */
@@ -71,10 +73,6 @@ int files_read(struct files *f, struct error *err);
 /* Sends what has been read while the source is ready. 1 after the last record of the last
  * file, 0 before, or an error. */
 int files_send(struct files *f, struct error *err);
-
-/* Reads the first bytes of a regular file, or of what standard input will read. Returns
- * their number, and 0 for other files, such as pipes, whose bytes would be gone. */
-size_t files_peek(const char *path, uint8_t *begin, size_t capacity);
 
 /* True if a path, or standard input, is a terminal. */
 bool files_are_typed(const struct files_options *options);

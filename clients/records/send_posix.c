@@ -304,6 +304,12 @@ static bool wants_input(const struct send *s)
     return s->state <= SENDING && s->files.needs_input && s->files.fd >= 0;
 }
 
+/* Decompressed bytes are waiting, whether or not the descriptor is readable. */
+static bool has_pending_input(const struct send *s)
+{
+    return wants_input(s) && input_file_is_pending(&s->files.file);
+}
+
 /* The descriptor to wait for; -1 = none. */
 static int input_fd(const struct send *s)
 {
@@ -319,7 +325,7 @@ static int wait_ms(const struct send *s)
     int left_ms =
             progress_left_ms(&s->progress, client_left_ms(s->deadline_ms));
 
-    return can_send           ? 0
+    return can_send || has_pending_input(s) ? 0
            : s->files.is_idle ? spool_wait_ms(s->options->files.spool, left_ms)
                               : left_ms;
 }
@@ -341,8 +347,8 @@ static void wait_and_act(struct send *s)
     }
     if (fds[1].revents != 0 && s->files.is_idle) {
         spool_woken(s->options->files.spool);
-    } else if (fds[1].revents != 0 && wants_input(s) &&
-               files_read(&s->files, &s->failure) != 0) {
+    } else if ((fds[1].revents != 0 || has_pending_input(s)) &&
+               wants_input(s) && files_read(&s->files, &s->failure) != 0) {
         give_up(s, CLI_EXIT_NO);
     }
     if (s->state != ENDED && client_left_ms(s->deadline_ms) == 0) {
@@ -507,6 +513,15 @@ static void warn_of_foreign(const struct rows *rows)
             (unsigned long long)rows->foreign.line, rows->foreign.file);
 }
 
+static void warn_of_quoted(const struct rows_doubt *quoted)
+{
+    (void)cmd_fail(0,
+            "line %llu of %s has a delimiter inside quotes, before or in the "
+            "key field; lines are split at every delimiter, so keys may be "
+            "wrong. If the input is CSV, add --csv",
+            (unsigned long long)quoted->line, quoted->file);
+}
+
 static void warn_of_mixed(const struct rows_doubt *mixed)
 {
     (void)cmd_fail(0,
@@ -569,6 +584,9 @@ static void print_end(const struct send *s)
     }
     if (s->files.rows.foreign.count > 0) {
         warn_of_foreign(&s->files.rows);
+    }
+    if (s->files.rows.quoted.count > 0) {
+        warn_of_quoted(&s->files.rows.quoted);
     }
     if (s->files.rows.mixed.count > 0) {
         warn_of_mixed(&s->files.rows.mixed);

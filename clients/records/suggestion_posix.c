@@ -72,12 +72,12 @@ static void print_converter(const char *path, struct rejection r, FILE *out)
 }
 
 /* Looks at one of the other files. A file that cannot be previewed counts as fine. */
-static struct rejection examine(const struct files_options *options,
-        const char *path, bool decompresses)
+static struct rejection examine(
+        const struct files_options *options, const char *path)
 {
     uint8_t begin[BEGIN_BYTES];
     struct input_file_preview preview =
-            input_file_peek(path, decompresses, begin, sizeof(begin));
+            input_file_peek(path, true, begin, sizeof(begin));
     struct rejection r = {.compression = preview.compression};
 
     if (preview.size == 0 ||
@@ -92,12 +92,11 @@ static struct rejection examine(const struct files_options *options,
 /* Several files keep their order, because the converted ones are read through the shell's
  * process substitution. */
 static void print_files(const struct files_options *options, size_t index,
-        struct rejection rejection, bool decompresses, FILE *out)
+        struct rejection rejection, FILE *out)
 {
     for (size_t i = 0; i < options->paths_count; i++) {
         const char *path = options->paths[i];
-        struct rejection r =
-                i == index ? rejection : examine(options, path, decompresses);
+        struct rejection r = i == index ? rejection : examine(options, path);
 
         if (r.magic != NULL && r.magic->command != NULL) {
             (void)fputs(" <(", out);
@@ -112,7 +111,7 @@ static void print_files(const struct files_options *options, size_t index,
 }
 
 static void print_command(const struct files_options *options, size_t index,
-        struct rejection rejection, bool decompresses, FILE *out)
+        struct rejection rejection, FILE *out)
 {
     bool is_alone = options->paths_count <= 1;
 
@@ -124,17 +123,18 @@ static void print_command(const struct files_options *options, size_t index,
     (void)fputs("weft send", out);
     cli_print_word(options->stage, out);
     if (!is_alone) {
-        print_files(options, index, rejection, decompresses, out);
+        print_files(options, index, rejection, out);
     }
     if (options->cli != NULL) {
         cli_print_flags(options->cli, out);
     }
 }
 
-static char *compose(const struct files_options *options, size_t index,
-        struct rejection rejection, bool decompresses, size_t bytes_max)
+char *suggestion(const struct files_options *options, size_t index,
+        enum compression compression, const struct magic *magic,
+        size_t bytes_max)
 {
-    const struct magic *magic = rejection.magic;
+    const struct rejection rejection = {compression, magic};
     char *text = NULL;
     size_t size;
     FILE *out = open_memstream(&text, &size);
@@ -151,7 +151,7 @@ static char *compose(const struct files_options *options, size_t index,
     command_at = ftell(out);
     if (magic->command != NULL && options->spool == NULL) {
         (void)fputs("; try ", out);
-        print_command(options, index, rejection, decompresses, out);
+        print_command(options, index, rejection, out);
     } else if (magic->command != NULL) {
         (void)fputs("; replace it by the output of ", out);
         print_converter(options->spool->shown, rejection, out);
@@ -161,19 +161,4 @@ static char *compose(const struct files_options *options, size_t index,
         text[command_at] = '\0';
     }
     return text;
-}
-
-char *suggestion_for(const struct files_options *options, size_t index,
-        enum compression compression, const struct magic *magic,
-        size_t bytes_max)
-{
-    return compose(options, index, (struct rejection){compression, magic}, true,
-            bytes_max);
-}
-
-char *suggestion(const struct files_options *options, size_t index,
-        const struct magic *magic, size_t bytes_max)
-{
-    return compose(options, index, (struct rejection){COMPRESSION_NONE, magic},
-            false, bytes_max);
 }

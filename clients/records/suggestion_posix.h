@@ -10,10 +10,6 @@
  * iconv … | weft send words". `compression` is that of the file, and `magic` describes its
  * decompressed content. The command is left out if there is none, or if the message would be
  * longer than `bytes_max`. The caller frees the message. */
-char *suggestion_for(const struct files_options *options, size_t index,
+char *suggestion(const struct files_options *options, size_t index,
         enum compression compression, const struct magic *magic,
         size_t bytes_max);
-
-/* The same for a caller that does not decompress any file. */
-char *suggestion(const struct files_options *options, size_t index,
-        const struct magic *magic, size_t bytes_max);

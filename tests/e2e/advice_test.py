@@ -440,10 +440,10 @@ class Records(Advice):
     def test_files_that_are_no_lines(self):
         node = self.cluster.node(1).start()
         lines = self.path("lines", "madder\nindigo\n")
-        shell(f"cd {self.cluster.dir}; gzip -k lines; xz -k lines; bzip2 -k lines; "
-              "iconv -t UTF-16 lines > wide; tr '\\n' '\\r' < lines > returns")
+        shell(f"cd {self.cluster.dir}; tar czf lines.tgz lines; xz -k lines; bzip2 -k lines; "
+              "iconv -t UTF-16 lines > wide; gzip -k wide; tr '\\n' '\\r' < lines > returns")
         self.spawn(node, "recv", "words", "--follow")
-        for name in ("lines.gz", "lines.xz", "lines.bz2", "wide", "returns"):
+        for name in ("lines.tgz", "lines.xz", "lines.bz2", "wide", "wide.gz", "returns"):
             with self.subTest(name):
                 said = self.refused(node, "; try ", "send", "words", self.path(name))
                 command = re.search("; try (.*) [|] weft send words", said).group(1)
@@ -473,8 +473,8 @@ class Records(Advice):
                 said = self.pasted(node, "words", "./" + name, *key)
                 self.assertEqual(said, table)
         plain = self.path("plain.csv", table)
-        shell(f"gzip -k {plain}")
-        packed = plain + ".gz"
+        shell(f"xz -k {plain}")
+        packed = plain + ".xz"
         self.assertEqual(self.pasted(node, "words", packed, plain, packed, *key),
                          table + 2 * "1\tUlm\n")
         with open(packed, "rb") as f:

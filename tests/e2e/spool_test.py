@@ -1,6 +1,7 @@
 """`weft send --from`: the files of a directory, each record once."""
 
 import gzip
+import lzma
 import os
 import re
 import shutil
@@ -142,10 +143,24 @@ class Spool(Files):
         self.assertEqual(lines_in(self.dirs[1]), [b"id,price", b"1,2"])
         self.assertEqual(lines_in(self.dirs[2]), [b"id,weight", b"5,6"])
 
-    def test_compressed_file_is_replaced_as_advised(self):
+    def test_gzip_file_is_sent_once_it_is_complete(self):
         self.sink(2, None, "--follow")
-        path = os.path.join(self.spool, "two lines.gz")
-        with gzip.open(path, "wb") as f:
+        lines = [b"line %d" % n for n in range(LINES)]
+        packed = gzip.compress(joined(lines))
+        with open(os.path.join(self.spool, "day.gz"), "wb") as f:
+            f.write(packed[:len(packed) // 2])
+        said = self.fails()
+        self.assertIn("truncated", said)
+        with open(re.search("correct (.*), but not its lines before the error", said)[1], "wb") as f:
+            f.write(packed)
+        resumed = self.send_from(1)
+        self.end_well(resumed)
+        self.assertEqual((lines_in(self.dirs[1]), self.left()), (lines, []))
+
+    def test_xz_file_is_replaced_as_advised(self):
+        self.sink(2, None, "--follow")
+        path = os.path.join(self.spool, "two lines.xz")
+        with lzma.open(path, "wb") as f:
             f.write(b"1\n2\n")
         command = self.fails().split("replace it by the output of ")[1].split(";")[0]
         self.put("converted", lines_of(subprocess.check_output(command, shell=True)))

@@ -2,7 +2,7 @@
 of a container."""
 
 import contextlib
-import gzip
+import lzma
 import json
 import os
 import pty
@@ -208,18 +208,19 @@ class OnTerminal(ClusterTest):
         self.assertEqual((report["records"], report["skipped"]), (2, 1))
         self.assertEqual(sink.communicate(timeout=30)[0], b"a\nb\n")
 
-    def test_a_compressed_file_is_refused_before_anything_is_sent(self):
+    def test_an_xz_file_is_refused_before_anything_is_sent(self):
         node = self.cluster.node(1).start()
         text = self.path("words", b"a\n")
-        packed = self.path("words.gz", gzip.compress(b"a\n"))
+        packed = self.path("words.xz", lzma.compress(b"a\n"))
         result = node.run("send", "words", text, packed)  # and waits for no sink
         self.assertEqual(result.returncode, 1, result)
-        command = f"weft send words {text} <(gzip -dc {packed}) --socket {node.socket}"
-        self.assertEqual(result.stderr.decode(), f"weft: {packed} is compressed; try {command}\n")
+        command = f"weft send words {text} <(xz -dc {packed}) --socket {node.socket}"
+        self.assertRegex(result.stderr.decode(),
+                         f"^weft: {re.escape(packed)} is .*; try {re.escape(command)}\n$")
         sink = self.spawn(node, "recv", "words")
-        result = node.run("send", "words", input=gzip.compress(b"a\n"))
+        result = node.run("send", "words", input=lzma.compress(b"a\n"))
         self.assertEqual(result.returncode, 1, result)
-        self.assertIn(b"try \xe2\x80\xa6 | gzip -dc | weft send words", result.stderr)
+        self.assertIn(b"try \xe2\x80\xa6 | xz -dc | weft send words", result.stderr)
         self.assertEqual(sink.communicate(timeout=30)[0], b"")
 
     def test_each_command_ends_as_the_first_process(self):
