@@ -3,172 +3,20 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/hash.h"
 #include "base/text/format.h"
 #include "base/text/xmalloc.h"
-#include "clients/commands/cmd.h"
 #include "clients/records/suggestion_posix.h"
 #include "shuffle/wire/record.h"
 
 enum {
     LINES_MAX = 64, /* sent at once */
-    SUGGESTION_MAX = 4096, /* bytes of a message with a command */
 };
-
-static bool is_input(const char *path)
-{
-    return strcmp(path, "-") == 0;
-}
-
-static const char *input_name(const char *path)
-{
-    return is_input(path) ? "standard input" : path;
-}
-
-static size_t inputs_count(const struct files_options *options)
-{
-    return options->paths_count == 0 ? 1 : options->paths_count;
-}
-
-static const char *path_at(const struct files_options *options, size_t i)
-{
-    return options->paths_count == 0 ? "-" : options->paths[i];
-}
-
-enum weft_format files_format(const struct files_options *options)
-{
-    const struct rows_options *rows = &options->rows;
-
-    return rows->is_raw                  ? WEFT_LAMINAR
-           : keys_are_whole(&rows->keys) ? WEFT_WHOLE
-           : keys_are_parts(&rows->keys) ? WEFT_KEYED
-                                         : WEFT_HASHED;
-}
-
-/* --- checks before anything is sent --- */
-
-/* 0, or the errno of reading the file. */
-static int check_readable(const char *path)
-{
-    int flags = is_input(path) ? fcntl(STDIN_FILENO, F_GETFL) : 0;
-    struct stat st;
-
-    if (flags == -1 || (!is_input(path) && access(path, R_OK) != 0) ||
-            (is_input(path) ? fstat(STDIN_FILENO, &st) : stat(path, &st)) !=
-                    0) {
-        return errno;
-    }
-    return (flags & O_ACCMODE) == O_WRONLY ? EBADF
-           : S_ISDIR(st.st_mode)           ? EISDIR
-                                           : 0;
-}
-
-static bool is_checked(const struct rows_options *options)
-{
-    return !options->is_raw && !options->ends_with_nul &&
-           !options->is_unchecked;
-}
-
-static enum magic_status find_magic(const struct input *in,
-        const struct files_options *options, const struct magic **magic)
-{
-    return magic_find(input_unread(in), in->ended,
-            options->rows.keys.kind == KEYS_JSON, magic);
-}
-
-static int refuse_magic(const struct files_options *options, size_t index,
-        enum compression compression, const struct magic *magic)
-{
-    char *text = suggestion(options, index, compression, magic, SUGGESTION_MAX);
-
-    (void)cmd_fail(0, "%s %s", input_name(path_at(options, index)), text);
-    free(text);
-    return ERR_INVALID;
-}
-
-/* Reads the first rows as they will be read when they are sent. Fails after a message. */
-static int check_rows(
-        const struct files_options *options, size_t index, struct rows *rows)
-{
-    const char *path = path_at(options, index);
-    struct error err;
-    size_t room;
-    uint8_t *text;
-    struct input_file_preview preview;
-    const struct magic *magic;
-    struct row row;
-    int rc;
-
-    rows_begin(rows, input_name(path));
-    text = input_room(&rows->input, &room);
-    preview = input_file_peek(path, is_checked(rows->options), text, room);
-    input_filled(&rows->input, preview.size);
-    if (preview.is_complete) {
-        input_end(&rows->input);
-    }
-    if (preview.size > 0 && is_checked(rows->options) &&
-            find_magic(&rows->input, options, &magic) == MAGIC_FOUND) {
-        return refuse_magic(options, index, preview.compression, magic);
-    }
-    while ((rc = rows_next(rows, &row, &err)) > ROWS_MORE) {
-    }
-    return rc == 0 ? 0 : cmd_fail(rc, "%s", err.text);
-}
-
-int files_check(const struct files_options *options)
-{
-    struct rows rows;
-    int rc = 0;
-
-    if (options->spool != NULL) {
-        return CLI_EXIT_DONE;
-    }
-    rows_init(&rows, &options->rows, SHUFFLE_BODY_MAX);
-    for (size_t i = 0; rc == 0 && i < inputs_count(options); i++) {
-        const char *path = path_at(options, i);
-        int reason = check_readable(path);
-
-        rc = reason == 0 ? check_rows(options, i, &rows)
-                         : cmd_fail(ERR_IO, "cannot read %s: %s",
-                                   input_name(path), strerror(reason));
-    }
-    rows_close(&rows);
-    return rc == 0 ? CLI_EXIT_DONE : CLI_EXIT_NO;
-}
-
-static bool is_terminal(const char *path)
-{
-    struct stat st;
-    int fd;
-    bool is_tty;
-
-    if (is_input(path)) {
-        return isatty(STDIN_FILENO) != 0;
-    }
-    if (stat(path, &st) != 0 || !S_ISCHR(st.st_mode)) {
-        return false;
-    }
-    fd = open(path, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
-    is_tty = isatty(fd) != 0;
-    (void)close(fd);
-    return is_tty;
-}
-
-bool files_are_typed(const struct files_options *options)
-{
-    for (size_t i = 0; options->spool == NULL && i < inputs_count(options);
-            i++) {
-        if (is_terminal(path_at(options, i))) {
-            return true;
-        }
-    }
-    return false;
-}
 
 /* --- reading --- */
 
@@ -201,7 +49,7 @@ static void begin_file(struct files *f, const char *name)
 {
     rows_begin(&f->rows, name);
     input_file_close(&f->file);
-    input_file_init(&f->file, f->fd, name, is_checked(f->rows.options));
+    input_file_init(&f->file, f->fd, name, files_are_checked(f->rows.options));
 }
 
 /* Opens the spool's next file, or sets `is_idle` if no file is ready. */
@@ -228,14 +76,15 @@ static int open_next(struct files *f, struct error *err)
     if (f->options->spool != NULL) {
         return open_spooled(f, err);
     }
-    path = path_at(f->options, f->next++);
-    f->fd = is_input(path) ? STDIN_FILENO
-                           : open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    path = files_path_at(f->options, f->next++);
+    f->fd = files_is_stdin(path)
+                    ? STDIN_FILENO
+                    : open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (f->fd < 0) {
-        return error_set(err, ERR_IO, "cannot read %s: %s", input_name(path),
-                strerror(errno));
+        return error_set(err, ERR_IO, "cannot read %s: %s",
+                files_shown_name(path), strerror(errno));
     }
-    begin_file(f, input_name(path));
+    begin_file(f, files_shown_name(path));
     return 0;
 }
 
@@ -385,10 +234,11 @@ static int check_begin(struct files *f, struct error *err)
     char *text;
 
     f->needs_input = false;
-    if (in->count > 0 || in->is_skipping || !is_checked(f->rows.options)) {
+    if (in->count > 0 || in->is_skipping ||
+            !files_are_checked(f->rows.options)) {
         return 0;
     }
-    status = find_magic(in, f->options, &magic);
+    status = files_find_magic(in, f->options, &magic);
     f->needs_input = status == MAGIC_MORE;
     if (status != MAGIC_FOUND) {
         return 0;
@@ -489,8 +339,8 @@ static int next_input(struct files *f, struct error *err)
     if (f->options->spool != NULL) {
         return next_spooled(f, err);
     }
-    return f->next < inputs_count(f->options) ? open_next(f, err)
-                                              : end_of_input(f, err);
+    return f->next < files_count(f->options) ? open_next(f, err)
+                                             : end_of_input(f, err);
 }
 
 /* Records that are committed need no sink. */

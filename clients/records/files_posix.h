@@ -3,23 +3,8 @@
 #pragma once
 
 #include "base/error.h"
-#include "clients/c/weft.h"
-#include "clients/formats/rows.h"
+#include "clients/records/files_options_posix.h"
 #include "clients/records/input_file_posix.h"
-#include "clients/records/spool_posix.h"
-
-struct cli;
-
-struct files_options {
-    const struct cli *cli; /* for suggested commands; NULL = without flags */
-    const char *stage;
-    char *const *paths; /* `-` is standard input */
-    size_t paths_count; /* 0 = standard input */
-    struct rows_options rows;
-    uint64_t to; /* LaminarDB node that gets raw records */
-    const char *name; /* of the source; NULL = none */
-    struct spool *spool; /* instead of paths; NULL = none */
-};
 
 struct files {
     const struct files_options *options;
@@ -46,14 +31,6 @@ struct files {
     bool is_idle; /* waits for another file of the spool */
 };
 
-/* Checks everything that can be known before the sinks are there: that the files can be
- * read, that they are text, and that their first rows have keys. Returns 0, or the exit
- * code after a message. */
-int files_check(const struct files_options *options);
-
-/* How the records are sent to their node. */
-enum weft_format files_format(const struct files_options *options);
-
 void files_init(struct files *f, const struct files_options *options);
 void files_close(struct files *f);
 
@@ -73,6 +50,3 @@ int files_read(struct files *f, struct error *err);
 /* Sends what has been read while the source is ready. 1 after the last record of the last
  * file, 0 before, or an error. */
 int files_send(struct files *f, struct error *err);
-
-/* True if a path, or standard input, is a terminal. */
-bool files_are_typed(const struct files_options *options);

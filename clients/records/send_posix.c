@@ -17,6 +17,7 @@
 #include "clients/commands/show.h"
 #include "clients/protocol/client_posix.h"
 #include "clients/records/fail_posix.h"
+#include "clients/records/files_check_posix.h"
 
 enum {
     BLOCKER_BYTES = 160,

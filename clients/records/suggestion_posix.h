@@ -4,7 +4,7 @@
 
 #include "clients/formats/decompress.h"
 #include "clients/formats/magic.h"
-#include "clients/records/files_posix.h"
+#include "clients/records/files_options_posix.h"
 
 /* Returns a message that continues the name of file number `index`, such as "is UTF-16; try
  * iconv … | weft send words". `compression` is that of the file, and `magic` describes its

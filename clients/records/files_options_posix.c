@@ -1,0 +1,78 @@
+#include "clients/records/files_options_posix.h"
+
+#include <fcntl.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+bool files_is_stdin(const char *path)
+{
+    return strcmp(path, "-") == 0;
+}
+
+const char *files_shown_name(const char *path)
+{
+    return files_is_stdin(path) ? "standard input" : path;
+}
+
+size_t files_count(const struct files_options *options)
+{
+    return options->paths_count == 0 ? 1 : options->paths_count;
+}
+
+const char *files_path_at(const struct files_options *options, size_t i)
+{
+    return options->paths_count == 0 ? "-" : options->paths[i];
+}
+
+enum weft_format files_format(const struct files_options *options)
+{
+    const struct rows_options *rows = &options->rows;
+
+    return rows->is_raw                  ? WEFT_LAMINAR
+           : keys_are_whole(&rows->keys) ? WEFT_WHOLE
+           : keys_are_parts(&rows->keys) ? WEFT_KEYED
+                                         : WEFT_HASHED;
+}
+
+bool files_are_checked(const struct rows_options *options)
+{
+    return !options->is_raw && !options->ends_with_nul &&
+           !options->is_unchecked;
+}
+
+enum magic_status files_find_magic(const struct input *in,
+        const struct files_options *options, const struct magic **magic)
+{
+    return magic_find(input_unread(in), in->ended,
+            options->rows.keys.kind == KEYS_JSON, magic);
+}
+
+static bool is_terminal(const char *path)
+{
+    struct stat st;
+    int fd;
+    bool is_tty;
+
+    if (files_is_stdin(path)) {
+        return isatty(STDIN_FILENO) != 0;
+    }
+    if (stat(path, &st) != 0 || !S_ISCHR(st.st_mode)) {
+        return false;
+    }
+    fd = open(path, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+    is_tty = isatty(fd) != 0;
+    (void)close(fd);
+    return is_tty;
+}
+
+bool files_are_typed(const struct files_options *options)
+{
+    for (size_t i = 0; options->spool == NULL && i < files_count(options);
+            i++) {
+        if (is_terminal(files_path_at(options, i))) {
+            return true;
+        }
+    }
+    return false;
+}

@@ -1,0 +1,42 @@
+/* Which files `weft send` reads, and how. */
+#pragma once
+
+#include "clients/c/weft.h"
+#include "clients/formats/magic.h"
+#include "clients/formats/rows.h"
+#include "clients/records/spool_posix.h"
+
+struct cli;
+
+struct files_options {
+    const struct cli *cli; /* for suggested commands; NULL = without flags */
+    const char *stage;
+    char *const *paths; /* `-` is standard input */
+    size_t paths_count; /* 0 = standard input */
+    struct rows_options rows;
+    uint64_t to; /* LaminarDB node that gets raw records */
+    const char *name; /* of the source; NULL = none */
+    struct spool *spool; /* instead of paths; NULL = none */
+};
+
+/* The number of files and their paths. Without paths, standard input is the only file. */
+size_t files_count(const struct files_options *options);
+const char *files_path_at(const struct files_options *options, size_t i);
+
+bool files_is_stdin(const char *path);
+
+/* The name of a file in messages. */
+const char *files_shown_name(const char *path);
+
+/* The format in which the records are sent to the node. */
+enum weft_format files_format(const struct files_options *options);
+
+/* True if the first bytes of each file are examined for compression and foreign formats. */
+bool files_are_checked(const struct rows_options *options);
+
+/* Examines the unread bytes at the beginning of a file for a format that cannot be sent. */
+enum magic_status files_find_magic(const struct input *in,
+        const struct files_options *options, const struct magic **magic);
+
+/* True if one of the files, or standard input, is a terminal. */
+bool files_are_typed(const struct files_options *options);
