@@ -81,8 +81,8 @@ class Node:
         Records with the same key go to the same sink. `key` returns the part of a record
         that is its key; without it, the whole record is.
 
-        A source with a `name` continues: the program sends the records behind the first
-        `source.committed`. The sinks have to be committing ones."""
+        A source with a `name` can resume: the program skips the first `source.committed` records,
+        or uses `source.position` and `source.skip`. The stage needs committing sinks."""
         return Source(self.path, SourceStream(stage, key, sinks, on_mark, on_outcome, name),
                       timeout)
 
@@ -229,6 +229,17 @@ class Source(_Stream):
         return self._stream.committed
 
     @property
+    def position(self) -> Optional[bytes]:
+        """The last position that an earlier source of this name committed, or None. The program
+        reads its input from there, or from the beginning if there is no position."""
+        return self._stream.position
+
+    @property
+    def skip(self) -> int:
+        """The number of records after `position` that are committed and must not be sent again."""
+        return self._stream.skip
+
+    @property
     def sent(self) -> int:
         """The records that were accepted, also by a call that has failed."""
         return self._stream.count
@@ -264,6 +275,19 @@ class Source(_Stream):
                 self._add(self._stream.add, record)
                 is_over = False
                 break
+
+    def set_position(self, position: bytes) -> None:
+        """Declares that all records before this place in the input have been sent. A position is
+        1 to 64 bytes of the program's choice, and is committed together with those records.
+        Reading from it must always yield the same records in the same order.
+
+        This method does not wait for the node, and may be called after every record. While the
+        program skips committed records, positions are ignored until the first record is sent."""
+        self._steps.check()
+        with self._lock:
+            is_kept = self._stream.set_position(position)
+        if is_kept and not self._must_flush.is_set():
+            self._flush_soon()
 
     def _add(self, add: Callable[[_Result], None], records: _Result) -> None:
         with self._lock:

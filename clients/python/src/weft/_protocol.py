@@ -17,6 +17,7 @@ _Event = TypeVar("_Event")
 
 DATA, GRANT, MARK, DONE, FAIL = 0x32, 0x33, 0x34, 0x35, 0x36
 CALL, RESULT, ATTACH, STATE, OUTCOME, HEADER = 0x40, 0x41, 0x42, 0x43, 0x44, 0x45
+POSITION = 0x47
 ATTACHED, WAITING = 0, 1
 SOURCE, SINK, COMMITTING_SINK, SHARED_SINK = 1, 2, 3, 4
 FRAME_BYTES_MAX = 1 << 20  # of a request, with its tag
@@ -27,6 +28,7 @@ NODE_LOST, SOURCE_LOST = 3, 5  # codes of a FAIL; a committing sink was left out
 FRAME_BYTES = 60 * 1024  # of a DATA frame with several records
 RECORD_BYTES = 16 * 1024 * 1024  # the longest record, without its head
 USUAL_BYTES = 256 * 1024  # that each sink takes, with its head
+POSITION_BYTES = 64  # the longest position of a named source
 WINDOW_BYTES = 4 * 1024 * 1024  # that a sink takes before it has worked on them
 
 _HEAD = struct.Struct(">IB")
@@ -36,6 +38,7 @@ _MARK = struct.Struct("<IQQQQ")
 _FAIL = struct.Struct("<IQB")
 _RESULT = struct.Struct("<IBB")
 _OUTCOME = struct.Struct("<QQB")
+_POSITION = struct.Struct("<Q")
 _LENGTH = struct.Struct("<I")
 _KEYED = struct.Struct("<III")
 
@@ -251,6 +254,12 @@ class SourceStream(Stream):
         self.sent = 0
         self.committed = 0  # records under its name, before it
         self.has_ended = False  # a source of that name, with these records
+        self.position: Optional[bytes] = None  # the last committed position
+        self._position_records = 0  # the records under the name before that position
+        self._unsent_position: Optional[tuple[int, bytes]] = None  # with its record count
+        self._has_name = name is not None
+        self._has_grant = False
+        self._node_stores_positions = False
         self._acknowledged = 0
 
     def acknowledged(self) -> int:
@@ -311,7 +320,33 @@ class SourceStream(Stream):
         """Of the records so far."""
         return self.sent + self._packed_count
 
+    @property
+    def skip(self) -> int:
+        """The number of committed records after `position`."""
+        return self.committed - self._position_records
+
+    def set_position(self, position: bytes) -> bool:
+        """Keeps the position until the next frame is closed. Returns False if it is ignored."""
+        if not self._has_name:
+            raise WeftError("only a named source can set a position: open the source with `name=`")
+        if not isinstance(position, (bytes, bytearray, memoryview)):
+            raise TypeError(f"a position must be bytes, not {type(position).__name__}")
+        position = bytes(position)
+        if not 0 < len(position) <= POSITION_BYTES:
+            raise ValueError(f"the position has {len(position):,} bytes, and must have between 1 "
+                             f"and {POSITION_BYTES}")
+        if self.is_ending or self.is_over:
+            raise WeftError("a position cannot be set after the end of the input")
+        # A position that the program passes while it skips committed records would be stored as
+        # if all of those records came before it. The next run would then send some of them again.
+        may_be_skipping = self.count == 0 and (not self._has_grant or self.skip > 0)
+        if may_be_skipping or not self._node_stores_positions:
+            return False
+        self._unsent_position = self.count, position
+        return True
+
     def flush(self) -> None:
+        """Closes the open frame, and appends the newest position to it."""
         if self._packed:
             self.output += _HEAD.pack(1 + _DATA.size + self._packed_bytes, DATA)
             self.output += _DATA.pack(0, self.sent)
@@ -319,6 +354,10 @@ class SourceStream(Stream):
             self.sent += self._packed_count
             self._packed.clear()
             self._packed_bytes = self._packed_count = 0
+        if self._unsent_position is not None and self.is_attached:
+            records, position = self._unsent_position
+            self.output += frame(POSITION, _POSITION.pack(records) + position)
+            self._unsent_position = None
         self.is_collecting = False
 
     def end(self) -> None:
@@ -326,8 +365,15 @@ class SourceStream(Stream):
         self.output += frame(MARK, _MARK.pack(0, self.sent, 0, 0, DRAIN))
         self.is_ending = True
 
+    def _handle_position(self, payload: bytes) -> None:
+        """The node sends POSITION before the GRANT that gives the source its name."""
+        self._node_stores_positions = True
+        self.position = payload[_POSITION.size:] or None
+        self._position_records = _POSITION.unpack_from(payload)[0] if self.position else 0
+
     def _handle_grant(self, payload: bytes) -> None:
-        """Comes before the source is attached. Numbers at the end may be missing."""
+        """The node sends GRANT before the source is attached. Its last fields may be missing."""
+        self._has_grant = True
         _, self.committed, _, has_ended, longest = _GRANT.unpack(
             payload[:_GRANT.size].ljust(_GRANT.size, b"\0"))
         self.has_ended = self.has_ended or bool(has_ended)
@@ -339,6 +385,8 @@ class SourceStream(Stream):
             tag, payload = self._waiting.popleft()
             if tag == STATE:
                 self._handle_state(payload)
+            elif tag == POSITION:
+                self._handle_position(payload)
             elif tag == GRANT:
                 self._handle_grant(payload)
             elif tag == MARK:

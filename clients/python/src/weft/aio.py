@@ -237,13 +237,28 @@ class Source:
         self._reading: Optional[asyncio.Task[None]] = None
         self._is_flushing = False
 
+    def _check_attached(self, attribute: str) -> None:
+        if self._reading is None:
+            raise WeftError(f"`{attribute}` is not known before the source is attached: use "
+                            "`async with`")
+
     @property
     def committed(self) -> int:
         """As `weft.Source.committed`, within `async with`."""
-        if self._reading is None:
-            raise WeftError("`committed` is not known before the source is attached: use "
-                            "`async with`")
+        self._check_attached("committed")
         return self._stream.committed
+
+    @property
+    def position(self) -> Optional[bytes]:
+        """As `weft.Source.position`, within `async with`."""
+        self._check_attached("position")
+        return self._stream.position
+
+    @property
+    def skip(self) -> int:
+        """As `weft.Source.skip`, within `async with`."""
+        self._check_attached("skip")
+        return self._stream.skip
 
     @property
     def sent(self) -> int:
@@ -288,6 +303,12 @@ class Source:
             except StopAsyncIteration:
                 return
             self._add(self._stream.add, record)
+
+    def set_position(self, position: bytes) -> None:
+        """As `weft.Source.set_position`. It never waits, so it is not a coroutine."""
+        self._steps.check()
+        if self._stream.set_position(position) and not self._is_flushing:
+            self._flush_soon()
 
     async def _prepare(self, deadline: float) -> None:
         if not self._stream.is_collecting:
