@@ -2,6 +2,10 @@
 
 #include <assert.h>
 
+/* The hash is compiled in, because libweft.so may depend only on the C library. */
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
 void packer_begin(struct packer *p, uint8_t *memory, size_t capacity)
 {
     assert(capacity >= PACKER_ROOM_BYTES);
@@ -25,6 +29,11 @@ size_t packer_close(struct packer *p)
     p->first = p->records;
     p->size = PACKER_HEAD_BYTES;
     return size;
+}
+
+uint64_t packer_hash(struct bytes key)
+{
+    return XXH3_64bits(key.data, key.size);
 }
 
 bool packer_add_hashed(struct packer *p, uint64_t hash, struct bytes body)

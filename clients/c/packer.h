@@ -94,6 +94,9 @@ static inline bool packer_add_keyed(
     return true;
 }
 
+/* Returns the XXH3-64 of a key, as hash_xxh3 does, but without linking to libxxhash. */
+uint64_t packer_hash(struct bytes key);
+
 /* Format 4: `hash` is the XXH3-64 of the key. */
 bool packer_add_hashed(struct packer *p, uint64_t hash, struct bytes body);
 

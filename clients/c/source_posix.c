@@ -472,16 +472,25 @@ static inline int put_item(struct weft_source *s, const struct item *item)
                    : add_when_ready(s, item);
 }
 
+/* `key` points into `body` unless the source's format is WEFT_HASHED. */
+static inline struct item keyed_item(
+        const struct weft_source *s, struct bytes body, struct bytes key)
+{
+    if (s->format == WEFT_HASHED) {
+        return (struct item){.format = WEFT_HASHED,
+                .body = body,
+                .number = packer_hash(key)};
+    }
+    return (struct item){.format = WEFT_KEYED, .body = body, .key = key};
+}
+
 static int send_whole(struct weft_source *s, struct bytes body)
 {
-    struct item item = {.body = body};
+    struct item item =
+            s->format == WEFT_WHOLE
+                    ? (struct item){.format = WEFT_WHOLE, .body = body}
+                    : keyed_item(s, body, bytes_line(body));
 
-    if (s->format == WEFT_WHOLE) {
-        item.format = WEFT_WHOLE;
-    } else {
-        item.format = WEFT_KEYED;
-        item.key = bytes_line(body);
-    }
     return put_item(s, &item);
 }
 
@@ -677,14 +686,29 @@ int weft_source_send_keyed(struct weft_source *s, const void *record,
         size_t size, size_t key_at, size_t key_size)
 {
     struct bytes body = bytes_of(record, size);
+    struct item item;
 
-    if (s != NULL && (key_at > size || key_size > size - key_at)) {
+    if (s == NULL) {
+        return WEFT_ERROR;
+    }
+    if (key_at > size || key_size > size - key_at) {
         return error_set(&s->stream.error, WEFT_ERROR,
                 "the key is not inside its record");
     }
-    return send_item(s, &(struct item){.format = WEFT_KEYED,
-                                .body = body,
-                                .key = {body.data + key_at, key_size}});
+    item = keyed_item(s, body, (struct bytes){body.data + key_at, key_size});
+    return send_item(s, &item);
+}
+
+int weft_source_send_with_key(struct weft_source *s, const void *record,
+        size_t size, const void *key, size_t key_size)
+{
+    if (s != NULL && s->format != WEFT_HASHED) {
+        return error_set(&s->stream.error, WEFT_ERROR,
+                "weft_source_send_with_key needs a source that was opened "
+                "with weft_source_open_hashed");
+    }
+    return weft_source_send_hashed(
+            s, record, size, packer_hash(bytes_of(key, key_size)));
 }
 
 int weft_source_send_hashed(
@@ -844,6 +868,12 @@ struct weft_source *weft_source_open_named(
         const char *path, const char *stage, uint32_t sinks, const char *name)
 {
     return open_source(path, -1, stage, sinks, WEFT_KEYED, name);
+}
+
+struct weft_source *weft_source_open_hashed(
+        const char *path, const char *stage, uint32_t sinks, const char *name)
+{
+    return open_source(path, -1, stage, sinks, WEFT_HASHED, name);
 }
 
 struct weft_source *weft_source_open_as(const char *path, const char *stage,

@@ -89,6 +89,12 @@ struct weft_source *weft_source_open(
 struct weft_source *weft_source_open_named(
         const char *path, const char *stage, uint32_t sinks, const char *name);
 
+/* Opens a source that also accepts keys which are not a part of their records: see
+ * weft_source_send_with_key. `name` is as for weft_source_open_named, or NULL for a source without
+ * a name. The node must be of release 0.2 or later. */
+struct weft_source *weft_source_open_hashed(
+        const char *path, const char *stage, uint32_t sinks, const char *name);
+
 /* Waits until the source holds its name, and returns the number of records that are committed
  * under that name. The program skips that many records of its input and sends the rest. */
 int weft_source_committed(struct weft_source *source, uint64_t *records);
@@ -127,10 +133,12 @@ const char *weft_source_error(const struct weft_source *source);
 /* Timeout of each call, in milliseconds; -1 = none. */
 void weft_source_set_timeout(struct weft_source *source, int timeout_ms);
 
-/* Sends a copy of a record of up to 16 MiB. The whole record is its key, without a
- * carriage return at its end. Records are collected for 10 ms, and weft_source_flush sends
- * them at once. At most 576 KiB wait in the program, or one larger record; then this
- * function waits too. */
+/* Sends a copy of a record of up to 16 MiB. The key is the whole record, except for a byte-order
+ * mark at its beginning and a carriage return at its end. A line feed is part of the key, so
+ * remove it from lines that are read from a file.
+ *
+ * Records are collected for 10 ms, unless weft_source_flush sends them earlier. This function
+ * waits while 576 KiB of records, or one larger record, are queued in the program. */
 int weft_source_send(
         struct weft_source *source, const void *record, size_t size);
 
@@ -143,6 +151,12 @@ int weft_source_send_many(struct weft_source *source,
  * Records with the same key go to the same sink. */
 int weft_source_send_keyed(struct weft_source *source, const void *record,
         size_t size, size_t key_at, size_t key_size);
+
+/* Sends a record with any key, such as a JSON string without its escapes. The source must have
+ * been opened with weft_source_open_hashed. The key only selects the sink and is not delivered.
+ * A key has the same owner whichever function, library or command sends it. */
+int weft_source_send_with_key(struct weft_source *source, const void *record,
+        size_t size, const void *key, size_t key_size);
 
 /* Waits until all records are sent to the node. */
 int weft_source_flush(struct weft_source *source);

@@ -191,6 +191,12 @@ class Header(unittest.TestCase):
         exported = {line.split("@")[0] for line in listed.splitlines() if " T " in line}
         self.assertEqual(exported, described)
 
+    def test_library_needs_only_the_c_library(self):
+        listed = subprocess.run(["readelf", "--dynamic", os.path.join(LIBRARY, "libweft.so")],
+                                check=True, capture_output=True, text=True).stdout
+        needed = set(re.findall(r"\(NEEDED\).*\[lib(\w+)", listed))
+        self.assertEqual(needed - {"asan", "ubsan", "tsan", "pthread"}, {"c"})
+
 
 class CLibraryAtFailingNodes(ClusterTest):
     def test_committing_sink_is_opened_by_name(self):

@@ -61,7 +61,7 @@ LIBRARIES = {
     r"zstd.*\.h": r"gossip/wire/blocks\.c|clients/formats/decompress\.c|node/program/build_uv\.c",
     r"zlib\.h": r"node/http/gzip\.[ch]|clients/formats/decompress\.c|node/program/build_uv\.c",
     r"arpa/inet\.h": r"base/addr\.c|.*_(posix|uv)\.c",
-    r"xxhash\.h|xxh3\.h": r"base/hash\.c|node/program/build_uv\.c",
+    r"xxhash\.h|xxh3\.h": r"base/hash\.c|clients/c/packer\.c|node/program/build_uv\.c",
 }
 
 # What a core may have of ISO C. Not here: errno, locale, setjmp, signal,

@@ -1,6 +1,8 @@
 /* Packing records into DATA frames: how many fit, and which get a frame of their own.
  */
 #include "clients/c/packer.h"
+
+#include "base/hash.h"
 #include "tests/cmocka.h"
 
 static uint8_t memory[PACKER_ROOM_BYTES + SHUFFLE_RECORD_MAX];
@@ -42,6 +44,17 @@ TEST(a_key_is_an_offset_in_the_record)
     assert_int_equal(packer_close(&p), PACKER_HEAD_BYTES + 18);
     assert_memory_equal(
             memory + PACKER_HEAD_BYTES, "\6\0\0\0\2\0\0\0\2\0\0\0a\tbc\td", 18);
+}
+
+TEST(the_inlined_hash_equals_the_hash_of_the_node)
+{
+    uint8_t key[2100] = {0};
+
+    for (size_t size = 0; size < sizeof(key); size++) {
+        assert_int_equal(packer_hash(bytes_of(key, size)),
+                hash_xxh3(bytes_of(key, size)));
+        key[size] = (uint8_t)(size * 131 + 7);
+    }
 }
 
 TEST(records_share_a_frame_up_to_its_bound)
