@@ -78,8 +78,9 @@ class Node:
                name: Optional[str] = None) -> Source:
         """Writes records to a stage, once it has so many sinks: `timeout` is for that.
 
-        Records with the same key go to the same sink. `key` returns the part of a record
-        that is its key; without it, the whole record is.
+        Records with the same key go to the same sink. `key` receives a record as bytes and
+        returns its key as bytes or str. Without `key`, the key is the whole record, except for a
+        byte-order mark at its beginning and a carriage return at its end.
 
         A source with a `name` can resume: the program skips the first `source.committed` records,
         or uses `source.position` and `source.skip`. The stage needs committing sinks."""

@@ -11,8 +11,10 @@ import struct
 from collections import deque
 from typing import Any, Callable, Iterator, Optional, Sequence, TypeVar, Union
 
+from ._xxh3 import fastest_xxh3
+
 Record = Union[bytes, str]
-KeyOf = Callable[[bytes], bytes]
+KeyOf = Callable[[bytes], Union[bytes, str]]
 _Event = TypeVar("_Event")
 
 DATA, GRANT, MARK, DONE, FAIL = 0x32, 0x33, 0x34, 0x35, 0x36
@@ -21,7 +23,7 @@ POSITION = 0x47
 ATTACHED, WAITING = 0, 1
 SOURCE, SINK, COMMITTING_SINK, SHARED_SINK = 1, 2, 3, 4
 FRAME_BYTES_MAX = 1 << 20  # of a request, with its tag
-WHOLE, KEYED = 1, 2
+WHOLE, KEYED, HASHED = 1, 2, 4
 DRAIN = 2  # flag of a MARK
 NODE_LOST, SOURCE_LOST = 3, 5  # codes of a FAIL; a committing sink was left out with the first
 
@@ -41,6 +43,12 @@ _OUTCOME = struct.Struct("<QQB")
 _POSITION = struct.Struct("<Q")
 _LENGTH = struct.Struct("<I")
 _KEYED = struct.Struct("<III")
+_HASHED = struct.Struct("<QI")
+_ATTACH = struct.Struct("<BBIB")
+
+# The protocol has no code for a refusal of format HASHED, so these parts of its text identify it.
+# The first comes from a node of release 0.1, and the second from a sink that asks for KEYED.
+_FORMAT_REFUSALS = (b"there is no record format 4", b"takes records of another format")
 
 
 class WeftError(Exception):
@@ -163,8 +171,9 @@ class Stream:
         stage_name = check_text(stage).encode()
         if not 0 < len(stage_name) < 256 or want < 0:
             raise ValueError("a stage has a name, and a number of sources or sinks")
-        self.output = bytearray(frame(ATTACH, struct.pack(
-            "<BBIB", role, record_format, want, len(stage_name)) + stage_name + name.encode()))
+        self._attach_as: Callable[[int], bytes] = lambda chosen: frame(
+            ATTACH, _ATTACH.pack(role, chosen, want, len(stage_name)) + stage_name + name.encode())
+        self.output = bytearray(self._attach_as(record_format))
         self.is_attached = False
         self.is_over = False
         self.reason = ""  # why it has failed
@@ -223,16 +232,20 @@ class Stream:
                      Outcome(checkpoint, epoch, state, payload[_OUTCOME.size:].decode()))
 
 
-def _body(record: object) -> bytes:
-    if isinstance(record, str):
-        return record.encode()
-    if isinstance(record, (bytes, bytearray, memoryview)):
-        return bytes(record)
-    raise TypeError(f"a record is bytes or text, not {type(record).__name__}")
+def _to_bytes(value: object, what: str = "a record") -> bytes:
+    if isinstance(value, str):
+        return value.encode()
+    if isinstance(value, (bytes, bytearray, memoryview)):
+        return bytes(value)
+    raise TypeError(f"{what} must be bytes or str, not {type(value).__name__}")
 
 
 class SourceStream(Stream):
-    """Packs records into frames, and learns how many were acknowledged."""
+    """Packs records into frames, and learns how many were acknowledged.
+
+    A source's format is fixed when it attaches, before any key is known. A source with a key
+    function therefore uses HASHED, which can carry any key. If that format is refused, the source
+    attaches again with KEYED, which is limited to keys that occur literally in their records."""
 
     usual = "the sinks have not taken the records yet"
 
@@ -240,11 +253,13 @@ class SourceStream(Stream):
                  on_mark: Optional[Callable[[Mark], None]],
                  on_outcome: Optional[Callable[[Outcome], None]],
                  name: Optional[str] = None) -> None:
-        super().__init__(SOURCE, stage, WHOLE if key is None else KEYED, sinks,
+        super().__init__(SOURCE, stage, WHOLE if key is None else HASHED, sinks,
                          on_mark, on_outcome, "" if name is None else check_text(name))
         if name == "":
             raise ValueError("the name of a source has at least one letter")
         self._key = key
+        self._hash = None if key is None else fastest_xxh3()  # None unless the format is HASHED
+        self.must_reconnect = False  # `output` holds the ATTACH for a new connection
         self._packed: list[bytes] = []
         self._packed_bytes = 0
         self._packed_count = 0
@@ -268,7 +283,7 @@ class SourceStream(Stream):
     def add(self, record: Record) -> None:
         """Packs a copy of the record; whole frames go to `output`."""
         self._check_open()
-        body = record if type(record) is bytes else _body(record)
+        body = record if type(record) is bytes else _to_bytes(record)
         head = self._head(body)
         size = len(head) + len(body)
         if self._packed_bytes + size > FRAME_BYTES:
@@ -281,9 +296,8 @@ class SourceStream(Stream):
     def add_many(self, records: Sequence[Record]) -> None:
         """The same for records of up to 256 KiB in all, in a fraction of the time."""
         self._check_open()
-        bodies = [r if type(r) is bytes else _body(r) for r in records]
-        heads = (list(map(_LENGTH.pack, map(len, bodies))) if self._key is None
-                 else list(map(self._head, bodies)))
+        bodies = [r if type(r) is bytes else _to_bytes(r) for r in records]
+        heads = self._heads(bodies)
         ends = list(itertools.accumulate(map(operator.add, map(len, heads), map(len, bodies))))
         at = before = 0
         while at < len(bodies):
@@ -303,6 +317,15 @@ class SourceStream(Stream):
         if self.is_ending:
             raise WeftError("no record may follow the end of the input")
 
+    def _heads(self, bodies: list[bytes]) -> list[bytes]:
+        """Does not check sizes, because `add_many` passes each long record to `add`."""
+        if self._key is None:
+            return list(map(_LENGTH.pack, map(len, bodies)))
+        if self._hash is None:
+            return list(map(self._head, bodies))
+        keys = [k if type(k) is bytes else _to_bytes(k, "a key") for k in map(self._key, bodies)]
+        return list(map(_HASHED.pack, map(self._hash, keys), map(len, bodies)))
+
     def _head(self, body: bytes) -> bytes:
         if len(body) > self.record_bytes:
             raise ValueError(f"a record of {len(body):,} bytes is too long: the sinks take "
@@ -310,9 +333,15 @@ class SourceStream(Stream):
         if self._key is None:
             return _LENGTH.pack(len(body))
         key = self._key(body)
+        if type(key) is not bytes:
+            key = _to_bytes(key, "a key")
+        if self._hash is not None:
+            return _HASHED.pack(self._hash(key), len(body))
         at = body.find(key)
         if at < 0:
-            raise ValueError(f"the key {key!r} is no part of its record")
+            raise ValueError(
+                f"the key {key[:100]!r} does not occur literally in its record; such a key needs a "
+                "node of release 0.2 or later, and sinks that do not ask for the format WEFT_KEYED")
         return _KEYED.pack(len(body), at, len(key))
 
     @property
@@ -379,11 +408,25 @@ class SourceStream(Stream):
         self.has_ended = self.has_ended or bool(has_ended)
         self.record_bytes = min(max(longest, USUAL_BYTES) - _KEYED.size, RECORD_BYTES)
 
+    def _refuses_hashes(self, tag: int, payload: bytes) -> bool:
+        """A source starts over only while its program cannot have seen `committed`."""
+        return (self._hash is not None and not self.is_attached and not self.has_ended
+                and tag == STATE and any(text in payload for text in _FORMAT_REFUSALS))
+
+    def _fall_back_to_keyed(self) -> None:
+        self._hash = None
+        self._frames = Frames()
+        self._waiting.clear()
+        self.output[:] = self._attach_as(KEYED)
+        self.must_reconnect = True
+
     def receive(self, data: bytes) -> None:
         super().receive(data)
         while self._waiting:
             tag, payload = self._waiting.popleft()
-            if tag == STATE:
+            if self._refuses_hashes(tag, payload):
+                self._fall_back_to_keyed()
+            elif tag == STATE:
                 self._handle_state(payload)
             elif tag == POSITION:
                 self._handle_position(payload)

@@ -185,6 +185,14 @@ class SourceSteps(Attached):
     def leave_to_parent(self) -> None:
         self.stream.is_collecting = False
 
+    def receive(self, link: Link) -> bool:
+        has_received = super().receive(link)
+        if self.stream.must_reconnect:
+            self.stream.must_reconnect = False
+            self._link = None
+            link.close()
+        return has_received
+
     def _until(self, is_done: Callable[[], bool]) -> Steps[None]:
         while True:
             link = yield from self.open()
