@@ -349,7 +349,7 @@ class PythonClient(SharedClusterTest):
         source = subprocess.run([sys.executable, "-c", writing], cwd=folder, env=environment,
                                 stdout=subprocess.PIPE, check=True, timeout=60)
         self.assertEqual(source.stdout, b"2\n")
-        self.assertEqual(sink.communicate(timeout=60)[0], b"b'weft\\n'\nb'loom\\n'\n")
+        self.assertEqual(sink.communicate(timeout=60)[0], b"b'weft'\nb'loom'\n")
 
 
 class PythonClientOfFailingNodes(ClusterTest):
