@@ -2,6 +2,10 @@
  *
  *   client source SOCKET STAGE SINKS KEY_BYTES   lines of standard input; the key is their
  *                                                begin, or with 0 the whole line
+ *   client hashed SOCKET STAGE SINKS [NAME]      sends lines of the form KEY<tab>RECORD
+ *   client positions SOCKET STAGE TOTAL EVERY    sends numbers below TOTAL under a name, and
+ *                                                sets a position after EVERY records
+ *   client encoded SOCKET STAGE                  a sink that asks for the format WEFT_KEYED
  *   client sink SOCKET STAGE SOURCES             records, one after the other
  *   client sinks SOCKET STAGE...                 records of many sinks in one thread
  *   client full SOCKET STAGE BYTES               records until the source would wait
@@ -136,6 +140,101 @@ static int run_source(char **arguments)
     return rc == WEFT_ERROR;
 }
 
+/* --- keys outside of their records, and positions --- */
+
+static int finish_and_close(struct weft_source *source, int rc)
+{
+    if (rc != WEFT_OK || weft_source_finish(source) != WEFT_OK) {
+        rc = fail(weft_source_error(source));
+    }
+    weft_source_close(source);
+    return rc;
+}
+
+/* Uses the simplest function that can express the key, so that all three are tested. */
+static int send_with_key(
+        struct weft_source *source, const char *record, const char *key)
+{
+    const char *inside = strstr(record, key);
+
+    if (strcmp(key, "*") == 0) {
+        return weft_source_send(source, record, strlen(record));
+    }
+    if (inside != NULL) {
+        return weft_source_send_keyed(source, record, strlen(record),
+                (size_t)(inside - record), strlen(key));
+    }
+    return weft_source_send_with_key(
+            source, record, strlen(record), key, strlen(key));
+}
+
+static int run_hashed(char **arguments)
+{
+    static char line[INPUT_BYTES];
+    struct weft_source *source = weft_source_open_hashed(arguments[0],
+            arguments[1], (uint32_t)atol(arguments[2]), arguments[3]);
+    int rc = WEFT_OK;
+
+    while (rc == WEFT_OK && fgets(line, sizeof(line), stdin) != NULL) {
+        char *tab = strchr(line, '\t');
+
+        assert(tab != NULL);
+        line[strcspn(line, "\n")] = '\0';
+        *tab = '\0';
+        rc = send_with_key(source, tab + 1, line);
+    }
+    return finish_and_close(source, rc);
+}
+
+static void check_refusals(const char *path, struct weft_source *named)
+{
+    const char too_long[WEFT_POSITION_MAX + 1] = {0};
+    struct weft_source *unnamed = weft_source_open(path, "unused", 1);
+
+    assert(weft_source_set_position(unnamed, "1", 1) == WEFT_ERROR);
+    assert(strstr(weft_source_error(unnamed), "only a named source") != NULL);
+    weft_source_close(unnamed);
+    assert(weft_source_set_position(NULL, "1", 1) == WEFT_ERROR);
+    assert(weft_source_set_position(named, "", 0) == WEFT_ERROR);
+    assert(weft_source_set_position(named, too_long, sizeof(too_long)) ==
+            WEFT_ERROR);
+    assert(weft_source_send_with_key(named, "a", 1, "b", 1) == WEFT_ERROR);
+}
+
+/* A position is the next number, padded to the longest size. The program also sets positions while
+ * it skips, and does not flush. It finishes at the end of its standard input. */
+static int run_positions(char **arguments)
+{
+    struct weft_source *source =
+            weft_source_open_named(arguments[0], arguments[1], 1, "import");
+    char text[WEFT_POSITION_MAX + 1] = "";
+    struct weft_record position;
+    uint64_t skip;
+    int rc = weft_source_position(source, &position, &skip);
+
+    check_refusals(arguments[0], source);
+    memcpy(text, position.data, position.size);
+    printf("resumes %s %llu\n",
+            position.size == 0 ? "None" : text + strspn(text, " "),
+            (unsigned long long)skip);
+    (void)fflush(stdout);
+    for (long n = atol(text); rc == WEFT_OK && n < atol(arguments[2]); n++) {
+        if (skip > 0) {
+            skip--;
+        } else {
+            (void)snprintf(text, sizeof(text), "%ld", n);
+            rc = weft_source_send(source, text, strlen(text));
+        }
+        if (rc == WEFT_OK && (n + 1) % atol(arguments[3]) == 0) {
+            (void)snprintf(
+                    text, sizeof(text), "%*ld", WEFT_POSITION_MAX, n + 1);
+            rc = weft_source_set_position(source, text, WEFT_POSITION_MAX);
+        }
+    }
+    (void)getchar();
+    return finish_and_close(source, rc);
+}
+
 /* --- sinks --- */
 
 static void show_record(const struct weft_record *record)
@@ -157,6 +256,21 @@ static int run_sink(char **arguments)
     }
     rc = rc == WEFT_END ? (int)weft_sink_lost(sink)
                         : fail(weft_sink_error(sink));
+    weft_sink_close(sink);
+    return rc;
+}
+
+static int run_encoded(char **arguments)
+{
+    struct weft_sink *sink =
+            weft_sink_open_as(arguments[0], arguments[1], 1, WEFT_KEYED, 0);
+    struct weft_record record;
+    int rc;
+
+    while ((rc = weft_sink_next(sink, &record)) == WEFT_OK) {
+        show_record(&record);
+    }
+    rc = rc == WEFT_END ? 0 : fail(weft_sink_error(sink));
     weft_sink_close(sink);
     return rc;
 }
@@ -418,6 +532,9 @@ int main(int count, char **arguments)
         int (*run)(char **arguments);
     } programs[] = {
             {"source", run_source},
+            {"hashed", run_hashed},
+            {"positions", run_positions},
+            {"encoded", run_encoded},
             {"sink", run_sink},
             {"sinks", run_sinks},
             {"full", run_full},

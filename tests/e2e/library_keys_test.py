@@ -1,0 +1,175 @@
+"""A key has the same owner whether `weft send`, Python or C sends it."""
+
+import asyncio
+import collections
+import csv
+import json
+import os
+import random
+import re
+import subprocess
+import sys
+import unittest
+from unittest import mock
+
+import c_test
+from support import ROOT
+from support.cluster import ClusterTest
+from support.programs import DONE, Shared, Stories, joined
+from support.released import FIRST, SECOND, THIRD, has_commit, released_weft
+
+PYTHON_CLIENT = os.path.join(ROOT, "clients", "python")
+sys.path.insert(0, os.path.join(PYTHON_CLIENT, "src"))
+import weft  # noqa: E402
+import weft.aio  # noqa: E402
+from weft import _xxh3  # noqa: E402
+
+BYTE_ORDER_MARK = b"\xef\xbb\xbf"
+# Both ends of each length class of XXH3, and of its stripes and blocks.
+KEY_SIZES = (1, 2, 3, 4, 8, 9, 16, 17, 32, 33, 64, 65, 96, 97, 128, 129, 143, 144, 240, 241, 256,
+             257, 1024, 1025, 1088, 1089, 2048, 2049, 5000)
+
+
+def readme_key(flags):
+    """Returns the key function that the Python README gives for these flags of `weft send`."""
+    with open(os.path.join(PYTHON_CLIENT, "README.md"), encoding="utf-8") as f:
+        readme = f.read()
+    names = {"csv": csv, "json": json}
+    exec(re.search(r"def text\(record\):\n.*\n", readme)[0], names)
+    expression = re.search(rf"^\| `{flags}`[^|]*\| `(.*)` \|$", readme, re.MULTILINE)[1]
+    return eval(f"lambda record: {expression}", names)
+
+
+def windows_lines(lines):
+    return [BYTE_ORDER_MARK + lines[0].encode() + b"\r", *(n.encode() + b"\r" for n in lines[1:])]
+
+
+class LibraryKeys(Shared):
+    def check_owners(self, lines, flags, key):
+        """Sends the lines from each of the three programs. Two workers share the first node."""
+        stage = self.stage()
+        sinks = [self.recv(self.nodes[0], "--sources", "3", "--workers", "2") for _ in range(2)]
+        sinks += [self.recv(node, "--sources", "3") for node in self.nodes[1:]]
+        sent = self.send(self.nodes[0], joined(lines), "--sinks", "3", *flags.split())
+        self.assertEqual(sent.returncode, DONE, sent.stderr)
+        with weft.connect(self.nodes[1].socket).source(stage, key, sinks=3, timeout=30) as source:
+            source.send_many(lines[::2])
+            source.send_many(iter(lines[1::2]))
+        program = c_test.Program(self, self.nodes[2], "hashed", stage, 3)
+        program.write(joined((key(n).encode() if key else b"*") + b"\t" + n for n in lines))
+        program.wait()
+        self.end_well(*sinks)
+        received = [collections.Counter(n.removeprefix(BYTE_ORDER_MARK) for n in sink.lines())
+                    for sink in sinks]
+        self.assertEqual(sum(map(len, received)), len(lines))
+        for counts in received:
+            self.assertEqual(set(counts.values()), {3})
+
+    def test_json_strings_with_escapes(self):
+        cities = ["", *(f'Zürich "{n}" \\ \U0001F600' for n in range(100))]
+        lines = windows_lines([json.dumps({"city": city}) for city in cities])
+        self.check_owners(lines, "--json city", readme_key("--json city"))
+
+    def test_json_numbers(self):
+        lines = [b'{"id": %d%s}' % (n, end) for n in range(40) for end in (b"", b".50", b"e2")]
+        self.check_owners(lines, "--json id", readme_key("--json id"))
+
+    def test_several_fields(self):
+        lines = [json.dumps({"country": "CH", "city": f"Genève {n}"}).encode() for n in range(100)]
+        self.check_owners(lines, "--json city,country", readme_key("--json city,country"))
+
+    def test_csv_fields_with_doubled_quotes(self):
+        lines = windows_lines([f'{n},"a ""b"", {n}"' for n in range(100)])
+        self.check_owners(lines, "--csv --key-field 2", readme_key("--csv --key-field 2"))
+
+    def test_last_field_of_windows_lines(self):
+        lines = windows_lines([f"x\tkey {n}" for n in range(100)])
+        self.check_owners(lines, "--key-field 2", readme_key("--key-field 2"))
+
+    def test_whole_windows_lines(self):
+        self.check_owners(windows_lines([f"word {n}" for n in range(100)]), "", None)
+
+    def test_portable_hash_in_every_length_class(self):
+        chance = random.Random(1)
+        keys = {"".join(chance.choices("abcdefghijklmnop", k=size))
+                for size in KEY_SIZES for _ in range(8)}
+        lines = [json.dumps({"city": key}).encode() for key in ["", *sorted(keys)]]
+        with mock.patch("weft._protocol.fastest_xxh3", lambda: _xxh3.portable_xxh3):
+            self.check_owners(lines, "--json city", readme_key("--json city"))
+
+    def test_key_of_another_type_is_refused_and_nothing_is_sent(self):
+        sink = self.recv(self.nodes[0])
+        with weft.connect(self.nodes[0].socket).source(self.stage(), json.loads) as source:
+            for send in (source.send, lambda record: source.send_many(['"a"', record])):
+                with self.assertRaisesRegex(TypeError, "a key must be bytes or str, not int"):
+                    send("1")
+            source.send('"b"')
+        self.end_well(sink)
+        self.assertEqual(sink.lines(), [b'"b"'])
+
+    def test_sink_that_asks_for_keyed_records_still_receives_them(self):
+        keyed = c_test.Program(self, self.nodes[0], "encoded", self.stage())
+        whole = self.recv(self.nodes[1])
+        lines = [f"{n},x" for n in range(100)]
+        with weft.connect(self.nodes[2].socket).source(
+                self.stage(), lambda record: record[:2], sinks=2, timeout=30) as source:
+            source.send_many(lines)
+        keyed.wait()
+        self.end_well(whole)
+        self.assertCountEqual(keyed.lines("record ") + whole.out().decode().split(), lines)
+
+
+class PortableHash(unittest.TestCase):
+    def test_equals_a_native_implementation(self):
+        native = _xxh3._from_package() or _xxh3._from_library()
+        if native is None:
+            self.skipTest("neither the xxhash package nor libxxhash is installed")
+        chance = random.Random(1)
+        for size in (*range(330), *range(1000, 1100), *range(2040, 2120)):
+            for key in (chance.randbytes(size), b"\xff" * size):
+                self.assertEqual(_xxh3.portable_xxh3(key), native(key), size)
+
+    def test_is_used_when_other_implementations_are_missing_or_differ(self):
+        with mock.patch.object(_xxh3, "_from_package", lambda: len), \
+                mock.patch.object(_xxh3, "_from_library", lambda: None):
+            self.assertIs(_xxh3.fastest_xxh3.__wrapped__(), _xxh3.portable_xxh3)
+
+
+class LibraryKeysAtOtherNodes(ClusterTest, Stories):
+    def test_named_c_source_sends_any_key(self):
+        node = self.cluster.node(1, **{"node.data_dir": self.path("data")}).start()
+        batches = weft.connect(node.socket).batches("orders", self.path("b"), after=0, timeout=30)
+        self.addCleanup(batches.close)
+        subprocess.run([c_test.CLIENT, "hashed", node.socket, "orders", "1", "import"],
+                       input=b"key\trecord\n", check=True, timeout=60)
+        self.assertEqual([record for batch in batches for record in batch], [b"record"])
+        with weft.connect(node.socket).source("orders", name="import", timeout=30) as source:
+            self.assertEqual(source.committed, 1)
+
+    @unittest.skipUnless(has_commit(THIRD), "needs the repository's history")
+    def test_python_keys_work_with_every_released_node(self):
+        async def send_with_asyncio(path):
+            async with (await weft.aio.connect(path)).source("aio", bytes.lower) as source:
+                await source.send("asyncio")
+
+        for number, release in enumerate((FIRST, SECOND, THIRD), 1):
+            node = self.cluster.node(number, weft=released_weft(release), seeds=[],
+                                     **{"admin.bind": ""} if release != FIRST else {}).start()
+            sinks = [self.recv(node, stage=stage) for stage in ("keys", "aio")]
+            with weft.connect(node.socket).source("keys", bytes.lower, timeout=30) as source:
+                if release == FIRST:
+                    with self.assertRaisesRegex(ValueError, "needs a node of release 0.2"):
+                        source.send("OUTSIDE")
+                else:
+                    source.send("OUTSIDE")
+                source.send_many(["inside"])
+                source.close(timeout=30)
+            asyncio.run(asyncio.wait_for(send_with_asyncio(node.socket), 30))
+            self.end_well(*sinks)
+            self.assertEqual(sinks[0].lines(),
+                             [b"inside"] if release == FIRST else [b"OUTSIDE", b"inside"])
+            self.assertEqual(sinks[1].lines(), [b"asyncio"])
+
+
+if __name__ == "__main__":
+    unittest.main()
