@@ -22,3 +22,28 @@ uint64_t hash_words(const uint64_t *words, size_t count)
     assert(!w.failed);
     return hash_xxh3(writer_bytes(&w));
 }
+
+struct hash_stream *hash_stream_open(void)
+{
+    XXH3_state_t *state = XXH3_createState();
+
+    if (state != NULL) {
+        (void)XXH3_64bits_reset(state);
+    }
+    return (struct hash_stream *)state;
+}
+
+void hash_stream_close(struct hash_stream *stream)
+{
+    (void)XXH3_freeState((XXH3_state_t *)stream);
+}
+
+void hash_stream_add(struct hash_stream *stream, struct bytes b)
+{
+    (void)XXH3_64bits_update((XXH3_state_t *)stream, b.data, b.size);
+}
+
+uint64_t hash_stream_value(const struct hash_stream *stream)
+{
+    return XXH3_64bits_digest((const XXH3_state_t *)stream);
+}

@@ -14,3 +14,14 @@ enum {
 
 /* The hash of up to HASH_WORDS_MAX numbers, each as a little-endian u64. */
 uint64_t hash_words(const uint64_t *words, size_t count);
+
+/* Computes the same hash as hash_xxh3 for bytes that arrive in pieces. */
+struct hash_stream;
+
+/* Returns NULL if there is no memory. */
+struct hash_stream *hash_stream_open(void);
+void hash_stream_close(struct hash_stream *stream);
+void hash_stream_add(struct hash_stream *stream, struct bytes b);
+
+/* The hash of all bytes so far. More can be added afterwards. */
+uint64_t hash_stream_value(const struct hash_stream *stream);

@@ -11,6 +11,7 @@
 #include "base/hash.h"
 #include "base/text/format.h"
 #include "base/text/xmalloc.h"
+#include "clients/c/source_posix.h"
 #include "clients/records/suggestion_posix.h"
 #include "shuffle/wire/record.h"
 
@@ -18,12 +19,104 @@ enum {
     LINES_MAX = 64, /* sent at once */
 };
 
+/* --- positions of a named source (clients/formats/resume.h) --- */
+
+/* `err` holds the reason. */
+static int refuse_input(const struct files *f, struct error *err)
+{
+    const struct error reason = *err;
+    const char *name = f->options->name;
+
+    return error_set(err, ERR_INVALID,
+            "the input is not the one that was committed as \"%s\": %s; "
+            "use another --name, or run: weft forget source %s %s",
+            name, reason.text, f->options->stage, name);
+}
+
+/* A position without committed records protects nothing, so it is ignored. */
+static int expect_position(struct files *f, struct error *err)
+{
+    struct weft_record position;
+    uint64_t skip;
+
+    if (!f->has_positions || f->committed == 0 ||
+            weft_source_position(f->source, &position, &skip) != WEFT_OK ||
+            position.size == 0) {
+        return 0;
+    }
+    if (!resume_expect(&f->resume, bytes_of(position.data, position.size))) {
+        (void)error_set(err, 0,
+                "its position was stored by a program, not by weft send");
+        return refuse_input(f, err);
+    }
+    f->verified = f->committed - skip;
+    return 0;
+}
+
+/* Committed records are read with a limit that has allowed them. Only new records must fit the
+ * limit of the current sinks. */
+static void set_line_limit(struct files *f)
+{
+    size_t *line_max = &f->rows.input.line_max;
+
+    if (f->resume.is_verifying) {
+        *line_max = SHUFFLE_BODY_MAX;
+    } else if (files_is_passing(f) && f->resume.committed.line_max != 0) {
+        *line_max = f->resume.committed.line_max;
+    } else if (!f->options->rows.is_raw) {
+        *line_max = weft_source_record_max(f->source);
+    }
+}
+
+/* `size` bytes have been written after the end of the row buffer. */
+static void add_bytes(struct files *f, size_t size, bool is_added_end)
+{
+    size_t allowed = size;
+
+    if (f->has_positions) {
+        allowed = resume_limit(&f->resume, size);
+        resume_filled(&f->resume, allowed, is_added_end);
+    }
+    f->withheld_bytes = size - allowed;
+    rows_filled(&f->rows, allowed);
+}
+
+static int verify(struct files *f, struct error *err)
+{
+    if (resume_verify(&f->resume, &f->rows.input, err) != 0) {
+        return refuse_input(f, err);
+    }
+    f->passed = f->verified;
+    set_line_limit(f);
+    add_bytes(f, f->withheld_bytes, false);
+    return 0;
+}
+
+/* All records before `end` in the row buffer have been sent or skipped. Unless `is_boundary`,
+ * `end` lies inside a line that is being skipped, where a source cannot resume. */
+static void note_progress(struct files *f, const uint8_t *end, bool is_boundary)
+{
+    uint8_t memory[RESUME_POSITION_BYTES];
+
+    if (!f->has_positions) {
+        return;
+    }
+    resume_advance(&f->resume, &f->rows.input, end);
+    if (is_boundary && !files_is_passing(f) && f->sinks != NULL) {
+        source_put_position(
+                f->source, resume_encode(&f->resume, &f->rows.input, memory));
+    }
+}
+
 /* --- reading --- */
 
 void files_init(struct files *f, const struct files_options *options)
 {
-    *f = (struct files){
-            .options = options, .fd = -1, .format = files_format(options)};
+    *f = (struct files){.options = options,
+            .fd = -1,
+            .format = files_format(options),
+            .has_positions = options->name != NULL && options->spool == NULL};
+    resume_init(&f->resume);
     rows_init(&f->rows, &options->rows, SHUFFLE_BODY_MAX);
 }
 
@@ -39,6 +132,7 @@ void files_close(struct files *f)
 {
     close_file(f);
     input_file_close(&f->file);
+    resume_close(&f->resume);
     rows_close(&f->rows);
     free(f->sinks);
     free(f->header);
@@ -91,15 +185,15 @@ static int open_next(struct files *f, struct error *err)
 /* Opens the first file, if none is open yet. */
 static int open_first(struct files *f, uint64_t committed, struct error *err)
 {
-    int rc = 0;
+    int rc;
 
     if (f->next > 0) {
         return 0;
     }
     f->committed = committed;
-    if (f->options->spool != NULL) {
-        rc = spool_begin(f->options->spool, committed, &f->committed, err);
-    }
+    rc = f->options->spool != NULL
+                 ? spool_begin(f->options->spool, committed, &f->committed, err)
+                 : expect_position(f, err);
     return rc == 0 ? open_next(f, err) : rc;
 }
 
@@ -116,15 +210,15 @@ int files_committed(struct files *f, uint64_t records, struct error *err)
 int files_begin(struct files *f, struct bytes sinks, struct error *err)
 {
     uint64_t committed = 0;
+    int rc;
 
     (void)weft_source_committed(f->source, &committed);
     f->sinks = xcalloc(1, sinks.size + 1);
     (void)snprintf(f->sinks, sinks.size + 1, "%.*s", (int)sinks.size,
             (const char *)sinks.data);
-    if (!f->options->rows.is_raw) {
-        f->rows.input.line_max = weft_source_record_max(f->source);
-    }
-    return open_first(f, committed, err);
+    rc = open_first(f, committed, err);
+    set_line_limit(f);
+    return rc;
 }
 
 /* The current file has an error. A spool restores its name if none of its records was sent. */
@@ -139,21 +233,39 @@ static int reject_file(struct files *f, int rc)
     return rc;
 }
 
+/* A named source ends an unterminated last line itself, so that the position after that line
+ * stays valid if the file later gains the line feed. */
+static void end_file(struct files *f, uint8_t *room)
+{
+    if (f->has_positions && f->is_inside_line) {
+        if (f->unterminated == NULL && !f->resume.is_verifying) {
+            f->unterminated = f->rows.name;
+        }
+        *room = f->rows.input.terminator;
+        add_bytes(f, 1, true);
+    }
+    f->is_inside_line = false;
+    rows_end(&f->rows);
+    close_file(f);
+}
+
 int files_read(struct files *f, struct error *err)
 {
-    size_t room;
-    uint8_t *to = input_room(&f->rows.input, &room);
+    struct input *in = &f->rows.input;
     size_t size;
-    int rc = input_file_read(&f->file, to, INPUT_READ_BYTES, &size, err);
+    uint8_t *room = input_room(in, &size);
+    int rc = input_file_read(&f->file, room, INPUT_READ_BYTES, &size, err);
 
+    assert(f->withheld_bytes == 0);
     if (rc < 0) {
         return reject_file(f, rc);
     }
     if (rc == INPUT_FILE_END) {
-        rows_end(&f->rows);
-        close_file(f);
+        end_file(f, room);
+    } else if (size > 0) {
+        f->is_inside_line = room[size - 1] != in->terminator;
+        add_bytes(f, size, false);
     }
-    rows_filled(&f->rows, size);
     return 0;
 }
 
@@ -234,7 +346,7 @@ static int check_begin(struct files *f, struct error *err)
     char *text;
 
     f->needs_input = false;
-    if (in->count > 0 || in->is_skipping ||
+    if (in->count > 0 || in->is_skipping || f->resume.is_verifying ||
             !files_are_checked(f->rows.options)) {
         return 0;
     }
@@ -281,38 +393,49 @@ static void send_lines(struct files *f)
 /* Returns enum rows_status, or an error. */
 static int send_next(struct files *f, struct error *err)
 {
+    const struct input *in = &f->rows.input;
+    const uint8_t *start = in->data + in->start;
+    bool was_skipping = in->is_skipping;
     struct row row;
     int status = rows_next(&f->rows, &row, err);
     int rc = 0;
 
     if (status < 0) {
+        /* The position excludes the bad row, so that the user can correct it and resume. */
+        note_progress(f, start, !was_skipping);
         return reject_file(f, status);
     }
     if (status == ROWS_HEADER) {
         take_header(f, row.record.body);
-    } else if (status == ROWS_RECORD && f->passed < f->committed) {
+    } else if (status == ROWS_RECORD && files_is_passing(f)) {
         f->passed++;
+        set_line_limit(f);
     } else if (status == ROWS_RECORD) {
         rc = send_row(f, &row,
                 f->format == WEFT_HASHED ? hash_xxh3(row.key) : 0, err);
+    } else if (resume_is_due(&f->resume)) {
+        rc = verify(f, err);
+        status = ROWS_RECORD; /* The withheld bytes may contain more rows. */
     }
     return rc == 0 ? status : rc;
 }
 
-/* If no record has the field, the name or the delimiter is wrong, and all records went
- * to one node. */
-static int end_of_input(const struct files *f, struct error *err)
+/* Returns 1, or an error if committed records are missing or no record had the key field. */
+static int end_of_input(struct files *f, struct error *err)
 {
-    int rc = rows_check_end(&f->rows, f->passed + f->records - f->headers, err);
     char counts[2][FORMAT_TEXT_BYTES];
+    int rc;
 
-    if (f->passed < f->committed) {
-        return error_set(err, ERR_INVALID,
-                "the input has %s records, and %s are committed under the name "
-                "%s: is it another input?",
-                format_count(f->passed, counts[0]),
-                format_count(f->committed, counts[1]), f->options->name);
+    if (f->resume.is_verifying) {
+        return verify(f, err); /* It fails, because the input is too short. */
     }
+    if (f->passed < f->committed) {
+        (void)error_set(err, 0, "it has %s records, and %s were committed",
+                format_count(f->passed, counts[0]),
+                format_count(f->committed, counts[1]));
+        return refuse_input(f, err);
+    }
+    rc = rows_check_end(&f->rows, f->passed + f->records - f->headers, err);
     return rc == 0 ? 1 : rc;
 }
 
@@ -346,7 +469,7 @@ static int next_input(struct files *f, struct error *err)
 /* Records that are committed need no sink. */
 static bool can_go_on(const struct files *f)
 {
-    return f->passed < f->committed || weft_source_is_ready(f->source);
+    return files_is_passing(f) || weft_source_is_ready(f->source);
 }
 
 int files_pass(struct files *f, uint64_t committed, struct error *err)
@@ -356,7 +479,7 @@ int files_pass(struct files *f, uint64_t committed, struct error *err)
     if (rc == 0) {
         rc = files_send(f, err);
     }
-    if (rc != 0 || f->passed < f->committed ||
+    if (rc != 0 || files_is_passing(f) ||
             input_unread(&f->rows.input).size > 0) {
         return rc;
     }
@@ -379,7 +502,7 @@ int files_send(struct files *f, struct error *err)
             continue;
         }
         if (f->format == WEFT_WHOLE && f->rows.titles == 0 &&
-                f->passed == f->committed) {
+                !files_is_passing(f)) {
             send_lines(f);
         }
         if (can_go_on(f)) {
@@ -387,8 +510,10 @@ int files_send(struct files *f, struct error *err)
         }
     }
     f->needs_input = status == ROWS_MORE;
-    if (status != ROWS_MORE || f->fd >= 0) {
-        return status < 0 ? status : 0;
+    if (status < 0) {
+        return status;
     }
-    return next_input(f, err);
+    note_progress(
+            f, input_unread(&f->rows.input).data, !f->rows.input.is_skipping);
+    return status == ROWS_MORE && f->fd < 0 ? next_input(f, err) : 0;
 }

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "base/error.h"
+#include "clients/formats/resume.h"
 #include "clients/records/files_options_posix.h"
 #include "clients/records/input_file_posix.h"
 
@@ -18,8 +19,21 @@ struct files {
     size_t header_bytes;
     const char *sinks_at;
     uint64_t headers; /* sent, one to each sink */
-    uint64_t committed; /* records under the source's name before it started */
-    uint64_t passed; /* of them, read and not sent */
+    /* The number of records at the beginning of the input that are already committed. */
+    uint64_t committed;
+    /* How many of the committed records have been read and skipped. */
+    uint64_t passed;
+    /* How many of the committed records come before the committed position. */
+    uint64_t verified;
+    /* Positions are computed for a named source that reads files, not a spool. */
+    bool has_positions;
+    struct resume resume;
+    /* Bytes after the end of the row buffer that wait for the verification. */
+    size_t withheld_bytes;
+    /* The latest byte of the current file is not the end of a line. */
+    bool is_inside_line;
+    /* The first file of a named source whose last line has no line feed, or NULL. */
+    const char *unterminated;
     uint64_t before; /* records that were read before this file of the spool */
     /* path of a file of the spool that stays after an error in it, or NULL */
     const char *kept;
@@ -37,9 +51,15 @@ void files_close(struct files *f);
 /* Opens the first file. `sinks` is the text of the node's STATE. */
 int files_begin(struct files *f, struct bytes sinks, struct error *err);
 
-/* Before that, for a source with a name: reads the records that are committed under it. 1 if
- * the input has no others; 0 or an error as files_send. */
+/* Before files_begin, for a named source: skips the records that are committed under the name.
+ * Returns 1 if the input has no other records, and otherwise 0 or an error as files_send does. */
 int files_pass(struct files *f, uint64_t committed, struct error *err);
+
+/* True until all committed records have been verified and skipped. */
+static inline bool files_is_passing(const struct files *f)
+{
+    return f->passed < f->committed || f->resume.is_verifying;
+}
 
 /* The first `records` of the source are committed. */
 int files_committed(struct files *f, uint64_t records, struct error *err);

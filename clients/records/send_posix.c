@@ -45,6 +45,7 @@ struct send {
     uint64_t started_ms; /* when the source was attached */
     uint64_t acked; /* records, as the node reports at the end */
     bool is_confirmed; /* it has reported that */
+    bool has_reported_skipping;
     bool has_no_input; /* the first file could not be opened */
     bool has_committed; /* a checkpoint has committed, with: */
     uint64_t committed_records;
@@ -62,6 +63,34 @@ static void give_up(struct send *s, int exit)
     s->exit = exit;
     s->state = GIVING_UP;
     s->deadline_ms = client_now_ms() + SEND_GIVE_UP_MS;
+}
+
+/* Reports the records that were not sent because they are committed, once they are all skipped.
+ * For a pipe, that is an internal detail. */
+static void report_skipping(struct send *s)
+{
+    const struct files *f = &s->files;
+    const struct spool *spool = s->options->files.spool;
+    uint64_t unverified = spool == NULL ? f->committed - f->verified : 0;
+    char count[FORMAT_TEXT_BYTES];
+    struct error doubt = {""};
+
+    if (s->has_reported_skipping || f->committed == 0 || files_is_passing(f) ||
+            (spool != NULL && spool->is_of_pipe)) {
+        return;
+    }
+    s->has_reported_skipping = true;
+    if (unverified > 0) {
+        (void)error_set(&doubt, 0,
+                "; cannot verify that %s%s match this input, because no "
+                "position was committed after them",
+                f->verified == 0 ? "they" : "the last ",
+                f->verified == 0 ? "" : format_count(unverified, count));
+    }
+    progress_show(&s->progress, bytes_text(""));
+    (void)cmd_fail(0, "skipped %s record%s already committed as \"%s\"%s",
+            format_count(f->committed, count), f->committed == 1 ? "" : "s",
+            s->options->files.name, doubt.text);
 }
 
 /* While a source with a name waits for sinks: if all of its input is committed, and it has
@@ -161,18 +190,6 @@ static void on_waiting(struct send *s, const char *text)
     }
 }
 
-static void show_committed(struct send *s)
-{
-    char records[FORMAT_TEXT_BYTES];
-
-    if (s->files.committed > 0 && s->options->shows_progress &&
-            s->options->files.spool == NULL) {
-        progress_clear(&s->progress);
-        (void)cmd_fail(0, "continues behind %s records, which are committed",
-                format_count(s->files.committed, records));
-    }
-}
-
 static void on_start(struct send *s, const char *sinks)
 {
     if (s->state == WAITING) {
@@ -182,7 +199,6 @@ static void on_start(struct send *s, const char *sinks)
         progress_go_on(&s->progress, s->options->files.stage);
         s->has_no_input =
                 files_begin(&s->files, bytes_text(sinks), &s->failure) != 0;
-        show_committed(s);
     }
 }
 
@@ -576,6 +592,13 @@ static void print_end(const struct send *s)
         }
         return;
     }
+    if (s->files.unterminated != NULL && s->files.records > 0) {
+        (void)cmd_fail(0,
+                "the last line of %s has no line end and was sent as a record; "
+                "if that line grows, the input cannot be resumed under this "
+                "name",
+                s->files.unterminated);
+    }
     if (s->files.rows.keyless.count > 0) {
         warn_of_keyless(&s->files);
     }
@@ -640,6 +663,7 @@ int send_run(int fd, const struct send_options *options)
         } else if (s.state == SENDING) {
             send_files(&s);
         }
+        report_skipping(&s);
         if (s.state != ENDED) {
             show_progress(&s);
             advance(&s);

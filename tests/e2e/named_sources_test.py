@@ -66,7 +66,7 @@ class NamedSources(Files):
         self.assertEqual(self.import_at(3, path).wait(), DONE)
         shorter = self.import_at(1, self.input([b"a"]))
         self.assertEqual(shorter.wait(), NO)
-        self.assertIn("is it another input?", shorter.said())
+        self.assertIn("shorter than the 6 committed bytes", shorter.said())
         self.assertEqual(self.committed(), [b"a", b"b", b"c"])
 
     def test_a_source_killed_before_its_end_ends_later(self):

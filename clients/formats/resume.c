@@ -1,0 +1,120 @@
+#include "clients/formats/resume.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "base/reader.h"
+#include "base/text/format.h"
+#include "base/writer.h"
+
+enum {
+    FOLLOWS_ADDED_END = 1, /* a flag of the encoded position */
+};
+
+static const char MAGIC[] = "ws\1";
+
+void resume_init(struct resume *r)
+{
+    *r = (struct resume){.hash = hash_stream_open()};
+    if (r->hash == NULL) {
+        abort(); /* as xmalloc does */
+    }
+}
+
+void resume_close(struct resume *r)
+{
+    hash_stream_close(r->hash);
+    r->hash = NULL;
+}
+
+bool resume_expect(struct resume *r, struct bytes position)
+{
+    struct reader reader = reader_of(position);
+    struct bytes magic = reader_take(&reader, sizeof(MAGIC) - 1);
+
+    assert(r->read_bytes == 0);
+    r->committed.follows_added_end =
+            (reader_u8(&reader) & FOLLOWS_ADDED_END) != 0;
+    r->committed.offset = reader_u64le(&reader);
+    r->committed.hash = reader_u64le(&reader);
+    r->committed.line_max = reader_u32le(&reader);
+    r->is_verifying = position.size == RESUME_POSITION_BYTES &&
+                      bytes_equal_text(magic, MAGIC) &&
+                      r->committed.line_max > 0;
+    return r->is_verifying;
+}
+
+size_t resume_limit(const struct resume *r, size_t size)
+{
+    uint64_t left = r->committed.offset - r->read_bytes;
+
+    return r->is_verifying && left < size ? (size_t)left : size;
+}
+
+bool resume_is_due(const struct resume *r)
+{
+    return r->is_verifying && r->read_bytes == r->committed.offset;
+}
+
+void resume_filled(struct resume *r, size_t size, bool is_added)
+{
+    assert(resume_limit(r, size) == size);
+    r->read_bytes += size;
+    if (is_added) {
+        r->added_end = r->read_bytes;
+    }
+}
+
+void resume_advance(
+        struct resume *r, const struct input *in, const uint8_t *end)
+{
+    uint64_t unhashed = r->read_bytes - r->hashed_bytes;
+    const uint8_t *start;
+
+    assert(unhashed <= in->end);
+    start = in->data + (in->end - unhashed);
+    if (end > start) {
+        hash_stream_add(r->hash, bytes_of(start, (size_t)(end - start)));
+        r->hashed_bytes += (size_t)(end - start);
+    }
+}
+
+struct bytes resume_encode(const struct resume *r, const struct input *in,
+        uint8_t memory[static RESUME_POSITION_BYTES])
+{
+    struct writer w = writer_of(memory, RESUME_POSITION_BYTES);
+
+    writer_put(&w, bytes_text(MAGIC));
+    writer_u8(&w, r->hashed_bytes == r->added_end ? FOLLOWS_ADDED_END : 0);
+    writer_u64le(&w, r->hashed_bytes);
+    writer_u64le(&w, hash_stream_value(r->hash));
+    writer_u32le(&w, (uint32_t)in->line_max);
+    assert(!w.failed);
+    return writer_bytes(&w);
+}
+
+int resume_verify(struct resume *r, const struct input *in, struct error *err)
+{
+    const struct resume_position *committed = &r->committed;
+    char size[FORMAT_TEXT_BYTES];
+
+    assert(r->is_verifying);
+    (void)format_count(
+            committed->offset - (committed->follows_added_end ? 1 : 0), size);
+    if (r->read_bytes < committed->offset) {
+        return error_set(err, ERR_INVALID,
+                "it is shorter than the %s committed bytes", size);
+    }
+    /* Bytes of an incomplete record stay unhashed, which makes the hashes differ. */
+    resume_advance(r, in, input_unread(in).data);
+    if (hash_stream_value(r->hash) != committed->hash) {
+        return error_set(err, ERR_INVALID,
+                committed->follows_added_end
+                        ? "its first %s bytes differ, or the last committed "
+                          "line, which had no line feed, has grown"
+                        : "its first %s bytes differ",
+                size);
+    }
+    r->is_verifying = false;
+    return 0;
+}

@@ -1,0 +1,78 @@
+/* Verified resumption of `weft send --name`.
+ *
+ * The files of one command form a single input. Its position is the number of bytes before a
+ * record boundary, together with their XXH3-64. The node commits that position with the records.
+ * A later command with the same name reads those bytes again and compares their hash, so it never
+ * skips records of another input.
+ *
+ *   "ws", version 1, flags u8, offset u64, hash u64, line limit u32     (little-endian)
+ *
+ * After a crash, some committed records may follow the position. They are skipped by count. The
+ * position contains the limit for the length of a line, so that --skip-long leaves out the same
+ * lines among them as it did before.
+ *
+ * The caller ends every file with a line feed, and adds one if it is missing. A last line that
+ * later gains only its line feed therefore still matches, and one that has grown does not.
+ *
+ * The caller keeps its bytes in a buffer (clients/formats/input.h). They are hashed there after
+ * their records have been handled, so the caller must call resume_advance before it moves or
+ * drops handled bytes. No I/O. */
+#pragma once
+
+#include "base/error.h"
+#include "base/hash.h"
+#include "clients/formats/input.h"
+
+enum {
+    RESUME_POSITION_BYTES = 24,
+};
+
+struct resume_position {
+    uint64_t offset;
+    uint64_t hash;
+    uint32_t line_max;
+    /* The position follows a line feed that the input did not have. */
+    bool follows_added_end;
+};
+
+struct resume {
+    struct hash_stream *hash;
+    uint64_t read_bytes; /* put into the buffer */
+    uint64_t hashed_bytes; /* of them */
+    /* The value of `read_bytes` after the latest line feed that was added, or 0. */
+    uint64_t added_end;
+    /* The position that the input has to match. */
+    struct resume_position committed;
+    /* The committed position has not been reached and compared yet. */
+    bool is_verifying;
+};
+
+void resume_init(struct resume *r);
+void resume_close(struct resume *r);
+
+/* Begins to verify the input against a committed position. Returns false if the position was
+ * not stored by `weft send`. */
+bool resume_expect(struct resume *r, struct bytes position);
+
+/* How many of `size` new bytes the caller may parse now. Bytes after the committed position have
+ * to wait until the bytes before it are verified. */
+size_t resume_limit(const struct resume *r, size_t size);
+
+/* True if all bytes before the committed position have been read, but not yet verified. */
+bool resume_is_due(const struct resume *r);
+
+/* `size` bytes have been put into the buffer. `is_added`: they are the missing end of a line. */
+void resume_filled(struct resume *r, size_t size, bool is_added);
+
+/* Hashes the buffer's bytes up to `end`, unless they are hashed already. */
+void resume_advance(
+        struct resume *r, const struct input *in, const uint8_t *end);
+
+/* Encodes the position after the hashed bytes, which must end at a record boundary. */
+struct bytes resume_encode(const struct resume *r, const struct input *in,
+        uint8_t memory[static RESUME_POSITION_BYTES]);
+
+/* Compares the input with the committed position, once all complete records up to that position
+ * have been handled, or the input has ended before it. If they differ, the error completes the
+ * sentence "The input is not the one that was committed: ...". */
+int resume_verify(struct resume *r, const struct input *in, struct error *err);

@@ -1,0 +1,153 @@
+"""The table of source names: `weft forget source`, eviction, and tables of release 0.3."""
+
+import json
+import os
+import unittest
+
+from commit_files_test import Files, lines_in
+from support.cluster import agree, wait_until
+from support.programs import DONE, NO, joined
+from support.released import THIRD, has_commit, released_weft
+
+TABLE_SIZE = 1024
+USAGE = 2
+
+
+class Names(Files):
+    def names(self, node):
+        return {row["name"]: row for row in node.info().get("commits", {}).get("names", [])}
+
+    def send_as(self, number, name, lines):
+        result = self.send(self.nodes[number - 1], joined(lines), "--name", name)
+        self.assertEqual(result.returncode, DONE, result.stderr)
+
+    def forget(self, number, name, *args):
+        return self.nodes[number - 1].run("forget", "source", self.stage(), name, *args)
+
+
+class Forget(Names):
+    def test_a_forgotten_name_accepts_another_input(self):
+        self.sink(1, None, "--follow")
+        self.send_as(2, "import", [b"monday"])
+        refused = self.send(self.nodes[1], b"tuesday\n", "--name", "import")
+        self.assertEqual(refused.returncode, NO)
+        self.assertIn(f"weft forget source {self.stage()} import", refused.stderr.decode())
+
+        forgotten = self.forget(3, "import", "-o", "json")
+        self.assertEqual(forgotten.returncode, DONE, forgotten.stderr)
+        self.assertEqual(json.loads(forgotten.stdout)["records"], 1)
+        self.assertIn("import of stage", self.nodes[2].log())
+        again = self.forget(3, "import")
+        self.assertEqual(again.returncode, NO)
+        self.assertIn('has no source named "import"', again.stderr.decode())
+
+        self.send_as(2, "import", [b"tuesday"])
+        self.assertEqual(lines_in(self.dirs[0]), [b"monday", b"tuesday"])
+
+    def test_a_name_in_use_stays(self):
+        self.sink(1, None, "--follow")
+        source = self.source(self.nodes[1], "--name", "import")
+        source.write([b"a"])
+        self.commits(self.dirs[0])
+        refused = self.forget(3, "import")
+        self.assertEqual(refused.returncode, NO)
+        self.assertIn("a source on node 2 is using", refused.stderr.decode())
+        self.assertEqual(self.forget(3, "no name").returncode, USAGE)
+        source.stdin.close()
+        self.end_well(source)
+
+    def test_a_sink_still_counts_a_forgotten_source_as_ended(self):
+        sink = self.sink(1, None, "--sources", "2")
+        self.send_as(2, "first", [b"a"])
+        self.assertEqual(self.forget(1, "first").returncode, DONE)
+        self.send_as(2, "second", [b"b"])
+        self.end_well(sink)
+
+
+@unittest.skipUnless(has_commit(THIRD), "this checkout has no history")
+class TablesOfEarlierRelease(Names):
+    """The cluster begins on 0.3. While it is stopped, the test fills the stored tables."""
+
+    def setUp(self):
+        self.settings = {**self.settings, "checkpoint.expect": 3, "admin.bind": "",
+                         "weft": released_weft(THIRD)}
+        super().setUp()
+        sink = self.sink(1)
+        self.send_as(2, "import", [b"a"])
+        self.end_well(sink)
+        wait_until("the nodes have stored the end of the source", lambda: all(
+            self.stored(node).get("names", [{}])[0].get("node") == "0" for node in self.nodes))
+        for node in self.nodes:
+            node.kill()
+        self.state = max(map(self.stored, self.nodes), key=lambda state: int(state["epoch"]))
+
+    def state_path(self, node):
+        return os.path.join(node.settings["node.data_dir"], "commits")
+
+    def stored(self, node):
+        with open(self.state_path(node), encoding="utf-8") as f:
+            return json.load(f)
+
+    def entry(self, name, **fields):
+        return {**self.state["names"][0], "name": name, **fields}
+
+    def start_again(self, upgraded):
+        for number, old in enumerate(list(self.nodes), 1):
+            with open(self.state_path(old), "w", encoding="utf-8") as f:
+                json.dump(self.state, f)
+            settings = {**self.settings, "node.data_dir": old.settings["node.data_dir"]}
+            if number in upgraded:
+                del settings["weft"]
+            self.nodes[number - 1] = self.cluster.node(number, **settings).start()
+        agree(self.nodes, (1, 2, 3))
+        self.sink(1, None, "--follow")
+
+    def test_an_epoch_that_overfills_the_table_is_survived(self):
+        """0.3 accepted such an epoch, crashed when it applied it, and did so at every start."""
+        self.state["names"] += [self.entry(f"job-{n}", ended="0") for n in range(TABLE_SIZE - 3)]
+        self.state["names"][0]["ended"] = "0"
+        self.state["accepted"] = json.dumps({
+            "step": "accept", "round": self.state["round"], "by": self.state["by"],
+            "epoch": str(int(self.state["epoch"]) + 1), "leader": "1", "generation": "1",
+            "attempt": "1", "cut": False, "keeper": "0", "place": {},
+            "names": [self.entry(f"more-{n}", node="1", records="0", ended="0")
+                      for n in range(16)]})
+        self.start_again(upgraded=(1, 2, 3))
+        self.assertEqual(self.send(self.nodes[1], b"b\n").returncode, DONE)
+        self.assertEqual(len(self.names(self.nodes[1])), TABLE_SIZE)
+        self.assertIn("more-1", self.names(self.nodes[1]))
+
+        waiting = self.source(self.nodes[2], "--name", "fresh")
+        waiting.stdin.close()
+        wait_until("it names the way out", lambda: "weft forget source" in waiting.said())
+        self.assertEqual(self.forget(2, "more-1").returncode, DONE)
+        self.end_well(waiting)
+
+    def test_old_nodes_evict_the_name_that_a_new_leader_chooses(self):
+        """By themselves they would evict `import`, which ended first."""
+        later = self.state["epoch"]
+        self.state["names"][0]["ended"] = "2"
+        self.state["names"] += [self.entry(f"{n:032x}", ended=later)
+                                for n in range(TABLE_SIZE - 1)]
+        self.start_again(upgraded=(1,))
+        self.send_as(2, "fresh", [b"b"])
+        for node in self.nodes:
+            wait_until("it has the new name", lambda node=node: "fresh" in self.names(node))
+            self.assertEqual(list(self.names(node)), list(self.names(self.nodes[0])))
+            self.assertIn("import", self.names(node))
+        self.assertIn(f"{0:032x} of stage", self.nodes[0].log())
+        refused = self.forget(1, "import")
+        self.assertEqual(refused.returncode, NO)
+        self.assertIn("upgrade it first", refused.stderr.decode())
+
+    def test_a_name_without_a_position_resumes_by_count_and_is_verified_afterwards(self):
+        self.start_again(upgraded=(1, 2, 3))
+        resumed = self.send(self.nodes[1], b"a\nb\n", "--name", "import")
+        self.assertEqual(resumed.returncode, DONE)
+        self.assertIn("cannot verify", resumed.stderr.decode())
+        self.assertEqual(self.send(self.nodes[1], b"x\nb\nc\n", "--name", "import").returncode, NO)
+        self.assertEqual(lines_in(self.dirs[0]), [b"a", b"b"])
+
+
+if __name__ == "__main__":
+    unittest.main()
