@@ -78,12 +78,15 @@ void world_check_owners(const struct world *w, const struct world_node *n)
             s = s->next) {
         for (uint64_t i = 1; sends_records(s) && i <= w->options.nodes; i++) {
             const struct world_node *other = w->nodes[i];
+            const struct shuffle_stage *stage =
+                    other->is_up ? shuffle_stage_find(&other->core.streams,
+                                           bytes_text(s->stage->name))
+                                 : NULL;
             const struct shuffle_source *o =
-                    other->is_up ? other->core.streams.sources : NULL;
+                    stage != NULL ? stage->sources : NULL;
 
-            for (; o != NULL; o = o->next) {
-                if (sends_records(o) &&
-                        strcmp(s->stage->name, o->stage->name) == 0) {
+            for (; o != NULL; o = o->next_of_stage) {
+                if (sends_records(o)) {
                     compare(w, s, o);
                 }
             }
