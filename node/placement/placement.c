@@ -216,11 +216,8 @@ void placement_request(
     struct placement_request *request = find_request(p, stage);
 
     if (request == NULL) {
-        if (p->requests == NULL) {
-            p->requests = shuffle_allocated(
-                    calloc(PLACEMENT_STAGES_MAX, sizeof(*p->requests)));
-        }
-        assert(p->requests_count < PLACEMENT_STAGES_MAX);
+        p->requests = shuffle_allocated(realloc(
+                p->requests, (p->requests_count + 1) * sizeof(*p->requests)));
         request = &p->requests[p->requests_count++];
         *request = (struct placement_request){
                 .due_ms = now_ms, .alone_ms = now_ms + p->options.interval_ms};

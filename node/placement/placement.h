@@ -30,8 +30,9 @@
  * Beside a node of an earlier release, which takes no part, a source chooses by what
  * gossip knows.
  *
- * A core: it takes time and messages, and returns actions. Bounds: PLACEMENT_STAGES_MAX
- * lists and requests. A list beyond that is not begun, and its node asks again. */
+ * A core: it takes time and messages, and returns actions. It has one request for each stage
+ * that a local source has asked about, until the answer arrives. It runs at most
+ * PLACEMENT_STAGES_MAX lists at a time; a further request is ignored, and its node repeats it. */
 #pragma once
 
 #include "base/actions.h"
