@@ -248,7 +248,7 @@ enum checkpoint_drain_state {
 
 struct checkpoint_drain {
     enum checkpoint_drain_state state;
-    struct checkpoint_stages stages;
+    struct checkpoint_stages stages; /* the batch that is being moved */
     uint64_t deadline_us;
     unsigned tries;
     bool is_moved;

@@ -197,13 +197,19 @@ void checkpoint_requests_bind(
         struct checkpoint *c, uint64_t now_us, uint64_t token, bool is_ours);
 
 /* The attempt that they are bound to has ended. */
-void checkpoint_requests_answer(
-        struct checkpoint *c, const struct checkpoint_entry *entry);
+void checkpoint_requests_answer(struct checkpoint *c, uint64_t now_us,
+        const struct checkpoint_entry *entry,
+        const struct control_announcement *outcome);
 void checkpoint_requests_tick(struct checkpoint *c, uint64_t now_us);
 uint64_t checkpoint_requests_due(const struct checkpoint *c);
 
 /* Our next attempt has to move our own stages away; it has ended. */
 bool checkpoint_drain_is_wanted(const struct checkpoint *c);
+/* One checkpoint can move only so many stages, so a draining node moves them in batches, in the
+ * order of their names. Call this when a checkpoint for the current batch is committed. It loads
+ * the next batch, and returns false if no stage is left. */
+bool checkpoint_drain_next_batch(
+        struct checkpoint *c, const struct control_announcement *commit);
 void checkpoint_drain_ended(struct checkpoint *c, bool is_committed);
 void checkpoint_drain_tick(struct checkpoint *c, uint64_t now_us);
 

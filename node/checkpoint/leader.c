@@ -360,7 +360,7 @@ static void commit(struct checkpoint *c, uint64_t now_us)
                 c->aborted);
     }
     c->aborted = 0;
-    if (lead->is_drain) {
+    if (lead->is_drain && !checkpoint_drain_next_batch(c, &record)) {
         checkpoint_drain_ended(c, true);
     }
     free_places(&record);

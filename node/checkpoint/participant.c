@@ -439,7 +439,7 @@ void checkpoint_participant_end(struct checkpoint *c, uint64_t now_us,
     if (!p->attempt.is_weft && p->ack_text != NULL) {
         checkpoint_laminar_withdraw(c);
     }
-    checkpoint_requests_answer(c, entry);
+    checkpoint_requests_answer(c, now_us, entry, a);
 }
 
 void checkpoint_participant_end_late(struct checkpoint *c, uint64_t now_us,

@@ -176,9 +176,10 @@ void checkpoint_requests_bind(
     }
 }
 
-/* Our stages have moved only if the attempt was committed. */
-void checkpoint_requests_answer(
-        struct checkpoint *c, const struct checkpoint_entry *entry)
+/* A draining node asks again if the attempt was not committed, or has left stages to move. */
+void checkpoint_requests_answer(struct checkpoint *c, uint64_t now_us,
+        const struct checkpoint_entry *entry,
+        const struct control_announcement *outcome)
 {
     size_t i = 0;
 
@@ -191,6 +192,10 @@ void checkpoint_requests_answer(
                    entry->outcome != SHUFFLE_OUTCOME_COMMITTED) {
             client->is_bound = false;
             client->token = ++c->token;
+        } else if (client->client == DRAIN_CLIENT &&
+                   checkpoint_drain_next_batch(c, outcome)) {
+            remove_client(c, i);
+            add_client(c, now_us, DRAIN_CLIENT);
         } else {
             answer_request(c, client->client, entry, NULL);
             remove_client(c, i);
@@ -317,6 +322,67 @@ uint64_t checkpoint_requests_due(const struct checkpoint *c)
 
 /* --- draining --- */
 
+/* Fills the batch with the first of our stages whose names sort after `after`. */
+static void load_batch(struct checkpoint *c, struct bytes after)
+{
+    c->drain.stages.count = 0;
+    for (size_t i = 0; i < c->sinks_count; i++) {
+        if (bytes_compare(c->sinks[i].stage, after) > 0) {
+            checkpoint_stages_add(&c->drain.stages, &c->sinks[i].stage, 1);
+        }
+    }
+}
+
+static bool is_rotated(
+        const struct control_announcement *attempt, struct bytes stage)
+{
+    for (size_t i = 0; i < attempt->rotate_count; i++) {
+        if (bytes_equal(attempt->rotate[i], stage)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns how many stages at the start of the batch the checkpoint has dealt with. A full
+ * Prepare may lack some of them, and a full Commit lacks the last placements. A stage without
+ * another sink has no placement either, so a Commit that places none finishes the batch. */
+static size_t count_handled(
+        const struct checkpoint *c, const struct control_announcement *commit)
+{
+    const struct control_announcement *attempt = &c->participant.attempt;
+    const struct checkpoint_stages *batch = &c->drain.stages;
+    size_t listed = 0;
+    size_t placed = 0;
+
+    while (listed < batch->count &&
+            (attempt->rotate_count < CHECKPOINT_STAGES_MAX ||
+                    is_rotated(attempt, batch->list[listed]))) {
+        listed++;
+    }
+    while (placed < listed && commit->places_count > 0 &&
+            bytes_compare(batch->list[placed],
+                    commit->places[commit->places_count - 1].stage) <= 0) {
+        placed++;
+    }
+    return placed > 0 ? placed : listed;
+}
+
+bool checkpoint_drain_next_batch(
+        struct checkpoint *c, const struct control_announcement *commit)
+{
+    size_t handled = count_handled(c, commit);
+    uint8_t name[SHUFFLE_STAGE_MAX];
+
+    if (handled > 0) {
+        struct bytes last = c->drain.stages.list[handled - 1];
+
+        memcpy(name, last.data, last.size);
+        load_batch(c, bytes_of(name, last.size));
+    }
+    return c->drain.stages.count > 0;
+}
+
 static void finish_drain(struct checkpoint *c, uint64_t now_us)
 {
     struct checkpoint_drain *drain = &c->drain;
@@ -334,9 +400,7 @@ void checkpoint_drain(struct checkpoint *c, uint64_t now_us)
     struct checkpoint_drain *drain = &c->drain;
 
     if (drain->state == CHECKPOINT_DRAIN_NONE) {
-        for (size_t i = 0; i < c->sinks_count; i++) {
-            checkpoint_stages_add(&drain->stages, &c->sinks[i].stage, 1);
-        }
+        load_batch(c, bytes_text(""));
         if (checkpoint_leads(c) && checkpoint_successor(c) != 0) {
             drain->state = CHECKPOINT_DRAIN_MOVING;
             drain->deadline_us = now_us + checkpoint_us(CHECKPOINT_DRAIN_MS);
