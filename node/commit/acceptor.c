@@ -1,6 +1,8 @@
 /* Paxos acceptor: answers ELECT, PREPARE and ACCEPT when its state is on disk. */
 #include "node/commit/internal.h"
 
+#include "node/commit/stages.h"
+
 enum {
     STORE_RETRY_MS = 1000,
     REPORTED_MS = 3000, /* that the leader's list of waiting stages is valid */
@@ -10,8 +12,16 @@ enum {
 
 void commit_store_state(struct commit *c, uint64_t now_ms)
 {
-    if (c->is_storing || !c->has_changed || now_ms < c->store_ms ||
-            !commit_write_state(c, CONTROL_STATE, 0, "")) {
+    if (c->is_storing || !c->has_changed || now_ms < c->store_ms) {
+        return;
+    }
+    if (!commit_write_state(c, CONTROL_STATE, 0, "")) {
+        commit_emit(c, (struct commit_action){.type = COMMIT_LOG,
+                               .text = "the placements of all stages and the "
+                                       "names of their sources exceed 1 MiB; "
+                                       "run sinks on fewer nodes"});
+        c->is_disk_failing = true;
+        c->store_ms = now_ms + STORE_RETRY_MS;
         return;
     }
     c->is_storing = true;
@@ -69,6 +79,7 @@ void commit_send_blocked(struct commit *c, uint64_t to)
                 ", which cannot write to its node.data_dir",
                 self->id);
     }
+    commit_stages_trim(c, &waits);
     blocked.without = waits.items;
     blocked.without_count = waits.count;
     commit_send(c, to, &blocked);
@@ -143,13 +154,14 @@ static void on_elect(struct commit *c, uint64_t now_ms, uint64_t from,
     answer_when_stored(c, now_ms, from, CONTROL_PROMISE);
 }
 
-/* True if a stage with a sink here is cut. */
+/* Returns whether the cut includes a placed stage that has a sink on this node. */
 static bool has_sinks(const struct commit *c, const struct control_commit *r)
 {
     const struct shuffle_member *self = commit_self(c);
 
     for (size_t i = 0; i < self->sinks_count; i++) {
-        if (!commit_leaves_out(r, self->sinks[i].stage)) {
+        if (!commit_leaves_out(r, self->sinks[i].stage) &&
+                commit_find_place(c, self->sinks[i].stage) != NULL) {
             return true;
         }
     }

@@ -10,6 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "node/commit/stages.h"
+
 enum {
     WATCH_MS = 1000, /* between two checks */
     SILENT_MS = 1000, /* without a sign of life */
@@ -312,6 +314,7 @@ void commit_blocked_update(struct commit *c, uint64_t now_ms)
     if (commit_can_split(c)) {
         add_reported(c, &found);
         add_silent_sinks(c, &found);
+        commit_stages_trim(c, &found);
     }
     for (size_t i = 0; i < c->without.count; i++) {
         if (shuffle_waits_find(&found, c->without.items[i].stage) == NULL) {
@@ -363,10 +366,13 @@ static void report_waiting(struct commit *c)
             .round = c->lead.term.round,
             .by = c->lead.term.leader,
             .epoch = commit_log_head(&c->log),
-            .members = ids,
-            .without = c->waiting.items,
-            .without_count = c->waiting.count};
+            .members = ids};
+    struct shuffle_waits waits = {.items = NULL};
 
+    shuffle_waits_set(&waits, c->waiting.items, c->waiting.count);
+    commit_stages_trim(c, &waits);
+    blocked.without = waits.items;
+    blocked.without_count = waits.count;
     for (size_t i = 0; i <= c->members->count; i++) {
         const struct shuffle_member_entry *entry = commit_node_at(c, i);
 
@@ -382,6 +388,7 @@ static void report_waiting(struct commit *c)
         }
     }
     commit_set_members(c, &blocked);
+    shuffle_waits_clear(&waits);
     free(ids);
 }
 

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "node/commit/stages.h"
+
 enum {
     PLAN_BYTES = 4 * SHUFFLE_SINKS_MAX * SHUFFLE_SINK_BYTES,
     /* until all nodes have the keys of a member without its lost sink */
@@ -28,7 +30,8 @@ static void free_place(struct commit_place *place)
     free((void *)(uintptr_t)place->sinks.packed.data);
 }
 
-/* A stage beyond the maximum replaces the one that was placed first. */
+/* If the table is full, the stage evicts the one that was added first. All releases follow this
+ * rule; see protect_from_eviction for how the leader chooses another victim. */
 static struct commit_place *add_place(struct commit *c, struct bytes stage)
 {
     struct commit_place *place;
@@ -149,24 +152,6 @@ void commit_remove_lost(struct commit *c, uint64_t now_ms)
     }
 }
 
-/* The number of the node's committing sink of that stage, or 0. */
-static uint64_t number_of(
-        const struct shuffle_member *facts, struct bytes stage)
-{
-    for (size_t i = 0; i < facts->sinks_count; i++) {
-        if (facts->sinks[i].commits &&
-                bytes_equal(facts->sinks[i].stage, stage)) {
-            return facts->sinks[i].number;
-        }
-    }
-    return 0;
-}
-
-static bool can_commit(const struct shuffle_member_entry *entry)
-{
-    return entry->is_member && entry->facts.live && entry->facts.can_commit;
-}
-
 /* The stage's sinks on live nodes, by ascending node id, with or without those of nodes
  * that are leaving. */
 static struct bytes list_sinks(const struct commit *c, struct writer *w,
@@ -177,10 +162,10 @@ static struct bytes list_sinks(const struct commit *c, struct writer *w,
     for (size_t i = 0; i <= c->members->count; i++) {
         const struct shuffle_member_entry *entry = commit_node_at(c, i);
         const struct shuffle_member *facts = &entry->facts;
-        const struct shuffle_sink_id sink = {
-                facts->id, facts->generation, number_of(facts, stage)};
+        const struct shuffle_sink_id sink = {facts->id, facts->generation,
+                commit_stages_sink_number(facts, stage)};
 
-        if (can_commit(entry) &&
+        if (commit_stages_can_commit(entry) &&
                 (facts->active || (with_leaving && facts->draining)) &&
                 sink.number != 0 && !is_sink_lost(c, stage, &sink) &&
                 (!commit_is_silent(c, facts->id) ||
@@ -222,72 +207,146 @@ uint64_t commit_find_unable(const struct commit *c)
     return 0;
 }
 
-static void add_planned(struct commit_plan *plan, struct bytes stage,
-        uint64_t epoch, struct bytes packed)
-{
-    if (packed.size > 0) {
-        plan->places[plan->count++] = (struct shuffle_cut_placement){
-                .stage = stage, .sinks = {.epoch = epoch, .packed = packed}};
-    }
-}
-
-/* With `has_cut`: changes to the sinks of a stage that has lost none. Else: a stage that
- * has lost sinks keeps the others; if there are none, or it is new, it gets all. */
-static void plan_stage(const struct commit *c, struct commit_plan *plan,
+/* Returns the sinks that the next epoch gives the stage, in the memory of `w`; none if its
+ * placement does not change. An epoch with a cut adds and removes sinks of a stage that has lost
+ * none. In an epoch without a cut, a stage that has lost sinks keeps the remaining ones; if none
+ * remains, or if the stage is new, it gets all its live sinks. */
+static struct bytes choose_sinks(const struct commit *c, bool has_cut,
         struct writer *w, struct bytes stage)
 {
+    const struct bytes none = bytes_of(NULL, 0);
     const struct commit_place *place = commit_find_place(c, stage);
-    struct bytes current =
-            place == NULL ? bytes_of(NULL, 0) : place->sinks.packed;
+    struct bytes current = place == NULL ? none : place->sinks.packed;
     struct bytes live = list_sinks(c, w, stage, true);
     struct bytes staying = list_sinks(c, w, stage, false);
     struct bytes left = intersect(w, current, live);
-    uint64_t epoch = commit_log_head(&c->log) + 1;
 
     if (w->failed) {
-        return; /* the next epoch places it */
+        return none; /* the plan is full, so a later epoch places the stage */
     }
     if (left.size > 0 && left.size == current.size) {
-        if (plan->has_cut && !bytes_equal(staying, current)) {
-            add_planned(plan, stage, epoch, staying);
-        }
-    } else if (!plan->has_cut) {
-        if (left.size == 0 && commit_find_unable(c) != 0) {
-            return;
-        }
-        add_planned(plan, stage, epoch, left.size > 0 ? left : staying);
+        return has_cut && !bytes_equal(staying, current) ? staying : none;
+    }
+    if (has_cut || (left.size == 0 && commit_find_unable(c) != 0)) {
+        return none;
+    }
+    return left.size > 0 ? left : staying;
+}
+
+/* Only the chosen sinks stay in `w`, so that unchanged stages take no room from later ones. */
+static void plan_stage(const struct commit *c, struct commit_plan *plan,
+        struct writer *w, struct bytes stage)
+{
+    size_t before = w->size;
+    struct bytes sinks = choose_sinks(c, plan->has_cut, w, stage);
+
+    w->size = before + sinks.size;
+    if (sinks.size > 0) {
+        memmove(w->data + before, sinks.data, sinks.size);
+        plan->places[plan->count++] = (struct shuffle_cut_placement){
+                .stage = stage,
+                .sinks = {.epoch = commit_log_head(&c->log) + 1,
+                        .packed = bytes_of(w->data + before, sinks.size)}};
     }
 }
 
-static bool has_name(const struct bytes *names, size_t count, struct bytes name)
+/* --- eviction --- */
+
+/* How a stage with a placement is used. The lowest is evicted first. */
+enum usage {
+    USAGE_NONE,
+    USAGE_SOURCES, /* it has no sinks, and sources may be waiting for new ones */
+    USAGE_SINKS, /* it is never evicted */
+    USAGE_EVICTED, /* it has been chosen as a victim */
+};
+
+static void find_usage(const struct commit *c, const struct bytes *admitted,
+        size_t admitted_count, enum usage usage[static COMMIT_STAGES_MAX])
 {
-    for (size_t i = 0; i < count; i++) {
-        if (bytes_equal(names[i], name)) {
-            return true;
+    for (size_t i = 0; i < c->places_count; i++) {
+        struct bytes stage = bytes_text(c->places[i].stage);
+
+        usage[i] = shuffle_waits_find(&c->without, stage) != NULL
+                           ? USAGE_SOURCES
+                           : USAGE_NONE;
+    }
+    for (size_t i = 0; i < c->lost_count + admitted_count; i++) {
+        bool is_lost = i < c->lost_count;
+        const struct commit_place *place =
+                commit_find_place(c, is_lost ? bytes_text(c->lost[i].stage)
+                                             : admitted[i - c->lost_count]);
+
+        if (place != NULL) {
+            usage[place - c->places] = is_lost ? USAGE_SOURCES : USAGE_SINKS;
         }
     }
-    return false;
 }
 
-size_t commit_list_stages(
-        const struct commit *c, struct bytes names[static COMMIT_STAGES_MAX])
+/* Marks the victims, and returns the position after the last one. Admission guarantees that
+ * there are enough stages without sinks. */
+static size_t choose_victims(const struct commit *c, size_t victims,
+        enum usage usage[static COMMIT_STAGES_MAX])
 {
-    size_t count = 0;
+    size_t end = 0;
 
-    for (size_t i = 0; i <= c->members->count; i++) {
-        const struct shuffle_member_entry *entry = commit_node_at(c, i);
-        size_t sinks = can_commit(entry) ? entry->facts.sinks_count : 0;
-
-        for (size_t k = 0; k < sinks && count < COMMIT_STAGES_MAX; k++) {
-            const struct shuffle_member_sink *sink = &entry->facts.sinks[k];
-
-            if (sink->commits && !has_name(names, count, sink->stage)) {
-                names[count++] = sink->stage;
+    for (enum usage level = USAGE_NONE; level < USAGE_SINKS; level++) {
+        for (size_t i = 0; i < c->places_count && victims > 0; i++) {
+            if (usage[i] == level) {
+                usage[i] = USAGE_EVICTED;
+                victims--;
+                end = i + 1 > end ? i + 1 : end;
             }
         }
     }
-    return count;
+    assert(victims == 0);
+    return end;
 }
+
+/* Nodes evict the oldest placement when their table is full, even if its stage is running. The
+ * leader therefore lists the new stages first, and then repeats, in the order of the table, each
+ * placement that is older than the last victim and has to stay. Such a placement is evicted and
+ * added again at once, so in the end exactly the victims are gone. This also works for nodes of
+ * earlier releases. */
+static void protect_from_eviction(const struct commit *c,
+        struct commit_plan *plan, const struct bytes *admitted,
+        size_t admitted_count)
+{
+    struct shuffle_wire_sinks changed[COMMIT_STAGES_MAX] = {{0}};
+    struct shuffle_cut_placement added[COMMIT_STAGES_MAX];
+    enum usage usage[COMMIT_STAGES_MAX];
+    size_t added_count = 0;
+    size_t end;
+
+    for (size_t i = 0; i < plan->count; i++) {
+        const struct commit_place *place =
+                commit_find_place(c, plan->places[i].stage);
+
+        if (place == NULL) {
+            added[added_count++] = plan->places[i];
+        } else {
+            changed[place - c->places] = plan->places[i].sinks;
+        }
+    }
+    if (c->places_count + added_count <= COMMIT_STAGES_MAX) {
+        return;
+    }
+    find_usage(c, admitted, admitted_count, usage);
+    end = choose_victims(
+            c, c->places_count + added_count - COMMIT_STAGES_MAX, usage);
+    memcpy(plan->places, added, added_count * sizeof(added[0]));
+    plan->count = added_count;
+    for (size_t i = 0; i < c->places_count; i++) {
+        bool is_changed = changed[i].packed.size > 0;
+
+        if (is_changed || (i < end && usage[i] != USAGE_EVICTED)) {
+            plan->places[plan->count++] = (struct shuffle_cut_placement){
+                    bytes_text(c->places[i].stage),
+                    is_changed ? changed[i] : c->places[i].sinks};
+        }
+    }
+}
+
+/* --- the plan --- */
 
 bool commit_lacks_places(const struct commit *c)
 {
@@ -343,4 +402,5 @@ void commit_plan(struct commit *c, struct commit_plan *plan)
             }
         }
     }
+    protect_from_eviction(c, plan, names, count);
 }

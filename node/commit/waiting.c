@@ -4,6 +4,8 @@
 
 #include <stdio.h>
 
+#include "node/commit/stages.h"
+
 enum {
     WAIT_MIN_MS = 1000, /* shorter waits are not reported */
     UNANSWERED_MS = 2000,
@@ -93,6 +95,7 @@ void commit_waiting_update(struct commit *c, uint64_t now_ms)
     uint64_t unable = commit_find_unable(c);
     char text[SHUFFLE_WAIT_BYTES];
 
+    commit_stages_add_refused(c, names, count, &found);
     for (size_t i = 0; i < c->without.count; i++) {
         const struct shuffle_wait *reason = &c->without.items[i];
 

@@ -103,6 +103,22 @@ static enum step next_of_placement(struct node *n, struct node_action *action)
     return node_settle_placement(n) ? PASSED_ON : QUIET;
 }
 
+/* Tells the streams which stages are left after new placements may have evicted others. */
+static void pass_on_evictions(struct node *n)
+{
+    struct shuffle_wait stages[COMMIT_STAGES_MAX];
+
+    if (n->commit.places_count < COMMIT_STAGES_MAX) {
+        return;
+    }
+    for (size_t i = 0; i < COMMIT_STAGES_MAX; i++) {
+        stages[i] = (struct shuffle_wait){
+                .stage = bytes_text(n->commit.places[i].stage)};
+    }
+    shuffle_streams_commit_retain(
+            &n->streams, n->now_ms, stages, COMMIT_STAGES_MAX);
+}
+
 static enum step next_of_commit(struct node *n, struct node_action *action)
 {
     struct commit_action next;
@@ -111,7 +127,14 @@ static enum step next_of_commit(struct node *n, struct node_action *action)
     if (!commit_next(&n->commit, &next)) {
         return QUIET;
     }
-    return node_commit_action(n, &next, action) ? RETURNED : PASSED_ON;
+    if (node_commit_action(n, &next, action)) {
+        return RETURNED;
+    }
+    if (next.type == COMMIT_DECIDED && next.record != NULL &&
+            next.record->places_count > 0) {
+        pass_on_evictions(n);
+    }
+    return PASSED_ON;
 }
 
 static enum step next_of_checkpoint(struct node *n, struct node_action *action)

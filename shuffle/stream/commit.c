@@ -85,15 +85,23 @@ static bool is_present(const struct shuffle_streams *st, struct bytes name,
     return false;
 }
 
-/* A stage without any of its sinks may have plain sinks now. */
-const struct shuffle_wire_sinks *shuffle_commit_placement(
-        const struct shuffle_streams *st, struct bytes stage)
+static const struct shuffle_commit_place *find_place(
+        const struct shuffle_commit *commit, struct bytes stage)
 {
-    const struct shuffle_commit_place *place = st->commit.places;
+    const struct shuffle_commit_place *place = commit->places;
 
     while (place != NULL && !bytes_equal_text(stage, place->stage)) {
         place = place->next;
     }
+    return place;
+}
+
+/* A stage without any of its sinks may have plain sinks now. */
+const struct shuffle_wire_sinks *shuffle_commit_placement(
+        const struct shuffle_streams *st, struct bytes stage)
+{
+    const struct shuffle_commit_place *place = find_place(&st->commit, stage);
+
     for (size_t i = 0;
             place != NULL && i < shuffle_wire_sinks_count(&place->sinks); i++) {
         struct shuffle_sink_id id = shuffle_wire_sink_at(&place->sinks, i);
@@ -194,6 +202,20 @@ void shuffle_streams_commit_members(struct shuffle_streams *st, uint64_t now_ms,
     }
 }
 
+/* A stage without a placement has no records. Its sinks take no part in the cut, so that they
+ * cannot block it: the leader can leave out only as many stages as can have a placement. */
+static void leave_out_unplaced(struct shuffle_streams *st)
+{
+    for (const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, true);
+            sink != NULL; sink = shuffle_sink_from(sink->next, true)) {
+        struct bytes stage = bytes_text(sink->stage->name);
+
+        if (sink->packed == NULL && find_place(&st->commit, stage) == NULL) {
+            shuffle_waits_add(&st->commit.cut.without, stage, "%s", "");
+        }
+    }
+}
+
 static void copy_order(
         struct shuffle_streams *st, const struct shuffle_commit_order *order)
 {
@@ -224,6 +246,7 @@ void shuffle_streams_commit(struct shuffle_streams *st, uint64_t now_ms,
         shuffle_named_fail(st); /* the leader, or a member, has version 0.2 */
     }
     copy_order(st, order);
+    leave_out_unplaced(st);
     shuffle_blocked_find(st);
     if (shuffle_blocked_fails_cut(st)) {
         answer_cut(st, false);
@@ -617,6 +640,56 @@ void shuffle_streams_commit_missed(struct shuffle_streams *st, uint64_t now_ms,
                         bytes_text(sink->stage->name), spared, spared_count)) {
             shuffle_sink_leave_out(
                     st, sink, "is left out: an epoch was committed without it");
+        }
+    }
+}
+
+/* Ends the sources of the stage and detaches its sinks, which then attach again. */
+static void evict_stage(struct shuffle_streams *st, const char *name)
+{
+    struct shuffle_stage *stage = shuffle_stage_find(st, bytes_text(name));
+    struct shuffle_source *next;
+    char text[SHUFFLE_MESSAGE_BYTES];
+
+    if (stage == NULL) {
+        return;
+    }
+    (void)snprintf(text, sizeof(text),
+            "its stage had no sink and was dropped to make room for another, "
+            "because a cluster has at most %d exactly-once stages; start a "
+            "sink and send again",
+            SHUFFLE_COMMIT_SINKS_MAX);
+    for (struct shuffle_source *s = stage->sources; s != NULL; s = next) {
+        next = s->next_of_stage;
+        if (s->commits && s->state == SHUFFLE_SOURCE_OPENING) {
+            shuffle_open_send_withdraw(st, s, "the stage has no placement");
+        } else if (s->commits && shuffle_source_is_established(s) &&
+                   s->leaves_ms == 0) {
+            shuffle_source_fail(st, s, text);
+        }
+    }
+    if (stage->sink != NULL && stage->sink->commits &&
+            stage->sink->packed != NULL) {
+        shuffle_sink_leave_out(st, stage->sink,
+                "is left out: its stage was dropped to make room for another");
+    }
+}
+
+void shuffle_streams_commit_retain(struct shuffle_streams *st, uint64_t now_ms,
+        const struct shuffle_wait *stages, size_t count)
+{
+    struct shuffle_commit_place **at = &st->commit.places;
+
+    shuffle_streams_begin(st, now_ms);
+    while (*at != NULL) {
+        struct shuffle_commit_place *place = *at;
+
+        if (is_spared(bytes_text(place->stage), stages, count)) {
+            at = &place->next;
+        } else {
+            *at = place->next;
+            evict_stage(st, place->stage);
+            free(place);
         }
     }
 }

@@ -1,0 +1,160 @@
+#include "node/commit/stages.h"
+
+#include "node/commit/internal.h"
+
+/* Iterates over the committing sinks of all live nodes. Zero-initialised, it is at the start. */
+struct sink_cursor {
+    size_t node;
+    size_t sink;
+};
+
+static bool next_sink(
+        const struct commit *c, struct sink_cursor *at, struct bytes *stage)
+{
+    for (; at->node <= c->members->count; at->node++, at->sink = 0) {
+        const struct shuffle_member_entry *entry = commit_node_at(c, at->node);
+
+        while (commit_stages_can_commit(entry) &&
+                at->sink < entry->facts.sinks_count) {
+            const struct shuffle_member_sink *sink =
+                    &entry->facts.sinks[at->sink++];
+
+            if (sink->commits) {
+                *stage = sink->stage;
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+uint64_t commit_stages_sink_number(
+        const struct shuffle_member *facts, struct bytes stage)
+{
+    for (size_t i = 0; i < facts->sinks_count; i++) {
+        if (facts->sinks[i].commits &&
+                bytes_equal(facts->sinks[i].stage, stage)) {
+            return facts->sinks[i].number;
+        }
+    }
+    return 0;
+}
+
+static size_t count_sinks(const struct commit *c, struct bytes stage)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i <= c->members->count; i++) {
+        const struct shuffle_member_entry *entry = commit_node_at(c, i);
+
+        if (commit_stages_can_commit(entry) &&
+                commit_stages_sink_number(&entry->facts, stage) != 0) {
+            count++;
+        }
+    }
+    return count;
+}
+
+static bool has_name(const struct bytes *names, size_t count, struct bytes name)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (bytes_equal(names[i], name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Appends stages without a placement for as long as there is room, and returns the new count.
+ * `sinks` is the number of sinks of the stages that are listed already. */
+static size_t admit_new(const struct commit *c,
+        struct bytes names[static COMMIT_STAGES_MAX], size_t count,
+        size_t sinks)
+{
+    struct sink_cursor at = {0};
+    struct bytes stage;
+
+    while (count < COMMIT_STAGES_MAX && next_sink(c, &at, &stage)) {
+        if (!has_name(names, count, stage)) {
+            sinks += count_sinks(c, stage);
+            if (sinks > COMMIT_ADMITTED_SINKS_MAX) {
+                break;
+            }
+            names[count++] = stage;
+        }
+    }
+    return count;
+}
+
+size_t commit_list_stages(
+        const struct commit *c, struct bytes names[static COMMIT_STAGES_MAX])
+{
+    bool is_listed[COMMIT_STAGES_MAX] = {false};
+    struct sink_cursor at = {0};
+    struct bytes stage;
+    size_t count = 0;
+    size_t sinks = 0;
+    bool has_new = false;
+
+    while (next_sink(c, &at, &stage)) {
+        const struct commit_place *place = commit_find_place(c, stage);
+
+        if (place == NULL) {
+            has_new = true;
+            continue;
+        }
+        sinks++;
+        if (!is_listed[place - c->places]) {
+            is_listed[place - c->places] = true;
+            names[count++] = stage;
+        }
+    }
+    return has_new ? admit_new(c, names, count, sinks) : count;
+}
+
+void commit_stages_add_refused(const struct commit *c,
+        const struct bytes *admitted, size_t admitted_count,
+        struct shuffle_waits *waits)
+{
+    bool has_all_stages = admitted_count == COMMIT_STAGES_MAX;
+    struct sink_cursor at = {0};
+    struct bytes stage;
+
+    while (next_sink(c, &at, &stage)) {
+        if (!has_name(admitted, admitted_count, stage)) {
+            shuffle_waits_add(waits, stage,
+                    "waits because the cluster is at its limit of %d "
+                    "exactly-once %s; stop the sinks of another stage",
+                    has_all_stages ? COMMIT_STAGES_MAX
+                                   : COMMIT_ADMITTED_SINKS_MAX,
+                    has_all_stages ? "stages" : "sinks");
+        }
+    }
+}
+
+static void add_while_room(const struct commit *c,
+        const struct shuffle_waits *waits, bool placed,
+        struct shuffle_waits *kept)
+{
+    for (size_t i = 0; i < waits->count && kept->count < COMMIT_STAGES_MAX;
+            i++) {
+        const struct shuffle_wait *wait = &waits->items[i];
+
+        if ((commit_find_place(c, wait->stage) != NULL) == placed) {
+            shuffle_waits_add(kept, wait->stage, "%.*s", (int)wait->text.size,
+                    (const char *)wait->text.data);
+        }
+    }
+}
+
+void commit_stages_trim(const struct commit *c, struct shuffle_waits *waits)
+{
+    struct shuffle_waits kept = {.items = NULL};
+
+    if (waits->count > COMMIT_STAGES_MAX) {
+        add_while_room(c, waits, true, &kept);
+        add_while_room(c, waits, false, &kept);
+        shuffle_waits_clear(waits);
+        *waits = kept;
+    }
+}

@@ -1,0 +1,38 @@
+/* Admission control for exactly-once stages.
+ *
+ * Every node stores the placements of at most COMMIT_STAGES_MAX stages, because that is the
+ * longest list that a record can carry. A stage is *admitted* if it has a sink on a live node
+ * and either has a placement or can get one. Stages with a placement take precedence, so a new
+ * stage never displaces one that is running. The other stages wait, and take no part in cuts.
+ *
+ * The placement of a stage without sinks stays in the table until a new stage needs its slot
+ * (node/commit/placement.c). commit_list_stages returns the admitted stages. */
+#pragma once
+
+#include "node/commit/commit.h"
+
+enum {
+    /* A new stage is admitted only while all admitted stages together have at most this many
+     * nodes with a sink. This keeps the stored state well below COMMIT_TEXT_BYTES. */
+    COMMIT_ADMITTED_SINKS_MAX = 2 * SHUFFLE_SINKS_MAX,
+};
+
+/* Returns whether the node is live and takes part in commits. */
+static inline bool commit_stages_can_commit(
+        const struct shuffle_member_entry *entry)
+{
+    return entry->is_member && entry->facts.live && entry->facts.can_commit;
+}
+
+/* Returns the number of the node's committing sink of that stage, or 0 if it has none. */
+uint64_t commit_stages_sink_number(
+        const struct shuffle_member *facts, struct bytes stage);
+
+/* Adds each stage that has a sink but is not among the admitted ones, with the reason. */
+void commit_stages_add_refused(const struct commit *c,
+        const struct bytes *admitted, size_t admitted_count,
+        struct shuffle_waits *waits);
+
+/* Shortens the list to the COMMIT_STAGES_MAX stages that a record can carry. Stages with a
+ * placement are always kept, because only they can make a cut fail. */
+void commit_stages_trim(const struct commit *c, struct shuffle_waits *waits);

@@ -1,0 +1,140 @@
+/* The tables of the commit core at their limits, in clusters too large for a quick simulation. */
+#include "node/commit/internal.h"
+#include "node/commit/stages.h"
+#include "tests/cmocka.h"
+
+struct leader {
+    struct shuffle_members members;
+    struct commit commit;
+    char names[COMMIT_STAGES_MAX][8];
+    struct shuffle_member_sink sinks[COMMIT_STAGES_MAX];
+};
+
+/* Node 1 leads and has no sinks. */
+static int set_up(void **state)
+{
+    const struct commit_options options = {.id = 1,
+            .generation = 1,
+            .align_timeout_ms = 10000,
+            .has_disk = true};
+    struct leader *l = shuffle_allocated(calloc(1, sizeof(*l)));
+
+    for (size_t i = 0; i < COMMIT_STAGES_MAX; i++) {
+        (void)snprintf(l->names[i], sizeof(l->names[i]), "s%zu", i);
+        l->sinks[i] = (struct shuffle_member_sink){
+                .stage = bytes_text(l->names[i]), .number = 1, .commits = true};
+    }
+    *state = l;
+    return commit_init(&l->commit, &options, &l->members, NULL);
+}
+
+static int tear_down(void **state)
+{
+    struct leader *l = *state;
+
+    commit_close(&l->commit);
+    shuffle_members_close(&l->members);
+    free(l);
+    return 0;
+}
+
+/* Gives each of the nodes from 2 on a sink of the first `stages` stages. */
+static void add_nodes(struct leader *l, size_t nodes, size_t stages)
+{
+    for (uint64_t id = 2; id < 2 + nodes; id++) {
+        shuffle_members_set(&l->members, &(struct shuffle_member){.id = id,
+                                                 .generation = 1767225600000,
+                                                 .live = true,
+                                                 .active = true,
+                                                 .can_commit = true,
+                                                 .epochs = {.is_known = true},
+                                                 .sinks = l->sinks,
+                                                 .sinks_count = stages});
+    }
+}
+
+/* Applies plans until no placement has to change. */
+static void settle(struct commit *c)
+{
+    size_t changes = 1;
+
+    for (int i = 0; i < 10 && changes > 0; i++) {
+        struct commit_plan plan;
+
+        commit_plan(c, &plan);
+        commit_set_places(c, plan.places, plan.count);
+        changes = plan.count;
+        free(plan.memory);
+    }
+    assert_int_equal(changes, 0);
+}
+
+TEST_WITH(stages_are_placed_until_the_cluster_has_too_many_sinks, set_up,
+        tear_down)
+{
+    const size_t nodes = 40;
+    const size_t admitted = COMMIT_ADMITTED_SINKS_MAX / nodes;
+    struct leader *l = *state;
+    const struct shuffle_wait *wait;
+
+    add_nodes(l, nodes, COMMIT_STAGES_MAX - 100);
+    settle(&l->commit);
+    add_nodes(l, nodes, COMMIT_STAGES_MAX);
+    settle(&l->commit);
+    assert_int_equal(l->commit.places_count, admitted);
+    assert_true(commit_write_state(&l->commit, CONTROL_STATE, 0, ""));
+    commit_waiting_update(&l->commit, 1);
+    assert_int_equal(l->commit.waiting.count, COMMIT_STAGES_MAX - admitted);
+    wait = &l->commit.waiting.items[0];
+    assert_true(bytes_equal_text(wait->text,
+            "waits because the cluster is at its limit of 8192 exactly-once "
+            "sinks; stop the sinks of another stage"));
+}
+
+TEST_WITH(
+        state_that_is_too_long_is_reported_and_retried_later, set_up, tear_down)
+{
+    static uint8_t packed[200 * SHUFFLE_SINK_BYTES];
+    struct writer w = writer_of(packed, sizeof(packed));
+    struct leader *l = *state;
+    struct commit_action action;
+
+    for (uint64_t id = 1; id <= 200; id++) {
+        shuffle_wire_put_sink(
+                &w, &(struct shuffle_sink_id){id, 1767225600000, 1});
+    }
+    for (size_t i = 0; i < COMMIT_STAGES_MAX; i++) {
+        commit_set_places(&l->commit,
+                &(struct shuffle_cut_placement){
+                        l->sinks[i].stage, {1, writer_bytes(&w)}},
+                1);
+    }
+    l->commit.has_changed = true;
+    commit_tick(&l->commit, 5000);
+    assert_true(commit_next(&l->commit, &action));
+    assert_int_equal(action.type, COMMIT_LOG);
+    assert_non_null(strstr(action.text, "exceed 1 MiB"));
+    assert_true(commit_deadline_ms(&l->commit) > 5000);
+}
+
+/* An epoch whose range was dropped is unknown; it must never be reported as aborted. */
+TEST(full_log_forgets_its_oldest_range_and_can_be_read_back)
+{
+    static struct commit_log log;
+    static struct commit_log copy;
+    static uint8_t text[COMMIT_RANGES_MAX * COMMIT_RANGE_BYTES];
+    struct writer w = writer_of(text, sizeof(text));
+    const uint64_t base = UINT64_MAX / 4 * 3; /* numbers have 20 digits */
+
+    for (uint64_t i = 0; i <= COMMIT_RANGES_MAX; i++) {
+        commit_log_add(&log, base + i, base, base, base + 2 * i);
+    }
+    commit_log_write(&log, &w);
+    assert_false(w.failed);
+    assert_true(commit_log_merge(&copy, writer_bytes(&w)));
+    for (uint64_t i = 0; i <= COMMIT_RANGES_MAX; i++) {
+        assert_int_equal(commit_log_find(&copy, base + i,
+                                 commit_cut_number(base, base, base + 2 * i)),
+                i == 0 ? SHUFFLE_OUTCOME_UNKNOWN : SHUFFLE_OUTCOME_COMMITTED);
+    }
+}
