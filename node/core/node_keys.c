@@ -347,6 +347,7 @@ static int check_holder(const struct node *n, const struct gossip_member *m,
     char peer[NODE_PEER_BYTES];
     char key[KEYRING_ID_TEXT_BYTES];
     uint64_t id = 0;
+    uint64_t last_key;
 
     (void)gossip_member_node_id(m, &id);
     (void)node_peer_text(n, id, peer);
@@ -357,6 +358,13 @@ static int check_holder(const struct node *n, const struct gossip_member *m,
                 "or change the key file of each node and restart them one "
                 "after another",
                 peer);
+    }
+    if (order->verb == NODE_KEY_ADD && relation == NODE_KEY_MISSING &&
+            node_key_at(m, KEYRING_MAX - 1, &last_key)) {
+        return error_set(err, ERR_FULL,
+                "%s already holds %d keys, which is the limit: remove one with "
+                "weft keys remove",
+                peer, KEYRING_MAX);
     }
     if (order->verb == NODE_KEY_USE && relation == NODE_KEY_MISSING) {
         return error_set(err, ERR_INVALID,
