@@ -119,17 +119,45 @@ static bool is_placed(const struct commit *c, struct bytes stage,
     return place != NULL && has_sink(place->sinks.packed, sink);
 }
 
+static bool is_published(const struct commit *c, struct bytes stage,
+        const struct shuffle_sink_id *sink)
+{
+    const struct shuffle_member_entry *entry = commit_find_node(c, sink->node);
+
+    return entry != NULL && commit_stages_can_commit(entry) &&
+           entry->facts.generation == sink->generation &&
+           commit_stages_sink_number(&entry->facts, stage) == sink->number;
+}
+
+/* Frees an entry whose sink no live node publishes; planning excludes such a sink anyway. */
+static bool drop_redundant_lost(struct commit *c)
+{
+    for (size_t i = 0; i < c->lost_count; i++) {
+        if (!is_published(c, bytes_text(c->lost[i].stage), &c->lost[i].sink)) {
+            c->lost[i] = c->lost[--c->lost_count];
+            return true;
+        }
+    }
+    return false;
+}
+
+/* If the table stays full, the report is ignored. It is repeated every second. */
 void commit_add_lost(struct commit *c, uint64_t now_ms, struct bytes stage,
         const struct shuffle_sink_id *sink)
 {
-    if (is_placed(c, stage, sink) && !is_sink_lost(c, stage, sink) &&
-            c->lost_count < COMMIT_LOST_MAX) {
-        struct commit_lost *entry = &c->lost[c->lost_count++];
+    struct commit_lost *entry;
 
-        *entry = (struct commit_lost){.sink = *sink, .since_ms = now_ms};
-        memcpy(entry->stage, stage.data, stage.size);
-        c->must_plan = true;
+    if (!is_placed(c, stage, sink) || is_sink_lost(c, stage, sink)) {
+        return;
     }
+    if (c->lost_count == COMMIT_LOST_MAX &&
+            !(is_published(c, stage, sink) && drop_redundant_lost(c))) {
+        return;
+    }
+    entry = &c->lost[c->lost_count++];
+    *entry = (struct commit_lost){.sink = *sink, .since_ms = now_ms};
+    memcpy(entry->stage, stage.data, stage.size);
+    c->must_plan = true;
 }
 
 /* A member in a cut has applied the placement without its lost sink, and has ended that

@@ -287,3 +287,50 @@ TEST(stage_survives_more_dying_sources_than_a_node_takes_over)
     recvs_check_end(&all);
     end(&all);
 }
+
+/* Two nodes with a sink of every stage stop answering, but still gossip. */
+TEST(more_sinks_are_lost_at_once_than_there_are_stages)
+{
+    const struct world_options options = with_disks(5, 1);
+    struct world *w = world_open(&options);
+    const size_t stages = COMMIT_STAGES_MAX / 2 + EXTRA;
+    const struct commit *leader;
+    struct recvs all;
+
+    recvs_open(&all, w);
+    assert_true(world_within(w, world_agrees, 0, 10000));
+    world_run(w, 2000);
+    for (size_t i = 0; i < 3 * stages; i++) {
+        (void)world_recv(w, 3 + i % 3, long_name(i / 3).text);
+    }
+    world_run(w, 3000);
+    world_isolate_tcp(w, 4);
+    world_isolate_tcp(w, 5);
+    (void)world_recv(w, 2, "orders");
+    expect_commit(w, "orders");
+    world_run(w, 15000);
+    leader = &world_node(w, 1)->commit;
+    for (size_t i = 0; i < leader->places_count; i++) {
+        assert_int_equal(shuffle_wire_sinks_count(&leader->places[i].sinks), 1);
+    }
+    end(&all);
+}
+
+/* Each hung sink is late once, and so takes an entry in the leader's table of slow stages. */
+TEST(slow_stage_commits_beside_many_hung_ones)
+{
+    struct recvs all;
+    struct world *w = begin(&all);
+    struct world_recv *slow = world_recv(w, 1, "orders");
+
+    start_sinks(w, 0, 20);
+    (void)world_recv(w, 1, "quick");
+    world_run(w, 2000);
+    for (size_t i = 1; i <= 20; i++) {
+        world_recv_hang(w, all.items[i], true);
+    }
+    expect_commit(w, "orders");
+    slow->mark_us = 1000000;
+    expect_commit(w, "orders");
+    end(&all);
+}

@@ -138,3 +138,26 @@ TEST(full_log_forgets_its_oldest_range_and_can_be_read_back)
                 i == 0 ? SHUFFLE_OUTCOME_UNKNOWN : SHUFFLE_OUTCOME_COMMITTED);
     }
 }
+
+/* Lost sinks of stages that never got new ones stay placed, and so stay in the table. */
+TEST_WITH(sink_is_replaced_although_former_sinks_fill_the_table_of_lost_ones,
+        set_up, tear_down)
+{
+    struct leader *l = *state;
+    struct commit *c = &l->commit;
+    struct shuffle_sink_id sink = {.generation = 1767225600000, .number = 1};
+
+    add_nodes(l, 2, COMMIT_STAGES_MAX);
+    settle(c);
+    add_nodes(l, 2, 1);
+    for (size_t i = 2; i < 2 * COMMIT_STAGES_MAX; i++) {
+        sink.node = 2 + i % 2;
+        commit_add_lost(c, 1, l->sinks[i / 2].stage, &sink);
+    }
+    settle(c);
+    commit_add_lost(c, 1, l->sinks[0].stage, &sink);
+    settle(c);
+    assert_int_equal(shuffle_wire_sinks_count(
+                             &commit_find_place(c, l->sinks[0].stage)->sinks),
+            1);
+}
