@@ -29,7 +29,7 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
     [CLI_SOCKET] = {'S', "socket", "PATH", CLI_TEXT, 0, 0, "the socket (else $WEFT_NODE_SOCKET, node.socket)"},
     [CLI_OUTPUT] = {'o', "output", "text|json", CLI_FORMAT, 0, 0, "text for people, json for programs"},
     [CLI_TIMEOUT] = {0, "timeout", "DURATION", CLI_DURATION, 0, 0, "how long to wait: 250ms, 5s, 10m"},
-    [CLI_QUIET] = {'q', "quiet", NULL, CLI_NOTHING, 0, 0, "no progress line"},
+    [CLI_QUIET] = {'q', "quiet", NULL, CLI_NOTHING, 0, 0, "no progress line or notices; warnings remain"},
     [CLI_HELP] = {'h', "help", NULL, CLI_NOTHING, 0, 0, "this help; after a command, the help of it"},
     [CLI_PROGRAM_VERSION] = {'v', "version", NULL, CLI_NOTHING, 0, 0, "the version of weft"},
     [CLI_WAIT] = {0, "wait", "N", CLI_NUMBER, 1, MEMBERS_MAX, "wait until N members are live and active"},
@@ -57,9 +57,9 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
     [CLI_MARKS] = {0, "marks", NULL, CLI_NOTHING, 0, 0, "report each checkpoint and the records before it"},
     [CLI_COMMIT_TO] = {0, "commit-to", "DIR", CLI_TEXT, 0, 0, "write files, one for each committed epoch"},
     [CLI_SUFFIX] = {0, "suffix", "TEXT", CLI_TEXT, 0, 0, "with --commit-to: append TEXT, such as .csv, to file names"},
-    [CLI_NAME] = {0, "name", "NAME", CLI_TEXT, 0, 0, "continue behind what is committed under this name"},
+    [CLI_NAME] = {0, "name", "NAME", CLI_TEXT, 0, 0, "resume after the records committed under this name"},
     [CLI_FROM] = {0, "from", "DIR", CLI_TEXT, 0, 0, "send the files of DIR; each is removed when it is committed"},
-    [CLI_INCLUDE] = {0, "include", "PATTERN", CLI_TEXT, 0, 0, "with --from: send only files that match, such as '*.csv'"},
+    [CLI_INCLUDE] = {0, "include", "PATTERN", CLI_TEXT, 0, 0, "with --from: only the files that match, such as '*.csv'"},
     [CLI_DIR] = {0, "dir", "DIR", CLI_TEXT, 0, 0, "directory for the records on their way"},
     [CLI_MAX_BYTES] = {0, "max-bytes", "SIZE", CLI_SIZE, 0, 0, "limit of --dir; input waits when it is full (4GiB)"},
     [CLI_OK_EXIT] = {0, "ok-exit", "N,N,…", CLI_TEXT, 0, 0, "exit codes that mean success, in addition to 0 (grep: 1)"},
@@ -129,9 +129,10 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "A key may have several fields: --key-field city,year, or --json user.name,year.\n"
         "Lines without the key field have an empty key, and are counted; if no line has\n"
         "the field, the command fails. gzip and zstd input is decompressed.\n"
-        "With --name, for recv --commit-to: if the command or its node fails, start it again\n"
-        "with the same input, on any node. It sends what is not committed yet. --from sends\n"
-        "files that are moved into DIR, each record once, and with --follow waits for more.",
+        "With --name, a failed command can be run again on any node. It verifies the part of\n"
+        "the input that is already committed, skips it, and sends the rest. It refuses an\n"
+        "input that differs. --from sends the files in DIR exactly once and removes them;\n"
+        "names such as *.part and *.tmp are left alone. Both flags need recv --commit-to.",
         "tr -s ' ' '\\n' < /usr/share/common-licenses/GPL-3 | weft send words"},
     [CLI_RECV] = {"recv", "STAGE", 1, 1, CLI_FOR_EVER,
         BIT(CLI_SOURCES) | BIT(CLI_FOLLOW) | BIT(CLI_NULL) | BIT(CLI_RAW) |
@@ -148,10 +149,11 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
             BIT(CLI_NULL) | BIT(CLI_SKIP_LONG) | BIT(CLI_MAX_BYTES) | BIT(CLI_OK_EXIT) |
             BIT(CLI_MAX_FAILURES),
         "run a program between two stages, each record once",
-        "The program runs again and again. It reads some records of the first stage that this\n"
-        "node owns, and its output goes to the second one, for recv --commit-to or another\n"
-        "pipe. After a crash, start the command again with the same --dir. If the program\n"
-        "fails, it gets the same records again. The flags for keys are those of its output.",
+        "Runs PROGRAM whenever records of the first stage are waiting on this node, with those\n"
+        "records on standard input. Its output goes to the second stage, which is read by recv\n"
+        "--commit-to or another pipe. The flags for keys apply to that output. If PROGRAM\n"
+        "fails, it is run again with the same records, unless --max-failures sets them aside\n"
+        "in DIR/failed. After a crash, start the command again with the same --dir.",
         "weft pipe orders totals --dir /var/lib/shop -- awk -F, '{ n[$2] += $3 } END { for (c in "
         "n) print c \",\" n[c] }'"},
     [CLI_FORGET_SOURCE] = {"forget source", "STAGE NAME", 2, 2, 10000, 0,
