@@ -61,7 +61,8 @@
 #include "shuffle/state/members.h"
 
 enum {
-    COMMIT_TEXT_BYTES = 1 << 20, /* longest record, with its NUL */
+    /* The longest record with its NUL. A CONTROL frame adds its tag and kind. */
+    COMMIT_TEXT_BYTES = SHUFFLE_FRAME_MAX - 1,
     COMMIT_STAGES_MAX = CONTROL_STAGES_MAX,
     COMMIT_LOST_MAX = 256, /* lost sinks that are still in a placement */
     COMMIT_SLOW_MAX = 16,
