@@ -412,8 +412,8 @@ static int check_names(const struct cli *cli, struct error *err)
     if (key->given && key->number == 0 && !cli_is_numbers(key) &&
             !cli->flag[CLI_CSV].given) {
         return error_set(err, ERR_INVALID,
-                "--key-field takes a number, and \"%s\" is none; columns have "
-                "names only with --csv",
+                "--key-field is \"%s\", but must be a field number from 1 or a "
+                "list such as 2,3; columns have names only with --csv",
                 key->text);
     }
     if (!shuffle_wire_is_stage(bytes_text(stage))) {
