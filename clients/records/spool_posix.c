@@ -103,41 +103,6 @@ void spool_close(struct spool *s)
     *s = SPOOL_CLOSED;
 }
 
-int spool_begin(
-        struct spool *s, uint64_t committed, uint64_t *skip, struct error *err)
-{
-    const struct spool_file *first;
-
-    *skip = 0;
-    s->committed = committed;
-    if (s->lock_failure.text[0] != '\0') {
-        spool_report_line(&s->report, true,
-                "%s; make sure that no other command sends its files",
-                s->lock_failure.text);
-    }
-    if (!spool_taken_load(&s->taken, s->fd)) {
-        return fail_file(s, "list", "", err);
-    }
-    if (s->taken.count == 0) {
-        spool_plan_remove(s->fd);
-        return 0;
-    }
-    first = spool_taken_at(&s->taken, 0);
-    if (first->begin > committed) {
-        return error_set(err, ERR_INVALID,
-                "%.200s/%s follows record %" PRIu64
-                " of the source %s, but the cluster has committed only %" PRIu64
-                "; either the cluster has lost its state, or the file was "
-                "being sent to another stage",
-                s->path, first->name, first->begin, s->source, committed);
-    }
-    *skip = committed - first->begin;
-    s->to_skip = *skip;
-    /* The previous command may have been killed between a rename and its sync. */
-    s->needs_sync = true;
-    return sync_directory(s, err);
-}
-
 void spool_end_source(struct spool *s)
 {
     if (s->has_own_name && s->taken.count == 0 && fsync(s->fd) == 0) {
@@ -147,11 +112,16 @@ void spool_end_source(struct spool *s)
 
 /* --- taking files --- */
 
+/* The number of records before the file with this index. All earlier files have been read. */
+static uint64_t records_before(const struct spool *s, size_t index)
+{
+    return index == 0 ? s->committed
+                      : spool_taken_at(&s->taken, index - 1)->end;
+}
+
 static bool push_file(struct spool *s, const char *name)
 {
-    size_t count = s->taken.count;
-    uint64_t begin = count == 0 ? s->committed
-                                : spool_taken_at(&s->taken, count - 1)->end;
+    uint64_t begin = records_before(s, s->taken.count);
 
     if (!spool_taken_push(&s->taken, s->fd, name, begin, !s->is_of_pipe)) {
         return false;
@@ -204,6 +174,16 @@ static int secure_rename(struct spool *s, struct error *err)
     return rc;
 }
 
+/* A producer that reuses a name can open the file just before it is renamed. */
+static bool return_to_writer(struct spool *s)
+{
+    const struct spool_file *file =
+            spool_taken_at(&s->taken, s->taken.count - 1);
+
+    return !s->is_of_pipe && spool_listing_has_writer(s->fd, file->name) &&
+           spool_taken_undo(&s->taken, s->fd);
+}
+
 /* Syncs and renames a file. If that is not possible, the entry's state says why. */
 static bool claim(struct spool *s, struct spool_entry *entry)
 {
@@ -223,6 +203,10 @@ static bool claim(struct spool *s, struct spool_entry *entry)
     }
     entry->error = errno;
     (void)close(fd);
+    if (is_claimed && return_to_writer(s)) {
+        entry->state = SPOOL_BEING_WRITTEN;
+        return false;
+    }
     return is_claimed;
 }
 
@@ -423,15 +407,30 @@ static bool can_skip_safely(const struct spool *s)
 {
     return s->to_skip == 0 ||
            (s->opened < s->taken.count &&
-                   spool_taken_at(&s->taken, s->opened)->begin + s->to_skip <=
-                           s->committed);
+                   spool_taken_at(&s->taken, s->opened)->begin ==
+                           s->committed - s->to_skip);
+}
+
+static int renumber(struct spool *s, struct spool_file *file, uint64_t begin,
+        struct error *err)
+{
+    s->needs_sync = true;
+    return spool_taken_renumber(file, s->fd, begin)
+                   ? 0
+                   : fail_file(s, "rename", file->name, err);
 }
 
 static int open_taken(struct spool *s, int *fd, struct error *err)
 {
-    struct spool_file *file = spool_taken_at(&s->taken, s->opened++);
+    struct spool_file *file = spool_taken_at(&s->taken, s->opened);
     struct stat status;
 
+    if (file->begin == SPOOL_UNNUMBERED &&
+            (renumber(s, file, records_before(s, s->opened), err) != 0 ||
+                    sync_directory(s, err) != 0)) {
+        return ERR_IO;
+    }
+    s->opened++;
     (void)snprintf(s->file, sizeof(s->file), "%s/%s", s->path, file->name);
     (void)snprintf(s->shown, sizeof(s->shown), "%s/%s", s->path,
             spool_taken_former_name(file));
@@ -439,7 +438,7 @@ static int open_taken(struct spool *s, int *fd, struct error *err)
     if (*fd < 0 || fstat(*fd, &status) != 0) {
         return fail_file(s, "read", file->name, err);
     }
-    file->size = (uint64_t)status.st_size;
+    file->version = spool_listing_version(&status);
     return 1;
 }
 
@@ -553,15 +552,21 @@ static int keep_file(
     return 0;
 }
 
-static int remove_file(
-        struct spool *s, const struct spool_file *file, struct error *err)
+/* A file that has a writer counts as modified, because later writes would be lost. */
+static bool is_modified(const struct spool *s, const struct spool_file *file)
 {
     struct stat status;
 
-    if (fstatat(s->fd, file->name, &status, 0) == 0 &&
-            (uint64_t)status.st_size != file->size) {
-        return keep_file(s, file, err);
-    }
+    return !s->is_of_pipe &&
+           (spool_listing_has_writer(s->fd, file->name) ||
+                   (fstatat(s->fd, file->name, &status, 0) == 0 &&
+                           !spool_listing_same_version(file->version,
+                                   spool_listing_version(&status))));
+}
+
+static int remove_file(
+        struct spool *s, const struct spool_file *file, struct error *err)
+{
     return unlinkat(s->fd, file->name, 0) == 0 || is_gone()
                    ? 0
                    : fail_file(s, "remove", file->name, err);
@@ -573,9 +578,13 @@ int spool_committed(struct spool *s, uint64_t records, struct error *err)
         s->committed = records;
     }
     while (s->opened > 0 && spool_taken_at(&s->taken, 0)->end <= s->committed) {
+        const struct spool_file *file = spool_taken_at(&s->taken, 0);
         int rc = sync_directory(s, err);
 
-        rc = rc == 0 ? remove_file(s, spool_taken_at(&s->taken, 0), err) : rc;
+        if (rc == 0) {
+            rc = is_modified(s, file) ? keep_file(s, file, err)
+                                      : remove_file(s, file, err);
+        }
         if (rc != 0) {
             return rc;
         }
@@ -603,6 +612,110 @@ int spool_check_all_sent(const struct spool *s, struct error *err)
                                         ? " completely"
                                         : "; run the command again when the "
                                           "cause is resolved, or use --follow");
+}
+
+/* --- resuming --- */
+
+static bool is_later(struct timespec a, struct timespec b)
+{
+    return a.tv_sec != b.tv_sec ? a.tv_sec > b.tv_sec : a.tv_nsec > b.tv_nsec;
+}
+
+/* A file has been read when the next one is renamed, which sets the change time of that next
+ * file. A modification time after the file's own change time comes from another clock. */
+static bool was_written_after(const struct spool *s,
+        const struct spool_file *file, const struct spool_file *next)
+{
+    struct stat own;
+    struct stat renamed;
+
+    return !s->is_of_pipe && fstatat(s->fd, file->name, &own, 0) == 0 &&
+           fstatat(s->fd, next->name, &renamed, AT_SYMLINK_NOFOLLOW) == 0 &&
+           is_later(own.st_mtim, renamed.st_ctim) &&
+           !is_later(own.st_mtim, own.st_ctim);
+}
+
+/* Removes the files that are completely committed. They are not read again, because records that
+ * were appended to them would be skipped in place of those of later files. */
+static int remove_committed(struct spool *s, struct error *err)
+{
+    int rc = 0;
+
+    while (rc == 0 && s->taken.count > 1) {
+        struct spool_file *file = spool_taken_at(&s->taken, 0);
+        const struct spool_file *next = spool_taken_at(&s->taken, 1);
+
+        if (next->serial != file->serial + 1 || next->begin > s->committed) {
+            break;
+        }
+        file->end = next->begin;
+        rc = was_written_after(s, file, next) ? keep_file(s, file, err)
+                                              : remove_file(s, file, err);
+        spool_taken_pop(&s->taken);
+    }
+    return rc;
+}
+
+/* Works backwards, so that the names stay in order if the command is killed in between. */
+static int unnumber_uncommitted(struct spool *s, struct error *err)
+{
+    int rc = 0;
+
+    for (size_t i = s->taken.count - 1; rc == 0 && i > 0; i--) {
+        struct spool_file *file = spool_taken_at(&s->taken, i);
+
+        if (file->begin >= s->committed) {
+            rc = renumber(s, file, SPOOL_UNNUMBERED, err);
+        }
+    }
+    return rc == 0 ? sync_directory(s, err) : rc;
+}
+
+static int resume(struct spool *s, struct error *err)
+{
+    const struct spool_file *first = spool_taken_at(&s->taken, 0);
+    int rc;
+
+    if (first->begin > s->committed && first->begin != SPOOL_UNNUMBERED) {
+        return error_set(err, ERR_INVALID,
+                "%.200s/%s follows record %" PRIu64
+                " of the source %s, but the cluster has committed only %" PRIu64
+                "; either the cluster has lost its state, or the file was "
+                "being sent to another stage",
+                s->path, first->name, first->begin, s->source, s->committed);
+    }
+    /* The previous command may have been killed between a rename and its sync. */
+    s->needs_sync = true;
+    rc = sync_directory(s, err);
+    rc = rc == 0 ? remove_committed(s, err) : rc;
+    if (rc != 0) {
+        return rc;
+    }
+    first = spool_taken_at(&s->taken, 0);
+    s->to_skip = first->begin < s->committed ? s->committed - first->begin : 0;
+    return unnumber_uncommitted(s, err);
+}
+
+int spool_begin(
+        struct spool *s, uint64_t committed, uint64_t *skip, struct error *err)
+{
+    int rc = 0;
+
+    s->committed = committed;
+    if (s->lock_failure.text[0] != '\0') {
+        spool_report_line(&s->report, true,
+                "%s; make sure that no other command sends its files",
+                s->lock_failure.text);
+    }
+    if (!spool_taken_load(&s->taken, s->fd)) {
+        rc = fail_file(s, "list", "", err);
+    } else if (s->taken.count > 0) {
+        rc = resume(s, err);
+    } else {
+        spool_plan_remove(s->fd);
+    }
+    *skip = s->to_skip;
+    return rc;
 }
 
 /* --- calls from the thread of a pipe --- */

@@ -13,6 +13,10 @@
  * (spool/spool_plan_posix.h). The directory is synced before files are removed, so the oldest
  * taken file always has its new name on disk.
  *
+ * A taken file may be changed or removed while no command runs. The next command therefore trusts
+ * RECORDS only for files with committed records, and numbers each later file again when it opens
+ * that file.
+ *
  * If the path stops leading to the open directory, that directory is listed one last time. A
  * follower then moves to the directory at the path, but only after every taken file is committed,
  * so that the files in flight are never spread over two directories.

@@ -260,7 +260,12 @@ class Spool(Files):
         for number, skew in enumerate((-86400, 0, 86400)):
             self.put(str(number), [b"%d" % number])
             os.utime(os.path.join(self.spool, str(number)), (0, time.time() + skew))
+        self.put("empty", [])
+        self.put("old and empty", [])
+        os.utime(os.path.join(self.spool, "old and empty"), (0, time.time() - 2 * 86400))
         with open(os.path.join(self.spool, "growing"), "wb") as f:
+            f.write(b"x\n")
+            f.flush()
             writer = subprocess.Popen(
                 ["sh", "-c", "for i in $(seq 600); do echo x; sleep 0.2; done"], stdout=f)
         self.addCleanup(writer.wait)
@@ -271,7 +276,8 @@ class Spool(Files):
         self.assertEqual(result.returncode, NO, result.stderr)
         self.assertIn("/0 will be sent once it has not changed", result.stderr)
         self.assertIn("/growing is still being written", result.stderr)
-        self.assertEqual(self.left(), ["growing"])
+        self.assertIn("/empty until it has contents or is a day old", result.stderr)
+        self.assertEqual(sorted(self.left()), ["empty", "growing"])
         self.arrives([b"0", b"1", b"2"])
 
     def test_file_that_cannot_be_read_or_renamed_is_reported(self):
@@ -310,6 +316,88 @@ class Spool(Files):
         self.assertEqual(source.wait(), NO, source.said())
         self.assertIn("/a was modified while it was being sent", source.said())
         self.assertEqual([name[:6] for name in self.left()], [".kept-"])
+
+    def test_file_that_is_overwritten_or_opened_after_it_was_taken_is_kept(self):
+        for number, overwrites in enumerate((True, False), 1):
+            self.put("a", [b"1"])
+            os.utime(os.path.join(self.spool, "a"), (0, 0))
+            source = self.send_from(1)
+            wait_until("the source waits", lambda: "sink" in source.said())
+            wait_until("the file is taken", lambda: "a" not in self.left())
+            (taken,) = (name for name in self.left() if name.startswith(".sent-"))
+            with open(os.path.join(self.spool, taken), "r+b") as f:
+                if overwrites:
+                    f.write(b"2")
+                    f.close()
+                sink = self.sink(2)
+                self.assertEqual(source.wait(), NO, source.said())
+            sink.end()
+            self.assertIn("/a was modified while it was being sent", source.said())
+            (kept,) = self.left()
+            os.rename(os.path.join(self.spool, kept), self.path(f"kept{number}"))
+
+    def test_file_that_is_opened_just_before_its_rename_is_left_to_its_writer(self):
+        self.sink(2, None, "--follow")
+        self.put("a", [b"1"])
+        path = os.path.join(self.spool, "a")
+        trace = self.path("trace", "")
+        writer = subprocess.Popen(
+            ["timeout", "60", "sh", "-c",
+             'until grep -q ^fsync "$0"; do sleep 0.02; done; exec sleep 60 >> "$1"', trace, path])
+        self.addCleanup(writer.wait)
+        self.addCleanup(writer.terminate)
+        result, _ = self.traced(["-e", "trace=fsync", "-e", "inject=fsync:delay_exit=2s:when=1"],
+                                "--name", "n")
+        self.assertEqual(result.returncode, NO, result.stderr)
+        self.assertIn("/a is still being written", result.stderr)
+        self.assertEqual(self.left(), ["a"])
+
+    def leave_taken(self, *files):
+        """Creates what a killed command leaves: files with (RECORDS, SERIAL, lines)."""
+        paths = []
+        for begin, serial, lines in files:
+            self.put(name := f".sent-{begin:020}-{serial:020}-f{serial}", lines)
+            paths.append(os.path.join(self.spool, name))
+        return paths
+
+    def test_uncommitted_files_may_change_between_two_commands(self):
+        """First a file has lost records and another is gone, and then a file has grown."""
+        self.sink(2, None, "--follow")
+        self.leave_taken((0, 1, [b"1"]), (5, 2, [b"2"]), (9, 4, [b"3"]))
+        for _ in range(2):
+            self.end_well(self.send_from(1, "--name", "n"))
+            self.assertEqual((lines_in(self.dirs[1]), self.left()), ([b"1", b"2", b"3"], []))
+        self.leave_taken((3, 1, [b"4", b"5", b"6"]), (4, 2, [b'"7']), (5, 3, [b"8"]))
+        said = self.fails("--name", "n", "--csv", "--key-field", "1")
+        with open(re.search("correct (.*), but not its lines before the error", said)[1], "wb") as f:
+            f.write(b"7\n")
+        self.end_well(self.send_from(1, "--name", "n"))
+        self.arrives([b"%d" % n for n in range(1, 9)])
+
+    def test_committed_file_that_grows_between_two_commands_is_kept(self):
+        self.sink(2, None, "--follow")
+        self.assertEqual(self.send(self.nodes[0], b"1\n2\n", "--name", "n").returncode, DONE)
+        first, second = self.leave_taken((0, 1, [b"1"]), (1, 2, [b"2", b"3"]))
+        while os.stat(first).st_mtime_ns <= os.stat(second).st_ctime_ns or \
+                os.stat(first).st_size == 2:
+            with open(first, "ab") as f:
+                f.write(b"late\n")
+        self.assertIn("/f1 was modified while it was being sent, and only its first 1 records",
+                      self.fails("--name", "n"))
+        self.arrives([b"1", b"2", b"3"])
+        self.assertEqual([name[:6] for name in self.left()], [".kept-"])
+
+    def test_replacement_with_partly_sent_files_is_resumed_as_advised(self):
+        self.sink(2, None, "--follow")
+        source = self.send_from(1, "--follow", "--name", "n")
+        wait_until("it waits", lambda: "contains no files yet" in source.said())
+        os.mkdir(self.path("new"))
+        self.path(f"new/.sent-{0:020}-{1:020}", "1\n")
+        os.rename(self.path("new"), self.spool)
+        self.assertEqual(source.wait(), NO)
+        self.assertIn("run the command again to resume them", source.said())
+        self.send_from(1, "--follow", "--name", "n")
+        self.arrives([b"1"])
 
     def test_follower_moves_to_a_directory_that_replaces_its_own(self):
         self.sink(2, None, "--follow")

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/files/entries_posix.h"
@@ -17,6 +18,8 @@
 enum {
     /* A new file is visible a moment before the kernel counts its writer. */
     CREATION_MS = 1000,
+    EMPTY_S = 24 * 60 * 60,
+    OPEN_FLAGS = O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY,
 };
 
 struct spool_version spool_listing_version(const struct stat *file)
@@ -264,6 +267,18 @@ static int try_lease(int fd)
     return 0;
 }
 
+bool spool_listing_has_writer(int directory, const char *name)
+{
+    int fd = openat(directory, name, OPEN_FLAGS);
+    bool is_refused = fd >= 0 && try_lease(fd) == EAGAIN;
+
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    return is_refused &&
+           spool_directory_leases(directory) != SPOOL_LEASES_USELESS;
+}
+
 static bool is_stable_for(const struct spool_listing *l,
         const struct spool_entry *entry, uint64_t duration_ms)
 {
@@ -285,6 +300,11 @@ static enum spool_state check_complete(
                        ? SPOOL_JUST_CREATED
                        : SPOOL_READY;
     }
+    if (entry->version.size == 0 &&
+            entry->version.modified_ns / 1000000000 + EMPTY_S >
+                    (uint64_t)time(NULL)) {
+        return SPOOL_EMPTY;
+    }
     return is_stable_for(l, entry, SPOOL_SETTLE_MS) ? SPOOL_READY
            : entry->has_changed                     ? SPOOL_BEING_WRITTEN
                                                     : SPOOL_SETTLING;
@@ -293,8 +313,7 @@ static enum spool_state check_complete(
 int spool_listing_open(
         const struct spool_listing *l, int directory, struct spool_entry *entry)
 {
-    int fd = openat(directory, entry->name,
-            O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
+    int fd = openat(directory, entry->name, OPEN_FLAGS);
     struct stat file;
 
     entry->state = fd >= 0 && fstat(fd, &file) == 0

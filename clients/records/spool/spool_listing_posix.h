@@ -7,7 +7,8 @@
  * are available only to the file's owner and to root, and say nothing about other hosts. Without
  * them, a file is complete once its size and modification time have stayed the same for
  * SPOOL_SETTLE_MS. That time is measured on our monotonic clock, so the clock of a file server
- * does not matter, and it runs for all files of a listing at once. */
+ * does not matter, and it runs for all files of a listing at once. An empty file is the exception:
+ * `job > file` may write nothing for a long time, so the file must be a day old. */
 #pragma once
 
 #include <sys/stat.h>
@@ -29,6 +30,7 @@ enum spool_state {
     SPOOL_UNREADABLE,
     SPOOL_UNMOVABLE,
     /* Entries that are ignored. */
+    SPOOL_EMPTY, /* it may have a writer that cannot be detected */
     SPOOL_HIDDEN,
     SPOOL_TEMPORARY,
     SPOOL_NOT_INCLUDED,
@@ -81,6 +83,9 @@ bool spool_listing_refresh(struct spool_listing *l, int directory);
  * changing the entry's state to the obstacle. */
 int spool_listing_open(const struct spool_listing *l, int directory,
         struct spool_entry *entry);
+
+/* True if a lease shows that a program has the file open for writing. */
+bool spool_listing_has_writer(int directory, const char *name);
 
 /* True if the file should be sent, but cannot be. */
 bool spool_listing_is_blocked(const struct spool_entry *entry);

@@ -29,6 +29,10 @@ static const struct {
         [SPOOL_UNREADABLE] = {"cannot read ", ": ", "files cannot be read"},
         [SPOOL_UNMOVABLE] = {"cannot rename ",
                 " in order to send it: ", "files cannot be renamed"},
+        [SPOOL_EMPTY] = {"ignoring ",
+                " until it has contents or is a day old, because its writers "
+                "cannot be detected here",
+                "empty files are ignored"},
         [SPOOL_HIDDEN] = {"ignoring ", ", because its name begins with a dot",
                 "hidden files are ignored"},
         [SPOOL_TEMPORARY] = {"ignoring ",

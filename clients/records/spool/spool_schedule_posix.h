@@ -16,8 +16,8 @@ enum {
 struct spool_schedule {
     struct spool_version version; /* of the directory at the latest listing */
     uint64_t earliest_ms; /* no listing is due before this time */
-    uint64_t
-            latest_ms; /* a listing is due at this time, even without a change */
+    /* A listing is due at this time, even without a change. */
+    uint64_t latest_ms;
     uint64_t pause_ms;
 };
 

@@ -51,7 +51,8 @@ struct spool_file *spool_taken_at(const struct spool_taken *t, size_t index)
 }
 
 /* When the last slot is used, the files move to the front of an array twice their number. */
-static void append(struct spool_taken *t, const char *name, uint64_t begin)
+static void append(struct spool_taken *t, const char *name, uint64_t begin,
+        uint64_t serial)
 {
     struct spool_file *file;
 
@@ -64,7 +65,8 @@ static void append(struct spool_taken *t, const char *name, uint64_t begin)
         t->slots = xrealloc(t->slots, t->capacity * sizeof(*file));
     }
     file = &t->slots[t->first + t->count++];
-    *file = (struct spool_file){.begin = begin, .end = UINT64_MAX};
+    *file = (struct spool_file){
+            .begin = begin, .end = UINT64_MAX, .serial = serial};
     (void)snprintf(file->name, sizeof(file->name), "%s", name);
 }
 
@@ -90,7 +92,7 @@ bool spool_taken_load(struct spool_taken *t, int directory)
     }
     while ((errno = 0, entry = readdir(list)) != NULL) {
         if (parse_name(entry->d_name, &begin, &serial)) {
-            append(t, entry->d_name, begin);
+            append(t, entry->d_name, begin, serial);
             t->serial = serial > t->serial ? serial : t->serial;
         }
     }
@@ -124,8 +126,22 @@ bool spool_taken_push(struct spool_taken *t, int directory, const char *name,
     if (renameat(directory, name, directory, taken) != 0) {
         return false;
     }
-    append(t, taken, begin);
-    t->serial++;
+    append(t, taken, begin, ++t->serial);
+    return true;
+}
+
+bool spool_taken_renumber(
+        struct spool_file *file, int directory, uint64_t begin)
+{
+    char name[SPOOL_NAME_BYTES];
+
+    (void)snprintf(name, sizeof(name), SPOOL_TAKEN_PREFIX "%020" PRIu64 "%s",
+            begin, file->name + strlen(SPOOL_TAKEN_PREFIX) + NUMBER_BYTES);
+    if (renameat(directory, file->name, directory, name) != 0) {
+        return false;
+    }
+    memcpy(file->name, name, sizeof(name));
+    file->begin = begin;
     return true;
 }
 
@@ -146,5 +162,6 @@ bool spool_taken_undo(struct spool_taken *t, int directory)
         return false;
     }
     t->count--;
+    t->serial--;
     return true;
 }

@@ -2,17 +2,21 @@
  *
  * A taken file is called .sent-RECORDS-SERIAL-NAME. RECORDS is the number of records that the
  * source sent before this file. SERIAL numbers the files, since some may have no records. NAME is
- * the former name, and is left out if it is too long. Every operation on the queue takes
- * amortised constant time. */
+ * the former name, and is left out if it is too long. RECORDS is SPOOL_UNNUMBERED while a file
+ * that an earlier command took waits for its turn. Every operation on the queue takes amortised
+ * constant time. */
 #pragma once
 
-#include "clients/records/spool/spool_directory_posix.h"
+#include "clients/records/spool/spool_listing_posix.h"
 #include "clients/records/spool/spool_names_posix.h"
+
+#define SPOOL_UNNUMBERED UINT64_MAX
 
 struct spool_file {
     uint64_t begin; /* RECORDS */
     uint64_t end; /* RECORDS of the next file; UINT64_MAX until it is read */
-    uint64_t size; /* in bytes, when it was opened for sending */
+    uint64_t serial;
+    struct spool_version version; /* when it was opened for sending */
     char name[SPOOL_NAME_BYTES];
 };
 
@@ -36,6 +40,11 @@ struct spool_file *spool_taken_at(const struct spool_taken *t, size_t index);
  * errno on failure. */
 bool spool_taken_push(struct spool_taken *t, int directory, const char *name,
         uint64_t begin, bool keeps_name);
+
+/* Changes RECORDS in the name of a file, without syncing the directory. Returns false and sets
+ * errno on failure. */
+bool spool_taken_renumber(
+        struct spool_file *file, int directory, uint64_t begin);
 
 /* Forgets the oldest file. */
 void spool_taken_pop(struct spool_taken *t);
