@@ -16,11 +16,13 @@
 
 #include "base/text/xmalloc.h"
 #include "base/files/writeback_posix.h"
-#include "clients/commands/cli.h"
+#include "clients/commands/cmd.h"
 
 enum {
     BUFFER_BYTES = 256 << 10, /* also of each pipe, if the system allows it */
     COPY_BYTES = 32 << 10,
+    /* Silence for this long after the program's exit is reported. */
+    LINGER_MS = 2000,
     EXIT_NOT_EXECUTABLE = 126, /* as shells, env and timeout report it */
     EXIT_NOT_FOUND = 127,
 };
@@ -29,6 +31,7 @@ struct run {
     const struct filter *filter;
     struct filter_outcome outcome; /* counts the input as it is buffered */
     bool has_exited;
+    bool has_reported_lingering;
     int to; /* the program's standard input; -1 = closed */
     int unread_fd; /* the program's end of that pipe, which shows what it has not read */
     int from; /* the program's standard output; -1 = closed */
@@ -332,6 +335,16 @@ static int take_status(struct run *r, struct error *err)
                              r->filter->command[0]);
 }
 
+static void report_lingering(struct run *r)
+{
+    r->has_reported_lingering = true;
+    (void)cmd_fail(0,
+            "%s has exited, but a process that it started still has its output "
+            "open, and the pipe waits for that process; if it is meant to keep "
+            "running, start it with >/dev/null",
+            r->filter->command[0]);
+}
+
 /* A program that has closed its output may still read its input, and a child of a program that
  * has exited may still write output. */
 static int exchange(struct run *r, struct error *err)
@@ -342,8 +355,11 @@ static int exchange(struct run *r, struct error *err)
         struct pollfd fds[] = {{r->from, POLLIN, 0}, {r->to, POLLOUT, 0},
                 {r->has_exited ? -1 : r->filter->supervisor->fd, POLLIN, 0},
                 {r->filter->stop_fd, POLLIN, 0}};
+        bool may_linger = r->has_exited && !r->has_reported_lingering;
 
-        (void)poll(fds, 4, -1);
+        if (poll(fds, 4, may_linger ? LINGER_MS : -1) == 0) {
+            report_lingering(r);
+        }
         if (fds[0].revents != 0) {
             rc = take_output(r, err);
         }

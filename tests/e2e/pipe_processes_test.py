@@ -135,6 +135,17 @@ class Processes(OneNode):
         pipe.wait()
         self.assertFalse(any(map(is_running, background)))
 
+    def test_background_process_that_holds_the_output_is_reported(self):
+        sink = self.sink(1)
+        pipe = self.run_script(f"{SLEEPER} & cat")
+        wait_until("it is reported", lambda: "start it with >/dev/null" in pipe.said())
+        pipe.process.terminate()
+        pipe.wait()
+        self.all_exit(self.started(1))
+        self.end_well(self.pipe(1, "sh", "-c", f"{SLEEPER} >/dev/null & cat", self.pids), sink)
+        os.kill(self.started(2)[1], signal.SIGKILL)
+        self.assertEqual(self.lines(), [b"a"])
+
     def test_background_process_may_finish_after_the_end_of_the_input(self):
         sink = self.sink(1)
         self.end_well(self.run_script(f"{SLEEPER} > /dev/null & cat"), sink)
@@ -143,13 +154,17 @@ class Processes(OneNode):
         os.kill(background, signal.SIGKILL)
 
     def test_killed_supervisor_is_reported(self):
-        self.output()
+        sink = self.sink(1)
         pipe = self.run_script(f"exec {SLEEPER}")
         (program,) = self.started(1)
-        self.addCleanup(os.kill, program, signal.SIGKILL)
-        os.kill(self.supervisor_of(pipe.process), signal.SIGKILL)
-        self.assertEqual(pipe.wait(), NO)
+        try:
+            os.kill(self.supervisor_of(pipe.process), signal.SIGKILL)
+            self.assertEqual(pipe.wait(), NO)
+        finally:
+            os.kill(program, signal.SIGKILL)
         self.assertIn("the supervisor process of sh was killed", pipe.said())
+        self.end_well(self.pipe(1, "cat"), sink)
+        self.assertEqual(self.lines(), [b"a"])
 
     def test_first_process_of_a_container_reaps_orphans(self):
         inside = ["unshare", "--user", "--map-root-user", "--pid", "--fork", "--kill-child",
