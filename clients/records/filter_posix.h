@@ -31,10 +31,10 @@ struct filter {
 struct filter_outcome {
     int status; /* as waitpid reports it */
     uint64_t records; /* in the input */
-    uint64_t
-            bytes; /* of the input, including the CSV header and the terminators */
-    uint64_t
-            unread_bytes; /* at the end of the input, which the program did not read */
+    /* The size of the input, including the CSV header and the terminators. */
+    uint64_t bytes;
+    /* The bytes at the end of the input that the program did not read. */
+    uint64_t unread_bytes;
 };
 
 /* Returns ERR_INVALID if there is no such program, or if it may not be executed. */

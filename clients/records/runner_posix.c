@@ -20,11 +20,11 @@ enum {
     RETRY_MS = 1000,
     RETRY_MAX_MS = 60000,
     WAIT_MS = 50, /* between two checks for room or for a lock */
-    SHUTDOWN_MS =
-            1000, /* from a signal for the program to the one for the pipe */
+    /* The time from a signal for the program to the signal for the pipe. */
+    SHUTDOWN_MS = 1000,
     UNREAD_EVERY_MS = 60000, /* between two reports of unread input */
-    EXIT_TIMED_OUT =
-            124, /* from here on, exit codes are those of timeout and of shells */
+    /* From here on, exit codes are those of timeout and of shells. */
+    EXIT_TIMED_OUT = 124,
 };
 
 /* Waits for up to `for_ms`. Returns true if the thread must exit. */
@@ -197,11 +197,9 @@ static void note_unread(struct runner *r)
     if (run->unread_bytes > 0 && r->unread.due_ms == 0) {
         (void)cmd_fail(0,
                 "%s exited with %d without reading the last %s of its input "
-                "(%s "
-                "record%s, %s); the unread records count as processed, so "
-                "unless "
-                "that is intended, make the program read to the end of its "
-                "input",
+                "(%s record%s, %s); the unread records count as processed, so "
+                "unless that is intended, make the program read to the end of "
+                "its input",
                 program_of(r), WEXITSTATUS(run->status),
                 format_bytes(run->unread_bytes, text[0]),
                 format_count(run->records, text[1]),

@@ -16,8 +16,8 @@
 #include "base/error.h"
 
 #define SET_ASIDE_DIRECTORY "failed"
-#define SET_ASIDE_PENDING                                                      \
-    "failed-[0-9]*-[0-9]*" /* matches a file that is not published yet */
+/* Matches the name of a file that is not published yet. */
+#define SET_ASIDE_PENDING "failed-[0-9]*-[0-9]*"
 
 enum {
     SET_ASIDE_NAME_BYTES = 128,
