@@ -568,6 +568,8 @@ static int rotate(struct sink_dir *dir, struct error *err)
     if (refers_to(AT_FDCWD, dir->path, 0, dir->fd)) {
         return 0;
     }
+    /* A later sync would reach only the new directory. The old one may have been removed. */
+    (void)sink_dir_sync(dir, NULL);
     dir->fd = -1;
     dir->hidden_fd = -1;
     rc = sink_dir_open(dir, &cause);
