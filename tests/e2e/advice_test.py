@@ -3,6 +3,7 @@ says, and must then have what it wanted. `Collected` fails for advice that no te
 
 import ast
 import glob
+import gzip
 import json
 import os
 import re
@@ -80,8 +81,19 @@ ELSEWHERE = (
     "but not its lines before the error, and start again",  # spool_test.py
     "the file keys is damaged: copy that of another node",  # keys_test.py
     "set the same number on all nodes",  # health_test.py
-    "is still being written; start again when it is complete",  # spool_test.py
-    "are committed; start again for the next files",
+    "make sure that no other command sends its files",  # spool_test.py
+    "run the command again to resume them",  # spool_test.py
+    "run the command again to send the remaining files",  # spool_test.py
+    "run the command again when the cause is resolved, or use --follow",  # spool_test.py
+    "stop what is left of the program, and start the pipe again",  # pipe_processes_test.py
+    "start it with >/dev/null",  # pipe_processes_test.py
+    "move its files elsewhere, or raise the limit",  # pipe_failures_test.py
+    "correct the records, send them to %s again",  # pipe_failures_test.py
+    "open the source with a name",  # library_positions_test.py
+    "use another --name, or run: weft forget source",  # name_table_test.py
+    "cannot remove names; upgrade it first",  # name_table_test.py
+    "run sinks on fewer nodes",  # tables_test.c
+    "start a sink and send again",  # commit_limits_test.c
     "the system has no random numbers: give --seed N",  # sim_test.py
     "for the local socket: %s; set node.socket",  # as Starts.test_a_taken_path
 )
@@ -486,6 +498,33 @@ class Records(Advice):
         path = self.path("rows.json", json.dumps(rows, indent=2))
         said = self.pasted(node, "words", path, "--json", "id")
         self.assertEqual([json.loads(line) for line in said.splitlines()], rows)
+
+    def test_data_after_a_compressed_file(self):
+        node = self.cluster.node(1).start()
+        packed = gzip.compress(b"madder\n")
+        sink = self.spawn(node, "recv", "words")
+        self.refused(node, "remove that data, or send it as a separate file", "send", "words",
+                     self.path("both.gz", packed + b"indigo\n"))
+        sink.wait(30)
+        files = self.path("first.gz", packed), self.path("rest", "indigo\n")
+        self.assertEqual(self.flows(node, "words", *files), b"madder\nindigo\n")
+
+    def test_json_number_with_a_leading_zero(self):
+        node = self.cluster.node(1).start()
+        self.spawn(node, "recv", "refused", "--follow")
+        self.refused(node, "remove it, or write a string", "send", "refused", "--json", "k",
+                     input=b'{"k":007}\n')
+        corrected = b'{"k":7}\n{"k":"007"}\n'
+        self.assertEqual(self.flows(node, "words", "--json", "k", input=corrected), corrected)
+
+    def test_name_is_forgotten_on_a_node_with_a_data_dir(self):
+        with_disk = self.cluster.node(1, **{"node.data_dir": self.path("data")}).start()
+        self.spawn(with_disk, "recv", "words", "--follow", "--commit-to", self.path("out"))
+        self.works(with_disk, "send", "words", "--name", "import", input=b"loom\n")
+        without = self.cluster.node(2).start()
+        agree([with_disk, without], [1, 2])
+        self.refused(without, "use a node that has one", "forget", "source", "words", "import")
+        self.works(with_disk, "forget", "source", "words", "import")
 
     def test_spreadsheets(self):
         node, path = self.cluster.node(1).start(), self.path("sales.xlsx")

@@ -32,6 +32,7 @@ class Forget(Names):
         refused = self.send(self.nodes[1], b"tuesday\n", "--name", "import")
         self.assertEqual(refused.returncode, NO)
         self.assertIn(f"weft forget source {self.stage()} import", refused.stderr.decode())
+        self.send_as(2, "another", [b"tuesday"])
 
         forgotten = self.forget(3, "import", "-o", "json")
         self.assertEqual(forgotten.returncode, DONE, forgotten.stderr)
@@ -42,7 +43,7 @@ class Forget(Names):
         self.assertIn('has no source named "import"', again.stderr.decode())
 
         self.send_as(2, "import", [b"tuesday"])
-        self.assertEqual(lines_in(self.dirs[0]), [b"monday", b"tuesday"])
+        self.assertEqual(lines_in(self.dirs[0]), [b"monday", b"tuesday", b"tuesday"])
 
     def test_a_name_in_use_stays(self):
         self.sink(1, None, "--follow")
@@ -139,6 +140,13 @@ class TablesOfEarlierRelease(Names):
         refused = self.forget(1, "import")
         self.assertEqual(refused.returncode, NO)
         self.assertIn("upgrade it first", refused.stderr.decode())
+        settings = {key: value for key, value in self.settings.items() if key != "weft"}
+        for number in (2, 3):
+            self.nodes[number - 1].stop()
+            self.nodes[number - 1] = self.cluster.node(number, **settings, **{
+                "node.data_dir": self.nodes[number - 1].settings["node.data_dir"]}).start()
+            agree(self.nodes, (1, 2, 3))
+        wait_until("the name is removed", lambda: self.forget(1, "import").returncode == DONE)
 
     def test_a_name_without_a_position_resumes_by_count_and_is_verified_afterwards(self):
         self.start_again(upgraded=(1, 2, 3))

@@ -105,8 +105,9 @@ class SettingAside(Reported):
         self.assertIn("were set aside", job(b"a\n", NO))
         for path in pathlib.Path(self.path("pipe1/failed")).iterdir():
             path.unlink()
-        job(b"b\n", DONE)
-        self.assertEqual(self.lines(), [b"a", b"b"])
+        corrected = large.replace(b"bad", b"good")
+        job(corrected, DONE)
+        self.assertEqual(joined(self.lines()), b"a\n" + corrected)
 
     def test_crash_after_the_commit_point_does_not_process_the_input(self):
         """Builds the directory that such a crash leaves. The file's name is already in use."""

@@ -195,6 +195,7 @@ TEST(sources_without_sinks_fail_only_if_their_stage_is_evicted)
     struct recvs all;
     struct world *w = begin(&all);
     const size_t waiting = COMMIT_STAGES_MAX - 1;
+    size_t failed = 0;
     size_t sources;
 
     start_sinks(w, 0, COMMIT_STAGES_MAX);
@@ -216,6 +217,13 @@ TEST(sources_without_sinks_fail_only_if_their_stage_is_evicted)
                     says(w, i, no_room));
     }
     expect_commit(w, long_name(STAGES - 1).text);
+
+    /* As the message advises, a failed source starts again after its sink. */
+    while (world_program(w, sources + failed)->state != WORLD_FAILED) {
+        failed++;
+    }
+    start_sinks(w, failed, 1);
+    expect_commit(w, long_name(failed).text);
     end(&all);
 }
 

@@ -115,6 +115,16 @@ TEST_WITH(
     assert_int_equal(action.type, COMMIT_LOG);
     assert_non_null(strstr(action.text, "exceed 1 MiB"));
     assert_true(commit_deadline_ms(&l->commit) > 5000);
+
+    /* As the message advises, the sinks now run on fewer nodes. */
+    for (size_t i = 0; i < COMMIT_STAGES_MAX; i++) {
+        commit_set_places(&l->commit,
+                &(struct shuffle_cut_placement){l->sinks[i].stage,
+                        {2, bytes_of(packed, SHUFFLE_SINK_BYTES)}},
+                1);
+    }
+    commit_store_state(&l->commit, l->commit.store_ms);
+    assert_true(l->commit.is_storing);
 }
 
 /* An epoch whose range was dropped is unknown; it must never be reported as aborted. */
