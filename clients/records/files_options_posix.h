@@ -4,7 +4,7 @@
 #include "clients/c/weft.h"
 #include "clients/formats/magic.h"
 #include "clients/formats/rows.h"
-#include "clients/records/spool_posix.h"
+#include "clients/records/spool/spool_posix.h"
 
 struct cli;
 

@@ -1,7 +1,7 @@
 /* The program `weft`: parses the command line and runs the command. */
 #include <signal.h>
 
-#include "clients/records/pipe_posix.h"
+#include "clients/records/pipe/pipe_posix.h"
 #include "clients/records/recv_posix.h"
 #include "clients/records/send_posix.h"
 #include "node/program/program.h"

@@ -38,6 +38,7 @@ ARROWS = {
     "clients/records/spool": ["base/files", "clients/protocol"],
     "clients/records": ["clients/records/spool", "clients/commands", "clients/c",
                         "clients/formats"],
+    "clients/records/pipe": ["clients/records"],
     "node/checkpoint": ["base/text", "shuffle/state"],
     "node/commit": ["node/checkpoint"],
     "node/placement": ["node/checkpoint"],
@@ -47,7 +48,7 @@ ARROWS = {
     "node/daemon": ["base/files", "node/http"],
     "node/sim": ["node/core"],
     "node/sim/scenario": ["node/sim"],
-    "node/program": ["node/daemon", "node/sim/scenario", "clients/records"],
+    "node/program": ["node/daemon", "node/sim/scenario", "clients/records/pipe"],
 }
 
 # Each outside library, and the only files that may include it; one asks them all

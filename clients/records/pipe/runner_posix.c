@@ -1,4 +1,4 @@
-#include "clients/records/runner_posix.h"
+#include "clients/records/pipe/runner_posix.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,5 +1,5 @@
 #define _GNU_SOURCE /* pipe2, splice */
-#include "clients/records/filter_posix.h"
+#include "clients/records/pipe/filter_posix.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,5 +1,5 @@
 #define _GNU_SOURCE /* environ, program_invocation_name, syscall */
-#include "clients/records/supervisor_posix.h"
+#include "clients/records/pipe/supervisor_posix.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "clients/protocol/client_posix.h"
-#include "clients/records/descendants_posix.h"
+#include "clients/records/pipe/descendants_posix.h"
 
 enum {
     TERM_MS = 2000, /* from SIGTERM to SIGKILL */

@@ -1,5 +1,5 @@
 #define _GNU_SOURCE /* syscall */
-#include "clients/records/descendants_posix.h"
+#include "clients/records/pipe/descendants_posix.h"
 
 #include <fcntl.h>
 #include <signal.h>

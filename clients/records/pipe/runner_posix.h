@@ -10,9 +10,9 @@
 #pragma once
 
 #include "clients/protocol/client_posix.h"
-#include "clients/records/filter_posix.h"
-#include "clients/records/set_aside_posix.h"
-#include "clients/records/spool_posix.h"
+#include "clients/records/pipe/filter_posix.h"
+#include "clients/records/pipe/set_aside_posix.h"
+#include "clients/records/spool/spool_posix.h"
 
 #define RUNNER_OUTPUT "output"
 

@@ -1,4 +1,4 @@
-#include "clients/records/pipe_posix.h"
+#include "clients/records/pipe/pipe_posix.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -22,7 +22,7 @@
 #include "clients/commands/cmd.h"
 #include "clients/commands/settings_posix.h"
 #include "clients/protocol/client_posix.h"
-#include "clients/records/runner_posix.h"
+#include "clients/records/pipe/runner_posix.h"
 #include "clients/records/send_posix.h"
 
 enum {

@@ -1,5 +1,5 @@
 #define _GNU_SOURCE /* sync_file_range */
-#include "clients/records/spool_posix.h"
+#include "clients/records/spool/spool_posix.h"
 
 #include <assert.h>
 #include <errno.h>

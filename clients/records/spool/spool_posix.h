@@ -10,7 +10,7 @@
  * Crash safety. RECORDS is the number of records that the source sent before the file, so after a
  * crash the next command knows how many records to skip. Before a file's first record is sent,
  * its contents are synced, and its rename is either synced or covered by a durable plan
- * (spool/spool_plan_posix.h). The directory is synced before files are removed, so the oldest
+ * (spool_plan_posix.h). The directory is synced before files are removed, so the oldest
  * taken file always has its new name on disk.
  *
  * A taken file may be changed or removed while no command runs. The next command therefore trusts

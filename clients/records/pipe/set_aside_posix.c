@@ -1,4 +1,4 @@
-#include "clients/records/set_aside_posix.h"
+#include "clients/records/pipe/set_aside_posix.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -7,7 +7,7 @@
 
 #include "base/error.h"
 #include "clients/c/weft.h"
-#include "clients/records/supervisor_posix.h"
+#include "clients/records/pipe/supervisor_posix.h"
 
 struct cli;
 
