@@ -1,0 +1,199 @@
+/* Creates, renames, removes and publishes the files of a sink's directory. */
+#define _GNU_SOURCE /* renameat2 */
+#include <stdio.h>
+#include <string.h>
+
+#include "clients/c/files/sink_dir_internal_posix.h"
+
+/* --- unfinished files --- */
+
+/* Between open and flock, another process may mistake the new file for a leftover and remove it.
+ * The name exists already if the directory was replaced by a copy of itself. */
+int sink_dir_create(struct sink_dir *dir, struct sink_file *file,
+        const char *name, bool waits, struct error *err)
+{
+    int rc = SINK_GONE;
+
+    sink_dir_name_file(file, name, false);
+    for (int i = 0; i < ATTEMPTS_MAX && rc == SINK_GONE; i++) {
+        if (sink_dir_follow(dir, err) != 0) {
+            return ERR_IO;
+        }
+        rc = sink_dir_open_locked(dir, file, O_CREAT | O_EXCL, waits, err);
+        if (rc < 0 && errno == EEXIST &&
+                unlinkat(parent_of(dir, file), name, 0) == 0) {
+            rc = SINK_GONE;
+        }
+    }
+    return rc == SINK_GONE ? sink_dir_fail_file(dir, "create", file, err) : rc;
+}
+
+int sink_dir_rename(struct sink_dir *dir, struct sink_file *file,
+        const char *name, struct error *err)
+{
+    for (int i = 0; i < ATTEMPTS_MAX; i++) {
+        int parent;
+
+        if (sink_dir_refresh(dir, file, err) != 0) {
+            return ERR_IO;
+        }
+        parent = parent_of(dir, file);
+        if (renameat(parent, file->name, parent, name) == 0) {
+            (void)snprintf(file->name, sizeof(file->name), "%s", name);
+            return 0;
+        }
+        if (!is_missing(errno)) {
+            break;
+        }
+    }
+    return sink_dir_fail_file(dir, "rename", file, err);
+}
+
+int sink_dir_remove(
+        const struct sink_dir *dir, struct sink_file *file, struct error *err)
+{
+    if (unlinkat(parent_of(dir, file), file->name, 0) != 0 &&
+            !is_missing(errno)) {
+        return sink_dir_fail_file(dir, "remove", file, err);
+    }
+    sink_dir_release(file);
+    return 0;
+}
+
+/* --- committed files --- */
+
+/* The existing file belongs to another cluster, or to one that has lost its `data_dir` and
+ * numbers its epochs from 1 again. */
+static int fail_exists(
+        const struct sink_dir *dir, const char *name, struct error *err)
+{
+    errno = EEXIST;
+    return error_set(err, ERR_IO,
+            "%.300s/%s exists already, and is not overwritten; did another "
+            "cluster write it? choose another directory",
+            dir->path, name);
+}
+
+static void add_suffix(const struct sink_dir *dir, const char *name,
+        char full_name[static SINK_DIR_NAME_BYTES])
+{
+    (void)snprintf(full_name, SINK_DIR_NAME_BYTES, "%s%s", name,
+            is_output(dir) ? dir->suffix : "");
+}
+
+struct duplicate_search {
+    const struct sink_dir *dir;
+    const char *name; /* without a suffix */
+    struct error *err;
+};
+
+static int reject_duplicate(void *context, const char *name, bool is_legacy)
+{
+    const struct duplicate_search *search = context;
+    char bare_name[COMMIT_NAME_BYTES];
+    struct commit_file file;
+
+    (void)is_legacy;
+    if (!commit_files_parse_output(&file, search->dir->stage, name)) {
+        return 0;
+    }
+    commit_files_final_name(&file, bare_name);
+    return strcmp(bare_name, search->name) == 0
+                   ? fail_exists(search->dir, name, search->err)
+                   : 0;
+}
+
+/* Only a listing finds a file with another suffix. New epochs are higher than all that were in
+ * the directory, so ordinary commits need no listing. */
+int sink_dir_check_unused(
+        const struct sink_dir *dir, const char *name, struct error *err)
+{
+    struct duplicate_search search = {dir, name, err};
+    char full_name[SINK_DIR_NAME_BYTES];
+    struct commit_file file;
+
+    add_suffix(dir, name, full_name);
+    if (faccessat(dir->fd, full_name, F_OK, AT_SYMLINK_NOFOLLOW) == 0) {
+        return fail_exists(dir, full_name, err);
+    }
+    if (!is_missing(errno)) {
+        return sink_dir_fail(dir, "create", full_name, err);
+    }
+    return commit_files_parse_final(&file, dir->stage, name) &&
+                           file.epoch <= dir->highest_epoch
+                   ? sink_dir_list_entries(
+                             dir, dir->fd, reject_duplicate, &search, err)
+                   : 0;
+}
+
+/* File systems without RENAME_NOREPLACE, such as NFS, return EINVAL. The caller has checked the
+ * name, which contains stage, epoch and node, so that no other process creates it. */
+static int rename_to_unused(const struct sink_dir *dir,
+        const struct sink_file *file, const char *name)
+{
+    int parent = parent_of(dir, file);
+
+    if (renameat2(parent, file->name, dir->fd, name, RENAME_NOREPLACE) == 0) {
+        return 0;
+    }
+    return errno == EINVAL || errno == ENOSYS
+                   ? renameat(parent, file->name, dir->fd, name)
+                   : -1;
+}
+
+struct link_search {
+    const struct sink_dir *dir;
+    const struct sink_file *file;
+};
+
+static int find_link(void *context, const char *name, bool is_legacy)
+{
+    const struct link_search *search = context;
+    struct commit_file parsed;
+
+    (void)is_legacy;
+    return commit_files_parse_output(&parsed, search->dir->stage, name) &&
+           refers_to(search->dir->fd, name, AT_SYMLINK_NOFOLLOW,
+                   search->file->fd);
+}
+
+/* On a file system without a journal, a power failure between the syncs of the two directories
+ * leaves a published file with both of its names. */
+static bool is_published(
+        const struct sink_dir *dir, const struct sink_file *file)
+{
+    struct link_search search = {dir, file};
+    struct stat status;
+
+    return fstat(file->fd, &status) == 0 && status.st_nlink > 1 &&
+           sink_dir_list_entries(dir, dir->fd, find_link, &search, NULL) == 1;
+}
+
+int sink_dir_publish(struct sink_dir *dir, struct sink_file *file,
+        const char *name, struct error *err)
+{
+    char full_name[SINK_DIR_NAME_BYTES];
+
+    add_suffix(dir, name, full_name);
+    for (int i = 0; i < ATTEMPTS_MAX; i++) {
+        if (sink_dir_refresh(dir, file, err) != 0) {
+            return ERR_IO;
+        }
+        if (is_published(dir, file)) {
+            return sink_dir_remove(dir, file, err);
+        }
+        if (sink_dir_check_unused(dir, name, err) != 0) {
+            return ERR_IO;
+        }
+        if (rename_to_unused(dir, file, full_name) == 0) {
+            dir->needs_sync = true;
+            sink_dir_release(file);
+            return 0;
+        }
+        if (!is_missing(errno)) {
+            break;
+        }
+    }
+    return errno == EEXIST ? fail_exists(dir, full_name, err)
+                           : sink_dir_fail(dir, "create", full_name, err);
+}

@@ -1,0 +1,88 @@
+/* Functions that the three parts of sink_dir_posix.h share. Calls go in one direction:
+ *
+ *     sink_dir_files_posix.c ──► sink_dir_rotation_posix.c ──► sink_dir_posix.c */
+#pragma once
+
+#include <errno.h>
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "clients/c/files/sink_dir_posix.h"
+
+enum {
+    /* How often an operation is tried while other processes remove what it needs. */
+    ATTEMPTS_MAX = 16,
+};
+
+static inline bool is_output(const struct sink_dir *dir)
+{
+    return dir->suffix != NULL;
+}
+
+static inline int parent_of(
+        const struct sink_dir *dir, const struct sink_file *file)
+{
+    return is_output(dir) && !file->is_legacy ? dir->hidden_fd : dir->fd;
+}
+
+/* NFS reports a file or directory that another host has removed as ESTALE. */
+static inline bool is_missing(int reason)
+{
+    return reason == ENOENT || reason == ESTALE;
+}
+
+static inline void close_descriptor(int *fd)
+{
+    int reason = errno;
+
+    if (*fd >= 0) {
+        (void)close(*fd);
+        *fd = -1;
+    }
+    errno = reason;
+}
+
+/* True if `name` in the directory `parent` refers to the open file `fd`. */
+static inline bool refers_to(int parent, const char *name, int flags, int fd)
+{
+    struct stat entry;
+    struct stat file;
+
+    return fstatat(parent, name, &entry, flags) == 0 && fstat(fd, &file) == 0 &&
+           file.st_ino == entry.st_ino && file.st_dev == entry.st_dev;
+}
+
+static inline bool contains_file(int parent, const struct sink_file *file)
+{
+    return refers_to(parent, file->name, AT_SYMLINK_NOFOLLOW, file->fd);
+}
+
+/* Some file systems, such as CIFS, cannot sync a directory and return EINVAL. */
+static inline int sync_directory(int fd)
+{
+    return fsync(fd) != 0 && errno != EINVAL ? -1 : 0;
+}
+
+/* Works like sink_dir_list, but lists only `fd`: the directory or its subdirectory. */
+int sink_dir_list_entries(const struct sink_dir *dir, int fd,
+        int (*visit)(void *context, const char *name, bool is_legacy),
+        void *context, struct error *err);
+
+/* Opens the subdirectory again, and creates it if it is missing. */
+int sink_dir_open_hidden(struct sink_dir *dir, struct error *err);
+
+/* Closes the directory and its subdirectory, but leaves the tracked files open. */
+void sink_dir_close_directories(struct sink_dir *dir);
+
+/* Sets the name of a closed file. */
+void sink_dir_name_file(
+        struct sink_file *file, const char *name, bool is_legacy);
+
+/* Opens and locks a file whose name is set. Returns enum sink_lock, or ERR_IO. */
+int sink_dir_open_locked(const struct sink_dir *dir, struct sink_file *file,
+        int flags, bool waits, struct error *err);
+
+/* Follows a rotation, and restores the file if it has been deleted. */
+int sink_dir_refresh(
+        struct sink_dir *dir, struct sink_file *file, struct error *err);
