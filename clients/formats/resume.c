@@ -27,7 +27,7 @@ void resume_close(struct resume *r)
     r->hash = NULL;
 }
 
-bool resume_expect(struct resume *r, struct bytes position)
+bool resume_expect(struct resume *r, struct bytes position, uint64_t records)
 {
     struct reader reader = reader_of(position);
     struct bytes magic = reader_take(&reader, sizeof(MAGIC) - 1);
@@ -38,10 +38,21 @@ bool resume_expect(struct resume *r, struct bytes position)
     r->committed.offset = reader_u64le(&reader);
     r->committed.hash = reader_u64le(&reader);
     r->committed.line_max = reader_u32le(&reader);
+    r->committed_records = records;
     r->is_verifying = position.size == RESUME_POSITION_BYTES &&
                       bytes_equal_text(magic, MAGIC) &&
                       r->committed.line_max > 0;
     return r->is_verifying;
+}
+
+void resume_count(struct resume *r, size_t size)
+{
+    assert(r->is_verifying);
+    if (size <= RESUME_SHORT_BYTES) {
+        r->short_records++;
+    } else {
+        r->long_records++;
+    }
 }
 
 size_t resume_limit(const struct resume *r, size_t size)
@@ -83,9 +94,11 @@ struct bytes resume_encode(const struct resume *r, const struct input *in,
         uint8_t memory[static RESUME_POSITION_BYTES])
 {
     struct writer w = writer_of(memory, RESUME_POSITION_BYTES);
+    bool follows_added_end =
+            r->added_end != 0 && r->hashed_bytes == r->added_end;
 
     writer_put(&w, bytes_text(MAGIC));
-    writer_u8(&w, r->hashed_bytes == r->added_end ? FOLLOWS_ADDED_END : 0);
+    writer_u8(&w, follows_added_end ? FOLLOWS_ADDED_END : 0);
     writer_u64le(&w, r->hashed_bytes);
     writer_u64le(&w, hash_stream_value(r->hash));
     writer_u32le(&w, (uint32_t)in->line_max);
@@ -93,7 +106,18 @@ struct bytes resume_encode(const struct resume *r, const struct input *in,
     return writer_bytes(&w);
 }
 
-int resume_verify(struct resume *r, const struct input *in, struct error *err)
+/* True if the position follows a record, and follows as many records as were committed. */
+static bool has_same_records(
+        const struct resume *r, const struct input *in, uint64_t left_out)
+{
+    return input_unread(in).size == 0 && !in->is_skipping &&
+           r->short_records <= r->committed_records &&
+           r->committed_records <=
+                   r->short_records + r->long_records + left_out;
+}
+
+enum resume_result resume_verify(struct resume *r, const struct input *in,
+        uint64_t left_out, struct error *err)
 {
     const struct resume_position *committed = &r->committed;
     char size[FORMAT_TEXT_BYTES];
@@ -102,19 +126,27 @@ int resume_verify(struct resume *r, const struct input *in, struct error *err)
     (void)format_count(
             committed->offset - (committed->follows_added_end ? 1 : 0), size);
     if (r->read_bytes < committed->offset) {
-        return error_set(err, ERR_INVALID,
+        (void)error_set(err, ERR_INVALID,
                 "it is shorter than the %s committed bytes", size);
+        return RESUME_OTHER_BYTES;
     }
-    /* Bytes of an incomplete record stay unhashed, which makes the hashes differ. */
-    resume_advance(r, in, input_unread(in).data);
+    resume_advance(r, in, in->data + in->end);
     if (hash_stream_value(r->hash) != committed->hash) {
-        return error_set(err, ERR_INVALID,
+        (void)error_set(err, ERR_INVALID,
                 committed->follows_added_end
                         ? "its first %s bytes differ, or the last committed "
                           "line, which had no line feed, has grown"
                         : "its first %s bytes differ",
                 size);
+        return RESUME_OTHER_BYTES;
+    }
+    if (!has_same_records(r, in, left_out)) {
+        (void)error_set(err, ERR_INVALID,
+                "its first %s bytes match, but are now divided into other "
+                "records",
+                size);
+        return RESUME_OTHER_RECORDS;
     }
     r->is_verifying = false;
-    return 0;
+    return RESUME_MATCHES;
 }

@@ -7,6 +7,10 @@
  *
  *   "ws", version 1, flags u8, offset u64, hash u64, line limit u32     (little-endian)
  *
+ * Flags such as --skip-lines and --csv decide how bytes are divided into records, so the number
+ * of records before the position is compared as well. Long records may or may not have been left
+ * out by --skip-long, and both counts are accepted.
+ *
  * After a crash, some committed records may follow the position. They are skipped by count. The
  * position contains the limit for the length of a line, so that --skip-long leaves out the same
  * lines among them as it did before.
@@ -25,6 +29,14 @@
 
 enum {
     RESUME_POSITION_BYTES = 24,
+    /* Every sink accepts a record of this size, so --skip-long never leaves one out. */
+    RESUME_SHORT_BYTES = 64 << 10,
+};
+
+enum resume_result {
+    RESUME_MATCHES,
+    RESUME_OTHER_BYTES,
+    RESUME_OTHER_RECORDS, /* The bytes match, but are divided into records differently. */
 };
 
 struct resume_position {
@@ -43,6 +55,11 @@ struct resume {
     uint64_t added_end;
     /* The position that the input has to match. */
     struct resume_position committed;
+    /* The number of committed records before that position. */
+    uint64_t committed_records;
+    /* The records that have been read before that position, by their size. */
+    uint64_t short_records;
+    uint64_t long_records;
     /* The committed position has not been reached and compared yet. */
     bool is_verifying;
 };
@@ -50,9 +67,12 @@ struct resume {
 void resume_init(struct resume *r);
 void resume_close(struct resume *r);
 
-/* Begins to verify the input against a committed position. Returns false if the position was
- * not stored by `weft send`. */
-bool resume_expect(struct resume *r, struct bytes position);
+/* Begins to verify the input against a committed position that follows `records` records.
+ * Returns false if the position was not stored by `weft send`. */
+bool resume_expect(struct resume *r, struct bytes position, uint64_t records);
+
+/* Counts a record of `size` bytes before the committed position. */
+void resume_count(struct resume *r, size_t size);
 
 /* How many of `size` new bytes the caller may parse now. Bytes after the committed position have
  * to wait until the bytes before it are verified. */
@@ -73,6 +93,8 @@ struct bytes resume_encode(const struct resume *r, const struct input *in,
         uint8_t memory[static RESUME_POSITION_BYTES]);
 
 /* Compares the input with the committed position, once all complete records up to that position
- * have been handled, or the input has ended before it. If they differ, the error completes the
- * sentence "The input is not the one that was committed: ...". */
-int resume_verify(struct resume *r, const struct input *in, struct error *err);
+ * have been handled, or the input has ended before it. `left_out` is the number of long lines
+ * that were skipped instead of counted. Unless the input matches, `err` describes the difference,
+ * as in "its first 6 bytes differ". */
+enum resume_result resume_verify(struct resume *r, const struct input *in,
+        uint64_t left_out, struct error *err);

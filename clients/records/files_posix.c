@@ -21,16 +21,15 @@ enum {
 
 /* --- positions of a named source (clients/formats/resume.h) --- */
 
-/* `err` holds the reason. */
-static int refuse_input(const struct files *f, struct error *err)
+static int refuse_input(
+        const struct files *f, const char *reason, struct error *err)
 {
-    const struct error reason = *err;
     const char *name = f->options->name;
 
     return error_set(err, ERR_INVALID,
             "the input is not the one that was committed as \"%s\": %s; "
             "use another --name, or run: weft forget source %s %s",
-            name, reason.text, f->options->stage, name);
+            name, reason, f->options->stage, name);
 }
 
 /* A position without committed records protects nothing, so it is ignored. */
@@ -44,12 +43,11 @@ static int expect_position(struct files *f, struct error *err)
             position.size == 0) {
         return 0;
     }
-    if (!resume_expect(&f->resume, bytes_of(position.data, position.size))) {
-        (void)error_set(err, 0,
-                "its position was stored by a program, not by weft send");
-        return refuse_input(f, err);
+    if (!resume_expect(&f->resume, bytes_of(position.data, position.size),
+                f->committed - skip)) {
+        return refuse_input(f,
+                "its position was stored by a program, not by weft send", err);
     }
-    f->verified = f->committed - skip;
     return 0;
 }
 
@@ -83,10 +81,22 @@ static void add_bytes(struct files *f, size_t size, bool is_added_end)
 
 static int verify(struct files *f, struct error *err)
 {
-    if (resume_verify(&f->resume, &f->rows.input, err) != 0) {
-        return refuse_input(f, err);
+    struct error reason;
+
+    switch (resume_verify(
+            &f->resume, &f->rows.input, f->rows.skipped, &reason)) {
+    case RESUME_OTHER_BYTES:
+        return refuse_input(f, reason.text, err);
+    case RESUME_OTHER_RECORDS:
+        return error_set(err, ERR_INVALID,
+                "cannot resume the input that was committed as \"%s\": %s, "
+                "because the flags or the files differ from the earlier "
+                "command's",
+                f->options->name, reason.text);
+    case RESUME_MATCHES:
+        break;
     }
-    f->passed = f->verified;
+    f->passed = f->resume.committed_records;
     set_line_limit(f);
     add_bytes(f, f->withheld_bytes, false);
     return 0;
@@ -407,6 +417,8 @@ static int send_next(struct files *f, struct error *err)
     }
     if (status == ROWS_HEADER) {
         take_header(f, row.record.body);
+    } else if (status == ROWS_RECORD && f->resume.is_verifying) {
+        resume_count(&f->resume, row.record.body.size);
     } else if (status == ROWS_RECORD && files_is_passing(f)) {
         f->passed++;
         set_line_limit(f);
@@ -430,10 +442,12 @@ static int end_of_input(struct files *f, struct error *err)
         return verify(f, err); /* It fails, because the input is too short. */
     }
     if (f->passed < f->committed) {
-        (void)error_set(err, 0, "it has %s records, and %s were committed",
+        struct error reason;
+
+        (void)error_set(&reason, 0, "it has %s records, and %s were committed",
                 format_count(f->passed, counts[0]),
                 format_count(f->committed, counts[1]));
-        return refuse_input(f, err);
+        return refuse_input(f, reason.text, err);
     }
     rc = rows_check_end(&f->rows, f->passed + f->records - f->headers, err);
     return rc == 0 ? 1 : rc;

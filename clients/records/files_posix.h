@@ -23,8 +23,6 @@ struct files {
     uint64_t committed;
     /* How many of the committed records have been read and skipped. */
     uint64_t passed;
-    /* How many of the committed records come before the committed position. */
-    uint64_t verified;
     /* Positions are computed for a named source that reads files, not a spool. */
     bool has_positions;
     struct resume resume;

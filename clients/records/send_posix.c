@@ -71,7 +71,8 @@ static void report_skipping(struct send *s)
 {
     const struct files *f = &s->files;
     const struct spool *spool = s->options->files.spool;
-    uint64_t unverified = spool == NULL ? f->committed - f->verified : 0;
+    uint64_t verified = f->resume.committed_records;
+    uint64_t unverified = spool == NULL ? f->committed - verified : 0;
     char count[FORMAT_TEXT_BYTES];
     struct error doubt = {""};
 
@@ -84,8 +85,8 @@ static void report_skipping(struct send *s)
         (void)error_set(&doubt, 0,
                 "; cannot verify that %s%s match this input, because no "
                 "position was committed after them",
-                f->verified == 0 ? "they" : "the last ",
-                f->verified == 0 ? "" : format_count(unverified, count));
+                verified == 0 ? "they" : "the last ",
+                verified == 0 ? "" : format_count(unverified, count));
     }
     progress_show(&s->progress, bytes_text(""));
     (void)cmd_fail(0, "skipped %s record%s already committed as \"%s\"%s",
