@@ -16,6 +16,14 @@ enum {
     PEEK_READS_MAX = 64,
 };
 
+/* Returns 0 for anything but a regular file. */
+static int64_t size_of(int fd)
+{
+    struct stat st;
+
+    return fstat(fd, &st) == 0 && S_ISREG(st.st_mode) ? st.st_size : 0;
+}
+
 void input_file_init(
         struct input_file *f, int fd, const char *name, bool decompresses)
 {
@@ -23,6 +31,7 @@ void input_file_init(
             .name = name,
             .compression =
                     decompresses ? COMPRESSION_UNDECIDED : COMPRESSION_NONE,
+            .opened_bytes = size_of(fd),
             .peek_offset = -1};
 }
 
@@ -56,6 +65,13 @@ static int read_once(struct input_file *f, struct writer *w, struct error *err)
                        ? 0
                        : error_set(err, ERR_IO, "cannot read %s: %s", f->name,
                                  strerror(errno));
+    }
+    /* A log that is rotated by copying and truncating ends in the middle of a line. */
+    if (got == 0 && size_of(f->fd) < f->opened_bytes) {
+        return error_set(err, ERR_IO,
+                "%s was truncated while it was being read, so a part of it was "
+                "not sent",
+                f->name);
     }
     f->peek_offset += f->peek_offset < 0 ? 0 : got;
     f->is_at_end = got == 0;

@@ -27,6 +27,7 @@ struct input_file {
     struct decompress decompress;
     uint8_t *buffer; /* for compressed bytes; NULL if the file has none */
     struct bytes unconsumed; /* the part of `buffer` that is still needed */
+    int64_t opened_bytes; /* the size of a regular file when it was opened, or 0 */
     bool is_at_end; /* the descriptor has reported its end */
     bool is_pending;
     /* Where pread continues, or -1 to use read, which moves the file position. */
@@ -45,8 +46,9 @@ void input_file_close(struct input_file *f);
  * blocking descriptor can be used together with poll.
  *
  * Returns INPUT_FILE_MORE, possibly with no bytes. Otherwise `size` is 0, and the result is
- * INPUT_FILE_END, ERR_INVALID for a truncated or corrupt file, or ERR_IO. After an error, the
- * bytes that follow the last line end are not a complete record. */
+ * INPUT_FILE_END, ERR_INVALID for a truncated or corrupt file, or ERR_IO, which includes a file
+ * that shrinks while it is being read. After an error, the bytes that follow the last line end
+ * are not a complete record. */
 int input_file_read(struct input_file *f, uint8_t *to, size_t capacity,
         size_t *size, struct error *err);
 
