@@ -51,16 +51,18 @@ static int expect_position(struct files *f, struct error *err)
     return 0;
 }
 
-/* Committed records are read with a limit that has allowed them. Only new records must fit the
- * limit of the current sinks. */
+/* Committed records are read with the limit that was committed with them, so that --skip-long
+ * leaves out the same lines again. Only new records must fit the limit of the current sinks. */
 static void set_line_limit(struct files *f)
 {
     size_t *line_max = &f->rows.input.line_max;
+    size_t committed_max = f->resume.committed.line_max;
 
-    if (f->resume.is_verifying) {
+    if (f->resume.is_verifying && !f->options->rows.skips_long) {
         *line_max = SHUFFLE_BODY_MAX;
-    } else if (files_is_passing(f) && f->resume.committed.line_max != 0) {
-        *line_max = f->resume.committed.line_max;
+    } else if (committed_max != 0 &&
+               (files_is_passing(f) || f->sinks == NULL)) {
+        *line_max = committed_max;
     } else if (!f->options->rows.is_raw) {
         *line_max = weft_source_record_max(f->source);
     }
@@ -204,6 +206,7 @@ static int open_first(struct files *f, uint64_t committed, struct error *err)
     rc = f->options->spool != NULL
                  ? spool_begin(f->options->spool, committed, &f->committed, err)
                  : expect_position(f, err);
+    set_line_limit(f);
     return rc == 0 ? open_next(f, err) : rc;
 }
 
@@ -486,6 +489,19 @@ static bool can_go_on(const struct files *f)
     return files_is_passing(f) || weft_source_is_ready(f->source);
 }
 
+/* Without a position, only the sinks can tell which lines --skip-long has left out. If the next
+ * read could complete such a line, counting it as a record would send a later record twice. */
+static bool needs_line_limit(const struct files *f)
+{
+    static_assert(
+            RESUME_SHORT_BYTES + INPUT_READ_BYTES <
+                    SHUFFLE_RECORD_COMMON_MAX - SHUFFLE_LAMINAR_HEAD_BYTES,
+            "one read cannot make a short line too long");
+
+    return f->options->rows.skips_long && f->resume.committed.line_max == 0 &&
+           input_unread(&f->rows.input).size > RESUME_SHORT_BYTES;
+}
+
 int files_pass(struct files *f, uint64_t committed, struct error *err)
 {
     int rc = open_first(f, committed, err);
@@ -493,12 +509,17 @@ int files_pass(struct files *f, uint64_t committed, struct error *err)
     if (rc == 0) {
         rc = files_send(f, err);
     }
+    if (needs_line_limit(f)) {
+        f->needs_input = false;
+    }
     if (rc != 0 || files_is_passing(f) ||
             input_unread(&f->rows.input).size > 0) {
         return rc;
     }
-    f->needs_input = f->fd >= 0; /* it may have ended */
-    return f->needs_input ? 0 : next_input(f, err);
+    /* The remaining files may be empty, which only reading them can show. */
+    rc = f->fd < 0 ? next_input(f, err) : 0;
+    f->needs_input = f->fd >= 0;
+    return rc;
 }
 
 int files_send(struct files *f, struct error *err)
