@@ -1076,3 +1076,114 @@ FIXTURE_TEST(random_records_are_read_back_unchanged)
     free(text);
     free(c);
 }
+
+/* --- names of sources --- */
+
+#define WANT_WITH(fields)                                                      \
+    "{\"step\":\"want\",\"round\":\"0\",\"by\":\"0\",\"epoch\":\"0\","         \
+    "\"place\":{},\"names\":[{\"stage\":\"words\",\"name\":\"import\","        \
+    "\"node\":\"1\",\"generation\":\"9\",\"number\":\"3\",\"records\":\"7\","  \
+    "\"ended\":\"0\"" fields "}]}"
+
+#define STATE_WITH(fields)                                                     \
+    "{\"step\":\"state\",\"round\":\"0\",\"by\":\"0\",\"epoch\":\"8\","        \
+    "\"keeper\":\"1\",\"place\":{},\"cut_epoch\":\"0\"" fields                 \
+    ",\"log\":\"\",\"accepted\":\"\"}"
+
+#define EPOCHS_WITH(fields)                                                    \
+    "{\"keeper\":\"1\",\"epoch\":\"8\",\"can_lead\":true,"                     \
+    "\"is_waiting\":false" fields "}"
+
+/* The base64 of 63 zero bytes. */
+#define ZEROS_63                                                               \
+    "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"                               \
+    "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
+
+/* Also checks that the record is written as `golden`, and that no truncation of it is read. */
+static struct control_commit read_golden_commit(
+        struct control_memory *m, const char *golden)
+{
+    struct control_commit r;
+    char text[1024];
+
+    for (size_t size = 0; size < strlen(golden); size++) {
+        assert_false(control_read_commit(m, bytes_of(golden, size), &r));
+    }
+    assert_true(control_read_commit(m, bytes_text(golden), &r));
+    assert_int_equal(control_write_commit(&r, text, sizeof(text)), 0);
+    assert_string_equal(text, golden);
+    return r;
+}
+
+FIXTURE_TEST(position_and_removal_of_a_name_are_optional)
+{
+    struct control_commit r = read_golden_commit(
+            *state, WANT_WITH(",\"position\":\"AP8=\",\"position_at\":\"7\","
+                              "\"removed\":true"));
+
+    assert_int_equal(r.names_count, 1);
+    assert_true(bytes_equal(r.names[0].position, bytes_of("\0\xFF", 2)));
+    assert_int_equal(r.names[0].position_at, 7);
+    assert_true(r.names[0].is_removed);
+
+    r = read_golden_commit(*state, WANT_WITH(""));
+    assert_int_equal(r.names[0].position.size, 0);
+    assert_int_equal(r.names[0].position_at, 0);
+    assert_false(r.names[0].is_removed);
+
+    r = read_golden_commit(
+            *state, WANT_WITH(",\"position\":\"" ZEROS_63 "AA==\""));
+    assert_int_equal(r.names[0].position.size, SHUFFLE_POSITION_MAX);
+}
+
+FIXTURE_TEST(removal_epoch_of_a_state_is_optional)
+{
+    assert_int_equal(
+            read_golden_commit(*state, STATE_WITH(",\"removal_epoch\":\"5\""))
+                    .removal_epoch,
+            5);
+    assert_int_equal(
+            read_golden_commit(*state, STATE_WITH("")).removal_epoch, 0);
+}
+
+FIXTURE_TEST(invalid_positions_and_removals_are_rejected)
+{
+    static const char *const texts[] = {
+            WANT_WITH(",\"position\":\"" ZEROS_63 "AAA=\""),
+            WANT_WITH(",\"position\":\"" ZEROS_63 ZEROS_63 "\""),
+            WANT_WITH(",\"position\":\"A!8=\""),
+            WANT_WITH(",\"position\":\"AP8\""),
+            WANT_WITH(",\"position\":7"),
+            WANT_WITH(",\"position\":\"AP8=\",\"position_at\":\"8\""),
+            WANT_WITH(",\"position_at\":\"-1\""),
+            WANT_WITH(",\"position_at\":7"),
+            WANT_WITH(",\"removed\":\"true\""),
+            WANT_WITH(",\"removed\":true,\"removed\":false"),
+            STATE_WITH(",\"removal_epoch\":5"),
+            STATE_WITH(",\"removal_epoch\":\"18446744073709551616\""),
+    };
+    struct control_commit r;
+
+    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+        print_message("  %s\n", texts[i]);
+        assert_false(control_read_commit(*state, bytes_text(texts[i]), &r));
+    }
+}
+
+FIXTURE_TEST(node_can_forget_only_if_it_says_so)
+{
+    static const char *const goldens[] = {
+            EPOCHS_WITH(",\"can_forget\":true"), EPOCHS_WITH("")};
+    struct shuffle_member_epochs epochs;
+    char text[256];
+
+    for (size_t i = 0; i < 2; i++) {
+        assert_true(
+                control_read_epochs(*state, bytes_text(goldens[i]), &epochs));
+        assert_int_equal(epochs.can_forget, i == 0);
+        assert_int_equal(control_write_epochs(&epochs, text, sizeof(text)), 0);
+        assert_string_equal(text, goldens[i]);
+    }
+    assert_false(control_read_epochs(
+            *state, bytes_text(EPOCHS_WITH(",\"can_forget\":1")), &epochs));
+}

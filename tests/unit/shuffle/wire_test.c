@@ -165,6 +165,10 @@ static const struct golden goldens[] = {
         {"HEADER", "00000008 45 69642c63697479", FRAME(header, TEXT("id,city")),
                 0, TAIL_FREE},
         {"WORKER", "00000005 46 03000000", FRAME(worker, 3), 4, TAIL_GROWS},
+        {"POSITION", "0000000c 47 1104000000000000 00ff37",
+                FRAME(position, 1041, TEXT("\x00\xff\x37")), 8, TAIL_FREE},
+        {"POSITION that is empty", "00000009 47 0000000000000000",
+                FRAME(position, 0, TEXT("")), 8, TAIL_FREE},
 };
 
 static const size_t goldens_count = sizeof(goldens) / sizeof(goldens[0]);
@@ -422,6 +426,16 @@ TEST(a_placement_has_a_bounded_number_of_sinks)
     assert_true(opens_with_sinks(2));
     assert_true(opens_with_sinks(SHUFFLE_SINKS_MAX));
     assert_false(opens_with_sinks(SHUFFLE_SINKS_MAX + 1));
+}
+
+TEST(a_position_has_at_most_64_bytes)
+{
+    const uint8_t payload[8 + 65] = {0};
+
+    assert_int_equal(
+            decode(SHUFFLE_TAG_POSITION, bytes_of(payload, 8 + 64)), 8 + 64);
+    assert_int_equal(
+            decode(SHUFFLE_TAG_POSITION, bytes_of(payload, 8 + 65)), -1);
 }
 
 TEST(a_full_writer_reports_failure)
