@@ -74,6 +74,20 @@ static void try_placing(
     assert(strcmp(t->first, t->second) == 0);
 }
 
+static void try_commit(
+        struct control_memory *m, struct bytes json, struct texts *t)
+{
+    struct control_commit commit;
+
+    if (!control_read_commit(m, json, &commit)) {
+        return;
+    }
+    assert(control_write_commit(&commit, t->first, TEXT_BYTES) == 0);
+    assert(control_read_commit(m, bytes_text(t->first), &commit));
+    assert(control_write_commit(&commit, t->second, TEXT_BYTES) == 0);
+    assert(strcmp(t->first, t->second) == 0);
+}
+
 static void try_text(struct bytes json)
 {
     struct texts *t = malloc(sizeof(*t));
@@ -85,6 +99,7 @@ static void try_text(struct bytes json)
     try_ack(&m, json, t);
     try_request(&m, json, t);
     try_placing(&m, json, t);
+    try_commit(&m, json, t);
     control_memory_close(&m);
     free(t);
 }

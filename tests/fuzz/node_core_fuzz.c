@@ -28,6 +28,7 @@ enum {
 };
 
 struct fuzz {
+    bool has_disk; /* The nodes can commit, so programs use names and committing sinks. */
     struct world *w;
     size_t count; /* of the nodes that run */
     struct reader r;
@@ -585,7 +586,8 @@ static void call(struct fuzz *f, struct world_node *n)
             "{\"cmd\":\"kv_set\",\"key\":\"a\",\"value\":\"c\"}",
             "{\"cmd\":\"kv_del\",\"key\":\"a\"}",
             "{\"cmd\":\"kv_ls\",\"all\":true,\"dead\":true}",
-            "{\"cmd\":\"kv_watch\",\"prefix\":\"\"}"};
+            "{\"cmd\":\"kv_watch\",\"prefix\":\"\"}",
+            "{\"cmd\":\"forget_source\",\"stage\":\"words\",\"name\":\"a\"}"};
     const struct shuffle_wire_call call = {.id = 1,
             .json = bytes_text(calls[fuzz_below(
                     &f->r, sizeof(calls) / sizeof(calls[0]))])};
@@ -596,13 +598,18 @@ static void call(struct fuzz *f, struct world_node *n)
 static void attach(struct fuzz *f, struct world_node *n)
 {
     bool is_laminar = fuzz_below(&f->r, 3) == 2;
-    const struct shuffle_wire_attach attach = {
+    struct shuffle_wire_attach attach = {
             .role = fuzz_is(&f->r) ? SHUFFLE_ROLE_SOURCE : SHUFFLE_ROLE_SINK,
             .format =
                     is_laminar ? SHUFFLE_FORMAT_LAMINAR : SHUFFLE_FORMAT_WHOLE,
             .want = 1 + (uint32_t)fuzz_below(&f->r, 2),
             .stage = bytes_text(is_laminar ? "laminar" : "words")};
 
+    if (f->has_disk && !is_laminar && attach.role == SHUFFLE_ROLE_SOURCE) {
+        attach.name = bytes_text("a");
+    } else if (f->has_disk && !is_laminar) {
+        attach.role = SHUFFLE_ROLE_COMMITTING_SINK;
+    }
     world_put(f->w, add_program(f, n), SHUFFLE_TAG_ATTACH, &attach);
 }
 
@@ -628,7 +635,7 @@ static void say_locally(struct fuzz *f, struct world_program *c)
             SHUFFLE_TAG_GRANT, SHUFFLE_TAG_DONE, SHUFFLE_TAG_FAIL};
     uint8_t tag = numbers[fuzz_below(&f->r, sizeof(numbers))];
 
-    switch (fuzz_below(&f->r, 4)) {
+    switch (fuzz_below(&f->r, 5)) {
     case 0:
         shuffle_wire_encode_data_head(&w, 0, fuzz_below(&f->r, 8));
         put_record(f, &w);
@@ -643,6 +650,11 @@ static void say_locally(struct fuzz *f, struct world_program *c)
     case 3:
         world_bytes_add(&c->to_node, fuzz_bytes(&f->r, 64));
         world_wake(f->w, world_node_at(f->w, c->node));
+        break;
+    case 4:
+        writer_u64le(&w, fuzz_below(&f->r, 8));
+        writer_put(&w, fuzz_bytes(&f->r, SHUFFLE_POSITION_MAX + 1));
+        world_put_frame(f->w, c, SHUFFLE_TAG_POSITION, writer_bytes(&w));
         break;
     }
 }
@@ -788,7 +800,9 @@ static void start(struct fuzz *f)
     uint8_t how = reader_u8(&f->r);
 
     f->count = 1 + how % 2;
-    f->w = world_open(&(struct world_options){.nodes = STRANGER});
+    f->has_disk = (how & 0x40) != 0;
+    f->w = world_open(&(struct world_options){
+            .nodes = STRANGER, .has_disk = f->has_disk});
     f->w->has_forger = true;
     world_node_at(f->w, STRANGER)->is_lost = (how & 0x80) != 0;
     for (uint64_t i = 1; i <= STRANGER; i++) {

@@ -28,6 +28,7 @@ static void try_frame(uint8_t tag, struct bytes payload, struct writer *w)
         struct shuffle_wire_opened opened;
         struct shuffle_wire_outcome outcome;
         struct shuffle_wire_header header;
+        struct shuffle_wire_position position;
     } frame; /* room for the largest ones */
 
     if (shuffle_wire_decode(tag, payload, &frame)) {
@@ -118,7 +119,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         try_vnode_data(payload, &w);
         break;
     default:
-        if (data[0] <= SHUFFLE_TAG_OUTCOME) {
+        if (data[0] <= SHUFFLE_TAG_POSITION) {
             try_frame(data[0], payload, &w);
         }
         break;
