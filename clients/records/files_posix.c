@@ -524,19 +524,23 @@ int files_pass(struct files *f, uint64_t committed, struct error *err)
 
 int files_send(struct files *f, struct error *err)
 {
+    /* The first record of a name is sent alone, so that its position follows it at once. A
+     * commit within the first read would otherwise leave nothing to verify. */
+    bool sends_one = f->has_positions && f->committed == 0 && f->records == 0;
     int status = ROWS_RECORD;
     int rc = f->is_idle ? next_input(f, err) : check_begin(f, err);
 
     if (rc != 0 || f->needs_input || f->is_idle) {
         return rc;
     }
-    while (status > ROWS_MORE && can_go_on(f)) {
+    while (status > ROWS_MORE && can_go_on(f) &&
+            !(sends_one && f->records > 0)) {
         if (f->header != NULL) {
             rc = put_header(f, err);
             status = rc == 0 ? status : rc;
             continue;
         }
-        if (f->format == WEFT_WHOLE && f->rows.titles == 0 &&
+        if (f->format == WEFT_WHOLE && f->rows.titles == 0 && !sends_one &&
                 !files_is_passing(f)) {
             send_lines(f);
         }

@@ -128,6 +128,29 @@ TEST(a_source_attaches_with_its_stage_and_format)
     peer_expect_end(&p, CLI_EXIT_NO, "weft: the node is draining\n");
 }
 
+TEST(first_record_of_a_name_is_followed_by_its_position)
+{
+    struct send_options options = USUAL;
+    struct shuffle_wire_position position;
+    struct shuffle_wire_data data;
+    struct peer p;
+
+    options.files.name = "import";
+    start(&p, &options);
+    peer_send(&p, SHUFFLE_TAG_POSITION, &(struct shuffle_wire_position){0});
+    peer_send(&p, SHUFFLE_TAG_GRANT, &(struct shuffle_wire_grant){0});
+    attach(&p);
+    peer_write(&p, "a\nb\nc\n", 6);
+    peer_expect(&p, SHUFFLE_TAG_DATA, &data);
+    peer_expect(&p, SHUFFLE_TAG_POSITION, &position);
+    assert_int_equal(position.records, 1);
+    peer_expect(&p, SHUFFLE_TAG_DATA, &data);
+    peer_expect(&p, SHUFFLE_TAG_POSITION, &position);
+    assert_int_equal(position.records, 3);
+    peer_close_in(&p);
+    expect_success(&p, 3);
+}
+
 struct text_case {
     const char *name;
     const char *input;
