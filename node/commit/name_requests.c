@@ -297,7 +297,8 @@ int commit_forget_name(struct commit *c, uint64_t now_ms,
             c->cut_epoch > since + COMMIT_FORGET_EPOCHS) {
         return error_set(err, ERR_INVALID,
                 "a source on node %" PRIu64 " is using the name \"%.*s\"; stop "
-                "it first",
+                "it first, or if it has exited, try again when the sinks of "
+                "its stage accept records",
                 known->node, (int)name->name.size,
                 (const char *)name->name.data);
     }
