@@ -393,5 +393,6 @@ struct shuffle_wire_worker {
  * `records` counts only the records of this connection, and the position is not empty. */
 struct shuffle_wire_position {
     uint64_t records;
-    struct bytes position; /* up to SHUFFLE_POSITION_MAX bytes, checked by decode */
+    /* Up to SHUFFLE_POSITION_MAX bytes, which decoding checks. */
+    struct bytes position;
 };
