@@ -18,8 +18,8 @@ void commit_store_state(struct commit *c, uint64_t now_ms)
     if (!commit_write_state(c, CONTROL_STATE, 0, "")) {
         commit_emit(c, (struct commit_action){.type = COMMIT_LOG,
                                .text = "the placements of all stages and the "
-                                       "names of their sources exceed 1 MiB; "
-                                       "run sinks on fewer nodes"});
+                                       "names of their sources exceed the "
+                                       "limit of 1 MiB"});
         c->is_disk_failing = true;
         c->store_ms = now_ms + STORE_RETRY_MS;
         return;

@@ -92,7 +92,6 @@ ELSEWHERE = (
     "open the source with a name",  # library_positions_test.py
     "use another --name, or run: weft forget source",  # name_table_test.py
     "cannot remove names; upgrade it first",  # name_table_test.py
-    "run sinks on fewer nodes",  # tables_test.c
     "start a sink and send again",  # commit_limits_test.c
     "the system has no random numbers: give --seed N",  # sim_test.py
     "for the local socket: %s; set node.socket",  # as Starts.test_a_taken_path

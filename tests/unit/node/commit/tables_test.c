@@ -113,10 +113,10 @@ TEST_WITH(
     commit_tick(&l->commit, 5000);
     assert_true(commit_next(&l->commit, &action));
     assert_int_equal(action.type, COMMIT_LOG);
-    assert_non_null(strstr(action.text, "exceed 1 MiB"));
+    assert_non_null(strstr(action.text, "exceed the limit of 1 MiB"));
     assert_true(commit_deadline_ms(&l->commit) > 5000);
 
-    /* As the message advises, the sinks now run on fewer nodes. */
+    /* A smaller state is stored at the next attempt. */
     for (size_t i = 0; i < COMMIT_STAGES_MAX; i++) {
         commit_set_places(&l->commit,
                 &(struct shuffle_cut_placement){l->sinks[i].stage,
