@@ -1,8 +1,8 @@
 /* Creates, renames, removes and publishes the files of a sink's directory. */
-#define _GNU_SOURCE /* renameat2 */
 #include <stdio.h>
 #include <string.h>
 
+#include "base/files/rename_posix.h"
 #include "clients/c/files/sink_dir_internal_posix.h"
 
 /* --- unfinished files --- */
@@ -126,21 +126,6 @@ int sink_dir_check_unused(
                    : 0;
 }
 
-/* File systems without RENAME_NOREPLACE, such as NFS, return EINVAL. The caller has checked the
- * name, which contains stage, epoch and node, so that no other process creates it. */
-static int rename_to_unused(const struct sink_dir *dir,
-        const struct sink_file *file, const char *name)
-{
-    int parent = parent_of(dir, file);
-
-    if (renameat2(parent, file->name, dir->fd, name, RENAME_NOREPLACE) == 0) {
-        return 0;
-    }
-    return errno == EINVAL || errno == ENOSYS
-                   ? renameat(parent, file->name, dir->fd, name)
-                   : -1;
-}
-
 struct link_search {
     const struct sink_dir *dir;
     const struct sink_file *file;
@@ -185,7 +170,9 @@ int sink_dir_publish(struct sink_dir *dir, struct sink_file *file,
         if (sink_dir_check_unused(dir, name, err) != 0) {
             return ERR_IO;
         }
-        if (rename_to_unused(dir, file, full_name) == 0) {
+        /* The name contains stage, epoch and node, so no other process creates it. */
+        if (rename_exclusive(
+                    parent_of(dir, file), file->name, dir->fd, full_name)) {
             dir->needs_sync = true;
             sink_dir_release(file);
             return 0;

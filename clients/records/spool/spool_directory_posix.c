@@ -1,4 +1,3 @@
-#define _GNU_SOURCE /* renameat2 */
 #include "clients/records/spool/spool_directory_posix.h"
 
 #include <errno.h>
@@ -139,22 +138,4 @@ int spool_directory_load_source(int fd, const char *path,
                              "%.300s/" SPOOL_SOURCE_FILE
                              " does not contain a valid source name",
                              path);
-}
-
-bool spool_directory_rename_new(int fd, const char *from, const char *to)
-{
-    struct stat existing;
-
-    if (renameat2(fd, from, fd, to, RENAME_NOREPLACE) == 0) {
-        return true;
-    }
-    if (errno != EINVAL && errno != ENOSYS && errno != EOPNOTSUPP) {
-        return false;
-    }
-    /* NFS does not support the flag. */
-    if (fstatat(fd, to, &existing, AT_SYMLINK_NOFOLLOW) == 0) {
-        errno = EEXIST;
-        return false;
-    }
-    return errno == ENOENT && renameat(fd, from, fd, to) == 0;
 }

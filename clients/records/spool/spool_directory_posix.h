@@ -39,6 +39,3 @@ int spool_directory_load_source(int fd, const char *path,
 /* Stores the source's name durably, replacing any other. */
 int spool_directory_store_source(
         int fd, const char *path, const char *source, struct error *err);
-
-/* Renames a file unless `to` exists. Returns false and sets errno on failure. */
-bool spool_directory_rename_new(int fd, const char *from, const char *to);

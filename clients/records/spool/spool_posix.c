@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/files/entries_posix.h"
+#include "base/files/rename_posix.h"
 #include "base/text/format.h"
 #include "clients/protocol/client_posix.h"
 #include "clients/records/spool/spool_plan_posix.h"
@@ -540,7 +541,7 @@ static int keep_file(
 
     memcpy(name, file->name, sizeof(name));
     memcpy(name, KEPT_PREFIX, sizeof(KEPT_PREFIX) - 1);
-    if (!spool_directory_rename_new(s->fd, file->name, name)) {
+    if (!rename_exclusive(s->fd, file->name, s->fd, name)) {
         return fail_file(s, "set aside the modified file", file->name, err);
     }
     s->kept++;

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/files/entries_posix.h"
+#include "base/files/rename_posix.h"
 #include "base/text/xmalloc.h"
 
 enum {
@@ -158,7 +159,7 @@ bool spool_taken_undo(struct spool_taken *t, int directory)
     const char *name = spool_taken_former_name(file);
 
     if (name == file->name ||
-            !spool_directory_rename_new(directory, file->name, name)) {
+            !rename_exclusive(directory, file->name, directory, name)) {
         return false;
     }
     t->count--;
