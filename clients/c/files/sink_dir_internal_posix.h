@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/files/descriptor_posix.h"
 #include "clients/c/files/sink_dir_posix.h"
 
 enum {
@@ -30,17 +31,6 @@ static inline int parent_of(
 static inline bool is_missing(int reason)
 {
     return reason == ENOENT || reason == ESTALE;
-}
-
-static inline void close_descriptor(int *fd)
-{
-    int reason = errno;
-
-    if (*fd >= 0) {
-        (void)close(*fd);
-        *fd = -1;
-    }
-    errno = reason;
 }
 
 /* True if `name` in the directory `parent` refers to the open file `fd`. */

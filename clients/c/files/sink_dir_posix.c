@@ -125,7 +125,7 @@ int sink_dir_open_hidden(struct sink_dir *dir, struct error *err)
 {
     bool is_new = false;
 
-    close_descriptor(&dir->hidden_fd);
+    descriptor_close(&dir->hidden_fd);
     for (int i = 0; i < ATTEMPTS_MAX && dir->hidden_fd < 0; i++) {
         is_new = mkdirat(dir->fd, SINK_DIR_HIDDEN, DIRECTORY_MODE) == 0;
         if (!is_new && errno != EEXIST) {
@@ -162,7 +162,7 @@ static int sync_parent(const struct sink_dir *dir)
     int parent = openat(dir->fd, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int rc = parent < 0 ? -1 : sync_directory(parent);
 
-    close_descriptor(&parent);
+    descriptor_close(&parent);
     return rc;
 }
 
@@ -198,8 +198,8 @@ void sink_dir_close_directories(struct sink_dir *dir)
         /* This fails, as it should, while there are unfinished files. */
         (void)unlinkat(dir->fd, SINK_DIR_HIDDEN, AT_REMOVEDIR);
     }
-    close_descriptor(&dir->hidden_fd);
-    close_descriptor(&dir->fd);
+    descriptor_close(&dir->hidden_fd);
+    descriptor_close(&dir->fd);
 }
 
 void sink_dir_close(struct sink_dir *dir)
@@ -288,5 +288,5 @@ int sink_dir_lock(const struct sink_dir *dir, struct sink_file *file,
 
 void sink_dir_release(struct sink_file *file)
 {
-    close_descriptor(&file->fd);
+    descriptor_close(&file->fd);
 }

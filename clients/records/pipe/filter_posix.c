@@ -14,6 +14,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/files/descriptor_posix.h"
 #include "base/text/xmalloc.h"
 #include "base/files/writeback_posix.h"
 #include "clients/commands/cmd.h"
@@ -52,14 +53,6 @@ static struct run run_of(const struct filter *filter)
             .unread_fd = -1,
             .from = -1,
             .terminator = filter->cli->flag[CLI_NULL].given ? '\0' : '\n'};
-}
-
-static void close_end(int *fd)
-{
-    if (*fd >= 0) {
-        (void)close(*fd);
-    }
-    *fd = -1;
 }
 
 /* --- starting --- */
@@ -207,7 +200,7 @@ static int feed(struct run *r, struct error *err)
         return 0;
     }
     if (r->is_over) {
-        close_end(&r->to);
+        descriptor_close(&r->to);
         return 0;
     }
     return fill(r, err);
@@ -291,7 +284,7 @@ static int take_output(struct run *r, struct error *err)
                 strerror(errno));
     }
     if (size == 0) {
-        close_end(&r->from);
+        descriptor_close(&r->from);
     }
     writeback_add(fd, &r->pending_bytes, (size_t)size);
     return 0;
@@ -395,9 +388,9 @@ int filter_run(const struct filter *filter, struct filter_outcome *outcome,
         rc = ERR_IO;
     }
     *outcome = r.outcome;
-    close_end(&r.to);
-    close_end(&r.unread_fd);
-    close_end(&r.from);
+    descriptor_close(&r.to);
+    descriptor_close(&r.unread_fd);
+    descriptor_close(&r.from);
     free(r.input);
     return rc;
 }

@@ -15,6 +15,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/files/descriptor_posix.h"
 #include "clients/protocol/client_posix.h"
 #include "clients/records/pipe/descendants_posix.h"
 
@@ -41,14 +42,6 @@ struct report {
     enum report_kind kind;
     int value;
 };
-
-static void close_socket(int *fd)
-{
-    if (*fd >= 0) {
-        (void)close(*fd);
-    }
-    *fd = -1;
-}
 
 /* --- the supervisor process ---
  *
@@ -213,7 +206,7 @@ static bool watch_program(struct watch *w)
             if (!says_leave(w->run_fd)) {
                 return true;
             }
-            close_socket(&w->run_fd);
+            descriptor_close(&w->run_fd);
             (void)close(w->lock_fd);
         } else if (fds[1].revents != 0) {
             return !says_leave(w->lifeline_fd);
@@ -282,14 +275,14 @@ void supervisor_close(struct supervisor *s, bool leaves_processes)
     if (s->lifeline[0] < 0) {
         return;
     }
-    close_socket(&s->lifeline[1]);
+    descriptor_close(&s->lifeline[1]);
     if (leaves_processes) {
         (void)send(s->lifeline[0], "", 1, MSG_NOSIGNAL);
     } else {
         (void)shutdown(s->lifeline[0], SHUT_WR);
         (void)poll(&all_exited, 1, TERM_MS + KILL_MS);
     }
-    close_socket(&s->lifeline[0]);
+    descriptor_close(&s->lifeline[0]);
 }
 
 int supervisor_start(struct supervisor *s, char *const *command,
@@ -330,7 +323,7 @@ bool supervisor_read_status(struct supervisor *s, int *status)
 void supervisor_release(struct supervisor *s)
 {
     (void)send(s->fd, "", 1, MSG_NOSIGNAL);
-    close_socket(&s->fd);
+    descriptor_close(&s->fd);
 }
 
 void supervisor_terminate(struct supervisor *s)
@@ -348,6 +341,6 @@ bool supervisor_stop(struct supervisor *s)
 
     (void)shutdown(s->fd, SHUT_WR);
     has_survivors = wait_for_report(s, REPORT_SURVIVORS, &unused);
-    close_socket(&s->fd);
+    descriptor_close(&s->fd);
     return !has_survivors;
 }

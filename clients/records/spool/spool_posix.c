@@ -10,6 +10,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "base/files/descriptor_posix.h"
 #include "base/files/entries_posix.h"
 #include "base/files/rename_posix.h"
 #include "base/text/format.h"
@@ -45,13 +46,6 @@ static int sync_directory(struct spool *s, struct error *err)
 }
 
 /* --- life cycle --- */
-
-static void close_fd(int fd)
-{
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-}
 
 /* A file system without locks is no reason to fail: the cluster also refuses a second source
  * with the same name. */
@@ -96,9 +90,9 @@ int spool_open(
 
 void spool_close(struct spool *s)
 {
-    close_fd(s->fd);
-    close_fd(s->lock_fd);
-    close_fd(s->wake_fd);
+    descriptor_close(&s->fd);
+    descriptor_close(&s->lock_fd);
+    descriptor_close(&s->wake_fd);
     spool_listing_clear(&s->listing);
     spool_taken_close(&s->taken);
     *s = SPOOL_CLOSED;
@@ -273,8 +267,8 @@ static int move_to_new_directory(struct spool *s, struct error *err)
     spool_end_source(s);
     rc = adopt(s, &next, &reason);
     if (rc == 0) {
-        close_fd(s->fd);
-        close_fd(s->lock_fd);
+        descriptor_close(&s->fd);
+        descriptor_close(&s->lock_fd);
         s->fd = next.fd;
         s->lock_fd = next.lock_fd;
         next.fd = next.lock_fd = -1;
