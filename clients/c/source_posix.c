@@ -91,11 +91,6 @@ static bool has_unsent_data(const struct weft_source *s)
            client_queued(&s->stream.client) > 0 || is_position_due(s);
 }
 
-bool source_node_stores_positions(const struct weft_source *s)
-{
-    return s != NULL && s->node_stores_positions;
-}
-
 const char *weft_source_error(const struct weft_source *s)
 {
     return s == NULL ? CLIENT_NO_MEMORY : s->stream.error.text;
