@@ -3,10 +3,6 @@
 
 #include "base/bytes.h"
 
-enum {
-    SHUFFLE_GENERATED_NAME_BYTES = 32,
-};
-
 struct shuffle_name {
     struct bytes stage;
     struct bytes name;

@@ -56,6 +56,8 @@ enum {
     SHUFFLE_MAX_FRAME_EXTRA = 64, /* by which a 05 may exceed `max_frame` */
     SHUFFLE_SINKS_MAX = 4096, /* in one placement */
     SHUFFLE_STAGE_MAX = 64, /* bytes of a stage name */
+    /* Hexadecimal digits of the source names that pipes and `send --from` generate. */
+    SHUFFLE_GENERATED_NAME_BYTES = 32,
     SHUFFLE_POSITION_MAX = 64, /* bytes of a source's position */
     SHUFFLE_VERSION = 1, /* of the protocol, in GREET */
     SHUFFLE_HASH_XXH3 = 1,

@@ -13,7 +13,6 @@
 
 enum {
     FILE_MODE = 0666,
-    ID_BYTES = 16, /* of a random name */
 };
 
 static const char LOCK_FILE[] = SPOOL_SOURCE_FILE ".lock";
@@ -108,7 +107,7 @@ int spool_directory_store_source(
 static int create_source(
         int fd, const char *path, char *source, struct error *err)
 {
-    uint8_t id[ID_BYTES];
+    uint8_t id[SHUFFLE_GENERATED_NAME_BYTES / 2];
 
     keyring_random(id, sizeof(id));
     for (size_t i = 0; i < sizeof(id); i++) {
