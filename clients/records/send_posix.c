@@ -18,6 +18,7 @@
 #include "clients/protocol/client_posix.h"
 #include "clients/records/fail_posix.h"
 #include "clients/records/files_check_posix.h"
+#include "clients/records/warnings_posix.h"
 
 enum {
     BLOCKER_BYTES = 160,
@@ -490,75 +491,6 @@ static void print_report(const struct send *s, uint64_t took_ms)
     (void)printf("\"sinks\":%s}\n", s->summary == NULL ? "[]" : s->summary);
 }
 
-static void warn_of_keyless(const struct files *f)
-{
-    const struct rows_doubt *missing = &f->rows.keyless;
-    char name[ROWS_FIELD_BYTES];
-    char keyless[FORMAT_TEXT_BYTES];
-    char lines[FORMAT_TEXT_BYTES];
-
-    (void)cmd_fail(0,
-            "%s of %s lines lack the field %s, and went to one node, as lines "
-            "with an empty key; the first is line %llu of %s",
-            format_count(missing->count, keyless),
-            format_count(f->passed + f->records - f->headers, lines),
-            rows_field(&f->rows, name), (unsigned long long)missing->line,
-            missing->file);
-}
-
-static void warn_of_odd(const struct rows_doubt *odd)
-{
-    char lines[FORMAT_TEXT_BYTES];
-
-    (void)cmd_fail(0,
-            "%s line%s another number of fields than the header, or misplaced "
-            "quotes, and maybe a wrong key; the first is line %llu of %s",
-            format_count(odd->count, lines),
-            odd->count == 1 ? " has" : "s have", (unsigned long long)odd->line,
-            odd->file);
-}
-
-static void warn_of_foreign(const struct rows *rows)
-{
-    (void)cmd_fail(0,
-            rows->is_decomposed
-                    ? "line %llu of %s has accents apart from their letters, "
-                      "and the same name with whole letters is another key; "
-                      "uconv -x nfc converts the file"
-                    : "line %llu of %s is not UTF-8, and the same name in "
-                      "UTF-8 is another key; iconv converts the file, for "
-                      "example from WINDOWS-1252",
-            (unsigned long long)rows->foreign.line, rows->foreign.file);
-}
-
-static void warn_of_quoted(const struct rows_doubt *quoted)
-{
-    (void)cmd_fail(0,
-            "line %llu of %s has a delimiter inside quotes, before or in the "
-            "key field; lines are split at every delimiter, so keys may be "
-            "wrong. If the input is CSV, add --csv",
-            (unsigned long long)quoted->line, quoted->file);
-}
-
-static void warn_of_mixed(const struct rows_doubt *mixed)
-{
-    (void)cmd_fail(0,
-            "%s begins with the fields of the first file in another order; if "
-            "these are headers, --header keeps such files apart",
-            mixed->file);
-}
-
-static void warn_of_skipped(const struct files *f)
-{
-    char skipped[FORMAT_TEXT_BYTES];
-    char most[FORMAT_TEXT_BYTES];
-
-    (void)cmd_fail(0, "%s line%s longer than %s bytes, and left out",
-            format_count(f->rows.skipped, skipped),
-            f->rows.skipped == 1 ? " was" : "s were",
-            format_count(f->rows.input.line_max, most));
-}
-
 /* "1,204 records, 35.1 KiB in 4.2 s, 286/s" */
 static void print_total(const struct files *sent, uint64_t took_ms)
 {
@@ -581,7 +513,7 @@ static void print_end(const struct send *s)
         print_report(s, took_ms);
     }
     if (s->files.rows.skipped > 0) {
-        warn_of_skipped(&s->files);
+        warnings_print_skipped(&s->files);
     }
     if (s->failure.text[0] != '\0') {
         (void)cmd_fail(s->exit, "%s", s->failure.text);
@@ -593,32 +525,7 @@ static void print_end(const struct send *s)
         }
         return;
     }
-    if (s->files.unterminated != NULL && s->files.records > 0) {
-        (void)cmd_fail(0,
-                "the last line of %s has no line end and was sent as a record; "
-                "if that line grows, the input cannot be resumed under this "
-                "name",
-                s->files.unterminated);
-    }
-    if (s->files.rows.keyless.count > 0) {
-        warn_of_keyless(&s->files);
-    }
-    if (s->files.has_long_header) {
-        (void)cmd_fail(0, "the header has more than 64 KiB, so committed files "
-                          "do not begin with it");
-    }
-    if (s->files.rows.foreign.count > 0) {
-        warn_of_foreign(&s->files.rows);
-    }
-    if (s->files.rows.quoted.count > 0) {
-        warn_of_quoted(&s->files.rows.quoted);
-    }
-    if (s->files.rows.mixed.count > 0) {
-        warn_of_mixed(&s->files.rows.mixed);
-    }
-    if (s->files.rows.odd.count > 0) {
-        warn_of_odd(&s->files.rows.odd);
-    }
+    warnings_print(&s->files);
     if (s->options->shows_progress && !s->options->is_json &&
             isatty(STDERR_FILENO) != 0) {
         print_total(&s->files, took_ms);

@@ -1,0 +1,103 @@
+#include "clients/records/warnings_posix.h"
+
+#include "base/text/format.h"
+#include "clients/commands/cmd.h"
+
+static void warn_of_keyless(const struct files *f)
+{
+    const struct rows_doubt *missing = &f->rows.keyless;
+    char name[ROWS_FIELD_BYTES];
+    char keyless[FORMAT_TEXT_BYTES];
+    char lines[FORMAT_TEXT_BYTES];
+
+    (void)cmd_fail(0,
+            "%s of %s lines lack the field %s, and went to one node, as lines "
+            "with an empty key; the first is line %llu of %s",
+            format_count(missing->count, keyless),
+            format_count(f->passed + f->records - f->headers, lines),
+            rows_field(&f->rows, name), (unsigned long long)missing->line,
+            missing->file);
+}
+
+static void warn_of_odd(const struct rows_doubt *odd)
+{
+    char lines[FORMAT_TEXT_BYTES];
+
+    (void)cmd_fail(0,
+            "%s line%s another number of fields than the header, or misplaced "
+            "quotes, and maybe a wrong key; the first is line %llu of %s",
+            format_count(odd->count, lines),
+            odd->count == 1 ? " has" : "s have", (unsigned long long)odd->line,
+            odd->file);
+}
+
+static void warn_of_foreign(const struct rows *rows)
+{
+    (void)cmd_fail(0,
+            rows->is_decomposed
+                    ? "line %llu of %s has accents apart from their letters, "
+                      "and the same name with whole letters is another key; "
+                      "uconv -x nfc converts the file"
+                    : "line %llu of %s is not UTF-8, and the same name in "
+                      "UTF-8 is another key; iconv converts the file, for "
+                      "example from WINDOWS-1252",
+            (unsigned long long)rows->foreign.line, rows->foreign.file);
+}
+
+static void warn_of_quoted(const struct rows_doubt *quoted)
+{
+    (void)cmd_fail(0,
+            "line %llu of %s has a delimiter inside quotes, before or in the "
+            "key field; lines are split at every delimiter, so keys may be "
+            "wrong. If the input is CSV, add --csv",
+            (unsigned long long)quoted->line, quoted->file);
+}
+
+static void warn_of_mixed(const struct rows_doubt *mixed)
+{
+    (void)cmd_fail(0,
+            "%s begins with the fields of the first file in another order; if "
+            "these are headers, --header keeps such files apart",
+            mixed->file);
+}
+
+void warnings_print_skipped(const struct files *f)
+{
+    char skipped[FORMAT_TEXT_BYTES];
+    char most[FORMAT_TEXT_BYTES];
+
+    (void)cmd_fail(0, "%s line%s longer than %s bytes, and left out",
+            format_count(f->rows.skipped, skipped),
+            f->rows.skipped == 1 ? " was" : "s were",
+            format_count(f->rows.input.line_max, most));
+}
+
+void warnings_print(const struct files *f)
+{
+    if (f->unterminated != NULL && f->records > 0) {
+        (void)cmd_fail(0,
+                "the last line of %s has no line end and was sent as a record; "
+                "if that line grows, the input cannot be resumed under this "
+                "name",
+                f->unterminated);
+    }
+    if (f->rows.keyless.count > 0) {
+        warn_of_keyless(f);
+    }
+    if (f->has_long_header) {
+        (void)cmd_fail(0, "the header has more than 64 KiB, so committed files "
+                          "do not begin with it");
+    }
+    if (f->rows.foreign.count > 0) {
+        warn_of_foreign(&f->rows);
+    }
+    if (f->rows.quoted.count > 0) {
+        warn_of_quoted(&f->rows.quoted);
+    }
+    if (f->rows.mixed.count > 0) {
+        warn_of_mixed(&f->rows.mixed);
+    }
+    if (f->rows.odd.count > 0) {
+        warn_of_odd(&f->rows.odd);
+    }
+}
