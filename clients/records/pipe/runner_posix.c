@@ -23,7 +23,7 @@ enum {
     /* The time from a signal for the program to the signal for the pipe. */
     SHUTDOWN_MS = 1000,
     UNREAD_EVERY_MS = 60000, /* between two reports of unread input */
-    /* From here on, exit codes are those of timeout and of shells. */
+    /* timeout(1) and shells use this exit code and all higher ones for their own errors. */
     EXIT_TIMED_OUT = 124,
 };
 

@@ -18,7 +18,7 @@ enum {
 static const char LOCK_FILE[] = SPOOL_SOURCE_FILE ".lock";
 static const char NEW_SOURCE_FILE[] = SPOOL_SOURCE_FILE ".new";
 
-/* The numbers are those of statfs(2); older kernel headers lack several of them. */
+/* statfs(2) lists these magic numbers. Older kernel headers do not define all of them. */
 enum spool_leases spool_directory_leases(int fd)
 {
     struct statfs system;

@@ -630,8 +630,8 @@ static bool was_written_after(const struct spool *s,
            !is_later(own.st_mtim, own.st_ctim);
 }
 
-/* Removes the files that are completely committed. They are not read again, because records that
- * were appended to them would be skipped in place of those of later files. */
+/* Removes the files that are completely committed. They must not be read again: if such a file
+ * has grown, its new records would count as committed and be skipped. */
 static int remove_committed(struct spool *s, struct error *err)
 {
     int rc = 0;
