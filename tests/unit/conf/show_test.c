@@ -166,6 +166,8 @@ TEST(the_example_configurations_form_one_cluster)
         assert_int_equal(f[i]->conf.node.id, i + 1);
         assert_int_equal(f[i]->conf.cluster.seed.count, 3);
         assert_string_not_equal(f[i]->conf.node.socket, "");
+        assert_string_not_equal(f[i]->conf.node.data_dir, "");
+        assert_int_equal(f[i]->conf.checkpoint.expect, 3);
     }
     for (size_t i = 0; i < 3; i++) {
         const struct conf *a = &f[i]->conf;
@@ -174,6 +176,7 @@ TEST(the_example_configurations_form_one_cluster)
         assert_string_equal(a->cluster.name, b->cluster.name);
         assert_string_not_equal(a->node.name, b->node.name);
         assert_string_not_equal(a->node.socket, b->node.socket);
+        assert_string_not_equal(a->node.data_dir, b->node.data_dir);
         assert_false(addr_equal(&a->gossip.bind, &b->gossip.bind));
         assert_false(addr_equal(&a->shuffle.bind, &b->shuffle.bind));
         assert_int_equal(
