@@ -86,5 +86,5 @@ int find_socket(char path[static SOCKET_PATH_BYTES], struct error *err)
                 "the path of the node's socket",
                 file, strerror(errno));
     }
-    return socket_path(found, path, err);
+    return socket_path_find(found, path, err);
 }

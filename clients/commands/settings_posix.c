@@ -147,7 +147,7 @@ int settings_socket(const struct cli *cli, char path[static CONF_SOCKET_BYTES])
         code = cmd_fail(CLI_EXIT_USAGE, "node.socket: %s", err.text);
     }
     if (code == CLI_EXIT_DONE &&
-            socket_path(s->conf.node.socket, path, &err) != 0) {
+            socket_path_find(s->conf.node.socket, path, &err) != 0) {
         code = cmd_fail(CLI_EXIT_CONFIG, "%s", err.text);
     }
     settings_close(s);

@@ -5,7 +5,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 static const char root_directory[] = "/run/weft";
@@ -42,6 +44,49 @@ int socket_path(const char *configured, char path[static SOCKET_PATH_BYTES],
                 "\"%s…\"; "
                 "set node.socket to a shorter one",
                 SOCKET_PATH_BYTES - 1, path);
+    }
+    return 0;
+}
+
+bool socket_path_is_listening(const char *path)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    bool is_listening;
+    int fd;
+
+    if (strlen(path) >= sizeof(address.sun_path) ||
+            socket_path_check(path, NULL) != 0) {
+        return false;
+    }
+    memcpy(address.sun_path, path, strlen(path) + 1);
+    fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd < 0) {
+        return false;
+    }
+    is_listening =
+            connect(fd, (struct sockaddr *)&address, sizeof(address)) == 0 ||
+            errno == EAGAIN;
+    (void)close(fd);
+    return is_listening;
+}
+
+int socket_path_find(const char *configured,
+        char path[static SOCKET_PATH_BYTES], struct error *err)
+{
+    const char *runtime = getenv("XDG_RUNTIME_DIR");
+    int code = socket_path(configured, path, err);
+    char login[SOCKET_PATH_BYTES];
+    struct stat st;
+
+    if (code != 0 || *configured != '\0' || geteuid() == 0 ||
+            (runtime != NULL && *runtime == '/')) {
+        return code;
+    }
+    (void)snprintf(login, sizeof(login), "/run/user/%lu/weft.sock",
+            (unsigned long)geteuid());
+    if (stat(login, &st) == 0 && st.st_uid == geteuid() &&
+            !socket_path_is_listening(path)) {
+        memcpy(path, login, strlen(login) + 1);
     }
     return 0;
 }

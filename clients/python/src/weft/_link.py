@@ -50,8 +50,29 @@ def _tmp_directory() -> str:
     return f"/tmp/weft-{os.geteuid()}"
 
 
+def _is_listening(path: str) -> bool:
+    try:
+        link = connect(path, bytearray())
+    except WeftError:
+        return False
+    if link is not None:
+        link.close()
+    return True
+
+
+def _path_without_runtime_directory() -> str:
+    """Jobs of cron have no XDG_RUNTIME_DIR, although the user's node may have had one."""
+    in_tmp = os.path.join(_tmp_directory(), "weft.sock")
+    of_login = f"/run/user/{os.geteuid()}/weft.sock"
+    try:
+        is_own = os.stat(of_login).st_uid == os.geteuid()
+    except OSError:
+        return in_tmp
+    return of_login if is_own and not _is_listening(in_tmp) else in_tmp
+
+
 def socket_path() -> str:
-    """Where the node listens, found as by the command `weft`."""
+    """Returns the path of the node's socket, chosen as the `weft` command chooses it."""
     path = _plain(os.environ.get("WEFT_NODE_SOCKET", "")) or _configured_path()
     if path:
         return path
@@ -59,7 +80,7 @@ def socket_path() -> str:
     if os.geteuid() == 0:
         directory = "/run/weft"
     elif not directory.startswith("/"):
-        directory = _tmp_directory()
+        return _path_without_runtime_directory()
     return os.path.join(directory, "weft.sock")
 
 
