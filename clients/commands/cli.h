@@ -26,6 +26,7 @@ enum cli_exit {
 };
 
 enum cli_verb_id {
+    CLI_DEV,
     CLI_RUN,
     CLI_MEMBERS,
     CLI_INFO,
@@ -90,6 +91,7 @@ enum cli_flag_id {
     CLI_NAME,
     CLI_FROM,
     CLI_INCLUDE,
+    CLI_NODES,
     CLI_DIR,
     CLI_MAX_BYTES,
     CLI_OK_EXIT,
@@ -107,6 +109,7 @@ enum cli_flag_id {
 
 enum {
     CLI_SETS_MAX = 64, /* of -s, --set */
+    CLI_DEV_NODES_MAX = 16,
     CLI_FOR_EVER = 0, /* no timeout */
 };
 

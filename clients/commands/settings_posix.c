@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/text/xmalloc.h"
@@ -126,6 +127,30 @@ uint64_t settings_align_timeout_ms(const struct cli *cli)
 
     settings_close(s);
     return align_timeout_ms;
+}
+
+/* The sockets of `weft dev` begin with the default path. Its settings files do not exist
+ * yet when it starts for the first time. */
+void settings_await_node(const struct cli *cli)
+{
+    char file[PATH_MAX];
+    const char *chosen = choose_file(cli, file);
+    char usual[SOCKET_PATH_BYTES];
+    char path[SOCKET_PATH_BYTES];
+    struct settings *s;
+    struct stat st;
+
+    /* A pipe, as in -c <(...), can be read only once. */
+    if (chosen != NULL && stat(chosen, &st) == 0 && !S_ISREG(st.st_mode)) {
+        return;
+    }
+    s = settings_open(cli, NULL);
+    if (socket_path("", usual, NULL) == 0 &&
+            socket_path_find(s->conf.node.socket, path, NULL) == 0 &&
+            strncmp(path, usual, strlen(usual)) == 0) {
+        socket_path_await(usual, path);
+    }
+    settings_close(s);
 }
 
 /* If the flag or the variable names the socket, mistakes in the settings matter to the

@@ -26,6 +26,10 @@ int settings_check(const struct settings *settings);
 /* The value of checkpoint.align_timeout; the default if it has a mistake. */
 uint64_t settings_align_timeout_ms(const struct cli *cli);
 
+/* If the command would connect to a node of `weft dev`, waits until that cluster has
+ * started (see socket_path_await). */
+void settings_await_node(const struct cli *cli);
+
 /* The path of the node's local socket: --socket, $WEFT_NODE_SOCKET, or the settings'.
  * 0, or the exit code after an error message. */
 int settings_socket(const struct cli *cli, char path[static CONF_SOCKET_BYTES]);

@@ -60,7 +60,8 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
     [CLI_NAME] = {0, "name", "NAME", CLI_TEXT, 0, 0, "resume after the records committed under this name"},
     [CLI_FROM] = {0, "from", "DIR", CLI_TEXT, 0, 0, "send the files of DIR; each is removed when it is committed"},
     [CLI_INCLUDE] = {0, "include", "PATTERN", CLI_TEXT, 0, 0, "with --from: only the files that match, such as '*.csv'"},
-    [CLI_DIR] = {0, "dir", "DIR", CLI_TEXT, 0, 0, "directory for the records on their way"},
+    [CLI_NODES] = {0, "nodes", "N", CLI_NUMBER, 1, CLI_DEV_NODES_MAX, "number of nodes in a new cluster (default: 3)"},
+    [CLI_DIR] = {0, "dir", "DIR", CLI_TEXT, 0, 0, "directory in which the command keeps its state"},
     [CLI_MAX_BYTES] = {0, "max-bytes", "SIZE", CLI_SIZE, 0, 0, "limit of --dir; input waits when it is full (4GiB)"},
     [CLI_OK_EXIT] = {0, "ok-exit", "N,N,…", CLI_TEXT, 0, 0, "exit codes that mean success, in addition to 0 (grep: 1)"},
     [CLI_MAX_FAILURES] = {0, "max-failures", "N", CLI_NUMBER, 1, UINT32_MAX, "after N failed runs, set their input aside and continue"},
@@ -75,6 +76,13 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
 };
 
 const struct cli_verb cli_verbs[CLI_VERBS] = {
+    [CLI_DEV] = {"dev", "", 0, 0, CLI_FOR_EVER, BIT(CLI_NODES) | BIT(CLI_DIR),
+        "start a cluster on this machine, for trying Weft out",
+        "The cluster needs no configuration, and runs until you press Ctrl-C. Its settings,\n"
+        "data and logs are kept in DIR (default: weft-dev) and reused at the next start.\n"
+        "Commands and libraries connect to node 1 by default. To use node 2, add\n"
+        "-c weft-dev/2.ini to a command, or set WEFT_CONFIG to that file.",
+        "weft dev --nodes 5"},
     [CLI_RUN] = {"run", "", 0, 0, CLI_FOR_EVER, 0,
         "run a node in the foreground",
         "On SIGTERM or Ctrl-C the node drains and leaves the cluster, within 8 seconds. A\n"
@@ -227,11 +235,20 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
 };
 /* clang-format on */
 
-/* run waits for nothing. */
+/* `run` has nothing to time out, and `dev` writes its own settings. */
+static uint64_t common_flags(enum cli_verb_id verb)
+{
+    const uint64_t all = BIT(CLI_HELP + 1) - 1;
+
+    if (verb == CLI_DEV) {
+        return BIT(CLI_SOCKET) | BIT(CLI_HELP);
+    }
+    return verb == CLI_RUN ? all & ~BIT(CLI_TIMEOUT) : all;
+}
+
 bool cli_verb_takes(enum cli_verb_id verb, enum cli_flag_id flag)
 {
-    return (flag <= CLI_HELP && !(verb == CLI_RUN && flag == CLI_TIMEOUT)) ||
-           (cli_verbs[verb].flags & BIT(flag)) != 0;
+    return ((common_flags(verb) | cli_verbs[verb].flags) & BIT(flag)) != 0;
 }
 
 void cli_print_word(const char *text, FILE *out)

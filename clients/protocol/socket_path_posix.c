@@ -1,7 +1,9 @@
 #include "clients/protocol/socket_path_posix.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <grp.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,6 +11,12 @@
 #include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
+
+enum {
+    LOCK_PATH_BYTES = SOCKET_PATH_BYTES + sizeof(".starting"),
+    LOCK_GRACE_MS = 400, /* for `weft dev` to take its lock */
+    POLL_MS = 20,
+};
 
 static const char root_directory[] = "/run/weft";
 
@@ -90,6 +98,78 @@ int socket_path_find(const char *configured,
     }
     return 0;
 }
+
+/* --- waiting for a cluster that is starting --- */
+
+static const char *lock_path(
+        const char *first, char path[static LOCK_PATH_BYTES])
+{
+    (void)snprintf(path, LOCK_PATH_BYTES, "%s.starting", first);
+    return path;
+}
+
+int socket_path_hold(const char *first, int *fd, struct error *err)
+{
+    struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
+    char path[LOCK_PATH_BYTES];
+
+    *fd = open(lock_path(first, path),
+            O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    if (*fd < 0) {
+        return error_set(err, ERR_IO,
+                "cannot create the socket %s: %s; choose another path with -S",
+                first, strerror(errno));
+    }
+    if (fcntl(*fd, F_SETLK, &lock) != 0) {
+        (void)close(*fd);
+        *fd = -1;
+        return error_set(err, ERR_IO,
+                "another weft dev is starting on %s; stop it, or give this "
+                "cluster another socket with -S PATH",
+                first);
+    }
+    return 0;
+}
+
+void socket_path_release(const char *first, int fd)
+{
+    char path[LOCK_PATH_BYTES];
+
+    (void)unlink(lock_path(first, path));
+    (void)close(fd);
+}
+
+static bool is_starting(const char *first)
+{
+    struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
+    char path[LOCK_PATH_BYTES];
+    int fd = open(lock_path(first, path), O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    bool is_held;
+
+    if (fd < 0) {
+        return false;
+    }
+    is_held = fcntl(fd, F_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
+    (void)close(fd);
+    return is_held;
+}
+
+void socket_path_await(const char *first, const char *path)
+{
+    for (int waited_ms = 0; waited_ms < SOCKET_PATH_START_MS;
+            waited_ms += POLL_MS) {
+        /* In this order, because the lock is taken before a node listens. */
+        bool may_proceed =
+                waited_ms >= LOCK_GRACE_MS || socket_path_is_listening(path);
+
+        if (may_proceed && !is_starting(first)) {
+            return;
+        }
+        (void)poll(NULL, 0, POLL_MS);
+    }
+}
+
+/* --- permissions --- */
 
 /* True if the path is directly inside this directory. */
 static bool lies_in(const char *path, const char *directory)

@@ -14,6 +14,7 @@
 
 enum {
     SOCKET_PATH_BYTES = CONF_SOCKET_BYTES,
+    SOCKET_PATH_START_MS = 30000, /* the longest start of `weft dev` */
 };
 
 #define SOCKET_GROUP_NONE ((gid_t)-1)
@@ -31,6 +32,16 @@ int socket_path_find(const char *configured,
 
 /* True if a process is listening on the socket. */
 bool socket_path_is_listening(const char *path);
+
+/* These three functions let a script run a command directly after `weft dev &`.
+ *
+ * While `weft dev` starts its nodes, it holds a lock on the file FIRST.starting, where
+ * FIRST is the socket of node 1. socket_path_await waits for the release of that lock. If
+ * there is no lock and nothing is listening on `path`, it first allows `weft dev` a
+ * fraction of a second to take the lock. */
+int socket_path_hold(const char *first, int *fd, struct error *err);
+void socket_path_release(const char *first, int fd);
+void socket_path_await(const char *first, const char *path);
 
 /* ERR_DENIED if the path is in a /tmp/weft-UID that belongs to another user or that
  * others than the group may search. A missing directory is no error. */

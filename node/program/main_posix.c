@@ -1,12 +1,14 @@
 /* The program `weft`: parses the command line and runs the command. */
 #include <signal.h>
 
+#include "clients/commands/settings_posix.h"
 #include "clients/records/pipe/pipe_posix.h"
 #include "clients/records/recv_posix.h"
 #include "clients/records/send_posix.h"
 #include "node/program/program.h"
 
 static int (*const commands[CLI_VERBS])(const struct cli *cli) = {
+        [CLI_DEV] = cmd_dev,
         [CLI_RUN] = cmd_run,
         [CLI_MEMBERS] = cmd_members,
         [CLI_INFO] = cmd_request,
@@ -42,6 +44,13 @@ static void gather_messages(void)
     (void)setvbuf(stderr, line, _IOLBF, sizeof(line));
 }
 
+static bool is_client(enum cli_verb_id verb)
+{
+    return verb != CLI_DEV && verb != CLI_RUN && verb != CLI_SIM &&
+           verb != CLI_KEYS_GEN && verb != CLI_CHECK_CONFIG &&
+           verb != CLI_VERSION;
+}
+
 int main(int argc, char **argv)
 {
     struct error err;
@@ -67,5 +76,8 @@ int main(int argc, char **argv)
         return cmd_version(&cli);
     }
     cmd_end_by_signals();
+    if (is_client(cli.verb)) {
+        settings_await_node(&cli);
+    }
     return cmd_end(commands[cli.verb](&cli));
 }

@@ -1,8 +1,9 @@
-/* The commands that contain a node: all others ask one. */
+/* The commands that run, simulate or describe a node. All other commands are clients of one. */
 #pragma once
 
 #include "clients/commands/cmd.h"
 
+int cmd_dev(const struct cli *cli);
 int cmd_run(const struct cli *cli);
 int cmd_check_config(const struct cli *cli);
 int cmd_sim(const struct cli *cli);
