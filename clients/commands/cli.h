@@ -99,6 +99,7 @@ enum cli_flag_id {
     CLI_CHECKPOINTS,
     CLI_SHOW,
     CLI_VERBOSE,
+    CLI_LICENSES,
     CLI_SEED,
     CLI_RUNS,
     CLI_UNTIL,

@@ -68,6 +68,7 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
     [CLI_CHECKPOINTS] = {0, "checkpoints", NULL, CLI_NOTHING, 0, 0, "the latest 64 checkpoints, step by step"},
     [CLI_SHOW] = {0, "show", NULL, CLI_NOTHING, 0, 0, "print the settings in force, each with its origin"},
     [CLI_VERBOSE] = {0, "verbose", NULL, CLI_NOTHING, 0, 0, "also the commit and the libraries"},
+    [CLI_LICENSES] = {0, "licenses", NULL, CLI_NOTHING, 0, 0, "print the license notices of Weft and its libraries"},
     [CLI_SEED] = {0, "seed", "N", CLI_NUMBER, 0, UINT64_MAX, "seed of the first run, instead of the scenario's"},
     [CLI_RUNS] = {0, "runs", "N", CLI_NUMBER, 1, 10000, "number of runs, instead of the scenario's"},
     [CLI_UNTIL] = {0, "until", "DURATION", CLI_DURATION, 0, 0, "one run up to this time, with each node's state"},
@@ -229,7 +230,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "find every mistake in a configuration",
         "Prints one mistake a line, with file and line. The exit code is then 78.",
         "weft check-config --show"},
-    [CLI_VERSION] = {"version", "", 0, 0, CLI_FOR_EVER, BIT(CLI_VERBOSE),
+    [CLI_VERSION] = {"version", "", 0, 0, CLI_FOR_EVER, BIT(CLI_VERBOSE) | BIT(CLI_LICENSES),
         "print the version",
         "", "weft version --verbose"},
 };
