@@ -1,0 +1,137 @@
+#!/usr/bin/env python3
+"""Runs the commands of a page of the manual, and compares their output with the page.
+
+usage: commands_test.py WEFT PAGE
+
+The `sh` blocks of a page run in order in one bash, in an empty directory, with a network, a /run and
+process ids of their own. Every command must succeed. The standard output of a block must equal the
+`text` block that directly follows it, or be empty if there is none. In expected output, "..." matches
+the rest of a value or line, and the number of spaces between words does not matter.
+
+An HTML comment on the line above a block, which readers do not see, changes how it is treated:
+
+    <!-- not run: REASON -->        the block is skipped
+    <!-- output not shown -->       its output is not compared
+    <!-- in another terminal -->    it runs in the background, and `wait` does not wait for it
+    <!-- file: NAME -->             the block, in any language, is saved under this name
+"""
+
+import dataclasses
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+TIMEOUT_S = 40
+SKIPPED = 77
+OPTIONAL_TOOLS = ("duckdb", "sqlite3")  # `./dev test` installs them
+BLOCK = re.compile(r"^(?:<!-- (?P<note>[^\n]*) -->\n)?```(?P<language>\w*)\n(?P<code>.*?)^```\n"
+                   r"(?:\n```text\n(?P<output>.*?)^```\n)?", re.MULTILINE | re.DOTALL)
+
+# Ending the first process of the namespace ends everything that the page left running.
+ISOLATE = ["unshare", "--map-root-user", "--net", "--mount", "--pid", "--fork", "--kill-child",
+           "--mount-proc"]
+PROLOGUE = "set -e\nip link set lo up\nmount -t tmpfs none /run\n"
+
+
+@dataclasses.dataclass
+class Step:
+    line: int
+    script: str
+    expected: str | None  # None if the output is not compared
+
+
+def read_steps(page: str) -> list[Step]:
+    steps = []
+    for block in BLOCK.finditer(page):
+        line = page.count("\n", 0, block.start("code"))
+        note, code = block["note"] or "", block["code"]
+        if note.startswith("file: "):
+            steps.append(Step(line, f"cat > {note[6:]} <<'END_OF_FILE'\n{code}END_OF_FILE\n", ""))
+        elif block["language"] != "sh" or note.startswith("not run: "):
+            continue
+        elif note == "in another terminal":
+            steps.append(Step(line, f"{{\n{code}}} & disown\n", None))
+        elif note == "output not shown":
+            steps.append(Step(line, code, None))
+        elif note:
+            sys.exit(f"line {line}: unknown comment above a block: {note}")
+        else:
+            steps.append(Step(line, code, block["output"] or ""))
+    return steps
+
+
+def matches(expected: str, actual: str) -> bool:
+    def squeeze(text: str) -> str:
+        return "\n".join(" ".join(line.split()) for line in text.splitlines())
+
+    pattern = ".*".join(map(re.escape, squeeze(expected).split("...")))
+    return re.fullmatch(pattern, squeeze(actual)) is not None
+
+
+def run(steps: list[Step], scratch: pathlib.Path, environment: dict[str, str]) -> list[str]:
+    """Runs the steps, and returns a description of everything that went wrong."""
+    script = PROLOGUE + "".join(f"exec > ../{step.line}.out\n{step.script}" for step in steps)
+    (scratch / "script").write_text(script, encoding="utf-8")
+    (scratch / "work").mkdir()
+    with open(scratch / "stderr", "wb") as stderr:
+        try:
+            code = subprocess.run([*ISOLATE, "bash", "../script"], cwd=scratch / "work",
+                                  env=environment, stdin=subprocess.DEVNULL, stderr=stderr,
+                                  timeout=TIMEOUT_S, check=False).returncode
+            failure = f"failed with exit code {code}" if code else None
+        except subprocess.TimeoutExpired:
+            failure = f"did not finish within {TIMEOUT_S} seconds"
+
+    problems = []
+    started = [step for step in steps if (scratch / f"{step.line}.out").exists()]
+    for step in started:
+        actual = (scratch / f"{step.line}.out").read_text(encoding="utf-8")
+        if step.expected is not None and not matches(step.expected, actual):
+            problems.append(f"line {step.line}:\n{step.script}"
+                            f"-- the page shows:\n{step.expected}-- but the output was:\n{actual}")
+    if failure:
+        problems.append(f"the block at line {started[-1].line} {failure}" if started
+                        else f"setting up the namespaces {failure}")
+    return problems
+
+
+def main(weft: str, page: str) -> int:
+    steps = read_steps(pathlib.Path(page).read_text(encoding="utf-8"))
+    if not any(step.expected for step in steps):
+        sys.exit(f"{page} has no command with expected output")
+
+    path = os.pathsep.join([os.path.dirname(os.path.abspath(weft)), os.path.dirname(sys.executable),
+                            str(ROOT / "build/duckdb/duckdb_cli"), os.environ["PATH"],
+                            "/usr/sbin", "/sbin"])
+    for tool in OPTIONAL_TOOLS:
+        if any(f"\n{tool} " in f"\n{step.script}" for step in steps) and not shutil.which(tool, path=path):
+            print(f"skipped: {tool} is not installed")
+            return SKIPPED
+    if subprocess.run([*ISOLATE, "true"], check=False).returncode != 0:
+        print("skipped: this user may not create namespaces")
+        return SKIPPED
+
+    environment = {name: value for name, value in os.environ.items()
+                   if not name.startswith(("WEFT", "XDG_"))}
+    with tempfile.TemporaryDirectory(prefix="weft-docs-") as directory:
+        scratch = pathlib.Path(directory)
+        environment.update(PATH=path, HOME=directory, LC_ALL="C", PYTHONDONTWRITEBYTECODE="1",
+                           PYTHONPATH=str(ROOT / "clients/python/src"))
+        problems = run(steps, scratch, environment)
+        if problems:
+            stderr = (scratch / "stderr").read_text(encoding="utf-8", errors="replace")
+            print(page, *problems, f"-- standard error:\n{stderr}", sep="\n")
+            return 1
+    print(f"{page}: {len(steps)} blocks behave as shown")
+    return 0
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 3:
+        sys.exit(__doc__)
+    sys.exit(main(*sys.argv[1:]))
