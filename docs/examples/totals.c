@@ -1,4 +1,4 @@
-/* Adds up what each customer has ordered. Each order counts once.
+/* Adds up what each customer has ordered. Each order is counted exactly once.
  *
  *     cc totals.c $(pkg-config --cflags --libs weft sqlite3) -o totals */
 #include <sqlite3.h>
@@ -64,7 +64,7 @@ static void add_order(sqlite3 *db, sqlite3_stmt *add, struct weft_record order)
     }
 }
 
-/* One transaction has the totals and the number of the batch. */
+/* Stores the totals and the batch's number in one transaction. */
 static int add_batch(sqlite3 *db, sqlite3_stmt *add,
         struct weft_batches *batches, uint64_t number)
 {

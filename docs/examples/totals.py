@@ -1,4 +1,4 @@
-"""Adds up what each customer has ordered. Each order counts once."""
+"""Adds up what each customer has ordered. Each order is counted exactly once."""
 
 import csv
 import sqlite3
