@@ -270,9 +270,20 @@ add_test(NAME layers COMMAND Python3::Interpreter -B
 add_test(NAME layers_test COMMAND Python3::Interpreter -B
     ${CMAKE_CURRENT_SOURCE_DIR}/layers/layers_test.py)
 
-# The pages for people: their links, and the names in docs/architecture.md.
+# The manual's links must resolve, and the names in docs/architecture.md must exist.
 add_test(NAME docs COMMAND Python3::Interpreter -B
     ${CMAKE_CURRENT_SOURCE_DIR}/docs/pages_test.py)
+
+# The commands on the introductory pages must print what those pages show.
+if(TARGET weft)
+    foreach(page README.md docs/tutorial.md docs/recipes.md)
+        get_filename_component(name ${page} NAME_WE)
+        string(TOLOWER docs_${name} name)
+        add_test(NAME ${name} COMMAND ${python} -B ${CMAKE_CURRENT_SOURCE_DIR}/docs/commands_test.py
+            ${WEFT_TESTED} ${PROJECT_SOURCE_DIR}/${page})
+        set_tests_properties(${name} PROPERTIES COST 1000 TIMEOUT 600 SKIP_RETURN_CODE 77)
+    endforeach()
+endif()
 
 # What the reference's tests assert, and that ours are where the table says.
 add_test(NAME interop_reference COMMAND Python3::Interpreter -B

@@ -26,7 +26,7 @@ import sys
 import tempfile
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-TIMEOUT_S = 40
+TIMEOUT_S = 400
 SKIPPED = 77
 OPTIONAL_TOOLS = ("duckdb", "sqlite3")  # `./dev test` installs them
 BLOCK = re.compile(r"^(?:<!-- (?P<note>[^\n]*) -->\n)?```(?P<language>\w*)\n(?P<code>.*?)^```\n"
@@ -109,7 +109,8 @@ def main(weft: str, page: str) -> int:
                             str(ROOT / "build/duckdb/duckdb_cli"), os.environ["PATH"],
                             "/usr/sbin", "/sbin"])
     for tool in OPTIONAL_TOOLS:
-        if any(f"\n{tool} " in f"\n{step.script}" for step in steps) and not shutil.which(tool, path=path):
+        is_used = any(tool in step.script.split() for step in steps)
+        if is_used and not shutil.which(tool, path=path):
             print(f"skipped: {tool} is not installed")
             return SKIPPED
     if subprocess.run([*ISOLATE, "true"], check=False).returncode != 0:

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""The pages for people name what exists: links lead to a file and a heading, and the
-architecture page names functions, tables, types and files of this tree."""
+"""Checks the manual against the tree: every link leads to an existing file and heading, and every
+function, table, type and file that the architecture page mentions exists."""
 
 import collections.abc
 import pathlib
@@ -57,11 +57,12 @@ class Pages(unittest.TestCase):
         self.assertGreater(len(pages), 9)
         self.assertEqual([wrong for path in pages for wrong in wrong_links(path)], [])
 
-    def test_the_python_manual_has_the_example_that_is_tested(self) -> None:
+    def test_pages_show_the_python_example_that_is_tested(self) -> None:
         example = (ROOT / "docs/examples/totals.py").read_text(encoding="utf-8")
-        code = example.partition("\n\n")[2]  # behind its first sentence
+        code = example.partition("\n\n")[2]  # without the docstring
         self.assertIn(textwrap.indent(code, "    "),
                       (ROOT / "clients/python/README.md").read_text(encoding="utf-8"))
+        self.assertIn(code, (ROOT / "docs/recipes.md").read_text(encoding="utf-8"))
 
     def test_the_architecture_page_names_what_exists(self) -> None:
         page = (ROOT / "docs/architecture.md").read_text(encoding="utf-8")
