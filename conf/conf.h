@@ -191,10 +191,16 @@ void conf_read_text(
 
 /* Reads the variables WEFT_<SECTION>_<KEY> from a list of `NAME=value` that ends in
  * NULL. WEFT_<SECTION>_<KEY>_FILE names a file with the value. WEFT_CONFIG is ignored,
- * and so are the variables that Kubernetes defines for a Service named weft; any other
- * name that begins with WEFT_ is a mistake. */
+ * and so are the variables that Kubernetes defines for a Service named weft. An unknown
+ * name is a mistake only if it resembles a setting. */
 void conf_read_env(
         struct conf *conf, char *const variables[], struct conf_report *report);
+
+/* True if `NAME=value` selects the settings file, or conf_read_env uses or rejects it. */
+bool conf_env_has_effect(const char *variable);
+
+/* Prints a warning for each unknown WEFT_ variable that conf_read_env ignores. */
+void conf_env_warn(char *const variables[], FILE *out);
 
 /* Reads one flag, `section.key=value`. The last value of a scalar counts. A list grows,
  * and an empty value empties it. */

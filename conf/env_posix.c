@@ -87,6 +87,33 @@ static void assign_file(struct conf *conf, const struct conf_setting *setting,
     }
 }
 
+static bool is_ours(const char *variable)
+{
+    return strncmp(variable, "WEFT_", strlen("WEFT_")) == 0 &&
+           strchr(variable, '=') != NULL && !is_kubernetes(variable);
+}
+
+bool conf_env_has_effect(const char *variable)
+{
+    char name[CONF_VARIABLE_BYTES];
+
+    (void)snprintf(
+            name, sizeof(name), "%.*s", (int)strcspn(variable, "="), variable);
+    return is_ours(variable) && conf_resembles_variable(name);
+}
+
+void conf_env_warn(char *const variables[], FILE *out)
+{
+    for (size_t i = 0; variables[i] != NULL; i++) {
+        if (is_ours(variables[i]) && !conf_env_has_effect(variables[i])) {
+            (void)fprintf(out,
+                    "weft: warning: ignoring the environment variable %.*s, "
+                    "which is not a Weft setting\n",
+                    (int)strcspn(variables[i], "="), variables[i]);
+        }
+    }
+}
+
 static void report_unknown(const char *variable, struct conf_report *report)
 {
     char name[CONF_VARIABLE_BYTES];
@@ -116,7 +143,7 @@ void conf_read_env(
         } else if ((setting = find_setting(variable, "_FILE")) != NULL) {
             assign_file(conf, setting, value + 1, variables, report);
         } else if (!is_named(variable, "WEFT_CONFIG", "") &&
-                   !is_kubernetes(variable)) {
+                   conf_env_has_effect(variable)) {
             report_unknown(variable, report);
         }
     }

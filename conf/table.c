@@ -232,22 +232,53 @@ const char *conf_hint_setting(
             "", hint);
 }
 
+/* The names of all variables, without their prefix. */
+struct variables {
+    char texts[VARIABLES][CONF_VARIABLE_BYTES];
+    const char *names[VARIABLES];
+};
+
+static void list_variables(struct variables *v)
+{
+    (void)strcpy(v->texts[0], "WEFT_CONFIG");
+    v->names[0] = v->texts[0] + PREFIX;
+    for (size_t i = 1; i < VARIABLES; i++) {
+        (void)conf_variable(&conf_table[(i - 1) / 2], v->texts[i]);
+        (void)strcat(v->texts[i], i % 2 == 0 ? "_FILE" : "");
+        v->names[i] = v->texts[i] + PREFIX;
+    }
+}
+
+/* Each name is compared separately, because a typo may be equally near to several. */
+bool conf_resembles_variable(const char *name)
+{
+    struct variables v;
+
+    for (size_t i = 0; i < CONF_SETTINGS; i++) {
+        if (conf_is_named(name + PREFIX, conf_table[i].key)) {
+            return true;
+        }
+    }
+    list_variables(&v);
+    for (size_t i = 0; i < VARIABLES; i++) {
+        if (edit_nearest(name + PREFIX, &v.names[i], 1) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
 const char *conf_hint_variable(
         const char *name, char hint[static CONF_HINT_BYTES])
 {
-    char texts[VARIABLES][CONF_VARIABLE_BYTES] = {"WEFT_CONFIG"};
-    const char *names[VARIABLES] = {texts[0] + PREFIX};
     const struct conf_setting *only = find_key(name + PREFIX);
+    struct variables v;
     const char *nearest;
 
-    for (size_t i = 1; i < VARIABLES; i++) {
-        (void)conf_variable(&conf_table[(i - 1) / 2], texts[i]);
-        (void)strcat(texts[i], i % 2 == 0 ? "_FILE" : "");
-        names[i] = texts[i] + PREFIX;
-    }
-    nearest = edit_nearest(name + PREFIX, names, VARIABLES);
+    list_variables(&v);
+    nearest = edit_nearest(name + PREFIX, v.names, VARIABLES);
     if (nearest == NULL && only != NULL) {
-        nearest = conf_variable(only, texts[0]) + PREFIX;
+        nearest = conf_variable(only, v.texts[0]) + PREFIX;
     }
     return hint_name("WEFT_", nearest, "", hint);
 }

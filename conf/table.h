@@ -76,6 +76,10 @@ const char *conf_hint_setting(const char *section, const char *key,
 const char *conf_hint_variable(
         const char *name, char hint[static CONF_HINT_BYTES]);
 
+/* True if `name`, which begins with WEFT_, is the variable of a setting, is a likely typo
+ * of one, or lacks only its section, as WEFT_BIND does. */
+bool conf_resembles_variable(const char *name);
+
 /* Sets one setting from text. On a mistake the setting keeps its value, and the report
  * gets a line with the origin. A list may have several items in `text`; it replaces the
  * list of another source. A scalar that stands twice in a file is a mistake. */

@@ -280,7 +280,7 @@ static int start_cluster(struct dev *d, struct error *err)
 static void warn_of_variables(void)
 {
     for (size_t i = 0; environ[i] != NULL; i++) {
-        if (strncmp(environ[i], "WEFT_", strlen("WEFT_")) == 0) {
+        if (conf_env_has_effect(environ[i])) {
             (void)cmd_fail(0,
                     "weft dev ignores %.*s, but other weft commands do not; "
                     "unset it in the shell where you use this cluster",

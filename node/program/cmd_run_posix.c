@@ -14,12 +14,15 @@ enum {
     QUOTED_BYTES = 4096, /* one mistake, or a path, as JSON */
 };
 
+extern char **environ; /* NOLINT(cppcoreguidelines-*): the system's own */
+
 int cmd_run(const struct cli *cli)
 {
     struct settings *s = settings_open(cli, NULL);
     struct error err = {{0}};
     int code;
 
+    conf_env_warn(environ, stderr);
     conf_check(&s->conf, &s->report);
     settings_check_key_file(s);
     code = settings_check(s);
@@ -66,6 +69,7 @@ int cmd_check_config(const struct cli *cli)
         (void)setenv("CREDENTIALS_DIRECTORY", CHECK_CREDENTIALS, 0);
     }
     s = settings_open(cli, cli->arguments_count > 0 ? cli->arguments[0] : NULL);
+    conf_env_warn(environ, stderr);
     conf_check(&s->conf, &s->report);
     check_machine(s);
     is_right = s->report.mistakes == 0;

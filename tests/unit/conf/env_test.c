@@ -92,13 +92,49 @@ TEST(an_unknown_variable_is_a_mistake_with_the_nearest)
             "WEFT_CLUSTER_SEED\n");
     fixture_close(f);
 
-    f = read_env("WEFT_HOME=/opt/weft", "WEFT_=", "WEFT_BIND=127.0.0.1:1");
+    f = read_env(
+            "WEFT_BIND=127.0.0.1:1", "WEFT_SHUFFLE_RECONNECT_MIX=1s", NULL);
     fixture_expect(f,
-            "env WEFT_HOME: there is no such setting; weft(1) lists them all\n"
-            "env WEFT_: there is no such setting; weft(1) lists them all\n"
-            "env WEFT_BIND: there is no such setting; weft(1) lists them "
-            "all\n");
+            "env WEFT_BIND: there is no such setting; weft(1) lists them all\n"
+            "env WEFT_SHUFFLE_RECONNECT_MIX: there is no such setting; weft(1) "
+            "lists them all\n");
     fixture_close(f);
+}
+
+/* The number of bytes that conf_env_warn prints for one variable. */
+static long warning_bytes(const char *variable)
+{
+    char copy[128];
+    char *variables[] = {copy, NULL};
+    FILE *out = tmpfile();
+    long size;
+
+    assert_non_null(out);
+    (void)snprintf(copy, sizeof(copy), "%s", variable);
+    conf_env_warn(variables, out);
+    size = ftell(out);
+    assert_int_equal(fclose(out), 0);
+    return size;
+}
+
+TEST(a_variable_that_resembles_no_setting_gets_only_a_warning)
+{
+    static const char *const unknown[] = {"WEFT_HOME=/opt/weft",
+            "WEFT_=", "WEFT_VERSION=1", "WEFT_GOSSIP_PORT=7741", "WEFT_PORTS=1",
+            "WEFT_SERVICE=1", "WEFT_NODE_ID_PORT_X=1", "WEFT_X=_SERVICE_",
+            "WEFT_Y=_PORT=://"};
+
+    for (size_t i = 0; i < sizeof(unknown) / sizeof(unknown[0]); i++) {
+        struct fixture *f = read_env(unknown[i], NULL, NULL);
+
+        print_message("%s\n", unknown[i]);
+        fixture_expect(f, "");
+        assert_true(warning_bytes(unknown[i]) > 0);
+        fixture_close(f);
+    }
+    assert_int_equal(warning_bytes("WEFT_NODE_ID=1"), 0);
+    assert_int_equal(warning_bytes("WEFT_NODE_NAME_FILE=name"), 0);
+    assert_int_equal(warning_bytes("WEFT_GOSIP_BIND=127.0.0.1:1"), 0);
 }
 
 TEST(quotes_and_space_around_a_value_are_removed)
@@ -137,22 +173,13 @@ TEST(variables_of_kubernetes_are_ignored)
             "WEFT_GOSSIP_PORT=tcp://10.0.0.1:7741",
             "WEFT_GOSSIP_PORT_7741_TCP_ADDR=10.0.0.1", "WEFT_CONFIG=/weft.ini",
             "WEFTY=1", "WEFT=1", "weft_node_id=1", "WEFT_NOTHING"};
-    static const char *const mistakes[] = {"WEFT_GOSSIP_PORT=7741",
-            "WEFT_PORTS=1", "WEFT_SERVICE=1", "WEFT_CONFIGS=1",
-            "WEFT_NODE_ID_PORT_X=1", "WEFT_X=_SERVICE_", "WEFT_Y=_PORT=://"};
     struct fixture *f;
 
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         print_message("%s\n", names[i]);
         f = read_env(names[i], NULL, NULL);
+        assert_int_equal(warning_bytes(names[i]), 0);
         fixture_expect(f, "");
-        fixture_close(f);
-    }
-    for (size_t i = 0; i < sizeof(mistakes) / sizeof(mistakes[0]); i++) {
-        print_message("%s\n", mistakes[i]);
-        f = read_env(mistakes[i], NULL, NULL);
-        assert_contains(
-                conf_report_text(&f->report), "there is no such setting");
         fixture_close(f);
     }
 }
