@@ -56,9 +56,9 @@ void settings_print_sample(FILE *out)
             (void)fprintf(out, "[%s]\n\n", setting->section);
         }
         print_comment(setting->help, out);
-        (void)snprintf(accepts, sizeof(accepts), "(%s%s)",
+        (void)snprintf(accepts, sizeof(accepts), "The value must be %s.%s",
                 conf_value_phrase(setting, phrase),
-                conf_is_list(setting) ? "; repeatable" : "");
+                conf_is_list(setting) ? " The setting can be repeated." : "");
         print_comment(accepts, out);
         (void)fprintf(out, ";%s = %s\n", setting->key,
                 setting->initial[0] == '\0' ? setting->example
@@ -84,9 +84,10 @@ static void print_manual_item(const struct conf_setting *setting, FILE *out)
 
     (void)fprintf(out, ".It Ic %s\n", setting->key);
     print_sentences(setting->help, out);
-    (void)fprintf(out, "Takes %s", conf_value_phrase(setting, phrase));
+    (void)fprintf(
+            out, "The value must be %s", conf_value_phrase(setting, phrase));
     if (conf_is_list(setting)) {
-        (void)fprintf(out, "; repeatable, up to %llu times.\n",
+        (void)fprintf(out, ".\nThe setting can be repeated up to %llu times.\n",
                 (unsigned long long)setting->max);
     } else if (setting->initial[0] == '\0') {
         (void)fprintf(out, ".\nThe default is empty.\n");

@@ -144,7 +144,7 @@ struct cli_verb {
     uint64_t timeout_ms; /* default, or CLI_FOR_EVER */
     uint64_t flags; /* its own: bit n is enum cli_flag_id n */
     const char *summary; /* one line, in the list of verbs */
-    const char *detail; /* more lines, or "" */
+    const char *detail; /* paragraphs, which the help wraps, or "" */
     const char *example; /* a command that works */
 };
 

@@ -380,6 +380,25 @@ TEST(the_help_lists_every_verb)
     }
 }
 
+TEST(the_help_fits_80_columns_except_for_examples)
+{
+    for (enum cli_verb_id id = 0; id <= CLI_VERBS; id++) {
+        char text[LINE_BYTES];
+        char help[8192];
+        size_t column = 0;
+
+        (void)snprintf(text, sizeof(text), "weft help %s",
+                id < CLI_VERBS ? cli_verbs[id].name : "--help");
+        help_of(text, help, sizeof(help));
+        assert_non_null(strstr(help, "\nexample: "));
+        for (const char *c = help; strncmp(c, "\nexample: ", 10) != 0; c++) {
+            column += ((unsigned char)*c & 0xC0) != 0x80;
+            column = *c == '\n' ? 0 : column;
+            assert_true(column <= 80);
+        }
+    }
+}
+
 TEST(the_help_of_a_verb_lists_its_flags_only)
 {
     char help[8192];
