@@ -137,7 +137,8 @@ void conf_assign(struct conf *conf, const struct conf_setting *setting,
 
     if (is_added && origin.source == CONF_FILE && !conf_is_list(setting)) {
         add_mistake(report, conf, setting, origin.line,
-                "is already set in line %u: remove one of them", known->line);
+                "is already set on line %u; remove one of the two lines",
+                known->line);
         return;
     }
     *known = origin;
@@ -214,7 +215,7 @@ static void check_order(const struct conf *conf, const struct order *o,
         return;
     }
     add_mistake(report, conf, setting, 0,
-            "%s must be at %s %s, for shuffle.%s is %s",
+            "%s must be at %s %s, because shuffle.%s is %s",
             conf_value_number(setting, number_of(conf, setting), value),
             is_high ? "least" : "most",
             conf_value_number(setting,
@@ -239,9 +240,10 @@ static void check_open(const struct conf *conf, const char *section,
         return;
     }
     add_mistake(report, conf, conf_find(section, "bind"), 0,
-            "\"%s\" is open to the network, where anyone could join and read: "
-            "set security.key_file to a file that \"weft keys gen > FILE\" has "
-            "made, or allow it with security.insecure = yes",
+            "\"%s\" is open to the network, where anyone could join the "
+            "cluster and read its data; create a cluster key with \"weft keys "
+            "gen > FILE\" and set security.key_file, or allow unencrypted "
+            "traffic with security.insecure = yes",
             addr_format(bind, text));
 }
 
@@ -267,8 +269,8 @@ static void check_seeds(const struct conf *conf, struct conf_report *report)
             continue;
         }
         add_mistake(report, conf, conf_find("gossip", "bind"), 0,
-                "\"%s\" is this host alone, from where the seed %s cannot be "
-                "reached: bind to %s:%u",
+                "\"%s\" is a loopback address, from which the seed %s cannot "
+                "be reached; bind to %s:%u",
                 addr_format(bind, own), text, any_host(&seed),
                 (unsigned)bind->port);
         return;
@@ -286,8 +288,9 @@ static void check_shuffle(const struct conf *conf, struct conf_report *report)
         return;
     }
     add_mistake(report, conf, conf_find("shuffle", "bind"), 0,
-            "\"%s\" is this host alone, and gossip.bind is open to others, who "
-            "could not connect: bind to %s:%u",
+            "\"%s\" is a loopback address but gossip.bind is not, so other "
+            "nodes would find this node and be unable to connect; bind to "
+            "%s:%u",
             addr_format(&conf->shuffle.bind, text),
             any_host(&conf->gossip.bind), (unsigned)conf->shuffle.bind.port);
 }
@@ -306,7 +309,7 @@ static void check_peers(const struct conf *conf, struct conf_report *report)
         if (first < i || id == conf->node.id) {
             add_mistake(report, conf, conf_find("shuffle", "peer"),
                     items[i].line, "node %llu is %s", (unsigned long long)id,
-                    first < i ? "given twice" : "this node itself");
+                    first < i ? "listed twice" : "this node itself");
         }
     }
 }

@@ -76,7 +76,8 @@ static void assign_file(struct conf *conf, const struct conf_setting *setting,
 
     if (is_set(variables, conf_variable(setting, name))) {
         conf_report_add(report,
-                "env %s_FILE: %s.%s: %s is set as well: unset one of them",
+                "env %s_FILE: %s.%s: %s is also set; unset one of the two "
+                "variables",
                 name, setting->section, setting->key, name);
     } else if (conf_ini_load(path, data, sizeof(data), &value, &err) != 0) {
         conf_report_add(report, "env %s_FILE: %s.%s: \"%s\" %s", name,

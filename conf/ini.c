@@ -45,7 +45,8 @@ int conf_ini_check_encoding(struct bytes *text, struct error *err)
     const char *wide = wide_encoding(*text);
 
     if (wide != NULL) {
-        return error_set(err, ERR_INVALID, "is in %s: save it as UTF-8", wide);
+        return error_set(
+                err, ERR_INVALID, "is encoded in %s; save it as UTF-8", wide);
     }
     *text = bytes_skip(*text, bytes_has_mark(*text) ? BYTES_MARK_SIZE : 0);
     return 0;
@@ -60,7 +61,7 @@ int conf_ini_load(const char *path, void *data, size_t capacity,
     if (file == NULL) {
         return error_set(err, ERR_IO, "cannot be opened: %s%s", strerror(errno),
                 path[0] == '~'
-                        ? "; only a shell replaces ~: write the whole path"
+                        ? "; Weft does not expand ~, so write the full path"
                         : "");
     }
     *text = bytes_of(data, fread(data, 1, capacity, file));
@@ -90,20 +91,20 @@ static int check_bytes(struct bytes line, struct error *err)
 {
     if (!bytes_is_utf8(line)) {
         return error_set(err, ERR_INVALID,
-                "the line is not UTF-8: save the file in that encoding");
+                "the line is not valid UTF-8; save the file as UTF-8");
     }
     for (size_t i = 0; i < line.size; i++) {
         uint8_t c = line.data[i];
 
         if ((c < 0x20 && c != '\t') || c == 0x7f) {
             return error_set(err, ERR_INVALID,
-                    "the line holds the control character 0x%02x: remove it",
+                    "the line contains the control character 0x%02x; remove it",
                     c);
         }
     }
     if (line.size > CONF_LINE_MAX) {
         return error_set(err, ERR_INVALID,
-                "the line has %zu bytes, and may have %d", line.size,
+                "the line is %zu bytes long, but the limit is %d", line.size,
                 CONF_LINE_MAX);
     }
     return 0;
@@ -120,12 +121,13 @@ static int check_section(
     *name = conf_text_trim(bytes_of(line.data + 1, end - 1));
     if (name->size == 0 || conf_text_before_comment(behind) > 0 ||
             conf_text_before_comment(*name) < name->size) {
-        return conf_text_refuse(
-                line, err, "must be a section alone on its line: [name]");
+        return conf_text_refuse(line, err,
+                "is not a valid section header; write [name] on a line of its "
+                "own");
     }
     if (name->size > CONF_SECTION_MAX) {
         return conf_text_refuse(line, err,
-                "is a section with a name of more than %d bytes",
+                "has a section name that is longer than %d bytes",
                 CONF_SECTION_MAX);
     }
     return 0;
@@ -137,7 +139,7 @@ static int check_pair(struct bytes line, struct bytes *value, struct error *err)
     size_t equals = index_of(line, '=');
 
     if (equals == line.size || index_of(line, ':') < equals) {
-        return conf_text_refuse(line, err, "must be written key = value");
+        return conf_text_refuse(line, err, "must have the form key = value");
     }
     if (equals == 0) {
         return conf_text_refuse(line, err, "has no key before the =");
@@ -200,13 +202,14 @@ static int read_pair(struct reading *r, struct bytes line, struct error *err)
     (void)ini_parse_string(text, copy_key, key);
     copy(text, sizeof(text), value);
     if (key[0] == '\0') {
-        return error_set(err, ERR_INVALID, "the line is not understood");
+        return error_set(err, ERR_INVALID, "the line cannot be parsed");
     }
     if (r->is_wanted) {
         r->reader->pair(r->reader->owner, r->line, r->section, key, text);
     } else if (r->section[0] == '\0') {
         return error_set(err, ERR_INVALID,
-                "%s: stands before the first section: write [name] above it",
+                "%s: appears before the first section; add a section header "
+                "such as [node] above it",
                 key);
     }
     return 0;

@@ -31,7 +31,7 @@ static int check_mode(int fd, struct error *err)
     }
     if ((file.st_mode & S_IROTH) != 0 && (mount.f_flag & ST_RDONLY) == 0) {
         return error_set(err, ERR_DENIED,
-                "can be read by every user: run chmod o-r on it");
+                "can be read by every user; run chmod o-r on it");
     }
     return 0;
 }
@@ -67,7 +67,8 @@ static int parse(
     return code != 0 || ring->count > before
                    ? code
                    : error_set(err, ERR_INVALID,
-                             "has no key: make one with \"weft keys gen\"");
+                             "does not contain a cluster key; create one with "
+                             "\"weft keys gen\"");
 }
 
 /* The file may have been made by root, for a node with a user of its own. */
@@ -82,18 +83,19 @@ static int refuse_access(int dir_fd, const char *name, struct error *err)
     (void)snprintf(names[1], sizeof(names[1]), "%lu", (unsigned long)getegid());
     if (geteuid() >= DYNAMIC_UID_MIN && geteuid() <= DYNAMIC_UID_MAX) {
         return error_set(err, ERR_IO,
-                "cannot be read by the service, which has another user at each "
-                "start: move it to /etc/credstore, a key as weft.key and a "
-                "token as weft.token, and remove this setting");
+                "cannot be read by the service, which runs as a different user "
+                "each time it starts; move the file to /etc/credstore/weft.key "
+                "(for a cluster key) or /etc/credstore/weft.token (for a "
+                "token), and remove this setting");
     }
     if (fstatat(dir_fd, name, &st, 0) != 0) {
         return error_set(err, ERR_IO,
-                "is in a directory that user %s may not enter: move it to "
-                "another one",
+                "is in a directory that user %s cannot access; move it to "
+                "another directory",
                 user == NULL ? names[0] : user->pw_name);
     }
     return error_set(err, ERR_IO,
-            "cannot be read by user %s: as root, run chgrp %s and chmod g+r on "
+            "cannot be read by user %s; as root, run chgrp %s and chmod g+r on "
             "it",
             user == NULL ? names[0] : user->pw_name,
             group == NULL ? names[1] : group->gr_name);
@@ -160,8 +162,9 @@ int key_file_read_token(const char *name, char token[static CONF_TOKEN_BYTES],
     text = conf_text_trim(text);
     if (code == 0 && !is_token(text)) {
         code = error_set(err, ERR_INVALID,
-                "has no token: write one of %d to %d letters, digits and signs "
-                "into it, as \"openssl rand -hex 32\" makes",
+                "does not contain a token of %d to %d letters, digits and "
+                "punctuation characters; create one with \"openssl rand -hex "
+                "32\"",
                 CONF_TOKEN_MIN, CONF_TOKEN_BYTES - 1);
     }
     if (code == 0) {

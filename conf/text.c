@@ -160,7 +160,8 @@ int conf_text_unquote(struct bytes *text, struct error *err)
     while ((pair = find_quotes(plain)) != NULL) {
         if (!remove_quotes(&plain, pair)) {
             return error_set(err, ERR_INVALID,
-                    "the quotes of %.*s do not enclose it: remove them",
+                    "the quotes in %.*s do not enclose the whole value; remove "
+                    "them",
                     shown_size(*text), (const char *)text->data);
         }
     }

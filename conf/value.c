@@ -283,17 +283,17 @@ static const struct type types[CONF_TYPES] = {
     [CONF_INTERVAL] = {"0, or a duration", parse_number, NULL, conf_text_to_duration, conf_text_duration, {0}},
     [CONF_SIZE] = {"a size", parse_number, NULL, conf_text_to_size, conf_text_size, {0}},
     [CONF_RATIO] = {"a number", parse_ratio, format_ratio, NULL, format_count, {0}},
-    [CONF_TEXT] = {"a text", parse_text, format_text, NULL, NULL, {0}},
+    [CONF_TEXT] = {"text", parse_text, format_text, NULL, NULL, {0}},
     [CONF_PATH] = {"a path", parse_text, format_text, NULL, NULL, {0}},
-    [CONF_BIND] = {"a numeric address and a port, as in 127.0.0.1:7741, without a scope id",
+    [CONF_BIND] = {"an IP address and a port, such as 127.0.0.1:7741, without an IPv6 scope id",
         parse_bind, format_bind, NULL, NULL, {0}},
-    [CONF_LISTEN] = {"a numeric address and a port, as in 127.0.0.1:7743, or empty",
+    [CONF_LISTEN] = {"an IP address and a port, such as 127.0.0.1:7743, or empty",
         parse_listen, format_listen, NULL, NULL, {0}},
-    [CONF_ADVERTISE] = {"auto, or a numeric address others can reach, with or without a port",
+    [CONF_ADVERTISE] = {"auto, or an IP address that other nodes can reach, with or without a port",
         parse_advertise, format_advertise, NULL, NULL, {0}},
-    [CONF_SEEDS] = {"host:port, the host a name or a numeric address, the port between 1 and 65535",
+    [CONF_SEEDS] = {"host:port, with a host name or an IP address, and a port between 1 and 65535",
         parse_seed, format_seed, NULL, NULL, {0}},
-    [CONF_PEERS] = {"id@address:port, the address numeric and without a scope id",
+    [CONF_PEERS] = {"id@address:port, with an IP address that has no IPv6 scope id",
         parse_peer, format_peer, NULL, NULL, {0}},
     [CONF_YESNO] = {"yes or no", parse_choice, NULL, NULL, NULL,
         {"no n false f off 0", "yes y true t on 1"}},
@@ -325,7 +325,7 @@ static int refuse_value(const struct conf_setting *setting, struct bytes text,
             conf_text_to_both_sizes(text, &binary_bytes, &decimal_bytes) &&
             binary_bytes <= setting->max && decimal_bytes >= setting->min) {
         return conf_text_refuse(text, err,
-                "can mean %s or %llu bytes: write the one that is meant",
+                "can mean %s or %llu bytes; write one of these instead",
                 conf_text_size(binary_bytes, number),
                 (unsigned long long)decimal_bytes);
     }
@@ -365,20 +365,21 @@ static int check_text(const struct conf_setting *setting, struct bytes text,
     for (size_t i = 0; i < text.size; i++) {
         if (text.data[i] < 0x20 || text.data[i] == 0x7f) {
             return error_set(err, ERR_INVALID,
-                    "the value holds the control character 0x%02x: remove it",
+                    "the value contains the control character 0x%02x; remove "
+                    "it",
                     text.data[i]);
         }
     }
     if (comment < text.size) {
         return conf_text_refuse(text, err,
-                "may end in a comment: write comments on a line of their own, "
-                "and no %c behind a space",
+                "seems to end in a comment; put comments on their own line, "
+                "because this value cannot contain %c after a space",
                 text.data[comment]);
     }
     if (setting->type == CONF_PATH && text.size > 0 &&
             (text.data[0] == '~' || text.data[0] == '$')) {
         return conf_text_refuse(text, err,
-                "begins with %c, which only a shell replaces: write the whole "
+                "begins with %c, which Weft does not expand; write the full "
                 "path",
                 text.data[0]);
     }
@@ -392,8 +393,7 @@ int conf_value_parse(void *values, const struct conf_setting *setting,
     int rc;
 
     if (!bytes_is_utf8(text)) {
-        return error_set(err, ERR_INVALID,
-                "the value is not UTF-8: write it in that encoding");
+        return error_set(err, ERR_INVALID, "the value is not valid UTF-8");
     }
     if (!conf_is_text(setting)) {
         text = conf_text_uncomment(text);

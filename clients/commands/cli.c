@@ -108,7 +108,7 @@ static int refuse_flag(const char *name, int size, struct error *err)
     nearest = edit_nearest(word, names, CLI_FLAGS);
     return error_set(err, ERR_INVALID, "there is no flag \"--%.*s\"; %s%s",
             size, name,
-            nearest == NULL ? "a command's --help lists its own"
+            nearest == NULL ? "weft COMMAND --help lists the flags of a command"
                             : "the nearest is --",
             nearest == NULL ? "" : nearest);
 }
@@ -149,7 +149,7 @@ static int read_value(
         fits = conf_text_to_size(text, &value->number) && value->number > 0;
         break;
     case CLI_BYTE:
-        expected = "one character of one byte";
+        expected = "a single-byte character";
         fits = text.size == 1 || bytes_equal_text(text, "\\t");
         value->number = text.size == 1 ? text.data[0] : '\t';
         break;
@@ -160,9 +160,8 @@ static int read_value(
         break;
     }
     return fits ? 0
-                : error_set(err, ERR_INVALID,
-                          "--%s takes %s, and \"%s\" is none", flag->name,
-                          expected, value->text);
+                : error_set(err, ERR_INVALID, "--%s must be %s, but is \"%s\"",
+                          flag->name, expected, value->text);
 }
 
 /* `attached` is the value in the same word as the flag, or NULL. */
@@ -175,7 +174,8 @@ static int take_flag(struct parse *p, enum cli_flag_id id, const char *attached)
     if (flag->kind == CLI_NOTHING) {
         return attached == NULL ? 0
                                 : error_set(p->err, ERR_INVALID,
-                                          "--%s takes no value, and got \"%s\"",
+                                          "--%s does not accept a value, but "
+                                          "was given \"%s\"",
                                           flag->name, attached);
     }
     if (attached == NULL && p->at == p->argc) {
@@ -185,7 +185,8 @@ static int take_flag(struct parse *p, enum cli_flag_id id, const char *attached)
     cli->flag[id].text = attached != NULL ? attached : p->argv[p->at++];
     if (id == CLI_SET && cli->sets_count == CLI_SETS_MAX) {
         return error_set(p->err, ERR_INVALID,
-                "--set may be given %d times; put the rest into a file",
+                "--set can be used at most %d times; put the other settings in "
+                "a configuration file",
                 CLI_SETS_MAX);
     }
     if (id == CLI_SET) {
@@ -222,8 +223,8 @@ static int read_letters(struct parse *p, const char *text)
         }
         if (id == CLI_FLAGS) {
             return error_set(p->err, ERR_INVALID,
-                    "there is no flag -%c in \"%s\"; `--` before it makes it "
-                    "an argument",
+                    "there is no flag -%c in \"%s\"; if this is an argument, "
+                    "put -- before it",
                     *c, text);
         }
         if (cli_flags[id].kind != CLI_NOTHING && c[1] != '\0') {
@@ -306,12 +307,11 @@ static int find_verb(struct parse *p)
         return refuse_verb(name, p->err);
     }
     cli->group = p->argv[0];
-    return cli->flag[CLI_HELP].given
-                   ? 0
-                   : error_set(p->err, ERR_INVALID,
-                             "%s is the first word of several commands; weft "
-                             "%s --help lists them",
-                             cli->group, cli->group);
+    return cli->flag[CLI_HELP].given ? 0
+                                     : error_set(p->err, ERR_INVALID,
+                                               "weft %s needs a subcommand; "
+                                               "weft %s --help lists them",
+                                               cli->group, cli->group);
 }
 
 /* --- combinations of flags and arguments --- */
@@ -324,8 +324,8 @@ static int check_flags(const struct cli *cli, struct error *err)
         if (cli->flag[id].given && id != CLI_PROGRAM_VERSION &&
                 !cli_verb_takes(cli->verb, id)) {
             return error_set(err, ERR_INVALID,
-                    "weft %s takes no --%s; weft %s --help lists what it "
-                    "takes",
+                    "weft %s does not accept --%s; weft %s --help lists its "
+                    "flags",
                     verb, cli_flags[id].name, verb);
         }
     }
@@ -337,12 +337,13 @@ static int check_arguments(const struct cli *cli, struct error *err)
     const struct cli_verb *verb = &cli_verbs[cli->verb];
 
     if (cli->arguments_count < verb->arguments_min) {
-        return error_set(err, ERR_INVALID, "an argument is missing: weft %s %s",
-                verb->name, verb->arguments);
+        return error_set(err, ERR_INVALID,
+                "an argument is missing; usage: weft %s %s", verb->name,
+                verb->arguments);
     }
     if (cli->arguments_count > verb->arguments_max) {
         return error_set(err, ERR_INVALID,
-                "\"%s\" is one argument too many: weft %s%s%s%s",
+                "unexpected argument \"%s\"; usage: weft %s%s%s%s",
                 cli->arguments[verb->arguments_max], verb->name,
                 *verb->arguments == '\0' ? "" : " ", verb->arguments,
                 cli->verb == CLI_RUN ? " -c FILE" : "");
@@ -391,9 +392,8 @@ static int check_rules(const struct cli *cli, struct error *err)
         if (cli->flag[rule->flag].given &&
                 cli->flag[rule->other].given != rule->together) {
             return error_set(err, ERR_INVALID,
-                    rule->together
-                            ? "--%s means something only together with --%s"
-                            : "--%s and --%s exclude each other",
+                    rule->together ? "--%s can only be used together with --%s"
+                                   : "--%s and --%s cannot be used together",
                     cli_flags[rule->flag].name, cli_flags[rule->other].name);
         }
     }
@@ -418,23 +418,28 @@ static int check_names(const struct cli *cli, struct error *err)
     }
     if (!shuffle_wire_is_stage(bytes_text(stage))) {
         return error_set(err, ERR_INVALID,
-                "\"%s\" is no name for a stage: 1 to 64 of A-Z a-z 0-9 . _ -",
+                "\"%s\" is not a valid stage name; use 1 to 64 of the "
+                "characters A-Z a-z 0-9 . _ -",
                 stage);
     }
     if (name->given && !shuffle_wire_is_stage(bytes_text(name->text))) {
         return error_set(err, ERR_INVALID,
-                "\"%s\" is no name for a source: 1 to 64 of A-Z a-z 0-9 . _ -",
+                "\"%s\" is not a valid source name; use 1 to 64 of the "
+                "characters A-Z a-z 0-9 . _ -",
                 name->text);
     }
     if (cli->verb == CLI_PIPE &&
             !shuffle_wire_is_stage(bytes_text(cli->arguments[1]))) {
         return error_set(err, ERR_INVALID,
-                "\"%s\" is no name for a stage: 1 to 64 of A-Z a-z 0-9 . _ -",
+                "\"%s\" is not a valid stage name; use 1 to 64 of the "
+                "characters A-Z a-z 0-9 . _ -",
                 cli->arguments[1]);
     }
     if (cli->flag[CLI_RAW].given && strcmp(stage, "laminar") != 0) {
         return error_set(err, ERR_INVALID,
-                "--raw is for the stage laminar, and not for \"%s\"", stage);
+                "--raw can only be used with the stage laminar, not with "
+                "\"%s\"",
+                stage);
     }
     return 0;
 }
@@ -516,46 +521,49 @@ static int check_values(const struct cli *cli, struct error *err)
         const char *sentence;
     } checks[] = {
             {is_empty(&flag[CLI_CONFIG]),
-                    "--config needs a path, and \"\" is none"},
+                    "--config needs a path, but its value is empty"},
             {is_empty(&flag[CLI_COMMIT_TO]),
-                    "--commit-to needs a path, and \"\" is none"},
+                    "--commit-to needs a path, but its value is empty"},
             {is_empty(&flag[CLI_FROM]),
-                    "--from needs a path, and \"\" is none"},
-            {is_empty(&flag[CLI_DIR]), "--dir needs a path, and \"\" is none"},
+                    "--from needs a path, but its value is empty"},
+            {is_empty(&flag[CLI_DIR]),
+                    "--dir needs a path, but its value is empty"},
             {is_empty(&flag[CLI_INCLUDE]), "--include is empty, but must be a "
                                            "pattern such as '*.csv'"},
             {cli->verb == CLI_PIPE && !flag[CLI_DIR].given,
-                    "pipe needs --dir DIR, where it stores the records on "
-                    "their way"},
+                    "pipe needs --dir DIR, a directory in which it stores "
+                    "pending input and output"},
             {cli->verb == CLI_PIPE && strcmp(first, cli->arguments[1]) == 0,
-                    "pipe needs two different stages: with one, the program "
-                    "would read its own output without end"},
+                    "pipe needs two different stages: otherwise the program "
+                    "would read its own output forever"},
             {cli->verb == CLI_PIPE &&
                             (strcmp(first, "laminar") == 0 ||
                                     strcmp(cli->arguments[1], "laminar") == 0),
                     "the stage laminar carries LaminarDB's binary records, and "
                     "pipe needs lines"},
             {flag[CLI_FROM].given && cli->arguments_count > 1,
-                    "--from DIR takes the files of DIR, and no others"},
+                    "--from sends the files in a directory, and cannot be "
+                    "combined with FILE arguments"},
             {cli->verb == CLI_SEND && flag[CLI_FOLLOW].given &&
                             !flag[CLI_FROM].given,
-                    "send takes --follow only together with --from"},
+                    "send accepts --follow only together with --from"},
             {delimiter->given && flag[CLI_CSV].given &&
                             strchr("\"\r\n", (int)delimiter->number) != NULL,
-                    "--delimiter cannot be a quote or a line end with --csv"},
+                    "--delimiter cannot be a quote or a line break when --csv "
+                    "is used"},
             {delimiter->given && !flag[CLI_CSV].given &&
                             !flag[CLI_KEY_FIELD].given,
-                    "--delimiter means something only together with "
-                    "--key-field"},
+                    "--delimiter can only be used together with --key-field or "
+                    "--csv"},
             {cli_is_json(cli) && cli->verb == CLI_RECV,
-                    "recv prints records as they are, and no json: leave "
-                    "--output away"},
+                    "recv prints records unchanged, and does not support "
+                    "--output json"},
             {cli_is_json(cli) && flag[CLI_SHOW].given,
-                    "--show prints an INI file, and no json: leave --output "
-                    "away"},
+                    "--show prints an INI file, and does not support --output "
+                    "json"},
             {is_key && !bytes_is_utf8(bytes_text(first)),
-                    "keys are UTF-8, and this is not; encode it first, for "
-                    "instance with base64"},
+                    "the name of a KV entry must be valid UTF-8; encode it "
+                    "first, for example with base64"},
             {has_stage && strcmp(first, "laminar") == 0 && !flag[CLI_RAW].given,
                     "the stage laminar carries LaminarDB's binary records; add "
                     "--raw, or choose another stage"},

@@ -45,9 +45,13 @@ static void add_flag(
 static void add_run(const struct cli *cli, char hint[static START_HINT_BYTES])
 {
     const struct cli_value *config = &cli->flag[CLI_CONFIG];
+    bool is_usual = !config->given && !cli->flag[CLI_SOCKET].given &&
+                    cli->sets_count == 0;
     size_t size;
 
-    (void)strcpy(hint, "; start one with `weft run");
+    (void)snprintf(hint, START_HINT_BYTES, "; start %s with `weft run",
+            is_usual ? "a local cluster with `weft dev` or a single node"
+                     : "one");
     if (config->given) {
         add_flag(hint, "-c", config->text);
     }
@@ -60,8 +64,8 @@ static void add_run(const struct cli *cli, char hint[static START_HINT_BYTES])
     size = strlen(hint);
     (void)snprintf(hint + size, START_HINT_BYTES - size, "`%s",
             config->given ? ""
-                          : ", or name its configuration with -c or "
-                            "$WEFT_CONFIG");
+                          : ", or select a running node's configuration file "
+                            "with -c or $WEFT_CONFIG");
 }
 
 const char *start_hint(const struct cli *cli, const char *path,
@@ -70,15 +74,14 @@ const char *start_hint(const struct cli *cli, const char *path,
     bool is_machines = strcmp(path, machine_socket) == 0;
 
     if (is_machines && start_hint_has_service()) {
-        return strcpy(hint,
-                "; start it with `systemctl start weft`, and see `journalctl "
-                "-u weft` if it does not run");
+        return strcpy(hint, "; start it with `systemctl start weft`, and check "
+                            "`journalctl -u weft` if it fails to start");
     }
     if (!is_machines && !cli->flag[CLI_CONFIG].given &&
             !cli->flag[CLI_SOCKET].given && exists(machine_socket)) {
         (void)snprintf(hint, START_HINT_BYTES,
-                "; the node of this machine is at %s, which root may use, and "
-                "its node.socket_group: add -S %s",
+                "; this machine has a node at %s, which is open to root and to "
+                "members of its node.socket_group; to use it, add -S %s",
                 machine_socket, machine_socket);
         return hint;
     }

@@ -424,8 +424,8 @@ static void print_program(FILE *out)
 {
     print_wrapped(out,
             "Weft distributes a stream of records across several machines by "
-            "key, and can deliver each record exactly once. To try it, start "
-            "a local cluster with weft dev.",
+            "key, and can deliver each record exactly once. To try it out, run "
+            "weft dev.",
             0);
     (void)fputs("\nusage: weft COMMAND [ARGUMENT…] [FLAG…]\n", out);
     for (size_t i = 0; i < sizeof(sections) / sizeof(sections[0]); i++) {

@@ -49,8 +49,7 @@ int socket_path(const char *configured, char path[static SOCKET_PATH_BYTES],
     if (size < 0 || size >= SOCKET_PATH_BYTES) {
         return error_set(err, ERR_INVALID,
                 "the path of the local socket is longer than %d bytes: "
-                "\"%s…\"; "
-                "set node.socket to a shorter one",
+                "\"%s…\"; set node.socket to a shorter path",
                 SOCKET_PATH_BYTES - 1, path);
     }
     return 0;
@@ -192,8 +191,9 @@ int socket_path_check(const char *path, struct error *err)
     if (!S_ISDIR(st.st_mode) || st.st_uid != geteuid() ||
             (st.st_mode & 07777 & ~(mode_t)S_IXGRP) != 0700) {
         return error_set(err, ERR_DENIED,
-                "%s does not belong to this user with mode 0700, so another "
-                "user may answer there; remove it, or set node.socket",
+                "%s must belong to this user and have mode 0700, or another "
+                "user could impersonate the node; remove the directory, or set "
+                "node.socket",
                 directory);
     }
     return 0;
@@ -213,13 +213,14 @@ int socket_group(const char *configured, gid_t *group, struct error *err)
         return number < SOCKET_GROUP_NONE
                        ? 0
                        : error_set(err, ERR_INVALID,
-                                 "\"%s\" is no number of a group", configured);
+                                 "\"%s\" is not a valid group number",
+                                 configured);
     }
     found = getgrnam(configured);
     if (found == NULL) {
         return error_set(err, ERR_NOT_FOUND,
-                "there is no group \"%s\" here; make it, or "
-                "set the group's number",
+                "there is no group \"%s\" on this machine; create it, or use a "
+                "group number",
                 configured);
     }
     *group = found->gr_gid;
@@ -232,8 +233,8 @@ int socket_path_give(const char *path, gid_t group, struct error *err)
         return 0;
     }
     return error_set(err, ERR_IO,
-            "cannot give %s to node.socket_group %lu (%s): the node's user "
-            "must be in that group, or root",
+            "cannot change the group of %s to node.socket_group %lu (%s); the "
+            "node must run as root or as a member of that group",
             path, (unsigned long)group, strerror(errno));
 }
 
@@ -271,8 +272,9 @@ static int let_through(const char *directory, gid_t group, struct error *err)
     }
     code = socket_path_give(directory, group, err);
     if (code == 0 && chmod(directory, 0710) != 0) {
-        code = error_set(err, ERR_IO, "cannot open %s to node.socket_group: %s",
-                directory, strerror(errno));
+        code = error_set(err, ERR_IO,
+                "cannot make %s accessible to node.socket_group: %s", directory,
+                strerror(errno));
     }
     return code;
 }
@@ -293,7 +295,8 @@ int socket_path_prepare(const char *path, gid_t group, struct error *err)
     }
     if (mkdir(directory, mode) != 0 && errno != EEXIST) {
         return error_set(err, ERR_IO,
-                "cannot make %s for the local socket: %s; set node.socket",
+                "cannot create the directory %s for the local socket: %s; set "
+                "node.socket to another path",
                 directory, strerror(errno));
     }
     code = socket_path_check(path, err);

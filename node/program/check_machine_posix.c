@@ -94,7 +94,7 @@ static void check_group(struct settings *s)
 static void check_data_dir(struct settings *s)
 {
     char dir[CONF_DIR_BYTES];
-    char mistake[2 * CONF_DIR_BYTES + 80];
+    char mistake[2 * CONF_DIR_BYTES + 120];
     char *slash;
     struct stat st;
 
@@ -109,8 +109,8 @@ static void check_data_dir(struct settings *s)
     *slash = '\0';
     if (stat(dir, &st) != 0 && errno == ENOENT) {
         (void)snprintf(mistake, sizeof(mistake),
-                "\"%s\" cannot be made, for there is no \"%s\": make that "
-                "first",
+                "\"%s\" cannot be created, because its parent directory \"%s\" "
+                "does not exist; create the parent first",
                 s->conf.node.data_dir, dir);
         add_mistake(s, "node", "data_dir", mistake);
     }
@@ -132,7 +132,7 @@ static void check_writable(struct settings *s)
                                                         : 0;
     if (reason != 0) {
         (void)snprintf(mistake, sizeof(mistake),
-                "no file can be made in \"%s\": %s", dir, strerror(reason));
+                "cannot create files in \"%s\": %s", dir, strerror(reason));
         add_mistake(s, "node", "data_dir", mistake);
     }
 }
@@ -145,7 +145,8 @@ static void check_ports(struct settings *s)
 
     if (admin->port != 0 && addr_equal(admin, shuffle)) {
         add_mistake(s, "admin", "bind",
-                "shuffle.bind is the same, and each needs a port of its own");
+                "shuffle.bind uses the same address; give each a different "
+                "port");
     }
 }
 

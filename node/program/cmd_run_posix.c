@@ -80,9 +80,10 @@ int cmd_check_config(const struct cli *cli)
     } else if (is_shown) {
         conf_show(&s->conf, stdout);
     } else if (s->conf.file[0] == '\0') {
-        (void)puts("there is no file, and every setting is right");
+        (void)puts(
+                "the configuration is valid (no configuration file is in use)");
     } else {
-        (void)printf("%s: every setting is right\n", s->conf.file);
+        (void)printf("%s: the configuration is valid\n", s->conf.file);
     }
     settings_close(s);
     return cmd_finish(is_right ? CLI_EXIT_DONE : CLI_EXIT_CONFIG);

@@ -64,15 +64,15 @@ static int choose_seed(struct sim *sim)
     } else if (s->lines[SCENARIO_SEED] == 0) {
         if (getrandom(&s->seed, sizeof(s->seed), 0) !=
                 (ssize_t)sizeof(s->seed)) {
-            return cmd_fail(CLI_EXIT_NO,
-                    "the system has no random numbers: give --seed N");
+            return cmd_fail(CLI_EXIT_NO, "cannot get a random seed from the "
+                                         "system; specify one with --seed N");
         }
         s->seed %= SEED_MAX;
     }
     if (s->seed > UINT64_MAX - s->runs) {
         return cmd_fail(CLI_EXIT_USAGE,
                 "the seeds of %" PRIu64 " runs from %" PRIu64
-                " on are too great: give a smaller --seed",
+                " onwards would exceed 64 bits; use a smaller --seed",
                 s->runs, s->seed);
     }
     return CLI_EXIT_DONE;
@@ -131,8 +131,8 @@ static int start_worker(struct sim *sim, size_t number)
 
     if (pipe(ends) != 0 || (worker->results = fdopen(ends[0], "rb")) == NULL ||
             (worker->pid = fork()) < 0) {
-        return cmd_fail(
-                CLI_EXIT_NO, "a run cannot be started: %s", strerror(errno));
+        return cmd_fail(CLI_EXIT_NO, "cannot start a simulation run: %s",
+                strerror(errno));
     }
     if (worker->pid == 0) {
         FILE *out = fdopen(ends[1], "wb");
@@ -203,12 +203,12 @@ static int report_failure(const struct sim *sim, const struct worker *worker)
     write_replay(sim, sim->scenario.seed + number, replay);
     if (WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT) {
         return cmd_fail(CLI_EXIT_NO,
-                "run %zu broke an invariant, which is a bug of Weft and not of "
-                "the scenario; to repeat it: %s",
+                "run %zu violated an invariant, which is a bug in Weft and not "
+                "in the scenario; to reproduce it: %s",
                 number + 1, replay);
     }
     return cmd_fail(CLI_EXIT_NO,
-            "run %zu ended too early, by signal %d; to repeat it: %s",
+            "run %zu was terminated by signal %d; to reproduce it: %s",
             number + 1, WIFSIGNALED(status) ? WTERMSIG(status) : 0, replay);
 }
 

@@ -134,18 +134,18 @@ static const struct refused refused[] = {
         {"weft kv members", "\"kv members\"; weft --help lists them all"},
         {"weft members --wiat 3", "the nearest is --wait"},
         {"weft members --wiat=3", "the nearest is --wait"},
-        {"weft members --colour", "a command's --help lists its own"},
+        {"weft members --colour", "lists the flags of a command"},
         {"weft xyzzy", "there is no command \"xyzzy\"; weft --help lists them"},
         {"weft members --wait", "--wait needs a value"},
-        {"weft members --wait three", "\"three\" is none"},
+        {"weft members --wait three", "but is \"three\""},
         {"weft members --wait 0", "from 1 to"},
-        {"weft members --wait -1", "\"-1\" is none"},
-        {"weft members --ttl", "takes no --ttl"},
-        {"weft members --quiet=yes", "takes no value"},
+        {"weft members --wait -1", "but is \"-1\""},
+        {"weft members --ttl", "does not accept --ttl"},
+        {"weft members --quiet=yes", "does not accept a value"},
         {"weft members -x", "no flag -x"},
-        {"weft members extra", "\"extra\" is one argument too many"},
-        {"weft run a.ini", "too many: weft run -c FILE"},
-        {"weft run --timeout 1s", "weft run takes no --timeout"},
+        {"weft members extra", "unexpected argument \"extra\""},
+        {"weft run a.ini", "usage: weft run -c FILE"},
+        {"weft run --timeout 1s", "weft run does not accept --timeout"},
         {"weft info --config=", "--config needs a path"},
         {"weft pipe a b --dir d --max-bytes 0 -- cat", "a size like 64MiB"},
         {"weft pipe a a --dir d -- cat", "pipe needs two different stages"},
@@ -166,43 +166,47 @@ static const struct refused refused[] = {
         {"weft recv a --commit-to d --suffix .a2345678901234567890123456789012",
                 "at most 32"},
         {"weft recv words --commit-to=", "--commit-to needs a path"},
-        {"weft recv laminar --raw --commit-to out", "--raw exclude"},
+        {"weft recv laminar --raw --commit-to out",
+                "--raw cannot be used together"},
         {"weft info -o yaml", "text or json"},
         {"weft info --timeout 5", "duration"},
         {"weft info --timeout 0", "duration"},
         {"weft kv get", "weft kv get KEY"},
-        {"weft kv get \xFF", "keys are UTF-8"},
+        {"weft kv get \xFF", "must be valid UTF-8"},
         {"weft kv set k", "weft kv set KEY VALUE|-"},
         {"weft kv set k -5", "no flag -5"},
         {"weft kv get k --node 0", "from 1 to"},
-        {"weft kv get k --node 18446744073709551616", "is none"},
-        {"weft kv get k --node 07", "is none"},
-        {"weft kv ls \xFF", "keys are UTF-8"},
+        {"weft kv get k --node 18446744073709551616", "must be a number"},
+        {"weft kv get k --node 07", "must be a number"},
+        {"weft kv ls \xFF", "must be valid UTF-8"},
         {"weft kv ls --dead", "together with --all"},
-        {"weft kv ls --all --node 1", "exclude"},
+        {"weft kv ls --all --node 1", "cannot be used together"},
         {"weft send", "weft send STAGE"},
-        {"weft send a/b", "\"a/b\" is no name for a stage"},
+        {"weft send a/b", "\"a/b\" is not a valid stage name"},
         {"weft send words --delimiter ,", "together with --key-field"},
         {"weft send words --key-field 0", "from 1 to"},
-        {"weft send words --key-field 1 --delimiter ab", "one character"},
+        {"weft send words --key-field 1 --delimiter ab",
+                "single-byte character"},
         {"weft send words --key-field city", "only with --csv"},
         {"weft send words --csv --key-field 0", "from 1 to"},
         {"weft send words --csv --key-field=", "from 1 to"},
         {"weft send words --csv --delimiter \"", "cannot be a quote"},
-        {"weft send words --json city --csv", "exclude"},
-        {"weft send words --json city --key-field 1", "exclude"},
-        {"weft send words --json city --delimiter ,", "exclude"},
-        {"weft send laminar --raw --to 1 --csv", "exclude"},
-        {"weft send words --raw --to 1", "not for \"words\""},
+        {"weft send words --json city --csv", "cannot be used together"},
+        {"weft send words --json city --key-field 1",
+                "cannot be used together"},
+        {"weft send words --json city --delimiter ,",
+                "cannot be used together"},
+        {"weft send laminar --raw --to 1 --csv", "cannot be used together"},
+        {"weft send words --raw --to 1", "not with \"words\""},
         {"weft send words --to 1", "together with --raw"},
         {"weft send laminar", "add --raw"},
         {"weft send laminar --raw", "--to ID"},
         {"weft recv laminar", "add --raw"},
-        {"weft recv words -o json", "no json"},
-        {"weft check-config --show -o json", "no json"},
-        {"weft recv words --follow --sources 2", "exclude"},
-        {"weft recv words --sinks 2", "takes no --sinks"},
-        {"weft recv words more", "one argument too many"},
+        {"weft recv words -o json", "does not support --output json"},
+        {"weft check-config --show -o json", "does not support --output json"},
+        {"weft recv words --follow --sources 2", "cannot be used together"},
+        {"weft recv words --sinks 2", "does not accept --sinks"},
+        {"weft recv words more", "unexpected argument"},
 };
 
 TEST(wrong_usage_is_rejected_with_a_hint)
@@ -246,7 +250,8 @@ TEST(a_mistyped_command_is_never_hinted_at_another)
 
             (void)snprintf(
                     text, sizeof(text), "weft %.*s%s", (int)group, name, typed);
-            if (parse(&line, text) != 0) {
+            /* "del" is more likely "kv del" without its group than "dev". */
+            if (strcmp(text, "weft del") != 0 && parse(&line, text) != 0) {
                 hints += typo_expect(line.err.text, text, meant);
             }
         }
@@ -459,7 +464,10 @@ TEST(flag_descriptions_are_aligned)
     help_of("weft sim --help", help, sizeof(help));
     for (enum cli_flag_id id = 0; id < CLI_FLAGS; id++) {
         if (cli_verb_takes(CLI_SIM, id)) {
-            assert_int_equal(column_of(help, cli_flags[id].help), 31);
+            char start[32]; /* the rest may be wrapped */
+
+            (void)snprintf(start, sizeof(start), "%.31s", cli_flags[id].help);
+            assert_int_equal(column_of(help, start), 31);
         }
     }
 }

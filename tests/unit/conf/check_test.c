@@ -63,16 +63,16 @@ FIXTURE_TEST(an_open_port_is_rejected_unless_allowed)
     fixture_parse(f, "[gossip]\nbind = 0.0.0.0:7741\n");
     flag(f, "shuffle.bind=[2001:db8::1]:7742");
     conf_check(&f->conf, &f->report);
-    fixture_expect(f,
-            "t.ini:2: gossip.bind: \"0.0.0.0:7741\" is open to the network, "
-            "where anyone could join and read: set security.key_file to a file "
-            "that \"weft keys gen > FILE\" has made, or allow it with "
-            "security.insecure = yes\n"
-            "flag: shuffle.bind: \"[2001:db8::1]:7742\" is open to the "
-            "network, where anyone could join and read: set security.key_file "
-            "to a file that \"weft keys gen > FILE\" has made, or allow it "
-            "with "
-            "security.insecure = yes\n");
+    fixture_expect(f, "t.ini:2: gossip.bind: \"0.0.0.0:7741\" is open to the "
+                      "network, where anyone could join the cluster and read "
+                      "its data; create a cluster key with \"weft keys gen > "
+                      "FILE\" and set security.key_file, or allow unencrypted "
+                      "traffic with security.insecure = yes\n"
+                      "flag: shuffle.bind: \"[2001:db8::1]:7742\" is open to "
+                      "the network, where anyone could join the cluster and "
+                      "read its data; create a cluster key with \"weft keys "
+                      "gen > FILE\" and set security.key_file, or allow "
+                      "unencrypted traffic with security.insecure = yes\n");
     conf_report_close(&f->report);
 
     flag(f, "security.key_file=/etc/weft/weft.key");
@@ -115,19 +115,18 @@ FIXTURE_TEST(a_loopback_address_with_remote_seeds_is_a_mistake)
     fixture_expect(f, "");
     flag(f, "cluster.seed=10.5.0.2:7741");
     conf_check(&f->conf, &f->report);
-    fixture_expect(f,
-            "default: gossip.bind: \"127.0.0.1:7741\" is this host alone, from "
-            "where the seed 10.5.0.2:7741 cannot be reached: bind to "
-            "0.0.0.0:7741\n");
+    fixture_expect(f, "default: gossip.bind: \"127.0.0.1:7741\" is a loopback "
+                      "address, from which the seed 10.5.0.2:7741 cannot be "
+                      "reached; bind to 0.0.0.0:7741\n");
     conf_report_close(&f->report);
 
     flag(f, "gossip.bind=[::]:7741");
     flag(f, "security.insecure=yes");
     conf_check(&f->conf, &f->report);
     fixture_expect(f,
-            "default: shuffle.bind: \"127.0.0.1:7742\" is this host alone, and "
-            "gossip.bind is open to others, who could not connect: bind to "
-            "[::]:7742\n");
+            "default: shuffle.bind: \"127.0.0.1:7742\" is a loopback "
+            "address but gossip.bind is not, so other nodes would find this "
+            "node and be unable to connect; bind to [::]:7742\n");
     conf_report_close(&f->report);
 
     flag(f, "shuffle.advertise=10.5.0.9:7742"); /* a proxy forwards them */
@@ -140,16 +139,16 @@ TEST(a_limit_above_its_budget_is_a_mistake)
     static const struct rule rules[] = {
             {"shuffle.memory_budget=80MiB", "shuffle.memory_budget=64MiB",
                     "flag: shuffle.memory_budget: 64MiB must be at least "
-                    "80MiB, for shuffle.max_frame is 64MiB\n"},
+                    "80MiB, because shuffle.max_frame is 64MiB\n"},
             {"shuffle.max_frame=112MiB", "shuffle.max_frame=113MiB",
                     "flag: shuffle.max_frame: 113MiB must be at most 112MiB, "
-                    "for shuffle.memory_budget is 128MiB\n"},
+                    "because shuffle.memory_budget is 128MiB\n"},
             {"shuffle.window=128MiB", "shuffle.window=134217729",
                     "flag: shuffle.window: 134217729 must be at most 128MiB, "
-                    "for shuffle.memory_budget is 128MiB\n"},
+                    "because shuffle.memory_budget is 128MiB\n"},
             {"shuffle.reconnect_min=10s", "shuffle.reconnect_min=10001ms",
                     "flag: shuffle.reconnect_min: 10001ms must be at most 10s, "
-                    "for shuffle.reconnect_max is 10s\n"},
+                    "because shuffle.reconnect_max is 10s\n"},
     };
 
     for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++) {
@@ -199,7 +198,7 @@ FIXTURE_TEST(a_repeated_peer_and_the_own_id_are_mistakes)
             "[node]\nid = 7\n[shuffle]\npeer = 8@10.0.0.8:1\n"
             "peer = 9@10.0.0.9:1\npeer = 8@10.0.0.8:2\npeer = 7@10.0.0.7:1\n");
     conf_check(&f->conf, &f->report);
-    fixture_expect(f, "t.ini:6: shuffle.peer: node 8 is given twice\n"
+    fixture_expect(f, "t.ini:6: shuffle.peer: node 8 is listed twice\n"
                       "t.ini:7: shuffle.peer: node 7 is this node itself\n");
 }
 

@@ -154,12 +154,11 @@ TEST(a_wrong_value_names_its_variable)
     struct fixture *f = read_env(
             "WEFT_LOG_LEVEL=loud", "WEFT_CLUSTER_SEED=a:1 b", "PATH=/bin");
 
-    fixture_expect(f,
-            "env WEFT_LOG_LEVEL: log.level: \"loud\" must be debug, info, warn "
-            "or error\n"
-            "env WEFT_CLUSTER_SEED: cluster.seed: \"b\" must be host:port, the "
-            "host a name or a numeric address, the port between 1 and "
-            "65535\n");
+    fixture_expect(f, "env WEFT_LOG_LEVEL: log.level: \"loud\" must be debug, "
+                      "info, warn or error\n"
+                      "env WEFT_CLUSTER_SEED: cluster.seed: \"b\" must be "
+                      "host:port, with a host name or an IP address, and a "
+                      "port between 1 and 65535\n");
     fixture_close(f);
 }
 
@@ -225,8 +224,8 @@ TEST(a_variable_may_name_a_file_with_the_value)
 
     f = read_env_file("WEFT_NODE_NAME_FILE", "\xff\xfe");
     assert_int_equal(f->report.mistakes, 1);
-    assert_contains(
-            conf_report_text(&f->report), "is in UTF-16: save it as UTF-8");
+    assert_contains(conf_report_text(&f->report),
+            "is encoded in UTF-16; save it as UTF-8");
     fixture_close(f);
 
     f = read_env_file("WEFT_CLUSTER_SEED_FILE", "a:1 # one\nb:2 c:3\n");
@@ -235,9 +234,8 @@ TEST(a_variable_may_name_a_file_with_the_value)
     fixture_close(f);
 
     f = read_env_file("WEFT_NODE_NAME_FILE", "alpha\nbeta\n");
-    fixture_expect(f,
-            "env WEFT_NODE_NAME_FILE: node.name: the value holds the control "
-            "character 0x0a: remove it\n");
+    fixture_expect(f, "env WEFT_NODE_NAME_FILE: node.name: the value contains "
+                      "the control character 0x0a; remove it\n");
     fixture_close(f);
 }
 
@@ -257,8 +255,7 @@ TEST(a_value_together_with_a_file_is_a_mistake)
     struct fixture *f = read_env(
             "WEFT_NODE_NAME_FILE=/nowhere/name", "WEFT_NODE_NAME=alpha", NULL);
 
-    fixture_expect(f,
-            "env WEFT_NODE_NAME_FILE: node.name: WEFT_NODE_NAME is set as "
-            "well: unset one of them\n");
+    fixture_expect(f, "env WEFT_NODE_NAME_FILE: node.name: WEFT_NODE_NAME is "
+                      "also set; unset one of the two variables\n");
     fixture_close(f);
 }

@@ -65,49 +65,51 @@ struct trap {
 static const struct trap traps[] = {
         {"an indented line would continue the value above",
                 "[cluster]\nname = a\n  b\n",
-                "t.ini:3: \"b\" must be written key = value\n"},
+                "t.ini:3: \"b\" must have the form key = value\n"},
         {"a semicolon would end the value", "[node]\nname = a ;b\n",
-                "t.ini:2: node.name: \"a ;b\" may end in a comment: write "
-                "comments on a line of their own, and no ; behind a space\n"},
+                "t.ini:2: node.name: \"a ;b\" seems to end in a comment; put "
+                "comments on their own line, because this value cannot contain "
+                "; after a space\n"},
         {"a hash would not", "[node]\nname = a # b\n",
-                "t.ini:2: node.name: \"a # b\" may end in a comment: write "
-                "comments on a line of their own, and no # behind a space\n"},
+                "t.ini:2: node.name: \"a # b\" seems to end in a comment; put "
+                "comments on their own line, because this value cannot contain "
+                "# after a space\n"},
         {"what follows a section would be lost", "[node] id = 3\nid = 4\n",
-                "t.ini:1: \"[node] id = 3\" must be a section alone on its "
-                "line: [name]\n"},
+                "t.ini:1: \"[node] id = 3\" is not a valid section header; "
+                "write [name] on a line of its own\n"},
         {"a section without its end", "[node\n",
-                "t.ini:1: \"[node\" must be a section alone on its line: "
-                "[name]\n"},
+                "t.ini:1: \"[node\" is not a valid section header; write "
+                "[name] on a line of its own\n"},
         {"a section's name would be cut at 49",
                 "[node567890123456789012345678901234567890123456789x]\n",
                 "t.ini:1: "
-                "\"[node567890123456789012345678901234567890123456789x]\" is a "
-                "section with a name of more than 49 bytes\n"},
+                "\"[node567890123456789012345678901234567890123456789x]\" has "
+                "a section name that is longer than 49 bytes\n"},
         {"a doubled scalar", "[node]\nid = 7\nid = 7\n",
-                "t.ini:3: node.id: is already set in line 2: remove one of "
-                "them\n"},
+                "t.ini:3: node.id: is already set on line 2; remove one of the "
+                "two lines\n"},
         {"a doubled scalar in a section that comes back",
                 "[node]\nid = 7\n[log]\n[node]\nid = 8\n",
-                "t.ini:5: node.id: is already set in line 2: remove one of "
-                "them\n"},
+                "t.ini:5: node.id: is already set on line 2; remove one of the "
+                "two lines\n"},
         {"no equals sign", "[node]\nid\n",
-                "t.ini:2: \"id\" must be written key = value\n"},
+                "t.ini:2: \"id\" must have the form key = value\n"},
         {"a colon would divide", "[gossip]\nbind 127.0.0.1:7741\n",
-                "t.ini:2: \"bind 127.0.0.1:7741\" must be written key = "
+                "t.ini:2: \"bind 127.0.0.1:7741\" must have the form key = "
                 "value\n"},
         {"a colon before the equals sign would divide", "[node]\nid: a=7\n",
-                "t.ini:2: \"id: a=7\" must be written key = value\n"},
+                "t.ini:2: \"id: a=7\" must have the form key = value\n"},
         {"no key", "[node]\n= 7\n",
                 "t.ini:2: \"= 7\" has no key before the =\n"},
         {"a control character", "[node]\nname = a\x1b[1m\n",
-                "t.ini:2: the line holds the control character 0x1b: remove "
+                "t.ini:2: the line contains the control character 0x1b; remove "
                 "it\n"},
         {"no UTF-8", "[node]\nname = \xff\n",
-                "t.ini:2: the line is not UTF-8: save the file in that "
-                "encoding\n"},
+                "t.ini:2: the line is not valid UTF-8; save the file as "
+                "UTF-8\n"},
         {"before the first section", "id = 7\n",
-                "t.ini:1: id: stands before the first section: write [name] "
-                "above it\n"},
+                "t.ini:1: id: appears before the first section; add a section "
+                "header such as [node] above it\n"},
         {"out of bounds", "[gossip]\ninterval = 49ms\n",
                 "t.ini:2: gossip.interval: \"49ms\" must be a duration between "
                 "50ms and 1m\n"},
@@ -122,20 +124,20 @@ static const struct trap traps[] = {
                 "between 50ms and 1m\n"},
         {"a unit with two meanings", "[shuffle]\nmemory_budget = 1.5 gb\n",
                 "t.ini:2: shuffle.memory_budget: \"1.5 gb\" can mean 1536MiB "
-                "or 1500000000 bytes: write the one that is meant\n"},
+                "or 1500000000 bytes; write one of these instead\n"},
         {"half a pair of quotes", "[node]\nname = \"alpha\n",
-                "t.ini:2: node.name: the quotes of \"alpha do not enclose it: "
-                "remove them\n"},
+                "t.ini:2: node.name: the quotes in \"alpha do not enclose the "
+                "whole value; remove them\n"},
         {"a path for a shell", "[node]\ndata_dir = ~/weft\n",
-                "t.ini:2: node.data_dir: \"~/weft\" begins with ~, which only "
-                "a shell replaces: write the whole path\n"},
+                "t.ini:2: node.data_dir: \"~/weft\" begins with ~, which Weft "
+                "does not expand; write the full path\n"},
         {"a port too high", "[gossip]\nbind = 127.0.0.1:65536\n",
-                "t.ini:2: gossip.bind: \"127.0.0.1:65536\" must be a numeric "
-                "address and a port, as in 127.0.0.1:7741, without a scope "
-                "id\n"},
+                "t.ini:2: gossip.bind: \"127.0.0.1:65536\" must be an IP "
+                "address and a port, such as 127.0.0.1:7741, without an IPv6 "
+                "scope id\n"},
         {"a seed without a host", "[cluster]\nseed = :7741\n",
-                "t.ini:2: cluster.seed: \":7741\" must be host:port, the host "
-                "a name or a numeric address, the port between 1 and 65535\n"},
+                "t.ini:2: cluster.seed: \":7741\" must be host:port, with a "
+                "host name or an IP address, and a port between 1 and 65535\n"},
         {"no value", "[gossip]\ninterval =\n",
                 "t.ini:2: gossip.interval: \"\" must be a duration between "
                 "50ms and 1m\n"},
@@ -158,7 +160,8 @@ static const struct trap traps[] = {
                 "t.ini:1: [scenario]: there is no such section; a scenario is "
                 "a "
                 "file for weft sim\n"},
-        {"UTF-16", "\xff\xfe[", "t.ini: is in UTF-16: save it as UTF-8\n"},
+        {"UTF-16", "\xff\xfe[",
+                "t.ini: is encoded in UTF-16; save it as UTF-8\n"},
 };
 
 TEST(a_line_that_inih_would_misread_is_rejected)
@@ -241,8 +244,8 @@ FIXTURE_TEST(a_nul_byte_is_rejected)
     struct fixture *f = *state;
 
     fixture_parse_bytes(f, text, sizeof(text) - 1);
-    fixture_expect(f,
-            "t.ini:2: the line holds the control character 0x00: remove it\n");
+    fixture_expect(f, "t.ini:2: the line contains the control character 0x00; "
+                      "remove it\n");
     assert_int_equal(f->conf.node.id, 7);
 }
 
@@ -273,8 +276,8 @@ TEST(a_line_of_199_bytes_is_the_longest)
 
         f = fixture_open();
         parse_long_line(f, "data_dir =           /", 200, line_ends[i]);
-        fixture_expect(
-                f, "t.ini:2: the line has 200 bytes, and may have 199\n");
+        fixture_expect(f,
+                "t.ini:2: the line is 200 bytes long, but the limit is 199\n");
         assert_string_equal(f->conf.node.data_dir, "");
         fixture_close(f);
     }
@@ -368,7 +371,7 @@ FIXTURE_TEST(every_mistake_is_reported)
     fixture_expect(f,
             "t.ini:2: node.id: \"0\" must be a whole number between 1 and "
             "18446744073709551615, or empty\n"
-            "t.ini:4: \"b\" must be written key = value\n"
+            "t.ini:4: \"b\" must have the form key = value\n"
             "t.ini:5: [nod]: there is no such section; the nearest is [node]\n"
             "t.ini:8: kv.max_value: \"1\" must be a size between 1KiB and "
             "32KiB\n");

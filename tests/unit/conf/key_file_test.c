@@ -48,13 +48,15 @@ TEST(a_key_file_is_read_or_refused_for_its_reason)
     expect(KEY "\n", 65, 0600, NULL);
     expect(KEY, 64, 0440, NULL);
     expect(KEY "\r\n", 66, 0400, NULL);
-    expect(KEY "\n", 65, 0644, "can be read by every user: run chmod o-r");
-    expect("", 0, 0600, "has no key: make one with \"weft keys gen\"");
-    expect("# none\n", 7, 0600, "has no key");
+    expect(KEY "\n", 65, 0644, "can be read by every user; run chmod o-r");
+    expect("", 0, 0600,
+            "does not contain a cluster key; create one with \"weft keys "
+            "gen\"");
+    expect("# none\n", 7, 0600, "does not contain a cluster key");
     expect("\xff\xfe"
            "0\0"
            "0\0",
-            6, 0600, "is in UTF-16: save it as UTF-8");
+            6, 0600, "is encoded in UTF-16; save it as UTF-8");
     expect(large, sizeof(large), 0600, "is too large for a key file");
 }
 

@@ -92,8 +92,9 @@ def _check_directory(path: str) -> None:
     found = os.lstat(directory)
     if (not stat.S_ISDIR(found.st_mode) or found.st_uid != os.geteuid()
             or stat.S_IMODE(found.st_mode) & ~stat.S_IXGRP != 0o700):
-        raise WeftError(f"{directory} does not belong to this user with mode 0700, so another "
-                        "user may answer there; remove it, or set node.socket")
+        raise WeftError(f"{directory} must belong to this user and have mode 0700, or another "
+                        "user could impersonate the node; remove the directory, or set "
+                        "node.socket")
 
 
 # --- connections ---
@@ -197,8 +198,8 @@ def connect(path: str, output: bytearray) -> Optional[Link]:
     except BlockingIOError:
         return None
     except PermissionError as error:
-        raise WeftError(f"no node of yours answers at {path}: permission denied; be the user that "
-                        "runs it, in its node.socket_group, or root") from error
+        raise WeftError(f"permission denied for the node at {path}; run this as the node's user, "
+                         "as a member of its node.socket_group, or as root") from error
     except OSError as error:
         raise NoNodeError(f"no node answers at {path}: {error.strerror or error}") from error
     return Link(connected, output)
