@@ -1,8 +1,14 @@
 # Weft: one folder, one core library and one library of adaptors; the arrows
 # between the folders stand below as link lines and are held by tests/layers.
 cmake_minimum_required(VERSION 3.25)
-# The version rises with each release: `weft members` shows which nodes are upgraded.
-project(weft VERSION 0.2.0 LANGUAGES C
+
+# The version is defined in the Python package, which has to be installable without the rest of
+# the tree. The program and the Debian packages omit the wheels' "+cluster" suffix.
+set(version_file ${CMAKE_CURRENT_SOURCE_DIR}/clients/python/src/weft/__init__.py)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${version_file})
+file(STRINGS ${version_file} version REGEX "^__version__ = ")
+string(REGEX MATCH "[0-9]+\\.[0-9]+\\.[0-9]+" version "${version}")
+project(weft VERSION ${version} LANGUAGES C
     DESCRIPTION "A cluster node: gossip, shuffle and barriers in one executable")
 
 option(WEFT_SANITIZE "Build with the address and undefined-behaviour sanitizers" OFF)

@@ -8,13 +8,18 @@
     for record in node.sink("words"):
         print(record)
 
-A program runs beside a node and reaches it through the local socket. `weft.aio` has the
-same for asyncio.
+Your program talks to the node on its own machine through a Unix socket. `weft.aio` offers the
+same interface for asyncio.
 """
 
 from ._batches import Batch, Batches
 from ._client import Changes, Keys, Node, Sink, Source, connect
 from ._protocol import LeftOutError, Mark, NoNodeError, Outcome, StreamError, WeftError
+
+# This is the version of all of Weft: CMake and the wheels read it from here. The name "weft" on
+# PyPI belongs to another project. PyPI rejects local versions such as "+cluster", so a requirement
+# written by `pip freeze` can never install that project by mistake.
+__version__ = "0.4.0+cluster"
 
 __all__ = ["Batch", "Batches", "Changes", "Keys", "LeftOutError", "Mark", "NoNodeError", "Node",
            "Outcome", "Sink", "Source", "StreamError", "WeftError", "connect"]
