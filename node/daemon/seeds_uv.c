@@ -4,6 +4,18 @@
 #include <string.h>
 
 #include "base/addr_posix.h"
+#include "node/daemon/search_domains_posix.h"
+
+#ifdef __GLIBC__
+static const bool needs_fallback = false;
+static const char advice[] = "check the name in cluster.seed";
+#else
+static const bool needs_fallback = true;
+static const char advice[] =
+        "this build of Weft uses only /etc/hosts and DNS, so write "
+        "cluster.seed "
+        "as a fully qualified name with a trailing dot, or as an IP address";
+#endif
 
 enum {
     PERIOD_JOINING_MS = 5000,
@@ -36,35 +48,77 @@ static bool is_literal(const struct seeds_uv_name *name)
     return addr_parse_host(bytes_text(name->seed->host), &addr);
 }
 
-static void keep_addresses(
-        struct seeds_uv_name *name, const struct addrinfo *found)
+/* Frees the answers. If they contain addresses, replaces the name's addresses with those and
+ * returns true. */
+static bool consume_answers(struct seeds_uv_name *name)
 {
     size_t count = 0;
 
-    for (; found != NULL && count < SEEDS_ADDRS_OF_NAME_MAX;
-            found = found->ai_next) {
-        struct addr addr;
+    for (size_t i = 0; i < SEEDS_QUERIES_MAX; i++) {
+        for (const struct addrinfo *found = name->answers[i];
+                found != NULL && count < SEEDS_ADDRS_OF_NAME_MAX;
+                found = found->ai_next) {
+            struct addr addr;
 
-        if (addr_posix_from_sockaddr(found->ai_addr, &addr)) {
-            addr.port = name->seed->port;
-            name->addrs[count++] = addr;
+            if (addr_posix_from_sockaddr(found->ai_addr, &addr)) {
+                addr.port = name->seed->port;
+                name->addrs[count++] = addr;
+            }
         }
+        uv_freeaddrinfo(name->answers[i]);
+        name->answers[i] = NULL;
     }
-    name->addr_count = count;
+    if (count > 0) {
+        name->addr_count = count;
+    }
+    return count > 0;
 }
 
 static void report_failure(struct seeds_uv_name *name, const char *why)
 {
-    char sentence[CONF_HOST_BYTES + 200];
+    char sentence[CONF_HOST_BYTES + 300];
 
     if (name->failed) {
         return;
     }
     name->failed = true;
     (void)snprintf(sentence, sizeof(sentence),
-            "seed \"%s:%u\" does not resolve (%s); trying again while running",
-            name->seed->host, name->seed->port, why);
+            "seed \"%s:%u\" does not resolve (%s); the node keeps trying; %s",
+            name->seed->host, name->seed->port, why, advice);
     name->owner->on_resolved(name->owner->owner, sentence);
+}
+
+static void on_name_resolved(
+        uv_getaddrinfo_t *request, int status, struct addrinfo *found);
+
+/* Starts a query with the request number `slot`, and returns 0 or a libuv error. */
+static int query(
+        struct seeds_uv_name *name, size_t slot, const char *host, int family)
+{
+    struct addrinfo hints = {.ai_family = family, .ai_socktype = SOCK_DGRAM};
+    int status;
+
+    status = uv_getaddrinfo(name->owner->loop, &name->requests[slot],
+            on_name_resolved, host, NULL, &hints);
+    if (status == 0) {
+        name->requests[slot].data = name; /* NULL unless it is pending */
+        name->pending_count++;
+        name->resolving = true;
+    }
+    return status;
+}
+
+/* Starts the queries for the next candidate name. Returns false if none was started. */
+static bool query_next_candidate(struct seeds_uv_name *name)
+{
+    char host[SEARCH_DOMAINS_NAME_BYTES];
+
+    if (search_domains_candidate(
+                name->seed->host, name->next_candidate++, host)) {
+        (void)query(name, 0, host, AF_INET);
+        (void)query(name, 1, host, AF_INET6);
+    }
+    return name->resolving;
 }
 
 static void on_name_resolved(
@@ -72,36 +126,41 @@ static void on_name_resolved(
 {
     struct seeds_uv_name *name = request->data;
     struct seeds_uv *self = name->owner;
+    bool is_found;
 
-    name->resolving = false;
-    if (self->closing) {
-        uv_freeaddrinfo(found);
+    request->data = NULL;
+    name->answers[request - name->requests] = found;
+    if (name->next_candidate == 0) {
+        name->status = status;
+    }
+    if (--name->pending_count > 0) {
         return;
     }
-    if (status == 0 && found != NULL) {
-        name->failed = false;
-        keep_addresses(name, found);
-    } else {
-        report_failure(name, uv_strerror(status));
+    name->resolving = false;
+    is_found = consume_answers(name);
+    if (self->closing) {
+        return;
     }
-    uv_freeaddrinfo(found);
+    if (is_found) {
+        name->failed = false;
+    } else if (needs_fallback && query_next_candidate(name)) {
+        return;
+    } else {
+        report_failure(name, uv_strerror(name->status));
+    }
     self->on_resolved(self->owner, NULL);
 }
 
-static void resolve(struct seeds_uv *self, struct seeds_uv_name *name)
+static void resolve(struct seeds_uv_name *name)
 {
-    struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_DGRAM};
     int status;
 
     if (name->resolving || is_literal(name)) {
         return;
     }
-    name->request.data = name;
-    status = uv_getaddrinfo(self->loop, &name->request, on_name_resolved,
-            name->seed->host, NULL, &hints);
-    if (status == 0) {
-        name->resolving = true;
-    } else {
+    name->next_candidate = 0;
+    status = query(name, 0, name->seed->host, AF_UNSPEC);
+    if (status != 0) {
         report_failure(name, uv_strerror(status));
     }
 }
@@ -109,7 +168,7 @@ static void resolve(struct seeds_uv *self, struct seeds_uv_name *name)
 static void resolve_all(struct seeds_uv *self)
 {
     for (size_t i = 0; i < self->name_count; i++) {
-        resolve(self, &self->names[i]);
+        resolve(&self->names[i]);
     }
 }
 
@@ -189,8 +248,12 @@ void seeds_uv_close(struct seeds_uv *self)
     }
     self->closing = true;
     for (size_t i = 0; i < self->name_count; i++) {
-        if (self->names[i].resolving) {
-            (void)uv_cancel((uv_req_t *)&self->names[i].request);
+        for (size_t slot = 0; slot < SEEDS_QUERIES_MAX; slot++) {
+            uv_getaddrinfo_t *request = &self->names[i].requests[slot];
+
+            if (request->data != NULL) {
+                (void)uv_cancel((uv_req_t *)request);
+            }
         }
     }
     uv_close((uv_handle_t *)&self->timer, NULL);

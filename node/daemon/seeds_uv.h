@@ -1,8 +1,15 @@
-/* Resolves the names of the seeds periodically.
+/* Periodic DNS resolution of the seeds' host names.
  *
- * Each name is resolved on libuv's thread pool, every 5 s until the node is in a
- * cluster, then every 30 s. All addresses of a name are used. A failed lookup keeps
- * the latest result and is logged. */
+ * Each name is resolved on libuv's thread pool, every 5 s until the node has joined a
+ * cluster, and every 30 s afterwards. All addresses of a name are used. A failed lookup is
+ * logged, and the previous addresses are kept.
+ *
+ * musl, the C library of the static executable, gives up earlier than glibc. It applies no
+ * search domains to a name with `ndots` or more dots, stops at the first search domain that
+ * answers NODATA or SERVFAIL, and discards the A records if the AAAA query fails. With musl, a
+ * failed lookup is therefore followed by fallback queries for one candidate name after
+ * another. The IPv4 and IPv6 queries of a candidate are separate and run in parallel, because
+ * musl reports SERVFAIL only after its timeout. */
 #pragma once
 
 #include <uv.h>
@@ -14,10 +21,18 @@
 enum {
     SEEDS_ADDRS_OF_NAME_MAX = 32, /* more addresses of a name are ignored */
     SEEDS_ADDRS_MAX = GOSSIP_SEEDS_MAX, /* in all */
+    SEEDS_QUERIES_MAX = 2, /* in parallel for one name */
 };
 
 struct seeds_uv_name {
-    uv_getaddrinfo_t request;
+    /* A lookup's first query uses only the first request. */
+    uv_getaddrinfo_t requests[SEEDS_QUERIES_MAX];
+    struct addrinfo
+            *answers[SEEDS_QUERIES_MAX]; /* kept until no query is pending */
+    size_t pending_count;
+    size_t next_candidate; /* the number of candidate names that this lookup has tried */
+    int status; /* the result of this lookup's first query */
+
     struct seeds_uv *owner;
     const struct conf_item *seed;
     struct addr addrs[SEEDS_ADDRS_OF_NAME_MAX];
