@@ -33,15 +33,7 @@ endif()
 if(WEFT_STATIC)
     include(conf/static/libraries.cmake)
 else()
-    find_package(PkgConfig REQUIRED)
-    pkg_check_modules(WEFT_UV REQUIRED IMPORTED_TARGET libuv)
-    pkg_check_modules(WEFT_INIH REQUIRED IMPORTED_TARGET inih)
-    pkg_check_modules(WEFT_ZSTD REQUIRED IMPORTED_TARGET libzstd)
-    pkg_check_modules(WEFT_ZLIB REQUIRED IMPORTED_TARGET zlib)
-    pkg_check_modules(WEFT_XXHASH REQUIRED IMPORTED_TARGET libxxhash)
-    pkg_check_modules(WEFT_SODIUM REQUIRED IMPORTED_TARGET libsodium)
-    pkg_check_modules(WEFT_JSONC REQUIRED IMPORTED_TARGET json-c)
-    pkg_check_modules(WEFT_HTTP REQUIRED libmicrohttpd)
+    include(conf/dependencies.cmake)
 endif()
 
 # What every target of ours is compiled with. Asserts stay on in every build:
@@ -135,7 +127,7 @@ weft_folder(node WITHOUT "sim|program" CORE weft_gossip weft_shuffle weft_client
     $<TARGET_NAME_IF_EXISTS:PkgConfig::WEFT_HTTP>)
 # libmicrohttpd is loaded at run time, except in a static executable: the build needs only its
 # header.
-target_include_directories(weft_node_adaptors SYSTEM PUBLIC ${WEFT_HTTP_INCLUDE_DIRS})
+target_include_directories(weft_node_adaptors SYSTEM PUBLIC ${WEFT_HTTP_HEADER_INCLUDE_DIRS})
 
 # The simulator of whole nodes is a library of its own, as strict as a core: it
 # drives the node's core where the adaptors over libuv would. Its own adaptors
