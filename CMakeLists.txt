@@ -146,14 +146,20 @@ target_link_libraries(weft_sim PRIVATE weft_flags PUBLIC weft_node)
 target_link_libraries(weft_sim_adaptors
     PRIVATE weft_flags PUBLIC weft_sim weft_conf_adaptors)
 
-# The console's files become arrays of bytes.
-foreach(file console.html console.js)
-    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS node/http/${file})
-    file(READ node/http/${file} bytes HEX)
+# weft_embed(FILE): writes the bytes of FILE to NAME.inc, as the initializer of a C array.
+function(weft_embed file)
+    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${file})
+    cmake_path(GET file FILENAME name)
+    file(READ ${file} bytes HEX)
     string(REGEX REPLACE "(..)" "0x\\1," bytes "${bytes}")
-    file(CONFIGURE OUTPUT ${file}.inc CONTENT "${bytes}\n" @ONLY)
-endforeach()
-set_source_files_properties(node/http/resource.c PROPERTIES
+    file(CONFIGURE OUTPUT ${name}.inc CONTENT "${bytes}\n" @ONLY)
+endfunction()
+
+include(conf/notices.cmake)
+weft_embed(${PROJECT_BINARY_DIR}/NOTICES.txt)
+weft_embed(node/http/console.html)
+weft_embed(node/http/console.js)
+set_source_files_properties(node/http/resource.c node/program/cmd_version_posix.c PROPERTIES
     INCLUDE_DIRECTORIES ${PROJECT_BINARY_DIR})
 
 set_source_files_properties(node/core/version.c PROPERTIES COMPILE_DEFINITIONS

@@ -1,4 +1,4 @@
-# Weft's image: the static executable, and nothing else that runs.
+# Weft's image contains the static executable, its license notices and sources, and examples.
 #   docker build -t weft -f docker/Dockerfile .
 FROM debian:bookworm-slim AS build
 RUN apt-get update && apt-get install -y --no-install-recommends \
@@ -7,19 +7,21 @@ WORKDIR /weft
 COPY . .
 RUN conf/static/build "$(uname -m)" \
     && install -D build/package/weft-*-linux-* /image/usr/bin/weft \
+    && install -D -m 644 -t /image/usr/share/doc/weft \
+        build/package/NOTICES.txt build/package/sources-weft-*.tar.gz \
     && install -D -m 644 -t /image/usr/share/doc/weft/examples conf/*.ini \
     && install -d -m 0777 -o 999 -g 999 /image/run/weft /image/var/lib/weft
 
 FROM scratch
 COPY --from=build /image/ /
-# A number, by which Kubernetes knows that it is not root. --user may name any other:
-# both directories, and new volumes in their place, are open to every user.
+# The user is numeric so that Kubernetes can verify that it is not root. --user may select any
+# other user, because both directories, and new volumes mounted on them, are writable by everyone.
 USER 999:999
 ENV PATH=/usr/bin WEFT_NODE_SOCKET=/run/weft/weft.sock WEFT_NODE_DATA_DIR=/var/lib/weft
-# All that a node writes, so that the root file system can be read-only.
+# A node writes only to these directories, so the root file system can be read-only.
 VOLUME ["/run/weft", "/var/lib/weft"]
 EXPOSE 7741/udp 7742/tcp 7743/tcp
-# Ready takes a moment; until then "not yet" is no failure.
+# Failed checks do not count during the start period, while the node joins its cluster.
 HEALTHCHECK --interval=5s --timeout=5s --start-period=20s --retries=3 \
     CMD ["weft", "health", "--timeout", "3s"]
 STOPSIGNAL SIGTERM

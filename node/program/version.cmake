@@ -1,12 +1,16 @@
 # Writes the header that defines WEFT_COMMIT, if the commit has changed.
 #   cmake -D SOURCE=DIR -D HEADER=FILE [-D COMMIT=TEXT] -P node/program/version.cmake
-# The commit is COMMIT, else that of the work tree, else, where there is no git program, as
-# in the image, that of the clone's own files, else that of `git archive`.
+# The first of these sources that is available names the commit: the variable COMMIT, the file
+# COMMIT of a source archive (see conf/static/build), git, the files in .git (the image is built
+# without git), and the hash that `git archive` substitutes below.
 cmake_policy(VERSION 3.25)
 set(archived "$Format:%H$")
 
+if(NOT COMMIT AND EXISTS ${SOURCE}/COMMIT)
+    file(STRINGS ${SOURCE}/COMMIT COMMIT)
+endif()
 if(NOT COMMIT)
-    # Sources inside another project's work tree have an answer that is not theirs.
+    # Inside another project's work tree, git would report that project's commit.
     execute_process(COMMAND git -C ${SOURCE} rev-parse --show-prefix
         OUTPUT_VARIABLE prefix RESULT_VARIABLE failed ERROR_QUIET)
     if(NOT failed AND prefix STREQUAL "\n")
