@@ -187,8 +187,14 @@ target_link_libraries(weft PRIVATE
 target_link_options(weft PRIVATE ${WEFT_LINK_WHOLE})
 add_dependencies(weft weft_commit)
 
-# A project that takes Weft in gets the program, and no tests, documents or installation. The
-# static executable is built alone, too.
+# A wheel gets only the program; see pyproject.toml.
+if(SKBUILD AND PROJECT_IS_TOP_LEVEL)
+    install(TARGETS weft RUNTIME DESTINATION ${SKBUILD_SCRIPTS_DIR})
+    return()
+endif()
+
+# A project that includes Weft gets the program, without tests, documents or installation rules.
+# The same applies to the static executable.
 if(NOT PROJECT_IS_TOP_LEVEL OR WEFT_STATIC)
     return()
 endif()
