@@ -1,5 +1,5 @@
-# Weft: one folder, one core library and one library of adaptors; the arrows
-# between the folders stand below as link lines and are held by tests/layers.
+# Each source folder becomes two libraries: a core and its adaptors. The link lines below show
+# which folders may depend on which, and tests/layers enforces the same rules.
 cmake_minimum_required(VERSION 3.25)
 
 # The version is defined in the Python package, which has to be installable without the rest of
@@ -16,9 +16,9 @@ option(WEFT_WERROR "Treat warnings as errors" OFF)
 option(WEFT_FUZZ "Build the fuzz targets (clang only)" OFF)
 option(WEFT_SHARED "Build the folders as shared libraries, for tests/mutation" OFF)
 set(WEFT_TESTS AUTO CACHE STRING
-    "Build the tests: ON, OFF, or AUTO, which is ON if there are cmocka and Python")
-set(WEFT_STATIC "" CACHE PATH "Where conf/static/build has the libraries of a static executable")
-set(WEFT_COMMIT "" CACHE STRING "The commit to name, where there is no git to ask")
+    "Build the tests: ON, OFF, or AUTO (only if cmocka and Python are installed)")
+set(WEFT_STATIC "" CACHE PATH "Build a static executable with the libraries in this directory")
+set(WEFT_COMMIT "" CACHE STRING "The commit that weft version reports if git is unavailable")
 
 # Distributions ask for shared libraries, of which none would be installed.
 set(BUILD_SHARED_LIBS ${WEFT_SHARED})

@@ -50,11 +50,11 @@ execute_process(COMMAND ${EMULATOR} "${DOCS}" manual "${SOURCE}/docs/weft.1.in" 
 file(INSTALL "${BINARY}/installed/weft.1" DESTINATION "${mandir}/man1")
 
 if(EXISTS "$ENV{DESTDIR}${configuration}")
-    message(STATUS "Kept: $ENV{DESTDIR}${configuration}")
+    message(STATUS "Keeping the existing $ENV{DESTDIR}${configuration}")
 else()
     file(INSTALL "${SOURCE}/conf/weft.ini" DESTINATION "${sysconfdir}/weft")
 endif()
 if(NOT configuration STREQUAL "/etc/weft/weft.ini")
-    message(STATUS "The service reads ${configuration}; commands do so"
-        " with --config, or with WEFT_CONFIG in the environment")
+    message(STATUS "The service reads ${configuration}. To make weft commands use"
+        " the same file, pass it with --config or set WEFT_CONFIG.")
 endif()

@@ -20,11 +20,11 @@ set(CPACK_DEBIAN_WEFT_PACKAGE_NAME weft)
 set(CPACK_DEBIAN_WEFT_PACKAGE_SECTION net)
 set(CPACK_DEBIAN_WEFT_PACKAGE_DEPENDS "adduser, libmicrohttpd12") # which it loads itself
 set(CPACK_DEBIAN_WEFT_DESCRIPTION
-"cluster node with gossip, shuffle and checkpoints
-Weft runs beside your program on every machine. It provides membership by
-gossip, a versioned key-value state that all nodes can read, a shuffle that
-sends each record to the node that owns its key, and checkpoints of the
-whole cluster.")
+"distributes records across machines by key, exactly once
+Weft runs next to your program on every machine. It sends each record to the
+machine that owns its key, and can deliver each record exactly once, even when
+processes crash. Nodes discover each other by gossip, so there is no broker or
+coordinator to operate.")
 set(CPACK_DEBIAN_WEFT_PACKAGE_CONTROL_EXTRA
     ${debian}/postinst ${debian}/prerm ${debian}/postrm)
 
@@ -33,8 +33,8 @@ set(CPACK_DEBIAN_LIBWEFT0_PACKAGE_SECTION libs)
 set(CPACK_DEBIAN_LIBWEFT0_PACKAGE_CONTROL_EXTRA ${debian}/libweft0/triggers)
 set(CPACK_DEBIAN_LIBWEFT0_DESCRIPTION
 "library for programs that use a Weft node
-Programs write and read records, keys, members and checkpoints of a cluster
-through the node that runs beside them.")
+With this library, a C program sends and receives records, reads and writes
+KV entries, and lists the members of a cluster through its local node.")
 set(CPACK_DEBIAN_PACKAGE_GENERATE_SHLIBS ON)
 set(CPACK_DEBIAN_PACKAGE_GENERATE_SHLIBS_POLICY ">=")
 
@@ -42,7 +42,8 @@ set(CPACK_DEBIAN_LIBWEFT-DEV_PACKAGE_NAME libweft-dev)
 set(CPACK_DEBIAN_LIBWEFT-DEV_PACKAGE_SECTION libdevel)
 set(CPACK_DEBIAN_LIBWEFT-DEV_DESCRIPTION
 "library for programs that use a Weft node, development files
-The header weft.h, which describes all functions, and a file for pkg-config.")
+This package contains the header weft.h, which documents all functions, and
+a pkg-config file.")
 set(CPACK_COMPONENT_LIBWEFT-DEV_DEPENDS libweft0)
 set(CPACK_DEBIAN_ENABLE_COMPONENT_DEPENDS ON)
 include(CPack)

@@ -51,7 +51,7 @@ copy_base() {
             rm -rf "$base"
             mkdir "$base"
             install_debootstrap
-            echo "making a base system of Debian, $suite"
+            echo "installing a minimal Debian $suite into $base"
             bootstrap "$suite" "$PWD/$base/root" "${DEBIAN_MIRROR:-$(repository Debian)}" ||
                 exit 1
             touch "$base/whole"
