@@ -285,7 +285,7 @@ static const struct type types[CONF_TYPES] = {
     [CONF_RATIO] = {"a number", parse_ratio, format_ratio, NULL, format_count, {0}},
     [CONF_TEXT] = {"text", parse_text, format_text, NULL, NULL, {0}},
     [CONF_PATH] = {"a path", parse_text, format_text, NULL, NULL, {0}},
-    [CONF_BIND] = {"an IP address and a port, such as 127.0.0.1:7741, without an IPv6 scope id",
+    [CONF_BIND] = {"an IP address and a port, as in 127.0.0.1:PORT, without an IPv6 scope id",
         parse_bind, format_bind, NULL, NULL, {0}},
     [CONF_LISTEN] = {"an IP address and a port, such as 127.0.0.1:7743, or empty",
         parse_listen, format_listen, NULL, NULL, {0}},

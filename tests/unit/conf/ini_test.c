@@ -133,7 +133,7 @@ static const struct trap traps[] = {
                 "does not expand; write the full path\n"},
         {"a port too high", "[gossip]\nbind = 127.0.0.1:65536\n",
                 "t.ini:2: gossip.bind: \"127.0.0.1:65536\" must be an IP "
-                "address and a port, such as 127.0.0.1:7741, without an IPv6 "
+                "address and a port, as in 127.0.0.1:PORT, without an IPv6 "
                 "scope id\n"},
         {"a seed without a host", "[cluster]\nseed = :7741\n",
                 "t.ini:2: cluster.seed: \":7741\" must be host:port, with a "
