@@ -109,7 +109,8 @@ static int listen_at(
     code = error_set(err, ERR_IO, "cannot listen on %s %s: %s%s",
             type == SOCK_STREAM ? "TCP" : "UDP", addr_format(at, text),
             strerror(errno),
-            errno == EADDRINUSE ? ": set another port, or end what has this one"
+            errno == EADDRINUSE ? "; stop the program that uses this port, or "
+                                  "set another port"
                                 : "");
     if (fd >= 0) {
         (void)close(fd);

@@ -26,7 +26,8 @@ int keyring_init(struct keyring *ring, struct bytes cluster, struct error *err)
         ring->keys = sodium_allocarray(KEYRING_MAX, sizeof(ring->keys[0]));
     }
     if (ring->keys == NULL) {
-        return error_set(err, ERR_FULL, "no memory for the cluster's keys");
+        return error_set(
+                err, ERR_FULL, "not enough memory for the cluster keys");
     }
     /* libsodium has tried already, and does not report a failure. */
     ring->is_locked =
@@ -75,7 +76,8 @@ static int add_secret(
         return 0;
     }
     if (ring->count == KEYRING_MAX) {
-        return error_set(err, ERR_FULL, "a node can hold %d keys: remove one",
+        return error_set(err, ERR_FULL,
+                "a node holds at most %d cluster keys; remove one first",
                 KEYRING_MAX);
     }
     memcpy(key->secret, secret, sizeof(key->secret));
@@ -147,7 +149,7 @@ static int add_line(struct keyring *ring, struct bytes line, unsigned number,
 
     if (code != 0 || (size > 0 && size < sizeof(secret))) {
         code = error_set(err, ERR_INVALID,
-                "line %u is not a key, which has 64 hexadecimal digits: make "
+                "line %u is not a cluster key of 64 hexadecimal digits; make "
                 "one with \"weft keys gen\"",
                 number);
     } else if (size > 0) {

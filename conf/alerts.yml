@@ -7,20 +7,20 @@ groups:
         expr: up{job="weft"} == 0
         for: 1m
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} is not responding; check that its node is running"
       - alert: WeftNodeNotActive
         expr: weft_node_healthy == 0
         for: 2m
         annotations:
-          summary: "{{ $labels.instance }} is not healthy: `weft health` there has the reason"
-      # Each half of a divided cluster is healthy, also if it is a single node.
+          summary: "{{ $labels.instance }} is not healthy; run `weft health` there to see why"
+      # Both sides of a network partition report healthy, even a side with a single node.
       - alert: WeftNodeAlone
         expr: weft_node_alone == 1
         for: 5m
         annotations:
           summary: >-
-            {{ $labels.instance }} knows no other live node: `weft health` there names those
-            that it has lost
+            {{ $labels.instance }} sees no other live node; run `weft health` there to see which
+            nodes it has lost
       - alert: WeftMemberDead
         expr: max by (job, cluster, id, name) (weft_member_state{state="dead"})
         for: 1m
@@ -34,8 +34,8 @@ groups:
         for: 4m
         annotations:
           summary: >-
-            Checkpoints exclude node {{ $labels.id }} ({{ $labels.name }}),
-            often because a recv is stopped
+            Node {{ $labels.id }} ({{ $labels.name }}) is suspended, because it made checkpoints
+            fail; check whether one of its sinks has stopped reading
       # The count has changed within 5 minutes, or begins above 0: a source can come and
       # fail between two scrapes.
       - alert: WeftRecordsLost
@@ -44,28 +44,28 @@ groups:
           weft_stage_lost_records_total == weft_stage_lost_records_total offset 5m
         annotations:
           summary: >-
-            Sources of {{ $labels.stage }} at {{ $labels.instance }} failed: no sink has
-            acknowledged {{ printf "%.0f" $value }} records since the node's start
+            Sources of {{ $labels.stage }} at {{ $labels.instance }} failed, and
+            {{ printf "%.0f" $value }} records may have been lost since the node started
       - alert: WeftCheckpointsFail
         expr: weft_checkpoints_aborted_in_a_row >= 3
         annotations:
           summary: >-
-            The latest {{ $value }} checkpoints were aborted;
-            `weft info --checkpoints` has the reasons
+            The last {{ $value }} checkpoints were aborted;
+            run `weft info --checkpoints` to see why
       - alert: WeftCommitsWait
         expr: max by (job, cluster, stage) (weft_commits_waiting)
         for: 5m
         annotations:
-          summary: "Nothing new of {{ $labels.stage }} is committed: `weft info` has the reason"
+          summary: "Stage {{ $labels.stage }} cannot commit; run `weft info` to see why"
       - alert: WeftRecordMemoryFull
         expr: weft_record_memory_bytes / weft_record_memory_limit_bytes > 0.8
         for: 5m
         annotations:
           summary: >-
-            {{ $labels.instance }} has no memory for more records: sinks take too little,
-            or shuffle.memory_budget is too small
+            {{ $labels.instance }} has used over 80% of its memory for records; either the sinks
+            are too slow, or shuffle.memory_budget is too small
       - alert: WeftLoopBusy
         expr: rate(weft_loop_busy_seconds_total[5m]) > 0.9
         for: 5m
         annotations:
-          summary: "{{ $labels.instance }} uses its processor core to the full"
+          summary: "{{ $labels.instance }} has been using over 90% of its processor core"

@@ -76,8 +76,8 @@ int gossip_init(struct gossip *g, const struct gossip_options *options,
         char text[ADDR_TEXT_BYTES];
 
         return error_set(err, ERR_INVALID,
-                "the gossip address to advertise is \"%s\", and must be one "
-                "that others can send to",
+                "cannot advertise the gossip address \"%s\", because other "
+                "nodes cannot send to it",
                 addr_format(&options->self.addr, text));
     }
     prng_init(&g->chance, options->seed);
@@ -88,7 +88,7 @@ int gossip_init(struct gossip *g, const struct gossip_options *options,
     if (init_parts(g) != 0) {
         gossip_close(g);
         return error_set(err, ERR_FULL,
-                "no memory for a gossip table of %zu members",
+                "not enough memory for a gossip table of %zu members",
                 options->members_max);
     }
     memcpy(g->cluster, options->cluster.data, options->cluster.size);

@@ -5,15 +5,17 @@
 static int check_key(struct bytes key, struct error *err)
 {
     if (key.size == 0) {
-        return error_set(err, ERR_INVALID, "the key is empty");
+        return error_set(
+                err, ERR_INVALID, "the name of a KV entry cannot be empty");
     }
     if (key.size > GOSSIP_KEY_MAX_BYTES) {
         return error_set(err, ERR_INVALID,
-                "the key has %zu bytes; the limit is %d", key.size,
-                GOSSIP_KEY_MAX_BYTES);
+                "the name of the KV entry is %zu bytes long; the limit is %d",
+                key.size, GOSSIP_KEY_MAX_BYTES);
     }
     if (!bytes_is_utf8(key)) {
-        return error_set(err, ERR_INVALID, "the key is not UTF-8");
+        return error_set(err, ERR_INVALID,
+                "the name of the KV entry is not valid UTF-8");
     }
     return 0;
 }
@@ -28,15 +30,16 @@ static int check_pair(struct bytes key, struct bytes value, size_t max_bytes,
     }
     if (value.size > max_bytes) {
         return error_set(err, ERR_INVALID,
-                "the value of \"%.*s\" has %zu bytes; %s is %zu", (int)key.size,
-                (const char *)key.data, value.size,
+                "the value of \"%.*s\" is %zu bytes long; %s is %zu",
+                (int)key.size, (const char *)key.data, value.size,
                 max_bytes == GOSSIP_PUBLISHED_MAX_BYTES ? "the limit"
                                                         : "kv.max_value",
                 max_bytes);
     }
     if (!bytes_is_utf8(value)) {
-        return error_set(err, ERR_INVALID, "the value of \"%.*s\" is not UTF-8",
-                (int)key.size, (const char *)key.data);
+        return error_set(err, ERR_INVALID,
+                "the value of \"%.*s\" is not valid UTF-8", (int)key.size,
+                (const char *)key.data);
     }
     return 0;
 }
@@ -46,8 +49,8 @@ static int finish_write(struct gossip *g, int code, struct error *err)
 {
     if (code != 0) {
         return error_set(err, ERR_FULL,
-                "this node's keys would exceed kv.max_node_state, "
-                "which is %zu bytes",
+                "this node's KV entries would exceed kv.max_node_state, which "
+                "is %zu bytes",
                 g->options.node_state_max_bytes);
     }
     gossip_members_add_event(&g->members, g->self, GOSSIP_KEY);
@@ -106,8 +109,9 @@ int gossip_kv_delete(
         return code;
     }
     if (kv_state_get(&g->self->state, key) == NULL) {
-        return error_set(err, ERR_NOT_FOUND, "this node has no key \"%.*s\"",
-                (int)key.size, (const char *)key.data);
+        return error_set(err, ERR_NOT_FOUND,
+                "this node has no KV entry \"%.*s\"", (int)key.size,
+                (const char *)key.data);
     }
     return finish_write(g, kv_state_delete(&g->self->state, key, now_ms), err);
 }

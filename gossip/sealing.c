@@ -36,7 +36,8 @@ int gossip_sealing_init(
     if (s->windows.slots == NULL || s->receivers.slots == NULL ||
             s->datagram == NULL || s->plain == NULL) {
         gossip_sealing_close(s);
-        return error_set(err, ERR_FULL, "no memory for encrypted gossip");
+        return error_set(
+                err, ERR_FULL, "not enough memory for encrypted gossip");
     }
     return 0;
 }

@@ -6,7 +6,7 @@
 static void *check(void *memory)
 {
     if (memory == NULL) {
-        (void)fputs("weft: there is no memory left\n", stderr);
+        (void)fputs("weft: out of memory\n", stderr);
         exit(EXIT_FAILURE);
     }
     return memory;

@@ -144,8 +144,8 @@ static int lock_directory(struct batch_sink *s)
     while (flock(s->dir.fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
         if (client_left_ms(deadline_ms) == 0) {
             return error_set(&s->error, ERR_DENIED,
-                    "another program reads the batches in %.300s: each one "
-                    "needs a directory of its own",
+                    "another program is reading the batches in %.300s; each "
+                    "program needs its own directory",
                     s->path);
         }
         if (pause_thread(s, client_now_ms() + PAUSE_MS)) {
@@ -231,8 +231,8 @@ static int write_records(struct batch_sink *s, struct bytes frame)
 
     if (!shuffle_records_count(
                 frame, SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX, &count)) {
-        return error_set(&s->error, ERR_INVALID,
-                "the node sent records that are cut short");
+        return error_set(
+                &s->error, ERR_INVALID, "the node sent a truncated record");
     }
     s->records += count;
     s->bytes += frame.size;
@@ -254,8 +254,8 @@ static void note_mixed(struct batch_sink *s)
     if (!s->has_mixed) {
         s->has_mixed = true;
         (void)error_set(&err, 0,
-                "a batch of %s has records of sources with different columns: "
-                "send them to different stages",
+                "a batch of %s mixes records from sources with different "
+                "columns; send them to different stages",
                 s->stage);
         add_loss(s, err.text);
     }
@@ -274,7 +274,7 @@ static int set_header(struct batch_sink *s, const char *text)
         free(head);
         free(header);
         return error_set(&s->error, ERR_FULL,
-                "there is no memory for a CSV header of %zu bytes", size);
+                "not enough memory for a CSV header of %zu bytes", size);
     }
     if (is_other && s->files.files.has_current) {
         note_mixed(s);
@@ -308,14 +308,14 @@ static int settle_sink(struct batch_sink *s, const struct weft_event *event)
 static void explain_attached(struct batch_sink *s)
 {
     static const char after_detach[] =
-            "the sink waits for a source; one without a name that has ended "
-            "while the sink was detached does not count";
+            "waiting for a source; if an unnamed source finished while the "
+            "sink was detached, the sink will not notice";
 
     if (s->was_detached && s->sources > 0) {
         set_reason(s, after_detach);
         status_report(&s->status, s->socket, s->stage, after_detach);
     } else {
-        set_reason(s, "the sink waits for a source");
+        set_reason(s, "waiting for a source");
     }
 }
 
@@ -449,12 +449,14 @@ static void explain_detached(const struct batch_sink *s, struct error *why)
 
     if (s->is_at_limit) {
         (void)error_set(why, 0,
-                "the sink is detached: its batches have reached their limit of "
-                "%s, in %.300s",
+                "the sink is detached, because its unprocessed batches have "
+                "reached the limit of %s in %.300s",
                 format_bytes(atomic_load(&s->max_bytes), limit), s->path);
     } else {
         (void)error_set(why, 0,
-                "the sink is detached: the disk of %.300s is full", s->path);
+                "the sink is detached, because the disk that holds %.300s is "
+                "full",
+                s->path);
     }
 }
 
@@ -542,9 +544,11 @@ static int check_latest(
         return READY;
     }
     (void)error_set(&err, 0,
-            "batches up to %" PRIu64 " were counted, and the latest epoch is "
-            "%" PRIu64 ": the cluster has lost its state, and counts from 1 "
-            "again; begin with a new directory and number",
+            "batches up to %" PRIu64
+            " were already processed, but the cluster is only at epoch %" PRIu64
+            ", so it has lost its commit history; start again with a new "
+            "directory, and if your program stores the last batch number, "
+            "reset it",
             s->settle.counted, latest);
     return note_refusal(s, err.text);
 }
@@ -558,7 +562,7 @@ static int begin_run(struct batch_sink *s, struct client *client,
                      : run_file_begin(&s->run, true, client, answer, &s->error);
 
     if (rc == 1) {
-        set_reason(s, "the node learns the latest epoch");
+        set_reason(s, "waiting for the node to learn the latest epoch");
         return pause_thread(s, client_now_ms() + PAUSE_MS) ? CLOSED : AGAIN;
     }
     return rc == 0 ? READY : rc;
@@ -593,9 +597,10 @@ static int request_node_id(struct batch_sink *s)
     }
     if (settle_request(&client, &(struct commit_file){0},
                 client_now_ms() + ANSWER_MS, &answer, NULL) != 0) {
-        rc = note_refusal(s, "the node does not answer");
+        rc = note_refusal(s, "the node is not responding");
     } else if (!settle_begin(&s->settle, &answer)) {
-        rc = note_refusal(s, "the node has no committing sinks: update it");
+        rc = note_refusal(s,
+                "the node's version of Weft is too old for exactly-once sinks");
     } else {
         s->can_share = settle_can_share(&answer);
         rc = check_latest(s, &answer);
@@ -734,7 +739,7 @@ struct batch_sink *batch_sink_open(const char *socket, const char *stage,
     settle_init(&s->settle, &s->dir, s->socket, &s->files.files);
     s->settle.is_sole = true;
     run_file_init(&s->run, &s->dir);
-    (void)error_set(&s->news.reason, 0, "the directory is being read");
+    (void)error_set(&s->news.reason, 0, "reading the batch directory");
     (void)pthread_mutex_init(&s->mutex, NULL);
     if (!is_copied || s->news_fd < 0 || s->close_fd < 0 ||
             !thread_start(&s->thread, run_sink_thread, s)) {

@@ -38,14 +38,15 @@ struct weft_batches *weft_batches_open(const char *path, const char *stage,
     if (directory == NULL || stage == NULL ||
             !shuffle_wire_is_stage(bytes_text(stage))) {
         (void)error_set(&b->error, 0,
-                "batches need a directory, and a stage, whose name has 1 to 64 "
-                "letters, digits, dots, dashes and underscores");
+                "batches need a directory and a stage name of 1 to 64 letters, "
+                "digits, dots, dashes or underscores");
         return b;
     }
     b->sink = batch_sink_open(path, stage, sources, directory, after);
     if (b->sink == NULL) {
-        (void)error_set(
-                &b->error, 0, "there is no memory, file or thread left");
+        (void)error_set(&b->error, 0,
+                "cannot start the sink: out of memory, file descriptors or "
+                "threads");
     }
     return b;
 }
@@ -106,9 +107,8 @@ static int check(struct weft_batches *b)
     return b->process == getpid()
                    ? WEFT_OK
                    : error_set(&b->error, WEFT_ERROR,
-                             "this directory of batches belongs to the "
-                             "process that has opened it: open another one "
-                             "after the fork");
+                             "this batch reader belongs to the process that "
+                             "opened it; open another one after the fork");
 }
 
 /* --- the next batch --- */
@@ -157,8 +157,8 @@ static int open_next(struct weft_batches *b, uint64_t ready, uint64_t *number)
     }
     if (rc == 1 && *number <= b->taken) {
         return error_set(&b->error, WEFT_ERROR,
-                "batch %" PRIu64 " is in %.300s after batch %" PRIu64
-                ": does another program write there?",
+                "batch %" PRIu64 " appeared in %.300s after batch %" PRIu64
+                "; is another program writing there?",
                 *number, b->sink->path, b->taken);
     }
     return rc == 1 ? WEFT_OK : WEFT_AGAIN;

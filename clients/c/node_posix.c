@@ -108,7 +108,7 @@ static int prepare_request(struct weft_node *n, bool is_endless)
 int weft_node_begin(struct weft_node *n, const char *request, int is_endless)
 {
     if (n != NULL && request == NULL) {
-        return fail_request(n, "a request is JSON, and not NULL");
+        return fail_request(n, "the request must be a JSON text, not NULL");
     }
     if (n == NULL || prepare_request(n, is_endless != 0) != WEFT_OK) {
         return WEFT_ERROR;
@@ -177,7 +177,7 @@ int weft_node_answer(struct weft_node *n, const char **json)
                  : client_answer_whole(
                            &n->client, deadline_ms, &answer, &n->error);
     if (rc == CLIENT_TIMED_OUT) {
-        (void)fail_request(n, "the node has not answered in time");
+        (void)fail_request(n, "the node did not answer in time");
         return WEFT_AGAIN;
     }
     if (rc != 0) {
@@ -256,7 +256,8 @@ static int perform_request(struct weft_node *n, const struct request *request)
 static bool is_text(struct weft_node *n, const char *text)
 {
     if (n != NULL && (text == NULL || !bytes_is_utf8(bytes_text(text)))) {
-        (void)fail_request(n, "keys and values are UTF-8, and this is not");
+        (void)fail_request(
+                n, "the names and values of KV entries must be valid UTF-8");
         return false;
     }
     return n != NULL;
@@ -335,9 +336,8 @@ static int decode_key(
     (void)fields_digits(object, "version", &key->version);
     key->key = decode_text(&w, fields_find(object, "key"));
     key->value = decode_text(&w, fields_find(object, "value"));
-    return key->key == NULL
-                   ? fail_request(n, "the node's answer cannot be read")
-                   : WEFT_OK;
+    return key->key == NULL ? fail_request(n, "cannot parse the node's answer")
+                            : WEFT_OK;
 }
 
 /* A list has all keys in one array, a watch has one in each answer. */

@@ -28,10 +28,10 @@ enum {
 
 #define RUN_FILE_SUFFIX COMMIT_MARKER_SUFFIX
 
-/* The message of a command, before the path of the file. */
+/* The start of a command's message. Takes the directory, and is followed by the file's path. */
 #define RUN_FILE_CONTINUES                                                     \
-    "continues an earlier run, whose ended sources with names count; "         \
-    "for a new run, start again without the file "
+    "resuming an unfinished job in %s; to start a new job instead, stop this " \
+    "command and delete "
 
 enum run_end {
     RUN_OPEN,
@@ -39,7 +39,8 @@ enum run_end {
     RUN_ENDED_WITH_LOSS, /* of a source */
 };
 
-#define RUN_FILE_LOSS "the program before this one has lost a source"
+#define RUN_FILE_LOSS                                                          \
+    "an earlier run of this job lost a source, so the output is incomplete"
 
 struct run_file {
     struct sink_dir *dir; /* borrowed */

@@ -135,16 +135,18 @@ static void leave(struct settle *s, const char *why)
 {
     const struct commit_directory *d = &s->directory;
 
-    (void)error_set(&s->left, 0, "%.300s/%s%s is left: %s", d->dir->path,
-            sink_dir_prefix(d->dir, &d->marked), d->marked.name, why);
+    (void)error_set(&s->left, 0, "%.300s/%s%s is still unfinished: %s",
+            d->dir->path, sink_dir_prefix(d->dir, &d->marked), d->marked.name,
+            why);
 }
 
 static int fail_counted(uint64_t epoch, uint64_t counted, struct error *err)
 {
     return error_set(err, ERR_INVALID,
-            "epoch %" PRIu64 " has committed, but epochs up to %" PRIu64
-            " were counted already: the cluster has lost its state, and "
-            "counts from 1 again; begin with a new directory and number",
+            "epoch %" PRIu64 " was just committed, but batches up to %" PRIu64
+            " were already processed, so the cluster has lost its commit "
+            "history; start again with a new directory, and if your program "
+            "stores the last batch number, reset it",
             epoch, counted);
 }
 
@@ -159,9 +161,8 @@ static int check_sole(const struct settle *s, const struct commit_file *file,
     commit_files_final_name(file, final_name);
     if (outcome == SHUFFLE_OUTCOME_UNKNOWN) {
         return error_set(err, ERR_NOT_FOUND,
-                "whether the epoch of %.200s/%s has committed is no longer "
-                "known: rename it to %s if its records are missing, or remove "
-                "it",
+                "the cluster no longer knows whether %.200s/%s was committed; "
+                "rename it to %s if its records are missing, or remove it",
                 s->directory.dir->path, name, final_name);
     }
     return file->epoch > s->counted
@@ -207,7 +208,7 @@ static int settle_locked(
             sink_dir_keep(s->directory.dir, &s->directory.marked, err) != 0) {
         return ERR_IO;
     }
-    leave(s, "the node does not know whether its epoch has committed");
+    leave(s, "the node does not know whether its epoch was committed");
     if (!is_dropped) {
         s->due_ms = client_now_ms() + SETTLE_RETRY_MS;
     }

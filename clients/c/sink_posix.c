@@ -339,7 +339,7 @@ static void on_sink_state(struct weft_sink *s, struct bytes payload)
     } else if (state.text.size > 0) {
         on_first_source(s);
     } else if (st->state == STREAM_ATTACHING) {
-        (void)error_set(&st->waiting, 0, "the sink waits for a source");
+        (void)error_set(&st->waiting, 0, "waiting for a source");
         (void)stream_notify(
                 st, &(struct weft_event){.type = WEFT_ATTACHED}, state.text);
     }
@@ -524,8 +524,8 @@ int weft_sink_take(struct weft_sink *s, const void **records, size_t *size)
             return rc;
         }
         if (s->stream.client.ended) {
-            return stream_fail(
-                    &s->stream, "the node ended before the end of the input");
+            return stream_fail(&s->stream, "the node closed the connection "
+                                           "before the end of the input");
         }
         if (waits && deadline_ms == 0) {
             deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
@@ -563,8 +563,7 @@ static int next_batch(struct weft_sink *s)
     int rc;
 
     if (s->batch.failed) {
-        return stream_fail(
-                &s->stream, "the node sent records that are cut short");
+        return stream_fail(&s->stream, "the node sent a truncated record");
     }
     weft_sink_acknowledge(s, s->read_records, s->read_bytes);
     rc = weft_sink_take(s, &records, &size);

@@ -134,7 +134,7 @@ static void on_source_state(struct weft_source *s, struct bytes payload)
         stream_on_state(st, payload);
         return;
     }
-    stream_run(st, "the sinks have not taken the records yet");
+    stream_run(st, "the sinks have not accepted the records yet");
     (void)stream_notify(
             st, &(struct weft_event){.type = WEFT_STARTED}, state.text);
 }
@@ -180,7 +180,7 @@ static void on_end(
         (void)stream_fail(
                 st, "%.*s", (int)reason->size, (const char *)reason->data);
     } else if (acked != sent) {
-        (void)stream_fail(st, "only %s of %s records are confirmed",
+        (void)stream_fail(st, "only %s of %s records were confirmed",
                 format_count(acked, counts[0]), format_count(sent, counts[1]));
     } else {
         st->state = STREAM_ENDED;
@@ -274,11 +274,13 @@ static void on_disconnect(struct weft_source *s)
         (void)stream_fail(&s->stream, "%s", s->stream.waiting.text);
     } else if (s->awaits_answer) {
         (void)stream_fail(&s->stream,
-                "the node has ended, or is of a release without pipes and "
-                "names for sources");
+                "the node closed the connection: it has stopped, or its "
+                "version of Weft does not support pipes and named sources");
     } else {
         (void)stream_fail(&s->stream,
-                "the node ended before it had confirmed the %s records sent",
+                "the node closed the connection before confirming the %s "
+                "records that were sent; some or all of them may have been "
+                "delivered",
                 format_count(s->packer.records, sent));
     }
 }
@@ -426,16 +428,18 @@ static int check_item(struct weft_source *s, const struct item *item)
 
     if (item->format != s->format) {
         return error_set(err, WEFT_ERROR,
-                "this function does not fit the format of the source");
+                "this function cannot be used with the record format that the "
+                "source was opened with");
     }
     if (s->format != WEFT_LAMINAR && item->body.size > most) {
         return error_set(err, WEFT_ERROR,
-                "a record of %zu bytes is too long: the sinks take %zu",
+                "a record of %zu bytes is too long; the sinks accept at most "
+                "%zu",
                 item->body.size, most);
     }
     if (s->is_draining || s->is_failing) {
-        return error_set(
-                err, WEFT_ERROR, "no record may follow the end of the input");
+        return error_set(err, WEFT_ERROR,
+                "a record cannot be sent after the end of the input");
     }
     return WEFT_OK;
 }

@@ -1,4 +1,4 @@
-/* What a program of a stage does, for `weft info`: the request `status` of docs/local.md.
+/* What a program of a stage does, for `weft info`: the request `status` of docs/requests.md.
  *
  * The node shows the text until its connection ends. A status is only a report: without a node,
  * or with one of an earlier release, it is missing, and nothing fails. */

@@ -33,8 +33,8 @@ int stream_connect(struct client *c, const char *path, struct error *err)
     }
     rc = client_connect(c, path, err);
     return rc == CLIENT_BUSY ? error_set(err, ERR_FULL,
-                                       "the node at %s accepts no more "
-                                       "connections now: try again",
+                                       "the node at %s is not accepting more "
+                                       "connections at the moment; try again",
                                        path)
                              : rc;
 }
@@ -58,7 +58,7 @@ void stream_open(struct stream *st, const char *path, int fd, const char *stage,
         return;
     }
     if (stage == NULL) {
-        (void)stream_fail(st, "a stage has a name, and not NULL");
+        (void)stream_fail(st, "the stage name must not be NULL");
         return;
     }
     named.stage = bytes_text(stage);
@@ -85,8 +85,8 @@ int stream_check_process(struct stream *st)
     return st->process == getpid()
                    ? WEFT_OK
                    : stream_fail(st,
-                             "this %s belongs to the process that has opened "
-                             "it: open another one after the fork",
+                             "this %s belongs to the process that opened it; "
+                             "open another one after the fork",
                              st->role);
 }
 
@@ -135,7 +135,7 @@ bool stream_notify(
         *end = next;
     }
     if (rc != 0) {
-        (void)stream_fail(st, "the program has failed at an event");
+        (void)stream_fail(st, "the program's event callback returned an error");
     }
     return rc == 0;
 }
@@ -180,8 +180,8 @@ void stream_on_state(struct stream *st, struct bytes payload)
         resume(st);
         break;
     case SHUFFLE_STATE_WAITING:
-        (void)error_set(&st->waiting, 0, "the %s %.*s", st->role,
-                (int)state.text.size, (const char *)state.text.data);
+        (void)error_set(&st->waiting, 0, "%.*s", (int)state.text.size,
+                (const char *)state.text.data);
         (void)stream_notify(
                 st, &(struct weft_event){.type = WEFT_WAITING}, state.text);
         break;

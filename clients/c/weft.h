@@ -85,7 +85,7 @@ struct weft_source *weft_source_open(
 
 /* The same for a source that continues: the cluster counts the committed records of each
  * `name`, which is like that of a stage. The stage needs committing sinks
- * (docs/programs.md). A name has one source at a time; others wait for it. */
+ * (docs/delivery.md). A name has one source at a time; others wait for it. */
 struct weft_source *weft_source_open_named(
         const char *path, const char *stage, uint32_t sinks, const char *name);
 
@@ -196,7 +196,7 @@ struct weft_sink *weft_sink_open_committing(
 
 /* The same for a program that is started again before its sources have ended. `since` is the
  * latest epoch that was decided before its first start: `decided` in the answer to the request
- * "outcome" (docs/local.md). Sources with names that have ended since then count. */
+ * "outcome" (docs/requests.md). Sources with names that have ended since then count. */
 struct weft_sink *weft_sink_open_since(
         const char *path, const char *stage, uint32_t sources, uint64_t since);
 
@@ -356,7 +356,7 @@ void weft_node_set_timeout(struct weft_node *node, int timeout_ms);
  * there is none. */
 int weft_node_wait(struct weft_node *node);
 
-/* Any request of docs/local.md, such as {"cmd":"info"}. This function and the next two
+/* Any request of docs/requests.md, such as {"cmd":"info"}. This function and the next two
  * return the JSON of the answer, valid until the next call, or NULL after an error or the
  * timeout. */
 const char *weft_node_call(struct weft_node *node, const char *request);
@@ -400,7 +400,7 @@ struct weft_poll weft_node_poll(const struct weft_node *node);
 
 /* --- what `weft send` and `weft recv` need besides --- */
 
-/* How records are encoded (docs/wire.md). weft_source_open uses WEFT_KEYED, and
+/* How records are encoded (docs/local.md). weft_source_open uses WEFT_KEYED, and
  * weft_sink_open WEFT_WHOLE. */
 enum weft_format {
     WEFT_WHOLE = 1, /* the record is its key */
@@ -428,7 +428,7 @@ struct weft_sink *weft_sink_attach_since(int fd, const char *stage,
 /* The same for a committing sink of WEFT_WHOLE, of which a node may have several: each gets
  * the records of some keys. `number` is what it had before it was left out, or 0. `ended` of its
  * sources had ended when it detached (the request `status`). Earlier nodes end the connection:
- * docs/local.md, the request `outcome`. */
+ * docs/requests.md, the request `outcome`. */
 struct weft_sink *weft_sink_attach_shared(int fd, const char *stage,
         uint32_t sources, uint32_t number, uint64_t since, uint32_t ended);
 

@@ -66,7 +66,7 @@ static int change(struct change *c, enum request_command command,
         (void)answer_text(answer.json, 0, "fingerprint", id);
         if (!answer_text(answer.json, 0, "obstacle", obstacle)) {
             (void)snprintf(obstacle, sizeof(obstacle),
-                    "node %.20s has not changed its keys yet", node);
+                    "node %.20s has not updated its cluster keys yet", node);
         }
         client_close(&client);
         if (node[0] == '\0') {
@@ -75,7 +75,7 @@ static int change(struct change *c, enum request_command command,
         }
     } while (cmd_wait(&c->progress, began_ms, c->deadline_ms, obstacle));
     return cmd_fail(CLI_EXIT_TIMED_OUT,
-            "%s; the time is up: repeat the command when that is mended",
+            "timed out: %s; repeat the command when that is resolved",
             obstacle);
 }
 

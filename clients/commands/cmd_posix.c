@@ -106,13 +106,13 @@ static const char *missing_event(const struct cli *cli)
 {
     switch (cli->verb) {
     case CLI_LEAVE:
-        return "the node has not left";
+        return "the node has not shut down yet";
     case CLI_BARRIER:
-        return "the checkpoint has not ended";
+        return "the checkpoint has not finished";
     case CLI_FORGET_SOURCE:
         return "the cluster has not committed the removal (see weft info)";
     case CLI_KV_WATCH:
-        return "the watch has ended";
+        return "stopped watching";
     case CLI_SEND:
     case CLI_PIPE:
         return "the source was not attached";
@@ -128,14 +128,16 @@ int cmd_timed_out(const struct cli *cli)
 {
     const char *text = cli->flag[CLI_TIMEOUT].given
                                ? cli->flag[CLI_TIMEOUT].text
-                               : "the usual time";
+                               : "the default timeout";
     const char *event = missing_event(cli);
 
     if (event == NULL) {
         return cmd_fail(CLI_EXIT_NO_NODE,
-                "the node did not answer within %s; is it stopped?", text);
+                "the node did not answer within %s; it may be paused or "
+                "overloaded",
+                text);
     }
-    return cmd_fail(CLI_EXIT_TIMED_OUT, "%s: %s has passed", event, text);
+    return cmd_fail(CLI_EXIT_TIMED_OUT, "%s (timed out after %s)", event, text);
 }
 
 /* While a socket is being created its permissions may be wrong too, so ERR_DENIED is
@@ -161,8 +163,8 @@ static void report_wait(const struct cli *cli, int rc, const struct error *err,
 {
     if (waited_ms >= CMD_REPORT_MS && !*is_reported &&
             !cli->flag[CLI_QUIET].given) {
-        (void)cmd_fail(0, "%s; the command goes on trying",
-                rc == CLIENT_BUSY ? "the node accepts no connection"
+        (void)cmd_fail(0, "%s; still trying",
+                rc == CLIENT_BUSY ? "the node is not accepting connections"
                                   : err->text);
         *is_reported = true;
     }
@@ -190,7 +192,7 @@ int cmd_connect(
     }
     if (rc == 0) {
         if (is_reported) {
-            (void)cmd_fail(0, "the node answers");
+            (void)cmd_fail(0, "connected to the node");
         }
         return CLI_EXIT_DONE;
     }

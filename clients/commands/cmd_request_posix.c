@@ -87,9 +87,9 @@ int cmd_fail_answer(const struct client_answer *answer)
     int exit = answer->exit;
 
     if (exit == 0 || error.size == 0) {
-        exit = cmd_fail(CLI_EXIT_NO_NODE,
-                "what answers at the socket is no node of this version: its "
-                "answer cannot be read");
+        exit = cmd_fail(
+                CLI_EXIT_NO_NODE, "cannot parse the answer: the program at "
+                                  "this socket is not a compatible Weft node");
     } else {
         (void)cmd_fail(exit, "%.*s", (int)error.size, (const char *)error.data);
     }
@@ -103,8 +103,8 @@ static int fail_call(const struct cli *cli, int rc, const struct error *err)
         return cmd_timed_out(cli);
     }
     if (cli->verb == CLI_LEAVE) {
-        return cmd_fail(
-                CLI_EXIT_NO, "%s, so it may have lost something", err->text);
+        return cmd_fail(CLI_EXIT_NO, "%s, so it may not have shut down cleanly",
+                err->text);
     }
     return cmd_fail(
             rc == ERR_DENIED ? CLI_EXIT_NO : CLI_EXIT_NO_NODE, "%s", err->text);
@@ -285,12 +285,11 @@ int cmd_kv_set(const struct cli *cli)
                 CLI_EXIT_NO, "cannot read standard input: %s", strerror(errno));
     } else if (r.value.size > VALUE_MAX) {
         code = cmd_fail(CLI_EXIT_NO,
-                "the value is larger than %d KiB, and none may be",
+                "the value is larger than the limit of %d KiB",
                 VALUE_MAX >> 10);
     } else if (!bytes_is_utf8(r.value)) {
-        code = cmd_fail(CLI_EXIT_NO,
-                "values are UTF-8, and this is not; encode it first, "
-                "for instance with base64");
+        code = cmd_fail(CLI_EXIT_NO, "the value is not valid UTF-8; encode it "
+                                     "first, for instance with base64");
     } else {
         code = request(cli, &r);
     }
@@ -321,8 +320,8 @@ static int watch(
         if (rc != 0) {
             return cmd_fail(CLI_EXIT_NO, "%s",
                     printed > 0 && rc == ERR_IO && client->ended
-                            ? "the watch has ended: the node has ended, or its "
-                              "changes were read too slowly"
+                            ? "the watch was closed, because the node stopped "
+                              "or because the changes were read too slowly"
                             : err.text);
         }
         if (!answer_fits(answer.json, kind_of(cli)->field)) {

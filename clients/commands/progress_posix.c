@@ -91,7 +91,7 @@ void progress_go_on(struct progress *p, const char *stage)
 {
     progress_clear(p);
     if (p->is_reported) {
-        (void)cmd_fail(0, "stage %s waits no longer", stage);
+        (void)cmd_fail(0, "stage %s is no longer waiting", stage);
         p->is_reported = false;
     }
 }

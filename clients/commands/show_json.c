@@ -322,7 +322,7 @@ bool show_missing(struct bytes json, uint64_t wanted, FILE *out)
             missing++;
         }
     }
-    (void)fputs(missing == 0 ? "; no other is known" : "", out);
+    (void)fputs(missing == 0 ? "; no other members are known" : "", out);
     json_close(members);
     return active < wanted;
 }

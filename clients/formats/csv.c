@@ -266,9 +266,11 @@ int csv_header_find(const struct csv_header *h, struct bytes name,
     if (found == 1) {
         return 0;
     }
-    return error_set(err, ERR_INVALID, "has %s \"%.*s\": its columns are %s%s",
+    return error_set(err, ERR_INVALID, "has %s \"%.*s\"; its columns are %s%s",
             found == 0 ? "no column" : "more than one column",
             (int)(name.size < 64 ? name.size : 64), (const char *)name.data,
             list(h, names),
-            is_alone ? "; --delimiter says what is between them" : "");
+            is_alone ? "; if they are separated by another character, set "
+                       "--delimiter"
+                     : "");
 }

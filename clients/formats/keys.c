@@ -111,13 +111,12 @@ static int take_first(struct keys *k, struct error *err)
     if (k->options.name != NULL) {
         return find_columns(k, err);
     }
-    return k->last <= k->columns
-                   ? 0
-                   : error_set(err, ERR_INVALID,
-                             "has a header with %llu columns, and none with "
-                             "the number %llu",
-                             (unsigned long long)k->columns,
-                             (unsigned long long)k->last);
+    return k->last <= k->columns ? 0
+                                 : error_set(err, ERR_INVALID,
+                                           "has only %llu columns in its "
+                                           "header, so there is no column %llu",
+                                           (unsigned long long)k->columns,
+                                           (unsigned long long)k->last);
 }
 
 int keys_take_header(
@@ -128,7 +127,8 @@ int keys_take_header(
 
     if (memchr(record.data, '\0', record.size) != NULL) {
         return error_set(err, ERR_INVALID,
-                "has NUL bytes in its header: if it is UTF-16, make it UTF-8");
+                "has NUL bytes in its header; if it is UTF-16, convert it to "
+                "UTF-8");
     }
     csv_header_init(&header, record, k->options.format);
     *is_first = k->header.names == NULL;
@@ -140,8 +140,8 @@ int keys_take_header(
     csv_header_close(&header);
     return is_same ? 0
                    : error_set(err, ERR_INVALID,
-                             "has other columns than the file before it: send "
-                             "it to another stage");
+                             "has different columns from the previous file; "
+                             "send it to another stage");
 }
 
 /* --- one key --- */

@@ -121,7 +121,7 @@ static const struct magic *find_wide(struct bytes begin)
 }
 
 static const struct magic array =
-        ROW("", "is a JSON array, and --json takes an object a line",
+        ROW("", "is a JSON array, but --json needs one object per line",
                 LINES_OF_ARRAY " <", LINES_OF_ARRAY);
 
 static bool is_array(struct bytes text)

@@ -58,11 +58,12 @@ static const char *advice(const struct rows *r, struct bytes record)
             (at = memchr(at, '\\', (size_t)(end - at))) != NULL &&
             ++at != end) {
         if (*at == '"' || *at == r->keys.options.format.delimiter) {
-            return "if \\ marks text there, add --escape '\\'";
+            return "if \\ is an escape character in this file, add --escape "
+                   "'\\'";
         }
     }
-    return "put a field that contains delimiters into quotes, and write a "
-           "quote in it twice";
+    return "put quotes around a field that contains delimiters, and double any "
+           "quote inside it";
 }
 
 static int refuse_quote(
@@ -73,14 +74,15 @@ static int refuse_quote(
 
     if (status == INPUT_TOO_LONG) {
         return error_set(err, ERR_INVALID,
-                "the quote in line %llu of %s is not closed within the %s "
-                "bytes that a record may have",
+                "the quote in line %llu of %s is not closed within the record "
+                "limit of %s bytes",
                 line, r->name, format_count(r->input.line_max, most));
     }
     return error_set(err, ERR_INVALID, "the quote in line %llu of %s is %s; %s",
             line, r->name,
-            status == INPUT_CUT ? "never closed"
-                                : "closed lines later, in the middle of a text",
+            status == INPUT_CUT
+                    ? "never closed"
+                    : "closed on a later line, in the middle of a field",
             advice(r, input_unread(&r->input)));
 }
 
@@ -96,18 +98,18 @@ __attribute__((noinline)) static int refuse_input(
         return refuse_quote(r, status, err);
     }
     if (status == INPUT_CUT) {
-        return error_set(err, ERR_INVALID, "%s ends inside its record %llu",
-                r->name, line);
+        return error_set(err, ERR_INVALID,
+                "%s ends in the middle of record %llu", r->name, line);
     }
     if (in->kind == INPUT_RAW) {
         return error_set(err, ERR_INVALID,
-                "record %llu of %s claims more than 1 GiB: a record is vnode "
-                "u32, length u32 and the bytes, little-endian",
+                "record %llu of %s has a length above 1 GiB; each record must "
+                "be a vnode (u32), a length (u32) and the bytes, little-endian",
                 line, r->name);
     }
     return error_set(err, ERR_INVALID,
-            "line %llu of %s is too long: it may have %s bytes; --skip-long "
-            "leaves such lines out",
+            "line %llu of %s is longer than the limit of %s bytes; use "
+            "--skip-long to skip such lines",
             line, r->name, format_count(in->line_max, most));
 }
 
@@ -121,9 +123,10 @@ __attribute__((noinline)) static int refuse_key(const struct rows *r,
 
     if (status == KEYS_SHIFTED) {
         return error_set(err, ERR_INVALID,
-                "line %llu of %s has %llu fields, and %s %llu: %s", line,
+                "line %llu of %s has %llu fields, but %s %llu; %s", line,
                 r->name, (unsigned long long)record->fields,
-                keys_has_header(k) ? "the header" : "those before it",
+                keys_has_header(k) ? "the header has"
+                                   : "the earlier lines have",
                 (unsigned long long)k->columns, advice(r, record->body));
     }
     if (status == KEYS_NO_OBJECT) {
@@ -163,11 +166,12 @@ int rows_check_end(const struct rows *r, uint64_t records, struct error *err)
     if (records == 0 || r->keyless.count < records) {
         return 0;
     }
-    return error_set(err, ERR_INVALID, "no line has a field %s%s",
+    return error_set(err, ERR_INVALID, "no line contains the key field %s%s",
             rows_field(r, field),
             r->keys.options.kind == KEYS_JSON
                     ? ""
-                    : ": --delimiter says what is between fields");
+                    : "; if fields are separated by another character, set "
+                      "--delimiter");
 }
 
 /* --- reading --- */
@@ -258,7 +262,7 @@ static int refuse_header(const struct rows *r, struct bytes header,
     find_flags(r, bytes_of(header.data, (size_t)(end - header.data)), flags,
             sizeof(flags));
     return error_set(err, ERR_INVALID, "%s %s%s%s", r->name, why,
-            flags[0] == '\0' ? "" : "; it is read right with", flags);
+            flags[0] == '\0' ? "" : "; to read this file, add", flags);
 }
 
 /* The first line `sep=;` tells Excel the delimiter, and is no record. */
@@ -273,8 +277,8 @@ static int check_first(
     }
     write_flags(r, r->options->titles + 1, line.data[4], flags, sizeof(flags));
     return error_set(err, ERR_INVALID,
-            "%s begins with a line for Excel, \"%.5s\"; it is read right "
-            "with%s",
+            "%s begins with Excel's delimiter line \"%.5s\"; to read this "
+            "file, add%s",
             r->name, (const char *)line.data, flags);
 }
 

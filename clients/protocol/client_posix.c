@@ -67,8 +67,8 @@ static int explain_no_connection(
 {
     if (reason == EACCES || reason == EPERM) {
         return error_set(err, ERR_DENIED,
-                "no node of yours answers at %s: permission denied; be the "
-                "user that runs it, in its node.socket_group, or root",
+                "permission denied for the node at %s; run this as the node's "
+                "user, as a member of its node.socket_group, or as root",
                 path);
     }
     return error_set(err, ERR_NOT_FOUND, "no node answers at %s: %s", path,
@@ -271,8 +271,8 @@ int client_next(struct client *c, struct frame *frame, struct error *err)
     status = frame_peek(input, frame, &size);
     if (status == FRAME_EMPTY || size > 4 + c->frame_max) {
         return error_set(err, ERR_INVALID,
-                "what answers at the socket is no node of this version: a "
-                "frame of %zu bytes",
+                "the program at this socket is not a compatible Weft node: it "
+                "sent a frame of %zu bytes",
                 size);
     }
     if (status == FRAME_PARTIAL) {
@@ -319,7 +319,8 @@ static int find_answer(
             struct shuffle_wire_state state;
 
             if (shuffle_wire_decode(SHUFFLE_TAG_STATE, frame.payload, &state)) {
-                return error_set(err, ERR_DENIED, "the node refuses: %.*s",
+                return error_set(err, ERR_DENIED,
+                        "the node refused the request: %.*s",
                         (int)state.text.size, (const char *)state.text.data);
             }
         }
@@ -367,7 +368,8 @@ int client_answer(struct client *c, uint64_t deadline_ms,
             return rc > 0 ? 0 : rc;
         }
         if (c->ended) {
-            return error_set(err, ERR_IO, "the node ended before it answered");
+            return error_set(err, ERR_IO,
+                    "the node closed the connection before answering");
         }
         rc = wait_once(c, deadline_ms, err);
         if (rc != 0) {

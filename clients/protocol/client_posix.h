@@ -31,7 +31,7 @@ enum {
     CLIENT_BUSY = 3, /* the node's queue of new connections is full */
 };
 
-#define CLIENT_NO_MEMORY "there is no memory left"
+#define CLIENT_NO_MEMORY "out of memory"
 
 /* The data is from start to end. */
 struct client_buffer {

@@ -1,4 +1,4 @@
-/* Requests of local programs: the JSON in a CALL frame (docs/local.md). A field that is
+/* Requests of local programs: the JSON in a CALL frame (docs/requests.md). A field that is
  * absent is empty, 0 or false. */
 #pragma once
 

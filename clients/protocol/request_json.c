@@ -38,7 +38,7 @@ static int read_digits(struct json_object *object, const char *name,
     if (digits.size > 0 && !bytes_to_u64(digits, number)) {
         digits = repeated(digits);
         return error_set(err, ERR_INVALID,
-                "the %s \"%.*s\" is no number from 0 to 2^64-1", name,
+                "the %s \"%.*s\" is not a number from 0 to 2^64-1", name,
                 (int)digits.size, (const char *)digits.data);
     }
     return 0;
@@ -56,7 +56,7 @@ static int check_value(
                            json_object_is_type(value, json_type_string)
                    ? 0
                    : error_set(err, ERR_INVALID,
-                             "the value of a key must be a JSON string");
+                             "the value of a KV entry must be a JSON string");
 }
 
 static int read_fields(
@@ -77,7 +77,7 @@ static int read_fields(
     if (node.size > 0 && (!bytes_to_u64(node, &r->node) || r->node == 0)) {
         node = repeated(node);
         return error_set(err, ERR_INVALID,
-                "\"%.*s\" is not a node id: one is a number from 1 to 2^64-1",
+                "\"%.*s\" is not a node id, which is a number from 1 to 2^64-1",
                 (int)node.size, (const char *)node.data);
     }
     if (read_digits(object, "epoch", &r->epoch, err) != 0 ||
@@ -142,7 +142,7 @@ int request_parse(struct request *r, struct bytes json, struct error *err)
         code = json_object_is_type(r->document, json_type_object)
                        ? read_fields(r, r->document, err)
                        : error_set(err, ERR_INVALID,
-                                 "a call carries one JSON object");
+                                 "a request must be one JSON object");
     }
     if (code != 0) {
         request_close(r);

@@ -28,7 +28,8 @@ static int connect_and_receive(
 static void show_continued(const struct run_file *run)
 {
     (void)cmd_fail(0, RUN_FILE_CONTINUES "%s/%s%s", run->dir->path,
-            sink_dir_prefix(run->dir, &run->marker), run->marker.name);
+            run->dir->path, sink_dir_prefix(run->dir, &run->marker),
+            run->marker.name);
 }
 
 /* With --follow there is no run that could be continued. */
@@ -58,8 +59,8 @@ static int begin_files(struct recv_options *options, struct client *client,
 {
     if (answer->exit == CLI_EXIT_USAGE) {
         return cmd_fail(CLI_EXIT_NO,
-                "--commit-to needs a node of the same release: restart the "
-                "node");
+                "the running node is too old for --commit-to; "
+                "restart the node with this version of Weft");
     }
     options->is_shared = settle_can_share(answer);
     return settle_begin(options->settle, answer)

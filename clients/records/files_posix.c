@@ -463,7 +463,8 @@ static int next_spooled(struct files *f, struct error *err)
                                   f->passed + f->records - f->before, err);
 
     if (atomic_load(&f->options->spool->has_failed)) {
-        return error_set(err, ERR_IO, "the input has no end");
+        return error_set(
+                err, ERR_IO, "the pipe stopped before the end of its input");
     }
     if (rc == 0) {
         rc = open_next(f, err);

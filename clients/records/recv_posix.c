@@ -169,8 +169,8 @@ static void report_other_columns(struct recv *r)
 
     r->has_other_columns = true;
     (void)error_set(&err, ERR_INVALID,
-            "a source of %s has other columns than the one before: send them "
-            "to different stages",
+            "a source of %s has different columns from the previous source; "
+            "send them to different stages",
             r->options->stage);
     if (r->files != NULL) {
         report_loss(r, err.text);
@@ -211,7 +211,8 @@ static void on_attached(struct recv *r)
 {
     struct error waits;
 
-    (void)error_set(&waits, 0, "waits for a source of %s", r->options->stage);
+    (void)error_set(
+            &waits, 0, "waiting for a source of stage %s", r->options->stage);
     progress_wait(&r->progress, client_now_ms(), bytes_text(waits.text));
 }
 
@@ -263,7 +264,7 @@ static void on_outcome(struct recv *r, const struct weft_event *event,
 static void on_left_out(struct recv *r, const char *text)
 {
     progress_clear(&r->progress);
-    (void)cmd_fail(0, "%s; the sink attaches again", text);
+    (void)cmd_fail(0, "%s; reattaching", text);
     r->flags |= RECV_LEFT_OUT;
     r->state = ENDED;
 }
@@ -345,8 +346,8 @@ static void fill_output(struct recv *r)
     }
     if (r->output.is_malformed && r->state == RUNNING) {
         finish_with(
-                r, bytes_text("the node sent records that are cut short; are "
-                              "node and command of the same version?"));
+                r, bytes_text("the node sent a truncated record; are the node "
+                              "and this command of the same version?"));
     }
 }
 
@@ -421,13 +422,13 @@ static void on_deadline(struct recv *r)
 
     if (!r->is_attached) {
         (void)error_set(&err, ERR_NOT_FOUND,
-                "the node took the call and did not attach the sink of %s in "
-                "time; is it stopped?",
+                "the node did not attach the sink of %s in time; it may be "
+                "paused or overloaded",
                 r->options->stage);
     } else {
         (void)error_set(&err, ERR_NOT_FOUND,
-                "no source of %s has come in time%s%s", r->options->stage,
-                r->waiting.text[0] == '\0' ? "" : ": the sink ",
+                "timed out before any source of %s started%s%s",
+                r->options->stage, r->waiting.text[0] == '\0' ? "" : ": ",
                 r->waiting.text);
     }
     end_with(r, bytes_text(err.text));
@@ -510,7 +511,8 @@ static void check_reader(struct recv *r, uint64_t now_ms)
     } else if (r->still_ms == 0) {
         r->still_ms = now_ms;
     } else if (now_ms >= r->still_ms + RECV_STILL_MS) {
-        progress_stall(&r->progress, "waits for the reader of standard output");
+        progress_stall(&r->progress,
+                "waiting for the program that reads standard output");
     }
 }
 
@@ -529,8 +531,8 @@ static void show_progress(struct recv *r)
         progress_count(&r->progress, o->written_bytes - heads,
                 !progress_is_stalled(&r->progress) ? ""
                 : output_pending(o).size > 0
-                        ? "waits for the reader of standard output"
-                        : "waits for records");
+                        ? "waiting for the program that reads standard output"
+                        : "waiting for records");
     }
 }
 
@@ -581,7 +583,7 @@ static void print_sentences(const struct recv *r)
         (void)cmd_fail(0, "%s", r->sentences[i]);
     }
     if (r->sentences_count > RECV_SENTENCES_MAX) {
-        (void)cmd_fail(0, "and %s more like it",
+        (void)cmd_fail(0, "and %s more similar messages",
                 format_count(r->sentences_count - RECV_SENTENCES_MAX, more));
     }
 }

@@ -163,7 +163,7 @@ static void end_given_up(struct send *s)
     }
     if (records > 0) {
         (void)snprintf(s->failure.text + used, sizeof(s->failure.text) - used,
-                "; %s of %s records are confirmed", acked,
+                "; %s of the %s records sent were confirmed", acked,
                 format_count(records, sent));
     }
 }
@@ -213,7 +213,7 @@ static void on_report(struct send *s, const char *json)
     } else if (s->failure.text[0] == '\0') {
         s->exit = CLI_EXIT_NO;
         (void)error_set(&s->failure, ERR_INVALID,
-                "the node's report of the sinks cannot be read");
+                "cannot parse the node's report of the sinks");
     }
 }
 
@@ -294,8 +294,8 @@ static void on_deadline(struct send *s)
         return;
     }
     end_with_error(s, CLI_EXIT_TIMED_OUT,
-            "the time has passed before anything was sent: the source %s",
-            s->progress.waiting.text[0] == '\0' ? "was not attached"
+            "timed out before anything was sent: %s",
+            s->progress.waiting.text[0] == '\0' ? "the source was not attached"
                                                 : s->progress.waiting.text);
 }
 
@@ -404,14 +404,14 @@ static void request_blocker(struct weft_node *node, const char *stage,
 
     text[0] = '\0';
     if (info == NULL) {
-        (void)snprintf(text, BLOCKER_BYTES, "waits for its node");
+        (void)snprintf(text, BLOCKER_BYTES, "waiting for the local node");
     } else if (id.size > 0) {
         const char *rows = weft_node_members(node, 0);
         struct json_object *members =
                 rows == NULL ? NULL : json_parse(bytes_text(rows));
         struct bytes name = json_text(find_object(members, "id", id), "name");
 
-        (void)snprintf(text, BLOCKER_BYTES, "waits for node %.*s%s%.*s%s",
+        (void)snprintf(text, BLOCKER_BYTES, "waiting for node %.*s%s%.*s%s",
                 (int)id.size, (const char *)id.data, name.size == 0 ? "" : " (",
                 (int)name.size, (const char *)name.data,
                 name.size == 0 ? "" : ")");
@@ -432,10 +432,10 @@ static const char *blocker(struct send *s, uint64_t now_ms)
         return "";
     }
     if (wants_input(s)) {
-        (void)snprintf(
-                s->blocker, BLOCKER_BYTES, "waits for %s", s->files.rows.name);
+        (void)snprintf(s->blocker, BLOCKER_BYTES, "waiting for %s",
+                s->files.rows.name);
     } else if (options->files.to != 0) {
-        (void)snprintf(s->blocker, BLOCKER_BYTES, "waits for node %llu",
+        (void)snprintf(s->blocker, BLOCKER_BYTES, "waiting for node %llu",
                 (unsigned long long)options->files.to);
     } else if (options->socket != NULL &&
                (s->asked_ms == 0 || now_ms - s->asked_ms >= BLOCKER_EVERY_MS)) {
@@ -519,8 +519,8 @@ static void print_end(const struct send *s)
         (void)cmd_fail(s->exit, "%s", s->failure.text);
         if (s->files.kept != NULL) {
             (void)cmd_fail(0,
-                    "correct %s, but not its lines before the error, and start "
-                    "again",
+                    "correct %s without changing the lines before the error, "
+                    "and run the command again",
                     s->files.kept);
         }
         return;

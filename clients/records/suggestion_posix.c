@@ -153,7 +153,7 @@ char *suggestion(const struct files_options *options, size_t index,
         (void)fputs("; try ", out);
         print_command(options, index, rejection, out);
     } else if (magic->command != NULL) {
-        (void)fputs("; replace it by the output of ", out);
+        (void)fputs("; replace it with the output of ", out);
         print_converter(options->spool->shown, rejection, out);
     }
     (void)fclose(out);

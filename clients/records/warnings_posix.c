@@ -11,8 +11,8 @@ static void warn_of_keyless(const struct files *f)
     char lines[FORMAT_TEXT_BYTES];
 
     (void)cmd_fail(0,
-            "%s of %s lines lack the field %s, and went to one node, as lines "
-            "with an empty key; the first is line %llu of %s",
+            "%s of %s lines have no field %s, so they were all sent to one "
+            "sink with an empty key; the first is line %llu of %s",
             format_count(missing->count, keyless),
             format_count(f->passed + f->records - f->headers, lines),
             rows_field(&f->rows, name), (unsigned long long)missing->line,
@@ -24,8 +24,8 @@ static void warn_of_odd(const struct rows_doubt *odd)
     char lines[FORMAT_TEXT_BYTES];
 
     (void)cmd_fail(0,
-            "%s line%s another number of fields than the header, or misplaced "
-            "quotes, and maybe a wrong key; the first is line %llu of %s",
+            "%s line%s misplaced quotes or a different number of fields from "
+            "the header, so the key may be wrong; the first is line %llu of %s",
             format_count(odd->count, lines),
             odd->count == 1 ? " has" : "s have", (unsigned long long)odd->line,
             odd->file);
@@ -35,11 +35,11 @@ static void warn_of_foreign(const struct rows *rows)
 {
     (void)cmd_fail(0,
             rows->is_decomposed
-                    ? "line %llu of %s has accents apart from their letters, "
-                      "and the same name with whole letters is another key; "
-                      "uconv -x nfc converts the file"
-                    : "line %llu of %s is not UTF-8, and the same name in "
-                      "UTF-8 is another key; iconv converts the file, for "
+                    ? "line %llu of %s contains decomposed accents (Unicode "
+                      "NFD), so its key differs from the same text with "
+                      "composed accents; uconv -x nfc converts the file"
+                    : "line %llu of %s is not UTF-8, so its key differs from "
+                      "the same text in UTF-8; iconv converts the file, for "
                       "example from WINDOWS-1252",
             (unsigned long long)rows->foreign.line, rows->foreign.file);
 }
@@ -56,8 +56,9 @@ static void warn_of_quoted(const struct rows_doubt *quoted)
 static void warn_of_mixed(const struct rows_doubt *mixed)
 {
     (void)cmd_fail(0,
-            "%s begins with the fields of the first file in another order; if "
-            "these are headers, --header keeps such files apart",
+            "%s begins with the same fields as the first file, in a different "
+            "order; if these lines are headers, add --header so that such "
+            "files are rejected",
             mixed->file);
 }
 
@@ -66,7 +67,7 @@ void warnings_print_skipped(const struct files *f)
     char skipped[FORMAT_TEXT_BYTES];
     char most[FORMAT_TEXT_BYTES];
 
-    (void)cmd_fail(0, "%s line%s longer than %s bytes, and left out",
+    (void)cmd_fail(0, "%s line%s longer than %s bytes and skipped",
             format_count(f->rows.skipped, skipped),
             f->rows.skipped == 1 ? " was" : "s were",
             format_count(f->rows.input.line_max, most));
@@ -85,8 +86,8 @@ void warnings_print(const struct files *f)
         warn_of_keyless(f);
     }
     if (f->has_long_header) {
-        (void)cmd_fail(0, "the header has more than 64 KiB, so committed files "
-                          "do not begin with it");
+        (void)cmd_fail(0, "the header is larger than 64 KiB, so it is not "
+                          "written to the committed files");
     }
     if (f->rows.foreign.count > 0) {
         warn_of_foreign(&f->rows);

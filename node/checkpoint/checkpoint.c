@@ -51,11 +51,11 @@ void checkpoint_generation(
     assert(generation > c->options.generation);
     if (c->lead.state == LEADER_WAITING) {
         checkpoint_leader_abort(c, now_us, &c->options.id, 1,
-                "node %" PRIu64 " has joined again", c->options.id);
+                "node %" PRIu64 " has rejoined the cluster", c->options.id);
     }
     c->lead.state = LEADER_IDLE; /* STORING: unknown until it is stored */
-    checkpoint_participant_give_up(
-            c, now_us, 0, "node %" PRIu64 " has joined again", c->options.id);
+    checkpoint_participant_give_up(c, now_us, 0,
+            "node %" PRIu64 " has rejoined the cluster", c->options.id);
     c->options.generation = generation;
     c->attempts = 0;
     c->is_fenced = false;

@@ -75,8 +75,8 @@ void checkpoint_laminar_announced(struct checkpoint *c, uint64_t now_us,
         }
     } else if (checkpoint_takes_part(c) && c->lead.state == LEADER_IDLE &&
                !(is_same_leader && version <= last->attempt)) {
-        checkpoint_participant_give_up(
-                c, now_us, 0, "node %" PRIu64 " has begun another", from);
+        checkpoint_participant_give_up(c, now_us, 0,
+                "node %" PRIu64 " has started another checkpoint", from);
         begin_laminar_attempt(c, now_us, peer, version, a);
     }
 }

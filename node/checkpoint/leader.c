@@ -95,15 +95,15 @@ static bool write_prepare(struct checkpoint *c,
 {
     if (c->epoch == UINT64_MAX) {
         checkpoint_reason_add(reason,
-                "there is no epoch above %" PRIu64 ", which node %" PRIu64
-                " has named",
+                "epoch numbers are exhausted: %" PRIu64
+                " is the highest, and node %" PRIu64 " has used it",
                 c->epoch, c->epoch_from == 0 ? c->options.id : c->epoch_from);
     } else if (!checkpoint_is_minority(c, reason) &&
                control_write_announcement(
                        prepare, c->text, CHECKPOINT_TEXT_BYTES) != 0) {
         checkpoint_reason_add(reason,
-                "%zu members and %zu stages do not fit into one record of %d "
-                "KiB",
+                "%zu members and %zu stages exceed the %d KiB limit of a "
+                "checkpoint announcement",
                 prepare->members_count, prepare->rotate_count,
                 CHECKPOINT_TEXT_BYTES / 1024);
     }
@@ -356,7 +356,7 @@ static void commit(struct checkpoint *c, uint64_t now_us)
     checkpoint_rotation_ended(c, now_us, true);
     if (c->aborted > 1) {
         checkpoint_log(c, false,
-                "checkpoints are committed again, after %u aborted ones",
+                "checkpoints are succeeding again after %u were aborted",
                 c->aborted);
     }
     c->aborted = 0;
@@ -446,8 +446,8 @@ static void count_failures(struct checkpoint *c, uint64_t now_us,
                         has_timed_out(c, now_us, id))) {
             checkpoint_reason_add(reason,
                     "%sthe next checkpoint excludes node %" PRIu64
-                    ", and streams with unacknowledged records to it fail",
-                    has_timed_out(c, now_us, id) ? "unless it answers first, "
+                    ", and sources with unconfirmed records for it will fail",
+                    has_timed_out(c, now_us, id) ? "unless it responds first, "
                                                  : "",
                     id);
         }
@@ -514,7 +514,8 @@ static void note_refusal(struct checkpoint_lead *lead, uint64_t id,
     if (error[0] != '\0' && ack->is_weft) {
         checkpoint_reason_add(lead->reason, "%s", error); /* names its node */
     } else {
-        checkpoint_reason_add(lead->reason, "node %" PRIu64 " refuses%s%s", id,
+        checkpoint_reason_add(lead->reason,
+                "node %" PRIu64 " rejected the checkpoint%s%s", id,
                 error[0] == '\0' ? "" : ": ", error);
     }
     for (size_t i = 0; i < ack->missing_count; i++) {

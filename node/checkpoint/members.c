@@ -155,8 +155,8 @@ bool checkpoint_is_minority(
         return false;
     }
     checkpoint_reason_add(reason,
-            "%zu of %" PRIu32 " expected members %s here, and a checkpoint "
-            "takes more than half of them",
+            "only %zu of %" PRIu32 " expected nodes %s live, and a checkpoint "
+            "needs a majority (checkpoint.expect)",
             present, c->options.expect, present == 1 ? "is" : "are");
     return true;
 }
@@ -179,11 +179,11 @@ bool checkpoint_leads(const struct checkpoint *c)
 static void stop_leading(struct checkpoint *c, uint64_t now_us)
 {
     if (c->lead.state == LEADER_WAITING && c->leader != 0) {
-        checkpoint_leader_abort(
-                c, now_us, NULL, 0, "node %" PRIu64 " leads now", c->leader);
+        checkpoint_leader_abort(c, now_us, NULL, 0,
+                "node %" PRIu64 " has become the leader", c->leader);
     } else if (c->lead.state == LEADER_WAITING) {
         checkpoint_leader_abort(c, now_us, NULL, 0,
-                "node %" PRIu64 " no longer leads", c->options.id);
+                "node %" PRIu64 " is no longer the leader", c->options.id);
     }
     for (size_t i = 0; i < c->peers_count; i++) { /* the next leader's now */
         set_suspended(c, &c->peers[i], false);

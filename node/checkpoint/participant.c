@@ -308,8 +308,10 @@ static void cut_failed(
 {
     char error[CHECKPOINT_REASON_BYTES] = "";
 
-    checkpoint_reason_add(error, "node %" PRIu64 " gives up: %s", c->options.id,
-            text == NULL ? "its cut has failed" : text);
+    checkpoint_reason_add(error,
+            "node %" PRIu64 " could not complete the checkpoint: %s",
+            c->options.id,
+            text == NULL ? "its records could not be aligned" : text);
     if (peer != 0 && !is_listed(c, peer) && c->unlisted_us == 0) {
         c->unlisted_us = now_us;
         c->unlisted = peer;
@@ -374,9 +376,9 @@ void checkpoint_blockers(struct checkpoint *c, uint64_t now_us,
     char error[CHECKPOINT_REASON_BYTES] = "";
 
     if (c->participant.needs_blockers) {
-        checkpoint_reason_add(error, "node %" PRIu64 " is not done%s%s",
-                c->options.id, blockers->text[0] == '\0' ? "" : ": ",
-                blockers->text);
+        checkpoint_reason_add(error,
+                "node %" PRIu64 " did not finish in time%s%s", c->options.id,
+                blockers->text[0] == '\0' ? "" : ": ", blockers->text);
         reject_attempt(
                 c, now_us, error, blockers->nodes, blockers->nodes_count);
     }

@@ -42,9 +42,9 @@ void checkpoint_outcome_apply(struct checkpoint *c, uint64_t now_us,
     } else if (entry->outcome != code) {
         c->contradictions++;
         checkpoint_log(c, true,
-                "ignored a record of node %" PRIu64
-                ": it says that epoch %" PRIu64 " of leader %" PRIu64
-                " was %s, and it was %s",
+                "ignored a message from node %" PRIu64
+                ": it reports that epoch %" PRIu64 " of leader %" PRIu64
+                " was %s, but it was %s",
                 from, a->epoch, a->leader, shuffle_outcome_name(code),
                 shuffle_outcome_name(entry->outcome));
     } else if (from == a->leader && a->reason.size > 0) {
@@ -199,8 +199,7 @@ void checkpoint_outcome_answer(struct checkpoint *c, uint64_t from,
             .checkpoint_id = checkpoint_attempt_id(
                     request->leader, request->generation, request->epoch),
             .phase = CONTROL_ABORT,
-            .reason = bytes_text(
-                    "its leader has started anew, and had not committed it"),
+            .reason = bytes_text("its leader restarted before committing it"),
             .is_weft = true,
             .leader = request->leader,
             .generation = request->generation,
@@ -252,7 +251,8 @@ static uint64_t find_conflict(const struct checkpoint *c,
     if (checkpoint_is_running(c) && running->is_weft &&
             (running->epoch >= a->epoch || awaits_placement(c, a))) {
         checkpoint_reason_add(reason,
-                "node %" PRIu64 " is at epoch %" PRIu64 " of leader %" PRIu64,
+                "node %" PRIu64 " is already working on epoch %" PRIu64
+                " of leader %" PRIu64,
                 c->options.id, running->epoch, running->leader);
         return running->epoch;
     }
@@ -264,11 +264,12 @@ static uint64_t find_conflict(const struct checkpoint *c,
     }
     if (held->leader == 0) {
         checkpoint_reason_add(reason,
-                "node %" PRIu64 " has reserved epoch %" PRIu64 " on its disk",
+                "node %" PRIu64 " has already reserved epoch %" PRIu64
+                " on its disk",
                 c->options.id, held->epoch);
     } else {
         checkpoint_reason_add(reason,
-                "node %" PRIu64 " has acked epoch %" PRIu64
+                "node %" PRIu64 " has already acknowledged epoch %" PRIu64
                 " of leader %" PRIu64,
                 c->options.id, held->epoch, held->leader);
     }
@@ -324,7 +325,7 @@ static bool refuse_if_needed(struct checkpoint *c,
     } else if (c->lead.state == LEADER_STORING ||
                (c->lead.state == LEADER_WAITING && a->leader > c->options.id)) {
         checkpoint_reason_add(reason,
-                "node %" PRIu64 " leads epoch %" PRIu64 " itself",
+                "node %" PRIu64 " is leading epoch %" PRIu64 " itself",
                 c->options.id, c->lead.attempt.epoch);
         conflict = c->lead.attempt.epoch;
     } else {
@@ -343,11 +344,11 @@ static void end_running(struct checkpoint *c, uint64_t now_us,
         const struct control_announcement *a)
 {
     if (c->lead.state == LEADER_WAITING) {
-        checkpoint_leader_abort(
-                c, now_us, NULL, 0, "node %" PRIu64 " leads now", a->leader);
+        checkpoint_leader_abort(c, now_us, NULL, 0,
+                "node %" PRIu64 " has become the leader", a->leader);
     } else {
         checkpoint_participant_give_up(c, now_us, 0,
-                "node %" PRIu64 " has begun epoch %" PRIu64
+                "node %" PRIu64 " has moved on to epoch %" PRIu64
                 " of leader %" PRIu64,
                 c->options.id, a->epoch, a->leader);
     }

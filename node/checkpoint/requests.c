@@ -50,8 +50,8 @@ void checkpoint_request(struct checkpoint *c, uint64_t now_us, uint32_t client)
     bool is_new = find_client(c, client) == c->clients_count;
 
     if (is_new && c->clients_count >= CHECKPOINT_CLIENTS_MAX) {
-        answer_request(
-                c, client, NULL, "too many programs wait for a checkpoint");
+        answer_request(c, client, NULL,
+                "too many programs are waiting for a checkpoint");
     } else if (is_new) {
         add_client(c, now_us, client);
     }
@@ -119,7 +119,7 @@ void checkpoint_requests_refuse(struct checkpoint *c, const char *reason)
     }
     if (!c->is_refusing) {
         c->is_refusing = true;
-        checkpoint_log(c, true, "cannot begin a checkpoint: %s", reason);
+        checkpoint_log(c, true, "cannot start a checkpoint: %s", reason);
     }
     if (checkpoint_drain_is_wanted(c)) {
         checkpoint_drain_ended(c, false);
@@ -221,8 +221,9 @@ static void send_request(struct checkpoint *c, uint64_t now_us)
 
     if (!checkpoint_find(c, c->leader)->facts.speaks_weft) {
         checkpoint_reason_add(reason,
-                "node %" PRIu64
-                " leads; it is a LaminarDB server, and takes no requests",
+                "the leader, node %" PRIu64
+                ", is a LaminarDB server, which does not accept checkpoint "
+                "requests",
                 c->leader);
     } else {
         (void)checkpoint_is_minority(c, reason);
@@ -276,16 +277,16 @@ static void refuse_late(struct checkpoint *c, uint32_t client)
     char reason[CHECKPOINT_REASON_BYTES] = "";
 
     if (c->leader == 0) {
-        checkpoint_reason_add(
-                reason, "no leader for %d s", CHECKPOINT_LEADERLESS_MS / 1000);
+        checkpoint_reason_add(reason, "the cluster has had no leader for %d s",
+                CHECKPOINT_LEADERLESS_MS / 1000);
     } else if (is_leader_unreached(c)) {
         checkpoint_reason_add(reason,
                 "the leader, node %" PRIu64 ", cannot be reached: %s",
                 c->leader, c->unreached_reason);
     } else {
         checkpoint_reason_add(reason,
-                "the leader, node %" PRIu64 ", has begun no checkpoint in "
-                "%" PRIu64 " s",
+                "the leader, node %" PRIu64
+                ", has not started a checkpoint within %" PRIu64 " s",
                 c->leader, wait_ms(c) / 1000);
     }
     answer_request(c, client, NULL, reason);

@@ -217,8 +217,8 @@ bool checkpoint_note_epoch(
     if (peer != NULL && !peer->named_invalid_epoch) {
         peer->named_invalid_epoch = true;
         checkpoint_log(c, true,
-                "ignored a record of node %" PRIu64 ": its epoch %" PRIu64
-                " is too far above the highest known one",
+                "ignored a message from node %" PRIu64 ": its epoch %" PRIu64
+                " is too far above the highest known epoch",
                 from, epoch);
     }
     return false;

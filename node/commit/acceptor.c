@@ -75,8 +75,8 @@ void commit_send_blocked(struct commit *c, uint64_t to)
     shuffle_waits_set(&waits, c->blocked.items, c->blocked.count);
     for (size_t i = 0; c->is_disk_failing && i < self->sinks_count; i++) {
         shuffle_waits_add(&waits, self->sinks[i].stage,
-                "waits for the disk of node %" PRIu64
-                ", which cannot write to its node.data_dir",
+                "waiting for node %" PRIu64
+                ", which cannot write to its node.data_dir; check that disk",
                 self->id);
     }
     commit_stages_trim(c, &waits);
@@ -227,7 +227,7 @@ void commit_not_written(struct commit *c, uint64_t now_ms, uint64_t cut,
         commit_blocked(c, now_ms, blocked);
     } else {
         commit_send_state(c, c->cut_by, CONTROL_REFUSE, c->attempt,
-                "a stage cannot be cut now");
+                "a stage is not ready to commit");
         commit_tick(c, now_ms);
     }
 }

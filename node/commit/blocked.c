@@ -298,8 +298,8 @@ static void add_silent_sinks(
 
             if (commit_is_silent(c, node)) {
                 shuffle_waits_add(found, bytes_text(place->stage),
-                        "waits for node %" PRIu64
-                        ", which has a sink and does not answer",
+                        "waiting for node %" PRIu64
+                        ", which has a sink and is not responding",
                         node);
             }
         }

@@ -63,12 +63,14 @@ int commit_init(struct commit *c, const struct commit_options *options,
     c->text = malloc(COMMIT_TEXT_BYTES);
     c->log_text = malloc((size_t)COMMIT_RANGES_MAX * COMMIT_RANGE_BYTES);
     if (c->text == NULL || c->log_text == NULL) {
-        return error_set(err, ERR_FULL, "no memory for commits");
+        return error_set(
+                err, ERR_FULL, "not enough memory for the commit state");
     }
     if (options->stored != NULL && !restore(c, options->stored)) {
         return error_set(err, ERR_INVALID,
-                "node.data_dir: the file commits is not a node's: move it away "
-                "to start without it, which forgets what was committed");
+                "the file \"commits\" in node.data_dir is damaged; move it "
+                "away to start without it, but the node will forget what was "
+                "committed");
     }
     return 0;
 }

@@ -244,19 +244,20 @@ void commit_want_name(struct commit *c, uint64_t now_ms,
 
     if (outdated != 0) {
         (void)snprintf(why, SHUFFLE_WAIT_BYTES,
-                "waits for an upgrade of node %" PRIu64
-                ", whose version of Weft knows no names of sources",
+                "waiting for node %" PRIu64
+                " to be upgraded: its version of Weft does not support named "
+                "sources",
                 outdated);
         return;
     }
     if (known != NULL && commit_names_is_held(c, known)) {
         (void)snprintf(why, SHUFFLE_WAIT_BYTES,
-                "waits for the source on node %" PRIu64
-                " that has the name %.*s",
+                "waiting for the source on node %" PRIu64
+                " that is already using the name \"%.*s\"",
                 known->node, size, name);
     } else if (known == NULL && !has_room(c)) {
         (void)snprintf(why, SHUFFLE_WAIT_BYTES,
-                "waits for room in the table of %d source names; list them "
+                "waiting for room in the table of %d source names; list them "
                 "with weft info -o json, and remove one with: weft forget "
                 "source STAGE NAME",
                 CONTROL_NAMES_MAX);

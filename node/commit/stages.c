@@ -123,7 +123,7 @@ void commit_stages_add_refused(const struct commit *c,
     while (next_sink(c, &at, &stage)) {
         if (!has_name(admitted, admitted_count, stage)) {
             shuffle_waits_add(waits, stage,
-                    "waits because the cluster is at its limit of %d "
+                    "waiting because the cluster is at its limit of %d "
                     "exactly-once %s; stop the sinks of another stage",
                     has_all_stages ? COMMIT_STAGES_MAX
                                    : COMMIT_ADMITTED_SINKS_MAX,

@@ -39,17 +39,18 @@ static bool find_own_trouble(const struct commit *c, uint64_t now_ms,
     }
     if (c->is_disk_failing) {
         (void)snprintf(text, SHUFFLE_WAIT_BYTES,
-                "waits for the disk of node %" PRIu64
-                ", which cannot write to its node.data_dir",
+                "waiting for node %" PRIu64
+                ", which cannot write to its node.data_dir; check that disk",
                 c->options.id);
     } else if (c->options.expect > 0) {
         (void)snprintf(text, SHUFFLE_WAIT_BYTES,
-                "waits for more than half of %" PRIu32 " nodes, as "
-                "checkpoint.expect demands",
+                "waiting for a majority of the %" PRIu32
+                " expected nodes (checkpoint.expect); weft members shows which "
+                "are down",
                 c->options.expect);
     } else {
         (void)snprintf(text, SHUFFLE_WAIT_BYTES,
-                "waits for node %" PRIu64 ", which does not answer", other);
+                "waiting for node %" PRIu64 ", which is not responding", other);
     }
     return c->is_disk_failing || c->options.expect > 0 || other != 0;
 }
@@ -64,16 +65,16 @@ static bool find_trouble(const struct commit *c, uint64_t now_ms,
     if (keeper != 0 && keeper != c->options.id &&
             (entry == NULL || !commit_is_voter(entry))) {
         (void)snprintf(text, SHUFFLE_WAIT_BYTES,
-                "waits for node %" PRIu64
-                ", which alone knows what came of the "
-                "latest epochs: with checkpoint.expect a majority does",
+                "waiting for node %" PRIu64
+                ", which holds the only copy of the latest commit decisions; "
+                "start it again with its node.data_dir",
                 keeper);
         return true;
     }
     if (c->unanswered_ms != 0 && now_ms >= c->unanswered_ms + UNANSWERED_MS) {
         (void)snprintf(text, SHUFFLE_WAIT_BYTES,
-                "waits for node %" PRIu64
-                ", which decides epochs and does not answer",
+                "waiting for node %" PRIu64
+                ", the leader, which is not responding",
                 commit_leader(c));
         return true;
     }
@@ -110,8 +111,9 @@ void commit_waiting_update(struct commit *c, uint64_t now_ms)
     for (size_t i = 0; i < count && unable != 0; i++) {
         if (commit_find_place(c, names[i]) == NULL) {
             shuffle_waits_add(&found, names[i],
-                    "waits for node %" PRIu64
-                    ": it has no node.data_dir, or an earlier release of Weft",
+                    "waiting for node %" PRIu64
+                    ", which cannot commit: it has no node.data_dir, or runs "
+                    "an older version of Weft",
                     unable);
         }
     }

@@ -67,8 +67,8 @@ static void put_family(
 static void put_process(struct writer *w, const struct node_process_facts *p)
 {
     put(w,
-            "# HELP process_start_time_seconds Start of the process, since "
-            "1970.\n"
+            "# HELP process_start_time_seconds Start time of the process, in "
+            "seconds since 1970.\n"
             "# TYPE process_start_time_seconds gauge\n"
             "process_start_time_seconds %.3f\n"
             "# HELP process_cpu_seconds_total Processor time, user and "
@@ -81,7 +81,7 @@ static void put_process(struct writer *w, const struct node_process_facts *p)
             "# HELP process_open_fds Open file descriptors.\n"
             "# TYPE process_open_fds gauge\n"
             "process_open_fds %" PRIu64 "\n"
-            "# HELP process_max_fds The most of them.\n"
+            "# HELP process_max_fds Limit on open file descriptors.\n"
             "# TYPE process_max_fds gauge\n"
             "process_max_fds %" PRIu64 "\n",
             p->start_s, p->cpu_s, p->resident_bytes, p->descriptors,
@@ -116,7 +116,8 @@ static void put_node(struct writer *w, const struct node *n)
     char name[LABEL_BYTES];
     char cluster[LABEL_BYTES];
 
-    put_family(w, "node_info", "gauge", "This node; the value is 1.");
+    put_family(w, "node_info", "gauge",
+            "Identity of this node, in the labels; the value is always 1.");
     put(w,
             "weft_node_info{id=\"%" PRIu64
             "\",name=\"%s\",cluster=\"%s\",version=\"%s\"} 1\n",
@@ -129,10 +130,10 @@ static void put_node(struct writer *w, const struct node *n)
                 n->state == s);
     }
     put_family(w, "node_healthy", "gauge",
-            "1 if the node is healthy; weft health has the reason.");
+            "1 if the node is healthy; otherwise weft health shows why not.");
     put(w, "weft_node_healthy %d\n", node_is_healthy(n, NULL));
     put_family(w, "node_alone", "gauge",
-            "1 if no other node is live for this one, which may be healthy.");
+            "1 if this node sees no other live node. It may still be healthy.");
     put(w, "weft_node_alone %d\n", node_is_alone(n));
 }
 
@@ -207,8 +208,8 @@ static size_t put_member_states(struct writer *w, const struct node *n)
     char id[24];
 
     put_family(w, "member_state", "gauge",
-            "1 for each member that is dead or suspended. A dead one is listed "
-            "until it returns, for a week at most.");
+            "1 for each member that is dead or suspended. A dead member is "
+            "listed until it returns, for at most a week.");
     for (size_t i = 0; i < n->gossip.members.count; i++) {
         const struct gossip_member *m = n->gossip.members.list[i];
         size_t state = state_of(n, m);
@@ -252,11 +253,11 @@ static void put_members(struct writer *w, const struct node *n)
         put(w, "weft_members{state=\"%s\"} %zu\n", member_states[s], counts[s]);
     }
     put_family(w, "gossip_phi_max", "gauge",
-            "The highest phi of a live member; at gossip.phi it is declared "
-            "dead.");
+            "The highest suspicion level (phi) of a live member; a member is "
+            "declared dead when it reaches gossip.phi.");
     put(w, "weft_gossip_phi_max %.2f\n", phi);
     put_family(w, "gossip_detection_seconds", "summary",
-            "Silence of members when they were declared dead.");
+            "How long members had been silent when they were declared dead.");
     put(w,
             "weft_gossip_detection_seconds_sum %.15g\n"
             "weft_gossip_detection_seconds_count %" PRIu64 "\n",
@@ -287,7 +288,8 @@ static void put_gossip(struct writer *w, const struct node *n)
             {"gossip_received_bytes_total", "counter",
                     "Bytes received in datagrams.", (double)c->received_bytes},
             {"gossip_round_delay_seconds_max", "gauge",
-                    "The longest delay of a round since the start.",
+                    "The longest delay of a gossip round since the node "
+                    "started.",
                     (double)c->latest_round_ms / 1e3},
     };
 
@@ -369,7 +371,7 @@ static uint64_t reconnects(
 static void put_peers(struct writer *w, const struct node *n)
 {
     static const struct peer_metric metrics[] = {
-            {"peer_queued_bytes", "gauge", "Bytes that wait to be sent.",
+            {"peer_queued_bytes", "gauge", "Bytes queued for sending.",
                     queued_bytes},
             {"peer_unacked_records", "gauge",
                     "Records that the peer has not acknowledged.",
@@ -411,16 +413,18 @@ static const struct stage_metric stage_metrics[] = {
                 ",direction=\"in\"", AT(records_in), 1},
         {"stage_records_total", NULL, NULL, ",direction=\"out\"",
                 AT(records_out), 1},
-        {"stage_bytes_total", "counter", "The same in bytes.",
+        {"stage_bytes_total", "counter",
+                "Bytes of records from local sources (in) and to the local "
+                "sink (out).",
                 ",direction=\"in\"", AT(bytes_in), 1},
         {"stage_bytes_total", NULL, NULL, ",direction=\"out\"", AT(bytes_out),
                 1},
         {"stage_waiting_bytes", "gauge",
-                "Bytes of records that wait in this node.", "",
+                "Bytes of records buffered in this node.", "",
                 AT(waiting_bytes), 1},
         {"stage_credit_wait_seconds_total", "counter",
-                "Time that streams of local sources waited for credit of a "
-                "sink.",
+                "Time that local sources spent waiting for a sink to accept "
+                "more records.",
                 "", AT(without_credit_ms), 1e3},
         {"stage_lost_records_total", "counter",
                 "Records of failed local sources that no sink had "
@@ -496,8 +500,8 @@ static void put_commits(struct writer *w, const struct node *n)
     char cluster[LABEL_BYTES];
 
     put_family(w, "commits_waiting", "gauge",
-            "1 for each committing stage that gets no epochs; weft info has "
-            "the reason.");
+            "1 for each exactly-once stage that cannot commit; weft info shows "
+            "why.");
     for (size_t i = 0; i < waiting->count; i++) {
         struct bytes stage = waiting->items[i].stage;
 
@@ -553,13 +557,14 @@ static void put_checkpoints(struct writer *w, const struct node *n)
         count += t->outcomes[i];
     }
     put_family(w, "checkpoints_aborted_in_a_row", "gauge",
-            "Checkpoints that were aborted since the latest committed one; the "
-            "leader alone reports it.");
+            "Checkpoints aborted since the last committed checkpoint. Only the "
+            "leader reports this.");
     if (checkpoint_leader(&n->checkpoint) == n->options.id) {
         put(w, "weft_checkpoints_aborted_in_a_row %zu\n", aborted_in_a_row(n));
     }
     put_family(w, "checkpoint_duration_seconds", "histogram",
-            "Time from Prepare until this node knew the outcome.");
+            "Time from the start of a checkpoint until this node knew its "
+            "outcome.");
     for (size_t i = 0; i < NODE_DURATION_BUCKETS; i++) {
         put(w,
                 "weft_checkpoint_duration_seconds_bucket{le=\"%g\"} %" PRIu64
@@ -580,24 +585,27 @@ static void put_resources(struct writer *w, const struct node *n)
     size_t unused_reserves = n->budget.used_bytes - node_queued_bytes(n);
     const struct metric metrics[] = {
             {"record_memory_bytes", "gauge",
-                    "Memory for records in transit that is in use.",
+                    "Memory in use for records in transit.",
                     (double)node_queued_bytes(n)},
             {"record_memory_limit_bytes", "gauge",
-                    "The most of it: shuffle.memory_budget without reserves.",
+                    "Limit on memory for records in transit: "
+                    "shuffle.memory_budget minus reserves.",
                     (double)(n->budget.max_bytes - unused_reserves)},
-            {"remote_keys_bytes", "gauge", "Memory for keys of other nodes.",
+            {"remote_keys_bytes", "gauge",
+                    "Memory in use for the KV entries of other nodes.",
                     (double)n->gossip.remote_budget.used_bytes},
             {"remote_keys_limit_bytes", "gauge",
-                    "The most of it: kv.max_remote.",
+                    "Limit on memory for the KV entries of other nodes: "
+                    "kv.max_remote.",
                     (double)n->options.gossip.remote_max_bytes},
             {"loop_busy_seconds_total", "counter",
                     "Time that the event loop spent on events.",
                     (double)n->loop.busy_us / 1e6},
-            {"loop_turns_total", "counter", "Turns of the event loop.",
+            {"loop_turns_total", "counter", "Iterations of the event loop.",
                     (double)n->loop.turns},
             {"loop_turn_seconds_max", "gauge",
-                    "The longest turn since the start: other events waited as "
-                    "long.",
+                    "The longest iteration of the event loop since the node "
+                    "started.",
                     (double)n->loop.longest_turn_us / 1e6},
     };
 

@@ -326,7 +326,8 @@ static void become_active(struct node *n)
 {
     if (node_is_unanswered(n)) {
         node_log(n, NODE_WARNING,
-                "no seed has answered in %d s: active alone, and still trying",
+                "no seed has answered in %d s; running alone, and still trying "
+                "to reach the seeds",
                 ALONE_AFTER_MS / 1000);
     }
     set_state(n, NODE_ACTIVE);

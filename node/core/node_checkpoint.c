@@ -222,7 +222,7 @@ static void add_unconnected(
         if (blockers->nodes[i] != n->options.id &&
                 !has_connection_from(n, blockers->nodes[i]) &&
                 (size_t)snprintf(blockers->text + size, room,
-                        "; %s has no connection to %s here",
+                        "; %s has not connected to this node at %s",
                         node_peer_text(n, blockers->nodes[i], name),
                         addr_format(&n->shuffle_addr, address)) >= room) {
             blockers->text[size] = '\0';
@@ -257,12 +257,12 @@ static void log_suspension(
 {
     if (action->on) {
         node_log(n, NODE_WARNING,
-                "node %" PRIu64 " is left out of checkpoints for now, because "
-                "the latest ones failed at it",
+                "node %" PRIu64 " is suspended from checkpoints, because it "
+                "made the last ones fail",
                 action->peer);
     } else {
         node_log(n, NODE_NOTICE,
-                "node %" PRIu64 " takes part in checkpoints again",
+                "node %" PRIu64 " is taking part in checkpoints again",
                 action->peer);
     }
 }

@@ -52,7 +52,9 @@ void node_publish_commits(struct node *n)
     if (control_write_sinks(sinks, count, n->value, sizeof(n->value)) == 0) {
         node_publish(n, NODE_COMMITS_KEY, n->value);
     } else {
-        node_log(n, NODE_ERROR, "too many sinks to publish them all");
+        node_log(n, NODE_ERROR,
+                "this node has too many sinks to announce them all to the "
+                "cluster");
     }
 }
 
@@ -221,7 +223,7 @@ bool node_commit_action(struct node *n, const struct commit_action *action,
         node_name_removed(n, &action->record->names[0], action->removal);
         break;
     case COMMIT_LOG:
-        node_log(n, NODE_WARNING, "cannot store committed epochs: %s",
+        node_log(n, NODE_WARNING, "cannot store commit decisions: %s",
                 action->text);
         break;
     }

@@ -165,16 +165,17 @@ static void take_over(struct node *n, uint64_t generation)
 {
     if (n->state == NODE_JOINING) {
         node_log(n, NODE_NOTICE,
-                "generation %" PRIu64 " of this node is known already: "
-                "continuing above it",
+                "the cluster remembers generation %" PRIu64
+                " of this node; continuing with a higher one",
                 generation);
         begin_session(n, generation);
         return;
     }
     node_log(n, NODE_WARNING,
-            "another node had our id %" PRIu64 " for a while, as generation "
-            "%" PRIu64 ": the streams of this node have failed, and it joins "
-            "anew above that",
+            "another node used this node's id %" PRIu64
+            " for a while (generation %" PRIu64
+            "); rejoining the cluster, which disconnects local sources and "
+            "sinks",
             n->options.id, generation);
     rejoin(n, generation, "had a duplicate id");
 }
@@ -186,13 +187,15 @@ static void report_duplicate(struct node *n, const struct gossip_member *m)
     (void)addr_format(&m->id.addr, text);
     if (n->state == NODE_JOINING) {
         node_log(n, NODE_ERROR,
-                "node %" PRIu64 " is at %s already: set [node] id",
+                "node id %" PRIu64 " is already used by the node at %s; set "
+                "node.id to an unused number",
                 n->options.id, text);
         node_finish(n, 1);
     } else if (node_is_due(n, &n->duplicate_logged_ms)) {
         node_log(n, NODE_WARNING,
-                "another node has our id %" PRIu64 " at %s: set [node] id of "
-                "one of them",
+                "this node's id %" PRIu64
+                " is also used by the node at %s; set node.id of one of them "
+                "to an unused number",
                 n->options.id, text);
     }
 }
@@ -230,8 +233,9 @@ void node_rejoin(struct node *n)
         return;
     }
     node_log(n, NODE_WARNING,
-            "this node was paused for so long that others declared it dead: "
-            "its streams have failed, and it joins anew");
+            "this node was paused for so long that the others declared it "
+            "dead; rejoining the cluster, which disconnects local sources and "
+            "sinks");
     rejoin(n, n->options.generation, "was declared dead");
 }
 
@@ -246,9 +250,11 @@ void node_on_cloned_identity(struct node *n)
         return;
     }
     node_log(n, NODE_WARNING,
-            "others know newer keys of this node than it has written: it was "
-            "set back, or copied; its streams have failed, and it joins anew");
-    rejoin(n, n->options.generation + chance, "was set back");
+            "the cluster has newer KV entries from this node than the node "
+            "itself, so it was restored from a snapshot or cloned; rejoining "
+            "the cluster, which disconnects local sources and sinks");
+    rejoin(n, n->options.generation + chance,
+            "was restored from a snapshot or cloned");
 }
 
 /* --- addresses --- */
@@ -272,10 +278,11 @@ void node_address_changed(struct node *n, uint64_t now_ms,
         return;
     }
     node_log(n, goes_on ? NODE_NOTICE : NODE_WARNING,
-            "this node has another address now, %s: %s",
+            "this node's address has changed to %s; %s",
             addr_format(gossip_addr, text),
-            goes_on ? "its streams go on from there"
-                    : "its streams have failed, and it joins anew");
+            goes_on ? "sources and sinks keep running"
+                    : "rejoining the cluster, which disconnects local sources "
+                      "and sinks");
     n->options.gossip_addr = *gossip_addr;
     n->shuffle_addr = *shuffle_addr;
     n->pool.listening = *shuffle_addr;
@@ -286,7 +293,7 @@ void node_address_changed(struct node *n, uint64_t now_ms,
         show_generation(n);
     } else {
         n->started_ms = now_ms;
-        rejoin(n, n->options.generation, "has another address now");
+        rejoin(n, n->options.generation, "changed its address");
     }
 }
 
@@ -297,9 +304,10 @@ void node_check_session(struct node *n)
         return;
     }
     node_log(n, NODE_WARNING,
-            "a node of an earlier release does not know this one since its "
-            "address changed: its streams have failed, and it joins anew");
-    rejoin(n, n->options.generation, "has another address now");
+            "a node with an older version of Weft does not recognize this node "
+            "at its new address; rejoining the cluster, which disconnects "
+            "local sources and sinks");
+    rejoin(n, n->options.generation, "changed its address");
 }
 
 /* A joining node waits for its seeds from the start again. */

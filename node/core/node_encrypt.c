@@ -74,15 +74,15 @@ static void report_unknown_key(struct node *n, uint64_t id)
     (void)keyring_id_text(id, key);
     if (n->options.checkpoint.has_disk && n->keys.count > 0) {
         node_log(n, NODE_WARNING,
-                "peers use key %s, which this node does not have: copy the "
-                "file with their keys here, which is keys in node.data_dir of "
-                "any of them, or else its security.key_file, and run weft "
-                "keys add FILE",
+                "other nodes use cluster key %s, which this node does not "
+                "have; copy the file \"keys\" from the node.data_dir of one of "
+                "them (or, if there is none, its security.key_file), and run "
+                "weft keys add FILE here",
                 key);
     } else {
         node_log(n, NODE_WARNING,
-                "peers use key %s, which this node does not have: add it to "
-                "security.key_file, and restart the node",
+                "other nodes use cluster key %s, which this node does not "
+                "have; add it to security.key_file, and restart the node",
                 key);
     }
 }

@@ -131,11 +131,12 @@ static void explain_refusal(const struct node *n, const struct node_refusal *r,
 
     if (r->key != 0) {
         (void)error_set(reason, 0,
-                "%s: peers use key %s, which this node does not have", state,
-                keyring_id_text(r->key, key));
+                "%s: other nodes use cluster key %s, which this node does not "
+                "have",
+                state, keyring_id_text(r->key, key));
     } else {
         (void)error_set(reason, 0,
-                "%s: the seed %s belongs to another cluster than \"%s\"", state,
+                "%s: the seed %s is not a member of cluster \"%s\"", state,
                 addr_format(&r->from, from), n->options.cluster);
     }
 }
@@ -232,14 +233,14 @@ static void explain_unconnected(const struct node *n, struct error *reason)
 
     if (other_vnodes != NULL) {
         (void)error_set(reason, 0,
-                "no other node connects to this one: %s; set the same number "
-                "on all nodes",
+                "other nodes cannot connect to this node: %s; set the same "
+                "number on all nodes",
                 other_vnodes);
     } else {
         (void)error_set(reason, 0,
-                "no other node connects to this one at %s, which it "
-                "advertises: set shuffle.advertise to an address at which they "
-                "can, or open this TCP port in the firewall",
+                "other nodes cannot connect to this node at its advertised "
+                "address %s; set shuffle.advertise to an address that they can "
+                "reach, or open this TCP port in the firewall",
                 addr_format(&n->shuffle_addr, text));
     }
 }
@@ -333,11 +334,12 @@ static void explain_alone(
     }
     if (n->called_ms != 0 && n->called_ms >= recent_ms(n)) {
         (void)snprintf(called, sizeof(called),
-                "; others use key %s, which this node does not have",
+                "; other nodes use cluster key %s, which this node does not "
+                "have",
                 keyring_id_text(n->called_key, key));
     }
     if (lost.count > 0) {
-        (void)error_set(reason, 0, "active alone: it has lost %s%s%s",
+        (void)error_set(reason, 0, "active alone: lost contact with %s%s%s",
                 lost.text, unnamed, more);
     } else {
         (void)error_set(reason, 0, "active alone: %s%s%s",
@@ -378,8 +380,8 @@ static bool is_included(const struct node *n, struct error *reason)
     }
     if (gossip_is_unreached(&n->gossip)) {
         (void)error_set(reason, 0,
-                "no other node reaches this one at %s, which it advertises: "
-                "set gossip.advertise to an address at which they do",
+                "other nodes cannot reach this node at its advertised address "
+                "%s; set gossip.advertise to an address that they can reach",
                 addr_format(&n->options.gossip_addr, text));
         return false;
     }
@@ -393,24 +395,25 @@ static bool is_included(const struct node *n, struct error *reason)
 bool node_is_healthy(const struct node *n, struct error *reason)
 {
     const struct gossip_member *duplicate = node_duplicate(n);
-    const char *more =
-            n->keys.count > 0 && n->options.is_insecure
-                    ? "; plain text is accepted too (security.insecure)"
-                    : "";
+    const char *more = n->keys.count > 0 && n->options.is_insecure
+                               ? "; unencrypted traffic is also accepted "
+                                 "(security.insecure)"
+                               : "";
     char text[ADDR_TEXT_BYTES];
 
     if (!is_active(n, reason)) {
         return false;
     }
     if (duplicate != NULL) {
-        (void)error_set(reason, 0, "another node has our id at %s",
+        (void)error_set(reason, 0,
+                "the node at %s has the same node.id as this node",
                 addr_format(&duplicate->id.addr, text));
         return false;
     }
     if (n->checkpoint.is_fenced) {
         (void)error_set(reason, 0,
-                "still asking whether others declared this node dead while it "
-                "was paused");
+                "this node was paused, and is checking whether the others "
+                "declared it dead");
         return false;
     }
     if (!is_included(n, reason)) {

@@ -35,7 +35,8 @@ void node_keys_recovered(struct node *n)
         n->keys_retry_ms = 0;
         (void)gossip_kv_delete(
                 &n->gossip, n->now_ms, bytes_text(OBSTACLE), NULL);
-        node_log(n, NODE_NOTICE, "the cluster's keys are in node.data_dir now");
+        node_log(n, NODE_NOTICE,
+                "the cluster keys are now stored in node.data_dir");
     }
 }
 
@@ -74,7 +75,8 @@ static void log_rotation(struct node *n)
     }
     name_orderer(n, by);
     node_log(n, NODE_NOTICE,
-            "encrypts with key %s now, not with %s, as %s has ordered",
+            "now encrypting with cluster key %s instead of %s, as requested by "
+            "%s",
             keyring_id_text(key, ids[0]),
             keyring_id_text(n->logged_key, ids[1]), by);
     n->logged_key = key;
@@ -119,7 +121,7 @@ void node_key_obstacle(const struct node *n, const struct gossip_member *m,
                 peer, format_ms(silence_ms, took));
     } else {
         (void)snprintf(text, NODE_OBSTACLE_BYTES,
-                "%s has not changed its keys yet%s%s", peer,
+                "%s has not updated its cluster keys yet%s%s", peer,
                 *error == '\0' ? "" : ": ", error);
     }
 }
@@ -163,14 +165,14 @@ static void check_order(struct node *n)
     }
     if (late == NULL || n->now_ms >= w->asked_ms + GIVEN_UP_MS) {
         if (w->is_reported) {
-            node_log(n, NODE_NOTICE, "the change of the keys %s",
-                    late == NULL ? "goes on" : "was given up");
+            node_log(n, NODE_NOTICE, "the cluster key change %s",
+                    late == NULL ? "is no longer blocked" : "was abandoned");
         }
         *w = (struct node_key_wait){.key = 0};
     } else if (!w->is_reported && n->now_ms >= w->since_ms + REPORT_MS) {
         node_key_obstacle(n, late, text);
         node_log(n, NODE_WARNING,
-                "the change of the keys has waited for 10 s: %s", text);
+                "the cluster key change has been blocked for 10 s: %s", text);
         w->is_reported = true;
     }
 }

@@ -204,7 +204,8 @@ static int change_ring(
         return add_key(n, order, err);
     case NODE_KEY_USE:
         if (!has_key) {
-            return error_set(err, ERR_NOT_FOUND, "this node has no key %s",
+            return error_set(err, ERR_NOT_FOUND,
+                    "this node does not have cluster key %s",
                     keyring_id_text(order->key, id));
         }
         keyring_use(&n->keys, order->key);
@@ -212,7 +213,8 @@ static int change_ring(
     case NODE_KEY_REMOVE:
         if (n->keys.keys[0].id == order->key) {
             return error_set(err, ERR_INVALID,
-                    "this node encrypts with key %s: use another one first",
+                    "this node is encrypting with key %s; use another key "
+                    "first, with weft keys use",
                     keyring_id_text(order->key, id));
         }
         if (has_key) {
@@ -298,7 +300,8 @@ static int read_new_key(
         code = keyring_parse(&ring, text, err);
     }
     if (code == 0 && ring.count != 1) {
-        code = error_set(err, ERR_INVALID, "one key is added at a time");
+        code = error_set(err, ERR_INVALID,
+                "only one cluster key can be added at a time");
     }
     if (code == 0) {
         order->key = ring.keys[0].id;
@@ -319,8 +322,8 @@ int node_key_order_read(struct node_key_order *order, enum node_key_verb verb,
     return keyring_id_parse(key, &order->key)
                    ? 0
                    : error_set(err, ERR_INVALID,
-                             "this is no fingerprint, which has 16 hexadecimal "
-                             "digits: see weft keys list");
+                             "expected a key fingerprint of 16 hexadecimal "
+                             "digits; see weft keys list");
 }
 
 static void send_order(
@@ -354,9 +357,9 @@ static int check_holder(const struct node *n, const struct gossip_member *m,
     (void)keyring_id_text(order->key, key);
     if (is_fixed(m)) {
         return error_set(err, ERR_INVALID,
-                "%s has no data_dir to store keys in: set node.data_dir there, "
-                "or change the key file of each node and restart them one "
-                "after another",
+                "%s has no data directory to store cluster keys in; set "
+                "node.data_dir there, or change the key file of each node and "
+                "restart them one after another",
                 peer);
     }
     if (order->verb == NODE_KEY_ADD && relation == NODE_KEY_MISSING &&
@@ -368,12 +371,14 @@ static int check_holder(const struct node *n, const struct gossip_member *m,
     }
     if (order->verb == NODE_KEY_USE && relation == NODE_KEY_MISSING) {
         return error_set(err, ERR_INVALID,
-                "%s does not have key %s yet: add it first", peer, key);
+                "%s does not have key %s yet; add it first, with weft keys add",
+                peer, key);
     }
     if (order->verb == NODE_KEY_REMOVE && relation == NODE_KEY_USED) {
         return error_set(err, ERR_INVALID,
-                "%s still encrypts with key %s: use another one first", peer,
-                key);
+                "%s is still encrypting with key %s; use another key first, "
+                "with weft keys use",
+                peer, key);
     }
     return 0;
 }
@@ -384,10 +389,11 @@ int node_order_keys(
     const struct gossip_member *m;
     size_t next = 0;
     uint64_t id;
-    int code = n->keys.count > 0 ? 0
-                                 : error_set(err, ERR_INVALID,
-                                           "this node has no key: set "
-                                           "security.key_file");
+    int code = n->keys.count > 0
+                       ? 0
+                       : error_set(err, ERR_INVALID,
+                                 "this node has no cluster key, so its traffic "
+                                 "is unencrypted; set security.key_file");
 
     while (code == 0 && (m = node_next_holder(n, &next)) != NULL) {
         code = check_holder(n, m, order, err);

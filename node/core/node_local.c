@@ -23,12 +23,13 @@ bool node_may_stay(struct node *n, uint32_t client, struct error *why)
     (void)shuffle_count_text(LOCAL_STAYING_MAX, most);
     if (!may_stay) {
         (void)error_set(why, ERR_FULL,
-                "%s programs are attached to this node already: end one first",
+                "this node is at its limit of %s attached programs; stop one "
+                "first",
                 most);
         if (!n->client_limit_logged) {
             node_log(n, NODE_WARNING,
-                    "%s programs are attached; others are refused until one "
-                    "ends",
+                    "this node is at its limit of %s attached programs, and "
+                    "refuses more until one exits",
                     most);
         }
     }
@@ -95,12 +96,12 @@ static void attach_client(
         wait_until_active(
                 n, client, frame, "this node is still joining its cluster");
     } else if (n->state != NODE_ACTIVE) {
-        refuse_program(n, client, "this node is leaving");
+        refuse_program(n, client, "this node is shutting down");
     } else if (n->checkpoint.is_fenced) {
         /* If others have declared this node dead, all streams will fail. */
         wait_until_active(n, client, frame,
-                "this node was paused, and asks whether others declared it "
-                "dead");
+                "this node was paused, and is checking whether the others "
+                "declared it dead");
     } else {
         shuffle_streams_attach(
                 &n->streams, n->now_ms, node_program_of(client), &attach);

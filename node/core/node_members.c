@@ -372,8 +372,8 @@ static void log_unanswered(struct node *n, const struct addr *to)
 
     if (!is_silent(n, to)) {
         node_log(n, NODE_NOTICE,
-                "%s does not answer gossip in protocol V1; it gets V0 for %d "
-                "minutes",
+                "%s does not answer gossip protocol V1; falling back to V0 for "
+                "%d minutes",
                 addr_format(to, addr), GOSSIP_REFUSED_MS / 60000);
     }
 }
@@ -383,8 +383,9 @@ static void log_too_large(struct node *n, const struct addr *to)
     char addr[ADDR_TEXT_BYTES];
 
     node_log(n, NODE_WARNING,
-            "%s is live and does not answer large gossip datagrams: the "
-            "network may drop IP fragments; run this release of Weft there",
+            "%s is live but does not answer large gossip datagrams, probably "
+            "because the network drops IP fragments; run this release of Weft "
+            "there, which sends smaller ones",
             addr_format(to, addr));
 }
 
@@ -393,8 +394,8 @@ static void log_foreign_seed(struct node *n, const struct addr *seed)
     char addr[ADDR_TEXT_BYTES];
 
     node_log(n, NODE_WARNING,
-            "the seed %s belongs to another cluster than \"%s\": set [cluster] "
-            "name",
+            "the seed %s is not a member of cluster \"%s\"; set cluster.name "
+            "to the same value on all nodes",
             addr_format(seed, addr), n->options.cluster);
 }
 
@@ -423,9 +424,9 @@ static void log_shared(struct node *n, const struct gossip_member *a,
             gossip_member_node_id(b, &ids[1]) &&
             node_is_due(n, &n->shared_logged_ms)) {
         node_log(n, NODE_WARNING,
-                "%s and %s both advertise the address %s, where only one of "
-                "them can be reached: set gossip.advertise and "
-                "shuffle.advertise of each to an address of its own",
+                "%s and %s both advertise the address %s, so only one of them "
+                "can be reached; set gossip.advertise and shuffle.advertise of "
+                "each to an address of its own",
                 node_peer_text(n, ids[0], names[0]),
                 node_peer_text(n, ids[1], names[1]),
                 addr_format(&a->id.addr, addr));

@@ -43,7 +43,7 @@ void node_ask_member(struct node *n, uint32_t client, uint64_t peer)
     if (shuffle_pool_control(&n->pool, n->now_ms, peer,
                 SHUFFLE_CONTROL_ASK_INFO, bytes_text(text), &err) != 0) {
         (void)error_prefix(
-                &err, ERR_IO, "node %" PRIu64 " cannot be asked: ", peer);
+                &err, ERR_IO, "cannot query node %" PRIu64 ": ", peer);
         answer_error(n, client, &err);
     }
 }
@@ -64,7 +64,7 @@ void node_answer_member(struct node *n, uint64_t peer, struct bytes question)
     if (strlen(info) > INFO_BYTES) {
         report_free(info);
         info = report_error(
-                "its answer is too long for another node: ask there");
+                "the answer is too large to forward; query that node directly");
     }
     size = strlen(info) + sizeof("18446744073709551615 ");
     text = malloc(size);
@@ -118,9 +118,8 @@ void node_expire_questions(struct node *n)
         if (c->role == LOCAL_CALLER && c->wait == LOCAL_WAIT_NODE &&
                 n->now_ms >= c->wait_until_ms) {
             (void)error_set(&err, ERR_IO,
-                    "node %" PRIu64
-                    " does not answer: it is busy, gone, or of an earlier "
-                    "release",
+                    "node %" PRIu64 " did not answer: it is busy or down, or "
+                    "runs an older version of Weft",
                     c->wait_node);
             answer_error(n, i, &err);
         }

@@ -59,7 +59,8 @@ static void answer_report(struct node *n, uint32_t client, uint32_t call,
 
     if (strlen(report) > ANSWER_BYTES) {
         (void)error_set(&err, ERR_FULL,
-                "the answer has %zu MiB, and at most %d are sent: ask for less",
+                "the answer would be %zu MiB, and the limit is %d MiB; request "
+                "less at a time",
                 strlen(report) >> 20, ANSWER_BYTES >> 20);
         report_free(report);
         report = report_error(err.text);
@@ -94,8 +95,8 @@ static bool begin_waiting(
 
     if (c->wait != LOCAL_WAIT_NONE) {
         (void)error_set(&err, ERR_INVALID,
-                "a program waits for one thing at a time: use a connection "
-                "for each");
+                "this connection is already waiting for another request; use a "
+                "connection for each");
         answer_error(n, client, call, 1, &err);
         return false;
     }
@@ -241,11 +242,12 @@ static int check_key(const struct request *r, struct error *err)
 {
     const char *prefix = node_own_prefix(r->key);
 
-    return prefix == NULL ? 0
-                          : error_set(err, ERR_INVALID,
-                                    "keys that begin with \"%s\" are the "
-                                    "node's own: take another name",
-                                    prefix);
+    return prefix == NULL
+                   ? 0
+                   : error_set(err, ERR_INVALID,
+                             "names that begin with \"%s\" are reserved for "
+                             "the node's own KV entries; choose another name",
+                             prefix);
 }
 
 /* NULL, and an answer, if the node is unknown. */
@@ -259,7 +261,8 @@ static const struct gossip_member *find_owner(
 
     if (owner == NULL) {
         (void)error_set(&err, ERR_NOT_FOUND,
-                "no node %" PRIu64 " is known here: see weft members", r->node);
+                "node %" PRIu64 " is not a known member; see weft members",
+                r->node);
         answer_error(n, client, call, 1, &err);
     }
     return owner;
@@ -274,13 +277,13 @@ static void explain_missing_key(
 
     if (r->node == 0 && gossip_kv_scan(&n->gossip, r->key, &cursor, &found)) {
         (void)error_set(err, ERR_NOT_FOUND,
-                "this node has no key \"%.*s\", and node %" PRIu64
-                " has: ask with --node %" PRIu64,
+                "this node has no KV entry \"%.*s\", but node %" PRIu64
+                " does; read it with --node %" PRIu64,
                 (int)r->key.size, (const char *)r->key.data, found.node_id,
                 found.node_id);
         return;
     }
-    (void)error_set(err, ERR_NOT_FOUND, "there is no key \"%.*s\"",
+    (void)error_set(err, ERR_NOT_FOUND, "there is no KV entry \"%.*s\"",
             (int)r->key.size, (const char *)r->key.data);
 }
 
@@ -341,7 +344,7 @@ static void request_set(
 
     if (code == 0 && r->keep) {
         code = r->ttl ? error_set(&err, ERR_INVALID,
-                                "a key that stays cannot expire")
+                                "a KV entry cannot have both --keep and --ttl")
                       : node_value_may_stay(n, r->key, r->value, &err);
     }
     if (code == 0) {
@@ -394,7 +397,9 @@ void node_answer_stored(struct node *n, uint64_t change, const char *why)
         entry = kv_state_get(&n->gossip.self->state, key.key);
         if (why != NULL) {
             (void)error_set(&err, ERR_IO,
-                    "the key has changed, but not on disk: %s", why);
+                    "the KV entry was changed, but could not be saved to disk: "
+                    "%s",
+                    why);
             answer_error(n, i, c->wait_call, 1, &err);
         } else if (entry != NULL) {
             answer_key(n, i, c->wait_call, n->options.id, entry);
@@ -506,7 +511,8 @@ static void request_watch(
     struct error err;
 
     if (r->prefix.size > LOCAL_PREFIX_BYTES) {
-        (void)error_set(&err, ERR_INVALID, "a prefix has at most %d bytes",
+        (void)error_set(&err, ERR_INVALID,
+                "the prefix is longer than the limit of %d bytes",
                 LOCAL_PREFIX_BYTES);
         answer_error(n, client, call, 1, &err);
         return;
@@ -561,8 +567,8 @@ static void request_forget_source(
 
     if (!shuffle_wire_is_stage(r->stage) || !shuffle_wire_is_stage(r->name)) {
         (void)error_set(&err, ERR_INVALID,
-                "the name of a stage or a source has 1 to 64 letters, digits, "
-                "dots, dashes and underscores");
+                "the name of a stage or source must be 1 to 64 letters, "
+                "digits, dots, dashes or underscores");
         answer_error(n, client, call, 2, &err);
     } else if (!n->options.checkpoint.has_disk) {
         (void)error_set(&err, ERR_INVALID,
@@ -584,7 +590,8 @@ static void request_status(
     struct error err;
 
     if (!shuffle_wire_is_stage(r->key)) {
-        (void)error_set(&err, ERR_INVALID, "the key of a status is its stage");
+        (void)error_set(&err, ERR_INVALID,
+                "the \"key\" of a status request must be a stage name");
         answer_error(n, client, call, 2, &err);
         return;
     }

@@ -241,7 +241,8 @@ static void publish_place(
                        &action->sinks, n->value, sizeof(n->value)) == 0) {
         node_publish(n, key, n->value);
     } else {
-        node_log(n, NODE_ERROR, "%s has too many sinks to publish them", key);
+        node_log(n, NODE_ERROR,
+                "%s has too many sinks to announce them to the cluster", key);
     }
 }
 

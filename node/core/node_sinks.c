@@ -25,7 +25,9 @@ static void publish_list(struct node *n, const char *key,
                0) {
         node_publish(n, key, n->value);
     } else {
-        node_log(n, NODE_ERROR, "too many sinks to publish them all");
+        node_log(n, NODE_ERROR,
+                "this node has too many sinks to announce them all to the "
+                "cluster");
     }
 }
 

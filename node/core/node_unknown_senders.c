@@ -47,7 +47,7 @@ static void log_refusal(
     }
     if (n->unknown_senders_unlogged > 0) {
         (void)snprintf(more, sizeof(more),
-                "; %" PRIu64 " more were refused before",
+                "; %" PRIu64 " earlier refusals were not logged",
                 n->unknown_senders_unlogged);
         n->unknown_senders_unlogged = 0;
     }
@@ -60,14 +60,15 @@ void node_refuse_gossip(struct node *n, const struct addr *from,
 {
     static const char *const why[GOSSIP_ENVELOPE_DROPS] = {
             [GOSSIP_ENVELOPE_PLAIN] = "it is not encrypted",
-            [GOSSIP_ENVELOPE_UNKNOWN_KEY] = "its key is unknown here",
+            [GOSSIP_ENVELOPE_UNKNOWN_KEY] =
+                    "it uses a cluster key that this node does not have",
             [GOSSIP_ENVELOPE_OTHER_CLUSTER] = "it is for another cluster",
             [GOSSIP_ENVELOPE_FORGED] = "it is damaged or forged",
     };
     static const char removed[] =
-            "its key was removed here; if it is a node of yours that was away "
-            "then, run weft keys add FILE there, with a copy of the file keys "
-            "in this one's node.data_dir";
+            "it uses a cluster key that was removed; if that node was down "
+            "during the key change, copy the file \"keys\" from this node's "
+            "node.data_dir to it, and run weft keys add FILE there";
     struct node_unknown_sender who = {.from = *from, .key = key};
 
     if (drop < GOSSIP_ENVELOPE_DROPS && why[drop] != NULL) {
@@ -81,7 +82,8 @@ void node_refuse_connection(
 {
     static const char *const why[SHUFFLE_DROP_COUNT] = {
             [SHUFFLE_DROP_UNENCRYPTED] = "it is not encrypted",
-            [SHUFFLE_DROP_UNKNOWN_KEY] = "its key is unknown here",
+            [SHUFFLE_DROP_UNKNOWN_KEY] =
+                    "it uses a cluster key that this node does not have",
             [SHUFFLE_DROP_OTHER_CLUSTER] = "it is for another cluster",
             [SHUFFLE_DROP_FORGED] = "it is damaged or forged",
     };

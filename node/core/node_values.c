@@ -75,8 +75,8 @@ int node_values_restore(struct node *n, struct error *err)
     free(room);
     if (!is_restored) {
         return error_set(err, ERR_INVALID,
-                "node.data_dir: the file values is not a node's: move it away "
-                "to start without the keys that were set with --keep");
+                "the file \"values\" in node.data_dir is damaged; move it away "
+                "to start without the KV entries that were set with --keep");
     }
     return 0;
 }
@@ -145,11 +145,13 @@ int node_value_may_stay(const struct node *n, struct bytes key,
 {
     if (!n->options.checkpoint.has_disk) {
         return error_set(err, ERR_INVALID,
-                "this node has no disk for keys that stay: set node.data_dir");
+                "--keep needs a data directory, and this node has none; set "
+                "node.data_dir");
     }
     if (bytes_without(n, key) + key.size + value.size > NODE_VALUES_MAX_BYTES) {
         return error_set(err, ERR_FULL,
-                "keys that stay have at most %d KiB in all",
+                "the KV entries that are set with --keep would exceed their "
+                "limit of %d KiB in total",
                 NODE_VALUES_MAX_BYTES >> 10);
     }
     return 0;

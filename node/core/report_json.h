@@ -1,6 +1,6 @@
 /* Reports of the node as JSON, for commands and scripts.
  *
- * Names and types of the fields are stable (weft.1, "OUTPUT"). Ids, generations and
+ * Names and types of the fields are stable (docs/requests.md). Ids, generations and
  * versions are strings of digits, since they use all 64 bits; absent values are
  * null. Each function returns a text that the caller frees with report_free. */
 #pragma once

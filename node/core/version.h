@@ -1,5 +1,5 @@
 /* Version of the program. */
 #pragma once
 
-/* The project's version in CMakeLists.txt: "0.2.0". */
+/* Returns the release number, such as "0.4.0". */
 const char *version_text(void);

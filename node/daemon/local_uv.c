@@ -283,19 +283,21 @@ static int clear_path(
     }
     if (!S_ISSOCK(st.st_mode)) {
         return error_set(err, ERR_IO,
-                "there is something else than a socket at \"%s\": set "
-                "[node] socket",
+                "\"%s\" exists and is not a socket; set node.socket to another "
+                "path",
                 path);
     }
     reason = try_connect(address);
     if (reason == 0 || reason == EAGAIN) {
         return error_set(err, ERR_IO,
-                "another node answers at \"%s\": set [node] socket", path);
+                "another node is already running at \"%s\"; set node.socket to "
+                "another path",
+                path);
     }
     if (reason != ECONNREFUSED && reason != ENOENT) {
         return error_set(err, ERR_IO,
-                "the socket at \"%s\" may be another user's node (%s): remove "
-                "it, or set [node] socket",
+                "the socket \"%s\" may belong to another user's node (%s); "
+                "remove it, or set node.socket to another path",
                 path, strerror(reason));
     }
     (void)unlink(path);
@@ -312,7 +314,8 @@ static int bind_path(struct local_uv *self, int fd,
 
     if (bind(fd, (const struct sockaddr *)address, sizeof(*address)) != 0) {
         return error_set(err, ERR_IO,
-                "cannot bind the local socket \"%s\" (%s): set [node] socket",
+                "cannot create the local socket \"%s\" (%s); set node.socket "
+                "to another path",
                 self->path, strerror(errno));
     }
     code = socket_path_give(self->path, group, err);
@@ -429,8 +432,8 @@ int local_uv_init(struct local_uv *self, uv_loop_t *loop, struct node *node,
     if (code != 0) {
         (void)unlink(self->path);
         (void)close(fd);
-        return error_set(err, ERR_IO, "cannot wait at \"%s\": %s", self->path,
-                uv_strerror(code));
+        return error_set(err, ERR_IO, "cannot accept connections at \"%s\": %s",
+                self->path, uv_strerror(code));
     }
     (void)uv_timer_init(loop, &self->check);
     self->check.data = self;

@@ -116,13 +116,14 @@ static void log_keys(struct process *p)
             keyring_id_text(keys->keys[0].id, key));
     if (!keys->is_locked) {
         log_line(&p->log, LOG_WARN,
-                "the system may write the cluster's keys to its swap space: "
-                "memory cannot be locked; allow 64 KiB of it (ulimit -l, or "
-                "LimitMEMLOCK of a service)");
+                "cannot lock memory, so the cluster keys may be written to "
+                "swap; allow 64 KiB of locked memory (ulimit -l, or "
+                "LimitMEMLOCK for a service)");
     }
     if (p->conf->security.insecure) {
         log_line(&p->log, LOG_WARN,
-                "plain text is accepted too, until security.insecure is no");
+                "unencrypted traffic is also accepted, because "
+                "security.insecure is set");
     }
 }
 
@@ -245,9 +246,9 @@ static int start_local(struct process *p, struct error *err)
     if (code == 0 && p->socket_group != SOCKET_GROUP_NONE &&
             !socket_path_is_open(p->socket, p->socket_group)) {
         log_line(&p->log, LOG_WARN,
-                "programs of node.socket_group \"%s\" do not get to %s: "
-                "its "
-                "directory is closed to them; open it, or set node.socket",
+                "members of node.socket_group \"%s\" cannot reach %s, because "
+                "they may not enter its directory; give them access, or set "
+                "node.socket to another path",
                 p->conf->node.socket_group, p->socket);
     }
     return code;
@@ -280,8 +281,8 @@ static int start_http(struct process *p, struct error *err)
                 addr_format(&p->http.bound, text));
     } else if (conf_is_default(p->conf, "admin", "bind")) {
         log_line(&p->log, LOG_INFO,
-                "no admin HTTP: %s is taken; set admin.bind to another port, "
-                "or to nothing",
+                "the console and HTTP API are off, because %s is in use; set "
+                "admin.bind to another port, or to an empty value",
                 addr_format(bind, text));
         code = 0;
     }
@@ -303,8 +304,8 @@ static void register_peers(struct process *p)
         if (shuffle_pool_register(&p->node.pool, uv_now(&p->loop),
                     peers->items[i].id, &peers->items[i].addr) != 0) {
             log_line(&p->log, LOG_WARN,
-                    "shuffle.peer %" PRIu64 " is this node, or its address is "
-                    "invalid: it is not used",
+                    "ignoring shuffle.peer %" PRIu64
+                    ": it is this node, or its address is invalid",
                     peers->items[i].id);
         }
     }
@@ -318,14 +319,14 @@ static void log_memory(struct process *p)
     uint64_t limit = uv_get_constrained_memory(); /* 0 = unknown */
 
     log_line(&p->log, LOG_INFO,
-            "memory: %" PRIu64 " MiB for records in transit, %" PRIu64
-            " MiB for the keys of other nodes",
+            "memory limits: %" PRIu64 " MiB for records in transit, %" PRIu64
+            " MiB for the KV entries of other nodes",
             records >> 20, keys >> 20);
     if (limit > 0 && limit < records + keys) {
         log_line(&p->log, LOG_WARN,
                 "the system limits this node to %" PRIu64
-                " MiB, which is less: raise that limit, or set "
-                "shuffle.memory_budget and kv.max_remote to fit",
+                " MiB of memory, which is less than its own limits; raise that "
+                "limit, or set shuffle.memory_budget and kv.max_remote to fit",
                 limit >> 20);
     }
 }
@@ -353,11 +354,10 @@ static void log_alone(struct process *p)
     if (p->conf->cluster.seed.count == 0 &&
             addr_is_loopback(gossip_udp_uv_bound(&p->gossip_udp_uv))) {
         log_line(&p->log, LOG_INFO,
-                "this node is alone on loopback: to join nodes of other "
-                "machines, set cluster.seed to one of them, gossip.bind "
-                "and "
-                "shuffle.bind to an address that they reach, and "
-                "security.key_file to the key of the cluster");
+                "this node has no seeds and listens only on loopback; to join "
+                "other machines, set cluster.seed to one of their nodes, "
+                "gossip.bind and shuffle.bind to an address that they can "
+                "reach, and security.key_file to the cluster key");
     }
 }
 
@@ -378,13 +378,13 @@ static void log_address(struct process *p)
         return;
     }
     log_line(&p->log, LOG_WARN,
-            "advertised as %s UDP and %s TCP, which only this %s reaches; "
-            "the node waits for an address, as %s %s",
+            "advertising %s UDP and %s TCP, which are reachable only from this "
+            "%s; waiting for a better address, because %s %s",
             gossip, shuffle,
             choice->rank == ADVERTISE_LOOPBACK ? "machine" : "link",
             has_pending ? addr_format(&choice->pending, pending)
                         : "no connected interface",
-            has_pending ? "is not ready yet" : "has a better one");
+            has_pending ? "is not ready yet" : "has one");
 }
 
 /* True if the node selects its address itself. */
@@ -438,8 +438,8 @@ static void on_address_lost(struct process *p)
     } else if (p->address_lost_ms == 0) {
         p->address_lost_ms = uv_now(&p->loop);
         log_line(&p->log, LOG_WARN,
-                "this machine has lost the advertised address %s: the node "
-                "waits for an address",
+                "this machine no longer has the advertised address %s; waiting "
+                "for a new address",
                 addr_format(&p->node.options.gossip_addr, text));
     }
 }
@@ -580,9 +580,8 @@ static bool waits_for_bind_address(struct process *p)
     if (p->bind_deadline_ms == 0) {
         p->bind_deadline_ms = now_ms + BIND_WAIT_MS;
         log_line(&p->log, LOG_WARN,
-                "%s is not an address of this machine yet: the node waits "
-                "for "
-                "an address to bind to, for up to %d s",
+                "cannot bind to %s, which is not an address of this machine "
+                "yet; waiting up to %d s for it",
                 addr_format(missing, text), BIND_WAIT_MS / 1000);
     }
     if (now_ms >= p->bind_deadline_ms) {
@@ -664,11 +663,10 @@ static int init_loop(struct process *p, struct error *err)
 
 static void on_no_threads(int number)
 {
-    static const char sentence[] = "weft: cannot start threads: a limit on "
-                                   "processes and threads is "
-                                   "reached; raise it (ulimit -u, a "
-                                   "container's pids limit, TasksMax "
-                                   "of a service)\n";
+    static const char sentence[] =
+            "weft: cannot start threads, because the limit on processes and "
+            "threads has been reached; raise it (ulimit -u, a container's pids "
+            "limit, or TasksMax for a service)\n";
 
     (void)number;
     (void)!write(STDERR_FILENO, sentence, sizeof(sentence) - 1);

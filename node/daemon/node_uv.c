@@ -118,8 +118,8 @@ static void perform_action(struct process *p, const struct node_action *action)
         break;
     case NODE_DRAINING_BEGAN:
         log_line(&p->log, LOG_INFO,
-                "draining; nothing new is taken, and a second signal ends at "
-                "once");
+                "draining: refusing new work; signal again to exit "
+                "immediately");
         notify("STOPPING=1");
         break;
     case NODE_STOPPED:
@@ -288,7 +288,7 @@ void process_on_http_failed(void *owner, const char *why)
 {
     struct process *p = owner;
 
-    log_line(&p->log, LOG_WARN, "admin HTTP is off: %s", why);
+    log_line(&p->log, LOG_WARN, "the console and HTTP API are off: %s", why);
 }
 
 void process_on_path(void *owner, const char *why)
@@ -296,11 +296,11 @@ void process_on_path(void *owner, const char *why)
     struct process *p = owner;
 
     if (why == NULL) {
-        log_line(&p->log, LOG_INFO, "the local socket %s is back", p->socket);
+        log_line(&p->log, LOG_INFO, "recreated the local socket %s", p->socket);
     } else {
         log_line(&p->log, LOG_WARN,
-                "the local socket %s is gone: %s; the node makes it again as "
-                "soon as it can",
+                "the local socket %s is gone (%s); recreating it as soon as "
+                "possible",
                 p->socket, why);
     }
 }
@@ -352,7 +352,8 @@ void process_on_signal(uv_signal_t *handle, int number)
 
     if (number == SIGHUP) {
         log_line(&p->log, LOG_INFO,
-                "settings are read at the start only: restart to change them");
+                "ignoring SIGHUP: settings are read only at startup; restart "
+                "the node to apply changes");
         if (p->has_local) {
             local_uv_check(&p->local_uv);
         }
@@ -363,7 +364,9 @@ void process_on_signal(uv_signal_t *handle, int number)
         return;
     }
     if (p->stopping) {
-        (void)error_set(&err, 0, "ended by a signal before it had left");
+        (void)error_set(&err, 0,
+                "exiting on a second signal, without leaving the cluster "
+                "cleanly");
         process_fail(p, 1, &err);
         return;
     }
@@ -431,7 +434,7 @@ int node_run(const struct conf *conf, struct error *err)
     int exit_code;
 
     if (p == NULL) {
-        (void)error_set(err, ERR_FULL, "no memory for a node");
+        (void)error_set(err, ERR_FULL, "not enough memory to start a node");
         return 1;
     }
     p->conf = conf;

@@ -161,15 +161,13 @@ static const struct file {
     const char *mistake; /* continues the file's path */
 } files[] = {
         {"identity", parse_identity,
-                "is not a node's identity: move it away to start as a new "
-                "node"},
+                "is damaged; move it away to start as a new node"},
         {"decisions", parse_decisions,
-                "does not hold a node's decisions: move it away to start "
-                "without them, which forgets what was committed"},
+                "is damaged; move it away to start without it, but the node "
+                "will forget which checkpoints it committed"},
         {"promise", parse_reservation,
-                "is not a node's reservation of epochs: move it away to start "
-                "without it, "
-                "which forgets what was acked"},
+                "is damaged; move it away to start without it, but the node "
+                "will forget which checkpoints it acknowledged"},
 };
 
 /* A missing file is no error. */
@@ -298,7 +296,7 @@ static int replace(const struct store *s, const char *name, const char *text,
     if (strerror_r(reason, why, sizeof(why)) != 0) { /* safe in any thread */
         (void)snprintf(why, sizeof(why), "error %d", reason);
     }
-    return error_set(err, ERR_IO, "cannot keep %s: %s", what, why);
+    return error_set(err, ERR_IO, "cannot save %s: %s", what, why);
 }
 
 int store_save(
@@ -373,7 +371,7 @@ int store_write_decision(struct store *s,
     kept[count++] = *decision;
     write_decisions(kept, count, text);
     (void)snprintf(what, sizeof(what),
-            "in node.data_dir how epoch %" PRIu64 " was decided",
+            "the outcome of epoch %" PRIu64 " in node.data_dir",
             decision->epoch);
     code = replace(s, "decisions", text, what, &is_replaced, err);
     if (code != 0) {
@@ -449,8 +447,8 @@ int store_read_keys(
 
     if (code == ERR_INVALID) {
         return error_set(err, code,
-                "node.data_dir: the file keys is damaged: copy that of another "
-                "node");
+                "the file \"keys\" in node.data_dir is damaged; copy it from "
+                "another node");
     }
     return code == 0 || code == ERR_NOT_FOUND
                    ? code
@@ -465,7 +463,7 @@ int store_write_keys(
     int code;
 
     text[keyring_format(ring, text)] = '\0';
-    code = replace(s, "keys", text, "the cluster's keys in node.data_dir",
+    code = replace(s, "keys", text, "the cluster keys in node.data_dir",
             &is_replaced, err);
     keyring_wipe(text, sizeof(text));
     return code;

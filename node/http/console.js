@@ -36,7 +36,7 @@ function fill(table, heads, rows, none) {
     make("thead", "", make("tr", "", ...heads.map(([text, kind]) => make("th", kind, text)))),
     make("tbody", "", ...body));
   if (rows.length > ROWS_MAX) {
-    table.append(make("caption", "none", `the first ${ROWS_MAX} of ${rows.length}`));
+    table.append(make("caption", "none", `Showing the first ${ROWS_MAX} of ${rows.length}`));
   }
 }
 
@@ -81,10 +81,17 @@ const nameOf = (id) => {
 function health(member) {
   const who = member.id ? nameOf(member.id) : member.gossip_id;
   const silent = member.last_heard_ms === null ? "" :
-    `, silent for ${duration(member.last_heard_ms * 1000)}`;
+    ` (last heard ${duration(member.last_heard_ms * 1000)} ago)`;
   if (member.state === "left") return ["none", "left", null];
-  if (!member.live) return ["bad", "dead", `${who} is dead${silent}`];
-  if (member.suspended) return ["bad", "suspended", `${who} fails checkpoints and is left out`];
+  if (!member.live) {
+    // A member counts as live only after several heartbeats.
+    const isRecent = member.last_heard_ms !== null && member.last_heard_ms < 2000;
+    return ["bad", "dead",
+      `${who} ${isRecent ? "has stopped or is still starting" : "is dead"}${silent}`];
+  }
+  if (member.suspended) {
+    return ["bad", "suspended", `${who} is suspended, because it made checkpoints fail`];
+  }
   const info = member.id && infos.get(member.id);
   if (info && info.error) return ["warn", "no answer", info.error];
   const verdict = info && info.info && info.info.health; // not of earlier releases
@@ -157,7 +164,8 @@ function waiting() {
       const earlier = before.stages.find((s) => s.name === stage.name);
       if (earlier && stage.waits_for !== null && stage.waiting_bytes > 0 &&
           stage.sources > 0 && stage.records_in === earlier.records_in) {
-        found.push(`${nameOf(id)} waits for ${nameOf(stage.waits_for)} to take ${stage.name}`);
+        found.push(`${nameOf(id)} is waiting for ${nameOf(stage.waits_for)} ` +
+          `to accept records of ${stage.name}`);
       }
     }
   }
@@ -168,14 +176,14 @@ function showFlows() {
   const rows = flows();
   const most = Math.max(1, ...rows.map((row) => row[2]));
   fill(at("flows"),
-    [["From", ""], ["To", ""], ["Records a second", "number"], ["", ""],
+    [["From", ""], ["To", ""], ["Records per second", "number"], ["", ""],
       ["Not acknowledged", "number"]],
     rows.map(([from, to, records, unacked, error]) => {
       const part = make("i", "flow");
       part.style.width = `${100 * records / most}%`;
       return [nameOf(from), nameOf(to) + (error && records === 0 ? `: ${error}` : ""),
         count(records), make("td", "", make("div", "bar", part)), count(unacked)];
-    }), "No program sends records now");
+    }), "No program is sending records");
 }
 
 /* --- checkpoints and keys --- */
@@ -208,16 +216,16 @@ async function showCheckpoints() {
         entry.outcome || "running"),
       entry.known_us === null ? "" : duration(entry.known_us),
       make("td", "", phases(entry)), entry.reason || ""]),
-    "None yet: weft barrier requests one, and checkpoint.interval repeats them");
+    "No checkpoints yet. Run weft barrier to take one, or set checkpoint.interval.");
 }
 
 function showKeys() {
   const wanted = at("find").value.toLowerCase();
-  fill(at("keys"), [["Node", ""], ["Key", "text"], ["Value", "text"]],
+  fill(at("keys"), [["Node", ""], ["Name", "text"], ["Value", "text"]],
     keys.filter((row) => (at("own").checked || !OWN_KEYS.test(row.key)) &&
         `${row.key} ${row.value}`.toLowerCase().includes(wanted))
       .map((row) => [nameOf(row.node), row.key, row.value]),
-    "No program has written a key: weft kv set colour madder");
+    "No KV entries to show. To add one, run: weft kv set colour red");
 }
 
 /* --- data --- */
@@ -262,7 +270,8 @@ async function poll() {
   } catch (error) {
     if (token === null && !at("login").hidden) return;
     at("verdict").className = "bad";
-    at("verdict").textContent = `The node of this page does not answer: ${error.message}`;
+    at("verdict").textContent =
+      `The node that serves this page is not responding: ${error.message}`;
   }
 }
 

@@ -271,7 +271,7 @@ static int start_server(struct admin_http *self, struct error *err)
             MHD_OPTION_CONNECTION_LIMIT, (unsigned)ADMIN_CONNECTIONS_MAX,
             MHD_OPTION_SIGPIPE_HANDLED_BY_APP, 1, MHD_OPTION_END);
     if (self->daemon == NULL) {
-        return error_set(err, ERR_IO, "libmicrohttpd does not start: %s",
+        return error_set(err, ERR_IO, "cannot start the HTTP server: %s",
                 strerror(errno));
     }
     watch_daemon(self);

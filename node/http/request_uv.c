@@ -233,12 +233,13 @@ static enum MHD_Result respond_denied(struct admin_call *call)
 {
     return call->self->token[0] == '\0'
                    ? respond_error(call, MHD_HTTP_FORBIDDEN,
-                             "without a token, the node only answers reads "
-                             "from its own host, and not through a proxy: set "
-                             "admin.token_file")
+                             "without a token, this node accepts only read "
+                             "requests that come directly from its own host; "
+                             "set admin.token_file to allow others")
                    : respond_error(call, MHD_HTTP_UNAUTHORIZED,
-                             "this needs the header \"Authorization: Bearer "
-                             "TOKEN\", with the token of admin.token_file");
+                             "this request needs the header \"Authorization: "
+                             "Bearer TOKEN\", with the token from "
+                             "admin.token_file");
 }
 
 /* --- requests --- */
@@ -264,7 +265,7 @@ static enum MHD_Result respond_ready(struct admin_call *call)
 static enum MHD_Result respond_too_large(struct admin_call *call)
 {
     return respond_error(call, MHD_HTTP_CONTENT_TOO_LARGE,
-            "the value is larger than any that a node takes");
+            "the value is too large for a KV entry");
 }
 
 static bool has_body(const struct admin_call *call)
@@ -304,13 +305,13 @@ static unsigned read_node(
         return MHD_HTTP_BAD_REQUEST;
     }
     if (node_member(node, *id) == NULL) {
-        (void)error_set(err, 0, "no node %" PRIu64 " is known here", *id);
+        (void)error_set(err, 0, "node %" PRIu64 " is not a known member", *id);
         return MHD_HTTP_NOT_FOUND;
     }
     if (call->resource->access == ADMIN_WRITE && *id != node->options.id) {
         (void)error_set(err, 0,
-                "this request would change node %" PRIu64
-                ", and not node %" PRIu64,
+                "this is node %" PRIu64
+                ", which cannot make changes on behalf of node %" PRIu64,
                 node->options.id, *id);
         return MHD_HTTP_BAD_REQUEST;
     }
@@ -334,8 +335,8 @@ static enum MHD_Result submit(struct admin_call *call, const char *path)
     }
     if (!bytes_is_utf8(request.key) || !bytes_is_utf8(request.value) ||
             !bytes_is_utf8(request.prefix)) {
-        return respond_error(
-                call, MHD_HTTP_BAD_REQUEST, "keys and values are UTF-8 text");
+        return respond_error(call, MHD_HTTP_BAD_REQUEST,
+                "the names and values of KV entries must be valid UTF-8");
     }
     if (keep != NULL && !request.keep && strcasecmp(keep, "false") != 0) {
         return respond_error(
@@ -353,7 +354,7 @@ static enum MHD_Result submit(struct admin_call *call, const char *path)
     if (!admin_answer_request(
                 &call->answer, call->self->node, now_ms(call), &request)) {
         return respond_error(call, MHD_HTTP_SERVICE_UNAVAILABLE,
-                "the node has no room for another client");
+                "the node has too many clients");
     }
     call->deadline_ms = UINT64_MAX; /* the node answers in time */
     if (call->answer.is_stream) {
@@ -371,10 +372,10 @@ static enum MHD_Result respond_not_found(
 
     if (!admin_resource_methods(path, methods)) {
         return respond_error(call, MHD_HTTP_NOT_FOUND,
-                "there is no such resource: see weft(1)");
+                "there is no such resource; see weft(1)");
     }
     response = error_of(
-            call, "this resource has other methods: see the header Allow");
+            call, "this method is not allowed here; see the Allow header");
     add_header(call, response, "Allow", methods);
     return respond(
             call, MHD_HTTP_METHOD_NOT_ALLOWED, "application/json", response);
@@ -411,7 +412,8 @@ static enum MHD_Result begin_call(
     if (resource->kind == ADMIN_EVENTS) {
         if (call->self->streams_count >= ADMIN_STREAMS_MAX) {
             return respond_error(call, MHD_HTTP_SERVICE_UNAVAILABLE,
-                    "16 event streams are open already: close one first");
+                    "the limit of 16 open event streams has been reached; "
+                    "close one first");
         }
         call->answer.is_stream = true;
         call->self->streams_count++;
@@ -462,7 +464,7 @@ enum MHD_Result admin_request(void *owner, struct MHD_Connection *connection,
     }
     if (call->answer.is_cut_off) {
         return respond_error(call, MHD_HTTP_SERVICE_UNAVAILABLE,
-                "the node has no memory for the answer");
+                "the node does not have enough memory for the answer");
     }
     admin_call_suspend(call);
     return MHD_YES;

@@ -68,7 +68,7 @@ static void drop_stale_link(
         struct shuffle_pool *pool, struct shuffle_peer *peer)
 {
     static const struct shuffle_ending ending = {SHUFFLE_REASON_GENERATION,
-            SHUFFLE_DROP_COUNT, "generation: the peer has a newer one"};
+            SHUFFLE_DROP_COUNT, "generation: the other node has restarted"};
     struct shuffle_link *link = shuffle_link_find(pool, peer->link);
     bool is_weft;
 
@@ -236,7 +236,8 @@ static void begin_connecting(struct shuffle_pool *pool,
 
     if (!may_connect(pool, peer)) {
         (void)snprintf(peer->why, sizeof(peer->why),
-                "node %" PRIu64 " has no key that this node has", peer->id);
+                "node %" PRIu64 " has no cluster key in common with this node",
+                peer->id);
         attempt_failed(pool, peer, ERR_IO);
         return;
     }

@@ -181,7 +181,7 @@ static void evict_link(struct shuffle_pool *pool, const struct addr *from,
         const struct shuffle_link *newest)
 {
     struct shuffle_ending ending = {SHUFFLE_REASON_BUSY, refusal(pool, from),
-            "busy: another connection needs the place"};
+            "busy: closed to make room for another connection"};
     struct shuffle_link *first = NULL;
 
     if (ending.drop != SHUFFLE_DROP_HOST && ending.drop != SHUFFLE_DROP_LINKS) {
@@ -232,7 +232,7 @@ void shuffle_handshake_hello(struct shuffle_pool *pool,
     assert(is_whole);
     if (id == 0 || id == pool->options.id) {
         shuffle_link_reject(pool, link, SHUFFLE_DROP_HELLO_ID,
-                "protocol: a Hello with no id of a peer");
+                "protocol: a Hello with an invalid node id");
         return;
     }
     peer = shuffle_connect_add_peer(pool, id);
@@ -310,18 +310,20 @@ static int check_protocol(const struct shuffle_wire_greet *ours,
 {
     if (theirs->version != SHUFFLE_VERSION) {
         return error_set(err, SHUFFLE_REASON_VERSION,
-                "this node speaks %u and was greeted with %u", SHUFFLE_VERSION,
-                theirs->version);
+                "this node uses protocol version %u, and the other node uses "
+                "%u",
+                SHUFFLE_VERSION, theirs->version);
     }
     if (!bytes_equal(theirs->cluster, ours->cluster)) {
         return error_set(err, SHUFFLE_REASON_CLUSTER,
-                "this node belongs to \"%.*s\"",
+                "this node belongs to cluster \"%.*s\"",
                 ours->cluster.size < 64 ? (int)ours->cluster.size : 64,
                 (const char *)ours->cluster.data);
     }
     if (theirs->hash != SHUFFLE_HASH_XXH3) {
         return error_set(err, SHUFFLE_REASON_HASH,
-                "this node places by hash %u and was greeted with %u",
+                "this node uses partitioning hash %u, and the other node uses "
+                "%u",
                 SHUFFLE_HASH_XXH3, theirs->hash);
     }
     if (theirs->vnodes != ours->vnodes) {
@@ -338,7 +340,7 @@ static int check_identity(const struct shuffle_wire_greet *ours,
 {
     if (theirs->own_id != ours->peer_id) {
         return error_set(err, SHUFFLE_REASON_ID,
-                "node %" PRIu64 " was expected, and %" PRIu64 " greets",
+                "expected node %" PRIu64 ", but node %" PRIu64 " answered",
                 ours->peer_id, theirs->own_id);
     }
     if (theirs->peer_id != ours->own_id) {
@@ -349,12 +351,13 @@ static int check_identity(const struct shuffle_wire_greet *ours,
     if (theirs->peer_generation != 0 &&
             theirs->peer_generation != ours->own_generation) {
         return error_set(err, SHUFFLE_REASON_GENERATION,
-                "this node's is %" PRIu64 ", not %" PRIu64,
+                "this node has generation %" PRIu64 ", not %" PRIu64,
                 ours->own_generation, theirs->peer_generation);
     }
     if (theirs->own_generation < ours->peer_generation) {
         return error_set(err, SHUFFLE_REASON_GENERATION,
-                "node %" PRIu64 " is known as %" PRIu64 ", newer than %" PRIu64,
+                "node %" PRIu64 " already has generation %" PRIu64
+                ", which is newer than %" PRIu64,
                 ours->peer_id, ours->peer_generation, theirs->own_generation);
     }
     return SHUFFLE_REASON_NONE;

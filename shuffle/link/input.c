@@ -545,7 +545,7 @@ void shuffle_pool_closed(struct shuffle_pool *pool, uint64_t now_ms,
     struct shuffle_ending ending = {
             why == NULL ? SHUFFLE_REASON_NONE : SHUFFLE_REASON_LOST,
             SHUFFLE_DROP_COUNT,
-            why == NULL ? "the other side ended the connection" : why};
+            why == NULL ? "the other side closed the connection" : why};
 
     assert(pool->reading == 0);
     pool->now_ms = now_ms;

@@ -302,7 +302,7 @@ const struct shuffle_ending shuffle_link_no_memory = {SHUFFLE_REASON_BUSY,
 
 const struct shuffle_ending shuffle_link_superseded = {
         SHUFFLE_REASON_SUPERSEDED, SHUFFLE_DROP_SUPERSEDED,
-        "superseded: you have greeted on a newer connection"};
+        "superseded: replaced by a newer connection"};
 
 void shuffle_link_reject(struct shuffle_pool *pool, struct shuffle_link *link,
         enum shuffle_drop drop, const char *text)

@@ -60,7 +60,7 @@ void shuffle_pool_init(struct shuffle_pool *pool,
 void shuffle_pool_close(struct shuffle_pool *pool)
 {
     static const struct shuffle_ending ending = {SHUFFLE_REASON_LEAVING,
-            SHUFFLE_DROP_COUNT, "leaving: this node has ended"};
+            SHUFFLE_DROP_COUNT, "leaving: this node has stopped"};
 
     pool->leaving = true;
     for (uint32_t slot = 0; slot < pool->options.links_max; slot++) {
@@ -180,7 +180,7 @@ int shuffle_pool_frame(struct shuffle_pool *pool, uint64_t now_ms,
     struct shuffle_link *link = weft_link(pool, number);
     struct outbox_frame frame = {.tag = tag, .head = head, .body = body};
     static const struct shuffle_ending ending = {SHUFFLE_REASON_BUSY,
-            SHUFFLE_DROP_COUNT, "busy: a frame found no room in the queue"};
+            SHUFFLE_DROP_COUNT, "busy: the send queue is full"};
 
     pool->now_ms = now_ms;
     if (link == NULL) {
@@ -341,8 +341,8 @@ int shuffle_pool_vnode_data(struct shuffle_pool *pool, uint64_t now_ms,
 
     if (payload > pool->options.max_frame_bytes) {
         return error_set(err, ERR_INVALID,
-                "a frame of %zu bytes is above max_frame, %zu", payload,
-                pool->options.max_frame_bytes);
+                "a frame of %zu bytes exceeds shuffle.max_frame, which is %zu",
+                payload, pool->options.max_frame_bytes);
     }
     writer_u32le(&w, vnode);
     pool->now_ms = now_ms;
@@ -380,7 +380,7 @@ static int send_barrier(struct shuffle_pool *pool, uint64_t id,
     }
     if (peer->barriers_count == SHUFFLE_PEER_BARRIERS_MAX) {
         return error_set(err, ERR_FULL,
-                "%d barriers wait for node %" PRIu64 " already",
+                "%d barriers are already queued for node %" PRIu64,
                 SHUFFLE_PEER_BARRIERS_MAX, id);
     }
     peer->barriers[peer->barriers_count++] = checkpoint;
@@ -452,7 +452,7 @@ int shuffle_pool_control(struct shuffle_pool *pool, uint64_t now_ms,
     pool->now_ms = now_ms;
     if (weft_peer(pool, peer) == NULL) {
         return error_set(err, ERR_NOT_FOUND,
-                "node %" PRIu64 " is unknown, or speaks no Weft", peer);
+                "node %" PRIu64 " is unknown, or is not a Weft node", peer);
     }
     if (kind == SHUFFLE_CONTROL_KEYS &&
             !is_private(pool, weft_peer(pool, peer))) {
@@ -541,7 +541,7 @@ void shuffle_pool_address_changed(struct shuffle_pool *pool, uint64_t now_ms)
 
         if (link != NULL) {
             shuffle_pool_closed(pool, now_ms, link->number,
-                    "this host has another address now");
+                    "this host's address has changed");
         }
     }
 }

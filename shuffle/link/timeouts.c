@@ -27,8 +27,10 @@ static const struct {
         [SHUFFLE_LINK_CONNECTING] = {SHUFFLE_DROP_CONNECT, "no connection"},
         [SHUFFLE_LINK_GREETING] = {SHUFFLE_DROP_GREET_LATE, "no WELCOME"},
         [SHUFFLE_LINK_HELLO] = {SHUFFLE_DROP_HELLO_LATE, "no Hello"},
-        [SHUFFLE_LINK_CLOSING] = {SHUFFLE_DROP_COUNT, "no end"},
-        [SHUFFLE_LINK_FINISHING] = {SHUFFLE_DROP_COUNT, "no end"},
+        [SHUFFLE_LINK_CLOSING] = {SHUFFLE_DROP_COUNT,
+                "the connection did not close"},
+        [SHUFFLE_LINK_FINISHING] = {SHUFFLE_DROP_COUNT,
+                "the connection did not close"},
 };
 
 static void state_timed_out(
@@ -96,8 +98,8 @@ static bool tick_stalled(struct shuffle_pool *pool, struct shuffle_link *link)
         return false;
     }
     if (pool->now_ms - link->progress_ms >= timeout_ms) {
-        end_timed_out(pool, link, SHUFFLE_DROP_STALLED,
-                "nothing could be written", timeout_ms);
+        end_timed_out(pool, link, SHUFFLE_DROP_STALLED, "nothing could be sent",
+                timeout_ms);
         return true;
     }
     shuffle_pool_arm(pool, link->progress_ms + timeout_ms);
@@ -140,7 +142,7 @@ static bool tick_unfinished(
     if (pool->now_ms - link->received_ms >= SHUFFLE_UNFINISHED_MAX_MS ||
             grows_too_slowly(pool, link)) {
         end_timed_out(pool, link, SHUFFLE_DROP_UNFINISHED,
-                "no more, or too little, of a frame came",
+                "the rest of a frame did not arrive",
                 SHUFFLE_UNFINISHED_MAX_MS);
         return true;
     }
@@ -161,7 +163,7 @@ static bool tick_named(struct shuffle_pool *pool, struct shuffle_link *link)
     }
     if (pool->now_ms - link->received_ms >= timeout_ms) {
         end_timed_out(pool, link, SHUFFLE_DROP_HELLO_LATE,
-                "nothing came after Hello", timeout_ms);
+                "nothing arrived after Hello", timeout_ms);
         return true;
     }
     shuffle_pool_arm(pool, link->received_ms + timeout_ms);
@@ -200,7 +202,7 @@ static void tick_silent(struct shuffle_pool *pool, struct shuffle_link *link)
         return;
     }
     if (awaits && pool->now_ms - silent_since_ms(link) >= timeout_ms) {
-        end_timed_out(pool, link, SHUFFLE_DROP_SILENT, "nothing was heard",
+        end_timed_out(pool, link, SHUFFLE_DROP_SILENT, "nothing was received",
                 timeout_ms);
         return;
     }

@@ -194,7 +194,7 @@ static void drop_unlisted(struct shuffle_streams *st)
         if (in->state == SHUFFLE_IN_OPEN &&
                 !shuffle_barriers_lists(st, in->source.node)) {
             shuffle_instream_abort(
-                    st, in, "its node takes no part in a checkpoint");
+                    st, in, "its node was excluded from a checkpoint");
         }
     }
     for (struct shuffle_source *s = shuffle_source_from(st->sources, false);
@@ -343,15 +343,16 @@ void shuffle_streams_cut(struct shuffle_streams *st, uint64_t now_ms,
     cut->phase = SHUFFLE_PHASE_ALIGNING;
     if (unlisted != 0) {
         shuffle_barriers_fail(st, unlisted,
-                "node %" PRIu64 ", which has streams here, is not listed yet",
+                "node %" PRIu64 " exchanges records with this node, but the "
+                "leader does not know it yet",
                 unlisted);
     }
     shuffle_laminar_release(st, false, true);
     apply_early(st);
     if (is_late) {
         shuffle_barriers_fail(st, 0,
-                "barriers of this checkpoint arrived before its Prepare, and "
-                "were discarded");
+                "barriers of this checkpoint arrived before the leader's "
+                "announcement, and were discarded");
     }
     if (shuffle_cut_is_running(cut)) {
         shuffle_cut_mark_sources(st, cut);

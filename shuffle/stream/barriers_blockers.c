@@ -62,12 +62,12 @@ static void add_barriers(struct list *a)
 
     for (size_t i = 0; i < b->peers_count; i++) {
         if (b->peers[i].speaks_weft && !b->peers[i].has_barrier) {
-            add_blocker(a, "barrier of node %" PRIu64, b->peers[i].id);
+            add_blocker(a, "no barrier from node %" PRIu64, b->peers[i].id);
             add_node(a, b->peers[i].id);
         }
     }
     while ((link = shuffle_laminar_next_blocker(a->st, link)) != NULL) {
-        add_blocker(a, "barrier of node %" PRIu64, link->peer);
+        add_blocker(a, "no barrier from node %" PRIu64, link->peer);
         add_node(a, link->peer);
     }
 }
@@ -79,7 +79,8 @@ static void add_due(struct list *a)
 
     for (size_t i = 0; i < b->peers_count; i++) {
         if (b->peers[i].is_due) {
-            add_blocker(a, "a stream to node %" PRIu64, b->peers[i].id);
+            add_blocker(a, "records for node %" PRIu64 " are still being sent",
+                    b->peers[i].id);
             add_node(a, b->peers[i].id);
         }
     }
@@ -92,7 +93,7 @@ static void add_marks(struct list *a)
 
     while ((in = shuffle_cut_next_stream(a->st, cut, in)) != NULL) {
         if (!shuffle_cut_is_aligned(cut, in)) {
-            add_blocker(a, "mark of node %" PRIu64 " on stage %s",
+            add_blocker(a, "no barrier from node %" PRIu64 " on stage %s",
                     in->source.node, in->stage);
             add_node(a, in->source.node);
         }
@@ -148,17 +149,17 @@ static void add_rest(struct list *a, const char *stage, const struct rest *rest)
     char count[SHUFFLE_COUNT_BYTES];
 
     if (rest->bytes >= 1 << 20) {
-        add_blocker(a, "stage %s, %" PRIu64 " MiB unread", stage,
+        add_blocker(a, "the sink of %s has %" PRIu64 " MiB unread", stage,
                 rest->bytes >> 20);
     } else if (rest->bytes >= 1 << 10) {
-        add_blocker(a, "stage %s, %" PRIu64 " KiB unread", stage,
+        add_blocker(a, "the sink of %s has %" PRIu64 " KiB unread", stage,
                 rest->bytes >> 10);
     } else if (rest->bytes > 0) {
-        add_blocker(
-                a, "stage %s, %" PRIu64 " bytes unread", stage, rest->bytes);
+        add_blocker(a, "the sink of %s has %" PRIu64 " bytes unread", stage,
+                rest->bytes);
     }
     if (rest->records > 0) {
-        add_blocker(a, "stage %s, %s %s to come", stage,
+        add_blocker(a, "the sink of %s has %s %s still to arrive", stage,
                 shuffle_count_text(rest->records, count),
                 shuffle_records_word(rest->records));
     }
@@ -176,7 +177,8 @@ static void add_sink(struct list *a, const struct shuffle_sink *sink)
     count_deliveries(sink, &rest);
     if (sink->cut == SHUFFLE_SINK_CUT_MARKED) {
         if (rest.bytes == 0) {
-            add_blocker(a, "echo of the sink of %s", sink->stage->name);
+            add_blocker(a, "the sink of %s has not confirmed the checkpoint",
+                    sink->stage->name);
         }
     } else {
         for (const struct shuffle_instream *in = sink->streams; in != NULL;

@@ -105,7 +105,7 @@ static bool reject_mark(struct shuffle_streams *st, struct shuffle_instream *in,
 
     (void)snprintf(text, sizeof(text),
             "source %" PRIu32 " of node %" PRIu64
-            " marks %s of its records on stage %s, and %s %s",
+            " placed the checkpoint after %s records of stage %s, but %s %s",
             in->source.number, in->source.node,
             shuffle_count_text(next, marked), in->stage,
             shuffle_count_text(found, expected), what);
@@ -123,15 +123,15 @@ static bool is_possible(struct shuffle_streams *st, struct shuffle_instream *in,
     if (in->mark.checkpoint == checkpoint) {
         return in->mark.next == mark->next ||
                reject_mark(st, in, checkpoint, mark->next, in->mark.next,
-                       "were marked before");
+                       "were reported earlier");
     }
     if (mark->next < in->received_records) {
         return reject_mark(st, in, checkpoint, mark->next, in->received_records,
-                "have come already");
+                "have already arrived");
     }
     return !in->has_end || mark->next <= in->end_next ||
            reject_mark(st, in, checkpoint, mark->next, in->end_next,
-                   "are all of them");
+                   "were sent in total");
 }
 
 /* A mark that still parks records is needed: without it the announced cut fails. */
@@ -154,7 +154,7 @@ void shuffle_barriers_marked(struct shuffle_streams *st,
     if (in->park_at != UINT64_MAX &&
             shuffle_cut_is_current(cut, in->mark.checkpoint)) {
         shuffle_barriers_fail(st, in->source.node,
-                "node %" PRIu64 " has begun another checkpoint",
+                "node %" PRIu64 " has started another checkpoint",
                 in->source.node);
     } else if (in->park_at != UINT64_MAX) {
         discard(st, in->mark.checkpoint);
@@ -189,7 +189,9 @@ void shuffle_barriers_stray_mark(struct shuffle_streams *st, uint64_t peer,
         return; /* no record before the cut is lost */
     }
     (void)snprintf(text, sizeof(text),
-            "node %" PRIu64 " has marked a stream that had ended here", peer);
+            "node %" PRIu64
+            " sent a barrier for a source that had already ended here",
+            peer);
     fail_checkpoint(st, mark->checkpoint, peer, text);
 }
 
@@ -200,7 +202,7 @@ bool shuffle_barriers_stream_ends(
 {
     return in->park_at == UINT64_MAX || next >= in->mark.next ||
            reject_mark(st, in, in->mark.checkpoint, in->mark.next, next,
-                   "are all of them");
+                   "were sent in total");
 }
 
 void shuffle_barriers_stream_begins(
@@ -250,7 +252,7 @@ void shuffle_barriers_sink_left(
         struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     shuffle_barriers_fail(
-            st, 0, "the sink of %s on this node has left", sink->stage->name);
+            st, 0, "the sink of %s on this node has exited", sink->stage->name);
     if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
         shuffle_laminar_unpark(&st->laminar);
     }

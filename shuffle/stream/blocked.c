@@ -41,11 +41,13 @@ static void check_peer(struct shuffle_streams *st,
 {
     if (!takes_part(st, node)) {
         shuffle_blocked_add(st, stage,
-                "waits for node %" PRIu64 ", which takes no part in epochs now",
+                "waiting for node %" PRIu64
+                ", which is not taking part in commits at the moment",
                 node);
     } else if (!is_connected) {
         shuffle_blocked_add(st, stage,
-                "waits for a connection between nodes %" PRIu64 " and %" PRIu64,
+                "waiting for a connection between nodes %" PRIu64
+                " and %" PRIu64,
                 st->options.id, node);
     }
 }
@@ -60,7 +62,9 @@ static void check_source(
 
         if (out->state == SHUFFLE_OUT_LOST) {
             shuffle_blocked_add(st, source->stage,
-                    "waits for a sink that replaces the one of node %" PRIu64,
+                    "waiting for a new sink: the sink on node %" PRIu64
+                    " has exited or detached; its own messages, or weft info "
+                    "there, show why",
                     out->sink.node);
         } else if (out->state != SHUFFLE_OUT_DONE &&
                    shuffle_commit_needs_mark(out)) {
@@ -70,9 +74,8 @@ static void check_source(
     }
     if (source->replay.head != NULL) {
         shuffle_blocked_add(st, source->stage,
-                "waits for node %" PRIu64
-                ", which sends the records of a lost sink "
-                "to others",
+                "waiting for node %" PRIu64
+                " to resend the records of a lost sink to the other sinks",
                 st->options.id);
     }
 }
@@ -83,8 +86,8 @@ static void add_sink(
         struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     shuffle_blocked_add(st, sink->stage,
-            "waits for the sink on node %" PRIu64
-            ", which has not written its part of an epoch",
+            "waiting for the sink on node %" PRIu64
+            " to write its records to disk",
             st->options.id);
 }
 
@@ -125,7 +128,8 @@ void shuffle_blocked_add_late(struct shuffle_streams *st)
         }
         if (in != NULL) {
             shuffle_blocked_add(st, sink->stage,
-                    "waits for the mark of a source on node %" PRIu64,
+                    "waiting for a source on node %" PRIu64
+                    " to reach the commit point",
                     in->source.node);
             continue;
         }

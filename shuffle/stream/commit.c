@@ -299,7 +299,9 @@ void shuffle_commit_sink_left(
     if (sink->cut != SHUFFLE_SINK_CUT_NONE &&
             shuffle_cut_is_running(&st->commit.cut)) {
         shuffle_blocked_add(st, sink->stage,
-                "waits for a sink that replaces the one of node %" PRIu64,
+                "waiting for a new sink: the sink on node %" PRIu64
+                " has exited or detached; its own messages, or weft info "
+                "there, show why",
                 st->options.id);
         answer_cut(st, false);
     }
@@ -382,7 +384,7 @@ bool shuffle_commit_lose(
     }
     if (out->state != SHUFFLE_OUT_LOST) {
         shuffle_outstream_fail(st, out, SHUFFLE_FAIL_SOURCE_LOST,
-                "the stage has a new placement");
+                "the stage's sinks have changed");
         shuffle_outstream_unlink(st, out);
         out->state = SHUFFLE_OUT_LOST;
         st->commit.repeat_ms = 0;
@@ -413,7 +415,7 @@ static void move_source(struct shuffle_streams *st,
     if (!shuffle_source_is_established(source)) {
         if (source->state == SHUFFLE_SOURCE_OPENING) {
             shuffle_open_send_withdraw(
-                    st, source, "the stage has a new placement");
+                    st, source, "the stage's sinks have changed");
         }
         return;
     }
@@ -426,7 +428,7 @@ static void move_source(struct shuffle_streams *st,
 
         if (must_take_back(out, sinks)) {
             shuffle_outstream_fail(st, out, SHUFFLE_FAIL_SOURCE_LOST,
-                    "the stage has a new placement");
+                    "the stage's sinks have changed");
             is_fine = shuffle_outstream_take_back(st, out, &source->replay);
         }
     }
@@ -435,8 +437,9 @@ static void move_source(struct shuffle_streams *st,
     if (is_fine) {
         shuffle_open_send_replace(st, source, sinks);
     } else {
-        shuffle_source_fail(
-                st, source, "the node has no memory for another placement");
+        shuffle_source_fail(st, source,
+                "the node does not have enough memory to switch to the stage's "
+                "new sinks");
     }
 }
 
@@ -470,8 +473,8 @@ static void move_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
                shuffle_commit_is_clean(sink)) {
         sink->is_removed = true;
     } else if (sink->packed != NULL) {
-        shuffle_sink_leave_out(
-                st, sink, "is left out: other sinks take its records");
+        shuffle_sink_leave_out(st, sink,
+                "was detached, because its keys have moved to other sinks");
     }
 }
 
@@ -629,8 +632,8 @@ void shuffle_streams_commit_missed(struct shuffle_streams *st, uint64_t now_ms,
         next_source = shuffle_source_from(s->next, true);
         if (shuffle_source_is_established(s) && s->leaves_ms == 0 &&
                 !is_spared(bytes_text(s->stage->name), spared, spared_count)) {
-            shuffle_source_fail(
-                    st, s, "other nodes have committed an epoch without it");
+            shuffle_source_fail(st, s,
+                    "the other nodes committed an epoch without this source");
         }
     }
     for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = next) {
@@ -638,8 +641,8 @@ void shuffle_streams_commit_missed(struct shuffle_streams *st, uint64_t now_ms,
         if (sink->commits && sink->packed != NULL &&
                 !is_spared(
                         bytes_text(sink->stage->name), spared, spared_count)) {
-            shuffle_sink_leave_out(
-                    st, sink, "is left out: an epoch was committed without it");
+            shuffle_sink_leave_out(st, sink,
+                    "was detached, because an epoch was committed without it");
         }
     }
 }
@@ -662,7 +665,7 @@ static void evict_stage(struct shuffle_streams *st, const char *name)
     for (struct shuffle_source *s = stage->sources; s != NULL; s = next) {
         next = s->next_of_stage;
         if (s->commits && s->state == SHUFFLE_SOURCE_OPENING) {
-            shuffle_open_send_withdraw(st, s, "the stage has no placement");
+            shuffle_open_send_withdraw(st, s, "the stage has no sinks");
         } else if (s->commits && shuffle_source_is_established(s) &&
                    s->leaves_ms == 0) {
             shuffle_source_fail(st, s, text);
@@ -671,7 +674,8 @@ static void evict_stage(struct shuffle_streams *st, const char *name)
     if (stage->sink != NULL && stage->sink->commits &&
             stage->sink->packed != NULL) {
         shuffle_sink_leave_out(st, stage->sink,
-                "is left out: its stage was dropped to make room for another");
+                "was detached, because its stage was dropped to make room for "
+                "another");
     }
 }
 

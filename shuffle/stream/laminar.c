@@ -53,8 +53,9 @@ void shuffle_laminar_attach(struct shuffle_streams *st, uint32_t client)
     struct shuffle_laminar *l = &st->laminar;
 
     if (l->sources_count == SHUFFLE_LAMINAR_CLIENTS_MAX) {
-        shuffle_notify_refused(
-                st, client, "this node has 64 sources of laminar already");
+        shuffle_notify_refused(st, client,
+                "this node is at its limit of 64 sources for the stage "
+                "laminar");
         return;
     }
     l->sources[l->sources_count++] =
@@ -305,7 +306,7 @@ static void fail_lost(struct shuffle_streams *st,
 
     if (loss->unacked_frames != UINT64_MAX) {
         (void)snprintf(known, sizeof(known),
-                "; its system had acknowledged %s of them",
+                "; its TCP stack had acknowledged %s of them",
                 shuffle_count_text(acked, counts[2]));
     }
     (void)snprintf(sentence, sizeof(sentence),
@@ -397,8 +398,8 @@ static int refuse_long(const struct shuffle_streams *st,
     char most[SHUFFLE_COUNT_BYTES];
 
     return error_set(err, ERR_FULL,
-            "record %s is longer than shuffle.max_frame of this node allows, "
-            "%s bytes",
+            "record %s is longer than the %s bytes that shuffle.max_frame "
+            "allows on this node",
             shuffle_count_text(source->read_records + 1, number),
             shuffle_count_text(body_max(st), most));
 }
@@ -406,8 +407,8 @@ static int refuse_long(const struct shuffle_streams *st,
 static int refuse_weft(uint64_t peer, struct error *err)
 {
     return error_set(err, ERR_FULL,
-            "node %llu is a Weft node, and laminar is for LaminarDB's: send to "
-            "another stage, which it receives",
+            "node %llu is a Weft node, and the stage laminar is only for "
+            "LaminarDB servers; send to another stage",
             (unsigned long long)peer);
 }
 

@@ -118,8 +118,8 @@ void shuffle_named_fail(struct shuffle_streams *st)
         next = s->next;
         if (s->has_name && s->leaves_ms == 0) {
             shuffle_source_fail(st, s,
-                    "a node has joined whose version of Weft knows no names "
-                    "of sources");
+                    "a node has joined whose version of Weft does not support "
+                    "named sources");
         }
     }
 }
@@ -148,7 +148,8 @@ static void end_former(struct shuffle_streams *st,
 {
     char reason[SHUFFLE_MESSAGE_BYTES];
 
-    (void)snprintf(reason, sizeof(reason), "a source on node %llu continues %s",
+    (void)snprintf(reason, sizeof(reason),
+            "a source on node %llu has taken over the name \"%s\"",
             (unsigned long long)name->node, source->name);
     shuffle_source_fail(st, source,
             name->node != 0 ? reason
@@ -167,7 +168,7 @@ static void end_streams(
                 in->source.generation == former->generation &&
                 in->source.number == former->number) {
             shuffle_instream_abort(
-                    st, in, "another source continues under its name");
+                    st, in, "another source has taken over its name");
         }
     }
 }

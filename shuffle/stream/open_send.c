@@ -53,15 +53,15 @@ static void notify_missing_sinks(struct shuffle_streams *st,
     }
     if (source->want == 1) {
         (void)snprintf(text, sizeof(text),
-                "waits for a sink of %s: no node has one", stage);
+                "waiting for a sink of stage %s: no node has one", stage);
     } else if (count == 0) {
         (void)snprintf(text, sizeof(text),
-                "waits for %u sinks of %s: no node has one", source->want,
-                stage);
+                "waiting for %u sinks of stage %s: no node has one",
+                source->want, stage);
     } else {
         (void)snprintf(text, sizeof(text),
-                "waits for %u sinks of %s: %zu %s there, on %s", source->want,
-                stage, count, count == 1 ? "is" : "are",
+                "waiting for %u sinks of stage %s: only %zu %s running, on %s",
+                source->want, stage, count, count == 1 ? "is" : "are",
                 shuffle_nodes_text(live, nodes));
     }
     shuffle_open_send_notify(st, source, text);
@@ -76,7 +76,7 @@ static void notify_opening(
     char text[2 * SHUFFLE_MESSAGE_BYTES];
 
     (void)snprintf(text, sizeof(text),
-            "waits for the answer of the sink%s of %s on %s%s%s",
+            "waiting for the sink%s of stage %s on %s to respond%s%s",
             source->placement.sinks_count == 1 ? "" : "s", source->stage->name,
             shuffle_nodes_text(&sinks, nodes),
             source->obstacle[0] == '\0' ? "" : "; ", source->obstacle);
@@ -477,8 +477,7 @@ static void ask_node_to_place(struct shuffle_streams *st,
     }
     if (st->now_ms >= source->asked_ms + ASK_NOTIFY_MS) {
         (void)snprintf(text, sizeof(text),
-                "waits for the other nodes, to learn which of them have a "
-                "sink of %s",
+                "waiting for the other nodes to report their sinks of stage %s",
                 source->stage->name);
         shuffle_open_send_notify(st, source, text);
     } else {
@@ -518,8 +517,8 @@ void shuffle_open_send_try(
     }
     if (source->name[0] != '\0') {
         shuffle_open_send_notify(st, source,
-                "waits for sinks that commit, as a source with a name needs "
-                "them: weft recv --commit-to");
+                "waiting for an exactly-once sink, which a named source needs; "
+                "the stage's sinks are at-most-once (no --commit-to)");
         return;
     }
     take_if_newer(&live, &source->hint_sinks, &sinks);
@@ -586,9 +585,12 @@ static void handle_refusal(struct shuffle_streams *st,
         struct shuffle_outstream *out, const struct shuffle_wire_opened *opened)
 {
     static const char *const why[] = {
-            [SHUFFLE_OPENED_NO_SINK] = "has no sink for it now",
-            [SHUFFLE_OPENED_OTHER_PLACEMENT] = "has another placement in force",
-            [SHUFFLE_OPENED_FULL] = "has no memory for it now",
+            [SHUFFLE_OPENED_NO_SINK] =
+                    "has no sink for the stage at the moment",
+            [SHUFFLE_OPENED_OTHER_PLACEMENT] =
+                    "is using a different set of sinks",
+            [SHUFFLE_OPENED_FULL] =
+                    "has no memory for another source at the moment",
             [SHUFFLE_OPENED_FORMAT] = "takes records of another format",
     };
     struct shuffle_source *source = out->source;
@@ -604,14 +606,14 @@ static void handle_refusal(struct shuffle_streams *st,
         if (opened->code == SHUFFLE_OPENED_OTHER_PLACEMENT) {
             keep_hint(source, &opened->sinks);
             shuffle_open_send_withdraw(st, source,
-                    "at node %llu another placement is in force", node);
+                    "node %llu is using a different set of sinks", node);
             return;
         }
         if (opened->code != SHUFFLE_OPENED_FORMAT) {
             shuffle_open_send_withdraw(st, source, "node %llu %s%s", node,
                     why[opened->code],
                     source->commits && opened->code == SHUFFLE_OPENED_FULL
-                            ? ", or waits for the outcome of an epoch"
+                            ? ", or is waiting for a commit to finish"
                             : "");
             if (opened->code == SHUFFLE_OPENED_FULL) {
                 wait_for_memory(st, source);
@@ -627,10 +629,10 @@ static void handle_refusal(struct shuffle_streams *st,
         shuffle_streams_arm(st, out->connect_deadline_ms);
     } else {
         (void)snprintf(text, sizeof(text),
-                "node %llu, new in the placement of %s, %s", node,
+                "node %llu, which was just added to stage %s, %s", node,
                 source->stage->name,
                 opened->code == SHUFFLE_OPENED_NO_SINK
-                        ? "has no sink of it any more"
+                        ? "no longer has a sink for it"
                         : why[opened->code]);
         shuffle_source_fail(st, source, text);
     }

@@ -34,7 +34,8 @@ bool shuffle_own_mark_echoed(struct shuffle_streams *st,
     const struct shuffle_wire_outcome aborted = {.checkpoint = mark->checkpoint,
             .epoch = mark->epoch,
             .code = SHUFFLE_OUTCOME_ABORTED,
-            .text = bytes_text("its mark only made sure of what is on disk")};
+            .text = bytes_text(
+                    "this checkpoint only flushed the sink's records to disk")};
 
     if (sink->own_mark == 0 || mark->checkpoint != sink->own_mark) {
         return false;

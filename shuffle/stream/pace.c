@@ -143,7 +143,8 @@ static void check_time(struct shuffle_streams *st, struct shuffle_sink *sink)
 
     if (st->now_ms >= last_ms) {
         shuffle_sink_leave_out(st, sink,
-                "is left out: it has not written its part of an epoch in time");
+                "was detached, because it did not write its records to disk in "
+                "time for a commit");
     } else {
         shuffle_streams_arm(st, last_ms);
     }

@@ -25,8 +25,8 @@ static void fail_missed(
         struct shuffle_streams *st, struct shuffle_source *source)
 {
     shuffle_source_fail(st, source,
-            "a checkpoint moved the stage to another placement, and this node "
-            "had gone on without it");
+            "a checkpoint moved the stage to other sinks, but this node had "
+            "already sent later records to the old ones");
 }
 
 static void move_source(struct shuffle_streams *st,
@@ -41,7 +41,8 @@ static void move_source(struct shuffle_streams *st,
     case SHUFFLE_SOURCE_DRAINING: /* all its records are routed */
         break;
     case SHUFFLE_SOURCE_OPENING:
-        shuffle_open_send_withdraw(st, source, "a checkpoint moved the stage");
+        shuffle_open_send_withdraw(
+                st, source, "a checkpoint moved the stage to other sinks");
         break;
     case SHUFFLE_SOURCE_RUNNING:
         if (is_in_time && is_at_cut(source)) {

@@ -225,11 +225,11 @@ void shuffle_notify_refused(
 const char *shuffle_fail_text(enum shuffle_fail_code code)
 {
     static const char *const texts[] = {
-            [SHUFFLE_FAIL_NOT_STARTED] = "the source was never established",
-            [SHUFFLE_FAIL_SINK_LEFT] = "the sink left",
-            [SHUFFLE_FAIL_NODE_LOST] = "the source's node is lost",
-            [SHUFFLE_FAIL_DRAINING] = "the node is leaving",
-            [SHUFFLE_FAIL_SOURCE_LOST] = "the source is lost",
+            [SHUFFLE_FAIL_NOT_STARTED] = "the source never started",
+            [SHUFFLE_FAIL_SINK_LEFT] = "the sink exited",
+            [SHUFFLE_FAIL_NODE_LOST] = "the source's node was lost",
+            [SHUFFLE_FAIL_DRAINING] = "the node is shutting down",
+            [SHUFFLE_FAIL_SOURCE_LOST] = "the source was lost",
     };
 
     return texts[code];

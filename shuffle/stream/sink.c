@@ -139,7 +139,8 @@ void shuffle_sink_attach(struct shuffle_streams *st, uint32_t client,
     }
     if (commits && !st->commit.is_possible) {
         shuffle_notify_refused(st, client,
-                "this node has no disk for commits: set node.data_dir");
+                "exactly-once delivery needs a data directory, and this node "
+                "has none; set node.data_dir");
         return;
     }
     sink = shuffle_allocated(calloc(1, sizeof(*sink)));
@@ -193,8 +194,9 @@ static const char *why_sink_waits(struct shuffle_streams *st,
         return NULL;
     }
     (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
-            "waits for the next checkpoint, or until no source of %s runs: "
-            "those that do began without this sink",
+            "waiting for the next checkpoint (weft barrier), or for the "
+            "running sources of stage %s to finish: they started before this "
+            "sink",
             sink->stage->name);
     return text;
 }
@@ -382,8 +384,7 @@ static void fail_for_leaving(
     char text[SHUFFLE_MESSAGE_BYTES];
 
     (void)snprintf(text, sizeof(text),
-            "node %llu is leaving, and the sink of "
-            "%s with it",
+            "node %llu is shutting down, which stops its sink of %s",
             (unsigned long long)st->options.id, sink->stage->name);
     fail_sink(st, sink, SHUFFLE_FAIL_DRAINING, text);
 }
@@ -410,7 +411,7 @@ void shuffle_sink_declared_dead(
     char text[2 * SHUFFLE_MESSAGE_BYTES];
 
     (void)snprintf(text, sizeof(text),
-            "node %llu %s: of %s records of %s, %s were confirmed",
+            "node %llu %s: its sink received %s records of %s and confirmed %s",
             (unsigned long long)st->options.id, fate,
             shuffle_count_text(sink->delivered_records, got), sink->stage->name,
             shuffle_count_text(sink->acked_records, acked));
@@ -459,8 +460,8 @@ void shuffle_sink_go_back(struct shuffle_streams *st, struct shuffle_sink *sink)
             notify_lost(st, sink, in, "");
         }
     }
-    shuffle_sink_leave_out(
-            st, sink, "goes back to the latest epoch: a source was lost");
+    shuffle_sink_leave_out(st, sink,
+            "rolled back to the last commit, because a source was lost");
 }
 
 void shuffle_sink_fail_streams(
@@ -485,7 +486,7 @@ void shuffle_sink_fail_streams(
         shuffle_window_drop(in);
         shuffle_instream_lose(st, in);
         notify_lost(
-                st, sink, in, ", because another sink of this node has left");
+                st, sink, in, ", because another sink on this node has exited");
         shuffle_instream_end(st, in, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_SINK_LEFT);
     }
 }

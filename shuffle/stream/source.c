@@ -230,7 +230,7 @@ void shuffle_source_fail_excluded(
     char reason[SHUFFLE_MESSAGE_BYTES];
 
     (void)snprintf(reason, sizeof(reason),
-            "node %llu, with a sink of %s, takes no part in a checkpoint",
+            "node %llu, which has a sink of %s, was excluded from a checkpoint",
             (unsigned long long)out->sink.node, out->source->stage->name);
     /* The node may only be paused, and should not wait for more records. */
     shuffle_outstream_fail(st, out, SHUFFLE_FAIL_SOURCE_LOST, reason);
@@ -246,7 +246,7 @@ static void fail_sink_left(
     if (shuffle_commit_lose(st, out)) {
         return;
     }
-    (void)snprintf(reason, sizeof(reason), "the sink of %s on node %llu left",
+    (void)snprintf(reason, sizeof(reason), "the sink of %s on node %llu exited",
             out->source->stage->name, (unsigned long long)out->sink.node);
     fail_source(st, out->source, out, SHUFFLE_FAIL_SINK_LEFT, reason,
             out->routed_records);
@@ -263,7 +263,8 @@ static void fail_node(struct shuffle_streams *st, struct shuffle_outstream *out,
     } else if (shuffle_commit_lose(st, out)) {
         return;
     }
-    (void)snprintf(reason, sizeof(reason), "node %llu, with a sink of %s, %s",
+    (void)snprintf(reason, sizeof(reason),
+            "node %llu, which has a sink of %s, %s",
             (unsigned long long)out->sink.node, out->source->stage->name, how);
     fail_source(st, out->source, out, code, reason, out->routed_records);
 }
@@ -305,7 +306,7 @@ static bool can_go_on_alone(
 void shuffle_source_abandon(
         struct shuffle_streams *st, struct shuffle_source *source)
 {
-    static const char why[] = "its program has ended";
+    static const char why[] = "its program exited";
     enum shuffle_fail_code code = shuffle_source_is_established(source)
                                           ? SHUFFLE_FAIL_SOURCE_LOST
                                           : SHUFFLE_FAIL_NOT_STARTED;
@@ -325,7 +326,7 @@ void shuffle_source_abandon(
 void shuffle_source_cancel(
         struct shuffle_streams *st, struct shuffle_source *source)
 {
-    static const char why[] = "its program has given up";
+    static const char why[] = "its program reported a failure";
 
     if (source->commits && shuffle_source_is_established(source)) {
         give_up(st, source, why);
@@ -345,12 +346,12 @@ void shuffle_source_drain(
     char reason[SHUFFLE_MESSAGE_BYTES];
 
     if (!shuffle_source_is_established(source)) {
-        shuffle_notify_refused(st, source->client, "the node is draining");
+        shuffle_notify_refused(st, source->client, "the node is shutting down");
         shuffle_source_abandon(st, source);
         return;
     }
     if (is_over) {
-        (void)snprintf(reason, sizeof(reason), "node %llu is leaving",
+        (void)snprintf(reason, sizeof(reason), "node %llu is shutting down",
                 (unsigned long long)st->options.id);
         fail_source(st, source, NULL, SHUFFLE_FAIL_DRAINING, reason,
                 source->read_records);
@@ -385,7 +386,7 @@ void shuffle_source_connecting(struct shuffle_streams *st,
     }
     source->connecting = out->sink.node;
     (void)snprintf(source->obstacle, sizeof(source->obstacle),
-            "no connection yet to %s", to);
+            "still connecting to %s", to);
     if (at_ms < source->next_status_ms) {
         source->next_status_ms = at_ms;
         shuffle_streams_arm(st, at_ms);
@@ -398,7 +399,7 @@ void shuffle_source_link_down(
     shuffle_outstream_unlink(st, out);
     if (!shuffle_source_is_established(out->source)) {
         shuffle_open_send_withdraw(st, out->source,
-                "the connection to node %llu broke",
+                "the connection to node %llu was lost",
                 (unsigned long long)out->sink.node);
         return;
     }
@@ -519,7 +520,7 @@ static bool check_stream(
         if (is_established) {
             fail_node(st, out, SHUFFLE_FAIL_NODE_LOST,
                     out->retry_ms == 0 ? "cannot be reached"
-                                       : "has no memory for another stream");
+                                       : "has no memory for another source");
         } else {
             shuffle_open_send_withdraw(st, out->source,
                     "node %llu cannot be reached",
@@ -535,13 +536,13 @@ static bool check_stream(
         return true;
     }
     if (is_established && has_restarted(st, out)) {
-        fail_node(st, out, SHUFFLE_FAIL_NODE_LOST, "was started anew");
+        fail_node(st, out, SHUFFLE_FAIL_NODE_LOST, "has restarted");
         return true;
     }
     if (is_established && shuffle_streams_has_lost_node(st, out->sink.node)) {
         /* The node may only be paused, and should not wait for more records. */
         shuffle_outstream_fail(st, out, SHUFFLE_FAIL_SOURCE_LOST,
-                "its node had declared this silent node dead");
+                "its node declared this node dead");
         fail_node(st, out, SHUFFLE_FAIL_NODE_LOST, "is dead");
         return true;
     }
@@ -555,8 +556,7 @@ static void fail_too_large(
     char reason[SHUFFLE_MESSAGE_BYTES];
 
     (void)snprintf(reason, sizeof(reason),
-            "a record is too large for node %llu, which has a sink of %s "
-            "since then",
+            "a record is too large for the new sink on node %llu of stage %s",
             (unsigned long long)source->too_large->sink.node,
             source->stage->name);
     shuffle_source_fail(st, source, reason);
@@ -678,7 +678,7 @@ bool shuffle_source_failed(struct shuffle_streams *st,
     if (!shuffle_source_is_established(out->source)) {
         shuffle_outstream_unlink(st, out);
         shuffle_open_send_withdraw(st, out->source,
-                "node %llu has no sink for it any more",
+                "node %llu no longer has a sink for the stage",
                 (unsigned long long)out->sink.node);
         return true;
     }
@@ -691,15 +691,16 @@ bool shuffle_source_failed(struct shuffle_streams *st,
         fail_sink_left(st, out);
         break;
     case SHUFFLE_FAIL_DRAINING:
-        fail_node(st, out, SHUFFLE_FAIL_DRAINING, "is leaving");
+        fail_node(st, out, SHUFFLE_FAIL_DRAINING, "is shutting down");
         break;
     case SHUFFLE_FAIL_NOT_STARTED:
     case SHUFFLE_FAIL_NODE_LOST:
-        fail_node(st, out, SHUFFLE_FAIL_NODE_LOST, "had given this source up");
+        fail_node(st, out, SHUFFLE_FAIL_NODE_LOST,
+                "had already declared this source lost");
         break;
     case SHUFFLE_FAIL_SOURCE_LOST: /* a committing sink that goes on without it */
-        fail_node(
-                st, out, SHUFFLE_FAIL_SOURCE_LOST, "had given this source up");
+        fail_node(st, out, SHUFFLE_FAIL_SOURCE_LOST,
+                "had already declared this source lost");
         break;
     }
     return true;

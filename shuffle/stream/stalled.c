@@ -28,12 +28,13 @@ static bool is_still(const struct shuffle_streams *st, uint64_t progress_ms)
     return st->now_ms >= progress_ms + WAIT_MIN_MS;
 }
 
-/* "waits for the sink of words on node 2, which takes no records" */
+/* Names a sink whose program has stopped reading. */
 static void name_sink(const struct shuffle_stage *stage, uint64_t node,
         char text[static SHUFFLE_WAIT_BYTES])
 {
     (void)snprintf(text, SHUFFLE_WAIT_BYTES,
-            "waits for the sink of %s on node %llu, which takes no records",
+            "waiting for the sink of stage %s on node %llu, which is not "
+            "reading its records",
             stage->name, (unsigned long long)node);
 }
 
@@ -68,12 +69,11 @@ static bool find_rotation(const struct shuffle_source *source,
 {
     if (source->is_held) {
         (void)snprintf(text, SHUFFLE_WAIT_BYTES,
-                "waits for the outcome of a checkpoint that places %s on other "
-                "sinks",
+                "waiting for a checkpoint that moves stage %s to other sinks",
                 source->stage->name);
     } else if (source->opening_count > 0) {
         (void)snprintf(text, SHUFFLE_WAIT_BYTES,
-                "waits for the answers of new sinks of %s",
+                "waiting for the new sinks of stage %s to respond",
                 source->stage->name);
     }
     return source->is_held || source->opening_count > 0;
@@ -86,7 +86,9 @@ static bool find_lost_sink(const struct shuffle_source *source,
     for (size_t i = 0; i < source->streams_count; i++) {
         if (source->streams[i]->state == SHUFFLE_OUT_LOST) {
             (void)snprintf(text, SHUFFLE_WAIT_BYTES,
-                    "waits for a sink that replaces the one of node %llu",
+                    "waiting for a new sink: the sink on node %llu has exited "
+                    "or detached; its own messages, or weft info there, show "
+                    "why",
                     (unsigned long long)source->streams[i]->sink.node);
             return true;
         }
@@ -106,7 +108,8 @@ static bool find_obstacle(const struct shuffle_streams *st,
     }
     if (out != NULL && out->state != SHUFFLE_OUT_OPEN) {
         (void)snprintf(text, SHUFFLE_WAIT_BYTES,
-                "waits for a connection to node %llu, which has a sink of %s",
+                "waiting for a connection to node %llu, which has a sink of "
+                "stage %s",
                 (unsigned long long)out->sink.node, source->stage->name);
         return true;
     }
@@ -212,8 +215,7 @@ static void update_laminar(
 
     if (l->is_paused && l->stage.sink == NULL) {
         shuffle_waits_add(found, stage,
-                "waits for a sink on node %llu, which holds all records that "
-                "it can",
+                "waiting for a sink on node %llu, whose buffer is full",
                 (unsigned long long)st->options.id);
     }
     for (size_t i = 0; i < l->sources_count; i++) {
@@ -223,7 +225,7 @@ static void update_laminar(
         if ((is_offering || source->is_drained) &&
                 is_still(st, source->progress_ms)) {
             shuffle_waits_add(found, stage,
-                    "waits for node %llu, which takes no records",
+                    "waiting for node %llu, which is not accepting records",
                     (unsigned long long)(is_offering ? source->asked_peer
                                                      : source->peer));
         }

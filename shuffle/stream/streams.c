@@ -337,7 +337,7 @@ void shuffle_streams_drain(
     st->drain_at_ms = until_ms;
     shuffle_streams_arm(st, st->drain_at_ms);
     drain_clients(st, false);
-    shuffle_laminar_end(st, SHUFFLE_FAIL_DRAINING, "the node is leaving");
+    shuffle_laminar_end(st, SHUFFLE_FAIL_DRAINING, "the node is shutting down");
 }
 
 /* ---- after a pause of the process ---- */

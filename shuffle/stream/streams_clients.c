@@ -47,24 +47,23 @@ static const char *object_to_name(const struct shuffle_streams *st,
         return is_number(parts.since) && is_number(parts.number) &&
                                is_number(parts.ended)
                        ? NULL
-                       : "a committing sink names the epoch since which "
-                         "sources "
-                         "count, and the number that it had, in digits";
+                       : "the epoch and worker number of an exactly-once sink "
+                         "must be decimal numbers";
     }
     if (attach->role == SHUFFLE_ROLE_SINK) {
         uint64_t workers = shuffle_attach_workers(attach);
 
         return workers >= 1 && workers <= SHUFFLE_WORKERS_MAX
                        ? NULL
-                       : "a sink waits for 1 to 256 workers";
+                       : "the number of workers must be between 1 and 256";
     }
     if (!shuffle_wire_is_stage(attach->name)) {
-        return "a source is named as a stage is: with 1 to 64 letters, digits, "
-               "dots, dashes and underscores";
+        return "the name of a source must be 1 to 64 letters, digits, dots, "
+               "dashes or underscores";
     }
     return st->commit.is_possible ? NULL
-                                  : "this node has no disk for names of "
-                                    "sources: set node.data_dir";
+                                  : "named sources need a data directory, and "
+                                    "this node has none; set node.data_dir";
 }
 
 /* NULL, or why the client may not attach; `text` is memory for the reason. */
@@ -73,15 +72,16 @@ static const char *objection(const struct shuffle_streams *st,
         char text[static SHUFFLE_MESSAGE_BYTES])
 {
     if (st->drain_at_ms != 0) {
-        return "the node is draining";
+        return "the node is shutting down";
     }
     if (!shuffle_wire_is_stage(attach->stage)) {
-        return "a stage is named with 1 to 64 letters, digits, dots, dashes "
-               "and underscores";
+        return "the name of a stage must be 1 to 64 letters, digits, dots, "
+               "dashes or underscores";
     }
     if (!shuffle_record_is_format(attach->format)) {
         (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
-                "there is no record format %u: 1 to 4 exist", attach->format);
+                "there is no record format %u; the formats are 1 to 4",
+                attach->format);
         return text;
     }
     if (attach->name.size > 0 && object_to_name(st, attach) != NULL) {
@@ -89,29 +89,31 @@ static const char *objection(const struct shuffle_streams *st,
     }
     if (attach->role != SHUFFLE_ROLE_SOURCE &&
             attach->format == SHUFFLE_FORMAT_HASHED) {
-        return "record format 4 is for sources: a sink takes 1 or 2";
+        return "record format 4 is only for sources; a sink must use format 1 "
+               "or 2";
     }
     if (shuffle_role_commits(attach->role) &&
             attach->format == SHUFFLE_FORMAT_LAMINAR) {
-        return "records of LaminarDB cannot be committed";
+        return "LaminarDB records cannot be delivered exactly once";
     }
     if ((attach->role == SHUFFLE_ROLE_WORKER ||
                 shuffle_attach_workers(attach) > 1) &&
             attach->format != SHUFFLE_FORMAT_WHOLE) {
-        return "a sink that others may share takes records of format 1";
+        return "a sink that shares its stage with other workers must use "
+               "record format 1";
     }
     if (adds_committing(st, attach) &&
             count_committing(st) >= SHUFFLE_COMMIT_SINKS_MAX) {
         (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
-                "%d committing sinks are attached to this node already: end "
-                "one first, or use another node",
+                "this node is at its limit of %d exactly-once sinks; stop one "
+                "first, or use another node",
                 SHUFFLE_COMMIT_SINKS_MAX);
         return text;
     }
     if ((attach->format == SHUFFLE_FORMAT_LAMINAR) !=
             bytes_equal_text(attach->stage, "laminar")) {
-        return "the stage laminar takes records of format 3, and no other "
-               "stage does";
+        return "the stage laminar requires record format 3, which no other "
+               "stage may use";
     }
     return NULL;
 }

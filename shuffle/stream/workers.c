@@ -124,32 +124,32 @@ const char *shuffle_workers_objection(const struct shuffle_streams *st,
 
     if (sink->commits != shuffle_role_commits(attach->role)) {
         (void)snprintf(text, text_bytes,
-                "node %llu has a sink of %s already, which %s: all sinks of a "
-                "stage commit, or none",
-                node, stage, sink->commits ? "commits" : "does not commit");
+                "node %llu already has a sink of %s, which is %s; the sinks of "
+                "a stage must all use the same delivery mode",
+                node, stage, sink->commits ? "exactly-once" : "at-most-once");
     } else if (!can_share(sink, attach)) {
-        (void)snprintf(text, text_bytes, "node %llu has a sink of %s already",
+        (void)snprintf(text, text_bytes, "node %llu already has a sink of %s",
                 node, stage);
     } else if (!sink->commits && sink->state == SHUFFLE_SINK_ENDING) {
         (void)snprintf(text, text_bytes,
-                "node %llu has a sink of %s already, which writes the last "
-                "records of its run",
+                "node %llu already has a sink of %s, which is writing its last "
+                "records",
                 node, stage);
     } else if (shuffle_attach_workers(attach) != expected_of(sink)) {
         (void)snprintf(text, text_bytes,
-                "the other sinks of %s on node %llu wait for another number of "
-                "workers: use the same for all",
+                "the other sinks of %s on node %llu expect a different number "
+                "of workers; use the same for all",
                 stage, node);
     } else if (attach->want != sink->want) {
         (void)snprintf(text, text_bytes,
-                "the other sinks of %s on node %llu wait for another number of "
-                "sources: use the same for all",
+                "the other sinks of %s on node %llu expect a different number "
+                "of sources; use the same for all",
                 stage, node);
     } else if (sink->workers != NULL &&
                sink->workers->count == count_max(sink)) {
         (void)snprintf(text, text_bytes,
-                "node %llu has %zu sinks of %s already", node, count_max(sink),
-                stage);
+                "node %llu is at its limit of %zu sinks of %s", node,
+                count_max(sink), stage);
     } else {
         return NULL;
     }
@@ -251,7 +251,8 @@ bool shuffle_workers_why_waiting(const struct shuffle_streams *st,
 
     if (sink->state == SHUFFLE_SINK_GATHERING) {
         (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
-                "waits for %zu more of the %zu workers of %s on node %llu",
+                "waiting for %zu more of the %zu workers of stage %s on node "
+                "%llu",
                 shuffle_workers_missing(sink), sink->workers->expected,
                 sink->stage->name, (unsigned long long)st->options.id);
         return true;
@@ -264,9 +265,8 @@ bool shuffle_workers_why_waiting(const struct shuffle_streams *st,
         in = in->next;
     }
     (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
-            "the first sink of %s on this node gets all records: node %llu "
-            "sends them with an "
-            "earlier release",
+            "the first sink of %s on this node receives all records, because "
+            "node %llu sends them with an older version of Weft",
             sink->stage->name, (unsigned long long)in->source.node);
     return true;
 }
@@ -508,13 +508,13 @@ void shuffle_worker_gone(
     if (sink->commits && worker->is_active && sink->workers->count > 1 &&
             !shuffle_shares_are_at_rest(sink)) {
         free_worker(st, worker);
-        shuffle_sink_leave_out(st, sink,
-                "is left out: one of the programs that share it has ended");
+        shuffle_sink_leave_out(
+                st, sink, "was detached, because one of its workers exited");
         return;
     }
     if (!sink->commits && worker->echoes.count > 0) {
-        shuffle_barriers_fail(
-                st, 0, "a sink of %s on this node has left", sink->stage->name);
+        shuffle_barriers_fail(st, 0, "a sink of %s on this node has exited",
+                sink->stage->name);
     }
     remove_worker(st, worker);
 }

@@ -21,30 +21,30 @@ from support.cluster import WEFT, ClusterTest, agree, allow_files, wait_until
 from support.proxy import free_port
 
 DONE, NO, USAGE, NO_NODE, CONFIG = 0, 1, 2, 3, 78
-RIGHT = "every setting is right"
+RIGHT = "the configuration is valid"
 OWNER, DYNAMIC = 45671, 61999  # a user without a name, and one as systemd makes for a service
 
 # A settings file, a part of the advice that it gets, and the file after following it.
 SETTINGS = (
-    ("[node]\nid = 1\nid = 2\n", "remove one of them", "[node]\nid = 2\n"),
-    ("[node]\ndata_dir = ~/x\n", "write the whole path", "[node]\ndata_dir = /tmp/x\n"),
-    ("[node]\nname = a\1b\n", ": remove it", "[node]\nname = ab\n"),
-    ("id = 1\n", "write [name] above it", "[node]\nid = 1\n"),
-    ('[node]\nname = "a" b\n', "do not enclose it: remove them", "[node]\nname = a b\n"),
-    ("[shuffle]\nmemory_budget = 256MB\n", "write the one that is meant",
+    ("[node]\nid = 1\nid = 2\n", "remove one of the two lines", "[node]\nid = 2\n"),
+    ("[node]\ndata_dir = ~/x\n", "write the full path", "[node]\ndata_dir = /tmp/x\n"),
+    ("[node]\nname = a\1b\n", "; remove it", "[node]\nname = ab\n"),
+    ("id = 1\n", "add a section header such as [node] above it", "[node]\nid = 1\n"),
+    ('[node]\nname = "a" b\n', "the whole value; remove them", "[node]\nname = a b\n"),
+    ("[shuffle]\nmemory_budget = 256MB\n", "write one of these instead",
      "[shuffle]\nmemory_budget = 256MiB\n"),
     ("[shuffle]\nmemory_budget = 256MB\n", "or 256000000 bytes",
      "[shuffle]\nmemory_budget = 256000000\n"),
-    ("[node]\nname = a ; b\n", "write comments on a line of their own", "[node]\n; b\nname = a\n"),
+    ("[node]\nname = a ; b\n", "put comments on their own line", "[node]\n; b\nname = a\n"),
     ("[gossip]\nintervall = 1s\n", "the nearest is gossip.interval", "[gossip]\ninterval = 1s\n"),
     ("[gossip]\ninterval = 1\n", "as in 1s", "[gossip]\ninterval = 1s\n"),
-    ("[node]\ndata_dir = {dir}/a/b\n", "make that first", "[node]\ndata_dir = {dir}/b\n"),
+    ("[node]\ndata_dir = {dir}/a/b\n", "create the parent first", "[node]\ndata_dir = {dir}/b\n"),
     ("[node]\ndata_dir = /dev/null\n", "Not a directory", "[node]\ndata_dir = {dir}\n"),
-    ("[shuffle]\nbind = 127.0.0.1:7743\n", "each needs a port of its own",
+    ("[shuffle]\nbind = 127.0.0.1:7743\n", "give each a different port",
      "[shuffle]\nbind = 127.0.0.1:7743\n[admin]\nbind = 127.0.0.1:7744\n"),
-    ("[node]\nsocket_group = no-such\n", "set the group's number", "[node]\nsocket_group = 1\n"),
+    ("[node]\nsocket_group = no-such\n", "use a group number", "[node]\nsocket_group = 1\n"),
     ("[gossip]\nbind = 0.0.0.0:7741\n[shuffle]\nbind = 0.0.0.0:7742\n",
-     "allow it with security.insecure = yes",
+     "allow unencrypted traffic with security.insecure = yes",
      "[gossip]\nbind = 0.0.0.0:7741\n[shuffle]\nbind = 0.0.0.0:7742\n[security]\ninsecure = yes\n"),
     ("[gossip]\nbind = 0.0.0.0:7741\n[shuffle]\nbind = 0.0.0.0:7742\n",
      '"weft keys gen > FILE"',
@@ -59,27 +59,36 @@ SETTINGS = (
 ELSEWHERE = (
     "open another one after the fork",  # client.c of c_test.py
     "bind to %s:%u",  # SETTINGS
-    "; start one with `weft run",  # Commands.test_no_node
-    ", or name its configuration with -c or $WEFT_CONFIG",
+    "choose another directory with --dir",  # dev_test.py
+    "use that cluster, or stop it first",  # dev_test.py
+    "this cluster another socket with -S PATH",  # dev_test.py
+    "stop it with `kill",  # dev_test.py
+    "unset it in the shell",  # dev_test.py
+    "choose another path with -S",  # dev_test.py
+    "seconds; see %s",  # names a log file
+    "write [name] on a line of its own",  # ini_test.c
+    "use 1 to 64 of the characters",  # cli_test.c
+    "; start %s with `weft run",  # Commands.test_no_node
+    ", or select a running node's configuration file with -c or $WEFT_CONFIG",
     "add -S %s",  # OtherUsers.test_a_machine_with_the_service
     "; as root, run %s%lu %s",  # OtherUsers.test_a_directory_of_root
     "; try ",  # Records.test_files_that_are_no_lines
     "churn: restart %",  # an event of a simulation
-    "can be read by every user: run chmod o-r on it",  # Configurations
-    "allow 64 KiB of it (ulimit -l",  # tests/package/life
-    "accepts no more connections now: try again",  # operator_test.py
+    "can be read by every user; run chmod o-r on it",  # Configurations
+    "allow 64 KiB of locked memory (ulimit -l",  # tests/package/life
+    "is not accepting more connections at the moment; try again",  # operator_test.py
     "raise it (ulimit -u",  # service_test.py
     "use a connection for each",  # every call in cluster.py has its own
     "run this release of Weft there",  # interop/
     "set gossip.advertise and shuffle.advertise of each to an address of its own",  # members_test.py
-    "needs a node of the same release: restart the node",  # commit_upgrade_test.py
+    "too old for --commit-to; restart the node",  # commit_upgrade_test.py
     "before restarting, move any hidden files from",  # cmd_recv_test.c
     "send them to different stages",  # commit_files_test.py
-    "is damaged, or was not written for batches: move it away",  # batches_test.py
+    "is damaged or is not a batch file; move it away",  # batches_test.py
     "rename it to %s if its records are missing, or remove it",  # batches_test.py
-    "for a new run, start again without the file",  # continued_runs_test.py
-    "but not its lines before the error, and start again",  # spool_test.py
-    "the file keys is damaged: copy that of another node",  # keys_test.py
+    "to start a new job instead, stop this command and delete",  # continued_runs_test.py
+    "without changing the lines before the error, and run the command again",  # spool_test.py
+    "in node.data_dir is damaged; copy it from another node",  # keys_test.py
     "set the same number on all nodes",  # health_test.py
     "make sure that no other command sends its files",  # spool_test.py
     "run the command again to resume them",  # spool_test.py
@@ -93,7 +102,12 @@ ELSEWHERE = (
     "use another --name, or run: weft forget source",  # name_table_test.py
     "cannot remove names; upgrade it first",  # name_table_test.py
     "start a sink and send again",  # commit_limits_test.c
-    "the system has no random numbers: give --seed N",  # sim_test.py
+    "from the system; specify one with --seed N",  # sim_test.py
+    "; start one with: weft recv",  # messages_test.py
+    "start it again with its node.data_dir",  # messages_test.py
+    "stop it first, or if it has exited",  # name_table_test.py
+    "lost its commit history; start again with a new directory",  # batches_test.py
+    "stop the sinks of another stage",  # commit_limits_test.c
     "for the local socket: %s; set node.socket",  # as Starts.test_a_taken_path
 )
 
@@ -146,28 +160,28 @@ class Configurations(Advice):
 
     def test_a_variable_and_its_file(self):
         both = {"WEFT_NODE_NAME": "a", "WEFT_NODE_NAME_FILE": self.path("name", "b\n")}
-        self.assertIn("unset one of them", weft("check-config", env=both)[1])
+        self.assertIn("unset one of the two variables", weft("check-config", env=both)[1])
         for name in both:
             self.assertIn(RIGHT, weft("check-config", env={name: both[name]})[1])
 
     def test_text_in_another_encoding(self):
         path = self.path("w.ini")
-        for encoding, advice in (("latin-1", "save the file in that encoding"),
+        for encoding, advice in (("latin-1", "save the file as UTF-8"),
                                  ("utf-16", "save it as UTF-8"), ("utf-8", RIGHT)):
             with open(path, "w", encoding=encoding) as f:
                 f.write("[node]\nname = Zürich\n")
             self.assertIn(advice, weft("check-config", path)[1])
         name = b"node.name=Z\xfcrich"
-        self.assertIn("write it in that encoding", weft("check-config", "-s", name)[1])
+        self.assertIn("is not valid UTF-8", weft("check-config", "-s", name)[1])
         name = name.decode("latin-1").encode()
         self.assertIn(RIGHT, weft("check-config", "-s", name)[1])
 
     def test_flags_that_exclude_each_other(self):
         seed = ["sim", self.path("s.ini", "[scenario]\nnodes = 2\nduration = 1s\n"), "--seed"]
         for before, advice, after in (
-                (["check-config", "--show", "-o", "json"], "leave --output away",
+                (["check-config", "--show", "-o", "json"], "does not support --output json",
                  ["check-config", "--show"]),
-                ([*seed, str(2**64 - 1), "--runs", "2"], "give a smaller --seed",
+                ([*seed, str(2**64 - 1), "--runs", "2"], "use a smaller --seed",
                  [*seed, str(2**64 - 9), "--runs", "2"])):
             code, said = weft(*before)
             self.assertEqual((code, advice in said), (USAGE, True), said)
@@ -176,7 +190,7 @@ class Configurations(Advice):
     def test_more_settings_than_flags(self):
         many = ["-s", "node.id=1"] * 65
         said = weft("check-config", *many)[1]
-        self.assertIn("put the rest into a file", said)
+        self.assertIn("put the other settings in a configuration file", said)
         path = self.path("w.ini", "[node]\nid = 1\n")
         self.assertIn(RIGHT, weft("check-config", path, *many[:128])[1])
 
@@ -184,11 +198,11 @@ class Configurations(Advice):
         key, token = self.path("weft.key", ""), self.path("admin.token", "short\n")
         settings = ["-s", f"security.key_file={key}", "-s", f"admin.token_file={token}"]
         said = weft("check-config", *settings)[1]
-        self.assertIn('make one with "weft keys gen"', said)
-        self.assertIn("has no token: write one of", said)
+        self.assertIn('create one with "weft keys gen"', said)
+        self.assertIn('create one with "openssl rand -hex 32"', said)
         shell(f"$weft keys gen > {key}; openssl rand -hex 32 > {token}; chmod 644 {key} {token}")
         said = weft("check-config", *settings)[1]
-        commands = re.findall(r'"([^"]+)" can be read by every user: run (chmod \S+) on it', said)
+        commands = re.findall(r'"([^"]+)" can be read by every user; run (chmod \S+) on it', said)
         self.assertEqual([file for file, _ in commands], [key, token])
         for file, command in commands:
             shell(f"{command} {file}")
@@ -231,7 +245,8 @@ class Starts(Advice):
                 if kind == socket.SOCK_STREAM:
                     s.listen()
                 node = self.cluster.node(1, **{key: "127.0.0.1:%d" % s.getsockname()[1]})
-                self.fails_to_start(node, "set another port, or end what has this one")
+                self.fails_to_start(node, "stop the program that uses this port, or set another "
+                                          "port")
             node.start()  # that has ended
             node.end()
             node.settings[key] = f"127.0.0.1:{free_port()}"
@@ -245,10 +260,10 @@ class Starts(Advice):
         second = self.cluster.node(2)
         del second.settings["admin.bind"]  # at least the second finds 7743 taken
         second.start()
-        self.assertIn("set admin.bind to another port, or to nothing", second.log())
+        self.assertIn("set admin.bind to another port, or to an empty value", second.log())
         for value in ("127.0.0.1:0", ""):
             node = self.cluster.node(3, **{"admin.bind": value}).start()
-            self.assertNotIn("is taken", node.log())
+            self.assertNotIn("is in use", node.log())
             self.assertEqual("admin HTTP at" in node.log(), value != "")
             node.end()
 
@@ -258,7 +273,7 @@ class Starts(Advice):
         os.mkdir(directory)
         for path in (first.socket, self.path("a-file", ""), directory):
             node = self.cluster.node(2, **{"node.socket": path})
-            self.fails_to_start(node, "set [node] socket")
+            self.fails_to_start(node, "set node.socket to another path")
             node.settings["node.socket"] = node.socket
             node.start().end()
 
@@ -285,20 +300,21 @@ class Starts(Advice):
     def test_an_id_and_a_cluster_name(self):
         first = self.cluster.node(1, **{"cluster.name": "loom"}).start()
         second = self.cluster.node(1, **{"cluster.name": "loom"})
-        self.fails_to_start(second, "is at " + first.gossip_addr() + " already: set [node] id")
+        self.fails_to_start(second, "the node at " + first.gossip_addr() +
+                            "; set node.id to an unused number")
         second.settings["node.id"] = 2
         second.start()
         agree([first, second], [1, 2])
         lonely = self.cluster.node(1, seeds=[], **{"cluster.name": "loom"}).start()
         seeds = [node.gossip_addr() for node in (first, second, lonely)]  # more than live nodes
         self.cluster.node(4, seeds=seeds, **{"cluster.name": "loom"}).start()
-        wait_until("it is told", lambda: "set [node] id of one of them" in lonely.log())
+        wait_until("it is told", lambda: "set node.id of one of them" in lonely.log())
         lonely.end()
         lonely.settings["node.id"], lonely.seeds = 5, [first.gossip_addr()]
         lonely.start()
         agree([first, second, lonely], [1, 2, 4, 5])
         third = self.cluster.node(3).start()
-        wait_until("it is told", lambda: "set [cluster] name" in third.log())
+        wait_until("it is told", lambda: "set cluster.name" in third.log())
         third.stop()
         third.settings["cluster.name"] = "loom"
         third.start()
@@ -310,8 +326,8 @@ class Starts(Advice):
         second = self.cluster.node(2, **{"gossip.advertise": at}).start()
         agree([first, second], [1, 2])  # its own datagrams are answered
         wait_until("it is unhealthy", lambda: second.call("health")[0] == NO)
-        advice = (f"reaches this one at {at}, which it advertises: "
-                  "set gossip.advertise to an address at which they do")
+        advice = (f"cannot reach this node at its advertised address {at}; set gossip.advertise to "
+                  "an address that they can reach")
         self.assertIn(advice, second.run("info").stdout.decode())
         wait_until("the log says so", lambda: advice in second.log())
         second.stop()
@@ -327,8 +343,8 @@ class Starts(Advice):
         second = self.cluster.node(2, **{"shuffle.advertise": at}).start()
         agree([first, second], [1, 2])
         wait_until("it is unhealthy", lambda: second.call("health")[0] == NO, timeout=90)
-        self.assertIn(f"connects to this one at {at}, which it advertises: "
-                      "set shuffle.advertise to an address at which they can", second.log())
+        self.assertIn(f"cannot connect to this node at its advertised address {at}; set "
+                      "shuffle.advertise to an address that they can reach", second.log())
         self.works(first, "health")
         second.stop()
         second.settings.update({"shuffle.bind": at, "shuffle.advertise": at})
@@ -343,7 +359,7 @@ class Starts(Advice):
         node = self.cluster.node(1, launcher=["env", f"WEFT_CONFIG={path}"]).start()
         self.path("w.ini", "[log]\nlevel = error\n")
         node.signal(signal.SIGHUP)
-        wait_until("it is told", lambda: "restart to change them" in node.log())
+        wait_until("it is told", lambda: "restart the node to apply changes" in node.log())
         node.stop()
         os.unlink(node.log_path)
         node.start()
@@ -363,7 +379,7 @@ class Commands(Advice):
             self.works(node, *right)
         self.refused(node, "add --raw, or choose another stage", "recv", "laminar",
                      "--timeout", "100ms")
-        self.refused(node, "are the node's own: take another name", "kv", "set", "weft:x", "y")
+        self.refused(node, "own KV entries; choose another name", "kv", "set", "weft:x", "y")
         self.works(node, "kv", "set", "x", "y")
 
     def test_no_node(self):
@@ -393,7 +409,7 @@ class Commands(Advice):
         a, b = self.cluster.start(2)
         b.set("colour", "madder")
         wait_until("the key arrives", lambda: a.get("colour", 2))
-        said = self.refused(a, "ask with --node", "kv", "get", "colour")
+        said = self.refused(a, "read it with --node", "kv", "get", "colour")
         self.assertEqual(self.works(a, "kv", "get", "colour", *re.findall(r"--node \d+", said)[0]
                                     .split()), "madder\n")
         self.refused(a, "see weft members", "info", "--node", "9")
@@ -414,7 +430,7 @@ class Commands(Advice):
             s.sendall((5 + len(text)).to_bytes(4, "big") + b"\x40\1\0\0\0" + text)
             s.recv(1)
             programs.append(s)
-        self.refused(node, "end one first", "recv", "words", "--timeout", "5s")
+        self.refused(node, "stop one first", "recv", "words", "--timeout", "5s")
         for program in programs[:2]:  # for a sink and a source
             program.close()
         sink = self.spawn(node, "recv", "words")
@@ -436,7 +452,7 @@ class Commands(Advice):
             for resource in re.findall(r"(/v1/(?:info|members|stages|checkpoints|kv))\b", f.read()):
                 self.assertEqual(ask(node, "GET", resource).status, 200)
         answer = ask(node, "POST", "/v1/members", b"")
-        self.assertIn("this resource has other methods: see the header Allow", answer.text)
+        self.assertIn("this method is not allowed here; see the Allow header", answer.text)
         for method in answer.headers["Allow"].split(", "):
             self.assertEqual(ask(node, method, "/v1/members").status, 200)
 
@@ -537,7 +553,7 @@ class Records(Advice):
     def test_records_for_another_kind_of_node(self):
         node = self.cluster.node(1).start()
         record = bytes(4) + (4).to_bytes(4, "little") + b"loom"
-        self.refused(node, "send to another stage, which it receives", "send", "laminar", "--raw",
+        self.refused(node, "LaminarDB servers; send to another stage", "send", "laminar", "--raw",
                      "--to", "1", input=record)
         self.assertEqual(self.flows(node, "words", input=b"loom\n"), b"loom\n")
 
@@ -545,7 +561,7 @@ class Records(Advice):
         node = self.cluster.node(1).start()
         long = b"a" * 17_000_000 + b"\nloom\n"
         sink = self.spawn(node, "recv", "words")
-        self.refused(node, "--skip-long leaves such lines out", "send", "words", input=long)
+        self.refused(node, "use --skip-long to skip such lines", "send", "words", input=long)
         sink.wait(30)
         self.assertEqual(self.flows(node, "words", "--skip-long", input=long), b"loom\n")
 
@@ -553,8 +569,9 @@ class Records(Advice):
         node = self.cluster.node(1).start()
         key = ["--csv", "--key-field", "city"]
         for row, advice, flags, after in (
-                ('10,5,Ulm', "put a field that contains delimiters into quotes", [], '"10,5",Ulm'),
-                ('"12 pipe,Ulm\n7" hose,Ulm', "and write a quote in it twice", [],
+                ('10,5,Ulm', "put quotes around a field that contains "
+                             "delimiters", [], '"10,5",Ulm'),
+                ('"12 pipe,Ulm\n7" hose,Ulm', "and double any quote inside it", [],
                  '"""12 pipe",Ulm\n"7"" hose",Ulm'),
                 (r'"12\" x, y",Ulm', "add --escape '\\'", ["--escape", "\\"], r'"12\" x, y",Ulm')):
             with self.subTest(row):
@@ -570,9 +587,9 @@ class Records(Advice):
                      "sep=;\nid;city\n1;Ulm\n", "# made by x\nid\tcity\n1\tUlm\n"):
             with self.subTest(text):
                 table = self.path("t.csv", text)
-                said = self.refused(node, "; it is read right with", "send", "words", table,
+                said = self.refused(node, "; to read this file, add", "send", "words", table,
                                     "--csv", "--key-field", "city")
-                flags = said.split("; it is read right with ")[1]
+                flags = said.split("; to read this file, add ")[1]
                 sink = self.spawn(node, "recv", "words")
                 shell(f"$weft send words {table} --csv --key-field city -S {node.socket} {flags}")
                 self.assertEqual(sink.communicate(timeout=30)[0].decode(),
@@ -585,7 +602,7 @@ class Records(Advice):
         self.refused(node, "send it to another stage", "send", "words", a, b, *key)
         number = ["send", "words", a, b, "--csv", "--key-field", "2"]
         sink = self.spawn(node, "recv", "words")
-        self.assertIn(b"b.csv begins with the fields of the first file in another order",
+        self.assertIn(b"b.csv begins with the same fields as the first file, in a different order",
                       node.run(*number).stderr)
         sink.wait(30)
         self.refused(node, "send it to another stage", *number, "--header")
@@ -614,7 +631,7 @@ class Records(Advice):
         recv = ["recv", "words", "--commit-to", self.path("files"), "--sources"]
         first = self.spawn(node, *recv, "2")
         wait_until("it has a sink", lambda: node.info()["stages"])
-        self.refused(node, "another number of sources: use the same for all", *recv, "1")
+        self.refused(node, "a different number of sources; use the same for all", *recv, "1")
         second = self.spawn(node, *recv, "2")
         for name in ("one", "two"):
             self.works(node, "send", "words", self.path(name, "loom\n"), "--name", name)
@@ -626,7 +643,7 @@ class Keys(Advice):
         node = self.cluster.start(1)[0]
         first = self.spawn(node, "recv", "words", "--workers", "2")
         wait_until("it has a sink", lambda: node.info()["stages"])
-        self.refused(node, "another number of workers: use the same for all", "recv", "words")
+        self.refused(node, "a different number of workers; use the same for all", "recv", "words")
         second = self.spawn(node, "recv", "words", "--workers", "2")
         self.works(node, "send", "words", self.path("words", "loom\n"))
         self.assertEqual((first.wait(30), second.wait(30)), (0, 0))
@@ -676,7 +693,8 @@ class Keys(Advice):
         b.stop()
         b.start()
         agree([a, b], [1, 2])
-        self.refused(a, "node 2 (n2) has no data_dir to store keys in: set node.data_dir there",
+        self.refused(a, "node 2 (n2) has no data directory to store cluster keys in; set "
+                        "node.data_dir there",
                      "keys", "rotate")
         b.stop()
         b.settings["node.data_dir"] = self.path("data2")
@@ -687,7 +705,8 @@ class Keys(Advice):
     def test_a_disk_that_takes_no_keys(self):
         a, _ = self.start_keyed(2, self.key_file())
         os.mkdir(self.path("data2/keys.new"))  # where the next keys are written
-        self.refused(a, "the time is up: repeat the command", "keys", "rotate", "--timeout", "1s")
+        self.refused(a, "; repeat the command when that is "
+                        "resolved", "keys", "rotate", "--timeout", "1s")
         os.rmdir(self.path("data2/keys.new"))
         self.works(a, "keys", "rotate")
         self.assertEqual(len(a.call("keys")[1]), 1)
@@ -705,7 +724,7 @@ class Keys(Advice):
         (old,) = [k["fingerprint"] for k in plain.call("keys")[1] if k["fingerprint"] != added]
         self.refused(plain, "see weft keys list", "keys", "use", "madder")
         self.assertIn(added, self.works(plain, "keys", "list"))
-        self.refused(plain, "use another one first", "keys", "remove", old)
+        self.refused(plain, "use another key first", "keys", "remove", old)
         self.works(plain, "keys", "use", added)
         self.works(plain, "keys", "remove", old)
         self.refused(plain, "add it first", "keys", "use", old)
@@ -719,11 +738,27 @@ class Keys(Advice):
         self.assertEqual(len(plain.call("keys")[1]), 1)
 
 
+class Directories(Advice):
+    def test_files_of_another_cluster(self):
+        node = self.cluster.node(1, **{"node.data_dir": self.path("data")}).start()
+        os.mkdir(self.path("old"))
+        for epoch in range(1, 200):
+            self.path(f"old/words-{epoch:012}-1", "earlier\n")
+        sink = self.spawn(node, "recv", "words", "--commit-to", self.path("old"))
+        source = self.spawn(node, "send", "words", self.path("input", "loom\n"))
+        self.assertEqual(sink.wait(30), NO)
+        self.assertIn("another cluster may have written; choose another directory",
+                      sink.stderr.read().decode())
+        source.kill()
+        self.spawn(node, "recv", "words", "--commit-to", self.path("new"), "--follow")
+        self.works(node, "send", "words", self.path("input"))
+
+
 class Collected(unittest.TestCase):
     """Every message of the sources that tells its reader to do something."""
 
     VERBS = ("add allow bind call choose copy end give leave make move name open put raise read "
-             "remove repeat restart run save see send set start take try unset upgrade use "
+             "remove repeat restart run save see send set start stop take try unset upgrade use "
              "write").split()
     LITERALS = re.compile(r'"(?:[^"\\\n]|\\.)*"(?:\s*(?:PRI\w+|[A-Z_]{4,})?\s*"(?:[^"\\\n]|\\.)*")*')
 
@@ -776,7 +811,7 @@ class OtherUsers(Advice):
         closed = self.path("closed")
         os.mkdir(closed, 0o700)
         node.settings["security.key_file"] = shutil.copy(key, closed)
-        self.fails_to_start(node, "move it to another one")
+        self.fails_to_start(node, "move it to another directory")
         node.settings["security.key_file"] = key
         node.start()
 
@@ -797,8 +832,9 @@ class OtherUsers(Advice):
         node = self.service(**{"security.key_file": key})
         node.launcher = [w.replace(str(OWNER), str(DYNAMIC)) for w in node.launcher]
         os.chown(node.dir, DYNAMIC, DYNAMIC)
-        self.fails_to_start(node, "move it to /etc/credstore, a key as weft.key and a token as "
-                                  "weft.token, and remove this setting")
+        self.fails_to_start(node, "move the file to /etc/credstore/weft.key (for a cluster key) or "
+                                  "/etc/credstore/weft.token (for a token), and remove this "
+                                  "setting")
         os.mkdir(credentials)  # where systemd puts what is in /etc/credstore
         shutil.move(key, f"{credentials}/weft.key")
         self.path("credentials/weft.token", "0123456789abcdef\n")
@@ -852,12 +888,12 @@ class OtherUsers(Advice):
         os.mkdir(usual, 0o755)
         node = self.service(**{"node.socket": ""})
         node.launcher = ["env", "-u", "XDG_RUNTIME_DIR", *node.launcher]
-        self.fails_to_start(node, "remove it, or set node.socket")
+        self.fails_to_start(node, "remove the directory, or set node.socket")
         os.rmdir(usual)
         socket_path, node.socket = node.socket, f"{usual}/weft.sock"
         node.start().stop()
         node.launcher = ["env", "XDG_RUNTIME_DIR=/tmp/" + "a" * 100, *node.launcher[3:]]
-        self.fails_to_start(node, "set node.socket to a shorter one")
+        self.fails_to_start(node, "set node.socket to a shorter path")
         node.settings["node.socket"] = node.socket = socket_path
         node.start().stop()
 
@@ -865,8 +901,12 @@ class OtherUsers(Advice):
         node.settings["node.socket_group"] = OWNER
         node.start()
         friend = ["setpriv", "--reuid", "45672", "--regid", str(OWNER), "--clear-groups"]
-        self.assertIn("open it, or set node.socket", node.log())
+        self.assertIn("give them access, or set node.socket", node.log())
         os.chmod(node.dir, 0o711)
+        stranger = [word.replace(str(OWNER), "45672") for word in friend]
+        said = subprocess.run([*stranger, *node.command("health")], check=False, timeout=30,
+                              capture_output=True).stderr.decode()
+        self.assertIn("run this as the node's user, as a member of its node.socket_group", said)
         health = subprocess.run([*friend, *node.command("health")], check=False, timeout=30)
         self.assertEqual(health.returncode, DONE)
 

@@ -21,7 +21,8 @@ from support.programs import DONE, FAST, NO, Stories, joined, number
 
 SUSPEND = os.environ.get("SUSPEND")
 BACK = "back"  # the stage that flows from the sleeper
-BURIED = re.compile(r"node 2 was declared dead: of ([\d,]+) records of \S+, ([\d,]+) were confirmed")
+BURIED = re.compile(r"node 2 was declared dead: its sink received ([\d,]+) records of \S+ and "
+                    r"confirmed ([\d,]+)")
 
 
 class Flowing:
@@ -153,7 +154,7 @@ class Asleep(ClusterTest, Stories):
         for node in (a, b, c):
             self.assertGreater(self.generation(node, 2), before)
         self.assertEqual(len(a.json("members")), 3)
-        self.assertIn("joins anew", b.log())
+        self.assertIn("rejoining the cluster", b.log())
         self.check_healthy([a, b, c])
         wait_until("its keys went along", lambda: a.get("colour", 2) == "madder")
         self.check_carries(a, b)
@@ -169,7 +170,7 @@ class Asleep(ClusterTest, Stories):
         self.sleep([b], 0)
         wait_until("it is missed", lambda: a.live() == c.live() == [1, 2])
         self.wake([b])
-        wait_until("it joins anew", lambda: self.generation(a, 3) > before)
+        wait_until("it rejoins", lambda: self.generation(a, 3) > before)
         agree([a, b, c], [1, 2, 3])
         self.assertEqual(self.generation(b, 3), self.generation(a, 3))
         with open(f"{b.dir}/data/identity", encoding="ascii") as f:
@@ -197,7 +198,7 @@ class Asleep(ClusterTest, Stories):
         with open(clock, "r+b") as file:
             file.write(struct.pack("=q", round((time.monotonic() - start) * 1000)))
         self.wake([b])
-        wait_until("it joins anew", lambda: self.generation(a, 3) > before)
+        wait_until("it rejoins", lambda: self.generation(a, 3) > before)
         agree([a, b, c], [1, 2, 3])
 
     def test_it_sleeps_again_and_again(self):
@@ -207,7 +208,7 @@ class Asleep(ClusterTest, Stories):
             self.sleep([b], 0)
             wait_until("it is missed", lambda: a.live() == c.live() == [1, 3])
             self.wake([b])
-            wait_until("it joins anew", lambda: self.generation(a, 2) > latest)
+            wait_until("it rejoins", lambda: self.generation(a, 2) > latest)
             latest = self.generation(a, 2)
             agree([a, b, c], [1, 2, 3])
             self.check_healthy([b])

@@ -99,7 +99,8 @@ class Asking(Shared):
         result = self.nodes[2].run("barrier", "--timeout", "300ms")
         self.assertLess(time.monotonic() - start, ALIGN_S)
         self.assertEqual(result.returncode, UNKNOWN, result)
-        self.assertIn("the checkpoint has not ended: 300ms has passed", result.stderr.decode())
+        self.assertIn("the checkpoint has not finished (timed out after "
+                      "300ms)", result.stderr.decode())
         sink.process.send_signal(signal.SIGCONT)
         wait_until("it ends", lambda: self.latest(self.nodes[2])["outcome"] == "committed")
 
@@ -273,14 +274,15 @@ class OneAndFive(ClusterTest, Barriers):
         node = self.cluster.node(1, seeds=[f"127.0.0.1:{free_port()}"], **FAST).start()
         result = node.run("barrier", "--timeout", "500ms")
         self.assertEqual(result.returncode, UNKNOWN, result)
-        self.assertIn("the checkpoint has not ended: 500ms has passed", result.stderr.decode())
+        self.assertIn("the checkpoint has not finished (timed out after "
+                      "500ms)", result.stderr.decode())
 
     def test_half_of_the_expected_commit_nothing(self):
         settings = {**FAST, "checkpoint.expect": 3}
         (first,) = self.cluster.start(1, **settings)
         result = first.run("barrier", "-o", "json")
         self.assertEqual(result.returncode, UNKNOWN, result)
-        self.assertIn("1 of 3 expected members is here", result.stderr.decode())
+        self.assertIn("only 1 of 3 expected nodes is live", result.stderr.decode())
         second = self.cluster.node(2, **settings).start()
         agree([first, second], [1, 2])
         self.assertEqual(self.barrier(second)["participants"], ["1", "2"])
@@ -325,7 +327,7 @@ class Sick(ClusterTest, Barriers):
         self.assertEqual(member["failed_epochs"], failed)
         self.assertEqual(a.info()["checkpoint"]["suspended"], ["3"])
         self.assertIn("suspended", a.run("members").stdout.decode())
-        self.assertIn("node 3 is left out", a.log())
+        self.assertIn("node 3 is suspended", a.log())
         c.signal(signal.SIGCONT)
         self.barrier(a)  # it probes
         wait_until("it is back", lambda: not a.members()["3"]["suspended"])
@@ -509,7 +511,7 @@ class Kept(ClusterTest, Barriers):
         follower, epoch, settings = self.leader_dies(False, **self.kept_on_disk())
         leader = self.back(follower, settings)
         self.assertEqual(self.becomes(follower, epoch, "aborted")["reason"],
-                         "its leader has started anew, and had not committed it")
+                         "its leader restarted before committing it")
         self.assertGreater(int(self.barrier(leader)["epoch"]), int(epoch))
 
     def test_without_a_disk_it_stays_unknown(self):

@@ -113,9 +113,10 @@ class RoomOfBatches(Room):
         """A source without a name has ended before, and still counts."""
         program = self.start(2, MAX_BYTES, self.path("batches"))
         self.assertEqual(self.send(self.nodes[1], b"first\n").returncode, DONE)
-        source = self.send_until("the sink is detached: its batches have reached their limit of")
+        source = self.send_until("the sink is detached, because its unprocessed batches have "
+                                 "reached the limit of")
         self.send_part(source)
-        wait_until("the source's node says why", lambda: b"waits for a sink that replaces the one"
+        wait_until("the source's node says why", lambda: b"waiting for a new sink: the sink on node"
                    in self.nodes[2].run("info").stdout)
         self.assertLessEqual(size_of(self.path("batches")), MAX_BYTES + PART_BYTES)
         self.go_on()
@@ -143,7 +144,8 @@ class RoomOfBatches(Room):
         """The sink goes on when another file is removed, while the program is still busy."""
         disk = self.path("disk")
         program = self.start(1, 2**30, f"{disk}/batches", self.on_small_disk(disk, MAX_BYTES))
-        source = self.send_until(f"the sink is detached: the disk of {disk}/batches is full")
+        source = self.send_until("the sink is detached, because the disk that holds "
+                                 f"{disk}/batches is full")
         os.unlink(f"/proc/{program.pid}/root{disk}/filler")
         wait_until("all is committed", lambda: self.committed() == len(self.sent), timeout=90)
         self.go_on()
@@ -171,7 +173,8 @@ class RoomOfPipes(Room):
         max_bytes = 3 * (PART_BYTES + 1000)
         pipe = self.pipe(1, "cat", flags=["--max-bytes", str(max_bytes)])
         source = self.send_until(
-            f"cat waits: its output for {self.stage()}.out has reached 20.5 KiB, a third of")
+            f"cat is paused, because its unsent output for {self.stage()}.out has reached 20.5 "
+            "KiB, a third of")
         self.send_until("the sink is detached", source)
         self.assertLessEqual(size_of(self.path("pipe1")), max_bytes + PART_BYTES)
         self.check_end(source, pipe)
@@ -182,7 +185,7 @@ class RoomOfPipes(Room):
         source.process.kill()
         self.nodes[2].kill()
         self.sink(2, self.dirs[0])
-        wait_until("it says so", lambda: self.says("has ended while the sink was detached"), 60)
+        wait_until("it says so", lambda: self.says("finished while the sink was detached"), 60)
 
     def test_program_runs_again_when_the_disk_has_room(self):
         disk = self.path("pipe1")
@@ -191,7 +194,8 @@ class RoomOfPipes(Room):
         command, node.command = node.command, lambda *args: [*launcher, *command(*args)]
         pipe = self.pipe(1, "cat")
         node.command = command
-        source = self.send_until("cannot write the output of cat: No space left on device; it runs")
+        source = self.send_until("cannot write the output of cat: No space left on device; "
+                                 "retrying")
         os.unlink(f"/proc/{pipe.process.pid}/root{disk}/filler")
         self.check_end(source, pipe)
 

@@ -190,7 +190,7 @@ class Loops(Batches):
             found += batch
         self.assertEqual(sorted(found), sorted(records))
         self.assertEqual(list(batches), [])
-        with self.assertRaisesRegex(weft.WeftError, "is counted, and was removed"):
+        with self.assertRaisesRegex(weft.WeftError, "was already processed and removed"):
             list(batch)
 
     def test_header_of_csv_records_is_no_record(self):
@@ -271,7 +271,7 @@ class Loops(Batches):
 
     def test_loop_goes_on_after_a_timeout(self):
         batches = self.batches(timeout=0.3)
-        with self.assertRaisesRegex(TimeoutError, "the next batch waits: "):
+        with self.assertRaisesRegex(TimeoutError, "timed out before the next batch: "):
             next(batches)
         batches.timeout = 30
         self.send(b"one")
@@ -326,7 +326,7 @@ class Loops(Batches):
         batches = self.batches(sources=0)
         self.send(b"one")
         next(batches)
-        with self.assertRaisesRegex(weft.WeftError, "another program reads the batches"):
+        with self.assertRaisesRegex(weft.WeftError, "another program is reading the batches"):
             next(self.batches(number=2))
 
     def test_child_does_not_keep_the_directory(self):
@@ -439,12 +439,17 @@ class Languages(Batches):
 
 class Failures(Batches):
     def test_cluster_that_counts_from_1_again_is_noticed(self):
-        with self.assertRaisesRegex(weft.StreamError, "batches up to 500 were counted, and the "
-                                    r"latest epoch is \d+: the cluster has lost its state"):
+        with self.assertRaisesRegex(weft.StreamError, r"batches up to 500 were already processed, "
+                                                      r"but the cluster is only at epoch \d+, so "
+                                                      r"it has lost its commit history"):
             next(self.batches(after=500))
         with open(os.path.join(self.cluster.dir, "results.last"), "w", encoding="ascii") as file:
             file.write("500 0")
-        self.assertIn("the cluster has lost its state", self.run_c())
+        self.assertIn("it has lost its commit history", self.run_c())
+        self.directory += ".new"
+        batches = self.batches(after=0)
+        self.send(b"a")
+        self.assertEqual(list(next(batches)), [b"a"])
 
     def test_failed_write_is_reported_after_the_batches_before(self):
         """The size of files is limited."""
@@ -494,10 +499,10 @@ class Failures(Batches):
         with open(name, "w", encoding="ascii") as file:
             file.write("1,a,1\n")
         batches = self.batches()
-        with self.assertRaisesRegex(weft.WeftError, f"{name} is damaged, or was not written for"):
+        with self.assertRaisesRegex(weft.WeftError, f"{name} is damaged or is not a batch file"):
             list(next(batches))
         batches.close()
-        self.assertIn(f"{name} is damaged, or was not written for batches: move it away",
+        self.assertIn(f"{name} is damaged or is not a batch file; move it away",
                       self.run_c())
         os.rename(name, name + ".old")
         batches = self.batches()

@@ -120,7 +120,7 @@ class CLibrary(SharedClusterTest):
         wait_until("the source waits", lambda: len(source.lines()) == 2)
         state, sent = source.lines()[0].split()
         self.assertEqual((state, source.lines()[1]),
-                         ("full", "the sinks have not taken the records yet"))
+                         ("full", "the sinks have not accepted the records yet"))
         self.assertLess(memory_kib(source.process) - before_kib, MEMORY_KIB)
         sink.process.send_signal(signal.SIGCONT)
         self.assertEqual(source.wait()[-1], f"acknowledged {sent}")
@@ -134,7 +134,7 @@ class CLibrary(SharedClusterTest):
         wait_until("the records arrive", lambda: sink.lines("record") == ["one", "two"])
         source.write(b"\n")
         lines = source.wait()
-        self.assertIn("belongs to the process that has opened it", lines[0])
+        self.assertIn("belongs to the process that opened it", lines[0])
         self.assertEqual(lines[1:], ["acknowledged 2"])
         self.assertEqual(sink.wait()[-1], "record two")
 
@@ -161,7 +161,8 @@ class CLibrary(SharedClusterTest):
             '1 c:a b="<é>"', "", "end",
             "1 c:a=", '1 c:a b="<é>"', "", "end",
             '1 c:a b="<é>"', "", "1 c:a b=(null)",
-            'keys that begin with "node:" are the node\'s own: take another name',
+            'names that begin with "node:" are reserved for the node\'s own KV entries; choose '
+            'another name',
             'there is no command "nonsense"'])
 
     def test_examples_of_the_readmes_run_as_printed(self):
@@ -230,9 +231,11 @@ class CLibraryAtFailingNodes(ClusterTest):
         wait_until("the record arrives", lambda: sink.lines("record") == ["x"])
         for node in nodes:
             node.kill()
-        self.assertEqual(sink.wait(1)[-1], "error the node ended before the end of the input")
+        self.assertEqual(sink.wait(1)[-1], "error the node closed the connection before the end of "
+                                           "the input")
         self.assertEqual(source.wait(1)[-2:], [
-            "error the node ended before it had confirmed the 1 records sent", "acknowledged 0"])
+            "error the node closed the connection before confirming the 1 records that were sent; "
+            "some or all of them may have been delivered", "acknowledged 0"])
         nodes[0].start()
         sink = Program(self, nodes[0], "sink", "killed", 1)
         source = Program(self, nodes[0], "source", "killed", 1, 0)

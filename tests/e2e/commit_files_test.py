@@ -200,7 +200,7 @@ class CommittedFiles(Files):
         count = len(final_names(self.dirs[0]))
         self.commits(self.dirs[0], count + 2)
         sinks[1].process.send_signal(signal.SIGCONT)
-        wait_until("it attaches again", lambda: "attaches again" in sinks[1].said())
+        wait_until("it attaches again", lambda: "reattaching" in sinks[1].said())
         self.commits(self.dirs[1], len(final_names(self.dirs[1])))
         self.ends(flow, sinks)
         self.check(flow, self.dirs[:2])
@@ -363,7 +363,7 @@ class CsvFiles(Files):
         sent = self.send(self.nodes[1], b"id," + b"x" * 70_000 + b"\n1,2\n", "--csv",
                          "--key-field", "id")
         self.assertEqual(sent.returncode, DONE)
-        self.assertIn(b"the header has more than 64 KiB", sent.stderr)
+        self.assertIn(b"the header is larger than 64 KiB", sent.stderr)
 
     def test_records_that_are_sent_again_have_their_header(self):
         """The source is interrupted while the stage has no sink."""

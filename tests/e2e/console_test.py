@@ -56,10 +56,10 @@ class Console(ClusterTest, Stories):
         wrong = {"gossip.advertise": "127.0.0.1:9"}
         page = self.browse(port_of(
             self.cluster.node(3, **{"admin.bind": "127.0.0.1:0", **wrong}).start()))
-        page.wait_for("node 3 (n3) is not healthy: no other node reaches this one", "#verdict")
+        page.wait_for("node 3 (n3) is not healthy: other nodes cannot reach this node", "#verdict")
         for node in nodes:
             node.kill()
-        page.wait_for("node 3 (n3) is active alone: it has lost node 1 (n1), node 2 (n2)",
+        page.wait_for("node 3 (n3) is active alone: lost contact with node 1 (n1), node 2 (n2)",
                       "#verdict")
 
     def test_token_is_asked_for_if_there_is_one(self):
@@ -82,7 +82,7 @@ class Console(ClusterTest, Stories):
         page.wait_for("The only node is active")
         self.assertEqual(page.run("return sessionStorage.getItem('token')"), "of another page")
         nginx.close()
-        page.wait_for("The node of this page does not answer")
+        page.wait_for("The node that serves this page is not responding")
 
 
 if __name__ == "__main__":

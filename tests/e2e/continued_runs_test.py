@@ -127,16 +127,16 @@ class ContinuedFiles(Named):
     def test_advice_for_a_run_that_is_given_up(self):
         sink = self.sink(1, None, "--sources", "2")
         self.end_well(self.send_named(2, "first", FIRST))
-        self.assertNotIn("earlier run", sink.said())
+        self.assertNotIn("unfinished job", sink.said())
         self.kill(sink)
         sink = self.sink(1, None, "--sources", "2", "--quiet")
-        advice = "continues an earlier run, .* start again without the file (.*)\n"
+        advice = "resuming an unfinished job in .*, stop this command and delete (.*)\n"
         wait_until("it says so", lambda: re.search(advice, sink.said()))
         self.kill(sink)
         os.unlink(re.search(advice, sink.said())[1])
         sink = self.sink(1)
         self.end_well(self.send_named(3, "second", SECOND), sink)
-        self.assertNotIn("earlier run", sink.said())
+        self.assertNotIn("unfinished job", sink.said())
         self.check_files(self.dirs[0])
 
     def test_next_run_begins_anew(self):

@@ -38,7 +38,7 @@ class Health(ClusterTest):
         second.kill()
         wait_until("the first one is alone", lambda: first.live() == [1])
         self.assertEqual(self.verdicts(first), (True, True))
-        self.assertIn("it has lost node 2 (n2)", first.call("health")[1]["reason"])
+        self.assertIn("lost contact with node 2 (n2)", first.call("health")[1]["reason"])
 
     def test_other_number_of_vnodes_is_named(self):
         first = self.cluster.node(1).start()

@@ -350,7 +350,8 @@ class Hostile(ClusterTest):
         wait_until("the node leaves", lambda: "draining" in self.b.log())
         self.b.signal(signal.SIGTERM)
         self.assertEqual(self.b.process.wait(10), 1, self.b.log())
-        self.assertIn("ended by a signal before it had left", self.b.log())
+        self.assertIn("exiting on a second signal, without leaving the cluster "
+                      "cleanly", self.b.log())
 
 
 if __name__ == "__main__":

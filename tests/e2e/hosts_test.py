@@ -35,7 +35,7 @@ class Addresses(HostsTest):
         self.hosts.take_address(4)
         late = self.node(4)
         self.assertEqual(late.gossip_addr(), "127.0.0.1:7741")
-        self.assertIn("the node waits for an address", late.log())
+        self.assertIn("waiting for a better address", late.log())
         generation = late.info()["generation"]
         self.hosts.give_address(4)
         agree([*self.nodes, late], [1, 2, 3, 4])
@@ -68,7 +68,7 @@ class Addresses(HostsTest):
         self.hosts.add(4)
         self.hosts.take_address(4)
         late = self.node(4, wait=False, **{"gossip.bind": "10.77.0.4:7741"})
-        wait_until("it waits", lambda: "the node waits for an address" in late.log())
+        wait_until("it waits", lambda: "is not an address of this machine yet" in late.log())
         self.hosts.give_address(4)
         wait_until("node 4 answers", late.answers)
         agree([*self.nodes, late], [1, 2, 3, 4])
@@ -89,7 +89,7 @@ class Addresses(HostsTest):
         self.hosts.add_bridge(3)
         self.hosts.take_address(3)
         wait_until("another is told", lambda: c.gossip_addr() == "172.17.0.1:7741")
-        self.assertIn("this machine has lost the advertised address 10.77.0.3:7741", c.log())
+        self.assertIn("this machine no longer has the advertised address 10.77.0.3:7741", c.log())
         self.hosts.give_address(3)
         wait_until("it is told again", lambda: c.gossip_addr() == "10.77.0.3:7741")
         agree(self.nodes, [1, 2, 3])
@@ -191,7 +191,7 @@ class Cables(HostsTest):
             self.assertIn(b"node 1", said, program)
             self.assertIn(b"10.77.0.1:7742", said, program)
         told = a.run("barrier").stdout  # by the leader, or by another node
-        self.assertIn(b"no connection ", told)
+        self.assertIn(b"has not connected ", told)
         self.assertIn(b"10.77.0.1:7742", told)
 
 
@@ -203,7 +203,8 @@ class Firewalls(HostsTest):
             peer["direction"] == "in" for peer in a.info()["shuffle"]["peers"]))
         self.hosts.rules(1, "tcp dport 7742 drop")
         wait_until("it is unhealthy", lambda: a.call("health")[0] == 1, timeout=120)
-        self.assertIn("no other node connects to this one at 10.77.0.1:7742",
+        self.assertIn("other nodes cannot connect to this node at its advertised address "
+                      "10.77.0.1:7742",
                       a.call("health")[1]["reason"])
         self.assertEqual(b.call("health")[0], 0)
         self.hosts.rules(1)

@@ -120,7 +120,7 @@ class HttpAnswers(SharedClusterTest):
         self.assertEqual(ask(self.node, "GET", "/v1/info?node=2").json()["name"], "n2")
         self.assertEqual(self.node.json("info", "--node", "3")["id"], "3")
         answer = ask(self.node, "GET", "/v1/info?node=9")
-        self.assertIn("no node 9", answer.json()["error"])
+        self.assertIn("node 9 is not a known member", answer.json()["error"])
 
     def test_every_json_field_is_documented(self):
         def fields(value):
@@ -131,7 +131,7 @@ class HttpAnswers(SharedClusterTest):
                         yield from () if name == "dropped" else fields(part)
 
         self.node.call("barrier")
-        with open(os.path.join(ROOT, "docs", "local.md"), encoding="utf-8") as f:
+        with open(os.path.join(ROOT, "docs", "requests.md"), encoding="utf-8") as f:
             documented = set(re.findall(r"`(\w+)`", f.read()))
         for path in ("info", "members", "checkpoints"):
             found = set(fields(ask(self.node, "GET", f"/v1/{path}").json()))
@@ -370,7 +370,7 @@ class HttpSettings(ClusterTest):
             node = self.cluster.node(number)
             del node.settings["admin.bind"]
             both.append(node.start())
-        self.assertIn("no admin HTTP: 127.0.0.1:7743 is taken", both[1].log())
+        self.assertIn("HTTP API are off, because 127.0.0.1:7743 is in use", both[1].log())
 
     def test_node_without_libmicrohttpd_runs_and_names_it(self):
         if b"\nmusl " in subprocess.check_output([WEFT, "version", "--verbose"]):
@@ -382,7 +382,7 @@ class HttpSettings(ClusterTest):
         for _ in range(2):
             with self.assertRaises(ConnectionError):
                 ask(node, "GET", "/livez")
-        self.assertRegex(node.log(), "admin HTTP is off: .*libmicrohttpd")
+        self.assertRegex(node.log(), "the console and HTTP API are off: .*libmicrohttpd")
         self.assertEqual(node.info()["id"], "1")
 
     def test_token_file_as_people_save_it(self):
@@ -394,7 +394,8 @@ class HttpSettings(ClusterTest):
             node.end()
 
     def test_bad_token_file_is_named(self):
-        for text, mode, word in (("", 0o600, "no token"), ("short\n", 0o600, "no token"),
+        for text, mode, word in (("", 0o600, "not contain a token"),
+                                 ("short\n", 0o600, "not contain a token"),
                                  (TOKEN, 0o644, "chmod o-r")):
             path = token_file(self.cluster.dir, text, mode)
             self.refusal("admin.token_file", path, word, **{"admin.token_file": path})

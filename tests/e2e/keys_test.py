@@ -78,7 +78,8 @@ class Outside(Keys):
             self.assertEqual(node.live(), [1, 2])
         wanted = a.call("keys")[1][0]["fingerprint"]
         reason = outsiders["unknown_key"].call("health")[1]["reason"]
-        self.assertIn(f"peers use key {wanted}, which this node does not have", reason)
+        self.assertIn(f"other nodes use cluster key {wanted}, which this node does not "
+                      "have", reason)
 
     def test_a_connection_cannot_be_downgraded(self):
         a, _ = self.start_keyed(2)
@@ -261,7 +262,7 @@ class Changing(Keys):
         nodes[1].stop()
         os.truncate(self.keys_file(nodes[1]), 10)
         self.assertEqual(nodes[1].start(wait=False).process.wait(60), 1)
-        self.assertIn("the file keys is damaged: copy that of another node", nodes[1].log())
+        self.assertIn("in node.data_dir is damaged; copy it from another node", nodes[1].log())
         shutil.copy(self.keys_file(nodes[0]), self.keys_file(nodes[1]))
         agree([nodes[0], nodes[1].start()], [1, 2])
 
@@ -271,12 +272,12 @@ class Changing(Keys):
         (key,) = a.call("keys")[1]
         refused = a.run("keys", "remove", key["fingerprint"])
         self.assertEqual(refused.returncode, 1)
-        self.assertIn(b"still encrypts with key", refused.stderr)
+        self.assertIn(b"still encrypting with key", refused.stderr)
         self.cluster.node(3, **{"security.key_file": file}).start()
         wait_until("node 3 is known", lambda: a.live() == [1, 2, 3])
         refused = a.run("keys", "add", new)
         self.assertEqual(refused.returncode, 1)
-        self.assertIn(b"node 3 (n3) has no data_dir", refused.stderr)
+        self.assertIn(b"node 3 (n3) has no data directory", refused.stderr)
 
     @unittest.skipUnless(has_commit(), "this checkout has no history")
     def test_a_plain_cluster_moves_without_losing_a_record(self):

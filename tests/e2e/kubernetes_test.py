@@ -70,7 +70,8 @@ class Pods(ClusterTest):
             f.write(secrets.token_hex(32))
         last.settings["security.key_file"] = f.name
         last.start()
-        wait_until("it is outside", lambda: "peers use key" in last.call("health")[1]["reason"])
+        wait_until("it is outside", lambda: "other nodes use cluster "
+                                            "key" in last.call("health")[1]["reason"])
         end = time.monotonic() + 15
         while time.monotonic() < end:
             for node in others:

@@ -194,8 +194,8 @@ class PeerOfPaper(ClusterTest):
         program.stdout.close()
         program.stderr.close()
         self.assertEqual(program.wait(), 1)
-        said = re.search(r"between ([\d,]+) and ([\d,]+) frames may be lost; "
-                         r"its system had acknowledged ([\d,]+) of them", text)
+        said = re.search(r"between ([\d,]+) and ([\d,]+) frames may be lost; its TCP stack had "
+                         r"acknowledged ([\d,]+) of them", text)
         self.assertIsNotNone(said, text)
         least, most, acknowledged = (int(n.replace(",", "")) for n in said.groups())
         print(f"    {said.group(0)}", flush=True)

@@ -43,7 +43,7 @@ class LargeRecords(ClusterTest, Stories):
         nodes = self.cluster.start(
             3, **FAST, **{"shuffle.max_frame": "16MiB", "shuffle.memory_budget": "48MiB"})
         refused = self.refusal(nodes, lines_of_sizes([7 * MIB]))
-        longest = int(re.search("it may have ([0-9,]+) bytes", refused)[1].replace(",", ""))
+        longest = int(re.search("the limit of ([0-9,]+) bytes", refused)[1].replace(",", ""))
         self.assertGreater(longest, MIB)
         self.carry(nodes, lines_of_sizes([longest - 8, 10, MIB, 400_000] * 20))
 

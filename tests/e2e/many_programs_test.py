@@ -78,8 +78,8 @@ class ManyPrograms(ClusterTest):
 
         programs += self.attach_more(a)
         refused = Program(self, a, SINK, "late").state()
-        self.assertEqual(refused, (REFUSED, f"{PROGRAMS:,} programs are attached to this node "
-                                            "already: end one first"))
+        self.assertEqual(refused, (REFUSED, f"this node is at its limit of {PROGRAMS:,} attached "
+                                            "programs; stop one first"))
 
         # The other node knows the sinks of all stages.
         programs.pop(PROGRAMS - 3).socket.close()

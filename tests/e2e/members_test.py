@@ -57,7 +57,7 @@ class Members(ClusterTest):
         node = self.cluster.node(1, **{"node.data_dir": str(data_dir)}).start()
         self.assertEqual(node.run("kv", "set", "colour", "madder", "--keep").returncode, 0)
         (data_dir / "values.new").mkdir()
-        self.assertIn(b"not on disk", node.run("kv", "del", "colour").stderr)
+        self.assertIn(b"could not be saved to disk", node.run("kv", "del", "colour").stderr)
         (data_dir / "values.new").rmdir()
         wait_until("it is written", lambda: "colour" not in (data_dir / "values").read_text())
 
@@ -70,7 +70,7 @@ class Members(ClusterTest):
         os.truncate(file, os.path.getsize(file) - 3)
         with self.assertRaises(AssertionError):
             node.start()
-        self.assertIn("the file values is not a node's: move it away", node.log())
+        self.assertIn("in node.data_dir is damaged; move it away", node.log())
         os.rename(file, file + ".old")
         node.start()
         self.assertIsNone(node.get("colour"))

@@ -56,6 +56,7 @@ class Forget(Names):
         self.assertEqual(self.forget(3, "no name").returncode, USAGE)
         source.stdin.close()
         self.end_well(source)
+        self.assertEqual(self.forget(3, "import").returncode, DONE)
 
     def test_a_sink_still_counts_a_forgotten_source_as_ended(self):
         sink = self.sink(1, None, "--sources", "2")

@@ -108,7 +108,7 @@ class MixedUpOperator(ClusterTest):
             pass
         node = self.cluster.node(1, **{"node.socket": path}).start(wait=False)
         self.assertEqual(node.process.wait(20), NO)
-        self.assertIn("something else than a socket", node.log())
+        self.assertIn("exists and is not a socket", node.log())
         self.assertTrue(os.path.exists(path))
 
     def test_a_seed_that_does_not_resolve_ends_nothing(self):
@@ -119,14 +119,14 @@ class MixedUpOperator(ClusterTest):
     def test_a_node_without_seeds_says_that_it_is_alone(self):
         first = self.cluster.node(1).start()
         second = self.cluster.node(2).start()
-        self.assertIn("alone on loopback", first.log())
-        self.assertNotIn("alone on loopback", second.log())
+        self.assertIn("listens only on loopback", first.log())
+        self.assertNotIn("listens only on loopback", second.log())
 
     def test_a_second_node_with_our_id(self):
         first = self.cluster.node(1).start()
         second = self.cluster.node(1, seeds=[first.gossip_addr()]).start(wait=False)
         self.assertEqual(second.process.wait(60), NO)
-        self.assertIn("set [node] id", second.log())
+        self.assertIn("set node.id", second.log())
         self.assertIn(first.gossip_addr(), second.log())
         wait_until("the first is well again", lambda: first.run("health").returncode == OK)
 
@@ -220,18 +220,18 @@ class MixedUpOperator(ClusterTest):
 
     def test_words_that_are_no_command_line(self):
         for args, sentence in (
-            (["send", "a b"], '"a b" is no name for a stage'),
-            (["send", "words", "--sinks", "0"], '--sinks takes a number from 1 to'),
-            (["send", "words", "--delimiter", ","], "only together with --key-field"),
+            (["send", "a b"], '"a b" is not a valid stage name'),
+            (["send", "words", "--sinks", "0"], '--sinks must be a number from 1 to'),
+            (["send", "words", "--delimiter", ","], "used together with --key-field"),
             (["send", "laminar", "--raw"], "--raw needs --to ID"),
-            (["recv", "words", "--sources", "2", "--follow"], "exclude each other"),
-            (["members", "--timeout", "0"], "--timeout takes a duration like 250ms"),
-            (["members", "--timeout", "-5s"], 'and "-5s" is none'),
-            (["members", "-o", "xml"], '--output takes text or json, and "xml" is none'),
-            (["members", "--quiet=yes"], '--quiet takes no value, and got "yes"'),
-            (["members", "--", "--wait"], '"--wait" is one argument too many'),
-            (["kv", "ls", "--dead"], "only together with --all"),
-            (["kv", "get", "a", "--node", "b"], '--node takes a number from 1 to'),
+            (["recv", "words", "--sources", "2", "--follow"], "cannot be used together"),
+            (["members", "--timeout", "0"], "--timeout must be a duration like 250ms"),
+            (["members", "--timeout", "-5s"], 'but is "-5s"'),
+            (["members", "-o", "xml"], '--output must be text or json, but is "xml"'),
+            (["members", "--quiet=yes"], '--quiet does not accept a value, but was given "yes"'),
+            (["members", "--", "--wait"], 'unexpected argument "--wait"'),
+            (["kv", "ls", "--dead"], "used together with --all"),
+            (["kv", "get", "a", "--node", "b"], '--node must be a number from 1 to'),
         ):
             with self.subTest(args):
                 self.refused(USAGE, [sentence], *args)
@@ -239,10 +239,11 @@ class MixedUpOperator(ClusterTest):
     def test_what_does_not_come_in_time(self):
         node = self.cluster.node(1).start()
         for args, sentence in (
-            (["members", "--wait", "2"], "too few members are live and active: 200ms has passed"),
-            (["kv", "watch", "no-such-key"], "the watch has ended: 200ms has passed"),
-            (["recv", "words"], "no source of words has come in time"),
-            (["send", "words"], "waits for a sink of words: no node has one"),
+            (["members", "--wait", "2"], "too few members are live and active (timed out after "
+                                         "200ms)"),
+            (["kv", "watch", "no-such-key"], "stopped watching (timed out after 200ms)"),
+            (["recv", "words"], "timed out before any source of words started"),
+            (["send", "words"], "waiting for a sink of stage words: no node has one"),
         ):
             with self.subTest(args):
                 result = node.run(*args, "--timeout", "200ms")

@@ -230,7 +230,7 @@ class EarlierReleases(Output):
             name.startswith(".") for name in plain_files(self.out)))
         self.next_file(".csv")
         self.check(flow, [sink, other], self.out, self.path("other"))
-        self.assertEqual("earlier run" in sink.said(), release == THIRD, sink.said())
+        self.assertEqual("unfinished job" in sink.said(), release == THIRD, sink.said())
 
     def test_files_of_0_2_whose_epoch_commits(self):
         self.upgrade(SECOND, True)

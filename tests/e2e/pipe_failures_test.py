@@ -35,7 +35,7 @@ class ExitCodes(Reported):
         pipe = self.pipe(1, "grep", "ERROR", flags=["--follow"])
         self.feed(b"all is well\n")
         self.says(pipe, "add --max-failures")
-        self.assertRegex(pipe.said(), r"again in 1 s;.* use --ok-exit 1\n")
+        self.assertRegex(pipe.said(), r"retrying in 1 s;.* use --ok-exit 1\n")
         pipe.process.terminate()
         pipe.wait()
         pipe = self.pipe(1, "grep", "ERROR", flags=["--follow", "--ok-exit", "3,1"])
@@ -48,9 +48,9 @@ class ExitCodes(Reported):
         pipe = self.pipe(1, "sh", "-c", 'cat; test -e "$0" && exit 2; : > "$0"; kill -HUP $$',
                          self.path("again"), flags=["--ok-exit", "0,1"])
         self.feed(b"a\n")
-        self.says(pipe, "sh has exited with 2")
+        self.says(pipe, "sh exited with 2")
         self.assertIn("use --ok-exit 0,1,2;", pipe.said())
-        self.assertIn("sh was ended by signal 1; it runs again in 1 s\n", pipe.said())
+        self.assertIn("sh was killed by signal 1; retrying in 1 s\n", pipe.said())
         self.assertEqual(self.lines(), [])
 
     def test_large_unread_input_is_reported(self):
@@ -83,7 +83,7 @@ class SettingAside(Reported):
         data = b'id,text\n1,"two\nlines"\n2,bad\n'
         self.feed(data, *csv)
         self.says(pipe, "set aside 2 unprocessed records in " + self.path("pipe1/failed/"))
-        self.assertEqual(pipe.said().count("awk has exited with 2"), 2)
+        self.assertEqual(pipe.said().count("awk exited with 2"), 2)
         self.feed(b"id,text\n3,good\n", *csv)
         self.arrives(b"id,text", b"3,good")
         self.assertEqual(self.failed(), [data])
@@ -114,7 +114,7 @@ class SettingAside(Reported):
         sink = self.sink(1)
         pipe = self.pipe(1, "false")
         self.feed(b"a\n")
-        self.says(pipe, "false has exited with 1")
+        self.says(pipe, "false exited with 1")
         pipe.process.kill()
         pipe.wait()
         (batch,) = pathlib.Path(self.path("pipe1/in")).glob(self.stage() + "-*")
@@ -194,7 +194,7 @@ class SettingAside(Reported):
         self.addCleanup(pipe.wait)
         self.addCleanup(pipe.kill)
         self.feed(b"a\n")
-        wait_until("it retries", lambda: b"No space left on device; it runs" in log.read_bytes())
+        wait_until("it retries", lambda: b"No space left on device; retrying" in log.read_bytes())
         self.assertNotIn(b"aside", log.read_bytes())
 
     def test_refused_output_is_a_failure_of_the_run(self):

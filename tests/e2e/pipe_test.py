@@ -80,9 +80,9 @@ class Pipes(Piped):
         pipe = self.pipe(2, "sh", "-c", f"cat; test -e {mark}", flags=["--follow"])
         self.pipes_on(2)
         self.assertEqual(self.send(self.nodes[0], b"a\nb\n").returncode, DONE)
-        wait_until("it says so", lambda: "sh has exited with 1; it runs again" in pipe.said())
+        wait_until("it says so", lambda: "sh exited with 1; retrying" in pipe.said())
         wait_until("info has the error", lambda: any(
-            "sh has exited with 1; it runs again" in status for status in self.status(2)))
+            "sh exited with 1; retrying" in status for status in self.status(2)))
         self.assertEqual(self.lines(), [])
         with open(mark, "wb"):
             pass
@@ -96,7 +96,7 @@ class Pipes(Piped):
         wait_until("it has run for a while", lambda: any(
             row["age_ms"] >= 300 for row in self.nodes[1].info().get("programs", ())))
         self.assertRegex(self.nodes[0].run("info", "--node", "2").stdout.decode(),
-                         rf"\n{self.stage()}, for [\d.]+ m?s: sleep runs\n")
+                         rf"\n{self.stage()}, for [\d.]+ m?s: sleep is running\n")
         pipe.process.terminate()
         self.assertEqual(pipe.wait(), -signal.SIGTERM)
         wait_until("info has no status", lambda: self.status(2) == [])
@@ -173,7 +173,7 @@ class Programs(Piped):
     def test_directory_has_one_pipe(self):
         first = self.pipe(2, "cat")
         self.pipes_on(2)
-        self.refused("each one needs a --dir of its own", "cat")
+        self.refused("each pipe needs its own --dir", "cat")
         self.assertIsNone(first.process.poll())
 
     def test_directory_with_batches_of_another_stage_is_refused(self):
@@ -200,7 +200,7 @@ class Programs(Piped):
         self.pipes_on(2)
         self.assertEqual(self.send(self.nodes[0], b"a\n", "--name", "once").returncode, DONE)
         self.assertEqual(pipe.wait(), NO)
-        self.assertIn("--skip-long leaves such lines out", pipe.said())
+        self.assertIn("use --skip-long to skip such lines", pipe.said())
         self.end_well(self.pipe(2, "false", flags=["--skip-long"]), sink)
         self.assertEqual(self.lines(), [b"a", b"b"])
 
@@ -242,7 +242,7 @@ class Programs(Piped):
         pipe.wait()
         pipe = self.pipe(2, "cat")
         self.end_well(self.sink(1), pipe)
-        self.assertIn(f"start again without the file {ended}\n", pipe.said())
+        self.assertIn(f"stop this command and delete {ended}\n", pipe.said())
         self.assertEqual(self.lines(), [b"a"])
         self.assertFalse(os.path.exists(ended))
 
@@ -260,7 +260,7 @@ class PipeOfReleasedNode(Piped):
     def test_pipe_says_what_it_needs(self):
         pipe = self.pipe(2, "cat")
         self.assertEqual(pipe.wait(), NO)
-        self.assertIn("is of a release without pipes", pipe.said())
+        self.assertIn("does not support pipes", pipe.said())
 
     def test_batches_detach_without_a_status(self):
         printed = Pipe(self)

@@ -67,7 +67,7 @@ class PythonClient(SharedClusterTest):
         reader = Reader(self, self.nodes[1], "sizes")
         records = [b"", b"\n", b"\x00\xff", b"x" * 70000, b"y" * (16 << 20), b"z"]
         with self.node.source("sizes", timeout=30) as source:
-            with self.assertRaisesRegex(ValueError, "the sinks take 16,777,216"):
+            with self.assertRaisesRegex(ValueError, "the sinks accept at most 16,777,216"):
                 source.send(b"x" * ((16 << 20) + 1))
             source.send_many(records)
         reader.join(30)
@@ -130,7 +130,7 @@ class PythonClient(SharedClusterTest):
             with self.assertRaisesRegex(TimeoutError, "no record has arrived"):
                 next(sink)
         source, sent = self.node.source("timeouts", timeout=30), 0
-        with self.assertRaisesRegex(TimeoutError, "the sinks have not taken"):
+        with self.assertRaisesRegex(TimeoutError, "the sinks have not accepted"):
             while True:
                 source.send(b"%d %5000d" % (sent, 0), timeout=0.2)
                 sent += 1
@@ -301,7 +301,7 @@ class PythonClient(SharedClusterTest):
             self.assertEqual(reader.records, [b"x"])
 
     def test_request_that_is_too_large_is_refused(self):
-        with self.assertRaisesRegex(weft.WeftError, "bytes are too many"):
+        with self.assertRaisesRegex(weft.WeftError, "request is too large"):
             weft.connect(self.nodes[0].socket).kv.set("large", "x" * 2_000_000)
 
     def test_asyncio_does_the_same(self):
@@ -328,7 +328,7 @@ class PythonClient(SharedClusterTest):
         self.assertEqual(len(reader.records), 1000)
 
     def test_no_sink_in_time_says_what_is_missing(self):
-        with self.assertRaisesRegex(TimeoutError, "sinks? of missing"):
+        with self.assertRaisesRegex(TimeoutError, "sinks? of stage missing"):
             self.node.source("missing", timeout=0.5)
 
     def test_example_of_the_readme_runs_as_printed(self):

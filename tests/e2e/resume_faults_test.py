@@ -90,7 +90,7 @@ class LongLines(Import):
                        timeout=30)
         self.stop_sink()
         send = self.start_send([text + b"c\n"], "--skip-long")
-        wait_until("the source waits", lambda: "waits for a sink" in send.said())
+        wait_until("the source waits", lambda: "waiting for a sink" in send.said())
         self.start_sink()
         self.end_well(send)
         self.assertEqual(lines_in(self.out), [b"a", b"b", b"c"])

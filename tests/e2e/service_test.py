@@ -38,14 +38,15 @@ class LocalSocket(ClusterTest):
         self.assertIn(b'"w/2"', watch.communicate(timeout=30)[0])
         self.assertEqual(watch.returncode, OK)
         self.assertEqual(node.log().count("is gone"), 1)
-        self.assertEqual(node.log().count("is back"), 1)
+        self.assertEqual(node.log().count("recreated the local socket"), 1)
 
     def test_it_is_back_when_only_its_file_was_removed(self):
         node = self.cluster.node(1).start()
         for times in (1, 2):
             os.unlink(node.socket)
             wait_until("it answers again", node.answers)
-            wait_until("it is told", lambda: node.log().count("is back") == times)
+            wait_until("it is told",
+                       lambda: node.log().count("recreated the local socket") == times)
         self.assertEqual(node.stop(), OK)
         self.assertFalse(os.path.exists(node.socket))
 
@@ -53,7 +54,8 @@ class LocalSocket(ClusterTest):
         first = self.cluster.node(1).start()
         second = self.cluster.node(2).start()
         os.rename(second.socket, first.socket)
-        wait_until("the first has seen it", lambda: "another node answers" in first.log())
+        wait_until("the first has seen it", lambda: "another node is already "
+                                                    "running" in first.log())
         self.assertEqual(first.info()["id"], "2")
         os.unlink(first.socket)
         wait_until("the first is back", lambda: first.answers() and first.info()["id"] == "1")
@@ -93,11 +95,11 @@ class LateNode(ClusterTest):
         with self.assertRaises(subprocess.TimeoutExpired):
             waiting[0].wait(3)  # longer than a command waits that was told nothing
         self.assertEqual([p.poll() for p in waiting], [None, None, None])
-        self.assertRegex(waiting[1].stderr.readline(), b"no node answers .* goes on trying")
+        self.assertRegex(waiting[1].stderr.readline(), b"no node answers .* still trying")
         node.start()
         self.assertEqual(waiting[0].wait(60), OK)
         self.assertIn(waiting[1].wait(60), (OK, NO))
-        self.assertEqual(waiting[1].stderr.read(), b"weft: the node answers\n")
+        self.assertEqual(waiting[1].stderr.read(), b"weft: connected to the node\n")
         wait_until("the sink is attached", lambda: node.info()["stages"])
 
     def test_a_long_wait_names_the_missing_members(self):
@@ -107,7 +109,8 @@ class LateNode(ClusterTest):
         waiting = a.spawn("members", "--wait", "2")
         self.addCleanup(waiting.communicate)
         self.addCleanup(waiting.kill)
-        self.assertRegex(waiting.stderr.readline(), rb"1 of 2 members .* node 2 \(n2, .* is dead")
+        self.assertRegex(waiting.stderr.readline(),
+                         rb"1 of 2 members .* node 2 \(n2, .* (is dead|stopped)")
         self.cluster.node(2, seeds=[a.gossip_addr()]).start()
         self.assertEqual(waiting.wait(60), OK)
         self.assertEqual(waiting.stderr.read(), b"")
@@ -186,10 +189,10 @@ class OtherUsers(ClusterTest):
         self.addCleanup(shutil.rmtree, f"/tmp/weft-{OWNER}", True)
         node.launcher += ["prlimit", "--nproc=2", "--core=0"]
         self.assertEqual(node.start(wait=False).process.wait(30), NO)
-        self.assertIn("cannot start threads: a limit", node.log())
+        self.assertIn("cannot start threads, because the limit", node.log())
 
     def test_a_group_that_cannot_be_had_ends_the_start(self):
-        for group, words in ((GROUP, "must be in that group"), ("no-such", 'group "no-such"')):
+        for group, words in ((GROUP, "member of that group"), ("no-such", 'group "no-such"')):
             node = self.start(f"/tmp/weft-{OWNER}/s", **{"node.socket_group": group})
             self.addCleanup(shutil.rmtree, f"/tmp/weft-{OWNER}", True)
             self.assertEqual(node.start(wait=False).process.wait(30), NO)

@@ -102,7 +102,7 @@ class PlainSinks(Shared, Shares):
         sinks = [worker(), worker()]
         self.attached(self.nodes[1], 2)
         restart()
-        for flags, why in (("2", "has 2 sinks"), ("3", "another number of workers")):
+        for flags, why in (("2", "limit of 2 sinks"), ("3", "a different number of workers")):
             further = self.recv(self.nodes[1], "--workers", flags, "--follow")
             self.assertEqual(further.wait(), NO)
             self.assertIn(why, further.said())
@@ -112,7 +112,7 @@ class PlainSinks(Shared, Shares):
         self.confirmed(self.nodes[0])
         restart()
         self.assertEqual(source.wait(), NO)
-        wait_until("the other says why", lambda: "another sink of this node" in sinks[0].said())
+        wait_until("the other says why", lambda: "another sink on this node" in sinks[0].said())
         self.assertEqual(self.send(self.nodes[0], joined(words(1000))).returncode, DONE)
         self.assertTrue(sinks[1].lines())
 
@@ -192,7 +192,7 @@ class BesideEarlierReleases(ClusterTest, Shares):
         sinks = [self.recv(self.new, "--workers", "2") for _ in range(2)]
         source = self.source(self.old[1], *CSV)
         source.write([HEADER, *ROWS])
-        wait_until("a sink says why", lambda: "an earlier release" in sinks[0].said())
+        wait_until("a sink says why", lambda: "an older version of Weft" in sinks[0].said())
         source.stdin.close()
         self.end_well(source)
         self.assertEqual(self.check_rows(sinks), 1)

@@ -55,7 +55,7 @@ class SharedSinks(Shared):
         self.commits(self.own_dirs[0])
         sinks.append(self.sink(1, self.own_dirs[1]))
         self.commits(self.own_dirs[1])
-        self.assertNotIn("attaches again", sinks[0].said())
+        self.assertNotIn("reattaching", sinks[0].said())
         self.ends(flow, sinks)
         self.check(flow, self.own_dirs[:2])
 
@@ -78,7 +78,7 @@ class SharedSinks(Shared):
         self.shares(1, 1)
         second = self.recv(self.nodes[0])
         self.assertEqual(second.wait(), NO, second.said())
-        self.assertIn("all sinks of a stage commit, or none", second.said())
+        self.assertIn("must all use the same delivery mode", second.said())
 
 
 class RandomEndsOfSharedSinks(Shared):

@@ -31,16 +31,17 @@ class LongWaits(ClusterTest):
         source = a.spawn("send", "orders", f.name)
         self.addCleanup(source.communicate)
         self.addCleanup(source.kill)
-        cause = "waits for the sink of orders on node 2, which takes no records"
+        cause = "waiting for the sink of stage orders on node 2, which is not reading its records"
         for node in (a, b):
             wait_until("the log says so", lambda n=node: cause in n.log())
             self.assertIn(f"orders {cause}", node.run("info").stdout.decode())
         sink.send_signal(signal.SIGCONT)
         self.assertEqual(source.wait(30), DONE)
         self.assertEqual(source.stderr.read().decode().splitlines(),
-                         [f"weft: {cause}", "weft: stage orders waits no longer"])
+                         [f"weft: {cause}", "weft: stage orders is no longer waiting"])
         for node in (a, b):
-            wait_until("its end, too", lambda n=node: "stage orders waits no longer" in n.log())
+            wait_until("its end, too", lambda n=node: "stage orders is no longer "
+                                                      "waiting" in n.log())
             self.assertEqual(node.log().count(cause), 1)
 
     def test_a_rotation_that_waits_for_a_disk(self):
@@ -56,19 +57,20 @@ class LongWaits(ClusterTest):
         rotation = a.spawn("keys", "rotate", "--timeout", "60s")
         self.addCleanup(rotation.communicate)
         self.addCleanup(rotation.kill)
-        cause = "cannot keep the cluster's keys in node.data_dir: Is a directory"
+        cause = "cannot save the cluster keys in node.data_dir: Is a directory"
         self.assertEqual(rotation.stderr.readline().decode(), f"weft: node 2 (n2) {cause}\n")
-        wait_until("the log says so", lambda: f"waited for 10 s: node 2 (n2) {cause}" in a.log())
+        wait_until("the log says so", lambda: "been blocked for 10 s: node 2 (n2) "
+                                              f"{cause}" in a.log())
         self.assertEqual(b.log().count(cause), 1)
         os.rmdir(f"{self.cluster.dir}/data2/keys.new")
         self.assertEqual(rotation.wait(30), DONE)
-        wait_until("its end, too", lambda: "the change of the keys goes on" in a.log())
-        self.assertIn("keys are in node.data_dir now", b.log())
+        wait_until("its end, too", lambda: "the cluster key change is no longer blocked" in a.log())
+        self.assertIn("keys are now stored in node.data_dir", b.log())
 
         key = a.call("keys")[1][0]["fingerprint"]
         wait_until("the new key is logged",
-                   lambda: all(f"encrypts with key {key} now" in n.log() for n in nodes))
-        self.assertIn(f"as node 1 (n1) at {a.gossip_addr()} has ordered", b.log())
+                   lambda: all(f"now encrypting with cluster key {key}" in n.log() for n in nodes))
+        self.assertIn(f"as requested by node 1 (n1) at {a.gossip_addr()}", b.log())
 
 
 class Strangers(ClusterTest):
@@ -83,7 +85,8 @@ class Strangers(ClusterTest):
             for _ in range(STRANGERS):
                 udp.sendto(b"WF\1" + bytes.fromhex(key) + bytes(100), addr_of(a.gossip_addr()))
             at = "127.0.0.1:%d" % udp.getsockname()[1]
-            refused = f"refused gossip from {at}: its key is unknown here (key {key})"
+            refused = (f"refused gossip from {at}: it uses a cluster key that this node does not "
+                       f"have (key {key})")
             wait_until("it is logged", lambda: refused in a.log())
         key = secrets.token_hex(8)
         for _ in range(STRANGERS):
@@ -92,7 +95,8 @@ class Strangers(ClusterTest):
                 s.settimeout(10)
                 s.recv(1)
         wait_until("the connection, too", lambda: re.search(
-            rf"refused a connection from 127.0.0.1:\d+: its key is unknown here .key {key}",
+            r"refused a connection from 127.0.0.1:\d+: it uses a cluster key that this node does "
+            rf"not have .key {key}",
             a.log()))
         self.assertEqual(a.log().count("warn  refused "), 2, a.log())
         self.assertNotIn("refused", b.log())

@@ -158,7 +158,7 @@ class SimTest(unittest.TestCase):
         self.assertEqual(sim.returncode, 1)
         self.assertEqual(stdout, "")
         quoted = endless.replace("'", "'\\''")
-        self.assertIn("run 1 broke an invariant, which is a bug of Weft", stderr)
+        self.assertIn("run 1 violated an invariant, which is a bug in Weft", stderr)
         self.assertIn(f"weft sim '{quoted}' --seed 9 --runs 1 --set gossip.phi=9\n", stderr)
 
     @staticmethod

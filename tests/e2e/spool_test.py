@@ -135,7 +135,7 @@ class Spool(Files):
         self.put("monday", [b"id,price", b"1,2"])
         self.put("tuesday", [b"id,weight", b"5,6"])
         keys = ("--csv", "--key-field", "id")
-        self.assertIn(f"{self.spool}/tuesday has other columns", self.fails(*keys))
+        self.assertIn(f"{self.spool}/tuesday has different columns", self.fails(*keys))
         self.assertEqual(self.left(), ["tuesday"])
         other = self.recv(self.nodes[2], "--commit-to", self.dirs[2], stage="other")
         self.end_well(Program(self, self.nodes[0], "send", "other", "--from", self.spool, *keys),
@@ -151,7 +151,8 @@ class Spool(Files):
             f.write(packed[:len(packed) // 2])
         said = self.fails()
         self.assertIn("truncated", said)
-        with open(re.search("correct (.*), but not its lines before the error", said)[1], "wb") as f:
+        with open(re.search("correct (.*) without changing the lines before the "
+                            "error", said)[1], "wb") as f:
             f.write(packed)
         resumed = self.send_from(1)
         self.end_well(resumed)
@@ -162,7 +163,7 @@ class Spool(Files):
         path = os.path.join(self.spool, "two lines.xz")
         with lzma.open(path, "wb") as f:
             f.write(b"1\n2\n")
-        command = self.fails().split("replace it by the output of ")[1].split(";")[0]
+        command = self.fails().split("replace it with the output of ")[1].split(";")[0]
         self.put("converted", lines_of(subprocess.check_output(command, shell=True)))
         os.unlink(path)
         self.end_well(self.send_from(1))
@@ -175,7 +176,8 @@ class Spool(Files):
         self.put("second", [lines[1], b"oops"])
         said = self.fails("--json", "a")
         self.assertIn(f"line 2 of {self.spool}/second has no JSON object", said)
-        with open(re.search("correct (.*), but not its lines before the error", said)[1], "wb") as f:
+        with open(re.search("correct (.*) without changing the lines before the "
+                            "error", said)[1], "wb") as f:
             f.write(joined(lines[1:]))
         self.end_well(self.send_from(1, "--json", "a"))
         self.assertEqual((lines_in(self.dirs[1]), self.left()), (lines, []))
@@ -369,7 +371,8 @@ class Spool(Files):
             self.assertEqual((lines_in(self.dirs[1]), self.left()), ([b"1", b"2", b"3"], []))
         self.leave_taken((3, 1, [b"4", b"5", b"6"]), (4, 2, [b'"7']), (5, 3, [b"8"]))
         said = self.fails("--name", "n", "--csv", "--key-field", "1")
-        with open(re.search("correct (.*), but not its lines before the error", said)[1], "wb") as f:
+        with open(re.search("correct (.*) without changing the lines before the "
+                            "error", said)[1], "wb") as f:
             f.write(b"7\n")
         self.end_well(self.send_from(1, "--name", "n"))
         self.arrives([b"%d" % n for n in range(1, 9)])

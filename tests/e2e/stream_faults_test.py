@@ -192,7 +192,7 @@ class EndsOfNodes(ClusterTest, Stories):
         (a, b, c), source, sinks = self.running()
         a.kill()
         self.assertEqual(source.wait(), NO)
-        self.assertIn("the node ended", source.said())
+        self.assertIn("the node closed the connection", source.said())
         total = 0
         for sink in sinks:
             self.assertEqual(sink.wait(), NO)
@@ -212,7 +212,7 @@ class EndsOfNodes(ClusterTest, Stories):
         (a, b, c), source, sinks = self.running()
         self.assertGreater(self.ended_in_time(a), 5)
         self.assertEqual(source.wait(), NO)
-        self.assertIn("node 1 is leaving", source.said())
+        self.assertIn("node 1 is shutting down", source.said())
         self.assertEqual(self.counts(source.said()), (0, 1000))
         total = 0
         for sink in sinks:

@@ -182,7 +182,7 @@ class KeysInFiles(Shared):
                     self.assertEqual(sent.returncode, DONE, sent.stderr)
                 self.end_well(sink)
                 self.assertEqual(joined(sink.lines()), first + second)
-                self.assertEqual("has other columns" in sink.said(), is_other, sink.said())
+                self.assertEqual("has different columns" in sink.said(), is_other, sink.said())
 
     def test_a_wrong_column_of_a_file_is_reported_before_any_sink_is_there(self):
         path = os.path.join(self.cluster.dir, "towns.csv")
@@ -190,7 +190,7 @@ class KeysInFiles(Shared):
             f.write("id,town\n1,a\n")
         result = self.nodes[0].run("send", self.stage(), path, "--csv", "--key-field", "city")
         self.assertEqual(result.returncode, NO)
-        self.assertIn('no column "city": its columns are "id", "town"', result.stderr.decode())
+        self.assertIn('no column "city"; its columns are "id", "town"', result.stderr.decode())
 
     def test_a_key_in_another_encoding_is_reported_once(self):
         for data, args in ((b"Bonn\nZ\xfcrich\nK\xf6ln\n", ()),
@@ -203,13 +203,13 @@ class KeysInFiles(Shared):
     def test_lines_without_a_key_are_reported(self):
         data = b"a,1\nb\nc,3\n"
         _, said = self.spread("some", data, "--key-field", "2", "--delimiter", ",")
-        self.assertIn("1 of 3 lines lack the field 2", said)
+        self.assertIn("1 of 3 lines have no field 2", said)
 
     def test_a_source_whose_lines_all_lack_the_key_fails(self):
         sink = self.recv(self.nodes[1])
         result = self.send(self.nodes[0], b"a;1\nb;2\n", "--key-field", "2", "--delimiter", ",")
         self.assertEqual(result.returncode, NO)
-        self.assertIn("no line has a field 2", result.stderr.decode())
+        self.assertIn("no line contains the key field 2", result.stderr.decode())
         self.assertEqual(sink.wait(), NO)
 
 
@@ -270,7 +270,8 @@ class Waiting(Shared):
         self.sinks_on(self.nodes[0], self.nodes[:2])
         result = self.send(self.nodes[0], b"a\n", "--sinks", "3", "--timeout", "700ms")
         self.assertEqual(result.returncode, TIMED_OUT)
-        self.assertRegex(result.stderr.decode(), r"3 sinks of \S+: 2 are there, on .*1.*2")
+        self.assertRegex(result.stderr.decode(),
+                         r"3 sinks of stage \S+: only 2 are running, on nodes 1 and 2")
         source = self.source(self.nodes[0], "--sinks", "3")
         source.write([b"a", b"b"])
         source.stdin.close()
@@ -335,7 +336,7 @@ class Waiting(Shared):
         self.assertEqual(self.lost(sink.said()), [(1, 0)])
 
     def test_a_follower_takes_sources_that_come_at_once(self):
-        """As the message for a source without a sink says."""
+        """Without --follow, the sink would end with the first of them."""
         result = self.send(self.nodes[0], b"a\n", "--timeout", "300ms")
         self.assertIn(b"with --follow, weft recv takes more than one source", result.stderr)
         sink = self.recv(self.nodes[1], "--follow")
@@ -418,7 +419,7 @@ class EndsOfPrograms(Shared):
         self.assertEqual(source.wait(), NO)
         self.assertEqual(receiver.wait(), DONE, receiver.said())
         self.assertEqual(receiver.said(), "")
-        self.assertIn(f"the sink of {self.stage()} on node 2 left", source.said())
+        self.assertIn(f"the sink of {self.stage()} on node 2 exited", source.said())
         missing, sent = self.counts(source.said())
         self.assertLessEqual(missing, sent)
         self.assertGreaterEqual(sent - missing, 1)
@@ -437,7 +438,7 @@ class EndsOfPrograms(Shared):
         kept = len(killed.lines())
         killed.process.kill()
         self.assertEqual(source.wait(), NO)
-        self.assertIn("on node 2 left", source.said())
+        self.assertIn("on node 2 exited", source.said())
         missing, sent = self.counts(source.said())
         self.assertLessEqual(missing, sent)
         self.assertLessEqual(sent - missing, kept if sent < 1000 else 1000)
@@ -594,7 +595,8 @@ class UnderLoad(ClusterTest, Stories):
         _, source, sinks = self.flowing(self.fast)
         source.process.send_signal(signal.SIGINT)
         rows = self.report(source, -signal.SIGINT)
-        self.assertRegex(source.said(), r"interrupted; [\d,]+ of [\d,]+ records are confirmed")
+        self.assertRegex(source.said(), r"interrupted; [\d,]+ of the [\d,]+ records sent were "
+                                        r"confirmed")
         for number_, sink in zip((2, 3), sinks):
             self.assertLessEqual(rows[number_]["confirmed"], len(self.check_kept(sink)))
 
@@ -602,7 +604,7 @@ class UnderLoad(ClusterTest, Stories):
         _, source, (killed, kept) = self.flowing(self.fast)
         killed.process.kill()
         rows = self.report(source)
-        self.assertRegex(source.said(), r"the sink of \S+ on node 2 left")
+        self.assertRegex(source.said(), r"the sink of \S+ on node 2 exited")
         missing, sent = self.counts(source.said())
         self.assertEqual((sent, sent - missing), (rows[2]["records"], rows[2]["confirmed"]))
         self.assertLessEqual(rows[2]["confirmed"], killed.out().count(b"\n"))

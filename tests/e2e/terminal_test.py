@@ -83,7 +83,7 @@ class OnTerminal(ClusterTest):
     def test_nothing_wipes_what_is_typed(self):
         node = self.cluster.node(1).start()
         terminal = self.terminal(*node.command("send", "keys"))
-        terminal.shows("weft: waits for a sink of keys: no node has one; .*\r\n")
+        terminal.shows("weft: waiting for a sink of stage keys: no node has one; .*\r\n")
         sink = self.spawn(node, "recv", "keys")
         wait_until("it sends", lambda: node.info()["stages"][0]["placement"])
         for letter in "madder":
@@ -92,7 +92,7 @@ class OnTerminal(ClusterTest):
         terminal.type("\r\x04")
         self.assertEqual(terminal.end(), 0, terminal.text)
         self.assertNotIn("\x1b", terminal.text)
-        self.assertEqual(terminal.text.count("waits for"), 1, terminal.text)
+        self.assertEqual(terminal.text.count("waiting for"), 1, terminal.text)
         self.assertEqual(sink.communicate(timeout=30)[0], b"madder\n")
 
     def test_a_command_in_the_background_leaves_the_line_alone(self):
@@ -101,7 +101,7 @@ class OnTerminal(ClusterTest):
         command = " ".join(node.command("send", "keys", path))
         terminal = self.terminal("bash", "-c", f"set -m; {command} & sleep 4; kill $!; wait $!")
         self.assertEqual(terminal.end(), 128 + signal.SIGTERM, terminal.text)
-        self.assertIn("weft: waits for a sink of keys", terminal.text)
+        self.assertIn("weft: waiting for a sink of stage keys", terminal.text)
         self.assertNotIn("\x1b", terminal.text)
 
     def test_a_stalled_source_names_the_node_it_waits_for(self):
@@ -110,7 +110,7 @@ class OnTerminal(ClusterTest):
         sink = self.spawn(nodes[1], "recv", "slow")  # its output is not read
         path = self.path("words", b"".join(b"%060d\n" % i for i in range(200000)))
         terminal = self.terminal(*nodes[0].command("send", "slow", path))
-        terminal.shows(r"[1-9][\d,]* records, .*, 0/s, waits for node 2 \(loom2\)")
+        terminal.shows(r"[1-9][\d,]* records, .*, 0/s, waiting for node 2 \(loom2\)")
         self.assertEqual(nodes[0].info()["stages"][0]["waits_for"], "2")
         self.assertEqual(len(sink.communicate(timeout=60)[0]), 200000 * 61)
         self.assertEqual(terminal.end(), 0, terminal.text)
@@ -154,7 +154,8 @@ class OnTerminal(ClusterTest):
                 source.send_signal(number)
                 said = source.communicate(timeout=30)[1].decode()
                 self.assertEqual(source.returncode, -number)
-                self.assertRegex(said, "^weft: interrupted; [01] of 1 records are confirmed\n$")
+                self.assertRegex(said, "^weft: interrupted; [01] of the 1 records sent were "
+                                       "confirmed\n$")
 
     def test_a_simulation_leaves_no_process_behind(self):
         path = self.path("words", b"[scenario]\nnodes = 300\nduration = 60m\n")
@@ -184,7 +185,7 @@ class OnTerminal(ClusterTest):
             with self.subTest(before, env=env):
                 command = " ".join(node.command("recv", "words"))
                 terminal = self.terminal("bash", "-c", f"{before}{command} > /dev/null", env=env)
-                terminal.shows("weft: waits for a source of words\r\n")
+                terminal.shows("weft: waiting for a source of stage words\r\n")
                 terminal.type("\x03")
                 terminal.end()
                 self.assertNotIn("\x1b", terminal.text)
@@ -203,7 +204,8 @@ class OnTerminal(ClusterTest):
         sink = self.spawn(node, "recv", "words")
         result = node.run("send", "words", path, "--skip-long", "-q", "-o", "json")
         self.assertEqual(result.returncode, 0, result)
-        self.assertEqual(result.stderr, b"weft: 1 line was longer than 16,777,216 bytes, and left out\n")
+        self.assertEqual(result.stderr, b"weft: 1 line was longer than 16,777,216 bytes and "
+                                        b"skipped\n")
         report = json.loads(result.stdout)
         self.assertEqual((report["records"], report["skipped"]), (2, 1))
         self.assertEqual(sink.communicate(timeout=30)[0], b"a\nb\n")

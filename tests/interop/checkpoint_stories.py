@@ -117,7 +117,7 @@ def a_laminar_leader_is_refused(world):
     expect("quorum", answer["quorum"], "failed")
     ((refuser, why),) = answer["failures"]
     expect("the node that refuses", refuser, 2)
-    check(f"it lacks LaminarDB's barrier: {why}", "barrier of node 1" in why)
+    check(f"it lacks LaminarDB's barrier: {why}", "no barrier from node 1" in why)
     laminar.ask("announce Abort 5 42")
 
     laminar.ask("announce Prepare 6 43")
@@ -340,7 +340,7 @@ def an_abort_releases_held_records(world):
     expect("outcome", aborted["outcome"], "aborted")
     expect("missing", aborted["missing"], ["2002"])
     why = aborted["reason"]
-    check(f"what is lacking: {why}", "barrier of node 2002" in why)
+    check(f"what is lacking: {why}", "no barrier from node 2002" in why)
     expect("what was parked", recv.record()[:2], (2001, 5))
 
     late.ask(f"fanout {ids(order)} 0 1")  # too late

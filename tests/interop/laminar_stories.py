@@ -197,8 +197,8 @@ def a_frame_above_64_mib_is_refused(world):
     record = struct.pack("<II", 1, len(arrow)) + arrow
     done = weft.run("send", "laminar", "--raw", "--to", str(LAMINAR), data=record)
     wanted = (
-        "weft: record 1 is longer than shuffle.max_frame of this node allows, "
-        "67,108,860 bytes\n"
+        "weft: record 1 is longer than the 67,108,860 bytes that shuffle.max_frame allows on this "
+        "node\n"
     )
     expect("weft send", (done.returncode, done.stderr.decode()), (1, wanted))
     check("our node is well", weft.is_ready())

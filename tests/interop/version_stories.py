@@ -79,7 +79,7 @@ def v1_gives_way_to_an_old_peer(world):
     eventually("ten exchanges", lambda: syns(node, "v0") >= 10)
     expect("what it tried", syns(node, "v1"), 3)
     said = [line for line in node.log.read_text().splitlines()
-            if "does not answer gossip in protocol V1" in line]
+            if "does not answer gossip protocol V1" in line]
     expect("times that was said", len(said), 1)
     check("of this address", peer.gossip_addr in said[0])
 

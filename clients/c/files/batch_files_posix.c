@@ -293,8 +293,8 @@ static int fail_format(const struct batch_files *f, struct error *err)
 
     name_batch(f, &f->names[f->names_first - 1], name);
     return error_set(err, ERR_INVALID,
-            "%.300s/%s is damaged, or was not written for batches: move it "
-            "away, or choose another directory",
+            "%.300s/%s is damaged or is not a batch file; move it away, or "
+            "choose another directory",
             f->path, name);
 }
 

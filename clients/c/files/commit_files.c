@@ -256,15 +256,15 @@ int commit_files_mark(struct commit_files *f, uint64_t checkpoint,
     begin_event(f);
     if (f->is_marked || epoch == 0) {
         return error_set(err, ERR_INVALID,
-                "the node sent the mark of epoch %" PRIu64
-                " before the outcome of epoch %" PRIu64
-                "; are node and command of the same version?",
+                "the node started epoch %" PRIu64
+                " before reporting the outcome of epoch %" PRIu64
+                "; are the node and this program of the same version?",
                 epoch, f->marked.epoch);
     }
     if (f->waiting == COMMIT_WAITING_MAX) {
         return error_set(err, ERR_FULL,
-                "%d files wait for that of epoch %" PRIu64
-                ", whose outcome is unknown, or which another recv has open",
+                "%d files are waiting for the file of epoch %" PRIu64
+                ", whose outcome is unknown or which another recv has open",
                 COMMIT_WAITING_MAX, f->earliest);
     }
     f->marked.checkpoint = checkpoint;

@@ -69,8 +69,8 @@ static int fail_exists(
 {
     errno = EEXIST;
     return error_set(err, ERR_IO,
-            "%.300s/%s exists already, and is not overwritten; did another "
-            "cluster write it? choose another directory",
+            "refusing to overwrite %.300s/%s, which another cluster may have "
+            "written; choose another directory",
             dir->path, name);
 }
 

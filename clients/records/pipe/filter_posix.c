@@ -299,7 +299,7 @@ static int explain_exit(const struct run *r, struct error *err)
     int code = WEXITSTATUS(status);
 
     if (WIFSIGNALED(status)) {
-        return error_set(err, FILTER_FAILED, "%s was ended by signal %d", name,
+        return error_set(err, FILTER_FAILED, "%s was killed by signal %d", name,
                 WTERMSIG(status));
     }
     if (cli_is_ok_exit(r->filter->cli, (uint8_t)code)) {
@@ -307,11 +307,11 @@ static int explain_exit(const struct run *r, struct error *err)
     }
     if (code == EXIT_NOT_EXECUTABLE || code == EXIT_NOT_FOUND) {
         return error_set(err, FILTER_HINDERED,
-                "%s has exited with %d, which means that a command is missing "
-                "or cannot be executed",
+                "%s exited with %d, which means that a command is missing or "
+                "cannot be executed",
                 name, code);
     }
-    return error_set(err, FILTER_FAILED, "%s has exited with %d", name, code);
+    return error_set(err, FILTER_FAILED, "%s exited with %d", name, code);
 }
 
 /* A run that has failed is over at once, even if a child of the program keeps its output open. */

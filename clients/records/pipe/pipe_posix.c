@@ -251,7 +251,8 @@ static int start_thread(struct pipe *p)
     return p->stop_fd >= 0 &&
                            pthread_create(&p->thread, NULL, run_batches, p) == 0
                    ? CLI_EXIT_DONE
-                   : cmd_fail(CLI_EXIT_NO, "no thread is left");
+                   : cmd_fail(CLI_EXIT_NO, "cannot start a thread: out of "
+                                           "threads or file descriptors");
 }
 
 static void stop_thread(struct pipe *p)
@@ -326,7 +327,7 @@ static int open_directory(struct pipe *p)
     }
     if (flock(p->fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
         return cmd_fail(CLI_EXIT_NO,
-                "another pipe has %s: each one needs a --dir of its own",
+                "another pipe is using %s; each pipe needs its own --dir",
                 p->path);
     }
     p->set_aside = (struct set_aside){
@@ -387,7 +388,7 @@ static int continue_run(struct pipe *p)
     (void)snprintf(path, sizeof(path), "%s/%s", p->path, ENDED);
     p->has_ended = stat(path, &ended) == 0;
     if (p->has_ended || find_run(p, path)) {
-        (void)cmd_fail(0, RUN_FILE_CONTINUES "%s", path);
+        (void)cmd_fail(0, RUN_FILE_CONTINUES "%s", p->path, path);
     }
     if (p->has_ended && ended.st_size == RUN_ENDED_WITH_LOSS) {
         p->exit = cmd_fail(CLI_EXIT_NO, RUN_FILE_LOSS);
@@ -404,8 +405,8 @@ static int check_stage(const struct pipe *p)
     (void)snprintf(pattern, sizeof(pattern), "%s-[0-9]*", p->cli->arguments[0]);
     return find_name(p->in, "[!.]*", name) && fnmatch(pattern, name, 0) != 0
                    ? cmd_fail(CLI_EXIT_NO,
-                             "%s/%s is a batch of another stage: each pipe "
-                             "needs a --dir of its own",
+                             "%s/%s is a batch of another stage; each pipe "
+                             "needs its own --dir",
                              p->in, name)
                    : CLI_EXIT_DONE;
 }

@@ -332,14 +332,14 @@ static int prepare_retry(
 {
     struct error status;
 
-    (void)error_set(&status, 0, "%s; it runs again in %d s", err->text,
-            pause_ms / 1000);
+    (void)error_set(
+            &status, 0, "%s; retrying in %d s", err->text, pause_ms / 1000);
     show_status(r, &status);
     report_failure(r, status.text, failures);
     if (is_stopped(r, pause_ms)) {
         return FILTER_STOPPED;
     }
-    (void)error_set(&status, 0, "%s; it runs again", err->text);
+    (void)error_set(&status, 0, "%s; retrying", err->text);
     show_status(r, &status);
     return rewind_input(r, err);
 }
@@ -399,8 +399,8 @@ static bool wait_for_room(struct runner *r)
     bool is_ready;
 
     (void)error_set(&status, 0,
-            "%s waits: its output for %s%s has reached %s, a third of "
-            "--max-bytes",
+            "%s is paused, because its unsent output for %s%s has reached %s, "
+            "a third of --max-bytes",
             program_of(r), r->filter.cli->arguments[1],
             set_aside_measure(r->set_aside).bytes == 0
                     ? ""
@@ -423,7 +423,7 @@ enum runner_result runner_run(struct runner *r)
     if (!has_room(r) && !wait_for_room(r)) {
         return RUNNER_STOPPED;
     }
-    (void)error_set(&status, 0, "%s runs", program_of(r));
+    (void)error_set(&status, 0, "%s is running", program_of(r));
     show_status(r, &status);
     result = run_with_retries(r);
     status_close(&r->status);

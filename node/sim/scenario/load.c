@@ -126,8 +126,8 @@ static void end_keys(struct run *r)
     run_add(r, SCENARIO_STALE, k->worst_ms);
     if (k->worst_ms > 0) {
         run_report(r, k->worst_at_ms, "keys",
-                "a key of node %" PRIu64 " was stale for %s at node %" PRIu64
-                ": the longest time",
+                "the longest that a KV entry of node %" PRIu64
+                " was out of date was %s, at node %" PRIu64,
                 k->worst_owner, format_ms(k->worst_ms, stale), k->worst_node);
     }
 }

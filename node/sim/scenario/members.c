@@ -314,7 +314,7 @@ static void on_commit(struct run *r)
                 "the first checkpoint is committed, epoch %" PRIu64, epoch);
     } else if (c->aborted > 0) {
         run_report(r, run_now_ms(r), "checkpoint",
-                "checkpoints are committed again: epoch %" PRIu64
+                "checkpoints are succeeding again: epoch %" PRIu64
                 ", %zu aborted before it, %s after the last",
                 epoch, c->aborted, format_ms(gap_ms, gap));
     }

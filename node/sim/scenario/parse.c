@@ -82,7 +82,8 @@ static int add_range(const struct scenario *s, const char *text,
                     bytes_text(text[size] == '-' ? text + size + 1 : text),
                     &last)) {
         return error_set(err, ERR_INVALID,
-                "\"%s\" is no node and no range of them like 1-6", text);
+                "\"%s\" is neither a node nor a range of nodes such as 1-6",
+                text);
     }
     if (first == 0 || first > last || last > most) {
         return error_set(err, ERR_INVALID,
@@ -380,8 +381,8 @@ int scenario_parse_stage(const struct scenario *s, const char *value,
     if (!shuffle_wire_is_stage(bytes_text(word[0])) ||
             strcmp(word[0], "laminar") == 0) {
         return error_set(err, ERR_INVALID,
-                "\"%s\" is no name for a stage of lines: 1 to 64 of A-Z a-z "
-                "0-9 . _ -, and not laminar",
+                "\"%s\" is not a valid stage name: it must be 1 to 64 of A-Z "
+                "a-z 0-9 . _ -, and not laminar",
                 word[0]);
     }
     (void)snprintf(stage->name, sizeof(stage->name), "%s", word[0]);

@@ -52,8 +52,8 @@ static int add_group(struct scenario *s, const char *name, const char *value,
             strcspn(name, " \t,>=") != strlen(name) ||
             (name[0] >= '0' && name[0] <= '9')) {
         return error_set(err, ERR_INVALID,
-                "is no name for a group: at most %d bytes without spaces, "
-                "commas or >, and no digit in front",
+                "is not a valid group name: it must be at most %d bytes "
+                "without spaces, commas or >, and not begin with a digit",
                 SCENARIO_NAME_BYTES - 1);
     }
     for (size_t i = 0; i < s->groups_count; i++) {

@@ -20,7 +20,8 @@ LOSSY_CONVERGENCE_S = 10 * 8 * INTERVAL_S
 DETECTION_S = 10 * 12 * INTERVAL_S
 HEALING_S = 10 * (10 * INTERVAL_S + 2)
 
-OF_ITSELF = re.compile(r"node \d+ [^:]*: of ([\d,]+) records of \S+, ([\d,]+) were confirmed")
+OF_ITSELF = re.compile(r"node \d+ [^:]*: its sink received ([\d,]+) records of \S+ and "
+                       r"confirmed ([\d,]+)")
 
 
 class Streaming:

@@ -5,7 +5,7 @@ enum {
     END_MS = ALIGN_MS + 1000, /* of an attempt */
 };
 
-static const char UNREAD[] = "stage words, 41 KiB unread";
+static const char UNREAD[] = "the sink of words has 41 KiB unread";
 
 /* The node's cuts never end. They wait for `text`, and for the first `count` of nodes 3
  * and 77, which is no member. */
@@ -27,8 +27,9 @@ TAP_TEST(a_late_member_names_its_blockers_before_the_abort)
     uint64_t before_us = w->now_us;
 
     block(2, UNREAD, 0);
-    expect_abort(
-            w, 1, END_MS, "node 2 is not done: stage words, 41 KiB unread");
+    expect_abort(w, 1, END_MS,
+            "node 2 did not finish in time: the sink of words has 41 KiB "
+            "unread");
     assert_in_range((seen(1)->answers[0].at_us - before_us) / 1000,
             ALIGN_MS * 7 / 8, ALIGN_MS * 7 / 8 + 10 * TAP_HOP_MS);
     expect_missing(w, 2);
@@ -43,9 +44,12 @@ TAP_TEST(late_refusals_are_collected_and_silent_members_fail)
     (void)expect_commit(w, 1, 100);
     world_apply(w, 3, WORLD_PAUSE);
     reason = request(w, 1, END_MS)->reason;
-    assert_contains(reason, "node 1 is not done: barrier of node 3; ");
-    assert_contains(reason, "node 2 is not done: barrier of node 3; ");
-    assert_contains(reason, "node 4 is not done: barrier of node 3; ");
+    assert_contains(
+            reason, "node 1 did not finish in time: no barrier from node 3; ");
+    assert_contains(
+            reason, "node 2 did not finish in time: no barrier from node 3; ");
+    assert_contains(
+            reason, "node 4 did not finish in time: no barrier from node 3; ");
     assert_contains(reason, "; no answer from node 3");
     expect_missing(w, 3);
 }
@@ -65,13 +69,15 @@ TAP_TEST(a_late_cut_of_the_leader_aborts)
     struct world *w = cluster(2);
 
     block(1, UNREAD, 0);
-    expect_abort(
-            w, 2, END_MS, "node 1 is not done: stage words, 41 KiB unread");
+    expect_abort(w, 2, END_MS,
+            "node 1 did not finish in time: the sink of words has 41 KiB "
+            "unread");
 }
 
 TAP_TEST(a_member_that_cannot_take_part_refuses_at_once)
 {
-    static const char reason[] = "node 2 gives up: a stream of node 3 was lost";
+    static const char reason[] = "node 2 could not complete the checkpoint: a "
+                                 "stream of node 3 was lost";
     struct world *w = cluster(3);
 
     (void)expect_commit(w, 1, 100); /* opens the connections */
@@ -211,7 +217,7 @@ TAP_TEST(a_member_that_others_cannot_reach_is_suspended)
 {
     struct world *w = cluster(3);
 
-    block(2, "barrier of node 3", 1);
+    block(2, "no barrier from node 3", 1);
     expect_attempts(w, "--");
     assert_true(is_suspended(w, 3));
     assert_false(is_suspended(w, 2));

@@ -124,8 +124,9 @@ TAP_TEST(each_side_has_its_leader_until_it_heals)
 
 TAP_TEST(with_expect_half_of_the_members_commit_nothing)
 {
-    static const char reason[] = "2 of 4 expected members are here, and a "
-                                 "checkpoint takes more than half of them";
+    static const char reason[] =
+            "only 2 of 4 expected nodes are live, and a checkpoint needs a "
+            "majority (checkpoint.expect)";
     struct world *w = tap_open(4, 1, false);
 
     for (uint64_t id = 1; id <= 4; id++) {
@@ -205,8 +206,8 @@ TAP_TEST(reserved_epochs_are_skipped_or_else_refused)
         (void)converge(w);
         if (!is_known) {
             core(w, 1)->epoch = 0;
-            expect_abort(
-                    w, 1, 100, "node 2 has reserved epoch 100 on its disk");
+            expect_abort(w, 1, 100,
+                    "node 2 has already reserved epoch 100 on its disk");
         }
         assert_int_equal(expect_commit(w, 1, 100), 101);
     }

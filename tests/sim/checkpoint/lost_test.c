@@ -89,7 +89,8 @@ TEST(a_late_commit_without_placements_fails_sources)
     assert_false(has_heard(w, 3));
     world_apply(w, 1, WORLD_LOSE);
     expect_exit(w, fails, WORLD_FAILED, 20000);
-    assert_true(says(w, fails, "this node had gone on without it"));
+    assert_true(says(w, fails,
+            "this node had already sent later records to the old ones"));
     assert_true(world_is_running(w, stays));
     world_free(w);
 }

@@ -243,7 +243,7 @@ TEST(committing_sinks_beyond_the_limit_of_a_node_are_refused)
     assert_int_equal(running, SHUFFLE_COMMIT_SINKS_MAX);
     for (size_t i = 0; i < world_programs(w); i++) {
         assert_true(world_program(w, i)->state != WORLD_FAILED ||
-                    says(w, i, "256 committing sinks"));
+                    says(w, i, "256 exactly-once sinks"));
     }
     assert_int_equal(world_node(w, 1)->commit.places_count, running);
     end(&all);

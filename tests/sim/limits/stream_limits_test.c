@@ -127,7 +127,7 @@ TEST(all_sinks_of_a_full_node_are_published_and_further_ones_are_refused)
     world_run(w, 3000);
     for (size_t i = first; i < first + count; i++) {
         assert_true(world_program(w, i)->state != WORLD_FAILED ||
-                    says(w, i, "1,024 programs"));
+                    says(w, i, "1,024 attached programs"));
     }
     assert_int_equal(shuffle_members_find(&world_node(w, 1)->streams.members, 2)
                              ->facts.sinks_count,

@@ -62,7 +62,7 @@ TEST(node_that_lacks_the_key_is_unhealthy)
 
     expect_health(w, 1, true, "active with 2 live members");
     expect_health(w, 2, true, "active with 2 live members");
-    expect_health(w, 3, false, "active alone: peers use key ");
+    expect_health(w, 3, false, "active alone: other nodes use cluster key ");
     keyring_key_text(rings[0].keys[0].secret, key);
     (void)snprintf(
             json, sizeof(json), "{\"cmd\":\"keys_add\",\"key\":\"%s\"}", key);
@@ -77,8 +77,10 @@ TEST(several_nodes_outside_are_all_unhealthy)
     struct world *w = begin(5, 3);
 
     expect_health(w, 1, true, "active with 3 live members");
-    expect_health(w, 4, false, "outside the cluster: peers use key ");
-    expect_health(w, 5, false, "outside the cluster: peers use key ");
+    expect_health(
+            w, 4, false, "outside the cluster: other nodes use cluster key ");
+    expect_health(
+            w, 5, false, "outside the cluster: other nodes use cluster key ");
     end(w);
 }
 
@@ -89,7 +91,7 @@ TEST(node_without_any_key_is_unhealthy)
     world_apply(w, 3, WORLD_KILL);
     join(w, 3, NULL);
     expect_health(w, 1, true, "active with 2 live members");
-    expect_health(w, 3, false, "active alone: peers use key ");
+    expect_health(w, 3, false, "active alone: other nodes use cluster key ");
     end(w);
 }
 
@@ -101,8 +103,8 @@ TEST(node_of_another_cluster_with_the_same_key_is_unhealthy)
     world_set_cluster(w, 3, "loom");
     join(w, 3, &rings[0]);
     expect_health(w, 1, true, "active with 2 live members");
-    expect_health(w, 3, false, "belongs to another cluster");
-    assert_true(logged(3, "set [cluster] name") > 0);
+    expect_health(w, 3, false, "is not a member of cluster");
+    assert_true(logged(3, "set cluster.name") > 0);
     end(w);
 }
 
@@ -139,11 +141,13 @@ TEST(first_node_that_lacks_the_new_key_is_unhealthy)
         struct world *w = begin(3, 1);
 
         return_alone(w, has_key ? &rings[0] : NULL);
-        expect_health(w, 1, false, "active alone: peers use key ");
-        assert_true(logged(1, "peers use key ") > 0);
+        expect_health(
+                w, 1, false, "active alone: other nodes use cluster key ");
+        assert_true(logged(1, "other nodes use cluster key ") > 0);
         expect_health(w, 2, true, "active with 2 live members");
         world_run(w, 5 * 60 * 1000);
-        expect_health(w, 1, false, "active alone: peers use key ");
+        expect_health(
+                w, 1, false, "active alone: other nodes use cluster key ");
         world_apply(w, 2, WORLD_KILL);
         world_apply(w, 3, WORLD_KILL);
         world_run(w, 2 * LONG_MS);
@@ -160,9 +164,10 @@ TEST(first_node_stays_healthy_when_a_stranger_comes_later)
     return_alone(w, &rings[0]);
     world_run(w, 2 * 60 * 1000);
     join(w, 2, &rings[1]);
-    expect_health(
-            w, 1, true, "active alone: no other node is live; others use key ");
-    expect_health(w, 2, false, "active alone: peers use key ");
+    expect_health(w, 1, true,
+            "active alone: no other node is live; other nodes use cluster "
+            "key ");
+    expect_health(w, 2, false, "active alone: other nodes use cluster key ");
     end(w);
 }
 
@@ -176,8 +181,8 @@ TEST(node_that_has_lost_all_others_names_them)
     world_apply(w, 3, WORLD_KILL);
     world_run(w, LONG_MS);
     expect_health(w, 1, true,
-            "active alone: it has lost node 2 (loom), node 3 (loom)");
-    assert_true(logged(1, "active alone: it has lost") > 0);
+            "active alone: lost contact with node 2 (loom), node 3 (loom)");
+    assert_true(logged(1, "active alone: lost contact with") > 0);
     world_run(w, 20 * 60 * 1000); /* gossip has removed them */
     expect_health(w, 1, true, "node 2 (loom)");
     expect_health(w, 1, true, "node 3 (loom)");
@@ -231,8 +236,9 @@ TEST(node_at_a_wrong_address_is_unhealthy)
     struct world *w = advertise_wrongly(2);
 
     expect_health(w, 1, true, "active with 3 live members");
-    expect_health(
-            w, 2, false, "no other node reaches this one at 10.0.0.7:7741");
+    expect_health(w, 2, false,
+            "other nodes cannot reach this node at its advertised address "
+            "10.0.0.7:7741");
     expect_health(w, 3, true, "active with 3 live members");
     assert_true(logged(2, "set gossip.advertise") > 0);
     story_end(w);
@@ -243,8 +249,9 @@ TEST(seed_that_advertises_a_wrong_address_is_unhealthy)
 {
     struct world *w = advertise_wrongly(1);
 
-    expect_health(
-            w, 1, false, "no other node reaches this one at 10.0.0.7:7741");
+    expect_health(w, 1, false,
+            "other nodes cannot reach this node at its advertised address "
+            "10.0.0.7:7741");
     expect_health(w, 2, true, "active with 3 live members");
     story_end(w);
 }
@@ -262,8 +269,9 @@ TEST(node_at_a_wrong_shuffle_address_is_unhealthy)
     world_run(w, 15000);
     expect_health(w, 2, true, "active with 3 live members");
     world_run(w, 10000);
-    expect_health(
-            w, 2, false, "no other node connects to this one at 10.9.0.2:7742");
+    expect_health(w, 2, false,
+            "other nodes cannot connect to this node at its advertised address "
+            "10.9.0.2:7742");
     expect_health(w, 1, true, "active with 3 live members");
     node_listening(&n->core, world_clock_ms(n), &right);
     world_settle(w, n);
@@ -287,8 +295,9 @@ TEST(node_whose_port_closes_later_is_unhealthy)
     expect_health(w, 2, true, "active with 3 live members");
     close_port(w, true);
     world_run(w, 40 * 1000);
-    expect_health(
-            w, 2, false, "no other node connects to this one at 10.0.0.2:7742");
+    expect_health(w, 2, false,
+            "other nodes cannot connect to this node at its advertised address "
+            "10.0.0.2:7742");
     expect_health(w, 1, true, "active with 3 live members");
     expect_health(w, 3, true, "active with 3 live members");
     close_port(w, false);

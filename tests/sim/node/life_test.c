@@ -56,7 +56,7 @@ TEST(without_an_answer_a_node_is_active_after_ten_seconds)
     assert_int_equal(world_node(w, 2)->state, NODE_ACTIVE);
     expect_health(w, 2, true, "active alone: no seed has answered yet");
     assert_int_equal(
-            logged(2, "no seed has answered in 10 s: active alone"), 1);
+            logged(2, "no seed has answered in 10 s; running alone"), 1);
     story_end(w);
 }
 
@@ -80,13 +80,13 @@ TEST(seed_of_another_cluster_is_logged_once)
     world_set_cluster(w, 2, "wfet");
     story_start(w, 1, 2);
     world_run(w, 20000);
-    assert_int_equal(
-            logged(2, "the seed 10.0.0.1:7741 belongs to another cluster than "
-                      "\"wfet\": set [cluster] name"),
+    assert_int_equal(logged(2, "the seed 10.0.0.1:7741 is not a member of "
+                               "cluster \"wfet\"; set cluster.name to the same "
+                               "value on all nodes"),
             1);
     expect_health(w, 2, false,
-            "active alone: the seed 10.0.0.1:7741 belongs to another cluster "
-            "than \"wfet\"");
+            "active alone: the seed 10.0.0.1:7741 is not a member of cluster "
+            "\"wfet\"");
     assert_int_equal(
             logged(1, "refused gossip from 10.0.0.2:7741: it is for another "
                       "cluster"),
@@ -130,7 +130,7 @@ TEST(node_continues_above_its_earlier_generation)
         assert_int_equal(world_node(w, 2)->state, NODE_ACTIVE);
         assert_int_equal(
                 node_member(world_node(w, 1), 2)->id.generation, before + 1);
-        assert_int_equal(logged(2, "joins anew"), i == 2);
+        assert_int_equal(logged(2, "rejoining the cluster"), i == 2);
         story_end(w);
     }
 }
@@ -238,7 +238,7 @@ TEST(node_restored_from_a_snapshot_rejoins)
     world_apply(w, 2, WORLD_KILL);
     world_restart_same(w, 2);
     world_run(w, 40 * INTERVAL_MS);
-    assert_int_equal(logged(2, "it was set back, or copied"), 1);
+    assert_int_equal(logged(2, "it was restored from a snapshot or cloned"), 1);
     assert_true(world_generation(w, 2) > generation);
     assert_true(world_agrees(w, 0));
     story_end(w);
@@ -283,7 +283,7 @@ TEST(joining_duplicate_exits_and_names_the_address)
         world_run(w, 12 * INTERVAL_MS);
         assert_int_equal(logged(4, "has ended with 1"), 1);
         assert_int_equal(logged(4, "is active"), 0);
-        assert_int_equal(logged(4, "set [node] id"), 1);
+        assert_int_equal(logged(4, "set node.id"), 1);
         assert_true(logged(4, "10.0.0.2:7741") > 0);
         world_run(w, 20 * INTERVAL_MS);
         assert_int_equal(world_node(w, 2)->state, NODE_ACTIVE);
@@ -311,7 +311,7 @@ TEST(duplicate_with_the_same_address_is_found)
     harness_set_address(w, twin, 6);
     world_run(w, 30 * INTERVAL_MS);
     assert_int_equal(logged(3, "has ended with 1"), 1);
-    assert_int_equal(logged(3, "set [node] id"), 1);
+    assert_int_equal(logged(3, "set node.id"), 1);
     story_end(w);
 }
 
@@ -329,7 +329,7 @@ TEST(duplicate_of_an_active_node_is_logged)
     world_run(w, 10 * INTERVAL_MS);
     expect_health(w, 1, false, "10.0.0.2");
     expect_health(w, 2, false, "10.0.0.1");
-    assert_int_equal(logged(1, "set [node] id"), 1);
+    assert_int_equal(logged(1, "set node.id"), 1);
     world_apply(w, 2, WORLD_KILL);
     world_run(w, 70000);
     expect_health(w, 1, true, "");
@@ -347,8 +347,8 @@ TEST(paused_node_asks_whether_it_was_declared_dead)
     node_clock(&n->core, n->loop_us);
     world_settle(w, n);
     expect_health(w, 1, false,
-            "still asking whether others declared this node dead while it was "
-            "paused");
+            "this node was paused, and is checking whether the others declared "
+            "it dead");
     assert_int_equal(n->core.state, NODE_ACTIVE);
     world_run(w, 5 * INTERVAL_MS);
     expect_health(w, 1, true, "");
@@ -416,7 +416,7 @@ TEST(unchanged_address_has_no_effect)
     world_settle(w, n);
     assert_int_equal(n->core.state, NODE_ACTIVE);
     assert_int_equal(world_generation(w, 2), generation);
-    assert_int_equal(logged(2, "joins anew"), 0);
+    assert_int_equal(logged(2, "rejoining the cluster"), 0);
     story_end(w);
 }
 
@@ -468,7 +468,7 @@ TEST(sink_delays_shutdown_no_longer_than_the_drain)
     world_run(w, 10);
     late = attach_sink(w, 2, "lines");
     world_run(w, 10);
-    expect_state(w, late, SHUFFLE_STATE_REFUSED, "leaving");
+    expect_state(w, late, SHUFFLE_STATE_REFUSED, "shutting down");
     assert_true(world_program(w, late)->is_cut_off);
     assert_true(world_within(w, world_is_down, 2, 7980));
     assert_true(world_program(w, sink)->is_cut_off);

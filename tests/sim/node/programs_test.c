@@ -261,7 +261,7 @@ TEST(missing_key_names_the_node_that_has_it)
     world_run(w, 4 * INTERVAL_MS);
     assert_contains(
             ask(w, 1, "{\"cmd\":\"kv_get\",\"key\":\"colour\"}", &result),
-            "node 2 has: ask with --node 2");
+            "node 2 does; read it with --node 2");
     assert_int_equal(result.exit, 1);
     story_end(w);
 }
@@ -281,13 +281,15 @@ TEST(node_full_of_programs_still_answers)
 
         world_run(w, 10);
         expect_state(w, late, SHUFFLE_STATE_REFUSED,
-                "1,024 programs are attached to this node already");
+                "at its limit of 1,024 attached programs; stop one first");
     }
     (void)ask(w, 1, "{\"cmd\":\"kv_watch\",\"prefix\":\"\"}", &result);
     assert_int_equal(result.exit, 1);
     (void)ask(w, 1, "{\"cmd\":\"health\"}", &result);
     assert_int_equal(result.exit, 0);
-    assert_int_equal(logged(1, "warning: 1,024 programs are attached"), 1);
+    assert_int_equal(logged(1, "warning: this node is at its limit of 1,024 "
+                               "attached programs"),
+            1);
     story_end(w);
 }
 
@@ -497,7 +499,7 @@ TEST(program_that_waits_for_a_leaving_node_is_refused)
     expect_state(w, source, SHUFFLE_STATE_WAITING, "joining");
     world_apply(w, 2, WORLD_STOP);
     world_run(w, 100);
-    expect_state(w, source, SHUFFLE_STATE_REFUSED, "leaving");
+    expect_state(w, source, SHUFFLE_STATE_REFUSED, "shutting down");
     assert_true(world_program(w, source)->is_cut_off);
     story_end(w);
 }
@@ -639,9 +641,8 @@ TEST(peer_that_ignores_v1_is_logged_once)
 
     story_start(w, 2, 2);
     world_run(w, 40 * INTERVAL_MS);
-    assert_int_equal(
-            logged(2, "10.0.0.1:7741 does not answer gossip in protocol V1; it "
-                      "gets V0 for 10 minutes"),
+    assert_int_equal(logged(2, "10.0.0.1:7741 does not answer gossip protocol "
+                               "V1; falling back to V0 for 10 minutes"),
             1);
     story_end(w);
 }

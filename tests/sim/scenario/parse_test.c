@@ -172,8 +172,8 @@ static const struct {
                 "t.ini:1: [events]: [scenario] with nodes = N must be above "
                 "this section\n"},
         {"nodes = 3\n" HEAD,
-                "t.ini:1: nodes: stands before the first section: write "
-                "[name] above it\n"},
+                "t.ini:1: nodes: appears before the first section; add a "
+                "section header such as [node] above it\n"},
         {HEAD "runs = 0\nseed = x\ndata_dir = maybe\n",
                 "t.ini:4: scenario.runs: \"0\" must be a whole number between "
                 "1 and 10000\n"
@@ -203,13 +203,15 @@ static const struct {
         {HEAD "[groups]\na = 1-5\nall = 1\n3rd = 1\nb = 2-1\nc = x\na,b = 1\n",
                 "t.ini:5: groups.a: \"1-5\": the nodes are 1 to 4\n"
                 "t.ini:6: groups.all: is a group already\n"
-                "t.ini:7: groups.3rd: is no name for a group: at most 32 "
-                "bytes without spaces, commas or >, and no digit in front\n"
+                "t.ini:7: groups.3rd: is not a valid group name: it must be at "
+                "most 32 bytes without spaces, commas or >, and not begin with "
+                "a digit\n"
                 "t.ini:8: groups.b: \"2-1\": the nodes are 1 to 4\n"
                 "t.ini:9: groups.c: there is no group \"x\" in [groups] above; "
                 "there are all\n"
-                "t.ini:10: groups.a,b: is no name for a group: at most 32 "
-                "bytes without spaces, commas or >, and no digit in front\n"},
+                "t.ini:10: groups.a,b: is not a valid group name: it must be "
+                "at most 32 bytes without spaces, commas or >, and not begin "
+                "with a digit\n"},
         {HEAD "[groups]\nrack = 1-2\nrack = 3\nrest = rick\nodd = 1,,3\n"
               "even = 2x\n",
                 "t.ini:6: groups.rack: is a group already\n"
@@ -217,8 +219,8 @@ static const struct {
                 "above; the nearest is rack\n"
                 "t.ini:8: groups.odd: \"1,,3\" must be nodes like 3 or 1-6 or "
                 "groups, with commas between them\n"
-                "t.ini:9: groups.even: \"2x\" is no node and no range of them "
-                "like 1-6\n"},
+                "t.ini:9: groups.even: \"2x\" is neither a node nor a range of "
+                "nodes such as 1-6\n"},
         {HEAD "[link]\ndelays = 1ms\ndelay = 2m\nloss = 0.1\njitter = 3\n"
               "doubled = 101%\nburst = x\nqueue = 0\n",
                 "t.ini:5: link.delays: there is no such setting; the nearest "
@@ -256,10 +258,10 @@ static const struct {
                 "and 24h\n"
                 "t.ini:9: load.stage: must be NAME SOURCES SINKS RATE BYTES, "
                 "as in words rack-a rack-b 100/s 100\n"
-                "t.ini:10: load.stage: \"a/b\" is no name for a stage of "
-                "lines: 1 to 64 of A-Z a-z 0-9 . _ -, and not laminar\n"
-                "t.ini:11: load.stage: \"laminar\" is no name for a stage of "
-                "lines: 1 to 64 of A-Z a-z 0-9 . _ -, and not laminar\n"
+                "t.ini:10: load.stage: \"a/b\" is not a valid stage name: it "
+                "must be 1 to 64 of A-Z a-z 0-9 . _ -, and not laminar\n"
+                "t.ini:11: load.stage: \"laminar\" is not a valid stage name: "
+                "it must be 1 to 64 of A-Z a-z 0-9 . _ -, and not laminar\n"
                 "t.ini:12: load.stage: \"5\": the nodes are 1 to 4\n"
                 "t.ini:13: load.stage: \"100\" must be a rate like 100/s, 1/s "
                 "to 100000/s\n"
@@ -317,14 +319,14 @@ static const struct {
                 "nearest is gossip.interval\n"
                 "t.ini:6: gossip.bind: has no effect in a simulation: remove "
                 "it\n"
-                "t.ini:8: gossip.interval: is already set in line 7: remove "
-                "one of them\n"},
+                "t.ini:8: gossip.interval: is already set on line 7; remove "
+                "one of the two lines\n"},
         {HEAD "[gossip]\ninterval = 1ms\n",
                 "t.ini:5: gossip.interval: \"1ms\" must be a duration between "
                 "50ms and 1m\n"},
         {HEAD "[shuffle]\nmemory_budget = 17MiB\n",
                 "t.ini:5: shuffle.memory_budget: 17MiB must be at least "
-                "80MiB, for shuffle.max_frame is 64MiB\n"},
+                "80MiB, because shuffle.max_frame is 64MiB\n"},
         {HEAD "[load]\nvalue = 16KiB\nkeys = 1\n",
                 "t.ini:5: load.value: 16384 bytes are more than "
                 "kv.max_value, which is 8192\n"},

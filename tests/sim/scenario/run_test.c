@@ -257,7 +257,7 @@ TEST(keys_are_stale_for_as_long_as_a_cut)
 
     run(&f, cut_of_20_s, 12);
     expect_between(sample(&f, SCENARIO_STALE), 19000, 25000);
-    expect_moment(&f, "was stale for", 50000, 56000);
+    expect_moment(&f, "was out of date was", 50000, 56000);
     end(&f);
 }
 
@@ -281,7 +281,7 @@ TEST(the_longest_time_without_a_checkpoint_is_found)
             14);
     expect_between(sample(&f, SCENARIO_UNCOMMITTED), 30000, 55000);
     expect_moment(&f, "the first checkpoint is committed", 1000, 15000);
-    expect_moment(&f, "checkpoints are committed again", 60000, 90000);
+    expect_moment(&f, "checkpoints are succeeding again", 60000, 90000);
     end(&f);
 }
 

@@ -21,7 +21,7 @@ CLUSTER_TEST(a_local_source_that_fails_fails_the_cut, 2)
 
     cluster_prepare(a, 1);
     script_leave(s.source);
-    expect_failed_cut(a, 1, 0, "source 1 of words has failed: its program has");
+    expect_failed_cut(a, 1, 0, "source 1 of words has failed: its program");
 }
 
 CLUSTER_TEST(a_sink_that_leaves_fails_the_cut, 2)
@@ -31,7 +31,7 @@ CLUSTER_TEST(a_sink_that_leaves_fails_the_cut, 2)
 
     cluster_prepare(a, 2);
     script_leave(s.sinks[2]);
-    expect_failed_cut(a, 2, 0, "the sink of words on this node has left");
+    expect_failed_cut(a, 2, 0, "the sink of words on this node has exited");
 }
 
 CLUSTER_TEST(failures_after_written_do_not_fail_the_cut, 2)
@@ -58,8 +58,8 @@ CLUSTER_TEST(a_mark_of_an_ended_stream_fails_its_cut, 2)
     assert_int_equal(cluster_streams(2)->barriers.early_count, 0);
     forge_mark(a, 777, 5);
     cluster_prepare(a, 2);
-    expect_failed_cut(
-            a, 2, 1, "node 1 has marked a stream that had ended here");
+    expect_failed_cut(a, 2, 1,
+            "node 1 sent a barrier for a source that had already ended here");
 }
 
 /* Both nodes begin a cut, and what node 1 sends to node 2 stays in flight. */
@@ -154,7 +154,8 @@ CLUSTER_TEST(a_barrier_waits_for_streams_that_are_down, 2)
     cluster_run(20); /* OPENED is in flight */
     assert_int_equal(streams_tap.nodes[1].barriers, 0);
     assert_false(a->at[1].is_marked);
-    assert_contains(blockers_at(1).text, "a stream to node 2");
+    assert_contains(
+            blockers_at(1).text, "records for node 2 are still being sent");
     expect_exact_cut(a, 200);
 }
 
@@ -214,12 +215,14 @@ CLUSTER_TEST(an_unlisted_peer_fails_the_attempt_and_loses_nothing, 3)
     struct tap_attempt *b;
 
     cluster_prepare(a, 1);
-    expect_failed_cut(
-            a, 1, 3, "node 3, which has streams here, is not listed yet");
+    expect_failed_cut(a, 1, 3,
+            "node 3 exchanges records with this node, but the leader does not "
+            "know it yet");
     b = propose_without(1);
     cluster_prepare(b, 2);
-    expect_failed_cut(
-            b, 2, 1, "node 1, which has streams here, is not listed yet");
+    expect_failed_cut(b, 2, 1,
+            "node 1 exchanges records with this node, but the leader does not "
+            "know it yet");
     cluster_decide(a, ALL_NODES, aborted);
     cluster_decide(b, ALL_NODES, aborted);
     cluster_run(100);
@@ -387,8 +390,8 @@ CLUSTER_TEST(streams_of_unlisted_nodes_are_lost_unless_acked, 3)
     assert_int_equal(sources[0]->fail_code, SHUFFLE_FAIL_NODE_LOST);
     assert_int_equal(sources[1]->fails, 0);
     assert_int_equal(sources[2]->fail_code, SHUFFLE_FAIL_NODE_LOST);
-    assert_contains(sources[2]->fail_text,
-            "node 3, with a sink of names, takes no part in a checkpoint: ");
+    assert_contains(sources[2]->fail_text, "node 3, which has a sink of names, "
+                                           "was excluded from a checkpoint: ");
     assert_contains(sources[2]->fail_text, " records not confirmed");
 }
 

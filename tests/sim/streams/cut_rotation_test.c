@@ -216,8 +216,8 @@ CLUSTER_TEST(a_source_that_missed_a_commit_fails_when_it_is_known, 2)
     cluster_decide(a, ALL_NODES, committed);
     assert_int_equal(source->fail_code, SHUFFLE_FAIL_NODE_LOST);
     assert_contains(source->fail_text,
-            "a checkpoint moved the stage to another placement, and this node "
-            "had gone on without it: ");
+            "a checkpoint moved the stage to other sinks, but this node had "
+            "already sent later records to the old ones: ");
 }
 
 /* One node gets the commit long before the other. */
@@ -255,9 +255,8 @@ CLUSTER_TEST(a_missing_new_sink_fails_the_source, 2)
     cluster_decide(a, ALL_NODES, committed);
     cluster_run(200);
     assert_int_equal(source->fail_code, SHUFFLE_FAIL_NODE_LOST);
-    assert_contains(source->fail_text,
-            "node 2, new in the placement of words, has no sink of it any "
-            "more: ");
+    assert_contains(source->fail_text, "node 2, which was just added to stage "
+                                       "words, no longer has a sink for it: ");
 }
 
 /* The commit names the former sink. An OPEN for its successor on the same node

@@ -236,8 +236,8 @@ CLUSTER_TEST(blockers_are_named, 3)
     cluster_prepare(a, 3);
     cluster_run(100);
     blockers = blockers_at(2);
-    assert_contains(
-            blockers.text, "barrier of node 1; mark of node 1 on stage words");
+    assert_contains(blockers.text,
+            "no barrier from node 1; no barrier from node 1 on stage words");
     assert_int_equal(blockers.nodes_count, 1);
     assert_int_equal(blockers.nodes[0], 1);
     s.sinks[2]->pace = 0;
@@ -245,14 +245,15 @@ CLUSTER_TEST(blockers_are_named, 3)
     cluster_prepare(a, 1);
     cluster_run(50);
     blockers = blockers_at(2);
-    assert_contains(blockers.text, "stage words, ");
+    assert_contains(blockers.text, "the sink of words has ");
     assert_contains(blockers.text, " unread");
     assert_int_equal(blockers.nodes_count, 0);
     s.sinks[2]->pace = SIZE_MAX;
     s.sinks[2]->is_mute = true;
     cluster_run(50);
     blockers = blockers_at(2);
-    assert_string_equal(blockers.text, "echo of the sink of words");
+    assert_string_equal(blockers.text,
+            "the sink of words has not confirmed the checkpoint");
     s.sinks[2]->is_mute = false;
     cluster_run(50);
     assert_true(a->at[2].is_written);
@@ -267,7 +268,8 @@ CLUSTER_TEST(a_few_unread_records_are_counted_in_bytes, 2)
     f.source->pace = 1;
     cluster_run(100);
     cluster_cut(NULL);
-    assert_contains(blockers_at(2).text, "stage words, 360 bytes unread");
+    assert_contains(
+            blockers_at(2).text, "the sink of words has 360 bytes unread");
 }
 
 CLUSTER_TEST(bytes_before_a_mark_are_counted_to_the_record, 2)
@@ -305,7 +307,8 @@ CLUSTER_TEST(missing_records_of_an_ending_stream_are_blockers, 2)
     cluster_run(1000);
     in = stream_at(2);
     assert_true(in->has_end && in->end_next == 8000);
-    (void)snprintf(owed, sizeof(owed), "stage words, %d records to come",
+    (void)snprintf(owed, sizeof(owed),
+            "the sink of words has %d records still to arrive",
             (int)(in->end_next - in->received_records));
     a = cluster_propose(NULL);
     cluster_prepare(a, 2);
@@ -333,7 +336,7 @@ CLUSTER_TEST(records_behind_the_cut_are_no_blockers, 2)
     assert_true(stream_at(2)->delivered_records > 0);
     unread = (32 << 10) + stream_at(2)->waiting_bytes - parked;
     (void)snprintf(expected, sizeof(expected),
-            "stage words, %" PRIu64 " KiB unread", unread >> 10);
+            "the sink of words has %" PRIu64 " KiB unread", unread >> 10);
     assert_contains(blockers_at(2).text, expected);
 }
 
@@ -353,7 +356,8 @@ CLUSTER_TEST(a_long_list_of_blockers_ends_with_a_whole_item, 1)
     tap_order(1, &order);
     blockers = blockers_at(1);
     assert_int_equal(blockers.nodes_count, 40);
-    assert_string_equal(strrchr(blockers.text, ';'), "; barrier of node 111");
+    assert_string_equal(
+            strrchr(blockers.text, ';'), "; no barrier from node 108");
 }
 
 /* ---- early and late marks ---- */
@@ -387,8 +391,8 @@ CLUSTER_TEST(an_early_cut_fails_when_its_peer_begins_another, 2)
     cluster_run(50);
     cluster_prepare(a, 2);
     cluster_run(10);
-    expect_failed_cut(
-            a, 2, 0, "arrived before its Prepare, and were discarded");
+    expect_failed_cut(a, 2, 0,
+            "arrived before the leader's announcement, and were discarded");
 }
 
 /* Node 2 waits for node 3, and has parked what node 1 sent behind its mark. */
@@ -406,7 +410,7 @@ CLUSTER_TEST(a_running_cut_fails_when_its_peer_begins_another, 3)
     b = cluster_propose(NULL);
     cluster_prepare(b, 1);
     cluster_run(50);
-    expect_failed_cut(a, 2, 1, "node 1 has begun another checkpoint");
+    expect_failed_cut(a, 2, 1, "node 1 has started another checkpoint");
     cluster_prepare(b, 2);
     cluster_prepare(b, 3);
     expect_exact_cut(b, 100);
@@ -482,10 +486,12 @@ CLUSTER_TEST(a_mark_below_the_received_records_fails_its_stream, 2)
     char number[64];
 
     cluster_prepare(a, 2);
-    (void)snprintf(number, sizeof(number), "and %" PRIu64 " have come already",
+    (void)snprintf(number, sizeof(number),
+            "but %" PRIu64 " have already arrived",
             stream_at(2)->received_records);
     forge_mark(a, stream_at(2)->number, 1);
-    expect_failed_cut(a, 2, 1, "marks 1 of its records on stage words");
+    expect_failed_cut(
+            a, 2, 1, "placed the checkpoint after 1 records of stage words");
     expect_failed_cut(a, 2, 1, number);
     cluster_run(50);
     assert_int_equal(s.source->fail_code, SHUFFLE_FAIL_NODE_LOST);
@@ -507,8 +513,8 @@ CLUSTER_TEST(a_mark_beyond_the_end_fails_its_stream, 2)
     assert_true(cluster_forge(
             1, 2, SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &end)));
     cluster_settle();
-    expect_failed_cut(a, 2, 1, "marks 1,000,000 of its records");
-    expect_failed_cut(a, 2, 1, "and 900,000 are all of them");
+    expect_failed_cut(a, 2, 1, "the checkpoint after 1,000,000 records");
+    expect_failed_cut(a, 2, 1, "but 900,000 were sent in total");
 }
 
 CLUSTER_TEST(two_different_marks_of_one_cut_fail_the_stream, 2)
@@ -522,6 +528,6 @@ CLUSTER_TEST(two_different_marks_of_one_cut_fail_the_stream, 2)
     forge_mark(a, stream_at(2)->number, 100001);
     /* This cut is early: it fails when it is announced. */
     cluster_prepare(a, 2);
-    expect_failed_cut(a, 2, 1, "100,001 of its records");
-    expect_failed_cut(a, 2, 1, "100,000 were marked before");
+    expect_failed_cut(a, 2, 1, "after 100,001 records");
+    expect_failed_cut(a, 2, 1, "100,000 were reported earlier");
 }

@@ -183,7 +183,7 @@ CLUSTER_TEST(a_sink_that_leaves_fails_the_source_with_counts, 3)
     script_leave(sink);
     cluster_run_until_closed(source, 100);
     assert_int_equal(source->fail_code, SHUFFLE_FAIL_SINK_LEFT);
-    assert_contains(source->fail_text, "the sink of words on node 2 left: ");
+    assert_contains(source->fail_text, "the sink of words on node 2 exited: ");
     assert_int_equal(source->rows_count, 2);
     assert_int_equal(source->rows[0].confirmed, sink->confirmed);
     assert_int_equal(script_summary(source).records, source->sent);
@@ -256,8 +256,8 @@ CLUSTER_TEST(the_counts_in_the_message_are_those_of_the_stream, 1)
     script_leave(sink);
     cluster_run_until_closed(source, 100);
     assert_string_equal(source->fail_text,
-            "the sink of words on node 1 left: 1,204 of 2,000 records not "
-            "confirmed");
+            "the sink of words on node 1 exited: 1,204 of "
+            "2,000 records not confirmed");
 }
 
 CLUSTER_TEST(records_read_before_a_source_cancels_still_arrive, 2)
@@ -359,7 +359,7 @@ CLUSTER_TEST(an_unreachable_node_is_lost_on_both_ends, 2)
     cluster_run(100);
     assert_int_equal(f.source->fail_code, SHUFFLE_FAIL_NODE_LOST);
     assert_contains(f.source->fail_text,
-            "node 2, with a sink of words, cannot be reached: ");
+            "node 2, which has a sink of words, cannot be reached: ");
     assert_int_equal(f.sink->fails, 0);
     cluster_run_until_closed(f.sink, 1100);
     assert_int_equal(f.sink->fails, 1);
@@ -404,8 +404,8 @@ CLUSTER_TEST(a_dead_node_is_lost_after_nine_silent_seconds, 2)
 
     expect_loss_after_silence(&f, 2, f.source);
     assert_int_equal(f.source->fail_code, SHUFFLE_FAIL_NODE_LOST);
-    assert_contains(
-            f.source->fail_text, "node 2, with a sink of words, is dead: ");
+    assert_contains(f.source->fail_text,
+            "node 2, which has a sink of words, is dead: ");
 }
 
 CLUSTER_TEST(a_dead_source_node_with_an_open_link_is_lost_after_silence, 2)
@@ -484,14 +484,14 @@ CLUSTER_TEST(sigterm_lets_streams_end_and_refuses_new_ones, 2)
     assert_false(shuffle_streams_is_idle(cluster_streams(1)));
     late = script_source(1, "words", 1, 10);
     assert_int_equal(late->state, SHUFFLE_STATE_REFUSED);
-    assert_contains(late->state_text, "this node is leaving");
+    assert_contains(late->state_text, "this node is shutting down");
     /* The streams refuse too, should the node pass ATTACH on. */
     shuffle_streams_attach(
             cluster_streams(1), cluster_now_ms(1), 1000, &attach);
     assert_true(shuffle_streams_next(cluster_streams(1), &answer));
     assert_true(
             shuffle_wire_decode(SHUFFLE_TAG_STATE, answer.payload, &refusal));
-    assert_true(bytes_equal_text(refusal.text, "the node is draining"));
+    assert_true(bytes_equal_text(refusal.text, "the node is shutting down"));
     assert_true(shuffle_streams_next(cluster_streams(1), &answer));
     assert_int_equal(answer.type, SHUFFLE_STREAMS_CLIENT_CLOSE);
     expect_success(f.source, SHUFFLE_DRAIN_MS - 1000);
@@ -514,7 +514,7 @@ CLUSTER_TEST(sigterm_at_the_sources_node_counts_after_six_seconds, 2)
     struct flow f = cluster_flow(90000, 10, 500);
 
     expect_end_of_drain(&f, 1);
-    assert_contains(f.source->fail_text, "node 1 is leaving: ");
+    assert_contains(f.source->fail_text, "node 1 is shutting down: ");
     assert_int_equal(script_summary(f.source).records, f.source->sent);
     cluster_run_until_closed(f.sink, 100);
     assert_int_equal(f.sink->fail_code, SHUFFLE_FAIL_SOURCE_LOST);
@@ -526,8 +526,8 @@ CLUSTER_TEST(sigterm_at_the_sinks_node_counts_after_six_seconds, 2)
     struct flow f = cluster_flow(90000, 10, 500);
 
     expect_end_of_drain(&f, 2);
-    assert_contains(
-            f.source->fail_text, "node 2, with a sink of words, is leaving: ");
+    assert_contains(f.source->fail_text,
+            "node 2, which has a sink of words, is shutting down: ");
     assert_int_equal(script_summary(f.source).confirmed, f.sink->confirmed);
     assert_int_equal(f.sink->fail_code, SHUFFLE_FAIL_DRAINING);
     assert_true(f.sink->is_closed);

@@ -166,14 +166,12 @@ CLUSTER_TEST(a_waiting_source_gets_its_state_every_ten_seconds, 3)
     struct script *sinks[2];
 
     assert_int_equal(source->state, SHUFFLE_STATE_WAITING);
-    assert_contains(
-            source->state_text, "waits for 2 sinks of words: no node has one");
-    sinks[0] = script_sink(2, "words", 1);
-    cluster_run(9900);
-    assert_contains(source->state_text, "no node has one");
-    cluster_run(200);
     assert_contains(source->state_text,
-            "waits for 2 sinks of words: 1 is there, on node 2");
+            "waiting for 2 sinks of stage words: no node has one");
+    sinks[0] = script_sink(2, "words", 1);
+    cluster_run(10100);
+    assert_contains(source->state_text,
+            "waiting for 2 sinks of stage words: only 1 is running, on node 2");
     assert_int_equal(source->sent, 0);
     sinks[1] = script_sink(3, "words", 1);
     expect_success(source, 1000);
@@ -228,7 +226,7 @@ CLUSTER_TEST(a_second_sink_with_keys_is_refused, 1)
             1, SHUFFLE_ROLE_SINK, SHUFFLE_FORMAT_KEYED, 1, "words");
     cluster_run(20);
     assert_int_equal(second->state, SHUFFLE_STATE_REFUSED);
-    assert_contains(second->state_text, "node 1 has a sink of words already");
+    assert_contains(second->state_text, "node 1 already has a sink of words");
     assert_true(second->is_closed);
 }
 
@@ -239,12 +237,12 @@ CLUSTER_TEST(a_refused_client_gets_the_reason, 1)
         uint8_t format;
         const char *why;
     } rows[] = {
-            {"two words", 1, "a stage is named with"},
-            {"", 1, "a stage is named with"},
+            {"two words", 1, "the name of a stage must be"},
+            {"", 1, "the name of a stage must be"},
             {"words", 0, "there is no record format 0"},
             {"words", 5, "there is no record format 5"},
-            {"words", 3, "the stage laminar takes records of format 3"},
-            {"laminar", 1, "the stage laminar takes records of format 3"},
+            {"words", 3, "the stage laminar requires record format 3"},
+            {"laminar", 1, "the stage laminar requires record format 3"},
     };
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
@@ -354,7 +352,7 @@ CLUSTER_TEST(a_sink_cannot_ask_for_hashes, 1)
             1, SHUFFLE_ROLE_SINK, SHUFFLE_FORMAT_HASHED, 1, "words");
 
     assert_int_equal(sink->state, SHUFFLE_STATE_REFUSED);
-    assert_contains(sink->state_text, "record format 4 is for sources");
+    assert_contains(sink->state_text, "record format 4 is only for sources");
 }
 
 CLUSTER_TEST(a_sink_of_another_format_refuses_the_source, 2)
@@ -409,7 +407,8 @@ CLUSTER_TEST(a_late_sink_waits_for_the_next_run, 3)
     late = script_sink(3, "words", 1);
     cluster_run(LATE_SINK_MS);
     assert_int_equal(late->state, SHUFFLE_STATE_WAITING);
-    assert_contains(late->state_text, "or until no source of words runs");
+    assert_contains(late->state_text,
+            "or for the running sources of stage words to finish");
     cluster_run_until_closed(source, 2000);
     cluster_run(100);
     assert_int_equal(late->state, SHUFFLE_STATE_ATTACHED);

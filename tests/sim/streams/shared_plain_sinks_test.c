@@ -170,7 +170,7 @@ TEST(killed_sink_with_records_fails_the_source_and_others_go_on)
     world_kill_program(w, killed);
     finish(w, source, WORLD_FAILED);
     assert_non_null(strstr(world_program(w, source)->text,
-            "the sink of words on node 1 left"));
+            "the sink of words on node 1 exited"));
     assert_int_equal(send_all_keys(w, owners), 1);
     assert_int_equal(world_program(w, other)->lost_sources, 1);
     world_free(w);

@@ -24,8 +24,8 @@ static const char *why(uint64_t node, const char *stage)
 
 TEST(a_sink_that_takes_nothing_is_named_on_both_nodes)
 {
-    static const char reason[] =
-            "waits for the sink of words on node 2, which takes no records";
+    static const char reason[] = "waiting for the sink of stage words on node "
+                                 "2, which is not reading its records";
     static const uint64_t sizes[] = {100, 190000}; /* all sent, and not */
 
     for (size_t i = 0; i < 2; i++) {
@@ -93,7 +93,7 @@ CLUSTER_TEST(missing_sink_is_named, 2)
     struct script *source = script_source(1, "none", 1, 10);
 
     cluster_run(TOLD_MS + 1000);
-    assert_string_equal(
-            why(1, "none"), "waits for a sink of none: no node has one");
+    assert_string_equal(why(1, "none"),
+            "waiting for a sink of stage none: no node has one");
     assert_int_equal(source->state, SHUFFLE_STATE_WAITING);
 }

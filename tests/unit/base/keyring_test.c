@@ -55,7 +55,7 @@ TEST(a_mistake_is_named_without_the_key)
         (void)snprintf(text, sizeof(text), "%s\n%s\n", KEY_B, lines[i]);
         assert_int_equal(
                 keyring_parse(&ring, bytes_text(text), &err), ERR_INVALID);
-        assert_contains(err.text, "line 2 is not a key");
+        assert_contains(err.text, "line 2 is not a cluster key");
         assert_null(strstr(err.text, "0011223344"));
         assert_int_equal(ring.count, 0);
         keyring_close(&ring);

@@ -53,8 +53,8 @@ static const struct question questions[] = {
         {"kv get a/b --node 18446744073709551615",
                 "{\"cmd\":\"kv_get\",\"key\":\"a/b\","
                 "\"node\":\"18446744073709551615\"}",
-                1, "{\"error\":\"there is no key \\\"a/b\\\"\"}", 1, "",
-                "weft: there is no key \"a/b\"\n"},
+                1, "{\"error\":\"there is no KV entry \\\"a/b\\\"\"}", 1, "",
+                "weft: there is no KV entry \"a/b\"\n"},
         {"kv set a b --ttl",
                 "{\"cmd\":\"kv_set\",\"key\":\"a\",\"value\":\"b\","
                 "\"ttl\":true}",
@@ -119,8 +119,8 @@ static const struct question questions[] = {
         {"info", "{\"cmd\":\"info\"}", 2, "{\"error\":\"unknown\"}", 2, "",
                 "weft: unknown\n"},
         {"info", "{\"cmd\":\"info\"}", 2, "{\"error\":7}", 3, "",
-                "weft: what answers at the socket is no node of this version: "
-                "its answer cannot be read\n"},
+                "weft: cannot parse the answer: the program at this socket is "
+                "not a compatible Weft node\n"},
         {"kv get a", "{\"cmd\":\"kv_get\",\"key\":\"a\",\"node\":null}", 0,
                 "{\"value\":\"Z\u00fcrich \U0001f600\"}", 0,
                 "Z\u00fcrich \U0001f600\n", ""},
@@ -210,8 +210,8 @@ static void expect_unreadable(
     answer(&f, 0, json);
     (void)shutdown(f.p.node.fd, SHUT_RDWR);
     expect_end(&f, CLI_EXIT_NO_NODE,
-            "weft: what answers at the socket is no node of "
-            "this version: its answer cannot be read\n");
+            "weft: cannot parse the answer: the program at this socket is not "
+            "a compatible Weft node\n");
     assert_string_equal(f.p.output, "");
 }
 
@@ -358,8 +358,8 @@ TEST(a_watch_fails_when_its_node_ends)
     answer_part(&f, 0, false, "{\"key\":\"p:a\"}");
     (void)shutdown(f.p.node.fd, SHUT_RDWR);
     expect_end(&f, CLI_EXIT_NO,
-            "weft: the watch has ended: the node has ended, or its changes "
-            "were read too slowly\n");
+            "weft: the watch was closed, because the node stopped or because "
+            "the changes were read too slowly\n");
 }
 
 TEST(a_watch_without_an_answer_reports_that)
@@ -368,7 +368,8 @@ TEST(a_watch_without_an_answer_reports_that)
 
     watch(&f);
     (void)shutdown(f.p.node.fd, SHUT_RDWR);
-    expect_end(&f, CLI_EXIT_NO, "weft: the node ended before it answered\n");
+    expect_end(&f, CLI_EXIT_NO,
+            "weft: the node closed the connection before answering\n");
 }
 
 TEST(a_watch_with_closed_output_ends_with_success)

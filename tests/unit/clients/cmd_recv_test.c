@@ -443,8 +443,8 @@ TEST(a_sink_that_was_left_out_attaches_again)
     commit(&s, 9);
     peer_send_drain(s.p);
     peer_expect_error(s.p, CLI_EXIT_NO, "weft: node 2 is lost\n");
-    assert_non_null(strstr(s.p->errors,
-            "weft: epoch 8 excluded node 3; the sink attaches again\n"));
+    assert_non_null(strstr(
+            s.p->errors, "weft: epoch 8 excluded node 3; reattaching\n"));
     expect_names(&s, "words-000000000007-3 words-000000000009-3 ");
     end_story(&s);
 }
@@ -485,7 +485,8 @@ TEST(uncommitted_files_stay_when_the_node_ends)
     mark(&s, 7);
     (void)shutdown(s.p->node.fd, SHUT_RDWR);
     peer_expect_end(s.p, CLI_EXIT_NO,
-            "weft: the node ended before the end of the input\n");
+            "weft: the node closed the connection before the end of the "
+            "input\n");
     expect_names(&s, ".weft/.words-000000000007-3.70 ");
 
     start_recv(&s, "");
@@ -568,7 +569,7 @@ TEST(a_file_of_a_forgotten_epoch_is_reported)
     attach(&s);
     peer_send_drain(s.p);
     peer_expect_error(s.p, CLI_EXIT_NO,
-            "/files/.weft/.words-000000000007-3.70 is left: ");
+            "/files/.weft/.words-000000000007-3.70 is still unfinished: ");
     expect_names(&s, ".weft/.words-000000000007-3.70 words-000000000008-3 ");
 
     start_recv(&s, "--follow");
@@ -576,7 +577,7 @@ TEST(a_file_of_a_forgotten_epoch_is_reported)
     attach(&s);
     (void)shutdown(s.p->node.fd, SHUT_RDWR);
     peer_expect_error(s.p, CLI_EXIT_NO,
-            "/files/.weft/.words-000000000007-3.70 is left: ");
+            "/files/.weft/.words-000000000007-3.70 is still unfinished: ");
     end_story(&s);
 }
 
@@ -596,8 +597,8 @@ TEST(an_outcome_that_stays_unknown_is_an_error)
     (void)close(s.fake.listener);
     s.fake.listener = -1;
     peer_expect_error(s.p, CLI_EXIT_NO,
-            "/files/.weft/.words-000000000007-3.70 is left: "
-            "the node does not know whether its epoch");
+            "/files/.weft/.words-000000000007-3.70 is still unfinished: the "
+            "node does not know whether its epoch");
     expect_file(&s, ".weft/.words-000000000007-3.70", "kept");
     end_story(&s);
 }
@@ -612,7 +613,7 @@ TEST(an_older_node_is_reported)
     start(&s.fake, line, "");
     expect_call(&s.fake, "{\"cmd\":\"outcome\"}");
     answer(&s.fake, 2, "{\"error\":\"there is no command \\\"outcome\\\"\"}");
-    peer_expect_error(s.p, CLI_EXIT_NO, "--commit-to needs a node");
+    peer_expect_error(s.p, CLI_EXIT_NO, "too old for --commit-to");
     end_story(&s);
 }
 
@@ -630,7 +631,7 @@ TEST(only_committed_files_have_the_suffix)
     expect_names(
             &s, ".weft/.words-000000000008-3.80 words-000000000007-3.csv ");
     (void)shutdown(s.p->node.fd, SHUT_RDWR);
-    peer_expect_error(s.p, CLI_EXIT_NO, "the node ended");
+    peer_expect_error(s.p, CLI_EXIT_NO, "the node closed the connection");
 
     start_recv(&s, "--suffix .v2.txt");
     settle(&s, 8, 80, "committed");
@@ -652,8 +653,9 @@ TEST(epoch_that_exists_with_another_suffix_is_not_published_again)
         put_file(&s, ".weft/.words-000000000007-3.70", "a\n");
         run(&s, FLAGS[i]);
         settle(&s, 7, 70, "committed");
-        peer_expect_error(
-                s.p, CLI_EXIT_NO, "words-000000000007-3.csv exists already");
+        peer_expect_error(s.p, CLI_EXIT_NO,
+                "words-000000000007-3.csv, which another cluster may have "
+                "written");
         end_story(&s);
     }
 }
@@ -925,7 +927,8 @@ TEST(a_final_name_is_never_overwritten)
     attach(&s);
     send_record(&s, "a");
     peer_send_mark(s.p, s.p->sent, 70, 7);
-    peer_expect_error(s.p, CLI_EXIT_NO, "words-000000000007-3 exists already");
+    peer_expect_error(s.p, CLI_EXIT_NO,
+            "words-000000000007-3, which another cluster may have written");
     expect_file(&s, "words-000000000007-3", "final");
     end_story(&s);
 }

@@ -162,7 +162,8 @@ TEST(a_mark_before_the_outcome_of_the_last_is_rejected)
     assert_int_equal(commit_files_mark(&f, 1234, 7, &err), 0);
     expect(&f, COMMIT_ECHO, "", NULL);
     assert_int_equal(commit_files_mark(&f, 1235, 8, &err), ERR_INVALID);
-    assert_non_null(strstr(err.text, "epoch 8 before the outcome of epoch 7"));
+    assert_non_null(strstr(
+            err.text, "epoch 8 before reporting the outcome of epoch 7"));
     expect_end(&f);
 }
 
@@ -345,7 +346,8 @@ TEST(a_mark_is_rejected_while_too_many_files_wait)
         assert_int_equal(step.kind, COMMIT_LEAVE);
     }
     assert_int_equal(commit_files_mark(&f, 1, last + 1, &err), ERR_FULL);
-    assert_non_null(strstr(err.text, "64 files wait for that of epoch 7"));
+    assert_non_null(
+            strstr(err.text, "64 files are waiting for the file of epoch 7"));
     commit_files_passed(&f, UINT64_MAX);
     assert_int_equal(commit_files_mark(&f, 1, last + 1, &err), 0);
 }

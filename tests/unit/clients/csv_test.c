@@ -136,17 +136,17 @@ TEST(a_column_is_found_by_its_name)
             {"City,CITY,city", "city", 3, NULL},
             {"id,2024", "\"2024\"", 2, NULL},
             {"id,town", "city", 0,
-                    "has no column \"city\": its columns are \"id\", \"town\""},
+                    "has no column \"city\"; its columns are \"id\", \"town\""},
             {"id;city", "city", 0,
-                    "has no column \"city\": its columns are \"id;city\"; "
-                    "--delimiter says what is between them"},
+                    "has no column \"city\"; its columns are \"id;city\"; if "
+                    "they are separated by another character, set --delimiter"},
             {"city,id,city", "city", 0,
-                    "has more than one column \"city\": its columns are "
+                    "has more than one column \"city\"; its columns are "
                     "\"city\", \"id\", \"city\""},
             {"City,CITY", "city", 0, "has more than one column \"city\""},
             {"", "city", 0,
-                    "has no column \"city\": its columns are \"\"; --delimiter "
-                    "says what is between them"},
+                    "has no column \"city\"; its columns are \"\"; if they are "
+                    "separated by another character, set --delimiter"},
     };
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {

@@ -160,7 +160,7 @@ TEST(files_with_different_columns_are_rejected)
     assert_int_equal(
             keys_take_header(&keys, bytes_text("city,id"), &is_first, &err),
             ERR_INVALID);
-    assert_non_null(strstr(err.text, "other columns"));
+    assert_non_null(strstr(err.text, "different columns"));
     assert_int_equal(
             keys_take_header(&keys, bytes_of("i\0d\0,\0", 6), &is_first, &err),
             ERR_INVALID);

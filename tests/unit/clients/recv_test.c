@@ -593,7 +593,8 @@ TEST(the_end_of_the_node_is_reported_after_its_records)
     start(&s, &USUAL);
     peer_send_records(&s.p, "a");
     (void)shutdown(s.p.node.fd, SHUT_RDWR);
-    peer_expect_error(&s.p, CLI_EXIT_NO, "the node ended before");
+    peer_expect_error(
+            &s.p, CLI_EXIT_NO, "the node closed the connection before");
     assert_string_equal(s.p.output, "a\n");
 }
 
@@ -614,7 +615,8 @@ TEST(a_slow_reader_gets_all_records_after_the_node_ends)
     (void)poll(NULL, 0, 100); /* so that it sees the end while it waits */
     read_output(&s, s.p.out);
     check_output(&s, 100);
-    peer_expect_error(&s.p, CLI_EXIT_NO, "the node ended before");
+    peer_expect_error(
+            &s.p, CLI_EXIT_NO, "the node closed the connection before");
 }
 
 TEST(a_failure_other_than_a_lost_source_is_final)
@@ -623,8 +625,8 @@ TEST(a_failure_other_than_a_lost_source_is_final)
 
     start(&s, &USUAL);
     peer_send_records(&s.p, "a");
-    peer_send_fail(&s.p, SHUFFLE_FAIL_DRAINING, 1, "the node is leaving");
-    peer_expect_end(&s.p, CLI_EXIT_NO, "weft: the node is leaving\n");
+    peer_send_fail(&s.p, SHUFFLE_FAIL_DRAINING, 1, "the node is shutting down");
+    peer_expect_end(&s.p, CLI_EXIT_NO, "weft: the node is shutting down\n");
     assert_string_equal(s.p.output, "a\n");
 }
 
@@ -636,8 +638,8 @@ TEST(the_wait_for_a_source_ends_at_the_deadline)
     /* Long enough to attach on a busy machine: before that the reason is another. */
     options.deadline_ms = client_now_ms() + 1000;
     start(&s, &options);
-    peer_expect_error(
-            &s.p, CLI_EXIT_TIMED_OUT, "no source of words has come in time");
+    peer_expect_error(&s.p, CLI_EXIT_TIMED_OUT,
+            "timed out before any source of words started");
 }
 
 /* The socket of a stopped node accepts the request, and no answer arrives. */
@@ -689,7 +691,7 @@ TEST(truncated_records_are_an_error)
     writer_u32le(&w, 10);
     writer_put(&w, bytes_text("short"));
     peer_send_payload(&s.p, SHUFFLE_TAG_DATA, &w);
-    peer_expect_error(&s.p, CLI_EXIT_NO, "cut short");
+    peer_expect_error(&s.p, CLI_EXIT_NO, "truncated record");
 }
 
 int main(void)

@@ -83,7 +83,7 @@ TEST(value_that_is_no_string_is_rejected)
         assert_int_equal(
                 request_parse(&r, bytes_text(json), &err), ERR_INVALID);
         assert_string_equal(
-                err.text, "the value of a key must be a JSON string");
+                err.text, "the value of a KV entry must be a JSON string");
     }
 }
 

@@ -81,20 +81,21 @@ TEST(rows_that_do_not_fit_the_header_are_named)
             {"id,city\n1,Ulm\n2,\"Ulm\"\n3, Ulm \n4, \"Ulm\" \n", 0,
                     "Ulm|Ulm|Ulm|Ulm|", 0, NULL},
             {"a,city\n10,5,Ulm\n", 0, "", 0,
-                    "line 2 of t.csv has 3 fields, and the header 2: put a "
-                    "field that contains delimiters into quotes"},
+                    "line 2 of t.csv has 3 fields, but the header has 2; put "
+                    "quotes around a field that contains delimiters"},
             {"a,city\n\"x\n\",Ulm\n10,5,Ulm\n", 0, "Ulm|", 0,
                     "line 4 of t.csv has 3 fields"},
             {"a,city\n\"12\\\" x, y\",Ulm\n", 0, "", 0,
-                    "and the header 2: if \\ marks text there, add --escape "
-                    "'\\'"},
+                    "but the header has 2; if \\ is an escape character in "
+                    "this file, add --escape '\\'"},
             {"a,city\n\"12\\\" x, y\",Ulm\n\"12\\\"\",Bonn\nx\\,y,\"U\\\"\"\n",
                     '\\', "Ulm|Bonn|U\"|", 0, NULL},
             {"a,city\n\"12\\\"\",Ulm\n\"x\",Bonn\n", 0, "", 0,
-                    "the quote in line 2 of t.csv is closed lines later, in "
-                    "the middle of a text; if \\ marks text there"},
+                    "the quote in line 2 of t.csv is closed on a later line, "
+                    "in the middle of a field; if \\ is an escape character in "
+                    "this file"},
             {"a,city\n\"12 x,Ulm\n7,Bonn\n", 0, "", 0,
-                    "the quote in line 2 of t.csv is never closed; put a"},
+                    "the quote in line 2 of t.csv is never closed; put quotes"},
             {"a,city,b\n1,Ulm\n2,Ulm,3,\n4\n\n", 0, "Ulm|Ulm|||", 4, NULL},
             {"a,city\n1,Ulm,\n", 0, "Ulm|", 1, NULL},
             {"city,note\nUlm,a, b\n", 0, "Ulm|", 1, NULL},
@@ -154,7 +155,7 @@ TEST(keys_of_other_shapes_are_found)
                       .format = {',', 0},
                       .field = 3,
                       .has_header = true}},
-                    "a,b\n1,Ulm\n", "", "has a header with 2 columns"},
+                    "a,b\n1,Ulm\n", "", "has only 2 columns in its header"},
             {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "b"},
                      .titles = 2},
                     "Sales\n\"\na,b\n1,Ulm\n", "Ulm|", NULL},
@@ -162,14 +163,15 @@ TEST(keys_of_other_shapes_are_found)
             {{.keys = {.kind = KEYS_LINE}, .titles = 3}, "a\nb", "", NULL},
             {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "b"}},
                     "sep=;\na;b\n1;Ulm\n", "",
-                    "; it is read right with --skip-lines 1 --delimiter ';'"},
+                    "; to read this file, add --skip-lines 1 --delimiter ';'"},
             {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .field = 2}},
                     "sep=;\r\n1;Ulm;10,5\r\n", "",
-                    "; it is read right with --skip-lines 1 --delimiter ';'"},
+                    "; to read this file, add --skip-lines 1 --delimiter ';'"},
             {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "b,a"},
                      .titles = 1},
                     "x\ny\n\na\tb\n1\tUlm\n", "",
-                    "; it is read right with --skip-lines 3 --delimiter '\\t'"},
+                    "; to read this file, add --skip-lines 3 --delimiter "
+                    "'\\t'"},
             {{.keys = {.kind = KEYS_JSON, .name = "u.n"}},
                     "{\"u\":{\"n\":\"Ulm\"}}\n{\"u\":{\"n\":1},\"u.n\":2}\n"
                     "{\"u\":1}\n{\"u\":{\"n\":null}}\n",

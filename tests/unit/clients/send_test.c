@@ -124,8 +124,8 @@ TEST(a_source_attaches_with_its_stage_and_format)
     assert_int_equal(frame.format, SHUFFLE_FORMAT_KEYED);
     assert_int_equal(frame.want, 2);
     assert_true(bytes_equal_text(frame.stage, "words"));
-    peer_send_state(&p, SHUFFLE_STATE_REFUSED, "the node is draining");
-    peer_expect_end(&p, CLI_EXIT_NO, "weft: the node is draining\n");
+    peer_send_state(&p, SHUFFLE_STATE_REFUSED, "the node is shutting down");
+    peer_expect_end(&p, CLI_EXIT_NO, "weft: the node is shutting down\n");
 }
 
 TEST(first_record_of_a_name_is_followed_by_its_position)
@@ -253,32 +253,33 @@ TEST(lines_without_a_key_are_counted_and_invalid_ones_rejected)
     } rows[] = {
             {&FIELD, "a,b\na,\n", CLI_EXIT_DONE, ""},
             {&FIELD, "a,b\na\n\n", CLI_EXIT_DONE,
-                    "2 of 3 lines lack the field 2"},
-            {&FIELD, "a;b\na;c\n", CLI_EXIT_NO, "no line has a field 2"},
+                    "2 of 3 lines have no field 2"},
+            {&FIELD, "a;b\na;c\n", CLI_EXIT_NO,
+                    "no line contains the key field 2"},
             {&FIELD, "", CLI_EXIT_DONE, ""},
             {&FIELD, "a\xFC,Z\xC3\xBCrich\n", CLI_EXIT_DONE, ""},
             {&FIELD, "a,b\nc,Z\xFCrich\nd,\xFC\n", CLI_EXIT_DONE,
                     "line 2 of standard input is not UTF-8"},
             {&LINE, "\xD0\xA6\nZu\xCC\x88rich\n", CLI_EXIT_DONE,
-                    "line 2 of standard input has accents apart"},
+                    "line 2 of standard input contains decomposed accents"},
             {&LINE, "a\nZ\xFCrich\n\xFC\n", CLI_EXIT_DONE,
                     "line 2 of standard input is not UTF-8"},
             {&FIRST, "a,b\na\n\n", CLI_EXIT_DONE,
-                    "2 of 3 lines lack the field 1"},
-            {&FIRST, "a;b\n", CLI_EXIT_NO, "no line has a field 1"},
+                    "2 of 3 lines have no field 1"},
+            {&FIRST, "a;b\n", CLI_EXIT_NO, "no line contains the key field 1"},
             {&NAME, "id,city\n1,a\n", CLI_EXIT_DONE, ""},
             {&NAME, "id,city\n1,a\n2\n", CLI_EXIT_DONE,
-                    "1 of 2 lines lack the field \"city\""},
+                    "1 of 2 lines have no field \"city\""},
             {&NAME, "id,city\n", CLI_EXIT_DONE, ""},
             {&NAME, "id,city\n1\n", CLI_EXIT_NO,
-                    "no line has a field \"city\""},
+                    "no line contains the key field \"city\""},
             {&NAME, "id,town\n1,a\n", CLI_EXIT_NO,
-                    "standard input has no column \"city\": its columns are "
+                    "standard input has no column \"city\"; its columns are "
                     "\"id\", \"town\""},
             {&NAME, "id,city\n1,a\n2,\"b\n", CLI_EXIT_NO,
                     "the quote in line 3 of standard input is never closed"},
             {&JSON, "{\"k\":1}\n\n{\"k\":null}", CLI_EXIT_DONE,
-                    "2 of 3 lines lack the field \"k\""},
+                    "2 of 3 lines have no field \"k\""},
             {&JSON, "{\"k\":1}\n{\"k\":1\n", CLI_EXIT_NO,
                     "line 2 of standard input has invalid JSON at column 7"},
             {&JSON, "{\"k\":1}\n\n{\"k\":[]}\n", CLI_EXIT_NO,
@@ -424,7 +425,7 @@ TEST(a_too_long_line_is_reported_with_its_number)
     peer_expect_error(&p, CLI_EXIT_NO, "line 1 of");
     assert_non_null(strstr(p.errors, path));
     assert_int_equal(LONGEST_LINE, 262140);
-    assert_non_null(strstr(p.errors, "it may have 262,140 bytes"));
+    assert_non_null(strstr(p.errors, "the limit of 262,140 bytes"));
     (void)unlink(path);
 }
 
@@ -435,7 +436,7 @@ TEST(no_input_is_read_before_the_source_is_attached)
     start(&p, &USUAL);
     peer_input(&p, "a\n");
     peer_send_state(&p, SHUFFLE_STATE_WAITING,
-            "waits for a sink of words: no node has one");
+            "waiting for a sink of stage words: no node has one");
     peer_expect_silence(p.node.fd, 50);
     attach(&p);
     expect_records(&p, 1);
@@ -520,7 +521,7 @@ static int count_on_terminal(struct client *client, const void *options)
                 progress_is_due(&p, ms + 1, records)) {
             return 2;
         }
-        waits = progress_is_stalled(&p) ? "waits for node 2" : "";
+        waits = progress_is_stalled(&p) ? "waiting for node 2" : "";
         progress_count(&p, 5, waits);
         if (ms == 3000 || ms == 5000) {
             (void)printf("%s\n", p.line);
@@ -536,7 +537,7 @@ TEST(the_progress_line_has_the_last_rate_and_one_row)
         const char *text;
     } ROWS[] = {
             {80, "3,000 records, 5 B, 1,000/s\n"
-                 "3,000 records, 5 B, 0/s, waits for node 2\n"},
+                 "3,000 records, 5 B, 0/s, waiting for node 2\n"},
             {20, "3,000 records, 5 B,\n3,000 records, 5 B,\n"},
     };
     struct peer p;
@@ -576,10 +577,10 @@ TEST(a_failure_from_the_node_ends_the_source)
     start_attached(&p, &USUAL);
     peer_write(&p, "a\nb\n", 4);
     peer_send_fail(&p, SHUFFLE_FAIL_SINK_LEFT, 1,
-            "the sink of words on node 2 left: 1 of 2 records not confirmed");
+            "the sink of words on node 2 exited: 1 of 2 records not confirmed");
     peer_expect_end(&p, CLI_EXIT_NO,
-            "weft: the sink of words on node 2 left: 1 of 2 "
-            "records not confirmed\n");
+            "weft: the sink of words on node 2 exited: 1 of 2 records not "
+            "confirmed\n");
 }
 
 TEST(the_end_of_the_node_is_an_error)
@@ -589,7 +590,7 @@ TEST(the_end_of_the_node_is_an_error)
     start_attached(&p, &USUAL);
     peer_write(&p, "a\n", 2);
     (void)shutdown(p.node.fd, SHUT_RDWR);
-    peer_expect_error(&p, CLI_EXIT_NO, "the node ended");
+    peer_expect_error(&p, CLI_EXIT_NO, "the node closed the connection");
 }
 
 TEST(unacknowledged_records_are_an_error)
@@ -646,7 +647,7 @@ TEST(an_unreadable_report_of_sinks_is_an_error)
         send_sinks(&p, reports[i]);
         peer_send_done(&p, 0);
         peer_expect_end(&p, CLI_EXIT_NO,
-                "weft: the node's report of the sinks cannot be read\n");
+                "weft: cannot parse the node's report of the sinks\n");
         assert_non_null(strstr(p.output, "\"sinks\":[]}"));
     }
 }
@@ -715,7 +716,8 @@ TEST(a_signal_sends_fail_and_sets_the_exit_code)
     }
     assert_int_equal(frame.tag, SHUFFLE_TAG_FAIL);
     peer_send_fail(&p, SHUFFLE_FAIL_SOURCE_LOST, 7, "whatever");
-    peer_expect_error(&p, CLI_EXIT_SIGNAL + SIGINT, " records are confirmed\n");
+    peer_expect_error(
+            &p, CLI_EXIT_SIGNAL + SIGINT, " records sent were confirmed\n");
     assert_memory_equal(p.errors, "weft: interrupted; 7 of ", 24);
     assert_null(strstr(p.errors, "whatever"));
     (void)unlink(path);
@@ -730,7 +732,7 @@ TEST(without_an_answer_the_acknowledged_records_are_unknown)
 
     interrupt_file(&p, path, 3);
     peer_expect_end(&p, CLI_EXIT_SIGNAL + SIGINT,
-            "weft: interrupted; an unknown number of 3 records are "
+            "weft: interrupted; an unknown number of the 3 records sent were "
             "confirmed\n");
     (void)unlink(path);
 }
@@ -822,7 +824,7 @@ TEST(a_raw_record_that_is_cut_is_an_error)
     start_raw(&p, input, sizeof(input));
     peer_expect(&p, SHUFFLE_TAG_FAIL, &failed);
     (void)shutdown(p.node.fd, SHUT_RDWR);
-    peer_expect_error(&p, CLI_EXIT_NO, "ends inside its record 1");
+    peer_expect_error(&p, CLI_EXIT_NO, "ends in the middle of record 1");
 }
 
 int main(void)

@@ -381,7 +381,8 @@ TEST(missing_members_are_named_with_the_reason)
         const char *sentence;
     } rows[] = {
             {"[" MEMBER("1", "active", "true", "") "]",
-                    "1 of 4 members is active and live; no other is known"},
+                    "1 of 4 members is active and live; no other members are "
+                    "known"},
             {"[" MEMBER("1", "active", "true", "") "," MEMBER(
                      "2", "active", "false", ",\"last_heard_ms\":12000") "]",
                     "1 of 4 members is active and live; node 2 (n2, "

@@ -506,22 +506,24 @@ WORLD_TEST(own_keys_beyond_a_bound_return_an_error)
     assert_int_equal(
             gossip_kv_set(g, bytes_of(text, 256), bytes_text(""), &err),
             ERR_INVALID);
-    assert_string_equal(err.text, "the key has 256 bytes; the limit is 255");
+    assert_string_equal(err.text,
+            "the name of the KV entry is 256 bytes long; the limit is 255");
     assert_int_equal(gossip_kv_set(g, bytes_text(""), bytes_text(""), &err),
             ERR_INVALID);
-    assert_string_equal(err.text, "the key is empty");
+    assert_string_equal(err.text, "the name of a KV entry cannot be empty");
     assert_int_equal(gossip_kv_set(g, bytes_text("\xff"), bytes_text(""), &err),
             ERR_INVALID);
-    assert_string_equal(err.text, "the key is not UTF-8");
+    assert_string_equal(
+            err.text, "the name of the KV entry is not valid UTF-8");
     assert_int_equal(
             gossip_kv_set(g, bytes_text("k"), bytes_of(text, 11), &err),
             ERR_INVALID);
-    assert_string_equal(
-            err.text, "the value of \"k\" has 11 bytes; kv.max_value is 10");
+    assert_string_equal(err.text,
+            "the value of \"k\" is 11 bytes long; kv.max_value is 10");
     assert_int_equal(
             gossip_kv_set(g, bytes_text("k"), bytes_text("\xff"), &err),
             ERR_INVALID);
-    assert_string_equal(err.text, "the value of \"k\" is not UTF-8");
+    assert_string_equal(err.text, "the value of \"k\" is not valid UTF-8");
     set(g, "k", "0123456789"); /* the longest value */
     assert_int_equal(
             gossip_kv_set(g, bytes_of(text, 255), bytes_text(""), &err),
@@ -530,7 +532,7 @@ WORLD_TEST(own_keys_beyond_a_bound_return_an_error)
             gossip_kv_set(g, bytes_text("l"), bytes_text("v"), &err), ERR_FULL);
     assert_int_equal(
             gossip_kv_delete(g, 0, bytes_text("l"), &err), ERR_NOT_FOUND);
-    assert_string_equal(err.text, "this node has no key \"l\"");
+    assert_string_equal(err.text, "this node has no KV entry \"l\"");
 }
 
 /* It hardly compresses and nearly fills a datagram. */
@@ -554,8 +556,8 @@ WORLD_TEST(published_values_may_exceed_max_value)
     assert_int_equal(gossip_kv_publish(a, bytes_text("k"),
                              bytes_of(value, sizeof(value)), &err),
             ERR_INVALID);
-    assert_string_equal(
-            err.text, "the value of \"k\" has 61441 bytes; the limit is 61440");
+    assert_string_equal(err.text,
+            "the value of \"k\" is 61441 bytes long; the limit is 61440");
     assert_int_equal(gossip_kv_publish(a, bytes_text("k"),
                              bytes_of(value, sizeof(value) - 1), &err),
             0);

@@ -368,12 +368,13 @@ FIXTURE_TEST(nesting_has_a_bound)
     "\"2\"]]}}}"
 #define OUR_ABORT                                                              \
     HEAD("Abort", "null")                                                      \
-    ",\"reason\":\"node 2: \\\"barrier of node 3\\\"\",\"missing\":[\"2\"]}"
+    ",\"reason\":\"node 2: \\\"no barrier from node "                          \
+    "3\\\"\",\"missing\":[\"2\"]}"
 #define OUR_ACK                                                                \
-    "{\"epoch\":5,\"ok\":false,\"error\":\"stage words, 41 KiB unread\","      \
-    "\"local_watermark_ms\":null,\"checkpoint_id\":\"42\",\"leader\":\"1\","   \
-    "\"attempt\":\"7\",\"sinks\":{\"words\":\"3\",\"lines\":\"4\"},"           \
-    "\"missing\":[\"3\"],\"outcome\":null}"
+    "{\"epoch\":5,\"ok\":false,\"error\":\"the sink of words has 41 KiB "      \
+    "unread\",\"local_watermark_ms\":null,\"checkpoint_id\":\"42\","           \
+    "\"leader\":\"1\",\"attempt\":\"7\",\"sinks\":{\"words\":\"3\",\"lines\":" \
+    "\"4\"},\"missing\":[\"3\"],\"outcome\":null}"
 #define OUR_REQUEST                                                            \
     "{\"why\":\"drain\",\"stages\":[\"words\"],\"asked\":\"17\","              \
     "\"leader\":\"0\",\"generation\":\"0\",\"epoch\":\"0\"}"
@@ -433,7 +434,8 @@ FIXTURE_TEST(abort_has_reason_and_missing_members)
 
     assert_true(read_announcement(*state, OUR_ABORT, strlen(OUR_ABORT), &a));
     assert_true(a.is_weft);
-    assert_true(bytes_equal_text(a.reason, "node 2: \"barrier of node 3\""));
+    assert_true(
+            bytes_equal_text(a.reason, "node 2: \"no barrier from node 3\""));
     assert_true(a.missing_count == 1 && a.missing[0] == 2);
 }
 

@@ -497,8 +497,8 @@ FIXTURE_TEST(a_large_record_is_sent_without_a_copy)
 FIXTURE_TEST(a_record_above_max_frame_is_refused_with_its_number)
 {
     static const char SENTENCE[] =
-            "record 1 is longer than shuffle.max_frame of this node allows, "
-            "4,194,300 bytes";
+            "record 1 is longer than the 4,194,300 bytes that "
+            "shuffle.max_frame allows on this node";
     struct fixture *f = *state;
     uint8_t *bytes = calloc(1, MAX_FRAME + 64);
     struct writer w = writer_of(bytes, 64);
@@ -628,13 +628,13 @@ static const struct {
     const char *range;
 } ranges[] = {
         {0, 0,
-                "between 0 and 4 frames may be lost; its system had "
+                "between 0 and 4 frames may be lost; its TCP stack had "
                 "acknowledged 4 of them"},
         {1, 3,
-                "between 1 and 4 frames may be lost; its system had "
+                "between 1 and 4 frames may be lost; its TCP stack had "
                 "acknowledged 1 of them"},
         {5, 5,
-                "between 4 and 4 frames may be lost; its system had "
+                "between 4 and 4 frames may be lost; its TCP stack had "
                 "acknowledged 0 of them"},
         {UINT64_MAX, UINT64_MAX, "between 4 and 4 frames may be lost"},
 };
@@ -970,5 +970,5 @@ FIXTURE_TEST(undelivered_bytes_of_the_sink_are_blockers)
     begin_cut(f);
     barrier_of(f, 1, 42, ANNOUNCED);
     shuffle_streams_cut_blockers(&f->st, &lack);
-    assert_string_equal(lack.text, "stage laminar, 22 bytes unread");
+    assert_string_equal(lack.text, "the sink of laminar has 22 bytes unread");
 }

@@ -868,8 +868,8 @@ FIXTURE_TEST(a_sink_node_that_restarts_fails_its_sources)
     know_peer(f, PEER_GENERATION + 1, true);
     assert_true(f->closed);
     assert_string_equal(f->notified_text,
-            "node 7, with a sink of words, was started anew: 2 of 2 records "
-            "not confirmed");
+            "node 7, which has a sink of words, has "
+            "restarted: 2 of 2 records not confirmed");
 }
 
 FIXTURE_TEST(a_silent_dead_node_gets_fail)

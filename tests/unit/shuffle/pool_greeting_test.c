@@ -193,7 +193,7 @@ POOL_TEST(control_for_an_unknown_peer_fails_at_once)
     assert_int_equal(shuffle_pool_control(pool_of(net, 0), net->now_ms, 99,
                              SHUFFLE_CONTROL_ACK, bytes_text("{}"), &err),
             ERR_NOT_FOUND);
-    assert_string_equal(err.text, "node 99 is unknown, or speaks no Weft");
+    assert_string_equal(err.text, "node 99 is unknown, or is not a Weft node");
     /* Node 2 is LaminarDB's here. */
     assert_int_equal(shuffle_pool_control(pool_of(net, 0), net->now_ms, 2,
                              SHUFFLE_CONTROL_ACK, bytes_text("{}"), &err),

@@ -621,8 +621,8 @@ TEST(a_port_in_use_gives_a_clear_error)
     assert_int_equal(
             shuffle_tcp_listen(&other, &ends[0].bound, &bound, &err), ERR_IO);
     (void)snprintf(expected, sizeof(expected),
-            "cannot listen on TCP 127.0.0.1:%u: Address already in use: set "
-            "another port, or end what has this one",
+            "cannot listen on TCP 127.0.0.1:%u: Address already in use; stop "
+            "the program that uses this port, or set another port",
             ends[0].bound.port);
     assert_string_equal(err.text, expected);
     shuffle_tcp_close(&other);

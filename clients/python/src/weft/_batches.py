@@ -136,7 +136,7 @@ class BatchSink:
         self._is_over = False  # the thread writes no more batches
         self._is_of_parent = False
         self._error: Optional[BaseException] = None
-        self._waits_for = "the directory is being read"
+        self._waits_for = "reading the batch directory"
         self._taken = after  # the number of the latest batch that the program has
         self._records = 0  # that are in files, in all
         self._path = path
@@ -162,8 +162,8 @@ class BatchSink:
 
     def check(self) -> None:
         if self._is_of_parent:
-            raise WeftError("these batches belong to the process that has opened them: open "
-                            "others after the fork")
+            raise WeftError("this batch reader belongs to the process that opened it; open "
+                            "another one after the fork")
         if self._closing.is_set():
             raise WeftError("these batches are closed")
 
@@ -193,7 +193,7 @@ class BatchSink:
         return batch
 
     def missing(self) -> str:
-        return f"the next batch waits: {self._waits_for}"
+        return f"timed out before the next batch: {self._waits_for}"
 
     def _take(self) -> Optional[Batch]:
         directory, writer = self._directory, self._writer
@@ -205,8 +205,8 @@ class BatchSink:
             return None
         number = self._known[0].epoch
         if number <= self._taken:
-            raise WeftError(f"batch {number} is in {directory.path} after batch {self._taken}: "
-                            "does another program write there?")
+            raise WeftError(f"batch {number} appeared in {directory.path} after batch "
+                            f"{self._taken}; is another program writing there?")
         self._in_hand = [file for file in self._known if file.epoch == number]
         del self._known[:len(self._in_hand)]
         self._taken = number
@@ -276,8 +276,8 @@ class BatchSink:
             until = time.monotonic() + LOCK_S
             while not directory.lock():
                 if time.monotonic() >= until:
-                    raise WeftError(f"another program reads the batches in {directory.path}: each "
-                                    "one needs a directory of its own")
+                    raise WeftError(f"another program is reading the batches in {directory.path}; "
+                                    "each program needs its own directory")
                 self._pause(PAUSE_S)
             self._writer = Writer(directory, self._taken)
         except BaseException:
@@ -299,7 +299,7 @@ class BatchSink:
     def _ask(self, epoch: int, checkpoint: int, seconds: float) -> dict[str, Any]:
         answer = run(_steps.call(self._path, "outcome", {"epoch": str(epoch),
                                                          "checkpoint": str(checkpoint)}),
-                     time.monotonic() + seconds, lambda: "the node does not answer")
+                     time.monotonic() + seconds, lambda: "the node is not responding")
         return dict(answer)
 
     def _outcome(self, epoch: int, checkpoint: int) -> str:
@@ -325,9 +325,10 @@ class BatchSink:
             return False
         latest = int(answer["decided"] or 0)  # a node without a disk has none
         if latest < writer.ready:  # a node that lacks the latest epochs will learn them
-            self._refused(f"batches up to {writer.ready} were counted, and the latest epoch is "
-                          f"{latest}: the cluster has lost its state, and counts from 1 again; "
-                          "begin with a new directory and number")
+            self._refused(f"batches up to {writer.ready} were already processed, but the cluster "
+                          f"is only at epoch {latest}, so it has lost its commit history; start "
+                          "again with a new directory, and if your program stores the last batch "
+                          "number, reset it")
             return False
         writer.begin(int(answer["node"]))
         self._can_share = answer.get("sinks") == "shared"
@@ -349,7 +350,7 @@ class BatchSink:
                     directory.begin_run(node, decided)
                     self._since = decided
                     return
-            self._waits_for = "the node learns the latest epoch"
+            self._waits_for = "waiting for the node to learn the latest epoch"
             self._pause(PAUSE_S / 5)
 
     def _attach(self) -> bool:
@@ -363,7 +364,8 @@ class BatchSink:
         self.on_change()
         end = directory.end_of_run() if self._sources > 0 else 0
         if end == ENDED_WITH_LOSS:
-            self.lost.append("the program before this one has lost a source")
+            self.lost.append(
+                "an earlier run of this job lost a source, so the output is incomplete")
         if end != 0:
             return True
         self._columns = ""
@@ -384,15 +386,16 @@ class BatchSink:
             self._refused(str(error))
             return False
         except _AtLimit:
-            self._detach(writer, math.inf, "its batches have reached their limit of "
-                         f"{self._max_bytes:,} bytes, in {self._directory_path}")
+            self._detach(writer, math.inf, "its unprocessed batches have reached the limit of "
+                         f"{self._max_bytes:,} bytes in {self._directory_path}")
             return False
         except OSError as error:
             if error.errno not in (errno.ENOSPC, errno.EDQUOT) or self._may_be_over:
                 raise
             self._full_s = min(2 * self._full_s or FULL_S, FULL_MAX_S)
             writer.measure()
-            self._detach(writer, self._full_s, f"the disk of {self._directory_path} is full")
+            self._detach(writer, self._full_s,
+                         f"the disk that holds {self._directory_path} is full")
             return False
         finally:
             self.lost += stream.lost
@@ -404,7 +407,7 @@ class BatchSink:
 
     def _detach(self, writer: Writer, seconds: float, reason: str) -> None:
         """Until the program has made room, or for so many seconds."""
-        self._waits_for = f"the sink is detached: {reason}"
+        self._waits_for = f"the sink is detached, because {reason}"
         self._refused_since = None
         status = _Status(self._path, self._stage, self._waits_for)
         with contextlib.closing(status):
@@ -475,8 +478,8 @@ class BatchSink:
         assert writer is not None
         columns = columns_of(header)
         is_other = bool(header and self._columns) and columns != self._columns
-        mixed = (f"a batch of {self._stage} has records of sources with different columns: send "
-                 "them to different stages")
+        mixed = (f"a batch of {self._stage} mixes records from sources with different columns; "
+                 "send them to different stages")
         if is_other and writer.has_current and mixed not in self.lost:
             self.lost.append(mixed)
         self._columns = columns or self._columns

@@ -27,7 +27,7 @@ def connect(path: Optional[str] = None, timeout: float = 30.0, wait: float = 10.
     `timeout` is for each request, and `wait` for a node that is starting, in seconds."""
     node = Node(path or socket_path(), timeout)
     _run(_steps.greet(node.path, min(wait, timeout)), _deadline(timeout),
-         lambda: f"the node at {node.path} does not answer")
+         lambda: f"the node at {node.path} is not responding")
     return node
 
 
@@ -47,7 +47,7 @@ class Node:
         """Any request of the local socket, and its answer."""
         return _run(_steps.call(self.path, command, fields),
                     _deadline(self.timeout if timeout is None else timeout),
-                    lambda: f"the node has not answered {command} in time")
+                    lambda: f"the node did not answer {command} in time")
 
     def info(self, timeout: Optional[float] = None) -> dict[str, Any]:
         return dict(self.call("info", timeout))
@@ -169,7 +169,7 @@ class Changes:
 
     def __next__(self) -> dict[str, Any]:
         with self._lock:
-            return _run(self._steps.next(), _deadline(self.timeout), lambda: "nothing has changed")
+            return _run(self._steps.next(), _deadline(self.timeout), lambda: "no KV entry changed")
 
     def close(self) -> None:
         self._steps.close()
@@ -191,7 +191,7 @@ class _Stream:
         self._lock = threading.RLock()
 
     def _missing(self) -> str:
-        return f"the stream waits: {self._attached.waits_for}"
+        return f"timed out: {self._attached.waits_for}"
 
     def _do(self, steps: Callable[[], Steps[_Result]], deadline: float) -> _Result:
         self._attached.check()  # in a child, no thread would release the lock

@@ -1,4 +1,4 @@
-"""The directory of batches (docs/programs.md).
+"""The directory of batches (docs/files.md).
 
 A committing sink writes records to the current file. At a mark it syncs the file, and gives
 it the number of the epoch; when that has committed, the file gets its final name:
@@ -212,7 +212,7 @@ def _open(path: str) -> BinaryIO:
     try:
         return open(path, "rb", buffering=_PART_BYTES // 4)
     except FileNotFoundError:
-        raise WeftError(f"{path} is counted, and was removed") from None
+        raise WeftError(f"{path} was already processed and removed") from None
 
 
 def read_parts(path: str) -> Iterator[bytes]:
@@ -228,8 +228,8 @@ def read_parts(path: str) -> Iterator[bytes]:
             is_whole = len(part) == size
             if is_whole:
                 yield part
-    raise WeftError(f"{path} is damaged, or was not written for batches: move it away, or choose "
-                    "another directory")
+    raise WeftError(f"{path} is damaged or is not a batch file; move it away, or choose another "
+                    "directory")
 
 
 # --- the sink's side ---
@@ -344,11 +344,11 @@ class Writer:
     def mark(self, mark: Mark) -> None:
         """Returns when all records before the mark are on the disk."""
         if self._has_mark or mark.epoch == 0:
-            raise WeftError(f"the node sent the mark of epoch {mark.epoch} before the outcome of "
+            raise WeftError(f"the node started epoch {mark.epoch} before reporting the outcome of "
                             f"epoch {self._marked.epoch}")
         if self._waiting == WAITING_MAX:
-            raise WeftError(f"{WAITING_MAX} files wait for that of epoch {self._earliest}, whose "
-                            "outcome is unknown")
+            raise WeftError(f"{WAITING_MAX} files are waiting for the file of epoch "
+                            f"{self._earliest}, whose outcome is unknown")
         self._marked = File(mark.epoch, self._current.node, mark.checkpoint)
         self._has_mark = True
         if self._current_fd < 0:
@@ -399,15 +399,15 @@ class Writer:
     def _check_free(self, file: File) -> None:
         path = self._directory.final_path(file)
         if os.path.lexists(path):
-            raise WeftError(f"{path} exists already, and is not overwritten; did another cluster "
-                            "write it? choose another directory")
+            raise WeftError(f"refusing to overwrite {path}, which another cluster may have "
+                            "written; choose another directory")
 
     def _check_new(self, file: File) -> None:
         if file.epoch <= self.ready:
             raise WeftError(
-                f"epoch {file.epoch} has committed, but epochs up to {self.ready} were counted "
-                "already: the cluster has lost its state, and counts from 1 again; begin with a "
-                "new directory and number")
+                f"epoch {file.epoch} was just committed, but batches up to {self.ready} were "
+                "already processed, so the cluster has lost its commit history; start again with "
+                "a new directory, and if your program stores the last batch number, reset it")
 
     # --- the files of earlier runs ---
 
@@ -442,7 +442,7 @@ class Writer:
                 os.unlink(path)
             elif state == "forgotten":
                 raise WeftError(
-                    f"whether the epoch of {path} has committed is no longer known: rename it to "
+                    f"the cluster no longer knows whether {path} was committed; rename it to "
                     f"{file.final_name(self._directory.stage)} if its records are missing, or "
                     "remove it")
             return state != "unknown"

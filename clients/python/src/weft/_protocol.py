@@ -97,7 +97,7 @@ def frame(tag: int, payload: bytes) -> bytes:
 def check_text(text: str) -> str:
     """JSON has other types too, which no key and no value has."""
     if not isinstance(text, str):
-        raise TypeError(f"names, keys and values are text, not {type(text).__name__}")
+        raise TypeError(f"expected a str, not {type(text).__name__}")
     return text
 
 
@@ -105,7 +105,7 @@ def request(command: str, fields: dict[str, Any]) -> bytes:
     # Without escapes, half of a surrogate pair is refused here and not changed there.
     text = json.dumps({"cmd": command, **fields}, ensure_ascii=False).encode()
     if 1 + _LENGTH.size + len(text) > FRAME_BYTES_MAX:
-        raise WeftError(f"no node takes this {command}: {len(text):,} bytes are too many")
+        raise WeftError(f"the {command} request is too large: {len(text):,} bytes")
     return frame(CALL, _LENGTH.pack(1) + text)
 
 
@@ -170,14 +170,14 @@ class Stream:
                  on_outcome: Optional[Callable[[Outcome], None]], name: str = "") -> None:
         stage_name = check_text(stage).encode()
         if not 0 < len(stage_name) < 256 or want < 0:
-            raise ValueError("a stage has a name, and a number of sources or sinks")
+            raise ValueError("invalid stage name, or invalid number of sources or sinks")
         self._attach_as: Callable[[int], bytes] = lambda chosen: frame(
             ATTACH, _ATTACH.pack(role, chosen, want, len(stage_name)) + stage_name + name.encode())
         self.output = bytearray(self._attach_as(record_format))
         self.is_attached = False
         self.is_over = False
         self.reason = ""  # why it has failed
-        self.waits_for = "the node's answer"
+        self.waits_for = "the node has not answered yet"
         self._on_mark = on_mark
         self._on_outcome = on_outcome
         self._frames = Frames()
@@ -199,7 +199,7 @@ class Stream:
     def receive(self, data: bytes) -> None:
         """No data is the end of the connection."""
         if not data:
-            raise self.fail("the node has ended")
+            raise self.fail("the node closed the connection")
         self._waiting.extend(self._frames.feed(data))
 
     def _report(self, function: Optional[Callable[[_Event], None]], event: _Event) -> None:
@@ -208,7 +208,7 @@ class Stream:
         try:
             function(event)
         except BaseException:
-            self.fail("a function of the program has failed")
+            self.fail("a callback of the program raised an exception")
             raise
 
     def _handle_state(self, payload: bytes) -> None:
@@ -247,7 +247,7 @@ class SourceStream(Stream):
     function therefore uses HASHED, which can carry any key. If that format is refused, the source
     attaches again with KEYED, which is limited to keys that occur literally in their records."""
 
-    usual = "the sinks have not taken the records yet"
+    usual = "the sinks have not accepted the records yet"
 
     def __init__(self, stage: str, key: Optional[KeyOf], sinks: int,
                  on_mark: Optional[Callable[[Mark], None]],
@@ -256,7 +256,7 @@ class SourceStream(Stream):
         super().__init__(SOURCE, stage, WHOLE if key is None else HASHED, sinks,
                          on_mark, on_outcome, "" if name is None else check_text(name))
         if name == "":
-            raise ValueError("the name of a source has at least one letter")
+            raise ValueError("the name of a source must not be empty")
         self._key = key
         self._hash = None if key is None else fastest_xxh3()  # None unless the format is HASHED
         self.must_reconnect = False  # `output` holds the ATTACH for a new connection
@@ -315,7 +315,7 @@ class SourceStream(Stream):
 
     def _check_open(self) -> None:
         if self.is_ending:
-            raise WeftError("no record may follow the end of the input")
+            raise WeftError("a record cannot be sent after the end of the input")
 
     def _heads(self, bodies: list[bytes]) -> list[bytes]:
         """Does not check sizes, because `add_many` passes each long record to `add`."""
@@ -328,8 +328,8 @@ class SourceStream(Stream):
 
     def _head(self, body: bytes) -> bytes:
         if len(body) > self.record_bytes:
-            raise ValueError(f"a record of {len(body):,} bytes is too long: the sinks take "
-                             f"{self.record_bytes:,}")
+            raise ValueError(f"a record of {len(body):,} bytes is too long; the sinks accept at "
+                             f"most {self.record_bytes:,}")
         if self._key is None:
             return _LENGTH.pack(len(body))
         key = self._key(body)
@@ -439,7 +439,7 @@ class SourceStream(Stream):
             elif tag == DONE:
                 self._acknowledged = _DATA.unpack_from(payload)[1]
                 if self._acknowledged != self.sent:
-                    raise self.fail(f"only {self._acknowledged:,} of {self.sent:,} records are "
+                    raise self.fail(f"only {self._acknowledged:,} of {self.sent:,} records were "
                                     "confirmed")
                 self.is_over = True
             elif tag == FAIL:
@@ -450,7 +450,7 @@ class SourceStream(Stream):
 class SinkStream(Stream):
     """Splits frames into records, and acknowledges them when they were worked on."""
 
-    usual = "no record has arrived"
+    usual = "no record has arrived yet"
 
     def __init__(self, stage: str, sources: int,
                  on_mark: Optional[Callable[[Mark], None]],

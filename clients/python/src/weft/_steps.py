@@ -42,7 +42,7 @@ def call(path: str, command: str, fields: dict[str, Any]) -> Steps[Any]:
             if data is None:
                 yield link
             elif not data:
-                raise NoNodeError(f"the node ended before it answered {command}")
+                raise NoNodeError(f"the node closed the connection before answering {command}")
             else:
                 for answer in answers.feed(data):
                     return answer
@@ -98,7 +98,7 @@ class Changes:
             elif data:
                 self._waiting.extend(self._answers.feed(data, is_endless=True))
             elif not self._link.is_closed:
-                raise NoNodeError("the node has ended")
+                raise NoNodeError("the node closed the connection")
         return self._waiting.popleft()
 
     def close(self) -> None:
@@ -134,7 +134,7 @@ class Attached:
 
     def check(self) -> None:
         if self._link is not None and self._link.is_of_parent:
-            raise WeftError(f"this {self.role} belongs to the process that has opened it: open "
+            raise WeftError(f"this {self.role} belongs to the process that opened it; open "
                             "another one after the fork")
         self._stream.check()
 
@@ -268,7 +268,7 @@ class SinkSteps(Attached):
     def fill(self) -> Steps[bool]:
         """Waits until `rest` has records. False at the end of the input."""
         if self._is_taking:
-            raise WeftError("a function of a sink must not read from it")
+            raise WeftError("a callback of a sink must not read from that sink")
         self.check()
         while operator.length_hint(self.rest) == 0:
             self._acknowledge(len(self._latest))

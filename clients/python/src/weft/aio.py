@@ -34,7 +34,7 @@ async def connect(path: Optional[str] = None, timeout: float = 30.0, wait: float
     """As `weft.connect`."""
     node = Node(path or socket_path(), timeout)
     await _run(_steps.greet(node.path, min(wait, timeout)), _deadline(timeout),
-               lambda: f"the node at {node.path} does not answer")
+               lambda: f"the node at {node.path} is not responding")
     return node
 
 
@@ -102,7 +102,7 @@ class Node:
         """Any request of the local socket, and its answer."""
         return await _run(_steps.call(self.path, command, fields),
                           _deadline(self.timeout if timeout is None else timeout),
-                          lambda: f"the node has not answered {command} in time")
+                          lambda: f"the node did not answer {command} in time")
 
     async def info(self, timeout: Optional[float] = None) -> dict[str, Any]:
         return dict(await self.call("info", timeout))
@@ -190,7 +190,7 @@ class Changes:
 
     async def __anext__(self) -> dict[str, Any]:
         return await _run(self._steps.next(), _deadline(self.timeout),
-                          lambda: "nothing has changed")
+                          lambda: "no KV entry changed")
 
     async def aclose(self) -> None:
         self._steps.close()
@@ -269,7 +269,7 @@ class Source:
         return self._stream.acknowledged()
 
     def _missing(self) -> str:
-        return f"the stream waits: {self._steps.waits_for}"
+        return f"timed out: {self._steps.waits_for}"
 
     def _deadline(self, timeout: Optional[float]) -> float:
         return _deadline(self.timeout if timeout is None else timeout)
@@ -378,7 +378,7 @@ class Sink:
 
     async def _do(self, steps: Steps[_Result]) -> _Result:
         return await _run(steps, _deadline(self.timeout),
-                          lambda: f"the stream waits: {self._steps.waits_for}")
+                          lambda: f"timed out: {self._steps.waits_for}")
 
     async def _fill(self) -> bool:
         await asyncio.sleep(0)  # for other tasks, also if records wait

@@ -15,7 +15,8 @@ F_TEST(an_epoch_is_never_acked_for_two_leaders)
     f_decide(f, &first, CONTROL_COMMIT);
     f_prepare(f, 9, 7, &second);
     assert_int_equal(f->seen.cuts, 1);
-    assert_contains(f->seen.last_sent, "node 1 has acked epoch 7 of leader 8");
+    assert_contains(f->seen.last_sent,
+            "node 1 has already acknowledged epoch 7 of leader 8");
     assert_contains(f->seen.ack, "\"leader\":\"8\"");
     f_make_prepare(f, 9, 6, &second); /* a lower one neither */
     f_announce(f, 9, 0, second.a);
@@ -64,7 +65,7 @@ F_TEST(an_epoch_is_not_acked_for_two_generations_of_a_leader)
     prepare.generations[1]++;
     f_announce(f, 9, 0, prepare.a);
     assert_int_equal(f->seen.cuts, 1);
-    assert_contains(f->seen.last_sent, "has acked epoch 7");
+    assert_contains(f->seen.last_sent, "has already acknowledged epoch 7");
 }
 
 F_TEST(a_repeated_prepare_repeats_the_ack)
@@ -102,8 +103,8 @@ F_TEST(a_contradicting_outcome_is_counted_and_ignored)
     assert_int_equal(f->seen.commits, 1);
     assert_int_equal(f->seen.aborts, 0);
     assert_int_equal(f->cp.contradictions, 1);
-    assert_contains(f->seen.warning, "it says that epoch 7 of leader 9 was "
-                                     "aborted, and it was committed");
+    assert_contains(f->seen.warning, "it reports that epoch 7 of leader 9 was "
+                                     "aborted, but it was committed");
 }
 
 F_TEST(other_nodes_cannot_decide_our_attempt)

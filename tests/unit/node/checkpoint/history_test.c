@@ -117,11 +117,11 @@ TEST(clauses_are_joined_and_a_long_reason_ends_in_dots)
     static const uint64_t ids[] = {3, 4, 5, 6, 7, 8, 9, 10, 11};
     char reason[CHECKPOINT_REASON_BYTES] = "";
 
-    checkpoint_reason_add(reason, "node %d is not done", 2);
+    checkpoint_reason_add(reason, "node %d did not finish in time", 2);
     checkpoint_reason_add_nodes(reason, "no answer from", ids, 1);
     checkpoint_reason_add_nodes(reason, "no answer from", ids, 3);
-    assert_string_equal(reason, "node 2 is not done; no answer from node 3; "
-                                "no answer from nodes 3, 4 and 5");
+    assert_string_equal(reason, "node 2 did not finish in time; no answer from "
+                                "node 3; no answer from nodes 3, 4 and 5");
     reason[0] = '\0';
     checkpoint_reason_add_nodes(reason, "no answer from", ids, 9);
     assert_string_equal(

@@ -91,7 +91,8 @@ F_TEST(a_member_refuses_its_unacked_attempt_when_another_begins)
     assert_int_equal(f->seen.aborts, 1);
     assert_int_equal(f->seen.sent, 1);
     assert_contains(f->seen.last_sent, "\"epoch\":7,\"ok\":false");
-    assert_contains(f->seen.last_sent, "node 1 has begun epoch 9 of leader 8");
+    assert_contains(
+            f->seen.last_sent, "node 1 has moved on to epoch 9 of leader 8");
 }
 
 F_TEST(a_leader_aborts_for_one_with_a_lower_id)
@@ -109,7 +110,7 @@ F_TEST(a_leader_aborts_for_one_with_a_lower_id)
                                 .speaks_weft = true});
     f_prepare(f, 3, 9, &prepare);
     assert_int_equal(f->seen.cuts, 2);
-    assert_string_equal(f->seen.outcome_text, "node 3 leads now");
+    assert_string_equal(f->seen.outcome_text, "node 3 has become the leader");
 }
 
 F_TEST(a_leader_refuses_one_with_a_higher_id)
@@ -121,7 +122,7 @@ F_TEST(a_leader_refuses_one_with_a_higher_id)
     f_run(f, 1);
     f_prepare(f, 9, 50, &prepare);
     assert_int_equal(f->seen.cuts, 1);
-    assert_contains(f->seen.last_sent, "node 1 leads epoch 1 itself");
+    assert_contains(f->seen.last_sent, "node 1 is leading epoch 1 itself");
 }
 
 /* An answer now could contradict what the disk says later. */

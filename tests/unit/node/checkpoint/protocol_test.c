@@ -467,7 +467,7 @@ F_TEST(leadership_lost_before_the_decision_aborts)
     checkpoint_state(&f->cp, f->now_us, false, true);
     f_drain(f);
     assert_int_equal(f->seen.aborts, 1);
-    assert_string_equal(f->seen.outcome_text, "node 2 leads now");
+    assert_string_equal(f->seen.outcome_text, "node 2 has become the leader");
     assert_int_equal(f_latest(f)->missing_count, 0);
 }
 
@@ -479,5 +479,5 @@ F_TEST(leadership_lost_without_a_successor_aborts)
     f_begin(f);
     checkpoint_state(&f->cp, f->now_us, false, false);
     f_drain(f);
-    assert_string_equal(f->seen.outcome_text, "node 1 no longer leads");
+    assert_string_equal(f->seen.outcome_text, "node 1 is no longer the leader");
 }

@@ -101,7 +101,8 @@ F_TEST(a_request_without_a_leader_is_refused_after_ten_seconds)
     assert_int_equal(f->seen.answers_count, 0);
     f_run(f, 1);
     assert_true(f->seen.answers[0].is_refused);
-    assert_string_equal(f->seen.answers[0].reason, "no leader for 10 s");
+    assert_string_equal(f->seen.answers[0].reason,
+            "the cluster has had no leader for 10 s");
 }
 
 F_TEST(a_request_is_refused_when_the_leader_begins_nothing)
@@ -113,7 +114,7 @@ F_TEST(a_request_is_refused_when_the_leader_begins_nothing)
     f_run(f, 15000);
     assert_true(f->seen.answers[0].is_refused);
     assert_string_equal(f->seen.answers[0].reason,
-            "the leader, node 1, has begun no checkpoint in 14 s");
+            "the leader, node 1, has not started a checkpoint within 14 s");
 }
 
 F_TEST(a_request_beyond_the_bound_is_refused)
@@ -137,7 +138,8 @@ F_TEST(requests_are_refused_while_laminar_leads)
     f_begin(f);
     assert_true(f->seen.answers[0].is_refused);
     assert_string_equal(f->seen.answers[0].reason,
-            "node 1 leads; it is a LaminarDB server, and takes no requests");
+            "the leader, node 1, is a LaminarDB server, which does not accept "
+            "checkpoint requests");
 }
 
 F_TEST(requests_are_refused_after_the_last_epoch)
@@ -148,8 +150,8 @@ F_TEST(requests_are_refused_after_the_last_epoch)
     f->options.epoch_floor = UINT64_MAX; /* restored from disk */
     f_boot(f);
     f_refuse(f, 10,
-            "there is no epoch above 18446744073709551615, which node 1 has "
-            "named");
+            "epoch numbers are exhausted: 18446744073709551615 is the highest, "
+            "and node 1 has used it");
 }
 
 F_TEST(the_next_epoch_is_above_every_named_one)
@@ -181,9 +183,8 @@ F_TEST(a_member_list_that_does_not_fit_is_refused_each_interval)
     f_run(f, 1500); /* asserts that nothing stays due */
     assert_int_equal(f->seen.cuts, 0);
     assert_string_equal(f->seen.warning,
-            "cannot begin a checkpoint: 1501 members and 0 stages do not fit "
-            "into "
-            "one record of 60 KiB");
+            "cannot start a checkpoint: 1501 members and 0 stages exceed the "
+            "60 KiB limit of a checkpoint announcement");
 }
 
 /* Node 2 does not answer. */

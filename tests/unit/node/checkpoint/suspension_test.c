@@ -44,9 +44,9 @@ F_TEST(the_abort_announces_the_suspension)
     assert_string_equal(f_latest(f)->reason, "no answer from node 2");
     attempt(f);
     assert_string_equal(f_latest(f)->reason,
-            "no answer from node 2; unless it answers first, the next "
-            "checkpoint excludes node 2, and streams with unacknowledged "
-            "records to it fail");
+            "no answer from node 2; unless it responds first, the next "
+            "checkpoint excludes node 2, and sources with unconfirmed records "
+            "for it will fail");
 }
 
 F_TEST(the_next_attempt_after_a_minute_lists_a_laminar_member)

@@ -87,8 +87,8 @@ TEST_WITH(stages_are_placed_until_the_cluster_has_too_many_sinks, set_up,
     assert_int_equal(l->commit.waiting.count, COMMIT_STAGES_MAX - admitted);
     wait = &l->commit.waiting.items[0];
     assert_true(bytes_equal_text(wait->text,
-            "waits because the cluster is at its limit of 8192 exactly-once "
-            "sinks; stop the sinks of another stage"));
+            "waiting because the cluster is at its limit of 8192 "
+            "exactly-once sinks; stop the sinks of another stage"));
 }
 
 TEST_WITH(
