@@ -538,6 +538,17 @@ void shuffle_pool_unsent(struct shuffle_pool *pool, uint32_t number,
     }
 }
 
+/* A member has announced through gossip the key that we use, so if it closes the connection
+ * during the handshake, it is stopping. Only a peer known by its address alone may lack the key. */
+static bool may_lack_key(
+        const struct shuffle_pool *pool, const struct shuffle_link *link)
+{
+    const struct shuffle_peer *peer = shuffle_link_peer(pool, link);
+
+    return link->secure != NULL && !link->secure->is_ready && peer != NULL &&
+           !peer->is_member;
+}
+
 void shuffle_pool_closed(struct shuffle_pool *pool, uint64_t now_ms,
         uint32_t number, const char *why)
 {
@@ -555,9 +566,9 @@ void shuffle_pool_closed(struct shuffle_pool *pool, uint64_t now_ms,
     if (shuffle_input_held_bytes(link) > 0) {
         ending.drop = SHUFFLE_DROP_CUT;
     }
-    if (link->secure != NULL && !link->secure->is_ready) {
-        ending.text = "the connection ended before it was encrypted: the other "
-                      "node may lack the key";
+    if (may_lack_key(pool, link)) {
+        ending.text = "closed during the encryption handshake; that node may "
+                      "lack this cluster key";
     }
     shuffle_link_end(pool, link, &ending);
 }
