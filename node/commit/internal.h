@@ -225,6 +225,10 @@ void commit_names_replace(
 
 void commit_waiting_update(struct commit *c, uint64_t now_ms);
 
+/* Writes why no stage can commit. Returns false if this node knows of no such reason. */
+bool commit_waiting_explain(const struct commit *c, uint64_t now_ms,
+        char text[static SHUFFLE_WAIT_BYTES]);
+
 /* --- placement.c --- */
 
 /* New placements, and whether they need a cut. */

@@ -261,9 +261,11 @@ void commit_want_name(struct commit *c, uint64_t now_ms,
                 "with weft info -o json, and remove one with: weft forget "
                 "source STAGE NAME",
                 CONTROL_NAMES_MAX);
-    } else {
+    } else if (!commit_waiting_explain(c, now_ms, why)) {
         (void)snprintf(why, SHUFFLE_WAIT_BYTES,
-                "waits until all nodes know its name %.*s", size, name);
+                "waiting for node %" PRIu64
+                ", the leader, to register the source name \"%.*s\"",
+                commit_leader(c), size, name);
     }
     send_request(c, now_ms, wanted);
 }

@@ -55,8 +55,7 @@ static bool find_own_trouble(const struct commit *c, uint64_t now_ms,
     return c->is_disk_failing || c->options.expect > 0 || other != 0;
 }
 
-/* The reason for which all stages wait. */
-static bool find_trouble(const struct commit *c, uint64_t now_ms,
+bool commit_waiting_explain(const struct commit *c, uint64_t now_ms,
         char text[static SHUFFLE_WAIT_BYTES])
 {
     uint64_t keeper = c->keeper;
@@ -117,7 +116,7 @@ void commit_waiting_update(struct commit *c, uint64_t now_ms)
                     unable);
         }
     }
-    if (count > 0 && find_trouble(c, now_ms, text)) {
+    if (count > 0 && commit_waiting_explain(c, now_ms, text)) {
         for (size_t i = 0; i < count; i++) {
             shuffle_waits_add(&found, names[i], "%s", text);
         }
