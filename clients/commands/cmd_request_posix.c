@@ -87,9 +87,9 @@ int cmd_fail_answer(const struct client_answer *answer)
     int exit = answer->exit;
 
     if (exit == 0 || error.size == 0) {
-        exit = cmd_fail(
-                CLI_EXIT_NO_NODE, "cannot parse the answer: the program at "
-                                  "this socket is not a compatible Weft node");
+        exit = cmd_fail(CLI_EXIT_NO_NODE,
+                "cannot parse the answer: the program at "
+                "this socket is not a compatible Weft node");
     } else {
         (void)cmd_fail(exit, "%.*s", (int)error.size, (const char *)error.data);
     }
@@ -203,7 +203,10 @@ int cmd_request(const struct cli *cli)
 bool cmd_wait(struct progress *progress, uint64_t began_ms,
         uint64_t deadline_ms, const char *sentence)
 {
-    progress_wait(progress, began_ms, bytes_text(sentence));
+    /* The sentence contains ages that change all the time, so one message is enough. */
+    if (!progress->is_reported) {
+        progress_wait(progress, began_ms, bytes_text(sentence));
+    }
     progress_tick(progress, client_now_ms());
     (void)poll(NULL, 0, REPEAT_MS);
     progress_clear(progress);

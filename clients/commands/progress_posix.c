@@ -58,12 +58,22 @@ void progress_show(struct progress *p, struct bytes sentence)
     (void)fflush(stderr);
 }
 
+/* Prints the reason for a wait, unless the previous message already gave it. */
+static void report_reason(struct progress *p, const char *sentence)
+{
+    if (!p->is_reported || strcmp(sentence, p->reported.text) != 0) {
+        (void)cmd_fail(0, "%s", sentence);
+        (void)error_set(&p->reported, 0, "%s", sentence);
+        p->is_reported = true;
+    }
+}
+
 void progress_wait(struct progress *p, uint64_t now_ms, struct bytes sentence)
 {
     progress_show(p, sentence);
     (void)error_set(&p->waiting, 0, "%.*s", (int)sentence.size,
             (const char *)sentence.data);
-    if (p->is_wanted && !p->is_reported && p->waits_ms == 0) {
+    if (p->is_wanted && p->waits_ms == 0) {
         p->waits_ms = now_ms;
     }
 }
@@ -73,17 +83,15 @@ void progress_tick(struct progress *p, uint64_t now_ms)
     uint64_t long_ms = p->is_typed ? PROGRESS_TYPED_MS : PROGRESS_LONG_MS;
 
     if (p->waits_ms != 0 && now_ms >= p->waits_ms + long_ms && !is_shown(p)) {
-        (void)cmd_fail(0, "%s", p->waiting.text);
+        report_reason(p, p->waiting.text);
         p->waits_ms = 0;
-        p->is_reported = true;
     }
 }
 
 void progress_stall(struct progress *p, const char *sentence)
 {
-    if (p->is_wanted && !p->is_reported && !is_shown(p)) {
-        (void)cmd_fail(0, "%s", sentence);
-        p->is_reported = true;
+    if (p->is_wanted && !is_shown(p)) {
+        report_reason(p, sentence);
     }
 }
 

@@ -31,8 +31,10 @@ struct progress {
     char line[PROGRESS_LINE_BYTES]; /* on the terminal; "" = none */
     struct progress_sample samples[PROGRESS_SAMPLES]; /* newest first */
     size_t samples_count;
-    uint64_t waits_ms; /* start of the wait; 0 = none, or it is reported */
-    struct error waiting; /* sentence about the wait */
+    /* When the reason in `waiting` became due for a report; 0 if there is nothing to report. */
+    uint64_t waits_ms;
+    struct error waiting; /* the current reason for waiting */
+    struct error reported; /* the reason that was last printed as a message */
 };
 
 /* `is_typed`: the command reads its input from a terminal. */
@@ -41,12 +43,12 @@ void progress_init(struct progress *p, bool is_wanted, bool is_typed);
 /* Shows a sentence on the line at once. */
 void progress_show(struct progress *p, struct bytes sentence);
 
-/* Begins a wait, which progress_clear ends. progress_tick reports it as a message if it
- * takes long and there is no line. */
+/* Begins a wait, or updates its reason; progress_clear ends it. If there is no line,
+ * progress_tick prints the reason after a delay, and again whenever it has changed. */
 void progress_wait(struct progress *p, uint64_t now_ms, struct bytes sentence);
 void progress_tick(struct progress *p, uint64_t now_ms);
 
-/* A running stage has waited for long: reports it once, if there is no line. */
+/* Reports a running stage that is stalled, once for each reason, if there is no line. */
 void progress_stall(struct progress *p, const char *sentence);
 
 /* Reports the end of a wait that was reported as a message. */

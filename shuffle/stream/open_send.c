@@ -18,6 +18,8 @@
 enum {
     RETRY_MIN_MS = 50,
     RETRY_MAX_MS = 200,
+    /* Longest delay before a client learns that its reason for waiting has changed. */
+    CHANGE_NOTIFY_MS = 500,
     /* until STATE 1 says that the placement is asked for */
     ASK_NOTIFY_MS = 1000,
 };
@@ -27,6 +29,12 @@ enum {
 void shuffle_open_send_notify(struct shuffle_streams *st,
         struct shuffle_source *source, const char *text)
 {
+    bool has_changed = strncmp(source->waits_for, text,
+                               sizeof(source->waits_for) - 1) != 0;
+
+    if (has_changed && source->next_status_ms > st->now_ms + CHANGE_NOTIFY_MS) {
+        source->next_status_ms = st->now_ms + CHANGE_NOTIFY_MS;
+    }
     (void)snprintf(source->waits_for, sizeof(source->waits_for), "%s", text);
     if (st->now_ms >= source->next_status_ms) {
         shuffle_notify_state(st, source->client, SHUFFLE_STATE_WAITING, text);
@@ -51,6 +59,7 @@ static void notify_missing_sinks(struct shuffle_streams *st,
         shuffle_open_send_notify(st, source, text);
         return;
     }
+    /* Clients of release 0.3 and later look for the words "no node has one". */
     if (source->want == 1) {
         (void)snprintf(text, sizeof(text),
                 "waiting for a sink of stage %s: no node has one", stage);
@@ -591,6 +600,7 @@ static void handle_refusal(struct shuffle_streams *st,
                     "is using a different set of sinks",
             [SHUFFLE_OPENED_FULL] =
                     "has no memory for another source at the moment",
+            /* The Python client looks for these words. */
             [SHUFFLE_OPENED_FORMAT] = "takes records of another format",
     };
     struct shuffle_source *source = out->source;

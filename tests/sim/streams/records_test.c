@@ -160,7 +160,7 @@ CLUSTER_TEST(a_few_records_are_sent_at_the_end_of_each_turn, 2)
 
 /* ---- waiting ---- */
 
-CLUSTER_TEST(a_waiting_source_gets_its_state_every_ten_seconds, 3)
+CLUSTER_TEST(a_waiting_source_soon_learns_of_a_new_sink, 3)
 {
     struct script *source = script_source(1, "words", 2, 10);
     struct script *sinks[2];
@@ -169,7 +169,7 @@ CLUSTER_TEST(a_waiting_source_gets_its_state_every_ten_seconds, 3)
     assert_contains(source->state_text,
             "waiting for 2 sinks of stage words: no node has one");
     sinks[0] = script_sink(2, "words", 1);
-    cluster_run(10100);
+    cluster_run(1000);
     assert_contains(source->state_text,
             "waiting for 2 sinks of stage words: only 1 is running, on node 2");
     assert_int_equal(source->sent, 0);

@@ -498,6 +498,32 @@ TEST(a_long_wait_without_a_terminal_is_reported_once)
     }
 }
 
+static int wait_for_changing_reasons(struct client *client, const void *options)
+{
+    static const char *const reasons[] = {
+            "no sink", "no sink", "one sink", "one sink"};
+    struct progress p;
+
+    (void)client;
+    (void)options;
+    progress_init(&p, true, false);
+    for (uint64_t i = 0; i < 4; i++) {
+        progress_wait(&p, 1 + i * 10000, bytes_text(reasons[i]));
+        progress_tick(&p, 1 + i * 10000 + PROGRESS_LONG_MS);
+    }
+    progress_stall(&p, "slow sink");
+    progress_stall(&p, "slow sink");
+    return 0;
+}
+
+TEST(a_wait_is_reported_again_when_its_reason_changes)
+{
+    struct peer p;
+
+    peer_start(&p, wait_for_changing_reasons, NULL);
+    peer_expect_end(&p, 0, "weft: no sink\nweft: one sink\nweft: slow sink\n");
+}
+
 /* A line of a terminal of that width, on standard error. */
 static int count_on_terminal(struct client *client, const void *options)
 {
