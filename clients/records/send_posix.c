@@ -168,16 +168,19 @@ static void end_given_up(struct send *s)
     }
 }
 
-/* `recv` without --follow ends with its first source, so that another may come too late. */
+/* Shows why the source cannot start. If the stage has no sink, adds the command for one. */
 static void show_missing_sink(struct send *s, const char *text)
 {
-    const char *advice = strstr(text, "no node has one") == NULL
-                                 ? ""
-                                 : "; with --follow, weft recv takes more than "
-                                   "one source";
+    const struct files_options *files = &s->options->files;
     struct error sentence;
 
-    (void)error_set(&sentence, 0, "%s%s", text, advice);
+    if (strstr(text, "no node has one") == NULL) {
+        (void)error_set(&sentence, 0, "%s", text);
+    } else {
+        (void)error_set(&sentence, 0, "%s; start one with: weft recv %s%s",
+                text, files->stage,
+                files->name == NULL ? "" : " --commit-to DIR");
+    }
     progress_wait(&s->progress, client_now_ms(), bytes_text(sentence.text));
 }
 
@@ -266,6 +269,21 @@ static int on_source_event(void *context, const struct weft_event *event)
     return 0;
 }
 
+/* If the node is gone before it has confirmed anything, its earlier commits still hold. */
+static void end_failed(struct send *s)
+{
+    const char *reason = weft_source_error(s->source);
+    char count[FORMAT_TEXT_BYTES];
+
+    if (s->is_confirmed || s->committed_records == 0) {
+        end_with_error(s, CLI_EXIT_NO, "%s", reason);
+        return;
+    }
+    end_with_error(s, CLI_EXIT_NO, "%s (at least %s %s committed)", reason,
+            format_count(s->committed_records, count),
+            s->committed_records == 1 ? "was" : "were");
+}
+
 static void advance(struct send *s)
 {
     int rc = weft_source_advance(s->source);
@@ -278,7 +296,7 @@ static void advance(struct send *s)
     } else if (rc == WEFT_ERROR && s->state == GIVING_UP) {
         end_given_up(s);
     } else if (rc == WEFT_ERROR) {
-        end_with_error(s, CLI_EXIT_NO, "%s", weft_source_error(s->source));
+        end_failed(s);
     } else if (s->has_no_input) {
         s->has_no_input = false;
         give_up(s, CLI_EXIT_NO);
@@ -390,7 +408,7 @@ static struct json_object *find_object(
     return json_item(array, i);
 }
 
-/* Writes "waits for node 2 (loom)", or "" if all records of the stage's local sources
+/* Writes "waiting for node 2 (loom)", or "" if all records of the stage's local sources
  * are acknowledged. */
 static void request_blocker(struct weft_node *node, const char *stage,
         char text[static BLOCKER_BYTES])

@@ -338,7 +338,7 @@ class Waiting(Shared):
     def test_a_follower_takes_sources_that_come_at_once(self):
         """Without --follow, the sink would end with the first of them."""
         result = self.send(self.nodes[0], b"a\n", "--timeout", "300ms")
-        self.assertIn(b"with --follow, weft recv takes more than one source", result.stderr)
+        self.assertIn(b"no node has one; start one with: weft recv ", result.stderr)
         sink = self.recv(self.nodes[1], "--follow")
         sources = [self.source(node) for node in self.nodes]
         for source in sources:
