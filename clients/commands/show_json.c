@@ -17,6 +17,7 @@
 #define COUNT(rows) (sizeof(rows) / sizeof((rows)[0]))
 
 enum {
+    HEARD_RECENTLY_MS = 2000,
     NAME_BYTES = 64, /* path of a field */
     MISSING_MAX = 3, /* members that show_missing names */
 };
@@ -226,7 +227,11 @@ static void cell_state(
     char text[FORMAT_TEXT_BYTES];
     struct bytes state = text_of(member, field, text);
 
-    if (json_flag(member, "suspended")) {
+    /* The state that a member last published is out of date once it is dead. */
+    if (!json_flag(member, "live") && !bytes_equal_text(state, "left") &&
+            !bytes_equal_text(state, "joining")) {
+        columns_coloured(c, bytes_text("dead"), COLUMNS_BAD);
+    } else if (json_flag(member, "suspended")) {
         columns_coloured(c, bytes_text("suspended"), COLUMNS_BAD);
     } else {
         columns_coloured(c, state,
@@ -281,19 +286,29 @@ static bool is_active(struct json_object *member)
            bytes_equal_text(json_text(member, "state"), "active");
 }
 
+/* A member counts as live only after several heartbeats, and as dead as soon as its port is
+ * closed. So a recent heartbeat does not tell which of the two has happened. */
+static const char *explain_not_live(struct json_object *member)
+{
+    bool is_joining = bytes_equal_text(json_text(member, "state"), "joining");
+
+    if (json_field(member, "last_heard_ms") == NULL) {
+        return "not live: this node has never heard from it";
+    }
+    if (is_joining ||
+            json_number(member, "last_heard_ms") < HEARD_RECENTLY_MS) {
+        return "not live: it has stopped or is still starting (last heard "
+               "{last_heard_ms} ago)";
+    }
+    return "dead (last heard {last_heard_ms} ago)";
+}
+
 /* "; node 3 (loom, 10.0.0.3:7741) is dead, last heard 12.0 s ago" */
 static void put_missing(struct json_object *member, FILE *out)
 {
     put(out, member, "; node {id} ([{name}, ]{gossip_addr}) is ");
     if (!json_flag(member, "live")) {
-        /* A new member is live only after some heartbeats. */
-        if (bytes_equal_text(json_text(member, "state"), "joining")) {
-            (void)fputs("joining or ", out);
-        }
-        put(out, member,
-                json_field(member, "last_heard_ms") == NULL
-                        ? "dead, and was never heard"
-                        : "dead, last heard {last_heard_ms} ago");
+        put(out, member, explain_not_live(member));
     } else if (json_flag(member, "suspended")) {
         (void)fputs("suspended", out);
     } else {

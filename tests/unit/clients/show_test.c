@@ -152,7 +152,7 @@ TEST(a_member_with_missing_fields_is_a_complete_row)
             "        SYN  VERSION  KEYS\n"
             " 1  a         active  yes    self      -  127.0.0.1:7742  "
             "127.0.0.1:7741  -    0.1.0       9\n"
-            " -  stranger  -       no    6.2 s  12.50  -               "
+            " -  stranger  dead    no    6.2 s  12.50  -               "
             "127.0.0.1:9000  v0   -           0\n");
 }
 
@@ -386,7 +386,11 @@ TEST(missing_members_are_named_with_the_reason)
             {"[" MEMBER("1", "active", "true", "") "," MEMBER(
                      "2", "active", "false", ",\"last_heard_ms\":12000") "]",
                     "1 of 4 members is active and live; node 2 (n2, "
-                    "10.0.0.2:7741) is dead, last heard 12.0 s ago"},
+                    "10.0.0.2:7741) is dead (last heard 12.0 s ago)"},
+            {"[" MEMBER("2", "active", "false", ",\"last_heard_ms\":18") "]",
+                    "0 of 4 members are active and live; node 2 (n2, "
+                    "10.0.0.2:7741) is not live: it has stopped or is still "
+                    "starting (last heard 18 ms ago)"},
             {"[" MEMBER("2", "active", "true",
                      ",\"suspended\":true") "," MEMBER("3", "joining", "true",
                      "") "," MEMBER("4", "left", "false", "") "]",
