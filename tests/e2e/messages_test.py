@@ -1,0 +1,102 @@
+"""Messages state the current cause, and docs/troubleshooting.md quotes messages that exist."""
+
+import glob
+import os
+import re
+import subprocess
+import unittest
+
+from support import ROOT
+from support.cluster import ClusterTest, agree, wait_until
+
+PRODUCT = ("base", "clients", "conf", "gossip", "node", "shuffle")
+
+
+class Causes(ClusterTest):
+    def start_with_disk(self, number):
+        return self.cluster.node(number, **{"node.data_dir": self.path(f"data{number}")}).start()
+
+    def watch(self, node, *args, **kwargs):
+        """Starts a command. Returns it, and a function that returns its messages so far."""
+        path = self.path(f"said-{len(os.listdir(self.cluster.dir))}")
+        with open(path, "wb") as messages:
+            program = self.spawn(node, *args, stderr=messages, **kwargs)
+
+        def said():
+            with open(path, encoding="utf-8") as f:
+                return f.read()
+        return program, said
+
+    def test_a_waiting_source_reports_each_sink_that_arrives(self):
+        a, b = self.cluster.start(2)
+        source, said = self.watch(a, "send", "late", self.path("input", "x\n"), "--sinks", "2")
+        wait_until("no sink is reported", lambda: "no node has one" in said())
+        self.assertEqual(said(), "weft: waiting for 2 sinks of stage late: no node has one; "
+                                 "start one with: weft recv late\n")
+        self.spawn(b, "recv", "late")
+        wait_until("one sink is reported", lambda: "only 1 is running, on node 2" in said())
+        self.spawn(a, "recv", "late")
+        self.assertEqual(source.wait(30), 0, said())
+
+    def test_a_named_source_reports_the_node_that_is_missing(self):
+        a = self.start_with_disk(1)
+        self.spawn(a, "recv", "first", "--commit-to", self.path("first"), "--follow")
+        self.assertEqual(a.run("send", "first", "--name", "a", input=b"x\n").returncode, 0)
+        b = self.start_with_disk(2)
+        agree([a, b], [1, 2])
+        self.assertEqual(b.run("send", "first", "--name", "b", input=b"x\n").returncode, 0)
+        a.kill()
+        source, said = self.watch(b, "send", "second", self.path("input", "x\n"), "--name", "a")
+        wait_until("node 1 is reported", lambda: (
+            "waiting for node 1, which holds the only copy of the latest commit decisions; "
+            "start it again with its node.data_dir") in said())
+        a.seeds = [b.gossip_addr()]
+        a.start()
+        self.spawn(b, "recv", "second", "--commit-to", self.path("second"))
+        self.assertEqual(source.wait(30), 0, said())
+
+    def test_a_source_whose_node_is_killed_reports_what_was_committed(self):
+        a = self.start_with_disk(1)
+        self.spawn(a, "recv", "words", "--commit-to", self.path("out"))
+        source, said = self.watch(a, "send", "words", "--name", "a", stdin=subprocess.PIPE)
+        for part in range(1, 3):  # The second commit proves that the source heard of the first.
+            source.stdin.write(b"x\n" * 3)
+            source.stdin.flush()
+            wait_until("the part is committed", lambda: any(
+                row["records"] == 3 * part for row in a.info().get("commits", {}).get("names", [])))
+        a.kill()
+        self.assertEqual(source.wait(30), 1)
+        self.assertRegex(said(), r"before confirming the 6 records that were sent; .*"
+                                 r"\(at least [36] were committed\)\n")
+
+    def test_a_killed_node_is_shown_as_dead_and_not_blamed_on_its_key(self):
+        a, b = self.start_keyed(2)
+        self.spawn(b, "recv", "words", "--follow")
+        self.assertEqual(a.run("send", "words", input=b"x\n").returncode, 0)
+        b.kill()
+        wait_until("node 2 is dead", lambda: not a.members()["2"]["live"])
+        self.assertRegex(a.run("members").stdout.decode(), r"(?m)^ *2 +n2 +dead +no ")
+        self.assertNotIn("lack this cluster key", a.log() + a.run("info").stdout.decode())
+
+
+class Troubleshooting(unittest.TestCase):
+    def sources(self):
+        """The text of the product, with adjacent string literals joined."""
+        for folder in PRODUCT:
+            for path in glob.glob(f"{ROOT}/{folder}/**/*.[ch]", recursive=True):
+                with open(path, encoding="utf-8") as f:
+                    yield re.sub(r'(?<!\\)"[\s\\]*"', "", f.read()).replace('\\"', '"')
+
+    def test_quoted_messages_exist_in_the_sources(self):
+        """Messages are in bold. Words in capitals and ellipses stand for values."""
+        with open(os.path.join(ROOT, "docs", "troubleshooting.md"), encoding="utf-8") as f:
+            messages = re.findall(r"\*\*`([^`]+)`\*\*", f.read())
+        self.assertGreater(len(messages), 30)
+        text = "\n".join(self.sources())
+        missing = [part for message in messages for part in re.split(r"\b[A-Z]+\b|…", message)
+                   if part.strip(" :;,") not in text]
+        self.assertEqual(missing, [])
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=0)
