@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# The demo itself: counts the words of a text on three nodes and checks the sum;
-# once with a checkpoint half-way, once while a node leaves.
+# A guided tour that counts the words of a text on three nodes and checks the result, first
+# with a checkpoint halfway through, and then while a node shuts down.
 #
 # tests/demo/loopback and docker/demo source this and say where the nodes live:
 #   start_nodes, stop_nodes, show_logs
@@ -34,6 +34,18 @@ finish() {
 
 say() {
     printf '\n%s%s%s\n' "$bold" "$*" "$plain"
+}
+
+step_number=0
+step() {
+    step_number=$((step_number + 1))
+    say "Step $step_number: $1"
+}
+
+# Prints a paragraph of explanation, followed by an empty line.
+explain() {
+    printf '%s\n' "$*" | fold -s -w 76 | sed 's/ *$//; s/^/  /'
+    echo
 }
 
 fail() {
@@ -165,7 +177,7 @@ print_row() {
 print_shares() {
     local node words records before
     all_words=0 all_records=0 all_before=0
-    print_row node words records 'before the cut'
+    print_row node 'distinct words' records 'at checkpoint'
     for node in "${nodes[@]}"; do
         read -r words records < <(awk '{ sum += $1 }
             END { printf "%d %d\n", NR, sum }' "$work/$node.counts")
@@ -182,7 +194,7 @@ print_shares() {
 
 print_busiest() {
     local count word node
-    printf '  %-12s %14s %14s\n' 'busiest word' count node
+    printf '  %-12s %14s %14s\n' 'top words' count node
     for node in "${nodes[@]}"; do
         sed "s/\$/ ${name[$node]}/" "$work/$node.counts"
     done | sort -k1,1nr -k2,2 | sed -n "1,${busiest}p" |
@@ -198,7 +210,9 @@ check_cut() {
     ((all_before == half && committed == half)) ||
         fail "$(commas "$half") records had been read; the source says" \
             "$(commas "${committed:-0}"), the sinks $(commas "$all_before")"
-    echo "  which is all that alpha had read by then, and nothing else"
+    echo
+    explain "The checkpoint covers $(commas "$half") records: exactly the half of the text" \
+        "that alpha had read at that moment."
 }
 
 words_at_two() {
@@ -213,10 +227,11 @@ compare() {
         "$work"/[abc].counts | sort >"$work/counted"
     if ! diff "$work/expected" "$work/counted" >"$work/difference"; then
         sed -n '1,20p' "$work/difference"
-        fail "the counts differ (< one machine, > the three nodes)"
+        fail "the counts differ (< one machine, > the cluster)"
     fi
-    say "identical: $(commas "$(wc -l <"$work/expected")") words, counted as" \
-        "sort | uniq -c does on one machine"
+    echo
+    echo "  Checked: the counts of all $(commas "$(wc -l <"$work/expected")") distinct words" \
+        "match a run on one machine."
 }
 
 demo() {
@@ -224,29 +239,40 @@ demo() {
     mkfifo "$work/pipe"
     exec </dev/null
 
-    say "three nodes find each other"
+    step "Start three nodes"
+    explain "The nodes alpha, beta and gamma discover each other by gossip, without a" \
+        "coordinator. \`weft members\` should list all three as active and live."
     start_nodes
     await_nodes
     on a members --wait 3 --timeout 30s | sed 's/^/  /' ||
         fail "the nodes did not find each other"
 
-    say "each word is counted at the node that owns it; half-way, a checkpoint"
+    step "Count words on all three nodes"
+    explain "A source on alpha sends the text, one word per record, to the stage \"words\"." \
+        "The word is the record's key, so all copies of a word reach the same node, and" \
+        "each node can count its share on its own. Halfway through, a checkpoint records" \
+        "how far every node has got."
     echo "  on each node   weft recv words --marks | sort | uniq -c"
     echo "  on alpha       weft send words --sinks 3 < text"
     run words checkpoint
-    echo "  half-way       weft barrier:  $(cat "$work/barrier")"
+    echo "  halfway        weft barrier"
+    echo "                 $(cat "$work/barrier")"
     echo
     print_shares
     check_cut
-    echo
     print_busiest
-    [[ -z $(words_at_two) ]] || fail "these words stand at two nodes:" \
+    [[ -z $(words_at_two) ]] || fail "these words were counted on two nodes:" \
         "$(words_at_two | head -n 5 | tr '\n' ' ')"
     compare
 
-    say "the same again, and half-way gamma gets SIGTERM"
+    step "Shut down a node in the middle of the job"
+    explain "The same job runs again, and gamma receives SIGTERM halfway through. It" \
+        "finishes the records that it has, and hands its keys to alpha and beta at a" \
+        "checkpoint. You should see gamma's count stop there, with no record lost."
     run again terminate c
     print_shares
-    echo "  at that cut, $(words_at_two | wc -l) words moved to another node"
+    echo
+    echo "  $(commas "$(words_at_two | wc -l)") words moved to another node, so their two" \
+        "partial counts are added up."
     compare
 }
