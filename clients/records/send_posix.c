@@ -523,6 +523,29 @@ static void print_total(const struct files *sent, uint64_t took_ms)
             format_count(sent->records * 1000 / (took_ms + 1), rate));
 }
 
+/* Tells the user how to get past a file of the spool that cannot be sent. */
+static void print_remedy(const struct send *s)
+{
+    const struct files_options *files = &s->options->files;
+
+    if (files->spool != NULL && files->spool->is_of_pipe) {
+        bool needs_header = files->rows.keys.kind != KEYS_JSON &&
+                            files->rows.keys.name != NULL;
+
+        (void)cmd_fail(0,
+                "that file holds the program's output, in which the pipe looks "
+                "for the keys%s",
+                needs_header ? "; for --key-field NAME, every run must print "
+                               "the header line first, so if the program drops "
+                               "it, use a column number instead"
+                             : "");
+    }
+    (void)cmd_fail(0,
+            "correct %s without changing the lines before the error, and run "
+            "the command again",
+            s->files.kept);
+}
+
 static void print_end(const struct send *s)
 {
     uint64_t took_ms = s->started_ms == 0 ? 0 : client_now_ms() - s->started_ms;
@@ -536,10 +559,7 @@ static void print_end(const struct send *s)
     if (s->failure.text[0] != '\0') {
         (void)cmd_fail(s->exit, "%s", s->failure.text);
         if (s->files.kept != NULL) {
-            (void)cmd_fail(0,
-                    "correct %s without changing the lines before the error, "
-                    "and run the command again",
-                    s->files.kept);
+            print_remedy(s);
         }
         return;
     }

@@ -494,6 +494,29 @@ static void ask_node_to_place(struct shuffle_streams *st,
     }
 }
 
+/* A stage with exactly-once sinks ignores its at-most-once sinks. Reports those, if there are
+ * any, because they look as if they should count. */
+static bool notify_mixed_sinks(
+        struct shuffle_streams *st, struct shuffle_source *source)
+{
+    const struct shuffle_excluded none = {0};
+    struct shuffle_wire_sinks ignored =
+            shuffle_open_send_sinks(st, bytes_text(source->stage->name), &none);
+    char nodes[SHUFFLE_MESSAGE_BYTES];
+    char text[2 * SHUFFLE_MESSAGE_BYTES];
+
+    if (shuffle_wire_sinks_count(&ignored) == 0) {
+        return false;
+    }
+    (void)snprintf(text, sizeof(text),
+            "waiting for %u exactly-once sinks of stage %s: at-most-once sinks "
+            "on %s do not count; restart them with --commit-to",
+            source->want, source->stage->name,
+            shuffle_nodes_text(&ignored, nodes));
+    shuffle_open_send_notify(st, source, text);
+    return true;
+}
+
 void shuffle_open_send_try(
         struct shuffle_streams *st, struct shuffle_source *source)
 {
@@ -517,7 +540,9 @@ void shuffle_open_send_try(
     source->commits = placed != NULL;
     live = placed != NULL ? *placed : shuffle_open_send_sinks(st, stage, &none);
     if (shuffle_wire_sinks_count(&live) < source->want) {
-        notify_missing_sinks(st, source, &live);
+        if (!source->commits || !notify_mixed_sinks(st, source)) {
+            notify_missing_sinks(st, source, &live);
+        }
         return;
     }
     if (placed != NULL) {

@@ -105,6 +105,7 @@ ELSEWHERE = (
     "from the system; specify one with --seed N",  # sim_test.py
     "; start one with: weft recv",  # messages_test.py
     "start it again with its node.data_dir",  # messages_test.py
+    "restart them with --commit-to",  # messages_test.py
     "stop it first, or if it has exited",  # name_table_test.py
     "lost its commit history; start again with a new directory",  # batches_test.py
     "stop the sinks of another stage",  # commit_limits_test.c

@@ -38,6 +38,37 @@ class Causes(ClusterTest):
         self.spawn(a, "recv", "late")
         self.assertEqual(source.wait(30), 0, said())
 
+    def test_a_waiting_source_reports_sinks_of_the_wrong_delivery_mode(self):
+        a, b = self.start_with_disk(1), self.start_with_disk(2)
+        agree([a, b], [1, 2])
+        self.spawn(a, "recv", "words", "--commit-to", self.path("a"))
+        wrong = self.spawn(b, "recv", "words")
+        source, said = self.watch(a, "send", "words", self.path("input", "x\n"), "--sinks", "2")
+        wait_until("the mode is reported", lambda: (
+            "at-most-once sinks on node 2 do not count; restart them with --commit-to") in said())
+        wrong.kill()
+        wait_until("the sink is gone", lambda: not any(s["sinks"] for s in b.info()["stages"]))
+        self.spawn(b, "recv", "words", "--commit-to", self.path("b"))
+        self.assertEqual(source.wait(30), 0, said())
+
+    def test_a_pipe_explains_that_its_program_dropped_the_header(self):
+        a = self.start_with_disk(1)
+        sink = self.spawn(a, "recv", "errors", "--commit-to", self.path("out"), "--follow")
+
+        def pipe(key):
+            return self.watch(a, "pipe", "logs", "errors", "--dir", self.path("pipe"), "--follow",
+                              "--csv", "--key-field", key, "--", "grep", "ERROR")
+
+        first, said = pipe("svc")
+        self.spawn(a, "send", "logs", self.path("input", "svc,level\napi,ERROR\n"), "--csv",
+                   "--key-field", "svc")
+        self.assertEqual(first.wait(30), 1)
+        self.assertIn("that file holds the program's output", said())
+        self.assertIn("use a column number instead", said())
+        pipe("1")
+        wait_until("the output is committed", lambda: glob.glob(self.path("out/errors-*")))
+        self.assertIsNone(sink.poll())
+
     def test_a_named_source_reports_the_node_that_is_missing(self):
         a = self.start_with_disk(1)
         self.spawn(a, "recv", "first", "--commit-to", self.path("first"), "--follow")
