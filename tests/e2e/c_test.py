@@ -21,7 +21,19 @@ def build_example(directory, path, number=0):
     with open(os.path.join(ROOT, path), encoding="utf-8") as f:
         examples = re.finditer(r"^    #include(.*\n    |.*\n\n    )*.*\n", f.read(), re.MULTILINE)
         code = [found[0] for found in examples][number]
-    program = os.path.join(directory, path.replace("/", "-"))
+    return build(os.path.join(directory, path.replace("/", "-")), code)
+
+
+def build_sink_example(directory):
+    """The receiving loop of the C library's README, as the body of a program."""
+    with open(os.path.join(ROOT, "clients", "c", "README.md"), encoding="utf-8") as f:
+        loop = re.search(r"^    struct weft_sink \*sink = weft_sink_open\(.*?_close\(sink\);\n",
+                         f.read(), re.MULTILINE | re.DOTALL)[0]
+    return build(os.path.join(directory, "sink-example"),
+                 f"#include <stdio.h>\n#include <weft.h>\nint main(void)\n{{\n{loop}}}\n")
+
+
+def build(program, code):
     with open(f"{program}.c", "w", encoding="utf-8") as f:
         f.write(re.sub("^    ", "", code, flags=re.MULTILINE))
     subprocess.run(["cc", "-Wall", "-Wextra", "-Werror", f"{program}.c", "-o", program,
@@ -165,8 +177,8 @@ class CLibrary(SharedClusterTest):
             'another name',
             'there is no command "nonsense"'])
 
-    def test_examples_of_the_readmes_run_as_printed(self):
-        sink = build_example(self.cluster.dir, "README.md")
+    def test_examples_of_the_readme_run_as_printed(self):
+        sink = build_sink_example(self.cluster.dir)
         source = build_example(self.cluster.dir, "clients/c/README.md")
         environment = {**os.environ, "WEFT_NODE_SOCKET": self.nodes[0].socket}
         reading = subprocess.Popen([sink], env=environment, stdout=subprocess.PIPE)
