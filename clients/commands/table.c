@@ -85,7 +85,7 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
     [CLI_MAX_BYTES] = {0, "max-bytes", "SIZE", CLI_SIZE, 0, 0,
         "stop accepting input while DIR holds about this much data (default: 4GiB)"},
     [CLI_OK_EXIT] = {0, "ok-exit", "N,N,…", CLI_TEXT, 0, 0,
-        "treat these exit codes of PROGRAM as success, in addition to 0 (use 1 for grep)"},
+        "treat these exit codes of PROGRAM as success, in addition to 0 (use 1 for grep -a)"},
     [CLI_MAX_FAILURES] = {0, "max-failures", "N", CLI_NUMBER, 1, UINT32_MAX,
         "after N failed runs, move their input to DIR/failed and carry on with the next records"},
     [CLI_CHECKPOINTS] = {0, "checkpoints", NULL, CLI_NOTHING, 0, 0, "show the timing of the last 64 checkpoints"},
@@ -132,8 +132,8 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "weft info -o json"},
     [CLI_KV_GET] = {"kv get", "KEY", 1, 1, 5000, BIT(CLI_NODE),
         "print the value of a KV entry",
-        "Reads an entry of this node, or of another node with --node. The exit code is 1 if the "
-        "entry does not exist.",
+        "Reads an entry of this node, or of another node with --node. If that node is dead, "
+        "this is its last known value. The exit code is 1 if the entry does not exist.",
         "weft kv get shuffle:addr"},
     [CLI_KV_SET] = {"kv set", "KEY VALUE|-", 2, 2, 5000, BIT(CLI_TTL) | BIT(CLI_KEEP),
         "create or change a KV entry of this node",
@@ -148,7 +148,8 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
     [CLI_KV_LS] = {"kv ls", "[PREFIX]", 0, 1, 5000,
         BIT(CLI_NODE) | BIT(CLI_ALL) | BIT(CLI_DEAD),
         "list the KV entries of one node or of all nodes",
-        "With PREFIX, only the entries whose names begin with it are listed.",
+        "Lists only this node's entries, unless you pass --node or --all. With PREFIX, only the "
+        "entries whose names begin with it are listed.",
         "weft kv ls shuffle: --all"},
     [CLI_KV_WATCH] = {"kv watch", "[PREFIX]", 0, 1, CLI_FOR_EVER,
         BIT(CLI_COUNT),
@@ -168,7 +169,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "recv). It reads standard input if FILE is missing or is -. Input in gzip or zstd "
         "format is decompressed, and a line may be up to 16 MiB long.\n\n"
         "The command first waits for a sink; --timeout limits that wait. It exits with code 0 "
-        "when the sinks have acknowledged every record.\n\n"
+        "when every record is committed or, if the sinks are at-most-once, acknowledged.\n\n"
         "The key is the whole line, unless you select a field with --key-field or --json. A key "
         "may combine several fields, as in --csv --key-field city,year or --json "
         "user.name,year. Column names are looked up in the first line of each file, and every "
