@@ -349,7 +349,7 @@ class Loops(Batches):
         with parent.stdout:
             child, error = parent.stdout.readline().split(maxsplit=1)
         self.addCleanup(os.kill, int(child), signal.SIGKILL)
-        self.assertIn("belong to the process", error)
+        self.assertIn("belongs to the process", error)
         parent.kill()
         parent.wait()
         self.assertEqual(list(next(self.batches(sources=0))), [b"one"])
