@@ -59,7 +59,7 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
     [CLI_SKIP_LINES] = {0, "skip-lines", "N", CLI_NUMBER, 1, UINT32_MAX, "skip the first N lines of each file"},
     [CLI_JSON] = {0, "json", "FIELD", CLI_TEXT, 0, 0, "parse each line as a JSON object whose FIELD is the key"},
     [CLI_SOURCES] = {0, "sources", "N", CLI_NUMBER, 1, UINT32_MAX, "exit when N sources have finished (default: 1)"},
-    [CLI_FOLLOW] = {0, "follow", NULL, CLI_NOTHING, 0, 0, "keep running and wait for more input"},
+    [CLI_FOLLOW] = {0, "follow", NULL, CLI_NOTHING, 0, 0, "keep waiting for more sources, or files of --from"},
     [CLI_WORKERS] = {0, "workers", "N", CLI_NUMBER, 1, 256,
         "share this node's keys among exactly N sinks, so that no key moves between them"},
     [CLI_NULL] = {'0', "null", NULL, CLI_NOTHING, 0, 0, "separate records with NUL instead of a line feed"},
