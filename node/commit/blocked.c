@@ -82,18 +82,18 @@ bool commit_blocked_find_silent(struct commit *c, uint64_t now_ms, bool is_all)
 {
     size_t before = c->silent_count;
 
-    for (size_t i = 0; i < c->lead.voters_count; i++) {
-        const struct commit_voter *voter = &c->lead.voters[i];
+    for (size_t i = 0; i < c->lead.asked_count; i++) {
+        const struct commit_participant *asked = &c->lead.asked[i];
         const struct shuffle_member_entry *entry =
-                commit_find_node(c, voter->id);
+                commit_find_node(c, asked->id);
 
-        if (!voter->has_answered && voter->id != c->options.id &&
+        if (!asked->has_answered && asked->id != c->options.id &&
                 entry != NULL && (is_all || entry->facts.epochs.is_known) &&
-                now_ms >= voter->heard_ms + SILENT_MS) {
-            add_silent(c, now_ms, voter->id);
+                now_ms >= asked->heard_ms + SILENT_MS) {
+            add_silent(c, now_ms, asked->id);
         }
     }
-    if (2 * c->silent_count > c->lead.voters_count) {
+    if (2 * c->silent_count > c->lead.asked_count) {
         c->is_cut_off = true;
     }
     return c->silent_count > before;
@@ -107,7 +107,7 @@ static void check_silent(struct commit *c, uint64_t now_ms)
         const struct shuffle_member_entry *entry =
                 commit_find_node(c, c->silent[i].id);
 
-        if (entry == NULL || !commit_is_voter(entry)) {
+        if (entry == NULL || !commit_is_participant(entry)) {
             remove_silent(c, i);
         } else {
             i++;
@@ -227,7 +227,7 @@ static void drop_old_reports(struct commit *c, uint64_t now_ms)
                 commit_find_node(c, report->node);
 
         if (now_ms >= report->until_ms || report->blocked.count == 0 ||
-                entry == NULL || !commit_is_voter(entry)) {
+                entry == NULL || !commit_is_participant(entry)) {
             shuffle_waits_clear(&report->blocked);
             *report = c->reports[--c->reports_count];
         } else {
@@ -240,15 +240,15 @@ static void drop_old_reports(struct commit *c, uint64_t now_ms)
 static bool fails_cut(struct commit *c, uint64_t now_ms, uint64_t from,
         const struct control_commit *r)
 {
-    struct commit_voter *voter = commit_find_voter(&c->lead, from);
+    struct commit_participant *asked = commit_find_asked(&c->lead, from);
     struct control_commit value;
     bool is_failed = false;
 
     if (c->lead.state != COMMIT_CUTTING || r->attempt != c->lead.attempts ||
-            voter == NULL) {
+            asked == NULL) {
         return false;
     }
-    voter->heard_ms = now_ms;
+    asked->heard_ms = now_ms;
     value = commit_read_value(c, &c->lead.value);
     for (size_t i = 0; i < r->without_count; i++) {
         if (commit_leaves_out(&value, r->without[i].stage)) {
@@ -376,14 +376,15 @@ static void report_waiting(struct commit *c)
     for (size_t i = 0; i <= c->members->count; i++) {
         const struct shuffle_member_entry *entry = commit_node_at(c, i);
 
-        if (commit_is_voter(entry) && !commit_is_silent(c, entry->facts.id)) {
+        if (commit_is_participant(entry) &&
+                !commit_is_silent(c, entry->facts.id)) {
             ids[blocked.members_count++] = entry->facts.id;
         }
     }
     for (size_t i = 0; i < c->members->count; i++) {
         const struct shuffle_member_entry *entry = &c->members->items[i];
 
-        if (commit_is_voter(entry) && entry->facts.epochs.is_known) {
+        if (commit_is_participant(entry) && entry->facts.epochs.is_known) {
             commit_send(c, entry->facts.id, &blocked);
         }
     }

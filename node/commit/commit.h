@@ -172,7 +172,7 @@ enum commit_state {
     COMMIT_ACCEPTING,
 };
 
-struct commit_voter {
+struct commit_participant {
     uint64_t id;
     uint64_t generation;
     bool has_answered; /* in the present state */
@@ -183,8 +183,8 @@ struct commit_voter {
 struct commit_lead {
     enum commit_state state;
     struct commit_term term;
-    struct commit_voter *voters; /* ascending ids, with this node */
-    size_t voters_count;
+    struct commit_participant *asked; /* ascending ids, with this node */
+    size_t asked_count;
     size_t answers;
     uint64_t attempts; /* of this generation */
     bool is_new; /* no epoch that it has proposed in this term is decided */

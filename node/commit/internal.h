@@ -120,7 +120,7 @@ void commit_lead_close(struct commit_lead *lead);
 /* Another leader has decided an epoch: this node's term is over. */
 void commit_lead_superseded(struct commit *c, uint64_t round);
 
-/* --- voters.c: the members that a leader asks --- */
+/* --- participants.c: the members that a leader asks --- */
 
 /* The node that leads; 0 = none. */
 uint64_t commit_leader(const struct commit *c);
@@ -132,18 +132,18 @@ const struct shuffle_member_entry *commit_find_node(
         const struct commit *c, uint64_t id);
 
 /* A live node that can answer: active, or leaving. */
-bool commit_is_voter(const struct shuffle_member_entry *entry);
+bool commit_is_participant(const struct shuffle_member_entry *entry);
 
 /* True if all live members can leave out stages. */
 bool commit_can_split(const struct commit *c);
 
 /* The nodes that are asked in the next state. */
-void commit_set_voters(struct commit *c, uint64_t now_ms, bool with_silent);
+void commit_set_asked(struct commit *c, uint64_t now_ms, bool with_silent);
 
-struct commit_voter *commit_find_voter(
+struct commit_participant *commit_find_asked(
         const struct commit_lead *lead, uint64_t id);
 
-/* Counts the first answer of a voter; false if it is not one. */
+/* Counts the first answer of a participant; false if it is not one. */
 bool commit_count_answer(struct commit_lead *lead, uint64_t from);
 
 /* The present answers promise, or accept, for the whole cluster. */
@@ -162,7 +162,7 @@ void commit_blocked_reset(struct commit *c);
 /* The member has answered this leader, so it is not silent. */
 void commit_blocked_answered(struct commit *c, uint64_t now_ms, uint64_t from);
 
-/* Voters that have not shown a sign of life for a second are silent from now on; those of
+/* Participants that have not shown a sign of life for a second are silent from now on; those of
  * version 0.2, which show none, only with `is_all`. True if there are any. */
 bool commit_blocked_find_silent(struct commit *c, uint64_t now_ms, bool is_all);
 bool commit_is_silent(const struct commit *c, uint64_t id);

@@ -9,11 +9,11 @@ enum {
     RETRY_MS = 100, /* after an epoch that was not decided */
 };
 
-/* The state begins: its voters are asked. */
+/* The state begins: its participants are asked. */
 static void enter_state(struct commit *c, uint64_t now_ms,
         enum commit_state state, bool with_silent)
 {
-    commit_set_voters(c, now_ms, with_silent);
+    commit_set_asked(c, now_ms, with_silent);
     c->lead.state = state;
     c->lead.begun_ms = now_ms;
     if (c->watch_ms == UINT64_MAX) {
@@ -23,20 +23,20 @@ static void enter_state(struct commit *c, uint64_t now_ms,
 
 void commit_lead_close(struct commit_lead *lead)
 {
-    free(lead->voters);
+    free(lead->asked);
     free(lead->value.text);
     shuffle_names_clear(&lead->names);
     *lead = (struct commit_lead){.state = COMMIT_FOLLOWING};
 }
 
-/* Sends to the voters that have not answered. The message, or its answer, may be lost with
+/* Sends to the participants that have not answered. The message, or its answer, may be lost with
  * a connection, so it is repeated. */
-static void ask_voters(
+static void ask_unanswered(
         struct commit *c, uint64_t now_ms, const struct control_commit *r)
 {
-    for (size_t i = 0; i < c->lead.voters_count; i++) {
-        if (!c->lead.voters[i].has_answered) {
-            commit_send(c, c->lead.voters[i].id, r);
+    for (size_t i = 0; i < c->lead.asked_count; i++) {
+        if (!c->lead.asked[i].has_answered) {
+            commit_send(c, c->lead.asked[i].id, r);
         }
     }
     c->lead.repeat_ms = now_ms + REPEAT_MS;
@@ -70,7 +70,7 @@ static void send_elect(struct commit *c, uint64_t now_ms)
             .by = c->lead.term.leader,
             .epoch = commit_log_head(&c->log)};
 
-    ask_voters(c, now_ms, &elect);
+    ask_unanswered(c, now_ms, &elect);
 }
 
 static void begin_election(struct commit *c, uint64_t now_ms)
@@ -97,10 +97,10 @@ static void decide_epoch(struct commit *c, uint64_t now_ms)
         commit_blocked_decided(c, now_ms);
         commit_remove_lost(c, now_ms);
     }
-    commit_set_voters(c, now_ms, true);
-    for (size_t i = 0; i < c->lead.voters_count; i++) {
-        if (c->lead.voters[i].id != c->options.id) {
-            commit_send(c, c->lead.voters[i].id, &r);
+    commit_set_asked(c, now_ms, true);
+    for (size_t i = 0; i < c->lead.asked_count; i++) {
+        if (c->lead.asked[i].id != c->options.id) {
+            commit_send(c, c->lead.asked[i].id, &r);
         }
     }
     commit_apply(c, now_ms, &r);
@@ -111,13 +111,13 @@ static void send_accept(struct commit *c, uint64_t now_ms)
 {
     const struct control_commit r = commit_read_value(c, &c->lead.value);
 
-    for (size_t i = 0; i < c->lead.voters_count; i++) {
-        const struct commit_voter *voter = &c->lead.voters[i];
+    for (size_t i = 0; i < c->lead.asked_count; i++) {
+        const struct commit_participant *asked = &c->lead.asked[i];
 
-        if (!voter->has_answered &&
+        if (!asked->has_answered &&
                 (c->options.expect > 0 || commit_gets_keeper(c) ||
-                        voter->id == c->options.id || voter->id == c->keeper)) {
-            commit_send(c, voter->id, &r);
+                        asked->id == c->options.id || asked->id == c->keeper)) {
+            commit_send(c, asked->id, &r);
         }
     }
     c->lead.repeat_ms = now_ms + REPEAT_MS;
@@ -188,8 +188,8 @@ static void cancel(struct commit *c, uint64_t now_ms, uint64_t pause_ms)
 
     assert(c->lead.state == COMMIT_CUTTING);
     r.step = CONTROL_CANCEL;
-    for (size_t i = 0; i < c->lead.voters_count; i++) {
-        commit_send(c, c->lead.voters[i].id, &r);
+    for (size_t i = 0; i < c->lead.asked_count; i++) {
+        commit_send(c, c->lead.asked[i].id, &r);
     }
     c->lead.state = COMMIT_LEADING;
     c->lead.begin_ms = now_ms + pause_ms;
@@ -199,17 +199,17 @@ static void cancel(struct commit *c, uint64_t now_ms, uint64_t pause_ms)
 static void send_prepare(struct commit *c, uint64_t now_ms)
 {
     struct control_commit r = commit_read_value(c, &c->lead.value);
-    size_t count = c->lead.voters_count;
+    size_t count = c->lead.asked_count;
     uint64_t *ids = shuffle_allocated(calloc(count, sizeof(*ids)));
 
     for (size_t i = 0; i < count; i++) {
-        ids[i] = c->lead.voters[i].id;
+        ids[i] = c->lead.asked[i].id;
     }
     r.step = CONTROL_PREPARE_CUT;
     r.members = ids;
     r.members_count = count;
     r.wait_ms = commit_can_split(c) ? c->lead.wait_ms : 0;
-    ask_voters(c, now_ms, &r);
+    ask_unanswered(c, now_ms, &r);
     free(ids);
 }
 
@@ -231,7 +231,8 @@ static bool is_keeper_leaving(const struct commit *c)
     const struct shuffle_member_entry *keeper =
             shuffle_members_find(c->members, c->keeper);
 
-    return keeper != NULL && commit_is_voter(keeper) && keeper->facts.draining;
+    return keeper != NULL && commit_is_participant(keeper) &&
+           keeper->facts.draining;
 }
 
 static bool is_outcome_wanted(const struct commit *c)
@@ -348,7 +349,7 @@ static void on_written(struct commit *c, uint64_t now_ms, uint64_t from,
     }
     lead->difference += r->difference;
     commit_names_collect(c, r);
-    if (lead->answers < lead->voters_count) {
+    if (lead->answers < lead->asked_count) {
         return;
     }
     if (lead->difference == 0 && commit_names_complete(c)) {
@@ -400,10 +401,10 @@ static void on_refuse(struct commit *c, uint64_t now_ms, uint64_t from,
 /* A cut answers the requests that a member sent before it wrote its part. */
 static bool is_coming(const struct commit *c, uint64_t from)
 {
-    const struct commit_voter *voter = commit_find_voter(&c->lead, from);
+    const struct commit_participant *asked = commit_find_asked(&c->lead, from);
 
-    return c->lead.state == COMMIT_CUTTING && voter != NULL &&
-           !voter->has_answered;
+    return c->lead.state == COMMIT_CUTTING && asked != NULL &&
+           !asked->has_answered;
 }
 
 static void on_want(struct commit *c, uint64_t now_ms, uint64_t from,
@@ -476,14 +477,15 @@ void commit_lead_receive(struct commit *c, uint64_t now_ms, uint64_t from,
 
 /* --- members and time --- */
 
-static bool is_gone(const struct commit *c, const struct commit_voter *voter)
+static bool is_gone(
+        const struct commit *c, const struct commit_participant *asked)
 {
     const struct shuffle_member_entry *entry =
-            shuffle_members_find(c->members, voter->id);
+            shuffle_members_find(c->members, asked->id);
 
-    return voter->id != c->options.id &&
-           (entry == NULL || !commit_is_voter(entry) ||
-                   entry->facts.generation != voter->generation);
+    return asked->id != c->options.id &&
+           (entry == NULL || !commit_is_participant(entry) ||
+                   entry->facts.generation != asked->generation);
 }
 
 void commit_lead_members_changed(struct commit *c, uint64_t now_ms)
@@ -493,8 +495,8 @@ void commit_lead_members_changed(struct commit *c, uint64_t now_ms)
         decide_epoch(c, now_ms); /* the others know it by gossip */
     }
     for (size_t i = 0;
-            c->lead.state == COMMIT_CUTTING && i < c->lead.voters_count; i++) {
-        if (is_gone(c, &c->lead.voters[i])) {
+            c->lead.state == COMMIT_CUTTING && i < c->lead.asked_count; i++) {
+        if (is_gone(c, &c->lead.asked[i])) {
             cancel(c, now_ms, RETRY_MS);
         }
     }
@@ -510,15 +512,15 @@ static bool is_busy(const struct commit *c)
  * is on disk. */
 static void repeat(struct commit *c, uint64_t now_ms)
 {
-    struct commit_voter *before = c->lead.voters;
-    size_t count = c->lead.voters_count;
+    struct commit_participant *before = c->lead.asked;
+    size_t count = c->lead.asked_count;
     bool is_electing = c->lead.state == COMMIT_ELECTING;
 
     if (is_electing) {
         (void)commit_blocked_find_silent(c, now_ms, false);
     }
-    c->lead.voters = NULL;
-    commit_set_voters(c, now_ms, true);
+    c->lead.asked = NULL;
+    commit_set_asked(c, now_ms, true);
     for (size_t i = 0; i < count; i++) {
         if (before[i].has_answered) {
             (void)commit_count_answer(&c->lead, before[i].id);

@@ -11,15 +11,15 @@ enum {
     UNANSWERED_MS = 2000,
 };
 
-/* A voter whose answer the leader still needs, or 0. */
+/* A participant whose answer the leader still needs, or 0. */
 static uint64_t find_unanswered(const struct commit *c)
 {
-    for (size_t i = 0; i < c->lead.voters_count; i++) {
-        const struct commit_voter *voter = &c->lead.voters[i];
+    for (size_t i = 0; i < c->lead.asked_count; i++) {
+        const struct commit_participant *asked = &c->lead.asked[i];
 
-        if (!voter->has_answered && voter->id != c->options.id &&
-                (c->lead.state == COMMIT_ELECTING || voter->id == c->keeper)) {
-            return voter->id;
+        if (!asked->has_answered && asked->id != c->options.id &&
+                (c->lead.state == COMMIT_ELECTING || asked->id == c->keeper)) {
+            return asked->id;
         }
     }
     return 0;
@@ -62,7 +62,7 @@ bool commit_waiting_explain(const struct commit *c, uint64_t now_ms,
     const struct shuffle_member_entry *entry = commit_find_node(c, keeper);
 
     if (keeper != 0 && keeper != c->options.id &&
-            (entry == NULL || !commit_is_voter(entry))) {
+            (entry == NULL || !commit_is_participant(entry))) {
         (void)snprintf(text, SHUFFLE_WAIT_BYTES,
                 "waiting for node %" PRIu64
                 ", which holds the only copy of the latest commit decisions; "

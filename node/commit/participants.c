@@ -5,7 +5,7 @@
 
 /* --- nodes --- */
 
-bool commit_is_voter(const struct shuffle_member_entry *entry)
+bool commit_is_participant(const struct shuffle_member_entry *entry)
 {
     return entry->is_member && entry->facts.live && entry->facts.can_commit &&
            (entry->facts.active || entry->facts.draining);
@@ -44,7 +44,7 @@ uint64_t commit_leader(const struct commit *c)
     for (size_t i = 0; i <= c->members->count; i++) {
         const struct shuffle_member_entry *entry = commit_node_at(c, i);
 
-        if (commit_is_voter(entry) && entry->facts.active) {
+        if (commit_is_participant(entry) && entry->facts.active) {
             if (can_lead(entry)) {
                 return entry->facts.id;
             }
@@ -59,44 +59,45 @@ bool commit_can_split(const struct commit *c)
     for (size_t i = 0; i < c->members->count; i++) {
         const struct shuffle_member_entry *entry = &c->members->items[i];
 
-        if (commit_is_voter(entry) && !entry->facts.epochs.is_known) {
+        if (commit_is_participant(entry) && !entry->facts.epochs.is_known) {
             return false;
         }
     }
     return true;
 }
 
-/* --- voters --- */
+/* --- participants --- */
 
-void commit_set_voters(struct commit *c, uint64_t now_ms, bool with_silent)
+void commit_set_asked(struct commit *c, uint64_t now_ms, bool with_silent)
 {
     struct commit_lead *lead = &c->lead;
 
-    free(lead->voters);
-    lead->voters = shuffle_allocated(
-            calloc(c->members->count + 1, sizeof(*lead->voters)));
-    lead->voters_count = 0;
+    free(lead->asked);
+    lead->asked = shuffle_allocated(
+            calloc(c->members->count + 1, sizeof(*lead->asked)));
+    lead->asked_count = 0;
     lead->answers = 0;
     for (size_t i = 0; i <= c->members->count; i++) {
         const struct shuffle_member_entry *entry = commit_node_at(c, i);
         uint64_t id = entry->facts.id;
 
         if (entry == c->own.items ||
-                (commit_is_voter(entry) &&
+                (commit_is_participant(entry) &&
                         (with_silent || !commit_is_silent(c, id)))) {
-            lead->voters[lead->voters_count++] = (struct commit_voter){.id = id,
-                    .generation = entry->facts.generation,
-                    .heard_ms = now_ms};
+            lead->asked[lead->asked_count++] =
+                    (struct commit_participant){.id = id,
+                            .generation = entry->facts.generation,
+                            .heard_ms = now_ms};
         }
     }
 }
 
-struct commit_voter *commit_find_voter(
+struct commit_participant *commit_find_asked(
         const struct commit_lead *lead, uint64_t id)
 {
-    for (size_t i = 0; i < lead->voters_count; i++) {
-        if (lead->voters[i].id == id) {
-            return &lead->voters[i];
+    for (size_t i = 0; i < lead->asked_count; i++) {
+        if (lead->asked[i].id == id) {
+            return &lead->asked[i];
         }
     }
     return NULL;
@@ -104,12 +105,12 @@ struct commit_voter *commit_find_voter(
 
 bool commit_count_answer(struct commit_lead *lead, uint64_t from)
 {
-    struct commit_voter *voter = commit_find_voter(lead, from);
+    struct commit_participant *asked = commit_find_asked(lead, from);
 
-    if (voter == NULL || voter->has_answered) {
+    if (asked == NULL || asked->has_answered) {
         return false;
     }
-    voter->has_answered = true;
+    asked->has_answered = true;
     lead->answers++;
     return true;
 }
@@ -120,13 +121,13 @@ bool commit_count_answer(struct commit_lead *lead, uint64_t from)
  * skipped if it publishes what it knows. */
 static bool has_heard_all(const struct commit *c)
 {
-    for (size_t i = 0; i < c->lead.voters_count; i++) {
-        const struct commit_voter *voter = &c->lead.voters[i];
+    for (size_t i = 0; i < c->lead.asked_count; i++) {
+        const struct commit_participant *asked = &c->lead.asked[i];
         const struct shuffle_member_entry *entry =
-                commit_find_node(c, voter->id);
+                commit_find_node(c, asked->id);
 
-        if (!voter->has_answered &&
-                !(commit_is_silent(c, voter->id) && entry != NULL &&
+        if (!asked->has_answered &&
+                !(commit_is_silent(c, asked->id) && entry != NULL &&
                         entry->facts.epochs.is_known)) {
             return false;
         }
@@ -139,12 +140,12 @@ static bool has_told_all(const struct commit *c)
 {
     const struct commit_accepted *value = &c->lead.value;
 
-    for (size_t i = 0; i < c->lead.voters_count; i++) {
-        const struct commit_voter *voter = &c->lead.voters[i];
+    for (size_t i = 0; i < c->lead.asked_count; i++) {
+        const struct commit_participant *asked = &c->lead.asked[i];
         const struct shuffle_member_entry *entry =
-                commit_find_node(c, voter->id);
+                commit_find_node(c, asked->id);
 
-        if (!voter->has_answered && entry != NULL &&
+        if (!asked->has_answered && entry != NULL &&
                 !(entry->facts.epochs.is_known &&
                         entry->facts.epochs.keeper == value->keeper &&
                         entry->facts.epochs.epoch >= value->epoch)) {
@@ -174,9 +175,10 @@ static bool knows_enough(const struct commit *c)
 
 bool commit_has_quorum(const struct commit *c)
 {
-    const struct commit_voter *self =
-            commit_find_voter(&c->lead, c->options.id);
-    const struct commit_voter *keeper = commit_find_voter(&c->lead, c->keeper);
+    const struct commit_participant *self =
+            commit_find_asked(&c->lead, c->options.id);
+    const struct commit_participant *keeper =
+            commit_find_asked(&c->lead, c->keeper);
 
     return self->has_answered && knows_enough(c) &&
            (c->keeper == 0 || (keeper != NULL && keeper->has_answered)) &&
