@@ -29,7 +29,7 @@
 #include "base/bytes.h"
 
 enum {
-    CONF_SETTINGS = 41, /* rows of the table */
+    CONF_SETTINGS = 42, /* rows of the table */
     /* Texts with their NUL. Each fits on a line of the file. */
     CONF_NAME_BYTES = 129,
     CONF_HOST_BYTES = 181,
@@ -147,6 +147,7 @@ struct conf {
         uint64_t align_timeout_ms;
         uint64_t patience;
         uint64_t expect;
+        uint64_t voters_max;
     } checkpoint;
     struct {
         struct addr bind; /* ADDR_NONE = no server */

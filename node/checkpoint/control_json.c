@@ -12,7 +12,7 @@
  * `phases`; Weft's have one bit per phase that they belong to. */
 
 enum {
-    FIELDS_MAX = 22,
+    FIELDS_MAX = 30,
     WORD_BYTES = 32, /* longer than any name or word below */
     PREPARE = 1 << CONTROL_PREPARE,
     COMMIT = 1 << CONTROL_COMMIT,
@@ -27,6 +27,8 @@ enum {
 
     /* The field is absent if it is 0, false or empty. Earlier releases ignore it. */
     OPTIONAL = 1 << 30,
+
+    ROSTER = VALUE | STATE | OPTIONAL,
 };
 
 enum kind {
@@ -58,6 +60,8 @@ enum kind {
     PLACES, /* {"words":{"epoch":"5","sinks":[…]}} */
     REASONS, /* {"words":"waits for node 3"} */
     EPOCHS, /* {"words":"5"} */
+    VOTERS, /* {"1":"5843"} */
+    LEAVING, /* {"1":"1767225600000"} */
     NAMES,
 };
 
@@ -165,6 +169,15 @@ static const struct field STEPS[] = {
         {"accepted", TEXT, S(accepted), 0, STATE},
         {"reason", TEXT, S(reason), 0,
                 1 << CONTROL_REFUSE | 1 << CONTROL_CANCEL},
+        {"history", DIGITS, S(history), 0,
+                ROSTER | 1 << CONTROL_ELECT | 1 << CONTROL_WANT},
+        {"former", DIGITS, S(former), 0, ROSTER},
+        {"roster_epoch", DIGITS, S(roster_epoch), 0, ROSTER},
+        {"voters", VOTERS, S(voters), S(voters_count), ROSTER},
+        {"leaving", LEAVING, S(leaving), S(leaving_count), ROSTER},
+        {"disk", DIGITS, S(disk), 0, STATE | 1 << CONTROL_ACCEPTED | OPTIONAL},
+        {"forget", BOOLEAN, S(forgets), 0, 1 << CONTROL_WANT | OPTIONAL},
+        {"force", BOOLEAN, S(is_forced), 0, 1 << CONTROL_WANT | OPTIONAL},
 };
 
 static const struct field PLACING_FIELDS[] = {
@@ -182,6 +195,9 @@ static const struct field EPOCHS_FIELDS[] = {
         {"can_lead", BOOLEAN, M(can_lead), 0, 0},
         {"is_waiting", BOOLEAN, M(is_waiting), 0, 0},
         {"can_forget", BOOLEAN, M(can_forget), 0, OPTIONAL},
+        {"is_disk_failing", BOOLEAN, M(is_disk_failing), 0, OPTIONAL},
+        {"disk", DIGITS, M(disk), 0, OPTIONAL},
+        {"history", DIGITS, M(history), 0, OPTIONAL},
 };
 
 static const struct field PLACE_FIELDS[] = {
@@ -213,7 +229,7 @@ enum {
     ARRAYS_PER_BYTE = 4,
     TEXTS_PER_BYTE = 2,
     ALIGN_BYTES = 16,
-    LISTS_MAX = 5,
+    LISTS_MAX = 7,
 };
 
 void control_memory_init(struct control_memory *m)
@@ -297,6 +313,12 @@ static const struct list_type {
         [EPOCHS] = {sizeof(struct control_stage_epoch), STAGE, DIGITS,
                 offsetof(struct control_stage_epoch, epoch), CONTROL_STAGES_MAX,
                 DISTINCT},
+        [VOTERS] = {sizeof(struct control_node), ID, ID,
+                offsetof(struct control_node, incarnation), CONTROL_VOTERS_MAX,
+                ASCENDING},
+        [LEAVING] = {sizeof(struct control_node), ID, DIGITS,
+                offsetof(struct control_node, incarnation), CONTROL_LEAVING_MAX,
+                ASCENDING},
         [NAMES] = {sizeof(struct shuffle_name), NONE, NAME, 0,
                 CONTROL_NAMES_MAX, ANY_ORDER},
 };
@@ -508,6 +530,8 @@ static bool read_value(struct control_memory *m, enum kind kind,
     case PLACES:
     case REASONS:
     case EPOCHS:
+    case VOTERS:
+    case LEAVING:
     case NAMES:
         return read_list(m, &LISTS[kind], value, at, count);
     }
@@ -577,6 +601,8 @@ static void put_value(
     case PLACES:
     case REASONS:
     case EPOCHS:
+    case VOTERS:
+    case LEAVING:
     case NAMES:
         put_list(w, &LISTS[kind], at, count);
         break;
@@ -880,6 +906,13 @@ bool control_read_request(struct control_memory *m, struct bytes json,
     return ok;
 }
 
+/* Where a record carries a roster, a history and its voters come together. */
+static bool has_valid_roster(const struct control_commit *r)
+{
+    return ((1U << r->step) & (VALUE | STATE)) == 0 ||
+           (r->history != 0) == (r->voters_count > 0);
+}
+
 bool control_read_commit(struct control_memory *m, struct bytes json,
         struct control_commit *commit)
 {
@@ -887,7 +920,8 @@ bool control_read_commit(struct control_memory *m, struct bytes json,
     struct value values[FIELDS_MAX];
     bool ok = read_record(m, json, STEPS, COUNT_OF(STEPS), values, &read) &&
               read_values(m, STEPS, COUNT_OF(STEPS), values, 1U << read.step,
-                      &read);
+                      &read) &&
+              has_valid_roster(&read);
 
     *commit = ok ? read : (struct control_commit){.round = 0};
     return ok;

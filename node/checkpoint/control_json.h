@@ -56,7 +56,9 @@
 
 enum {
     CONTROL_STAGES_MAX = 256, /* in one list */
-    CONTROL_NAMES_MAX = 1024, /* the same of sources */
+    CONTROL_NAMES_MAX = 1024, /* source names in one list */
+    CONTROL_VOTERS_MAX = 5,
+    CONTROL_LEAVING_MAX = 256,
 };
 
 enum control_phase {
@@ -164,6 +166,13 @@ struct control_stage_epoch {
     uint64_t epoch;
 };
 
+/* A node in a roster (node/commit/roster.h). */
+struct control_node {
+    uint64_t id;
+    /* The disk id of a voter, or the generation of a node that is leaving. */
+    uint64_t incarnation;
+};
+
 struct control_commit {
     enum control_step step;
     uint64_t round; /* of the leader's term; 0 = none */
@@ -206,6 +215,21 @@ struct control_commit {
     /* PROMISE, REFUSE, STATE: an ACCEPT record, or empty */
     struct bytes accepted;
     struct bytes reason; /* REFUSE, CANCEL */
+
+    /* Values and states carry the roster (node/commit/roster.h). ELECT and WANT carry only the
+     * sender's history. */
+    uint64_t history;
+    uint64_t former;
+    uint64_t roster_epoch;
+    const struct control_node *voters;
+    size_t voters_count;
+    const struct control_node *leaving;
+    size_t leaving_count;
+    /* States and ACCEPTED: the sender's disk id. Weft 0.3 and earlier send none. */
+    uint64_t disk;
+    /* WANT: remove the absent voters, if necessary by a forced recovery. */
+    bool forgets;
+    bool is_forced;
 };
 
 /* Messages about the placement of a plain stage. */

@@ -91,7 +91,8 @@ static void answer_step(struct commit *c, uint64_t to, enum control_step step)
     const struct control_commit accepted = {.step = CONTROL_ACCEPTED,
             .round = c->accepted.term.round,
             .by = c->accepted.term.leader,
-            .epoch = c->accepted.epoch};
+            .epoch = c->accepted.epoch,
+            .disk = commit_self(c)->epochs.disk};
 
     if (to != c->promised.leader) {
         return; /* another leader has a higher term now */
@@ -136,17 +137,28 @@ void commit_send_refusal(struct commit *c, uint64_t to, uint64_t attempt)
     commit_send_state(c, to, CONTROL_REFUSE, attempt, "");
 }
 
-/* A node that is behind, or knows more, answers with its state. */
-static bool is_next(struct commit *c, const struct control_commit *r)
+/* Returns whether the value continues this node's state. Otherwise the node answers with its state,
+ * so that whichever side knows less can catch up. */
+static bool continues_state(
+        const struct commit *c, const struct control_commit *value)
 {
-    return commit_compare_terms(commit_term_of(r), c->promised) >= 0 &&
-           r->epoch == commit_log_head(&c->log) + 1;
+    return value->epoch == commit_log_head(&c->log) + 1 &&
+           commit_history_of_proposer(value) == c->roster.history;
 }
 
+static bool is_next(const struct commit *c, const struct control_commit *r)
+{
+    return commit_compare_terms(commit_term_of(r), c->promised) >= 0 &&
+           continues_state(c, r);
+}
+
+/* A node with a history promises only to leaders of that history. Leaders of earlier releases name
+ * none, and learn from the refusal that they can no longer decide. */
 static void on_elect(struct commit *c, uint64_t now_ms, uint64_t from,
         const struct control_commit *r)
 {
-    if (commit_compare_terms(commit_term_of(r), c->promised) < 0) {
+    if (commit_compare_terms(commit_term_of(r), c->promised) < 0 ||
+            (c->roster.history != 0 && r->history != c->roster.history)) {
         commit_send_refusal(c, from, 0);
         return;
     }
@@ -259,15 +271,15 @@ static void on_accept(struct commit *c, uint64_t now_ms, uint64_t from,
 static void on_decided(struct commit *c, uint64_t now_ms, uint64_t from,
         const struct control_commit *r)
 {
-    uint64_t head = commit_log_head(&c->log);
+    bool is_newer = r->epoch > commit_log_head(&c->log);
 
-    if (r->epoch > head &&
+    if (is_newer && commit_history_of_proposer(r) == c->roster.history &&
             commit_compare_terms(commit_term_of(r), c->lead.term) != 0) {
         commit_lead_superseded(c, r->round);
     }
-    if (r->epoch == head + 1) {
+    if (continues_state(c, r)) {
         commit_apply(c, now_ms, r);
-    } else if (r->epoch > head) {
+    } else if (is_newer) {
         commit_send_refusal(c, from, 0);
     }
 }
@@ -283,7 +295,8 @@ static void on_cancel(struct commit *c, const struct control_commit *r)
 static void on_member_state(
         struct commit *c, uint64_t now_ms, const struct control_commit *r)
 {
-    if (r->epoch > commit_log_head(&c->log)) {
+    if (r->history == c->roster.history &&
+            r->epoch > commit_log_head(&c->log)) {
         commit_lead_superseded(c, r->round);
     }
     commit_catch_up(c, now_ms, r);

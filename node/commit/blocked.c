@@ -17,6 +17,9 @@ enum {
     SILENT_MS = 1000, /* without a sign of life */
     SILENT_LOST_MS = 9000, /* until the sinks of a silent member are lost */
     REPORT_MS = 3000, /* that a report is valid */
+    /* Until a member that was silent is considered as a voter again. If it is merely slow, each
+     * attempt costs an election of one second. */
+    REVIEW_MS = 10000,
     WAIT_MS = 500, /* that stages wait for the sinks of another one */
 };
 
@@ -30,6 +33,7 @@ void commit_blocked_reset(struct commit *c)
     c->silent_count = 0;
     shuffle_waits_clear(&c->without);
     c->watch_ms = UINT64_MAX;
+    c->review_ms = UINT64_MAX;
 }
 
 void commit_blocked_close(struct commit *c)
@@ -63,6 +67,7 @@ void commit_blocked_answered(struct commit *c, uint64_t now_ms, uint64_t from)
         if (c->silent[i].id == from) {
             remove_silent(c, i);
             c->must_plan = true; /* its sinks can be placed again */
+            c->review_ms = now_ms + REVIEW_MS;
             commit_blocked_update(c, now_ms);
             return;
         }
@@ -75,6 +80,7 @@ static void add_silent(struct commit *c, uint64_t now_ms, uint64_t id)
         c->silent = shuffle_allocated(
                 realloc(c->silent, (c->silent_count + 1) * sizeof(*c->silent)));
         c->silent[c->silent_count++] = (struct commit_silent){id, now_ms};
+        c->must_review = true;
     }
 }
 
@@ -107,7 +113,7 @@ static void check_silent(struct commit *c, uint64_t now_ms)
         const struct shuffle_member_entry *entry =
                 commit_find_node(c, c->silent[i].id);
 
-        if (entry == NULL || !commit_is_participant(entry)) {
+        if (entry == NULL || !commit_is_participant(c, entry)) {
             remove_silent(c, i);
         } else {
             i++;
@@ -227,7 +233,7 @@ static void drop_old_reports(struct commit *c, uint64_t now_ms)
                 commit_find_node(c, report->node);
 
         if (now_ms >= report->until_ms || report->blocked.count == 0 ||
-                entry == NULL || !commit_is_participant(entry)) {
+                entry == NULL || !commit_is_participant(c, entry)) {
             shuffle_waits_clear(&report->blocked);
             *report = c->reports[--c->reports_count];
         } else {
@@ -347,10 +353,7 @@ bool commit_blocked_leaves_any(const struct commit *c)
 /* They answer with a promise. */
 static void ask_silent(struct commit *c)
 {
-    const struct control_commit elect = {.step = CONTROL_ELECT,
-            .round = c->lead.term.round,
-            .by = c->lead.term.leader,
-            .epoch = commit_log_head(&c->log)};
+    const struct control_commit elect = commit_lead_elect_record(c);
 
     for (size_t i = 0; i < c->silent_count; i++) {
         commit_send(c, c->silent[i].id, &elect);
@@ -376,7 +379,7 @@ static void report_waiting(struct commit *c)
     for (size_t i = 0; i <= c->members->count; i++) {
         const struct shuffle_member_entry *entry = commit_node_at(c, i);
 
-        if (commit_is_participant(entry) &&
+        if (commit_is_participant(c, entry) &&
                 !commit_is_silent(c, entry->facts.id)) {
             ids[blocked.members_count++] = entry->facts.id;
         }
@@ -384,7 +387,7 @@ static void report_waiting(struct commit *c)
     for (size_t i = 0; i < c->members->count; i++) {
         const struct shuffle_member_entry *entry = &c->members->items[i];
 
-        if (commit_is_participant(entry) && entry->facts.epochs.is_known) {
+        if (commit_is_participant(c, entry) && entry->facts.epochs.is_known) {
             commit_send(c, entry->facts.id, &blocked);
         }
     }
@@ -397,6 +400,10 @@ void commit_blocked_tick(struct commit *c, uint64_t now_ms)
 {
     bool was_waiting = c->waiting.count > 0;
 
+    if (now_ms >= c->review_ms) {
+        c->review_ms = UINT64_MAX;
+        c->must_review = true;
+    }
     if (now_ms < c->watch_ms) {
         return;
     }

@@ -31,6 +31,9 @@ static bool restore(struct commit *c, const char *stored)
                          commit_copy_value(c, &c->accepted, &accepted)));
     if (ok) {
         c->promised = commit_term_of(&r);
+        commit_roster_read(&c->roster, &r);
+        commit_self(c)->epochs.history = r.history;
+        commit_self(c)->epochs.disk = r.disk;
         c->keeper = r.keeper;
         c->keeper_epoch = r.keeper_epoch != 0 ? r.keeper_epoch : r.epoch;
         commit_take_places(c, &r);
@@ -44,6 +47,8 @@ static bool restore(struct commit *c, const char *stored)
 int commit_init(struct commit *c, const struct commit_options *options,
         const struct shuffle_members *members, struct error *err)
 {
+    assert(options->voters_max >= 1 &&
+            options->voters_max <= CONTROL_VOTERS_MAX);
     memset(c, 0, sizeof(*c));
     c->options = *options;
     c->members = members;
@@ -58,6 +63,7 @@ int commit_init(struct commit *c, const struct commit_options *options,
     c->ask_ms = UINT64_MAX;
     c->sign_ms = UINT64_MAX;
     c->watch_ms = UINT64_MAX;
+    c->history_ms = UINT64_MAX;
     actions_init(&c->actions, sizeof(struct commit_action));
     control_memory_init(&c->memory);
     c->text = malloc(COMMIT_TEXT_BYTES);
@@ -71,6 +77,9 @@ int commit_init(struct commit *c, const struct commit_options *options,
                 "the file \"commits\" in node.data_dir is damaged; move it "
                 "away to start without it, but the node will forget what was "
                 "committed");
+    }
+    if (commit_self(c)->epochs.disk == 0) {
+        commit_history_draw_disk(c); /* It is stored with the first promise. */
     }
     return 0;
 }
@@ -108,6 +117,7 @@ void commit_generation(struct commit *c, uint64_t generation)
 static void members_changed(struct commit *c, uint64_t now_ms)
 {
     c->must_plan = true;
+    c->must_review = true;
     if (c->ask_ms == UINT64_MAX) {
         c->ask_ms = now_ms + ASK_MS;
     }
@@ -138,30 +148,16 @@ void commit_sinks(struct commit *c, uint64_t now_ms,
     members_changed(c, now_ms);
 }
 
-/* Another node may know a later keeper, also if this one was not reached. */
-static void learn_epochs(
-        struct commit *c, uint64_t now_ms, const struct shuffle_member *facts)
-{
-    const struct shuffle_member_epochs *known = &facts->epochs;
-
-    c->is_wanted |=
-            facts->live && known->is_waiting && !commit_is_silent(c, facts->id);
-    if (known->is_known && known->epoch > c->keeper_epoch &&
-            known->keeper != c->options.id) {
-        c->keeper = known->keeper;
-        c->keeper_epoch = known->epoch;
-        c->has_changed = true;
-        commit_store_state(c, now_ms);
-    }
-}
-
 void commit_member_changed(struct commit *c, uint64_t now_ms, uint64_t id)
 {
     const struct shuffle_member_entry *entry =
             shuffle_members_find(c->members, id);
 
     if (c->options.has_disk && entry != NULL) {
-        learn_epochs(c, now_ms, &entry->facts);
+        c->is_wanted |= entry->facts.epochs.is_waiting &&
+                        commit_can_commit(c, entry) && !commit_is_silent(c, id);
+        commit_keeper_learn(c, now_ms, &entry->facts.epochs);
+        commit_history_member_changed(c, now_ms, entry);
     }
     members_changed(c, now_ms);
 }
@@ -227,27 +223,19 @@ static void ask_for_state(struct commit *c, uint64_t now_ms)
 }
 
 /* What others learn of this node through gossip, which also reaches those that have no
- * connection to it. The keeper is that on disk; or the next one, which this node has
- * accepted. A disk that fails holds back only that there is no keeper: if the node forgot
- * that epoch, no other might know it. */
+ * connection to it. */
 static void update_epochs(struct commit *c, uint64_t now_ms)
 {
     struct shuffle_member_epochs *own = &commit_self(c)->epochs;
-    bool has_next = c->accepted.text != NULL && c->keeper == 0 &&
-                    c->accepted.keeper != 0 &&
-                    c->accepted.epoch > c->keeper_epoch;
 
     if (c->is_storing && now_ms >= c->store_begun_ms + STORE_MAX_MS) {
         c->is_disk_failing = true;
     }
-    if ((!c->has_changed && !c->is_storing) ||
-            (c->is_disk_failing && (c->keeper != 0 || has_next))) {
-        own->keeper = has_next ? c->accepted.keeper : c->keeper;
-        own->epoch = has_next ? c->accepted.epoch : c->keeper_epoch;
-    }
+    commit_keeper_publish(c);
     if (commit_leader(c) == c->options.id) {
         c->unanswered_ms = 0;
     }
+    own->is_disk_failing = c->is_disk_failing;
     own->can_lead = !c->is_disk_failing && !c->is_cut_off;
     own->is_waiting =
             c->unanswered_ms != 0 && now_ms >= c->unanswered_ms + UNANSWERED_MS;
@@ -276,6 +264,7 @@ void commit_tick(struct commit *c, uint64_t now_ms)
     commit_store_state(c, now_ms);
     update_epochs(c, now_ms);
     report_disk(c, now_ms);
+    commit_history_tick(c, now_ms);
     commit_lead_tick(c, now_ms);
     if (now_ms >= c->waiting_ms) {
         c->waiting_ms = now_ms + WAITING_MS;
@@ -312,8 +301,13 @@ uint64_t commit_deadline_ms(const struct commit *c)
 
 bool commit_must_stay(const struct commit *c)
 {
-    return c->options.has_disk && c->keeper == c->options.id &&
-           commit_leader(c) != 0 && commit_leader(c) != c->options.id;
+    uint64_t leader = commit_leader(c);
+
+    if (!c->options.has_disk || leader == 0 || leader == c->options.id) {
+        return false;
+    }
+    return c->roster.history != 0 ? commit_voters_need_node(c)
+                                  : c->keeper == c->options.id;
 }
 
 bool commit_next(struct commit *c, struct commit_action *action)
@@ -334,6 +328,8 @@ void commit_check(const struct commit *c)
     assert(commit_compare_terms(c->accepted.term, c->promised) <= 0);
     assert(c->cut == 0 || c->epoch == head + 1);
     assert(c->cut_epoch <= head);
+    assert((c->roster.history != 0) == (c->roster.voters_count > 0));
+    assert(c->lead.change == COMMIT_KEEPS_ROSTER || c->lead.is_new);
     assert(c->names.count <= CONTROL_NAMES_MAX);
     for (size_t i = 1; i < c->log.count; i++) {
         assert(c->log.ranges[i - 1].last <= c->log.ranges[i].last);

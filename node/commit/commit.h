@@ -21,13 +21,15 @@
  * epoch that a new leader proposes has no cut: once it is decided, that cut never can be.
  * So members may report an unfinished cut as aborted when the next one begins.
  *
- * Quorum. With `expect` = N an epoch is decided when more than N / 2 nodes have it on
- * disk. Without it the leader's disk decides alone. Then that node is the *keeper* of the
- * epoch, and another leader needs its promise: the stages wait until the keeper is back.
- * A keeper that leaves, or one that no stage needs any more, is relieved by an epoch
- * without a cut. A node becomes keeper where there is none when all live nodes have that on
- * disk. Nodes also learn it from gossip, and publish that they know it: one that has no
- * connection to the leader does not hold up the others.
+ * Quorum. The decided state lists the *voters*, and a majority of them decides the next epoch
+ * (node/commit/roster.h, quorum.c). An epoch without a cut may replace the whole list. Whoever
+ * decides, completes or learns such an epoch loses its term, so promises are never counted against
+ * another list than the one that they were collected for. The leader maintains the list by itself
+ * (voters.c), and need not be on it. Clusters with nodes of earlier releases follow the rule of
+ * those releases (keeper.c).
+ *
+ * Participants. Every live node that has a disk and belongs to this node's history (history.c) takes
+ * part in elections and cuts, and holds the whole state, whether or not it votes.
  *
  * What cannot take part is left out (node/commit/blocked.c). A member that does not answer
  * within a second is asked again once it has shown a sign of life. A stage that a member
@@ -58,6 +60,7 @@
 #include "base/error.h"
 #include "node/checkpoint/control_json.h"
 #include "node/commit/log.h"
+#include "node/commit/roster.h"
 #include "shuffle/state/members.h"
 
 enum {
@@ -69,6 +72,13 @@ enum {
     /* Users who have no more source names than this never lose one by eviction. */
     COMMIT_USER_NAMES_KEPT = CONTROL_NAMES_MAX / 2,
 };
+
+/* The keeper of values with a roster. No node has this id (node/commit/keeper.c). */
+#define COMMIT_KEEPER_FENCE UINT64_MAX
+
+/* Published as its history by a node that has none, and whose log contradicts the one that it has
+ * met. */
+#define COMMIT_HISTORY_UNNAMED UINT64_MAX
 
 /* Why a source name has left the table. */
 enum commit_removal {
@@ -85,6 +95,7 @@ enum commit_action_type {
             with new placements, or NULL */
     COMMIT_MISSED, /* end this node's sources and sinks of committing stages; record:
             BLOCKED, with those that go on */
+    COMMIT_DISCARDED, /* this node has discarded its history: no placement is in force */
     COMMIT_MEMBERS, /* record: BLOCKED, with those of the next cut */
     COMMIT_NAMED, /* record: a source has a name from now on; the second one had it before */
     COMMIT_NAME_REMOVED, /* removal; record: the last entry of the name */
@@ -108,6 +119,8 @@ struct commit_options {
     uint64_t generation;
     uint64_t align_timeout_ms;
     uint32_t expect; /* nodes of the whole cluster; 0 = unknown */
+    uint32_t voters_max; /* 1 to CONTROL_VOTERS_MAX */
+    uint64_t seed; /* random, and different at each start */
     bool has_disk; /* there is a disk */
     const char *stored; /* state of an earlier run, or NULL */
 };
@@ -176,8 +189,23 @@ struct commit_participant {
     uint64_t id;
     uint64_t generation;
     bool has_answered; /* in the present state */
+    uint64_t disk; /* the disk id in that answer */
     /* of its latest message in that state, or of our first */
     uint64_t heard_ms;
+};
+
+/* What the first epoch of a term does to the roster. */
+enum commit_change {
+    COMMIT_KEEPS_ROSTER,
+    COMMIT_CHANGES_ROSTER,
+    COMMIT_FOUNDS_HISTORY,
+};
+
+/* What an operator has asked the leader to do about absent voters. */
+enum commit_forgetting {
+    COMMIT_FORGETS_NOTHING,
+    COMMIT_FORGETS_VOTERS,
+    COMMIT_FORGETS_BY_FORCE,
 };
 
 struct commit_lead {
@@ -189,6 +217,11 @@ struct commit_lead {
     uint64_t attempts; /* of this generation */
     bool is_new; /* no epoch that it has proposed in this term is decided */
     bool is_own; /* it has proposed the value, and not found it in a promise */
+    /* In this term, all responding participants take the place of the majority. */
+    bool is_forced;
+    /* Chosen at the end of the election. `roster` is valid unless the roster is kept. */
+    enum commit_change change;
+    struct commit_roster roster;
     uint64_t difference;
     struct shuffle_names names; /* with new counts, in the cut */
     /* to decide; ELECTING: found in the promises */
@@ -209,6 +242,7 @@ struct commit {
     struct commit_term promised;
     struct commit_accepted accepted;
     struct commit_log log;
+    struct commit_roster roster;
     uint64_t keeper;
     uint64_t keeper_epoch; /* the first with that keeper; or a later one */
     uint64_t cut_epoch; /* the latest with a cut */
@@ -260,6 +294,13 @@ struct commit {
     /* the latest that has to be decided, with or without a cut */
     uint64_t wanted_epoch;
     bool must_plan; /* placements may have to change */
+    bool must_review; /* the roster may have to change */
+    uint64_t review_ms; /* when `must_review` is set next; UINT64_MAX = never */
+    enum commit_forgetting forgetting;
+    uint64_t forgetting_until_ms;
+    /* When this node next asks a member with another history for its state; UINT64_MAX = never. */
+    uint64_t history_ms;
+    size_t history_turn;
     /* Names that the next epoch should grant or remove. */
     struct shuffle_names requested;
     bool must_count; /* a name is requested whose source may have ended: a cut shows it */
@@ -352,6 +393,27 @@ void commit_want_name(struct commit *c, uint64_t now_ms,
 int commit_forget_name(struct commit *c, uint64_t now_ms,
         const struct shuffle_name *name, uint64_t since, struct error *err);
 
+/* The arguments of `weft forget node`, and what commit_forget_begin notes about it. */
+struct commit_forget {
+    uint64_t ids[CONTROL_VOTERS_MAX];
+    size_t count;
+    bool is_forced;
+    /* Only this history may be replaced by force. */
+    uint64_t history;
+    /* There was no majority when the command began. */
+    bool is_recovery;
+};
+
+/* Checks the command. ERR_INVALID: a node is running, or the majority is lost and the command
+ * does not allow a recovery. */
+int commit_forget_begin(const struct commit *c, struct commit_forget *forget,
+        struct error *err);
+
+/* Asks the leader to give up the nodes. Repeat the call several times a second, until it fails or
+ * sets `is_done`. */
+int commit_forget_continue(struct commit *c, uint64_t now_ms,
+        const struct commit_forget *forget, bool *is_done, struct error *err);
+
 /* The number of the stage's named sources that have ended after the epoch `since`. */
 uint64_t commit_names_ended(
         const struct commit *c, struct bytes stage, uint64_t since);
@@ -367,6 +429,26 @@ bool commit_next(struct commit *c, struct commit_action *action);
 
 /* True if this node should not leave yet: another one has to take over what it decides. */
 bool commit_must_stay(const struct commit *c);
+
+/* Returns whether gossip shows that voter as live, with the listed disk id. */
+bool commit_quorum_is_present(
+        const struct commit *c, const struct control_node *voter);
+
+/* Returns whether the cluster still follows the rule of earlier releases and cannot switch to
+ * voters yet. `why` may be NULL. */
+bool commit_keeper_must_remain(const struct commit *c, struct error *why);
+
+enum commit_trouble {
+    COMMIT_TROUBLE_NONE,
+    COMMIT_TROUBLE_DISK, /* this node cannot write to its data_dir */
+    COMMIT_TROUBLE_MAJORITY, /* too few of the deciding nodes are live */
+    COMMIT_TROUBLE_HISTORY, /* a live node belongs to another history */
+};
+
+/* Returns what an operator has to repair, and describes it in `why`. A node that has never been
+ * needed for a commit has no trouble. */
+enum commit_trouble commit_find_trouble(
+        const struct commit *c, struct error *why);
 
 /* Asserts the invariants. */
 void commit_check(const struct commit *c);

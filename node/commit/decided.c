@@ -22,12 +22,32 @@ void commit_cancel_cut(struct commit *c, enum shuffle_outcome_code outcome)
     }
 }
 
-static void set_decided(struct commit *c, uint64_t now_ms, uint64_t keeper)
+/* Promises count only for the deciders that they were collected for, so a leader that learns of
+ * other deciders has to be elected again. */
+static void set_deciders(struct commit *c, const struct control_commit *r)
 {
-    if (c->keeper != keeper || c->keeper_epoch == 0) {
-        c->keeper = keeper;
+    bool has_changed = r->history != c->roster.history ||
+                       r->roster_epoch != c->roster.epoch ||
+                       (r->history == 0 && r->keeper != c->keeper);
+
+    if (c->keeper != r->keeper || c->keeper_epoch == 0) {
+        c->keeper = r->keeper;
         c->keeper_epoch = commit_log_head(&c->log);
     }
+    commit_roster_read(&c->roster, r);
+    if (r->history != 0) {
+        commit_self(c)->epochs.history = r->history;
+    }
+    if (has_changed) {
+        c->forgetting = COMMIT_FORGETS_NOTHING;
+        commit_lead_step_down(c);
+    }
+}
+
+static void set_decided(
+        struct commit *c, uint64_t now_ms, const struct control_commit *r)
+{
+    set_deciders(c, r);
     if (c->accepted.epoch <= commit_log_head(&c->log)) {
         commit_free_value(&c->accepted);
     }
@@ -84,7 +104,7 @@ void commit_apply(
     action.record = r;
     commit_emit(c, action);
     commit_names_apply(c, r);
-    set_decided(c, now_ms, r->keeper);
+    set_decided(c, now_ms, r);
 }
 
 void commit_take_places(struct commit *c, const struct control_commit *r)
@@ -124,13 +144,22 @@ static void end_missed(struct commit *c, uint64_t head, uint64_t own)
 void commit_catch_up(
         struct commit *c, uint64_t now_ms, const struct control_commit *r)
 {
-    uint64_t head = commit_log_head(&c->log);
+    bool is_other_history = r->history != c->roster.history;
     enum shuffle_outcome_code outcome;
     struct commit_action action;
+    uint64_t head;
     uint64_t own;
 
+    if (is_other_history && !commit_history_join(c, r)) {
+        return;
+    }
+    head = commit_log_head(&c->log);
     if (r->epoch == head && c->has_joined) {
         commit_confirm_places(c);
+    }
+    if (r->epoch == head && is_other_history) {
+        /* An earlier release has dropped the roster from this node's state. */
+        set_decided(c, now_ms, r);
     }
     if (r->epoch <= head || !commit_log_merge(&c->log, r->log)) {
         return;
@@ -139,7 +168,7 @@ void commit_catch_up(
         commit_take_places(c, r);
         commit_names_replace(c, r, head);
         c->is_unsure = true;
-        set_decided(c, now_ms, r->keeper);
+        set_decided(c, now_ms, r);
         return;
     }
     outcome = c->cut == 0 ? SHUFFLE_OUTCOME_UNKNOWN
@@ -157,5 +186,5 @@ void commit_catch_up(
     commit_emit(c, action);
     commit_names_replace(c, r, head);
     c->is_unsure = false;
-    set_decided(c, now_ms, r->keeper);
+    set_decided(c, now_ms, r);
 }

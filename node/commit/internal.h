@@ -43,6 +43,12 @@ static inline bool commit_leaves_out(
     return false;
 }
 
+/* Returns whether an epoch has followed the latest change of the roster. */
+static inline bool commit_roster_is_confirmed(const struct commit *c)
+{
+    return c->roster.history == 0 || c->roster.epoch < commit_log_head(&c->log);
+}
+
 /* --- commit.c --- */
 
 /* Sends WANT to the leader. */
@@ -120,6 +126,12 @@ void commit_lead_close(struct commit_lead *lead);
 /* Another leader has decided an epoch: this node's term is over. */
 void commit_lead_superseded(struct commit *c, uint64_t round);
 
+/* Returns the ELECT of this node's term. */
+struct control_commit commit_lead_elect_record(const struct commit *c);
+
+/* Ends this node's term, if it has one. Its next epoch needs a new election. */
+void commit_lead_step_down(struct commit *c);
+
 /* --- participants.c: the members that a leader asks --- */
 
 /* The node that leads; 0 = none. */
@@ -131,8 +143,17 @@ const struct shuffle_member_entry *commit_node_at(
 const struct shuffle_member_entry *commit_find_node(
         const struct commit *c, uint64_t id);
 
-/* A live node that can answer: active, or leaving. */
-bool commit_is_participant(const struct shuffle_member_entry *entry);
+/* Returns whether the node is live, has a disk, and can belong to this node's history. Once there
+ * is a history, that excludes nodes of earlier releases. */
+bool commit_can_commit(
+        const struct commit *c, const struct shuffle_member_entry *entry);
+
+/* Returns whether the node can commit, and is active or leaving. */
+bool commit_is_participant(
+        const struct commit *c, const struct shuffle_member_entry *entry);
+
+/* Counts the participants, including this node. */
+size_t commit_count_participants(const struct commit *c, bool only_active);
 
 /* True if all live members can leave out stages. */
 bool commit_can_split(const struct commit *c);
@@ -143,14 +164,111 @@ void commit_set_asked(struct commit *c, uint64_t now_ms, bool with_silent);
 struct commit_participant *commit_find_asked(
         const struct commit_lead *lead, uint64_t id);
 
-/* Counts the first answer of a participant; false if it is not one. */
-bool commit_count_answer(struct commit_lead *lead, uint64_t from);
+/* Counts the first answer of a participant that was asked, and returns false for any other. */
+bool commit_count_answer(
+        struct commit_lead *lead, uint64_t from, uint64_t disk);
 
-/* The present answers promise, or accept, for the whole cluster. */
-bool commit_has_quorum(const struct commit *c);
+/* --- quorum.c: whose answers are needed --- */
 
-/* True if the next epoch makes its leader the keeper, which all live nodes must know. */
-bool commit_gets_keeper(const struct commit *c);
+/* Returns whether the present answers end the election, or decide the epoch. */
+bool commit_quorum_is_reached(const struct commit *c);
+
+/* Returns whether they are a quorum even without a forced recovery. */
+bool commit_quorum_is_regular(const struct commit *c);
+
+/* Returns whether the present state also waits for every participant that is not silent. */
+bool commit_quorum_needs_all(const struct commit *c);
+
+/* Returns whether that participant is asked to accept a value. */
+bool commit_quorum_asks(const struct commit *c, uint64_t id);
+
+/* Counts the voters that have answered with their listed disk id. */
+size_t commit_quorum_votes(const struct commit *c);
+
+/* Counts the voters that gossip shows as present. */
+size_t commit_quorum_present(const struct commit *c);
+
+/* Returns whether the nodes that gossip shows as present could form a quorum. */
+bool commit_quorum_is_possible(const struct commit *c);
+
+/* --- voters.c: the leader's policy for the roster --- */
+
+/* Chooses the next roster, except for the fields that depend on the epoch that carries it. */
+enum commit_change commit_voters_choose(
+        const struct commit *c, struct commit_roster *next);
+
+/* Returns whether an election would change the roster, as far as gossip can tell. */
+bool commit_voters_are_outdated(const struct commit *c);
+
+/* Returns whether this node, which is shutting down, has to wait for the leader to release it. */
+bool commit_voters_need_node(const struct commit *c);
+
+/* --- history.c: joining a history, and keeping two of them apart --- */
+
+/* Gives this node a new disk id. */
+void commit_history_draw_disk(struct commit *c);
+
+bool commit_history_is_foreign(
+        const struct commit *c, const struct shuffle_member *facts);
+
+/* If this node can still join any history, returns a member, live or not, that has one. Otherwise
+ * returns 0. */
+uint64_t commit_history_holder(const struct commit *c);
+
+/* Returns the history of the state that the value continues. It differs from the value's own only
+ * if the value founds a history. */
+uint64_t commit_history_of_proposer(const struct control_commit *value);
+
+/* Returns whether this node changes to the history of that state. If so, its log is a prefix of the
+ * state's log afterwards, and the caller has to adopt the state. */
+bool commit_history_join(struct commit *c, const struct control_commit *state);
+
+void commit_history_member_changed(struct commit *c, uint64_t now_ms,
+        const struct shuffle_member_entry *entry);
+void commit_history_tick(struct commit *c, uint64_t now_ms);
+
+/* --- forget.c: giving up nodes --- */
+
+/* At the leader: notes the request in a WANT. */
+void commit_forget_request(
+        struct commit *c, uint64_t now_ms, const struct control_commit *want);
+
+/* Returns whether a forced recovery is requested and necessary. */
+bool commit_forget_needs_force(const struct commit *c);
+
+/* --- trouble.c: faults that need an operator --- */
+
+/* Says which nodes are missing for a quorum, and what to do. */
+void commit_trouble_explain_quorum(const struct commit *c, struct error *why);
+
+/* --- keeper.c: the rule of earlier releases --- */
+
+/* Returns whether the present answers satisfy that rule, apart from `expect`. */
+bool commit_keeper_agrees(const struct commit *c);
+
+/* Returns whether the rule needs a keeper, and there is none. */
+bool commit_keeper_is_vacant(const struct commit *c);
+
+/* Returns whether the rule needs a keeper that is not live. */
+bool commit_keeper_is_absent(const struct commit *c);
+
+struct commit_plan;
+
+/* Returns whether the keeper is leaving, or no stage needs it any more. */
+bool commit_keeper_must_change(
+        const struct commit *c, const struct commit_plan *plan);
+
+/* Returns the keeper of a value with that roster. */
+uint64_t commit_keeper_choose(const struct commit *c,
+        const struct commit_plan *plan, const struct commit_roster *next);
+
+/* Returns a member of an earlier release that has a disk, or 0. */
+uint64_t commit_keeper_find_outdated(const struct commit *c, bool only_live);
+
+/* Takes a later keeper from what another node publishes. */
+void commit_keeper_learn(struct commit *c, uint64_t now_ms,
+        const struct shuffle_member_epochs *known);
+void commit_keeper_publish(struct commit *c);
 
 /* --- blocked.c: what takes no part in the next cuts --- */
 
@@ -220,6 +338,9 @@ void commit_names_apply(struct commit *c, const struct control_commit *r);
  * this node knew before. */
 void commit_names_replace(
         struct commit *c, const struct control_commit *r, uint64_t head);
+
+/* Empties the table, because this node leaves its history. */
+void commit_names_discard(struct commit *c);
 
 /* --- waiting.c: why stages wait, for people --- */
 

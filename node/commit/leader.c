@@ -7,6 +7,7 @@
 enum {
     REPEAT_MS = 1000, /* messages without an answer */
     RETRY_MS = 100, /* after an epoch that was not decided */
+    ROUND_RANDOM_BITS = 24,
 };
 
 /* The state begins: its participants are asked. */
@@ -44,13 +45,14 @@ static void ask_unanswered(
 
 /* --- elections --- */
 
-static void step_down(struct commit *c)
+void commit_lead_step_down(struct commit *c)
 {
     uint64_t attempts = c->lead.attempts;
 
     commit_lead_close(&c->lead);
     c->lead.attempts = attempts;
     c->must_plan = true;
+    c->must_review = true;
 }
 
 void commit_lead_superseded(struct commit *c, uint64_t round)
@@ -59,27 +61,45 @@ void commit_lead_superseded(struct commit *c, uint64_t round)
         c->seen_round = round;
     }
     if (c->lead.state != COMMIT_FOLLOWING) {
-        step_down(c);
+        commit_lead_step_down(c);
     }
+}
+
+struct control_commit commit_lead_elect_record(const struct commit *c)
+{
+    return (struct control_commit){.step = CONTROL_ELECT,
+            .round = c->lead.term.round,
+            .by = c->lead.term.leader,
+            .epoch = commit_log_head(&c->log),
+            .history = c->roster.history};
 }
 
 static void send_elect(struct commit *c, uint64_t now_ms)
 {
-    const struct control_commit elect = {.step = CONTROL_ELECT,
-            .round = c->lead.term.round,
-            .by = c->lead.term.leader,
-            .epoch = commit_log_head(&c->log)};
+    const struct control_commit elect = commit_lead_elect_record(c);
 
     ask_unanswered(c, now_ms, &elect);
 }
 
+/* A node that has lost its disk does not know which rounds it has used. The random low bits keep
+ * it from proposing a second value under the same term. */
+static uint64_t next_round(const struct commit *c)
+{
+    const uint64_t random_bits = (UINT64_C(1) << ROUND_RANDOM_BITS) - 1;
+    uint64_t highest = c->seen_round > c->promised.round ? c->seen_round
+                                                         : c->promised.round;
+
+    return (highest | random_bits) + 1 + (c->options.seed & random_bits);
+}
+
 static void begin_election(struct commit *c, uint64_t now_ms)
 {
+    commit_lead_step_down(c);
+    c->must_review = false; /* The end of the election reviews the roster. */
+    c->seen_round = next_round(c);
+    c->lead.term = (struct commit_term){c->seen_round, c->options.id};
+    c->lead.is_forced = commit_forget_needs_force(c);
     enter_state(c, now_ms, COMMIT_ELECTING, true);
-    if (c->seen_round < c->promised.round) {
-        c->seen_round = c->promised.round;
-    }
-    c->lead.term = (struct commit_term){++c->seen_round, c->options.id};
     send_elect(c, now_ms);
 }
 
@@ -106,7 +126,6 @@ static void decide_epoch(struct commit *c, uint64_t now_ms)
     commit_apply(c, now_ms, &r);
 }
 
-/* Only the disks that decide are asked to accept, and those that must know the keeper. */
 static void send_accept(struct commit *c, uint64_t now_ms)
 {
     const struct control_commit r = commit_read_value(c, &c->lead.value);
@@ -114,9 +133,7 @@ static void send_accept(struct commit *c, uint64_t now_ms)
     for (size_t i = 0; i < c->lead.asked_count; i++) {
         const struct commit_participant *asked = &c->lead.asked[i];
 
-        if (!asked->has_answered &&
-                (c->options.expect > 0 || commit_gets_keeper(c) ||
-                        asked->id == c->options.id || asked->id == c->keeper)) {
+        if (!asked->has_answered && commit_quorum_asks(c, asked->id)) {
             commit_send(c, asked->id, &r);
         }
     }
@@ -135,6 +152,9 @@ static void end_election(struct commit *c, uint64_t now_ms)
 {
     struct commit_accepted *value = &c->lead.value;
 
+    /* Enough voters may have returned since a recovery was requested. */
+    c->lead.is_forced = c->lead.is_forced && !commit_quorum_is_regular(c);
+    c->lead.change = commit_voters_choose(c, &c->lead.roster);
     c->lead.state = COMMIT_LEADING;
     c->lead.is_new = true;
     c->lead.is_own = false;
@@ -148,14 +168,16 @@ static void end_election(struct commit *c, uint64_t now_ms)
     }
 }
 
-/* Keeps the value with the latest epoch, and of these the one with the highest term. */
+/* Keeps the value with the latest epoch, and of these the one with the highest term. Values that
+ * were proposed in another history are ignored. */
 static void note_accepted(struct commit *c, struct bytes text)
 {
     struct commit_accepted *best = &c->lead.value;
     struct control_commit r;
 
     if (text.size == 0 || !control_read_commit(&c->memory, text, &r) ||
-            r.step != CONTROL_ACCEPT) {
+            r.step != CONTROL_ACCEPT ||
+            commit_history_of_proposer(&r) != c->roster.history) {
         return;
     }
     if (best->text == NULL || r.epoch > best->epoch ||
@@ -169,12 +191,15 @@ static void on_promise(struct commit *c, uint64_t now_ms, uint64_t from,
         const struct control_commit *r)
 {
     if (c->lead.state != COMMIT_ELECTING ||
-            !commit_count_answer(&c->lead, from)) {
+            !commit_count_answer(&c->lead, from, r->disk)) {
         return;
     }
     commit_catch_up(c, now_ms, r);
+    if (c->lead.state != COMMIT_ELECTING) {
+        return; /* The promise has shown other deciders. */
+    }
     note_accepted(c, r->accepted);
-    if (commit_has_quorum(c)) {
+    if (commit_quorum_is_reached(c)) {
         end_election(c, now_ms);
     }
 }
@@ -225,16 +250,6 @@ static void begin_cut(struct commit *c, uint64_t now_ms)
     send_prepare(c, now_ms);
 }
 
-/* Another leader would need the promise of the keeper, which is about to leave. */
-static bool is_keeper_leaving(const struct commit *c)
-{
-    const struct shuffle_member_entry *keeper =
-            shuffle_members_find(c->members, c->keeper);
-
-    return keeper != NULL && commit_is_participant(keeper) &&
-           keeper->facts.draining;
-}
-
 static bool is_outcome_wanted(const struct commit *c)
 {
     return c->wanted_epoch == commit_log_head(&c->log) + 1;
@@ -244,8 +259,9 @@ static bool is_outcome_wanted(const struct commit *c)
 static bool is_needed(struct commit *c, struct commit_plan *plan)
 {
     commit_plan(c, plan);
-    c->must_plan = plan->count > 0 || is_keeper_leaving(c) ||
-                   (c->keeper != 0 && !plan->has_sinks);
+    c->must_plan = plan->count > 0 || c->lead.change != COMMIT_KEEPS_ROSTER ||
+                   !commit_roster_is_confirmed(c) ||
+                   commit_keeper_must_change(c, plan);
     return c->must_plan || c->is_wanted || c->requested.count > 0 ||
            is_outcome_wanted(c);
 }
@@ -260,13 +276,26 @@ static bool must_cut(const struct commit *c, const struct commit_plan *plan)
                                               commit_blocked_leaves_any(c)));
 }
 
-/* A keeper that no stage needs is relieved; where there is none, each epoch has one. */
-static uint64_t next_keeper(
-        const struct commit *c, const struct commit_plan *plan)
+/* Completes the value with its roster and keeper, and makes it the one to decide. Returns false if
+ * it is too long. */
+static bool set_value(struct commit *c, const struct commit_plan *plan,
+        struct control_commit value)
 {
-    return c->options.expect == 0 && (plan->has_sinks || c->keeper == 0)
-                   ? c->options.id
-                   : 0;
+    struct commit_roster *next = &c->roster;
+
+    if (c->lead.change != COMMIT_KEEPS_ROSTER) {
+        assert(!value.has_cut);
+        next = &c->lead.roster;
+        next->epoch = value.epoch;
+    }
+    if (c->lead.change == COMMIT_FOUNDS_HISTORY) {
+        next->former = c->roster.history;
+        next->history = commit_cut_number(
+                value.leader, value.generation, value.attempt);
+    }
+    commit_roster_write(next, &value);
+    value.keeper = commit_keeper_choose(c, plan, next);
+    return commit_copy_value(c, &c->lead.value, &value);
 }
 
 /* Proposes the next epoch. */
@@ -285,14 +314,13 @@ static void propose(
             .generation = c->options.generation,
             .attempt = c->lead.attempts + 1,
             .has_cut = has_cut,
-            .keeper = next_keeper(c, plan),
             .places = plan->places,
             .places_count = has_cut == plan->has_cut ? plan->count : 0,
             .without = c->without.items,
             .without_count = has_cut ? c->without.count : 0,
             .names = names.items,
             .names_count = names.count};
-    bool has_value = is_useful && commit_copy_value(c, &c->lead.value, &r);
+    bool has_value = is_useful && set_value(c, plan, r);
 
     shuffle_names_clear(&names);
     if (!is_useful) {
@@ -305,6 +333,7 @@ static void propose(
     }
     c->lead.attempts++;
     c->lead.is_own = true;
+    c->lead.change = COMMIT_KEEPS_ROSTER;
     if (has_cut) {
         begin_cut(c, now_ms);
     } else {
@@ -313,12 +342,27 @@ static void propose(
     }
 }
 
+/* The roster changes only in the first epoch of a term. A change that the last election has chosen
+ * is proposed before the roster is reviewed again. */
+static bool needs_other_roster(struct commit *c)
+{
+    if (!c->must_review || c->lead.change != COMMIT_KEEPS_ROSTER) {
+        return false;
+    }
+    c->must_review = false;
+    return commit_forget_needs_force(c) || commit_voters_are_outdated(c);
+}
+
 /* The first epoch of a leader needs an election. */
 static void begin_epoch(struct commit *c, uint64_t now_ms)
 {
     struct commit_plan plan;
 
     commit_blocked_update(c, now_ms);
+    if (needs_other_roster(c)) {
+        begin_election(c, now_ms);
+        return;
+    }
     if (is_needed(c, &plan)) {
         if (c->lead.state == COMMIT_FOLLOWING) {
             begin_election(c, now_ms);
@@ -344,7 +388,8 @@ static void on_written(struct commit *c, uint64_t now_ms, uint64_t from,
     struct commit_lead *lead = &c->lead;
 
     if (lead->state != COMMIT_CUTTING || !is_present(c, r) ||
-            r->attempt != lead->attempts || !commit_count_answer(lead, from)) {
+            r->attempt != lead->attempts ||
+            !commit_count_answer(lead, from, 0)) {
         return;
     }
     lead->difference += r->difference;
@@ -363,20 +408,33 @@ static void on_accepted(struct commit *c, uint64_t now_ms, uint64_t from,
         const struct control_commit *r)
 {
     if (c->lead.state == COMMIT_ACCEPTING && is_present(c, r) &&
-            commit_count_answer(&c->lead, from) && commit_has_quorum(c)) {
+            commit_count_answer(&c->lead, from, r->disk) &&
+            commit_quorum_is_reached(c)) {
         decide_epoch(c, now_ms);
     }
 }
 
-/* The member has a higher term, or more epochs, or fewer; or it could not write its part
- * of the cut. */
+/* Returns whether the sender of a refusal could learn something from this node's state. A refusal
+ * without an attempt is a request for it. */
+static bool lacks_state(const struct commit *c, const struct control_commit *r)
+{
+    uint64_t head = commit_log_head(&c->log);
+
+    return (c->roster.history != 0 && r->history != c->roster.history) ||
+           r->epoch < head || (r->epoch == head && r->attempt == 0);
+}
+
+/* The member has a higher term, more epochs, fewer epochs or another history; or it could not write
+ * its part of the cut. */
 static void on_refuse(struct commit *c, uint64_t now_ms, uint64_t from,
         const struct control_commit *r)
 {
     uint64_t head = commit_log_head(&c->log);
+    bool is_same_history = r->history == c->roster.history;
+    bool is_foreign = r->history != 0 && !is_same_history;
 
-    if (r->epoch < head || (r->epoch == head && r->attempt == 0)) {
-        commit_send_state(c, from, CONTROL_STATE, 0, ""); /* it has asked */
+    if (lacks_state(c, r)) {
+        commit_send_state(c, from, CONTROL_STATE, 0, "");
     }
     if (c->lead.state == COMMIT_FOLLOWING) {
         return;
@@ -388,13 +446,19 @@ static void on_refuse(struct commit *c, uint64_t now_ms, uint64_t from,
         }
         cancel(c, now_ms, RETRY_MS);
     }
-    if (r->epoch > head ||
-            commit_compare_terms(commit_term_of(r), c->lead.term) > 0) {
-        if (r->round > c->seen_round) {
-            c->seen_round = r->round;
-        }
-        step_down(c);
+    if (is_foreign) {
         commit_catch_up(c, now_ms, r);
+    } else if ((is_same_history && r->epoch > head) ||
+               commit_compare_terms(commit_term_of(r), c->lead.term) > 0) {
+        commit_lead_superseded(c, r->round);
+        commit_catch_up(c, now_ms, r);
+    } else if (c->lead.state == COMMIT_ACCEPTING && r->epoch < head &&
+               commit_quorum_asks(c, from)) {
+        /* It can accept the value once it has the state. */
+        const struct control_commit value =
+                commit_read_value(c, &c->lead.value);
+
+        commit_send(c, from, &value);
     }
 }
 
@@ -410,6 +474,10 @@ static bool is_coming(const struct commit *c, uint64_t from)
 static void on_want(struct commit *c, uint64_t now_ms, uint64_t from,
         const struct control_commit *r)
 {
+    if (r->forgets) {
+        commit_forget_request(c, now_ms, r);
+        return;
+    }
     commit_names_request(c, from, r);
     c->is_wanted |=
             r->places_count == 0 && r->names_count == 0 && !is_coming(c, from);
@@ -484,14 +552,14 @@ static bool is_gone(
             shuffle_members_find(c->members, asked->id);
 
     return asked->id != c->options.id &&
-           (entry == NULL || !commit_is_participant(entry) ||
+           (entry == NULL || !commit_is_participant(c, entry) ||
                    entry->facts.generation != asked->generation);
 }
 
 void commit_lead_members_changed(struct commit *c, uint64_t now_ms)
 {
-    if (c->lead.state == COMMIT_ACCEPTING && commit_gets_keeper(c) &&
-            commit_has_quorum(c)) {
+    if (c->lead.state == COMMIT_ACCEPTING && commit_keeper_is_vacant(c) &&
+            commit_quorum_is_reached(c)) {
         decide_epoch(c, now_ms); /* the others know it by gossip */
     }
     for (size_t i = 0;
@@ -504,8 +572,8 @@ void commit_lead_members_changed(struct commit *c, uint64_t now_ms)
 
 static bool is_busy(const struct commit *c)
 {
-    return c->is_wanted || c->must_plan || c->requested.count > 0 ||
-           is_outcome_wanted(c);
+    return c->is_wanted || c->must_plan || c->must_review ||
+           c->requested.count > 0 || is_outcome_wanted(c);
 }
 
 /* Asks again, also nodes that have come back since. Answers stay valid: what they report
@@ -516,18 +584,19 @@ static void repeat(struct commit *c, uint64_t now_ms)
     size_t count = c->lead.asked_count;
     bool is_electing = c->lead.state == COMMIT_ELECTING;
 
-    if (is_electing) {
+    if (commit_quorum_needs_all(c)) {
         (void)commit_blocked_find_silent(c, now_ms, false);
     }
     c->lead.asked = NULL;
     commit_set_asked(c, now_ms, true);
     for (size_t i = 0; i < count; i++) {
         if (before[i].has_answered) {
-            (void)commit_count_answer(&c->lead, before[i].id);
+            (void)commit_count_answer(&c->lead, before[i].id, before[i].disk);
         }
     }
     free(before);
-    if (commit_has_quorum(c)) { /* without members that are dead, or silent */
+    if (commit_quorum_is_reached(
+                c)) { /* without members that are dead, or silent */
         if (is_electing) {
             end_election(c, now_ms);
         } else {
@@ -560,16 +629,21 @@ void commit_lead_tick(struct commit *c, uint64_t now_ms)
             cancel(c, now_ms, RETRY_MS);
         }
         if (lead->state != COMMIT_FOLLOWING) {
-            step_down(c);
+            commit_lead_step_down(c);
         }
         commit_blocked_reset(c);
         return;
     }
     commit_blocked_tick(c, now_ms);
+    if (now_ms >= c->forgetting_until_ms) {
+        c->forgetting = COMMIT_FORGETS_NOTHING;
+    }
     switch (lead->state) {
     case COMMIT_ELECTING:
     case COMMIT_ACCEPTING:
-        if (now_ms >= lead->repeat_ms) {
+        if (!lead->is_forced && commit_forget_needs_force(c)) {
+            begin_election(c, now_ms);
+        } else if (now_ms >= lead->repeat_ms) {
             repeat(c, now_ms);
         }
         break;

@@ -58,6 +58,12 @@ void commit_log_add(struct commit_log *log, uint64_t epoch, uint64_t leader,
             &(struct commit_range){epoch, epoch, leader, generation, attempt});
 }
 
+static uint64_t cut_of(const struct commit_range *r, uint64_t epoch)
+{
+    return commit_cut_number(
+            r->leader, r->generation, r->attempt + (epoch - r->first));
+}
+
 enum shuffle_outcome_code commit_log_find(
         const struct commit_log *log, uint64_t epoch, uint64_t cut)
 {
@@ -70,12 +76,23 @@ enum shuffle_outcome_code commit_log_find(
             continue;
         }
         is_known = true;
-        if (commit_cut_number(r->leader, r->generation,
-                    r->attempt + (epoch - r->first)) == cut) {
+        if (cut_of(r, epoch) == cut) {
             return SHUFFLE_OUTCOME_COMMITTED;
         }
     }
     return is_known ? SHUFFLE_OUTCOME_ABORTED : SHUFFLE_OUTCOME_UNKNOWN;
+}
+
+bool commit_log_extends(
+        const struct commit_log *log, const struct commit_log *prefix)
+{
+    uint64_t head = commit_log_head(prefix);
+
+    return head == 0 ||
+           (head <= commit_log_head(log) &&
+                   commit_log_find(log, head,
+                           cut_of(&prefix->ranges[prefix->count - 1], head)) !=
+                           SHUFFLE_OUTCOME_ABORTED);
 }
 
 /* --- text --- */

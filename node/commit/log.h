@@ -50,6 +50,11 @@ void commit_log_add(struct commit_log *log, uint64_t epoch, uint64_t leader,
 enum shuffle_outcome_code commit_log_find(
         const struct commit_log *log, uint64_t epoch, uint64_t cut);
 
+/* Returns whether `log` contains all of `prefix`. It is enough to compare the latest epoch of
+ * `prefix`; if `log` has dropped that epoch's range, nothing contradicts it. */
+bool commit_log_extends(
+        const struct commit_log *log, const struct commit_log *prefix);
+
 void commit_log_write(const struct commit_log *log, struct writer *w);
 
 /* Adds the ranges of another node's log. False: not a log; nothing has changed. */

@@ -19,7 +19,7 @@ static uint64_t find_outdated(const struct commit *c,
     for (size_t i = 0; i < c->members->count; i++) {
         const struct shuffle_member_entry *entry = &c->members->items[i];
 
-        if (commit_is_participant(entry) && !can_do(&entry->facts.epochs)) {
+        if (commit_is_participant(c, entry) && !can_do(&entry->facts.epochs)) {
             return entry->facts.id;
         }
     }

@@ -210,3 +210,12 @@ void commit_names_replace(
         c->removal_epoch = r->removal_epoch;
     }
 }
+
+void commit_names_discard(struct commit *c)
+{
+    while (c->names.count > 0) {
+        remove_name(c, &c->names.items[c->names.count - 1],
+                COMMIT_REMOVED_MEANWHILE);
+    }
+    c->removal_epoch = 0;
+}

@@ -1,14 +1,38 @@
-/* The members that a leader asks, and what their answers are enough for. */
+/* The nodes that take part in commits, the leader among them, and the answers that it collects. */
 #include "node/commit/internal.h"
 
 #include <stdlib.h>
 
 /* --- nodes --- */
 
-bool commit_is_participant(const struct shuffle_member_entry *entry)
+bool commit_can_commit(
+        const struct commit *c, const struct shuffle_member_entry *entry)
 {
     return entry->is_member && entry->facts.live && entry->facts.can_commit &&
+           (c->roster.history == 0 || entry->facts.epochs.disk != 0) &&
+           !commit_history_is_foreign(c, &entry->facts);
+}
+
+bool commit_is_participant(
+        const struct commit *c, const struct shuffle_member_entry *entry)
+{
+    return commit_can_commit(c, entry) &&
            (entry->facts.active || entry->facts.draining);
+}
+
+size_t commit_count_participants(const struct commit *c, bool only_active)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i <= c->members->count; i++) {
+        const struct shuffle_member_entry *entry = commit_node_at(c, i);
+
+        if (commit_is_participant(c, entry) &&
+                (entry->facts.active || !only_active)) {
+            count++;
+        }
+    }
+    return count;
 }
 
 const struct shuffle_member_entry *commit_node_at(
@@ -44,7 +68,7 @@ uint64_t commit_leader(const struct commit *c)
     for (size_t i = 0; i <= c->members->count; i++) {
         const struct shuffle_member_entry *entry = commit_node_at(c, i);
 
-        if (commit_is_participant(entry) && entry->facts.active) {
+        if (commit_is_participant(c, entry) && entry->facts.active) {
             if (can_lead(entry)) {
                 return entry->facts.id;
             }
@@ -59,7 +83,7 @@ bool commit_can_split(const struct commit *c)
     for (size_t i = 0; i < c->members->count; i++) {
         const struct shuffle_member_entry *entry = &c->members->items[i];
 
-        if (commit_is_participant(entry) && !entry->facts.epochs.is_known) {
+        if (commit_is_participant(c, entry) && !entry->facts.epochs.is_known) {
             return false;
         }
     }
@@ -82,7 +106,7 @@ void commit_set_asked(struct commit *c, uint64_t now_ms, bool with_silent)
         uint64_t id = entry->facts.id;
 
         if (entry == c->own.items ||
-                (commit_is_participant(entry) &&
+                (commit_is_participant(c, entry) &&
                         (with_silent || !commit_is_silent(c, id)))) {
             lead->asked[lead->asked_count++] =
                     (struct commit_participant){.id = id,
@@ -103,7 +127,7 @@ struct commit_participant *commit_find_asked(
     return NULL;
 }
 
-bool commit_count_answer(struct commit_lead *lead, uint64_t from)
+bool commit_count_answer(struct commit_lead *lead, uint64_t from, uint64_t disk)
 {
     struct commit_participant *asked = commit_find_asked(lead, from);
 
@@ -111,76 +135,7 @@ bool commit_count_answer(struct commit_lead *lead, uint64_t from)
         return false;
     }
     asked->has_answered = true;
+    asked->disk = disk;
     lead->answers++;
     return true;
-}
-
-/* --- quorums --- */
-
-/* Without `expect`, a live node may know a keeper that this one does not. A silent one is
- * skipped if it publishes what it knows. */
-static bool has_heard_all(const struct commit *c)
-{
-    for (size_t i = 0; i < c->lead.asked_count; i++) {
-        const struct commit_participant *asked = &c->lead.asked[i];
-        const struct shuffle_member_entry *entry =
-                commit_find_node(c, asked->id);
-
-        if (!asked->has_answered &&
-                !(commit_is_silent(c, asked->id) && entry != NULL &&
-                        entry->facts.epochs.is_known)) {
-            return false;
-        }
-    }
-    return true;
-}
-
-/* All live nodes know the keeper of the value. */
-static bool has_told_all(const struct commit *c)
-{
-    const struct commit_accepted *value = &c->lead.value;
-
-    for (size_t i = 0; i < c->lead.asked_count; i++) {
-        const struct commit_participant *asked = &c->lead.asked[i];
-        const struct shuffle_member_entry *entry =
-                commit_find_node(c, asked->id);
-
-        if (!asked->has_answered && entry != NULL &&
-                !(entry->facts.epochs.is_known &&
-                        entry->facts.epochs.keeper == value->keeper &&
-                        entry->facts.epochs.epoch >= value->epoch)) {
-            return false;
-        }
-    }
-    return true;
-}
-
-bool commit_gets_keeper(const struct commit *c)
-{
-    return c->options.expect == 0 && c->keeper == 0;
-}
-
-/* What a leader without `expect` needs beside its own answer and that of the keeper. */
-static bool knows_enough(const struct commit *c)
-{
-    if (c->options.expect > 0) {
-        return true;
-    }
-    if (c->lead.state == COMMIT_ELECTING) {
-        return has_heard_all(c) &&
-               (c->keeper != 0 || c->keeper_epoch <= commit_log_head(&c->log));
-    }
-    return c->keeper != 0 || has_told_all(c);
-}
-
-bool commit_has_quorum(const struct commit *c)
-{
-    const struct commit_participant *self =
-            commit_find_asked(&c->lead, c->options.id);
-    const struct commit_participant *keeper =
-            commit_find_asked(&c->lead, c->keeper);
-
-    return self->has_answered && knows_enough(c) &&
-           (c->keeper == 0 || (keeper != NULL && keeper->has_answered)) &&
-           c->lead.answers > c->options.expect / 2;
 }

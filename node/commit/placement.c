@@ -124,7 +124,7 @@ static bool is_published(const struct commit *c, struct bytes stage,
 {
     const struct shuffle_member_entry *entry = commit_find_node(c, sink->node);
 
-    return entry != NULL && commit_stages_can_commit(entry) &&
+    return entry != NULL && commit_can_commit(c, entry) &&
            entry->facts.generation == sink->generation &&
            commit_stages_sink_number(&entry->facts, stage) == sink->number;
 }
@@ -193,7 +193,7 @@ static struct bytes list_sinks(const struct commit *c, struct writer *w,
         const struct shuffle_sink_id sink = {facts->id, facts->generation,
                 commit_stages_sink_number(facts, stage)};
 
-        if (commit_stages_can_commit(entry) &&
+        if (commit_can_commit(c, entry) &&
                 (facts->active || (with_leaving && facts->draining)) &&
                 sink.number != 0 && !is_sink_lost(c, stage, &sink) &&
                 (!commit_is_silent(c, facts->id) ||
@@ -228,7 +228,8 @@ uint64_t commit_find_unable(const struct commit *c)
         const struct shuffle_member_entry *entry = &c->members->items[i];
 
         if (entry->is_member && entry->facts.live && entry->facts.active &&
-                !entry->facts.can_commit) {
+                !commit_can_commit(c, entry) &&
+                !commit_history_is_foreign(c, &entry->facts)) {
             return entry->facts.id;
         }
     }

@@ -46,6 +46,8 @@ static const struct control_commit *copy_record(
     copy.members = actions_copy(
             &c->actions, r->members, r->members_count * sizeof(*r->members));
     copy.behind_count = 0;
+    copy.voters_count = 0;
+    copy.leaving_count = 0;
     copy.log = bytes_of(NULL, 0);
     copy.accepted = bytes_of(NULL, 0);
     copy.reason = bytes_of(NULL, 0);
@@ -107,7 +109,8 @@ bool commit_write_state(struct commit *c, enum control_step step,
             .removal_epoch = c->removal_epoch,
             .accepted = bytes_text(
                     c->accepted.text == NULL ? "" : c->accepted.text),
-            .reason = bytes_text(reason)};
+            .reason = bytes_text(reason),
+            .disk = commit_self(c)->epochs.disk};
 
     for (size_t i = 0; i < c->places_count; i++) {
         const struct commit_place *place = &c->places[i];
@@ -119,6 +122,7 @@ bool commit_write_state(struct commit *c, enum control_step step,
                     (struct control_stage_epoch){stage, place->cut_epoch};
         }
     }
+    commit_roster_write(&c->roster, &r);
     commit_log_write(&c->log, &log);
     r.log = writer_bytes(&log);
     return write_record(c, &r);

@@ -14,7 +14,7 @@ static bool next_sink(
     for (; at->node <= c->members->count; at->node++, at->sink = 0) {
         const struct shuffle_member_entry *entry = commit_node_at(c, at->node);
 
-        while (commit_stages_can_commit(entry) &&
+        while (commit_can_commit(c, entry) &&
                 at->sink < entry->facts.sinks_count) {
             const struct shuffle_member_sink *sink =
                     &entry->facts.sinks[at->sink++];
@@ -47,7 +47,7 @@ static size_t count_sinks(const struct commit *c, struct bytes stage)
     for (size_t i = 0; i <= c->members->count; i++) {
         const struct shuffle_member_entry *entry = commit_node_at(c, i);
 
-        if (commit_stages_can_commit(entry) &&
+        if (commit_can_commit(c, entry) &&
                 commit_stages_sink_number(&entry->facts, stage) != 0) {
             count++;
         }

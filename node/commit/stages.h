@@ -17,13 +17,6 @@ enum {
     COMMIT_ADMITTED_SINKS_MAX = 2 * SHUFFLE_SINKS_MAX,
 };
 
-/* Returns whether the node is live and takes part in commits. */
-static inline bool commit_stages_can_commit(
-        const struct shuffle_member_entry *entry)
-{
-    return entry->is_member && entry->facts.live && entry->facts.can_commit;
-}
-
 /* Returns the number of the node's committing sink of that stage, or 0 if it has none. */
 uint64_t commit_stages_sink_number(
         const struct shuffle_member *facts, struct bytes stage);

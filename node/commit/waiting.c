@@ -3,12 +3,15 @@
 #include "node/commit/internal.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "node/commit/stages.h"
 
 enum {
     WAIT_MIN_MS = 1000, /* shorter waits are not reported */
     UNANSWERED_MS = 2000,
+    /* Longer reasons could be cut when the name of the stage is appended. */
+    REASON_BYTES_MAX = SHUFFLE_WAIT_BYTES - 32,
 };
 
 /* A participant whose answer the leader still needs, or 0. */
@@ -18,7 +21,8 @@ static uint64_t find_unanswered(const struct commit *c)
         const struct commit_participant *asked = &c->lead.asked[i];
 
         if (!asked->has_answered && asked->id != c->options.id &&
-                (c->lead.state == COMMIT_ELECTING || asked->id == c->keeper)) {
+                (c->lead.state == COMMIT_ELECTING ||
+                        commit_quorum_asks(c, asked->id))) {
             return asked->id;
         }
     }
@@ -42,32 +46,34 @@ static bool find_own_trouble(const struct commit *c, uint64_t now_ms,
                 "waiting for node %" PRIu64
                 ", which cannot write to its node.data_dir; check that disk",
                 c->options.id);
-    } else if (c->options.expect > 0) {
-        (void)snprintf(text, SHUFFLE_WAIT_BYTES,
-                "waiting for a majority of the %" PRIu32
-                " expected nodes (checkpoint.expect); weft members shows which "
-                "are down",
-                c->options.expect);
     } else {
         (void)snprintf(text, SHUFFLE_WAIT_BYTES,
-                "waiting for node %" PRIu64 ", which is not responding", other);
+                "waiting for node %" PRIu64 ", which is not responding; weft "
+                "health on that node may show why",
+                other);
     }
-    return c->is_disk_failing || c->options.expect > 0 || other != 0;
+    return c->is_disk_failing || other != 0;
+}
+
+/* The advice contains node ids, which can have 20 digits each, and must never be cut short. */
+static void explain_quorum(
+        const struct commit *c, char text[static SHUFFLE_WAIT_BYTES])
+{
+    struct error why;
+
+    commit_trouble_explain_quorum(c, &why);
+    (void)snprintf(text, SHUFFLE_WAIT_BYTES, "%.*s", REASON_BYTES_MAX,
+            strlen(why.text) <= REASON_BYTES_MAX
+                    ? why.text
+                    : "waiting for nodes that must confirm each commit; weft "
+                      "health shows which, and what to do");
 }
 
 bool commit_waiting_explain(const struct commit *c, uint64_t now_ms,
         char text[static SHUFFLE_WAIT_BYTES])
 {
-    uint64_t keeper = c->keeper;
-    const struct shuffle_member_entry *entry = commit_find_node(c, keeper);
-
-    if (keeper != 0 && keeper != c->options.id &&
-            (entry == NULL || !commit_is_participant(entry))) {
-        (void)snprintf(text, SHUFFLE_WAIT_BYTES,
-                "waiting for node %" PRIu64
-                ", which holds the only copy of the latest commit decisions; "
-                "start it again with its node.data_dir",
-                keeper);
+    if (c->has_joined && !commit_quorum_is_possible(c)) {
+        explain_quorum(c, text);
         return true;
     }
     if (c->unanswered_ms != 0 && now_ms >= c->unanswered_ms + UNANSWERED_MS) {

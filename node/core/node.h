@@ -93,6 +93,7 @@ struct node_options {
     struct shuffle_pool_options pool;
     struct shuffle_streams_options streams; /* as for `pool` */
     struct checkpoint_options checkpoint; /* as for `pool` */
+    uint32_t voters_max; /* of commits; 0 = as many as possible */
     const struct checkpoint_decision *decisions; /* of earlier runs */
     size_t decisions_count;
     /* state of earlier runs, or NULL; only for node_init */

@@ -20,6 +20,9 @@ int node_commit_init(struct node *n, struct error *err)
             .generation = n->options.generation,
             .align_timeout_ms = n->options.checkpoint.align_timeout_ms,
             .expect = n->options.checkpoint.expect,
+            .voters_max = n->options.voters_max != 0 ? n->options.voters_max
+                                                     : CONTROL_VOTERS_MAX,
+            .seed = n->options.seed + 3,
             .has_disk = n->options.checkpoint.has_disk,
             .stored = n->options.commits};
 
@@ -97,6 +100,8 @@ static void update_epochs(struct node *n)
 
     if (last->is_known &&
             (own->keeper != last->keeper || own->epoch != last->epoch ||
+                    own->disk != last->disk || own->history != last->history ||
+                    own->is_disk_failing != last->is_disk_failing ||
                     own->can_lead != last->can_lead ||
                     own->is_waiting != last->is_waiting)) {
         node_publish_epochs(n);
@@ -210,6 +215,13 @@ bool node_commit_action(struct node *n, const struct commit_action *action,
     case COMMIT_MISSED:
         shuffle_streams_commit_missed(&n->streams, n->now_ms,
                 action->record->without, action->record->without_count);
+        break;
+    case COMMIT_DISCARDED:
+        node_log(n, NODE_NOTICE,
+                "this node had begun a commit history of its own, without any "
+                "records in it, and now joins the history of another node");
+        shuffle_streams_commit_retain(&n->streams, n->now_ms, NULL, 0,
+                "this node has joined the commit history of other nodes");
         break;
     case COMMIT_MEMBERS:
         shuffle_streams_commit_members(&n->streams, n->now_ms,

@@ -20,6 +20,8 @@
  * and stops after its last answer. */
 #include "node/core/node_internal.h"
 
+#include <stdio.h>
+
 enum step {
     QUIET,
     PASSED_ON, /* to another core, which may have actions now */
@@ -107,6 +109,7 @@ static enum step next_of_placement(struct node *n, struct node_action *action)
 static void pass_on_evictions(struct node *n)
 {
     struct shuffle_wait stages[COMMIT_STAGES_MAX];
+    char why[SHUFFLE_WAIT_BYTES];
 
     if (n->commit.places_count < COMMIT_STAGES_MAX) {
         return;
@@ -115,8 +118,12 @@ static void pass_on_evictions(struct node *n)
         stages[i] = (struct shuffle_wait){
                 .stage = bytes_text(n->commit.places[i].stage)};
     }
+    (void)snprintf(why, sizeof(why),
+            "its stage had no sink and was dropped to make room for another, "
+            "because a cluster has at most %d exactly-once stages",
+            COMMIT_STAGES_MAX);
     shuffle_streams_commit_retain(
-            &n->streams, n->now_ms, stages, COMMIT_STAGES_MAX);
+            &n->streams, n->now_ms, stages, COMMIT_STAGES_MAX, why);
 }
 
 static enum step next_of_commit(struct node *n, struct node_action *action)

@@ -74,6 +74,7 @@ struct node_options node_options_of(const struct conf *conf)
             .pool = pool_of(conf),
             .streams = streams_of(conf),
             .checkpoint = checkpoint_of(conf),
+            .voters_max = (uint32_t)conf->checkpoint.voters_max,
             .memory_budget_bytes = conf->shuffle.memory_budget_bytes,
     };
 }

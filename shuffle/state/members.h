@@ -31,6 +31,11 @@ struct shuffle_member_epochs {
     bool is_waiting; /* it needs an epoch, and the leader does not answer */
     /* It can remove source names. Weft 0.3 cannot. */
     bool can_forget;
+    bool is_disk_failing;
+    /* Its disk id (node/commit/roster.h). Weft 0.3 publishes none. */
+    uint64_t disk;
+    /* The history that it belongs to, or 0 if it can still join any. */
+    uint64_t history;
 };
 
 struct shuffle_member {

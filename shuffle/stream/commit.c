@@ -648,7 +648,8 @@ void shuffle_streams_commit_missed(struct shuffle_streams *st, uint64_t now_ms,
 }
 
 /* Ends the sources of the stage and detaches its sinks, which then attach again. */
-static void evict_stage(struct shuffle_streams *st, const char *name)
+static void evict_stage(
+        struct shuffle_streams *st, const char *name, const char *why)
 {
     struct shuffle_stage *stage = shuffle_stage_find(st, bytes_text(name));
     struct shuffle_source *next;
@@ -657,11 +658,7 @@ static void evict_stage(struct shuffle_streams *st, const char *name)
     if (stage == NULL) {
         return;
     }
-    (void)snprintf(text, sizeof(text),
-            "its stage had no sink and was dropped to make room for another, "
-            "because a cluster has at most %d exactly-once stages; start a "
-            "sink and send again",
-            SHUFFLE_COMMIT_SINKS_MAX);
+    (void)snprintf(text, sizeof(text), "%s; start a sink and send again", why);
     for (struct shuffle_source *s = stage->sources; s != NULL; s = next) {
         next = s->next_of_stage;
         if (s->commits && s->state == SHUFFLE_SOURCE_OPENING) {
@@ -673,14 +670,13 @@ static void evict_stage(struct shuffle_streams *st, const char *name)
     }
     if (stage->sink != NULL && stage->sink->commits &&
             stage->sink->packed != NULL) {
-        shuffle_sink_leave_out(st, stage->sink,
-                "was detached, because its stage was dropped to make room for "
-                "another");
+        (void)snprintf(text, sizeof(text), "was detached, because %s", why);
+        shuffle_sink_leave_out(st, stage->sink, text);
     }
 }
 
 void shuffle_streams_commit_retain(struct shuffle_streams *st, uint64_t now_ms,
-        const struct shuffle_wait *stages, size_t count)
+        const struct shuffle_wait *stages, size_t count, const char *why)
 {
     struct shuffle_commit_place **at = &st->commit.places;
 
@@ -692,7 +688,7 @@ void shuffle_streams_commit_retain(struct shuffle_streams *st, uint64_t now_ms,
             at = &place->next;
         } else {
             *at = place->next;
-            evict_stage(st, place->stage);
+            evict_stage(st, place->stage, why);
             free(place);
         }
     }

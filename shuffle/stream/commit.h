@@ -101,9 +101,10 @@ void shuffle_streams_commit_outcome(struct shuffle_streams *st, uint64_t now_ms,
 void shuffle_streams_commit_missed(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_wait *spared, size_t spared_count);
 
-/* Drops the placements of all stages other than these. Sources of a dropped stage fail. */
+/* Drops the placements of all stages other than these. Sources of a dropped stage fail, and
+ * its sinks attach again. Both are told `why`. */
 void shuffle_streams_commit_retain(struct shuffle_streams *st, uint64_t now_ms,
-        const struct shuffle_wait *stages, size_t count);
+        const struct shuffle_wait *stages, size_t count, const char *why);
 
 /* The nodes that take part in the next cut. */
 void shuffle_streams_commit_members(struct shuffle_streams *st, uint64_t now_ms,

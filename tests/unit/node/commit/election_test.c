@@ -38,6 +38,7 @@ static void begin_election(struct leader *l)
             .generation = 1,
             .align_timeout_ms = 10000,
             .expect = NODES,
+            .voters_max = CONTROL_VOTERS_MAX,
             .has_disk = true};
 
     *l = (struct leader){.round = 0};

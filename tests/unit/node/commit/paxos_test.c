@@ -1,19 +1,21 @@
-/* Random clusters of the commit core: nodes crash, links break or lose what one end sends,
- * failure detectors err, disks fail or lose what was not synced, and stages cannot be cut.
+/* Random clusters of the commit core. Nodes crash, drain or return with an empty disk, links break
+ * or lose what one end sends, failure detectors err, disks fail or lose what was not synced, and
+ * stages cannot be cut.
  *
- * Every epoch has one cut on all nodes, and each of its members had written its part. The
- * outcome of a cut is the same for all, and for ever. At the end of the faults the cluster
- * goes on. */
+ * Each epoch of a history has one value, and each member of its cut has written its part. The
+ * outcome of a cut is the same on all nodes, and never changes. When the faults end, commits resume;
+ * only a majority of emptied voters needs a forced recovery. */
 #include "base/prng.h"
 #include "node/commit/commit.h"
 #include "tests/cmocka.h"
 #include "tests/repeat.h"
 
 enum {
-    NODES_MAX = 5,
+    NODES_MAX = 6,
+    OLD_NODE = 99,
     CUTS_MAX = 4096,
     STEPS = 4000,
-    CALM_STEPS = 20000,
+    CALM_STEPS = 100000,
     /* for the epochs of a calm period, after a cut that times out */
     CALM_MS = 20000,
     ALIGN_MS = 10000,
@@ -35,6 +37,7 @@ struct link {
 
 struct node {
     bool is_up;
+    bool is_draining;
     uint64_t generation;
     struct shuffle_members members;
     struct commit commit;
@@ -51,10 +54,21 @@ struct cut {
     enum shuffle_outcome_code outcome; /* as it was reported first */
 };
 
+struct decision {
+    uint64_t history;
+    uint64_t epoch;
+    uint64_t cut;
+};
+
 struct cluster {
     struct prng prng;
     size_t count;
     uint32_t expect;
+    uint32_t voters_max;
+    /* Gossip lists a dead node of an earlier release, so the keeper rule applies. */
+    bool has_old_node;
+    /* A forced recovery may lose epochs, so it changes the outcome of their cuts. */
+    bool was_forced;
     uint64_t now_ms;
     struct node nodes[NODES_MAX];
     /* as each has published them */
@@ -64,6 +78,8 @@ struct cluster {
     size_t cuts_count;
     unsigned faults; /* that happen, as bits */
     bool is_calm; /* cuts succeed, and no answer is late */
+    struct decision decided[CUTS_MAX];
+    size_t decided_count;
     uint64_t decisions;
     struct control_memory memory;
 };
@@ -177,7 +193,7 @@ static void check_outcome(
 {
     struct cut *cut = cut_of(c, number);
 
-    if (outcome == SHUFFLE_OUTCOME_UNKNOWN) {
+    if (outcome == SHUFFLE_OUTCOME_UNKNOWN || c->was_forced) {
         return;
     }
     if (cut->outcome == SHUFFLE_OUTCOME_UNKNOWN) {
@@ -186,11 +202,31 @@ static void check_outcome(
     assert_int_equal(cut->outcome, outcome);
 }
 
+/* The table outlives crashes, which can erase a decision from every log. */
+static void check_one_value(struct cluster *c, struct decision decision)
+{
+    for (size_t i = 0; i < c->decided_count && !c->was_forced; i++) {
+        if (c->decided[i].epoch == decision.epoch) {
+            assert_int_equal(c->decided[i].cut, decision.cut);
+            assert_int_equal(c->decided[i].history, decision.history);
+            return;
+        }
+    }
+    if (!c->was_forced) {
+        assert_true(c->decided_count < CUTS_MAX);
+        c->decided[c->decided_count++] = decision;
+    }
+}
+
 static void check_decided(struct cluster *c, const struct control_commit *r)
 {
     const struct cut *cut;
     uint64_t number = commit_cut_number(r->leader, r->generation, r->attempt);
 
+    if (r->step == CONTROL_DECIDED) {
+        check_one_value(c, (struct decision){r->history, r->epoch, number});
+        assert_false(r->has_cut && r->roster_epoch == r->epoch);
+    }
     if (r->step == CONTROL_DECIDED && r->has_cut) {
         c->decisions++;
         cut = cut_of(c, number);
@@ -227,6 +263,7 @@ static void settle(struct cluster *c, size_t at)
                 check_decided(c, action.record);
             }
             break;
+        case COMMIT_DISCARDED:
         case COMMIT_MEMBERS:
         case COMMIT_NAMED:
         case COMMIT_NAME_REMOVED:
@@ -260,7 +297,8 @@ static void set_view(struct cluster *c, size_t at, size_t other, bool is_live)
                 &n->members, &(struct shuffle_member){.id = other + 1,
                                      .generation = c->nodes[other].generation,
                                      .live = is_live,
-                                     .active = true,
+                                     .active = !c->nodes[other].is_draining,
+                                     .draining = c->nodes[other].is_draining,
                                      .speaks_weft = true,
                                      .can_commit = true,
                                      .epochs = c->epochs[other],
@@ -279,19 +317,50 @@ static void start(struct cluster *c, size_t at)
             .generation = ++n->generation,
             .align_timeout_ms = ALIGN_MS,
             .expect = c->expect,
+            .voters_max = c->voters_max,
+            .seed = prng_u64(&c->prng),
             .has_disk = true,
             .stored = n->stored};
 
     set_sinks(sinks);
     n->is_up = true;
     assert_int_equal(commit_init(&n->commit, &options, &n->members, NULL), 0);
+    c->epochs[at] = commit_self(&n->commit)->epochs;
+    if (c->has_old_node) {
+        shuffle_members_set(&n->members,
+                &(struct shuffle_member){.id = OLD_NODE, .can_commit = true});
+    }
     for (size_t i = 0; i < c->count; i++) {
         set_view(c, at, i, c->nodes[i].is_up);
         set_view(c, i, at, true);
     }
     commit_sinks(&n->commit, c->now_ms, sinks, STAGES);
-    commit_state(&n->commit, c->now_ms, true, false);
+    commit_state(&n->commit, c->now_ms, !n->is_draining, n->is_draining);
     settle(c, at);
+}
+
+static void drain(struct cluster *c, size_t at)
+{
+    struct node *n = &c->nodes[at];
+
+    if (n->is_up) {
+        n->is_draining = true;
+        commit_state(&n->commit, c->now_ms, false, true);
+        settle(c, at);
+    }
+}
+
+/* The node of an earlier release drops out of gossip, which allows the switch to voters. */
+static void remove_old_node(struct cluster *c)
+{
+    c->has_old_node = false;
+    for (size_t i = 0; i < c->count; i++) {
+        if (c->nodes[i].is_up) {
+            shuffle_members_remove(&c->nodes[i].members, OLD_NODE);
+            commit_member_changed(&c->nodes[i].commit, c->now_ms, OLD_NODE);
+            settle(c, i);
+        }
+    }
 }
 
 /* The write that was running may have reached the disk. */
@@ -311,11 +380,19 @@ static void stop(struct cluster *c, size_t at)
     n->writing = NULL;
     n->cut = 0;
     n->is_up = false;
+    n->is_draining = false;
     commit_close(&n->commit);
     shuffle_members_close(&n->members);
     for (size_t i = 0; i < c->count; i++) {
         break_link(c, at, i);
     }
+}
+
+static void wipe(struct cluster *c, size_t at)
+{
+    stop(c, at);
+    free(c->nodes[at].stored);
+    c->nodes[at].stored = NULL;
 }
 
 static void end_write(struct cluster *c, size_t at)
@@ -377,7 +454,7 @@ static void compare_logs(const struct cluster *c)
             const struct commit_log *y = &c->nodes[b].commit.log;
 
             for (uint64_t epoch = 1;
-                    c->nodes[a].is_up && c->nodes[b].is_up &&
+                    c->nodes[a].is_up && c->nodes[b].is_up && !c->was_forced &&
                     epoch <= commit_log_head(x) && epoch <= commit_log_head(y);
                     epoch++) {
                 assert_int_equal(cut_at(x, epoch), cut_at(y, epoch));
@@ -445,6 +522,8 @@ enum fault {
     DEAFEN_LINK,
     DECLARE_DEAD,
     FAIL_WRITE,
+    DRAIN,
+    WIPE,
     FAULTS,
 };
 
@@ -473,6 +552,14 @@ static void disturb(struct cluster *c)
     case FAIL_WRITE:
         fail_write(c, at);
         break;
+    case DRAIN:
+        drain(c, at);
+        break;
+    case WIPE:
+        if (at != c->count - 1) { /* One copy of the state survives. */
+            wipe(c, at);
+        }
+        break;
     case FAULTS:
         break;
     }
@@ -483,7 +570,9 @@ static void repair(struct cluster *c)
     size_t at = (size_t)prng_below(&c->prng, c->count);
     size_t other = (size_t)prng_below(&c->prng, c->count);
 
-    if (!c->nodes[at].is_up) {
+    if (c->nodes[at].is_draining && !commit_must_stay(&c->nodes[at].commit)) {
+        stop(c, at);
+    } else if (!c->nodes[at].is_up) {
         start(c, at);
     }
     c->links[at][other].is_deaf = false;
@@ -504,14 +593,60 @@ static bool have_all(const struct cluster *c, uint64_t epoch)
     return true;
 }
 
-/* Without faults, an epoch that is asked for reaches all nodes. */
-static void go_on(struct cluster *c, uint64_t more)
+/* Fails the test, and shows the state of every node. */
+static void fail_as_stuck(const struct cluster *c)
 {
-    uint64_t end_ms = c->now_ms + CALM_MS;
+    for (size_t i = 0; i < c->count; i++) {
+        const struct commit *n = &c->nodes[i].commit;
+
+        if (c->nodes[i].is_up) {
+            printf("node %zu: epoch %" PRIu64 ", history %" PRIx64
+                   ", %zu voters, keeper %" PRId64 ", leader state %d\n",
+                    i + 1, commit_log_head(&n->log), n->roster.history,
+                    n->roster.voters_count, (int64_t)n->keeper, n->lead.state);
+        }
+    }
+    fail_msg("commits do not resume by %" PRIu64 " ms", c->now_ms);
+}
+
+/* Does what the node's message advises, if emptied voters have cost the majority. */
+static void recover(struct cluster *c, size_t at)
+{
+    struct commit *commit = &c->nodes[at].commit;
+    struct commit_forget forget = {.is_forced = true};
+    struct error why;
+    bool is_done;
+
+    if (commit->roster.history == 0 ||
+            commit_find_trouble(commit, &why) != COMMIT_TROUBLE_MAJORITY) {
+        return;
+    }
+    for (size_t i = 0; i < commit->roster.voters_count; i++) {
+        if (!commit_quorum_is_present(commit, &commit->roster.voters[i])) {
+            forget.ids[forget.count++] = commit->roster.voters[i].id;
+        }
+    }
+    c->was_forced = true;
+    assert_int_equal(commit_forget_begin(commit, &forget, NULL), 0);
+    assert_int_equal(
+            commit_forget_continue(commit, c->now_ms, &forget, &is_done, NULL),
+            0);
+    settle(c, at);
+}
+
+/* Without faults, an epoch that is asked for reaches all nodes. */
+static void resume(struct cluster *c, uint64_t more)
+{
+    bool may_force = (c->faults & 1U << WIPE) != 0;
+    uint64_t force_ms = may_force ? c->now_ms + CALM_MS : UINT64_MAX;
+    uint64_t end_ms = (may_force ? force_ms : c->now_ms) + CALM_MS;
     uint64_t head = 0;
 
     c->is_calm = true;
     for (size_t i = 0; i < c->count; i++) {
+        if (c->nodes[i].is_draining) {
+            stop(c, i);
+        }
         if (!c->nodes[i].is_up) {
             start(c, i);
         }
@@ -526,9 +661,14 @@ static void go_on(struct cluster *c, uint64_t more)
         }
     }
     for (int step = 0; !have_all(c, head + more); step++) {
-        assert_true(step < CALM_STEPS && c->now_ms < end_ms);
+        if (step == CALM_STEPS || c->now_ms >= end_ms) {
+            fail_as_stuck(c);
+        }
         if (step % 100 == 0) {
             want(c, 0);
+        }
+        if (step % 100 == 0 && c->now_ms > force_ms) {
+            recover(c, 0);
         }
         work(c);
     }
@@ -536,17 +676,31 @@ static void go_on(struct cluster *c, uint64_t more)
     compare_logs(c);
 }
 
-static void run(uint64_t seed, uint32_t expect)
+static struct cluster *open_cluster(
+        uint64_t seed, size_t count, bool has_old_node)
 {
     struct cluster *c = calloc(1, sizeof(*c));
 
     prng_init(&c->prng, seed);
-    c->count = 2 + (size_t)prng_below(&c->prng, NODES_MAX - 1);
-    c->expect = expect == 0 ? 0 : (uint32_t)c->count;
+    c->count = count;
+    c->voters_max = CONTROL_VOTERS_MAX;
+    c->has_old_node = has_old_node;
     control_memory_init(&c->memory);
-    go_on(c, 1); /* two leaders could begin a log if none decides alone yet */
-    c->faults = (unsigned)prng_below(&c->prng, 1U << FAULTS);
-    for (int step = 0; step < STEPS; step++) {
+    return c;
+}
+
+static void close_cluster(struct cluster *c)
+{
+    for (size_t i = 0; i < c->count; i++) {
+        wipe(c, i);
+    }
+    control_memory_close(&c->memory);
+    free(c);
+}
+
+static void run_faults(struct cluster *c, int steps)
+{
+    for (int step = 0; step < steps; step++) {
         switch (prng_below(&c->prng, 50)) {
         case 0:
             disturb(c);
@@ -565,26 +719,149 @@ static void run(uint64_t seed, uint32_t expect)
             compare_logs(c);
         }
     }
-    go_on(c, 3);
-    for (size_t i = 0; i < c->count; i++) {
-        stop(c, i);
-        free(c->nodes[i].stored);
-    }
-    control_memory_close(&c->memory);
-    printf("%" PRIu64 " cuts were decided\n", c->decisions);
-    free(c);
 }
 
-TEST(every_epoch_has_one_cut_with_a_majority)
+/* Returns whether the leader has made the list as long as the policy demands. */
+static bool has_full_roster(const struct cluster *c)
 {
-    for (struct seeds s = seeds_from(1, 60); seeds_next(&s);) {
-        run(s.seed, 1);
+    size_t voters = c->nodes[0].commit.roster.voters_count;
+    size_t most = c->count < c->voters_max ? c->count : c->voters_max;
+
+    if (c->has_old_node) {
+        return voters == 0;
+    }
+    return most < 3 ? voters > 0 : voters == (most - 1) / 2 * 2 + 1;
+}
+
+enum rule {
+    VOTERS,
+    OLD_RULE,
+    UPGRADE, /* the old rule for the first half of the run */
+};
+
+static void run(uint64_t seed, enum rule rule)
+{
+    struct cluster *c =
+            open_cluster(seed, 2 + seed % (NODES_MAX - 1), rule != VOTERS);
+    uint64_t end_ms;
+
+    c->expect = prng_below(&c->prng, 2) == 0 ? 0 : (uint32_t)c->count;
+    if (prng_below(&c->prng, 3) == 0) {
+        c->voters_max = 1 + (uint32_t)prng_below(&c->prng, CONTROL_VOTERS_MAX);
+    }
+    resume(c, 1); /* Without `expect`, two leaders could each begin a log. */
+    c->faults = (unsigned)prng_below(&c->prng, 1U << FAULTS);
+    if (rule != VOTERS) {
+        c->faults &= ~(1U << WIPE); /* The old rule does not survive that. */
+    }
+    run_faults(c, STEPS / 2);
+    if (rule == UPGRADE) {
+        remove_old_node(c);
+    }
+    run_faults(c, STEPS / 2);
+    resume(c, 3);
+    end_ms = c->now_ms + 3 * CALM_MS;
+    while (!has_full_roster(c)) {
+        assert_true(c->now_ms < end_ms);
+        resume(c, 1);
+    }
+    printf("%" PRIu64 " cuts were decided%s\n", c->decisions,
+            c->was_forced ? ", with a forced recovery" : "");
+    close_cluster(c);
+}
+
+TEST(every_epoch_has_one_value_with_voters)
+{
+    for (struct seeds s = seeds_from(1, 80); seeds_next(&s);) {
+        run(s.seed, VOTERS);
     }
 }
 
-TEST(every_epoch_has_one_cut_with_a_keeper)
+TEST(every_epoch_has_one_value_under_the_old_rule)
 {
-    for (struct seeds s = seeds_from(1001, 60); seeds_next(&s);) {
-        run(s.seed, 0);
+    for (struct seeds s = seeds_from(1001, 30); seeds_next(&s);) {
+        run(s.seed, OLD_RULE);
     }
+}
+
+TEST(every_epoch_has_one_value_across_the_switch_to_voters)
+{
+    for (struct seeds s = seeds_from(2001, 30); seeds_next(&s);) {
+        run(s.seed, UPGRADE);
+    }
+}
+
+/* --- the handover of the keeper --- */
+
+static uint64_t head_of(const struct cluster *c, size_t at)
+{
+    return commit_log_head(&c->nodes[at].commit.log);
+}
+
+/* The node finishes its write and its cut, and receives one message from each node. There is no
+ * gossip, so its view stays as it is. */
+static void step_without_gossip(struct cluster *c, size_t at)
+{
+    if (!c->nodes[at].is_up) {
+        return;
+    }
+    end_write(c, at);
+    end_cut(c, at);
+    for (size_t from = 0; from < c->count; from++) {
+        deliver(c, from, at);
+    }
+    c->now_ms += 10;
+    commit_tick(&c->nodes[at].commit, c->now_ms);
+    settle(c, at);
+}
+
+/* Runs until the node knows that epoch, which is before it has stored it. */
+static void run_until_epoch(struct cluster *c, size_t at, uint64_t epoch)
+{
+    for (size_t step = 0; head_of(c, at) < epoch; step++) {
+        if (step == CALM_STEPS) {
+            fail_as_stuck(c);
+        }
+        if (step % 100 == 0) {
+            want(c, at);
+        }
+        step_without_gossip(c, step % c->count);
+    }
+}
+
+/* Node 3 completes the epoch that makes node 2 the keeper, with the promise of the former keeper
+ * only. Node 2 has decided the next epoch alone, and has crashed with that value merely accepted.
+ * Node 3 must obtain its promise, or it would overwrite the value. */
+TEST(leader_that_completes_a_handover_needs_the_promise_of_the_new_keeper)
+{
+    struct cluster *c = open_cluster(1, 3, true);
+    uint64_t handover;
+
+    resume(c, 3);
+    c->is_calm = true;
+    for (size_t step = 0; is_busy(c); step++) {
+        step_without_gossip(c, step % c->count);
+    }
+    handover = head_of(c, 0) + 1;
+    assert_int_equal(c->nodes[0].commit.keeper, 1);
+
+    set_view(c, 1, 2, false);
+    set_view(c, 2, 1, false);
+    drain(c, 0);
+    set_view(c, 1, 0, true);
+    run_until_epoch(c, 1, handover);
+    break_link(c, 0, 1);
+    set_view(c, 1, 0, false);
+    run_until_epoch(c, 1, handover + 1);
+    free(c->nodes[1].writing);
+    c->nodes[1].writing = NULL;
+    stop(c, 1);
+
+    set_view(c, 2, 0, true);
+    run_until_epoch(c, 2, handover);
+    c->nodes[1].is_draining = true; /* so that node 3 remains the leader */
+    start(c, 1);
+    assert_int_equal(head_of(c, 1), handover);
+    run_until_epoch(c, 2, handover + 2);
+    close_cluster(c);
 }

@@ -16,6 +16,7 @@ static int set_up(void **state)
     const struct commit_options options = {.id = 1,
             .generation = 1,
             .align_timeout_ms = 10000,
+            .voters_max = CONTROL_VOTERS_MAX,
             .has_disk = true};
     struct leader *l = shuffle_allocated(calloc(1, sizeof(*l)));
 

@@ -1,0 +1,157 @@
+/* Giving up nodes: `weft forget node`.
+ *
+ * The node that received the command checks it against gossip, and repeats a request to the leader
+ * until the roster no longer lists the nodes. While a majority of the voters is present, an
+ * ordinary epoch removes the absent ones (node/commit/voters.c).
+ *
+ * Without a majority only a forced recovery helps. The leader holds an election in which all
+ * responding participants take the place of the majority. It thereby obtains the longest log among
+ * them, completes any value that one of them has accepted, and founds a new history. Epochs that
+ * only the absent voters knew are lost. */
+#include "node/commit/internal.h"
+
+enum {
+    /* The leader drops a request that is not repeated for this long. */
+    REQUEST_MS = 2000,
+};
+
+/* --- at the leader --- */
+
+/* A request carries its history, so that a late copy cannot force a second recovery. */
+void commit_forget_request(
+        struct commit *c, uint64_t now_ms, const struct control_commit *want)
+{
+    if (want->history != c->roster.history ||
+            (c->forgetting == COMMIT_FORGETS_BY_FORCE && !want->is_forced)) {
+        return;
+    }
+    c->forgetting =
+            want->is_forced ? COMMIT_FORGETS_BY_FORCE : COMMIT_FORGETS_VOTERS;
+    c->forgetting_until_ms = now_ms + REQUEST_MS;
+    c->must_review = true;
+}
+
+bool commit_forget_needs_force(const struct commit *c)
+{
+    return c->forgetting == COMMIT_FORGETS_BY_FORCE &&
+           !commit_quorum_is_possible(c);
+}
+
+/* --- at the requesting node --- */
+
+static bool is_named(const struct commit_forget *forget, uint64_t id)
+{
+    for (size_t i = 0; i < forget->count; i++) {
+        if (forget->ids[i] == id) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns an absent voter that the command names, or one that it does not name; 0 if none. */
+static uint64_t find_absent_voter(
+        const struct commit *c, const struct commit_forget *forget, bool named)
+{
+    for (size_t i = 0; i < c->roster.voters_count; i++) {
+        const struct control_node *voter = &c->roster.voters[i];
+
+        if (!commit_quorum_is_present(c, voter) &&
+                is_named(forget, voter->id) == named) {
+            return voter->id;
+        }
+    }
+    return 0;
+}
+
+/* A node that has returned with an empty disk is running, but the voter that it was is gone. */
+static int check_not_running(const struct commit *c,
+        const struct commit_forget *forget, struct error *err)
+{
+    for (size_t i = 0; i < forget->count; i++) {
+        uint64_t id = forget->ids[i];
+        const struct shuffle_member_entry *entry = commit_find_node(c, id);
+        const struct control_node *voter =
+                commit_roster_find_voter(&c->roster, id);
+        bool is_lost = voter != NULL ? !commit_quorum_is_present(c, voter)
+                                     : c->roster.history == 0 &&
+                                               !commit_quorum_is_possible(c);
+
+        if (entry != NULL && commit_is_participant(c, entry) && !is_lost) {
+            return error_set(err, ERR_INVALID,
+                    "node %" PRIu64 " is running; stop it first. A node that "
+                    "is stopped with SIGTERM hands over its vote by itself",
+                    id);
+        }
+    }
+    return 0;
+}
+
+static int check_force(const struct commit *c,
+        const struct commit_forget *forget, struct error *err)
+{
+    uint64_t unnamed = find_absent_voter(c, forget, false);
+    uint64_t outdated = commit_keeper_find_outdated(c, true);
+
+    if (!forget->is_forced) {
+        return error_set(err, ERR_INVALID,
+                "the cluster has no majority that could remove a node. Start "
+                "the missing nodes, or add --force if they are lost for good; "
+                "the latest commits may then be lost");
+    }
+    if (unnamed == 0 && commit_keeper_is_absent(c) &&
+            c->keeper != COMMIT_KEEPER_FENCE && !is_named(forget, c->keeper)) {
+        unnamed = c->keeper;
+    }
+    if (unnamed != 0) {
+        return error_set(err, ERR_INVALID,
+                "node %" PRIu64 " is missing too, and may know the latest "
+                "commits. Start it, or add it to the command if it is lost for "
+                "good",
+                unnamed);
+    }
+    if (outdated != 0) {
+        return error_set(err, ERR_INVALID,
+                "node %" PRIu64 " runs a version of Weft that cannot take part "
+                "in a recovery; upgrade or stop it first",
+                outdated);
+    }
+    return 0;
+}
+
+int commit_forget_begin(
+        const struct commit *c, struct commit_forget *forget, struct error *err)
+{
+    int code = check_not_running(c, forget, err);
+
+    if (!commit_self(c)->active) {
+        return error_set(err, ERR_INVALID,
+                "this node is still joining the cluster, or is leaving it; try "
+                "again in a few seconds, or on another node");
+    }
+    if (code == 0 && !commit_quorum_is_possible(c)) {
+        code = check_force(c, forget, err);
+    }
+    forget->history = c->roster.history;
+    forget->is_recovery = !commit_quorum_is_possible(c);
+    return code;
+}
+
+int commit_forget_continue(struct commit *c, uint64_t now_ms,
+        const struct commit_forget *forget, bool *is_done, struct error *err)
+{
+    bool has_quorum = commit_quorum_is_possible(c);
+    bool has_voter = find_absent_voter(c, forget, true) != 0;
+    bool may_force = !has_quorum && c->roster.history == forget->history;
+    const struct control_commit want = {.step = CONTROL_WANT,
+            .history = c->roster.history,
+            .forgets = true,
+            .is_forced = may_force};
+    int code = may_force ? check_force(c, forget, err) : 0;
+
+    *is_done = has_quorum && !has_voter && commit_roster_is_confirmed(c);
+    if (code == 0 && (has_voter || may_force)) {
+        commit_want_record(c, now_ms, &want);
+    }
+    return code;
+}

@@ -1,0 +1,174 @@
+/* Histories: which nodes belong to the same sequence of epochs.
+ *
+ * A node never takes state or proposals from outside its history. It changes to another history in
+ * only three cases:
+ *
+ *   - It has none, and the other log extends its own. This is how new and emptied nodes join.
+ *   - A forced recovery has replaced its history, and the other log extends its own.
+ *   - It knows of no cut, so it has nothing to lose, and discards its state. If neither side knows
+ *     of a cut, the history with the lower id wins. A node never returns to a history that a
+ *     forced recovery has replaced.
+ *
+ * Otherwise both histories continue separately, each with its own leader. That happens when
+ * unconnected nodes start without `expect`, or when enough empty nodes start while all nodes with
+ * the state are down. Nodes publish their history in gossip, so each side can ignore the other. */
+#include "node/commit/internal.h"
+
+#include "base/hash.h"
+
+enum {
+    ASK_MS =
+            500, /* between requests for the state, while this node has no history */
+    ASK_AGAIN_MS =
+            5000, /* the same, once it is known to belong to another one */
+};
+
+/* The history as it is published in gossip. */
+static uint64_t published(const struct commit *c)
+{
+    return commit_self(c)->epochs.history;
+}
+
+static bool is_named(uint64_t history)
+{
+    return history != 0 && history != COMMIT_HISTORY_UNNAMED;
+}
+
+void commit_history_draw_disk(struct commit *c)
+{
+    uint64_t *disk = &commit_self(c)->epochs.disk;
+    const uint64_t parts[] = {
+            c->options.seed, c->options.id, c->options.generation, *disk};
+
+    *disk = hash_words(parts, 4) | 1;
+}
+
+bool commit_history_is_foreign(
+        const struct commit *c, const struct shuffle_member *facts)
+{
+    uint64_t other = facts->epochs.history;
+
+    return other != 0 && published(c) != 0 && other != published(c);
+}
+
+uint64_t commit_history_holder(const struct commit *c)
+{
+    for (size_t i = 0; published(c) == 0 && i < c->members->count; i++) {
+        const struct shuffle_member_entry *entry = &c->members->items[i];
+
+        if (entry->is_member && is_named(entry->facts.epochs.history)) {
+            return entry->facts.id;
+        }
+    }
+    return 0;
+}
+
+uint64_t commit_history_of_proposer(const struct control_commit *value)
+{
+    bool is_founding =
+            value->history ==
+            commit_cut_number(value->leader, value->generation, value->attempt);
+
+    return is_founding ? value->former : value->history;
+}
+
+/* --- changing to another history --- */
+
+static bool is_cut(struct commit *c, struct bytes value)
+{
+    struct control_commit r;
+
+    return value.size > 0 && control_read_commit(&c->memory, value, &r) &&
+           r.has_cut;
+}
+
+/* A cut that this node has only taken part in counts too, because others may have decided it. */
+static bool knows_cut(struct commit *c)
+{
+    return c->cut_epoch != 0 || c->cut != 0 ||
+           (c->accepted.text != NULL &&
+                   is_cut(c, bytes_text(c->accepted.text)));
+}
+
+static bool may_discard_state(
+        struct commit *c, const struct control_commit *state)
+{
+    return !knows_cut(c) &&
+           (c->roster.history == 0 || state->history < c->roster.history ||
+                   state->cut_epoch != 0 || is_cut(c, state->accepted));
+}
+
+/* The node forgets what it has accepted, so it needs a new disk id. */
+static void discard_state(struct commit *c)
+{
+    commit_history_draw_disk(c);
+    c->log.count = 0;
+    commit_clear_places(c);
+    commit_names_discard(c);
+    commit_emit(c, (struct commit_action){.type = COMMIT_DISCARDED});
+}
+
+bool commit_history_join(struct commit *c, const struct control_commit *state)
+{
+    bool is_successor =
+            c->roster.history == 0 || c->roster.history == state->former;
+    struct commit_log log = {.count = 0};
+
+    assert(state->history != c->roster.history);
+    if (state->history == 0 || state->history == c->roster.former ||
+            state->epoch == 0 || !commit_log_merge(&log, state->log) ||
+            commit_log_head(&log) != state->epoch) {
+        return false;
+    }
+    if (!is_successor || !commit_log_extends(&log, &c->log)) {
+        if (!may_discard_state(c, state)) {
+            if (c->roster.history == 0) {
+                commit_self(c)->epochs.history = COMMIT_HISTORY_UNNAMED;
+            }
+            return false;
+        }
+        discard_state(c);
+    }
+    commit_free_value(&c->accepted);
+    return true;
+}
+
+/* --- asking for the state of another history --- */
+
+static bool has_other_history(
+        const struct commit *c, const struct shuffle_member_entry *entry)
+{
+    return entry->is_member && entry->facts.live &&
+           is_named(entry->facts.epochs.history) &&
+           entry->facts.epochs.history != c->roster.history;
+}
+
+/* The members take turns, in case one of them cannot be reached. */
+void commit_history_tick(struct commit *c, uint64_t now_ms)
+{
+    size_t count = c->members->count;
+
+    if (!c->has_joined || now_ms < c->history_ms) {
+        return;
+    }
+    c->history_ms = UINT64_MAX;
+    for (size_t i = 0; i < count; i++) {
+        const struct shuffle_member_entry *entry =
+                &c->members->items[c->history_turn++ % count];
+
+        if (has_other_history(c, entry)) {
+            commit_send_refusal(c, entry->facts.id, 0);
+            c->history_ms =
+                    now_ms + (published(c) == 0 ? ASK_MS : ASK_AGAIN_MS);
+            return;
+        }
+    }
+}
+
+void commit_history_member_changed(struct commit *c, uint64_t now_ms,
+        const struct shuffle_member_entry *entry)
+{
+    if (c->history_ms == UINT64_MAX && has_other_history(c, entry)) {
+        c->history_ms = now_ms;
+    }
+}

@@ -1,0 +1,193 @@
+/* The quorum rule of Weft 0.2 and 0.3, which applies until the cluster has a history.
+ *
+ * With `expect` = N, an epoch is decided when more than N / 2 nodes have stored it. Without
+ * `expect`, the leader's disk decides alone. That node is then the *keeper*, and another leader
+ * needs its promise, so the stages wait while the keeper is down. An epoch without a cut relieves
+ * a keeper that is leaving, or that no stage needs any more. Where there is no keeper, a node
+ * becomes one when all live nodes have stored that. Nodes also learn the keeper from gossip, and
+ * publish that they know it, so a node without a connection to the leader holds up nobody.
+ *
+ * The switch. The leader founds a history, under this rule, once at least `expect` nodes are active
+ * and gossip lists no node of those releases. They drop the fields that they do not know, but they
+ * all wait for the keeper. Values with a roster therefore name COMMIT_KEEPER_FENCE as the keeper,
+ * which stops every old leader that learns them. The exception is an unchanged list with a single
+ * voter, which names that voter. It allows a rollback on the last node that was stopped. */
+#include "node/commit/internal.h"
+
+#include <stdio.h>
+
+/* --- quorums --- */
+
+/* Without `expect`, a live node may know a keeper that this one does not. Nodes of Weft 0.2 do not
+ * publish what they know, so their answers are needed even if they are silent. */
+static bool has_heard_unpublished(const struct commit *c)
+{
+    for (size_t i = 0; i < c->lead.asked_count; i++) {
+        const struct commit_participant *asked = &c->lead.asked[i];
+        const struct shuffle_member_entry *entry =
+                commit_find_node(c, asked->id);
+
+        if (!asked->has_answered &&
+                (entry == NULL || !entry->facts.epochs.is_known)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Returns whether all live nodes know the keeper of the proposed value. */
+static bool has_told_all(const struct commit *c)
+{
+    const struct commit_accepted *value = &c->lead.value;
+
+    for (size_t i = 0; i < c->lead.asked_count; i++) {
+        const struct commit_participant *asked = &c->lead.asked[i];
+        const struct shuffle_member_entry *entry =
+                commit_find_node(c, asked->id);
+
+        if (!asked->has_answered && entry != NULL &&
+                !(entry->facts.epochs.is_known &&
+                        entry->facts.epochs.keeper == value->keeper &&
+                        entry->facts.epochs.epoch >= value->epoch)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool commit_keeper_is_vacant(const struct commit *c)
+{
+    return c->roster.history == 0 && c->options.expect == 0 && c->keeper == 0;
+}
+
+bool commit_keeper_agrees(const struct commit *c)
+{
+    const struct commit_participant *keeper =
+            commit_find_asked(&c->lead, c->keeper);
+
+    assert(c->roster.history == 0);
+    if (c->keeper != 0 && (keeper == NULL || !keeper->has_answered)) {
+        return false;
+    }
+    if (c->options.expect > 0) {
+        return true;
+    }
+    if (c->lead.state == COMMIT_ELECTING) {
+        return has_heard_unpublished(c) &&
+               (c->keeper != 0 || c->keeper_epoch <= commit_log_head(&c->log));
+    }
+    return c->keeper != 0 || c->lead.value.keeper == COMMIT_KEEPER_FENCE ||
+           has_told_all(c);
+}
+
+bool commit_keeper_is_absent(const struct commit *c)
+{
+    const struct shuffle_member_entry *keeper = commit_find_node(c, c->keeper);
+
+    return c->roster.history == 0 && c->keeper != 0 &&
+           c->keeper != c->options.id &&
+           (keeper == NULL || !commit_is_participant(c, keeper));
+}
+
+/* --- the keeper of the next epoch --- */
+
+bool commit_keeper_must_change(
+        const struct commit *c, const struct commit_plan *plan)
+{
+    const struct shuffle_member_entry *keeper =
+            shuffle_members_find(c->members, c->keeper);
+
+    return c->roster.history == 0 && c->keeper != 0 &&
+           (!plan->has_sinks ||
+                   (keeper != NULL && commit_is_participant(c, keeper) &&
+                           keeper->facts.draining));
+}
+
+uint64_t commit_keeper_choose(const struct commit *c,
+        const struct commit_plan *plan, const struct commit_roster *next)
+{
+    if (next->history == 0) {
+        return c->options.expect == 0 && (plan->has_sinks || c->keeper == 0)
+                       ? c->options.id
+                       : 0;
+    }
+    return next->voters_count == 1 && next->history == c->roster.history &&
+                           commit_roster_has_same_voters(next, &c->roster)
+                   ? next->voters[0].id
+                   : COMMIT_KEEPER_FENCE;
+}
+
+/* --- the switch to voters --- */
+
+uint64_t commit_keeper_find_outdated(const struct commit *c, bool only_live)
+{
+    for (size_t i = 0; i < c->members->count; i++) {
+        const struct shuffle_member_entry *entry = &c->members->items[i];
+
+        if (entry->is_member && entry->facts.can_commit &&
+                entry->facts.epochs.disk == 0 &&
+                (entry->facts.live || !only_live)) {
+            return entry->facts.id;
+        }
+    }
+    return 0;
+}
+
+bool commit_keeper_must_remain(const struct commit *c, struct error *why)
+{
+    uint64_t outdated;
+
+    if (c->roster.history != 0) {
+        return false;
+    }
+    outdated = commit_keeper_find_outdated(c, false);
+    if (outdated != 0) {
+        (void)error_set(why, 0,
+                "node %" PRIu64 " runs an older version of Weft; upgrade it, "
+                "or wait until weft members no longer lists it",
+                outdated);
+        return true;
+    }
+    if (commit_log_head(&c->log) > 0 &&
+            commit_count_participants(c, true) < c->options.expect) {
+        (void)error_set(why, 0,
+                "only %zu of the %" PRIu32
+                " expected nodes (checkpoint.expect) are active",
+                commit_count_participants(c, true), c->options.expect);
+        return true;
+    }
+    return false;
+}
+
+/* --- gossip --- */
+
+void commit_keeper_learn(struct commit *c, uint64_t now_ms,
+        const struct shuffle_member_epochs *known)
+{
+    if (c->roster.history != 0 || known->history != 0 || !known->is_known ||
+            known->epoch <= c->keeper_epoch || known->keeper == c->options.id) {
+        return;
+    }
+    c->keeper = known->keeper;
+    c->keeper_epoch = known->epoch;
+    c->has_changed = true;
+    commit_store_state(c, now_ms);
+}
+
+/* The published keeper is the one on disk, or the next one if this node has accepted it. A failing
+ * disk holds back only the news that there is no keeper: if this node forgot that epoch, no other
+ * node might know it. */
+void commit_keeper_publish(struct commit *c)
+{
+    struct shuffle_member_epochs *own = &commit_self(c)->epochs;
+    bool has_next = c->accepted.text != NULL && c->keeper == 0 &&
+                    c->accepted.keeper != 0 &&
+                    c->accepted.keeper != COMMIT_KEEPER_FENCE &&
+                    c->accepted.epoch > c->keeper_epoch;
+
+    if ((!c->has_changed && !c->is_storing) ||
+            (c->is_disk_failing && (c->keeper != 0 || has_next))) {
+        own->keeper = has_next ? c->accepted.keeper : c->keeper;
+        own->epoch = has_next ? c->accepted.epoch : c->keeper_epoch;
+    }
+}

@@ -1,0 +1,116 @@
+/* Quorums: whose answers end an election or decide an epoch.
+ *
+ * Epoch n + 1 is decided by a majority of the voters in the state after epoch n. There are two
+ * epochs for which no such majority exists, and both found a history: the first epoch of a cluster,
+ * and that of a forced recovery. They need every participant that responds. */
+#include "node/commit/internal.h"
+
+/* A participant is awaited until it has answered or has been silent for a second. */
+static bool has_heard_all(const struct commit *c)
+{
+    for (size_t i = 0; i < c->lead.asked_count; i++) {
+        const struct commit_participant *asked = &c->lead.asked[i];
+        const struct shuffle_member_entry *entry =
+                commit_find_node(c, asked->id);
+
+        /* Weft 0.2 sends no signs of life, so its nodes are never found to be silent. */
+        if (!asked->has_answered && !commit_is_silent(c, asked->id) &&
+                entry != NULL && entry->facts.epochs.is_known) {
+            return false;
+        }
+    }
+    return true;
+}
+
+size_t commit_quorum_votes(const struct commit *c)
+{
+    size_t votes = 0;
+
+    for (size_t i = 0; i < c->roster.voters_count; i++) {
+        const struct control_node *voter = &c->roster.voters[i];
+        const struct commit_participant *asked =
+                commit_find_asked(&c->lead, voter->id);
+
+        if (asked != NULL && asked->has_answered &&
+                asked->disk == voter->incarnation) {
+            votes++;
+        }
+    }
+    return votes;
+}
+
+bool commit_quorum_is_regular(const struct commit *c)
+{
+    if (c->roster.history != 0) {
+        return commit_roster_is_majority(&c->roster, commit_quorum_votes(c));
+    }
+    /* A history exists elsewhere, so this node must not found a second one. It may only
+     * complete a value, which can be the first epoch of that very history. */
+    if (c->lead.state == COMMIT_ELECTING && commit_history_holder(c) != 0 &&
+            c->lead.value.epoch != commit_log_head(&c->log) + 1) {
+        return false;
+    }
+    return c->lead.answers > c->options.expect / 2 && commit_keeper_agrees(c);
+}
+
+bool commit_quorum_needs_all(const struct commit *c)
+{
+    return c->lead.state == COMMIT_ELECTING || c->lead.is_forced ||
+           (c->lead.value.keeper == COMMIT_KEEPER_FENCE &&
+                   commit_keeper_is_vacant(c));
+}
+
+bool commit_quorum_asks(const struct commit *c, uint64_t id)
+{
+    if (id == c->options.id || c->lead.is_forced) {
+        return true;
+    }
+    if (c->roster.history != 0) {
+        return commit_roster_find_voter(&c->roster, id) != NULL;
+    }
+    return c->options.expect > 0 || c->keeper == 0 || id == c->keeper;
+}
+
+bool commit_quorum_is_reached(const struct commit *c)
+{
+    const struct commit_participant *self =
+            commit_find_asked(&c->lead, c->options.id);
+
+    assert(c->lead.state == COMMIT_ELECTING ||
+            c->lead.state == COMMIT_ACCEPTING);
+    if (!self->has_answered ||
+            (commit_quorum_needs_all(c) && !has_heard_all(c))) {
+        return false;
+    }
+    return c->lead.is_forced || commit_quorum_is_regular(c);
+}
+
+/* --- according to gossip --- */
+
+bool commit_quorum_is_present(
+        const struct commit *c, const struct control_node *voter)
+{
+    const struct shuffle_member_entry *entry = commit_find_node(c, voter->id);
+
+    return entry != NULL && commit_is_participant(c, entry) &&
+           entry->facts.epochs.disk == voter->incarnation;
+}
+
+size_t commit_quorum_present(const struct commit *c)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < c->roster.voters_count; i++) {
+        count += commit_quorum_is_present(c, &c->roster.voters[i]) ? 1 : 0;
+    }
+    return count;
+}
+
+bool commit_quorum_is_possible(const struct commit *c)
+{
+    if (c->roster.history != 0) {
+        return commit_roster_is_majority(&c->roster, commit_quorum_present(c));
+    }
+    return commit_count_participants(c, false) > c->options.expect / 2 &&
+           commit_history_holder(c) == 0 && !commit_keeper_is_absent(c);
+}

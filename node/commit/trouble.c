@@ -1,0 +1,136 @@
+/* Faults that stop commits until an operator acts, described for `weft health` and the log. */
+#include "node/commit/internal.h"
+
+#include <stdio.h>
+
+enum {
+    IDS_BYTES = CONTROL_VOTERS_MAX * sizeof(" 18446744073709551615"),
+};
+
+/* Writes the ids of the absent voters, each after a space. */
+static const char *list_absent(
+        const struct commit *c, char text[static IDS_BYTES])
+{
+    size_t size = 0;
+
+    text[0] = '\0';
+    for (size_t i = 0; i < c->roster.voters_count; i++) {
+        const struct control_node *voter = &c->roster.voters[i];
+
+        if (!commit_quorum_is_present(c, voter)) {
+            size += (size_t)snprintf(
+                    text + size, IDS_BYTES - size, " %" PRIu64, voter->id);
+        }
+    }
+    return text;
+}
+
+static void explain_voters(const struct commit *c, struct error *why)
+{
+    char absent[IDS_BYTES];
+
+    if (c->roster.voters_count == 1) {
+        (void)error_set(why, 0,
+                "waiting for node%s, the only voter; start it with its data, "
+                "or if that is lost, run: weft forget node%s --force",
+                list_absent(c, absent), absent);
+    } else {
+        (void)error_set(why, 0,
+                "waiting for a majority of the voters (%zu of %zu are up); "
+                "start more, or if their data is lost, run: weft forget "
+                "node%s --force",
+                commit_quorum_present(c), c->roster.voters_count,
+                list_absent(c, absent));
+    }
+}
+
+/* Before this node has a history, it may be waiting for a particular node. */
+static uint64_t find_needed_node(const struct commit *c)
+{
+    uint64_t holder = commit_history_holder(c);
+
+    if (holder != 0) {
+        return holder;
+    }
+    return commit_keeper_is_absent(c) && c->keeper != COMMIT_KEEPER_FENCE
+                   ? c->keeper
+                   : 0;
+}
+
+void commit_trouble_explain_quorum(const struct commit *c, struct error *why)
+{
+    uint64_t needed = find_needed_node(c);
+    const struct shuffle_member_entry *entry = commit_find_node(c, needed);
+
+    assert(!commit_quorum_is_possible(c));
+    if (c->roster.history != 0) {
+        explain_voters(c, why);
+    } else if (entry != NULL && commit_is_participant(c, entry)) {
+        (void)error_set(why, 0,
+                "waiting for node %" PRIu64 " to send the latest commits",
+                needed);
+    } else if (needed != 0) {
+        (void)error_set(why, 0,
+                "waiting for node %" PRIu64 ", which knows the latest commits; "
+                "start it with its data, or if that is lost, run: weft forget "
+                "node %" PRIu64 " --force",
+                needed, needed);
+    } else if (c->keeper == COMMIT_KEEPER_FENCE) {
+        (void)error_set(why, 0,
+                "waiting for the voters, whose list an older version of Weft "
+                "has dropped; start them, or if they are lost, run: weft "
+                "forget node %" PRIu64 " --force",
+                c->options.id);
+    } else {
+        (void)error_set(why, 0,
+                "waiting for a majority of the %" PRIu32
+                " expected nodes (checkpoint.expect); weft members shows which "
+                "are down",
+                c->options.expect);
+    }
+}
+
+static uint64_t find_foreign(const struct commit *c)
+{
+    for (size_t i = 0; i < c->members->count; i++) {
+        const struct shuffle_member_entry *entry = &c->members->items[i];
+
+        if (entry->is_member && entry->facts.live &&
+                commit_history_is_foreign(c, &entry->facts)) {
+            return entry->facts.id;
+        }
+    }
+    return 0;
+}
+
+enum commit_trouble commit_find_trouble(
+        const struct commit *c, struct error *why)
+{
+    uint64_t foreign = find_foreign(c);
+    bool is_needed = commit_log_head(&c->log) > 0 || c->waiting.count > 0 ||
+                     commit_history_holder(c) != 0;
+
+    if (c->is_disk_failing) {
+        (void)error_set(why, 0,
+                "this node cannot write to its node.data_dir; check whether "
+                "that disk is full or failing");
+        return COMMIT_TROUBLE_DISK;
+    }
+    if (!commit_self(c)->active || !is_needed) {
+        return COMMIT_TROUBLE_NONE;
+    }
+    if (foreign != 0) {
+        (void)error_set(why, 0,
+                "node %" PRIu64 " has another commit history, so it and this "
+                "node commit separately; stop the nodes of the history that "
+                "you can give up, delete the file commits in their "
+                "node.data_dir, and start them again",
+                foreign);
+        return COMMIT_TROUBLE_HISTORY;
+    }
+    if (!commit_quorum_is_possible(c)) {
+        commit_trouble_explain_quorum(c, why);
+        return COMMIT_TROUBLE_MAJORITY;
+    }
+    return COMMIT_TROUBLE_NONE;
+}

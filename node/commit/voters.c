@@ -1,0 +1,214 @@
+/* The leader's policy for the roster: which nodes vote, and when a node may leave.
+ *
+ * Agreement does not depend on this policy; only availability does. The leader chooses five voters
+ * among five or more candidates and three among three or four, and prefers the current voters.
+ * Every node holds the whole state, so a dead or emptied voter is replaced at once. With fewer than
+ * three candidates the list stays as it is, unless a graceful departure would cost the majority or
+ * an operator has given up a voter. Then the leader becomes the only voter.
+ *
+ * The roster is chosen at the end of an election, among the nodes that have promised. A node that
+ * is live in gossip but cannot be reached, or cannot write to its disk, is thus never made a
+ * voter. Gossip only tells the leader that an election is worth holding. */
+#include "node/commit/internal.h"
+
+enum {
+    MAJORITY_MIN = 3, /* the smallest list that survives the loss of a voter */
+};
+
+static bool is_leaving(
+        const struct commit *c, const struct shuffle_member_entry *entry)
+{
+    return entry != NULL && commit_is_participant(c, entry) &&
+           (entry->facts.draining ||
+                   commit_roster_has_leaving(&c->roster, entry->facts.id,
+                           entry->facts.generation));
+}
+
+static bool is_voter(
+        const struct commit *c, const struct shuffle_member_entry *entry)
+{
+    return commit_roster_has_voter(
+            &c->roster, entry->facts.id, entry->facts.epochs.disk);
+}
+
+/* An election shows which nodes respond. Between elections, all do that are not silent. */
+static bool is_responding(
+        const struct commit *c, const struct shuffle_member *facts)
+{
+    const struct commit_participant *asked;
+
+    if (c->lead.state != COMMIT_ELECTING) {
+        return !commit_is_silent(c, facts->id);
+    }
+    asked = commit_find_asked(&c->lead, facts->id);
+    return asked != NULL && asked->has_answered &&
+           asked->disk == facts->epochs.disk;
+}
+
+static bool is_candidate(
+        const struct commit *c, const struct shuffle_member_entry *entry)
+{
+    return entry == c->own.items ||
+           (commit_is_participant(c, entry) && !is_leaving(c, entry) &&
+                   entry->facts.epochs.disk != 0 &&
+                   !entry->facts.epochs.is_disk_failing &&
+                   is_responding(c, &entry->facts));
+}
+
+struct candidates {
+    size_t count;
+    size_t voters; /* candidates that are voters already */
+};
+
+static struct candidates count_candidates(const struct commit *c)
+{
+    struct candidates found = {0};
+
+    for (size_t i = 0; i <= c->members->count; i++) {
+        const struct shuffle_member_entry *entry = commit_node_at(c, i);
+
+        if (is_candidate(c, entry)) {
+            found.count++;
+            found.voters += is_voter(c, entry) ? 1 : 0;
+        }
+    }
+    return found;
+}
+
+static void add_voter(
+        struct commit_roster *next, const struct shuffle_member *facts)
+{
+    assert(next->voters_count < CONTROL_VOTERS_MAX);
+    next->voters[next->voters_count++] =
+            (struct control_node){facts->id, facts->epochs.disk};
+}
+
+/* A single voter is the leader. A longer list keeps the current voters, and is filled up with the
+ * candidates that have the lowest ids. */
+static void pick_voters(const struct commit *c, struct commit_roster *next,
+        struct candidates candidates, size_t size)
+{
+    size_t kept = candidates.voters < size ? candidates.voters : size;
+    size_t added = size - kept;
+
+    next->voters_count = 0;
+    if (size == 1) {
+        add_voter(next, commit_self(c));
+        return;
+    }
+    for (size_t i = 0; i <= c->members->count; i++) {
+        const struct shuffle_member_entry *entry = commit_node_at(c, i);
+        size_t *wanted = is_voter(c, entry) ? &kept : &added;
+
+        if (*wanted > 0 && is_candidate(c, entry)) {
+            --*wanted;
+            add_voter(next, &entry->facts);
+        }
+    }
+    assert(next->voters_count == size);
+}
+
+/* Returns whether a list that cannot be refilled has to shrink to the leader. */
+static bool must_shrink(const struct commit *c, struct candidates candidates)
+{
+    if (c->forgetting != COMMIT_FORGETS_NOTHING &&
+            commit_quorum_present(c) < c->roster.voters_count) {
+        return true;
+    }
+    for (size_t i = 0; i < c->roster.voters_count; i++) {
+        if (is_leaving(c, commit_find_node(c, c->roster.voters[i].id))) {
+            return !commit_roster_is_majority(&c->roster, candidates.voters);
+        }
+    }
+    return false;
+}
+
+/* Returns the length of the next list, or 0 if the list stays as it is. */
+static size_t choose_size(
+        const struct commit *c, struct candidates candidates, bool is_founding)
+{
+    size_t limit = c->options.voters_max;
+    size_t most = candidates.count < limit ? candidates.count : limit;
+    size_t expected = c->options.expect / 2 + 1;
+
+    if (most >= MAJORITY_MIN) {
+        /* An even list would tolerate no more failures than the next shorter one. */
+        return most % 2 == 1 ? most : most - 1;
+    }
+    if (limit < MAJORITY_MIN || c->lead.is_forced) {
+        return 1;
+    }
+    if (is_founding) {
+        /* `expect` promises that decisions are on more than half of that many disks. */
+        return most < expected ? most : expected;
+    }
+    return must_shrink(c, candidates) ? 1 : 0;
+}
+
+/* Returns whether the list has gained a node. Nodes that have exited are dropped from it, but that
+ * alone is not worth an epoch. */
+static bool list_leaving(const struct commit *c, struct commit_roster *next)
+{
+    bool has_grown = false;
+
+    next->leaving_count = 0;
+    for (size_t i = 0;
+            i <= c->members->count && next->leaving_count < CONTROL_LEAVING_MAX;
+            i++) {
+        const struct shuffle_member_entry *entry = commit_node_at(c, i);
+        const struct shuffle_member *facts = &entry->facts;
+
+        if (is_leaving(c, entry)) {
+            next->leaving[next->leaving_count++] =
+                    (struct control_node){facts->id, facts->generation};
+            has_grown |= !commit_roster_has_leaving(
+                    &c->roster, facts->id, facts->generation);
+        }
+    }
+    return has_grown;
+}
+
+enum commit_change commit_voters_choose(
+        const struct commit *c, struct commit_roster *next)
+{
+    bool is_founding = c->roster.history == 0 || c->lead.is_forced;
+    struct candidates candidates = count_candidates(c);
+    size_t size = choose_size(c, candidates, is_founding);
+    bool has_new_leaving;
+
+    if (is_founding && !c->lead.is_forced &&
+            commit_keeper_must_remain(c, NULL)) {
+        return COMMIT_KEEPS_ROSTER;
+    }
+    *next = c->roster;
+    if (size > 0) {
+        pick_voters(c, next, candidates, size);
+    }
+    has_new_leaving = list_leaving(c, next);
+    if (is_founding) {
+        return COMMIT_FOUNDS_HISTORY;
+    }
+    return has_new_leaving || !commit_roster_has_same_voters(next, &c->roster)
+                   ? COMMIT_CHANGES_ROSTER
+                   : COMMIT_KEEPS_ROSTER;
+}
+
+bool commit_voters_are_outdated(const struct commit *c)
+{
+    struct commit_roster next;
+
+    /* A cluster that has never committed founds its history with the first epoch that it needs. */
+    return commit_log_head(&c->log) > 0 &&
+           commit_voters_choose(c, &next) != COMMIT_KEEPS_ROSTER;
+}
+
+/* A node that judged by its own view of the cluster could exit just when the leader makes it a
+ * voter, or together with the other voters. It therefore waits for an epoch that lists it as
+ * leaving, and for one more: only then do the remaining voters certainly know the new list. */
+bool commit_voters_need_node(const struct commit *c)
+{
+    return commit_quorum_is_possible(c) &&
+           !(commit_roster_is_confirmed(c) &&
+                   commit_roster_has_leaving(
+                           &c->roster, c->options.id, c->options.generation));
+}
