@@ -522,15 +522,57 @@ static void settle(struct commits *c, const char *what)
     } while (!world_within(c->w, are_settled, 0, 1000) || !are_imports_done(c));
 }
 
-/* Less than half of the nodes, which stay down for now. */
+/* Returns the running node that knows the most epochs. */
+static const struct commit *most_advanced(struct world *w)
+{
+    const struct commit *best = NULL;
+
+    for (uint64_t i = 1; i <= w->options.nodes; i++) {
+        const struct node *n = world_node(w, i);
+
+        if (n != NULL &&
+                (best == NULL || commit_log_head(&n->commit.log) >
+                                         commit_log_head(&best->log))) {
+            best = &n->commit;
+        }
+    }
+    assert(best != NULL);
+    return best;
+}
+
+/* The list of voters is confirmed by a later epoch, and no leader is about to change it. */
+static bool are_voters_stable(struct world *w, uint64_t unused)
+{
+    const struct commit *latest = most_advanced(w);
+
+    (void)unused;
+    for (uint64_t i = 1; i <= w->options.nodes; i++) {
+        const struct node *n = world_node(w, i);
+
+        if (n != NULL && (n->commit.lead.state == COMMIT_ELECTING ||
+                                 n->commit.lead.is_new)) {
+            return false;
+        }
+    }
+    return latest->roster.epoch < commit_log_head(&latest->log);
+}
+
+/* Crashes random nodes, but leaves a majority of the current voters running. */
 static void leave_some_down(struct commits *c)
 {
-    uint64_t most = (c->trouble.nodes - 1) / 2;
+    struct commit_roster roster;
+    size_t voters;
 
-    for (uint64_t i = 0; i < most; i++) {
+    expect(c, are_voters_stable, "the list of voters is stable");
+    roster = most_advanced(c->w)->roster;
+    voters = roster.voters_count;
+    for (uint64_t i = 0; i < c->trouble.nodes / 2; i++) {
         uint64_t node = trouble_any_node(&c->trouble);
+        size_t votes = commit_roster_find_voter(&roster, node) != NULL ? 1 : 0;
 
-        if (world_node(c->w, node) != NULL) {
+        if (world_node(c->w, node) != NULL &&
+                commit_roster_is_majority(&roster, voters - votes)) {
+            voters -= votes;
             world_apply(c->w, node, below(c, 2) == 0 ? WORLD_LOSE : WORLD_KILL);
         }
     }
@@ -545,11 +587,9 @@ void commits_end(struct commits *c)
             c->stages[i].has_sink[node] = true;
         }
     }
-    if (c->w->options.like->checkpoint.expect > 0) {
-        leave_some_down(c);
-        settle(c, "a majority ends its sources and names its files");
-        trouble_restart_all(&c->trouble);
-    }
+    leave_some_down(c);
+    settle(c, "a majority ends its sources and names its files");
+    trouble_restart_all(&c->trouble);
     for (size_t i = 0; i < c->stages_count; i++) {
         (void)start_source(c, &c->stages[i], 1, LAST_RECORDS);
     }

@@ -20,7 +20,7 @@
  * (tests/sim/commits/progress.h).
  *
  * The end. After the faults each source must end, and each file must get its final name.
- * With `expect`, sources and files of a majority of the nodes do so without the others. */
+ * This must also happen while only a majority of the voters is running. */
 #pragma once
 
 #include "tests/sim/commits/progress.h"

@@ -1,6 +1,6 @@
 /* Exactly-once files under random faults (tests/sim/commits/commits.h), in clusters of 1 to 6
- * nodes: half of them with `expect`, the others with a leader whose disk decides alone.
- * And one fault at the worst moment. */
+ * nodes: half of them with `expect`, and the others without. The last test causes one fault at the
+ * worst moment. */
 #include "tests/cmocka.h"
 #include "tests/repeat.h"
 #include "tests/sim/commits/commits.h"
