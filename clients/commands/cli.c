@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/edit.h"
+#include "clients/protocol/request.h"
 #include "conf/text.h"
 #include "shuffle/wire/wire.h"
 
@@ -503,6 +504,19 @@ static int check_suffix(const struct cli *cli, struct error *err)
     return 0;
 }
 
+static int check_node_ids(const struct cli *cli, struct error *err)
+{
+    struct request r = {.nodes_count = 0};
+    size_t count = cli->verb == CLI_FORGET_NODE ? cli->arguments_count : 0;
+
+    for (size_t i = 0; i < count; i++) {
+        if (request_add_node(&r, bytes_text(cli->arguments[i]), err) != 0) {
+            return ERR_INVALID;
+        }
+    }
+    return 0;
+}
+
 /* An empty value is usually a shell variable that is not set. */
 static bool is_empty(const struct cli_value *value)
 {
@@ -584,7 +598,7 @@ int cli_parse(struct cli *cli, int argc, char **argv, struct error *err)
 {
     static int (*const checks[])(const struct cli *, struct error *) = {
             check_arguments, check_rules, check_names, check_values,
-            check_exit_codes, check_suffix};
+            check_exit_codes, check_suffix, check_node_ids};
     struct parse p = {cli, argv + 1, argc < 1 ? 0 : argc - 1, 0, 0, err};
     int rc;
 

@@ -39,6 +39,7 @@ static const struct kind kinds[] = {
         [CLI_BARRIER] = {REQUEST_BARRIER, "outcome", show_barrier},
         [CLI_LEAVE] = {REQUEST_LEAVE, "state", NULL},
         [CLI_FORGET_SOURCE] = {REQUEST_FORGET_SOURCE, "name", NULL},
+        [CLI_FORGET_NODE] = {REQUEST_FORGET_NODE, "epoch", show_forgotten},
         [CLI_KV_GET] = {REQUEST_KV_GET, "value", show_value},
         [CLI_KV_SET] = {REQUEST_KV_SET, "key", NULL},
         [CLI_KV_DEL] = {REQUEST_KV_DEL, "key", NULL},
@@ -62,12 +63,18 @@ static struct request request_of(const struct cli *cli)
             .keep = cli->flag[CLI_KEEP].given,
             .all = cli->flag[CLI_ALL].given,
             .dead = cli->flag[CLI_DEAD].given,
+            .force = cli->flag[CLI_FORCE].given,
     };
     bool is_prefix = cli->verb == CLI_KV_LS || cli->verb == CLI_KV_WATCH;
 
     if (cli->verb == CLI_FORGET_SOURCE) {
         r.stage = bytes_text(cli->arguments[0]);
         r.name = bytes_text(cli->arguments[1]);
+    } else if (cli->verb == CLI_FORGET_NODE) {
+        for (size_t i = 0; i < cli->arguments_count; i++) {
+            /* cli_parse has checked the ids. */
+            (void)request_add_node(&r, bytes_text(cli->arguments[i]), NULL);
+        }
     } else if (cli->arguments_count > 0) {
         *(is_prefix ? &r.prefix : &r.key) = bytes_text(cli->arguments[0]);
     }
@@ -134,6 +141,20 @@ int cmd_ask(const struct cli *cli, const struct request *request,
     return code;
 }
 
+static void warn_of_recovery(const struct client_answer *answer)
+{
+    struct json_object *json = json_parse(answer->json);
+
+    if (json_flag(json, "recovered")) {
+        (void)fflush(stdout);
+        (void)cmd_fail(CLI_EXIT_DONE,
+                "warning: commits that only the absent nodes knew are lost, so "
+                "recent records may be missing or duplicated. Those nodes must "
+                "return with an empty node.data_dir");
+    }
+    json_close(json);
+}
+
 static int print_answer(
         const struct cli *cli, const struct client_answer *answer)
 {
@@ -144,6 +165,9 @@ static int print_answer(
         print_json(answer->json);
     } else if (kind->view != NULL) {
         show_answer(kind->view, answer->json, &style, stdout);
+    }
+    if (cli->verb == CLI_FORGET_NODE) {
+        warn_of_recovery(answer);
     }
     return answer->exit;
 }

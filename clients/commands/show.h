@@ -34,6 +34,7 @@ show_view show_info;
 show_view show_health;
 show_view show_keys;
 show_view show_value; /* alone, for kv get */
+show_view show_forgotten; /* what `forget node` has done */
 show_view show_keyring; /* the keys of the cluster */
 show_view show_barrier; /* the outcome of one checkpoint in a line */
 show_view show_checkpoints; /* the steps of the latest ones */

@@ -342,6 +342,45 @@ bool show_missing(struct bytes json, uint64_t wanted, FILE *out)
     return active < wanted;
 }
 
+/* --- voters --- */
+
+/* "1, 2, 3 (absent)" */
+static void put_voters(struct json_object *voters, FILE *out)
+{
+    for (size_t i = 0; i < json_count(voters); i++) {
+        struct json_object *voter = json_item(voters, i);
+
+        put(out, voter, i == 0 ? "{id}" : ", {id}");
+        (void)fputs(json_flag(voter, "present") ? "" : " (absent)", out);
+    }
+}
+
+void show_forgotten(struct json_object *answer,
+        const struct columns_style *style, FILE *out)
+{
+    struct json_object *not_voters = json_field(answer, "not_voters");
+    struct json_object *voters = json_field(answer, "voters");
+
+    (void)style;
+    put_nodes(out, "removed ", json_field(answer, "removed"),
+            " from the voters\n");
+    put_nodes(out, "", not_voters,
+            json_count(not_voters) == 1 ? " was not a voter\n"
+                                        : " were not voters\n");
+    if (json_flag(answer, "recovered")) {
+        put(out, answer,
+                "recovered by force; commits resume after epoch {epoch}\n");
+    }
+    if (json_count(voters) > 0) {
+        (void)fputs("voters: ", out);
+        put_voters(voters, out);
+        (void)fputc('\n', out);
+    } else {
+        put(out, answer,
+                "the cluster has no voters yet[: {voters_obstacle}]\n");
+    }
+}
+
 /* --- info --- */
 
 /* The reasons with a count above 0: "dropped  3 foreign_cluster, 1,000 junk". */
@@ -383,6 +422,21 @@ static void put_checkpoint(struct json_object *checkpoint, FILE *out)
     put_nodes(out, "           left out: ", json_field(checkpoint, "suspended"),
             "\n");
     put_dropped(checkpoint, out);
+}
+
+static void put_commits(struct json_object *commits, FILE *out)
+{
+    if (commits == NULL) {
+        return;
+    }
+    put(out, commits, "commits    epoch {epoch}[; {obstacle}]\n");
+    if (has(commits, "history")) {
+        put(out, commits,
+                "           history  {history}\n           voters   ");
+        put_voters(json_field(commits, "voters"), out);
+        (void)fputc('\n', out);
+    }
+    put(out, commits, "[           voters   none yet: {voters_obstacle}\n]");
 }
 
 /* The strings of an array. */
@@ -498,10 +552,7 @@ void show_info(struct json_object *answer, const struct columns_style *style,
             "           received {received.frames} frames, {received.bytes}\n");
     put_dropped(json_field(answer, "shuffle"), out);
     put_checkpoint(json_field(answer, "checkpoint"), out);
-    if (json_field(answer, "commits") != NULL) {
-        put(out, json_field(answer, "commits"),
-                "commits    epoch {epoch}[; {obstacle}]\n");
-    }
+    put_commits(json_field(answer, "commits"), out);
     put(out, answer,
             "memory     {memory.queued_bytes} queued of {memory.budget_bytes}; "
             "keys of others {memory.remote_bytes} of "
@@ -612,5 +663,6 @@ void show_health(struct json_object *answer, const struct columns_style *style,
     (void)style;
     (void)fputs(
             json_flag(answer, "healthy") ? "healthy: " : "unhealthy: ", out);
-    put(out, answer, has(answer, "reason") ? "{reason}\n" : "{state}\n");
+    put(out, answer, has(answer, "reason") ? "{reason}" : "{state}");
+    put(out, answer, "[; {commit_trouble}]\n");
 }

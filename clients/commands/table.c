@@ -89,6 +89,8 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
     [CLI_MAX_FAILURES] = {0, "max-failures", "N", CLI_NUMBER, 1, UINT32_MAX,
         "after N failed runs, move their input to DIR/failed and carry on with the next records"},
     [CLI_CHECKPOINTS] = {0, "checkpoints", NULL, CLI_NOTHING, 0, 0, "show the timing of the last 64 checkpoints"},
+    [CLI_FORCE] = {0, "force", NULL, CLI_NOTHING, 0, 0,
+        "recover without a majority of the voters; the latest commits may be lost"},
     [CLI_SHOW] = {0, "show", NULL, CLI_NOTHING, 0, 0, "print every setting and where its value came from"},
     [CLI_VERBOSE] = {0, "verbose", NULL, CLI_NOTHING, 0, 0, "also print the Git commit and library versions"},
     [CLI_LICENSES] = {0, "licenses", NULL, CLI_NOTHING, 0, 0, "print the license notices of Weft and its libraries"},
@@ -239,13 +241,28 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "check whether the node is ready",
         "The exit code is 0 if the node is ready, 1 if it is not, and 3 if it does not answer. "
         "A node can be ready while it is alone; to wait for other nodes, use weft members "
-        "--wait.",
+        "--wait.\n\n"
+        "The output also reports when the node cannot take part in exactly-once commits, for "
+        "example because its disk is full. That does not change the exit code.",
         "weft health && echo ready"},
     [CLI_LEAVE] = {"leave", "", 0, 0, 10000, 0,
         "stop the node gracefully",
         "The node finishes its pending work, leaves the cluster and exits. The command returns "
         "when the node has exited.",
         "weft leave"},
+    [CLI_FORGET_NODE] = {"forget node", "ID...", 1, MANY, 30000, BIT(CLI_FORCE),
+        "give up nodes that are lost for good",
+        "Exactly-once commits need a majority of the voters, which weft info lists. This "
+        "command removes absent nodes from that list. You rarely need it, because the cluster "
+        "replaces a lost voter by itself if it has a majority and three running nodes. If fewer "
+        "than three remain, the leader becomes the only voter.\n\n"
+        "If the majority is lost, list every absent voter and add --force. The running nodes "
+        "then resume from the latest commit that one of them knows. Later commits are lost, so "
+        "records can be missing or duplicated. Force a recovery only if the absent nodes are "
+        "not running anywhere, and empty their node.data_dir before you start them again.\n\n"
+        "It is safe to repeat the command. The exit code is 1 if a listed node is running, or "
+        "if the majority is lost and --force is missing.",
+        "weft forget node 7"},
     [CLI_SIM] = {"sim", "FILE", 1, 1, CLI_FOR_EVER,
         BIT(CLI_SEED) | BIT(CLI_RUNS) | BIT(CLI_UNTIL) | BIT(CLI_ONLY) |
             BIT(CLI_TRACE),
@@ -306,7 +323,7 @@ static const struct {
     const char *heading;
     uint64_t verbs;
 } sections[] = {
-    {"Run nodes", BIT(CLI_DEV) | BIT(CLI_RUN) | BIT(CLI_LEAVE) | BIT(CLI_CHECK_CONFIG)},
+    {"Run nodes", BIT(CLI_DEV) | BIT(CLI_RUN) | BIT(CLI_LEAVE) | BIT(CLI_FORGET_NODE) | BIT(CLI_CHECK_CONFIG)},
     {"Send and process records", BIT(CLI_SEND) | BIT(CLI_RECV) | BIT(CLI_PIPE) | BIT(CLI_FORGET_SOURCE)},
     {"Inspect the cluster", BIT(CLI_MEMBERS) | BIT(CLI_INFO) | BIT(CLI_HEALTH)},
     {"Share small values between nodes (the KV store)",

@@ -1,6 +1,7 @@
 #include "clients/protocol/request.h"
 
 #include <assert.h>
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "base/text/write_json.h"
@@ -8,6 +9,7 @@
 enum {
     ESCAPE_MAX = 6, /* bytes for one byte of a text: \u0000 */
     FIELDS_BYTES = 512, /* names and numbers */
+    QUOTED_BYTES = 64, /* the most that an error message quotes */
 };
 
 static const char *const names[] = {
@@ -32,12 +34,48 @@ static const char *const names[] = {
         [REQUEST_KEYS_REMOVE] = "keys_remove",
         [REQUEST_STATUS] = "status",
         [REQUEST_FORGET_SOURCE] = "forget_source",
+        [REQUEST_FORGET_NODE] = "forget_node",
 };
 
 const char *request_name(enum request_command command)
 {
     return (size_t)command < sizeof(names) / sizeof(names[0]) ? names[command]
                                                               : NULL;
+}
+
+int request_read_node(struct bytes text, uint64_t *id, struct error *err)
+{
+    if (bytes_to_u64(text, id) && *id != 0) {
+        return 0;
+    }
+    text = bytes_whole(bytes_of(
+            text.data, text.size < QUOTED_BYTES ? text.size : QUOTED_BYTES));
+    return error_set(err, ERR_INVALID,
+            "\"%.*s\" is not a node id, which is a number from 1 to 2^64-1",
+            (int)text.size, text.size == 0 ? "" : (const char *)text.data);
+}
+
+int request_add_node(struct request *r, struct bytes text, struct error *err)
+{
+    uint64_t id;
+
+    if (request_read_node(text, &id, err) != 0) {
+        return ERR_INVALID;
+    }
+    for (size_t i = 0; i < r->nodes_count; i++) {
+        if (r->nodes[i] == id) {
+            return error_set(
+                    err, ERR_INVALID, "node %" PRIu64 " is listed twice", id);
+        }
+    }
+    if (r->nodes_count == REQUEST_NODES_MAX) {
+        return error_set(err, ERR_INVALID,
+                "at most %d nodes can be listed, because a cluster has no more "
+                "voters than that",
+                REQUEST_NODES_MAX);
+    }
+    r->nodes[r->nodes_count++] = id;
+    return 0;
 }
 
 /* A text that is not UTF-8 stays invalid, so that the node rejects the request. */
@@ -84,6 +122,13 @@ char *request_format(const struct request *r)
     if (r->command == REQUEST_FORGET_SOURCE) {
         add_text(&w, ",\"stage\":", r->stage);
         add_text(&w, ",\"name\":", r->name);
+    }
+    if (r->command == REQUEST_FORGET_NODE) {
+        json_write(&w, ",\"nodes\":[");
+        for (size_t i = 0; i < r->nodes_count; i++) {
+            add_digits(&w, i == 0 ? "" : ",", r->nodes[i]);
+        }
+        add_flag(&w, "],\"force\":", r->force);
     }
     if (r->node != 0) {
         add_digits(&w, ",\"node\":", r->node);

@@ -3,9 +3,11 @@
 #pragma once
 
 #include "base/bytes.h"
+#include "base/error.h"
 
 enum {
     REQUEST_KEYS_MAX = 64, /* rows in the answer to `keys` */
+    REQUEST_NODES_MAX = 5, /* ids in `nodes` */
 };
 
 enum request_command {
@@ -30,6 +32,7 @@ enum request_command {
     REQUEST_KEYS_REMOVE,
     REQUEST_STATUS, /* `value` says what a program of the stage `key` does */
     REQUEST_FORGET_SOURCE, /* removes the source `name` of `stage` */
+    REQUEST_FORGET_NODE, /* removes `nodes` from the voters */
 };
 
 enum {
@@ -44,6 +47,8 @@ struct request {
     struct bytes stage;
     struct bytes name;
     uint64_t node; /* 0 = this node */
+    uint64_t nodes[REQUEST_NODES_MAX];
+    size_t nodes_count;
     uint64_t wait; /* for members: how many must be live and active */
     uint64_t epoch;
     uint64_t checkpoint;
@@ -51,6 +56,7 @@ struct request {
     bool keep;
     bool all;
     bool dead;
+    bool force;
 
     void *document; /* parsed by json-c; the texts above borrow from it */
     uint8_t secret[REQUEST_SECRET_BYTES]; /* has `key` if that is a secret */
@@ -58,6 +64,13 @@ struct request {
 
 /* The command's name in JSON; NULL after the last command. */
 const char *request_name(enum request_command command);
+
+/* Appends a node id to `nodes`. Returns ERR_INVALID if the text is not an id, if the id is already
+ * listed, or if the list is full. */
+int request_add_node(struct request *r, struct bytes text, struct error *err);
+
+/* Parses a node id, or returns ERR_INVALID. */
+int request_read_node(struct bytes text, uint64_t *id, struct error *err);
 
 /* The JSON of a request, which the caller frees; NULL if there is no memory. */
 char *request_format(const struct request *r);

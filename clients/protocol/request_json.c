@@ -59,6 +59,26 @@ static int check_value(
                              "the value of a KV entry must be a JSON string");
 }
 
+static int read_nodes(
+        struct request *r, struct json_object *object, struct error *err)
+{
+    struct json_object *nodes = json_field(object, "nodes");
+    bool are_strings = json_count(nodes) > 0;
+
+    for (size_t i = 0; are_strings && i < json_count(nodes); i++) {
+        struct json_object *id = json_item(nodes, i);
+
+        are_strings = json_object_is_type(id, json_type_string);
+        if (are_strings && request_add_node(r, json_string(id), err) != 0) {
+            return ERR_INVALID;
+        }
+    }
+    return are_strings ? 0
+                       : error_set(err, ERR_INVALID,
+                                 "\"nodes\" must be an array of one or more "
+                                 "node ids, each a string of digits");
+}
+
 static int read_fields(
         struct request *r, struct json_object *object, struct error *err)
 {
@@ -74,11 +94,9 @@ static int read_fields(
     r->keep = json_flag(object, "keep");
     r->all = json_flag(object, "all");
     r->dead = json_flag(object, "dead");
-    if (node.size > 0 && (!bytes_to_u64(node, &r->node) || r->node == 0)) {
-        node = repeated(node);
-        return error_set(err, ERR_INVALID,
-                "\"%.*s\" is not a node id, which is a number from 1 to 2^64-1",
-                (int)node.size, (const char *)node.data);
+    r->force = json_flag(object, "force");
+    if (node.size > 0 && request_read_node(node, &r->node, err) != 0) {
+        return ERR_INVALID;
     }
     if (read_digits(object, "epoch", &r->epoch, err) != 0 ||
             read_digits(object, "checkpoint", &r->checkpoint, err) != 0) {
@@ -87,7 +105,8 @@ static int read_fields(
     if (find_command(json_text(object, "cmd"), &r->command, err) != 0) {
         return ERR_INVALID;
     }
-    return check_value(r, object, err);
+    return r->command == REQUEST_FORGET_NODE ? read_nodes(r, object, err)
+                                             : check_value(r, object, err);
 }
 
 /* The last field with this name, as with json-c; `name` has its quotes. */

@@ -42,6 +42,7 @@
 #include "base/error.h"
 #include "base/inbox.h"
 #include "base/outbox.h"
+#include "node/commit/commit.h"
 #include "shuffle/wire/wire.h"
 
 enum {
@@ -84,6 +85,7 @@ enum local_wait {
     LOCAL_WAIT_DISK, /* until change `wait_count` of the keys that stay is stored */
     /* until the name in `prefix` is removed; `wait_count` is the epoch at the request */
     LOCAL_WAIT_FORGET,
+    LOCAL_WAIT_VOTERS, /* until the nodes in `forget` are no longer voters */
     LOCAL_WAIT_STATUS, /* for nothing: `prefix` is "STAGE TEXT", since `wait_count` ms */
 };
 
@@ -104,6 +106,13 @@ enum local_list_name {
     LOCAL_CHANGED, /* clients that may have an action */
     LOCAL_TIMED, /* clients that may have a deadline */
     LOCAL_LISTS,
+};
+
+/* A request to give up voters. */
+struct local_forget {
+    struct commit_forget command;
+    /* Whether each node of the command was a voter when the request arrived. */
+    bool was_voter[CONTROL_VOTERS_MAX];
 };
 
 struct local_client {
@@ -133,6 +142,7 @@ struct local_client {
     uint64_t wait_until_ms;
     uint8_t prefix[LOCAL_PREFIX_BYTES];
     size_t prefix_bytes;
+    struct local_forget forget;
 };
 
 enum local_action_type {

@@ -252,7 +252,7 @@ struct node {
     struct placement placement;
     struct commit commit;
     struct control_memory commit_memory; /* as `control` */
-    /* When requests to forget a source name are repeated; UINT64_MAX if there are none. */
+    /* When requests to forget a source name or a node are repeated; UINT64_MAX if there are none. */
     uint64_t forget_ms;
     struct shuffle_member_epochs published_epochs;
     struct shuffle_waits reported_waits; /* stages whose wait is in the log */

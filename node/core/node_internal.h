@@ -1,6 +1,7 @@
 /* Internal interface of the node's source files; not for other folders. */
 #pragma once
 
+#include "clients/protocol/request.h"
 #include "node/core/node.h"
 
 /* Queues an action of the node itself. */
@@ -435,14 +436,30 @@ void node_answer_liveness(struct node *n, const struct gossip_member *m);
 void node_answer_barrier(
         struct node *n, const struct checkpoint_action *answer);
 
+/* Sends the report to a waiting client as its last answer, and frees the report. */
+void node_end_waiting(
+        struct node *n, uint32_t client, int exit_code, char *report);
+
+/* Repeats the waiting requests `forget_source` and `forget_node` when that is due. */
+void node_repeat_forgetting(struct node *n);
+
+/* --- node_forget.c: removal of voters --- */
+
+/* Checks a request, and prepares `forget` for a client that will wait with LOCAL_WAIT_VOTERS. */
+int node_forget_voters(struct node *n, struct local_forget *forget,
+        const struct request *r, struct error *err);
+
+/* Repeats the client's request to the leader. Returns false once it has answered the client. */
+bool node_continue_forgetting_voters(struct node *n, uint32_t client);
+
 /* --- node_names.c: removal of source names --- */
 
 /* Begins to remove the name for a client that waits with LOCAL_WAIT_FORGET. */
 void node_forget_name(
         struct node *n, uint32_t client, struct bytes stage, struct bytes name);
 
-/* Repeats the requests of these clients when that is due, or answers with an error. */
-void node_repeat_forgetting(struct node *n);
+/* Repeats the client's request to the leader. Returns false once it has answered with an error. */
+bool node_continue_forgetting_name(struct node *n, uint32_t client);
 
 /* Logs the removal, and tells the streams and the waiting clients. */
 void node_name_removed(struct node *n, const struct shuffle_name *name,

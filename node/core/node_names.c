@@ -6,10 +6,6 @@
 #include "node/core/report_json.h"
 #include "shuffle/stream/named.h"
 
-enum {
-    REPEAT_MS = 100, /* between two requests to the leader */
-};
-
 static bool is_forgetting(const struct local_client *c)
 {
     return c->role == LOCAL_CALLER && c->wait == LOCAL_WAIT_FORGET;
@@ -22,15 +18,6 @@ static struct shuffle_name wanted_by(const struct local_client *c)
 
     name.stage = bytes_cut(&name.name, ' ');
     return name;
-}
-
-static void answer(struct node *n, uint32_t client, int exit_code, char *report)
-{
-    struct local_client *c = &n->local.clients[client];
-
-    c->wait = LOCAL_WAIT_NONE;
-    node_answer(n, client, c->wait_call, exit_code, true, report);
-    report_free(report);
 }
 
 void node_forget_name(
@@ -48,28 +35,18 @@ void node_forget_name(
     n->forget_ms = n->now_ms;
 }
 
-void node_repeat_forgetting(struct node *n)
+bool node_continue_forgetting_name(struct node *n, uint32_t client)
 {
-    if (n->now_ms < n->forget_ms) {
-        return;
-    }
-    n->forget_ms = UINT64_MAX;
-    for (uint32_t i = 0; i < n->local.clients_count; i++) {
-        const struct local_client *c = &n->local.clients[i];
-        struct shuffle_name name;
-        struct error err;
+    const struct local_client *c = &n->local.clients[client];
+    struct shuffle_name name = wanted_by(c);
+    struct error err;
 
-        if (!is_forgetting(c)) {
-            continue;
-        }
-        name = wanted_by(c);
-        if (commit_forget_name(
-                    &n->commit, n->now_ms, &name, c->wait_count, &err) != 0) {
-            answer(n, i, 1, report_error(err.text));
-        } else {
-            n->forget_ms = n->now_ms + REPEAT_MS;
-        }
+    if (commit_forget_name(&n->commit, n->now_ms, &name, c->wait_count, &err) !=
+            0) {
+        node_end_waiting(n, client, 1, report_error(err.text));
+        return false;
     }
+    return true;
 }
 
 static void log_removal(struct node *n, const struct shuffle_name *name,
@@ -109,7 +86,7 @@ void node_name_removed(struct node *n, const struct shuffle_name *name,
         wanted = wanted_by(c);
         if (bytes_equal(wanted.stage, name->stage) &&
                 bytes_equal(wanted.name, name->name)) {
-            answer(n, i, 0, report_name(name));
+            node_end_waiting(n, i, 0, report_name(name));
         }
     }
 }

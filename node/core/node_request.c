@@ -11,6 +11,7 @@
 enum {
     PIECE_BYTES = 512 * 1024, /* per frame of a long answer */
     ANSWER_BYTES = LOCAL_QUEUE_BYTES / 2, /* the longest answer */
+    FORGET_REPEAT_MS = 100, /* between two requests to the leader */
 };
 
 /* Prefixes of keys that the node publishes itself; programs must not write them. */
@@ -107,6 +108,15 @@ static bool begin_waiting(
     c->wait = wait;
     c->wait_call = call;
     return true;
+}
+
+void node_end_waiting(
+        struct node *n, uint32_t client, int exit_code, char *report)
+{
+    struct local_client *c = &n->local.clients[client];
+
+    c->wait = LOCAL_WAIT_NONE;
+    answer_report(n, client, c->wait_call, exit_code, report);
 }
 
 void node_answer_members(struct node *n)
@@ -580,6 +590,40 @@ static void request_forget_source(
     }
 }
 
+static void request_forget_node(
+        struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    struct local_forget forget;
+    struct error err;
+
+    if (!n->options.checkpoint.has_disk) {
+        (void)error_set(&err, ERR_INVALID,
+                "this node has no node.data_dir, so it does not know the "
+                "voters; use a node that has one");
+        answer_error(n, client, call, 1, &err);
+    } else if (node_forget_voters(n, &forget, r, &err) != 0) {
+        answer_error(n, client, call, 1, &err);
+    } else if (begin_waiting(n, client, LOCAL_WAIT_VOTERS, call)) {
+        n->local.clients[client].forget = forget;
+    }
+}
+
+void node_repeat_forgetting(struct node *n)
+{
+    if (n->now_ms < n->forget_ms) {
+        return;
+    }
+    n->forget_ms = UINT64_MAX;
+    for (uint32_t i = 0; i < n->local.clients_count; i++) {
+        if ((is_waiting(n, i, LOCAL_WAIT_FORGET) &&
+                    node_continue_forgetting_name(n, i)) ||
+                (is_waiting(n, i, LOCAL_WAIT_VOTERS) &&
+                        node_continue_forgetting_voters(n, i))) {
+            n->forget_ms = n->now_ms + FORGET_REPEAT_MS;
+        }
+    }
+}
+
 /* `info` shows the status as long as the connection is open. */
 static void request_status(
         struct node *n, uint32_t client, uint32_t call, const struct request *r)
@@ -650,6 +694,9 @@ static void dispatch(
         break;
     case REQUEST_FORGET_SOURCE:
         request_forget_source(n, client, call, r);
+        break;
+    case REQUEST_FORGET_NODE:
+        request_forget_node(n, client, call, r);
         break;
     case REQUEST_KEYS:
         answer_report(n, client, call, 0, report_keyring(n));

@@ -8,5 +8,8 @@ struct node;
 /* The verdict on the node: `healthy`, `alone`, `reason`. */
 void report_add_health(struct json_object *object, const struct node *n);
 
+/* The fields `history`, `voters` and `voters_obstacle`. */
+void report_add_voters(struct json_object *object, const struct node *n);
+
 /* The part of `info` about checkpoints. */
 void report_add_checkpoint(struct json_object *object, const struct node *n);

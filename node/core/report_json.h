@@ -34,6 +34,9 @@ char *report_checkpoint(
 /* An entry of the table of source names, as `info` lists it. */
 char *report_name(const struct shuffle_name *name);
 
+/* What `forget_node` has done, and the voters after it. */
+char *report_forgotten(const struct node *n, const struct local_forget *forget);
+
 /* {"error": sentence} */
 char *report_error(const char *sentence);
 

@@ -27,6 +27,7 @@ static int (*const commands[CLI_VERBS])(const struct cli *cli) = {
         [CLI_RECV] = cmd_recv,
         [CLI_PIPE] = cmd_pipe,
         [CLI_FORGET_SOURCE] = cmd_request,
+        [CLI_FORGET_NODE] = cmd_request,
         [CLI_BARRIER] = cmd_request,
         [CLI_HEALTH] = cmd_request,
         [CLI_LEAVE] = cmd_request,

@@ -228,6 +228,7 @@ class HelpExamples(DevTest):
         self.assertCountEqual(totals, [f"c{n} 12.5" for n in range(20)])
 
         self.shell(self.example("forget source"))
+        self.shell(self.example("forget node"))
         self.shell(self.example("leave"))
         self.await_text(dev, "Node 1 has stopped")
         self.stop(dev)
