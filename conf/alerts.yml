@@ -57,6 +57,14 @@ groups:
         for: 5m
         annotations:
           summary: "Stage {{ $labels.stage }} cannot commit; run `weft info` to see why"
+      # This also fires while no stage has records to commit.
+      - alert: WeftCommitTrouble
+        expr: weft_commit_trouble == 1
+        for: 2m
+        annotations:
+          summary: >-
+            {{ $labels.instance }} has a fault that affects exactly-once commits
+            ({{ $labels.cause }}); run `weft health` there to see what to do
       - alert: WeftRecordMemoryFull
         expr: weft_record_memory_bytes / weft_record_memory_limit_bytes > 0.8
         for: 5m

@@ -494,6 +494,26 @@ static void put_stages(struct writer *w, const struct node *n)
 
 /* --- commits --- */
 
+static void put_trouble(struct writer *w, const struct node *n)
+{
+    static const char *const causes[] = {
+            [COMMIT_TROUBLE_DISK] = "disk",
+            [COMMIT_TROUBLE_MAJORITY] = "majority",
+            [COMMIT_TROUBLE_HISTORY] = "history",
+    };
+    enum commit_trouble trouble = node_find_trouble(n, NULL);
+
+    put_family(w, "commit_trouble", "gauge",
+            "1 if this node cannot write to its disk, lacks a majority of the "
+            "voters, or sees a second commit history; weft health has the "
+            "details.");
+    for (enum commit_trouble i = COMMIT_TROUBLE_DISK;
+            i <= COMMIT_TROUBLE_HISTORY; i++) {
+        put(w, "weft_commit_trouble{cause=\"%s\"} %d\n", causes[i],
+                trouble == i);
+    }
+}
+
 static void put_commits(struct writer *w, const struct node *n)
 {
     const struct shuffle_waits *waiting = &n->streams.commit.waiting;
@@ -628,6 +648,7 @@ char *node_metrics(const struct node *n)
         put_peers(&w, n);
         put_stages(&w, n);
         put_commits(&w, n);
+        put_trouble(&w, n);
         put_checkpoints(&w, n);
         put_resources(&w, n);
         capacity *= 2;

@@ -238,6 +238,13 @@ struct node_gone {
     char name[NODE_NAME_BYTES]; /* "" = a longer one */
 };
 
+/* The current fault that stops commits (node_trouble.c). */
+struct node_trouble {
+    enum commit_trouble cause;
+    uint64_t since_ms;
+    bool is_logged;
+};
+
 struct node {
     struct node_options options;
     struct budget budget;
@@ -255,6 +262,8 @@ struct node {
     /* When requests to forget a source name or a node are repeated; UINT64_MAX if there are none. */
     uint64_t forget_ms;
     struct shuffle_member_epochs published_epochs;
+    struct node_trouble trouble;
+    struct commit_roster logged_roster; /* the voters according to the log */
     struct shuffle_waits reported_waits; /* stages whose wait is in the log */
     uint64_t waits_ms; /* when waits are looked for next */
     struct local local;

@@ -25,12 +25,15 @@ int node_commit_init(struct node *n, struct error *err)
             .seed = n->options.seed + 3,
             .has_disk = n->options.checkpoint.has_disk,
             .stored = n->options.commits};
+    int code;
 
     n->options.commits = NULL;
     n->forget_ms = UINT64_MAX;
     n->published_epochs = (struct shuffle_member_epochs){.is_known = false};
     control_memory_init(&n->commit_memory);
-    return commit_init(&n->commit, &options, &n->streams.members, err);
+    code = commit_init(&n->commit, &options, &n->streams.members, err);
+    n->logged_roster = n->commit.roster;
+    return code;
 }
 
 void node_commit_close(struct node *n)
@@ -128,6 +131,7 @@ void node_commit_tick(struct node *n)
     commit_tick(&n->commit, n->now_ms);
     shuffle_streams_commit_waiting(&n->streams, n->now_ms, &n->commit.waiting);
     update_epochs(n);
+    node_log_commit_changes(n);
 }
 
 /* --- actions --- */

@@ -378,6 +378,14 @@ int node_value_may_stay(const struct node *n, struct bytes key,
  * if the key does not stay, and did not. */
 uint64_t node_value_changed(struct node *n, struct bytes key, bool stays);
 
+/* --- node_trouble.c: faults that stop commits --- */
+
+/* Returns what an operator has to repair, and describes it in `why` unless that is NULL. */
+enum commit_trouble node_find_trouble(const struct node *n, struct error *why);
+
+/* Logs changes of the voters, a fault that has lasted for some seconds, and its end. */
+void node_log_commit_changes(struct node *n);
+
 /* --- node_waits.c: stages that wait --- */
 
 void node_check_waits(struct node *n);

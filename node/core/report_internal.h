@@ -5,7 +5,7 @@
 
 struct node;
 
-/* The verdict on the node: `healthy`, `alone`, `reason`. */
+/* The verdict on the node: `healthy`, `alone`, `reason` and `commit_trouble`. */
 void report_add_health(struct json_object *object, const struct node *n);
 
 /* The fields `history`, `voters` and `voters_obstacle`. */

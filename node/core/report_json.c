@@ -4,6 +4,7 @@
 
 #include <json-c/json.h>
 
+#include "node/core/node_internal.h"
 #include "node/core/report_internal.h"
 
 void report_free(char *report)
@@ -18,6 +19,9 @@ void report_add_health(struct json_object *object, const struct node *n)
     json_add_flag(object, "healthy", node_is_healthy(n, &reason));
     json_add_flag(object, "alone", node_is_alone(n));
     json_add_text(object, "reason", reason.text);
+    json_add_text_or_null(object, "commit_trouble",
+            node_find_trouble(n, &reason) == COMMIT_TROUBLE_NONE ? ""
+                                                                 : reason.text);
 }
 
 char *report_health(const struct node *n)

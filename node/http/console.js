@@ -98,6 +98,9 @@ function health(member) {
   if (verdict && !verdict.healthy) {
     return ["bad", "unhealthy", `${who} is not healthy: ${verdict.reason}`];
   }
+  if (verdict && verdict.commit_trouble) {
+    return ["bad", "commit fault", `${who} reports: ${verdict.commit_trouble}`];
+  }
   if (verdict && verdict.alone) {
     return ["warn", "alone",
       `${members.length === 1 ? "The only node" : who} is ${verdict.reason}`];

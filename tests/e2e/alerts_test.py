@@ -300,7 +300,7 @@ class AlertsOfCheckpoints(Alerts):
         recording.check()
 
     def test_stage_without_epochs_is_reported(self):
-        """The leader has died, and its disk alone has the epochs that are decided."""
+        """Two of the three voters have died."""
         def start(number):
             data_dir = os.path.join(self.cluster.dir, f"data{number}")
             return self.cluster.node(
@@ -314,13 +314,17 @@ class AlertsOfCheckpoints(Alerts):
         source.write([b"weft"])
         wait_until("a file", lambda: os.path.isdir(files) and any(
             not name.startswith(".") for name in os.listdir(files)))
+        wait_until("all nodes vote", lambda: len(nodes[1].info()["commits"]["voters"]) == 3)
         recording.expect(1)
         nodes[0].kill()
+        nodes[2].kill()
         source.write([b"weft"])
-        recording.expect(9, "WeftNodeDown", "WeftMemberDead", "WeftCommitsWait")
-        start(1)
-        wait_until("it goes on", lambda: not any(
-            node.info()["commits"]["obstacle"] for node in nodes[1:]))
+        recording.expect(9, "WeftNodeDown", "WeftMemberDead", "WeftNodeAlone", "WeftCommitsWait",
+                         "WeftCommitTrouble")
+        nodes = [start(1), nodes[1], start(3)]
+        agree(nodes, (1, 2, 3))
+        wait_until("commits resume", lambda: not any(
+            node.info()["commits"]["obstacle"] for node in nodes))
         recording.expect(2)
         recording.check()
 

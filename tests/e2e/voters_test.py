@@ -1,0 +1,198 @@
+"""The voters as an operator sees them: lost machines, `weft forget node`, and reported faults."""
+
+import contextlib
+import os
+import shutil
+import unittest
+
+from commit_files_test import Files, final_names, lines_in
+from http_test import ask, served
+from support.cluster import ClusterTest, agree, wait_until
+from support.programs import DONE, NO, Stories
+from support.voters import Voters, commits_of, trouble_of, voters_are
+
+USAGE = 2
+
+
+class VotersTest(ClusterTest, Stories, Voters):
+    def start_voters(self, **settings):
+        nodes = self.start_nodes(3, **settings)
+        self.commit_record(nodes[0], b"first", "--name", "first")
+        voters_are(nodes, 1, 2, 3)
+        return nodes
+
+    def forget(self, node, *args):
+        result = node.run("forget", "node", *args, timeout=60, text=True)
+        return result.returncode, result.stdout, result.stderr
+
+    def assert_refused(self, node, args, code, message):
+        actual, out, err = self.forget(node, *args)
+        self.assertEqual((actual, out), (code, ""), err)
+        self.assertIn(message, err)
+
+    def assert_reports(self, node, cause, message):
+        """The fault is in the health text, the metric and the log, and the node stays healthy."""
+        wait_until("the fault is logged", lambda: message in node.log())
+        health = node.run("health", text=True)
+        self.assertEqual(health.returncode, DONE)
+        self.assertRegex(health.stdout, f"^healthy: .*{message}")
+        self.assertIn(f'weft_commit_trouble{{cause="{cause}"}} 1\n',
+                      ask(node, "GET", "/metrics").text)
+
+    def assert_repaired(self, node, fault, repair):
+        wait_until("the repair is logged", lambda: repair in node.log())
+        self.assertEqual(trouble_of(node), "")
+        self.assertEqual((node.log().count(fault), node.log().count(repair)), (1, 1), node.log())
+        self.assertNotRegex(ask(node, "GET", "/metrics").text, r"weft_commit_trouble\{.*\} 1")
+
+
+class Forget(VotersTest):
+    def test_invalid_ids_and_running_nodes_are_rejected(self):
+        node = self.start_voters()[0]
+        for args, message in (((), "an argument is missing"),
+                              (("0",), '"0" is not a node id'),
+                              (("",), '"" is not a node id'),
+                              (("2", "beta"), '"beta" is not a node id'),
+                              ((str(2**64),), "is not a node id"),
+                              (("7", "7"), "node 7 is listed twice"),
+                              (tuple("456789"), "at most 5 nodes")):
+            self.assert_refused(node, args, USAGE, message)
+        for nodes in (None, [], "2", [2], ["0"], ["7", "7"], list("456789")):
+            self.assertEqual(node.call("forget_node", nodes=nodes)[0], USAGE, nodes)
+        for args in (("1",), ("2",), ("2", "--force")):
+            self.assert_refused(node, args, NO, f"node {args[0]} is running")
+        self.assertEqual(self.forget(node, "7", str(2**64 - 1), "--force"), (
+            DONE, f"nodes 7, {2**64 - 1} were not voters\nvoters: 1, 2, 3\n", ""))
+        self.assert_refused(self.cluster.node(4).start(), ("7",), NO, "has no node.data_dir")
+
+    def test_absent_voter_is_removed_and_repeating_changes_nothing(self):
+        nodes = self.start_voters()
+        history = commits_of(nodes[1])["history"]
+        nodes[2].kill()
+        agree(nodes[:2], (1, 2))
+        self.assertIn(f"history  {history}\n           voters   1, 2, 3 (absent)\n",
+                      nodes[1].run("info", text=True).stdout)
+        self.assertEqual(self.forget(nodes[1], "3"),
+                         (DONE, "removed node 3 from the voters\nvoters: 1\n", ""))
+        self.assertEqual(self.forget(nodes[1], "3", "--force"),
+                         (DONE, "node 3 was not a voter\nvoters: 1\n", ""))
+        self.assertEqual(commits_of(nodes[1])["history"], history)
+        wait_until("the change is logged", lambda: "the only voter is now node 1" in nodes[1].log())
+        nodes[1].kill()
+        self.commit_record(nodes[0], b"second")
+
+    def test_lost_majority_is_reported_and_recovered_by_force(self):
+        nodes = self.start_voters(**served(self.cluster))
+        survivor = nodes[2]
+        for node in nodes[:2]:
+            node.kill()
+            shutil.rmtree(self.data_dir(node.number))
+        fault = "cannot commit: waiting for a majority of the voters"
+        self.assert_reports(survivor, "majority", fault)
+        self.assertIn("run: weft forget node 1 2 --force", trouble_of(survivor))
+        self.assert_refused(survivor, ("1", "2"), NO, "add --force")
+        self.assert_refused(survivor, ("1", "--force"), NO, "node 2 is missing too")
+
+        code, out, err = self.forget(survivor, "1", "2", "--force")
+        self.assertEqual(code, DONE, err)
+        self.assertRegex(out, r"^removed nodes 1, 2 from the voters\n"
+                              r"recovered by force; commits resume after epoch \d+\nvoters: 3\n$")
+        self.assertIn("must return with an empty node.data_dir", err)
+        self.assertEqual(self.forget(survivor, "1", "2", "--force"),
+                         (DONE, "nodes 1, 2 were not voters\nvoters: 3\n", ""))
+        self.assert_repaired(survivor, fault, "enough nodes are present to commit again")
+        self.assertEqual(survivor.log().count("the cluster was recovered by force"), 1)
+
+        self.assertEqual(lines_in(self.commit_record(survivor, b"second")), [b"second"])
+        nodes = [self.start_node(1), self.start_node(2), survivor]
+        voters_are(nodes, 1, 2, 3)
+        self.assertEqual([row["name"] for row in commits_of(nodes[0])["names"]], ["first"])
+
+
+class Faults(VotersTest):
+    def test_full_data_dir_is_reported_until_there_is_room(self):
+        data_dir = self.data_dir(1)
+        os.mkdir(data_dir)
+        small_disk = ["unshare", "--map-root-user", "--mount", "sh", "-c",
+                      f'mount -t tmpfs -o size=256k,mode=700 none {data_dir} && exec "$@"', "sh"]
+        node = self.start_node(1, launcher=small_disk, **served(self.cluster))
+        self.commit_record(node, b"first")
+        files = self.path("files")
+        sink, source = self.recv(node, "--commit-to", files), self.source(node)
+        filler = f"/proc/{node.process.pid}/root{data_dir}/filler"
+
+        def is_failing():
+            """Each write of the node may free a page, so the disk is filled repeatedly."""
+            with contextlib.suppress(OSError), open(filler, "ab") as f:
+                f.write(bytes(256 << 10))
+            source.write([b"%d" % len(sent)])
+            sent.append(b"%d" % len(sent))
+            return "cannot store commit decisions" in node.log()
+
+        sent = []
+        wait_until("a write fails", is_failing)
+        fault = "cannot commit: this node cannot write to its node.data_dir"
+        self.assert_reports(node, "disk", fault)
+        os.unlink(filler)
+        source.stdin.close()
+        self.end_well(source, sink)
+        self.assertCountEqual(lines_in(files), sent)
+        self.assert_repaired(node, fault, "this node can write to its data directory again")
+
+    def test_second_history_is_reported_until_its_file_is_deleted(self):
+        kept = self.start_node(1, seeds=[], **served(self.cluster))
+        other = self.start_node(2, seeds=[])
+        for node in (kept, other):
+            self.commit_record(node, b"first")
+        history = commits_of(kept)["history"]
+        other.stop()
+        other.seeds = [kept.gossip_addr()]
+        other.start()
+        fault = "node 2 has another commit history"
+        self.assert_reports(kept, "history", fault)
+        other.stop()
+        os.unlink(os.path.join(self.data_dir(2), "commits"))
+        other.start()
+        voters_are([kept, other], 1)
+        self.commit_record(other, b"second")
+        self.assertEqual(commits_of(other)["history"], history)
+        self.assert_repaired(kept, fault, "no live node has another commit history")
+
+
+class OneVoter(VotersTest):
+    def test_only_voter_commits_alone_and_the_others_wait_for_it(self):
+        settings = {"checkpoint.voters_max": 1}
+        nodes = self.start_nodes(3, **settings)
+        self.commit_record(nodes[0], b"first")
+        voters_are(nodes, 1)
+        nodes[0].kill()
+        wait_until("the others wait",
+                   lambda: "waiting for node 1, the only voter" in trouble_of(nodes[1]))
+        voter = self.start_node(1, **settings)
+        self.commit_record(nodes[1], b"second")
+        voters_are([voter], 1)
+        for node in nodes[1:]:
+            node.kill()
+        self.assertEqual(lines_in(self.commit_record(voter, b"third")), [b"third"])
+        self.assertEqual(trouble_of(voter), "")
+
+
+class DefaultCluster(Files):
+    def test_commits_continue_when_the_machine_of_the_leader_vanishes(self):
+        sinks = [self.sink(2), self.sink(3)]
+        self.placed(2, 3)
+        flow = self.flow(2)
+        self.commits(self.dirs[2])
+        voters_are(self.nodes, 1, 2, 3)
+        self.nodes[0].freeze()  # Unlike a killed process, it closes no connection.
+        agree(self.nodes[1:], (2, 3))
+        self.commits(self.dirs[2], len(final_names(self.dirs[2])))
+        self.ends(flow, sinks)
+        self.check(flow, self.dirs[1:])
+        for node in self.nodes[1:]:
+            self.assertIn("the voters are now nodes 1, 2, 3", node.log())
+            self.assertNotIn("cannot commit", node.log())
+
+
+if __name__ == "__main__":
+    unittest.main()
