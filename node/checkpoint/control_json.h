@@ -38,7 +38,7 @@
  *   weft:sinks         {"lines":"4","words":"3"}       stage and sink number
  *   weft:commits       the same for committing sinks; published by nodes that commit
  *   weft:epochs        {"keeper":"1","epoch":"12","can_lead":true,"is_waiting":false,
- *                       "can_forget":true}
+ *                       "can_forget":true,"disk":"5843","history":"9021"}
  *   weft:place:STAGE   {"epoch":"0","sinks":[["1","1767225600000","3"]]}
  *                                       of each sink: node, generation, number
  *

@@ -1138,6 +1138,47 @@ FIXTURE_TEST(position_and_removal_of_a_name_are_optional)
     assert_int_equal(r.names[0].position.size, SHUFFLE_POSITION_MAX);
 }
 
+#define STATE_AND(fields)                                                      \
+    "{\"step\":\"state\",\"round\":\"0\",\"by\":\"0\",\"epoch\":\"8\","        \
+    "\"keeper\":\"1\",\"place\":{},\"cut_epoch\":\"0\",\"log\":\"\","          \
+    "\"accepted\":\"\"," fields "}"
+
+FIXTURE_TEST(state_carries_its_roster_and_disk_id)
+{
+    struct control_commit r = read_golden_commit(
+            *state, STATE_AND("\"history\":\"9021\",\"former\":\"17\","
+                              "\"roster_epoch\":\"6\","
+                              "\"voters\":{\"1\":\"5843\",\"3\":\"77\"},"
+                              "\"leaving\":{\"4\":\"12\"},\"disk\":\"5843\""));
+
+    assert_int_equal(r.history, 9021);
+    assert_int_equal(r.former, 17);
+    assert_int_equal(r.roster_epoch, 6);
+    assert_int_equal(r.voters_count, 2);
+    assert_int_equal(r.voters[1].id, 3);
+    assert_int_equal(r.voters[1].incarnation, 77);
+    assert_int_equal(r.leaving_count, 1);
+    assert_int_equal(r.leaving[0].incarnation, 12);
+    assert_int_equal(r.disk, 5843);
+}
+
+FIXTURE_TEST(invalid_roster_is_rejected)
+{
+    static const char *const invalid[] = {
+            STATE_AND("\"history\":\"9\""),
+            STATE_AND("\"voters\":{\"1\":\"5\"}"),
+            STATE_AND("\"history\":\"9\",\"voters\":{\"1\":\"0\"}"),
+            STATE_AND("\"history\":\"9\",\"voters\":{\"1\":\"5\",\"1\":\"5\"}"),
+            STATE_AND("\"history\":\"9\",\"voters\":{\"1\":\"5\",\"2\":\"5\","
+                      "\"3\":\"5\",\"4\":\"5\",\"5\":\"5\",\"6\":\"5\"}"),
+    };
+    struct control_commit r;
+
+    for (size_t i = 0; i < sizeof(invalid) / sizeof(invalid[0]); i++) {
+        assert_false(control_read_commit(*state, bytes_text(invalid[i]), &r));
+    }
+}
+
 FIXTURE_TEST(removal_epoch_of_a_state_is_optional)
 {
     assert_int_equal(
