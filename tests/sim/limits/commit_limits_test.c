@@ -12,15 +12,20 @@ enum {
 
 static const char no_room[] = "256 exactly-once stages";
 
-static struct world *begin(struct recvs *all)
+static struct world *begin_with(struct recvs *all, size_t nodes)
 {
-    const struct world_options options = with_disks(NODES, 1);
+    const struct world_options options = with_disks(nodes, 1);
     struct world *w = world_open(&options);
 
     recvs_open(all, w);
     assert_true(world_within(w, world_agrees, 0, 10000));
     world_run(w, 2000); /* new nodes wait before they take part in epochs */
     return w;
+}
+
+static struct world *begin(struct recvs *all)
+{
+    return begin_with(all, NODES);
 }
 
 static void end(struct recvs *all)
@@ -175,7 +180,8 @@ TEST(more_hung_sinks_than_a_record_lists_do_not_stop_another_stage)
 TEST(more_sinks_on_failing_disks_than_a_record_lists_do_not_stop_another_stage)
 {
     struct recvs all;
-    struct world *w = begin(&all);
+    struct world *w =
+            begin_with(&all, 5); /* so that a majority of the disks works */
 
     (void)world_recv(w, 1, "orders");
     expect_commit(w, "orders");
