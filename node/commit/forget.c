@@ -152,6 +152,9 @@ int commit_forget_continue(struct commit *c, uint64_t now_ms,
     *is_done = has_quorum && !has_voter && commit_roster_is_confirmed(c);
     if (code == 0 && (has_voter || may_force)) {
         commit_want_record(c, now_ms, &want);
+    } else if (code == 0 && !commit_roster_is_confirmed(c)) {
+        /* This node may have missed the epoch that confirms the new roster. */
+        commit_want_outcome(c, now_ms, c->roster.epoch + 1);
     }
     return code;
 }
