@@ -90,23 +90,42 @@ void commit_trouble_explain_quorum(const struct commit *c, struct error *why)
     }
 }
 
-static uint64_t find_foreign(const struct commit *c)
+static const struct shuffle_member *find_foreign(const struct commit *c)
 {
     for (size_t i = 0; i < c->members->count; i++) {
         const struct shuffle_member_entry *entry = &c->members->items[i];
 
         if (entry->is_member && entry->facts.live &&
                 commit_history_is_foreign(c, &entry->facts)) {
-            return entry->facts.id;
+            return &entry->facts;
         }
     }
-    return 0;
+    return NULL;
+}
+
+static void explain_foreign(const struct commit *c,
+        const struct shuffle_member *foreign, struct error *why)
+{
+    if (foreign->epochs.history == c->roster.former) {
+        (void)error_set(why, 0,
+                "node %" PRIu64 " still has the commit history that a forced "
+                "recovery has replaced; if that lasts, stop it, delete the "
+                "file commits in its node.data_dir, and start it again",
+                foreign->id);
+    } else {
+        (void)error_set(why, 0,
+                "node %" PRIu64 " has another commit history, so it and this "
+                "node commit separately; stop the nodes of the history that "
+                "you can give up, delete the file commits in their "
+                "node.data_dir, and start them again",
+                foreign->id);
+    }
 }
 
 enum commit_trouble commit_find_trouble(
         const struct commit *c, struct error *why)
 {
-    uint64_t foreign = find_foreign(c);
+    const struct shuffle_member *foreign = find_foreign(c);
     bool is_needed = commit_log_head(&c->log) > 0 || c->waiting.count > 0 ||
                      commit_history_holder(c) != 0;
 
@@ -119,13 +138,8 @@ enum commit_trouble commit_find_trouble(
     if (!commit_self(c)->active || !is_needed) {
         return COMMIT_TROUBLE_NONE;
     }
-    if (foreign != 0) {
-        (void)error_set(why, 0,
-                "node %" PRIu64 " has another commit history, so it and this "
-                "node commit separately; stop the nodes of the history that "
-                "you can give up, delete the file commits in their "
-                "node.data_dir, and start them again",
-                foreign);
+    if (foreign != NULL) {
+        explain_foreign(c, foreign, why);
         return COMMIT_TROUBLE_HISTORY;
     }
     if (!commit_quorum_is_possible(c)) {
