@@ -37,7 +37,7 @@ metadata:
     app.kubernetes.io/name: weft
 spec:
   serviceName: weft
-  replicas: 3
+  replicas: 3 # keep WEFT_CHECKPOINT_EXPECT equal to this
   podManagementPolicy: Parallel
   selector:
     matchLabels: *labels
@@ -67,6 +67,7 @@ spec:
           imagePullPolicy: IfNotPresent
           env:
             - {name: WEFT_CLUSTER_SEED, value: "weft:7741"}
+            - {name: WEFT_CHECKPOINT_EXPECT, value: "3"}
             - {name: WEFT_GOSSIP_BIND, value: "[::]:7741"}
             - {name: WEFT_SHUFFLE_BIND, value: "[::]:7742"}
             - {name: WEFT_ADMIN_BIND, value: "[::]:7743"}

@@ -15,6 +15,7 @@ x-node: &node
 x-settings: &settings
   WEFT_CLUSTER_NAME: demo
   WEFT_CLUSTER_SEED: a:7741 b:7741 c:7741
+  WEFT_CHECKPOINT_EXPECT: "3" # the number of nodes below
   WEFT_GOSSIP_BIND: 0.0.0.0:7741
   WEFT_SHUFFLE_BIND: 0.0.0.0:7742
   WEFT_SECURITY_KEY_FILE: /run/secrets/weft.key
