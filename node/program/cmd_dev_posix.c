@@ -343,7 +343,8 @@ static void report_exit(const struct dev *d, unsigned node, const char *how)
     (void)printf("Node %u %s. To start it again: weft run -c %s\n", node, how,
             quoted_file(d, node, ".ini", word));
     if (count_running(d) < majority && d->cluster.nodes_count > 1) {
-        (void)printf("Commits wait until %u of the %u nodes are running.\n",
+        (void)printf("Checkpoints need %u of the %u nodes. Commits may be "
+                     "waiting too, which weft health shows.\n",
                 majority, d->cluster.nodes_count);
     }
 }

@@ -8,8 +8,8 @@
  * Node 1 listens on the user's default socket, and node I on that path with ".I"
  * appended. The sockets are not in DIR, because their paths are limited to 107 bytes.
  *
- * The number of nodes is fixed when DIR is created. Commits are stored by a majority of
- * the nodes, and a majority of another number of nodes might know none of them. */
+ * The number of nodes is fixed when DIR is created, because a smaller cluster might lack the
+ * majority of the stored voters. */
 #pragma once
 
 #include <limits.h>
