@@ -276,7 +276,7 @@ add_test(NAME docs COMMAND Python3::Interpreter -B
 
 # The commands on the introductory pages must print what those pages show.
 if(TARGET weft)
-    foreach(page README.md docs/tutorial.md docs/recipes.md)
+    foreach(page README.md docs/tutorial.md docs/recipes.md docs/procedures.md)
         get_filename_component(name ${page} NAME_WE)
         string(TOLOWER docs_${name} name)
         add_test(NAME ${name} COMMAND ${python} -B ${CMAKE_CURRENT_SOURCE_DIR}/docs/commands_test.py
