@@ -1,62 +1,246 @@
-"""Committed files while a cluster is upgraded from 0.2, node by node."""
+"""Exactly-once commits across upgrades from the released versions, and across rollbacks."""
 
+import os
+import subprocess
 import unittest
 
-from commit_files_test import Files, final_names
-from support.cluster import agree
-from support.released import SECOND, has_commit, released_weft
+from commit_files_test import Files, final_names, lines_in
+from support import ROOT
+from support.cluster import WEFT, ClusterTest, agree, wait_until
+from support.programs import DONE, NO, Stories, joined, words
+from support.released import FIRST, SECOND, THIRD, has_commit, released_weft
+from support.voters import Voters, commits_of, trouble_of, voters_are
+
+EXPECT = {"checkpoint.expect": 3}
+needs_releases = unittest.skipUnless(has_commit(THIRD), "this checkout has no history")
 
 
-@unittest.skipUnless(has_commit(SECOND), "this checkout has no history")
-class Upgrade(Files):
-    """Nodes of 0.2 and of this version decide epochs together, whichever leads, and each
-    opens the `data_dir` of the other."""
+@needs_releases
+class RollingUpgrade(Files):
+    """Old and new nodes decide epochs together, whichever leads. Until the last node is upgraded,
+    each version opens the `data_dir` of the other."""
+
+    release = THIRD
 
     def setUp(self):
-        self.settings = {**self.settings, "weft": released_weft(SECOND)}
+        self.common = self.settings
+        self.settings = {**self.common, "weft": released_weft(self.release)}
         super().setUp()
 
-    def replace(self, number, **settings):
+    def replace(self, number, weft):
         old = self.nodes[number - 1]
-        settings = {**Files.settings, "node.data_dir": old.settings["node.data_dir"], **settings}
-        old.stop()
-        node = self.cluster.node(number, **settings)
-        node.seeds = self.cluster.seeds()
-        self.nodes[number - 1] = node.start()
+        settings = {**self.common, "node.data_dir": old.settings["node.data_dir"], "weft": weft}
+        self.assertEqual(old.stop(), DONE)
+        self.nodes[number - 1] = self.cluster.node(number, **settings).start()
         agree(self.nodes, (1, 2, 3))
 
-    def next_epochs(self, *numbers):
-        for directory in (self.dirs[number - 1] for number in numbers):
-            self.commits(directory, len(final_names(directory)))
+    def replace_under_load(self, source, replacements):
+        """Replaces nodes that have sinks, while a source on the third node keeps sending."""
+        sinks = {number: self.sink(number) for number in (1, 2, 3) if number != source}
+        dirs = [self.dirs[number - 1] for number in sinks]
+        self.placed(*sinks)
+        flow = self.flow(source)
+        self.next_epochs(dirs)
+        for number, weft in replacements:
+            self.replace(number, weft)
+            sinks[number].wait()
+            sinks[number] = self.sink(number)
+            self.next_epochs(dirs)
+        self.ends(flow, sinks.values())
+        self.check(flow, dirs)
 
-    def test_nodes_are_replaced_while_records_flow(self):
-        sinks = [self.sink(2), self.sink(3)]
-        self.placed(2, 3)
-        flow = self.flow(1)
-        self.commits(self.dirs[1])
-        for number in (2, 3):
-            self.replace(number)
-            sinks[number - 2].wait()
-            sinks[number - 2] = self.sink(number)
-            self.next_epochs(2, 3)
-        self.ends(flow, sinks)
-        self.check(flow, self.dirs[1:])
+    def next_epochs(self, dirs):
+        counts = [len(final_names(path)) if os.path.isdir(path) else 0 for path in dirs]
+        for directory, count in zip(dirs, counts):
+            self.commits(directory, count)
 
-        sinks = [self.sink(1), self.sink(3)]
-        self.placed(1, 3)
-        flow = self.flow(2)
-        self.commits(self.dirs[0])
-        for settings in ({}, {"weft": released_weft(SECOND)}, {}):  # and back again
-            self.replace(1, **settings)
-            sinks[0].wait()
-            sinks[0] = self.sink(1)
-            self.next_epochs(1, 3)
-        self.ends(flow, sinks)
-        self.check(flow, self.dirs)
+    def test_no_record_is_lost_or_doubled_and_the_cluster_ends_with_voters(self):
+        old = released_weft(self.release)
+        self.replace_under_load(3, [(2, WEFT), (1, WEFT), (1, old)])
+        self.assertIn("voters   none yet: node 1 runs an older version of Weft; upgrade it",
+                      self.nodes[1].run("info", text=True).stdout)
+        self.replace_under_load(2, [(3, WEFT), (1, WEFT)])
+        voters_are(self.nodes, 1, 2, 3)
 
 
-class UpgradeWithMajority(Upgrade):
-    settings = {**Files.settings, "checkpoint.expect": 3}
+class RollingUpgradeWithExpect(RollingUpgrade):
+    settings = {**Files.settings, **EXPECT}
+
+
+class RollingUpgradeFromSecond(RollingUpgrade):
+    release = SECOND
+
+
+class RollingUpgradeFromSecondWithExpect(RollingUpgradeWithExpect):
+    release = SECOND
+
+
+@needs_releases
+class Releases(ClusterTest, Stories, Voters):
+    """Jobs that write to one directory on node 2, whichever version runs there."""
+
+    settings = {}
+
+    def setUp(self):
+        super().setUp()
+        self.files = self.path("files")
+
+    def start_all(self, weft, order=(1, 2, 3)):
+        nodes = {n: self.start_node(n, weft=weft, **self.settings) for n in order}
+        agree(nodes.values(), order)
+        return [nodes[number] for number in sorted(nodes)]
+
+    def kill(self, nodes):
+        for node in nodes:
+            node.kill()
+
+    def run_job(self, node, lines, *args):
+        sink = self.recv(node, "--commit-to", self.files)
+        self.sinks_on(node, [node], key="weft:commits")
+        result = self.send(node, joined(lines), *args)
+        self.assertEqual(result.returncode, DONE, result.stderr)
+        self.end_well(sink)
+
+    def force(self, node):
+        """Runs the command that the node's health advises."""
+        advice = trouble_of(node).partition("run: weft ")[2]
+        return node.run(*advice.split(), timeout=60, text=True)
+
+
+class StoredState(Releases):
+    """All nodes of a release are killed, and this version starts on their data directories."""
+
+    def test_state_of_the_first_release_keeps_its_checkpoint_epochs(self):
+        nodes = self.start_all(released_weft(FIRST))
+        wait_until("a checkpoint commits", lambda: nodes[0].call("barrier")[0] == DONE)
+        epoch = int(nodes[0].info()["checkpoint"]["epoch"])
+        self.kill(nodes)
+        nodes = self.start_all(WEFT)
+        self.run_job(nodes[1], words(10))
+        voters_are(nodes, 1, 2, 3)
+        self.assertCountEqual(lines_in(self.files), words(10))
+        self.assertGreater(int(nodes[0].json("barrier")["epoch"]), epoch)
+
+    def upgrade_after_job(self, release, *args):
+        nodes = self.start_all(released_weft(release))
+        self.run_job(nodes[1], words(10), *args)
+        epoch = int(commits_of(nodes[1])["epoch"])
+        self.kill(nodes)
+        nodes = self.start_all(WEFT)
+        voters_are(nodes, 1, 2, 3)
+        self.assertGreater(int(commits_of(nodes[1])["epoch"]), epoch)
+        return nodes
+
+    def test_state_of_the_second_release_keeps_its_epochs(self):
+        nodes = self.upgrade_after_job(SECOND)
+        self.run_job(nodes[1], words(20)[10:])
+        self.assertCountEqual(lines_in(self.files), words(20))
+
+    def test_state_of_the_third_release_keeps_its_named_sources(self):
+        nodes = self.upgrade_after_job(THIRD, "--name", "import")
+        self.run_job(nodes[1], words(20), "--name", "import")
+        self.assertCountEqual(lines_in(self.files), words(20))
+
+
+class StoredStateWithExpect(StoredState):
+    settings = EXPECT
+
+
+class Rollback(Releases):
+    """The procedure "Roll back an upgrade" of docs/procedures.md."""
+
+    def move_unfinished_files(self):
+        with open(os.path.join(ROOT, "docs", "procedures.md"), encoding="utf-8") as page:
+            (command,) = (line for line in page if line.lstrip().startswith("find DIR "))
+        subprocess.run(command.replace("DIR", self.files), shell=True, check=True)
+
+    def roll_back(self, nodes, release):
+        for node in nodes[:2]:
+            self.assertEqual(node.run("leave").returncode, DONE)
+        voters_are(nodes[2:], 3)
+        self.assertEqual(nodes[2].run("leave").returncode, DONE)
+        self.move_unfinished_files()
+        return self.start_all(released_weft(release), order=(3, 2, 1))
+
+    def test_old_releases_commit_after_a_rollback_and_can_be_upgraded_again(self):
+        lines = words(40)
+        for release, first in ((THIRD, 0), (SECOND, 20)):
+            nodes = self.start_all(WEFT)
+            self.run_job(nodes[1], lines[first:first + 10])
+            voters_are(nodes, 1, 2, 3)
+            nodes = self.roll_back(nodes, release)
+            self.run_job(nodes[1], lines[first + 10:first + 20])
+            self.kill(nodes)
+        self.assertCountEqual(lines_in(self.files), lines)
+
+
+class RollbackWithExpect(Rollback):
+    settings = EXPECT
+
+
+class Obstacles(Releases):
+    def test_old_leader_that_returns_after_the_switch_decides_nothing(self):
+        nodes = self.start_all(WEFT)
+        self.run_job(nodes[1], words(10))
+        voters_are(nodes, 1, 2, 3)
+        self.kill(nodes)
+        for release in (SECOND, THIRD):
+            old = self.start_node(1, weft=released_weft(release))
+            epoch = commits_of(old)["epoch"]
+            files = self.path(f"files-{release}")
+            programs = [self.recv(old, "--commit-to", files), self.source(old)]
+            programs[1].write([b"never"])
+            wait_until("it waits for the reserved id",
+                       lambda old=old: str(2**64 - 1) in commits_of(old)["obstacle"])
+            self.assertEqual((commits_of(old)["epoch"], final_names(files)), (epoch, []))
+            old.kill()
+        nodes = self.start_all(WEFT)
+        self.run_job(nodes[1], words(20)[10:])
+        voters_are(nodes, 1, 2, 3)
+        self.assertCountEqual(lines_in(self.files), words(20))
+
+    def test_rollback_without_the_procedure_is_recovered_by_force(self):
+        nodes = self.start_all(WEFT)
+        self.run_job(nodes[1], words(10))
+        voters_are(nodes, 1, 2, 3)
+        self.kill(nodes)
+        nodes = self.start_all(released_weft(THIRD))
+        self.recv(nodes[1], "--commit-to", self.path("never"))
+        self.source(nodes[1]).write([b"never"])
+        wait_until("the old nodes have stored their state without the voters", lambda: all(
+            '"voters"' not in self.stored_state(node) for node in nodes))
+        self.kill(nodes)
+        nodes = self.start_all(WEFT)
+        wait_until("the fault is reported", lambda: "has dropped" in trouble_of(nodes[0]))
+        result = self.force(nodes[0])
+        self.assertEqual(result.returncode, DONE, result.stderr)
+        self.run_job(nodes[1], words(20)[10:])
+        voters_are(nodes, 1, 2, 3)
+        self.assertCountEqual(lines_in(self.files), words(20))
+
+    def stored_state(self, node):
+        path = os.path.join(self.data_dir(node.number), "commits")
+        with open(path, encoding="utf-8", errors="replace") as f:
+            return f.read()
+
+    def test_lost_leader_of_an_old_cluster_is_given_up_once_the_others_are_upgraded(self):
+        nodes = self.start_all(released_weft(THIRD))
+        self.recv(nodes[1], "--commit-to", self.files, "--follow")
+        self.sinks_on(nodes[1], [nodes[1]], key="weft:commits")
+        self.assertEqual(self.send(nodes[1], joined(words(10))).returncode, DONE)
+        self.kill(nodes[:2])
+        new = self.start_node(2)
+        agree([new, nodes[2]], (2, 3))
+        wait_until("the fault is reported",
+                   lambda: "node 1, which knows the latest commits" in trouble_of(new))
+        result = self.force(new)
+        self.assertEqual(result.returncode, NO)
+        self.assertIn("node 3 runs a version of Weft that cannot take part", result.stderr)
+        nodes[2].kill()
+        agree([new, self.start_node(3)], (2, 3))
+        result = self.force(new)
+        self.assertEqual(result.returncode, DONE, result.stderr)
+        self.assertEqual(lines_in(self.commit_record(new, b"second")), [b"second"])
 
 
 if __name__ == "__main__":
