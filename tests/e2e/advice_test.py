@@ -108,6 +108,17 @@ ELSEWHERE = (
     "restart them with --commit-to",  # messages_test.py
     "stop it first, or if it has exited",  # name_table_test.py
     "lost its commit history; start again with a new directory",  # batches_test.py
+    "is running; stop it first. A node that is stopped",  # voters_test.py
+    "or add --force if they are lost for good",  # voters_test.py
+    "or add it to the command if it is lost for good",  # voters_test.py
+    "the only voter; start it with its data",  # voters_test.py
+    "start more, or if their data is lost, run: weft forget node",  # voters_test.py
+    "delete the file commits in their node.data_dir",  # voters_test.py
+    "if that lasts, stop it, delete the file commits",  # voters_test.py
+    "cannot take part in a recovery; upgrade or stop it first",  # commit_upgrade_test.py
+    "runs an older version of Weft; upgrade it",  # commit_upgrade_test.py
+    "which knows the latest commits; start it with its data",  # commit_upgrade_test.py
+    "has dropped; start them, or if they are lost",  # commit_upgrade_test.py
     "stop the sinks of another stage",  # commit_limits_test.c
     "for the local socket: %s; set node.socket",  # as Starts.test_a_taken_path
 )

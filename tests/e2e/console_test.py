@@ -7,11 +7,12 @@ from support.browser import Browser
 from support.cluster import ClusterTest, agree, wait_until
 from support.nginx import Nginx
 from support.programs import Stories
+from support.voters import Voters, voters_are
 
 SCREENSHOTS = os.environ.get("SCREENSHOTS")  # a folder, to look at them
 
 
-class Console(ClusterTest, Stories):
+class Console(ClusterTest, Stories, Voters):
     def browse(self, port, path="/", **how):
         browser = Browser(**how)
         self.addCleanup(browser.close)
@@ -61,6 +62,17 @@ class Console(ClusterTest, Stories):
             node.kill()
         page.wait_for("node 3 (n3) is active alone: lost contact with node 1 (n1), node 2 (n2)",
                       "#verdict")
+
+    def test_verdict_is_red_when_all_nodes_are_live_but_cannot_commit(self):
+        nodes = self.start_nodes(2, **{"admin.bind": "127.0.0.1:0"})
+        self.commit_record(nodes[1], b"weft")
+        voters_are(nodes, 1)
+        nodes[0].kill()
+        os.unlink(os.path.join(self.data_dir(1), "commits"))
+        agree([self.start_node(1), nodes[1]], (1, 2))
+        page = self.browse(port_of(nodes[1]))
+        page.wait_for("cannot commit: waiting for node 1, the only voter", "#verdict")
+        self.assertEqual(page.run("return document.getElementById('verdict').className"), "bad")
 
     def test_token_is_asked_for_if_there_is_one(self):
         node = self.cluster.node(1, **served(self.cluster)).start()

@@ -108,6 +108,25 @@ class Forget(VotersTest):
         voters_are(nodes, 1, 2, 3)
         self.assertEqual([row["name"] for row in commits_of(nodes[0])["names"]], ["first"])
 
+    def test_forgotten_node_with_later_commits_is_reported_until_it_returns_empty(self):
+        voter, other = self.start_nodes(2)
+        self.commit_record(other, b"first")
+        voters_are([voter, other], 1)
+        other.kill()
+        self.commit_record(voter, b"lost")
+        voter.kill()
+        other = self.start_node(2)
+        wait_until("it waits", lambda: "the only voter" in trouble_of(other))
+        self.assertEqual(self.forget(other, "1", "--force")[0], DONE)
+        self.commit_record(other, b"second")
+        returned = self.start_node(1)
+        wait_until("the fault is reported",
+                   lambda: "node 1 still has the commit history" in trouble_of(other))
+        returned.stop()
+        os.unlink(os.path.join(self.data_dir(1), "commits"))
+        voters_are([returned.start(), other], 2)
+        wait_until("the fault has ended", lambda: not trouble_of(other))
+
 
 class Faults(VotersTest):
     def test_full_data_dir_is_reported_until_there_is_room(self):
