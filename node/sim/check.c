@@ -30,7 +30,8 @@
  *
  * This file has 1 to 4, 8, 12 and 14 (datagrams: network.c); check_checkpoints.c has 5 to 7
  * and 9; check_gossip.c has 10 and 11; check_owners.c has 15. Scenarios have no committing
- * stages: 13 is in tests/sim/commits/check.c.
+ * stages: 13 is in tests/sim/commits/check.c, and agreement.h beside it lists the invariants of the
+ * voters.
  *
  * Above WORLD_SMALL_NODES nodes, 1 is checked once per gossip interval and node. Checks
  * 10 and 11 use tables of fixed size: an evicted entry can hide a violation, but never

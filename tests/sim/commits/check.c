@@ -33,7 +33,8 @@ void world_check_decision(struct world *w, uint64_t node, uint64_t epoch,
 
         if ((is_same && f->code != code) ||
                 (!is_same && f->epoch == epoch && f->code == code &&
-                        code == SHUFFLE_OUTCOME_COMMITTED)) {
+                        code == SHUFFLE_OUTCOME_COMMITTED &&
+                        !all->agreement.allows_histories)) {
             world_fail(w, node,
                     "has epoch %" PRIu64 " with cut %" PRIx64
                     " as %s; before, cut %" PRIx64 " was %s",
@@ -73,7 +74,7 @@ static bool are_same_names(
     return a->count == b->count;
 }
 
-/* Nodes at the same epoch hold identical tables of source names. */
+/* Nodes at the same epoch of a history hold identical tables of source names. */
 static void check_names(struct world *w, const struct world_node *n)
 {
     const struct commit *own = &n->core.commit;
@@ -82,6 +83,7 @@ static void check_names(struct world *w, const struct world_node *n)
         const struct node *other = world_node(w, i);
 
         if (other != NULL &&
+                other->commit.roster.history == own->roster.history &&
                 commit_log_head(&other->commit.log) ==
                         commit_log_head(&own->log) &&
                 !are_same_names(&own->names, &other->commit.names)) {

@@ -58,8 +58,7 @@ void progress_print(const struct progress *p)
         if (n == NULL) {
             continue;
         }
-        (void)fprintf(w->options.out, "node %" PRIu64 ": epoch %" PRIu64 "\n",
-                i, commit_log_head(&n->commit.log));
+        (void)fprintf(w->options.out, "node %" PRIu64 " reports:\n", i);
         for (size_t k = 0; k < n->commit.waiting.count; k++) {
             const struct shuffle_wait *wait = &n->commit.waiting.items[k];
 
@@ -68,5 +67,5 @@ void progress_print(const struct progress *p)
                     (int)wait->text.size, (const char *)wait->text.data);
         }
     }
-    world_print_nodes(w);
+    agreement_print(w);
 }

@@ -451,8 +451,9 @@ void world_recv_hang(struct world *w, struct world_recv *r, bool hangs)
 
 static void on_core(void *owner, uint64_t node)
 {
-    const struct recvs *all = owner;
+    struct recvs *all = owner;
 
+    agreement_check_node(&all->agreement, all->w, all->w->nodes[node]);
     world_check_log(all->w, all->w->nodes[node]);
 }
 
@@ -460,6 +461,9 @@ static void on_node_end(void *owner, uint64_t node, enum world_fault why)
 {
     const struct recvs *all = owner;
 
+    if (why == WORLD_STOP) {
+        agreement_check_departure(&all->agreement, all->w, node);
+    }
     for (size_t i = 0; why == WORLD_LOSE && i < all->count; i++) {
         struct world_recv *r = all->items[i];
 
@@ -474,6 +478,7 @@ void recvs_open(struct recvs *all, struct world *w)
 {
     assert(w->options.owner == NULL && w->options.nodes <= WORLD_SMALL_NODES);
     *all = (struct recvs){.w = w};
+    agreement_init(&all->agreement);
     w->options.owner = all;
     w->options.hook = on_core;
     w->options.ended = on_node_end;
@@ -487,4 +492,5 @@ void recvs_close(struct recvs *all)
     }
     free(all->items);
     free(all->decisions);
+    agreement_close(&all->agreement);
 }

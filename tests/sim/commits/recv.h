@@ -20,9 +20,10 @@
  *   world_free(w);
  *   recvs_close(&all);
  *
- * The files and the decided epochs are checked all the time: tests/sim/commits/check.c. */
+ * The files and the decided epochs are checked all the time, by check.c and agreement.c. */
 #pragma once
 
+#include "tests/sim/commits/agreement.h"
 #include "tests/sim/commits/directory.h"
 
 struct world_recv {
@@ -69,6 +70,7 @@ struct recvs {
     size_t decisions_count;
     /* The latest decided epoch that was checked, by node. */
     uint64_t heads[WORLD_SMALL_NODES + 1];
+    struct agreement agreement;
 };
 
 /* Sets the callbacks of the world, which must have none. */
