@@ -66,7 +66,7 @@ file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*_te
 weft_tests(sim_tests FOLDER sim COST 4000 SOURCES ${sources}
     LIBRARIES weft_sim_adaptors weft_clients)
 set(commits sim/commits/agreement.c sim/commits/check.c sim/commits/commits.c
-    sim/commits/directory.c sim/commits/progress.c sim/commits/recv.c)
+    sim/commits/directory.c sim/commits/operator.c sim/commits/progress.c sim/commits/recv.c)
 target_sources(sim_tests PRIVATE ${commits})
 
 # The stories once more, with encrypted traffic.

@@ -22,6 +22,8 @@ struct trouble {
     uint64_t restart_ms[WORLD_SMALL_NODES + 1];
     uint64_t rejoin_ms[WORLD_SMALL_NODES + 1];
     uint64_t mend_ms[WORLD_SMALL_NODES + 1]; /* of its disk */
+    /* Nodes that are not part of the cluster for now. Only trouble_restart_all starts them. */
+    bool is_away[WORLD_SMALL_NODES + 1];
 };
 
 static inline struct trouble trouble_of(struct world *w, bool keeps_data)
@@ -202,7 +204,7 @@ static inline bool trouble_is_over(struct trouble *t, uint64_t *end_ms)
 static inline void trouble_end_some(struct trouble *t)
 {
     for (uint64_t id = 1; id <= t->nodes; id++) {
-        if (world_node(t->w, id) == NULL &&
+        if (world_node(t->w, id) == NULL && !t->is_away[id] &&
                 trouble_is_over(t, &t->restart_ms[id])) {
             world_restart(
                     t->w, id, t->keeps_data || prng_below(t->chance, 3) != 0);
@@ -227,6 +229,7 @@ static inline void trouble_end_some(struct trouble *t)
 static inline void trouble_restart_all(struct trouble *t)
 {
     for (uint64_t id = 1; id <= t->nodes; id++) {
+        t->is_away[id] = false;
         if (world_node(t->w, id) == NULL) {
             world_restart(t->w, id, true);
         }

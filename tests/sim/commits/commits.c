@@ -12,6 +12,8 @@ enum {
     LAST_RECORDS = 100,
     EARLY = 100, /* one of so many looks finds a named source running, and starts another */
     ENDING_MS = 120000,
+    IDLE_MS = 30000, /* between two records of a silent source */
+    RESUME_MS = 30000, /* for the programs that have survived the faults */
 
     PEER_TIMEOUT_MS = 4000,
     CALM_MS = 8000, /* until connections and placements have recovered */
@@ -24,6 +26,16 @@ enum {
 static uint64_t below(struct commits *c, uint64_t bound)
 {
     return prng_below(c->trouble.chance, bound);
+}
+
+static uint64_t any_running_node(struct commits *c)
+{
+    uint64_t node;
+
+    do {
+        node = trouble_any_node(&c->trouble);
+    } while (world_is_down(c->w, node));
+    return node;
 }
 
 /* --- settings -------------------------------------------------------------------- */
@@ -103,7 +115,7 @@ static void start_recvs(struct commits *c, const struct commits_stage *stage)
 {
     for (uint64_t node = 1; node <= c->trouble.nodes; node++) {
         for (size_t place = 0; place < stage->places[node]; place++) {
-            if (stage->has_sink[node] && world_node(c->w, node) != NULL &&
+            if (stage->has_sink[node] && operator_may_use(c->w, node) &&
                     !is_running(c, stage, node, place)) {
                 (void)world_recv_beside(c->w, node, stage->name, place);
             }
@@ -172,7 +184,7 @@ static void start_import(struct commits *c, struct commits_stage *stage)
 
     options.node = trouble_any_node(&c->trouble);
     if (is_import_done(c, stage) || (runs && below(c, EARLY) > 0) ||
-            world_node(c->w, options.node) == NULL) {
+            !operator_may_use(c->w, options.node)) {
         return;
     }
     stage->imports = world_source(c->w, &options) + 1;
@@ -192,7 +204,7 @@ static void start_programs(struct commits *c, struct commits_stage *stage)
                            ? 1
                            : 0;
     }
-    if (running < stage->sources && world_node(c->w, node) != NULL) {
+    if (running < stage->sources && operator_may_use(c->w, node)) {
         (void)start_source(
                 c, stage, node, below(c, 4) == 0 ? 1 + below(c, 4000) : 0);
     }
@@ -213,7 +225,8 @@ bool commits_have_begun(struct world *w, uint64_t unused)
     for (uint64_t i = 1; i <= w->options.nodes; i++) {
         const struct commit *c = &w->nodes[i]->core.commit;
 
-        if (commit_log_head(&c->log) == 0 || c->has_changed || c->is_storing) {
+        if (w->nodes[i]->is_up && (commit_log_head(&c->log) == 0 ||
+                                          c->has_changed || c->is_storing)) {
             return false;
         }
     }
@@ -223,7 +236,7 @@ bool commits_have_begun(struct world *w, uint64_t unused)
 static void expect(struct commits *c, world_condition *holds, const char *what)
 {
     if (!world_within(c->w, holds, 0, ENDING_MS)) {
-        world_print_nodes(c->w);
+        agreement_print(c->w);
         world_fail(c->w, 0, "not within %d s: %s", ENDING_MS / 1000, what);
     }
 }
@@ -268,6 +281,10 @@ void commits_begin(struct commits *c, struct world *w)
         c->stages[i] = any_stage(c, names[i]);
     }
     expect(c, world_agrees, "the nodes agree on their members");
+    for (uint64_t node = 1; node <= c->trouble.nodes; node++) {
+        c->trouble.is_away[node] = world_is_down(w, node);
+    }
+    c->stages[0].has_sink[any_running_node(c)] = true;
     start_all_programs(c);
     expect(c, commits_have_begun, "the first epoch is decided");
 }
@@ -316,6 +333,18 @@ static void disturb_source(struct commits *c)
     }
 }
 
+/* The sources of a stage stay attached but fall silent, so its sinks are idle. */
+static void idle_stage(struct commits *c)
+{
+    const struct commits_stage *stage = &c->stages[below(c, c->stages_count)];
+
+    for (size_t i = 0; i < world_programs(c->w); i++) {
+        if (is_source_of(c->w, i, stage)) {
+            world_set_pace(c->w, i, (uint64_t)IDLE_MS * 1000);
+        }
+    }
+}
+
 /* In some clusters faults hardly ever overlap. */
 void commits_run(struct commits *c, uint64_t ms)
 {
@@ -324,15 +353,22 @@ void commits_run(struct commits *c, uint64_t ms)
 
     while (world_now_ms(c->w) < end_ms) {
         start_all_programs(c);
-        switch (below(c, 4)) {
+        if (below(c, 30) == 0) {
+            idle_stage(c);
+        }
+        switch (below(c, c->changes_members ? 7 : 4)) {
         case 0:
             disturb_recv(c);
             break;
         case 1:
             disturb_source(c);
             break;
-        default:
+        case 2:
+        case 3:
             trouble_begin(&c->trouble);
+            break;
+        default:
+            operator_change(&c->trouble);
             break;
         }
         world_run(c->w, 1 + below(c, pace_ms));
@@ -462,6 +498,114 @@ void commits_calm(struct commits *c)
     c->w->options.store_fails = store_fails;
 }
 
+/* --- resuming -------------------------------------------------------------------- */
+
+/* A named source sends the rest of its records at once; any other source ends its input here. */
+static void finish_input(struct commits *c, size_t source)
+{
+    world_set_pace(c->w, source, 0);
+    if (world_program(c->w, source)->name[0] == '\0') {
+        world_end_source(c->w, source);
+    }
+}
+
+static bool has_any_recv(const struct commits *c, const char *stage)
+{
+    for (size_t i = 0; i < c->all.count; i++) {
+        if (c->all.items[i]->is_running &&
+                strcmp(c->all.items[i]->stage, stage) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static size_t count_recvs(const struct commits *c)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < c->all.count; i++) {
+        count += c->all.items[i]->is_running ? 1 : 0;
+    }
+    return count;
+}
+
+/* These are the reasons for which a source may fail although its node has kept running. The cluster
+ * has continued without that node, or the node is short of memory. */
+static bool is_excused(const struct world_program *source)
+{
+    static const char *const reasons[] = {"committed an epoch without",
+            "had already declared this source lost", "its name was released",
+            "memory"};
+
+    for (size_t i = 0; i < sizeof(reasons) / sizeof(reasons[0]); i++) {
+        if (strstr(source->text, reasons[i]) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void expect_finish(struct commits *c, size_t source)
+{
+    const struct world_program *p = world_program(c->w, source);
+
+    if (!world_within(c->w, world_is_over, source, RESUME_MS)) {
+        struct progress progress = progress_of(c->w, p->stage);
+
+        progress_print(&progress);
+        world_fail(c->w, p->node, "source %zu does not resume", source);
+    }
+    if (p->state != WORLD_DONE && !is_excused(p)) {
+        world_fail(c->w, p->node, "source %zu fails after the faults: %s",
+                source, p->text);
+    }
+}
+
+/* Wherever a sink has survived, the surviving sources must deliver the rest of their input, and so
+ * must a new source. No program is restarted, and no sink may exit. */
+static void expect_resumption(struct commits *c)
+{
+    size_t programs = world_programs(c->w);
+    size_t recvs = count_recvs(c);
+    size_t *sources = xcalloc(programs + 1, sizeof(*sources));
+    size_t count = 0;
+
+    for (size_t i = 0; i < programs; i++) {
+        if (is_source(c->w, i) &&
+                has_any_recv(c, world_program(c->w, i)->stage)) {
+            finish_input(c, i);
+            sources[count++] = i;
+        }
+    }
+    for (size_t i = 0; i < count; i++) {
+        expect_finish(c, sources[i]);
+    }
+    free(sources);
+    for (size_t i = 0; i < c->stages_count; i++) {
+        if (has_any_recv(c, c->stages[i].name)) {
+            expect_finish(
+                    c, start_source(c, &c->stages[i], any_running_node(c), 3));
+        }
+    }
+    if (count_recvs(c) < recvs) {
+        world_fail(c->w, 0, "a sink has exited after the faults");
+    }
+}
+
+void commits_perform(struct commits *c, void (*procedure)(struct trouble *t))
+{
+    double store_fails = c->w->options.store_fails;
+
+    end_faults(c);
+    start_all_programs(c);
+    world_run(c->w, SETTLE_MS);
+    procedure(&c->trouble);
+    world_run(c->w, SETTLE_MS); /* The programs of stopped nodes exit. */
+    expect_resumption(c);
+    c->w->options.store_fails = store_fails;
+}
+
 /* --- the end --------------------------------------------------------------------- */
 
 /* All sources have ended, and all sinks of nodes that are up have named their files. */
@@ -491,10 +635,7 @@ static void end_programs(struct commits *c)
     }
     for (size_t i = 0; i < world_programs(c->w); i++) {
         if (is_source(c->w, i)) {
-            world_set_pace(c->w, i, 0);
-            if (world_program(c->w, i)->name[0] == '\0') {
-                world_end_source(c->w, i);
-            }
+            finish_input(c, i);
         }
     }
 }
@@ -516,45 +657,10 @@ static void settle(struct commits *c, const char *what)
     do {
         end_programs(c);
         if (world_now_ms(c->w) > end_ms) {
-            world_print_nodes(c->w);
+            agreement_print(c->w);
             world_fail(c->w, 0, "not within %d s: %s", ENDING_MS / 1000, what);
         }
     } while (!world_within(c->w, are_settled, 0, 1000) || !are_imports_done(c));
-}
-
-/* Returns the running node that knows the most epochs. */
-static const struct commit *most_advanced(struct world *w)
-{
-    const struct commit *best = NULL;
-
-    for (uint64_t i = 1; i <= w->options.nodes; i++) {
-        const struct node *n = world_node(w, i);
-
-        if (n != NULL &&
-                (best == NULL || commit_log_head(&n->commit.log) >
-                                         commit_log_head(&best->log))) {
-            best = &n->commit;
-        }
-    }
-    assert(best != NULL);
-    return best;
-}
-
-/* The list of voters is confirmed by a later epoch, and no leader is about to change it. */
-static bool are_voters_stable(struct world *w, uint64_t unused)
-{
-    const struct commit *latest = most_advanced(w);
-
-    (void)unused;
-    for (uint64_t i = 1; i <= w->options.nodes; i++) {
-        const struct node *n = world_node(w, i);
-
-        if (n != NULL && (n->commit.lead.state == COMMIT_ELECTING ||
-                                 n->commit.lead.is_new)) {
-            return false;
-        }
-    }
-    return latest->roster.epoch < commit_log_head(&latest->log);
 }
 
 /* Crashes random nodes, but leaves a majority of the current voters running. */
@@ -563,8 +669,8 @@ static void leave_some_down(struct commits *c)
     struct commit_roster roster;
     size_t voters;
 
-    expect(c, are_voters_stable, "the list of voters is stable");
-    roster = most_advanced(c->w)->roster;
+    expect(c, operator_has_stable_voters, "the list of voters is stable");
+    roster = c->all.agreement.roster;
     voters = roster.voters_count;
     for (uint64_t i = 0; i < c->trouble.nodes / 2; i++) {
         uint64_t node = trouble_any_node(&c->trouble);
@@ -581,6 +687,9 @@ static void leave_some_down(struct commits *c)
 void commits_end(struct commits *c)
 {
     end_faults(c);
+    world_run(
+            c->w, SETTLE_MS); /* Programs notice that their node has exited. */
+    expect_resumption(c);
     for (size_t i = 0; i < c->stages_count; i++) {
         for (uint64_t node = 1; node <= c->trouble.nodes; node++) {
             /* a last run for each directory */

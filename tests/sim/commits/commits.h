@@ -1,6 +1,9 @@
-/* Committing stages under random faults: each has sources with keys, and one or several
- * `recv --commit-to`, on nodes of its own. A service manager starts them again when they
- * have ended. tests/sim/commits/check.c checks the records meanwhile.
+/* Exactly-once stages under random faults.
+ *
+ * Each stage has sources with keys and one or more `recv --commit-to`, on nodes of its own choice.
+ * A service manager restarts the programs that have exited. Half of the stages also have a named
+ * source, which is restarted on any node when it has failed, and occasionally too early. check.c
+ * and agreement.c check the records and the epochs throughout the run.
  *
  *   struct commits c;
  *
@@ -12,19 +15,11 @@
  *   world_free(w);
  *   recvs_close(&c.all);
  *
- * Names. Half of the stages also have a source with a name. The test starts it again on any
- * node when it has failed, and now and then too early.
- *
- * Progress. In a calm period no fault is active, or one that no watched stage has a part
- * in. Then the records of each watched stage are committed about every second
- * (tests/sim/commits/progress.h).
- *
- * The end. After the faults each source must end, and each file must get its final name.
- * This must also happen while only a majority of the voters is running. */
+ * Nodes that world_hold has kept from starting join the cluster later. */
 #pragma once
 
+#include "tests/sim/commits/operator.h"
 #include "tests/sim/commits/progress.h"
-#include "tests/sim/trouble.h"
 
 enum {
     COMMITS_STAGES_MAX = 3,
@@ -49,6 +44,8 @@ struct commits {
     struct trouble trouble;
     struct commits_stage stages[COMMITS_STAGES_MAX];
     size_t stages_count;
+    /* Set this after commits_begin to add operator_change to the faults. */
+    bool changes_members;
     uint64_t gap_ms; /* longest between two epochs of a watched stage */
 };
 
@@ -62,13 +59,27 @@ struct node_options commits_settings(
 void commits_limit_memory(
         struct node_options *settings, size_t memory_budget_bytes);
 
-/* A condition for world_within: all disks have the first epoch. Without `expect`, two
- * nodes that know of none would each begin to count. */
+/* A condition for world_within: all running nodes have stored the first epoch. Without `expect`,
+ * two nodes that know of no epoch could each found a history. */
 bool commits_have_begun(struct world *w, uint64_t unused);
 
 /* Starts the programs, and returns when an epoch is decided. The world has the settings
  * above, valid until commits_end. */
 void commits_begin(struct commits *c, struct world *w);
+
+/* Causes random faults of nodes, links, disks and programs. */
 void commits_run(struct commits *c, uint64_t ms);
+
+/* Each of the remaining functions first ends all faults and starts all nodes. */
+
+/* Checks that each stage commits about once a second (progress.h), first without any fault, and
+ * then during a fault in which the stage has no part. */
 void commits_calm(struct commits *c);
+
+/* Performs operator_shrink or operator_recover, and checks that commits resume afterwards. */
+void commits_perform(struct commits *c, void (*procedure)(struct trouble *t));
+
+/* Checks that commits resume without any program being restarted. Then each source must reach the
+ * end of its input and each file must get its final name, first while only a majority of the voters
+ * is running, and then with all nodes. */
 void commits_end(struct commits *c);

@@ -7,14 +7,15 @@
 #include "tests/sim/expect.h"
 
 enum {
-    SEEDS = 4,
+    SEEDS = 2,
     NODES_MAX = 6,
     MEMORY_BYTES = 24 << 20, /* in some clusters */
     TROUBLE_MS = 10000, /* before and after a calm period */
 };
 
-/* Odd seeds set `expect`. */
-static void run_seed(uint64_t seed)
+/* Odd seeds set `expect`. With a `procedure`, the members of the cluster change too, and the
+ * procedure takes the place of the calm period. */
+static void run_seed(uint64_t seed, void (*procedure)(struct trouble *t))
 {
     struct node_options settings;
     struct commits c;
@@ -37,8 +38,13 @@ static void run_seed(uint64_t seed)
                         .store_us = prng_below(&chance, 50000),
                         .store_fails = prng_below(&chance, 4) == 0 ? 0.05 : 0.0,
                         .like = &settings}));
+    c.changes_members = procedure != NULL;
     commits_run(&c, TROUBLE_MS);
-    commits_calm(&c);
+    if (procedure != NULL) {
+        commits_perform(&c, procedure);
+    } else {
+        commits_calm(&c);
+    }
     commits_run(&c, TROUBLE_MS);
     commits_end(&c);
     world_free(c.w);
@@ -48,14 +54,21 @@ static void run_seed(uint64_t seed)
 TEST(random_faults_leave_each_record_in_one_file)
 {
     for (struct seeds s = seeds_from(1, SEEDS); seeds_next(&s);) {
-        run_seed(s.seed);
+        run_seed(s.seed, NULL);
+    }
+}
+
+TEST(changes_of_members_leave_each_record_in_one_file)
+{
+    for (struct seeds s = seeds_from(3, SEEDS); seeds_next(&s);) {
+        run_seed(s.seed, s.seed % 4 < 2 ? operator_shrink : operator_recover);
     }
 }
 
 /* Node 3 gets a mark but not its Prepare, and the epoch places the stage without node 2. */
 TEST(mark_of_a_missed_cut_does_not_hold_up_a_stage)
 {
-    run_seed(2005);
+    run_seed(2005, NULL);
 }
 
 /* --- a lost decision --- */

@@ -1,5 +1,6 @@
-/* Committing stages (P14): sources, sinks, nodes, hosts, connections and disks fail at
- * random. The simulator checks each file and outcome meanwhile. */
+/* Exactly-once stages while sources, sinks, nodes, hosts, connections and disks fail at random
+ * (P14), and while the members of the cluster change as well (P15). The simulator checks each file,
+ * epoch and vote throughout the run. */
 #include "tests/sim/commits/commits.h"
 #include "tests/sim/experiments/experiment.h"
 
@@ -8,35 +9,73 @@ enum {
     STORE_US = 20000,
 };
 
-static void run(struct trial *t, uint32_t expect)
+/* Half of the clusters set `expect` to their initial size, and half limit the number of voters. */
+static struct node_options any_settings(struct trial *t, uint64_t initial)
 {
-    struct node_options settings = commits_settings(expect, ALIGN_MS);
+    static const uint32_t limits[] = {1, 3, 5, 5};
+    struct prng *chance = trial_chance(t);
+    struct node_options settings = commits_settings(
+            prng_below(chance, 2) == 0 ? (uint32_t)initial : 0, ALIGN_MS);
+
+    settings.voters_max = limits[prng_below(chance, 4)];
+    return settings;
+}
+
+static struct world_options options_of(
+        struct trial *t, const struct node_options *settings)
+{
+    return (struct world_options){.link = {.delay_us = 200,
+                                          .jitter_us = 300,
+                                          .loss = trial_row(t)->loss},
+            .has_disk = true,
+            .store_us = STORE_US,
+            .like = settings};
+}
+
+static void end(struct trial *t, struct commits *c)
+{
+    commits_end(c);
+    trial_heal(t, c->w);
+    recvs_check_end(&c->all);
+    world_free(c->w);
+    recvs_close(&c->all);
+}
+
+static void run_faults(struct trial *t)
+{
+    struct node_options settings = any_settings(t, trial_row(t)->nodes);
+    struct world_options options = options_of(t, &settings);
     struct commits c;
-    struct world *w = trial_settled(
-            t, &(struct world_options){.link = {.delay_us = 200,
-                                               .jitter_us = 300,
-                                               .loss = trial_row(t)->loss},
-                       .has_disk = true,
-                       .store_us = STORE_US,
-                       .like = &settings});
 
-    commits_begin(&c, w);
+    commits_begin(&c, trial_settled(t, &options));
     commits_run(&c, trial_row(t)->ms);
-    commits_end(&c);
-    trial_heal(t, w);
-    recvs_check_end(&c.all);
-    world_free(w);
-    recvs_close(&c.all);
+    end(t, &c);
 }
 
-static void run_with_majority(struct trial *t)
+/* The cluster starts with some of the row's nodes, and grows to all of them. */
+static void run_members(struct trial *t)
 {
-    run(t, (uint32_t)trial_row(t)->nodes);
-}
+    const struct experiment_row *row = trial_row(t);
+    uint64_t initial = trial_any_node(t);
+    uint64_t procedure = prng_below(trial_chance(t), 3);
+    struct node_options settings = any_settings(t, initial);
+    struct world_options options = options_of(t, &settings);
+    struct world *w = trial_world(t, &options);
+    struct commits c;
 
-static void run_with_keeper(struct trial *t)
-{
-    run(t, 0);
+    for (uint64_t i = 0, first = trial_any_node(t); i < row->nodes - initial;
+            i++) {
+        world_hold(w, 1 + (first + i) % row->nodes);
+    }
+    commits_begin(&c, w);
+    c.changes_members = true;
+    commits_run(&c, row->ms / 2);
+    if (procedure > 0) {
+        commits_perform(
+                &c, procedure == 1 ? operator_shrink : operator_recover);
+    }
+    commits_run(&c, row->ms / 2);
+    end(t, &c);
 }
 
 static const struct experiment_row rows[] = {
@@ -48,15 +87,15 @@ static const struct experiment_row rows[] = {
 const struct experiment commit_experiments[] = {
         {.name = "files",
                 .promise = "P14",
-                .claim = "with `expect`, each record of a stage with "
-                         "--commit-to is in one file, in order",
-                .run = run_with_majority,
+                .claim = "each record of an exactly-once stage is in one file, "
+                         "in order, and commits resume after any fault",
+                .run = run_faults,
                 EXPERIMENT_ROWS(rows)},
-        {.name = "files-keeper",
-                .promise = "P14",
-                .claim = "without `expect` too, but the nodes wait for a "
-                         "leader that is lost",
-                .run = run_with_keeper,
+        {.name = "voters",
+                .promise = "P15",
+                .claim = "records stay exactly-once while nodes are added, "
+                         "removed, emptied and given up",
+                .run = run_members,
                 EXPERIMENT_ROWS(rows)},
         {.name = NULL},
 };
