@@ -4,7 +4,10 @@
  *   silent member   it has not answered for a second; its sinks' stages are left out
  *   slow stage      its sinks were late. They write in advance then, and report their stage
  *                   as blocked meanwhile (shuffle/stream/pace.h). If they are late again,
- *                   the next cut gives them longer */
+ *                   the next cut gives them longer
+ *   lost sink       a source or the leader has given it up. It is never used again, so if it is
+ *                   still attached, the leader has its node detach it. Its program then attaches
+ *                   as a new sink */
 #include "node/commit/internal.h"
 
 #include <stdlib.h>
@@ -132,6 +135,54 @@ static void check_silent(struct commit *c, uint64_t now_ms)
                     commit_add_lost(c, now_ms, bytes_text(place->stage), &sink);
                 }
             }
+        }
+    }
+}
+
+/* --- lost sinks --- */
+
+/* A sink that was lost to an outage may have noticed nothing. */
+static bool is_attached(const struct commit *c, const struct commit_lost *lost)
+{
+    const struct shuffle_member_entry *entry =
+            commit_find_node(c, lost->sink.node);
+
+    return entry != NULL && commit_is_participant(c, entry) &&
+           entry->facts.generation == lost->sink.generation &&
+           commit_stages_sink_number(&entry->facts, bytes_text(lost->stage)) ==
+                   lost->sink.number;
+}
+
+static bool is_any_lost_attached(const struct commit *c)
+{
+    for (size_t i = 0; i < c->lost_count; i++) {
+        if (is_attached(c, &c->lost[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Passes the report of a loss on to the sink's node. A new placement would tell that node as well,
+ * but there is none as long as the stage has no other sink. */
+static void report_lost(struct commit *c, const struct commit_lost *lost)
+{
+    uint8_t packed[SHUFFLE_SINK_BYTES];
+    struct writer w = writer_of(packed, sizeof(packed));
+    struct shuffle_cut_placement place = {.stage = bytes_text(lost->stage)};
+
+    shuffle_wire_put_sink(&w, &lost->sink);
+    place.sinks.packed = writer_bytes(&w);
+    commit_send(c, lost->sink.node,
+            &(struct control_commit){
+                    .step = CONTROL_WANT, .places = &place, .places_count = 1});
+}
+
+static void report_attached_lost(struct commit *c)
+{
+    for (size_t i = 0; i < c->lost_count; i++) {
+        if (is_attached(c, &c->lost[i])) {
+            report_lost(c, &c->lost[i]);
         }
     }
 }
@@ -330,7 +381,8 @@ void commit_blocked_update(struct commit *c, uint64_t now_ms)
     }
     shuffle_waits_update(&c->without, &found, now_ms);
     if (c->watch_ms == UINT64_MAX &&
-            (c->without.count > 0 || c->silent_count > 0)) {
+            (c->without.count > 0 || c->silent_count > 0 ||
+                    is_any_lost_attached(c))) {
         c->watch_ms = now_ms + WATCH_MS;
     }
 }
@@ -409,6 +461,7 @@ void commit_blocked_tick(struct commit *c, uint64_t now_ms)
     }
     c->watch_ms = UINT64_MAX;
     check_silent(c, now_ms);
+    report_attached_lost(c);
     commit_blocked_update(c, now_ms);
     commit_waiting_update(c, now_ms);
     if (was_waiting || c->waiting.count > 0) {

@@ -141,13 +141,15 @@ static bool drop_redundant_lost(struct commit *c)
     return false;
 }
 
-/* If the table stays full, the report is ignored. It is repeated every second. */
+/* A node may have missed the placement of its own sink, so it accepts any report about one. If the
+ * table stays full, the report is ignored. It is repeated every second. */
 void commit_add_lost(struct commit *c, uint64_t now_ms, struct bytes stage,
         const struct shuffle_sink_id *sink)
 {
     struct commit_lost *entry;
 
-    if (!is_placed(c, stage, sink) || is_sink_lost(c, stage, sink)) {
+    if ((sink->node != c->options.id && !is_placed(c, stage, sink)) ||
+            is_sink_lost(c, stage, sink)) {
         return;
     }
     if (c->lost_count == COMMIT_LOST_MAX &&

@@ -10,11 +10,25 @@
 
 /* --- from the pool --- */
 
+/* A control frame may have reported that a sink of this node is lost. */
+static void detach_lost_sinks(struct node *n)
+{
+    for (size_t i = 0; i < n->commit.lost_count; i++) {
+        const struct commit_lost *lost = &n->commit.lost[i];
+
+        if (lost->sink.node == n->options.id) {
+            shuffle_streams_commit_lost(&n->streams, n->now_ms,
+                    bytes_text(lost->stage), &lost->sink);
+        }
+    }
+}
+
 static void take_peer_frame(
         struct node *n, const struct shuffle_pool_action *action)
 {
     if (action->tag == SHUFFLE_TAG_CONTROL) {
         node_take_control(n, action);
+        detach_lost_sinks(n);
         return;
     }
     if (!shuffle_streams_receive(&n->streams, n->now_ms, action->link,

@@ -393,6 +393,16 @@ bool shuffle_commit_lose(
     return true;
 }
 
+void shuffle_streams_commit_lost(struct shuffle_streams *st, uint64_t now_ms,
+        struct bytes stage, const struct shuffle_sink_id *sink)
+{
+    if (sink->node == st->options.id && is_present(st, stage, sink)) {
+        shuffle_streams_begin(st, now_ms);
+        shuffle_sink_leave_out(st, shuffle_stage_find(st, stage)->sink,
+                "was detached, because another node could not reach it");
+    }
+}
+
 /* A sink that is left out with all its records committed ends by itself. One that is lost
  * and still placed may commit what it has: it has to be reported again. */
 static bool must_take_back(const struct shuffle_outstream *out,

@@ -16,7 +16,8 @@
  *
  * Lost sinks. A source does not fail with its sink: it keeps the records that are not
  * committed, and reports the loss until the stage is placed on other sinks. Then it sends
- * them there, before anything newer.
+ * them there, before anything newer. A lost sink that is still attached, because only the
+ * network had failed, is detached, and its program attaches as a new sink.
  *
  * Lost sources. Only the beginning of a source is ever committed: what was before a cut. When
  * its node is lost, each sink that has more of it is left out. Its program drops what is not
@@ -100,6 +101,10 @@ void shuffle_streams_commit_outcome(struct shuffle_streams *st, uint64_t now_ms,
  * that were not cut meanwhile. */
 void shuffle_streams_commit_missed(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_wait *spared, size_t spared_count);
+
+/* Another node has given up this sink. Detaches the sink if it is still attached here. */
+void shuffle_streams_commit_lost(struct shuffle_streams *st, uint64_t now_ms,
+        struct bytes stage, const struct shuffle_sink_id *sink);
 
 /* Drops the placements of all stages other than these. Sources of a dropped stage fail, and
  * its sinks attach again. Both are told `why`. */

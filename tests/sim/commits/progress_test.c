@@ -22,6 +22,7 @@ enum {
     WATCH_MS = 10000, /* longer than any timeout of a node */
     ENDING_MS = 30000,
     FIRST_MS = 7000,
+    OUTAGE_MS = 30000,
     PACE_MS = 10, /* between two records */
     SLOW_MS = 3000, /* that a slow sink needs for its part of an epoch */
     MEMORY_BYTES = 17 << 20, /* the least memory_budget */
@@ -468,6 +469,46 @@ FIXTURE_TEST(connection_that_dies_in_silence_is_replaced)
     world_move(c->w, LEADER, LEADER);
     world_run(c->w, 10000);
     expect_progress(c);
+}
+
+/* --- long outages ---------------------------------------------------------------- */
+
+/* The only sink of a stage has no uncommitted records when its node becomes unreachable for so
+ * long that the source gives it up. The sink itself notices nothing. */
+static void check_outage(
+        struct cluster *c, uint64_t source_node, uint64_t sink_node)
+{
+    size_t source;
+
+    start_nodes(c);
+    join(c);
+    (void)world_recv(c->w, sink_node, orders);
+    source = world_source(
+            c->w, &(struct world_source_options){.node = source_node,
+                          .stage = orders,
+                          .sinks = 1,
+                          .records = 2,
+                          .pace_us = 2 * FIRST_MS * 1000});
+    world_recv_check_source(c->w, source);
+    assert_true(world_within(c->w, have_begun, 1, 3 * FIRST_MS));
+    world_set_tcp_cut(c->w, source_node, sink_node, true);
+    world_break(c->w, source_node, sink_node);
+    world_run(c->w, OUTAGE_MS);
+    assert_int_equal(progress_of(c->w, orders).records, 1);
+    world_heal(c->w);
+    assert_true(world_within(c->w, world_is_over, source, ENDING_MS));
+    assert_int_equal(world_program(c->w, source)->state, WORLD_DONE);
+    end(c);
+}
+
+FIXTURE_TEST(sink_is_used_again_after_an_outage)
+{
+    check_outage(*state, 3, 2);
+}
+
+FIXTURE_TEST(sink_is_used_again_after_the_leader_could_not_reach_it)
+{
+    check_outage(*state, LEADER, 2);
 }
 
 /* --- nodes that return or leave -------------------------------------------------- */
