@@ -31,6 +31,7 @@ void shuffle_commit_close(struct shuffle_commit *commit)
         free(place);
     }
     shuffle_cut_close(&commit->cut);
+    shuffle_waits_clear(&commit->left_out);
     shuffle_waits_clear(&commit->blocked);
     shuffle_waits_clear(&commit->waiting);
     shuffle_names_clear(&commit->names);
@@ -231,6 +232,7 @@ static void copy_order(
     commit->difference = 0;
     shuffle_waits_set(
             &commit->cut.without, order->without, order->without_count);
+    shuffle_waits_set(&commit->left_out, order->without, order->without_count);
     shuffle_waits_set_names(
             &commit->cut.moving, order->moving, order->moving_count);
     set_members(commit, order->members, order->members_count);
@@ -387,7 +389,7 @@ bool shuffle_commit_lose(
                 "the stage's sinks have changed");
         shuffle_outstream_unlink(st, out);
         out->state = SHUFFLE_OUT_LOST;
-        st->commit.repeat_ms = 0;
+        st->commit.report_lost_ms = 0;
         shuffle_streams_unsettle(st);
     }
     return true;
@@ -603,8 +605,9 @@ void shuffle_streams_commit_outcome(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_cut_outcome *outcome)
 {
     shuffle_streams_begin(st, now_ms);
-    if (outcome->places_count > 0 || st->commit.cut.without.count == 0) {
-        st->commit.repeat_ms = 0; /* else it may have left out what waits */
+    st->commit.repeat_ms = 0;
+    if (outcome->places_count > 0) {
+        shuffle_waits_clear(&st->commit.left_out);
     }
     if (outcome->checkpoint != 0) {
         end_cut(st, outcome);
@@ -784,7 +787,8 @@ static enum need need_of_source(
     }
     if (need == SOON &&
             (source->has_replayed ||
-                    st->kept_bytes >= shuffle_outstream_kept_max(st) / 2)) {
+                    source->stage->kept_bytes >=
+                            shuffle_outstream_room(st, source->stage) / 2)) {
         need = NOW;
     }
     return source->is_drained && !shuffle_route_is_spilled(source) ? NOW : need;
@@ -806,6 +810,17 @@ static enum need most(enum need a, enum need b)
     return a > b ? a : b;
 }
 
+/* The next cut would probably leave the stage out again, so its need is not urgent. The leader
+ * begins an epoch by itself as soon as the stage can be cut. */
+static enum need unless_left_out(const struct shuffle_streams *st,
+        const struct shuffle_stage *stage, enum need need)
+{
+    return need == NOW && shuffle_waits_find(&st->commit.left_out,
+                                  bytes_text(stage->name)) != NULL
+                   ? SOON
+                   : need;
+}
+
 /* A program that needs an epoch stays due. */
 static enum need find_need(struct shuffle_streams *st)
 {
@@ -814,9 +829,11 @@ static enum need find_need(struct shuffle_streams *st)
     for (const struct shuffle_program *p = shuffle_programs_due(st); p != NULL;
             p = p->next_due) {
         if (p->source != NULL) {
-            need = most(need, need_of_source(st, p->source));
+            need = most(need, unless_left_out(st, p->source->stage,
+                                      need_of_source(st, p->source)));
         } else if (p->sink->commits) {
-            need = most(need, need_of_sink(st, p->sink));
+            need = most(need, unless_left_out(st, p->sink->stage,
+                                      need_of_sink(st, p->sink)));
         }
     }
     return need;
@@ -849,8 +866,19 @@ static bool has_lost_sink(struct shuffle_streams *st)
     return p != NULL;
 }
 
+/* Reports a loss at once, and then every second. This has a timer of its own, because a stage may
+ * lack its sinks for hours, and must not affect when the others get their epochs. */
 static void report_lost(struct shuffle_streams *st)
 {
+    if (!has_lost_sink(st)) {
+        return;
+    }
+    if (st->now_ms < st->commit.report_lost_ms) {
+        shuffle_streams_arm(st, st->commit.report_lost_ms);
+        return;
+    }
+    st->commit.report_lost_ms = st->now_ms + SHUFFLE_COMMIT_MS;
+    shuffle_streams_arm(st, st->commit.report_lost_ms);
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         for (size_t i = 0; i < s->streams_count; i++) {
             if (s->streams[i]->state == SHUFFLE_OUT_LOST) {
@@ -863,13 +891,11 @@ static void report_lost(struct shuffle_streams *st)
 static void ask_for_epoch(struct shuffle_streams *st)
 {
     struct shuffle_commit *commit = &st->commit;
-    bool has_lost = has_lost_sink(st);
     enum need need = find_need(st);
-    uint64_t due_ms =
-            commit->wanted_ms +
-            (need == NOW || has_lost ? commit->repeat_ms : SHUFFLE_COMMIT_MS);
+    uint64_t due_ms = commit->wanted_ms +
+                      (need == NOW ? commit->repeat_ms : SHUFFLE_COMMIT_MS);
 
-    if (need == NONE && !has_lost) {
+    if (need == NONE) {
         return;
     }
     if (st->now_ms < due_ms) {
@@ -881,10 +907,7 @@ static void ask_for_epoch(struct shuffle_streams *st)
                         : commit->repeat_ms < SHUFFLE_COMMIT_MS
                                 ? 2 * commit->repeat_ms
                                 : SHUFFLE_COMMIT_MS;
-    report_lost(st);
-    if (need != NONE) {
-        want(st, bytes_text(""), NULL);
-    }
+    want(st, bytes_text(""), NULL);
     shuffle_streams_arm(st, st->now_ms + SHUFFLE_COMMIT_MS);
 }
 
@@ -911,6 +934,7 @@ void shuffle_commit_flush(struct shuffle_streams *st)
     shuffle_pace_flush(st);
     shuffle_blocked_flush(st);
     if (!shuffle_cut_is_running(&st->commit.cut)) {
+        report_lost(st);
         ask_for_epoch(st);
     } else if (shuffle_cut_is_written(st, &st->commit.cut)) {
         answer_cut(st, true);

@@ -26,10 +26,11 @@
  * The end. A source has ended when the last of its records is committed. Its last mark
  * says so to the sinks.
  *
- * Memory. Uncommitted records take at most `shuffle_outstream_kept_max`. At half of that the
- * node asks for an epoch; at the maximum sources wait. An outcome frees this memory, and must
- * not wait for it: records in the spill of a source are behind the cut, and those before the
- * cut are sent whatever they take. */
+ * Memory. The uncommitted records of a stage have the room that `shuffle_outstream_room` returns.
+ * When they fill half of it, the node asks for an epoch. At three quarters the stage's sources
+ * wait, so that a stage that cannot commit leaves memory for the others. An outcome frees this
+ * memory, and must not wait for it: records in the spill of a source are after the cut, and those
+ * before the cut are sent whatever they take. */
 #pragma once
 
 #include "shuffle/state/names.h"
@@ -59,6 +60,9 @@ struct shuffle_commit {
     struct shuffle_commit_place *places;
     uint64_t wanted_ms; /* when an epoch was asked for last */
     uint64_t repeat_ms; /* between urgent requests; 0 = none was sent */
+    uint64_t report_lost_ms; /* when lost sinks are reported next */
+    /* The stages that the leader left out of the latest cut. */
+    struct shuffle_waits left_out;
     struct shuffle_waits blocked; /* stages that cannot be cut here */
     bool has_slow_sink;
     uint64_t checked_ms; /* when these were found last */

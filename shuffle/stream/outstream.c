@@ -132,6 +132,7 @@ static void keep_sent(struct shuffle_streams *st, struct shuffle_outstream *out,
     }
     out->last_kept = block;
     st->kept_bytes += block->capacity;
+    out->source->stage->kept_bytes += block->capacity;
 }
 
 /* Drops the blocks whose records are all below `end`. */
@@ -143,6 +144,7 @@ static void drop_kept(
     while (block != NULL && block->first_record + block->records <= end) {
         out->kept = block->next_kept;
         st->kept_bytes -= block->capacity;
+        out->source->stage->kept_bytes -= block->capacity;
         block_free(block);
         block = out->kept;
     }
@@ -370,7 +372,7 @@ bool shuffle_outstream_acked(struct shuffle_streams *st,
     return true;
 }
 
-size_t shuffle_outstream_kept_max(const struct shuffle_streams *st)
+static size_t kept_max(const struct shuffle_streams *st)
 {
     const struct budget *budget = st->options.budget;
     size_t rest = budget->max_bytes - budget->used_bytes + st->kept_bytes;
@@ -380,14 +382,25 @@ size_t shuffle_outstream_kept_max(const struct shuffle_streams *st)
     return most < budget->max_bytes / 2 ? most : budget->max_bytes / 2;
 }
 
+size_t shuffle_outstream_room(
+        const struct shuffle_streams *st, const struct shuffle_stage *stage)
+{
+    size_t most = kept_max(st);
+    size_t others = st->kept_bytes - stage->kept_bytes;
+
+    return most > others ? most - others : 0;
+}
+
 /* Records before a mark, and those of lost sinks, are sent at once: the outcome that frees
  * the others waits for them. */
 static bool may_keep(
         const struct shuffle_streams *st, const struct shuffle_outstream *out)
 {
+    const struct shuffle_stage *stage = out->source->stage;
+
     return out->kept == NULL || out->source->replay.head != NULL ||
            (out->has_cut_mark && out->sent_records < out->cut_next) ||
-           st->kept_bytes < shuffle_outstream_kept_max(st);
+           stage->kept_bytes < shuffle_outstream_room(st, stage) / 4 * 3;
 }
 
 /* A correct sink node grants one window beyond what it has acked, and

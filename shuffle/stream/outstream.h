@@ -42,6 +42,7 @@ enum shuffle_outstream_state {
 };
 
 struct shuffle_source;
+struct shuffle_stage;
 struct shuffle_streams;
 
 struct shuffle_outstream {
@@ -185,10 +186,11 @@ void shuffle_outstream_fail(struct shuffle_streams *st,
         struct shuffle_outstream *out, enum shuffle_fail_code code,
         const char *text);
 
-/* The most memory that blocks of all streams may take between sending and their ack, or
- * their epoch: half of the budget, as long as 4 MiB stay free, or two thirds of what is
- * not reserved. */
-size_t shuffle_outstream_kept_max(const struct shuffle_streams *st);
+/* Returns the memory that other stages leave for the blocks that this stage has sent, and keeps
+ * until their ack or their epoch. The stage uses at most three quarters of it. All stages together
+ * have half of the budget, as long as 4 MiB stay free, or two thirds of what is not reserved. */
+size_t shuffle_outstream_room(
+        const struct shuffle_streams *st, const struct shuffle_stage *stage);
 
 /* True if the sink node gives credit for what is packed, and memory is short. */
 bool shuffle_outstream_lacks_memory(

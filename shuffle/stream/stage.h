@@ -25,6 +25,7 @@ struct shuffle_stage {
     struct shuffle_source *sources; /* attached here, the latest first */
     uint32_t sources_count;
     uint32_t established_count; /* of them */
+    size_t kept_bytes; /* of its blocks that are sent and may be sent again */
     uint64_t records_in;
     uint64_t bytes_in;
     uint64_t records_out;

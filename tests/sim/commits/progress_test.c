@@ -511,6 +511,77 @@ FIXTURE_TEST(sink_is_used_again_after_the_leader_could_not_reach_it)
     check_outage(*state, LEADER, 2);
 }
 
+/* --- a stage without sinks ------------------------------------------------------- */
+
+/* Returns the milliseconds until a new source of orders has committed that much. */
+static uint64_t time_to_send(struct cluster *c, uint64_t bytes)
+{
+    uint64_t begun_ms = world_now_ms(c->w);
+    size_t source = world_source(
+            c->w, &(struct world_source_options){.node = EVENTS_SOURCE,
+                          .stage = orders,
+                          .sinks = 1,
+                          .records = bytes / 4096,
+                          .record_bytes = 4096});
+
+    world_recv_check_source(c->w, source);
+    assert_true(world_within(c->w, world_is_over, source, ENDING_MS));
+    assert_int_equal(world_program(c->w, source)->state, WORLD_DONE);
+    return world_now_ms(c->w) - begun_ms;
+}
+
+/* The source of events fills as much of its node's memory as it may, and then loses its sink. */
+static void pause_events(struct cluster *c)
+{
+    world_apply(c->w, LEADER, WORLD_PAUSE);
+    start_large_source(c, EVENTS_SOURCE, events, 1000);
+    world_run(c->w, 1000);
+    world_recv_kill(c->w, c->events);
+    world_apply(c->w, LEADER, WORLD_RESUME);
+    world_run(c->w, 2 * SETTLE_MS);
+}
+
+static void start_two_sinks(struct cluster *c)
+{
+    commits_limit_memory(&c->settings, 2 * MEMORY_BYTES);
+    start_nodes(c);
+    join(c);
+    (void)world_recv(c->w, 2, orders);
+    c->events = world_recv(c->w, EVENTS_SINK, events);
+    world_run(c->w, SETTLE_MS);
+}
+
+FIXTURE_TEST(stage_without_sinks_leaves_memory_and_epochs_to_another)
+{
+    struct cluster *c = *state;
+    uint64_t alone_ms;
+
+    start_two_sinks(c);
+    alone_ms = time_to_send(c, MEMORY_BYTES);
+    pause_events(c);
+    assert_in_range(time_to_send(c, MEMORY_BYTES), 0, 4 * alone_ms);
+    assert_in_range(time_to_send(c, 4096), 0, 200);
+    end(c);
+}
+
+/* Each epoch costs a file and a write to every voter's disk. */
+FIXTURE_TEST(stage_without_sinks_causes_no_additional_epochs)
+{
+    struct cluster *c = *state;
+    const struct commit_log *log;
+    uint64_t before;
+
+    start_two_sinks(c);
+    pause_events(c);
+    (void)start_source(c, EVENTS_SOURCE, orders, 0);
+    settle(c);
+    log = &world_node(c->w, LEADER)->commit.log;
+    before = commit_log_head(log);
+    watch(c, 5000);
+    assert_in_range(commit_log_head(log) - before, 4, 6);
+    end(c);
+}
+
 /* --- nodes that return or leave -------------------------------------------------- */
 
 /* Its records are committed within 3 s. */
