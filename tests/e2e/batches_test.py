@@ -369,6 +369,25 @@ class Loops(Batches):
 
         self.assertEqual(sorted(asyncio.run(read())), [b"one", b"two"])
 
+    def test_asyncio_call_that_is_cancelled_as_it_wakes_does_not_continue(self):
+        async def cancel(turns):
+            """Cancels the call this many turns of the event loop after the sink has woken it."""
+            node = await weft.aio.connect(self.nodes[0].socket)
+            async with node.batches("orders", self.directory, 0, timeout=60) as batches:
+                call = asyncio.ensure_future(batches.__anext__())
+                await asyncio.get_running_loop().run_in_executor(
+                    None, wait_until, "the sink is attached",
+                    lambda: batches._sink._steps is not None)
+                batches._sink.on_change()
+                for _ in range(turns):
+                    await asyncio.sleep(0)
+                call.cancel()
+                await asyncio.wait([call], timeout=30)
+                self.assertTrue(call.cancelled())
+
+        for turns in range(6):
+            asyncio.run(cancel(turns))
+
     def test_committing_sink_gets_marks_and_outcomes(self):
         events = []
         sink = weft.connect(self.nodes[0].socket).committing_sink(

@@ -459,10 +459,15 @@ class Batches:
             if self._sink.has_ended:
                 raise StopAsyncIteration
             left = deadline - time.monotonic()
+            if left <= 0:
+                raise asyncio.TimeoutError(self._sink.missing())
+            # Before Python 3.12, asyncio.wait_for ignores a cancellation that coincides with the
+            # event. The cancelled call would then take a batch that no one processes.
+            timer = loop.call_later(min(left, 3600), changed.set)
             try:
-                await asyncio.wait_for(changed.wait(), None if left == math.inf else left)
-            except asyncio.TimeoutError:
-                raise asyncio.TimeoutError(self._sink.missing()) from None
+                await changed.wait()
+            finally:
+                timer.cancel()
 
     async def close(self) -> None:
         self._finalizer.detach()
