@@ -347,7 +347,8 @@ static int on_batch_event(void *context, const struct weft_event *event)
     }
 }
 
-/* The node has committed all records. */
+/* The node has committed all records. It also ends the input when it shuts down and other nodes
+ * take over its keys; a sink that has no last source then waits for the node to return. */
 static int on_end(struct batch_sink *s)
 {
     uint64_t deadline_ms = client_now_ms() + ANSWER_MS;
@@ -368,7 +369,7 @@ static int on_end(struct batch_sink *s)
             return CLOSED;
         }
     }
-    return ENDED;
+    return s->sources == 0 ? AGAIN : ENDED;
 }
 
 static int settle_if_due(struct batch_sink *s)

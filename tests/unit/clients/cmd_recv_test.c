@@ -18,6 +18,7 @@ struct story {
     char since[24]; /* behind which ended sources count, as the sink says */
     /* that it asks for at a node that has several; or NULL */
     const char *number;
+    bool follows; /* The attached sink has no last source. */
 };
 
 static void begin(struct story *s)
@@ -242,6 +243,7 @@ static void attach(struct story *s)
     peer_expect(s->p, SHUFFLE_TAG_GRANT, &s->p->grant);
     peer_send_state(s->p, SHUFFLE_STATE_ATTACHED, "");
     s->p->sent = 0;
+    s->follows = attach.want == 0;
 }
 
 /* A new directory for files, and the sink attached. */
@@ -280,14 +282,15 @@ static void commit(struct story *s, uint64_t epoch)
     end_epoch(s, epoch, SHUFFLE_OUTCOME_COMMITTED);
 }
 
-/* The end of the input, when everything is committed. */
+/* Ends the input when everything is committed. With --follow, that is reported as an error. */
 static void finish(struct story *s)
 {
     struct shuffle_wire_done done;
 
     peer_send_drain(s->p);
     peer_expect_after_grants(s->p, SHUFFLE_TAG_DONE, &done);
-    assert_int_equal(peer_end(s->p), CLI_EXIT_DONE);
+    assert_int_equal(peer_end(s->p), s->follows ? CLI_EXIT_NO : CLI_EXIT_DONE);
+    assert_int_equal(strstr(s->p->errors, "shutting down") != NULL, s->follows);
 }
 
 /* --- tests --- */

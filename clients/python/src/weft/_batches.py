@@ -402,6 +402,11 @@ class BatchSink:
             self._records += stream.acknowledged()
         if not writer.is_settled:
             raise WeftError("the node ended the input before the last records were committed")
+        if self._sources == 0:
+            # The node has ended the input because it is shutting down, so wait for it to return.
+            self._close_sink()
+            self._refused_since = None
+            return False
         directory.complete_run(ENDED_WITH_LOSS if self.lost else ENDED)
         return True
 
