@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
@@ -162,6 +161,9 @@ static int clean(struct batch_sink *s)
     struct batch_files found;
     int rc = batch_files_open(&found, s->path, s->stage, &s->error);
 
+    if (rc == 0) {
+        rc = batch_files_check_gap(&found, s->after, &s->error);
+    }
     if (rc == 0) {
         rc = batch_files_list(&found, &s->error);
     }
@@ -533,25 +535,23 @@ static int on_no_room(struct batch_sink *s)
 
 /* --- the thread --- */
 
-/* A node that lacks the latest epochs will learn them, unless they are lost. */
-static int check_latest(
+static int check_history(
         struct batch_sink *s, const struct client_answer *answer)
 {
     struct error err;
-    uint64_t latest = 0;
+    int rc = history_check(
+            &s->history, &s->dir, s->socket, answer, s->settle.counted, &err);
 
-    if (!fields_digits(answer->json, "decided", &latest) ||
-            latest >= s->settle.counted) {
+    if (rc == HISTORY_MATCHES) {
         return READY;
     }
-    (void)error_set(&err, 0,
-            "batches up to %" PRIu64
-            " were already processed, but the cluster is only at epoch %" PRIu64
-            ", so it has lost its commit history; start again with a new "
-            "directory, and if your program stores the last batch number, "
-            "reset it",
-            s->settle.counted, latest);
-    return note_refusal(s, err.text);
+    if (rc < 0) {
+        s->error = err;
+        return rc;
+    }
+    s->refused_ms = 0;
+    set_reason(s, err.text);
+    return pause_thread(s, client_now_ms() + PAUSE_MS) ? CLOSED : AGAIN;
 }
 
 /* The sink ends after so many sources, also if some have ended before this program began. */
@@ -604,7 +604,7 @@ static int request_node_id(struct batch_sink *s)
                 "the node's version of Weft is too old for exactly-once sinks");
     } else {
         s->can_share = settle_can_share(&answer);
-        rc = check_latest(s, &answer);
+        rc = check_history(s, &answer);
         rc = rc == READY ? begin_run(s, &client, &answer) : rc;
     }
     client_close(&client);

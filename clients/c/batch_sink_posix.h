@@ -22,6 +22,7 @@
 #include <stdatomic.h>
 
 #include "clients/c/files/batch_files_posix.h"
+#include "clients/c/history_posix.h"
 #include "clients/c/run_file_posix.h"
 #include "clients/c/settle_posix.h"
 
@@ -55,6 +56,7 @@ struct batch_sink {
     struct sink_dir dir;
     struct commit_directory files;
     struct settle settle;
+    struct history history;
     struct run_file run;
     struct weft_sink *sink; /* NULL = none is attached */
     int node_fd; /* its socket */

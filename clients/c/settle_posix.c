@@ -107,26 +107,38 @@ static enum shuffle_outcome_code read_outcome(
     return SHUFFLE_OUTCOME_UNKNOWN;
 }
 
-/* Unknown if the node does not answer: it is asked again. */
+bool settle_ask(const char *socket, const struct commit_file *file,
+        uint64_t timeout_ms, struct settle_answer *result)
+{
+    struct client_answer answer;
+    struct client client;
+    bool is_answered;
+
+    *result = (struct settle_answer){.outcome = SHUFFLE_OUTCOME_UNKNOWN};
+    if (stream_connect(&client, socket, NULL) != 0) {
+        return false;
+    }
+    is_answered = settle_request(&client, file, client_now_ms() + timeout_ms,
+                          &answer, NULL) == 0;
+    if (is_answered) {
+        result->outcome = read_outcome(answer.json, file, &result->is_dropped);
+    }
+    client_close(&client);
+    return is_answered;
+}
+
+/* If the node does not answer, the outcome is unknown, and the next pass asks again. */
 static enum shuffle_outcome_code find_outcome(const struct settle *s,
         const struct commit_file *file, bool *is_dropped)
 {
-    enum shuffle_outcome_code outcome = SHUFFLE_OUTCOME_UNKNOWN;
-    struct client_answer answer;
-    struct client client;
+    struct settle_answer answer;
 
     if (file->epoch == 0) {
         return SHUFFLE_OUTCOME_ABORTED; /* it was never marked */
     }
-    if (stream_connect(&client, s->socket, NULL) != 0) {
-        return SHUFFLE_OUTCOME_UNKNOWN;
-    }
-    if (settle_request(&client, file, client_now_ms() + SETTLE_ANSWER_MS,
-                &answer, NULL) == 0) {
-        outcome = read_outcome(answer.json, file, is_dropped);
-    }
-    client_close(&client);
-    return outcome;
+    (void)settle_ask(s->socket, file, SETTLE_ANSWER_MS, &answer);
+    *is_dropped = answer.is_dropped;
+    return answer.outcome;
 }
 
 /* Records why the file that was locked last, or could not be locked, remains unsettled. The

@@ -53,5 +53,16 @@ bool settle_has_lost(const struct settle *s);
 int settle_request(struct client *client, const struct commit_file *file,
         uint64_t deadline_ms, struct client_answer *answer, struct error *err);
 
-/* True if the node of that answer lets several programs share a committing sink. */
+struct settle_answer {
+    enum shuffle_outcome_code outcome;
+    /* The outcome stays unknown, because the epoch is no longer in the node's log. */
+    bool is_dropped;
+};
+
+/* Requests the outcome of the file's checkpoint on a new connection. Returns false, with an
+ * unknown outcome, if the node does not answer in time. */
+bool settle_ask(const char *socket, const struct commit_file *file,
+        uint64_t timeout_ms, struct settle_answer *result);
+
+/* True if the node that sent `answer` lets several programs share a committing sink. */
 bool settle_can_share(const struct client_answer *answer);

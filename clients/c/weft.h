@@ -244,8 +244,8 @@ struct weft_batches;
 
 /* The sink ends after so many sources have ended; 0: never. `directory` is created if it is
  * missing, and belongs to this stage and to one program at a time. Batches up to `after` were
- * counted: they are removed. Several programs of one node share its keys. Does not wait for the
- * node. */
+ * counted: they are removed. If a later batch has already been removed, weft_batches_next fails,
+ * unless `after` is 0. Several programs of one node share its keys. Does not wait for the node. */
 struct weft_batches *weft_batches_open(const char *path, const char *stage,
         uint32_t sources, const char *directory, uint64_t after);
 

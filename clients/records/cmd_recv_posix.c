@@ -3,13 +3,23 @@
 #include <poll.h>
 #include <unistd.h>
 
+#include "clients/c/history_posix.h"
 #include "clients/commands/cmd.h"
+#include "clients/commands/progress_posix.h"
 #include "clients/commands/settings_posix.h"
 
 enum {
     LAST_OUTCOMES_MS = 5000, /* for outcomes unknown at the end */
-    REPEAT = -1, /* no exit code: the node is not ready for a new run */
+    REPEAT = -1, /* not an exit code: the node is not ready for the sink yet */
     PAUSE_MS = 20,
+    ANSWER_MS = 2000,
+};
+
+/* The state of one attempt to attach, which may take many requests. */
+struct attempt {
+    struct history history;
+    struct progress progress;
+    uint64_t deadline_ms; /* for the next request */
 };
 
 static int connect_and_receive(
@@ -53,35 +63,64 @@ static int begin_run(const struct recv_options *options, struct client *client,
                    : CLI_EXIT_DONE;
 }
 
-/* The node's id is a part of the names of new files. */
-static int begin_files(struct recv_options *options, struct client *client,
-        const struct client_answer *answer)
+static int check_history(const struct recv_options *options,
+        struct attempt *attempt, const struct client_answer *answer)
 {
+    struct error err;
+    int rc = history_check(&attempt->history, options->files->dir,
+            options->settle->socket, answer, 0, &err);
+
+    if (rc == HISTORY_UNKNOWN && client_left_ms(options->deadline_ms) != 0) {
+        progress_wait(
+                &attempt->progress, client_now_ms(), bytes_text(err.text));
+        progress_tick(&attempt->progress, client_now_ms());
+        /* If the command times out, it must report this reason and not a late answer. */
+        if (attempt->deadline_ms < client_now_ms() + ANSWER_MS) {
+            attempt->deadline_ms = client_now_ms() + ANSWER_MS;
+        }
+        return REPEAT;
+    }
+    progress_clear(&attempt->progress);
+    if (rc == HISTORY_UNKNOWN) {
+        return cmd_fail(CLI_EXIT_TIMED_OUT, "timed out %s", err.text);
+    }
+    return rc < 0 ? cmd_fail(CLI_EXIT_NO, "%s", err.text) : CLI_EXIT_DONE;
+}
+
+/* The node's id is a part of the names of new files. */
+static int begin_files(struct recv_options *options, struct attempt *attempt,
+        struct client *client, const struct client_answer *answer)
+{
+    int code;
+
     if (answer->exit == CLI_EXIT_USAGE) {
         return cmd_fail(CLI_EXIT_NO,
                 "the running node is too old for --commit-to; "
                 "restart the node with this version of Weft");
     }
     options->is_shared = settle_can_share(answer);
-    return settle_begin(options->settle, answer)
-                   ? begin_run(options, client, answer)
-                   : cmd_fail_answer(answer);
+    if (!settle_begin(options->settle, answer)) {
+        return cmd_fail_answer(answer);
+    }
+    code = check_history(options, attempt, answer);
+    return code == CLI_EXIT_DONE ? begin_run(options, client, answer) : code;
 }
 
 /* Requests need a connection of their own. */
-static int request_node(const struct cli *cli, struct recv_options *options)
+static int request_node(const struct cli *cli, struct recv_options *options,
+        struct attempt *attempt)
 {
     struct client_answer answer;
     struct client client;
     struct error err;
-    int code = cmd_connect(cli, options->deadline_ms, &client);
+    int code = cmd_connect(cli, attempt->deadline_ms, &client);
 
     if (code != CLI_EXIT_DONE) {
         return code;
     }
     code = settle_request(&client, &(struct commit_file){0},
-            options->deadline_ms, &answer, &err);
-    code = code == 0 ? begin_files(options, &client, &answer)
+            attempt->deadline_ms, &answer, &err);
+    code = code == 0 ? begin_files(options, attempt, &client, &answer)
            : code == CLIENT_TIMED_OUT
                    ? cmd_timed_out(cli)
                    : cmd_fail(CLI_EXIT_NO_NODE, "%s", err.text);
@@ -92,10 +131,12 @@ static int request_node(const struct cli *cli, struct recv_options *options)
 static int settle_and_attach(
         const struct cli *cli, struct recv_options *options)
 {
+    struct attempt attempt = {.deadline_ms = options->deadline_ms};
     struct error err;
     int code;
 
-    while ((code = request_node(cli, options)) == REPEAT) {
+    progress_init(&attempt.progress, options->shows_progress, false);
+    while ((code = request_node(cli, options, &attempt)) == REPEAT) {
         (void)poll(NULL, 0, PAUSE_MS);
     }
     if (code == CLI_EXIT_DONE && settle_files(options->settle, &err) != 0) {

@@ -96,6 +96,11 @@ class Batches(ClusterTest):
         self.addCleanup(found.close)
         return found
 
+    def files(self):
+        """The names in the directory, except for the markers that always remain."""
+        return [name for name in os.listdir(self.directory)
+                if not name.endswith((".latest", ".removed"))]
+
     def restart(self, node):
         node.kill()
         node.seeds = self.cluster.seeds()
@@ -153,7 +158,7 @@ class RandomKills(Batches):
         self.assertEqual(program.wait(60), 0)
         self.check(orders)
         self.assertEqual(self.numbers, sorted(set(self.numbers)))
-        self.assertEqual(os.listdir(self.directory), [])
+        self.assertEqual(self.files(), [])
 
     def wait_for_sink(self, node):
         """The end of the input is for sinks that are attached."""
@@ -261,7 +266,7 @@ class Loops(Batches):
         orders = Orders(self, self.nodes[2])
         first = next(batches)
         time.sleep(4)
-        self.assertGreater(len(os.listdir(self.directory)), 3)
+        self.assertGreater(len(self.files()), 3)
         count = len(list(first))
         orders.enough.set()
         for batch in batches:
@@ -291,7 +296,7 @@ class Loops(Batches):
         batches = self.batches(after=second.number, sources=0, timeout=1)
         with self.assertRaises(TimeoutError):
             next(batches)
-        self.assertEqual(os.listdir(self.directory), [])
+        self.assertEqual(self.files(), [])
 
     def test_lost_source_is_reported_after_the_last_batch(self):
         batches = self.batches()

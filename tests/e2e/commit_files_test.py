@@ -27,7 +27,7 @@ def hidden_names(directory):
     names = [name for name in os.listdir(directory) if name.startswith(".") and name != ".weft"]
     with contextlib.suppress(FileNotFoundError):
         names += [f".weft/{name}" for name in os.listdir(os.path.join(directory, ".weft"))]
-    return sorted(names)
+    return sorted(name for name in names if not name.endswith((".latest", ".removed")))
 
 
 def unfinished_names(directory):

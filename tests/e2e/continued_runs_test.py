@@ -9,7 +9,7 @@ import subprocess
 import sys
 import unittest
 
-from commit_files_test import Files, lines_in
+from commit_files_test import Files, final_names, hidden_names, lines_in
 from support import ROOT
 from support.cluster import WEFT, wait_until
 from support.programs import DONE, Program, joined, lines_of
@@ -59,7 +59,7 @@ class ContinuedFiles(Named):
         found = sorted(line for directory in dirs for line in lines_in(directory))
         self.assertEqual(found, sorted(FIRST + SECOND))
         for directory in dirs:
-            self.assertEqual([n for n in os.listdir(directory) if n.startswith(".")], [])
+            self.assertEqual(hidden_names(directory), [])
 
     def test_killed_after_the_first_source(self):
         sink = self.sink(1, None, "--sources", "2")
@@ -206,7 +206,7 @@ class ContinuedBatches(Named):
     def check_end(self, program):
         self.assertEqual(program.wait(60), 0)
         self.assertEqual(sorted(self.results()), sorted(FIRST + SECOND))
-        self.assertEqual(os.listdir(self.path("batches")), [])
+        self.assertEqual(final_names(self.path("batches")) + hidden_names(self.path("batches")), [])
 
     def test_killed_after_the_first_source(self):
         program = self.start_program()

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -9,6 +10,7 @@
 
 #include "base/files/entries_posix.h"
 #include "base/writer.h"
+#include "clients/c/files/epoch_marker_posix.h"
 #include "clients/protocol/client_posix.h"
 #include "shuffle/wire/record.h"
 
@@ -35,12 +37,20 @@ static int fail_batch_file(const struct batch_files *f, const char *action,
             *name == '\0' ? "" : "/", name, strerror(errno));
 }
 
-static void name_batch(const struct batch_files *f,
-        const struct batch_name *name, char text[static COMMIT_NAME_BYTES])
+static struct commit_file file_of_batch(
+        const struct batch_files *f, const struct batch_name *name)
 {
     struct commit_file file = {.epoch = name->epoch, .node = name->node};
 
     memcpy(file.stage, f->stage, strlen(f->stage) + 1);
+    return file;
+}
+
+static void name_batch(const struct batch_files *f,
+        const struct batch_name *name, char text[static COMMIT_NAME_BYTES])
+{
+    struct commit_file file = file_of_batch(f, name);
+
     commit_files_final_name(&file, text);
 }
 
@@ -222,20 +232,48 @@ int batch_files_measure(const char *path, const char *stage, uint64_t ready,
     return rc;
 }
 
+int batch_files_check_gap(
+        const struct batch_files *f, uint64_t after, struct error *err)
+{
+    char name[EPOCH_MARKER_NAME_BYTES];
+    struct commit_file removed;
+
+    if (!epoch_marker_read(
+                f->fd, bytes_text(f->stage), EPOCH_MARKER_REMOVED, &removed)) {
+        return fail_batch_file(f, "list", "", err);
+    }
+    if (after == 0 || after >= removed.epoch) {
+        return 0;
+    }
+    epoch_marker_name(&removed, EPOCH_MARKER_REMOVED, name);
+    return error_set(err, ERR_INVALID,
+            "batches up to %" PRIu64 " were already processed and removed, but "
+            "the program asks for those after %" PRIu64
+            "; if its database was restored, send the missing records again, "
+            "and to continue, delete %.150s/%s",
+            removed.epoch, after, f->path, name);
+}
+
 int batch_files_remove(struct batch_files *f, uint64_t epoch, struct error *err)
 {
     char name[COMMIT_NAME_BYTES];
+    struct commit_file last;
     size_t count = 0;
 
     while (count < f->names_count && f->names[count].epoch <= epoch) {
-        name_batch(f, &f->names[count], name);
-        if (unlinkat(f->fd, name, 0) != 0 && errno != ENOENT) {
-            return fail_batch_file(f, "remove", name, err);
-        }
         count++;
     }
     if (count == 0) {
         return 0;
+    }
+    /* The marker comes first, so that a crash cannot hide a removal. */
+    last = file_of_batch(f, &f->names[count - 1]);
+    epoch_marker_advance(f->fd, EPOCH_MARKER_REMOVED, &last);
+    for (size_t i = 0; i < count; i++) {
+        name_batch(f, &f->names[i], name);
+        if (unlinkat(f->fd, name, 0) != 0 && errno != ENOENT) {
+            return fail_batch_file(f, "remove", name, err);
+        }
     }
     if (count >= f->names_first) {
         close_file(f);

@@ -86,6 +86,11 @@ void batch_files_repeat(struct batch_files *f);
 int batch_files_record(
         struct batch_files *f, struct bytes *record, struct error *err);
 
-/* Removes the known files up to this epoch, also from the disk. */
+/* Fails if a batch later than `after` has been removed, so that the program would miss it. An
+ * `after` of 0 always passes, because programs that store no number use it at every start. */
+int batch_files_check_gap(
+        const struct batch_files *f, uint64_t after, struct error *err);
+
+/* Durably removes the known files up to this epoch, and records the last one in a marker. */
 int batch_files_remove(
         struct batch_files *f, uint64_t epoch, struct error *err);

@@ -154,15 +154,21 @@ bool commit_files_parse_output(
            commit_files_parse_final(file, stage, stem);
 }
 
+bool commit_files_parse_suffixed(struct commit_file *file, struct bytes stage,
+        const char *name, const char *suffix)
+{
+    const char *dot = strrchr(name, '.');
+    char stem[COMMIT_NAME_BYTES];
+
+    return dot != NULL && strcmp(dot, suffix) == 0 &&
+           copy_stem(name, (size_t)(dot - name), stem) &&
+           commit_files_parse(file, stage, stem);
+}
+
 bool commit_files_parse_marker(
         struct commit_file *file, struct bytes stage, const char *name)
 {
-    const char *suffix = strrchr(name, '.');
-    char stem[COMMIT_NAME_BYTES];
-
-    return suffix != NULL && strcmp(suffix, COMMIT_MARKER_SUFFIX) == 0 &&
-           copy_stem(name, (size_t)(suffix - name), stem) &&
-           commit_files_parse(file, stage, stem);
+    return commit_files_parse_suffixed(file, stage, name, COMMIT_MARKER_SUFFIX);
 }
 
 /* --- steps --- */
@@ -195,6 +201,7 @@ static void publish(struct commit_files *f, const struct commit_file *file)
 
     commit_files_name(file, step->name);
     commit_files_final_name(file, step->to);
+    step->file = *file;
     (void)add_step(f, COMMIT_SYNC_DIRECTORY);
     f->published = file->epoch > f->published ? file->epoch : f->published;
 }

@@ -68,12 +68,6 @@ enum commit_step_kind {
     COMMIT_ECHO, /* return the MARK to the node */
 };
 
-struct commit_step {
-    enum commit_step_kind kind;
-    char name[COMMIT_NAME_BYTES];
-    char to[COMMIT_NAME_BYTES];
-};
-
 /* An unfinished file, as its name describes it. */
 struct commit_file {
     char stage[SHUFFLE_STAGE_MAX + 1];
@@ -82,6 +76,13 @@ struct commit_file {
     /* number of a shared sink; 0 = the first, or the only one */
     uint64_t worker;
     uint64_t checkpoint; /* of a current file: the run */
+};
+
+struct commit_step {
+    enum commit_step_kind kind;
+    char name[COMMIT_NAME_BYTES];
+    char to[COMMIT_NAME_BYTES];
+    struct commit_file file; /* The segment of COMMIT_PUBLISH. */
 };
 
 void commit_files_name(
@@ -146,6 +147,10 @@ bool commit_files_parse_final(
 /* Parses a final name that may have a suffix, which begins with a dot and a letter. */
 bool commit_files_parse_output(
         struct commit_file *file, struct bytes stage, const char *name);
+
+/* Parses an unfinished name that is followed by `suffix`, which is a dot and a word. */
+bool commit_files_parse_suffixed(struct commit_file *file, struct bytes stage,
+        const char *name, const char *suffix);
 
 /* Parses the name of a run marker: an unfinished name followed by COMMIT_MARKER_SUFFIX. */
 bool commit_files_parse_marker(

@@ -124,6 +124,18 @@ static int leave_segment(struct commit_directory *d, struct error *err)
     return rc;
 }
 
+/* The directory sync that follows this step also covers the marker. */
+static int publish_segment(struct commit_directory *d,
+        const struct commit_step *step, struct error *err)
+{
+    int rc = sink_dir_publish(d->dir, &d->marked, step->to, err);
+
+    if (rc == 0) {
+        sink_dir_note_latest(d->dir, &step->file);
+    }
+    return rc;
+}
+
 static int perform_step(struct commit_directory *d,
         const struct commit_step *step, struct error *err)
 {
@@ -147,7 +159,7 @@ static int perform_step(struct commit_directory *d,
     case COMMIT_RESUME:
         return resume_segment(d, step->to, err);
     case COMMIT_PUBLISH:
-        return sink_dir_publish(d->dir, &d->marked, step->to, err);
+        return publish_segment(d, step, err);
     case COMMIT_LEAVE:
         return leave_segment(d, err);
     case COMMIT_REMOVE:

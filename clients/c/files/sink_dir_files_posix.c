@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/files/rename_posix.h"
+#include "clients/c/files/epoch_marker_posix.h"
 #include "clients/c/files/sink_dir_internal_posix.h"
 
 /* --- unfinished files --- */
@@ -183,4 +184,30 @@ int sink_dir_publish(struct sink_dir *dir, struct sink_file *file,
     }
     return errno == EEXIST ? fail_exists(dir, full_name, err)
                            : sink_dir_fail(dir, "create", full_name, err);
+}
+
+/* --- the latest commit --- */
+
+static int marker_directory(const struct sink_dir *dir)
+{
+    return is_output(dir) ? dir->hidden_fd : dir->fd;
+}
+
+void sink_dir_note_latest(
+        const struct sink_dir *dir, const struct commit_file *file)
+{
+    epoch_marker_advance(marker_directory(dir), EPOCH_MARKER_LATEST, file);
+}
+
+int sink_dir_read_latest(
+        struct sink_dir *dir, struct commit_file *marker, struct error *err)
+{
+    if (sink_dir_follow(dir, err) != 0) {
+        return ERR_IO;
+    }
+    return epoch_marker_read(marker_directory(dir), dir->stage,
+                   EPOCH_MARKER_LATEST, marker)
+                   ? 0
+                   : sink_dir_fail(dir, "list",
+                             is_output(dir) ? SINK_DIR_HIDDEN : "", err);
 }

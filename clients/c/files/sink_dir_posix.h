@@ -7,8 +7,9 @@
  *     DIR/orders-000000000041-2.csv               committed, with the optional suffix
  *     DIR/.weft/.orders-000000000042-2.977        unfinished; commit_files.h explains the names
  *
- * The last process to close the directory removes the subdirectory if it is empty. Every
- * operation recreates the subdirectory if necessary, so no process has to know who is last.
+ * The subdirectory also holds the marker of the latest commit (epoch_marker_posix.h). The last
+ * process to close the directory removes the subdirectory if it is empty. Every operation
+ * recreates the subdirectory if necessary, so no process has to know who is last.
  *
  * Locks. A process holds an flock on each unfinished file that it is using. The lock stays with
  * the file when it is renamed. Any process may settle or move a file that is not locked.
@@ -19,8 +20,8 @@
  *
  * Rotation. An output directory is identified by its path. If the path leads to another
  * directory, or to none, the next operation opens or creates the directory at the path and moves
- * the unfinished files of the stage there. Committed files stay behind. A locked file that was
- * deleted, or is on another file system, is copied from its open descriptor.
+ * the unfinished files of the stage there. Committed files and their marker stay behind. A
+ * locked file that was deleted, or is on another file system, is copied from its descriptor.
  *
  * Unless stated otherwise, functions return 0, or ERR_IO with a message that names the file and
  * the cause. */
@@ -134,6 +135,14 @@ int sink_dir_check_unused(
 /* Renames the file to `name` plus the suffix, and closes it. Never replaces a file. */
 int sink_dir_publish(struct sink_dir *dir, struct sink_file *file,
         const char *name, struct error *err);
+
+/* Records that `file` has been published, in the marker of the latest commit. */
+void sink_dir_note_latest(
+        const struct sink_dir *dir, const struct commit_file *file);
+
+/* Reads that marker. Its epoch is 0 if there is none. */
+int sink_dir_read_latest(
+        struct sink_dir *dir, struct commit_file *marker, struct error *err);
 
 /* --- messages --- */
 

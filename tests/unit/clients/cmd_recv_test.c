@@ -1,4 +1,5 @@
 /* `weft recv --commit-to`: the files after each event, and those of earlier runs. */
+#include "clients/c/files/epoch_marker_posix.h"
 #include "tests/unit/clients/ask.h"
 
 #include <dirent.h>
@@ -50,7 +51,8 @@ static int is_run(const struct dirent *entry)
 
 static int has_records(const struct dirent *entry)
 {
-    return is_file(entry) && !is_run(entry);
+    return is_file(entry) && !is_run(entry) &&
+           strstr(entry->d_name, EPOCH_MARKER_LATEST) == NULL;
 }
 
 /* Appends the chosen names in DIRECTORY/PREFIX, each with the prefix and followed by a space. */
@@ -198,7 +200,42 @@ static void settle(struct story *s, uint64_t epoch, uint64_t checkpoint,
     s->p->node = sink;
 }
 
-/* Starts the command and answers its first request. */
+/* Finds the latest commit in the directory. Its checkpoint is 0 if no marker names it. */
+static struct commit_file find_latest(const struct story *s)
+{
+    const struct bytes stage = bytes_text("words");
+    struct commit_file latest = {.epoch = 0};
+    struct commit_file file;
+    char names[NAMES_BYTES];
+
+    list(s, is_file, names);
+    for (char *name = strtok(names, " "); name != NULL;
+            name = strtok(NULL, " ")) {
+        if ((commit_files_parse_output(&file, stage, name) ||
+                    (strchr(name, '/') != NULL &&
+                            commit_files_parse_suffixed(&file, stage,
+                                    strchr(name, '/') + 1,
+                                    EPOCH_MARKER_LATEST))) &&
+                file.epoch > latest.epoch) {
+            latest = file;
+        }
+    }
+    return latest;
+}
+
+/* Answers the requests before an attach, as a node that knows the directory's commits. */
+static void confirm_history(struct story *s)
+{
+    struct commit_file latest = find_latest(s);
+
+    s->decided = latest.epoch > s->decided ? latest.epoch : s->decided;
+    answer_outcome(s, 0, 0, "unknown");
+    if (latest.checkpoint != 0) {
+        settle(s, latest.epoch, latest.checkpoint, "committed");
+    }
+}
+
+/* Starts the command and answers its first requests. */
 static void start_recv(struct story *s, const char *flags)
 {
     char line[256];
@@ -206,7 +243,7 @@ static void start_recv(struct story *s, const char *flags)
     (void)snprintf(line, sizeof(line), "recv words --commit-to %s %s", s->files,
             flags);
     start(&s->fake, line, "");
-    answer_outcome(s, 0, 0, "unknown");
+    confirm_history(s);
 }
 
 /* A new run waits until the node knows the latest epoch. */
@@ -438,7 +475,7 @@ TEST(a_sink_that_was_left_out_attaches_again)
     peer_send_fail(s.p, SHUFFLE_FAIL_SOURCE_LOST, 0, "node 2 is lost");
     peer_send_fail(s.p, SHUFFLE_FAIL_NODE_LOST, 2, "epoch 8 excluded node 3");
     take(&s.fake);
-    answer_outcome(&s, 0, 0, "unknown");
+    confirm_history(&s);
     settle(&s, 7, 70, "committed");
     attach(&s);
     expect_names(&s, "words-000000000007-3 ");
@@ -467,7 +504,7 @@ TEST(one_of_several_sinks_keeps_its_number)
     expect_names(&s, ".weft/.words-000000000007-3.2.70 ");
     peer_send_fail(s.p, SHUFFLE_FAIL_NODE_LOST, 1, "another has ended");
     take(&s.fake);
-    answer_outcome(&s, 0, 0, "unknown");
+    confirm_history(&s);
     settle(&s, 7, 70, "committed");
     s.number = "2";
     attach(&s);
@@ -955,7 +992,7 @@ TEST(a_full_disk_ends_the_command_with_its_cause)
     (void)snprintf(line, sizeof(line), "recv words --commit-to %s", s.files);
     start_program(&s.fake, program_on_full_disk, line);
     take(&s.fake);
-    answer_outcome(&s, 0, 0, "unknown");
+    confirm_history(&s);
     answer_latest(&s);
     attach(&s);
     send_record(&s, "too long");

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import functools
 import math
 import os
 import threading
@@ -16,6 +17,7 @@ from . import _steps
 from ._blocking import run
 from ._files import (ENDED, ENDED_WITH_LOSS, Directory, File, Writer, columns_of, encode, head_of,
                      read_parts)
+from ._history import History
 from ._link import left_to_parent
 from ._protocol import (LeftOutError, Mark, NoNodeError, Outcome, SinkStream, StreamError,
                         WeftError)
@@ -149,6 +151,7 @@ class BatchSink:
         self._writer: Optional[Writer] = None
         self._known: list[File] = []  # committed files that the program has not opened
         self._in_hand: list[File] = []
+        self._history = History()
         self._columns = ""
         self._steps: Optional[_Steps] = None
         self._refused_since: Optional[float] = None
@@ -302,16 +305,16 @@ class BatchSink:
                      time.monotonic() + seconds, lambda: "the node is not responding")
         return dict(answer)
 
-    def _outcome(self, epoch: int, checkpoint: int) -> str:
+    def _outcome(self, epoch: int, checkpoint: int, seconds: float = ANSWER_S) -> str:
         try:
-            answer = self._ask(epoch, checkpoint, ANSWER_S)
+            answer = self._ask(epoch, checkpoint, seconds)
         except (WeftError, TimeoutError):
             return "unknown"
         state = str(answer["outcome"])
         is_forgotten = state == "unknown" and epoch <= int(answer["decided"])
         return "forgotten" if is_forgotten else state
 
-    def _begin(self, writer: Writer) -> bool:
+    def _begin(self, directory: Directory, writer: Writer) -> bool:
         """Asks the node for its id. False if it cannot have the sink now."""
         try:
             answer = self._ask(0, 0, BEGIN_S)
@@ -324,12 +327,14 @@ class BatchSink:
             self._refused(str(error))
             return False
         latest = int(answer["decided"] or 0)  # a node without a disk has none
-        if latest < writer.ready:  # a node that lacks the latest epochs will learn them
-            self._refused(f"batches up to {writer.ready} were already processed, but the cluster "
-                          f"is only at epoch {latest}, so it has lost its commit history; start "
-                          "again with a new directory, and if your program stores the last batch "
-                          "number, reset it")
-            return False
+        if answer["decided"] is not None:
+            reason = self._history.check(directory, writer.ready, latest,
+                                         functools.partial(self._outcome, seconds=BEGIN_S))
+            if reason is not None:
+                self._refused_since = None
+                self._waits_for = reason
+                self._pause(PAUSE_S)
+                return False
         writer.begin(int(answer["node"]))
         self._can_share = answer.get("sinks") == "shared"
         if self._sources > 0 and answer["decided"] is not None:
@@ -357,7 +362,7 @@ class BatchSink:
         """True after the end of the input; False if the sink was lost."""
         directory, writer = self._directory, self._writer
         assert directory is not None and writer is not None
-        if not self._begin(writer):
+        if not self._begin(directory, writer):
             return False
         writer.settle(self._outcome)
         writer.measure()

@@ -8,6 +8,8 @@ it the number of the epoch; when that has committed, the file gets its final nam
     STAGE-EPOCH-NODE                committed: a batch
 
     .STAGE-EPOCH-NODE.RUN.since     the run began behind this epoch
+    .STAGE-EPOCH-NODE.CUT.latest    the latest commit that added a batch
+    .STAGE-EPOCH-NODE.0.removed     the latest batch that was processed and removed
 
 A run ends with its sources. If its program is killed before, the next one continues it.
 
@@ -32,6 +34,7 @@ from ._protocol import Mark, Outcome, WeftError
 
 MAGIC = b"\x89WB\x01"
 SINCE = ".since"  # the end of the name
+LATEST, REMOVED = ".latest", ".removed"  # suffixes of the markers that record an epoch
 ENDED, ENDED_WITH_LOSS = 1, 2  # the size of that file when the sources have ended
 WAITING_MAX = 64  # committed files behind one without an outcome
 _LENGTH = struct.Struct("<I")
@@ -110,7 +113,9 @@ class Directory:
         return sorted(final), sorted(unfinished)
 
     def remove(self, files: list[File]) -> None:
-        """Also from the disk."""
+        """Durably removes batches. The marker comes first, so that a crash cannot hide that."""
+        if files:
+            self.advance(REMOVED, max(files))
         for file in files:
             try:
                 os.unlink(self.final_path(file))
@@ -119,12 +124,49 @@ class Directory:
         if files:
             self.sync()
 
+    def _markers(self, suffix: str) -> Iterator[tuple[File, str]]:
+        """The markers of one kind, with their paths."""
+        for name in os.listdir(self.path):
+            file = parse(self.stage, name[:-len(suffix)]) if name.endswith(suffix) else None
+            if file is not None and name.startswith("."):
+                yield file, os.path.join(self.path, name)
+
+    def _create_marker(self, path: str) -> None:
+        fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o666)
+        try:
+            self.give(fd)
+        finally:
+            os.close(fd)
+
+    def marker(self, suffix: str) -> File:
+        """The marker LATEST or REMOVED. Its epoch is 0 if there is none."""
+        return max((file for file, _ in self._markers(suffix)), default=File(0, 0))
+
+    def advance(self, suffix: str, file: File) -> None:
+        """Advances the marker LATEST or REMOVED; the caller syncs the directory. A marker is only
+        a lower bound, so a failure is not an error, and the next batch tries again."""
+        path = self.path_of(file) + suffix
+        with contextlib.suppress(OSError):
+            markers = list(self._markers(suffix))
+            for old, old_path in markers:
+                if old.epoch < file.epoch:
+                    os.rename(old_path, path)
+            if not markers:
+                self._create_marker(path)
+
+    def check_gap(self, after: int) -> None:
+        """Fails if a batch later than `after` has been removed. An `after` of 0 always passes,
+        because programs that store no number use it at every start."""
+        removed = self.marker(REMOVED)
+        if 0 < after < removed.epoch:
+            raise WeftError(
+                f"batches up to {removed.epoch} were already processed and removed, but the "
+                f"program asks for those after {after}; if its database was restored, send the "
+                f"missing records again, and to continue, delete {self.path_of(removed)}{REMOVED}")
+
     def _runs(self) -> Iterator[tuple[File, str]]:
         """Runs that have not ended, with their paths."""
-        for name in os.listdir(self.path):
-            file = parse(self.stage, name[:-len(SINCE)]) if name.endswith(SINCE) else None
-            if file is not None:
-                yield file, os.path.join(self.path, name)
+        return self._markers(SINCE)
 
     def find_run(self) -> Optional[int]:
         """The epoch behind which a run began that has not ended."""
@@ -142,12 +184,7 @@ class Directory:
                 os.fsync(file.fileno())
 
     def begin_run(self, node: int, epoch: int) -> None:
-        path = self.path_of(File(epoch, node, secrets.randbits(64))) + SINCE
-        fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o666)
-        try:
-            self.give(fd)
-        finally:
-            os.close(fd)
+        self._create_marker(self.path_of(File(epoch, node, secrets.randbits(64))) + SINCE)
         self.sync()
 
     def end_run(self) -> None:
@@ -239,6 +276,7 @@ class Writer:
 
     def __init__(self, directory: Directory, after: int) -> None:
         self._directory = directory
+        directory.check_gap(after)
         final, unfinished = directory.files()
         directory.remove([file for file in final if file.epoch <= after])
         directory.sync()  # an earlier run may have ended before that
@@ -393,6 +431,7 @@ class Writer:
     def _publish(self, file: File) -> None:
         self._check_free(file)
         os.rename(self._directory.path_of(file), self._directory.final_path(file))
+        self._directory.advance(LATEST, file)
         self._directory.sync()
         self._highest = max(self._highest, file.epoch)
 

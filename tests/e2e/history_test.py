@@ -1,0 +1,294 @@
+"""Sink directories notice a cluster or a database that has gone back, and survive restarts."""
+
+import asyncio
+import glob
+import io
+import os
+import shutil
+import subprocess
+import sys
+import tarfile
+import unittest
+
+from batches_test import CLIENT, weft
+from commit_files_test import FAST, final_names, lines_in
+from support import ROOT
+from support.cluster import WEFT, ClusterTest, agree, wait_until
+from support.flow import Flow
+from support.programs import DONE, NO, TIMED_OUT, Program, Stories
+from support.released import SECOND, THIRD, has_commit, released_weft
+
+LOST = "so it has lost its commit history; start again with a new directory"
+BEHIND = r"the cluster is only at epoch \d+, " + LOST
+DIFFERENT = "the cluster has a different commit with that number, " + LOST
+WAITING = "waiting for the node to catch up"
+
+
+class Directories(ClusterTest, Stories):
+    node_count = 1
+
+    def setUp(self):
+        super().setUp()
+        numbers = range(1, self.node_count + 1)
+        self.nodes = [self.cluster.node(number, **FAST, **{
+            "node.data_dir": self.path(f"data{number}")}).start() for number in numbers]
+        agree(self.nodes, tuple(numbers))
+        self.node = self.nodes[0]
+
+    def decided(self, epoch=0):
+        return int(self.node.call("outcome", epoch=str(epoch), checkpoint="0")[1]["decided"])
+
+    def reach(self, epoch):
+        """A request for the outcome of the next epoch makes the cluster decide it."""
+        wait_until(f"epoch {epoch}", lambda: self.decided(self.decided() + 1) >= epoch)
+
+    def restart(self, node, is_emptied=False):
+        node.end()
+        if is_emptied:
+            shutil.rmtree(node.settings["node.data_dir"])
+        node.seeds = self.cluster.seeds()
+        node.start()
+
+    def put(self, record, stage):
+        sent = self.send(self.node, record + b"\n", stage=stage, timeout=60)
+        self.assertEqual(sent.returncode, DONE, sent.stderr)
+
+    def output(self, *args, stage="out", program=WEFT):
+        self.node.weft = program
+        try:
+            return self.recv(self.node, "--commit-to", self.path("out"), *args, stage=stage)
+        finally:
+            self.node.weft = WEFT
+
+    def write_output(self, record, stage="out", program=WEFT):
+        sink = self.output(stage=stage, program=program)
+        self.put(record, stage)
+        self.end_well(sink)
+
+    def pipe(self, *args, program=WEFT):
+        self.node.weft = program
+        try:
+            return Program(self, self.node, "pipe", "pipe", "piped", "--dir", self.path("pipe"),
+                           *args, "--", "cat")
+        finally:
+            self.node.weft = WEFT
+
+    def write_pipe(self, record, program=WEFT):
+        sink = self.recv(self.node, "--commit-to", self.path("piped"), stage="piped")
+        pipe = self.pipe(program=program)
+        self.put(record, "pipe")
+        self.end_well(pipe, sink)
+
+    def batches(self, after=0, stage="python", **options):
+        found = weft.connect(self.node.socket).batches(stage, self.path(stage), after, timeout=60,
+                                                       **options)
+        self.addCleanup(found.close)
+        return found
+
+    def write_batch(self, record, after=0, stage="python"):
+        """Returns the number of the batch, which has been removed."""
+        batches = self.batches(after, stage)
+        self.put(record, stage)
+        [(number, records)] = [(batch.number, list(batch)) for batch in batches]
+        self.assertEqual(records, [record])
+        return number
+
+    def c_reader(self, after=0, stage="c", sources=1):
+        with open(self.path("results.last"), "w", encoding="ascii") as file:
+            file.write(f"{after} 0")
+        reader = subprocess.Popen([CLIENT, "batches", self.node.socket, stage, str(sources),
+                                   self.path(stage), self.path("results")],
+                                  stdout=subprocess.PIPE, text=True)
+        self.addCleanup(reader.communicate)
+        self.addCleanup(reader.kill)
+        return reader
+
+    def write_c_batch(self, record, after=0, stage="c"):
+        reader = self.c_reader(after, stage)
+        self.put(record, stage)
+        self.assertEqual(reader.wait(60), DONE)
+        return int(reader.stdout.readline().split()[1])
+
+    def expect_refusal(self, program, reason):
+        self.assertEqual(program.wait(), NO, program.said())
+        self.assertRegex(program.said(), reason)
+
+    def expect_c_error(self, reader, reason):
+        self.assertEqual(reader.wait(60), NO)
+        self.assertRegex(reader.stdout.read(), reason)
+
+    def read_with_asyncio(self, after):
+        async def read():
+            node = await weft.aio.connect(self.node.socket)
+            async with node.batches("python", self.path("python"), after, timeout=60) as batches:
+                return [list(batch) async for batch in batches]
+
+        return asyncio.run(read())
+
+
+class LostHistory(Directories):
+    def test_cluster_below_the_directory_is_refused(self):
+        self.reach(60)
+        self.write_output(b"a")
+        self.write_pipe(b"a")
+        self.write_c_batch(b"a")
+        attached = self.batches(sources=0)
+        self.put(b"a", "python")
+        next(attached)
+        for name in final_names(self.path("out")):  # The user has collected the files.
+            os.remove(self.path(f"out/{name}"))
+        self.restart(self.node, is_emptied=True)
+        sink, pipe, reader = self.output("--follow"), self.pipe(), self.c_reader()
+        with self.assertRaisesRegex(weft.StreamError, BEHIND):
+            next(attached)
+        self.expect_refusal(sink, BEHIND)
+        self.expect_refusal(pipe, BEHIND)
+        self.expect_c_error(reader, BEHIND)
+        self.write_output(b"b", stage="other")  # Each stage has its own marker.
+
+    def test_restored_cluster_that_has_passed_the_directory_is_refused(self):
+        self.reach(1)
+        self.node.kill()
+        shutil.copytree(self.path("data1"), self.path("backup"))
+        self.restart(self.node)
+        self.write_output(b"a")
+        self.write_pipe(b"a")
+        self.write_c_batch(b"a", stage="python")  # Each library reads the marker of the other.
+        latest = self.write_batch(b"a", stage="c")
+        unfinished = self.path(f"out/.weft/.out-{latest:012}-1.77")
+        with open(unfinished, "wb") as file:
+            file.write(b"committed before the crash\n")
+        self.node.kill()
+        shutil.copytree(self.path("backup"), self.path("data1"), dirs_exist_ok=True)
+        self.restart(self.node)
+        self.reach(latest)
+        self.expect_refusal(self.output(), DIFFERENT)
+        self.assertTrue(os.path.exists(unfinished))
+        self.expect_refusal(self.pipe(), DIFFERENT)
+        self.expect_c_error(self.c_reader(), DIFFERENT)
+        with self.assertRaisesRegex(weft.StreamError, DIFFERENT):
+            self.read_with_asyncio(0)
+
+
+class NodeBehind(Directories):
+    node_count = 3
+
+    def test_emptied_node_without_a_majority_makes_sinks_wait(self):
+        self.reach(20)
+        self.write_output(b"a")
+        last = self.write_batch(b"a")
+        for node in self.nodes:
+            node.kill()
+        self.node.settings["checkpoint.expect"] = 3
+        self.restart(self.node, is_emptied=True)
+        sink, batches = self.output(), self.batches(last)
+        wait_until("the sink reports its wait", lambda: WAITING in sink.said())
+        impatient = self.output("--timeout", "1s")
+        self.assertEqual(impatient.wait(), TIMED_OUT)
+        self.assertIn(WAITING, impatient.said())
+        batches.timeout = 0
+        with self.assertRaisesRegex(TimeoutError, WAITING):
+            next(batches)
+        batches.timeout = 60
+        for node in self.nodes[1:]:
+            self.restart(node)
+        self.put(b"b", "out")
+        self.put(b"b", "python")
+        self.end_well(sink)
+        self.assertEqual(lines_in(self.path("out")), [b"a", b"b"])
+        self.assertEqual([list(batch) for batch in batches], [[b"b"]])
+
+
+class RestoredDatabase(Directories):
+    def test_after_below_a_removed_batch_is_an_error_until_the_marker_is_deleted(self):
+        first = self.write_batch(b"a", after=1)
+        for write in (self.write_c_batch, self.write_batch):
+            last = write(b"b", after=0, stage="python")
+            [marker] = glob.glob(self.path("python/.*.removed"))
+            gap = rf"batches up to {last} were already processed and removed, .* delete {marker}"
+            self.expect_c_error(self.c_reader(first, "python"), gap)
+            with self.assertRaisesRegex(weft.StreamError, gap):
+                next(self.batches(last - 1))
+        with self.assertRaisesRegex(weft.StreamError, gap):
+            self.read_with_asyncio(1)
+        os.remove(marker)
+        self.write_batch(b"c", after=first)
+
+
+class StoppedNode(Directories):
+    node_count = 2
+
+    def test_batches_wait_for_the_node_and_commands_report_its_shutdown(self):
+        other = self.nodes[1]
+        stages = ("python", "c", "out", "pipe", "plain")
+        for stage in (*stages, "piped"):
+            files = () if stage == "plain" else ("--commit-to", self.path("other"))
+            self.recv(other, "--follow", *files, stage=stage)
+        batches, reader = self.batches(sources=0), self.c_reader(sources=0)
+        plain = self.recv(self.node, "--follow", stage="plain")
+        commands = [self.output("--follow"), self.pipe("--follow"), plain]
+        for stage in stages:
+            Flow(self, other, stage, "--sinks", "2", rate=300)
+        next(batches)
+        self.assertRegex(reader.stdout.readline(), "^batch")
+        wait_until("all sinks have records", lambda: plain.out_bytes() and glob.glob(
+            self.path("out/*")) and glob.glob(self.path("other/piped-*")))
+        self.assertEqual(self.node.stop(), DONE)
+        for command in commands:
+            self.expect_refusal(command, "node")
+        self.restart(self.node)
+        restarted = int(other.call("outcome", epoch="0", checkpoint="0")[1]["decided"])
+        self.assertTrue(any(batch.number > restarted for batch in batches))
+        self.assertTrue(any(int(line.split()[1]) > restarted for line in reader.stdout))
+
+
+@unittest.skipUnless(has_commit(THIRD), "needs the history of the repository")
+class Releases(Directories):
+    def write_released_batch(self, record, after):
+        archive = subprocess.run(["git", "-C", ROOT, "archive", THIRD, "clients/python/src"],
+                                 check=True, capture_output=True).stdout
+        with tarfile.open(fileobj=io.BytesIO(archive)) as files:
+            files.extractall(self.path("released"))
+        program = """if True:
+            import sys, weft
+            for batch in weft.connect(sys.argv[1]).batches("python", sys.argv[2], int(sys.argv[3])):
+                print(batch.number, *(record.decode() for record in batch))"""
+        reader = subprocess.Popen(
+            [sys.executable, "-c", program, self.node.socket, self.path("python"), str(after)],
+            stdout=subprocess.PIPE,
+            env={**os.environ, "PYTHONPATH": self.path("released/clients/python/src")})
+        self.addCleanup(reader.kill)
+        self.put(record, "python")
+        number, received = reader.communicate(timeout=60)[0].split()
+        self.assertEqual((reader.returncode, received), (DONE, record))
+        return int(number)
+
+    def test_directories_survive_upgrades_and_rollbacks(self):
+        records = [b"1", b"2", b"3", b"4"]
+        last = 0
+        for record, program in zip(records, (released_weft(THIRD), WEFT) * 2):
+            self.write_output(record, program=program)
+            self.write_pipe(record, program=program)
+            write = self.write_batch if program == WEFT else self.write_released_batch
+            last = write(record, last)
+        self.write_output(b"5", program=released_weft(SECOND))
+        self.assertEqual(lines_in(self.path("out")), [*records, b"5"])
+        self.assertEqual(lines_in(self.path("piped")), records)
+
+    def test_directory_without_a_marker_is_compared_by_its_files(self):
+        self.reach(20)
+        self.write_output(b"a", program=released_weft(SECOND))
+        self.write_output(b"b", program=released_weft(THIRD))
+        self.restart(self.node, is_emptied=True)
+        self.expect_refusal(self.output(), BEHIND)
+
+    def test_released_node_that_has_lost_its_history_is_refused(self):
+        self.reach(40)
+        self.write_output(b"a")
+        self.node.weft = released_weft(THIRD)
+        self.restart(self.node, is_emptied=True)
+        self.expect_refusal(self.output(), BEHIND)
+
+
+if __name__ == "__main__":
+    unittest.main()
