@@ -278,6 +278,24 @@ TEST(forced_recovery_keeps_the_programs_of_all_survivors)
     }
 }
 
+/* Node 5 misses the epoch that confirms the recovery, and no records cause another one. */
+TEST(forced_recovery_finishes_on_a_follower_of_an_idle_cluster)
+{
+    const struct commit_forget lost = {
+            .ids = {1, 2, 3}, .count = 3, .is_forced = true};
+    struct cluster c;
+
+    start(&c, 5, 4, 1);
+    await(&c, has_voters, 5);
+    for (size_t i = 0; i < lost.count; i++) {
+        world_apply(c.w, lost.ids[i], WORLD_LOSE);
+    }
+    await(&c, world_agrees, 0);
+    assert_int_equal(operator_forget(c.w, 5, lost, NULL), 0);
+    expect_commit(&c, 5, "orders");
+    destroy(&c);
+}
+
 /* --- histories --- */
 
 static bool has_history(struct world *w, uint64_t node)
