@@ -130,7 +130,7 @@ static struct agreement_proposal *note_proposal(struct agreement *a,
 static void read_disk(
         struct agreement *a, const struct world *w, const struct world_node *n)
 {
-    struct commit_roster roster;
+    struct commit_roster *roster = &a->nodes[n->number].stored_roster;
     struct control_commit state;
 
     if (!control_read_commit(
@@ -139,9 +139,9 @@ static void read_disk(
     }
     term_of(a, (struct commit_term){state.round, state.by})
             ->promises.disks[n->number] = state.disk;
+    commit_roster_read(roster, &state);
     if (state.accepted.size > 0) {
-        commit_roster_read(&roster, &state);
-        note_proposal(a, w, state.accepted, &roster)
+        note_proposal(a, w, state.accepted, roster)
                 ->acceptances.disks[n->number] = state.disk;
     }
 }
@@ -308,26 +308,33 @@ void agreement_print(struct world *w)
 
 /* --- departures --- */
 
-/* Draining nodes still vote, and are checked again when they exit. */
+/* The remaining nodes need a majority of the latest voters, and also of the latest voters that they
+ * have stored, because a crash would set them back to those. Draining nodes still vote, and are
+ * checked again when they exit. */
 void agreement_check_departure(
         const struct agreement *a, struct world *w, uint64_t node)
 {
     struct agreement_votes running = {{0}};
+    struct commit_roster stored = {.epoch = 0};
     bool has_active = false;
 
     for (uint64_t i = 1; i <= w->options.nodes; i++) {
         const struct node *n = world_node(w, i);
+        const struct commit_roster *own = &a->nodes[i].stored_roster;
 
-        if (n != NULL) {
-            running.disks[i] = commit_self(&n->commit)->epochs.disk;
-            has_active |= !n->is_stopping;
+        if (n == NULL) {
+            continue;
+        }
+        running.disks[i] = commit_self(&n->commit)->epochs.disk;
+        has_active |= !n->is_stopping;
+        if (own->history == a->roster.history && own->epoch > stored.epoch) {
+            stored = *own;
         }
     }
     if (a->checks_departures && has_active &&
-            !is_majority(w, &a->roster, &running)) {
-        world_fail(w, node,
-                "has left, and the voters of epoch %" PRIu64
-                " have lost their majority",
-                a->epoch);
+            !(is_majority(w, &a->roster, &running) &&
+                    is_majority(w, &stored, &running))) {
+        world_fail(
+                w, node, "has left, and the voters have lost their majority");
     }
 }

@@ -43,6 +43,7 @@ struct agreement_proposal {
 struct agreement_node {
     /* The contents of its disk. Only the address is compared. */
     const char *stored;
+    struct commit_roster stored_roster;
     /* Its latest proposal. */
     struct commit_term term;
     uint64_t proposed_epoch;
