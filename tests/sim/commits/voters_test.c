@@ -191,6 +191,33 @@ TEST(last_node_keeps_committing_when_the_others_stop_one_by_one)
     }
 }
 
+/* The leader has decided to vote alone, but its disk still has the former list. If the other nodes
+ * exited now, a crash would leave it without a majority. */
+TEST(leaving_voters_stay_until_the_new_list_is_stored)
+{
+    struct cluster c;
+
+    start(&c, 3, 1, 1);
+    await(&c, has_voters, 3);
+    c.all.agreement.checks_departures = true;
+    c.w->options.store_us = 100000;
+    world_apply(c.w, 2, WORLD_STOP);
+    world_apply(c.w, 3, WORLD_STOP);
+    for (int ms = 0;
+            ms < PATIENCE_MS && c.all.agreement.roster.voters_count > 1; ms++) {
+        world_run(c.w, 1);
+    }
+    assert_int_equal(c.all.agreement.roster.voters_count, 1);
+    world_hang_disk(c.w, 1, true);
+    world_run(c.w, 3000);
+    assert_false(has_exited(c.w, 2) && has_exited(c.w, 3));
+    world_hang_disk(c.w, 1, false);
+    await(&c, has_exited, 2);
+    await(&c, has_exited, 3);
+    expect_commit(&c, 1, "orders");
+    destroy(&c);
+}
+
 /* --- weft forget node --- */
 
 static void expect_refusal(struct cluster *c, uint64_t node,
