@@ -76,9 +76,9 @@ enum {
 /* The keeper of values with a roster. No node has this id (node/commit/keeper.c). */
 #define COMMIT_KEEPER_FENCE UINT64_MAX
 
-/* Published as its history by a node that has none, and whose log contradicts the one that it has
- * met. */
-#define COMMIT_HISTORY_UNNAMED UINT64_MAX
+/* Published as its history by a node whose log contradicts that of the history that it would
+ * otherwise belong to. */
+#define COMMIT_HISTORY_DIVERGED UINT64_MAX
 
 /* Why a source name has left the table. */
 enum commit_removal {
@@ -121,7 +121,7 @@ struct commit_options {
     uint32_t expect; /* nodes of the whole cluster; 0 = unknown */
     uint32_t voters_max; /* 1 to CONTROL_VOTERS_MAX */
     uint64_t seed; /* random, and different at each start */
-    bool has_disk; /* there is a disk */
+    bool has_disk; /* the node has a data_dir */
     const char *stored; /* state of an earlier run, or NULL */
 };
 
@@ -404,8 +404,8 @@ struct commit_forget {
     bool is_recovery;
 };
 
-/* Checks the command. ERR_INVALID: a node is running, or the majority is lost and the command
- * does not allow a recovery. */
+/* Checks the command, and sets `history` and `is_recovery`. ERR_INVALID: a node is running, or the
+ * majority is lost and the command does not allow a recovery. */
 int commit_forget_begin(const struct commit *c, struct commit_forget *forget,
         struct error *err);
 

@@ -158,7 +158,7 @@ void commit_catch_up(
         commit_confirm_places(c);
     }
     if (r->epoch == head && is_other_history) {
-        /* An earlier release has dropped the roster from this node's state. */
+        /* Only the roster is missing, as when an earlier release has rewritten the state. */
         set_decided(c, now_ms, r);
     }
     if (r->epoch <= head || !commit_log_merge(&c->log, r->log)) {

@@ -39,7 +39,7 @@ bool commit_forget_needs_force(const struct commit *c)
 
 /* --- at the requesting node --- */
 
-static bool is_named(const struct commit_forget *forget, uint64_t id)
+static bool is_given_up(const struct commit_forget *forget, uint64_t id)
 {
     for (size_t i = 0; i < forget->count; i++) {
         if (forget->ids[i] == id) {
@@ -57,7 +57,7 @@ static uint64_t find_absent_voter(
         const struct control_node *voter = &c->roster.voters[i];
 
         if (!commit_quorum_is_present(c, voter) &&
-                is_named(forget, voter->id) == named) {
+                is_given_up(forget, voter->id) == named) {
             return voter->id;
         }
     }
@@ -100,7 +100,8 @@ static int check_force(const struct commit *c,
                 "the latest commits may then be lost");
     }
     if (unnamed == 0 && commit_keeper_is_absent(c) &&
-            c->keeper != COMMIT_KEEPER_FENCE && !is_named(forget, c->keeper)) {
+            c->keeper != COMMIT_KEEPER_FENCE &&
+            !is_given_up(forget, c->keeper)) {
         unnamed = c->keeper;
     }
     if (unnamed != 0) {

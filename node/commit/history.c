@@ -29,9 +29,9 @@ static uint64_t published(const struct commit *c)
     return commit_self(c)->epochs.history;
 }
 
-static bool is_named(uint64_t history)
+static bool is_history_id(uint64_t history)
 {
-    return history != 0 && history != COMMIT_HISTORY_UNNAMED;
+    return history != 0 && history != COMMIT_HISTORY_DIVERGED;
 }
 
 void commit_history_draw_disk(struct commit *c)
@@ -56,7 +56,7 @@ uint64_t commit_history_holder(const struct commit *c)
     for (size_t i = 0; published(c) == 0 && i < c->members->count; i++) {
         const struct shuffle_member_entry *entry = &c->members->items[i];
 
-        if (entry->is_member && is_named(entry->facts.epochs.history)) {
+        if (entry->is_member && is_history_id(entry->facts.epochs.history)) {
             return entry->facts.id;
         }
     }
@@ -123,7 +123,7 @@ bool commit_history_join(struct commit *c, const struct control_commit *state)
     if (!is_successor || !commit_log_extends(&log, &c->log)) {
         if (!may_discard_state(c, state)) {
             if (c->roster.history == 0) {
-                commit_self(c)->epochs.history = COMMIT_HISTORY_UNNAMED;
+                commit_self(c)->epochs.history = COMMIT_HISTORY_DIVERGED;
             }
             return false;
         }
@@ -139,7 +139,7 @@ static bool has_other_history(
         const struct commit *c, const struct shuffle_member_entry *entry)
 {
     return entry->is_member && entry->facts.live &&
-           is_named(entry->facts.epochs.history) &&
+           is_history_id(entry->facts.epochs.history) &&
            entry->facts.epochs.history != c->roster.history;
 }
 

@@ -183,10 +183,10 @@ bool commit_quorum_needs_all(const struct commit *c);
 bool commit_quorum_asks(const struct commit *c, uint64_t id);
 
 /* Counts the voters that have answered with their listed disk id. */
-size_t commit_quorum_votes(const struct commit *c);
+size_t commit_quorum_count_votes(const struct commit *c);
 
 /* Counts the voters that gossip shows as present. */
-size_t commit_quorum_present(const struct commit *c);
+size_t commit_quorum_count_present(const struct commit *c);
 
 /* Returns whether the nodes that gossip shows as present could form a quorum. */
 bool commit_quorum_is_possible(const struct commit *c);

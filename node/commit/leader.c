@@ -375,7 +375,7 @@ static void begin_epoch(struct commit *c, uint64_t now_ms)
 
 /* --- answers --- */
 
-static bool is_present(const struct commit *c, const struct control_commit *r)
+static bool is_current(const struct commit *c, const struct control_commit *r)
 {
     return commit_compare_terms(commit_term_of(r), c->lead.term) == 0 &&
            r->epoch == commit_log_head(&c->log) + 1;
@@ -387,7 +387,7 @@ static void on_written(struct commit *c, uint64_t now_ms, uint64_t from,
 {
     struct commit_lead *lead = &c->lead;
 
-    if (lead->state != COMMIT_CUTTING || !is_present(c, r) ||
+    if (lead->state != COMMIT_CUTTING || !is_current(c, r) ||
             r->attempt != lead->attempts ||
             !commit_count_answer(lead, from, 0)) {
         return;
@@ -407,7 +407,7 @@ static void on_written(struct commit *c, uint64_t now_ms, uint64_t from,
 static void on_accepted(struct commit *c, uint64_t now_ms, uint64_t from,
         const struct control_commit *r)
 {
-    if (c->lead.state == COMMIT_ACCEPTING && is_present(c, r) &&
+    if (c->lead.state == COMMIT_ACCEPTING && is_current(c, r) &&
             commit_count_answer(&c->lead, from, r->disk) &&
             commit_quorum_is_reached(c)) {
         decide_epoch(c, now_ms);

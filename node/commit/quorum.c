@@ -22,7 +22,7 @@ static bool has_heard_all(const struct commit *c)
     return true;
 }
 
-size_t commit_quorum_votes(const struct commit *c)
+size_t commit_quorum_count_votes(const struct commit *c)
 {
     size_t votes = 0;
 
@@ -42,7 +42,8 @@ size_t commit_quorum_votes(const struct commit *c)
 bool commit_quorum_is_regular(const struct commit *c)
 {
     if (c->roster.history != 0) {
-        return commit_roster_is_majority(&c->roster, commit_quorum_votes(c));
+        return commit_roster_is_majority(
+                &c->roster, commit_quorum_count_votes(c));
     }
     /* A history exists elsewhere, so this node must not found a second one. It may only
      * complete a value, which can be the first epoch of that very history. */
@@ -96,7 +97,7 @@ bool commit_quorum_is_present(
            entry->facts.epochs.disk == voter->incarnation;
 }
 
-size_t commit_quorum_present(const struct commit *c)
+size_t commit_quorum_count_present(const struct commit *c)
 {
     size_t count = 0;
 
@@ -109,7 +110,8 @@ size_t commit_quorum_present(const struct commit *c)
 bool commit_quorum_is_possible(const struct commit *c)
 {
     if (c->roster.history != 0) {
-        return commit_roster_is_majority(&c->roster, commit_quorum_present(c));
+        return commit_roster_is_majority(
+                &c->roster, commit_quorum_count_present(c));
     }
     return commit_count_participants(c, false) > c->options.expect / 2 &&
            commit_history_holder(c) == 0 && !commit_keeper_is_absent(c);

@@ -39,7 +39,7 @@ static void explain_voters(const struct commit *c, struct error *why)
                 "waiting for a majority of the voters (%zu of %zu are up); "
                 "start more, or if their data is lost, run: weft forget "
                 "node%s --force",
-                commit_quorum_present(c), c->roster.voters_count,
+                commit_quorum_count_present(c), c->roster.voters_count,
                 list_absent(c, absent));
     }
 }

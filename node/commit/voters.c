@@ -12,7 +12,8 @@
 #include "node/commit/internal.h"
 
 enum {
-    MAJORITY_MIN = 3, /* the smallest list that survives the loss of a voter */
+    RESILIENT_VOTERS =
+            3, /* the smallest list that survives the loss of a voter */
 };
 
 static bool is_leaving(
@@ -112,7 +113,7 @@ static void pick_voters(const struct commit *c, struct commit_roster *next,
 static bool must_shrink(const struct commit *c, struct candidates candidates)
 {
     if (c->forgetting != COMMIT_FORGETS_NOTHING &&
-            commit_quorum_present(c) < c->roster.voters_count) {
+            commit_quorum_count_present(c) < c->roster.voters_count) {
         return true;
     }
     for (size_t i = 0; i < c->roster.voters_count; i++) {
@@ -131,11 +132,11 @@ static size_t choose_size(
     size_t most = candidates.count < limit ? candidates.count : limit;
     size_t expected = c->options.expect / 2 + 1;
 
-    if (most >= MAJORITY_MIN) {
+    if (most >= RESILIENT_VOTERS) {
         /* An even list would tolerate no more failures than the next shorter one. */
         return most % 2 == 1 ? most : most - 1;
     }
-    if (limit < MAJORITY_MIN || c->lead.is_forced) {
+    if (limit < RESILIENT_VOTERS || c->lead.is_forced) {
         return 1;
     }
     if (is_founding) {
