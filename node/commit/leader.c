@@ -187,10 +187,17 @@ static void note_accepted(struct commit *c, struct bytes text)
     }
 }
 
+static bool is_foreign(
+        const struct commit *c, const struct control_commit *state)
+{
+    return state->history != 0 && state->history != c->roster.history;
+}
+
 static void on_promise(struct commit *c, uint64_t now_ms, uint64_t from,
         const struct control_commit *r)
 {
-    if (c->lead.state != COMMIT_ELECTING ||
+    /* The sender may have changed to another history while it was storing its promise. */
+    if (c->lead.state != COMMIT_ELECTING || is_foreign(c, r) ||
             !commit_count_answer(&c->lead, from, r->disk)) {
         return;
     }
@@ -431,7 +438,7 @@ static void on_refuse(struct commit *c, uint64_t now_ms, uint64_t from,
 {
     uint64_t head = commit_log_head(&c->log);
     bool is_same_history = r->history == c->roster.history;
-    bool is_foreign = r->history != 0 && !is_same_history;
+    const struct shuffle_member_entry *entry = commit_find_node(c, from);
 
     if (lacks_state(c, r)) {
         commit_send_state(c, from, CONTROL_STATE, 0, "");
@@ -446,13 +453,14 @@ static void on_refuse(struct commit *c, uint64_t now_ms, uint64_t from,
         }
         cancel(c, now_ms, RETRY_MS);
     }
-    if (is_foreign) {
+    if (is_foreign(c, r)) {
         commit_catch_up(c, now_ms, r);
     } else if ((is_same_history && r->epoch > head) ||
                commit_compare_terms(commit_term_of(r), c->lead.term) > 0) {
         commit_lead_superseded(c, r->round);
         commit_catch_up(c, now_ms, r);
     } else if (c->lead.state == COMMIT_ACCEPTING && r->epoch < head &&
+               entry != NULL && commit_is_participant(c, entry) &&
                commit_quorum_asks(c, from)) {
         /* It can accept the value once it has the state. */
         const struct control_commit value =
@@ -590,7 +598,12 @@ static void repeat(struct commit *c, uint64_t now_ms)
     c->lead.asked = NULL;
     commit_set_asked(c, now_ms, true);
     for (size_t i = 0; i < count; i++) {
-        if (before[i].has_answered) {
+        const struct shuffle_member_entry *entry =
+                commit_find_node(c, before[i].id);
+
+        /* A node that has returned with another disk has not answered with that disk yet. */
+        if (before[i].has_answered && entry != NULL &&
+                entry->facts.epochs.disk == before[i].disk) {
             (void)commit_count_answer(&c->lead, before[i].id, before[i].disk);
         }
     }
