@@ -34,10 +34,10 @@ static void set_deciders(struct commit *c, const struct control_commit *r)
         c->keeper = r->keeper;
         c->keeper_epoch = commit_log_head(&c->log);
     }
-    commit_roster_read(&c->roster, r);
-    if (r->history != 0) {
+    if (r->history != c->roster.history) {
         commit_self(c)->epochs.history = r->history;
     }
+    commit_roster_read(&c->roster, r);
     if (has_changed) {
         c->forgetting = COMMIT_FORGETS_NOTHING;
         commit_lead_step_down(c);
@@ -150,7 +150,8 @@ void commit_catch_up(
     uint64_t head;
     uint64_t own;
 
-    if (is_other_history && !commit_history_join(c, r)) {
+    if (is_other_history ? !commit_history_join(c, r)
+                         : commit_history_has_diverged(c, r)) {
         return;
     }
     head = commit_log_head(&c->log);

@@ -5,8 +5,8 @@
  *
  *   - It has none, and the other log extends its own. This is how new and emptied nodes join.
  *   - A forced recovery has replaced its history, and the other log extends its own.
- *   - It knows of no cut, so it has nothing to lose, and discards its state. If neither side knows
- *     of a cut, the history with the lower id wins. A node never returns to a history that a
+ *   - It knows of no cut that the other log lacks, so it has nothing to lose, and discards its
+ *     state. If that is true of both sides, the history with the lower id wins. A node never returns to a history that a
  *     forced recovery has replaced.
  *
  * Otherwise both histories continue separately, each with its own leader. That happens when
@@ -82,20 +82,28 @@ static bool is_cut(struct commit *c, struct bytes value)
            r.has_cut;
 }
 
-/* A cut that this node has only taken part in counts too, because others may have decided it. */
-static bool knows_cut(struct commit *c)
+/* Cuts from before two logs parted are in both, so neither side would lose them. */
+static bool is_unshared(const struct commit *c, const struct commit_log *other,
+        uint64_t cut_epoch)
 {
-    return c->cut_epoch != 0 || c->cut != 0 ||
+    return cut_epoch != 0 && !commit_log_shares(&c->log, other, cut_epoch);
+}
+
+/* A cut that this node has only taken part in counts too, because others may have decided it. */
+static bool has_cut_to_lose(struct commit *c, const struct commit_log *other)
+{
+    return is_unshared(c, other, c->cut_epoch) || c->cut != 0 ||
            (c->accepted.text != NULL &&
                    is_cut(c, bytes_text(c->accepted.text)));
 }
 
-static bool may_discard_state(
-        struct commit *c, const struct control_commit *state)
+static bool may_discard_state(struct commit *c,
+        const struct control_commit *state, const struct commit_log *log)
 {
-    return !knows_cut(c) &&
+    return !has_cut_to_lose(c, log) &&
            (c->roster.history == 0 || state->history < c->roster.history ||
-                   state->cut_epoch != 0 || is_cut(c, state->accepted));
+                   is_unshared(c, log, state->cut_epoch) ||
+                   is_cut(c, state->accepted));
 }
 
 /* The node forgets what it has accepted, so it needs a new disk id. */
@@ -103,6 +111,7 @@ static void discard_state(struct commit *c)
 {
     commit_history_draw_disk(c);
     c->log.count = 0;
+    c->cut_epoch = 0;
     commit_clear_places(c);
     commit_names_discard(c);
     commit_emit(c, (struct commit_action){.type = COMMIT_DISCARDED});
@@ -121,7 +130,7 @@ bool commit_history_join(struct commit *c, const struct control_commit *state)
         return false;
     }
     if (!is_successor || !commit_log_extends(&log, &c->log)) {
-        if (!may_discard_state(c, state)) {
+        if (!may_discard_state(c, state, &log)) {
             if (c->roster.history == 0) {
                 commit_self(c)->epochs.history = COMMIT_HISTORY_DIVERGED;
             }
@@ -130,6 +139,23 @@ bool commit_history_join(struct commit *c, const struct control_commit *state)
         discard_state(c);
     }
     commit_free_value(&c->accepted);
+    return true;
+}
+
+/* Logs of one history contradict each other only after a backup was restored, or a forced recovery
+ * was interrupted. Merging them would report two cuts of one epoch as committed. */
+bool commit_history_has_diverged(
+        struct commit *c, const struct control_commit *state)
+{
+    struct commit_log log = {.count = 0};
+
+    assert(state->history == c->roster.history);
+    if (state->history == 0 || !commit_log_merge(&log, state->log) ||
+            commit_log_head(&log) < commit_log_head(&c->log) ||
+            commit_log_extends(&log, &c->log)) {
+        return false;
+    }
+    commit_self(c)->epochs.history = COMMIT_HISTORY_DIVERGED;
     return true;
 }
 

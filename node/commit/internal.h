@@ -223,6 +223,11 @@ uint64_t commit_history_of_proposer(const struct control_commit *value);
  * state's log afterwards, and the caller has to adopt the state. */
 bool commit_history_join(struct commit *c, const struct control_commit *state);
 
+/* Returns whether a state of this node's own history contradicts its log. The node then keeps apart
+ * from the others, as if it had another history. */
+bool commit_history_has_diverged(
+        struct commit *c, const struct control_commit *state);
+
 void commit_history_member_changed(struct commit *c, uint64_t now_ms,
         const struct shuffle_member_entry *entry);
 void commit_history_tick(struct commit *c, uint64_t now_ms);

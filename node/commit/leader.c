@@ -161,6 +161,11 @@ static void end_election(struct commit *c, uint64_t now_ms)
     if (value->text != NULL && value->epoch == commit_log_head(&c->log) + 1) {
         struct control_commit r = commit_read_value(c, value);
 
+        /* A forced recovery only rescues records. Completing a change of the voters could restore
+         * a majority, and continue a history that the absent voters may have continued too. */
+        if (c->lead.is_forced && !r.has_cut) {
+            return;
+        }
         r.round = c->lead.term.round;
         r.by = c->lead.term.leader;
         (void)commit_copy_value(c, value, &r);

@@ -95,6 +95,20 @@ bool commit_log_extends(
                            SHUFFLE_OUTCOME_ABORTED);
 }
 
+bool commit_log_shares(
+        const struct commit_log *a, const struct commit_log *b, uint64_t epoch)
+{
+    for (size_t i = 0; i < a->count; i++) {
+        const struct commit_range *r = &a->ranges[i];
+
+        if (epoch >= r->first && epoch <= r->last) {
+            return commit_log_find(b, epoch, cut_of(r, epoch)) ==
+                   SHUFFLE_OUTCOME_COMMITTED;
+        }
+    }
+    return false;
+}
+
 /* --- text --- */
 
 void commit_log_write(const struct commit_log *log, struct writer *w)

@@ -55,6 +55,10 @@ enum shuffle_outcome_code commit_log_find(
 bool commit_log_extends(
         const struct commit_log *log, const struct commit_log *prefix);
 
+/* Returns whether both logs know that epoch, with the same cut. */
+bool commit_log_shares(
+        const struct commit_log *a, const struct commit_log *b, uint64_t epoch);
+
 void commit_log_write(const struct commit_log *log, struct writer *w);
 
 /* Adds the ranges of another node's log. False: not a log; nothing has changed. */
