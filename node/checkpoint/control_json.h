@@ -216,8 +216,8 @@ struct control_commit {
     struct bytes accepted;
     struct bytes reason; /* REFUSE, CANCEL */
 
-    /* Values and states carry the roster (node/commit/roster.h). ELECT and WANT carry only the
-     * sender's history. */
+    /* Values and states carry the roster (node/commit/roster.h). ELECT carries only the sender's
+     * history, and WANT also its `roster_epoch`. */
     uint64_t history;
     uint64_t former;
     uint64_t roster_epoch;

@@ -17,12 +17,21 @@ enum {
 
 /* --- at the leader --- */
 
-/* A request carries its history, so that a late copy cannot force a second recovery. */
-void commit_forget_request(
-        struct commit *c, uint64_t now_ms, const struct control_commit *want)
+/* The requester has checked the command against its own roster, so the request holds for no other
+ * roster. That also keeps a late copy of it from forcing a second recovery. */
+void commit_forget_request(struct commit *c, uint64_t now_ms, uint64_t from,
+        const struct control_commit *want)
 {
+    if (want->roster_epoch > c->roster.epoch) {
+        commit_send_refusal(c, from, 0);
+        return;
+    }
     if (want->history != c->roster.history ||
-            (c->forgetting == COMMIT_FORGETS_BY_FORCE && !want->is_forced)) {
+            want->roster_epoch != c->roster.epoch) {
+        commit_send_state(c, from, CONTROL_STATE, 0, "");
+        return;
+    }
+    if (c->forgetting == COMMIT_FORGETS_BY_FORCE && !want->is_forced) {
         return;
     }
     c->forgetting =
@@ -146,6 +155,7 @@ int commit_forget_continue(struct commit *c, uint64_t now_ms,
     bool may_force = !has_quorum && c->roster.history == forget->history;
     const struct control_commit want = {.step = CONTROL_WANT,
             .history = c->roster.history,
+            .roster_epoch = c->roster.epoch,
             .forgets = true,
             .is_forced = may_force};
     int code = may_force ? check_force(c, forget, err) : 0;

@@ -235,8 +235,8 @@ void commit_history_tick(struct commit *c, uint64_t now_ms);
 /* --- forget.c: giving up nodes --- */
 
 /* At the leader: notes the request in a WANT. */
-void commit_forget_request(
-        struct commit *c, uint64_t now_ms, const struct control_commit *want);
+void commit_forget_request(struct commit *c, uint64_t now_ms, uint64_t from,
+        const struct control_commit *want);
 
 /* Returns whether a forced recovery is requested and necessary. */
 bool commit_forget_needs_force(const struct commit *c);

@@ -488,7 +488,7 @@ static void on_want(struct commit *c, uint64_t now_ms, uint64_t from,
         const struct control_commit *r)
 {
     if (r->forgets) {
-        commit_forget_request(c, now_ms, r);
+        commit_forget_request(c, now_ms, from, r);
         return;
     }
     commit_names_request(c, from, r);
