@@ -791,7 +791,7 @@ TEST(every_epoch_has_one_value_across_the_switch_to_voters)
     }
 }
 
-/* --- the handover of the keeper --- */
+/* --- scripted interleavings --- */
 
 static uint64_t head_of(const struct cluster *c, size_t at)
 {
@@ -863,5 +863,102 @@ TEST(leader_that_completes_a_handover_needs_the_promise_of_the_new_keeper)
     start(c, 1);
     assert_int_equal(head_of(c, 1), handover);
     run_until_epoch(c, 2, handover + 2);
+    close_cluster(c);
+}
+
+static void run_without_gossip(struct cluster *c, size_t steps)
+{
+    for (size_t step = 0; step < steps; step++) {
+        step_without_gossip(c, step % c->count);
+    }
+}
+
+static struct cluster *settled_cluster(size_t count)
+{
+    struct cluster *c = open_cluster(1, count, false);
+
+    resume(c, 6);
+    c->is_calm = true;
+    run_without_gossip(c, 100);
+    assert_int_equal(c->nodes[0].commit.roster.voters_count, 3);
+    return c;
+}
+
+TEST(voter_that_answered_with_an_empty_disk_is_asked_again_with_its_own)
+{
+    struct cluster *c = settled_cluster(3);
+    uint64_t head = head_of(c, 0);
+    char *disk;
+
+    stop(c, 2);
+    set_view(c, 0, 2, false);
+    stop(c, 1);
+    disk = copy(c->nodes[1].stored);
+    wipe(c, 1);
+    start(c, 1);
+    want(c, 0);
+    run_without_gossip(c, 500);
+    assert_int_equal(head_of(c, 0), head);
+
+    wipe(c, 1);
+    c->nodes[1].stored = disk;
+    start(c, 1);
+    run_until_epoch(c, 0, head + 1);
+    close_cluster(c);
+}
+
+/* Node 1 alone has accepted a list with node 4 in place of node 3. Completing that value would give
+ * nodes 1 and 4 a majority in a history that nodes 2 and 3 can continue as well. */
+TEST(forced_recovery_founds_a_history_despite_an_accepted_list)
+{
+    struct cluster *c = settled_cluster(4);
+    const struct commit *leader = &c->nodes[0].commit;
+    uint64_t history = leader->roster.history;
+    uint64_t head = head_of(c, 0);
+
+    stop(c, 2);
+    set_view(c, 0, 2, false);
+    for (size_t step = 0; leader->lead.state != COMMIT_ACCEPTING; step++) {
+        assert_true(step < CALM_STEPS);
+        step_without_gossip(c, step % c->count);
+    }
+    stop(c, 1);
+    set_view(c, 0, 1, false);
+    run_without_gossip(c, 100);
+    assert_int_equal(leader->accepted.epoch, head + 1);
+
+    recover(c, 0);
+    run_until_epoch(c, 0, head + 1);
+    assert_int_equal(leader->roster.former, history);
+    close_cluster(c);
+}
+
+/* With `expect` = 1, the old rule lets each node decide alone, as it does without a keeper. */
+TEST(histories_that_share_all_their_cuts_become_one)
+{
+    struct cluster *c = open_cluster(1, 2, true);
+    uint64_t histories[2];
+
+    c->expect = 1;
+    resume(c, 6);
+    assert_int_not_equal(c->nodes[0].commit.cut_epoch, 0);
+    c->is_calm = true;
+    run_without_gossip(c, 100);
+    c->has_old_node = false;
+    stop(c, 0);
+    stop(c, 1);
+    for (size_t at = 0; at < 2; at++) {
+        start(c, at);
+        commit_sinks(&c->nodes[at].commit, c->now_ms, NULL, 0);
+        run_without_gossip(c, 100);
+        histories[at] = c->nodes[at].commit.roster.history;
+        stop(c, at);
+        c->epochs[at].history = 0; /* The other node does not hear of it. */
+        c->decided_count = 0;
+    }
+    assert_int_not_equal(histories[0], histories[1]);
+    resume(c, 3);
+    assert_int_equal(c->nodes[0].commit.roster.history,
+            c->nodes[1].commit.roster.history);
     close_cluster(c);
 }
