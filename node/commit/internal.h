@@ -377,8 +377,8 @@ void commit_set_places(struct commit *c,
         const struct shuffle_cut_placement *places, size_t count);
 void commit_clear_places(struct commit *c);
 
-/* A sink is lost: a source has reported it, or its node does not answer. Ignored unless it
- * is placed. */
+/* A sink is lost: a source has reported it, or its node does not answer. Ignored unless the
+ * sink is placed or belongs to this node. */
 void commit_add_lost(struct commit *c, uint64_t now_ms, struct bytes stage,
         const struct shuffle_sink_id *sink);
 

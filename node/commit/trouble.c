@@ -109,8 +109,9 @@ static void explain_foreign(const struct commit *c,
     if (foreign->epochs.history == c->roster.former) {
         (void)error_set(why, 0,
                 "node %" PRIu64 " still has the commit history that a forced "
-                "recovery has replaced; if that lasts, stop it, delete the "
-                "file commits in its node.data_dir, and start it again",
+                "recovery has replaced; if that lasts, stop all such nodes, "
+                "delete the file commits in their node.data_dir, and start "
+                "them again",
                 foreign->id);
     } else {
         (void)error_set(why, 0,

@@ -114,7 +114,7 @@ ELSEWHERE = (
     "the only voter; start it with its data",  # voters_test.py
     "start more, or if their data is lost, run: weft forget node",  # voters_test.py
     "delete the file commits in their node.data_dir",  # voters_test.py
-    "if that lasts, stop it, delete the file commits",  # voters_test.py
+    "if that lasts, stop all such nodes, delete the file commits",  # voters_test.py
     "cannot take part in a recovery; upgrade or stop it first",  # commit_upgrade_test.py
     "runs an older version of Weft; upgrade it",  # commit_upgrade_test.py
     "which knows the latest commits; start it with its data",  # commit_upgrade_test.py
