@@ -25,7 +25,10 @@ enum claim {
 
 /* Soon after our start, late messages may still raise the heartbeat of our previous
  * generation. If only the identity of a member is known, any datagram may have named
- * it: that does not concern an active node. */
+ * it: that does not concern an active node.
+ *
+ * An earlier generation at our own address never makes a joining node exit, because its last
+ * heartbeats can arrive at any time. If it is a duplicate after all, the active node reports it. */
 static enum claim claim_of(const struct node *n, const struct gossip_member *m)
 {
     const struct gossip_id *self = &n->gossip.self->id;
@@ -33,15 +36,17 @@ static enum claim claim_of(const struct node *n, const struct gossip_member *m)
     uint64_t judged_ms = n->gossip.started_ms + SILENT_INTERVALS * interval_ms;
     bool is_above = m->id.generation > self->generation &&
                     m->id.generation <= GENERATION_MAX;
+    bool is_predecessor = !is_above && addr_equal(&m->id.addr, &self->addr);
     uint64_t decided_ms =
             m->phi.has_heartbeat
                     ? m->phi.last_heartbeat_ms + SILENT_INTERVALS * interval_ms
                     : m->added_ms + NEW_INTERVALS * interval_ms;
 
     if (m->is_live && m->phi.last_heartbeat_ms >= judged_ms) {
-        return CLAIM_LIVE;
+        return is_predecessor && n->state == NODE_JOINING ? CLAIM_NONE
+                                                          : CLAIM_LIVE;
     }
-    if (!is_above && addr_equal(&m->id.addr, &self->addr)) {
+    if (is_predecessor) {
         return CLAIM_NONE;
     }
     if (n->now_ms < decided_ms) {

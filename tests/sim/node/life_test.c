@@ -315,6 +315,30 @@ TEST(duplicate_with_the_same_address_is_found)
     story_end(w);
 }
 
+/* Node 2 is heard by node 3 alone, and hears only node 1, after a long delay. After its restart it
+ * therefore sees the heartbeat of its previous generation rise, while it is still joining. */
+TEST(late_heartbeats_of_the_previous_generation_are_no_duplicate)
+{
+    struct world *w = story_begin(3, NULL);
+    struct world_link slow = *world_link_of(w, 1, 2);
+
+    slow.delay_us = 15 * INTERVAL_MS * 1000;
+    world_set_link(w, 1, 2, &slow);
+    world_set_cut(w, 2, 1, true);
+    world_run(w, 20 * INTERVAL_MS);
+    world_set_cut(w, 3, 2, true);
+    world_apply(w, 2, WORLD_KILL);
+    world_restart(w, 2, false);
+    world_run(w, 15 * INTERVAL_MS);
+    assert_int_equal(logged(2, "has ended with 1"), 0);
+    slow.delay_us = 1000;
+    world_set_link(w, 1, 2, &slow);
+    world_heal(w);
+    assert_true(world_within(w, world_agrees, 0, 60 * INTERVAL_MS));
+    expect_health(w, 2, true, "");
+    story_end(w);
+}
+
 /* Two nodes that could not reach each other while they started. */
 TEST(duplicate_of_an_active_node_is_logged)
 {
