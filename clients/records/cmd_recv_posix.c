@@ -235,6 +235,9 @@ static int commit_to(const struct cli *cli, const struct recv_options *options)
     code = sink_dir_open(&dir, &err) == 0
                    ? leave_directory(&dir, run_with_files(cli, &with_files))
                    : cmd_fail(CLI_EXIT_NO, "%s", err.text);
+    if (code == CLI_EXIT_DONE) {
+        sink_dir_hide_latest(&dir);
+    }
     sink_dir_close(&dir);
     return code;
 }

@@ -156,6 +156,7 @@ class LostHistory(Directories):
         self.write_c_batch(b"a", stage="python")  # Each library reads the marker of the other.
         latest = self.write_batch(b"a", stage="c")
         unfinished = self.path(f"out/.weft/.out-{latest:012}-1.77")
+        os.mkdir(self.path("out/.weft"))  # A clean exit has removed it.
         with open(unfinished, "wb") as file:
             file.write(b"committed before the crash\n")
         self.node.kill()

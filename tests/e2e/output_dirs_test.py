@@ -97,7 +97,7 @@ class Readers(Output):
                 self.assertEqual(list(pathlib.Path(self.out, ".weft").glob("*.csv")), [])
                 resume(sink)
             self.check(flow, [sink], self.out)
-            self.assertEqual(sorted(os.listdir(self.out)), [".weft", *plain_files(self.out)])
+            self.assertEqual(sorted(os.listdir(self.out)), plain_files(self.out))
 
     def test_restarts_with_other_suffixes_keep_each_record_once(self):
         longest = "." + "x" * 31

@@ -1,6 +1,7 @@
 /* Creates, renames, removes and publishes the files of a sink's directory. */
 #include <stdio.h>
 #include <string.h>
+#include <sys/xattr.h>
 
 #include "base/files/rename_posix.h"
 #include "clients/c/files/epoch_marker_posix.h"
@@ -199,15 +200,57 @@ void sink_dir_note_latest(
     epoch_marker_advance(marker_directory(dir), EPOCH_MARKER_LATEST, file);
 }
 
+enum {
+    ATTRIBUTE_BYTES = sizeof(SINK_DIR_ATTRIBUTE) + SHUFFLE_STAGE_MAX,
+};
+
+static const char *name_attribute(
+        const struct sink_dir *dir, char name[static ATTRIBUTE_BYTES])
+{
+    (void)snprintf(name, ATTRIBUTE_BYTES, SINK_DIR_ATTRIBUTE "%.*s",
+            (int)dir->stage.size, (const char *)dir->stage.data);
+    return name;
+}
+
+void sink_dir_hide_latest(const struct sink_dir *dir)
+{
+    char attribute[ATTRIBUTE_BYTES];
+    char name[EPOCH_MARKER_NAME_BYTES];
+    struct commit_file marker;
+
+    while (epoch_marker_read(
+                   dir->hidden_fd, dir->stage, EPOCH_MARKER_LATEST, &marker) &&
+            marker.epoch != 0) {
+        epoch_marker_name(&marker, EPOCH_MARKER_LATEST, name);
+        (void)fsetxattr(
+                dir->fd, name_attribute(dir, attribute), name, strlen(name), 0);
+        if (unlinkat(dir->hidden_fd, name, 0) != 0 && !is_missing(errno)) {
+            return;
+        }
+    }
+}
+
 int sink_dir_read_latest(
         struct sink_dir *dir, struct commit_file *marker, struct error *err)
 {
+    char attribute[ATTRIBUTE_BYTES];
+    char name[EPOCH_MARKER_NAME_BYTES] = "";
+    struct commit_file hidden;
+
     if (sink_dir_follow(dir, err) != 0) {
         return ERR_IO;
     }
-    return epoch_marker_read(marker_directory(dir), dir->stage,
-                   EPOCH_MARKER_LATEST, marker)
-                   ? 0
-                   : sink_dir_fail(dir, "list",
-                             is_output(dir) ? SINK_DIR_HIDDEN : "", err);
+    if (!epoch_marker_read(marker_directory(dir), dir->stage,
+                EPOCH_MARKER_LATEST, marker)) {
+        return sink_dir_fail(
+                dir, "list", is_output(dir) ? SINK_DIR_HIDDEN : "", err);
+    }
+    if (marker->epoch == 0 &&
+            fgetxattr(dir->fd, name_attribute(dir, attribute), name,
+                    sizeof(name) - 1) > 0 &&
+            commit_files_parse_suffixed(
+                    &hidden, dir->stage, name, EPOCH_MARKER_LATEST)) {
+        *marker = hidden;
+    }
+    return 0;
 }

@@ -30,6 +30,7 @@
 #include "clients/c/files/commit_files.h"
 
 #define SINK_DIR_HIDDEN ".weft"
+#define SINK_DIR_ATTRIBUTE "user.weft." /* followed by the stage */
 
 enum {
     SINK_DIR_SUFFIX_MAX = 32,
@@ -140,7 +141,11 @@ int sink_dir_publish(struct sink_dir *dir, struct sink_file *file,
 void sink_dir_note_latest(
         const struct sink_dir *dir, const struct commit_file *file);
 
-/* Reads that marker. Its epoch is 0 if there is none. */
+/* For a clean exit from an output directory, which must then contain only committed files: moves
+ * that marker into an extended attribute. A file system without them loses the marker. */
+void sink_dir_hide_latest(const struct sink_dir *dir);
+
+/* Reads that marker, from its file or else its attribute. Its epoch is 0 if there is none. */
 int sink_dir_read_latest(
         struct sink_dir *dir, struct commit_file *marker, struct error *err);
 

@@ -1,5 +1,8 @@
 /* `weft recv --commit-to`: the files after each event, and those of earlier runs. */
+#include <sys/xattr.h>
+
 #include "clients/c/files/epoch_marker_posix.h"
+#include "clients/c/files/sink_dir_posix.h"
 #include "tests/unit/clients/ask.h"
 
 #include <dirent.h>
@@ -206,8 +209,13 @@ static struct commit_file find_latest(const struct story *s)
     const struct bytes stage = bytes_text("words");
     struct commit_file latest = {.epoch = 0};
     struct commit_file file;
-    char names[NAMES_BYTES];
+    char names[NAMES_BYTES] = "";
 
+    if (getxattr(s->files, SINK_DIR_ATTRIBUTE "words", names,
+                sizeof(names) - 1) > 0) {
+        assert_true(commit_files_parse_suffixed(
+                &latest, stage, names, EPOCH_MARKER_LATEST));
+    }
     list(s, is_file, names);
     for (char *name = strtok(names, " "); name != NULL;
             name = strtok(NULL, " ")) {
