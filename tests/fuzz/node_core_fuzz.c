@@ -587,7 +587,8 @@ static void call(struct fuzz *f, struct world_node *n)
             "{\"cmd\":\"kv_del\",\"key\":\"a\"}",
             "{\"cmd\":\"kv_ls\",\"all\":true,\"dead\":true}",
             "{\"cmd\":\"kv_watch\",\"prefix\":\"\"}",
-            "{\"cmd\":\"forget_source\",\"stage\":\"words\",\"name\":\"a\"}"};
+            "{\"cmd\":\"forget_source\",\"stage\":\"words\",\"name\":\"a\"}",
+            "{\"cmd\":\"forget_node\",\"nodes\":[\"2\",\"3\"],\"force\":true}"};
     const struct shuffle_wire_call call = {.id = 1,
             .json = bytes_text(calls[fuzz_below(
                     &f->r, sizeof(calls) / sizeof(calls[0]))])};
