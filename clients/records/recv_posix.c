@@ -326,12 +326,6 @@ static void on_end_of_input(struct recv *r)
                                "records were committed"));
         return;
     }
-    /* A supervisor must not mistake this for the end of the job, which has none. */
-    if (r->options->sources == 0) {
-        keep_sentence(r,
-                bytes_text("the node has moved the keys of this sink to other "
-                           "nodes, usually because it is shutting down"));
-    }
     r->flags |= r->files != NULL ? RECV_IS_OVER : 0;
     r->state = FINISHING;
 }

@@ -22,7 +22,6 @@ struct story {
     char since[24]; /* behind which ended sources count, as the sink says */
     /* that it asks for at a node that has several; or NULL */
     const char *number;
-    bool follows; /* The attached sink has no last source. */
 };
 
 static void begin(struct story *s)
@@ -288,7 +287,6 @@ static void attach(struct story *s)
     peer_expect(s->p, SHUFFLE_TAG_GRANT, &s->p->grant);
     peer_send_state(s->p, SHUFFLE_STATE_ATTACHED, "");
     s->p->sent = 0;
-    s->follows = attach.want == 0;
 }
 
 /* A new directory for files, and the sink attached. */
@@ -327,15 +325,14 @@ static void commit(struct story *s, uint64_t epoch)
     end_epoch(s, epoch, SHUFFLE_OUTCOME_COMMITTED);
 }
 
-/* Ends the input when everything is committed. With --follow, that is reported as an error. */
+/* The end of the input, when everything is committed. */
 static void finish(struct story *s)
 {
     struct shuffle_wire_done done;
 
     peer_send_drain(s->p);
     peer_expect_after_grants(s->p, SHUFFLE_TAG_DONE, &done);
-    assert_int_equal(peer_end(s->p), s->follows ? CLI_EXIT_NO : CLI_EXIT_DONE);
-    assert_int_equal(strstr(s->p->errors, "shutting down") != NULL, s->follows);
+    assert_int_equal(peer_end(s->p), CLI_EXIT_DONE);
 }
 
 /* --- tests --- */
