@@ -301,6 +301,9 @@ struct commit {
     /* When this node next asks a member with another history for its state; UINT64_MAX = never. */
     uint64_t history_ms;
     size_t history_turn;
+    /* After a forced recovery, gossip shows the other survivors with the former history for a few
+     * rounds. Until this time they do not count as foreign; 0 = that time has passed. */
+    uint64_t former_until_ms;
     /* Names that the next epoch should grant or remove. */
     struct shuffle_names requested;
     bool must_count; /* a name is requested whose source may have ended: a cut shows it */

@@ -1,6 +1,10 @@
 /* Paxos learner: applies decided epochs, one by one or from another node's state. */
 #include "node/commit/internal.h"
 
+enum {
+    FORMER_MS = 5000, /* until gossip has spread the history of a recovery */
+};
+
 /* What became of this node's part in the latest cut. */
 static struct commit_action end_cut(
         struct commit *c, enum shuffle_outcome_code outcome)
@@ -47,6 +51,9 @@ static void set_deciders(struct commit *c, const struct control_commit *r)
 static void set_decided(
         struct commit *c, uint64_t now_ms, const struct control_commit *r)
 {
+    if (r->former != 0 && r->former == c->roster.history) {
+        c->former_until_ms = now_ms + FORMER_MS;
+    }
     set_deciders(c, r);
     if (c->accepted.epoch <= commit_log_head(&c->log)) {
         commit_free_value(&c->accepted);

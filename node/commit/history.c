@@ -48,6 +48,9 @@ bool commit_history_is_foreign(
 {
     uint64_t other = facts->epochs.history;
 
+    if (c->former_until_ms != 0 && other == c->roster.former) {
+        return false;
+    }
     return other != 0 && published(c) != 0 && other != published(c);
 }
 
@@ -174,6 +177,9 @@ void commit_history_tick(struct commit *c, uint64_t now_ms)
 {
     size_t count = c->members->count;
 
+    if (now_ms >= c->former_until_ms) {
+        c->former_until_ms = 0;
+    }
     if (!c->has_joined || now_ms < c->history_ms) {
         return;
     }
