@@ -172,7 +172,10 @@ void commit_catch_up(
     if (r->epoch <= head || !commit_log_merge(&c->log, r->log)) {
         return;
     }
-    if (!c->has_joined) {
+    /* The leader may include a node in epochs before that node considers itself joined. Its part in
+     * a cut and its running streams must then be ended like those of any other node. */
+    if (!c->has_joined && c->cut == 0 &&
+            (c->is_unsure || c->places_count == 0)) {
         commit_take_places(c, r);
         commit_names_replace(c, r, head);
         c->is_unsure = true;
