@@ -219,7 +219,7 @@ class RestoredDatabase(Directories):
 class StoppedNode(Directories):
     node_count = 2
 
-    def test_batches_wait_for_the_node_and_commands_report_its_shutdown(self):
+    def test_batches_wait_for_the_node_and_commands_exit_at_its_shutdown(self):
         other = self.nodes[1]
         stages = ("python", "c", "out", "pipe", "plain")
         for stage in (*stages, "piped"):
@@ -227,7 +227,7 @@ class StoppedNode(Directories):
             self.recv(other, "--follow", *files, stage=stage)
         batches, reader = self.batches(sources=0), self.c_reader(sources=0)
         plain = self.recv(self.node, "--follow", stage="plain")
-        commands = [self.output("--follow"), self.pipe("--follow"), plain]
+        output, pipe = self.output("--follow"), self.pipe("--follow")
         for stage in stages:
             Flow(self, other, stage, "--sinks", "2", rate=300)
         next(batches)
@@ -235,8 +235,8 @@ class StoppedNode(Directories):
         wait_until("all sinks have records", lambda: plain.out_bytes() and glob.glob(
             self.path("out/*")) and glob.glob(self.path("other/piped-*")))
         self.assertEqual(self.node.stop(), DONE)
-        for command in commands:
-            self.expect_refusal(command, "node")
+        self.expect_refusal(pipe, "node")
+        self.assertEqual([output.wait(), plain.wait()], [DONE, DONE])
         self.restart(self.node)
         restarted = int(other.call("outcome", epoch="0", checkpoint="0")[1]["decided"])
         self.assertTrue(any(batch.number > restarted for batch in batches))
