@@ -26,6 +26,7 @@ import rows
 LINES = 8_000_000
 BLOCK = 100_000
 LINE_BYTES = 100
+VOTERS = 3  # Each commit is stored by a majority, as in the smallest real cluster.
 STEADY_S = 0.002  # between two lines
 SETTINGS = {"gossip.interval": "500ms"}
 
@@ -68,7 +69,7 @@ def size_of(directory):
 
 
 def bench_cost(cluster, rounds):
-    nodes = start(cluster, 2)
+    nodes = start(cluster, VOTERS)
     path = text_file(cluster.dir)
 
     def through(kind, turn):
@@ -157,7 +158,7 @@ def bench_alone(cluster, rounds):
     """Each line comes after a pause, at another moment of the epochs' interval."""
     from support import cluster as e2e
 
-    nodes = start(cluster, 2)
+    nodes = start(cluster, VOTERS)
     directory = os.path.join(cluster.dir, "alone")
     nodes[1].spawn("recv", "alone", "--commit-to", directory, "-q")
     send = nodes[0].spawn("send", "alone", "-q", stdin=subprocess.PIPE)
