@@ -86,8 +86,7 @@ static void grow_queue(struct actions *q)
 
     q->items = grown(q->items, capacity * q->item_bytes);
     /* The ring was full: its wrapped part moves behind the rest. */
-    memcpy(q->items + q->capacity * q->item_bytes, q->items,
-            q->head * q->item_bytes);
+    memcpy(q->items + q->capacity * q->item_bytes, q->items, q->head * q->item_bytes);
     q->capacity = capacity;
 }
 

@@ -6,12 +6,10 @@
 
 struct addr addr_ipv4(uint8_t a, uint8_t b, uint8_t c, uint8_t d, uint16_t port)
 {
-    return (struct addr){
-            .family = ADDR_IPV4, .octets = {a, b, c, d}, .port = port};
+    return (struct addr){.family = ADDR_IPV4, .octets = {a, b, c, d}, .port = port};
 }
 
-static bool parse_octets(
-        enum addr_family family, struct bytes host, struct addr *addr)
+static bool parse_octets(enum addr_family family, struct bytes host, struct addr *addr)
 {
     int af = family == ADDR_IPV4 ? AF_INET : AF_INET6;
     char text[INET6_ADDRSTRLEN] = "";
@@ -28,8 +26,7 @@ bool addr_parse_host(struct bytes text, struct addr *addr)
 {
     struct addr parsed;
 
-    if (!parse_octets(ADDR_IPV4, text, &parsed) &&
-            !parse_octets(ADDR_IPV6, text, &parsed)) {
+    if (!parse_octets(ADDR_IPV4, text, &parsed) && !parse_octets(ADDR_IPV6, text, &parsed)) {
         return false;
     }
     *addr = parsed;
@@ -63,8 +60,7 @@ bool addr_parse(struct bytes text, struct addr *addr)
         return false;
     }
     text = bytes_skip(text, host.size--);
-    if (host.size >= 2 && host.data[0] == '[' &&
-            host.data[host.size - 1] == ']') {
+    if (host.size >= 2 && host.data[0] == '[' && host.data[host.size - 1] == ']') {
         family = ADDR_IPV6;
         host = bytes_of(host.data + 1, host.size - 2);
     }
@@ -84,8 +80,7 @@ static bool is_ipv4_compatible(const struct addr *addr)
            (addr->octets[12] != 0 || addr->octets[13] != 0);
 }
 
-const char *addr_format(
-        const struct addr *addr, char text[static ADDR_TEXT_BYTES])
+const char *addr_format(const struct addr *addr, char text[static ADDR_TEXT_BYTES])
 {
     const uint8_t *o = addr->octets;
     bool is_ipv6 = addr->family == ADDR_IPV6;
@@ -94,13 +89,11 @@ const char *addr_format(
     if (addr->family == ADDR_NONE) {
         (void)snprintf(text, ADDR_TEXT_BYTES, "none");
     } else if (is_ipv6 && is_ipv4_compatible(addr)) {
-        (void)snprintf(text, ADDR_TEXT_BYTES, "[::%x:%x]:%u",
-                (unsigned)o[12] << 8 | o[13], (unsigned)o[14] << 8 | o[15],
-                addr->port);
+        (void)snprintf(text, ADDR_TEXT_BYTES, "[::%x:%x]:%u", (unsigned)o[12] << 8 | o[13],
+                (unsigned)o[14] << 8 | o[15], addr->port);
     } else {
         (void)inet_ntop(is_ipv6 ? AF_INET6 : AF_INET, o, host, sizeof(host));
-        (void)snprintf(text, ADDR_TEXT_BYTES, is_ipv6 ? "[%s]:%u" : "%s:%u",
-                host, addr->port);
+        (void)snprintf(text, ADDR_TEXT_BYTES, is_ipv6 ? "[%s]:%u" : "%s:%u", host, addr->port);
     }
     return text;
 }
@@ -131,8 +124,7 @@ bool addr_equal(const struct addr *a, const struct addr *b)
 
 bool addr_same_host(const struct addr *a, const struct addr *b)
 {
-    return a->family == b->family &&
-           memcmp(a->octets, b->octets, sizeof(a->octets)) == 0;
+    return a->family == b->family && memcmp(a->octets, b->octets, sizeof(a->octets)) == 0;
 }
 
 static const uint8_t mapped_prefix[12] = {[10] = 0xff, [11] = 0xff};
@@ -152,12 +144,10 @@ struct addr addr_map(const struct addr *addr)
 struct addr addr_unmap(const struct addr *addr)
 {
     const uint8_t *ipv4 = addr->octets + sizeof(mapped_prefix);
-    bool is_mapped =
-            addr->family == ADDR_IPV6 &&
-            memcmp(addr->octets, mapped_prefix, sizeof(mapped_prefix)) == 0;
+    bool is_mapped = addr->family == ADDR_IPV6 &&
+                     memcmp(addr->octets, mapped_prefix, sizeof(mapped_prefix)) == 0;
 
-    return is_mapped ? addr_ipv4(ipv4[0], ipv4[1], ipv4[2], ipv4[3], addr->port)
-                     : *addr;
+    return is_mapped ? addr_ipv4(ipv4[0], ipv4[1], ipv4[2], ipv4[3], addr->port) : *addr;
 }
 
 bool addr_is_wildcard(const struct addr *a)
@@ -173,9 +163,8 @@ bool addr_is_loopback(const struct addr *a)
     static const uint8_t one[16] = {[15] = 1};
     struct addr plain = addr_unmap(a);
 
-    return plain.family == ADDR_IPV4
-                   ? plain.octets[0] == 127
-                   : memcmp(plain.octets, one, sizeof(one)) == 0;
+    return plain.family == ADDR_IPV4 ? plain.octets[0] == 127
+                                     : memcmp(plain.octets, one, sizeof(one)) == 0;
 }
 
 bool addr_is_multicast(const struct addr *a)
@@ -184,13 +173,11 @@ bool addr_is_multicast(const struct addr *a)
     struct addr plain = addr_unmap(a);
     const uint8_t *o = plain.octets;
 
-    return plain.family == ADDR_IPV4
-                   ? (o[0] & 0xf0) == 0xe0 || memcmp(o, broadcast, 4) == 0
-                   : o[0] == 0xff;
+    return plain.family == ADDR_IPV4 ? (o[0] & 0xf0) == 0xe0 || memcmp(o, broadcast, 4) == 0
+                                     : o[0] == 0xff;
 }
 
 bool addr_is_target(const struct addr *a)
 {
-    return a->family != ADDR_NONE && a->port != 0 && !addr_is_wildcard(a) &&
-           !addr_is_multicast(a);
+    return a->family != ADDR_NONE && a->port != 0 && !addr_is_wildcard(a) && !addr_is_multicast(a);
 }

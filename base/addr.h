@@ -23,8 +23,7 @@ struct addr {
     uint8_t octets[16]; /* network order; IPv4 uses the first four */
 };
 
-struct addr addr_ipv4(
-        uint8_t a, uint8_t b, uint8_t c, uint8_t d, uint16_t port);
+struct addr addr_ipv4(uint8_t a, uint8_t b, uint8_t c, uint8_t d, uint16_t port);
 
 /* Strict: no spaces, no leading zero in an octet, IPv6 in brackets. Leading zeros
  * in the port are allowed (docs/wire.md, "Addresses as text"). */
@@ -34,8 +33,7 @@ bool addr_parse(struct bytes text, struct addr *addr);
 bool addr_parse_host(struct bytes text, struct addr *addr);
 
 /* Writes the text and its NUL, and returns `text`. */
-const char *addr_format(
-        const struct addr *addr, char text[static ADDR_TEXT_BYTES]);
+const char *addr_format(const struct addr *addr, char text[static ADDR_TEXT_BYTES]);
 
 /* The address as a key: equal for equal addresses. Borrowed from it. */
 struct bytes addr_bytes(const struct addr *addr);
@@ -54,10 +52,8 @@ bool addr_same_host(const struct addr *a, const struct addr *b);
 struct addr addr_map(const struct addr *addr);
 struct addr addr_unmap(const struct addr *addr);
 
-bool addr_is_wildcard(
-        const struct addr *a); /* 0.0.0.0, [::] and [::ffff:0.0.0.0] */
-bool addr_is_loopback(
-        const struct addr *a); /* 127/8, ::1 and IPv4-mapped 127/8 */
+bool addr_is_wildcard(const struct addr *a); /* 0.0.0.0, [::] and [::ffff:0.0.0.0] */
+bool addr_is_loopback(const struct addr *a); /* 127/8, ::1 and IPv4-mapped 127/8 */
 bool addr_is_multicast(const struct addr *a); /* also IPv4 broadcast */
 
 /* True if traffic can be sent there: it has a family and a port, and is neither a

@@ -11,13 +11,10 @@ enum {
     BACKLOG = 511,
 };
 
-socklen_t addr_posix_to_sockaddr(
-        const struct addr *addr, struct sockaddr_storage *out)
+socklen_t addr_posix_to_sockaddr(const struct addr *addr, struct sockaddr_storage *out)
 {
-    struct sockaddr_in in = {
-            .sin_family = AF_INET, .sin_port = htons(addr->port)};
-    struct sockaddr_in6 in6 = {
-            .sin6_family = AF_INET6, .sin6_port = htons(addr->port)};
+    struct sockaddr_in in = {.sin_family = AF_INET, .sin_port = htons(addr->port)};
+    struct sockaddr_in6 in6 = {.sin6_family = AF_INET6, .sin6_port = htons(addr->port)};
 
     assert(addr->family == ADDR_IPV4 || addr->family == ADDR_IPV6);
     memset(out, 0, sizeof(*out));
@@ -44,8 +41,7 @@ bool addr_posix_from_sockaddr(const struct sockaddr *from, struct addr *addr)
         return true;
     case AF_INET6:
         memcpy(&in6, from, sizeof(in6));
-        *addr = (struct addr){
-                .family = ADDR_IPV6, .port = ntohs(in6.sin6_port)};
+        *addr = (struct addr){.family = ADDR_IPV6, .port = ntohs(in6.sin6_port)};
         memcpy(addr->octets, &in6.sin6_addr, 16);
         return in6.sin6_scope_id == 0;
     default:
@@ -57,8 +53,7 @@ bool addr_posix_from_sockaddr(const struct sockaddr *from, struct addr *addr)
 static int open_socket(const struct addr *at, int type, struct addr *usable)
 {
     int flags = SOCK_NONBLOCK | SOCK_CLOEXEC;
-    int fd = socket(
-            at->family == ADDR_IPV4 ? AF_INET : AF_INET6, type | flags, 0);
+    int fd = socket(at->family == ADDR_IPV4 ? AF_INET : AF_INET6, type | flags, 0);
 
     *usable = *at;
     if (fd < 0 && errno == EAFNOSUPPORT && addr_is_wildcard(at)) {
@@ -95,8 +90,7 @@ static bool read_bound(int fd, struct addr *bound)
            addr_posix_from_sockaddr((struct sockaddr *)&address, bound);
 }
 
-static int listen_at(
-        const struct addr *at, int type, struct addr *bound, struct error *err)
+static int listen_at(const struct addr *at, int type, struct addr *bound, struct error *err)
 {
     struct addr usable;
     int fd = open_socket(at, type, &usable);
@@ -107,10 +101,8 @@ static int listen_at(
         return fd;
     }
     code = error_set(err, ERR_IO, "cannot listen on %s %s: %s%s",
-            type == SOCK_STREAM ? "TCP" : "UDP", addr_format(at, text),
-            strerror(errno),
-            errno == EADDRINUSE ? "; stop the program that uses this port, or "
-                                  "set another port"
+            type == SOCK_STREAM ? "TCP" : "UDP", addr_format(at, text), strerror(errno),
+            errno == EADDRINUSE ? "; stop the program that uses this port, or set another port"
                                 : "");
     if (fd >= 0) {
         (void)close(fd);
@@ -118,14 +110,12 @@ static int listen_at(
     return code;
 }
 
-int addr_posix_listen(
-        const struct addr *at, struct addr *bound, struct error *err)
+int addr_posix_listen(const struct addr *at, struct addr *bound, struct error *err)
 {
     return listen_at(at, SOCK_STREAM, bound, err);
 }
 
-int addr_posix_listen_udp(
-        const struct addr *at, struct addr *bound, struct error *err)
+int addr_posix_listen_udp(const struct addr *at, struct addr *bound, struct error *err)
 {
     return listen_at(at, SOCK_DGRAM, bound, err);
 }

@@ -7,12 +7,10 @@
 #include "base/frame.h"
 #include "base/keyring.h"
 
-static_assert(
-        BLOCK_CLASS_MIN_BYTES << (BLOCK_CLASSES - 1) == BLOCK_CLASS_MAX_BYTES,
+static_assert(BLOCK_CLASS_MIN_BYTES << (BLOCK_CLASSES - 1) == BLOCK_CLASS_MAX_BYTES,
         "the classes end where they say");
 
-void block_pool_init(
-        struct block_pool *pool, struct budget *budget, size_t kept_max_bytes)
+void block_pool_init(struct block_pool *pool, struct budget *budget, size_t kept_max_bytes)
 {
     *pool = (struct block_pool){
             .budget = budget,
@@ -61,9 +59,7 @@ static struct block *take_kept(struct block_pool *pool, size_t class)
 struct block *block_new(struct block_pool *pool, size_t body_bytes)
 {
     size_t class = class_of(body_bytes);
-    size_t capacity = class < BLOCK_CLASSES
-                              ? (size_t)BLOCK_CLASS_MIN_BYTES << class
-                              : body_bytes;
+    size_t capacity = class < BLOCK_CLASSES ? (size_t)BLOCK_CLASS_MIN_BYTES << class : body_bytes;
     struct block *b;
 
     if (!budget_take(pool->budget, capacity)) {
@@ -102,8 +98,7 @@ void block_free(struct block *b)
     if (class == 0) {
         keyring_wipe(b->memory, b->start + b->size);
     }
-    if (class == BLOCK_CLASSES ||
-            pool->kept_bytes + b->capacity > pool->kept_max_bytes) {
+    if (class == BLOCK_CLASSES || pool->kept_bytes + b->capacity > pool->kept_max_bytes) {
         free(b);
         return;
     }
@@ -122,8 +117,7 @@ void block_charge(struct block *b, struct budget *budget)
     b->budget = budget;
 }
 
-struct block *block_shrink(
-        struct block_pool *pool, struct block *b, size_t max_bytes)
+struct block *block_shrink(struct block_pool *pool, struct block *b, size_t max_bytes)
 {
     struct block *small = b->size > max_bytes ? NULL : block_new(pool, b->size);
 

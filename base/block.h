@@ -62,8 +62,7 @@ struct block_pool {
 };
 
 /* `budget` outlives the pool and may be shared. */
-void block_pool_init(
-        struct block_pool *pool, struct budget *budget, size_t kept_max_bytes);
+void block_pool_init(struct block_pool *pool, struct budget *budget, size_t kept_max_bytes);
 
 /* All blocks have been freed: asserted. */
 void block_pool_close(struct block_pool *pool);
@@ -80,8 +79,7 @@ void block_charge(struct block *b, struct budget *budget);
 
 /* Copies a block of up to `max_bytes` into a smaller one of that pool and frees it, if
  * there is memory; returns the copy or the block. */
-struct block *block_shrink(
-        struct block_pool *pool, struct block *b, size_t max_bytes);
+struct block *block_shrink(struct block_pool *pool, struct block *b, size_t max_bytes);
 
 /* Free room behind the body. This and the next functions are inline because they
  * run for every frame and every record. */

@@ -9,8 +9,7 @@ struct bytes bytes_text(const char *text)
 
 bool bytes_equal(struct bytes a, struct bytes b)
 {
-    return a.size == b.size &&
-           (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
+    return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
 }
 
 bool bytes_equal_text(struct bytes a, const char *text)
@@ -31,8 +30,7 @@ int bytes_compare(struct bytes a, struct bytes b)
 
 bool bytes_starts_with(struct bytes whole, struct bytes prefix)
 {
-    return whole.size >= prefix.size &&
-           bytes_equal(bytes_of(whole.data, prefix.size), prefix);
+    return whole.size >= prefix.size && bytes_equal(bytes_of(whole.data, prefix.size), prefix);
 }
 
 /* The number of continuation bytes after the non-ASCII byte `lead`, and the
@@ -96,8 +94,7 @@ bool bytes_is_utf8(struct bytes b)
             }
             point = point << 6 | (b.data[i] & 0x3f);
         }
-        if (point < least || point > 0x10ffff ||
-                (point >= 0xd800 && point <= 0xdfff)) {
+        if (point < least || point > 0x10ffff || (point >= 0xd800 && point <= 0xdfff)) {
             return false;
         }
     }
@@ -132,8 +129,7 @@ bool bytes_to_u64(struct bytes digits, uint64_t *value)
 {
     uint64_t sum = 0;
 
-    if (digits.size == 0 || digits.size > 20 ||
-            (digits.data[0] == '0' && digits.size > 1)) {
+    if (digits.size == 0 || digits.size > 20 || (digits.data[0] == '0' && digits.size > 1)) {
         return false;
     }
     for (size_t i = 0; i < digits.size; i++) {

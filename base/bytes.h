@@ -45,8 +45,8 @@ enum {
 /* True if the text begins with a UTF-8 byte-order mark. */
 static inline bool bytes_has_mark(struct bytes text)
 {
-    return text.size >= BYTES_MARK_SIZE && text.data[0] == 0xEF &&
-           text.data[1] == 0xBB && text.data[2] == 0xBF;
+    return text.size >= BYTES_MARK_SIZE && text.data[0] == 0xEF && text.data[1] == 0xBB &&
+           text.data[2] == 0xBF;
 }
 
 /* The line without a leading byte-order mark and a trailing carriage return.
@@ -60,8 +60,7 @@ static inline struct bytes bytes_line(struct bytes line)
         line.size--;
     }
     if (line.data[0] == 0xEF && bytes_has_mark(line)) {
-        line = bytes_of(
-                line.data + BYTES_MARK_SIZE, line.size - BYTES_MARK_SIZE);
+        line = bytes_of(line.data + BYTES_MARK_SIZE, line.size - BYTES_MARK_SIZE);
     }
     return line;
 }

@@ -67,12 +67,10 @@ static bool begins(const char *word, const char *name)
 {
     size_t size = strlen(word);
 
-    return size >= 3 && size < strlen(name) &&
-           edit_is_same(bytes_text(word), bytes_of(name, size));
+    return size >= 3 && size < strlen(name) && edit_is_same(bytes_text(word), bytes_of(name, size));
 }
 
-const char *edit_nearest(
-        const char *word, const char *const names[], size_t count)
+const char *edit_nearest(const char *word, const char *const names[], size_t count)
 {
     const char *nearest = NULL;
     size_t nearest_cost = SIZE_MAX;
@@ -81,10 +79,8 @@ const char *edit_nearest(
         size_t edits = edit_distance(word, names[i]);
         bool is_prefix = begins(word, names[i]);
         size_t cost = is_prefix ? least(edits, 1) : edits;
-        size_t longest = strlen(word) > strlen(names[i]) ? strlen(word)
-                                                         : strlen(names[i]);
-        bool is_near =
-                is_prefix || (edits <= EDITS_MAX && 3 * edits <= longest);
+        size_t longest = strlen(word) > strlen(names[i]) ? strlen(word) : strlen(names[i]);
+        bool is_near = is_prefix || (edits <= EDITS_MAX && 3 * edits <= longest);
 
         if (cost < nearest_cost) {
             nearest = is_near ? names[i] : NULL;
@@ -96,8 +92,7 @@ const char *edit_nearest(
     return nearest;
 }
 
-static void list(const char *const names[], size_t count,
-        char hint[static EDIT_HINT_BYTES])
+static void list(const char *const names[], size_t count, char hint[static EDIT_HINT_BYTES])
 {
     size_t size = (size_t)snprintf(hint, EDIT_HINT_BYTES, "; there are ");
 
@@ -107,8 +102,7 @@ static void list(const char *const names[], size_t count,
         if (size + strlen(comma) + strlen(names[i]) >= EDIT_HINT_BYTES) {
             return;
         }
-        size += (size_t)snprintf(
-                hint + size, EDIT_HINT_BYTES - size, "%s%s", comma, names[i]);
+        size += (size_t)snprintf(hint + size, EDIT_HINT_BYTES - size, "%s%s", comma, names[i]);
     }
 }
 

@@ -22,8 +22,7 @@ size_t edit_distance(const char *a, const char *b);
 /* The only name with the lowest cost, or NULL. The cost is the distance, but at most 1
  * if `word` is a prefix of the name of three bytes or more. It may be at most 2, and at
  * most one in three bytes unless `word` is a prefix. */
-const char *edit_nearest(
-        const char *word, const char *const names[], size_t count);
+const char *edit_nearest(const char *word, const char *const names[], size_t count);
 
 /* The end of an error message about an unknown word: "; the nearest is NAME", or ";
  * there are NAME, NAME" with as many names as fit. Returns `hint`. */

@@ -29,8 +29,7 @@ int error_prefix(struct error *err, int code, const char *format, ...)
     (void)vsnprintf(joined.text, sizeof(joined.text), format, args);
     va_end(args);
     used = strlen(joined.text);
-    (void)snprintf(
-            joined.text + used, sizeof(joined.text) - used, "%s", err->text);
+    (void)snprintf(joined.text + used, sizeof(joined.text) - used, "%s", err->text);
     *err = joined;
     return code;
 }

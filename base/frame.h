@@ -18,8 +18,8 @@ struct frame {
 };
 
 /* Inline, like frame_peek: both run for every frame. */
-static inline void frame_put_header(uint8_t header[static FRAME_HEADER_BYTES],
-        uint8_t tag, size_t payload_bytes)
+static inline void frame_put_header(
+        uint8_t header[static FRAME_HEADER_BYTES], uint8_t tag, size_t payload_bytes)
 {
     size_t length = payload_bytes + 1;
 
@@ -37,11 +37,10 @@ enum frame_status {
     FRAME_EMPTY, /* length 0, which is invalid */
 };
 
-static inline size_t frame_length(
-        const uint8_t header[static FRAME_LENGTH_BYTES])
+static inline size_t frame_length(const uint8_t header[static FRAME_LENGTH_BYTES])
 {
-    return (size_t)header[0] << 24 | (size_t)header[1] << 16 |
-           (size_t)header[2] << 8 | (size_t)header[3];
+    return (size_t)header[0] << 24 | (size_t)header[1] << 16 | (size_t)header[2] << 8 |
+           (size_t)header[3];
 }
 
 /* Looks at the front of `input`. From the fourth byte on `frame_bytes` is the
@@ -61,9 +60,7 @@ static inline enum frame_status frame_peek(
         return FRAME_EMPTY;
     }
     *frame_bytes = FRAME_LENGTH_BYTES + length;
-    frame->tag = input.size < FRAME_HEADER_BYTES
-                         ? 0
-                         : input.data[FRAME_LENGTH_BYTES];
+    frame->tag = input.size < FRAME_HEADER_BYTES ? 0 : input.data[FRAME_LENGTH_BYTES];
     if (input.size < *frame_bytes) {
         return FRAME_PARTIAL;
     }

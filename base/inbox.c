@@ -6,8 +6,8 @@ enum {
     ROOM_MIN_BYTES = 64 * 1024, /* smaller reads do not pay */
 };
 
-void inbox_init(struct inbox *in, struct block_pool *shorts,
-        struct block_pool *shared, size_t max_payload)
+void inbox_init(
+        struct inbox *in, struct block_pool *shorts, struct block_pool *shared, size_t max_payload)
 {
     *in = (struct inbox){
             .shorts = shorts,
@@ -48,8 +48,7 @@ static void give_back(struct inbox *in)
 }
 
 /* Gives the partial frame a block of at least `bytes`, from `pool`. */
-static bool grow_partial(
-        struct inbox *in, struct block_pool *pool, size_t bytes)
+static bool grow_partial(struct inbox *in, struct block_pool *pool, size_t bytes)
 {
     struct block *b = in->partial;
     size_t held = b == NULL ? 0 : b->size;
@@ -105,8 +104,7 @@ static bool keep_rest(struct inbox *in, bool has_room)
 }
 
 /* Checks the announced size of a frame that is not complete. */
-static enum inbox_status check_size(
-        struct inbox *in, size_t frame_bytes, size_t seen, uint8_t tag)
+static enum inbox_status check_size(struct inbox *in, size_t frame_bytes, size_t seen, uint8_t tag)
 {
     if (frame_bytes > FRAME_HEADER_BYTES + in->max_payload) {
         return INBOX_TOO_LONG;
@@ -161,8 +159,7 @@ static enum inbox_status next_partial(struct inbox *in, struct frame *frame)
     enum inbox_status checked;
 
     complete_header(in);
-    if (frame_peek(block_bytes(in->partial), frame, &frame_bytes) ==
-            FRAME_EMPTY) {
+    if (frame_peek(block_bytes(in->partial), frame, &frame_bytes) == FRAME_EMPTY) {
         return INBOX_EMPTY;
     }
     if (frame_bytes == 0) {

@@ -51,8 +51,8 @@ struct inbox {
 
 /* Both pools outlive the inbox; `shared` may be NULL. `max_payload` is checked
  * before the tag. */
-void inbox_init(struct inbox *in, struct block_pool *shorts,
-        struct block_pool *shared, size_t max_payload);
+void inbox_init(
+        struct inbox *in, struct block_pool *shorts, struct block_pool *shared, size_t max_payload);
 void inbox_close(struct inbox *in);
 
 /* The bytes are borrowed until `inbox_next` returns something other than
@@ -73,8 +73,7 @@ static inline bool inbox_peek(const struct inbox *in, struct frame *frame)
 {
     size_t frame_bytes;
 
-    return in->partial == NULL &&
-           frame_peek(in->rest, frame, &frame_bytes) == FRAME_WHOLE &&
+    return in->partial == NULL && frame_peek(in->rest, frame, &frame_bytes) == FRAME_WHOLE &&
            frame->payload.size <= in->max_payload;
 }
 

@@ -55,8 +55,8 @@ int keyring_parse(struct keyring *ring, struct bytes text, struct error *err);
 size_t keyring_format(const struct keyring *ring, char *text);
 
 /* Adds a key at the end. ERR_FULL at KEYRING_MAX. */
-int keyring_add(struct keyring *ring,
-        const uint8_t secret[static KEYRING_KEY_BYTES], struct error *err);
+int keyring_add(
+        struct keyring *ring, const uint8_t secret[static KEYRING_KEY_BYTES], struct error *err);
 
 /* Makes this key the primary one. It is in the ring: asserted. */
 void keyring_use(struct keyring *ring, uint64_t id);
@@ -68,15 +68,14 @@ void keyring_remove(struct keyring *ring, uint64_t id);
 const struct keyring_key *keyring_find(const struct keyring *ring, uint64_t id);
 
 /* Writes a key as text. */
-void keyring_key_text(const uint8_t secret[static KEYRING_KEY_BYTES],
-        char text[static KEYRING_KEY_TEXT_BYTES]);
+void keyring_key_text(
+        const uint8_t secret[static KEYRING_KEY_BYTES], char text[static KEYRING_KEY_TEXT_BYTES]);
 
 /* Writes a new random key as text, and returns its fingerprint. */
 uint64_t keyring_generate(char text[static KEYRING_KEY_TEXT_BYTES]);
 
 /* Writes a fingerprint as 16 digits and returns `text`. */
-const char *keyring_id_text(
-        uint64_t id, char text[static KEYRING_ID_TEXT_BYTES]);
+const char *keyring_id_text(uint64_t id, char text[static KEYRING_ID_TEXT_BYTES]);
 
 /* Reads 16 hexadecimal digits. */
 bool keyring_id_parse(struct bytes text, uint64_t *id);

@@ -26,12 +26,10 @@ int keyring_init(struct keyring *ring, struct bytes cluster, struct error *err)
         ring->keys = sodium_allocarray(KEYRING_MAX, sizeof(ring->keys[0]));
     }
     if (ring->keys == NULL) {
-        return error_set(
-                err, ERR_FULL, "not enough memory for the cluster keys");
+        return error_set(err, ERR_FULL, "not enough memory for the cluster keys");
     }
     /* libsodium has tried already, and does not report a failure. */
-    ring->is_locked =
-            sodium_mlock(ring->keys, KEYRING_MAX * sizeof(ring->keys[0])) == 0;
+    ring->is_locked = sodium_mlock(ring->keys, KEYRING_MAX * sizeof(ring->keys[0])) == 0;
     return 0;
 }
 
@@ -48,8 +46,7 @@ static uint64_t derive_id(const uint8_t *secret)
     uint8_t hash[crypto_kdf_BYTES_MIN];
     struct reader r = reader_of(bytes_of(hash, sizeof(hash)));
 
-    (void)crypto_kdf_derive_from_key(
-            hash, sizeof(hash), FINGERPRINT, context, secret);
+    (void)crypto_kdf_derive_from_key(hash, sizeof(hash), FINGERPRINT, context, secret);
     return reader_u64be(&r);
 }
 
@@ -60,15 +57,14 @@ static void derive(struct keyring_key *key, struct bytes cluster)
     key->id = derive_id(key->secret);
     (void)crypto_kdf_derive_from_key(
             key->gossip, sizeof(key->gossip), GOSSIP_KEY, context, key->secret);
-    (void)crypto_kdf_derive_from_key(key->shuffle, sizeof(key->shuffle),
-            SHUFFLE_KEY, context, key->secret);
-    (void)crypto_generichash(tag, sizeof(tag), cluster.data, cluster.size,
-            key->gossip, sizeof(key->gossip));
+    (void)crypto_kdf_derive_from_key(
+            key->shuffle, sizeof(key->shuffle), SHUFFLE_KEY, context, key->secret);
+    (void)crypto_generichash(
+            tag, sizeof(tag), cluster.data, cluster.size, key->gossip, sizeof(key->gossip));
     memcpy(key->cluster_tag, tag, sizeof(key->cluster_tag));
 }
 
-static int add_secret(
-        struct keyring *ring, const uint8_t *secret, struct error *err)
+static int add_secret(struct keyring *ring, const uint8_t *secret, struct error *err)
 {
     struct keyring_key *key = &ring->keys[ring->count];
 
@@ -76,8 +72,7 @@ static int add_secret(
         return 0;
     }
     if (ring->count == KEYRING_MAX) {
-        return error_set(err, ERR_FULL,
-                "a node holds at most %d cluster keys; remove one first",
+        return error_set(err, ERR_FULL, "a node holds at most %d cluster keys; remove one first",
                 KEYRING_MAX);
     }
     memcpy(key->secret, secret, sizeof(key->secret));
@@ -86,8 +81,8 @@ static int add_secret(
     return 0;
 }
 
-int keyring_add(struct keyring *ring,
-        const uint8_t secret[static KEYRING_KEY_BYTES], struct error *err)
+int keyring_add(
+        struct keyring *ring, const uint8_t secret[static KEYRING_KEY_BYTES], struct error *err)
 {
     int code = add_secret(ring, secret, err);
 
@@ -137,20 +132,19 @@ void keyring_use(struct keyring *ring, uint64_t id)
 
 /* Adds the key in the line, if there is one before the comment. The message does not
  * quote the line, which may be a key with one mistake. */
-static int add_line(struct keyring *ring, struct bytes line, unsigned number,
-        struct error *err)
+static int add_line(struct keyring *ring, struct bytes line, unsigned number, struct error *err)
 {
     const uint8_t *comment = memchr(line.data, '#', line.size);
     size_t end = comment == NULL ? line.size : (size_t)(comment - line.data);
     uint8_t secret[KEYRING_KEY_BYTES];
     size_t size = 0;
-    int code = sodium_hex2bin(secret, sizeof(secret), (const char *)line.data,
-            end, " \t\r", &size, NULL);
+    int code = sodium_hex2bin(
+            secret, sizeof(secret), (const char *)line.data, end, " \t\r", &size, NULL);
 
     if (code != 0 || (size > 0 && size < sizeof(secret))) {
         code = error_set(err, ERR_INVALID,
-                "line %u is not a cluster key of 64 hexadecimal digits; make "
-                "one with \"weft keys gen\"",
+                "line %u is not a cluster key of 64 hexadecimal digits; make one with \"weft keys "
+                "gen\"",
                 number);
     } else if (size > 0) {
         code = keyring_add(ring, secret, err);
@@ -177,8 +171,7 @@ static int add_lines(struct keyring *ring, struct bytes text, struct error *err)
 int keyring_parse(struct keyring *ring, struct bytes text, struct error *err)
 {
     size_t before = ring->count;
-    int code = add_lines(ring,
-            bytes_skip(text, bytes_has_mark(text) ? BYTES_MARK_SIZE : 0), err);
+    int code = add_lines(ring, bytes_skip(text, bytes_has_mark(text) ? BYTES_MARK_SIZE : 0), err);
 
     while (code != 0 && ring->count > before) {
         keyring_remove(ring, ring->keys[ring->count - 1].id);
@@ -198,11 +191,10 @@ size_t keyring_format(const struct keyring *ring, char *text)
     return size;
 }
 
-void keyring_key_text(const uint8_t secret[static KEYRING_KEY_BYTES],
-        char text[static KEYRING_KEY_TEXT_BYTES])
+void keyring_key_text(
+        const uint8_t secret[static KEYRING_KEY_BYTES], char text[static KEYRING_KEY_TEXT_BYTES])
 {
-    (void)sodium_bin2hex(
-            text, KEYRING_KEY_TEXT_BYTES, secret, KEYRING_KEY_BYTES);
+    (void)sodium_bin2hex(text, KEYRING_KEY_TEXT_BYTES, secret, KEYRING_KEY_BYTES);
 }
 
 uint64_t keyring_generate(char text[static KEYRING_KEY_TEXT_BYTES])
@@ -221,8 +213,7 @@ uint64_t keyring_generate(char text[static KEYRING_KEY_TEXT_BYTES])
     return id;
 }
 
-const char *keyring_id_text(
-        uint64_t id, char text[static KEYRING_ID_TEXT_BYTES])
+const char *keyring_id_text(uint64_t id, char text[static KEYRING_ID_TEXT_BYTES])
 {
     (void)snprintf(text, KEYRING_ID_TEXT_BYTES, "%016" PRIx64, id);
     return text;
@@ -235,8 +226,8 @@ bool keyring_id_parse(struct bytes text, uint64_t *id)
     size_t size = 0;
 
     if (text.size != 2 * sizeof(binary) ||
-            sodium_hex2bin(binary, sizeof(binary), (const char *)text.data,
-                    text.size, NULL, &size, NULL) != 0 ||
+            sodium_hex2bin(binary, sizeof(binary), (const char *)text.data, text.size, NULL, &size,
+                    NULL) != 0 ||
             size != sizeof(binary)) {
         return false;
     }

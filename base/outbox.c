@@ -5,8 +5,8 @@
 
 #include <assert.h>
 
-void outbox_init(struct outbox *q, struct block_pool *bulk,
-        struct block_pool *control, size_t max_bytes)
+void outbox_init(
+        struct outbox *q, struct block_pool *bulk, struct block_pool *control, size_t max_bytes)
 {
     *q = (struct outbox){
             .bulk = bulk,
@@ -33,8 +33,7 @@ static int lane_of(enum outbox_kind kind)
     return kind == OUTBOX_URGENT ? OUTBOX_OVERTAKING : OUTBOX_IN_ORDER;
 }
 
-static bool has_room(
-        const struct outbox *q, enum outbox_kind kind, size_t bytes)
+static bool has_room(const struct outbox *q, enum outbox_kind kind, size_t bytes)
 {
     size_t max_bytes = q->max_bytes;
 
@@ -42,12 +41,10 @@ static bool has_room(
         max_bytes += OUTBOX_CONTROL_EXTRA_BYTES;
     }
     return q->copied_bytes == 0 ||
-           (q->copied_bytes <= max_bytes &&
-                   bytes <= max_bytes - q->copied_bytes);
+           (q->copied_bytes <= max_bytes && bytes <= max_bytes - q->copied_bytes);
 }
 
-static struct block *new_block(
-        struct outbox *q, enum outbox_kind kind, size_t bytes)
+static struct block *new_block(struct outbox *q, enum outbox_kind kind, size_t bytes)
 {
     return block_new(kind == OUTBOX_BULK ? q->bulk : q->control, bytes);
 }
@@ -64,9 +61,8 @@ static void count(struct outbox *q, size_t bytes)
 static int begin_chunk(struct outbox *q, const struct outbox_frame *frame)
 {
     int lane = lane_of(frame->kind);
-    size_t bytes = frame->kind == OUTBOX_BULK
-                           ? (size_t)OUTBOX_CHUNK_BYTES
-                           : (size_t)OUTBOX_CONTROL_CHUNK_BYTES;
+    size_t bytes = frame->kind == OUTBOX_BULK ? (size_t)OUTBOX_CHUNK_BYTES
+                                              : (size_t)OUTBOX_CONTROL_CHUNK_BYTES;
     struct block *chunk = new_block(q, frame->kind, bytes);
 
     if (chunk == NULL) {
@@ -79,8 +75,7 @@ static int begin_chunk(struct outbox *q, const struct outbox_frame *frame)
 }
 
 /* Queues a block with the whole payload as one frame. */
-static void push_large(
-        struct outbox *q, const struct outbox_frame *frame, struct block *b)
+static void push_large(struct outbox *q, const struct outbox_frame *frame, struct block *b)
 {
     int lane = lane_of(frame->kind);
 
@@ -95,11 +90,10 @@ static void push_large(
  * that a body of 64 KiB fits a block of 64 KiB. */
 static int copy_large(struct outbox *q, const struct outbox_frame *frame)
 {
-    bool fits_in_front =
-            frame->head.size <= BLOCK_HEAD_BYTES - FRAME_HEADER_BYTES;
+    bool fits_in_front = frame->head.size <= BLOCK_HEAD_BYTES - FRAME_HEADER_BYTES;
     size_t body_bytes = frame->body.size;
-    struct block *b = new_block(q, frame->kind,
-            fits_in_front ? body_bytes : frame->head.size + body_bytes);
+    struct block *b =
+            new_block(q, frame->kind, fits_in_front ? body_bytes : frame->head.size + body_bytes);
 
     if (b == NULL) {
         return ERR_FULL;
@@ -165,8 +159,7 @@ void outbox_take(struct outbox *q, struct outbox *from)
 /* Moves the next block from its lane to the blocks in flight. */
 static struct block *launch(struct outbox *q)
 {
-    int lane = q->lanes[OUTBOX_OVERTAKING].head != NULL ? OUTBOX_OVERTAKING
-                                                        : OUTBOX_IN_ORDER;
+    int lane = q->lanes[OUTBOX_OVERTAKING].head != NULL ? OUTBOX_OVERTAKING : OUTBOX_IN_ORDER;
     struct block *b = block_list_pop(&q->lanes[lane]);
 
     if (b != NULL) {
@@ -178,8 +171,7 @@ static struct block *launch(struct outbox *q)
     return b;
 }
 
-size_t outbox_gather(struct outbox *q, struct bytes pieces[], size_t pieces_max,
-        size_t bytes_max)
+size_t outbox_gather(struct outbox *q, struct bytes pieces[], size_t pieces_max, size_t bytes_max)
 {
     struct block *b = q->flight.head != NULL ? q->flight.head : launch(q);
     size_t count = 0;

@@ -55,8 +55,8 @@ struct outbox {
 };
 
 /* The memory pools for bulk and control frames; both outlive the outbox. */
-void outbox_init(struct outbox *q, struct block_pool *bulk,
-        struct block_pool *control, size_t max_bytes);
+void outbox_init(
+        struct outbox *q, struct block_pool *bulk, struct block_pool *control, size_t max_bytes);
 
 /* Frees all queued frames; the outbox is empty afterwards. */
 void outbox_close(struct outbox *q);
@@ -74,8 +74,8 @@ struct outbox_frame {
 
 /* Copies the frame into a chunk that has room. Used by outbox_push and
  * outbox_append. */
-static inline void outbox_copy(struct outbox *q, struct block *chunk,
-        uint8_t tag, struct bytes head, struct bytes body)
+static inline void outbox_copy(
+        struct outbox *q, struct block *chunk, uint8_t tag, struct bytes head, struct bytes body)
 {
     size_t bytes = FRAME_HEADER_BYTES + head.size + body.size;
     uint8_t *at = block_end(chunk);
@@ -104,8 +104,7 @@ static inline bool outbox_append(
     struct block *chunk = q->open[OUTBOX_IN_ORDER];
     size_t bytes = FRAME_HEADER_BYTES + head.size + body.size;
 
-    if (chunk == NULL || bytes > OUTBOX_COPY_MAX_BYTES ||
-            bytes > block_room(chunk) ||
+    if (chunk == NULL || bytes > OUTBOX_COPY_MAX_BYTES || bytes > block_room(chunk) ||
             q->copied_bytes + bytes > q->max_bytes) {
         return false;
     }
@@ -129,8 +128,7 @@ void outbox_take(struct outbox *q, struct outbox *from);
  * `bytes_max` bytes, and returns their number. They stay valid until
  * `outbox_advance`, even if more is pushed; a second call returns the unwritten
  * ones again, and more. */
-size_t outbox_gather(struct outbox *q, struct bytes pieces[], size_t pieces_max,
-        size_t bytes_max);
+size_t outbox_gather(struct outbox *q, struct bytes pieces[], size_t pieces_max, size_t bytes_max);
 
 /* Removes the first `bytes` of what was gathered, after they were written. */
 void outbox_advance(struct outbox *q, size_t bytes);

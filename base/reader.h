@@ -49,8 +49,7 @@ static inline uint32_t reader_u32le(struct reader *r)
     struct bytes b = reader_take(r, 4);
 
     return r->failed ? 0
-                     : (uint32_t)b.data[0] | (uint32_t)b.data[1] << 8 |
-                               (uint32_t)b.data[2] << 16 |
+                     : (uint32_t)b.data[0] | (uint32_t)b.data[1] << 8 | (uint32_t)b.data[2] << 16 |
                                (uint32_t)b.data[3] << 24;
 }
 

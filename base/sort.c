@@ -2,8 +2,8 @@
 
 #include <stdint.h>
 
-size_t sort_position(const void *key, const void *items, size_t count,
-        size_t item_bytes, int (*compare)(const void *key, const void *item))
+size_t sort_position(const void *key, const void *items, size_t count, size_t item_bytes,
+        int (*compare)(const void *key, const void *item))
 {
     size_t low = 0;
 

@@ -47,16 +47,16 @@ static inline void writer_u16le(struct writer *w, uint16_t value)
 
 static inline void writer_u32le(struct writer *w, uint32_t value)
 {
-    const uint8_t field[4] = {(uint8_t)value, (uint8_t)(value >> 8),
-            (uint8_t)(value >> 16), (uint8_t)(value >> 24)};
+    const uint8_t field[4] = {
+            (uint8_t)value, (uint8_t)(value >> 8), (uint8_t)(value >> 16), (uint8_t)(value >> 24)};
 
     writer_put(w, bytes_of(field, sizeof(field)));
 }
 
 static inline void writer_u32be(struct writer *w, uint32_t value)
 {
-    const uint8_t field[4] = {(uint8_t)(value >> 24), (uint8_t)(value >> 16),
-            (uint8_t)(value >> 8), (uint8_t)value};
+    const uint8_t field[4] = {
+            (uint8_t)(value >> 24), (uint8_t)(value >> 16), (uint8_t)(value >> 8), (uint8_t)value};
 
     writer_put(w, bytes_of(field, sizeof(field)));
 }
@@ -69,9 +69,8 @@ static inline void writer_u64be(struct writer *w, uint64_t value)
 
 static inline void writer_u64le(struct writer *w, uint64_t value)
 {
-    const uint8_t field[8] = {(uint8_t)value, (uint8_t)(value >> 8),
-            (uint8_t)(value >> 16), (uint8_t)(value >> 24),
-            (uint8_t)(value >> 32), (uint8_t)(value >> 40),
+    const uint8_t field[8] = {(uint8_t)value, (uint8_t)(value >> 8), (uint8_t)(value >> 16),
+            (uint8_t)(value >> 24), (uint8_t)(value >> 32), (uint8_t)(value >> 40),
             (uint8_t)(value >> 48), (uint8_t)(value >> 56)};
 
     writer_put(w, bytes_of(field, sizeof(field)));

@@ -47,31 +47,26 @@ const char *conf_report_text(const struct conf_report *report)
     return report->text != NULL ? report->text : "";
 }
 
-const char *conf_origin_text(const struct conf *conf,
-        const struct conf_setting *setting, struct conf_origin origin,
-        char text[static CONF_ORIGIN_BYTES])
+const char *conf_origin_text(const struct conf *conf, const struct conf_setting *setting,
+        struct conf_origin origin, char text[static CONF_ORIGIN_BYTES])
 {
     char name[CONF_VARIABLE_BYTES];
 
     if (origin.source == CONF_FILE) {
-        (void)snprintf(
-                text, CONF_ORIGIN_BYTES, "%s:%u", conf->file, origin.line);
+        (void)snprintf(text, CONF_ORIGIN_BYTES, "%s:%u", conf->file, origin.line);
     } else if (origin.source == CONF_ENV || origin.source == CONF_ENV_FILE) {
-        (void)snprintf(text, CONF_ORIGIN_BYTES, "env %s%s",
-                conf_variable(setting, name),
+        (void)snprintf(text, CONF_ORIGIN_BYTES, "env %s%s", conf_variable(setting, name),
                 origin.source == CONF_ENV ? "" : "_FILE");
     } else {
-        (void)snprintf(text, CONF_ORIGIN_BYTES,
-                origin.source == CONF_FLAG ? "flag" : "default");
+        (void)snprintf(text, CONF_ORIGIN_BYTES, origin.source == CONF_FLAG ? "flag" : "default");
     }
     return text;
 }
 
 /* `line` is that of the mistake; 0 = where the setting has its origin. */
-__attribute__((format(printf, 5, 6))) static void add_mistake(
-        struct conf_report *report, const struct conf *conf,
-        const struct conf_setting *setting, unsigned line, const char *format,
-        ...)
+__attribute__((format(printf, 5, 6))) static void add_mistake(struct conf_report *report,
+        const struct conf *conf, const struct conf_setting *setting, unsigned line,
+        const char *format, ...)
 {
     struct conf_origin origin = conf->origins[setting - conf_table];
     char place[CONF_ORIGIN_BYTES];
@@ -82,9 +77,8 @@ __attribute__((format(printf, 5, 6))) static void add_mistake(
     (void)vsnprintf(sentence, sizeof(sentence), format, args);
     va_end(args);
     origin.line = line != 0 ? line : origin.line;
-    conf_report_add(report, "%s: %s.%s: %s",
-            conf_origin_text(conf, setting, origin, place), setting->section,
-            setting->key, sentence);
+    conf_report_add(report, "%s: %s.%s: %s", conf_origin_text(conf, setting, origin, place),
+            setting->section, setting->key, sentence);
 }
 
 /* --- setting values --- */
@@ -97,8 +91,7 @@ void conf_init(struct conf *conf)
         const struct conf_setting *setting = &conf_table[i];
 
         if (setting->initial[0] != '\0') {
-            int rc = conf_value_parse(
-                    conf, setting, bytes_text(setting->initial), 0, NULL);
+            int rc = conf_value_parse(conf, setting, bytes_text(setting->initial), 0, NULL);
 
             assert(rc == 0); /* the default is within its bounds */
         }
@@ -106,8 +99,8 @@ void conf_init(struct conf *conf)
 }
 
 /* `is_added`: to the items of the same source. */
-static void assign_list(struct conf *conf, const struct conf_setting *setting,
-        struct bytes text, bool is_added, struct conf_report *report)
+static void assign_list(struct conf *conf, const struct conf_setting *setting, struct bytes text,
+        bool is_added, struct conf_report *report)
 {
     unsigned line = conf->origins[setting - conf_table].line;
     struct bytes item;
@@ -127,9 +120,8 @@ static void assign_list(struct conf *conf, const struct conf_setting *setting,
     }
 }
 
-void conf_assign(struct conf *conf, const struct conf_setting *setting,
-        struct bytes text, struct conf_origin origin,
-        struct conf_report *report)
+void conf_assign(struct conf *conf, const struct conf_setting *setting, struct bytes text,
+        struct conf_origin origin, struct conf_report *report)
 {
     struct conf_origin *known = &conf->origins[setting - conf_table];
     bool is_added = known->source == origin.source;
@@ -137,8 +129,7 @@ void conf_assign(struct conf *conf, const struct conf_setting *setting,
 
     if (is_added && origin.source == CONF_FILE && !conf_is_list(setting)) {
         add_mistake(report, conf, setting, origin.line,
-                "is already set on line %u; remove one of the two lines",
-                known->line);
+                "is already set on line %u; remove one of the two lines", known->line);
         return;
     }
     *known = origin;
@@ -149,8 +140,7 @@ void conf_assign(struct conf *conf, const struct conf_setting *setting,
     }
 }
 
-void conf_set(
-        struct conf *conf, const char *assignment, struct conf_report *report)
+void conf_set(struct conf *conf, const char *assignment, struct conf_report *report)
 {
     size_t size = strcspn(assignment, "=");
     const struct conf_setting *setting;
@@ -162,16 +152,14 @@ void conf_set(
     key = strchr(section, '.');
     if (key == NULL || size >= sizeof(section) || assignment[size] == '\0') {
         conf_report_add(report,
-                "flag: \"%s\" must be section.key=value, as in "
-                "gossip.interval=250ms",
-                assignment);
+                "flag: \"%s\" must be section.key=value, as in gossip.interval=250ms", assignment);
         return;
     }
     *key++ = '\0';
     setting = conf_find(section, key);
     if (setting == NULL) {
-        conf_report_add(report, "flag: %s.%s: there is no such setting%s",
-                section, key, conf_hint_setting(section, key, hint));
+        conf_report_add(report, "flag: %s.%s: there is no such setting%s", section, key,
+                conf_hint_setting(section, key, hint));
         return;
     }
     conf_assign(conf, setting, bytes_text(assignment + size + 1),
@@ -187,22 +175,19 @@ struct order {
     uint64_t between;
 };
 
-static uint64_t number_of(
-        const struct conf *conf, const struct conf_setting *setting)
+static uint64_t number_of(const struct conf *conf, const struct conf_setting *setting)
 {
     return *(const uint64_t *)(const void *)((const char *)conf + setting->at);
 }
 
 /* Reports the setting that was set last, because the other may be a default. */
-static void check_order(const struct conf *conf, const struct order *o,
-        struct conf_report *report)
+static void check_order(const struct conf *conf, const struct order *o, struct conf_report *report)
 {
     const struct conf_setting *settings[] = {
             conf_find("shuffle", o->low), conf_find("shuffle", o->high)};
     struct conf_origin low = conf->origins[settings[0] - conf_table];
     struct conf_origin high = conf->origins[settings[1] - conf_table];
-    bool is_high = high.source > low.source ||
-                   (high.source == low.source && high.line > low.line);
+    bool is_high = high.source > low.source || (high.source == low.source && high.line > low.line);
     const struct conf_setting *setting = settings[is_high];
     const struct conf_setting *other = settings[!is_high];
     uint64_t limit = number_of(conf, other);
@@ -210,16 +195,12 @@ static void check_order(const struct conf *conf, const struct order *o,
     char bound[CONF_TEXT_BYTES];
     char text[CONF_TEXT_BYTES];
 
-    if (number_of(conf, settings[0]) + o->between <=
-            number_of(conf, settings[1])) {
+    if (number_of(conf, settings[0]) + o->between <= number_of(conf, settings[1])) {
         return;
     }
-    add_mistake(report, conf, setting, 0,
-            "%s must be at %s %s, because shuffle.%s is %s",
-            conf_value_number(setting, number_of(conf, setting), value),
-            is_high ? "least" : "most",
-            conf_value_number(setting,
-                    is_high ? limit + o->between : limit - o->between, bound),
+    add_mistake(report, conf, setting, 0, "%s must be at %s %s, because shuffle.%s is %s",
+            conf_value_number(setting, number_of(conf, setting), value), is_high ? "least" : "most",
+            conf_value_number(setting, is_high ? limit + o->between : limit - o->between, bound),
             other->key, conf_value_number(other, limit, text));
 }
 
@@ -230,20 +211,18 @@ static const struct order orders[] = {
 };
 
 /* Without a key nothing is authenticated, so an open port must be allowed explicitly. */
-static void check_open(const struct conf *conf, const char *section,
-        const struct addr *bind, struct conf_report *report)
+static void check_open(const struct conf *conf, const char *section, const struct addr *bind,
+        struct conf_report *report)
 {
     char text[ADDR_TEXT_BYTES];
 
-    if (conf->security.insecure || conf->security.key_file[0] != '\0' ||
-            addr_is_loopback(bind)) {
+    if (conf->security.insecure || conf->security.key_file[0] != '\0' || addr_is_loopback(bind)) {
         return;
     }
     add_mistake(report, conf, conf_find(section, "bind"), 0,
-            "\"%s\" is open to the network, where anyone could join the "
-            "cluster and read its data; create a cluster key with \"weft keys "
-            "gen > FILE\" and set security.key_file, or allow unencrypted "
-            "traffic with security.insecure = yes",
+            "\"%s\" is open to the network, where anyone could join the cluster and read its data; "
+            "create a cluster key with \"weft keys gen > FILE\" and set security.key_file, or "
+            "allow unencrypted traffic with security.insecure = yes",
             addr_format(bind, text));
 }
 
@@ -258,8 +237,7 @@ static void check_seeds(const struct conf *conf, struct conf_report *report)
 {
     const struct addr *bind = &conf->gossip.bind;
 
-    for (size_t i = 0; addr_is_loopback(bind) && i < conf->cluster.seed.count;
-            i++) {
+    for (size_t i = 0; addr_is_loopback(bind) && i < conf->cluster.seed.count; i++) {
         char own[ADDR_TEXT_BYTES];
         char text[CONF_VALUE_BYTES];
         struct addr seed;
@@ -269,10 +247,9 @@ static void check_seeds(const struct conf *conf, struct conf_report *report)
             continue;
         }
         add_mistake(report, conf, conf_find("gossip", "bind"), 0,
-                "\"%s\" is a loopback address, from which the seed %s cannot "
-                "be reached; bind to %s:%u",
-                addr_format(bind, own), text, any_host(&seed),
-                (unsigned)bind->port);
+                "\"%s\" is a loopback address, from which the seed %s cannot be reached; bind to "
+                "%s:%u",
+                addr_format(bind, own), text, any_host(&seed), (unsigned)bind->port);
         return;
     }
 }
@@ -282,17 +259,15 @@ static void check_shuffle(const struct conf *conf, struct conf_report *report)
 {
     char text[ADDR_TEXT_BYTES];
 
-    if (!addr_is_loopback(&conf->shuffle.bind) ||
-            addr_is_loopback(&conf->gossip.bind) ||
+    if (!addr_is_loopback(&conf->shuffle.bind) || addr_is_loopback(&conf->gossip.bind) ||
             conf->shuffle.advertise.family != ADDR_NONE) {
         return;
     }
     add_mistake(report, conf, conf_find("shuffle", "bind"), 0,
-            "\"%s\" is a loopback address but gossip.bind is not, so other "
-            "nodes would find this node and be unable to connect; bind to "
-            "%s:%u",
-            addr_format(&conf->shuffle.bind, text),
-            any_host(&conf->gossip.bind), (unsigned)conf->shuffle.bind.port);
+            "\"%s\" is a loopback address but gossip.bind is not, so other nodes would find this "
+            "node and be unable to connect; bind to %s:%u",
+            addr_format(&conf->shuffle.bind, text), any_host(&conf->gossip.bind),
+            (unsigned)conf->shuffle.bind.port);
 }
 
 static void check_peers(const struct conf *conf, struct conf_report *report)
@@ -307,8 +282,8 @@ static void check_peers(const struct conf *conf, struct conf_report *report)
             first++;
         }
         if (first < i || id == conf->node.id) {
-            add_mistake(report, conf, conf_find("shuffle", "peer"),
-                    items[i].line, "node %llu is %s", (unsigned long long)id,
+            add_mistake(report, conf, conf_find("shuffle", "peer"), items[i].line,
+                    "node %llu is %s", (unsigned long long)id,
                     first < i ? "listed twice" : "this node itself");
         }
     }
@@ -329,11 +304,9 @@ void conf_check(struct conf *conf, struct conf_report *report)
     }
 }
 
-bool conf_is_default(
-        const struct conf *conf, const char *section, const char *key)
+bool conf_is_default(const struct conf *conf, const char *section, const char *key)
 {
-    return conf->origins[conf_find(section, key) - conf_table].source ==
-           CONF_DEFAULT;
+    return conf->origins[conf_find(section, key) - conf_table].source == CONF_DEFAULT;
 }
 
 /* --- settings as text --- */
@@ -348,8 +321,7 @@ void conf_show(const struct conf *conf, FILE *out)
         char place[CONF_ORIGIN_BYTES];
         char value[CONF_VALUE_BYTES] = "";
 
-        if (i == 0 ||
-                strcmp(setting->section, conf_table[i - 1].section) != 0) {
+        if (i == 0 || strcmp(setting->section, conf_table[i - 1].section) != 0) {
             (void)fprintf(out, "%s[%s]\n", i > 0 ? "\n" : "", setting->section);
         }
         for (size_t item = 0; item == 0 || item < count; item++) {
@@ -359,8 +331,7 @@ void conf_show(const struct conf *conf, FILE *out)
             if (count > 0 && list != NULL) {
                 origin.line = list->items[item].line;
             }
-            (void)fprintf(out, "# %s\n%s =%s%s\n",
-                    conf_origin_text(conf, setting, origin, place),
+            (void)fprintf(out, "# %s\n%s =%s%s\n", conf_origin_text(conf, setting, origin, place),
                     setting->key, value[0] != '\0' ? " " : "", value);
         }
     }

@@ -183,19 +183,16 @@ const char *conf_report_text(const struct conf_report *report);
 void conf_init(struct conf *conf);
 
 /* Reads an INI file (conf/ini.h), and keeps its path in `conf->file`. */
-void conf_read_file(
-        struct conf *conf, const char *path, struct conf_report *report);
+void conf_read_file(struct conf *conf, const char *path, struct conf_report *report);
 
 /* Reads the text of a settings file whose path is in `conf->file`. */
-void conf_read_text(
-        struct conf *conf, struct bytes text, struct conf_report *report);
+void conf_read_text(struct conf *conf, struct bytes text, struct conf_report *report);
 
 /* Reads the variables WEFT_<SECTION>_<KEY> from a list of `NAME=value` that ends in
  * NULL. WEFT_<SECTION>_<KEY>_FILE names a file with the value. WEFT_CONFIG is ignored,
  * and so are the variables that Kubernetes defines for a Service named weft. An unknown
  * name is a mistake only if it resembles a setting. */
-void conf_read_env(
-        struct conf *conf, char *const variables[], struct conf_report *report);
+void conf_read_env(struct conf *conf, char *const variables[], struct conf_report *report);
 
 /* True if `NAME=value` selects the settings file, or conf_read_env uses or rejects it. */
 bool conf_env_has_effect(const char *variable);
@@ -205,12 +202,10 @@ void conf_env_warn(char *const variables[], FILE *out);
 
 /* Reads one flag, `section.key=value`. The last value of a scalar counts. A list grows,
  * and an empty value empties it. */
-void conf_set(
-        struct conf *conf, const char *assignment, struct conf_report *report);
+void conf_set(struct conf *conf, const char *assignment, struct conf_report *report);
 
 /* True if the setting has its default because no source has set it. */
-bool conf_is_default(
-        const struct conf *conf, const char *section, const char *key);
+bool conf_is_default(const struct conf *conf, const char *section, const char *key);
 
 /* Checks the rules between settings, after all sources: limits that contain one
  * another, addresses that other nodes can reach, and no port open to the network

@@ -22,8 +22,7 @@ static bool is_named(const char *variable, const char *name, const char *suffix)
            variable[size + suffix_size] == '=';
 }
 
-static const struct conf_setting *find_setting(
-        const char *variable, const char *suffix)
+static const struct conf_setting *find_setting(const char *variable, const char *suffix)
 {
     char name[CONF_VARIABLE_BYTES];
 
@@ -66,8 +65,8 @@ static bool is_set(char *const variables[], const char *name)
     return variables[i] != NULL;
 }
 
-static void assign_file(struct conf *conf, const struct conf_setting *setting,
-        const char *path, char *const variables[], struct conf_report *report)
+static void assign_file(struct conf *conf, const struct conf_setting *setting, const char *path,
+        char *const variables[], struct conf_report *report)
 {
     uint8_t data[FILE_MAX_BYTES];
     char name[CONF_VARIABLE_BYTES];
@@ -76,30 +75,27 @@ static void assign_file(struct conf *conf, const struct conf_setting *setting,
 
     if (is_set(variables, conf_variable(setting, name))) {
         conf_report_add(report,
-                "env %s_FILE: %s.%s: %s is also set; unset one of the two "
-                "variables",
-                name, setting->section, setting->key, name);
+                "env %s_FILE: %s.%s: %s is also set; unset one of the two variables", name,
+                setting->section, setting->key, name);
     } else if (conf_ini_load(path, data, sizeof(data), &value, &err) != 0) {
-        conf_report_add(report, "env %s_FILE: %s.%s: \"%s\" %s", name,
-                setting->section, setting->key, path, err.text);
+        conf_report_add(report, "env %s_FILE: %s.%s: \"%s\" %s", name, setting->section,
+                setting->key, path, err.text);
     } else {
-        conf_assign(conf, setting, value,
-                (struct conf_origin){.source = CONF_ENV_FILE}, report);
+        conf_assign(conf, setting, value, (struct conf_origin){.source = CONF_ENV_FILE}, report);
     }
 }
 
 static bool is_ours(const char *variable)
 {
-    return strncmp(variable, "WEFT_", strlen("WEFT_")) == 0 &&
-           strchr(variable, '=') != NULL && !is_kubernetes(variable);
+    return strncmp(variable, "WEFT_", strlen("WEFT_")) == 0 && strchr(variable, '=') != NULL &&
+           !is_kubernetes(variable);
 }
 
 bool conf_env_has_effect(const char *variable)
 {
     char name[CONF_VARIABLE_BYTES];
 
-    (void)snprintf(
-            name, sizeof(name), "%.*s", (int)strcspn(variable, "="), variable);
+    (void)snprintf(name, sizeof(name), "%.*s", (int)strcspn(variable, "="), variable);
     return is_ours(variable) && conf_resembles_variable(name);
 }
 
@@ -108,8 +104,8 @@ void conf_env_warn(char *const variables[], FILE *out)
     for (size_t i = 0; variables[i] != NULL; i++) {
         if (is_ours(variables[i]) && !conf_env_has_effect(variables[i])) {
             (void)fprintf(out,
-                    "weft: warning: ignoring the environment variable %.*s, "
-                    "which is not a Weft setting\n",
+                    "weft: warning: ignoring the environment variable %.*s, which is not a Weft "
+                    "setting\n",
                     (int)strcspn(variables[i], "="), variables[i]);
         }
     }
@@ -122,13 +118,12 @@ static void report_unknown(const char *variable, struct conf_report *report)
     int size = (int)(strchr(variable, '=') - variable);
 
     (void)snprintf(name, sizeof(name), "%.*s", size, variable);
-    conf_report_add(report, "env %.*s: there is no such setting%s", size,
-            variable, conf_hint_variable(name, hint));
+    conf_report_add(report, "env %.*s: there is no such setting%s", size, variable,
+            conf_hint_variable(name, hint));
 }
 
 /* The exact name of a setting comes before the reading as a _FILE. */
-void conf_read_env(
-        struct conf *conf, char *const variables[], struct conf_report *report)
+void conf_read_env(struct conf *conf, char *const variables[], struct conf_report *report)
 {
     for (size_t i = 0; variables[i] != NULL; i++) {
         const char *variable = variables[i];
@@ -143,8 +138,7 @@ void conf_read_env(
                     (struct conf_origin){.source = CONF_ENV}, report);
         } else if ((setting = find_setting(variable, "_FILE")) != NULL) {
             assign_file(conf, setting, value + 1, variables, report);
-        } else if (!is_named(variable, "WEFT_CONFIG", "") &&
-                   conf_env_has_effect(variable)) {
+        } else if (!is_named(variable, "WEFT_CONFIG", "") && conf_env_has_effect(variable)) {
             report_unknown(variable, report);
         }
     }

@@ -19,22 +19,20 @@ static const struct {
     size_t size;
     const char *name;
 } wide_marks[] = {/* UTF-32 first: its mark begins with that of UTF-16 */
-        {"\xff\xfe\0\0", 4, "UTF-32"}, {"\0\0\xfe\xff", 4, "UTF-32"},
-        {"\xff\xfe", 2, "UTF-16"}, {"\xfe\xff", 2, "UTF-16"}};
+        {"\xff\xfe\0\0", 4, "UTF-32"}, {"\0\0\xfe\xff", 4, "UTF-32"}, {"\xff\xfe", 2, "UTF-16"},
+        {"\xfe\xff", 2, "UTF-16"}};
 
 static const char *wide_encoding(struct bytes text)
 {
     const uint8_t *b = text.data;
 
     for (size_t i = 0; i < sizeof(wide_marks) / sizeof(wide_marks[0]); i++) {
-        if (bytes_starts_with(
-                    text, bytes_of(wide_marks[i].bytes, wide_marks[i].size))) {
+        if (bytes_starts_with(text, bytes_of(wide_marks[i].bytes, wide_marks[i].size))) {
             return wide_marks[i].name;
         }
     }
     /* In UTF-16 every other byte of ASCII text is zero. */
-    return text.size >= 4 && (b[0] == 0) != (b[1] == 0) &&
-                           (b[0] == 0) == (b[2] == 0) &&
+    return text.size >= 4 && (b[0] == 0) != (b[1] == 0) && (b[0] == 0) == (b[2] == 0) &&
                            (b[1] == 0) == (b[3] == 0)
                    ? "UTF-16"
                    : NULL;
@@ -45,24 +43,21 @@ int conf_ini_check_encoding(struct bytes *text, struct error *err)
     const char *wide = wide_encoding(*text);
 
     if (wide != NULL) {
-        return error_set(
-                err, ERR_INVALID, "is encoded in %s; save it as UTF-8", wide);
+        return error_set(err, ERR_INVALID, "is encoded in %s; save it as UTF-8", wide);
     }
     *text = bytes_skip(*text, bytes_has_mark(*text) ? BYTES_MARK_SIZE : 0);
     return 0;
 }
 
-int conf_ini_load(const char *path, void *data, size_t capacity,
-        struct bytes *text, struct error *err)
+int conf_ini_load(
+        const char *path, void *data, size_t capacity, struct bytes *text, struct error *err)
 {
     FILE *file = fopen(path, "rb");
     int rc = 0;
 
     if (file == NULL) {
         return error_set(err, ERR_IO, "cannot be opened: %s%s", strerror(errno),
-                path[0] == '~'
-                        ? "; Weft does not expand ~, so write the full path"
-                        : "");
+                path[0] == '~' ? "; Weft does not expand ~, so write the full path" : "");
     }
     *text = bytes_of(data, fread(data, 1, capacity, file));
     if (ferror(file)) {
@@ -90,45 +85,38 @@ static size_t index_of(struct bytes b, char byte)
 static int check_bytes(struct bytes line, struct error *err)
 {
     if (!bytes_is_utf8(line)) {
-        return error_set(err, ERR_INVALID,
-                "the line is not valid UTF-8; save the file as UTF-8");
+        return error_set(err, ERR_INVALID, "the line is not valid UTF-8; save the file as UTF-8");
     }
     for (size_t i = 0; i < line.size; i++) {
         uint8_t c = line.data[i];
 
         if ((c < 0x20 && c != '\t') || c == 0x7f) {
             return error_set(err, ERR_INVALID,
-                    "the line contains the control character 0x%02x; remove it",
-                    c);
+                    "the line contains the control character 0x%02x; remove it", c);
         }
     }
     if (line.size > CONF_LINE_MAX) {
-        return error_set(err, ERR_INVALID,
-                "the line is %zu bytes long, but the limit is %d", line.size,
-                CONF_LINE_MAX);
+        return error_set(err, ERR_INVALID, "the line is %zu bytes long, but the limit is %d",
+                line.size, CONF_LINE_MAX);
     }
     return 0;
 }
 
 /* `name` is set to what is between the brackets. */
-static int check_section(
-        struct bytes line, struct bytes *name, struct error *err)
+static int check_section(struct bytes line, struct bytes *name, struct error *err)
 {
     size_t end = index_of(line, ']');
-    struct bytes behind =
-            end == line.size ? line : conf_text_skip(bytes_skip(line, end + 1));
+    struct bytes behind = end == line.size ? line : conf_text_skip(bytes_skip(line, end + 1));
 
     *name = conf_text_trim(bytes_of(line.data + 1, end - 1));
     if (name->size == 0 || conf_text_before_comment(behind) > 0 ||
             conf_text_before_comment(*name) < name->size) {
-        return conf_text_refuse(line, err,
-                "is not a valid section header; write [name] on a line of its "
-                "own");
+        return conf_text_refuse(
+                line, err, "is not a valid section header; write [name] on a line of its own");
     }
     if (name->size > CONF_SECTION_MAX) {
-        return conf_text_refuse(line, err,
-                "has a section name that is longer than %d bytes",
-                CONF_SECTION_MAX);
+        return conf_text_refuse(
+                line, err, "has a section name that is longer than %d bytes", CONF_SECTION_MAX);
     }
     return 0;
 }
@@ -175,13 +163,11 @@ static struct bytes take_line(struct reading *r)
 
 static void copy(char *to, size_t capacity, struct bytes text)
 {
-    (void)snprintf(
-            to, capacity, "%.*s", (int)text.size, (const char *)text.data);
+    (void)snprintf(to, capacity, "%.*s", (int)text.size, (const char *)text.data);
 }
 
 /* Called by inih. The value may lack its end, because inih ends it at ` ;`. */
-static int copy_key(
-        void *to, const char *section, const char *key, const char *value)
+static int copy_key(void *to, const char *section, const char *key, const char *value)
 {
     (void)section;
     (void)value;
@@ -208,8 +194,8 @@ static int read_pair(struct reading *r, struct bytes line, struct error *err)
         r->reader->pair(r->reader->owner, r->line, r->section, key, text);
     } else if (r->section[0] == '\0') {
         return error_set(err, ERR_INVALID,
-                "%s: appears before the first section; add a section header "
-                "such as [node] above it",
+                "%s: appears before the first section; add a section header such as [node] above "
+                "it",
                 key);
     }
     return 0;
@@ -227,11 +213,10 @@ static int read_section(struct reading *r, struct bytes line, struct error *err)
     return 0;
 }
 
-bool conf_ini_read(struct bytes text, const char *file,
-        const struct conf_ini_reader *reader, struct conf_report *report)
+bool conf_ini_read(struct bytes text, const char *file, const struct conf_ini_reader *reader,
+        struct conf_report *report)
 {
-    struct reading r = {
-            .reader = reader, .report = report, .file = file, .rest = text};
+    struct reading r = {.reader = reader, .report = report, .file = file, .rest = text};
     struct error err;
 
     if (conf_ini_check_encoding(&r.rest, &err) != 0) {
@@ -250,16 +235,15 @@ bool conf_ini_read(struct bytes text, const char *file,
             r.is_wanted = false;
         }
         if (check_bytes(line, &err) != 0 ||
-                (is_section ? read_section(&r, line, &err)
-                            : read_pair(&r, line, &err)) != 0) {
+                (is_section ? read_section(&r, line, &err) : read_pair(&r, line, &err)) != 0) {
             conf_report_add(report, "%s:%u: %s", file, r.line, err.text);
         }
     }
     return true;
 }
 
-bool conf_ini_read_file(const char *file, const struct conf_ini_reader *reader,
-        struct conf_report *report)
+bool conf_ini_read_file(
+        const char *file, const struct conf_ini_reader *reader, struct conf_report *report)
 {
     uint8_t data[FILE_MAX_BYTES];
     struct bytes text = {0};
@@ -286,31 +270,29 @@ static bool on_section(void *owner, unsigned line, const char *name)
     bool is_section = conf_find(name, NULL) != NULL;
 
     if (!is_section) {
-        conf_report_add(s->report, "%s:%u: [%s]: there is no such section%s",
-                s->conf->file, line, name, conf_hint_section(name, hint));
+        conf_report_add(s->report, "%s:%u: [%s]: there is no such section%s", s->conf->file, line,
+                name, conf_hint_section(name, hint));
     }
     return is_section;
 }
 
-static void on_setting(void *owner, unsigned line, const char *section,
-        const char *key, const char *value)
+static void on_setting(
+        void *owner, unsigned line, const char *section, const char *key, const char *value)
 {
     const struct settings *s = owner;
     const struct conf_setting *setting = conf_find(section, key);
     char hint[CONF_HINT_BYTES];
 
     if (setting == NULL) {
-        conf_report_add(s->report, "%s:%u: %s.%s: there is no such setting%s",
-                s->conf->file, line, section, key,
-                conf_hint_setting(section, key, hint));
+        conf_report_add(s->report, "%s:%u: %s.%s: there is no such setting%s", s->conf->file, line,
+                section, key, conf_hint_setting(section, key, hint));
         return;
     }
-    conf_assign(s->conf, setting, bytes_text(value),
-            (struct conf_origin){CONF_FILE, line}, s->report);
+    conf_assign(
+            s->conf, setting, bytes_text(value), (struct conf_origin){CONF_FILE, line}, s->report);
 }
 
-void conf_read_text(
-        struct conf *conf, struct bytes text, struct conf_report *report)
+void conf_read_text(struct conf *conf, struct bytes text, struct conf_report *report)
 {
     struct settings s = {conf, report};
     const struct conf_ini_reader reader = {&s, on_section, on_setting};
@@ -318,8 +300,7 @@ void conf_read_text(
     (void)conf_ini_read(text, conf->file, &reader, report);
 }
 
-void conf_read_file(
-        struct conf *conf, const char *path, struct conf_report *report)
+void conf_read_file(struct conf *conf, const char *path, struct conf_report *report)
 {
     struct settings s = {conf, report};
     const struct conf_ini_reader reader = {&s, on_section, on_setting};

@@ -26,18 +26,18 @@ struct conf_ini_reader {
     void *owner;
     /* False, after reporting why: the pairs of this section are skipped. */
     bool (*section)(void *owner, unsigned line, const char *name);
-    void (*pair)(void *owner, unsigned line, const char *section,
-            const char *key, const char *value);
+    void (*pair)(
+            void *owner, unsigned line, const char *section, const char *key, const char *value);
 };
 
 /* Reads `text` as the contents of `file`. Another encoding than UTF-8 is one mistake,
  * and false. */
-bool conf_ini_read(struct bytes text, const char *file,
-        const struct conf_ini_reader *reader, struct conf_report *report);
+bool conf_ini_read(struct bytes text, const char *file, const struct conf_ini_reader *reader,
+        struct conf_report *report);
 
 /* Reads the file itself. A file that cannot be read is one mistake, and false. */
-bool conf_ini_read_file(const char *file, const struct conf_ini_reader *reader,
-        struct conf_report *report);
+bool conf_ini_read_file(
+        const char *file, const struct conf_ini_reader *reader, struct conf_report *report);
 
 /* Removes a byte-order mark. ERR_INVALID for UTF-16 and UTF-32. */
 int conf_ini_check_encoding(struct bytes *text, struct error *err);
@@ -46,5 +46,5 @@ int conf_ini_check_encoding(struct bytes *text, struct error *err);
  * content after the byte-order mark. ERR_IO with the system's reason, ERR_FULL for a
  * larger file, ERR_INVALID for another encoding; the sentence does not repeat the path.
  */
-int conf_ini_load(const char *path, void *data, size_t capacity,
-        struct bytes *text, struct error *err);
+int conf_ini_load(
+        const char *path, void *data, size_t capacity, struct bytes *text, struct error *err);

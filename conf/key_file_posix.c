@@ -30,8 +30,7 @@ static int check_mode(int fd, struct error *err)
         return error_set(err, ERR_INVALID, "is not a file");
     }
     if ((file.st_mode & S_IROTH) != 0 && (mount.f_flag & ST_RDONLY) == 0) {
-        return error_set(err, ERR_DENIED,
-                "can be read by every user; run chmod o-r on it");
+        return error_set(err, ERR_DENIED, "can be read by every user; run chmod o-r on it");
     }
     return 0;
 }
@@ -54,8 +53,7 @@ static int read_all(int fd, uint8_t *text, size_t *size, struct error *err)
                    : error_set(err, ERR_INVALID, "is too large for a key file");
 }
 
-static int parse(
-        uint8_t *data, size_t size, struct keyring *ring, struct error *err)
+static int parse(uint8_t *data, size_t size, struct keyring *ring, struct error *err)
 {
     struct bytes text = bytes_of(data, size);
     size_t before = ring->count;
@@ -67,8 +65,7 @@ static int parse(
     return code != 0 || ring->count > before
                    ? code
                    : error_set(err, ERR_INVALID,
-                             "does not contain a cluster key; create one with "
-                             "\"weft keys gen\"");
+                             "does not contain a cluster key; create one with \"weft keys gen\"");
 }
 
 /* The file may have been made by root, for a node with a user of its own. */
@@ -83,38 +80,31 @@ static int refuse_access(int dir_fd, const char *name, struct error *err)
     (void)snprintf(names[1], sizeof(names[1]), "%lu", (unsigned long)getegid());
     if (geteuid() >= DYNAMIC_UID_MIN && geteuid() <= DYNAMIC_UID_MAX) {
         return error_set(err, ERR_IO,
-                "cannot be read by the service, which runs as a different user "
-                "each time it starts; move the file to /etc/credstore/weft.key "
-                "(for a cluster key) or /etc/credstore/weft.token (for a "
-                "token), and remove this setting");
+                "cannot be read by the service, which runs as a different user each time it "
+                "starts; move the file to /etc/credstore/weft.key (for a cluster key) or "
+                "/etc/credstore/weft.token (for a token), and remove this setting");
     }
     if (fstatat(dir_fd, name, &st, 0) != 0) {
         return error_set(err, ERR_IO,
-                "is in a directory that user %s cannot access; move it to "
-                "another directory",
+                "is in a directory that user %s cannot access; move it to another directory",
                 user == NULL ? names[0] : user->pw_name);
     }
     return error_set(err, ERR_IO,
-            "cannot be read by user %s; as root, run chgrp %s and chmod g+r on "
-            "it",
-            user == NULL ? names[0] : user->pw_name,
-            group == NULL ? names[1] : group->gr_name);
+            "cannot be read by user %s; as root, run chgrp %s and chmod g+r on it",
+            user == NULL ? names[0] : user->pw_name, group == NULL ? names[1] : group->gr_name);
 }
 
 /* The caller wipes `data`. */
-static int read_secret(int dir_fd, const char *name,
-        uint8_t data[static KEYRING_FILE_MAX_BYTES], size_t *size,
-        struct error *err)
+static int read_secret(int dir_fd, const char *name, uint8_t data[static KEYRING_FILE_MAX_BYTES],
+        size_t *size, struct error *err)
 {
     int fd = openat(dir_fd, name, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     int code;
 
     if (fd < 0) {
-        return errno == EACCES
-                       ? refuse_access(dir_fd, name, err)
-                       : error_set(err,
-                                 errno == ENOENT ? ERR_NOT_FOUND : ERR_IO,
-                                 "cannot be opened: %s", strerror(errno));
+        return errno == EACCES ? refuse_access(dir_fd, name, err)
+                               : error_set(err, errno == ENOENT ? ERR_NOT_FOUND : ERR_IO,
+                                         "cannot be opened: %s", strerror(errno));
     }
     code = check_mode(fd, err);
     if (code == 0) {
@@ -124,8 +114,7 @@ static int read_secret(int dir_fd, const char *name,
     return code;
 }
 
-int key_file_read(
-        int dir_fd, const char *name, struct keyring *ring, struct error *err)
+int key_file_read(int dir_fd, const char *name, struct keyring *ring, struct error *err)
 {
     uint8_t data[KEYRING_FILE_MAX_BYTES];
     size_t size = 0;
@@ -148,8 +137,7 @@ static bool is_token(struct bytes text)
     return text.size >= CONF_TOKEN_MIN && text.size < CONF_TOKEN_BYTES;
 }
 
-int key_file_read_token(const char *name, char token[static CONF_TOKEN_BYTES],
-        struct error *err)
+int key_file_read_token(const char *name, char token[static CONF_TOKEN_BYTES], struct error *err)
 {
     uint8_t data[KEYRING_FILE_MAX_BYTES];
     size_t size = 0;
@@ -162,9 +150,8 @@ int key_file_read_token(const char *name, char token[static CONF_TOKEN_BYTES],
     text = conf_text_trim(text);
     if (code == 0 && !is_token(text)) {
         code = error_set(err, ERR_INVALID,
-                "does not contain a token of %d to %d letters, digits and "
-                "punctuation characters; create one with \"openssl rand -hex "
-                "32\"",
+                "does not contain a token of %d to %d letters, digits and punctuation characters; "
+                "create one with \"openssl rand -hex 32\"",
                 CONF_TOKEN_MIN, CONF_TOKEN_BYTES - 1);
     }
     if (code == 0) {

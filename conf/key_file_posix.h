@@ -10,9 +10,7 @@
  * read it. That is accepted on a read-only mount, where container runtimes put
  * secrets. ERR_NOT_FOUND: there is no such file. The sentence does not repeat the
  * name. */
-int key_file_read(
-        int dir_fd, const char *name, struct keyring *ring, struct error *err);
+int key_file_read(int dir_fd, const char *name, struct keyring *ring, struct error *err);
 
 /* Reads a token: one line of visible ASCII characters. Errors are as above. */
-int key_file_read_token(const char *name, char token[static CONF_TOKEN_BYTES],
-        struct error *err);
+int key_file_read_token(const char *name, char token[static CONF_TOKEN_BYTES], struct error *err);

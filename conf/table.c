@@ -146,11 +146,9 @@ const struct conf_setting *conf_find(const char *section, const char *key)
     return NULL;
 }
 
-const char *conf_variable(const struct conf_setting *setting,
-        char name[static CONF_VARIABLE_BYTES])
+const char *conf_variable(const struct conf_setting *setting, char name[static CONF_VARIABLE_BYTES])
 {
-    int size = snprintf(name, CONF_VARIABLE_BYTES, "WEFT_%s_%s",
-            setting->section, setting->key);
+    int size = snprintf(name, CONF_VARIABLE_BYTES, "WEFT_%s_%s", setting->section, setting->key);
 
     assert(size > 0 && size < CONF_VARIABLE_BYTES);
     for (char *c = name; *c != '\0'; c++) {
@@ -167,27 +165,24 @@ enum {
 };
 
 /* `nearest` NULL: none is near. */
-static const char *hint_name(const char *before, const char *nearest,
-        const char *behind, char hint[static CONF_HINT_BYTES])
+static const char *hint_name(const char *before, const char *nearest, const char *behind,
+        char hint[static CONF_HINT_BYTES])
 {
     if (nearest == NULL) {
         (void)snprintf(hint, CONF_HINT_BYTES, "; weft(1) lists them all");
     } else {
-        (void)snprintf(hint, CONF_HINT_BYTES, "; the nearest is %s%s%s", before,
-                nearest, behind);
+        (void)snprintf(hint, CONF_HINT_BYTES, "; the nearest is %s%s%s", before, nearest, behind);
     }
     return hint;
 }
 
-const char *conf_hint_section(
-        const char *name, char hint[static CONF_HINT_BYTES])
+const char *conf_hint_section(const char *name, char hint[static CONF_HINT_BYTES])
 {
     const char *names[CONF_SETTINGS];
     size_t count = 0;
 
     if (conf_is_named(name, "scenario")) {
-        (void)snprintf(
-                hint, CONF_HINT_BYTES, "; a scenario is a file for weft sim");
+        (void)snprintf(hint, CONF_HINT_BYTES, "; a scenario is a file for weft sim");
         return hint;
     }
     for (size_t i = 0; i < CONF_SETTINGS; i++) {
@@ -223,15 +218,14 @@ const char *conf_hint_setting(
     char name[CONF_VARIABLE_BYTES];
 
     for (size_t i = 0; i < CONF_SETTINGS; i++) {
-        (void)snprintf(texts[i], sizeof(texts[i]), "%s.%s",
-                conf_table[i].section, conf_table[i].key);
+        (void)snprintf(
+                texts[i], sizeof(texts[i]), "%s.%s", conf_table[i].section, conf_table[i].key);
         names[i] = texts[i];
     }
     (void)snprintf(name, sizeof(name), "%s.%s", section, key);
     return hint_name("",
-            only != NULL ? names[only - conf_table]
-                         : edit_nearest(name, names, CONF_SETTINGS),
-            "", hint);
+            only != NULL ? names[only - conf_table] : edit_nearest(name, names, CONF_SETTINGS), "",
+            hint);
 }
 
 /* The names of all variables, without their prefix. */
@@ -270,8 +264,7 @@ bool conf_resembles_variable(const char *name)
     return false;
 }
 
-const char *conf_hint_variable(
-        const char *name, char hint[static CONF_HINT_BYTES])
+const char *conf_hint_variable(const char *name, char hint[static CONF_HINT_BYTES])
 {
     const struct conf_setting *only = find_key(name + PREFIX);
     struct variables v;

@@ -59,22 +59,20 @@ enum {
 };
 
 /* The environment variable of a setting. Returns `name`. */
-const char *conf_variable(const struct conf_setting *setting,
-        char name[static CONF_VARIABLE_BYTES]);
+const char *conf_variable(
+        const struct conf_setting *setting, char name[static CONF_VARIABLE_BYTES]);
 
 /* Suggestions for unknown names. Each function writes the end of a sentence, "; the
  * nearest is NAME", and returns it. If no name is near, or several are equally near,
  * the hint refers to weft(1). */
-const char *conf_hint_section(
-        const char *name, char hint[static CONF_HINT_BYTES]);
+const char *conf_hint_section(const char *name, char hint[static CONF_HINT_BYTES]);
 
 /* The nearest key may be in another section. */
-const char *conf_hint_setting(const char *section, const char *key,
-        char hint[static CONF_HINT_BYTES]);
+const char *conf_hint_setting(
+        const char *section, const char *key, char hint[static CONF_HINT_BYTES]);
 
 /* `name` begins with WEFT_. */
-const char *conf_hint_variable(
-        const char *name, char hint[static CONF_HINT_BYTES]);
+const char *conf_hint_variable(const char *name, char hint[static CONF_HINT_BYTES]);
 
 /* True if `name`, which begins with WEFT_, is the variable of a setting, is a likely typo
  * of one, or lacks only its section, as WEFT_BIND does. */
@@ -83,15 +81,13 @@ bool conf_resembles_variable(const char *name);
 /* Sets one setting from text. On a mistake the setting keeps its value, and the report
  * gets a line with the origin. A list may have several items in `text`; it replaces the
  * list of another source. A scalar that stands twice in a file is a mistake. */
-void conf_assign(struct conf *conf, const struct conf_setting *setting,
-        struct bytes text, struct conf_origin origin,
-        struct conf_report *report);
+void conf_assign(struct conf *conf, const struct conf_setting *setting, struct bytes text,
+        struct conf_origin origin, struct conf_report *report);
 
 enum {
     CONF_ORIGIN_BYTES = CONF_FILE_BYTES + 32,
 };
 
 /* An origin as text: `default`, `FILE:LINE`, `env WEFT_…` or `flag`. Returns `text`. */
-const char *conf_origin_text(const struct conf *conf,
-        const struct conf_setting *setting, struct conf_origin origin,
-        char text[static CONF_ORIGIN_BYTES]);
+const char *conf_origin_text(const struct conf *conf, const struct conf_setting *setting,
+        struct conf_origin origin, char text[static CONF_ORIGIN_BYTES]);

@@ -16,8 +16,7 @@ static int shown_size(struct bytes text)
     return (int)(text.size < SHOWN_BYTES ? text.size : SHOWN_BYTES);
 }
 
-int conf_text_refuse(
-        struct bytes text, struct error *err, const char *format, ...)
+int conf_text_refuse(struct bytes text, struct error *err, const char *format, ...)
 {
     struct error sentence;
     va_list args;
@@ -25,14 +24,13 @@ int conf_text_refuse(
     va_start(args, format);
     (void)vsnprintf(sentence.text, sizeof(sentence.text), format, args);
     va_end(args);
-    return error_set(err, ERR_INVALID, "\"%.*s\" %s", shown_size(text),
-            (const char *)text.data, sentence.text);
+    return error_set(err, ERR_INVALID, "\"%.*s\" %s", shown_size(text), (const char *)text.data,
+            sentence.text);
 }
 
 /* --- space, comments and quotes --- */
 
-static const char *const spaces[] = {" ", "\t", "\r", "\n",
-        "\xc2\xa0", /* U+00A0 no-break space */
+static const char *const spaces[] = {" ", "\t", "\r", "\n", "\xc2\xa0", /* U+00A0 no-break space */
         "\xe2\x80\x89", /* U+2009 thin space */
         "\xe2\x80\x8b", /* U+200B zero-width space */
         "\xe2\x80\xaf", /* U+202F narrow no-break space */
@@ -42,8 +40,7 @@ static const char *const spaces[] = {" ", "\t", "\r", "\n",
 static const struct quotes {
     const char *open;
     const char *close;
-} quotes[] = {{"\"", "\""}, {"'", "'"},
-        {"\xe2\x80\x9c", "\xe2\x80\x9d"}, /* “ ” */
+} quotes[] = {{"\"", "\""}, {"'", "'"}, {"\xe2\x80\x9c", "\xe2\x80\x9d"}, /* “ ” */
         {"\xe2\x80\x9e", "\xe2\x80\x9c"}, /* „ “ */
         {"\xe2\x80\x98", "\xe2\x80\x99"}, /* ‘ ’ */
         {"\xc2\xab", "\xc2\xbb"}}; /* « » */
@@ -55,9 +52,7 @@ static size_t space_size(struct bytes text, bool at_end)
         struct bytes space = bytes_text(spaces[i]);
 
         if (text.size >= space.size &&
-                bytes_starts_with(
-                        bytes_skip(text, at_end ? text.size - space.size : 0),
-                        space)) {
+                bytes_starts_with(bytes_skip(text, at_end ? text.size - space.size : 0), space)) {
             return space.size;
         }
     }
@@ -106,8 +101,7 @@ size_t conf_text_line_size(struct bytes text)
 {
     size_t size = 0;
 
-    while (size < text.size && text.data[size] != '\n' &&
-            text.data[size] != '\r') {
+    while (size < text.size && text.data[size] != '\n' && text.data[size] != '\r') {
         size++;
     }
     return size;
@@ -160,8 +154,7 @@ int conf_text_unquote(struct bytes *text, struct error *err)
     while ((pair = find_quotes(plain)) != NULL) {
         if (!remove_quotes(&plain, pair)) {
             return error_set(err, ERR_INVALID,
-                    "the quotes in %.*s do not enclose the whole value; remove "
-                    "them",
+                    "the quotes in %.*s do not enclose the whole value; remove them",
                     shown_size(*text), (const char *)text->data);
         }
     }
@@ -173,14 +166,12 @@ bool conf_text_item(struct bytes *text, struct bytes *item)
 {
     struct bytes rest = conf_text_skip(*text);
 
-    while (rest.size > 0 &&
-            (rest.data[0] == ',' || conf_text_before_comment(rest) == 0)) {
-        rest = conf_text_skip(bytes_skip(
-                rest, rest.data[0] == ',' ? 1 : conf_text_line_size(rest)));
+    while (rest.size > 0 && (rest.data[0] == ',' || conf_text_before_comment(rest) == 0)) {
+        rest = conf_text_skip(
+                bytes_skip(rest, rest.data[0] == ',' ? 1 : conf_text_line_size(rest)));
     }
     *item = bytes_of(rest.data, 0);
-    while (rest.size > 0 && rest.data[0] != ',' &&
-            space_size(rest, false) == 0) {
+    while (rest.size > 0 && rest.data[0] != ',' && space_size(rest, false) == 0) {
         rest = bytes_skip(rest, 1);
         item->size++;
     }
@@ -249,8 +240,7 @@ static size_t count_digits(struct bytes text)
 {
     size_t digits = 0;
 
-    while (digits < text.size && text.data[digits] >= '0' &&
-            text.data[digits] <= '9') {
+    while (digits < text.size && text.data[digits] >= '0' && text.data[digits] <= '9') {
         digits++;
     }
     return digits;
@@ -303,8 +293,7 @@ static struct bytes take_word(struct bytes *text)
     return word;
 }
 
-static const struct unit *find_unit(
-        struct bytes word, const struct unit *units, size_t count)
+static const struct unit *find_unit(struct bytes word, const struct unit *units, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
         if (bytes_equal_text(word, units[i].name) ||
@@ -327,17 +316,15 @@ static bool multiply(struct number number, uint64_t factor, uint64_t *value)
     return *value > 0 || number.fraction == 0;
 }
 
-static const char *format(
-        uint64_t value, const struct unit *units, size_t count, char *text)
+static const char *format(uint64_t value, const struct unit *units, size_t count, char *text)
 {
     const struct unit *unit = units;
 
-    while (unit < units + count - 1 &&
-            (value == 0 || value % unit->factor != 0)) {
+    while (unit < units + count - 1 && (value == 0 || value % unit->factor != 0)) {
         unit++;
     }
-    (void)snprintf(text, CONF_TEXT_BYTES, "%llu%s",
-            (unsigned long long)(value / unit->factor), unit->name);
+    (void)snprintf(text, CONF_TEXT_BYTES, "%llu%s", (unsigned long long)(value / unit->factor),
+            unit->name);
     return text;
 }
 
@@ -359,8 +346,7 @@ bool conf_text_to_duration(struct bytes text, uint64_t *ms)
         }
         unit = find_unit(take_word(&text), durations, DURATIONS);
         if (unit == NULL || (last != NULL && unit <= last) ||
-                !multiply(number, unit->factor, &part) ||
-                part > UINT64_MAX - *ms) {
+                !multiply(number, unit->factor, &part) || part > UINT64_MAX - *ms) {
             return false;
         }
         *ms += part;
@@ -389,8 +375,7 @@ bool conf_text_to_size(struct bytes text, uint64_t *size_bytes)
            multiply(number, unit->factor, size_bytes);
 }
 
-bool conf_text_to_both_sizes(
-        struct bytes text, uint64_t *binary_bytes, uint64_t *decimal_bytes)
+bool conf_text_to_both_sizes(struct bytes text, uint64_t *binary_bytes, uint64_t *decimal_bytes)
 {
     const struct unit *unit;
     struct number number;
@@ -410,9 +395,8 @@ bool conf_text_to_ratio(struct bytes text, double *ratio)
     if (whole == 0 || text.size >= sizeof(copy)) {
         return false;
     }
-    if (rest.size > 0 &&
-            (rest.data[0] != '.' || rest.size == 1 ||
-                    count_digits(bytes_skip(rest, 1)) != rest.size - 1)) {
+    if (rest.size > 0 && (rest.data[0] != '.' || rest.size == 1 ||
+                                 count_digits(bytes_skip(rest, 1)) != rest.size - 1)) {
         return false;
     }
     memcpy(copy, text.data, text.size);
@@ -426,8 +410,7 @@ const char *conf_text_duration(uint64_t ms, char text[static CONF_TEXT_BYTES])
     return format(ms, durations + HOURS, DURATIONS - HOURS, text);
 }
 
-const char *conf_text_size(
-        uint64_t size_bytes, char text[static CONF_TEXT_BYTES])
+const char *conf_text_size(uint64_t size_bytes, char text[static CONF_TEXT_BYTES])
 {
     return format(size_bytes, sizes, SIZES, text);
 }
@@ -445,8 +428,8 @@ const char *conf_text_ratio(double ratio, char text[static CONF_TEXT_BYTES])
 }
 
 /* Tries the smallest unit first. */
-bool conf_text_add_unit(struct bytes text, uint64_t min_ms, uint64_t max_ms,
-        char written[static CONF_TEXT_BYTES])
+bool conf_text_add_unit(
+        struct bytes text, uint64_t min_ms, uint64_t max_ms, char written[static CONF_TEXT_BYTES])
 {
     uint64_t number;
 
@@ -456,10 +439,9 @@ bool conf_text_add_unit(struct bytes text, uint64_t min_ms, uint64_t max_ms,
     for (size_t i = DURATIONS; i > 0; i--) {
         const struct unit *unit = &durations[i - 1];
 
-        if (number <= max_ms / unit->factor &&
-                number * unit->factor >= min_ms) {
-            (void)snprintf(written, CONF_TEXT_BYTES, "%llu%s",
-                    (unsigned long long)number, unit->name);
+        if (number <= max_ms / unit->factor && number * unit->factor >= min_ms) {
+            (void)snprintf(
+                    written, CONF_TEXT_BYTES, "%llu%s", (unsigned long long)number, unit->name);
             return true;
         }
     }

@@ -24,8 +24,8 @@ enum {
 };
 
 /* Sets a mistake that begins with the rejected text in quotes. Returns ERR_INVALID. */
-int conf_text_refuse(struct bytes text, struct error *err, const char *format,
-        ...) __attribute__((format(printf, 3, 4)));
+int conf_text_refuse(struct bytes text, struct error *err, const char *format, ...)
+        __attribute__((format(printf, 3, 4)));
 
 /* Removes space at the front, or at both ends. */
 struct bytes conf_text_skip(struct bytes text);
@@ -59,16 +59,14 @@ bool conf_text_to_ratio(struct bytes text, double *ratio); /* `8`, `8.25` */
 
 /* Suggests a unit for a duration without one: `500ms` for 500. False for other text,
  * and if no unit brings the number between the bounds. */
-bool conf_text_add_unit(struct bytes text, uint64_t min_ms, uint64_t max_ms,
-        char written[static CONF_TEXT_BYTES]);
+bool conf_text_add_unit(
+        struct bytes text, uint64_t min_ms, uint64_t max_ms, char written[static CONF_TEXT_BYTES]);
 
 /* Both meanings of a size in KB, MB, GB or TB; false for other text. */
-bool conf_text_to_both_sizes(
-        struct bytes text, uint64_t *binary_bytes, uint64_t *decimal_bytes);
+bool conf_text_to_both_sizes(struct bytes text, uint64_t *binary_bytes, uint64_t *decimal_bytes);
 
 /* Each function writes the number in the largest unit that needs no fraction, and
  * returns `text`. */
 const char *conf_text_duration(uint64_t ms, char text[static CONF_TEXT_BYTES]);
-const char *conf_text_size(
-        uint64_t size_bytes, char text[static CONF_TEXT_BYTES]);
+const char *conf_text_size(uint64_t size_bytes, char text[static CONF_TEXT_BYTES]);
 const char *conf_text_ratio(double ratio, char text[static CONF_TEXT_BYTES]);

@@ -32,29 +32,24 @@ static const char *format_count(uint64_t number, char *text)
     return text;
 }
 
-static bool parse_number(
-        struct bytes text, const struct conf_setting *s, void *out)
+static bool parse_number(struct bytes text, const struct conf_setting *s, void *out)
 {
     uint64_t number = 0;
     bool is_empty = text.size == 0 && conf_may_be_empty(s);
 
-    if (!is_empty &&
-            (!types[s->type].to_number(text, &number) || number > s->max ||
-                    (number < s->min &&
-                            (number > 0 || s->type != CONF_INTERVAL)))) {
+    if (!is_empty && (!types[s->type].to_number(text, &number) || number > s->max ||
+                             (number < s->min && (number > 0 || s->type != CONF_INTERVAL)))) {
         return false;
     }
     *(uint64_t *)out = number;
     return true;
 }
 
-static bool parse_ratio(
-        struct bytes text, const struct conf_setting *s, void *out)
+static bool parse_ratio(struct bytes text, const struct conf_setting *s, void *out)
 {
     double ratio;
 
-    if (!conf_text_to_ratio(text, &ratio) || ratio < (double)s->min ||
-            ratio > (double)s->max) {
+    if (!conf_text_to_ratio(text, &ratio) || ratio < (double)s->min || ratio > (double)s->max) {
         return false;
     }
     *(double *)out = ratio;
@@ -66,14 +61,12 @@ static void format_ratio(const void *in, char *text)
     (void)conf_text_ratio(*(const double *)in, text);
 }
 
-static bool parse_text(
-        struct bytes text, const struct conf_setting *s, void *out)
+static bool parse_text(struct bytes text, const struct conf_setting *s, void *out)
 {
     if (text.size < s->min || text.size > s->max) {
         return false;
     }
-    (void)snprintf(
-            out, s->max + 1, "%.*s", (int)text.size, (const char *)text.data);
+    (void)snprintf(out, s->max + 1, "%.*s", (int)text.size, (const char *)text.data);
     return true;
 }
 
@@ -82,20 +75,17 @@ static void format_text(const void *in, char *text)
     (void)snprintf(text, CONF_VALUE_BYTES, "%s", (const char *)in);
 }
 
-static_assert(sizeof(enum conf_protocol) == sizeof(int) &&
-                      sizeof(enum conf_yesno) == sizeof(int) &&
+static_assert(sizeof(enum conf_protocol) == sizeof(int) && sizeof(enum conf_yesno) == sizeof(int) &&
                       sizeof(enum log_level) == sizeof(int) &&
                       sizeof(enum conf_log_format) == sizeof(int),
         "a choice is stored as an int");
 
-static bool parse_choice(
-        struct bytes text, const struct conf_setting *s, void *out)
+static bool parse_choice(struct bytes text, const struct conf_setting *s, void *out)
 {
     const char *const *choices = types[s->type].choices;
     int choice = 0;
 
-    while (choices[choice] != NULL &&
-            !conf_text_is_one_of(text, choices[choice])) {
+    while (choices[choice] != NULL && !conf_text_is_one_of(text, choices[choice])) {
         choice++;
     }
     if (choices[choice] == NULL) {
@@ -107,8 +97,7 @@ static bool parse_choice(
 
 /* --- addresses --- */
 
-static bool parse_bind(
-        struct bytes text, const struct conf_setting *s, void *out)
+static bool parse_bind(struct bytes text, const struct conf_setting *s, void *out)
 {
     struct addr addr;
 
@@ -125,8 +114,7 @@ static void format_bind(const void *in, char *text)
     (void)addr_format(in, text);
 }
 
-static bool parse_listen(
-        struct bytes text, const struct conf_setting *s, void *out)
+static bool parse_listen(struct bytes text, const struct conf_setting *s, void *out)
 {
     if (text.size == 0) {
         *(struct addr *)out = (struct addr){.family = ADDR_NONE};
@@ -142,16 +130,14 @@ static void format_listen(const void *in, char *text)
     }
 }
 
-static bool parse_advertise(
-        struct bytes text, const struct conf_setting *s, void *out)
+static bool parse_advertise(struct bytes text, const struct conf_setting *s, void *out)
 {
     struct addr addr = {.family = ADDR_NONE};
 
     (void)s;
     if (!conf_text_is_one_of(text, "auto") &&
             (addr_parse(text, &addr) ? !addr_is_target(&addr)
-                                     : !addr_parse_host(text, &addr) ||
-                                               addr_is_wildcard(&addr) ||
+                                     : !addr_parse_host(text, &addr) || addr_is_wildcard(&addr) ||
                                                addr_is_multicast(&addr))) {
         return false;
     }
@@ -174,13 +160,11 @@ static void format_advertise(const void *in, char *text)
     if (addr->port == 0) {
         *(strrchr(full, ':') - is_ipv6) = '\0';
     }
-    (void)snprintf(text, CONF_VALUE_BYTES, "%s",
-            full + (addr->port == 0 ? is_ipv6 : 0));
+    (void)snprintf(text, CONF_VALUE_BYTES, "%s", full + (addr->port == 0 ? is_ipv6 : 0));
 }
 
 /* Splits at the last `byte`; false if there is none. */
-static bool split_last(
-        struct bytes text, char byte, struct bytes *front, struct bytes *back)
+static bool split_last(struct bytes text, char byte, struct bytes *front, struct bytes *back)
 {
     for (size_t i = text.size; i > 0; i--) {
         if (text.data[i - 1] == (uint8_t)byte) {
@@ -214,8 +198,7 @@ static bool is_host_name(struct bytes host)
     return has_letter;
 }
 
-static bool parse_seed(
-        struct bytes text, const struct conf_setting *s, void *out)
+static bool parse_seed(struct bytes text, const struct conf_setting *s, void *out)
 {
     struct conf_item *seed = out;
     struct addr addr = {.family = ADDR_NONE};
@@ -224,12 +207,11 @@ static bool parse_seed(
     uint64_t port;
 
     (void)s;
-    if (!split_last(text, ':', &host, &digits) ||
-            !bytes_to_u64(digits, &port) || port < 1 || port > UINT16_MAX) {
+    if (!split_last(text, ':', &host, &digits) || !bytes_to_u64(digits, &port) || port < 1 ||
+            port > UINT16_MAX) {
         return false;
     }
-    if (addr_parse(text, &addr) ? !addr_is_target(&addr)
-                                : !is_host_name(host)) {
+    if (addr_parse(text, &addr) ? !addr_is_target(&addr) : !is_host_name(host)) {
         return false;
     }
     if (addr.family == ADDR_IPV6) {
@@ -238,8 +220,7 @@ static bool parse_seed(
     if (host.size >= sizeof(seed->host)) {
         return false;
     }
-    (void)snprintf(seed->host, sizeof(seed->host), "%.*s", (int)host.size,
-            (const char *)host.data);
+    (void)snprintf(seed->host, sizeof(seed->host), "%.*s", (int)host.size, (const char *)host.data);
     seed->port = (uint16_t)port;
     return true;
 }
@@ -249,21 +230,19 @@ static void format_seed(const void *in, char *text)
     const struct conf_item *seed = in;
     bool is_ipv6 = strchr(seed->host, ':') != NULL;
 
-    (void)snprintf(text, CONF_VALUE_BYTES, is_ipv6 ? "[%s]:%u" : "%s:%u",
-            seed->host, (unsigned)seed->port);
+    (void)snprintf(text, CONF_VALUE_BYTES, is_ipv6 ? "[%s]:%u" : "%s:%u", seed->host,
+            (unsigned)seed->port);
 }
 
-static bool parse_peer(
-        struct bytes text, const struct conf_setting *s, void *out)
+static bool parse_peer(struct bytes text, const struct conf_setting *s, void *out)
 {
     struct conf_item *peer = out;
     struct bytes id;
     struct bytes addr;
 
     (void)s;
-    return split_last(text, '@', &id, &addr) && bytes_to_u64(id, &peer->id) &&
-           peer->id > 0 && addr_parse(addr, &peer->addr) &&
-           addr_is_target(&peer->addr);
+    return split_last(text, '@', &id, &addr) && bytes_to_u64(id, &peer->id) && peer->id > 0 &&
+           addr_parse(addr, &peer->addr) && addr_is_target(&peer->addr);
 }
 
 static void format_peer(const void *in, char *text)
@@ -271,8 +250,8 @@ static void format_peer(const void *in, char *text)
     const struct conf_item *peer = in;
     char addr[ADDR_TEXT_BYTES];
 
-    (void)snprintf(text, CONF_VALUE_BYTES, "%llu@%s",
-            (unsigned long long)peer->id, addr_format(&peer->addr, addr));
+    (void)snprintf(text, CONF_VALUE_BYTES, "%llu@%s", (unsigned long long)peer->id,
+            addr_format(&peer->addr, addr));
 }
 
 /* clang-format off */
@@ -309,8 +288,7 @@ static const struct type types[CONF_TYPES] = {
 /* --- any type --- */
 
 /* Names the unit that is missing or ambiguous, or else what the setting accepts. */
-static int refuse_value(const struct conf_setting *setting, struct bytes text,
-        struct error *err)
+static int refuse_value(const struct conf_setting *setting, struct bytes text, struct error *err)
 {
     char number[CONF_TEXT_BYTES];
     char phrase[CONF_PHRASE_BYTES];
@@ -324,19 +302,15 @@ static int refuse_value(const struct conf_setting *setting, struct bytes text,
     if (setting->type == CONF_SIZE &&
             conf_text_to_both_sizes(text, &binary_bytes, &decimal_bytes) &&
             binary_bytes <= setting->max && decimal_bytes >= setting->min) {
-        return conf_text_refuse(text, err,
-                "can mean %s or %llu bytes; write one of these instead",
-                conf_text_size(binary_bytes, number),
-                (unsigned long long)decimal_bytes);
+        return conf_text_refuse(text, err, "can mean %s or %llu bytes; write one of these instead",
+                conf_text_size(binary_bytes, number), (unsigned long long)decimal_bytes);
     }
-    return conf_text_refuse(
-            text, err, "must be %s", conf_value_phrase(setting, phrase));
+    return conf_text_refuse(text, err, "must be %s", conf_value_phrase(setting, phrase));
 }
 
 /* Appends one item, or empties the list for an empty text. */
-static int parse_item(struct conf_list *list,
-        const struct conf_setting *setting, struct bytes text, unsigned line,
-        struct error *err)
+static int parse_item(struct conf_list *list, const struct conf_setting *setting, struct bytes text,
+        unsigned line, struct error *err)
 {
     struct conf_item item = {.line = line};
 
@@ -348,8 +322,8 @@ static int parse_item(struct conf_list *list,
         return refuse_value(setting, text, err);
     }
     if (list->count == setting->max) {
-        return error_set(err, ERR_FULL, "is given more than %llu times",
-                (unsigned long long)setting->max);
+        return error_set(
+                err, ERR_FULL, "is given more than %llu times", (unsigned long long)setting->max);
     }
     list->items[list->count++] = item;
     return 0;
@@ -357,8 +331,7 @@ static int parse_item(struct conf_list *list,
 
 /* Rejects text that a line of the file could not hold, and paths that only a shell
  * expands: the node and the commands run as several users with different homes. */
-static int check_text(const struct conf_setting *setting, struct bytes text,
-        struct error *err)
+static int check_text(const struct conf_setting *setting, struct bytes text, struct error *err)
 {
     size_t comment = conf_text_before_comment(text);
 
@@ -386,8 +359,8 @@ static int check_text(const struct conf_setting *setting, struct bytes text,
     return 0;
 }
 
-int conf_value_parse(void *values, const struct conf_setting *setting,
-        struct bytes text, unsigned line, struct error *err)
+int conf_value_parse(void *values, const struct conf_setting *setting, struct bytes text,
+        unsigned line, struct error *err)
 {
     void *out = (char *)values + setting->at;
     int rc;
@@ -408,37 +381,30 @@ int conf_value_parse(void *values, const struct conf_setting *setting,
     if (conf_is_list(setting)) {
         return parse_item(out, setting, text, line, err);
     }
-    return types[setting->type].parse(text, setting, out)
-                   ? 0
-                   : refuse_value(setting, text, err);
+    return types[setting->type].parse(text, setting, out) ? 0 : refuse_value(setting, text, err);
 }
 
-const struct conf_list *conf_value_list(
-        const struct conf *conf, const struct conf_setting *setting)
+const struct conf_list *conf_value_list(const struct conf *conf, const struct conf_setting *setting)
 {
-    return conf_is_list(setting)
-                   ? (const void *)((const char *)conf + setting->at)
-                   : NULL;
+    return conf_is_list(setting) ? (const void *)((const char *)conf + setting->at) : NULL;
 }
 
-static void format_choice(
-        const void *in, const char *const *choices, char *text)
+static void format_choice(const void *in, const char *const *choices, char *text)
 {
     int choice;
 
     memcpy(&choice, in, sizeof(choice));
-    (void)snprintf(text, CONF_VALUE_BYTES, "%.*s",
-            (int)strcspn(choices[choice], " "), choices[choice]);
+    (void)snprintf(
+            text, CONF_VALUE_BYTES, "%.*s", (int)strcspn(choices[choice], " "), choices[choice]);
 }
 
-const char *conf_value_format(const struct conf *conf,
-        const struct conf_setting *setting, size_t i,
+const char *conf_value_format(const struct conf *conf, const struct conf_setting *setting, size_t i,
         char text[static CONF_VALUE_BYTES])
 {
     const struct type *type = &types[setting->type];
     const struct conf_list *list = conf_value_list(conf, setting);
-    const void *in = list != NULL ? (const void *)&list->items[i]
-                                  : (const char *)conf + setting->at;
+    const void *in =
+            list != NULL ? (const void *)&list->items[i] : (const char *)conf + setting->at;
 
     text[0] = '\0';
     if (type->format != NULL) {
@@ -451,8 +417,8 @@ const char *conf_value_format(const struct conf *conf,
     return text;
 }
 
-const char *conf_value_number(const struct conf_setting *setting,
-        uint64_t number, char text[static CONF_TEXT_BYTES])
+const char *conf_value_number(
+        const struct conf_setting *setting, uint64_t number, char text[static CONF_TEXT_BYTES])
 {
     return types[setting->type].from_number(number, text);
 }
@@ -466,13 +432,13 @@ const char *conf_value_phrase(
     char max[CONF_TEXT_BYTES];
 
     if (conf_is_text(setting)) {
-        (void)snprintf(text, CONF_PHRASE_BYTES, "%s of at most %llu bytes%s",
-                phrase, (unsigned long long)setting->max, or_empty);
+        (void)snprintf(text, CONF_PHRASE_BYTES, "%s of at most %llu bytes%s", phrase,
+                (unsigned long long)setting->max, or_empty);
     } else if (types[setting->type].from_number == NULL) {
         (void)snprintf(text, CONF_PHRASE_BYTES, "%s", phrase);
     } else {
-        (void)snprintf(text, CONF_PHRASE_BYTES, "%s between %s and %s%s",
-                phrase, conf_value_number(setting, setting->min, min),
+        (void)snprintf(text, CONF_PHRASE_BYTES, "%s between %s and %s%s", phrase,
+                conf_value_number(setting, setting->min, min),
                 conf_value_number(setting, setting->max, max), or_empty);
     }
     return text;

@@ -20,23 +20,22 @@ enum {
  * one more item; empty text empties it. A text setting takes no comment, which could be
  * a part of the text. On ERR_INVALID and ERR_FULL the field is unchanged. `line` is
  * stored with an item of a list. */
-int conf_value_parse(void *values, const struct conf_setting *setting,
-        struct bytes text, unsigned line, struct error *err);
+int conf_value_parse(void *values, const struct conf_setting *setting, struct bytes text,
+        unsigned line, struct error *err);
 
 /* NULL for a scalar. */
 const struct conf_list *conf_value_list(
         const struct conf *conf, const struct conf_setting *setting);
 
 /* The value as text; `i` is the item of a list, 0 for a scalar. Returns `text`. */
-const char *conf_value_format(const struct conf *conf,
-        const struct conf_setting *setting, size_t i,
+const char *conf_value_format(const struct conf *conf, const struct conf_setting *setting, size_t i,
         char text[static CONF_VALUE_BYTES]);
 
 /* A number in the setting's unit. Returns `text`. */
-const char *conf_value_number(const struct conf_setting *setting,
-        uint64_t number, char text[static CONF_TEXT_BYTES]);
+const char *conf_value_number(
+        const struct conf_setting *setting, uint64_t number, char text[static CONF_TEXT_BYTES]);
 
 /* Describes what the setting accepts: "a duration between 50ms and 1m". Returns
  * `text`. */
-const char *conf_value_phrase(const struct conf_setting *setting,
-        char text[static CONF_PHRASE_BYTES]);
+const char *conf_value_phrase(
+        const struct conf_setting *setting, char text[static CONF_PHRASE_BYTES]);

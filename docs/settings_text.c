@@ -10,8 +10,7 @@ enum {
 
 static bool begins_section(size_t i)
 {
-    return i == 0 ||
-           strcmp(conf_table[i].section, conf_table[i - 1].section) != 0;
+    return i == 0 || strcmp(conf_table[i].section, conf_table[i - 1].section) != 0;
 }
 
 /* Prints one paragraph of comment, wrapped at spaces. */
@@ -61,8 +60,7 @@ void settings_print_sample(FILE *out)
                 conf_is_list(setting) ? " The setting can be repeated." : "");
         print_comment(accepts, out);
         (void)fprintf(out, ";%s = %s\n", setting->key,
-                setting->initial[0] == '\0' ? setting->example
-                                            : setting->initial);
+                setting->initial[0] == '\0' ? setting->example : setting->initial);
     }
 }
 
@@ -84,8 +82,7 @@ static void print_manual_item(const struct conf_setting *setting, FILE *out)
 
     (void)fprintf(out, ".It Ic %s\n", setting->key);
     print_sentences(setting->help, out);
-    (void)fprintf(
-            out, "The value must be %s", conf_value_phrase(setting, phrase));
+    (void)fprintf(out, "The value must be %s", conf_value_phrase(setting, phrase));
     if (conf_is_list(setting)) {
         (void)fprintf(out, ".\nThe setting can be repeated up to %llu times.\n",
                 (unsigned long long)setting->max);
@@ -100,8 +97,8 @@ void settings_print_manual(FILE *out)
 {
     for (size_t i = 0; i < CONF_SETTINGS; i++) {
         if (begins_section(i)) {
-            (void)fprintf(out, "%s.Ss [%s]\n.Bl -tag -width Ds\n",
-                    i > 0 ? ".El\n" : "", conf_table[i].section);
+            (void)fprintf(out, "%s.Ss [%s]\n.Bl -tag -width Ds\n", i > 0 ? ".El\n" : "",
+                    conf_table[i].section);
         }
         print_manual_item(&conf_table[i], out);
     }

@@ -60,12 +60,10 @@ void gossip_ranking_begin(struct gossip_ranking *r, enum gossip_type type)
     r->is_sorted = false;
 }
 
-void gossip_ranking_offer(struct gossip_ranking *r,
-        const struct gossip_member *member, uint64_t floor, uint64_t last_gc,
-        bool is_last, struct prng *chance)
+void gossip_ranking_offer(struct gossip_ranking *r, const struct gossip_member *member,
+        uint64_t floor, uint64_t last_gc, bool is_last, struct prng *chance)
 {
-    struct gossip_candidate candidate = {
-            .member = member, .floor = floor, .last_gc = last_gc};
+    struct gossip_candidate candidate = {.member = member, .floor = floor, .last_gc = last_gc};
     size_t count;
 
     if (member->state.max_version <= floor) {
@@ -86,54 +84,44 @@ void gossip_ranking_offer(struct gossip_ranking *r,
 }
 
 /* True if the peer missed tombstones that are collected here. */
-static bool needs_reset(
-        const struct gossip_digest_entry *entry, const struct kv_state *state)
+static bool needs_reset(const struct gossip_digest_entry *entry, const struct kv_state *state)
 {
-    return entry->last_gc < state->last_gc_version &&
-           entry->max_version < state->last_gc_version;
+    return entry->last_gc < state->last_gc_version && entry->max_version < state->last_gc_version;
 }
 
 /* After a reset, the peer lacks deleted keys until its max_version reaches its
  * last_gc. A copy of ours below that version may still hold these keys. */
-static bool may_hold_deleted(
-        const struct gossip_digest_entry *entry, const struct kv_state *state)
+static bool may_hold_deleted(const struct gossip_digest_entry *entry, const struct kv_state *state)
 {
-    return entry->last_gc > state->last_gc_version &&
-           entry->last_gc > state->max_version;
+    return entry->last_gc > state->last_gc_version && entry->last_gc > state->max_version;
 }
 
 /* The last_gc to state. A peer that is catching up after a reset gets its own,
  * which is true of our copy too: it is complete up to that version. */
-static uint64_t last_gc_for(
-        const struct gossip_digest_entry *entry, const struct kv_state *state)
+static uint64_t last_gc_for(const struct gossip_digest_entry *entry, const struct kv_state *state)
 {
     bool is_catching_up = entry->max_version < entry->last_gc;
 
-    return is_catching_up && entry->last_gc > state->last_gc_version
-                   ? entry->last_gc
-                   : state->last_gc_version;
+    return is_catching_up && entry->last_gc > state->last_gc_version ? entry->last_gc
+                                                                     : state->last_gc_version;
 }
 
-static void compare_one(struct gossip_ranking *r,
-        const struct gossip_member *member,
+static void compare_one(struct gossip_ranking *r, const struct gossip_member *member,
         const struct gossip_digest_entry *entry, struct prng *chance)
 {
     const struct kv_state *state = &member->state;
 
     if (entry == NULL) {
-        gossip_ranking_offer(
-                r, member, 0, state->last_gc_version, member->is_dead, chance);
-    } else if (state->max_version > entry->max_version &&
-               !may_hold_deleted(entry, state)) {
-        gossip_ranking_offer(r, member,
-                needs_reset(entry, state) ? 0 : entry->max_version,
+        gossip_ranking_offer(r, member, 0, state->last_gc_version, member->is_dead, chance);
+    } else if (state->max_version > entry->max_version && !may_hold_deleted(entry, state)) {
+        gossip_ranking_offer(r, member, needs_reset(entry, state) ? 0 : entry->max_version,
                 last_gc_for(entry, state), false, chance);
     }
 }
 
 /* The members that a message covers: all, or those of its span. */
-static void find_range(struct gossip_ranking *r,
-        const struct gossip_members *members, const struct gossip_message *m)
+static void find_range(struct gossip_ranking *r, const struct gossip_members *members,
+        const struct gossip_message *m)
 {
     const struct gossip_trailer *t = &m->trailer;
 
@@ -146,13 +134,12 @@ static void find_range(struct gossip_ranking *r,
         r->first = gossip_members_index_after(members, &m->digest[0].id);
     }
     if (!t->is_to_last) {
-        r->end = gossip_members_index_after(
-                members, &m->digest[m->digest_count - 1].id);
+        r->end = gossip_members_index_after(members, &m->digest[m->digest_count - 1].id);
     }
 }
 
-static bool is_new_to_peer(const struct gossip_member *member,
-        const struct gossip_digest_entry *entry)
+static bool is_new_to_peer(
+        const struct gossip_member *member, const struct gossip_digest_entry *entry)
 {
     return entry == NULL || member->heartbeat > entry->heartbeat ||
            member->state.max_version != entry->max_version ||
@@ -160,9 +147,8 @@ static bool is_new_to_peer(const struct gossip_member *member,
 }
 
 /* The digest of a SynAck with a trailer lists only members that differ. */
-static void compare_listed(struct gossip_ranking *r,
-        const struct gossip_members *members, const struct gossip_message *m,
-        struct prng *chance)
+static void compare_listed(struct gossip_ranking *r, const struct gossip_members *members,
+        const struct gossip_message *m, struct prng *chance)
 {
     size_t index = 0;
 
@@ -177,9 +163,8 @@ static void compare_listed(struct gossip_ranking *r,
 }
 
 /* Members and digest have the same order, so one pass compares them. */
-static void compare_all(struct gossip_ranking *r,
-        const struct gossip_members *members, const struct gossip_message *m,
-        struct prng *chance)
+static void compare_all(struct gossip_ranking *r, const struct gossip_members *members,
+        const struct gossip_message *m, struct prng *chance)
 {
     size_t at = 0;
 
@@ -189,15 +174,14 @@ static void compare_all(struct gossip_ranking *r,
         int order = -1;
 
         while (at < m->digest_count &&
-                (order = gossip_id_compare(&m->digest[at].id, &member->id)) <
-                        0) {
+                (order = gossip_id_compare(&m->digest[at].id, &member->id)) < 0) {
             at++;
         }
         if (at < m->digest_count && order == 0) {
             entry = &m->digest[at];
         }
-        member->is_selected = gossip_member_is_advertised(members, member) &&
-                              is_new_to_peer(member, entry);
+        member->is_selected =
+                gossip_member_is_advertised(members, member) && is_new_to_peer(member, entry);
         if (member->is_selected) {
             compare_one(r, member, entry, chance);
         }
@@ -205,8 +189,7 @@ static void compare_all(struct gossip_ranking *r,
 }
 
 void gossip_ranking_compare(struct gossip_ranking *r, enum gossip_type type,
-        const struct gossip_members *members, const struct gossip_message *m,
-        struct prng *chance)
+        const struct gossip_members *members, const struct gossip_message *m, struct prng *chance)
 {
     gossip_ranking_begin(r, type);
     if (m->has_trailer && m->type == GOSSIP_SYN_ACK) {
@@ -229,8 +212,7 @@ static bool begins_beyond_ascii(struct bytes key)
 }
 
 /* False if it is unknown whether the peer can read this key. */
-static bool prefix_for_reader(
-        const struct gossip_ranking *r, struct gossip_entry *entry)
+static bool prefix_for_reader(const struct gossip_ranking *r, struct gossip_entry *entry)
 {
     if (!begins_beyond_ascii(entry->key) || r->reader == GOSSIP_READER_WEFT) {
         return true;
@@ -243,8 +225,7 @@ struct bytes gossip_delta_original_key(struct bytes key)
 {
     struct bytes prefix = bytes_text(KEY_PREFIX);
 
-    return bytes_starts_with(key, prefix) &&
-                           begins_beyond_ascii(bytes_skip(key, prefix.size))
+    return bytes_starts_with(key, prefix) && begins_beyond_ascii(bytes_skip(key, prefix.size))
                    ? bytes_skip(key, prefix.size)
                    : key;
 }
@@ -255,32 +236,27 @@ enum outcome {
     OUTCOME_TOO_LARGE, /* nor would it fit into an empty delta */
 };
 
-static enum outcome outcome_of_refusal(const struct gossip_encoder *e,
-        const struct gossip_id *id, const struct gossip_entry *entry)
+static enum outcome outcome_of_refusal(const struct gossip_encoder *e, const struct gossip_id *id,
+        const struct gossip_entry *entry)
 {
-    return gossip_encode_is_too_large(e, id, entry) ? OUTCOME_TOO_LARGE
-                                                    : OUTCOME_FULL;
+    return gossip_encode_is_too_large(e, id, entry) ? OUTCOME_TOO_LARGE : OUTCOME_FULL;
 }
 
 /* Writes at most `count_max` entries, and raises the floor to the last one
  * written. */
-static enum outcome write_candidate(const struct gossip_ranking *r,
-        struct gossip_encoder *e, struct gossip_candidate *candidate,
-        size_t count_max)
+static enum outcome write_candidate(const struct gossip_ranking *r, struct gossip_encoder *e,
+        struct gossip_candidate *candidate, size_t count_max)
 {
     const struct gossip_member *member = candidate->member;
     const struct kv_state *state = &member->state;
     const struct kv_entry *entry = kv_state_stale(state, candidate->floor);
 
-    if (!gossip_encode_node(
-                e, &member->id, candidate->last_gc, candidate->floor)) {
+    if (!gossip_encode_node(e, &member->id, candidate->last_gc, candidate->floor)) {
         return outcome_of_refusal(e, &member->id, NULL);
     }
     if (entry == NULL) {
-        return gossip_encode_max_version(e, state->max_version) ||
-                               !r->is_continued
-                       ? OUTCOME_SENT
-                       : OUTCOME_FULL;
+        return gossip_encode_max_version(e, state->max_version) || !r->is_continued ? OUTCOME_SENT
+                                                                                    : OUTCOME_FULL;
     }
     for (size_t count = 0; entry != NULL; entry = entry->after) {
         struct gossip_entry sent = {.key = entry->node.key,
@@ -310,8 +286,7 @@ bool gossip_delta_write(struct gossip_ranking *r, struct gossip_encoder *e)
     struct gossip_candidate *candidate;
     bool any = false;
 
-    while (outcome != OUTCOME_FULL &&
-            (candidate = gossip_ranking_first(r)) != NULL) {
+    while (outcome != OUTCOME_FULL && (candidate = gossip_ranking_first(r)) != NULL) {
         uint64_t floor = candidate->floor;
 
         outcome = write_candidate(r, e, candidate, SIZE_MAX);
@@ -328,8 +303,7 @@ void gossip_delta_write_one(struct gossip_ranking *r, struct gossip_encoder *e)
 {
     struct gossip_candidate *candidate = gossip_ranking_first(r);
 
-    if (candidate != NULL &&
-            write_candidate(r, e, candidate, 1) != OUTCOME_FULL) {
+    if (candidate != NULL && write_candidate(r, e, candidate, 1) != OUTCOME_FULL) {
         r->count--;
     }
 }

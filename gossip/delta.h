@@ -79,9 +79,8 @@ void gossip_ranking_begin(struct gossip_ranking *r, enum gossip_type type);
 
 /* Adds a member if it has entries above `floor`. `is_last`: after all
  * others. */
-void gossip_ranking_offer(struct gossip_ranking *r,
-        const struct gossip_member *member, uint64_t floor, uint64_t last_gc,
-        bool is_last, struct prng *chance);
+void gossip_ranking_offer(struct gossip_ranking *r, const struct gossip_member *member,
+        uint64_t floor, uint64_t last_gc, bool is_last, struct prng *chance);
 
 /* The first candidate, or NULL. It is the last one in the list, and goes when the caller
  * lowers `count`. */
@@ -90,8 +89,7 @@ struct gossip_candidate *gossip_ranking_first(struct gossip_ranking *r);
 /* Ranks the advertised members that the message covers against its digest.
  * Sets `is_selected` for those that differ from the sender's digest. */
 void gossip_ranking_compare(struct gossip_ranking *r, enum gossip_type type,
-        const struct gossip_members *members, const struct gossip_message *m,
-        struct prng *chance);
+        const struct gossip_members *members, const struct gossip_message *m, struct prng *chance);
 
 /* Writes candidates as far as the delta's budget allows. True if any was
  * written. */

@@ -8,8 +8,7 @@
 struct gossip_options gossip_options_default(uint64_t interval_ms)
 {
     const uint64_t quarter_hour_ms = UINT64_C(15) * 60 * 1000;
-    const uint64_t max_interval_ms =
-            interval_ms * 4 > 10000 ? interval_ms * 4 : 10000;
+    const uint64_t max_interval_ms = interval_ms * 4 > 10000 ? interval_ms * 4 : 10000;
 
     return (struct gossip_options){
             .interval_ms = interval_ms,
@@ -44,25 +43,21 @@ static int init_parts(struct gossip *g)
 {
     const struct gossip_options *o = &g->options;
 
-    if (gossip_members_init(
-                &g->members, o->members_max, &o->phi, prng_u64(&g->chance)) ||
-            gossip_removed_init(
-                    &g->removed, GOSSIP_REMOVED_MAX, prng_u64(&g->chance)) ||
-            gossip_versions_init(&g->versions, o->protocol,
-                    o->members_max + GOSSIP_SEEDS_MAX, o->seed) ||
+    if (gossip_members_init(&g->members, o->members_max, &o->phi, prng_u64(&g->chance)) ||
+            gossip_removed_init(&g->removed, GOSSIP_REMOVED_MAX, prng_u64(&g->chance)) ||
+            gossip_versions_init(
+                    &g->versions, o->protocol, o->members_max + GOSSIP_SEEDS_MAX, o->seed) ||
             gossip_ranking_init(&g->ranking, o->members_max + 1) ||
-            gossip_targets_init(&g->targets, o->members_max) ||
-            gossip_decoder_init(&g->decoder) ||
-            gossip_encoder_init(&g->encoder) ||
-            gossip_sending_init(&g->sending)) {
+            gossip_targets_init(&g->targets, o->members_max) || gossip_decoder_init(&g->decoder) ||
+            gossip_encoder_init(&g->encoder) || gossip_sending_init(&g->sending)) {
         return ERR_FULL;
     }
     g->self = gossip_members_add(&g->members, &o->self, &g->own_budget);
     return g->self != NULL ? 0 : ERR_FULL;
 }
 
-int gossip_init(struct gossip *g, const struct gossip_options *options,
-        uint64_t now_ms, struct error *err)
+int gossip_init(
+        struct gossip *g, const struct gossip_options *options, uint64_t now_ms, struct error *err)
 {
     assert_bounds(options);
     *g = (struct gossip){.options = *options,
@@ -76,19 +71,16 @@ int gossip_init(struct gossip *g, const struct gossip_options *options,
         char text[ADDR_TEXT_BYTES];
 
         return error_set(err, ERR_INVALID,
-                "cannot advertise the gossip address \"%s\", because other "
-                "nodes cannot send to it",
+                "cannot advertise the gossip address \"%s\", because other nodes cannot send to it",
                 addr_format(&options->self.addr, text));
     }
     prng_init(&g->chance, options->seed);
-    g->own_budget.max_bytes = options->node_state_max_bytes +
-                              options->self.node_id.size +
-                              GOSSIP_OWN_ROOM_BYTES;
+    g->own_budget.max_bytes =
+            options->node_state_max_bytes + options->self.node_id.size + GOSSIP_OWN_ROOM_BYTES;
     g->remote_budget.max_bytes = options->remote_max_bytes;
     if (init_parts(g) != 0) {
         gossip_close(g);
-        return error_set(err, ERR_FULL,
-                "not enough memory for a gossip table of %zu members",
+        return error_set(err, ERR_FULL, "not enough memory for a gossip table of %zu members",
                 options->members_max);
     }
     memcpy(g->cluster, options->cluster.data, options->cluster.size);
@@ -124,8 +116,7 @@ uint64_t gossip_deadline_ms(const struct gossip *g)
     uint64_t due_ms = gossip_failure_detector_deadline_ms(&g->members);
 
     due_ms = g->next_round_ms < due_ms ? g->next_round_ms : due_ms;
-    return g->suspects.next_step_ms < due_ms ? g->suspects.next_step_ms
-                                             : due_ms;
+    return g->suspects.next_step_ms < due_ms ? g->suspects.next_step_ms : due_ms;
 }
 
 /* For the others, the silence of this node started with its last round, an
@@ -137,8 +128,7 @@ void gossip_paused(struct gossip *g, uint64_t pause_ms)
     uint64_t more_ms = (1 + GOSSIP_SPREAD_INTERVALS) * g->options.interval_ms;
     double silence_ms = (double)(pause_ms + more_ms);
 
-    if (silence_ms > phi->threshold * (double)phi->min_mean_ms &&
-            pause_ms > g->pause_ms) {
+    if (silence_ms > phi->threshold * (double)phi->min_mean_ms && pause_ms > g->pause_ms) {
         g->pause_ms = pause_ms;
     }
 }
@@ -147,8 +137,7 @@ void gossip_update_clock(struct gossip *g, uint64_t now_ms)
 {
     uint64_t due_ms = gossip_deadline_ms(g);
     uint64_t late_max_ms = g->options.late_intervals * g->options.interval_ms;
-    uint64_t round_late_ms =
-            now_ms > g->next_round_ms ? now_ms - g->next_round_ms : 0;
+    uint64_t round_late_ms = now_ms > g->next_round_ms ? now_ms - g->next_round_ms : 0;
 
     assert(now_ms >= g->members.now_ms);
     g->members.now_ms = now_ms;
@@ -180,18 +169,16 @@ static void remove_member(struct gossip *g, struct gossip_member *m)
 /* In a full table, members without a heartbeat are removed early. */
 static void remove_expired(struct gossip *g)
 {
-    uint64_t unconfirmed_ms =
-            GOSSIP_UNCONFIRMED_INTERVALS * g->options.interval_ms;
+    uint64_t unconfirmed_ms = GOSSIP_UNCONFIRMED_INTERVALS * g->options.interval_ms;
     bool is_full = gossip_members_is_full(&g->members);
 
     for (size_t i = g->members.count; i-- > 0;) {
         struct gossip_member *m = g->members.list[i];
-        bool is_unconfirmed = !m->phi.has_heartbeat &&
-                              g->members.now_ms - m->added_ms >= unconfirmed_ms;
+        bool is_unconfirmed =
+                !m->phi.has_heartbeat && g->members.now_ms - m->added_ms >= unconfirmed_ms;
 
-        if (m->is_dead && ((is_full && is_unconfirmed) ||
-                                  g->members.now_ms - m->dead_since_ms >=
-                                          g->members.dead_grace_ms)) {
+        if (m->is_dead && ((is_full && is_unconfirmed) || g->members.now_ms - m->dead_since_ms >=
+                                                                  g->members.dead_grace_ms)) {
             remove_member(g, m);
         }
     }
@@ -245,8 +232,8 @@ static void pick_targets(struct gossip *g)
         }
     }
     gather_candidates(g);
-    count = gossip_targets_pick(&g->targets, seeds, seed_count,
-            g->options.fanout, &g->chance, targets);
+    count = gossip_targets_pick(
+            &g->targets, seeds, seed_count, g->options.fanout, &g->chance, targets);
     for (size_t i = 0; i < count; i++) {
         send_syn(g, &targets[i]);
     }
@@ -263,8 +250,8 @@ static void try_removed_addr(struct gossip *g)
     first = prng_below(&g->chance, GOSSIP_REMOVED_TRIED);
     g->next_removed_addr_ms = g->members.now_ms + GOSSIP_REMOVED_TRY_MS;
     for (size_t i = 0; i < GOSSIP_REMOVED_TRIED; i++) {
-        const struct gossip_removed_entry *entry = gossip_removed_latest(
-                &g->removed, (first + i) % GOSSIP_REMOVED_TRIED);
+        const struct gossip_removed_entry *entry =
+                gossip_removed_latest(&g->removed, (first + i) % GOSSIP_REMOVED_TRIED);
 
         if (addr_is_target(&entry->addr) && !is_own_addr(g, &entry->addr) &&
                 !gossip_versions_has(&g->versions, &entry->addr)) {
@@ -286,12 +273,10 @@ static void collect(struct gossip *g)
         return;
     }
     for (size_t i = 0; i < g->members.count; i++) {
-        any |= kv_state_collect(
-                &g->members.list[i]->state, g->members.now_ms, grace_ms);
+        any |= kv_state_collect(&g->members.list[i]->state, g->members.now_ms, grace_ms);
     }
     if (any) {
-        g->next_collection_ms =
-                g->members.now_ms + grace_ms / GOSSIP_COLLECTIONS;
+        g->next_collection_ms = g->members.now_ms + grace_ms / GOSSIP_COLLECTIONS;
     }
 }
 
@@ -300,9 +285,8 @@ static void run_round(struct gossip *g)
     uint64_t next_ms = g->next_round_ms + g->options.interval_ms;
 
     /* missed rounds are skipped */
-    g->next_round_ms = next_ms > g->members.now_ms
-                               ? next_ms
-                               : g->members.now_ms + g->options.interval_ms;
+    g->next_round_ms =
+            next_ms > g->members.now_ms ? next_ms : g->members.now_ms + g->options.interval_ms;
     g->counters.rounds++;
     gossip_reach_round(&g->reach);
     gossip_versions_reassign(&g->versions, &g->members);
@@ -352,26 +336,23 @@ static bool next_pause(struct gossip *g, struct gossip_action *action)
     return true;
 }
 
-static bool next_addr_event(struct gossip *g, enum gossip_event kind,
-        struct addr *addr, struct gossip_action *action)
+static bool next_addr_event(
+        struct gossip *g, enum gossip_event kind, struct addr *addr, struct gossip_action *action)
 {
     if (addr->family == ADDR_NONE) {
         return false;
     }
-    *action = (struct gossip_action){
-            .kind = kind, .to = *addr, .member = g->self};
+    *action = (struct gossip_action){.kind = kind, .to = *addr, .member = g->self};
     *addr = (struct addr){.family = ADDR_NONE};
     return true;
 }
 
 bool gossip_next(struct gossip *g, struct gossip_action *action)
 {
-    return next_pause(g, action) ||
-           next_addr_event(g, GOSSIP_UNANSWERED, &g->unanswered, action) ||
+    return next_pause(g, action) || next_addr_event(g, GOSSIP_UNANSWERED, &g->unanswered, action) ||
            next_addr_event(g, GOSSIP_FOREIGN, &g->foreign, action) ||
            next_addr_event(g, GOSSIP_TOO_LARGE, &g->too_large, action) ||
-           next_datagram(g, action) ||
-           gossip_members_next_event(&g->members, action);
+           next_datagram(g, action) || gossip_members_next_event(&g->members, action);
 }
 
 /* --- addresses ---------------------------------------------------------- */
@@ -386,12 +367,10 @@ void gossip_announce(struct gossip *g, uint64_t now_ms)
     }
 }
 
-bool gossip_change_identity(
-        struct gossip *g, uint64_t generation, const struct addr *addr)
+bool gossip_change_identity(struct gossip *g, uint64_t generation, const struct addr *addr)
 {
-    const struct gossip_id id = {.node_id = g->self->id.node_id,
-            .generation = generation,
-            .addr = *addr};
+    const struct gossip_id id = {
+            .node_id = g->self->id.node_id, .generation = generation, .addr = *addr};
 
     if (gossip_members_find(&g->members, &id) != NULL) {
         return false;
@@ -435,8 +414,8 @@ size_t gossip_live_count(const struct gossip *g)
 
 bool gossip_is_unreached(const struct gossip *g)
 {
-    return gossip_reach_is_lost(&g->reach, g->members.now_ms) &&
-           !g->self->is_hidden && gossip_live_count(g) > 0;
+    return gossip_reach_is_lost(&g->reach, g->members.now_ms) && !g->self->is_hidden &&
+           gossip_live_count(g) > 0;
 }
 
 void gossip_check(const struct gossip *g)

@@ -172,14 +172,14 @@ struct gossip_options gossip_options_default(uint64_t interval_ms);
 /* Returns 0, ERR_FULL without memory, or ERR_INVALID if no peer can send to our
  * own address. Asserts the options' bounds. The first round is due at once. The
  * struct must not move until close. */
-int gossip_init(struct gossip *g, const struct gossip_options *options,
-        uint64_t now_ms, struct error *err);
+int gossip_init(
+        struct gossip *g, const struct gossip_options *options, uint64_t now_ms, struct error *err);
 
 /* May be called twice, and after a failed init. */
 void gossip_close(struct gossip *g);
 
-void gossip_receive(struct gossip *g, uint64_t now_ms, const struct addr *from,
-        struct bytes datagram);
+void gossip_receive(
+        struct gossip *g, uint64_t now_ms, const struct addr *from, struct bytes datagram);
 
 /* Does what is due at `now_ms`. */
 void gossip_tick(struct gossip *g, uint64_t now_ms);
@@ -199,16 +199,14 @@ bool gossip_next(struct gossip *g, struct gossip_action *action);
 
 /* The member's system refuses connections to a port that is open as long as the process
  * runs. */
-void gossip_port_closed(
-        struct gossip *g, uint64_t now_ms, const struct gossip_id *id);
+void gossip_port_closed(struct gossip *g, uint64_t now_ms, const struct gossip_id *id);
 
 /* Ends passive mode; a round is due at once. */
 void gossip_announce(struct gossip *g, uint64_t now_ms);
 
 /* Gives this node another generation or address; the keys stay. False, without
  * effect, if a member has that identity. A round is due at once. */
-bool gossip_change_identity(
-        struct gossip *g, uint64_t generation, const struct addr *addr);
+bool gossip_change_identity(struct gossip *g, uint64_t generation, const struct addr *addr);
 
 /* Replaces the seeds. Our own address among them has no effect. */
 void gossip_seeds(struct gossip *g, const struct addr *addrs, size_t count);

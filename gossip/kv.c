@@ -5,23 +5,20 @@
 static int check_key(struct bytes key, struct error *err)
 {
     if (key.size == 0) {
-        return error_set(
-                err, ERR_INVALID, "the name of a KV entry cannot be empty");
+        return error_set(err, ERR_INVALID, "the name of a KV entry cannot be empty");
     }
     if (key.size > GOSSIP_KEY_MAX_BYTES) {
         return error_set(err, ERR_INVALID,
-                "the name of the KV entry is %zu bytes long; the limit is %d",
-                key.size, GOSSIP_KEY_MAX_BYTES);
+                "the name of the KV entry is %zu bytes long; the limit is %d", key.size,
+                GOSSIP_KEY_MAX_BYTES);
     }
     if (!bytes_is_utf8(key)) {
-        return error_set(err, ERR_INVALID,
-                "the name of the KV entry is not valid UTF-8");
+        return error_set(err, ERR_INVALID, "the name of the KV entry is not valid UTF-8");
     }
     return 0;
 }
 
-static int check_pair(struct bytes key, struct bytes value, size_t max_bytes,
-        struct error *err)
+static int check_pair(struct bytes key, struct bytes value, size_t max_bytes, struct error *err)
 {
     int code = check_key(key, err);
 
@@ -29,17 +26,13 @@ static int check_pair(struct bytes key, struct bytes value, size_t max_bytes,
         return code;
     }
     if (value.size > max_bytes) {
-        return error_set(err, ERR_INVALID,
-                "the value of \"%.*s\" is %zu bytes long; %s is %zu",
+        return error_set(err, ERR_INVALID, "the value of \"%.*s\" is %zu bytes long; %s is %zu",
                 (int)key.size, (const char *)key.data, value.size,
-                max_bytes == GOSSIP_PUBLISHED_MAX_BYTES ? "the limit"
-                                                        : "kv.max_value",
-                max_bytes);
+                max_bytes == GOSSIP_PUBLISHED_MAX_BYTES ? "the limit" : "kv.max_value", max_bytes);
     }
     if (!bytes_is_utf8(value)) {
-        return error_set(err, ERR_INVALID,
-                "the value of \"%.*s\" is not valid UTF-8", (int)key.size,
-                (const char *)key.data);
+        return error_set(err, ERR_INVALID, "the value of \"%.*s\" is not valid UTF-8",
+                (int)key.size, (const char *)key.data);
     }
     return 0;
 }
@@ -49,8 +42,7 @@ static int finish_write(struct gossip *g, int code, struct error *err)
 {
     if (code != 0) {
         return error_set(err, ERR_FULL,
-                "this node's KV entries would exceed kv.max_node_state, which "
-                "is %zu bytes",
+                "this node's KV entries would exceed kv.max_node_state, which is %zu bytes",
                 g->options.node_state_max_bytes);
     }
     gossip_members_add_event(&g->members, g->self, GOSSIP_KEY);
@@ -59,13 +51,12 @@ static int finish_write(struct gossip *g, int code, struct error *err)
 
 /* Takes the unused part of the reserve during the write, so that programs
  * cannot use it. */
-static int set(struct gossip *g, struct bytes key, struct bytes value,
-        enum kv_status status, uint64_t now_ms, struct error *err)
+static int set(struct gossip *g, struct bytes key, struct bytes value, enum kv_status status,
+        uint64_t now_ms, struct error *err)
 {
     int code = check_pair(key, value, g->options.value_max_bytes, err);
     size_t left = g->own_budget.max_bytes - g->own_budget.used_bytes;
-    size_t reserve =
-            left < GOSSIP_OWN_ROOM_BYTES ? left : GOSSIP_OWN_ROOM_BYTES;
+    size_t reserve = left < GOSSIP_OWN_ROOM_BYTES ? left : GOSSIP_OWN_ROOM_BYTES;
 
     if (code != 0) {
         return code;
@@ -76,32 +67,26 @@ static int set(struct gossip *g, struct bytes key, struct bytes value,
     return finish_write(g, code, err);
 }
 
-int gossip_kv_set(struct gossip *g, struct bytes key, struct bytes value,
-        struct error *err)
+int gossip_kv_set(struct gossip *g, struct bytes key, struct bytes value, struct error *err)
 {
     return set(g, key, value, KV_SET, 0, err);
 }
 
-int gossip_kv_set_with_ttl(struct gossip *g, uint64_t now_ms, struct bytes key,
-        struct bytes value, struct error *err)
+int gossip_kv_set_with_ttl(
+        struct gossip *g, uint64_t now_ms, struct bytes key, struct bytes value, struct error *err)
 {
     return set(g, key, value, KV_DELETE_AFTER_TTL, now_ms, err);
 }
 
-int gossip_kv_publish(struct gossip *g, struct bytes key, struct bytes value,
-        struct error *err)
+int gossip_kv_publish(struct gossip *g, struct bytes key, struct bytes value, struct error *err)
 {
     int code = check_pair(key, value, GOSSIP_PUBLISHED_MAX_BYTES, err);
 
     return code != 0 ? code
-                     : finish_write(g,
-                               kv_state_set(
-                                       &g->self->state, key, value, KV_SET, 0),
-                               err);
+                     : finish_write(g, kv_state_set(&g->self->state, key, value, KV_SET, 0), err);
 }
 
-int gossip_kv_delete(
-        struct gossip *g, uint64_t now_ms, struct bytes key, struct error *err)
+int gossip_kv_delete(struct gossip *g, uint64_t now_ms, struct bytes key, struct error *err)
 {
     int code = check_key(key, err);
 
@@ -109,8 +94,7 @@ int gossip_kv_delete(
         return code;
     }
     if (kv_state_get(&g->self->state, key) == NULL) {
-        return error_set(err, ERR_NOT_FOUND,
-                "this node has no KV entry \"%.*s\"", (int)key.size,
+        return error_set(err, ERR_NOT_FOUND, "this node has no KV entry \"%.*s\"", (int)key.size,
                 (const char *)key.data);
     }
     return finish_write(g, kv_state_delete(&g->self->state, key, now_ms), err);
@@ -118,8 +102,7 @@ int gossip_kv_delete(
 
 /* --- reading ------------------------------------------------------------ */
 
-bool gossip_kv_read(const struct gossip *g, uint64_t node_id, struct bytes key,
-        struct bytes *value)
+bool gossip_kv_read(const struct gossip *g, uint64_t node_id, struct bytes key, struct bytes *value)
 {
     char name[GOSSIP_NODE_NAME_BYTES];
     const struct gossip_member *m;
@@ -128,8 +111,7 @@ bool gossip_kv_read(const struct gossip *g, uint64_t node_id, struct bytes key,
     if (node_id == 0) {
         return false;
     }
-    m = gossip_members_newest(
-            &g->members, bytes_text(gossip_node_name(node_id, name)));
+    m = gossip_members_newest(&g->members, bytes_text(gossip_node_name(node_id, name)));
     entry = m != NULL ? kv_state_get(&m->state, key) : NULL;
     if (entry != NULL) {
         *value = entry->value;
@@ -139,27 +121,23 @@ bool gossip_kv_read(const struct gossip *g, uint64_t node_id, struct bytes key,
 
 /* The member that represents the node at `*index`, or NULL if it is not live.
  * Moves `*index` to the next name. */
-static const struct gossip_member *next_node(
-        const struct gossip *g, size_t *index)
+static const struct gossip_member *next_node(const struct gossip *g, size_t *index)
 {
     struct bytes name = g->members.list[*index]->id.node_id;
-    const struct gossip_member *newest =
-            gossip_members_newest(&g->members, name);
+    const struct gossip_member *newest = gossip_members_newest(&g->members, name);
 
-    while (*index < g->members.count &&
-            bytes_equal(g->members.list[*index]->id.node_id, name)) {
+    while (*index < g->members.count && bytes_equal(g->members.list[*index]->id.node_id, name)) {
         (*index)++;
     }
     return newest != NULL && gossip_member_is_live(newest) ? newest : NULL;
 }
 
-bool gossip_kv_scan(const struct gossip *g, struct bytes key,
-        struct gossip_kv_cursor *cursor, struct gossip_kv_found *found)
+bool gossip_kv_scan(const struct gossip *g, struct bytes key, struct gossip_kv_cursor *cursor,
+        struct gossip_kv_found *found)
 {
     while (cursor->index < g->members.count) {
         const struct gossip_member *m = next_node(g, &cursor->index);
-        const struct kv_entry *entry =
-                m != NULL ? kv_state_get(&m->state, key) : NULL;
+        const struct kv_entry *entry = m != NULL ? kv_state_get(&m->state, key) : NULL;
 
         if (entry != NULL && gossip_member_node_id(m, &found->node_id)) {
             found->value = entry->value;

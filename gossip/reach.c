@@ -26,16 +26,14 @@ bool gossip_reach_is_lossy(const struct gossip_reach *r)
     return 10 * r->answered < 9 * r->sent;
 }
 
-void gossip_reach_answer(
-        struct gossip_reach *r, uint64_t now_ms, const struct addr *from)
+void gossip_reach_answer(struct gossip_reach *r, uint64_t now_ms, const struct addr *from)
 {
     r->is_answered = true;
     r->answered += r->answered < r->sent ? 1 : 0;
     gossip_reach_peer(r, now_ms, from);
 }
 
-void gossip_reach_peer(
-        struct gossip_reach *r, uint64_t now_ms, const struct addr *from)
+void gossip_reach_peer(struct gossip_reach *r, uint64_t now_ms, const struct addr *from)
 {
     struct gossip_reach_peer *row = &r->peers[0];
 
@@ -59,8 +57,7 @@ void gossip_reach_round(struct gossip_reach *r)
 
 bool gossip_reach_is_lost(const struct gossip_reach *r, uint64_t now_ms)
 {
-    return r->rounds >= GOSSIP_UNREACHED_ROUNDS &&
-           now_ms - r->since_ms >= GOSSIP_UNREACHED_MS;
+    return r->rounds >= GOSSIP_UNREACHED_ROUNDS && now_ms - r->since_ms >= GOSSIP_UNREACHED_MS;
 }
 
 size_t gossip_reach_peers(const struct gossip_reach *r, uint64_t since_ms,
@@ -69,8 +66,7 @@ size_t gossip_reach_peers(const struct gossip_reach *r, uint64_t since_ms,
     size_t count = 0;
 
     for (size_t i = 0; i < GOSSIP_REACH_PEERS; i++) {
-        if (r->peers[i].answered_ms != 0 &&
-                r->peers[i].answered_ms >= since_ms) {
+        if (r->peers[i].answered_ms != 0 && r->peers[i].answered_ms >= since_ms) {
             addrs[count++] = r->peers[i].addr;
         }
     }

@@ -52,12 +52,10 @@ void gossip_reach_syn(struct gossip_reach *r, uint64_t now_ms);
 void gossip_reach_sent(struct gossip_reach *r);
 
 /* A peer has answered a Syn of this node. */
-void gossip_reach_answer(
-        struct gossip_reach *r, uint64_t now_ms, const struct addr *from);
+void gossip_reach_answer(struct gossip_reach *r, uint64_t now_ms, const struct addr *from);
 
 /* A peer has got a datagram of this node. */
-void gossip_reach_peer(
-        struct gossip_reach *r, uint64_t now_ms, const struct addr *from);
+void gossip_reach_peer(struct gossip_reach *r, uint64_t now_ms, const struct addr *from);
 
 /* A round begins. */
 void gossip_reach_round(struct gossip_reach *r);

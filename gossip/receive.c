@@ -13,8 +13,7 @@ static struct gossip_deferred *take_oldest(struct gossip_receiving *r)
 
     r->deferred_count--;
     r->deferred_bytes -= oldest->bytes.size;
-    memmove(&r->deferred[0], &r->deferred[1],
-            r->deferred_count * sizeof(r->deferred[0]));
+    memmove(&r->deferred[0], &r->deferred[1], r->deferred_count * sizeof(r->deferred[0]));
     return oldest;
 }
 
@@ -27,8 +26,7 @@ void gossip_receiving_close(struct gossip_receiving *r)
 }
 
 /* Without memory the message is dropped. */
-static void defer(struct gossip_receiving *r, const struct addr *from,
-        struct bytes message)
+static void defer(struct gossip_receiving *r, const struct addr *from, struct bytes message)
 {
     struct gossip_deferred *kept = malloc(sizeof(*kept) + message.size);
 
@@ -36,8 +34,7 @@ static void defer(struct gossip_receiving *r, const struct addr *from,
         return;
     }
     while (r->deferred_count == GOSSIP_DEFERRED_MAX ||
-            (r->deferred_count > 0 &&
-                    r->deferred_bytes + message.size > GOSSIP_DEFERRED_BYTES)) {
+            (r->deferred_count > 0 && r->deferred_bytes + message.size > GOSSIP_DEFERRED_BYTES)) {
         free(take_oldest(r));
     }
     memcpy(kept + 1, message.data, message.size);
@@ -58,19 +55,16 @@ static void note_progress(struct gossip *g, const struct addr *from)
 /* Only this node writes its state and raises its heartbeat. A peer with higher
  * numbers has them from another node with our identity, or this node was
  * restored to an earlier state. */
-static void check_own_entry(
-        struct gossip *g, const struct gossip_digest_entry *entry)
+static void check_own_entry(struct gossip *g, const struct gossip_digest_entry *entry)
 {
-    if (entry->max_version > g->self->state.max_version ||
-            entry->heartbeat > g->self->heartbeat) {
+    if (entry->max_version > g->self->state.max_version || entry->heartbeat > g->self->heartbeat) {
         gossip_members_add_event(&g->members, g->self, GOSSIP_IDENTITY_CLONED);
     }
 }
 
 /* Returns NULL if the member is not added. Checks for a full table first,
  * because a flood of invented members mostly ends there. */
-static struct gossip_member *add_member(
-        struct gossip *g, const struct gossip_digest_entry *entry)
+static struct gossip_member *add_member(struct gossip *g, const struct gossip_digest_entry *entry)
 {
     struct gossip_removed_entry *removed = NULL;
     struct gossip_member *m = NULL;
@@ -97,8 +91,7 @@ static struct gossip_member *add_member(
 }
 
 /* The first heartbeat is only stored, because its age is unknown. */
-static void apply_heartbeat(
-        struct gossip *g, struct gossip_member *m, uint64_t heartbeat)
+static void apply_heartbeat(struct gossip *g, struct gossip_member *m, uint64_t heartbeat)
 {
     if (heartbeat <= m->heartbeat) {
         return;
@@ -112,15 +105,13 @@ static void apply_heartbeat(
     m->heartbeat = heartbeat;
 }
 
-static void apply_digest(struct gossip *g, const struct gossip_message *m,
-        const struct addr *from)
+static void apply_digest(struct gossip *g, const struct gossip_message *m, const struct addr *from)
 {
     size_t index = 0;
 
     for (size_t i = 0; i < m->digest_count; i++) {
         const struct gossip_digest_entry *entry = &m->digest[i];
-        struct gossip_member *member =
-                gossip_members_find_next(&g->members, &entry->id, &index);
+        struct gossip_member *member = gossip_members_find_next(&g->members, &entry->id, &index);
 
         if (member == g->self) {
             check_own_entry(g, entry);
@@ -155,10 +146,9 @@ static bool receive_entries(struct gossip *g, struct kv_state *state,
     uint64_t known = state->max_version;
 
     for (size_t i = 0; i < delta->entry_count; i++) {
-        const struct kv_update update = {
-                .key = g->options.is_plain
-                               ? entries[i].key
-                               : gossip_delta_original_key(entries[i].key),
+        const struct kv_update update = {.key = g->options.is_plain
+                                                        ? entries[i].key
+                                                        : gossip_delta_original_key(entries[i].key),
                 .value = entries[i].value,
                 .version = entries[i].version,
                 .status = entries[i].status};
@@ -212,22 +202,18 @@ static void apply_node(struct gossip *g, const struct gossip_message *m,
 }
 
 /* Requests the rest of a reply that was incomplete, if this part made progress. */
-static void request_rest(struct gossip *g, const struct gossip_message *m,
-        const struct addr *from)
+static void request_rest(struct gossip *g, const struct gossip_message *m, const struct addr *from)
 {
-    const struct gossip_pending_syn syn = {.to = *from,
-            .index = m->trailer.back_place,
-            .is_single = !m->trailer.back_is_to_last};
+    const struct gossip_pending_syn syn = {
+            .to = *from, .index = m->trailer.back_place, .is_single = !m->trailer.back_is_to_last};
 
-    if (m->has_trailer && m->trailer.has_more &&
-            addr_equal(from, &g->receiving.progress_from)) {
+    if (m->has_trailer && m->trailer.has_more && addr_equal(from, &g->receiving.progress_from)) {
         g->receiving.progress_from = (struct addr){.family = ADDR_NONE};
         (void)gossip_send_syn(g, &syn);
     }
 }
 
-static void apply_delta(struct gossip *g, const struct gossip_message *m,
-        const struct addr *from)
+static void apply_delta(struct gossip *g, const struct gossip_message *m, const struct addr *from)
 {
     g->receiving.has_gap = false;
     for (size_t i = 0; i < m->node_count; i++) {
@@ -256,18 +242,16 @@ static void count_reply(struct gossip *g, const struct gossip_message *m)
  * cluster that had our address before. A peer that answers us has read our
  * digest entry and therefore lists us; if its digest had no room for us, its
  * address is known. */
-static bool is_for_this_node(const struct gossip *g,
-        const struct gossip_message *m, const struct addr *from)
+static bool is_for_this_node(
+        const struct gossip *g, const struct gossip_message *m, const struct addr *from)
 {
     if (m->has_trailer) {
         return m->trailer.cluster_hash == g->cluster_hash;
     }
-    return gossip_digest_find(m, &g->self->id) != NULL ||
-           gossip_versions_has(&g->versions, from);
+    return gossip_digest_find(m, &g->self->id) != NULL || gossip_versions_has(&g->versions, from);
 }
 
-static void apply_message(struct gossip *g, const struct gossip_message *m,
-        const struct addr *from)
+static void apply_message(struct gossip *g, const struct gossip_message *m, const struct addr *from)
 {
     switch (m->type) {
     case GOSSIP_SYN:
@@ -311,8 +295,7 @@ static void apply_message(struct gossip *g, const struct gossip_message *m,
     }
 }
 
-static void receive_message(
-        struct gossip *g, const struct addr *from, struct bytes datagram)
+static void receive_message(struct gossip *g, const struct addr *from, struct bytes datagram)
 {
     struct gossip_message message;
     enum gossip_drop why;
@@ -354,8 +337,8 @@ static void apply_deferred(struct gossip *g)
     }
 }
 
-void gossip_receive(struct gossip *g, uint64_t now_ms, const struct addr *from,
-        struct bytes datagram)
+void gossip_receive(
+        struct gossip *g, uint64_t now_ms, const struct addr *from, struct bytes datagram)
 {
     struct bytes message = datagram;
     enum gossip_drop why = GOSSIP_DROP_NONE;

@@ -22,8 +22,7 @@ static uint64_t draw_token(void)
     return token;
 }
 
-int gossip_sealing_init(
-        struct gossip_sealing *s, const struct keyring *ring, struct error *err)
+int gossip_sealing_init(struct gossip_sealing *s, const struct keyring *ring, struct error *err)
 {
     *s = (struct gossip_sealing){
             .ring = ring,
@@ -33,11 +32,10 @@ int gossip_sealing_init(
             .datagram = malloc(GOSSIP_DATAGRAM_BYTES),
             .plain = malloc(GOSSIP_DATAGRAM_BYTES),
     };
-    if (s->windows.slots == NULL || s->receivers.slots == NULL ||
-            s->datagram == NULL || s->plain == NULL) {
+    if (s->windows.slots == NULL || s->receivers.slots == NULL || s->datagram == NULL ||
+            s->plain == NULL) {
         gossip_sealing_close(s);
-        return error_set(
-                err, ERR_FULL, "not enough memory for encrypted gossip");
+        return error_set(err, ERR_FULL, "not enough memory for encrypted gossip");
     }
     return 0;
 }
@@ -54,8 +52,7 @@ void gossip_sealing_close(struct gossip_sealing *s)
 /* --- what is known of others --- */
 
 /* The slot of this key, or the free one where it would be. */
-static struct gossip_sealing_slot *find_slot(
-        const struct gossip_sealing_table *t, uint64_t key)
+static struct gossip_sealing_slot *find_slot(const struct gossip_sealing_table *t, uint64_t key)
 {
     size_t at = key % GOSSIP_SEALING_SLOTS;
 
@@ -67,8 +64,7 @@ static struct gossip_sealing_slot *find_slot(
 
 /* The slot of this key, which is added if it is new. NULL if the table was full, and is
  * empty now. */
-static struct gossip_sealing_slot *find_or_add(
-        struct gossip_sealing_table *t, uint64_t key)
+static struct gossip_sealing_slot *find_or_add(struct gossip_sealing_table *t, uint64_t key)
 {
     struct gossip_sealing_slot *slot = find_slot(t, key);
 
@@ -95,8 +91,7 @@ static bool mark_seen(struct gossip_sealing_slot *window, uint64_t counter)
     if (counter > window->value) {
         uint64_t ahead = counter - window->value;
 
-        window->seen =
-                ahead < GOSSIP_SEALING_WINDOW ? window->seen << ahead : 0;
+        window->seen = ahead < GOSSIP_SEALING_WINDOW ? window->seen << ahead : 0;
         window->seen |= 1;
         window->value = counter;
         return true;
@@ -108,11 +103,9 @@ static bool mark_seen(struct gossip_sealing_slot *window, uint64_t counter)
     return true;
 }
 
-static bool is_new(
-        struct gossip_sealing *s, const struct gossip_envelope *envelope)
+static bool is_new(struct gossip_sealing *s, const struct gossip_envelope *envelope)
 {
-    struct gossip_sealing_slot *window =
-            find_or_add(&s->windows, envelope->from_token);
+    struct gossip_sealing_slot *window = find_or_add(&s->windows, envelope->from_token);
 
     if (window == NULL) {
         s->token = draw_token();
@@ -123,8 +116,7 @@ static bool is_new(
 
 /* True for a datagram that this node has sent. One with its token and a higher counter
  * comes from a copy of this node, as of a cloned machine: this one takes another token. */
-static bool is_reflected(
-        struct gossip_sealing *s, const struct gossip_envelope *envelope)
+static bool is_reflected(struct gossip_sealing *s, const struct gossip_envelope *envelope)
 {
     if (envelope->from_token != s->token) {
         return false;
@@ -136,11 +128,9 @@ static bool is_reflected(
     return true;
 }
 
-static void learn_token(
-        struct gossip_sealing *s, const struct addr *from, uint64_t token)
+static void learn_token(struct gossip_sealing *s, const struct addr *from, uint64_t token)
 {
-    struct gossip_sealing_slot *receiver =
-            find_or_add(&s->receivers, key_of(from));
+    struct gossip_sealing_slot *receiver = find_or_add(&s->receivers, key_of(from));
 
     if (receiver != NULL) {
         receiver->value = token;
@@ -149,8 +139,8 @@ static void learn_token(
 
 /* --- datagrams --- */
 
-static struct bytes seal(struct gossip_sealing *s,
-        const struct keyring_key *key, uint64_t to_token, struct bytes message)
+static struct bytes seal(struct gossip_sealing *s, const struct keyring_key *key, uint64_t to_token,
+        struct bytes message)
 {
     const struct gossip_envelope envelope = {
             .to_token = to_token,
@@ -162,12 +152,10 @@ static struct bytes seal(struct gossip_sealing *s,
     return gossip_envelope_seal(s->ring, key, &envelope, s->datagram);
 }
 
-struct bytes gossip_seal(struct gossip_sealing *s,
-        const struct keyring_key *key, const struct addr *to,
-        struct bytes message)
+struct bytes gossip_seal(struct gossip_sealing *s, const struct keyring_key *key,
+        const struct addr *to, struct bytes message)
 {
-    struct bytes datagram =
-            seal(s, key, find_slot(&s->receivers, key_of(to))->value, message);
+    struct bytes datagram = seal(s, key, find_slot(&s->receivers, key_of(to))->value, message);
 
     s->drops[GOSSIP_ENVELOPE_TOO_LARGE] += datagram.size == 0 ? 1 : 0;
     return datagram;
@@ -183,11 +171,10 @@ static bool may_answer(struct gossip_sealing *s, uint64_t now_ms)
 }
 
 /* The current token, in an empty message: no datagram is shorter. */
-static struct bytes answer_token(struct gossip_sealing *s, uint64_t now_ms,
-        const struct keyring_key *key, uint64_t to_token)
+static struct bytes answer_token(
+        struct gossip_sealing *s, uint64_t now_ms, const struct keyring_key *key, uint64_t to_token)
 {
-    return may_answer(s, now_ms) ? seal(s, key, to_token, bytes_of(NULL, 0))
-                                 : bytes_of(NULL, 0);
+    return may_answer(s, now_ms) ? seal(s, key, to_token, bytes_of(NULL, 0)) : bytes_of(NULL, 0);
 }
 
 /* An empty message is an answer itself. Of plain text only a Syn is answered, since
@@ -201,21 +188,20 @@ static bool may_be_refused(enum gossip_envelope_drop why, struct bytes datagram)
     case GOSSIP_ENVELOPE_OTHER_CLUSTER:
         return datagram.size > GOSSIP_ENVELOPE_BYTES;
     case GOSSIP_ENVELOPE_PLAIN:
-        return datagram.size >= GOSSIP_ENVELOPE_BYTES &&
-               reader_u16le(&r) == GOSSIP_MAGIC && reader_u8(&r) <= GOSSIP_V1 &&
-               reader_u8(&r) == GOSSIP_SYN;
+        return datagram.size >= GOSSIP_ENVELOPE_BYTES && reader_u16le(&r) == GOSSIP_MAGIC &&
+               reader_u8(&r) <= GOSSIP_V1 && reader_u8(&r) == GOSSIP_SYN;
     default:
         return false;
     }
 }
 
-struct gossip_opened gossip_open(struct gossip_sealing *s, uint64_t now_ms,
-        const struct addr *from, struct bytes datagram, bool takes_plain)
+struct gossip_opened gossip_open(struct gossip_sealing *s, uint64_t now_ms, const struct addr *from,
+        struct bytes datagram, bool takes_plain)
 {
     struct gossip_opened opened = {.why = GOSSIP_ENVELOPE_OPENED};
     struct gossip_envelope envelope = {.message = {.size = 0}};
-    enum gossip_envelope_drop why = gossip_envelope_open(
-            s->ring, datagram, s->plain, &envelope, &opened.key);
+    enum gossip_envelope_drop why =
+            gossip_envelope_open(s->ring, datagram, s->plain, &envelope, &opened.key);
 
     if (why == GOSSIP_ENVELOPE_PLAIN && takes_plain) {
         opened.message = datagram;
@@ -225,8 +211,7 @@ struct gossip_opened gossip_open(struct gossip_sealing *s, uint64_t now_ms,
         why = GOSSIP_ENVELOPE_REFLECTED;
     } else if (why == GOSSIP_ENVELOPE_OPENED && envelope.to_token != s->token) {
         why = GOSSIP_ENVELOPE_TOKEN;
-        opened.answer =
-                answer_token(s, now_ms, opened.key, envelope.from_token);
+        opened.answer = answer_token(s, now_ms, opened.key, envelope.from_token);
     } else if (why == GOSSIP_ENVELOPE_OPENED &&
                (envelope.from_token == 0 || !is_new(s, &envelope))) {
         why = GOSSIP_ENVELOPE_REPLAYED;

@@ -59,15 +59,13 @@ struct gossip_sealing {
 };
 
 /* `ring` outlives it. ERR_FULL without memory. */
-int gossip_sealing_init(struct gossip_sealing *s, const struct keyring *ring,
-        struct error *err);
+int gossip_sealing_init(struct gossip_sealing *s, const struct keyring *ring, struct error *err);
 void gossip_sealing_close(struct gossip_sealing *s);
 
 /* The encrypted datagram, borrowed until the next call; empty if the message is
  * longer than any that Weft sends to a node with a key. */
-struct bytes gossip_seal(struct gossip_sealing *s,
-        const struct keyring_key *key, const struct addr *to,
-        struct bytes message);
+struct bytes gossip_seal(struct gossip_sealing *s, const struct keyring_key *key,
+        const struct addr *to, struct bytes message);
 
 struct gossip_opened {
     struct bytes message; /* borrowed until the next call; empty: dropped */
@@ -81,8 +79,8 @@ struct gossip_opened {
 };
 
 /* With `takes_plain`, a datagram that is not encrypted is the message itself. */
-struct gossip_opened gossip_open(struct gossip_sealing *s, uint64_t now_ms,
-        const struct addr *from, struct bytes datagram, bool takes_plain);
+struct gossip_opened gossip_open(struct gossip_sealing *s, uint64_t now_ms, const struct addr *from,
+        struct bytes datagram, bool takes_plain);
 
 /* The name of a reason in `weft info`; static. */
 const char *gossip_sealing_drop_name(enum gossip_envelope_drop drop);

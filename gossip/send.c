@@ -28,21 +28,18 @@ void gossip_sending_close(struct gossip_sending *s)
 /* --- messages ----------------------------------------------------------- */
 
 /* `limit_bytes` is the largest size of the message with its trailer. */
-static void begin_message(struct gossip *g, enum gossip_version version,
-        enum gossip_type type, size_t limit_bytes)
+static void begin_message(
+        struct gossip *g, enum gossip_version version, enum gossip_type type, size_t limit_bytes)
 {
-    size_t trailer_bytes =
-            g->options.is_plain ? 0 : (size_t)GOSSIP_TRAILER_MAX_BYTES;
+    size_t trailer_bytes = g->options.is_plain ? 0 : (size_t)GOSSIP_TRAILER_MAX_BYTES;
 
     g->sending.span = bytes_of(NULL, 0);
     g->encoder.limit_bytes = limit_bytes - trailer_bytes;
     gossip_encode_begin(&g->encoder, version, type,
-            type == GOSSIP_SYN ? g->options.cluster : bytes_of(NULL, 0),
-            g->sending.datagram);
+            type == GOSSIP_SYN ? g->options.cluster : bytes_of(NULL, 0), g->sending.datagram);
 }
 
-static struct bytes finish_message(
-        struct gossip *g, struct gossip_trailer *trailer)
+static struct bytes finish_message(struct gossip *g, struct gossip_trailer *trailer)
 {
     struct bytes message = gossip_encode_finish(&g->encoder);
     struct writer w = writer_of(g->sending.datagram, GOSSIP_DATAGRAM_BYTES);
@@ -58,8 +55,7 @@ static struct bytes finish_message(
 }
 
 /* Returns the message, or its first part if it is not small. */
-static struct bytes split_if_large(
-        struct gossip *g, struct bytes message, const struct addr *to)
+static struct bytes split_if_large(struct gossip *g, struct bytes message, const struct addr *to)
 {
     struct bytes datagram = message;
 
@@ -87,17 +83,15 @@ static struct bytes split_if_large(
 static bool is_listed(const struct gossip *g, const struct gossip_member *m)
 {
     return gossip_member_is_advertised(&g->members, m) &&
-           gossip_digest_entry_bytes(&m->id) <=
-                   GOSSIP_DATAGRAM_BYTES / ENTRIES_MIN;
+           gossip_digest_entry_bytes(&m->id) <= GOSSIP_DATAGRAM_BYTES / ENTRIES_MIN;
 }
 
 static bool write_entry(struct gossip *g, const struct gossip_member *m)
 {
-    return gossip_encode_digest_entry(
-            &g->encoder, &(struct gossip_digest_entry){.id = m->id,
-                                 .heartbeat = m->heartbeat,
-                                 .last_gc = m->state.last_gc_version,
-                                 .max_version = m->state.max_version});
+    return gossip_encode_digest_entry(&g->encoder, &(struct gossip_digest_entry){.id = m->id,
+                                                           .heartbeat = m->heartbeat,
+                                                           .last_gc = m->state.last_gc_version,
+                                                           .max_version = m->state.max_version});
 }
 
 enum priority {
@@ -108,8 +102,7 @@ enum priority {
     PRIORITIES,
 };
 
-static enum priority priority_of(
-        const struct gossip_member *m, const struct addr *to)
+static enum priority priority_of(const struct gossip_member *m, const struct addr *to)
 {
     if (m->is_self) {
         return PRIORITY_SELF;
@@ -122,14 +115,13 @@ static enum priority priority_of(
 
 /* Selects members of one priority, starting at the rotation, until one does not
  * fit. Returns the number of members it passed. */
-static size_t select_priority(struct gossip *g, const struct addr *to,
-        enum priority priority, size_t room_bytes, size_t *bytes)
+static size_t select_priority(struct gossip *g, const struct addr *to, enum priority priority,
+        size_t room_bytes, size_t *bytes)
 {
     size_t count = g->members.count;
 
     for (size_t i = 0; i < count; i++) {
-        struct gossip_member *m =
-                g->members.list[(g->digest_rotation + i) % count];
+        struct gossip_member *m = g->members.list[(g->digest_rotation + i) % count];
 
         if (priority_of(m, to) != priority || !is_listed(g, m)) {
             continue;
@@ -144,8 +136,7 @@ static size_t select_priority(struct gossip *g, const struct addr *to,
 }
 
 /* The next digest starts where this one stopped. */
-static void select_members(
-        struct gossip *g, const struct addr *to, size_t room_bytes)
+static void select_members(struct gossip *g, const struct addr *to, size_t room_bytes)
 {
     size_t count = g->members.count;
     size_t bytes = 0;
@@ -154,8 +145,7 @@ static void select_members(
         g->members.list[i]->is_selected = false;
     }
     for (int priority = 0; priority < PRIORITIES; priority++) {
-        size_t passed = select_priority(
-                g, to, (enum priority)priority, room_bytes, &bytes);
+        size_t passed = select_priority(g, to, (enum priority)priority, room_bytes, &bytes);
 
         if (passed < count) {
             g->digest_rotation = (g->digest_rotation + passed) % count;
@@ -185,9 +175,7 @@ static void write_digest(struct gossip *g, const struct addr *to)
     size_t rotation = g->digest_rotation;
     bool fits;
 
-    select_members(g, to,
-            e->version == GOSSIP_V0 ? room_bytes
-                                    : (size_t)GOSSIP_PLAIN_MAX_BYTES);
+    select_members(g, to, e->version == GOSSIP_V0 ? room_bytes : (size_t)GOSSIP_PLAIN_MAX_BYTES);
     fits = write_selected(g);
     if (!fits) {
         gossip_encode_begin(e, e->version, e->type, e->cluster, e->out.data);
@@ -232,8 +220,7 @@ static bool is_advertised(const struct gossip *g, const struct addr *addr)
     return m != NULL && gossip_members_newest(&g->members, m->id.node_id) == m;
 }
 
-static void count_syn(
-        struct gossip *g, enum gossip_version version, const struct addr *to)
+static void count_syn(struct gossip *g, enum gossip_version version, const struct addr *to)
 {
     const struct gossip_member *m = gossip_versions_member(&g->versions, to);
 
@@ -246,17 +233,15 @@ static void count_syn(
 static struct bytes write_whole_syn(
         struct gossip *g, enum gossip_version version, const struct addr *to)
 {
-    struct gossip_trailer trailer = {.is_from_first = true,
-            .is_to_last = true,
-            .is_misaddressed = !is_advertised(g, to)};
+    struct gossip_trailer trailer = {
+            .is_from_first = true, .is_to_last = true, .is_misaddressed = !is_advertised(g, to)};
     struct bytes message;
 
     count_syn(g, version, to);
     begin_message(g, version, GOSSIP_SYN, GOSSIP_DATAGRAM_BYTES);
     write_digest(g, to);
     message = finish_message(g, &trailer);
-    if (message.size > LARGE_BYTES &&
-            gossip_versions_large_syn(&g->versions, to)) {
+    if (message.size > LARGE_BYTES && gossip_versions_large_syn(&g->versions, to)) {
         g->too_large = *to;
     }
     return message;
@@ -267,8 +252,7 @@ static struct bytes write_whole_syn(
 /* How well entries compress is known only after writing. The estimate is the plain
  * size that would have filled the last full datagram, less a 32nd. If entries turn
  * out too large, they are written again with the new estimate. */
-static void estimate_room(
-        struct gossip *g, enum gossip_version version, size_t message_bytes)
+static void estimate_room(struct gossip *g, enum gossip_version version, size_t message_bytes)
 {
     const size_t full_bytes = GOSSIP_SMALL_BYTES - GOSSIP_SMALL_BYTES / 32;
     size_t *room_bytes = &g->sending.span_bytes[version];
@@ -282,8 +266,7 @@ static void estimate_room(
 static bool has_entry(const struct gossip *g, struct gossip_reply *r)
 {
     while (r->next < r->end &&
-            !(g->members.list[r->next]->is_selected &&
-                    is_listed(g, g->members.list[r->next]))) {
+            !(g->members.list[r->next]->is_selected && is_listed(g, g->members.list[r->next]))) {
         r->next++;
     }
     return r->next < r->end;
@@ -308,8 +291,7 @@ static bool write_wanted(struct gossip *g, struct gossip_reply *r)
 
 /* Writes entries up to `room_bytes` of plain size, but at least one if it fits, and
  * returns their number. */
-static size_t write_entries(
-        struct gossip *g, struct gossip_reply *r, size_t room_bytes)
+static size_t write_entries(struct gossip *g, struct gossip_reply *r, size_t room_bytes)
 {
     size_t count = 0;
     size_t bytes = 0;
@@ -329,14 +311,11 @@ static size_t write_entries(
 
 /* The reply to a Syn starts with a SynAck. Datagrams without digest entries are
  * Acks. Returns true if this one has a digest. */
-static bool begin_reply(
-        struct gossip *g, struct gossip_reply *r, size_t limit_bytes)
+static bool begin_reply(struct gossip *g, struct gossip_reply *r, size_t limit_bytes)
 {
-    bool has_digest =
-            r->type == GOSSIP_SYN_ACK && (!r->is_begun || has_entry(g, r));
+    bool has_digest = r->type == GOSSIP_SYN_ACK && (!r->is_begun || has_entry(g, r));
 
-    begin_message(g, r->version, has_digest ? GOSSIP_SYN_ACK : GOSSIP_ACK,
-            limit_bytes);
+    begin_message(g, r->version, has_digest ? GOSSIP_SYN_ACK : GOSSIP_ACK, limit_bytes);
     return has_digest;
 }
 
@@ -413,9 +392,8 @@ static struct bytes write_reply(struct gossip *g)
 /* Writes the entries of a span: up to `room_bytes` of plain size, but at least
  * `count_min`. Moves the Syn's index to the last one, and returns their
  * number. */
-static size_t write_span_entries(struct gossip *g,
-        struct gossip_pending_syn *syn, size_t room_bytes, size_t count_min,
-        struct gossip_trailer *trailer)
+static size_t write_span_entries(struct gossip *g, struct gossip_pending_syn *syn,
+        size_t room_bytes, size_t count_min, struct gossip_trailer *trailer)
 {
     size_t count = 0;
     size_t bytes = 0;
@@ -439,8 +417,8 @@ static size_t write_span_entries(struct gossip *g,
     return count;
 }
 
-static struct bytes write_fitting_span(struct gossip *g,
-        struct gossip_pending_syn *syn, struct gossip_trailer *trailer)
+static struct bytes write_fitting_span(
+        struct gossip *g, struct gossip_pending_syn *syn, struct gossip_trailer *trailer)
 {
     size_t count_min = trailer->is_from_first ? 1 : 2;
     const struct gossip_pending_syn start = *syn;
@@ -449,11 +427,9 @@ static struct bytes write_fitting_span(struct gossip *g,
 
     do {
         *syn = start;
-        count = write_span_entries(g, syn, g->sending.span_bytes[syn->version],
-                count_min, trailer);
+        count = write_span_entries(g, syn, g->sending.span_bytes[syn->version], count_min, trailer);
         message = finish_message(g, trailer);
-        if (count > count_min &&
-                (message.size > GOSSIP_SMALL_BYTES || !trailer->is_to_last)) {
+        if (count > count_min && (message.size > GOSSIP_SMALL_BYTES || !trailer->is_to_last)) {
             estimate_room(g, syn->version, message.size);
         }
     } while (count > count_min && message.size > GOSSIP_SMALL_BYTES);
@@ -468,8 +444,7 @@ static struct bytes write_span(struct gossip *g, struct gossip_pending_syn *syn)
             .is_misaddressed = syn->is_misaddressed};
     struct bytes message;
 
-    if (g->self->is_hidden &&
-            g->self->id.node_id.size <= GOSSIP_WANTED_MAX_BYTES) {
+    if (g->self->is_hidden && g->self->id.node_id.size <= GOSSIP_WANTED_MAX_BYTES) {
         trailer.wanted = g->self->id.node_id;
     }
     if (syn->wanted.size > 0) {
@@ -485,15 +460,13 @@ static struct bytes write_span(struct gossip *g, struct gossip_pending_syn *syn)
     return message;
 }
 
-static bool is_at_latest_span(
-        const struct gossip_sending *s, const struct gossip_pending_syn *syn)
+static bool is_at_latest_span(const struct gossip_sending *s, const struct gossip_pending_syn *syn)
 {
     return s->span.size > 0 && syn->index == s->span_start.index &&
            syn->is_single == s->span_start.is_single &&
            syn->wanted.data == s->span_start.wanted.data &&
            syn->is_misaddressed == s->span_start.is_misaddressed &&
-           syn->version == s->span_start.version &&
-           syn->left_bytes == s->span_start.left_bytes;
+           syn->version == s->span_start.version && syn->left_bytes == s->span_start.left_bytes;
 }
 
 static struct bytes next_span(struct gossip *g, struct gossip_pending_syn *syn)
@@ -516,8 +489,8 @@ static struct bytes next_span(struct gossip *g, struct gossip_pending_syn *syn)
 }
 
 /* An address of unknown form gets a single span, the one with our own entry. */
-static void choose_first_span(const struct gossip *g,
-        struct gossip_pending_syn *syn, enum gossip_form form)
+static void choose_first_span(
+        const struct gossip *g, struct gossip_pending_syn *syn, enum gossip_form form)
 {
     if (form == GOSSIP_FORM_UNKNOWN) {
         syn->is_single = true;
@@ -532,8 +505,7 @@ static void choose_first_span(const struct gossip *g,
 
 /* Questions about a suspect may be unanswered because it is dead, which says nothing
  * about the version that it reads. */
-static enum gossip_version choose_version(
-        struct gossip *g, const struct gossip_pending_syn *syn)
+static enum gossip_version choose_version(struct gossip *g, const struct gossip_pending_syn *syn)
 {
     enum gossip_version version;
     bool is_new_refusal;
@@ -541,20 +513,17 @@ static enum gossip_version choose_version(
     if (syn->wanted.size > 0) {
         return gossip_versions_peek(&g->versions, &syn->to, g->members.now_ms);
     }
-    version = gossip_versions_begin_syn(
-            &g->versions, &syn->to, g->members.now_ms, &is_new_refusal);
+    version = gossip_versions_begin_syn(&g->versions, &syn->to, g->members.now_ms, &is_new_refusal);
     if (is_new_refusal) {
         g->unanswered = syn->to;
     }
     return version;
 }
 
-static struct bytes open_exchange(
-        struct gossip *g, struct gossip_pending_syn *syn)
+static struct bytes open_exchange(struct gossip *g, struct gossip_pending_syn *syn)
 {
     enum gossip_form form =
-            g->options.is_plain ? GOSSIP_FORM_WHOLE
-                                : gossip_versions_form(&g->versions, &syn->to);
+            g->options.is_plain ? GOSSIP_FORM_WHOLE : gossip_versions_form(&g->versions, &syn->to);
     enum gossip_version version = choose_version(g, syn);
 
     if (form == GOSSIP_FORM_WHOLE) {
@@ -582,8 +551,8 @@ int gossip_send_syn(struct gossip *g, const struct gossip_pending_syn *syn)
 }
 
 /* Finds the members of the name that a joining node requests. */
-static void find_wanted(const struct gossip *g, struct gossip_reply *r,
-        const struct gossip_message *m)
+static void find_wanted(
+        const struct gossip *g, struct gossip_reply *r, const struct gossip_message *m)
 {
     const struct gossip_id first = {.node_id = m->trailer.wanted};
 
@@ -593,8 +562,7 @@ static void find_wanted(const struct gossip *g, struct gossip_reply *r,
     r->wanted = gossip_members_index(&g->members, &first);
     r->wanted_end = r->wanted;
     while (r->wanted_end < g->members.count &&
-            bytes_equal(g->members.list[r->wanted_end]->id.node_id,
-                    first.node_id)) {
+            bytes_equal(g->members.list[r->wanted_end]->id.node_id, first.node_id)) {
         r->wanted_end++;
     }
     if (r->wanted_end - r->wanted > WANTED_MAX) {
@@ -602,8 +570,8 @@ static void find_wanted(const struct gossip *g, struct gossip_reply *r,
     }
 }
 
-void gossip_send_reply(struct gossip *g, const struct gossip_message *m,
-        enum gossip_type type, const struct addr *to)
+void gossip_send_reply(struct gossip *g, const struct gossip_message *m, enum gossip_type type,
+        const struct addr *to)
 {
     struct gossip_reply *r = &g->sending.reply;
 
@@ -622,9 +590,8 @@ void gossip_send_reply(struct gossip *g, const struct gossip_message *m,
         return;
     }
     gossip_ranking_compare(&g->ranking, type, &g->members, m, &g->chance);
-    g->ranking.reader = g->options.is_plain
-                                ? GOSSIP_READER_WEFT
-                                : gossip_versions_reader(&g->versions, to, m);
+    g->ranking.reader =
+            g->options.is_plain ? GOSSIP_READER_WEFT : gossip_versions_reader(&g->versions, to, m);
     g->ranking.is_continued = r->is_small;
     r->next = g->ranking.first;
     r->end = type == GOSSIP_SYN_ACK ? g->ranking.end : r->next;
@@ -644,8 +611,7 @@ void gossip_send_discard(struct gossip *g)
     g->sending.split.next = 0;
 }
 
-static bool next_reply(
-        struct gossip *g, struct addr *to, struct bytes *datagram)
+static bool next_reply(struct gossip *g, struct addr *to, struct bytes *datagram)
 {
     struct gossip_reply *r = &g->sending.reply;
 
@@ -680,6 +646,6 @@ bool gossip_send_next(struct gossip *g, struct addr *to, struct bytes *datagram)
     struct gossip_sending *s = &g->sending;
 
     *to = s->split_to;
-    return gossip_split_next(&s->split, datagram) ||
-           next_reply(g, to, datagram) || next_syn(g, to, datagram);
+    return gossip_split_next(&s->split, datagram) || next_reply(g, to, datagram) ||
+           next_syn(g, to, datagram);
 }

@@ -95,13 +95,12 @@ void gossip_sending_close(struct gossip_sending *s);
 int gossip_send_syn(struct gossip *g, const struct gossip_pending_syn *syn);
 
 /* Prepares the reply of this type to a message, which need not stay valid. */
-void gossip_send_reply(struct gossip *g, const struct gossip_message *m,
-        enum gossip_type type, const struct addr *to);
+void gossip_send_reply(struct gossip *g, const struct gossip_message *m, enum gossip_type type,
+        const struct addr *to);
 
 /* Discards and counts a reply that was not fetched. */
 void gossip_send_discard(struct gossip *g);
 
 /* The next datagram; false when there is none. It is written now, with the
  * present state, and borrowed until the next call. */
-bool gossip_send_next(
-        struct gossip *g, struct addr *to, struct bytes *datagram);
+bool gossip_send_next(struct gossip *g, struct addr *to, struct bytes *datagram);

@@ -18,8 +18,7 @@ static uint64_t step_ms(const struct gossip *g)
 
 /* --- the list ------------------------------------------------------------ */
 
-static struct gossip_suspect *find_suspect(
-        struct gossip *g, const struct gossip_member *member)
+static struct gossip_suspect *find_suspect(struct gossip *g, const struct gossip_member *member)
 {
     for (size_t i = 0; i < g->suspects.count; i++) {
         if (g->suspects.list[i].member == member) {
@@ -29,8 +28,7 @@ static struct gossip_suspect *find_suspect(
     return NULL;
 }
 
-static void drop_suspect(
-        struct gossip_suspects *s, struct gossip_suspect *suspect)
+static void drop_suspect(struct gossip_suspects *s, struct gossip_suspect *suspect)
 {
     *suspect = s->list[--s->count];
     if (s->count == 0) {
@@ -38,8 +36,7 @@ static void drop_suspect(
     }
 }
 
-void gossip_suspects_remove(
-        struct gossip *g, const struct gossip_member *member)
+void gossip_suspects_remove(struct gossip *g, const struct gossip_member *member)
 {
     struct gossip_suspect *suspect = find_suspect(g, member);
 
@@ -59,8 +56,8 @@ static bool is_eligible(const struct gossip *g, const struct gossip_member *m)
 
 /* --- questions ----------------------------------------------------------- */
 
-static void send_question(struct gossip *g, const struct gossip_member *about,
-        const struct addr *to)
+static void send_question(
+        struct gossip *g, const struct gossip_member *about, const struct addr *to)
 {
     const struct gossip_pending_syn syn = {.to = *to,
             .index = (uint32_t)gossip_members_index(&g->members, &about->id),
@@ -71,17 +68,15 @@ static void send_question(struct gossip *g, const struct gossip_member *about,
 }
 
 /* True for live members other than the suspect, unless they are suspects themselves. */
-static bool is_witness(struct gossip *g, const struct gossip_suspect *suspect,
-        const struct gossip_member *m)
+static bool is_witness(
+        struct gossip *g, const struct gossip_suspect *suspect, const struct gossip_member *m)
 {
     return m->is_live && addr_is_target(&m->id.addr) &&
-           !addr_equal(&m->id.addr, &suspect->member->id.addr) &&
-           find_suspect(g, m) == NULL;
+           !addr_equal(&m->id.addr, &suspect->member->id.addr) && find_suspect(g, m) == NULL;
 }
 
 /* Random ones, by reservoir sampling. */
-static void ask_witnesses(
-        struct gossip *g, const struct gossip_suspect *suspect)
+static void ask_witnesses(struct gossip *g, const struct gossip_suspect *suspect)
 {
     const struct gossip_member *picked[GOSSIP_SUSPECT_WITNESSES];
     size_t count = 0;
@@ -91,9 +86,7 @@ static void ask_witnesses(
         uint64_t place;
 
         if (is_witness(g, suspect, m)) {
-            place = count < GOSSIP_SUSPECT_WITNESSES
-                            ? count
-                            : prng_below(&g->chance, count + 1);
+            place = count < GOSSIP_SUSPECT_WITNESSES ? count : prng_below(&g->chance, count + 1);
             if (place < GOSSIP_SUSPECT_WITNESSES) {
                 picked[place] = m;
             }
@@ -105,8 +98,7 @@ static void ask_witnesses(
     }
 }
 
-static void ask_about_suspect(
-        struct gossip *g, const struct gossip_suspect *suspect)
+static void ask_about_suspect(struct gossip *g, const struct gossip_suspect *suspect)
 {
     send_question(g, suspect->member, &suspect->member->id.addr);
     if (suspect->was_port_closed) {
@@ -117,8 +109,7 @@ static void ask_about_suspect(
 /* --- new suspects --------------------------------------------------------- */
 
 /* NULL if there is no room. */
-static struct gossip_suspect *add_suspect(
-        struct gossip *g, struct gossip_member *m)
+static struct gossip_suspect *add_suspect(struct gossip *g, struct gossip_member *m)
 {
     struct gossip_suspects *s = &g->suspects;
 
@@ -128,13 +119,11 @@ static struct gossip_suspect *add_suspect(
     if (s->count == 0) {
         s->next_step_ms = g->members.now_ms + step_ms(g);
     }
-    s->list[s->count] =
-            (struct gossip_suspect){.member = m, .heartbeat = m->heartbeat};
+    s->list[s->count] = (struct gossip_suspect){.member = m, .heartbeat = m->heartbeat};
     return &s->list[s->count++];
 }
 
-void gossip_port_closed(
-        struct gossip *g, uint64_t now_ms, const struct gossip_id *id)
+void gossip_port_closed(struct gossip *g, uint64_t now_ms, const struct gossip_id *id)
 {
     struct gossip_member *m;
     struct gossip_suspect *suspect;
@@ -158,8 +147,7 @@ void gossip_port_closed(
     }
 }
 
-void gossip_suspects_asked(
-        struct gossip *g, struct bytes name, const struct addr *from)
+void gossip_suspects_asked(struct gossip *g, struct bytes name, const struct addr *from)
 {
     struct gossip_member *m = NULL;
     const struct gossip_suspect *suspect;
@@ -169,8 +157,7 @@ void gossip_suspects_asked(
         return;
     }
     newest = gossip_members_newest(&g->members, name);
-    if (newest != NULL && !newest->is_self &&
-            !addr_equal(&newest->id.addr, from)) {
+    if (newest != NULL && !newest->is_self && !addr_equal(&newest->id.addr, from)) {
         m = gossip_members_find(&g->members, &newest->id);
     }
     if (is_eligible(g, m) && find_suspect(g, m) == NULL) {
@@ -184,15 +171,13 @@ void gossip_suspects_asked(
 /* --- evidence ------------------------------------------------------------- */
 
 /* A heartbeat in the first step may have been sent before the process was killed. */
-static bool has_answered(
-        const struct gossip_suspect *suspect, const struct addr *from)
+static bool has_answered(const struct gossip_suspect *suspect, const struct addr *from)
 {
-    return suspect->has_risen && suspect->steps > 0 &&
-           addr_equal(&suspect->member->id.addr, from);
+    return suspect->has_risen && suspect->steps > 0 && addr_equal(&suspect->member->id.addr, from);
 }
 
-void gossip_suspects_message(struct gossip *g, const struct gossip_message *m,
-        const struct addr *from)
+void gossip_suspects_message(
+        struct gossip *g, const struct gossip_message *m, const struct addr *from)
 {
     for (size_t i = g->suspects.count; i-- > 0;) {
         struct gossip_suspect *suspect = &g->suspects.list[i];
@@ -207,14 +192,12 @@ void gossip_suspects_message(struct gossip *g, const struct gossip_message *m,
                 continue;
             }
         }
-        suspect->has_answer |= m->type == GOSSIP_SYN_ACK &&
-                               !addr_equal(&member->id.addr, from) &&
+        suspect->has_answer |= m->type == GOSSIP_SYN_ACK && !addr_equal(&member->id.addr, from) &&
                                gossip_digest_find(m, &member->id) != NULL;
     }
 }
 
-static bool has_other_members(
-        const struct gossip *g, const struct gossip_suspect *suspect)
+static bool has_other_members(const struct gossip *g, const struct gossip_suspect *suspect)
 {
     for (size_t i = 0; i < g->members.count; i++) {
         const struct gossip_member *m = g->members.list[i];
@@ -226,11 +209,9 @@ static bool has_other_members(
     return false;
 }
 
-static bool is_proven_dead(
-        const struct gossip *g, const struct gossip_suspect *suspect)
+static bool is_proven_dead(const struct gossip *g, const struct gossip_suspect *suspect)
 {
-    return suspect->is_port_closed &&
-           suspect->silent_steps > GOSSIP_SUSPECT_STEPS &&
+    return suspect->is_port_closed && suspect->silent_steps > GOSSIP_SUSPECT_STEPS &&
            (suspect->unanswered_steps < 2 || !has_other_members(g, suspect));
 }
 
@@ -244,14 +225,12 @@ static void count_step(struct gossip_suspect *suspect, bool is_late)
     } else {
         suspect->silent_steps += is_late ? 0 : 1;
     }
-    suspect->unanswered_steps =
-            suspect->has_answer ? 0 : suspect->unanswered_steps + 1;
+    suspect->unanswered_steps = suspect->has_answer ? 0 : suspect->unanswered_steps + 1;
     suspect->has_risen = false;
     suspect->has_answer = false;
 }
 
-static void take_step(
-        struct gossip *g, struct gossip_suspect *suspect, bool is_late)
+static void take_step(struct gossip *g, struct gossip_suspect *suspect, bool is_late)
 {
     struct gossip_member *m = suspect->member;
 
@@ -265,8 +244,7 @@ static void take_step(
         drop_suspect(&g->suspects, suspect);
         return;
     }
-    if (!suspect->is_port_closed &&
-            suspect->silent_steps >= GOSSIP_SUSPECT_ASK_STEPS) {
+    if (!suspect->is_port_closed && suspect->silent_steps >= GOSSIP_SUSPECT_ASK_STEPS) {
         gossip_members_add_event(&g->members, m, GOSSIP_SUSPECTED);
     }
     ask_about_suspect(g, suspect);
@@ -293,8 +271,7 @@ void gossip_suspects_tick(struct gossip *g)
     if (now_ms < s->next_step_ms) {
         return;
     }
-    is_late = now_ms - s->next_step_ms >= step_ms(g) ||
-              now_ms < g->members.no_check_until_ms;
+    is_late = now_ms - s->next_step_ms >= step_ms(g) || now_ms < g->members.no_check_until_ms;
     s->next_step_ms = now_ms + step_ms(g);
     for (size_t i = s->count; i-- > 0;) {
         take_step(g, &s->list[i], is_late);

@@ -72,12 +72,11 @@ struct gossip;
 void gossip_suspects_init(struct gossip_suspects *s);
 
 /* Another node asks for the members of this name. */
-void gossip_suspects_asked(
-        struct gossip *g, struct bytes name, const struct addr *from);
+void gossip_suspects_asked(struct gossip *g, struct bytes name, const struct addr *from);
 
 /* The digest of this message was applied. */
-void gossip_suspects_message(struct gossip *g, const struct gossip_message *m,
-        const struct addr *from);
+void gossip_suspects_message(
+        struct gossip *g, const struct gossip_message *m, const struct addr *from);
 
 /* This node was paused: all steps begin again. */
 void gossip_suspects_restart(struct gossip *g);
@@ -86,8 +85,7 @@ void gossip_suspects_restart(struct gossip *g);
 void gossip_suspects_tick(struct gossip *g);
 
 /* The member is removed from the table. */
-void gossip_suspects_remove(
-        struct gossip *g, const struct gossip_member *member);
+void gossip_suspects_remove(struct gossip *g, const struct gossip_member *member);
 
 /* Asserts the invariants. */
 void gossip_suspects_check(const struct gossip *g);

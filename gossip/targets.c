@@ -22,8 +22,7 @@ void gossip_targets_close(struct gossip_targets *t)
     *t = (struct gossip_targets){0};
 }
 
-bool gossip_addrs_contain(
-        const struct addr *addrs, size_t count, const struct addr *addr)
+bool gossip_addrs_contain(const struct addr *addrs, size_t count, const struct addr *addr)
 {
     for (size_t i = 0; i < count; i++) {
         if (addr_equal(&addrs[i], addr)) {
@@ -34,8 +33,8 @@ bool gossip_addrs_contain(
 }
 
 /* Moves random addresses to the front of the set, and copies them. */
-static size_t pick_some(struct gossip_addr_set *set, size_t count_max,
-        struct prng *chance, struct addr *targets)
+static size_t pick_some(
+        struct gossip_addr_set *set, size_t count_max, struct prng *chance, struct addr *targets)
 {
     size_t count = set->count < count_max ? set->count : count_max;
 
@@ -49,8 +48,8 @@ static size_t pick_some(struct gossip_addr_set *set, size_t count_max,
     return count;
 }
 
-static bool contains_seed(const struct addr *targets, size_t target_count,
-        const struct addr *seeds, size_t seed_count)
+static bool contains_seed(const struct addr *targets, size_t target_count, const struct addr *seeds,
+        size_t seed_count)
 {
     for (size_t i = 0; i < target_count; i++) {
         if (gossip_addrs_contain(seeds, seed_count, &targets[i])) {
@@ -67,21 +66,18 @@ static bool wants_dead(const struct gossip_targets *t, struct prng *chance)
     return t->dead.count > 0 && p > prng_unit(chance);
 }
 
-static bool wants_seed(
-        const struct gossip_targets *t, size_t seed_count, struct prng *chance)
+static bool wants_seed(const struct gossip_targets *t, size_t seed_count, struct prng *chance)
 {
     size_t checked_count = t->live.count + t->dead.count;
 
     if (seed_count == 0) {
         return false;
     }
-    return t->live.count == 0 ||
-           prng_unit(chance) <= (double)seed_count / (double)checked_count;
+    return t->live.count == 0 || prng_unit(chance) <= (double)seed_count / (double)checked_count;
 }
 
-size_t gossip_targets_pick(struct gossip_targets *t, const struct addr *seeds,
-        size_t seed_count, size_t fanout, struct prng *chance,
-        struct addr targets[static GOSSIP_TARGETS_MAX])
+size_t gossip_targets_pick(struct gossip_targets *t, const struct addr *seeds, size_t seed_count,
+        size_t fanout, struct prng *chance, struct addr targets[static GOSSIP_TARGETS_MAX])
 {
     struct gossip_addr_set *from = t->live.count > 0 ? &t->live : &t->known;
     bool has_seed;
@@ -93,8 +89,7 @@ size_t gossip_targets_pick(struct gossip_targets *t, const struct addr *seeds,
     if (wants_dead(t, chance)) {
         targets[count++] = t->dead.addrs[prng_below(chance, t->dead.count)];
     }
-    if ((!has_seed || t->live.count < seed_count) &&
-            wants_seed(t, seed_count, chance)) {
+    if ((!has_seed || t->live.count < seed_count) && wants_seed(t, seed_count, chance)) {
         targets[count++] = seeds[prng_below(chance, seed_count)];
     }
     return count;

@@ -35,11 +35,9 @@ struct gossip_targets {
 int gossip_targets_init(struct gossip_targets *t, size_t members_max);
 void gossip_targets_close(struct gossip_targets *t);
 
-bool gossip_addrs_contain(
-        const struct addr *addrs, size_t count, const struct addr *addr);
+bool gossip_addrs_contain(const struct addr *addrs, size_t count, const struct addr *addr);
 
 /* Writes up to `fanout` + 2 targets, in the order of sending, and returns their
  * number. An address may be there twice, as a dead member and as a seed. */
-size_t gossip_targets_pick(struct gossip_targets *t, const struct addr *seeds,
-        size_t seed_count, size_t fanout, struct prng *chance,
-        struct addr targets[static GOSSIP_TARGETS_MAX]);
+size_t gossip_targets_pick(struct gossip_targets *t, const struct addr *seeds, size_t seed_count,
+        size_t fanout, struct prng *chance, struct addr targets[static GOSSIP_TARGETS_MAX]);

@@ -33,8 +33,7 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buffer)
         self->turn_began_ns = now_ns;
     }
     *buffer = now_ns - self->turn_began_ns < TURN_NS
-                      ? uv_buf_init(
-                                (char *)self->datagram, sizeof(self->datagram))
+                      ? uv_buf_init((char *)self->datagram, sizeof(self->datagram))
                       : uv_buf_init(NULL, 0);
 }
 
@@ -43,8 +42,7 @@ static void receive_datagram(struct gossip_udp_uv *self, struct bytes datagram,
 {
     struct addr addr;
 
-    if ((flags & UV_UDP_PARTIAL) != 0 ||
-            !addr_posix_from_sockaddr(from, &addr)) {
+    if ((flags & UV_UDP_PARTIAL) != 0 || !addr_posix_from_sockaddr(from, &addr)) {
         self->counters.receive_refused++;
         return;
     }
@@ -59,8 +57,7 @@ static void on_received(uv_udp_t *socket, ssize_t size, const uv_buf_t *buffer,
     struct gossip_udp_uv *self = socket->data;
 
     if (from != NULL) {
-        receive_datagram(
-                self, bytes_of(buffer->base, (size_t)size), from, flags);
+        receive_datagram(self, bytes_of(buffer->base, (size_t)size), from, flags);
         return;
     }
     self->turn_began_ns = 0;
@@ -74,12 +71,10 @@ static int use_socket(struct gossip_udp_uv *self, int fd)
     int off = 0;
 
     (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &off, sizeof(off));
-    return code == 0 ? uv_udp_recv_start(&self->socket, on_alloc, on_received)
-                     : code;
+    return code == 0 ? uv_udp_recv_start(&self->socket, on_alloc, on_received) : code;
 }
 
-int gossip_udp_uv_open(
-        struct gossip_udp_uv *self, const struct addr *at, struct error *err)
+int gossip_udp_uv_open(struct gossip_udp_uv *self, const struct addr *at, struct error *err)
 {
     int buffer_bytes = SOCKET_BUFFER_BYTES;
     int fd = addr_posix_listen_udp(at, &self->bound, err);
@@ -91,8 +86,8 @@ int gossip_udp_uv_open(
     }
     code = use_socket(self, fd);
     if (code != 0) {
-        return error_set(err, ERR_IO, "cannot listen on UDP %s: %s",
-                addr_format(at, text), uv_strerror(code));
+        return error_set(err, ERR_IO, "cannot listen on UDP %s: %s", addr_format(at, text),
+                uv_strerror(code));
     }
     /* For bursts of large datagrams. */
     (void)uv_recv_buffer_size((uv_handle_t *)&self->socket, &buffer_bytes);
@@ -105,19 +100,16 @@ const struct addr *gossip_udp_uv_bound(const struct gossip_udp_uv *self)
     return &self->bound;
 }
 
-void gossip_udp_uv_send(struct gossip_udp_uv *self, const struct addr *to,
-        struct bytes datagram)
+void gossip_udp_uv_send(struct gossip_udp_uv *self, const struct addr *to, struct bytes datagram)
 {
     struct sockaddr_storage storage;
     bool is_ipv6 = gossip_udp_uv_bound(self)->family == ADDR_IPV6;
     struct addr there = is_ipv6 ? addr_map(to) : *to;
-    uv_buf_t buffer =
-            uv_buf_init((char *)datagram.data, (unsigned)datagram.size);
+    uv_buf_t buffer = uv_buf_init((char *)datagram.data, (unsigned)datagram.size);
     int code;
 
     (void)addr_posix_to_sockaddr(&there, &storage);
-    code = uv_udp_try_send(
-            &self->socket, &buffer, 1, (struct sockaddr *)&storage);
+    code = uv_udp_try_send(&self->socket, &buffer, 1, (struct sockaddr *)&storage);
     if (code >= 0) {
         self->counters.sent++;
     } else if (code == UV_EAGAIN) {

@@ -35,8 +35,7 @@ struct gossip_udp_uv {
 
     /* `from` and `datagram` are borrowed for the call. It may send, and may
      * close the socket. */
-    void (*on_datagram)(
-            void *owner, const struct addr *from, struct bytes datagram);
+    void (*on_datagram)(void *owner, const struct addr *from, struct bytes datagram);
 
     /* The handle is closed; the caller may free the memory. */
     void (*on_closed)(void *owner);
@@ -54,15 +53,13 @@ void gossip_udp_uv_init(struct gossip_udp_uv *self, uv_loop_t *loop);
 
 /* Binds to this address and starts receiving; port 0 takes a free port. Once.
  * Returns 0 or ERR_IO, for example if the port is in use. */
-int gossip_udp_uv_open(
-        struct gossip_udp_uv *self, const struct addr *at, struct error *err);
+int gossip_udp_uv_open(struct gossip_udp_uv *self, const struct addr *at, struct error *err);
 
 /* The bound address with its actual port. Asserts that the socket is open. */
 const struct addr *gossip_udp_uv_bound(const struct gossip_udp_uv *self);
 
 /* Sends at once, or drops the datagram. Asserts that the socket is open. */
-void gossip_udp_uv_send(struct gossip_udp_uv *self, const struct addr *to,
-        struct bytes datagram);
+void gossip_udp_uv_send(struct gossip_udp_uv *self, const struct addr *to, struct bytes datagram);
 
 /* Stops, and calls `on_closed` from the loop. May be called twice. */
 void gossip_udp_uv_close(struct gossip_udp_uv *self);

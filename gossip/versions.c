@@ -8,8 +8,8 @@
 
 /* --- records ------------------------------------------------------------ */
 
-int gossip_versions_init(struct gossip_versions *v,
-        enum gossip_protocol protocol, size_t capacity, uint64_t seed)
+int gossip_versions_init(
+        struct gossip_versions *v, enum gossip_protocol protocol, size_t capacity, uint64_t seed)
 {
     assert(capacity > 0);
     *v = (struct gossip_versions){.protocol = protocol, .capacity = capacity};
@@ -28,18 +28,15 @@ static struct gossip_version_record *find_address(
         const struct gossip_versions *v, const struct addr *addr)
 {
     /* The node is the first field of its record. */
-    return (struct gossip_version_record *)(void *)kv_tree_find(
-            v->by_addr, addr_bytes(addr));
+    return (struct gossip_version_record *)(void *)kv_tree_find(v->by_addr, addr_bytes(addr));
 }
 
-bool gossip_versions_has(
-        const struct gossip_versions *v, const struct addr *addr)
+bool gossip_versions_has(const struct gossip_versions *v, const struct addr *addr)
 {
     return find_address(v, addr) != NULL;
 }
 
-bool gossip_versions_is_seed(
-        const struct gossip_versions *v, const struct addr *addr)
+bool gossip_versions_is_seed(const struct gossip_versions *v, const struct addr *addr)
 {
     const struct gossip_version_record *record = find_address(v, addr);
 
@@ -66,8 +63,7 @@ static struct gossip_version_record *take_free(struct gossip_versions *v)
     return record;
 }
 
-static struct gossip_version_record *find_or_add(
-        struct gossip_versions *v, const struct addr *addr)
+static struct gossip_version_record *find_or_add(struct gossip_versions *v, const struct addr *addr)
 {
     struct gossip_version_record *record = find_address(v, addr);
 
@@ -82,8 +78,7 @@ static struct gossip_version_record *find_or_add(
     return record;
 }
 
-static void drop_if_unused(
-        struct gossip_versions *v, struct gossip_version_record *record)
+static void drop_if_unused(struct gossip_versions *v, struct gossip_version_record *record)
 {
     if (record->is_seed || record->member_count > 0) {
         return;
@@ -95,14 +90,12 @@ static void drop_if_unused(
 
 /* --- seeds and members ---------------------------------------------------- */
 
-void gossip_versions_seeds(
-        struct gossip_versions *v, const struct addr *addrs, size_t count)
+void gossip_versions_seeds(struct gossip_versions *v, const struct addr *addrs, size_t count)
 {
     for (size_t i = 0; i < v->made; i++) {
         struct gossip_version_record *record = &v->records[i];
 
-        if (record->is_seed &&
-                !gossip_addrs_contain(addrs, count, &record->addr)) {
+        if (record->is_seed && !gossip_addrs_contain(addrs, count, &record->addr)) {
             record->is_seed = false;
             record->is_foreign = false;
             drop_if_unused(v, record);
@@ -120,8 +113,7 @@ static void clear_findings(struct gossip_version_record *record)
     record->refused_until_ms = 0;
 }
 
-static void take_over(struct gossip_version_record *record,
-        const struct gossip_member *member)
+static void take_over(struct gossip_version_record *record, const struct gossip_member *member)
 {
     uint64_t hash = gossip_id_hash(&member->id);
 
@@ -134,8 +126,7 @@ static void take_over(struct gossip_version_record *record,
     record->latest = member;
 }
 
-void gossip_versions_member_added(
-        struct gossip_versions *v, const struct gossip_member *member)
+void gossip_versions_member_added(struct gossip_versions *v, const struct gossip_member *member)
 {
     struct gossip_version_record *record = find_or_add(v, &member->id.addr);
 
@@ -145,8 +136,7 @@ void gossip_versions_member_added(
     record->member_count++;
 }
 
-void gossip_versions_member_beating(
-        struct gossip_versions *v, const struct gossip_member *member)
+void gossip_versions_member_beating(struct gossip_versions *v, const struct gossip_member *member)
 {
     struct gossip_version_record *record = find_address(v, &member->id.addr);
 
@@ -155,23 +145,20 @@ void gossip_versions_member_beating(
     }
 }
 
-static bool is_running(
-        const struct gossip_members *members, const struct gossip_member *m)
+static bool is_running(const struct gossip_members *members, const struct gossip_member *m)
 {
-    return m != NULL && m->is_beating &&
-           gossip_members_newest(members, m->id.node_id) == m;
+    return m != NULL && m->is_beating && gossip_members_newest(members, m->id.node_id) == m;
 }
 
 /* The member of the record does not run, and the address has others. */
-static bool is_vacant(const struct gossip_version_record *record,
-        const struct gossip_members *members)
+static bool is_vacant(
+        const struct gossip_version_record *record, const struct gossip_members *members)
 {
     return record->member_count > (record->latest != NULL ? 1U : 0U) &&
            !is_running(members, record->latest);
 }
 
-void gossip_versions_reassign(
-        struct gossip_versions *v, const struct gossip_members *members)
+void gossip_versions_reassign(struct gossip_versions *v, const struct gossip_members *members)
 {
     bool has_vacant = false;
 
@@ -182,15 +169,13 @@ void gossip_versions_reassign(
         const struct gossip_member *m = members->list[i];
         struct gossip_version_record *record = find_address(v, &m->id.addr);
 
-        if (record != NULL && !m->is_self && is_vacant(record, members) &&
-                is_running(members, m)) {
+        if (record != NULL && !m->is_self && is_vacant(record, members) && is_running(members, m)) {
             take_over(record, m);
         }
     }
 }
 
-void gossip_versions_member_removed(
-        struct gossip_versions *v, const struct gossip_member *member)
+void gossip_versions_member_removed(struct gossip_versions *v, const struct gossip_member *member)
 {
     struct gossip_version_record *record = find_address(v, &member->id.addr);
 
@@ -202,8 +187,7 @@ void gossip_versions_member_removed(
     drop_if_unused(v, record);
 }
 
-bool gossip_versions_foreign_seed(
-        struct gossip_versions *v, const struct addr *from)
+bool gossip_versions_foreign_seed(struct gossip_versions *v, const struct addr *from)
 {
     struct gossip_version_record *record = find_address(v, from);
 
@@ -216,21 +200,18 @@ bool gossip_versions_foreign_seed(
 
 /* --- version -------------------------------------------------------------- */
 
-static bool publishes(
-        const struct gossip_version_record *record, const char *key)
+static bool publishes(const struct gossip_version_record *record, const char *key)
 {
-    return record->latest != NULL &&
-           kv_state_get(&record->latest->state, bytes_text(key)) != NULL;
+    return record->latest != NULL && kv_state_get(&record->latest->state, bytes_text(key)) != NULL;
 }
 
-static bool wants_v1(const struct gossip_versions *v,
-        const struct gossip_version_record *record, uint64_t now_ms)
+static bool wants_v1(const struct gossip_versions *v, const struct gossip_version_record *record,
+        uint64_t now_ms)
 {
     return record != NULL && now_ms >= record->refused_until_ms &&
            (v->protocol == GOSSIP_PROTOCOL_V1 ||
                    (v->protocol == GOSSIP_PROTOCOL_AUTO &&
-                           (record->is_proven ||
-                                   publishes(record, "weft:protocol"))));
+                           (record->is_proven || publishes(record, "weft:protocol"))));
 }
 
 enum gossip_version gossip_versions_peek(
@@ -238,13 +219,12 @@ enum gossip_version gossip_versions_peek(
 {
     const struct gossip_version_record *record = find_address(v, to);
 
-    return wants_v1(v, record, now_ms) && record->unanswered < GOSSIP_MISSES_MAX
-                   ? GOSSIP_V1
-                   : GOSSIP_V0;
+    return wants_v1(v, record, now_ms) && record->unanswered < GOSSIP_MISSES_MAX ? GOSSIP_V1
+                                                                                 : GOSSIP_V0;
 }
 
-enum gossip_version gossip_versions_begin_syn(struct gossip_versions *v,
-        const struct addr *to, uint64_t now_ms, bool *is_new_refusal)
+enum gossip_version gossip_versions_begin_syn(
+        struct gossip_versions *v, const struct addr *to, uint64_t now_ms, bool *is_new_refusal)
 {
     struct gossip_version_record *record = find_address(v, to);
 
@@ -267,8 +247,8 @@ enum gossip_version gossip_versions_begin_syn(struct gossip_versions *v,
 
 /* --- form ----------------------------------------------------------------- */
 
-void gossip_versions_message_received(struct gossip_versions *v,
-        const struct addr *from, const struct gossip_message *m)
+void gossip_versions_message_received(
+        struct gossip_versions *v, const struct addr *from, const struct gossip_message *m)
 {
     struct gossip_version_record *record = find_address(v, from);
 
@@ -285,8 +265,7 @@ void gossip_versions_message_received(struct gossip_versions *v,
     }
 }
 
-enum gossip_form gossip_versions_form(
-        const struct gossip_versions *v, const struct addr *to)
+enum gossip_form gossip_versions_form(const struct gossip_versions *v, const struct addr *to)
 {
     const struct gossip_version_record *record = find_address(v, to);
 
@@ -296,8 +275,7 @@ enum gossip_form gossip_versions_form(
     if (record->latest == NULL || record->latest->state.max_version == 0) {
         return GOSSIP_FORM_UNKNOWN;
     }
-    return publishes(record, "weft:gossip") ? GOSSIP_FORM_SPANS
-                                            : GOSSIP_FORM_WHOLE;
+    return publishes(record, "weft:gossip") ? GOSSIP_FORM_SPANS : GOSSIP_FORM_WHOLE;
 }
 
 bool gossip_versions_large_syn(struct gossip_versions *v, const struct addr *to)
@@ -313,8 +291,8 @@ bool gossip_versions_large_syn(struct gossip_versions *v, const struct addr *to)
 
 /* True if our copy of the peer is empty although its digest entry shows
  * keys. */
-static bool is_state_incomplete(const struct gossip_version_record *record,
-        const struct gossip_message *m)
+static bool is_state_incomplete(
+        const struct gossip_version_record *record, const struct gossip_message *m)
 {
     const struct gossip_digest_entry *entry =
             record->latest != NULL && record->latest->state.max_version == 0
@@ -326,17 +304,15 @@ static bool is_state_incomplete(const struct gossip_version_record *record,
 
 /* Only a Weft node in passive mode sends an empty digest; all others list
  * themselves. */
-enum gossip_reader gossip_versions_reader(const struct gossip_versions *v,
-        const struct addr *from, const struct gossip_message *m)
+enum gossip_reader gossip_versions_reader(
+        const struct gossip_versions *v, const struct addr *from, const struct gossip_message *m)
 {
     const struct gossip_version_record *record = find_address(v, from);
 
-    if (m->has_trailer ||
-            (record != NULL && publishes(record, "weft:protocol"))) {
+    if (m->has_trailer || (record != NULL && publishes(record, "weft:protocol"))) {
         return GOSSIP_READER_WEFT;
     }
-    if (m->digest_count == 0 ||
-            (record != NULL && is_state_incomplete(record, m))) {
+    if (m->digest_count == 0 || (record != NULL && is_state_incomplete(record, m))) {
         return GOSSIP_READER_UNKNOWN;
     }
     return GOSSIP_READER_CHITCHAT;

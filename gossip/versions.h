@@ -86,78 +86,68 @@ struct gossip_versions {
 };
 
 /* `capacity` is at least 1. Returns 0, or ERR_FULL without memory. */
-int gossip_versions_init(struct gossip_versions *v,
-        enum gossip_protocol protocol, size_t capacity, uint64_t seed);
+int gossip_versions_init(
+        struct gossip_versions *v, enum gossip_protocol protocol, size_t capacity, uint64_t seed);
 
 /* May be called twice. */
 void gossip_versions_close(struct gossip_versions *v);
 
 /* Replaces the seeds, which are distinct. */
-void gossip_versions_seeds(
-        struct gossip_versions *v, const struct addr *addrs, size_t count);
+void gossip_versions_seeds(struct gossip_versions *v, const struct addr *addrs, size_t count);
 
 /* A member with a valid target address was added; borrowed until it is removed.
  * Asserts that there is room. */
-void gossip_versions_member_added(
-        struct gossip_versions *v, const struct gossip_member *member);
+void gossip_versions_member_added(struct gossip_versions *v, const struct gossip_member *member);
 
 /* Its heartbeat has started to rise: it is the member that runs at its
  * address. */
-void gossip_versions_member_beating(
-        struct gossip_versions *v, const struct gossip_member *member);
-void gossip_versions_member_removed(
-        struct gossip_versions *v, const struct gossip_member *member);
+void gossip_versions_member_beating(struct gossip_versions *v, const struct gossip_member *member);
+void gossip_versions_member_removed(struct gossip_versions *v, const struct gossip_member *member);
 
 /* Call once a round. The last heartbeats of an address's former member may arrive after
  * the first ones of its present member, which then has to take over again. */
-void gossip_versions_reassign(
-        struct gossip_versions *v, const struct gossip_members *members);
+void gossip_versions_reassign(struct gossip_versions *v, const struct gossip_members *members);
 
 /* A message came from this address. To be called after its
  * members were added. */
-void gossip_versions_message_received(struct gossip_versions *v,
-        const struct addr *from, const struct gossip_message *m);
+void gossip_versions_message_received(
+        struct gossip_versions *v, const struct addr *from, const struct gossip_message *m);
 
 /* The version of a Syn that is now sent to this address. `*is_new_refusal` is
  * true if V1 is given up with this Syn, at most once in GOSSIP_REFUSED_MS. (In
  * a network that loses much, a late V1 message may end a refusal, and three
  * misses start the next one.) */
-enum gossip_version gossip_versions_begin_syn(struct gossip_versions *v,
-        const struct addr *to, uint64_t now_ms, bool *is_new_refusal);
+enum gossip_version gossip_versions_begin_syn(
+        struct gossip_versions *v, const struct addr *to, uint64_t now_ms, bool *is_new_refusal);
 
 /* The version that gossip_versions_begin_syn would return now. */
-enum gossip_version gossip_versions_peek(const struct gossip_versions *v,
-        const struct addr *to, uint64_t now_ms);
+enum gossip_version gossip_versions_peek(
+        const struct gossip_versions *v, const struct addr *to, uint64_t now_ms);
 
 /* The form of a Syn to this address. */
-enum gossip_form gossip_versions_form(
-        const struct gossip_versions *v, const struct addr *to);
+enum gossip_form gossip_versions_form(const struct gossip_versions *v, const struct addr *to);
 
 /* A large Syn is sent to this address. True if the GOSSIP_MISSES_MAX before it
  * had no reply although the member there is live according to others; once,
  * until it replies. */
-bool gossip_versions_large_syn(
-        struct gossip_versions *v, const struct addr *to);
+bool gossip_versions_large_syn(struct gossip_versions *v, const struct addr *to);
 
 /* The program that reads the reply to this message. */
-enum gossip_reader gossip_versions_reader(const struct gossip_versions *v,
-        const struct addr *from, const struct gossip_message *m);
+enum gossip_reader gossip_versions_reader(
+        const struct gossip_versions *v, const struct addr *from, const struct gossip_message *m);
 
 /* A BadCluster came from this address. True for the first one of a seed; from other
  * addresses it has no meaning. */
-bool gossip_versions_foreign_seed(
-        struct gossip_versions *v, const struct addr *from);
+bool gossip_versions_foreign_seed(struct gossip_versions *v, const struct addr *from);
 
-bool gossip_versions_is_seed(
-        const struct gossip_versions *v, const struct addr *addr);
+bool gossip_versions_is_seed(const struct gossip_versions *v, const struct addr *addr);
 
 /* The member that runs at this address, or NULL if none is known. */
 const struct gossip_member *gossip_versions_member(
         const struct gossip_versions *v, const struct addr *addr);
 
 /* True if there is a record of this address. */
-bool gossip_versions_has(
-        const struct gossip_versions *v, const struct addr *addr);
+bool gossip_versions_has(const struct gossip_versions *v, const struct addr *addr);
 
 /* The setting's value: "v0", "v1" or "auto"; static. */
 const char *gossip_protocol_name(enum gossip_protocol protocol);

@@ -34,8 +34,7 @@ static uint32_t count_of(const struct kv_entry *root)
 }
 
 /* The first entry above the version; `count` is the number of them. */
-static struct kv_entry *first_above(
-        struct kv_entry *root, uint64_t version, uint32_t *count)
+static struct kv_entry *first_above(struct kv_entry *root, uint64_t version, uint32_t *count)
 {
     struct kv_entry *first = NULL;
 
@@ -101,8 +100,7 @@ static void insert(struct kv_entry **root, struct kv_entry *entry)
 {
     while (*root != NULL && (*root)->node.priority >= entry->node.priority) {
         (*root)->count++;
-        root = entry->version < (*root)->version ? &(*root)->lower
-                                                 : &(*root)->higher;
+        root = entry->version < (*root)->version ? &(*root)->lower : &(*root)->higher;
     }
     split(*root, entry);
     *root = entry;
@@ -116,8 +114,7 @@ static void remove_version(struct kv_entry **root, const struct kv_entry *entry)
     while (*root != entry) {
         assert(*root != NULL);
         (*root)->count--;
-        root = entry->version < (*root)->version ? &(*root)->lower
-                                                 : &(*root)->higher;
+        root = entry->version < (*root)->version ? &(*root)->lower : &(*root)->higher;
     }
     while (lower != NULL && higher != NULL) {
         uint32_t count = lower->count + higher->count;
@@ -171,8 +168,7 @@ static void attach_entry(struct kv_state *s, struct kv_entry *entry)
     if (entry->after == s->unreported) {
         s->unreported = entry;
     }
-    if (entry->status != KV_SET &&
-            (s->timed == NULL || entry->version < s->timed->version)) {
+    if (entry->status != KV_SET && (s->timed == NULL || entry->version < s->timed->version)) {
         s->timed = entry;
     }
     s->entries++;
@@ -213,8 +209,7 @@ static struct kv_entry *find_entry(const struct kv_state *s, struct bytes key)
 }
 
 /* An entry with a copy of the update, not yet attached. */
-static struct kv_entry *create_entry(
-        void *memory, const struct kv_update *update, uint64_t now_ms)
+static struct kv_entry *create_entry(void *memory, const struct kv_update *update, uint64_t now_ms)
 {
     struct kv_entry *entry = memory;
     struct writer w = writer_of(entry + 1, SIZE_MAX);
@@ -230,8 +225,8 @@ static struct kv_entry *create_entry(
 }
 
 /* Replaces `old`, the key's present entry, unless it is NULL. */
-static int store(struct kv_state *s, struct kv_entry *old,
-        const struct kv_update *update, uint64_t now_ms)
+static int store(
+        struct kv_state *s, struct kv_entry *old, const struct kv_update *update, uint64_t now_ms)
 {
     size_t old_bytes = old != NULL ? entry_bytes(old) : 0;
     size_t text_bytes = update->key.size + update->value.size;
@@ -239,8 +234,7 @@ static int store(struct kv_state *s, struct kv_entry *old,
     struct kv_entry *entry;
 
     budget_give(s->budget, old_bytes);
-    if (memory == NULL ||
-            !budget_take(s->budget, KV_ENTRY_BYTES + text_bytes)) {
+    if (memory == NULL || !budget_take(s->budget, KV_ENTRY_BYTES + text_bytes)) {
         (void)budget_take(s->budget, old_bytes); /* the old entry stays */
         free(memory);
         return ERR_FULL;
@@ -264,20 +258,17 @@ static uint64_t next_version(const struct kv_state *s)
     return s->max_version + 1;
 }
 
-int kv_state_set(struct kv_state *s, struct bytes key, struct bytes value,
-        enum kv_status status, uint64_t now_ms)
+int kv_state_set(struct kv_state *s, struct bytes key, struct bytes value, enum kv_status status,
+        uint64_t now_ms)
 {
     struct kv_entry *entry = find_entry(s, key);
 
-    if (entry != NULL && entry->status == status &&
-            bytes_equal(entry->value, value)) {
+    if (entry != NULL && entry->status == status && bytes_equal(entry->value, value)) {
         return 0;
     }
     return store(s, entry,
-            &(struct kv_update){.key = key,
-                    .value = value,
-                    .version = next_version(s),
-                    .status = status},
+            &(struct kv_update){
+                    .key = key, .value = value, .version = next_version(s), .status = status},
             now_ms);
 }
 
@@ -289,9 +280,7 @@ int kv_state_delete(struct kv_state *s, struct bytes key, uint64_t now_ms)
         return 0;
     }
     return store(s, entry,
-            &(struct kv_update){.key = key,
-                    .version = next_version(s),
-                    .status = KV_DELETE},
+            &(struct kv_update){.key = key, .version = next_version(s), .status = KV_DELETE},
             now_ms);
 }
 
@@ -305,8 +294,8 @@ const struct kv_entry *kv_state_get(const struct kv_state *s, struct bytes key)
 }
 
 /* The first visible entry with the prefix, starting at `node`. */
-static const struct kv_entry *visible_from(const struct kv_state *s,
-        struct kv_tree_node *node, struct bytes prefix)
+static const struct kv_entry *visible_from(
+        const struct kv_state *s, struct kv_tree_node *node, struct bytes prefix)
 {
     while (node != NULL && bytes_starts_with(node->key, prefix)) {
         if (kv_entry_is_visible(entry_of(node))) {
@@ -317,14 +306,13 @@ static const struct kv_entry *visible_from(const struct kv_state *s,
     return NULL;
 }
 
-const struct kv_entry *kv_state_first(
-        const struct kv_state *s, struct bytes prefix)
+const struct kv_entry *kv_state_first(const struct kv_state *s, struct bytes prefix)
 {
     return visible_from(s, kv_tree_at(s->by_key, prefix), prefix);
 }
 
-const struct kv_entry *kv_state_next(const struct kv_state *s,
-        const struct kv_entry *entry, struct bytes prefix)
+const struct kv_entry *kv_state_next(
+        const struct kv_state *s, const struct kv_entry *entry, struct bytes prefix)
 {
     return visible_from(s, kv_tree_above(s->by_key, entry->node.key), prefix);
 }
@@ -344,8 +332,7 @@ size_t kv_state_stale_count(const struct kv_state *s, uint64_t floor)
     return count;
 }
 
-bool kv_state_is_reported(
-        const struct kv_state *s, const struct kv_entry *entry)
+bool kv_state_is_reported(const struct kv_state *s, const struct kv_entry *entry)
 {
     return s->unreported == NULL || entry->version < s->unreported->version;
 }
@@ -364,21 +351,17 @@ const struct kv_entry *kv_state_next_change(struct kv_state *s)
 
 /* After a reset, a copy lacks deleted keys until its max_version reaches its
  * last_gc_version. A sender below that version may still hold these keys. */
-static bool may_hold_deleted(
-        const struct kv_state *s, const struct kv_delta *delta)
+static bool may_hold_deleted(const struct kv_state *s, const struct kv_delta *delta)
 {
-    return delta->last_gc_version < s->last_gc_version &&
-           delta->max_version < s->last_gc_version;
+    return delta->last_gc_version < s->last_gc_version && delta->max_version < s->last_gc_version;
 }
 
-enum kv_decision kv_state_decide(
-        const struct kv_state *s, const struct kv_delta *delta)
+enum kv_decision kv_state_decide(const struct kv_state *s, const struct kv_delta *delta)
 {
     if (delta->from_version > s->max_version || may_hold_deleted(s, delta)) {
         return KV_REJECT;
     }
-    if (delta->last_gc_version <= s->last_gc_version ||
-            delta->last_gc_version <= s->max_version) {
+    if (delta->last_gc_version <= s->last_gc_version || delta->last_gc_version <= s->max_version) {
         return delta->max_version > s->max_version ? KV_APPLY : KV_REJECT;
     }
     return delta->from_version == 0 ? KV_RESET : KV_REJECT;
@@ -402,9 +385,8 @@ void kv_state_reset(struct kv_state *s, uint64_t last_gc_version)
         destroy(s, entry);
         entry = after;
     }
-    *s = (struct kv_state){.last_gc_version = last_gc_version,
-            .budget = s->budget,
-            .chance = s->chance};
+    *s = (struct kv_state){
+            .last_gc_version = last_gc_version, .budget = s->budget, .chance = s->chance};
 }
 
 void kv_state_close(struct kv_state *s)
@@ -412,14 +394,13 @@ void kv_state_close(struct kv_state *s)
     kv_state_reset(s, 0);
 }
 
-int kv_state_receive(struct kv_state *s, uint64_t known,
-        const struct kv_update *update, uint64_t now_ms)
+int kv_state_receive(
+        struct kv_state *s, uint64_t known, const struct kv_update *update, uint64_t now_ms)
 {
     struct kv_entry *entry;
 
     if (update->version <= known ||
-            (update->status != KV_SET &&
-                    update->version <= s->last_gc_version)) {
+            (update->status != KV_SET && update->version <= s->last_gc_version)) {
         return 0;
     }
     entry = find_entry(s, update->key);
@@ -461,8 +442,7 @@ void kv_state_check(const struct kv_state *s)
         assert(entry->version > version);
         assert(find_entry(s, entry->node.key) == entry);
         assert(kv_state_stale(s, entry->version) == entry->after);
-        assert(kv_state_stale_count(s, entry->version) ==
-                s->entries - entries - 1);
+        assert(kv_state_stale_count(s, entry->version) == s->entries - entries - 1);
         version = entry->version;
         entries++;
         visible += kv_entry_is_visible(entry) ? 1 : 0;

@@ -96,18 +96,17 @@ void kv_state_close(struct kv_state *s);
  * set, with KV_SET or KV_DELETE_AFTER_TTL: a no-op if the key has this value and
  * status; a TTL is not renewed. delete: a no-op if the key
  * is absent; a tombstone gets a new version. */
-int kv_state_set(struct kv_state *s, struct bytes key, struct bytes value,
-        enum kv_status status, uint64_t now_ms);
+int kv_state_set(struct kv_state *s, struct bytes key, struct bytes value, enum kv_status status,
+        uint64_t now_ms);
 int kv_state_delete(struct kv_state *s, struct bytes key, uint64_t now_ms);
 /* The visible entry of a key, or NULL. */
 const struct kv_entry *kv_state_get(const struct kv_state *s, struct bytes key);
 
 /* Visible keys that start with `prefix`, in byte order: the first one, and the
  * one after `entry`; NULL at the end. */
-const struct kv_entry *kv_state_first(
-        const struct kv_state *s, struct bytes prefix);
-const struct kv_entry *kv_state_next(const struct kv_state *s,
-        const struct kv_entry *entry, struct bytes prefix);
+const struct kv_entry *kv_state_first(const struct kv_state *s, struct bytes prefix);
+const struct kv_entry *kv_state_next(
+        const struct kv_state *s, const struct kv_entry *entry, struct bytes prefix);
 
 /* The first entry above a version, tombstones included; NULL if there is none. Those
  * above it follow by `after`. */
@@ -123,8 +122,7 @@ size_t kv_state_stale_count(const struct kv_state *s, uint64_t floor);
 const struct kv_entry *kv_state_next_change(struct kv_state *s);
 
 /* True if kv_state_next_change has returned this version of the entry. */
-bool kv_state_is_reported(
-        const struct kv_state *s, const struct kv_entry *entry);
+bool kv_state_is_reported(const struct kv_state *s, const struct kv_entry *entry);
 
 /* True for all but tombstones. */
 bool kv_entry_is_visible(const struct kv_entry *entry);
@@ -145,8 +143,7 @@ enum kv_decision {
     KV_RESET,
 };
 
-enum kv_decision kv_state_decide(
-        const struct kv_state *s, const struct kv_delta *delta);
+enum kv_decision kv_state_decide(const struct kv_state *s, const struct kv_delta *delta);
 
 /* Removes all entries; max_version becomes 0. */
 void kv_state_reset(struct kv_state *s, uint64_t last_gc_version);
@@ -155,8 +152,8 @@ void kv_state_reset(struct kv_state *s, uint64_t last_gc_version);
  * first entry. Skips entries at or below `known`, collected deletions, and
  * entries older than the key's. Raises max_version with each entry, so a delta
  * that ends with ERR_FULL leaves a correct older state. */
-int kv_state_receive(struct kv_state *s, uint64_t known,
-        const struct kv_update *update, uint64_t now_ms);
+int kv_state_receive(
+        struct kv_state *s, uint64_t known, const struct kv_update *update, uint64_t now_ms);
 
 /* After the last entry of a delta: the copy is complete up to `max_version`.
  * Never lowers it. */

@@ -3,8 +3,7 @@
 #include <assert.h>
 
 /* The smallest key that compares to `key` with at least `order`. */
-static struct kv_tree_node *first_from(
-        struct kv_tree_node *root, struct bytes key, int order)
+static struct kv_tree_node *first_from(struct kv_tree_node *root, struct bytes key, int order)
 {
     struct kv_tree_node *best = NULL;
 
@@ -37,8 +36,8 @@ struct kv_tree_node *kv_tree_find(struct kv_tree_node *root, struct bytes key)
 }
 
 /* Splits a tree into the keys below `key` and those above. */
-static void split(struct kv_tree_node *tree, struct bytes key,
-        struct kv_tree_node **below, struct kv_tree_node **above)
+static void split(struct kv_tree_node *tree, struct bytes key, struct kv_tree_node **below,
+        struct kv_tree_node **above)
 {
     while (tree != NULL) {
         if (bytes_compare(tree->key, key) < 0) {
@@ -56,8 +55,8 @@ static void split(struct kv_tree_node *tree, struct bytes key,
 }
 
 /* Joins two trees; all keys of `below` are smaller than those of `above`. */
-static void merge(struct kv_tree_node **root, struct kv_tree_node *below,
-        struct kv_tree_node *above)
+static void merge(
+        struct kv_tree_node **root, struct kv_tree_node *below, struct kv_tree_node *above)
 {
     while (below != NULL && above != NULL) {
         if (below->priority > above->priority) {
@@ -89,8 +88,7 @@ void kv_tree_remove(struct kv_tree_node **root, struct kv_tree_node *node)
 {
     while (*root != node) {
         assert(*root != NULL);
-        root = bytes_compare(node->key, (*root)->key) < 0 ? &(*root)->left
-                                                          : &(*root)->right;
+        root = bytes_compare(node->key, (*root)->key) < 0 ? &(*root)->left : &(*root)->right;
     }
     merge(root, node->left, node->right);
 }

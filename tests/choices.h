@@ -16,6 +16,5 @@ static inline uint64_t choose(struct choices c, uint64_t bound)
     if (c.prng != NULL) {
         return prng_below(c.prng, bound);
     }
-    return bound > UINT16_MAX ? reader_u8(c.input) * bound / 256
-                              : fuzz_below(c.input, bound);
+    return bound > UINT16_MAX ? reader_u8(c.input) * bound / 256 : fuzz_below(c.input, bound);
 }

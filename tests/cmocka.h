@@ -21,13 +21,13 @@
 
 /* Defines a test, whose body has cmocka's parameter `void **state`. Either fixture
  * function may be NULL. The build defines TEST_FILE, the file's name in ctest. */
-#define TEST_WITH(name, set_up, tear_down)                                     \
-    static void name(void **state);                                            \
-    __attribute__((constructor)) static void register_##name(void)             \
-    {                                                                          \
-        const struct CMUnitTest test = {#name, name, set_up, tear_down, NULL}; \
-        tests_register(TEST_FILE, __LINE__, &test);                            \
-    }                                                                          \
+#define TEST_WITH(name, set_up, tear_down)                                                         \
+    static void name(void **state);                                                                \
+    __attribute__((constructor)) static void register_##name(void)                                 \
+    {                                                                                              \
+        const struct CMUnitTest test = {#name, name, set_up, tear_down, NULL};                     \
+        tests_register(TEST_FILE, __LINE__, &test);                                                \
+    }                                                                                              \
     static void name(void **state)
 
 #define TEST(name) TEST_WITH(name, NULL, NULL)
@@ -37,12 +37,10 @@ void tests_register(const char *file, int line, const struct CMUnitTest *test);
 /* Runs the tests of the current file as one group, and returns 0 if all pass. A file
  * calls this from a main() of its own if it needs a group fixture, or has to prepare the
  * process; other files have no main(). Either function may be NULL. */
-int tests_run(
-        CMFixtureFunction group_set_up, CMFixtureFunction group_tear_down);
+int tests_run(CMFixtureFunction group_set_up, CMFixtureFunction group_tear_down);
 
 /* Asserts that `text` has `part`, and else prints both. */
-#define assert_contains(text, part)                                            \
-    assert_contains_at(text, part, __FILE__, __LINE__)
+#define assert_contains(text, part) assert_contains_at(text, part, __FILE__, __LINE__)
 
 static inline void assert_contains_at(
         const char *text, const char *part, const char *file, int line)

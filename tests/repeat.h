@@ -40,8 +40,7 @@ static inline struct seeds seeds_from(uint64_t first, uint64_t count)
 
     if (only != NULL) {
         first = strtoull(only, NULL, 10);
-        return (struct seeds){
-                .next = first, .end = first + 1, .is_replay = true};
+        return (struct seeds){.next = first, .end = first + 1, .is_replay = true};
     }
     return (struct seeds){.next = first, .end = first + repeated(count)};
 }

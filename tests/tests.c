@@ -60,8 +60,7 @@ int tests_run(CMFixtureFunction group_set_up, CMFixtureFunction group_tear_down)
         (void)fprintf(stderr, "%s defines no test\n", current_file);
         return 1;
     }
-    return _cmocka_run_group_tests(
-            "tests", tests, count, group_set_up, group_tear_down);
+    return _cmocka_run_group_tests("tests", tests, count, group_set_up, group_tear_down);
 }
 
 static int run(const char *name)
@@ -69,8 +68,7 @@ static int run(const char *name)
     for (size_t i = 0; i < FILE_COUNT; i++) {
         if (strcmp(files[i].name, name) == 0) {
             current_file = name;
-            return files[i].main != NULL ? files[i].main()
-                                         : tests_run(NULL, NULL);
+            return files[i].main != NULL ? files[i].main() : tests_run(NULL, NULL);
         }
     }
     (void)fprintf(stderr, "there is no test \"%s\" here\n", name);

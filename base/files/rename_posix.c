@@ -6,13 +6,11 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-bool rename_exclusive(
-        int from_directory, const char *from, int to_directory, const char *to)
+bool rename_exclusive(int from_directory, const char *from, int to_directory, const char *to)
 {
     struct stat existing;
 
-    if (renameat2(from_directory, from, to_directory, to, RENAME_NOREPLACE) ==
-            0) {
+    if (renameat2(from_directory, from, to_directory, to, RENAME_NOREPLACE) == 0) {
         return true;
     }
     if (errno != EINVAL && errno != ENOSYS && errno != EOPNOTSUPP) {
@@ -22,6 +20,5 @@ bool rename_exclusive(
         errno = EEXIST;
         return false;
     }
-    return errno == ENOENT &&
-           renameat(from_directory, from, to_directory, to) == 0;
+    return errno == ENOENT && renameat(from_directory, from, to_directory, to) == 0;
 }

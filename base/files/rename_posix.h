@@ -6,5 +6,4 @@
 /* Like renameat, but fails with EEXIST if `to` exists. Returns false and sets errno on failure.
  * On file systems without RENAME_NOREPLACE, such as NFS, the check and the rename are separate
  * steps, so the caller must be the only process that creates `to`. */
-bool rename_exclusive(
-        int from_directory, const char *from, int to_directory, const char *to);
+bool rename_exclusive(int from_directory, const char *from, int to_directory, const char *to);

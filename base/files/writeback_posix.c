@@ -16,7 +16,6 @@ void writeback_add(int fd, size_t *pending, size_t size)
     end = lseek(fd, 0, SEEK_CUR);
     *pending = end < 0 ? 0 : (size_t)(end % WRITEBACK_BYTES);
     if (end >= WRITEBACK_BYTES) {
-        (void)sync_file_range(
-                fd, 0, end - (off_t)*pending, SYNC_FILE_RANGE_WRITE);
+        (void)sync_file_range(fd, 0, end - (off_t)*pending, SYNC_FILE_RANGE_WRITE);
     }
 }

@@ -8,30 +8,25 @@
 
 #include <json-c/json.h>
 
-void json_add(
-        struct json_object *object, const char *name, struct json_object *value)
+void json_add(struct json_object *object, const char *name, struct json_object *value)
 {
     (void)json_object_object_add(object, name, value);
 }
 
-void json_add_bytes(
-        struct json_object *object, const char *name, struct bytes text)
+void json_add_bytes(struct json_object *object, const char *name, struct bytes text)
 {
     text = bytes_whole(text);
     json_add(object, name,
             json_object_new_string_len(
-                    text.size == 0 ? "" : (const char *)text.data,
-                    (int)text.size));
+                    text.size == 0 ? "" : (const char *)text.data, (int)text.size));
 }
 
-void json_add_text(
-        struct json_object *object, const char *name, const char *text)
+void json_add_text(struct json_object *object, const char *name, const char *text)
 {
     json_add_bytes(object, name, bytes_text(text));
 }
 
-void json_add_text_or_null(
-        struct json_object *object, const char *name, const char *text)
+void json_add_text_or_null(struct json_object *object, const char *name, const char *text)
 {
     if (text[0] == '\0') {
         json_add(object, name, NULL);
@@ -40,8 +35,7 @@ void json_add_text_or_null(
     }
 }
 
-void json_add_number(
-        struct json_object *object, const char *name, uint64_t number)
+void json_add_number(struct json_object *object, const char *name, uint64_t number)
 {
     json_add(object, name, json_object_new_uint64(number));
 }
@@ -59,29 +53,24 @@ static struct json_object *digits_of(uint64_t number)
     return json_object_new_string(digits);
 }
 
-void json_add_digits(
-        struct json_object *object, const char *name, uint64_t number)
+void json_add_digits(struct json_object *object, const char *name, uint64_t number)
 {
     json_add(object, name, digits_of(number));
 }
 
-void json_add_digits_or_null(
-        struct json_object *object, const char *name, uint64_t number)
+void json_add_digits_or_null(struct json_object *object, const char *name, uint64_t number)
 {
     json_add(object, name, number == 0 ? NULL : digits_of(number));
 }
 
-void json_add_addr(
-        struct json_object *object, const char *name, const struct addr *addr)
+void json_add_addr(struct json_object *object, const char *name, const struct addr *addr)
 {
     char text[ADDR_TEXT_BYTES];
 
-    json_add_text_or_null(object, name,
-            addr->family == ADDR_NONE ? "" : addr_format(addr, text));
+    json_add_text_or_null(object, name, addr->family == ADDR_NONE ? "" : addr_format(addr, text));
 }
 
-struct json_object *json_add_object(
-        struct json_object *object, const char *name)
+struct json_object *json_add_object(struct json_object *object, const char *name)
 {
     json_add(object, name, json_object_new_object());
     return json_object_object_get(object, name);
@@ -98,8 +87,7 @@ void json_append_id(struct json_object *array, uint64_t id)
     (void)json_object_array_add(array, digits_of(id));
 }
 
-void json_add_ids(struct json_object *object, const char *name,
-        const uint64_t *ids, size_t count)
+void json_add_ids(struct json_object *object, const char *name, const uint64_t *ids, size_t count)
 {
     struct json_object *array = json_add_array(object, name);
 

@@ -7,39 +7,28 @@
 struct json_object;
 
 /* Add a field to an object, which takes ownership of `value`; NULL gives null. */
-void json_add(struct json_object *object, const char *name,
-        struct json_object *value);
-void json_add_text(
-        struct json_object *object, const char *name, const char *text);
-void json_add_bytes(
-        struct json_object *object, const char *name, struct bytes text);
-void json_add_number(
-        struct json_object *object, const char *name, uint64_t number);
+void json_add(struct json_object *object, const char *name, struct json_object *value);
+void json_add_text(struct json_object *object, const char *name, const char *text);
+void json_add_bytes(struct json_object *object, const char *name, struct bytes text);
+void json_add_number(struct json_object *object, const char *name, uint64_t number);
 void json_add_flag(struct json_object *object, const char *name, bool flag);
 
 /* A string of digits, for numbers that may use all 64 bits. */
-void json_add_digits(
-        struct json_object *object, const char *name, uint64_t number);
+void json_add_digits(struct json_object *object, const char *name, uint64_t number);
 
 /* The same, but null for an empty text, for 0, and for ADDR_NONE. */
-void json_add_text_or_null(
-        struct json_object *object, const char *name, const char *text);
-void json_add_digits_or_null(
-        struct json_object *object, const char *name, uint64_t number);
-void json_add_addr(
-        struct json_object *object, const char *name, const struct addr *addr);
+void json_add_text_or_null(struct json_object *object, const char *name, const char *text);
+void json_add_digits_or_null(struct json_object *object, const char *name, uint64_t number);
+void json_add_addr(struct json_object *object, const char *name, const struct addr *addr);
 
 /* Add an empty object or array, which is borrowed from its parent. */
-struct json_object *json_add_object(
-        struct json_object *object, const char *name);
-struct json_object *json_add_array(
-        struct json_object *object, const char *name);
+struct json_object *json_add_object(struct json_object *object, const char *name);
+struct json_object *json_add_array(struct json_object *object, const char *name);
 struct json_object *json_append_object(struct json_object *array);
 
 /* Ids are strings of digits. */
 void json_append_id(struct json_object *array, uint64_t id);
-void json_add_ids(struct json_object *object, const char *name,
-        const uint64_t *ids, size_t count);
+void json_add_ids(struct json_object *object, const char *name, const uint64_t *ids, size_t count);
 
 /* Frees the document and returns its text, which the caller frees. */
 char *json_finish(struct json_object *document);

@@ -39,8 +39,7 @@ static size_t width_of(const char *text)
     return width;
 }
 
-void columns_coloured(
-        struct columns *c, struct bytes text, enum columns_colour colour)
+void columns_coloured(struct columns *c, struct bytes text, enum columns_colour colour)
 {
     struct columns_cell *cell;
 
@@ -60,8 +59,8 @@ void columns_cell(struct columns *c, struct bytes text)
     columns_coloured(c, text, COLUMNS_PLAIN);
 }
 
-void columns_init(struct columns *c, const struct column *columns,
-        size_t columns_count, const struct columns_style *style)
+void columns_init(struct columns *c, const struct column *columns, size_t columns_count,
+        const struct columns_style *style)
 {
     assert(columns_count > 0 && columns_count <= COLUMNS_MAX);
     *c = (struct columns){
@@ -134,8 +133,8 @@ static const char *const colour_codes[] = {
 };
 
 /* One cell of a row, padded unless it is the row's last. */
-static void put_cell(const struct columns *c, const struct layout *layout,
-        size_t column, const struct columns_cell *cell, FILE *out)
+static void put_cell(const struct columns *c, const struct layout *layout, size_t column,
+        const struct columns_cell *cell, FILE *out)
 {
     size_t padding = layout->widths[column] - cell->width;
     bool is_number = c->columns[column].is_number;

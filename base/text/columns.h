@@ -48,14 +48,13 @@ struct columns {
 };
 
 /* `columns` is borrowed until columns_close. */
-void columns_init(struct columns *c, const struct column *columns,
-        size_t columns_count, const struct columns_style *style);
+void columns_init(struct columns *c, const struct column *columns, size_t columns_count,
+        const struct columns_style *style);
 void columns_close(struct columns *c);
 
 /* Adds the next cell, from left to right. */
 void columns_cell(struct columns *c, struct bytes text);
-void columns_coloured(
-        struct columns *c, struct bytes text, enum columns_colour colour);
+void columns_coloured(struct columns *c, struct bytes text, enum columns_colour colour);
 
 /* Prints the heads and all rows. Columns with a drop rank are dropped in that order until
  * the table fits the width. */

@@ -14,8 +14,7 @@ enum {
 const char *format_count(uint64_t count, char text[static FORMAT_TEXT_BYTES])
 {
     char digits[FORMAT_TEXT_BYTES];
-    int size =
-            snprintf(digits, sizeof(digits), "%llu", (unsigned long long)count);
+    int size = snprintf(digits, sizeof(digits), "%llu", (unsigned long long)count);
     char *to = text;
 
     for (int i = 0; i < size; i++) {
@@ -29,25 +28,22 @@ const char *format_count(uint64_t count, char text[static FORMAT_TEXT_BYTES])
 }
 
 /* With one decimal, rounded down, so that 1023.99 KiB does not become 1024.0. */
-static const char *with_unit(uint64_t value, uint64_t one, const char *unit,
-        char text[static FORMAT_TEXT_BYTES])
+static const char *with_unit(
+        uint64_t value, uint64_t one, const char *unit, char text[static FORMAT_TEXT_BYTES])
 {
-    (void)snprintf(text, FORMAT_TEXT_BYTES, "%llu.%llu %s",
-            (unsigned long long)(value / one),
+    (void)snprintf(text, FORMAT_TEXT_BYTES, "%llu.%llu %s", (unsigned long long)(value / one),
             (unsigned long long)(value % one * 10 / one), unit);
     return text;
 }
 
-const char *format_bytes(
-        uint64_t size_bytes, char text[static FORMAT_TEXT_BYTES])
+const char *format_bytes(uint64_t size_bytes, char text[static FORMAT_TEXT_BYTES])
 {
     static const char *const units[] = {"KiB", "MiB", "GiB", "TiB"};
     uint64_t one = 1024;
     size_t i = 0;
 
     if (size_bytes < 1024) {
-        (void)snprintf(text, FORMAT_TEXT_BYTES, "%llu B",
-                (unsigned long long)size_bytes);
+        (void)snprintf(text, FORMAT_TEXT_BYTES, "%llu B", (unsigned long long)size_bytes);
         return text;
     }
     while (i < 3 && size_bytes / one >= 1024) {
@@ -62,13 +58,11 @@ const char *format_ms(uint64_t ms, char text[static FORMAT_TEXT_BYTES])
     static const struct {
         uint64_t ms;
         char name;
-    } units[] = {
-            {DAY_MS, 'd'}, {HOUR_MS, 'h'}, {MINUTE_MS, 'm'}, {SECOND_MS, 's'}};
+    } units[] = {{DAY_MS, 'd'}, {HOUR_MS, 'h'}, {MINUTE_MS, 'm'}, {SECOND_MS, 's'}};
     size_t i = 0;
 
     if (ms < SECOND_MS) {
-        (void)snprintf(
-                text, FORMAT_TEXT_BYTES, "%llu ms", (unsigned long long)ms);
+        (void)snprintf(text, FORMAT_TEXT_BYTES, "%llu ms", (unsigned long long)ms);
         return text;
     }
     if (ms < MINUTE_MS) {
@@ -79,16 +73,14 @@ const char *format_ms(uint64_t ms, char text[static FORMAT_TEXT_BYTES])
     }
     (void)snprintf(text, FORMAT_TEXT_BYTES, "%llu%c %02llu%c",
             (unsigned long long)(ms / units[i].ms), units[i].name,
-            (unsigned long long)(ms % units[i].ms / units[i + 1].ms),
-            units[i + 1].name);
+            (unsigned long long)(ms % units[i].ms / units[i + 1].ms), units[i + 1].name);
     return text;
 }
 
 const char *format_us(uint64_t us, char text[static FORMAT_TEXT_BYTES])
 {
     if (us < 1000) {
-        (void)snprintf(
-                text, FORMAT_TEXT_BYTES, "%llu us", (unsigned long long)us);
+        (void)snprintf(text, FORMAT_TEXT_BYTES, "%llu us", (unsigned long long)us);
         return text;
     }
     if (us < UINT64_C(1000) * SECOND_MS) {
@@ -122,8 +114,7 @@ const char *format_printable(struct bytes text, char *out, size_t capacity)
             text = bytes_skip(text, 1);
             continue;
         }
-        used += (size_t)snprintf(
-                out + used, capacity - used, "\\x%02x", text.data[control - 1]);
+        used += (size_t)snprintf(out + used, capacity - used, "\\x%02x", text.data[control - 1]);
         text = bytes_skip(text, control);
     }
     out[used] = '\0';
@@ -140,14 +131,13 @@ static const char *escaped_word(const char *word, char *out, size_t capacity)
         uint8_t c = text.data[0];
 
         for (size_t left = control_size(text); left > 0; left--) {
-            used += (size_t)snprintf(
-                    out + used, capacity - used, "\\x%02x", text.data[0]);
+            used += (size_t)snprintf(out + used, capacity - used, "\\x%02x", text.data[0]);
             text = bytes_skip(text, 1);
             c = 0;
         }
         if (c != 0) {
-            used += (size_t)snprintf(out + used, capacity - used, "%s%c",
-                    c == '\'' || c == '\\' ? "\\" : "", c);
+            used += (size_t)snprintf(
+                    out + used, capacity - used, "%s%c", c == '\'' || c == '\\' ? "\\" : "", c);
             text = bytes_skip(text, 1);
         }
     }
@@ -180,8 +170,8 @@ const char *format_shell_word(const char *word, char *out, size_t capacity)
     }
     out[0] = '\'';
     for (; *word != '\0' && used + 6 <= capacity; word++) {
-        used += (size_t)snprintf(out + used, capacity - used, "%s",
-                *word == '\'' ? "'\\''" : (char[]){*word, '\0'});
+        used += (size_t)snprintf(
+                out + used, capacity - used, "%s", *word == '\'' ? "'\\''" : (char[]){*word, '\0'});
     }
     (void)snprintf(out + used, capacity - used, "'");
     return out;

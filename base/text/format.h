@@ -10,14 +10,10 @@ enum {
 };
 
 /* Each function writes a number and returns `text`. */
-const char *format_count(
-        uint64_t count, char text[static FORMAT_TEXT_BYTES]); /* 1,204,332 */
-const char *format_bytes(
-        uint64_t size_bytes, char text[static FORMAT_TEXT_BYTES]); /* 1.2 MiB */
-const char *format_ms(uint64_t ms,
-        char text[static FORMAT_TEXT_BYTES]); /* 250 ms, 4.2 s, 3m 05s */
-const char *format_us(
-        uint64_t us, char text[static FORMAT_TEXT_BYTES]); /* 85 us, 1.2 ms */
+const char *format_count(uint64_t count, char text[static FORMAT_TEXT_BYTES]); /* 1,204,332 */
+const char *format_bytes(uint64_t size_bytes, char text[static FORMAT_TEXT_BYTES]); /* 1.2 MiB */
+const char *format_ms(uint64_t ms, char text[static FORMAT_TEXT_BYTES]); /* 250 ms, 4.2 s, 3m 05s */
+const char *format_us(uint64_t us, char text[static FORMAT_TEXT_BYTES]); /* 85 us, 1.2 ms */
 
 /* Each function below writes `text` and its NUL into `out`, cuts what does not fit, and
  * returns `out`. */

@@ -4,8 +4,7 @@
 
 /* Records an error in the token that begins at `from`. Any error at the end of the text means
  * that the text is truncated. */
-static void fail_from(
-        struct json_walk *s, struct bytes from, enum json_walk_fault fault)
+static void fail_from(struct json_walk *s, struct bytes from, enum json_walk_fault fault)
 {
     if (!s->failed) {
         s->fault = s->rest.size == 0 ? JSON_WALK_TRUNCATED : fault;
@@ -96,8 +95,7 @@ static uint32_t take_hex4(struct json_walk *s)
             fail(s, JSON_WALK_BAD_ESCAPE);
             return 0;
         }
-        code = code << 4 |
-               (uint32_t)(is_digit(c) ? c - '0' : letter - 'a' + 10);
+        code = code << 4 | (uint32_t)(is_digit(c) ? c - '0' : letter - 'a' + 10);
         s->rest = bytes_skip(s->rest, 1);
     }
     return code;
@@ -258,8 +256,7 @@ bool json_walk_enter(struct bytes value, char begin, struct json_walk *walk)
     return is_right;
 }
 
-bool json_walk_next(
-        struct json_walk *s, struct bytes *name, struct bytes *value)
+bool json_walk_next(struct json_walk *s, struct bytes *name, struct bytes *value)
 {
     int end = name != NULL ? '}' : ']';
     struct bytes from;
@@ -319,8 +316,7 @@ bool json_walk_i64(struct bytes value, int64_t *number)
     uint64_t size;
 
     if (!bytes_to_u64(bytes_skip(value, is_negative ? 1 : 0), &size) ||
-            (is_negative && size == 0) ||
-            size > (uint64_t)INT64_MAX + (is_negative ? 1 : 0)) {
+            (is_negative && size == 0) || size > (uint64_t)INT64_MAX + (is_negative ? 1 : 0)) {
         return false;
     }
     /* -INT64_MIN does not fit, so negate size - 1 and subtract 1. */
@@ -350,9 +346,8 @@ static void decode_u(struct json_walk *s, struct writer *w)
         expect(s, '\\', JSON_WALK_BAD_ESCAPE);
         expect(s, 'u', JSON_WALK_BAD_ESCAPE);
         low = take_hex4(s);
-        code = low >= 0xDC00 && low <= 0xDFFF
-                       ? 0x10000 + ((code - 0xD800) << 10) + (low - 0xDC00)
-                       : 0xDC00; /* invalid */
+        code = low >= 0xDC00 && low <= 0xDFFF ? 0x10000 + ((code - 0xD800) << 10) + (low - 0xDC00)
+                                              : 0xDC00; /* invalid */
     }
     if (code >= 0xDC00 && code <= 0xDFFF) {
         fail(s, JSON_WALK_BAD_ESCAPE);

@@ -57,8 +57,7 @@ bool json_walk_enter(struct bytes value, char begin, struct json_walk *walk);
 
 /* False after the last item, and for invalid JSON. `name` is NULL in an array; a field's
  * name is a string with its quotes and escapes. */
-bool json_walk_next(
-        struct json_walk *walk, struct bytes *name, struct bytes *value);
+bool json_walk_next(struct json_walk *walk, struct bytes *name, struct bytes *value);
 
 /* True if the walk has reached the end of its array or object, and nothing follows. For
  * text that was not checked by json_walk_document. */

@@ -21,10 +21,8 @@ struct json_object *json_parse(struct bytes text)
     struct json_object *document = NULL;
     struct bytes value;
 
-    if (tokener != NULL && text.size <= INT_MAX &&
-            json_walk_document(text, &value)) {
-        document = json_tokener_parse_ex(
-                tokener, (const char *)text.data, (int)text.size);
+    if (tokener != NULL && text.size <= INT_MAX && json_walk_document(text, &value)) {
+        document = json_tokener_parse_ex(tokener, (const char *)text.data, (int)text.size);
     }
     if (tokener != NULL) {
         json_tokener_free(tokener);
@@ -73,24 +71,19 @@ uint64_t json_number(struct json_object *object, const char *name)
 {
     struct json_object *field = json_field(object, name);
 
-    return json_object_is_type(field, json_type_int)
-                   ? json_object_get_uint64(field)
-                   : 0;
+    return json_object_is_type(field, json_type_int) ? json_object_get_uint64(field) : 0;
 }
 
 bool json_flag(struct json_object *object, const char *name)
 {
     struct json_object *field = json_field(object, name);
 
-    return json_object_is_type(field, json_type_boolean) &&
-           json_object_get_boolean(field);
+    return json_object_is_type(field, json_type_boolean) && json_object_get_boolean(field);
 }
 
 size_t json_count(struct json_object *array)
 {
-    return json_object_is_type(array, json_type_array)
-                   ? json_object_array_length(array)
-                   : 0;
+    return json_object_is_type(array, json_type_array) ? json_object_array_length(array) : 0;
 }
 
 struct json_object *json_item(struct json_object *array, size_t i)

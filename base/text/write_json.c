@@ -65,9 +65,8 @@ static size_t write_plain(struct writer *w, struct bytes text)
     size_t room = w->capacity - w->size;
     size_t size = 0;
 
-    while (size < text.size && size < room && text.data[size] >= ' ' &&
-            text.data[size] < 0x80 && text.data[size] != '"' &&
-            text.data[size] != '\\') {
+    while (size < text.size && size < room && text.data[size] >= ' ' && text.data[size] < 0x80 &&
+            text.data[size] != '"' && text.data[size] != '\\') {
         size++;
     }
     writer_put(w, bytes_of(text.data, size));

@@ -84,8 +84,7 @@ static void add_loss(struct batch_sink *s, const char *text)
 /* The program may read all files before the first one that is not settled. */
 static void update_ready(struct batch_sink *s)
 {
-    const uint64_t published[] = {
-            s->files.files.published, s->settle.directory.files.published};
+    const uint64_t published[] = {s->files.files.published, s->settle.directory.files.published};
     uint64_t before = s->files.files.earliest - 1;
     uint64_t ready;
 
@@ -143,8 +142,8 @@ static int lock_directory(struct batch_sink *s)
     while (flock(s->dir.fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
         if (client_left_ms(deadline_ms) == 0) {
             return error_set(&s->error, ERR_DENIED,
-                    "another program is reading the batches in %.300s; each "
-                    "program needs its own directory",
+                    "another program is reading the batches in %.300s; each program needs its own "
+                    "directory",
                     s->path);
         }
         if (pause_thread(s, client_now_ms() + PAUSE_MS)) {
@@ -174,8 +173,7 @@ static int clean(struct batch_sink *s)
         rc = sink_dir_fail(&s->dir, "sync", "", &s->error);
     }
     if (rc == 0) {
-        rc = batch_files_scan(
-                &found, &files->published, &files->earliest, &s->error);
+        rc = batch_files_scan(&found, &files->published, &files->earliest, &s->error);
     }
     batch_files_close(&found);
     s->settle.counted = s->after;
@@ -200,8 +198,7 @@ static int prepare(struct batch_sink *s)
 static int measure(struct batch_sink *s)
 {
     struct stat current;
-    int rc = batch_files_measure(
-            s->path, s->stage, s->settle.counted, &s->usage, &s->error);
+    int rc = batch_files_measure(s->path, s->stage, s->settle.counted, &s->usage, &s->error);
 
     if (fstat(s->files.current.fd, &current) == 0) {
         s->usage.bytes += (uint64_t)current.st_size;
@@ -218,8 +215,7 @@ static int take_room(struct batch_sink *s, size_t size)
     size += s->files.files.has_current ? 0 : s->files.header.size;
     if (s->usage.bytes + size > max_bytes && !s->files.files.is_marked) {
         rc = measure(s);
-        s->is_at_limit =
-                s->usage.bytes + size > max_bytes && s->usage.middle[0] != '\0';
+        s->is_at_limit = s->usage.bytes + size > max_bytes && s->usage.middle[0] != '\0';
     }
     s->usage.bytes += size;
     return s->is_at_limit ? ERR_FULL : rc;
@@ -231,10 +227,8 @@ static int write_records(struct batch_sink *s, struct bytes frame)
     size_t count;
     int rc = take_room(s, frame.size);
 
-    if (!shuffle_records_count(
-                frame, SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX, &count)) {
-        return error_set(
-                &s->error, ERR_INVALID, "the node sent a truncated record");
+    if (!shuffle_records_count(frame, SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX, &count)) {
+        return error_set(&s->error, ERR_INVALID, "the node sent a truncated record");
     }
     s->records += count;
     s->bytes += frame.size;
@@ -256,8 +250,8 @@ static void note_mixed(struct batch_sink *s)
     if (!s->has_mixed) {
         s->has_mixed = true;
         (void)error_set(&err, 0,
-                "a batch of %s mixes records from sources with different "
-                "columns; send them to different stages",
+                "a batch of %s mixes records from sources with different columns; send them to "
+                "different stages",
                 s->stage);
         add_loss(s, err.text);
     }
@@ -267,16 +261,15 @@ static void note_mixed(struct batch_sink *s)
 static int set_header(struct batch_sink *s, const char *text)
 {
     size_t size = strlen(text);
-    bool is_other =
-            s->header != NULL && !commit_files_same_columns(s->header, text);
+    bool is_other = s->header != NULL && !commit_files_same_columns(s->header, text);
     uint8_t *head = malloc(BATCH_HEAD_BYTES + size);
     char *header = strdup(text);
 
     if (head == NULL || header == NULL || size > BATCH_HEADER_MAX) {
         free(head);
         free(header);
-        return error_set(&s->error, ERR_FULL,
-                "not enough memory for a CSV header of %zu bytes", size);
+        return error_set(
+                &s->error, ERR_FULL, "not enough memory for a CSV header of %zu bytes", size);
     }
     if (is_other && s->files.files.has_current) {
         note_mixed(s);
@@ -309,9 +302,8 @@ static int settle_sink(struct batch_sink *s, const struct weft_event *event)
 
 static void explain_attached(struct batch_sink *s)
 {
-    static const char after_detach[] =
-            "waiting for a source; if an unnamed source finished while the "
-            "sink was detached, the sink will not notice";
+    static const char after_detach[] = "waiting for a source; if an unnamed source finished while "
+                                       "the sink was detached, the sink will not notice";
 
     if (s->was_detached && s->sources > 0) {
         set_reason(s, after_detach);
@@ -328,8 +320,7 @@ static int on_batch_event(void *context, const struct weft_event *event)
     s->refused_ms = 0;
     switch (event->type) {
     case WEFT_WAITING:
-        set_reason(s, *event->text == '\0' ? "no batch is complete yet"
-                                           : event->text);
+        set_reason(s, *event->text == '\0' ? "no batch is complete yet" : event->text);
         return 0;
     case WEFT_ATTACHED:
         explain_attached(s);
@@ -342,8 +333,7 @@ static int on_batch_event(void *context, const struct weft_event *event)
         add_loss(s, event->text);
         return 0;
     case WEFT_HEADER:
-        return *event->text == '\0' ? clear_header(s)
-                                    : set_header(s, event->text);
+        return *event->text == '\0' ? clear_header(s) : set_header(s, event->text);
     default:
         return settle_sink(s, event);
     }
@@ -357,16 +347,14 @@ static int on_end(struct batch_sink *s)
 
     if (!commit_files_is_settled(&s->files.files)) {
         return error_set(&s->error, ERR_INVALID,
-                "the node ended the input before the last records were "
-                "committed");
+                "the node ended the input before the last records were committed");
     }
-    if (run_file_complete(&s->run,
-                s->news.lost > 0 ? RUN_ENDED_WITH_LOSS : RUN_ENDED,
-                &s->error) != 0) {
+    if (run_file_complete(&s->run, s->news.lost > 0 ? RUN_ENDED_WITH_LOSS : RUN_ENDED, &s->error) !=
+            0) {
         return ERR_IO;
     }
-    while (weft_sink_flush(s->sink), weft_sink_poll(s->sink).fd >= 0 &&
-                                             client_left_ms(deadline_ms) > 0) {
+    while (weft_sink_flush(s->sink),
+            weft_sink_poll(s->sink).fd >= 0 && client_left_ms(deadline_ms) > 0) {
         if (pause_thread(s, deadline_ms)) {
             return CLOSED;
         }
@@ -452,13 +440,11 @@ static void explain_detached(const struct batch_sink *s, struct error *why)
 
     if (s->is_at_limit) {
         (void)error_set(why, 0,
-                "the sink is detached, because its unprocessed batches have "
-                "reached the limit of %s in %.300s",
+                "the sink is detached, because its unprocessed batches have reached the limit of "
+                "%s in %.300s",
                 format_bytes(atomic_load(&s->max_bytes), limit), s->path);
     } else {
-        (void)error_set(why, 0,
-                "the sink is detached, because the disk that holds %.300s is "
-                "full",
+        (void)error_set(why, 0, "the sink is detached, because the disk that holds %.300s is full",
                 s->path);
     }
 }
@@ -470,8 +456,7 @@ static void count_ended(struct batch_sink *s)
     uint64_t ended;
 
     if (s->sources > 0 && s->status.fd >= 0 &&
-            client_answer(&s->status, client_now_ms() + ANSWER_MS, &answer,
-                    NULL) == 0 &&
+            client_answer(&s->status, client_now_ms() + ANSWER_MS, &answer, NULL) == 0 &&
             fields_digits(answer.json, "ended", &ended)) {
         s->ended = ended < s->sources ? (uint32_t)ended : s->sources - 1;
     }
@@ -491,8 +476,7 @@ static uint64_t next_attempt_ms(struct batch_sink *s)
 
 static bool has_made_room(const struct batch_sink *s)
 {
-    return s->usage.middle[0] != '\0' &&
-           faccessat(s->dir.fd, s->usage.middle, F_OK, 0) != 0;
+    return s->usage.middle[0] != '\0' && faccessat(s->dir.fd, s->usage.middle, F_OK, 0) != 0;
 }
 
 /* The first pass removes the current file. A node that restarts gets the status again. */
@@ -505,8 +489,7 @@ static int wait_for_room(struct batch_sink *s, const char *why)
     s->settle.due_ms = 0;
     while (rc == 0 && (rc = settle_if_due(s)) == 0 && !has_made_room(s) &&
             client_left_ms(until_ms) != 0) {
-        if (s->status.fd < 0 || client_fill(&s->status, NULL) != 0 ||
-                s->status.ended) {
+        if (s->status.fd < 0 || client_fill(&s->status, NULL) != 0 || s->status.ended) {
             status_report(&s->status, s->socket, s->stage, why);
         }
         rc = pause_thread(s, client_now_ms() + PAUSE_MS) ? CLOSED : 0;
@@ -535,12 +518,10 @@ static int on_no_room(struct batch_sink *s)
 
 /* --- the thread --- */
 
-static int check_history(
-        struct batch_sink *s, const struct client_answer *answer)
+static int check_history(struct batch_sink *s, const struct client_answer *answer)
 {
     struct error err;
-    int rc = history_check(
-            &s->history, &s->dir, s->socket, answer, s->settle.counted, &err);
+    int rc = history_check(&s->history, &s->dir, s->socket, answer, s->settle.counted, &err);
 
     if (rc == HISTORY_MATCHES) {
         return READY;
@@ -555,12 +536,10 @@ static int check_history(
 }
 
 /* The sink ends after so many sources, also if some have ended before this program began. */
-static int begin_run(struct batch_sink *s, struct client *client,
-        const struct client_answer *answer)
+static int begin_run(
+        struct batch_sink *s, struct client *client, const struct client_answer *answer)
 {
-    int rc = s->sources == 0
-                     ? 0
-                     : run_file_begin(&s->run, true, client, answer, &s->error);
+    int rc = s->sources == 0 ? 0 : run_file_begin(&s->run, true, client, answer, &s->error);
 
     if (rc == 1) {
         set_reason(s, "waiting for the node to learn the latest epoch");
@@ -596,12 +575,11 @@ static int request_node_id(struct batch_sink *s)
     if (rc != READY) {
         return rc;
     }
-    if (settle_request(&client, &(struct commit_file){0},
-                client_now_ms() + ANSWER_MS, &answer, NULL) != 0) {
+    if (settle_request(&client, &(struct commit_file){0}, client_now_ms() + ANSWER_MS, &answer,
+                NULL) != 0) {
         rc = note_refusal(s, "the node is not responding");
     } else if (!settle_begin(&s->settle, &answer)) {
-        rc = note_refusal(s,
-                "the node's version of Weft is too old for exactly-once sinks");
+        rc = note_refusal(s, "the node's version of Weft is too old for exactly-once sinks");
     } else {
         s->can_share = settle_can_share(&answer);
         rc = check_history(s, &answer);
@@ -630,11 +608,9 @@ static int attach_batch_sink(struct batch_sink *s)
     s->bytes = 0;
     (void)clear_header(s);
     s->node_fd = client_release(&client);
-    s->sink = s->can_share ? weft_sink_attach_shared(s->node_fd, s->stage,
-                                     s->sources, 0, run_file_epoch(&s->run),
-                                     s->ended)
-                           : weft_sink_attach(s->node_fd, s->stage, s->sources,
-                                     WEFT_WHOLE, true);
+    s->sink = s->can_share ? weft_sink_attach_shared(s->node_fd, s->stage, s->sources, 0,
+                                     run_file_epoch(&s->run), s->ended)
+                           : weft_sink_attach(s->node_fd, s->stage, s->sources, WEFT_WHOLE, true);
     weft_sink_set_timeout(s->sink, 0);
     weft_sink_on_event(s->sink, on_batch_event, s);
     rc = receive(s);
@@ -713,8 +689,8 @@ static void free_sink(struct batch_sink *s)
     free(s);
 }
 
-struct batch_sink *batch_sink_open(const char *socket, const char *stage,
-        uint32_t sources, const char *path, uint64_t after)
+struct batch_sink *batch_sink_open(
+        const char *socket, const char *stage, uint32_t sources, const char *path, uint64_t after)
 {
     struct batch_sink *s = calloc(1, sizeof(*s));
     bool is_copied = true;
@@ -733,8 +709,7 @@ struct batch_sink *batch_sink_open(const char *socket, const char *stage,
     s->node_fd = -1;
     s->news_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     s->close_fd = eventfd(0, EFD_CLOEXEC);
-    sink_dir_init(
-            &s->dir, s->path, bytes_text(is_copied ? s->stage : ""), NULL);
+    sink_dir_init(&s->dir, s->path, bytes_text(is_copied ? s->stage : ""), NULL);
     commit_files_bind(&s->files, &s->dir);
     s->files.blank_bytes = BATCH_HEAD_BYTES;
     settle_init(&s->settle, &s->dir, s->socket, &s->files.files);

@@ -86,8 +86,8 @@ struct batch_sink {
 };
 
 /* The texts are copied; `socket` may be NULL. NULL if there is no memory or no thread. */
-struct batch_sink *batch_sink_open(const char *socket, const char *stage,
-        uint32_t sources, const char *path, uint64_t after);
+struct batch_sink *batch_sink_open(
+        const char *socket, const char *stage, uint32_t sources, const char *path, uint64_t after);
 
 /* Ends the thread, and closes its sink. In a child of the process it only closes the copies
  * of files and sockets: the memory is as the thread has left it. */

@@ -23,8 +23,8 @@ struct weft_batches {
 
 /* --- life cycle --- */
 
-struct weft_batches *weft_batches_open(const char *path, const char *stage,
-        uint32_t sources, const char *directory, uint64_t after)
+struct weft_batches *weft_batches_open(const char *path, const char *stage, uint32_t sources,
+        const char *directory, uint64_t after)
 {
     struct weft_batches *b = calloc(1, sizeof(*b));
 
@@ -35,18 +35,16 @@ struct weft_batches *weft_batches_open(const char *path, const char *stage,
     b->timeout_ms = -1;
     b->taken = after;
     b->files = (struct batch_files){.fd = -1, .file_fd = -1};
-    if (directory == NULL || stage == NULL ||
-            !shuffle_wire_is_stage(bytes_text(stage))) {
+    if (directory == NULL || stage == NULL || !shuffle_wire_is_stage(bytes_text(stage))) {
         (void)error_set(&b->error, 0,
-                "batches need a directory and a stage name of 1 to 64 letters, "
-                "digits, dots, dashes or underscores");
+                "batches need a directory and a stage name of 1 to 64 letters, digits, dots, "
+                "dashes or underscores");
         return b;
     }
     b->sink = batch_sink_open(path, stage, sources, directory, after);
     if (b->sink == NULL) {
-        (void)error_set(&b->error, 0,
-                "cannot start the sink: out of memory, file descriptors or "
-                "threads");
+        (void)error_set(
+                &b->error, 0, "cannot start the sink: out of memory, file descriptors or threads");
     }
     return b;
 }
@@ -104,11 +102,10 @@ static int check(struct weft_batches *b)
     if (b == NULL || b->sink == NULL) {
         return WEFT_ERROR;
     }
-    return b->process == getpid()
-                   ? WEFT_OK
-                   : error_set(&b->error, WEFT_ERROR,
-                             "this batch reader belongs to the process that "
-                             "opened it; open another one after the fork");
+    return b->process == getpid() ? WEFT_OK
+                                  : error_set(&b->error, WEFT_ERROR,
+                                            "this batch reader belongs to the process that opened "
+                                            "it; open another one after the fork");
 }
 
 /* --- the next batch --- */
@@ -116,8 +113,7 @@ static int check(struct weft_batches *b)
 struct weft_poll weft_batches_poll(const struct weft_batches *b)
 {
     return (struct weft_poll){
-            .fd = b == NULL || b->sink == NULL ? -1 : b->sink->news_fd,
-            .events = POLLIN};
+            .fd = b == NULL || b->sink == NULL ? -1 : b->sink->news_fd, .events = POLLIN};
 }
 
 /* Why there is no further batch: WEFT_AGAIN if there may be one later. */
@@ -147,8 +143,7 @@ static int open_next(struct weft_batches *b, uint64_t ready, uint64_t *number)
     int rc = 0;
 
     if (b->files.fd < 0) {
-        rc = batch_files_open(
-                &b->files, b->sink->path, b->sink->stage, &b->error);
+        rc = batch_files_open(&b->files, b->sink->path, b->sink->stage, &b->error);
     }
     *number = ready;
     rc = rc == 0 ? batch_files_next(&b->files, number, &b->error) : rc;
@@ -165,8 +160,7 @@ static int open_next(struct weft_batches *b, uint64_t ready, uint64_t *number)
 }
 
 /* Waits for a batch. `ready` is the last one that there is. */
-static int wait_for_next(
-        struct weft_batches *b, uint64_t *number, uint64_t *ready)
+static int wait_for_next(struct weft_batches *b, uint64_t *number, uint64_t *ready)
 {
     uint64_t deadline_ms = stream_deadline_ms(b->timeout_ms);
     struct pollfd news_fd = {b->sink->news_fd, POLLIN, 0};
@@ -237,8 +231,7 @@ int weft_batches_repeat(struct weft_batches *b)
     }
     epoch = b->taken;
     batch_files_repeat(&b->files);
-    return batch_files_next(&b->files, &epoch, &b->error) < 0 ? WEFT_ERROR
-                                                              : WEFT_OK;
+    return batch_files_next(&b->files, &epoch, &b->error) < 0 ? WEFT_ERROR : WEFT_OK;
 }
 
 int weft_batches_remove(struct weft_batches *b, uint64_t number)
@@ -248,8 +241,7 @@ int weft_batches_remove(struct weft_batches *b, uint64_t number)
     if (rc != WEFT_OK || b->files.fd < 0) {
         return rc;
     }
-    return batch_files_remove(&b->files, number < b->taken ? number : b->taken,
-                   &b->error) == 0
+    return batch_files_remove(&b->files, number < b->taken ? number : b->taken, &b->error) == 0
                    ? WEFT_OK
                    : WEFT_ERROR;
 }

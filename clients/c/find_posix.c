@@ -23,14 +23,12 @@ static void copy_value(char *to, size_t capacity, struct bytes value)
     if (conf_text_unquote(&value, NULL) != 0 || value.data == begin) {
         value = conf_text_uncomment(value);
     }
-    (void)snprintf(
-            to, capacity, "%.*s", (int)value.size, (const char *)value.data);
+    (void)snprintf(to, capacity, "%.*s", (int)value.size, (const char *)value.data);
 }
 
 static bool is_named(const char *from, const char *to, const char *name)
 {
-    return edit_is_same(conf_text_trim(bytes_of(from, (size_t)(to - from))),
-            bytes_text(name));
+    return edit_is_same(conf_text_trim(bytes_of(from, (size_t)(to - from))), bytes_text(name));
 }
 
 /* `line` has no space at its begin. */
@@ -75,15 +73,14 @@ int find_socket(char path[static SOCKET_PATH_BYTES], struct error *err)
     char file[PATH_MAX];
     char found[PATH_MAX] = "";
 
-    copy_value(
-            found, sizeof(found), bytes_text(variable == NULL ? "" : variable));
+    copy_value(found, sizeof(found), bytes_text(variable == NULL ? "" : variable));
     copy_value(file, sizeof(file), bytes_text(config == NULL ? "" : config));
     if (found[0] == '\0' && file[0] == '\0') {
         (void)read_file(system_file, found);
     } else if (found[0] == '\0' && !read_file(file, found)) {
         return error_set(err, ERR_IO,
-                "cannot read $WEFT_CONFIG, %s: %s; or set WEFT_NODE_SOCKET to "
-                "the path of the node's socket",
+                "cannot read $WEFT_CONFIG, %s: %s; or set WEFT_NODE_SOCKET to the path of the "
+                "node's socket",
                 file, strerror(errno));
     }
     return socket_path_find(found, path, err);

@@ -13,32 +13,29 @@ enum {
 static const char *advice_for(const struct sink_dir *dir)
 {
     return dir->suffix != NULL
-                   ? "so it has lost its commit history; start again with a "
-                     "new directory"
-                   : "so it has lost its commit history; start again with a "
-                     "new directory, and if your program stores the last batch "
-                     "number, reset it";
+                   ? "so it has lost its commit history; start again with a new directory"
+                   : "so it has lost its commit history; start again with a new directory, and if "
+                     "your program stores the last batch number, reset it";
 }
 
-static int fail_behind(const struct sink_dir *dir, uint64_t latest,
-        uint64_t decided, struct error *err)
+static int fail_behind(
+        const struct sink_dir *dir, uint64_t latest, uint64_t decided, struct error *err)
 {
     if (dir->suffix == NULL) {
         return error_set(err, ERR_INVALID,
-                "batches up to %" PRIu64 " were already processed, but the "
-                "cluster is only at epoch %" PRIu64 ", %s",
+                "batches up to %" PRIu64
+                " were already processed, but the cluster is only at epoch %" PRIu64 ", %s",
                 latest, decided, advice_for(dir));
     }
     return error_set(err, ERR_INVALID,
-            "%.200s has received epoch %" PRIu64
-            ", but the cluster is only at epoch %" PRIu64 ", %s",
+            "%.200s has received epoch %" PRIu64 ", but the cluster is only at epoch %" PRIu64
+            ", %s",
             dir->path, latest, decided, advice_for(dir));
 }
 
 /* The node's latest epoch, `decided`, is below that of the directory. */
-static int probe(struct history *h, const struct sink_dir *dir,
-        const char *socket, uint64_t latest, uint64_t decided,
-        struct error *err)
+static int probe(struct history *h, const struct sink_dir *dir, const char *socket, uint64_t latest,
+        uint64_t decided, struct error *err)
 {
     uint64_t now_ms = client_now_ms();
 
@@ -52,8 +49,8 @@ static int probe(struct history *h, const struct sink_dir *dir,
     }
     if (now_ms >= h->probe_ms) {
         h->wanted = decided + 1;
-        (void)settle_ask(socket, &(struct commit_file){.epoch = h->wanted},
-                ANSWER_MS, &(struct settle_answer){0});
+        (void)settle_ask(socket, &(struct commit_file){.epoch = h->wanted}, ANSWER_MS,
+                &(struct settle_answer){0});
     }
     return error_set(err, HISTORY_UNKNOWN,
             "waiting for the node to catch up: %.200s is at epoch %" PRIu64
@@ -71,8 +68,7 @@ static int check_cut(const struct sink_dir *dir, const char *socket,
     if (!settle_ask(socket, marker, ANSWER_MS, &answer) ||
             (answer.outcome == SHUFFLE_OUTCOME_UNKNOWN && !answer.is_dropped)) {
         return error_set(err, HISTORY_UNKNOWN,
-                "waiting for the node to report the outcome of epoch %" PRIu64,
-                marker->epoch);
+                "waiting for the node to report the outcome of epoch %" PRIu64, marker->epoch);
     }
     if (answer.outcome == SHUFFLE_OUTCOME_ABORTED) {
         return error_set(err, ERR_INVALID,
@@ -84,8 +80,7 @@ static int check_cut(const struct sink_dir *dir, const char *socket,
 }
 
 int history_check(struct history *h, struct sink_dir *dir, const char *socket,
-        const struct client_answer *answer, uint64_t processed,
-        struct error *err)
+        const struct client_answer *answer, uint64_t processed, struct error *err)
 {
     struct commit_file marker;
     uint64_t decided;
@@ -105,6 +100,5 @@ int history_check(struct history *h, struct sink_dir *dir, const char *socket,
         return probe(h, dir, socket, latest, decided, err);
     }
     *h = (struct history){0};
-    return marker.epoch == 0 ? HISTORY_MATCHES
-                             : check_cut(dir, socket, &marker, err);
+    return marker.epoch == 0 ? HISTORY_MATCHES : check_cut(dir, socket, &marker, err);
 }

@@ -40,5 +40,4 @@ struct history {
  * settle_request for epoch 0. `processed` is the latest batch that the program has received, or 0.
  * Returns enum history_result, ERR_INVALID if the cluster is refused, or ERR_IO. */
 int history_check(struct history *h, struct sink_dir *dir, const char *socket,
-        const struct client_answer *answer, uint64_t processed,
-        struct error *err);
+        const struct client_answer *answer, uint64_t processed, struct error *err);

@@ -6,8 +6,7 @@ void marks_add(struct marks *marks, const struct shuffle_wire_mark *wire)
 {
     if (marks->count == MARKS_MAX) {
         marks->count--;
-        memmove(&marks->items[0], &marks->items[1],
-                marks->count * sizeof(marks->items[0]));
+        memmove(&marks->items[0], &marks->items[1], marks->count * sizeof(marks->items[0]));
     }
     marks->items[marks->count] = (struct mark){.wire = *wire};
     marks->count++;

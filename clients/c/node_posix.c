@@ -117,8 +117,7 @@ int weft_node_begin(struct weft_node *n, const char *request, int is_endless)
     return WEFT_OK;
 }
 
-static int begin_request(
-        struct weft_node *n, const struct request *request, bool is_endless)
+static int begin_request(struct weft_node *n, const struct request *request, bool is_endless)
 {
     if (n == NULL || prepare_request(n, is_endless) != WEFT_OK) {
         return WEFT_ERROR;
@@ -172,10 +171,8 @@ int weft_node_answer(struct weft_node *n, const char **json)
         return n == NULL ? WEFT_ERROR : WEFT_END;
     }
     deadline_ms = stream_deadline_ms(n->timeout_ms);
-    rc = n->is_endless
-                 ? client_answer(&n->client, deadline_ms, &answer, &n->error)
-                 : client_answer_whole(
-                           &n->client, deadline_ms, &answer, &n->error);
+    rc = n->is_endless ? client_answer(&n->client, deadline_ms, &answer, &n->error)
+                       : client_answer_whole(&n->client, deadline_ms, &answer, &n->error);
     if (rc == CLIENT_TIMED_OUT) {
         (void)fail_request(n, "the node did not answer in time");
         return WEFT_AGAIN;
@@ -256,8 +253,7 @@ static int perform_request(struct weft_node *n, const struct request *request)
 static bool is_text(struct weft_node *n, const char *text)
 {
     if (n != NULL && (text == NULL || !bytes_is_utf8(bytes_text(text)))) {
-        (void)fail_request(
-                n, "the names and values of KV entries must be valid UTF-8");
+        (void)fail_request(n, "the names and values of KV entries must be valid UTF-8");
         return false;
     }
     return n != NULL;
@@ -266,20 +262,17 @@ static bool is_text(struct weft_node *n, const char *text)
 int weft_node_set(struct weft_node *n, const char *key, const char *value)
 {
     return is_text(n, key) && is_text(n, value)
-                   ? perform_request(
-                             n, &(struct request){.command = REQUEST_KV_SET,
-                                        .key = bytes_text(key),
-                                        .value = bytes_text(value)})
+                   ? perform_request(n, &(struct request){.command = REQUEST_KV_SET,
+                                                .key = bytes_text(key),
+                                                .value = bytes_text(value)})
                    : WEFT_ERROR;
 }
 
 int weft_node_delete(struct weft_node *n, const char *key)
 {
-    return is_text(n, key)
-                   ? perform_request(
-                             n, &(struct request){.command = REQUEST_KV_DEL,
-                                        .key = bytes_text(key)})
-                   : WEFT_ERROR;
+    return is_text(n, key) ? perform_request(n, &(struct request){.command = REQUEST_KV_DEL,
+                                                        .key = bytes_text(key)})
+                           : WEFT_ERROR;
 }
 
 /* --- keys --- */
@@ -290,9 +283,7 @@ int weft_node_list(struct weft_node *n, const char *prefix)
         return WEFT_ERROR;
     }
     return begin_request(n,
-            &(struct request){.command = REQUEST_KV_LS,
-                    .prefix = bytes_text(prefix),
-                    .all = true},
+            &(struct request){.command = REQUEST_KV_LS, .prefix = bytes_text(prefix), .all = true},
             false);
 }
 
@@ -301,10 +292,8 @@ int weft_node_watch(struct weft_node *n, const char *prefix)
     if (!is_text(n, prefix)) {
         return WEFT_ERROR;
     }
-    return begin_request(n,
-            &(struct request){
-                    .command = REQUEST_KV_WATCH, .prefix = bytes_text(prefix)},
-            true);
+    return begin_request(
+            n, &(struct request){.command = REQUEST_KV_WATCH, .prefix = bytes_text(prefix)}, true);
 }
 
 /* Decodes a string behind the text in `w`; NULL for null. */
@@ -320,8 +309,7 @@ static const char *decode_text(struct writer *w, struct bytes value)
 }
 
 /* Decoded texts are not longer than the JSON. */
-static int decode_key(
-        struct weft_node *n, struct bytes object, struct weft_key *key)
+static int decode_key(struct weft_node *n, struct bytes object, struct weft_key *key)
 {
     char *memory = realloc(n->key_text, object.size + 2);
     struct writer w = writer_of(memory, object.size + 2);
@@ -336,8 +324,7 @@ static int decode_key(
     (void)fields_digits(object, "version", &key->version);
     key->key = decode_text(&w, fields_find(object, "key"));
     key->value = decode_text(&w, fields_find(object, "value"));
-    return key->key == NULL ? fail_request(n, "cannot parse the node's answer")
-                            : WEFT_OK;
+    return key->key == NULL ? fail_request(n, "cannot parse the node's answer") : WEFT_OK;
 }
 
 /* A list has all keys in one array, a watch has one in each answer. */
@@ -363,16 +350,14 @@ int weft_node_next_key(struct weft_node *n, struct weft_key *key)
     return decode_key(n, object, key);
 }
 
-int weft_node_get(struct weft_node *n, const char *key, uint64_t owner,
-        struct weft_key *result)
+int weft_node_get(struct weft_node *n, const char *key, uint64_t owner, struct weft_key *result)
 {
-    int rc = !is_text(n, key)
-                     ? WEFT_ERROR
-                     : begin_request(n,
-                               &(struct request){.command = REQUEST_KV_LS,
-                                       .prefix = bytes_text(key),
-                                       .node = owner},
-                               false);
+    int rc = !is_text(n, key) ? WEFT_ERROR
+                              : begin_request(n,
+                                        &(struct request){.command = REQUEST_KV_LS,
+                                                .prefix = bytes_text(key),
+                                                .node = owner},
+                                        false);
 
     while (rc == WEFT_OK && (rc = weft_node_next_key(n, result)) == WEFT_OK &&
             strcmp(result->key, key) != 0) {

@@ -49,8 +49,7 @@ bool packer_add_hashed(struct packer *p, uint64_t hash, struct bytes body)
     return true;
 }
 
-bool packer_add_laminar(
-        struct packer *p, uint64_t peer, uint32_t vnode, struct bytes body)
+bool packer_add_laminar(struct packer *p, uint64_t peer, uint32_t vnode, struct bytes body)
 {
     uint8_t *at = packer_place(p, SHUFFLE_LAMINAR_HEAD_BYTES, body.size);
     struct writer w;

@@ -49,13 +49,11 @@ static inline uint8_t *packer_u32(uint8_t *at, uint32_t value)
 
 /* Room for the next record, or NULL if it does not fit. Only a frame's first record may
  * exceed PACKER_ROOM_BYTES. */
-static inline uint8_t *packer_place(
-        struct packer *p, size_t head_bytes, size_t body_bytes)
+static inline uint8_t *packer_place(struct packer *p, size_t head_bytes, size_t body_bytes)
 {
     uint8_t *at = p->frame + p->size;
     size_t size = head_bytes + body_bytes;
-    size_t limit =
-            p->records == p->first ? p->capacity : (size_t)PACKER_ROOM_BYTES;
+    size_t limit = p->records == p->first ? p->capacity : (size_t)PACKER_ROOM_BYTES;
 
     if (p->size + size > limit) {
         return NULL;
@@ -79,8 +77,7 @@ static inline bool packer_add_whole(struct packer *p, struct bytes body)
 }
 
 /* Format 2: `key` points into `body`. */
-static inline bool packer_add_keyed(
-        struct packer *p, struct bytes body, struct bytes key)
+static inline bool packer_add_keyed(struct packer *p, struct bytes body, struct bytes key)
 {
     uint8_t *at = packer_place(p, SHUFFLE_KEYED_HEAD_BYTES, body.size);
 
@@ -101,5 +98,4 @@ uint64_t packer_hash(struct bytes key);
 bool packer_add_hashed(struct packer *p, uint64_t hash, struct bytes body);
 
 /* Format 3: LaminarDB's. */
-bool packer_add_laminar(
-        struct packer *p, uint64_t peer, uint32_t vnode, struct bytes body);
+bool packer_add_laminar(struct packer *p, uint64_t peer, uint32_t vnode, struct bytes body);

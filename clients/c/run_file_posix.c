@@ -91,8 +91,7 @@ static int continue_run(struct run_file *r, uint64_t node, struct error *err)
 
 /* Another program that is starting may take over the new marker before it is locked. This
  * program then creates a second one. */
-static int create_marker(
-        struct run_file *r, uint64_t node, uint64_t epoch, struct error *err)
+static int create_marker(struct run_file *r, uint64_t node, uint64_t epoch, struct error *err)
 {
     char name[SINK_DIR_NAME_BYTES];
     int rc = SINK_HELD;
@@ -114,8 +113,7 @@ static int create_marker(
 
 /* Sources may have ended in epochs that the node lacks. It learns them when it needs the outcome
  * of the next one. */
-static bool knows_latest(
-        struct run_file *r, struct client *client, uint64_t *decided)
+static bool knows_latest(struct run_file *r, struct client *client, uint64_t *decided)
 {
     struct client_answer answer;
 
@@ -125,8 +123,7 @@ static bool knows_latest(
     }
     return settle_request(client, &(struct commit_file){.epoch = r->next},
                    client_now_ms() + ANSWER_MS, &answer, NULL) == 0 &&
-           fields_digits(answer.json, "decided", decided) &&
-           *decided >= r->next;
+           fields_digits(answer.json, "decided", decided) && *decided >= r->next;
 }
 
 int run_file_begin(struct run_file *r, bool is_sole, struct client *client,
@@ -159,8 +156,7 @@ uint64_t run_file_epoch(const struct run_file *r)
 /* The size alone counts, which needs no room on a full disk. */
 int run_file_complete(struct run_file *r, enum run_end end, struct error *err)
 {
-    if (r->marker.fd < 0 ||
-            (ftruncate(r->marker.fd, end) == 0 && fsync(r->marker.fd) == 0)) {
+    if (r->marker.fd < 0 || (ftruncate(r->marker.fd, end) == 0 && fsync(r->marker.fd) == 0)) {
         return 0;
     }
     return sink_dir_fail_file(r->dir, "write", &r->marker, err);
@@ -171,8 +167,7 @@ int run_file_end(struct run_file *r, struct error *err)
     if (r->marker.fd < 0) {
         return 0;
     }
-    if (sink_dir_follow(r->dir, err) != 0 ||
-            sink_dir_remove(r->dir, &r->marker, err) != 0) {
+    if (sink_dir_follow(r->dir, err) != 0 || sink_dir_remove(r->dir, &r->marker, err) != 0) {
         return ERR_IO;
     }
     return sink_dir_sync(r->dir, err);

@@ -29,8 +29,8 @@ enum {
 #define RUN_FILE_SUFFIX COMMIT_MARKER_SUFFIX
 
 /* The start of a command's message. Takes the directory, and is followed by the file's path. */
-#define RUN_FILE_CONTINUES                                                     \
-    "resuming an unfinished job in %s; to start a new job instead, stop this " \
+#define RUN_FILE_CONTINUES                                                                         \
+    "resuming an unfinished job in %s; to start a new job instead, stop this "                     \
     "command and delete "
 
 enum run_end {
@@ -39,8 +39,7 @@ enum run_end {
     RUN_ENDED_WITH_LOSS, /* of a source */
 };
 
-#define RUN_FILE_LOSS                                                          \
-    "an earlier run of this job lost a source, so the output is incomplete"
+#define RUN_FILE_LOSS "an earlier run of this job lost a source, so the output is incomplete"
 
 struct run_file {
     struct sink_dir *dir; /* borrowed */

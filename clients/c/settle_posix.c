@@ -35,8 +35,7 @@ static int consider_file(void *context, const char *name, bool is_legacy)
 
 /* Replaces `file` by the unfinished file of the stage that a pass visits next. Returns 1, or 0
  * if there is none. */
-static int next_file(
-        const struct settle *s, struct commit_file *file, struct error *err)
+static int next_file(const struct settle *s, struct commit_file *file, struct error *err)
 {
     struct file_search search = {.settle = s, .after = *file};
     int rc = sink_dir_follow(s->directory.dir, err);
@@ -53,15 +52,15 @@ static int next_file(
 
 /* --- settling them --- */
 
-void settle_init(struct settle *s, struct sink_dir *dir, const char *socket,
-        struct commit_files *run)
+void settle_init(
+        struct settle *s, struct sink_dir *dir, const char *socket, struct commit_files *run)
 {
     *s = (struct settle){.socket = socket, .run = run};
     commit_files_bind(&s->directory, dir);
 }
 
-int settle_request(struct client *client, const struct commit_file *file,
-        uint64_t deadline_ms, struct client_answer *answer, struct error *err)
+int settle_request(struct client *client, const struct commit_file *file, uint64_t deadline_ms,
+        struct client_answer *answer, struct error *err)
 {
     client_call(client, &(struct request){.command = REQUEST_OUTCOME,
                                 .epoch = file->epoch,
@@ -102,13 +101,12 @@ static enum shuffle_outcome_code read_outcome(
     if (bytes_equal_text(outcome, "\"aborted\"")) {
         return SHUFFLE_OUTCOME_ABORTED;
     }
-    *is_dropped =
-            fields_digits(json, "decided", &latest) && file->epoch <= latest;
+    *is_dropped = fields_digits(json, "decided", &latest) && file->epoch <= latest;
     return SHUFFLE_OUTCOME_UNKNOWN;
 }
 
-bool settle_ask(const char *socket, const struct commit_file *file,
-        uint64_t timeout_ms, struct settle_answer *result)
+bool settle_ask(const char *socket, const struct commit_file *file, uint64_t timeout_ms,
+        struct settle_answer *result)
 {
     struct client_answer answer;
     struct client client;
@@ -118,8 +116,7 @@ bool settle_ask(const char *socket, const struct commit_file *file,
     if (stream_connect(&client, socket, NULL) != 0) {
         return false;
     }
-    is_answered = settle_request(&client, file, client_now_ms() + timeout_ms,
-                          &answer, NULL) == 0;
+    is_answered = settle_request(&client, file, client_now_ms() + timeout_ms, &answer, NULL) == 0;
     if (is_answered) {
         result->outcome = read_outcome(answer.json, file, &result->is_dropped);
     }
@@ -128,8 +125,8 @@ bool settle_ask(const char *socket, const struct commit_file *file,
 }
 
 /* If the node does not answer, the outcome is unknown, and the next pass asks again. */
-static enum shuffle_outcome_code find_outcome(const struct settle *s,
-        const struct commit_file *file, bool *is_dropped)
+static enum shuffle_outcome_code find_outcome(
+        const struct settle *s, const struct commit_file *file, bool *is_dropped)
 {
     struct settle_answer answer;
 
@@ -147,18 +144,16 @@ static void leave(struct settle *s, const char *why)
 {
     const struct commit_directory *d = &s->directory;
 
-    (void)error_set(&s->left, 0, "%.300s/%s%s is still unfinished: %s",
-            d->dir->path, sink_dir_prefix(d->dir, &d->marked), d->marked.name,
-            why);
+    (void)error_set(&s->left, 0, "%.300s/%s%s is still unfinished: %s", d->dir->path,
+            sink_dir_prefix(d->dir, &d->marked), d->marked.name, why);
 }
 
 static int fail_counted(uint64_t epoch, uint64_t counted, struct error *err)
 {
     return error_set(err, ERR_INVALID,
             "epoch %" PRIu64 " was just committed, but batches up to %" PRIu64
-            " were already processed, so the cluster has lost its commit "
-            "history; start again with a new directory, and if your program "
-            "stores the last batch number, reset it",
+            " were already processed, so the cluster has lost its commit history; start again with "
+            "a new directory, and if your program stores the last batch number, reset it",
             epoch, counted);
 }
 
@@ -173,13 +168,11 @@ static int check_sole(const struct settle *s, const struct commit_file *file,
     commit_files_final_name(file, final_name);
     if (outcome == SHUFFLE_OUTCOME_UNKNOWN) {
         return error_set(err, ERR_NOT_FOUND,
-                "the cluster no longer knows whether %.200s/%s was committed; "
-                "rename it to %s if its records are missing, or remove it",
+                "the cluster no longer knows whether %.200s/%s was committed; rename it to %s if "
+                "its records are missing, or remove it",
                 s->directory.dir->path, name, final_name);
     }
-    return file->epoch > s->counted
-                   ? 0
-                   : fail_counted(file->epoch, s->counted, err);
+    return file->epoch > s->counted ? 0 : fail_counted(file->epoch, s->counted, err);
 }
 
 enum {
@@ -193,8 +186,7 @@ enum {
  * A sole program has counted no epoch before all earlier files were settled. So one with such
  * an epoch belongs to a mark without a cut (docs/local.md), which a node that has restarted
  * numbers from 1. */
-static int settle_locked(
-        struct settle *s, const struct commit_file *file, struct error *err)
+static int settle_locked(struct settle *s, const struct commit_file *file, struct error *err)
 {
     bool is_dropped = false;
     enum shuffle_outcome_code outcome = find_outcome(s, file, &is_dropped);
@@ -216,8 +208,7 @@ static int settle_locked(
     }
     /* A legacy file that stays for good must not remain among the committed files. One whose
      * outcome is pending is not moved, because an older recv may be waiting for it. */
-    if (is_dropped &&
-            sink_dir_keep(s->directory.dir, &s->directory.marked, err) != 0) {
+    if (is_dropped && sink_dir_keep(s->directory.dir, &s->directory.marked, err) != 0) {
         return ERR_IO;
     }
     leave(s, "the node does not know whether its epoch was committed");
@@ -228,16 +219,13 @@ static int settle_locked(
 }
 
 /* Another process may have had the same number before. */
-static bool is_of_this_sink(
-        const struct settle *s, const struct commit_file *file)
+static bool is_of_this_sink(const struct settle *s, const struct commit_file *file)
 {
-    return file->node == s->run->marked.node &&
-           file->worker == s->run->marked.worker;
+    return file->node == s->run->marked.node && file->worker == s->run->marked.worker;
 }
 
 /* The same for a file that another process may have open. */
-static int settle_file(
-        struct settle *s, const struct commit_file *file, struct error *err)
+static int settle_file(struct settle *s, const struct commit_file *file, struct error *err)
 {
     char name[COMMIT_NAME_BYTES];
     int rc;
@@ -272,8 +260,7 @@ int settle_files(struct settle *s, struct error *err)
     s->due_ms = UINT64_MAX;
     s->left.text[0] = '\0';
     while ((rc = next_file(s, &file, err)) == 1) {
-        rc = commit_files_owns(s->run, &file) ? FILE_SETTLED
-                                              : settle_file(s, &file, err);
+        rc = commit_files_owns(s->run, &file) ? FILE_SETTLED : settle_file(s, &file, err);
         if (rc < 0) {
             break;
         }
@@ -301,23 +288,20 @@ bool settle_has_lost(const struct settle *s)
 
 /* --- events --- */
 
-static int on_mark(struct commit_directory *d, const struct weft_event *event,
-        struct error *err)
+static int on_mark(struct commit_directory *d, const struct weft_event *event, struct error *err)
 {
     int rc = commit_files_mark(&d->files, event->checkpoint, event->epoch, err);
 
     return rc == 0 ? commit_files_perform(d, err) : rc;
 }
 
-static int on_outcome(struct settle *s, struct commit_directory *d,
-        const struct weft_event *event, enum shuffle_outcome_code outcome,
-        struct error *err)
+static int on_outcome(struct settle *s, struct commit_directory *d, const struct weft_event *event,
+        enum shuffle_outcome_code outcome, struct error *err)
 {
     const struct commit_files *f = &d->files;
 
     if (s->is_sole && outcome == SHUFFLE_OUTCOME_COMMITTED && f->has_marked &&
-            event->checkpoint == f->marked.checkpoint &&
-            event->epoch <= s->counted) {
+            event->checkpoint == f->marked.checkpoint && event->epoch <= s->counted) {
         return fail_counted(event->epoch, s->counted, err);
     }
     commit_files_outcome(&d->files, event->checkpoint, outcome);
@@ -327,8 +311,8 @@ static int on_outcome(struct settle *s, struct commit_directory *d,
     return commit_files_perform(d, err);
 }
 
-int settle_event(struct settle *s, struct commit_directory *d,
-        const struct weft_event *event, struct error *err)
+int settle_event(struct settle *s, struct commit_directory *d, const struct weft_event *event,
+        struct error *err)
 {
     switch (event->type) {
     case WEFT_MARK:

@@ -29,16 +29,16 @@ struct settle {
 };
 
 /* `dir` is borrowed, and must be open before the first pass. */
-void settle_init(struct settle *s, struct sink_dir *dir, const char *socket,
-        struct commit_files *run);
+void settle_init(
+        struct settle *s, struct sink_dir *dir, const char *socket, struct commit_files *run);
 
 /* Begins a run of the sink. `answer` is that to settle_request for epoch 0. False if it does
  * not name the node, whose id is a part of the files' names. */
 bool settle_begin(struct settle *s, const struct client_answer *answer);
 
 /* Handles a mark or an outcome of the sink, whose files are in `d`. */
-int settle_event(struct settle *s, struct commit_directory *d,
-        const struct weft_event *event, struct error *err);
+int settle_event(struct settle *s, struct commit_directory *d, const struct weft_event *event,
+        struct error *err);
 
 /* Settles the files whose outcome is known, if a pass is due. Fails if a file cannot be
  * renamed or removed. */
@@ -50,8 +50,8 @@ bool settle_has_lost(const struct settle *s);
 
 /* Requests the outcome of a checkpoint on a connection for requests; returns the same as
  * client_answer. */
-int settle_request(struct client *client, const struct commit_file *file,
-        uint64_t deadline_ms, struct client_answer *answer, struct error *err);
+int settle_request(struct client *client, const struct commit_file *file, uint64_t deadline_ms,
+        struct client_answer *answer, struct error *err);
 
 struct settle_answer {
     enum shuffle_outcome_code outcome;
@@ -61,8 +61,8 @@ struct settle_answer {
 
 /* Requests the outcome of the file's checkpoint on a new connection. Returns false, with an
  * unknown outcome, if the node does not answer in time. */
-bool settle_ask(const char *socket, const struct commit_file *file,
-        uint64_t timeout_ms, struct settle_answer *result);
+bool settle_ask(const char *socket, const struct commit_file *file, uint64_t timeout_ms,
+        struct settle_answer *result);
 
 /* True if the node that sent `answer` lets several programs share a committing sink. */
 bool settle_can_share(const struct client_answer *answer);

@@ -92,13 +92,12 @@ static void end_if_acked(struct weft_sink *s)
     uint8_t payload[SHUFFLE_DONE_BYTES];
     struct writer w = writer_of(payload, sizeof(payload));
 
-    if (!s->is_drained || s->acked_records < s->records ||
-            stream_result(&s->stream) != WEFT_OK) {
+    if (!s->is_drained || s->acked_records < s->records || stream_result(&s->stream) != WEFT_OK) {
         return;
     }
     grant_rest(s);
-    shuffle_wire_encode(&w, SHUFFLE_TAG_DONE,
-            &(struct shuffle_wire_done){.taken = s->acked_records});
+    shuffle_wire_encode(
+            &w, SHUFFLE_TAG_DONE, &(struct shuffle_wire_done){.taken = s->acked_records});
     client_put_payload(&s->stream.client, SHUFFLE_TAG_DONE, &w);
     s->stream.state = STREAM_ENDED;
 }
@@ -127,15 +126,14 @@ void weft_sink_flush(struct weft_sink *s)
 
 /* --- life cycle --- */
 
-static struct shuffle_records batch_of(
-        const struct weft_sink *s, struct bytes records)
+static struct shuffle_records batch_of(const struct weft_sink *s, struct bytes records)
 {
-    return shuffle_records_of(records, (uint8_t)s->format,
-            s->format == WEFT_LAMINAR ? SIZE_MAX : SHUFFLE_RECORD_MAX);
+    return shuffle_records_of(
+            records, (uint8_t)s->format, s->format == WEFT_LAMINAR ? SIZE_MAX : SHUFFLE_RECORD_MAX);
 }
 
-static struct weft_sink *open_sink(const char *path, int fd, const char *stage,
-        const struct shuffle_wire_attach *attach)
+static struct weft_sink *open_sink(
+        const char *path, int fd, const char *stage, const struct shuffle_wire_attach *attach)
 {
     struct weft_sink *s = calloc(1, sizeof(*s));
 
@@ -150,27 +148,25 @@ static struct weft_sink *open_sink(const char *path, int fd, const char *stage,
     s->batch = batch_of(s, bytes_of(NULL, 0));
     stream_open(&s->stream, path, fd, stage, attach);
     /* LaminarDB's records have no other limit. */
-    s->stream.client.frame_max =
-            s->format == WEFT_LAMINAR
-                    ? UINT32_MAX - 4
-                    : SHUFFLE_DATA_HEAD_BYTES + SHUFFLE_RECORD_MAX + 1;
+    s->stream.client.frame_max = s->format == WEFT_LAMINAR
+                                         ? UINT32_MAX - 4
+                                         : SHUFFLE_DATA_HEAD_BYTES + SHUFFLE_RECORD_MAX + 1;
     if (stream_result(&s->stream) == WEFT_OK) {
         put_grant(s);
     }
     return s;
 }
 
-static struct weft_sink *open_plain(const char *path, int fd, const char *stage,
-        uint32_t sources, enum weft_format format)
+static struct weft_sink *open_plain(
+        const char *path, int fd, const char *stage, uint32_t sources, enum weft_format format)
 {
     return open_sink(path, fd, stage,
-            &(struct shuffle_wire_attach){.role = SHUFFLE_ROLE_SINK,
-                    .format = (uint8_t)format,
-                    .want = sources});
+            &(struct shuffle_wire_attach){
+                    .role = SHUFFLE_ROLE_SINK, .format = (uint8_t)format, .want = sources});
 }
 
-static struct weft_sink *open_worker(const char *path, int fd,
-        const char *stage, uint32_t sources, uint32_t workers)
+static struct weft_sink *open_worker(
+        const char *path, int fd, const char *stage, uint32_t sources, uint32_t workers)
 {
     char digits[EPOCH_BYTES];
 
@@ -182,9 +178,8 @@ static struct weft_sink *open_worker(const char *path, int fd,
                     .name = bytes_text(digits)});
 }
 
-static struct weft_sink *open_committing(const char *path, int fd,
-        const char *stage, uint32_t sources, enum weft_format format,
-        uint64_t since)
+static struct weft_sink *open_committing(const char *path, int fd, const char *stage,
+        uint32_t sources, enum weft_format format, uint64_t since)
 {
     char epoch[EPOCH_BYTES] = "";
 
@@ -198,8 +193,7 @@ static struct weft_sink *open_committing(const char *path, int fd,
                     .name = bytes_text(epoch)});
 }
 
-struct weft_sink *weft_sink_open(
-        const char *path, const char *stage, uint32_t sources)
+struct weft_sink *weft_sink_open(const char *path, const char *stage, uint32_t sources)
 {
     return open_plain(path, -1, stage, sources, WEFT_WHOLE);
 }
@@ -216,8 +210,7 @@ struct weft_sink *weft_sink_attach_workers(
     return open_worker(NULL, fd, stage, sources, workers);
 }
 
-struct weft_sink *weft_sink_open_committing(
-        const char *path, const char *stage, uint32_t sources)
+struct weft_sink *weft_sink_open_committing(const char *path, const char *stage, uint32_t sources)
 {
     return weft_sink_open_since(path, stage, sources, WEFT_NO_EPOCH);
 }
@@ -228,31 +221,29 @@ struct weft_sink *weft_sink_open_since(
     return open_committing(path, -1, stage, sources, WEFT_WHOLE, since);
 }
 
-struct weft_sink *weft_sink_open_as(const char *path, const char *stage,
-        uint32_t sources, enum weft_format format, int is_committing)
+struct weft_sink *weft_sink_open_as(const char *path, const char *stage, uint32_t sources,
+        enum weft_format format, int is_committing)
 {
-    return is_committing ? open_committing(path, -1, stage, sources, format,
-                                   WEFT_NO_EPOCH)
+    return is_committing ? open_committing(path, -1, stage, sources, format, WEFT_NO_EPOCH)
                          : open_plain(path, -1, stage, sources, format);
 }
 
-struct weft_sink *weft_sink_attach(int fd, const char *stage, uint32_t sources,
-        enum weft_format format, int is_committing)
+struct weft_sink *weft_sink_attach(
+        int fd, const char *stage, uint32_t sources, enum weft_format format, int is_committing)
 {
-    return is_committing ? weft_sink_attach_since(
-                                   fd, stage, sources, format, WEFT_NO_EPOCH)
+    return is_committing ? weft_sink_attach_since(fd, stage, sources, format, WEFT_NO_EPOCH)
                          : open_plain(NULL, fd, stage, sources, format);
 }
 
-struct weft_sink *weft_sink_attach_since(int fd, const char *stage,
-        uint32_t sources, enum weft_format format, uint64_t since)
+struct weft_sink *weft_sink_attach_since(
+        int fd, const char *stage, uint32_t sources, enum weft_format format, uint64_t since)
 {
     return open_committing(NULL, fd, stage, sources, format, since);
 }
 
 /* The name is [EPOCH.][NUMBER][+ENDED]. */
-struct weft_sink *weft_sink_attach_shared(int fd, const char *stage,
-        uint32_t sources, uint32_t number, uint64_t since, uint32_t ended)
+struct weft_sink *weft_sink_attach_shared(int fd, const char *stage, uint32_t sources,
+        uint32_t number, uint64_t since, uint32_t ended)
 {
     char epoch[EPOCH_BYTES] = "";
     char former[EPOCH_BYTES] = "";
@@ -305,8 +296,7 @@ void weft_sink_set_timeout(struct weft_sink *s, int timeout_ms)
     }
 }
 
-void weft_sink_on_event(
-        struct weft_sink *s, weft_event_function *function, void *context)
+void weft_sink_on_event(struct weft_sink *s, weft_event_function *function, void *context)
 {
     if (s != NULL) {
         s->stream.on_event = function;
@@ -320,8 +310,8 @@ static void on_first_source(struct weft_sink *s)
 {
     if (s->stream.state == STREAM_ATTACHING) {
         stream_run(&s->stream, "no record has arrived yet");
-        (void)stream_notify(&s->stream,
-                &(struct weft_event){.type = WEFT_STARTED}, bytes_of(NULL, 0));
+        (void)stream_notify(
+                &s->stream, &(struct weft_event){.type = WEFT_STARTED}, bytes_of(NULL, 0));
     }
 }
 
@@ -333,15 +323,13 @@ static void on_sink_state(struct weft_sink *s, struct bytes payload)
     struct shuffle_wire_state state;
 
     if (!shuffle_wire_decode(SHUFFLE_TAG_STATE, payload, &state) ||
-            state.code != SHUFFLE_STATE_ATTACHED ||
-            st->state == STREAM_RUNNING) {
+            state.code != SHUFFLE_STATE_ATTACHED || st->state == STREAM_RUNNING) {
         stream_on_state(st, payload);
     } else if (state.text.size > 0) {
         on_first_source(s);
     } else if (st->state == STREAM_ATTACHING) {
         (void)error_set(&st->waiting, 0, "waiting for a source");
-        (void)stream_notify(
-                st, &(struct weft_event){.type = WEFT_ATTACHED}, state.text);
+        (void)stream_notify(st, &(struct weft_event){.type = WEFT_ATTACHED}, state.text);
     }
 }
 
@@ -374,18 +362,15 @@ static void on_fail(struct weft_sink *s, struct bytes payload)
     on_first_source(s);
     if (failed.code == SHUFFLE_FAIL_SOURCE_LOST) {
         if (s->lost++ == 0) {
-            (void)error_set(&s->loss, 0, "%.*s", (int)failed.text.size,
-                    (const char *)failed.text.data);
+            (void)error_set(
+                    &s->loss, 0, "%.*s", (int)failed.text.size, (const char *)failed.text.data);
         }
-        (void)stream_notify(st, &(struct weft_event){.type = WEFT_SOURCE_LOST},
-                failed.text);
+        (void)stream_notify(st, &(struct weft_event){.type = WEFT_SOURCE_LOST}, failed.text);
         return;
     }
     if (!s->is_committing || failed.code != SHUFFLE_FAIL_NODE_LOST ||
-            stream_notify(st, &(struct weft_event){.type = WEFT_LEFT_OUT},
-                    failed.text)) {
-        (void)stream_fail(st, "%.*s", (int)failed.text.size,
-                (const char *)failed.text.data);
+            stream_notify(st, &(struct weft_event){.type = WEFT_LEFT_OUT}, failed.text)) {
+        (void)stream_fail(st, "%.*s", (int)failed.text.size, (const char *)failed.text.data);
     }
 }
 
@@ -395,15 +380,13 @@ static void on_number(struct weft_sink *s, struct bytes payload)
 
     if (shuffle_wire_decode(SHUFFLE_TAG_WORKER, payload, &worker)) {
         (void)stream_notify(&s->stream,
-                &(struct weft_event){
-                        .type = WEFT_NUMBER, .records = worker.number},
+                &(struct weft_event){.type = WEFT_NUMBER, .records = worker.number},
                 bytes_of(NULL, 0));
     }
 }
 
 /* True for records, which `data` then has. */
-static bool on_frame(struct weft_sink *s, const struct frame *frame,
-        struct shuffle_wire_data *data)
+static bool on_frame(struct weft_sink *s, const struct frame *frame, struct shuffle_wire_data *data)
 {
     switch (frame->tag) {
     case SHUFFLE_TAG_STATE:
@@ -422,8 +405,7 @@ static bool on_frame(struct weft_sink *s, const struct frame *frame,
         on_fail(s, frame->payload);
         break;
     case SHUFFLE_TAG_HEADER:
-        (void)stream_notify(&s->stream,
-                &(struct weft_event){.type = WEFT_HEADER}, frame->payload);
+        (void)stream_notify(&s->stream, &(struct weft_event){.type = WEFT_HEADER}, frame->payload);
         break;
     case SHUFFLE_TAG_WORKER:
         on_number(s, frame->payload);
@@ -463,12 +445,11 @@ struct weft_poll weft_sink_poll(const struct weft_sink *s)
     if (s != NULL && client_queued(&s->stream.client) > 0) {
         events |= POLLOUT;
     }
-    if (s != NULL && !s->holds_records && !s->is_drained &&
-            !s->stream.client.ended && stream_result(&s->stream) == WEFT_OK) {
+    if (s != NULL && !s->holds_records && !s->is_drained && !s->stream.client.ended &&
+            stream_result(&s->stream) == WEFT_OK) {
         events |= POLLIN;
     }
-    return (struct weft_poll){
-            .fd = events == 0 ? -1 : s->stream.client.fd, .events = events};
+    return (struct weft_poll){.fd = events == 0 ? -1 : s->stream.client.fd, .events = events};
 }
 
 /* Receiving moves the buffer, so it waits while the program reads there. */
@@ -491,15 +472,13 @@ int weft_sink_advance(struct weft_sink *s)
 }
 
 /* Sends and receives once; waits before, except in the first attempt of a call. */
-static int exchange_sink_frames(
-        struct weft_sink *s, bool waits, uint64_t deadline_ms)
+static int exchange_sink_frames(struct weft_sink *s, bool waits, uint64_t deadline_ms)
 {
     if (waits) {
         if (s->stream.timeout_ms != 0) {
             weft_sink_flush(s);
         }
-        if (stream_wait(&s->stream, weft_sink_poll(s), deadline_ms) !=
-                WEFT_OK) {
+        if (stream_wait(&s->stream, weft_sink_poll(s), deadline_ms) != WEFT_OK) {
             return WEFT_AGAIN;
         }
     }
@@ -524,8 +503,8 @@ int weft_sink_take(struct weft_sink *s, const void **records, size_t *size)
             return rc;
         }
         if (s->stream.client.ended) {
-            return stream_fail(&s->stream, "the node closed the connection "
-                                           "before the end of the input");
+            return stream_fail(
+                    &s->stream, "the node closed the connection before the end of the input");
         }
         if (waits && deadline_ms == 0) {
             deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
@@ -546,10 +525,8 @@ static int flush_last_frames(struct weft_sink *s)
 {
     uint64_t deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
 
-    while (client_flush(&s->stream.client),
-            client_queued(&s->stream.client) > 0) {
-        if (stream_wait(&s->stream, weft_sink_poll(s), deadline_ms) !=
-                WEFT_OK) {
+    while (client_flush(&s->stream.client), client_queued(&s->stream.client) > 0) {
+        if (stream_wait(&s->stream, weft_sink_poll(s), deadline_ms) != WEFT_OK) {
             return WEFT_AGAIN;
         }
     }

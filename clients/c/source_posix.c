@@ -24,8 +24,7 @@ enum {
     SOURCE_QUEUE_BYTES = 256 << 10, /* in closed frames */
 };
 
-static_assert(WEFT_POSITION_MAX == SHUFFLE_POSITION_MAX,
-        "weft.h has the limit of the protocol");
+static_assert(WEFT_POSITION_MAX == SHUFFLE_POSITION_MAX, "weft.h has the limit of the protocol");
 
 /* A place in the program's input. */
 struct position {
@@ -64,8 +63,7 @@ struct item {
 
 /* --- state --- */
 
-static void store_position(
-        struct position *p, uint64_t records, struct bytes position)
+static void store_position(struct position *p, uint64_t records, struct bytes position)
 {
     assert(position.size > 0 && position.size <= sizeof(p->data));
     p->records = records;
@@ -87,8 +85,8 @@ static bool is_position_due(const struct weft_source *s)
 
 static bool has_unsent_data(const struct weft_source *s)
 {
-    return s->packer.records > s->packer.first ||
-           client_queued(&s->stream.client) > 0 || is_position_due(s);
+    return s->packer.records > s->packer.first || client_queued(&s->stream.client) > 0 ||
+           is_position_due(s);
 }
 
 const char *weft_source_error(const struct weft_source *s)
@@ -108,8 +106,7 @@ void weft_source_set_timeout(struct weft_source *s, int timeout_ms)
     }
 }
 
-void weft_source_on_event(
-        struct weft_source *s, weft_event_function *function, void *context)
+void weft_source_on_event(struct weft_source *s, weft_event_function *function, void *context)
 {
     if (s != NULL) {
         s->stream.on_event = function;
@@ -128,25 +125,21 @@ static void on_source_state(struct weft_source *s, struct bytes payload)
     if (s->is_failing) {
         return;
     }
-    if (st->state != STREAM_ATTACHING ||
-            !shuffle_wire_decode(SHUFFLE_TAG_STATE, payload, &state) ||
+    if (st->state != STREAM_ATTACHING || !shuffle_wire_decode(SHUFFLE_TAG_STATE, payload, &state) ||
             state.code != SHUFFLE_STATE_ATTACHED) {
         stream_on_state(st, payload);
         return;
     }
     stream_run(st, "the sinks have not accepted the records yet");
-    (void)stream_notify(
-            st, &(struct weft_event){.type = WEFT_STARTED}, state.text);
+    (void)stream_notify(st, &(struct weft_event){.type = WEFT_STARTED}, state.text);
 }
 
 static void on_result(struct weft_source *s, struct bytes payload)
 {
     struct shuffle_wire_result result;
 
-    if (shuffle_wire_decode(SHUFFLE_TAG_RESULT, payload, &result) &&
-            result.id == 0) {
-        (void)stream_notify(&s->stream,
-                &(struct weft_event){.type = WEFT_REPORT}, result.json);
+    if (shuffle_wire_decode(SHUFFLE_TAG_RESULT, payload, &result) && result.id == 0) {
+        (void)stream_notify(&s->stream, &(struct weft_event){.type = WEFT_REPORT}, result.json);
     }
 }
 
@@ -161,24 +154,21 @@ static void on_source_mark(struct weft_source *s, struct bytes payload)
 }
 
 /* The node's last frame. If the program has failed the source, its reason stays. */
-static void on_end(
-        struct weft_source *s, uint64_t acked, const struct bytes *reason)
+static void on_end(struct weft_source *s, uint64_t acked, const struct bytes *reason)
 {
     struct stream *st = &s->stream;
     uint64_t sent = s->packer.records;
     char counts[2][FORMAT_TEXT_BYTES];
 
     s->acked = acked;
-    if (!stream_notify(st,
-                &(struct weft_event){.type = WEFT_CONFIRMED, .records = acked},
+    if (!stream_notify(st, &(struct weft_event){.type = WEFT_CONFIRMED, .records = acked},
                 bytes_of(NULL, 0))) {
         return;
     }
     if (s->is_failing) {
         (void)stream_fail(st, "%s", st->waiting.text);
     } else if (reason != NULL) {
-        (void)stream_fail(
-                st, "%.*s", (int)reason->size, (const char *)reason->data);
+        (void)stream_fail(st, "%.*s", (int)reason->size, (const char *)reason->data);
     } else if (acked != sent) {
         (void)stream_fail(st, "only %s of %s records were confirmed",
                 format_count(acked, counts[0]), format_count(sent, counts[1]));
@@ -273,14 +263,12 @@ static void on_disconnect(struct weft_source *s)
     if (s->is_failing) {
         (void)stream_fail(&s->stream, "%s", s->stream.waiting.text);
     } else if (s->awaits_answer) {
-        (void)stream_fail(&s->stream,
-                "the node closed the connection: it has stopped, or its "
-                "version of Weft does not support pipes and named sources");
+        (void)stream_fail(&s->stream, "the node closed the connection: it has stopped, or its "
+                                      "version of Weft does not support pipes and named sources");
     } else {
         (void)stream_fail(&s->stream,
-                "the node closed the connection before confirming the %s "
-                "records that were sent; some or all of them may have been "
-                "delivered",
+                "the node closed the connection before confirming the %s records that were sent; "
+                "some or all of them may have been delivered",
                 format_count(s->packer.records, sent));
     }
 }
@@ -332,8 +320,7 @@ static void close_frame(struct weft_source *s)
 
 static int advance(struct weft_source *s)
 {
-    if (stream_result(&s->stream) == WEFT_OK &&
-            stream_check_process(&s->stream) == WEFT_OK) {
+    if (stream_result(&s->stream) == WEFT_OK && stream_check_process(&s->stream) == WEFT_OK) {
         close_frame(s);
         client_flush(&s->stream.client);
         receive(s);
@@ -362,9 +349,8 @@ static int exchange_frames(struct weft_source *s, uint64_t deadline_ms)
 
 static bool is_ready(const struct weft_source *s)
 {
-    return s->stream.state == STREAM_RUNNING && !s->is_draining &&
-           !s->is_failing && !s->stream.client.is_cut_off &&
-           client_queued(&s->stream.client) < SOURCE_QUEUE_BYTES;
+    return s->stream.state == STREAM_RUNNING && !s->is_draining && !s->is_failing &&
+           !s->stream.client.is_cut_off && client_queued(&s->stream.client) < SOURCE_QUEUE_BYTES;
 }
 
 /* Inline, as `put` is, because they run for every record. */
@@ -380,15 +366,13 @@ static inline bool pack_item(struct weft_source *s, const struct item *item)
     case WEFT_LAMINAR:
         break;
     }
-    return packer_add_laminar(
-            &s->packer, item->number, item->vnode, item->body);
+    return packer_add_laminar(&s->packer, item->number, item->vnode, item->body);
 }
 
 /* Begins a frame with room for at least this record. */
 static int add_in_next_frame(struct weft_source *s, const struct item *item)
 {
-    size_t room =
-            PACKER_HEAD_BYTES + SHUFFLE_LAMINAR_HEAD_BYTES + item->body.size;
+    size_t room = PACKER_HEAD_BYTES + SHUFFLE_LAMINAR_HEAD_BYTES + item->body.size;
     uint8_t *memory;
     bool is_added;
 
@@ -428,18 +412,16 @@ static int check_item(struct weft_source *s, const struct item *item)
 
     if (item->format != s->format) {
         return error_set(err, WEFT_ERROR,
-                "this function cannot be used with the record format that the "
-                "source was opened with");
+                "this function cannot be used with the record format that the source was opened "
+                "with");
     }
     if (s->format != WEFT_LAMINAR && item->body.size > most) {
         return error_set(err, WEFT_ERROR,
-                "a record of %zu bytes is too long; the sinks accept at most "
-                "%zu",
-                item->body.size, most);
+                "a record of %zu bytes is too long; the sinks accept at most %zu", item->body.size,
+                most);
     }
     if (s->is_draining || s->is_failing) {
-        return error_set(err, WEFT_ERROR,
-                "a record cannot be sent after the end of the input");
+        return error_set(err, WEFT_ERROR, "a record cannot be sent after the end of the input");
     }
     return WEFT_OK;
 }
@@ -449,8 +431,7 @@ static int add_when_ready(struct weft_source *s, const struct item *item)
     uint64_t deadline_ms;
     int rc;
 
-    if (stream_result(&s->stream) != WEFT_OK ||
-            check_item(s, item) != WEFT_OK) {
+    if (stream_result(&s->stream) != WEFT_OK || check_item(s, item) != WEFT_OK) {
         return WEFT_ERROR;
     }
     deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
@@ -460,15 +441,12 @@ static int add_when_ready(struct weft_source *s, const struct item *item)
             return rc;
         }
     }
-    return check_item(s, item) == WEFT_OK ? add_in_next_frame(s, item)
-                                          : WEFT_ERROR;
+    return check_item(s, item) == WEFT_OK ? add_in_next_frame(s, item) : WEFT_ERROR;
 }
 
 static inline int put_item(struct weft_source *s, const struct item *item)
 {
-    return s->format == item->format && pack_item(s, item)
-                   ? WEFT_OK
-                   : add_when_ready(s, item);
+    return s->format == item->format && pack_item(s, item) ? WEFT_OK : add_when_ready(s, item);
 }
 
 /* `key` points into `body` unless the source's format is WEFT_HASHED. */
@@ -476,33 +454,26 @@ static inline struct item keyed_item(
         const struct weft_source *s, struct bytes body, struct bytes key)
 {
     if (s->format == WEFT_HASHED) {
-        return (struct item){.format = WEFT_HASHED,
-                .body = body,
-                .number = packer_hash(key)};
+        return (struct item){.format = WEFT_HASHED, .body = body, .number = packer_hash(key)};
     }
     return (struct item){.format = WEFT_KEYED, .body = body, .key = key};
 }
 
 static int send_whole(struct weft_source *s, struct bytes body)
 {
-    struct item item =
-            s->format == WEFT_WHOLE
-                    ? (struct item){.format = WEFT_WHOLE, .body = body}
-                    : keyed_item(s, body, bytes_line(body));
+    struct item item = s->format == WEFT_WHOLE ? (struct item){.format = WEFT_WHOLE, .body = body}
+                                               : keyed_item(s, body, bytes_line(body));
 
     return put_item(s, &item);
 }
 
 /* Inline, because it runs for every record. */
-static inline int send_one(
-        struct weft_source *s, const void *record, size_t size)
+static inline int send_one(struct weft_source *s, const void *record, size_t size)
 {
     struct bytes body = bytes_of(record, size);
-    bool is_added =
-            s->format == WEFT_KEYED
-                    ? packer_add_keyed(&s->packer, body, bytes_line(body))
-                    : s->format == WEFT_WHOLE &&
-                              packer_add_whole(&s->packer, body);
+    bool is_added = s->format == WEFT_KEYED
+                            ? packer_add_keyed(&s->packer, body, bytes_line(body))
+                            : s->format == WEFT_WHOLE && packer_add_whole(&s->packer, body);
 
     return is_added ? WEFT_OK : send_whole(s, body);
 }
@@ -527,8 +498,7 @@ static int wait_for_name(struct weft_source *s)
     uint64_t deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
     int rc = stream_result(&s->stream);
 
-    while (rc == WEFT_OK && !s->has_grant &&
-            s->stream.state == STREAM_ATTACHING) {
+    while (rc == WEFT_OK && !s->has_grant && s->stream.state == STREAM_ATTACHING) {
         rc = exchange_frames(s, deadline_ms);
     }
     return rc;
@@ -557,17 +527,15 @@ static int set_position(struct weft_source *s, struct bytes position)
     }
     if (!s->has_name) {
         return error_set(err, WEFT_ERROR,
-                "only a named source can set a position: open the source "
-                "with a name");
+                "only a named source can set a position: open the source with a name");
     }
     if (position.size == 0 || position.size > WEFT_POSITION_MAX) {
         return error_set(err, WEFT_ERROR,
-                "the position has %zu bytes, and must have between 1 and %d",
-                position.size, WEFT_POSITION_MAX);
+                "the position has %zu bytes, and must have between 1 and %d", position.size,
+                WEFT_POSITION_MAX);
     }
     if (s->stream.state == STREAM_ENDED || s->is_draining || s->is_failing) {
-        return error_set(err, WEFT_ERROR,
-                "a position cannot be set after the end of the input");
+        return error_set(err, WEFT_ERROR, "a position cannot be set after the end of the input");
     }
     if (!may_be_skipping(s)) {
         put_position(s, position);
@@ -600,8 +568,7 @@ static int finish_source(struct weft_source *s)
         return WEFT_OK;
     }
     while (rc == WEFT_OK) {
-        if (s->stream.state == STREAM_RUNNING && !s->is_draining &&
-                !s->is_failing) {
+        if (s->stream.state == STREAM_RUNNING && !s->is_draining && !s->is_failing) {
             put_drain(s);
         }
         rc = exchange_frames(s, deadline_ms);
@@ -654,12 +621,11 @@ static inline int unlock_source(struct weft_source *s, int rc)
 
 int weft_source_send(struct weft_source *s, const void *record, size_t size)
 {
-    return lock_source(s) ? unlock_source(s, send_one(s, record, size))
-                          : WEFT_ERROR;
+    return lock_source(s) ? unlock_source(s, send_one(s, record, size)) : WEFT_ERROR;
 }
 
-int weft_source_send_many(struct weft_source *s,
-        const struct weft_record *records, size_t count, size_t *sent)
+int weft_source_send_many(
+        struct weft_source *s, const struct weft_record *records, size_t count, size_t *sent)
 {
     int rc = WEFT_OK;
 
@@ -681,8 +647,8 @@ static inline int send_item(struct weft_source *s, const struct item *item)
     return lock_source(s) ? unlock_source(s, put_item(s, item)) : WEFT_ERROR;
 }
 
-int weft_source_send_keyed(struct weft_source *s, const void *record,
-        size_t size, size_t key_at, size_t key_size)
+int weft_source_send_keyed(
+        struct weft_source *s, const void *record, size_t size, size_t key_at, size_t key_size)
 {
     struct bytes body = bytes_of(record, size);
     struct item item;
@@ -691,35 +657,31 @@ int weft_source_send_keyed(struct weft_source *s, const void *record,
         return WEFT_ERROR;
     }
     if (key_at > size || key_size > size - key_at) {
-        return error_set(&s->stream.error, WEFT_ERROR,
-                "the key is not inside its record");
+        return error_set(&s->stream.error, WEFT_ERROR, "the key is not inside its record");
     }
     item = keyed_item(s, body, (struct bytes){body.data + key_at, key_size});
     return send_item(s, &item);
 }
 
-int weft_source_send_with_key(struct weft_source *s, const void *record,
-        size_t size, const void *key, size_t key_size)
+int weft_source_send_with_key(
+        struct weft_source *s, const void *record, size_t size, const void *key, size_t key_size)
 {
     if (s != NULL && s->format != WEFT_HASHED) {
         return error_set(&s->stream.error, WEFT_ERROR,
-                "weft_source_send_with_key needs a source that was opened "
-                "with weft_source_open_hashed");
+                "weft_source_send_with_key needs a source that was opened with "
+                "weft_source_open_hashed");
     }
-    return weft_source_send_hashed(
-            s, record, size, packer_hash(bytes_of(key, key_size)));
+    return weft_source_send_hashed(s, record, size, packer_hash(bytes_of(key, key_size)));
 }
 
-int weft_source_send_hashed(
-        struct weft_source *s, const void *record, size_t size, uint64_t hash)
+int weft_source_send_hashed(struct weft_source *s, const void *record, size_t size, uint64_t hash)
 {
-    return send_item(s, &(struct item){.format = WEFT_HASHED,
-                                .body = bytes_of(record, size),
-                                .number = hash});
+    return send_item(s,
+            &(struct item){.format = WEFT_HASHED, .body = bytes_of(record, size), .number = hash});
 }
 
-int weft_source_send_laminar(struct weft_source *s, const void *record,
-        size_t size, uint64_t peer, uint32_t vnode)
+int weft_source_send_laminar(
+        struct weft_source *s, const void *record, size_t size, uint64_t peer, uint32_t vnode)
 {
     return send_item(s, &(struct item){.format = WEFT_LAMINAR,
                                 .body = bytes_of(record, size),
@@ -735,8 +697,7 @@ int weft_source_committed(struct weft_source *s, uint64_t *records)
     return rc;
 }
 
-int weft_source_position(
-        struct weft_source *s, struct weft_record *position, uint64_t *skip)
+int weft_source_position(struct weft_source *s, struct weft_record *position, uint64_t *skip)
 {
     uint64_t committed;
     int rc = weft_source_committed(s, &committed);
@@ -751,12 +712,10 @@ int weft_source_position(
     return rc;
 }
 
-int weft_source_set_position(
-        struct weft_source *s, const void *position, size_t size)
+int weft_source_set_position(struct weft_source *s, const void *position, size_t size)
 {
-    return lock_source(s)
-                   ? unlock_source(s, set_position(s, bytes_of(position, size)))
-                   : WEFT_ERROR;
+    return lock_source(s) ? unlock_source(s, set_position(s, bytes_of(position, size)))
+                          : WEFT_ERROR;
 }
 
 void source_put_position(struct weft_source *s, struct bytes position)
@@ -772,16 +731,15 @@ int weft_source_has_ended(const struct weft_source *s)
     return s != NULL && s->has_ended;
 }
 
-void weft_source_set_header(
-        struct weft_source *s, const void *header, size_t size)
+void weft_source_set_header(struct weft_source *s, const void *header, size_t size)
 {
     if (size > SHUFFLE_HEADER_MAX || !lock_source(s)) {
         return;
     }
     if (s->has_grant) { /* earlier nodes would end the connection */
         close_frame(s);
-        client_put(&s->stream.client, SHUFFLE_TAG_HEADER,
-                bytes_of(header, size), bytes_of(NULL, 0));
+        client_put(
+                &s->stream.client, SHUFFLE_TAG_HEADER, bytes_of(header, size), bytes_of(NULL, 0));
     }
     (void)unlock_source(s, WEFT_OK);
 }
@@ -831,13 +789,11 @@ static bool send_rest(void *owner)
         close_frame(s);
         client_flush(&s->stream.client);
     }
-    return stream_result(&s->stream) != WEFT_OK ||
-           client_queued(&s->stream.client) == 0;
+    return stream_result(&s->stream) != WEFT_OK || client_queued(&s->stream.client) == 0;
 }
 
-static struct weft_source *open_source(const char *path, int fd,
-        const char *stage, uint32_t sinks, enum weft_format format,
-        const char *name)
+static struct weft_source *open_source(const char *path, int fd, const char *stage, uint32_t sinks,
+        enum weft_format format, const char *name)
 {
     struct weft_source *s = calloc(1, sizeof(*s));
 
@@ -857,8 +813,7 @@ static struct weft_source *open_source(const char *path, int fd,
     return s;
 }
 
-struct weft_source *weft_source_open(
-        const char *path, const char *stage, uint32_t sinks)
+struct weft_source *weft_source_open(const char *path, const char *stage, uint32_t sinks)
 {
     return open_source(path, -1, stage, sinks, WEFT_KEYED, NULL);
 }
@@ -875,8 +830,8 @@ struct weft_source *weft_source_open_hashed(
     return open_source(path, -1, stage, sinks, WEFT_HASHED, name);
 }
 
-struct weft_source *weft_source_open_as(const char *path, const char *stage,
-        uint32_t sinks, enum weft_format format)
+struct weft_source *weft_source_open_as(
+        const char *path, const char *stage, uint32_t sinks, enum weft_format format)
 {
     return open_source(path, -1, stage, sinks, format, NULL);
 }
@@ -887,8 +842,8 @@ struct weft_source *weft_source_attach(
     return open_source(NULL, fd, stage, sinks, format, NULL);
 }
 
-struct weft_source *weft_source_attach_named(int fd, const char *stage,
-        uint32_t sinks, enum weft_format format, const char *name)
+struct weft_source *weft_source_attach_named(
+        int fd, const char *stage, uint32_t sinks, enum weft_format format, const char *name)
 {
     return open_source(NULL, fd, stage, sinks, format, name);
 }

@@ -4,8 +4,7 @@
 
 #include "clients/c/stream_posix.h"
 
-void status_report(struct client *c, const char *socket, const char *stage,
-        const char *text)
+void status_report(struct client *c, const char *socket, const char *stage, const char *text)
 {
     status_close(c);
     if (stream_connect(c, socket, NULL) == 0) {

@@ -8,8 +8,7 @@
 
 /* Replaces the connection `c`, whose `fd` is -1 at first, by one with this text. Does not wait
  * for the answer. `socket` is a path, or NULL for the default. */
-void status_report(struct client *c, const char *socket, const char *stage,
-        const char *text);
+void status_report(struct client *c, const char *socket, const char *stage, const char *text);
 
 /* Removes the status, also if a child has a copy of the connection. */
 void status_close(struct client *c);

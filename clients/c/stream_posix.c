@@ -33,8 +33,8 @@ int stream_connect(struct client *c, const char *path, struct error *err)
     }
     rc = client_connect(c, path, err);
     return rc == CLIENT_BUSY ? error_set(err, ERR_FULL,
-                                       "the node at %s is not accepting more "
-                                       "connections at the moment; try again",
+                                       "the node at %s is not accepting more connections at the "
+                                       "moment; try again",
                                        path)
                              : rc;
 }
@@ -64,8 +64,7 @@ void stream_open(struct stream *st, const char *path, int fd, const char *stage,
     named.stage = bytes_text(stage);
     shuffle_wire_encode(&w, SHUFFLE_TAG_ATTACH, &named);
     if (w.failed) {
-        (void)stream_fail(
-                st, "the name of the stage is too long: %.64s…", stage);
+        (void)stream_fail(st, "the name of the stage is too long: %.64s…", stage);
         return;
     }
     client_put_payload(&st->client, SHUFFLE_TAG_ATTACH, &w);
@@ -82,12 +81,11 @@ void stream_close(struct stream *st)
 
 int stream_check_process(struct stream *st)
 {
-    return st->process == getpid()
-                   ? WEFT_OK
-                   : stream_fail(st,
-                             "this %s belongs to the process that opened it; "
-                             "open another one after the fork",
-                             st->role);
+    return st->process == getpid() ? WEFT_OK
+                                   : stream_fail(st,
+                                             "this %s belongs to the process that opened it; open "
+                                             "another one after the fork",
+                                             st->role);
 }
 
 int stream_fail(struct stream *st, const char *format, ...)
@@ -103,16 +101,13 @@ int stream_fail(struct stream *st, const char *format, ...)
 
 int stream_result(const struct stream *st)
 {
-    return st->state == STREAM_ENDED    ? WEFT_END
-           : st->state == STREAM_FAILED ? WEFT_ERROR
-                                        : WEFT_OK;
+    return st->state == STREAM_ENDED ? WEFT_END : st->state == STREAM_FAILED ? WEFT_ERROR : WEFT_OK;
 }
 
 /* --- events --- */
 
 /* The text gets a NUL, which may take the place of the next frame's first byte. */
-bool stream_notify(
-        struct stream *st, const struct weft_event *event, struct bytes text)
+bool stream_notify(struct stream *st, const struct weft_event *event, struct bytes text)
 {
     struct client_buffer *in = &st->client.in;
     struct weft_event with_text = *event;
@@ -160,11 +155,9 @@ void stream_run(struct stream *st, const char *waits_for)
 /* A stream that has stood still goes on. */
 static void resume(struct stream *st)
 {
-    if (st->state == STREAM_RUNNING &&
-            strcmp(st->waiting.text, st->usual.text) != 0) {
+    if (st->state == STREAM_RUNNING && strcmp(st->waiting.text, st->usual.text) != 0) {
         st->waiting = st->usual;
-        (void)stream_notify(st, &(struct weft_event){.type = WEFT_WAITING},
-                bytes_of(NULL, 0));
+        (void)stream_notify(st, &(struct weft_event){.type = WEFT_WAITING}, bytes_of(NULL, 0));
     }
 }
 
@@ -180,14 +173,12 @@ void stream_on_state(struct stream *st, struct bytes payload)
         resume(st);
         break;
     case SHUFFLE_STATE_WAITING:
-        (void)error_set(&st->waiting, 0, "%.*s", (int)state.text.size,
-                (const char *)state.text.data);
-        (void)stream_notify(
-                st, &(struct weft_event){.type = WEFT_WAITING}, state.text);
+        (void)error_set(
+                &st->waiting, 0, "%.*s", (int)state.text.size, (const char *)state.text.data);
+        (void)stream_notify(st, &(struct weft_event){.type = WEFT_WAITING}, state.text);
         break;
     case SHUFFLE_STATE_REFUSED:
-        (void)stream_fail(st, "%.*s", (int)state.text.size,
-                (const char *)state.text.data);
+        (void)stream_fail(st, "%.*s", (int)state.text.size, (const char *)state.text.data);
         break;
     }
 }

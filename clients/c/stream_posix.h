@@ -47,20 +47,17 @@ void stream_open(struct stream *st, const char *path, int fd, const char *stage,
 int stream_connect(struct client *c, const char *path, struct error *err);
 
 /* Fails the stream, and returns WEFT_ERROR. */
-int stream_fail(struct stream *st, const char *format, ...)
-        __attribute__((format(printf, 2, 3)));
+int stream_fail(struct stream *st, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 /* WEFT_OK, or WEFT_END or WEFT_ERROR if the stream is over. */
 int stream_result(const struct stream *st);
 
 /* Calls the program's function. `text` is the end of a frame. False if the program has
  * failed the stream. */
-bool stream_notify(
-        struct stream *st, const struct weft_event *event, struct bytes text);
+bool stream_notify(struct stream *st, const struct weft_event *event, struct bytes text);
 
 /* The program's event of a checkpoint's mark; returns as stream_notify. */
-bool stream_notify_mark(
-        struct stream *st, const struct shuffle_wire_mark *mark);
+bool stream_notify_mark(struct stream *st, const struct shuffle_wire_mark *mark);
 
 /* Enters RUNNING; from then on the stream usually waits for this. */
 void stream_run(struct stream *st, const char *waits_for);

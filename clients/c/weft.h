@@ -80,8 +80,7 @@ struct weft_source;
 
 /* Attaches a source to a stage. Its records wait until the stage has `sinks` sinks.
  * Does not wait. */
-struct weft_source *weft_source_open(
-        const char *path, const char *stage, uint32_t sinks);
+struct weft_source *weft_source_open(const char *path, const char *stage, uint32_t sinks);
 
 /* The same for a source that continues: the cluster counts the committed records of each
  * `name`, which is like that of a stage. The stage needs committing sinks
@@ -105,8 +104,7 @@ int weft_source_committed(struct weft_source *source, uint64_t *records);
  * program reads its input from `position`, skips `skip` records, and sends the rest. If no
  * position is stored, its size is 0 and the program reads from the beginning. The position
  * remains valid until the source is closed. */
-int weft_source_position(struct weft_source *source,
-        struct weft_record *position, uint64_t *skip);
+int weft_source_position(struct weft_source *source, struct weft_record *position, uint64_t *skip);
 
 /* Declares that all records before this place in the input have been sent. A position is 1 to
  * WEFT_POSITION_MAX bytes of the program's choice, such as a file offset or a Kafka offset, and is
@@ -116,8 +114,7 @@ int weft_source_position(struct weft_source *source,
  * This function never waits, and is cheap enough to call after every record. It ignores positions
  * while the program may still be skipping: until the source holds its name and, if `skip` is not
  * 0, until the first record is sent. Nodes of release 0.3 and earlier do not store positions. */
-int weft_source_set_position(
-        struct weft_source *source, const void *position, size_t size);
+int weft_source_set_position(struct weft_source *source, const void *position, size_t size);
 
 /* True after weft_source_committed if a source of that name has ended with these records. Its
  * sinks may have ended too, and weft_source_finish needs none unless further records follow. */
@@ -139,24 +136,23 @@ void weft_source_set_timeout(struct weft_source *source, int timeout_ms);
  *
  * Records are collected for 10 ms, unless weft_source_flush sends them earlier. This function
  * waits while 576 KiB of records, or one larger record, are queued in the program. */
-int weft_source_send(
-        struct weft_source *source, const void *record, size_t size);
+int weft_source_send(struct weft_source *source, const void *record, size_t size);
 
 /* The same for many records, which takes less time. `sent` is set to the number of those
  * that were sent, which is `count` after WEFT_OK. */
-int weft_source_send_many(struct weft_source *source,
-        const struct weft_record *records, size_t count, size_t *sent);
+int weft_source_send_many(
+        struct weft_source *source, const struct weft_record *records, size_t count, size_t *sent);
 
 /* The same for a record whose key is a part of it: `key_size` bytes from `key_at` on.
  * Records with the same key go to the same sink. */
-int weft_source_send_keyed(struct weft_source *source, const void *record,
-        size_t size, size_t key_at, size_t key_size);
+int weft_source_send_keyed(struct weft_source *source, const void *record, size_t size,
+        size_t key_at, size_t key_size);
 
 /* Sends a record with any key, such as a JSON string without its escapes. The source must have
  * been opened with weft_source_open_hashed. The key only selects the sink and is not delivered.
  * A key has the same owner whichever function, library or command sends it. */
-int weft_source_send_with_key(struct weft_source *source, const void *record,
-        size_t size, const void *key, size_t key_size);
+int weft_source_send_with_key(struct weft_source *source, const void *record, size_t size,
+        const void *key, size_t key_size);
 
 /* Waits until all records are sent to the node. */
 int weft_source_flush(struct weft_source *source);
@@ -180,19 +176,17 @@ struct weft_sink;
 
 /* Attaches a sink to a stage. It ends after so many sources have ended; 0: never. Several
  * sinks of one node share its keys. Does not wait. */
-struct weft_sink *weft_sink_open(
-        const char *path, const char *stage, uint32_t sources);
+struct weft_sink *weft_sink_open(const char *path, const char *stage, uint32_t sources);
 
 /* The same for one of a fixed number of sinks. The node takes records only while all are
  * attached, so no key moves between them while a source runs. */
-struct weft_sink *weft_sink_open_workers(const char *path, const char *stage,
-        uint32_t sources, uint32_t workers);
+struct weft_sink *weft_sink_open_workers(
+        const char *path, const char *stage, uint32_t sources, uint32_t workers);
 
 /* The same for a program that commits by itself, as weft_batches_open does. It writes its
  * records to a safe place before it returns from WEFT_MARK, and they count after
  * WEFT_COMMITTED. After WEFT_LEFT_OUT it opens another sink. */
-struct weft_sink *weft_sink_open_committing(
-        const char *path, const char *stage, uint32_t sources);
+struct weft_sink *weft_sink_open_committing(const char *path, const char *stage, uint32_t sources);
 
 /* The same for a program that is started again before its sources have ended. `since` is the
  * latest epoch that was decided before its first start: `decided` in the answer to the request
@@ -200,8 +194,7 @@ struct weft_sink *weft_sink_open_committing(
 struct weft_sink *weft_sink_open_since(
         const char *path, const char *stage, uint32_t sources, uint64_t since);
 
-#define WEFT_NO_EPOCH                                                          \
-    ((uint64_t)-1) /* only sources that end from now on count */
+#define WEFT_NO_EPOCH ((uint64_t)-1) /* only sources that end from now on count */
 
 /* Frees the sink and closes its connection. Records that are not acknowledged are lost,
  * and their sources report so. */
@@ -246,8 +239,8 @@ struct weft_batches;
  * missing, and belongs to this stage and to one program at a time. Batches up to `after` were
  * counted: they are removed. If a later batch has already been removed, weft_batches_next fails,
  * unless `after` is 0. Several programs of one node share its keys. Does not wait for the node. */
-struct weft_batches *weft_batches_open(const char *path, const char *stage,
-        uint32_t sources, const char *directory, uint64_t after);
+struct weft_batches *weft_batches_open(const char *path, const char *stage, uint32_t sources,
+        const char *directory, uint64_t after);
 
 /* Ends the thread. The latest batch stays in the directory. */
 void weft_batches_close(struct weft_batches *batches);
@@ -258,8 +251,7 @@ void weft_batches_set_timeout(struct weft_batches *batches, int timeout_ms);
 
 /* Limits the directory. At the limit, or on a full disk, the sink detaches until there is room:
  * other sinks get its keys, or the sources wait. One batch may exceed the limit. */
-void weft_batches_set_max_bytes(
-        struct weft_batches *batches, uint64_t max_bytes);
+void weft_batches_set_max_bytes(struct weft_batches *batches, uint64_t max_bytes);
 
 #define WEFT_BATCHES_MAX_BYTES ((uint64_t)4 << 30) /* the default */
 
@@ -273,8 +265,7 @@ int weft_batches_next_all(struct weft_batches *batches, uint64_t *number);
 
 /* The next record of the batch, as it was sent, valid until the next call. WEFT_END after the
  * last one. */
-int weft_batches_record(
-        struct weft_batches *batches, struct weft_record *record);
+int weft_batches_record(struct weft_batches *batches, struct weft_record *record);
 
 /* The header of CSV records, which is no record of the batch, or "" if there is none. Valid
  * until the next batch. */
@@ -336,10 +327,8 @@ struct weft_event {
  * fails the stream, and a sink's mark is not confirmed then. */
 typedef int weft_event_function(void *context, const struct weft_event *event);
 
-void weft_source_on_event(struct weft_source *source,
-        weft_event_function *function, void *context);
-void weft_sink_on_event(
-        struct weft_sink *sink, weft_event_function *function, void *context);
+void weft_source_on_event(struct weft_source *source, weft_event_function *function, void *context);
+void weft_sink_on_event(struct weft_sink *sink, weft_event_function *function, void *context);
 
 /* --- members, keys and other requests --- */
 
@@ -376,8 +365,7 @@ struct weft_key {
 
 /* Keys and values are in UTF-8. A node changes only its own keys, and reads those of all:
  * `owner` is the id of a node, or 0 for this one. WEFT_END if there is no such key. */
-int weft_node_get(struct weft_node *node, const char *key, uint64_t owner,
-        struct weft_key *result);
+int weft_node_get(struct weft_node *node, const char *key, uint64_t owner, struct weft_key *result);
 int weft_node_set(struct weft_node *node, const char *key, const char *value);
 int weft_node_delete(struct weft_node *node, const char *key);
 
@@ -393,8 +381,7 @@ int weft_node_next_key(struct weft_node *node, struct weft_key *key);
 /* For event loops, instead of the functions that return an answer: begins a request, and
  * takes its answer, valid until the next call. `is_endless`: there are many, as of "events".
  */
-int weft_node_begin(
-        struct weft_node *node, const char *request, int is_endless);
+int weft_node_begin(struct weft_node *node, const char *request, int is_endless);
 int weft_node_answer(struct weft_node *node, const char **json);
 struct weft_poll weft_node_poll(const struct weft_node *node);
 
@@ -410,42 +397,41 @@ enum weft_format {
 };
 
 /* The same as the open functions with another format. */
-struct weft_source *weft_source_open_as(const char *path, const char *stage,
-        uint32_t sinks, enum weft_format format);
-struct weft_sink *weft_sink_open_as(const char *path, const char *stage,
-        uint32_t sources, enum weft_format format, int is_committing);
+struct weft_source *weft_source_open_as(
+        const char *path, const char *stage, uint32_t sinks, enum weft_format format);
+struct weft_sink *weft_sink_open_as(const char *path, const char *stage, uint32_t sources,
+        enum weft_format format, int is_committing);
 
 /* The same at a connected socket, which then belongs to the source or sink. */
 struct weft_source *weft_source_attach(
         int fd, const char *stage, uint32_t sinks, enum weft_format format);
-struct weft_sink *weft_sink_attach(int fd, const char *stage, uint32_t sources,
-        enum weft_format format, int is_committing);
+struct weft_sink *weft_sink_attach(
+        int fd, const char *stage, uint32_t sources, enum weft_format format, int is_committing);
 struct weft_sink *weft_sink_attach_workers(
         int fd, const char *stage, uint32_t sources, uint32_t workers);
-struct weft_sink *weft_sink_attach_since(int fd, const char *stage,
-        uint32_t sources, enum weft_format format, uint64_t since);
+struct weft_sink *weft_sink_attach_since(
+        int fd, const char *stage, uint32_t sources, enum weft_format format, uint64_t since);
 
 /* The same for a committing sink of WEFT_WHOLE, of which a node may have several: each gets
  * the records of some keys. `number` is what it had before it was left out, or 0. `ended` of its
  * sources had ended when it detached (the request `status`). Earlier nodes end the connection:
  * docs/requests.md, the request `outcome`. */
-struct weft_sink *weft_sink_attach_shared(int fd, const char *stage,
-        uint32_t sources, uint32_t number, uint64_t since, uint32_t ended);
+struct weft_sink *weft_sink_attach_shared(int fd, const char *stage, uint32_t sources,
+        uint32_t number, uint64_t since, uint32_t ended);
 
 /* With a name, or NULL. */
-struct weft_source *weft_source_attach_named(int fd, const char *stage,
-        uint32_t sinks, enum weft_format format, const char *name);
+struct weft_source *weft_source_attach_named(
+        int fd, const char *stage, uint32_t sinks, enum weft_format format, const char *name);
 
 /* The header of its CSV records, for the event WEFT_HEADER. It is no record. Call it when the
  * source is ready, before the first record. One above 64 KiB is ignored. */
-void weft_source_set_header(
-        struct weft_source *source, const void *header, size_t size);
+void weft_source_set_header(struct weft_source *source, const void *header, size_t size);
 
 /* For sources of WEFT_HASHED and WEFT_LAMINAR. */
-int weft_source_send_hashed(struct weft_source *source, const void *record,
-        size_t size, uint64_t hash);
-int weft_source_send_laminar(struct weft_source *source, const void *record,
-        size_t size, uint64_t peer, uint32_t vnode);
+int weft_source_send_hashed(
+        struct weft_source *source, const void *record, size_t size, uint64_t hash);
+int weft_source_send_laminar(
+        struct weft_source *source, const void *record, size_t size, uint64_t peer, uint32_t vnode);
 
 /* The most bytes that a record may have: 16 MiB, unless a node of the stage takes less. It
  * is known when the source has started. */
@@ -465,8 +451,7 @@ int weft_sink_take(struct weft_sink *sink, const void **records, size_t *size);
 /* Acknowledges records of weft_sink_take: how many since the beginning, and their encoded
  * size. The node learns so at the latest when 256 KiB are acknowledged, or by
  * weft_sink_flush, which a program calls before it sleeps. */
-void weft_sink_acknowledge(
-        struct weft_sink *sink, uint64_t records, uint64_t size);
+void weft_sink_acknowledge(struct weft_sink *sink, uint64_t records, uint64_t size);
 void weft_sink_flush(struct weft_sink *sink);
 
 #ifdef __GNUC__

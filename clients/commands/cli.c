@@ -91,9 +91,9 @@ static int refuse_verb(const char *name, struct error *err)
     bool has_nearest = nearest != NULL;
 
     return error_set(err, ERR_INVALID,
-            "there is no command \"%s\"; %s%s%sweft --help lists them all",
-            name, has_nearest ? "the nearest is weft " : "",
-            has_nearest ? nearest : "", has_nearest ? ", and " : "");
+            "there is no command \"%s\"; %s%s%sweft --help lists them all", name,
+            has_nearest ? "the nearest is weft " : "", has_nearest ? nearest : "",
+            has_nearest ? ", and " : "");
 }
 
 static int refuse_flag(const char *name, int size, struct error *err)
@@ -107,8 +107,7 @@ static int refuse_flag(const char *name, int size, struct error *err)
         names[id] = cli_flags[id].name;
     }
     nearest = edit_nearest(word, names, CLI_FLAGS);
-    return error_set(err, ERR_INVALID, "there is no flag \"--%.*s\"; %s%s",
-            size, name,
+    return error_set(err, ERR_INVALID, "there is no flag \"--%.*s\"; %s%s", size, name,
             nearest == NULL ? "weft COMMAND --help lists the flags of a command"
                             : "the nearest is --",
             nearest == NULL ? "" : nearest);
@@ -117,8 +116,7 @@ static int refuse_flag(const char *name, int size, struct error *err)
 /* --- flags --- */
 
 /* Reads `value->text` as the kind of the flag. */
-static int read_value(
-        const struct cli_flag *flag, struct cli_value *value, struct error *err)
+static int read_value(const struct cli_flag *flag, struct cli_value *value, struct error *err)
 {
     struct bytes text = bytes_text(value->text);
     bool is_number = value->text[strspn(value->text, "0123456789")] == '\0';
@@ -138,8 +136,8 @@ static int read_value(
         (void)snprintf(number, sizeof(number), "a number from %llu to %llu",
                 (unsigned long long)flag->min, (unsigned long long)flag->max);
         expected = number;
-        fits = bytes_to_u64(text, &value->number) &&
-               value->number >= flag->min && value->number <= flag->max;
+        fits = bytes_to_u64(text, &value->number) && value->number >= flag->min &&
+               value->number <= flag->max;
         break;
     case CLI_DURATION:
         expected = "a duration like 250ms, 5s or 10m";
@@ -161,8 +159,8 @@ static int read_value(
         break;
     }
     return fits ? 0
-                : error_set(err, ERR_INVALID, "--%s must be %s, but is \"%s\"",
-                          flag->name, expected, value->text);
+                : error_set(err, ERR_INVALID, "--%s must be %s, but is \"%s\"", flag->name,
+                          expected, value->text);
 }
 
 /* `attached` is the value in the same word as the flag, or NULL. */
@@ -175,19 +173,18 @@ static int take_flag(struct parse *p, enum cli_flag_id id, const char *attached)
     if (flag->kind == CLI_NOTHING) {
         return attached == NULL ? 0
                                 : error_set(p->err, ERR_INVALID,
-                                          "--%s does not accept a value, but "
-                                          "was given \"%s\"",
+                                          "--%s does not accept a value, but was given \"%s\"",
                                           flag->name, attached);
     }
     if (attached == NULL && p->at == p->argc) {
-        return error_set(p->err, ERR_INVALID, "--%s needs a value: --%s %s",
-                flag->name, flag->name, flag->value);
+        return error_set(p->err, ERR_INVALID, "--%s needs a value: --%s %s", flag->name, flag->name,
+                flag->value);
     }
     cli->flag[id].text = attached != NULL ? attached : p->argv[p->at++];
     if (id == CLI_SET && cli->sets_count == CLI_SETS_MAX) {
         return error_set(p->err, ERR_INVALID,
-                "--set can be used at most %d times; put the other settings in "
-                "a configuration file",
+                "--set can be used at most %d times; put the other settings in a configuration "
+                "file",
                 CLI_SETS_MAX);
     }
     if (id == CLI_SET) {
@@ -215,8 +212,7 @@ static int read_letters(struct parse *p, const char *text)
     const char *attached = NULL;
     int rc = 0;
 
-    for (const char *c = text + 1; rc == 0 && attached == NULL && *c != '\0';
-            c++) {
+    for (const char *c = text + 1; rc == 0 && attached == NULL && *c != '\0'; c++) {
         enum cli_flag_id id = 0;
 
         while (id < CLI_FLAGS && cli_flags[id].letter != *c) {
@@ -224,9 +220,8 @@ static int read_letters(struct parse *p, const char *text)
         }
         if (id == CLI_FLAGS) {
             return error_set(p->err, ERR_INVALID,
-                    "there is no flag -%c in \"%s\"; if this is an argument, "
-                    "put -- before it",
-                    *c, text);
+                    "there is no flag -%c in \"%s\"; if this is an argument, put -- before it", *c,
+                    text);
         }
         if (cli_flags[id].kind != CLI_NOTHING && c[1] != '\0') {
             attached = c + 1;
@@ -285,8 +280,7 @@ static int find_verb(struct parse *p)
         const char *verb = cli_verbs[id].name;
         size_t taken = last_word(verb) == verb ? 1 : 2;
 
-        if (p->words >= taken &&
-                strcmp(verb, taken == 1 ? p->argv[0] : name) == 0) {
+        if (p->words >= taken && strcmp(verb, taken == 1 ? p->argv[0] : name) == 0) {
             cli->has_verb = true;
             cli->verb = id;
             cli->arguments = p->argv + taken;
@@ -298,8 +292,7 @@ static int find_verb(struct parse *p)
         return cli->flag[CLI_HELP].given || cli->flag[CLI_PROGRAM_VERSION].given
                        ? 0
                        : error_set(p->err, ERR_INVALID,
-                                 "a command is missing; weft --help lists "
-                                 "them");
+                                 "a command is missing; weft --help lists them");
     }
     if (!is_group(p->argv[0])) {
         return refuse_verb(p->argv[0], p->err);
@@ -308,11 +301,11 @@ static int find_verb(struct parse *p)
         return refuse_verb(name, p->err);
     }
     cli->group = p->argv[0];
-    return cli->flag[CLI_HELP].given ? 0
-                                     : error_set(p->err, ERR_INVALID,
-                                               "weft %s needs a subcommand; "
-                                               "weft %s --help lists them",
-                                               cli->group, cli->group);
+    return cli->flag[CLI_HELP].given
+                   ? 0
+                   : error_set(p->err, ERR_INVALID,
+                             "weft %s needs a subcommand; weft %s --help lists them", cli->group,
+                             cli->group);
 }
 
 /* --- combinations of flags and arguments --- */
@@ -322,12 +315,10 @@ static int check_flags(const struct cli *cli, struct error *err)
     const char *verb = cli_verbs[cli->verb].name;
 
     for (enum cli_flag_id id = 0; id < CLI_FLAGS; id++) {
-        if (cli->flag[id].given && id != CLI_PROGRAM_VERSION &&
-                !cli_verb_takes(cli->verb, id)) {
+        if (cli->flag[id].given && id != CLI_PROGRAM_VERSION && !cli_verb_takes(cli->verb, id)) {
             return error_set(err, ERR_INVALID,
-                    "weft %s does not accept --%s; weft %s --help lists its "
-                    "flags",
-                    verb, cli_flags[id].name, verb);
+                    "weft %s does not accept --%s; weft %s --help lists its flags", verb,
+                    cli_flags[id].name, verb);
         }
     }
     return 0;
@@ -338,13 +329,11 @@ static int check_arguments(const struct cli *cli, struct error *err)
     const struct cli_verb *verb = &cli_verbs[cli->verb];
 
     if (cli->arguments_count < verb->arguments_min) {
-        return error_set(err, ERR_INVALID,
-                "an argument is missing; usage: weft %s %s", verb->name,
+        return error_set(err, ERR_INVALID, "an argument is missing; usage: weft %s %s", verb->name,
                 verb->arguments);
     }
     if (cli->arguments_count > verb->arguments_max) {
-        return error_set(err, ERR_INVALID,
-                "unexpected argument \"%s\"; usage: weft %s%s%s%s",
+        return error_set(err, ERR_INVALID, "unexpected argument \"%s\"; usage: weft %s%s%s%s",
                 cli->arguments[verb->arguments_max], verb->name,
                 *verb->arguments == '\0' ? "" : " ", verb->arguments,
                 cli->verb == CLI_RUN ? " -c FILE" : "");
@@ -390,8 +379,7 @@ static int check_rules(const struct cli *cli, struct error *err)
     for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++) {
         const struct rule *rule = &rules[i];
 
-        if (cli->flag[rule->flag].given &&
-                cli->flag[rule->other].given != rule->together) {
+        if (cli->flag[rule->flag].given && cli->flag[rule->other].given != rule->together) {
             return error_set(err, ERR_INVALID,
                     rule->together ? "--%s can only be used together with --%s"
                                    : "--%s and --%s cannot be used together",
@@ -406,41 +394,34 @@ static int check_names(const struct cli *cli, struct error *err)
 {
     const struct cli_value *key = &cli->flag[CLI_KEY_FIELD];
     const struct cli_value *name = &cli->flag[CLI_NAME];
-    bool has_stage = cli->verb == CLI_SEND || cli->verb == CLI_RECV ||
-                     cli->verb == CLI_PIPE;
+    bool has_stage = cli->verb == CLI_SEND || cli->verb == CLI_RECV || cli->verb == CLI_PIPE;
     const char *stage = has_stage ? cli->arguments[0] : "laminar";
 
-    if (key->given && key->number == 0 && !cli_is_numbers(key) &&
-            !cli->flag[CLI_CSV].given) {
+    if (key->given && key->number == 0 && !cli_is_numbers(key) && !cli->flag[CLI_CSV].given) {
         return error_set(err, ERR_INVALID,
-                "--key-field is \"%s\", but must be a field number from 1 or a "
-                "list such as 2,3; columns have names only with --csv",
+                "--key-field is \"%s\", but must be a field number from 1 or a list such as 2,3; "
+                "columns have names only with --csv",
                 key->text);
     }
     if (!shuffle_wire_is_stage(bytes_text(stage))) {
         return error_set(err, ERR_INVALID,
-                "\"%s\" is not a valid stage name; use 1 to 64 of the "
-                "characters A-Z a-z 0-9 . _ -",
+                "\"%s\" is not a valid stage name; use 1 to 64 of the characters A-Z a-z 0-9 . _ -",
                 stage);
     }
     if (name->given && !shuffle_wire_is_stage(bytes_text(name->text))) {
         return error_set(err, ERR_INVALID,
-                "\"%s\" is not a valid source name; use 1 to 64 of the "
-                "characters A-Z a-z 0-9 . _ -",
+                "\"%s\" is not a valid source name; use 1 to 64 of the characters A-Z a-z 0-9 . _ "
+                "-",
                 name->text);
     }
-    if (cli->verb == CLI_PIPE &&
-            !shuffle_wire_is_stage(bytes_text(cli->arguments[1]))) {
+    if (cli->verb == CLI_PIPE && !shuffle_wire_is_stage(bytes_text(cli->arguments[1]))) {
         return error_set(err, ERR_INVALID,
-                "\"%s\" is not a valid stage name; use 1 to 64 of the "
-                "characters A-Z a-z 0-9 . _ -",
+                "\"%s\" is not a valid stage name; use 1 to 64 of the characters A-Z a-z 0-9 . _ -",
                 cli->arguments[1]);
     }
     if (cli->flag[CLI_RAW].given && strcmp(stage, "laminar") != 0) {
         return error_set(err, ERR_INVALID,
-                "--raw can only be used with the stage laminar, not with "
-                "\"%s\"",
-                stage);
+                "--raw can only be used with the stage laminar, not with \"%s\"", stage);
     }
     return 0;
 }
@@ -470,9 +451,8 @@ static int check_exit_codes(const struct cli *cli, struct error *err)
 
     if (codes->given && !read_exit_codes(codes->text, is_listed)) {
         return error_set(err, ERR_INVALID,
-                "--ok-exit is \"%.100s\", but must be a list of exit codes "
-                "from "
-                "0 to 255, such as 1 or 1,3",
+                "--ok-exit is \"%.100s\", but must be a list of exit codes from 0 to 255, such as "
+                "1 or 1,3",
                 codes->text);
     }
     return 0;
@@ -485,8 +465,7 @@ static bool is_suffix(const char *text)
     struct bytes suffix = bytes_text(text);
 
     return suffix.size <= SUFFIX_BYTES_MAX && text[0] == '.' &&
-           isalpha((unsigned char)text[1]) != 0 &&
-           shuffle_wire_is_stage(suffix);
+           isalpha((unsigned char)text[1]) != 0 && shuffle_wire_is_stage(suffix);
 }
 
 static int check_suffix(const struct cli *cli, struct error *err)
@@ -495,9 +474,8 @@ static int check_suffix(const struct cli *cli, struct error *err)
 
     if (suffix->given && !is_suffix(suffix->text)) {
         return error_set(err, ERR_INVALID,
-                "--suffix is \"%.100s\", but must begin with a dot and a "
-                "letter, "
-                "as .csv does, and consist of at most %d of the characters A-Z "
+                "--suffix is \"%.100s\", but must begin with a dot and a letter, as .csv does, and "
+                "consist of at most %d of the characters A-Z "
                 "a-z 0-9 . _ -",
                 suffix->text, SUFFIX_BYTES_MAX);
     }
@@ -534,55 +512,42 @@ static int check_values(const struct cli *cli, struct error *err)
         bool is_wrong;
         const char *sentence;
     } checks[] = {
-            {is_empty(&flag[CLI_CONFIG]),
-                    "--config needs a path, but its value is empty"},
-            {is_empty(&flag[CLI_COMMIT_TO]),
-                    "--commit-to needs a path, but its value is empty"},
-            {is_empty(&flag[CLI_FROM]),
-                    "--from needs a path, but its value is empty"},
-            {is_empty(&flag[CLI_DIR]),
-                    "--dir needs a path, but its value is empty"},
-            {is_empty(&flag[CLI_INCLUDE]), "--include is empty, but must be a "
-                                           "pattern such as '*.csv'"},
+            {is_empty(&flag[CLI_CONFIG]), "--config needs a path, but its value is empty"},
+            {is_empty(&flag[CLI_COMMIT_TO]), "--commit-to needs a path, but its value is empty"},
+            {is_empty(&flag[CLI_FROM]), "--from needs a path, but its value is empty"},
+            {is_empty(&flag[CLI_DIR]), "--dir needs a path, but its value is empty"},
+            {is_empty(&flag[CLI_INCLUDE]),
+                    "--include is empty, but must be a pattern such as '*.csv'"},
             {cli->verb == CLI_PIPE && !flag[CLI_DIR].given,
-                    "pipe needs --dir DIR, a directory in which it stores "
-                    "pending input and output"},
+                    "pipe needs --dir DIR, a directory in which it stores pending input and "
+                    "output"},
             {cli->verb == CLI_PIPE && strcmp(first, cli->arguments[1]) == 0,
-                    "pipe needs two different stages: otherwise the program "
-                    "would read its own output forever"},
-            {cli->verb == CLI_PIPE &&
-                            (strcmp(first, "laminar") == 0 ||
-                                    strcmp(cli->arguments[1], "laminar") == 0),
-                    "the stage laminar carries LaminarDB's binary records, and "
-                    "pipe needs lines"},
+                    "pipe needs two different stages: otherwise the program would read its own "
+                    "output forever"},
+            {cli->verb == CLI_PIPE && (strcmp(first, "laminar") == 0 ||
+                                              strcmp(cli->arguments[1], "laminar") == 0),
+                    "the stage laminar carries LaminarDB's binary records, and pipe needs lines"},
             {flag[CLI_FROM].given && cli->arguments_count > 1,
-                    "--from sends the files in a directory, and cannot be "
-                    "combined with FILE arguments"},
-            {cli->verb == CLI_SEND && flag[CLI_FOLLOW].given &&
-                            !flag[CLI_FROM].given,
+                    "--from sends the files in a directory, and cannot be combined with FILE "
+                    "arguments"},
+            {cli->verb == CLI_SEND && flag[CLI_FOLLOW].given && !flag[CLI_FROM].given,
                     "send accepts --follow only together with --from"},
             {delimiter->given && flag[CLI_CSV].given &&
                             strchr("\"\r\n", (int)delimiter->number) != NULL,
-                    "--delimiter cannot be a quote or a line break when --csv "
-                    "is used"},
-            {delimiter->given && !flag[CLI_CSV].given &&
-                            !flag[CLI_KEY_FIELD].given,
-                    "--delimiter can only be used together with --key-field or "
-                    "--csv"},
+                    "--delimiter cannot be a quote or a line break when --csv is used"},
+            {delimiter->given && !flag[CLI_CSV].given && !flag[CLI_KEY_FIELD].given,
+                    "--delimiter can only be used together with --key-field or --csv"},
             {cli_is_json(cli) && cli->verb == CLI_RECV,
-                    "recv prints records unchanged, and does not support "
-                    "--output json"},
+                    "recv prints records unchanged, and does not support --output json"},
             {cli_is_json(cli) && flag[CLI_SHOW].given,
-                    "--show prints an INI file, and does not support --output "
-                    "json"},
+                    "--show prints an INI file, and does not support --output json"},
             {is_key && !bytes_is_utf8(bytes_text(first)),
-                    "the name of a KV entry must be valid UTF-8; encode it "
-                    "first, for example with base64"},
+                    "the name of a KV entry must be valid UTF-8; encode it first, for example with "
+                    "base64"},
             {has_stage && strcmp(first, "laminar") == 0 && !flag[CLI_RAW].given,
-                    "the stage laminar carries LaminarDB's binary records; add "
-                    "--raw, or choose another stage"},
-            {cli->verb == CLI_SEND && flag[CLI_RAW].given &&
-                            !flag[CLI_TO].given,
+                    "the stage laminar carries LaminarDB's binary records; add --raw, or choose "
+                    "another stage"},
+            {cli->verb == CLI_SEND && flag[CLI_RAW].given && !flag[CLI_TO].given,
                     "--raw needs --to ID, the node that receives the records"},
     };
 
@@ -596,9 +561,8 @@ static int check_values(const struct cli *cli, struct error *err)
 
 int cli_parse(struct cli *cli, int argc, char **argv, struct error *err)
 {
-    static int (*const checks[])(const struct cli *, struct error *) = {
-            check_arguments, check_rules, check_names, check_values,
-            check_exit_codes, check_suffix, check_node_ids};
+    static int (*const checks[])(const struct cli *, struct error *) = {check_arguments,
+            check_rules, check_names, check_values, check_exit_codes, check_suffix, check_node_ids};
     struct parse p = {cli, argv + 1, argc < 1 ? 0 : argc - 1, 0, 0, err};
     int rc;
 
@@ -656,8 +620,7 @@ uint64_t cli_timeout_ms(const struct cli *cli)
     if (cli->flag[CLI_TIMEOUT].given) {
         return cli->flag[CLI_TIMEOUT].number;
     }
-    return cli->flag[CLI_WAIT].given ? CLI_FOR_EVER
-                                     : cli_verbs[cli->verb].timeout_ms;
+    return cli->flag[CLI_WAIT].given ? CLI_FOR_EVER : cli_verbs[cli->verb].timeout_ms;
 }
 
 bool cli_is_json(const struct cli *cli)

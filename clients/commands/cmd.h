@@ -48,8 +48,7 @@ void cmd_release_signals(void);
 int cmd_end(int exit);
 
 /* Prints one message on standard error and returns `exit`. */
-int cmd_fail(int exit, const char *format, ...)
-        __attribute__((format(printf, 2, 3)));
+int cmd_fail(int exit, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 /* Prints the error message of an answer, or that it cannot be read. Returns the exit
  * code. */
@@ -58,14 +57,13 @@ int cmd_fail_answer(const struct client_answer *answer);
 /* Sends a request on a new connection, and waits for its answer, which fits `field`
  * (answer_fits). After 0 the caller closes the client. Otherwise returns the exit code
  * after a message. */
-int cmd_ask(const struct cli *cli, const struct request *request,
-        const char *field, uint64_t deadline_ms, struct client *client,
-        struct client_answer *answer);
+int cmd_ask(const struct cli *cli, const struct request *request, const char *field,
+        uint64_t deadline_ms, struct client *client, struct client_answer *answer);
 
 /* Shows for what a command waits, for a short time after which it repeats its request.
  * False when the time is over. */
-bool cmd_wait(struct progress *progress, uint64_t began_ms,
-        uint64_t deadline_ms, const char *sentence);
+bool cmd_wait(
+        struct progress *progress, uint64_t began_ms, uint64_t deadline_ms, const char *sentence);
 
 /* Reports a timeout and returns the exit code: CLI_EXIT_TIMED_OUT for a command that
  * waits for an event, CLI_EXIT_NO_NODE for others. */
@@ -75,8 +73,7 @@ int cmd_timed_out(const struct cli *cli);
  * answers, a command with --timeout retries until the deadline, and one with --wait for
  * CMD_GRACE_MS. If the node accepts no connection, every command retries until the
  * deadline. */
-int cmd_connect(
-        const struct cli *cli, uint64_t deadline_ms, struct client *client);
+int cmd_connect(const struct cli *cli, uint64_t deadline_ms, struct client *client);
 
 /* The command's deadline on client_now_ms's clock; UINT64_MAX = none. */
 uint64_t cmd_deadline_ms(const struct cli *cli);

@@ -33,8 +33,7 @@ int cmd_keys_gen(const struct cli *cli)
     (void)keyring_generate(key);
     key[KEYRING_KEY_TEXT_BYTES - 1] = '\n';
     key[KEYRING_KEY_TEXT_BYTES] = '\0';
-    if (fstat(STDOUT_FILENO, &out) == 0 && S_ISREG(out.st_mode) &&
-            (out.st_mode & S_IRWXO) != 0 &&
+    if (fstat(STDOUT_FILENO, &out) == 0 && S_ISREG(out.st_mode) && (out.st_mode & S_IRWXO) != 0 &&
             fchmod(STDOUT_FILENO, S_IRUSR | S_IWUSR) != 0) {
         return cmd_fail(CLI_EXIT_NO, "cannot set the mode of the key file");
     }
@@ -44,8 +43,7 @@ int cmd_keys_gen(const struct cli *cli)
 }
 
 /* `key` is the new key, or a fingerprint. `done` begins the sentence about it. */
-static int change(struct change *c, enum request_command command,
-        const char *key, const char *done)
+static int change(struct change *c, enum request_command command, const char *key, const char *done)
 {
     const struct request request = {.command = command, .key = bytes_text(key)};
     uint64_t began_ms = client_now_ms();
@@ -56,8 +54,7 @@ static int change(struct change *c, enum request_command command,
     do {
         struct client client;
         struct client_answer answer;
-        int code = cmd_ask(c->cli, &request, "fingerprint", c->deadline_ms,
-                &client, &answer);
+        int code = cmd_ask(c->cli, &request, "fingerprint", c->deadline_ms, &client, &answer);
 
         if (code != CLI_EXIT_DONE) {
             return code;
@@ -74,8 +71,7 @@ static int change(struct change *c, enum request_command command,
             return CLI_EXIT_DONE;
         }
     } while (cmd_wait(&c->progress, began_ms, c->deadline_ms, obstacle));
-    return cmd_fail(CLI_EXIT_TIMED_OUT,
-            "timed out: %s; repeat the command when that is resolved",
+    return cmd_fail(CLI_EXIT_TIMED_OUT, "timed out: %s; repeat the command when that is resolved",
             obstacle);
 }
 
@@ -117,14 +113,13 @@ static int rotate(struct change *c)
     struct client client;
     struct client_answer answer;
     size_t count = 0;
-    int code = cmd_ask(c->cli, &(struct request){.command = REQUEST_KEYS},
-            "fingerprint", c->deadline_ms, &client, &answer);
+    int code = cmd_ask(c->cli, &(struct request){.command = REQUEST_KEYS}, "fingerprint",
+            c->deadline_ms, &client, &answer);
 
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    while (count < REQUEST_KEYS_MAX &&
-            answer_text(answer.json, count, "fingerprint", old[count])) {
+    while (count < REQUEST_KEYS_MAX && answer_text(answer.json, count, "fingerprint", old[count])) {
         count++;
     }
     client_close(&client);

@@ -41,8 +41,7 @@ void cmd_end_by_signals(void)
 {
     static const int numbers[] = {SIGHUP, SIGINT, SIGQUIT, SIGTERM};
 
-    for (size_t i = 0; getpid() == 1 && i < sizeof(numbers) / sizeof(int);
-            i++) {
+    for (size_t i = 0; getpid() == 1 && i < sizeof(numbers) / sizeof(int); i++) {
         (void)signal(numbers[i], end_at_once);
     }
 }
@@ -121,23 +120,19 @@ static const char *missing_event(const struct cli *cli)
     case CLI_RECV:
         return "the sink was not attached";
     default:
-        return cli->flag[CLI_WAIT].given ? "too few members are live and active"
-                                         : NULL;
+        return cli->flag[CLI_WAIT].given ? "too few members are live and active" : NULL;
     }
 }
 
 int cmd_timed_out(const struct cli *cli)
 {
-    const char *text = cli->flag[CLI_TIMEOUT].given
-                               ? cli->flag[CLI_TIMEOUT].text
-                               : "the default timeout";
+    const char *text =
+            cli->flag[CLI_TIMEOUT].given ? cli->flag[CLI_TIMEOUT].text : "the default timeout";
     const char *event = missing_event(cli);
 
     if (event == NULL) {
         return cmd_fail(CLI_EXIT_NO_NODE,
-                "the node did not answer within %s; it may be paused or "
-                "overloaded",
-                text);
+                "the node did not answer within %s; it may be paused or overloaded", text);
     }
     return cmd_fail(CLI_EXIT_TIMED_OUT, "%s (timed out after %s)", event, text);
 }
@@ -160,20 +155,17 @@ static uint64_t retry_until_ms(
 }
 
 /* Says once that the command still waits for its node. */
-static void report_wait(const struct cli *cli, int rc, const struct error *err,
-        uint64_t waited_ms, bool *is_reported)
+static void report_wait(const struct cli *cli, int rc, const struct error *err, uint64_t waited_ms,
+        bool *is_reported)
 {
-    if (waited_ms >= CMD_REPORT_MS && !*is_reported &&
-            !cli->flag[CLI_QUIET].given) {
+    if (waited_ms >= CMD_REPORT_MS && !*is_reported && !cli->flag[CLI_QUIET].given) {
         (void)cmd_fail(0, "%s; still trying",
-                rc == CLIENT_BUSY ? "the node is not accepting connections"
-                                  : err->text);
+                rc == CLIENT_BUSY ? "the node is not accepting connections" : err->text);
         *is_reported = true;
     }
 }
 
-int cmd_connect(
-        const struct cli *cli, uint64_t deadline_ms, struct client *client)
+int cmd_connect(const struct cli *cli, uint64_t deadline_ms, struct client *client)
 {
     uint64_t began_ms = client_now_ms();
     char path[CONF_SOCKET_BYTES];
@@ -187,8 +179,7 @@ int cmd_connect(
         return rc;
     }
     while ((rc = client_connect(client, path, &err)) != 0 &&
-            client_left_ms(retry_until_ms(cli, rc, began_ms, deadline_ms)) !=
-                    0) {
+            client_left_ms(retry_until_ms(cli, rc, began_ms, deadline_ms)) != 0) {
         report_wait(cli, rc, &err, client_now_ms() - began_ms, &is_reported);
         (void)poll(NULL, 0, CMD_RETRY_MS);
     }
@@ -226,8 +217,7 @@ bool cmd_has_escapes(FILE *out)
 {
     const char *term = getenv("TERM");
 
-    return isatty(fileno(out)) != 0 &&
-           (term == NULL || strcmp(term, "dumb") != 0);
+    return isatty(fileno(out)) != 0 && (term == NULL || strcmp(term, "dumb") != 0);
 }
 
 size_t cmd_terminal_width(FILE *out)
@@ -251,8 +241,7 @@ struct columns_style cmd_style(FILE *out)
     bool is_terminal = cmd_has_escapes(out);
 
     return (struct columns_style){
-            .is_coloured =
-                    is_terminal && (no_color == NULL || *no_color == '\0'),
+            .is_coloured = is_terminal && (no_color == NULL || *no_color == '\0'),
             .width = is_terminal ? cmd_terminal_width(out) : 0,
     };
 }
@@ -262,6 +251,5 @@ int cmd_finish(int exit)
     if ((fflush(stdout) == 0 && ferror(stdout) == 0) || errno == EPIPE) {
         return exit;
     }
-    return cmd_fail(CLI_EXIT_NO, "cannot write to standard output: %s",
-            strerror(errno));
+    return cmd_fail(CLI_EXIT_NO, "cannot write to standard output: %s", strerror(errno));
 }

@@ -94,9 +94,8 @@ int cmd_fail_answer(const struct client_answer *answer)
     int exit = answer->exit;
 
     if (exit == 0 || error.size == 0) {
-        exit = cmd_fail(CLI_EXIT_NO_NODE,
-                "cannot parse the answer: the program at "
-                "this socket is not a compatible Weft node");
+        exit = cmd_fail(CLI_EXIT_NO_NODE, "cannot parse the answer: the program at this socket is "
+                                          "not a compatible Weft node");
     } else {
         (void)cmd_fail(exit, "%.*s", (int)error.size, (const char *)error.data);
     }
@@ -110,16 +109,13 @@ static int fail_call(const struct cli *cli, int rc, const struct error *err)
         return cmd_timed_out(cli);
     }
     if (cli->verb == CLI_LEAVE) {
-        return cmd_fail(CLI_EXIT_NO, "%s, so it may not have shut down cleanly",
-                err->text);
+        return cmd_fail(CLI_EXIT_NO, "%s, so it may not have shut down cleanly", err->text);
     }
-    return cmd_fail(
-            rc == ERR_DENIED ? CLI_EXIT_NO : CLI_EXIT_NO_NODE, "%s", err->text);
+    return cmd_fail(rc == ERR_DENIED ? CLI_EXIT_NO : CLI_EXIT_NO_NODE, "%s", err->text);
 }
 
-int cmd_ask(const struct cli *cli, const struct request *request,
-        const char *field, uint64_t deadline_ms, struct client *client,
-        struct client_answer *answer)
+int cmd_ask(const struct cli *cli, const struct request *request, const char *field,
+        uint64_t deadline_ms, struct client *client, struct client_answer *answer)
 {
     struct error err;
     int code = cmd_connect(cli, deadline_ms, client);
@@ -148,15 +144,13 @@ static void warn_of_recovery(const struct client_answer *answer)
     if (json_flag(json, "recovered")) {
         (void)fflush(stdout);
         (void)cmd_fail(CLI_EXIT_DONE,
-                "warning: commits that only the absent nodes knew are lost, so "
-                "recent records may be missing or duplicated. Those nodes must "
-                "return with an empty node.data_dir");
+                "warning: commits that only the absent nodes knew are lost, so recent records may "
+                "be missing or duplicated. Those nodes must return with an empty node.data_dir");
     }
     json_close(json);
 }
 
-static int print_answer(
-        const struct cli *cli, const struct client_answer *answer)
+static int print_answer(const struct cli *cli, const struct client_answer *answer)
 {
     const struct kind *kind = kind_of(cli);
     struct columns_style style = cmd_style(stdout);
@@ -179,8 +173,7 @@ static int print_answer(
 static uint64_t deadline_of(const struct cli *cli)
 {
     return cli->verb == CLI_BARRIER && !cli->flag[CLI_TIMEOUT].given
-                   ? client_now_ms() + settings_align_timeout_ms(cli) +
-                             BARRIER_GRACE_MS
+                   ? client_now_ms() + settings_align_timeout_ms(cli) + BARRIER_GRACE_MS
                    : cmd_deadline_ms(cli);
 }
 
@@ -201,8 +194,7 @@ static int request(const struct cli *cli, const struct request *request)
     uint64_t deadline_ms = deadline_of(cli);
     struct client client;
     struct client_answer answer;
-    int code = cmd_ask(
-            cli, request, kind_of(cli)->field, deadline_ms, &client, &answer);
+    int code = cmd_ask(cli, request, kind_of(cli)->field, deadline_ms, &client, &answer);
 
     if (code == CLI_EXIT_DONE) {
         code = print_answer(cli, &answer);
@@ -224,8 +216,8 @@ int cmd_request(const struct cli *cli)
 
 /* --- members, which may wait for others --- */
 
-bool cmd_wait(struct progress *progress, uint64_t began_ms,
-        uint64_t deadline_ms, const char *sentence)
+bool cmd_wait(
+        struct progress *progress, uint64_t began_ms, uint64_t deadline_ms, const char *sentence)
 {
     /* The sentence contains ages that change all the time, so one message is enough. */
     if (!progress->is_reported) {
@@ -238,15 +230,14 @@ bool cmd_wait(struct progress *progress, uint64_t began_ms,
 }
 
 /* False if as many members are live and active as --wait says. */
-static bool are_missing(const struct cli *cli,
-        const struct client_answer *answer, char text[MISSING_BYTES])
+static bool are_missing(
+        const struct cli *cli, const struct client_answer *answer, char text[MISSING_BYTES])
 {
     FILE *out = fmemopen(text, MISSING_BYTES, "w");
     bool are_missing = false;
 
     if (out != NULL) {
-        are_missing =
-                show_missing(answer->json, cli->flag[CLI_WAIT].number, out);
+        are_missing = show_missing(answer->json, cli->flag[CLI_WAIT].number, out);
         (void)fclose(out);
     }
     return are_missing;
@@ -266,8 +257,8 @@ int cmd_members(const struct cli *cli)
     int code;
 
     progress_init(&progress, !cli->flag[CLI_QUIET].given, false);
-    while ((code = cmd_ask(cli, &request, kind_of(cli)->field, deadline_ms,
-                    &client, &answer)) == CLI_EXIT_DONE &&
+    while ((code = cmd_ask(cli, &request, kind_of(cli)->field, deadline_ms, &client, &answer)) ==
+                    CLI_EXIT_DONE &&
             are_missing(cli, &answer, missing)) {
         if (!cmd_wait(&progress, began_ms, deadline_ms, missing)) {
             code = cmd_timed_out(cli);
@@ -308,15 +299,13 @@ int cmd_kv_set(const struct cli *cli)
         r.value = read_value(input);
     }
     if (ferror(stdin) != 0) {
-        code = cmd_fail(
-                CLI_EXIT_NO, "cannot read standard input: %s", strerror(errno));
+        code = cmd_fail(CLI_EXIT_NO, "cannot read standard input: %s", strerror(errno));
     } else if (r.value.size > VALUE_MAX) {
-        code = cmd_fail(CLI_EXIT_NO,
-                "the value is larger than the limit of %d KiB",
-                VALUE_MAX >> 10);
+        code = cmd_fail(
+                CLI_EXIT_NO, "the value is larger than the limit of %d KiB", VALUE_MAX >> 10);
     } else if (!bytes_is_utf8(r.value)) {
-        code = cmd_fail(CLI_EXIT_NO, "the value is not valid UTF-8; encode it "
-                                     "first, for instance with base64");
+        code = cmd_fail(CLI_EXIT_NO,
+                "the value is not valid UTF-8; encode it first, for instance with base64");
     } else {
         code = request(cli, &r);
     }
@@ -327,8 +316,7 @@ int cmd_kv_set(const struct cli *cli)
 /* --- a watch --- */
 
 /* Prints answers until --count, the last one, or until standard output is closed. */
-static int watch(
-        const struct cli *cli, struct client *client, uint64_t deadline_ms)
+static int watch(const struct cli *cli, struct client *client, uint64_t deadline_ms)
 {
     uint64_t printed = 0;
     struct client_answer answer = {0};
@@ -347,8 +335,8 @@ static int watch(
         if (rc != 0) {
             return cmd_fail(CLI_EXIT_NO, "%s",
                     printed > 0 && rc == ERR_IO && client->ended
-                            ? "the watch was closed, because the node stopped "
-                              "or because the changes were read too slowly"
+                            ? "the watch was closed, because the node stopped or because the "
+                              "changes were read too slowly"
                             : err.text);
         }
         if (!answer_fits(answer.json, kind_of(cli)->field)) {

@@ -23,8 +23,7 @@ static bool is_shown(const struct progress *p)
     struct termios mode;
     pid_t group;
 
-    if (!p->has_line || tcgetattr(STDERR_FILENO, &mode) != 0 ||
-            (mode.c_lflag & ICANON) == 0) {
+    if (!p->has_line || tcgetattr(STDERR_FILENO, &mode) != 0 || (mode.c_lflag & ICANON) == 0) {
         return false;
     }
     group = tcgetpgrp(STDERR_FILENO);
@@ -71,8 +70,7 @@ static void report_reason(struct progress *p, const char *sentence)
 void progress_wait(struct progress *p, uint64_t now_ms, struct bytes sentence)
 {
     progress_show(p, sentence);
-    (void)error_set(&p->waiting, 0, "%.*s", (int)sentence.size,
-            (const char *)sentence.data);
+    (void)error_set(&p->waiting, 0, "%.*s", (int)sentence.size, (const char *)sentence.data);
     if (p->is_wanted && p->waits_ms == 0) {
         p->waits_ms = now_ms;
     }
@@ -106,12 +104,10 @@ void progress_go_on(struct progress *p, const char *stage)
 
 bool progress_is_due(struct progress *p, uint64_t now_ms, uint64_t records)
 {
-    if (!p->has_line || (p->samples_count > 0 &&
-                                now_ms - p->samples[0].at_ms < PROGRESS_MS)) {
+    if (!p->has_line || (p->samples_count > 0 && now_ms - p->samples[0].at_ms < PROGRESS_MS)) {
         return false;
     }
-    memmove(p->samples + 1, p->samples,
-            (PROGRESS_SAMPLES - 1) * sizeof(p->samples[0]));
+    memmove(p->samples + 1, p->samples, (PROGRESS_SAMPLES - 1) * sizeof(p->samples[0]));
     p->samples[0] = (struct progress_sample){now_ms, records};
     if (p->samples_count < PROGRESS_SAMPLES) {
         p->samples_count++;
@@ -136,17 +132,15 @@ void progress_count(struct progress *p, uint64_t bytes, const char *waits)
     char size[FORMAT_TEXT_BYTES];
     char speed[FORMAT_TEXT_BYTES];
 
-    (void)snprintf(text, sizeof(text), "%s record%s, %s, %s/s%s%s",
-            format_count(records, count), records == 1 ? "" : "s",
-            format_bytes(bytes, size), format_count(rate, speed),
+    (void)snprintf(text, sizeof(text), "%s record%s, %s, %s/s%s%s", format_count(records, count),
+            records == 1 ? "" : "s", format_bytes(bytes, size), format_count(rate, speed),
             *waits == '\0' ? "" : ", ", waits);
     progress_show(p, bytes_text(text));
 }
 
 int progress_left_ms(const struct progress *p, int left_ms)
 {
-    if ((!p->has_line && p->waits_ms == 0) ||
-            (left_ms >= 0 && left_ms < PROGRESS_MS)) {
+    if ((!p->has_line && p->waits_ms == 0) || (left_ms >= 0 && left_ms < PROGRESS_MS)) {
         return left_ms;
     }
     return PROGRESS_MS;

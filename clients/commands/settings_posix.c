@@ -21,8 +21,7 @@ static const char system_file[] = "/etc/weft/weft.ini";
 extern char **environ; /* NOLINT(cppcoreguidelines-*): the system's own */
 
 /* The file to read; NULL for none. */
-static const char *choose_file(
-        const struct cli *cli, char path[static PATH_MAX])
+static const char *choose_file(const struct cli *cli, char path[static PATH_MAX])
 {
     const char *variable = getenv("WEFT_CONFIG");
     struct bytes text = bytes_text(variable == NULL ? "" : variable);
@@ -32,15 +31,12 @@ static const char *choose_file(
     }
     (void)conf_text_unquote(&text, NULL); /* else quotes belong to the path */
     if (text.size > 0) {
-        (void)snprintf(path, PATH_MAX, "%.*s", (int)text.size,
-                (const char *)text.data);
+        (void)snprintf(path, PATH_MAX, "%.*s", (int)text.size, (const char *)text.data);
         return path;
     }
     /* If the system refuses to look for the file, reading it reports the error. */
-    return access(system_file, F_OK) == 0 ||
-                           (errno != ENOENT && errno != ENOTDIR)
-                   ? system_file
-                   : NULL;
+    return access(system_file, F_OK) == 0 || (errno != ENOENT && errno != ENOTDIR) ? system_file
+                                                                                   : NULL;
 }
 
 /* systemd passes the files of LoadCredential= in a directory of its own. */
@@ -77,8 +73,7 @@ struct settings *settings_open(const struct cli *cli, const char *file)
         conf_set(conf, cli->sets[i], &s->report);
     }
     if (cli->flag[CLI_SOCKET].given) {
-        (void)snprintf(text, sizeof(text), "node.socket=%s",
-                cli->flag[CLI_SOCKET].text);
+        (void)snprintf(text, sizeof(text), "node.socket=%s", cli->flag[CLI_SOCKET].text);
         conf_set(conf, text, &s->report);
     }
     use_credential("weft.key", conf->security.key_file);
@@ -98,11 +93,9 @@ void settings_check_key_file(struct settings *settings)
         return;
     }
     if (keyring_init(&ring, bytes_text(conf->cluster.name), &err) != 0 ||
-            key_file_read(AT_FDCWD, conf->security.key_file, &ring, &err) !=
-                    0) {
+            key_file_read(AT_FDCWD, conf->security.key_file, &ring, &err) != 0) {
         conf_report_add(&settings->report, "%s: security.key_file: \"%s\" %s",
-                conf_origin_text(conf, setting,
-                        conf->origins[setting - conf_table], origin),
+                conf_origin_text(conf, setting, conf->origins[setting - conf_table], origin),
                 conf->security.key_file, err.text);
     }
     keyring_close(&ring);
@@ -160,19 +153,18 @@ int settings_socket(const struct cli *cli, char path[static CONF_SOCKET_BYTES])
 {
     const char *named = cli->flag[CLI_SOCKET].given ? cli->flag[CLI_SOCKET].text
                         : cli->sets_count > 0       ? NULL
-                                              : getenv("WEFT_NODE_SOCKET");
+                                                    : getenv("WEFT_NODE_SOCKET");
     struct settings *s = settings_open(cli, NULL);
     int code = CLI_EXIT_DONE;
     struct error err;
 
     if (named == NULL || *named == '\0') {
         code = settings_check(s);
-    } else if (conf_value_parse(&s->conf, conf_find("node", "socket"),
-                       bytes_text(named), 0, &err) != 0) {
+    } else if (conf_value_parse(
+                       &s->conf, conf_find("node", "socket"), bytes_text(named), 0, &err) != 0) {
         code = cmd_fail(CLI_EXIT_USAGE, "node.socket: %s", err.text);
     }
-    if (code == CLI_EXIT_DONE &&
-            socket_path_find(s->conf.node.socket, path, &err) != 0) {
+    if (code == CLI_EXIT_DONE && socket_path_find(s->conf.node.socket, path, &err) != 0) {
         code = cmd_fail(CLI_EXIT_CONFIG, "%s", err.text);
     }
     settings_close(s);

@@ -20,14 +20,12 @@ enum {
 
 /* Copies a string, or the first string of an array, from one object of an answer.
  * False, and "", if there is none. */
-bool answer_text(struct bytes json, size_t index, const char *field,
-        char text[static ANSWER_TEXT_BYTES]);
+bool answer_text(
+        struct bytes json, size_t index, const char *field, char text[static ANSWER_TEXT_BYTES]);
 
 /* Prints an answer in one of the ways below. */
-typedef void show_view(struct json_object *answer,
-        const struct columns_style *style, FILE *out);
-void show_answer(show_view *view, struct bytes json,
-        const struct columns_style *style, FILE *out);
+typedef void show_view(struct json_object *answer, const struct columns_style *style, FILE *out);
+void show_answer(show_view *view, struct bytes json, const struct columns_style *style, FILE *out);
 
 show_view show_members;
 show_view show_info;

@@ -30,8 +30,7 @@ static bool has_string(struct json_object *object, const char *field)
 bool answer_fits(struct bytes json, const char *field)
 {
     struct json_object *answer = json_parse(json);
-    bool fits = json_object_is_type(answer, json_type_array) ||
-                has_string(answer, field);
+    bool fits = json_object_is_type(answer, json_type_array) || has_string(answer, field);
 
     for (size_t i = 0; i < json_count(answer); i++) {
         fits = fits && has_string(json_item(answer, i), field);
@@ -40,16 +39,14 @@ bool answer_fits(struct bytes json, const char *field)
     return fits;
 }
 
-bool answer_text(struct bytes json, size_t index, const char *field,
-        char text[static ANSWER_TEXT_BYTES])
+bool answer_text(
+        struct bytes json, size_t index, const char *field, char text[static ANSWER_TEXT_BYTES])
 {
     struct json_object *answer = json_parse(json);
-    struct json_object *object = json_object_is_type(answer, json_type_array)
-                                         ? json_item(answer, index)
-                                         : answer;
+    struct json_object *object =
+            json_object_is_type(answer, json_type_array) ? json_item(answer, index) : answer;
     struct json_object *value = json_field(object, field);
-    struct bytes string =
-            json_string(json_count(value) > 0 ? json_item(value, 0) : value);
+    struct bytes string = json_string(json_count(value) > 0 ? json_item(value, 0) : value);
 
     (void)snprintf(text, ANSWER_TEXT_BYTES, "%.*s", (int)string.size,
             string.size == 0 ? "" : (const char *)string.data);
@@ -67,15 +64,14 @@ static bool ends_with(const char *name, const char *end)
 }
 
 /* The value of a field; "-" if it is absent, null or empty. */
-static struct bytes text_of(struct json_object *object, const char *name,
-        char text[static FORMAT_TEXT_BYTES])
+static struct bytes text_of(
+        struct json_object *object, const char *name, char text[static FORMAT_TEXT_BYTES])
 {
     struct json_object *value = json_field(object, name);
     struct bytes string = json_string(value);
 
     if (json_object_is_type(value, json_type_double)) {
-        (void)snprintf(
-                text, FORMAT_TEXT_BYTES, "%.2f", json_object_get_double(value));
+        (void)snprintf(text, FORMAT_TEXT_BYTES, "%.2f", json_object_get_double(value));
     } else if (json_object_is_type(value, json_type_int)) {
         uint64_t number = json_object_get_uint64(value);
 
@@ -127,8 +123,7 @@ static void put(FILE *out, struct json_object *object, const char *template)
 }
 
 /* "node 3" or "nodes 3, 4" between two texts; nothing for an empty array. */
-static void put_nodes(FILE *out, const char *before, struct json_object *ids,
-        const char *behind)
+static void put_nodes(FILE *out, const char *before, struct json_object *ids, const char *behind)
 {
     size_t count = json_count(ids);
 
@@ -149,8 +144,7 @@ struct shown {
     void (*cell)(struct columns *c, struct json_object *row, const char *field);
 };
 
-static void put_table(FILE *out, struct json_object *rows,
-        const struct shown *shown, size_t count,
+static void put_table(FILE *out, struct json_object *rows, const struct shown *shown, size_t count,
         const struct columns_style *style)
 {
     struct column columns[COLUMNS_MAX];
@@ -175,8 +169,7 @@ static void put_table(FILE *out, struct json_object *rows,
     columns_close(&c);
 }
 
-void show_answer(show_view *view, struct bytes json,
-        const struct columns_style *style, FILE *out)
+void show_answer(show_view *view, struct bytes json, const struct columns_style *style, FILE *out)
 {
     struct json_object *answer = json_parse(json);
 
@@ -187,17 +180,14 @@ void show_answer(show_view *view, struct bytes json,
 /* --- keys of the cluster --- */
 
 /* The number of nodes in an array. */
-static void cell_count(
-        struct columns *c, struct json_object *row, const char *field)
+static void cell_count(struct columns *c, struct json_object *row, const char *field)
 {
     char text[FORMAT_TEXT_BYTES];
 
-    columns_cell(c,
-            bytes_text(format_count(json_count(json_field(row, field)), text)));
+    columns_cell(c, bytes_text(format_count(json_count(json_field(row, field)), text)));
 }
 
-void show_keyring(struct json_object *answer, const struct columns_style *style,
-        FILE *out)
+void show_keyring(struct json_object *answer, const struct columns_style *style, FILE *out)
 {
     static const struct shown shown[] = {
             {{"FINGERPRINT", false, 0}, "fingerprint", NULL},
@@ -212,17 +202,14 @@ void show_keyring(struct json_object *answer, const struct columns_style *style,
 /* --- members --- */
 
 /* A member that is not Weft has a gossip id only. */
-static void cell_name(
-        struct columns *c, struct json_object *member, const char *field)
+static void cell_name(struct columns *c, struct json_object *member, const char *field)
 {
     char text[FORMAT_TEXT_BYTES];
 
-    columns_cell(
-            c, text_of(member, has(member, field) ? field : "gossip_id", text));
+    columns_cell(c, text_of(member, has(member, field) ? field : "gossip_id", text));
 }
 
-static void cell_state(
-        struct columns *c, struct json_object *member, const char *field)
+static void cell_state(struct columns *c, struct json_object *member, const char *field)
 {
     char text[FORMAT_TEXT_BYTES];
     struct bytes state = text_of(member, field, text);
@@ -234,34 +221,28 @@ static void cell_state(
     } else if (json_flag(member, "suspended")) {
         columns_coloured(c, bytes_text("suspended"), COLUMNS_BAD);
     } else {
-        columns_coloured(c, state,
-                bytes_equal_text(state, "active") ? COLUMNS_GOOD
-                                                  : COLUMNS_FAINT);
+        columns_coloured(
+                c, state, bytes_equal_text(state, "active") ? COLUMNS_GOOD : COLUMNS_FAINT);
     }
 }
 
-static void cell_live(
-        struct columns *c, struct json_object *member, const char *field)
+static void cell_live(struct columns *c, struct json_object *member, const char *field)
 {
     bool is_live = json_flag(member, field);
 
-    columns_coloured(c, bytes_text(is_live ? "yes" : "no"),
-            is_live ? COLUMNS_GOOD : COLUMNS_BAD);
+    columns_coloured(c, bytes_text(is_live ? "yes" : "no"), is_live ? COLUMNS_GOOD : COLUMNS_BAD);
 }
 
-static void cell_heard(
-        struct columns *c, struct json_object *member, const char *field)
+static void cell_heard(struct columns *c, struct json_object *member, const char *field)
 {
     char text[FORMAT_TEXT_BYTES];
 
-    columns_cell(c, json_flag(member, "self") ? bytes_text("self")
-                    : json_field(member, field) == NULL
-                            ? bytes_text("never")
-                            : text_of(member, field, text));
+    columns_cell(c, json_flag(member, "self")           ? bytes_text("self")
+                    : json_field(member, field) == NULL ? bytes_text("never")
+                                                        : text_of(member, field, text));
 }
 
-void show_members(struct json_object *answer, const struct columns_style *style,
-        FILE *out)
+void show_members(struct json_object *answer, const struct columns_style *style, FILE *out)
 {
     static const struct shown shown[] = {
             {{"ID", true, 0}, "id", NULL},
@@ -295,10 +276,8 @@ static const char *explain_not_live(struct json_object *member)
     if (json_field(member, "last_heard_ms") == NULL) {
         return "not live: this node has never heard from it";
     }
-    if (is_joining ||
-            json_number(member, "last_heard_ms") < HEARD_RECENTLY_MS) {
-        return "not live: it has stopped or is still starting (last heard "
-               "{last_heard_ms} ago)";
+    if (is_joining || json_number(member, "last_heard_ms") < HEARD_RECENTLY_MS) {
+        return "not live: it has stopped or is still starting (last heard {last_heard_ms} ago)";
     }
     return "dead (last heard {last_heard_ms} ago)";
 }
@@ -326,13 +305,12 @@ bool show_missing(struct bytes json, uint64_t wanted, FILE *out)
     for (size_t i = 0; i < count; i++) {
         active += is_active(json_item(members, i));
     }
-    (void)fprintf(out, "%" PRIu64 " of %" PRIu64 " members %s active and live",
-            active, wanted, active == 1 ? "is" : "are");
+    (void)fprintf(out, "%" PRIu64 " of %" PRIu64 " members %s active and live", active, wanted,
+            active == 1 ? "is" : "are");
     for (size_t i = 0; i < count && missing < MISSING_MAX; i++) {
         struct json_object *member = json_item(members, i);
 
-        if (!is_active(member) &&
-                !bytes_equal_text(json_text(member, "state"), "left")) {
+        if (!is_active(member) && !bytes_equal_text(json_text(member, "state"), "left")) {
             put_missing(member, out);
             missing++;
         }
@@ -355,29 +333,24 @@ static void put_voters(struct json_object *voters, FILE *out)
     }
 }
 
-void show_forgotten(struct json_object *answer,
-        const struct columns_style *style, FILE *out)
+void show_forgotten(struct json_object *answer, const struct columns_style *style, FILE *out)
 {
     struct json_object *not_voters = json_field(answer, "not_voters");
     struct json_object *voters = json_field(answer, "voters");
 
     (void)style;
-    put_nodes(out, "removed ", json_field(answer, "removed"),
-            " from the voters\n");
+    put_nodes(out, "removed ", json_field(answer, "removed"), " from the voters\n");
     put_nodes(out, "", not_voters,
-            json_count(not_voters) == 1 ? " was not a voter\n"
-                                        : " were not voters\n");
+            json_count(not_voters) == 1 ? " was not a voter\n" : " were not voters\n");
     if (json_flag(answer, "recovered")) {
-        put(out, answer,
-                "recovered by force; commits resume after epoch {epoch}\n");
+        put(out, answer, "recovered by force; commits resume after epoch {epoch}\n");
     }
     if (json_count(voters) > 0) {
         (void)fputs("voters: ", out);
         put_voters(voters, out);
         (void)fputc('\n', out);
     } else {
-        put(out, answer,
-                "the cluster has no voters yet[: {voters_obstacle}]\n");
+        put(out, answer, "the cluster has no voters yet[: {voters_obstacle}]\n");
     }
 }
 
@@ -411,16 +384,13 @@ static void put_checkpoint(struct json_object *checkpoint, FILE *out)
     bool is_running = json_flag(checkpoint, "running");
 
     if (has(checkpoint, "last_outcome")) {
-        put(out, checkpoint,
-                "checkpoint epoch {epoch} {last_outcome} in "
-                "{last_duration_us}");
+        put(out, checkpoint, "checkpoint epoch {epoch} {last_outcome} in {last_duration_us}");
         (void)fputs(is_running ? ", the next is running\n" : "\n", out);
         put(out, checkpoint, "[           {last_reason}\n]");
     } else if (is_running) {
         (void)fputs("checkpoint the first one is running\n", out);
     }
-    put_nodes(out, "           left out: ", json_field(checkpoint, "suspended"),
-            "\n");
+    put_nodes(out, "           left out: ", json_field(checkpoint, "suspended"), "\n");
     put_dropped(checkpoint, out);
 }
 
@@ -431,8 +401,7 @@ static void put_commits(struct json_object *commits, FILE *out)
     }
     put(out, commits, "commits    epoch {epoch}[; {obstacle}]\n");
     if (has(commits, "history")) {
-        put(out, commits,
-                "           history  {history}\n           voters   ");
+        put(out, commits, "           history  {history}\n           voters   ");
         put_voters(json_field(commits, "voters"), out);
         (void)fputc('\n', out);
     }
@@ -440,8 +409,7 @@ static void put_commits(struct json_object *commits, FILE *out)
 }
 
 /* The strings of an array. */
-static void cell_ids(
-        struct columns *c, struct json_object *stage, const char *field)
+static void cell_ids(struct columns *c, struct json_object *stage, const char *field)
 {
     struct json_object *ids = json_field(stage, field);
     size_t capacity = 1;
@@ -494,8 +462,7 @@ static const struct shown names_shown[] = {
         {{"ENDED IN EPOCH", true, 0}, "ended", NULL},
 };
 
-static void put_rows(FILE *out, struct json_object *rows,
-        const struct shown *shown, size_t count,
+static void put_rows(FILE *out, struct json_object *rows, const struct shown *shown, size_t count,
         const struct columns_style *style)
 {
     if (json_count(rows) > 0) {
@@ -522,8 +489,7 @@ static void put_programs(FILE *out, struct json_object *programs)
     }
 }
 
-void show_info(struct json_object *answer, const struct columns_style *style,
-        FILE *out)
+void show_info(struct json_object *answer, const struct columns_style *style, FILE *out)
 {
     put(out, answer,
             "node       {id} {name}, {state} for {uptime_ms}\n"
@@ -538,13 +504,12 @@ void show_info(struct json_object *answer, const struct columns_style *style,
             "rounds\n"
             "           members  {live} live, {dead} dead[, {deaths} "
             "deaths][, {resets} resets]\n"
-            "           sent     {sent.packets} packets, {sent.bytes}; Syns: "
-            "{syns_sent.v0} in v0, {syns_sent.v1} in v1\n"
-            "           received {received.packets} packets, {received.bytes}; "
-            "Syns: {syns_received.v0} in v0, {syns_received.v1} in v1\n");
+            "           sent     {sent.packets} packets, {sent.bytes}; Syns: {syns_sent.v0} in v0, "
+            "{syns_sent.v1} in v1\n"
+            "           received {received.packets} packets, {received.bytes}; Syns: "
+            "{syns_received.v0} in v0, {syns_received.v1} in v1\n");
     put_dropped(json_field(answer, "gossip"), out);
-    put(out, json_field(answer, "gossip.encryption"),
-            "[encryption key {key}\n]");
+    put(out, json_field(answer, "gossip.encryption"), "[encryption key {key}\n]");
     put_dropped(json_field(answer, "gossip.encryption"), out);
     put(out, json_field(answer, "shuffle"),
             "shuffle    {addr}, {connections} connections\n"
@@ -554,56 +519,43 @@ void show_info(struct json_object *answer, const struct columns_style *style,
     put_checkpoint(json_field(answer, "checkpoint"), out);
     put_commits(json_field(answer, "commits"), out);
     put(out, answer,
-            "memory     {memory.queued_bytes} queued of {memory.budget_bytes}; "
-            "keys of others {memory.remote_bytes} of "
-            "{memory.max_remote_bytes}\n"
-            "loop       longest turn {loop.longest_turn_us}, latest round "
-            "{loop.latest_round_ms} late\n");
-    put_rows(out, json_field(answer, "shuffle.peers"), peers_shown,
-            COUNT(peers_shown), style);
-    put_rows(out, json_field(answer, "stages"), stages_shown,
-            COUNT(stages_shown), style);
+            "memory     {memory.queued_bytes} queued of {memory.budget_bytes}; keys of others "
+            "{memory.remote_bytes} of {memory.max_remote_bytes}\n"
+            "loop       longest turn {loop.longest_turn_us}, latest round {loop.latest_round_ms} "
+            "late\n");
+    put_rows(out, json_field(answer, "shuffle.peers"), peers_shown, COUNT(peers_shown), style);
+    put_rows(out, json_field(answer, "stages"), stages_shown, COUNT(stages_shown), style);
     put_obstacles(out, json_field(answer, "stages"));
     put_programs(out, json_field(answer, "programs"));
-    put_rows(out, json_field(answer, "commits.names"), names_shown,
-            COUNT(names_shown), style);
+    put_rows(out, json_field(answer, "commits.names"), names_shown, COUNT(names_shown), style);
 }
 
 /* --- checkpoints --- */
 
 /* "epoch 5 committed by leader 1 on 3 nodes in 2.1 ms" */
-void show_barrier(struct json_object *answer, const struct columns_style *style,
-        FILE *out)
+void show_barrier(struct json_object *answer, const struct columns_style *style, FILE *out)
 {
     (void)style;
-    put(out, answer,
-            "epoch {epoch} {outcome} by leader {leader} on "
-            "{participants_count} node");
+    put(out, answer, "epoch {epoch} {outcome} by leader {leader} on {participants_count} node");
     (void)fputs(json_number(answer, "participants_count") == 1 ? "" : "s", out);
-    put(out, answer,
-            json_field(answer, "duration_us") == NULL ? ""
-                                                      : " in {duration_us}");
-    put_nodes(
-            out, ", without ", json_field(answer, "left_out"), " (suspended)");
+    put(out, answer, json_field(answer, "duration_us") == NULL ? "" : " in {duration_us}");
+    put_nodes(out, ", without ", json_field(answer, "left_out"), " (suspended)");
     put(out, answer, "[: {reason}]\n");
 }
 
-static void cell_outcome(
-        struct columns *c, struct json_object *checkpoint, const char *field)
+static void cell_outcome(struct columns *c, struct json_object *checkpoint, const char *field)
 {
     struct bytes outcome = json_text(checkpoint, field);
 
     if (outcome.size == 0) {
         columns_cell(c, bytes_text("running"));
     } else {
-        columns_coloured(c, outcome,
-                bytes_equal_text(outcome, "committed") ? COLUMNS_GOOD
-                                                       : COLUMNS_BAD);
+        columns_coloured(
+                c, outcome, bytes_equal_text(outcome, "committed") ? COLUMNS_GOOD : COLUMNS_BAD);
     }
 }
 
-void show_checkpoints(struct json_object *answer,
-        const struct columns_style *style, FILE *out)
+void show_checkpoints(struct json_object *answer, const struct columns_style *style, FILE *out)
 {
     static const struct shown shown[] = {
             {{"EPOCH", true, 0}, "epoch", NULL},
@@ -628,14 +580,12 @@ void show_checkpoints(struct json_object *answer,
 /* --- keys and health --- */
 
 /* An empty value is an empty cell. */
-static void cell_text(
-        struct columns *c, struct json_object *row, const char *field)
+static void cell_text(struct columns *c, struct json_object *row, const char *field)
 {
     columns_cell(c, json_text(row, field));
 }
 
-void show_keys(struct json_object *answer, const struct columns_style *style,
-        FILE *out)
+void show_keys(struct json_object *answer, const struct columns_style *style, FILE *out)
 {
     static const struct shown shown[] = {
             {{"NODE", true, 0}, "node", cell_text},
@@ -647,8 +597,7 @@ void show_keys(struct json_object *answer, const struct columns_style *style,
     put_table(out, answer, shown, COUNT(shown), style);
 }
 
-void show_value(struct json_object *answer, const struct columns_style *style,
-        FILE *out)
+void show_value(struct json_object *answer, const struct columns_style *style, FILE *out)
 {
     struct bytes value = json_text(answer, "value");
 
@@ -657,12 +606,10 @@ void show_value(struct json_object *answer, const struct columns_style *style,
     (void)fputc('\n', out);
 }
 
-void show_health(struct json_object *answer, const struct columns_style *style,
-        FILE *out)
+void show_health(struct json_object *answer, const struct columns_style *style, FILE *out)
 {
     (void)style;
-    (void)fputs(
-            json_flag(answer, "healthy") ? "healthy: " : "unhealthy: ", out);
+    (void)fputs(json_flag(answer, "healthy") ? "healthy: " : "unhealthy: ", out);
     put(out, answer, has(answer, "reason") ? "{reason}" : "{state}");
     put(out, answer, "[; {commit_trouble}]\n");
 }

@@ -27,13 +27,11 @@ bool start_hint_has_service(void)
     while (i < sizeof(units) / sizeof(units[0]) && !exists(units[i])) {
         i++;
     }
-    return i < sizeof(units) / sizeof(units[0]) &&
-           exists("/run/systemd/system");
+    return i < sizeof(units) / sizeof(units[0]) && exists("/run/systemd/system");
 }
 
 /* The flags of this command that name its node, for a node that it would find. */
-static void add_flag(
-        char hint[static START_HINT_BYTES], const char *flag, const char *value)
+static void add_flag(char hint[static START_HINT_BYTES], const char *flag, const char *value)
 {
     size_t size = strlen(hint);
     char word[START_HINT_BYTES / 2];
@@ -45,13 +43,11 @@ static void add_flag(
 static void add_run(const struct cli *cli, char hint[static START_HINT_BYTES])
 {
     const struct cli_value *config = &cli->flag[CLI_CONFIG];
-    bool is_usual = !config->given && !cli->flag[CLI_SOCKET].given &&
-                    cli->sets_count == 0;
+    bool is_usual = !config->given && !cli->flag[CLI_SOCKET].given && cli->sets_count == 0;
     size_t size;
 
     (void)snprintf(hint, START_HINT_BYTES, "; start %s with `weft run",
-            is_usual ? "a local cluster with `weft dev` or a single node"
-                     : "one");
+            is_usual ? "a local cluster with `weft dev` or a single node" : "one");
     if (config->given) {
         add_flag(hint, "-c", config->text);
     }
@@ -63,25 +59,24 @@ static void add_run(const struct cli *cli, char hint[static START_HINT_BYTES])
     }
     size = strlen(hint);
     (void)snprintf(hint + size, START_HINT_BYTES - size, "`%s",
-            config->given ? ""
-                          : ", or select a running node's configuration file "
-                            "with -c or $WEFT_CONFIG");
+            config->given
+                    ? ""
+                    : ", or select a running node's configuration file with -c or $WEFT_CONFIG");
 }
 
-const char *start_hint(const struct cli *cli, const char *path,
-        char hint[static START_HINT_BYTES])
+const char *start_hint(const struct cli *cli, const char *path, char hint[static START_HINT_BYTES])
 {
     bool is_machines = strcmp(path, machine_socket) == 0;
 
     if (is_machines && start_hint_has_service()) {
-        return strcpy(hint, "; start it with `systemctl start weft`, and check "
-                            "`journalctl -u weft` if it fails to start");
+        return strcpy(hint, "; start it with `systemctl start weft`, and check `journalctl -u "
+                            "weft` if it fails to start");
     }
-    if (!is_machines && !cli->flag[CLI_CONFIG].given &&
-            !cli->flag[CLI_SOCKET].given && exists(machine_socket)) {
+    if (!is_machines && !cli->flag[CLI_CONFIG].given && !cli->flag[CLI_SOCKET].given &&
+            exists(machine_socket)) {
         (void)snprintf(hint, START_HINT_BYTES,
-                "; this machine has a node at %s, which is open to root and to "
-                "members of its node.socket_group; to use it, add -S %s",
+                "; this machine has a node at %s, which is open to root and to members of its "
+                "node.socket_group; to use it, add -S %s",
                 machine_socket, machine_socket);
         return hint;
     }

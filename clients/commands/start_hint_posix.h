@@ -11,5 +11,4 @@ enum {
 bool start_hint_has_service(void);
 
 /* Continues the message that no node answers at `path`. Returns `hint`. */
-const char *start_hint(const struct cli *cli, const char *path,
-        char hint[static START_HINT_BYTES]);
+const char *start_hint(const struct cli *cli, const char *path, char hint[static START_HINT_BYTES]);

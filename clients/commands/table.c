@@ -390,8 +390,7 @@ static void print_wrapped(FILE *out, const char *text, int indent)
             (void)fprintf(out, "\n%*s", indent, "");
             column = indent;
         }
-        column +=
-                fprintf(out, "%s%.*s", column > indent ? " " : "", size, text);
+        column += fprintf(out, "%s%.*s", column > indent ? " " : "", size, text);
         text += size;
         if (*text == '\n') {
             (void)fprintf(out, "\n%*s", indent, "");
@@ -412,12 +411,9 @@ static void print_flag(FILE *out, const struct cli_flag *flag)
     char left[64];
     int width = 0;
 
-    (void)snprintf(left, sizeof(left), "%c%c%s --%s%s%s",
-            flag->letter == 0 ? ' ' : '-',
-            flag->letter == 0 ? ' ' : flag->letter,
-            flag->letter == 0 ? " " : ",", flag->name,
-            flag->value == NULL ? "" : " ",
-            flag->value == NULL ? "" : flag->value);
+    (void)snprintf(left, sizeof(left), "%c%c%s --%s%s%s", flag->letter == 0 ? ' ' : '-',
+            flag->letter == 0 ? ' ' : flag->letter, flag->letter == 0 ? " " : ",", flag->name,
+            flag->value == NULL ? "" : " ", flag->value == NULL ? "" : flag->value);
     for (const char *c = left; *c != '\0'; c++) {
         width += ((unsigned char)*c & 0xC0) != 0x80; /* characters, not bytes */
     }
@@ -492,8 +488,7 @@ static void print_verb(FILE *out, enum cli_verb_id id)
     bool has_program = id == CLI_PIPE;
 
     (void)fprintf(out, "usage: weft %s%s%s%s\n\n%c%s.\n", verb->name,
-            *verb->arguments == '\0' ? "" : " ", verb->arguments,
-            has_program ? "" : " [FLAG…]",
+            *verb->arguments == '\0' ? "" : " ", verb->arguments, has_program ? "" : " [FLAG…]",
             toupper((unsigned char)verb->summary[0]), verb->summary + 1);
     if (*verb->detail != '\0') {
         (void)fputc('\n', out);

@@ -39,8 +39,7 @@ static inline uint32_t block_bits(block equal)
 
 /* The first `c` before `end`, or `end`. If it is near, as in a short field, this is faster
  * than memchr alone. */
-static inline const uint8_t *block_search(
-        const uint8_t *at, const uint8_t *end, uint8_t c)
+static inline const uint8_t *block_search(const uint8_t *at, const uint8_t *end, uint8_t c)
 {
     const uint8_t *found;
 

@@ -39,13 +39,11 @@ static const uint8_t *search_unescaped(
 static inline const uint8_t *search_text(
         const uint8_t *at, const uint8_t *end, uint8_t c, uint8_t escape)
 {
-    return escape == 0 ? block_search(at, end, c)
-                       : search_unescaped(at, end, c, escape);
+    return escape == 0 ? block_search(at, end, c) : search_unescaped(at, end, c, escape);
 }
 
 /* The end of a quoted field; `at` is after its opening quote. */
-static const uint8_t *skip_quoted(
-        const uint8_t *at, const uint8_t *end, uint8_t escape)
+static const uint8_t *skip_quoted(const uint8_t *at, const uint8_t *end, uint8_t escape)
 {
     at = search_text(at, end, '"', escape);
     while (at != end && at + 1 != end && at[1] == '"') {
@@ -82,8 +80,7 @@ bool csv_next_field(struct csv_fields *f, struct bytes *field)
     return true;
 }
 
-bool csv_field(struct bytes record, uint64_t number, struct csv_format format,
-        struct bytes *field)
+bool csv_field(struct bytes record, uint64_t number, struct csv_format format, struct bytes *field)
 {
     struct bytes line = bytes_line(record);
     const uint8_t *at = line.data;
@@ -124,8 +121,7 @@ static struct bytes decode(struct bytes field, uint8_t escape, uint8_t *room)
         bool has_next = i + 1 < field.size;
 
         if ((escape != 0 && c == escape && has_next) ||
-                (is_quoted && c == '"' && has_next &&
-                        field.data[i + 1] == '"')) {
+                (is_quoted && c == '"' && has_next && field.data[i + 1] == '"')) {
             room[size++] = field.data[++i];
         } else if (is_quoted && c == '"') {
             is_quoted = false;
@@ -136,8 +132,7 @@ static struct bytes decode(struct bytes field, uint8_t escape, uint8_t *room)
     return bytes_of(room, size);
 }
 
-struct bytes csv_value(
-        struct bytes field, struct csv_format format, uint8_t *room)
+struct bytes csv_value(struct bytes field, struct csv_format format, uint8_t *room)
 {
     struct bytes text = trim(field, format);
     bool is_quoted = text.size >= 2 && text.data[0] == '"';
@@ -151,13 +146,11 @@ struct bytes csv_value(
         return text;
     }
     quote = memchr(text.data + 1, '"', text.size - 1);
-    return quote == text.data + text.size - 1
-                   ? bytes_of(text.data + 1, text.size - 2)
-                   : decode(text, 0, room);
+    return quote == text.data + text.size - 1 ? bytes_of(text.data + 1, text.size - 2)
+                                              : decode(text, 0, room);
 }
 
-void csv_header_init(
-        struct csv_header *h, struct bytes record, struct csv_format format)
+void csv_header_init(struct csv_header *h, struct bytes record, struct csv_format format)
 {
     struct csv_fields fields = csv_fields_of(record, format);
     struct bytes field;
@@ -185,8 +178,7 @@ void csv_header_close(struct csv_header *h)
 
 bool csv_header_equals(const struct csv_header *a, const struct csv_header *b)
 {
-    return bytes_equal(
-            bytes_of(a->names, a->size), bytes_of(b->names, b->size));
+    return bytes_equal(bytes_of(a->names, a->size), bytes_of(b->names, b->size));
 }
 
 /* The first name in `names`, which is shortened by it. */
@@ -232,8 +224,7 @@ static uint64_t count(const struct csv_header *h, struct bytes name,
 }
 
 /* "id", "city", as many as fit. */
-static const char *list(
-        const struct csv_header *h, char text[static LIST_BYTES])
+static const char *list(const struct csv_header *h, char text[static LIST_BYTES])
 {
     struct bytes names = bytes_of(h->names, h->size);
     size_t used = 0;
@@ -243,8 +234,7 @@ static const char *list(
         struct bytes name = take_name(&names);
 
         if (used + name.size + sizeof(", \"\", …") > LIST_BYTES) {
-            (void)snprintf(text + used, LIST_BYTES - used, "%s…",
-                    used == 0 ? "" : ", ");
+            (void)snprintf(text + used, LIST_BYTES - used, "%s…", used == 0 ? "" : ", ");
             break;
         }
         used += (size_t)snprintf(text + used, LIST_BYTES - used, "%s\"%.*s\"",
@@ -253,8 +243,8 @@ static const char *list(
     return text;
 }
 
-int csv_header_find(const struct csv_header *h, struct bytes name,
-        uint64_t *number, struct error *err)
+int csv_header_find(
+        const struct csv_header *h, struct bytes name, uint64_t *number, struct error *err)
 {
     uint64_t found = count(h, name, bytes_equal, number);
     bool is_alone = h->size == strlen((const char *)h->names) + 1;
@@ -268,9 +258,6 @@ int csv_header_find(const struct csv_header *h, struct bytes name,
     }
     return error_set(err, ERR_INVALID, "has %s \"%.*s\"; its columns are %s%s",
             found == 0 ? "no column" : "more than one column",
-            (int)(name.size < 64 ? name.size : 64), (const char *)name.data,
-            list(h, names),
-            is_alone ? "; if they are separated by another character, set "
-                       "--delimiter"
-                     : "");
+            (int)(name.size < 64 ? name.size : 64), (const char *)name.data, list(h, names),
+            is_alone ? "; if they are separated by another character, set --delimiter" : "");
 }

@@ -33,13 +33,11 @@ struct csv_fields csv_fields_of(struct bytes record, struct csv_format format);
 bool csv_next_field(struct csv_fields *f, struct bytes *field);
 
 /* Field `number`, from 1; false and empty if the record has fewer. */
-bool csv_field(struct bytes record, uint64_t number, struct csv_format format,
-        struct bytes *field);
+bool csv_field(struct bytes record, uint64_t number, struct csv_format format, struct bytes *field);
 
 /* A field's text without quotes and escapes. Borrowed from the field, or written to
  * `room`, which has at least the field's size. */
-struct bytes csv_value(
-        struct bytes field, struct csv_format format, uint8_t *room);
+struct bytes csv_value(struct bytes field, struct csv_format format, uint8_t *room);
 
 /* The columns of a file, from its first record. */
 struct csv_header {
@@ -48,13 +46,12 @@ struct csv_header {
     uint64_t count;
 };
 
-void csv_header_init(
-        struct csv_header *h, struct bytes record, struct csv_format format);
+void csv_header_init(struct csv_header *h, struct bytes record, struct csv_format format);
 void csv_header_close(struct csv_header *h);
 bool csv_header_equals(const struct csv_header *a, const struct csv_header *b);
 
 /* The column's number, from 1. If no name is equal, names are compared without regard to
  * ASCII case, to `-` and `_`, and to space or quotes around them. ERR_INVALID, with the
  * existing names, for none or several. */
-int csv_header_find(const struct csv_header *h, struct bytes name,
-        uint64_t *number, struct error *err);
+int csv_header_find(
+        const struct csv_header *h, struct bytes name, uint64_t *number, struct error *err);

@@ -113,8 +113,8 @@ struct carry {
 /* Returns the bytes inside of quoted fields, from the opening quote to the one before the
  * closing quote: the parity of the quotes so far. Two quotes in a field close and open it.
  * `odd` gets the quotes that open no whole field, and what should not follow one. */
-static uint32_t find_inside(struct carry *carry, block b, uint32_t quotes,
-        uint32_t delimiters, uint32_t feeds, uint32_t *odd)
+static uint32_t find_inside(struct carry *carry, block b, uint32_t quotes, uint32_t delimiters,
+        uint32_t feeds, uint32_t *odd)
 {
     uint32_t inside = quotes ^ carry->inside;
     uint32_t closing;
@@ -142,19 +142,16 @@ static uint32_t find_inside(struct carry *carry, block b, uint32_t quotes,
 
 /* Continues at the first block with a quote. False if the end has not arrived, or if the
  * record must be parsed byte by byte. */
-static bool find_quoted_end(
-        struct csv_end *e, struct bytes text, size_t at, size_t *size)
+static bool find_quoted_end(struct csv_end *e, struct bytes text, size_t at, size_t *size)
 {
-    struct carry carry = {
-            .opens = at == 0 || text.data[at - 1] == e->format.delimiter};
+    struct carry carry = {.opens = at == 0 || text.data[at - 1] == e->format.delimiter};
 
     for (; at + BLOCK_BYTES <= text.size; at += BLOCK_BYTES) {
         block b = block_load(text.data + at);
         uint32_t feeds = bits_of_byte(b, '\n');
         uint32_t delimiters = bits_of_byte(b, e->format.delimiter);
         uint32_t odd;
-        uint32_t inside = find_inside(
-                &carry, b, bits_of_byte(b, '"'), delimiters, feeds, &odd);
+        uint32_t inside = find_inside(&carry, b, bits_of_byte(b, '"'), delimiters, feeds, &odd);
         uint32_t before = below(feeds & ~inside);
 
         if ((odd & before) != 0) {

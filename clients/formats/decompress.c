@@ -37,8 +37,7 @@ enum compression decompress_detect(struct bytes begin, bool is_last)
         size_t equal = 0;
 
         while (equal < s->size && equal < begin.size &&
-                (begin.data[equal] & (equal == 0 ? s->first_mask : 0xFF)) ==
-                        s->bytes[equal]) {
+                (begin.data[equal] & (equal == 0 ? s->first_mask : 0xFF)) == s->bytes[equal]) {
             equal++;
         }
         if (equal == s->size) {
@@ -61,15 +60,15 @@ const char *decompress_name(enum compression compression)
 
 static void fail_memory(struct decompress *d)
 {
-    d->failure = error_set(&d->error, ERR_IO,
-            "cannot be decompressed because there is not enough memory");
+    d->failure = error_set(
+            &d->error, ERR_IO, "cannot be decompressed because there is not enough memory");
 }
 
 static void fail_corrupt(struct decompress *d, const char *reason)
 {
     d->failure = error_set(&d->error, ERR_INVALID,
-            "is corrupt (%s: %s), so records that were already read from it "
-            "may be wrong; replace it with an intact copy",
+            "is corrupt (%s: %s), so records that were already read from it may be wrong; replace "
+            "it with an intact copy",
             decompress_name(d->compression), reason);
 }
 
@@ -78,10 +77,9 @@ static void fail_truncated(struct decompress *d, size_t unconsumed)
     char size[FORMAT_TEXT_BYTES];
 
     d->failure = error_set(&d->error, ERR_INVALID,
-            "is truncated: its %s data ends unexpectedly after %s bytes; "
-            "check that it was written or copied completely",
-            decompress_name(d->compression),
-            format_count(d->offset + unconsumed, size));
+            "is truncated: its %s data ends unexpectedly after %s bytes; check that it was written "
+            "or copied completely",
+            decompress_name(d->compression), format_count(d->offset + unconsumed, size));
 }
 
 static void fail_trailing(struct decompress *d)
@@ -89,8 +87,8 @@ static void fail_trailing(struct decompress *d)
     char size[FORMAT_TEXT_BYTES];
 
     d->failure = error_set(&d->error, ERR_INVALID,
-            "has trailing data that is not in %s format after its first %s "
-            "bytes; remove that data, or send it as a separate file",
+            "has trailing data that is not in %s format after its first %s bytes; remove that "
+            "data, or send it as a separate file",
             decompress_name(d->compression), format_count(d->offset, size));
 }
 
@@ -100,19 +98,18 @@ static void fail_zstd(struct decompress *d, size_t result)
 
     if (code == ZSTD_error_frameParameter_windowTooLarge) {
         d->failure = error_set(&d->error, ERR_INVALID,
-                "was compressed with a zstd window above the limit of %d MiB; "
-                "decompress it first with zstd -dc --long=31",
+                "was compressed with a zstd window above the limit of %d MiB; decompress it first "
+                "with zstd -dc --long=31",
                 DECOMPRESS_WINDOW_MIB);
     } else if (code == ZSTD_error_dictionary_wrong) {
         d->failure = error_set(&d->error, ERR_INVALID,
-                "was compressed with a zstd dictionary; decompress it first "
-                "with zstd -dc -D DICTIONARY");
+                "was compressed with a zstd dictionary; decompress it first with zstd -dc -D "
+                "DICTIONARY");
     } else if (code == ZSTD_error_memory_allocation) {
         fail_memory(d);
     } else {
-        fail_corrupt(d, code == ZSTD_error_checksum_wrong
-                                ? "wrong checksum"
-                                : ZSTD_getErrorName(result));
+        fail_corrupt(d,
+                code == ZSTD_error_checksum_wrong ? "wrong checksum" : ZSTD_getErrorName(result));
     }
 }
 
@@ -129,9 +126,8 @@ void decompress_init(struct decompress *d, enum compression compression)
     } else {
         assert(compression == COMPRESSION_ZSTD);
         d->zstd = ZSTD_createDCtx();
-        is_ready = d->zstd != NULL &&
-                   !ZSTD_isError(ZSTD_DCtx_setParameter(d->zstd,
-                           ZSTD_d_windowLogMax, DECOMPRESS_WINDOW_LOG));
+        is_ready = d->zstd != NULL && !ZSTD_isError(ZSTD_DCtx_setParameter(
+                                              d->zstd, ZSTD_d_windowLogMax, DECOMPRESS_WINDOW_LOG));
     }
     if (!is_ready) {
         fail_memory(d);
@@ -161,8 +157,7 @@ static uInt clamp(size_t size)
     return size < UINT_MAX ? (uInt)size : UINT_MAX;
 }
 
-static void step_gzip(
-        struct decompress *d, struct bytes *input, struct writer *output)
+static void step_gzip(struct decompress *d, struct bytes *input, struct writer *output)
 {
     z_stream *z = d->gzip;
     uInt offered = clamp(input->size);
@@ -185,20 +180,17 @@ static void step_gzip(
     } else if (rc != Z_OK && rc != Z_BUF_ERROR) {
         const char *reason = z->msg == NULL ? "invalid data" : z->msg;
 
-        fail_corrupt(d, strcmp(reason, "incorrect data check") == 0
-                                ? "wrong checksum"
-                                : reason);
+        fail_corrupt(d, strcmp(reason, "incorrect data check") == 0 ? "wrong checksum" : reason);
     }
 }
 
 /* When zstd fails, it does not report the output that the same call has written. So each step
  * either decodes a block into zstd's own window, or copies a decoded block out of it. */
-static void step_zstd(
-        struct decompress *d, struct bytes *input, struct writer *output)
+static void step_zstd(struct decompress *d, struct bytes *input, struct writer *output)
 {
     ZSTD_inBuffer in = {input->data, d->has_output ? 0 : input->size, 0};
-    ZSTD_outBuffer out = {output->data + output->size,
-            d->has_output ? output->capacity - output->size : 0, 0};
+    ZSTD_outBuffer out = {
+            output->data + output->size, d->has_output ? output->capacity - output->size : 0, 0};
     size_t result = ZSTD_decompressStream(d->zstd, &out, &in);
 
     if (ZSTD_isError(result)) {
@@ -229,8 +221,7 @@ static bool step_between_frames(struct decompress *d, struct bytes *input)
 }
 
 /* Returns false if more input is needed. */
-static bool step(
-        struct decompress *d, struct bytes *input, struct writer *output)
+static bool step(struct decompress *d, struct bytes *input, struct writer *output)
 {
     if (!d->is_in_frame) {
         return step_between_frames(d, input);
@@ -246,8 +237,8 @@ static bool step(
     return true;
 }
 
-int decompress_run(struct decompress *d, struct bytes *input, bool is_last,
-        struct writer *output, struct error *err)
+int decompress_run(struct decompress *d, struct bytes *input, bool is_last, struct writer *output,
+        struct error *err)
 {
     size_t size_before = output->size;
     bool needs_input = false;
@@ -265,6 +256,5 @@ int decompress_run(struct decompress *d, struct bytes *input, bool is_last,
     if (output->size > size_before) {
         return DECOMPRESS_AGAIN;
     }
-    return d->failure == 0 ? DECOMPRESS_END
-                           : error_set(err, d->failure, "%s", d->error.text);
+    return d->failure == 0 ? DECOMPRESS_END : error_set(err, d->failure, "%s", d->error.text);
 }

@@ -75,5 +75,5 @@ void decompress_close(struct decompress *d);
  * Returns enum decompress_status, or an error whose message continues the file's name. A call
  * that fails produces no output: everything before the damage has been returned by earlier
  * calls. After an error, every call returns that error. */
-int decompress_run(struct decompress *d, struct bytes *input, bool is_last,
-        struct writer *output, struct error *err);
+int decompress_run(struct decompress *d, struct bytes *input, bool is_last, struct writer *output,
+        struct error *err);

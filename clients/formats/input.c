@@ -22,8 +22,7 @@ void input_init(struct input *in, size_t line_max)
     grow(in, INPUT_FIRST_BYTES);
 }
 
-void input_init_csv(
-        struct input *in, size_t record_max, struct csv_format format)
+void input_init_csv(struct input *in, size_t record_max, struct csv_format format)
 {
     input_init(in, record_max);
     in->kind = INPUT_CSV;
@@ -105,8 +104,8 @@ uint64_t input_quote_line(const struct input *in)
     return input_line(in) + in->csv.opened;
 }
 
-static enum input_status give(struct input *in, struct input_record *record,
-        size_t head, size_t size, size_t tail)
+static enum input_status give(
+        struct input *in, struct input_record *record, size_t head, size_t size, size_t tail)
 {
     record->body = (struct bytes){in->data + in->start + head, size};
     in->start += head + size + tail;
@@ -123,8 +122,7 @@ static bool find_end(struct input *in, size_t *size)
     if (in->kind == INPUT_CSV) {
         return csv_end_find(&in->csv, text, size);
     }
-    found = memchr(
-            text.data + in->csv.at, in->terminator, text.size - in->csv.at);
+    found = memchr(text.data + in->csv.at, in->terminator, text.size - in->csv.at);
     *size = found == NULL ? text.size : (size_t)(found - text.data);
     in->csv.at = *size;
     return found != NULL;
@@ -152,8 +150,7 @@ static enum input_status check(struct input *in, bool has_end, size_t *size)
 }
 
 /* A line or a CSV record. */
-static enum input_status next_text(
-        struct input *in, struct input_record *record)
+static enum input_status next_text(struct input *in, struct input_record *record)
 {
     size_t size;
     bool has_end = find_end(in, &size);
@@ -215,8 +212,7 @@ enum input_status input_next(struct input *in, struct input_record *record)
     return status;
 }
 
-bool input_field(struct bytes line, uint64_t number, uint8_t delimiter,
-        struct bytes *field)
+bool input_field(struct bytes line, uint64_t number, uint8_t delimiter, struct bytes *field)
 {
     const uint8_t *at = line.data;
     const uint8_t *end = line.data + line.size;

@@ -69,8 +69,7 @@ struct input_record {
 /* `line_max` 0 = raw records. Lines end with a line feed, unless the caller then sets
  * `terminator`. */
 void input_init(struct input *in, size_t line_max);
-void input_init_csv(
-        struct input *in, size_t record_max, struct csv_format format);
+void input_init_csv(struct input *in, size_t record_max, struct csv_format format);
 void input_close(struct input *in);
 
 /* Room for a read of `size` bytes, at least INPUT_READ_BYTES. */
@@ -130,5 +129,4 @@ uint64_t input_quote_line(const struct input *in);
 
 /* Field `number`, from 1, of a line that is split at each `delimiter`; borrowed. False
  * and empty if the line has fewer. */
-bool input_field(struct bytes line, uint64_t number, uint8_t delimiter,
-        struct bytes *field);
+bool input_field(struct bytes line, uint64_t number, uint8_t delimiter, struct bytes *field);

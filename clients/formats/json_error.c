@@ -47,17 +47,14 @@ static const char *token_cause(
     if (rest.data[0] == '\'') {
         return "JSON strings need double quotes, not single quotes";
     }
-    if ((rest.data[0] == '}' || rest.data[0] == ']') &&
-            last_before(line, error.offset) == ',') {
+    if ((rest.data[0] == '}' || rest.data[0] == ']') && last_before(line, error.offset) == ',') {
         return "JSON does not allow a trailing comma before a closing bracket";
     }
-    if (bytes_starts_with(rest, bytes_text("//")) ||
-            bytes_starts_with(rest, bytes_text("/*"))) {
+    if (bytes_starts_with(rest, bytes_text("//")) || bytes_starts_with(rest, bytes_text("/*"))) {
         return "JSON does not allow comments";
     }
-    for (size_t i = 0; error.fault == JSON_WALK_BAD_VALUE &&
-                       i < sizeof(mistakes) / sizeof(mistakes[0]);
-            i++) {
+    for (size_t i = 0;
+            error.fault == JSON_WALK_BAD_VALUE && i < sizeof(mistakes) / sizeof(mistakes[0]); i++) {
         if (bytes_starts_with(rest, bytes_text(mistakes[i].text))) {
             return mistakes[i].cause;
         }
@@ -70,11 +67,10 @@ static const char *truncation_cause(struct bytes line)
     uint8_t last = last_before(line, line.size);
 
     return last == '{' || last == '[' || last == ','
-                   ? "the line ends inside the object, which is pretty-printed "
-                     "or truncated; --json needs one object per line, as jq -c "
-                     "writes them"
-                   : "the line ends inside the object; it is truncated, or the "
-                     "object contains a line break";
+                   ? "the line ends inside the object, which is pretty-printed or truncated; "
+                     "--json needs one object per line, as jq -c writes them"
+                   : "the line ends inside the object; it is truncated, or the object contains a "
+                     "line break";
 }
 
 static const char *cause_of(struct bytes line, struct json_walk_error error)
@@ -84,36 +80,31 @@ static const char *cause_of(struct bytes line, struct json_walk_error error)
         return truncation_cause(line);
     case JSON_WALK_BAD_VALUE:
         return token_cause(line, error,
-                "expected a string, a number, an object, an array, true, false "
-                "or null");
+                "expected a string, a number, an object, an array, true, false or null");
     case JSON_WALK_BAD_NAME:
-        return token_cause(
-                line, error, "expected a field name in double quotes");
+        return token_cause(line, error, "expected a field name in double quotes");
     case JSON_WALK_NO_COLON:
-        return token_cause(
-                line, error, "expected a colon after the field name");
+        return token_cause(line, error, "expected a colon after the field name");
     case JSON_WALK_NO_COMMA:
         return token_cause(line, error,
-                "expected a comma or the matching closing bracket; a quote "
-                "inside a string must be written \\\"");
+                "expected a comma or the matching closing bracket; a quote inside a string must be "
+                "written \\\"");
     case JSON_WALK_LEADING_ZERO:
         return "a number has a leading zero; remove it, or write a string";
     case JSON_WALK_CONTROL:
-        return "a string contains a control character, which must be escaped, "
-               "such as \\t for a tab";
+        return "a string contains a control character, which must be escaped, such as \\t for a "
+               "tab";
     case JSON_WALK_BAD_ESCAPE:
-        return "a string contains an invalid escape; a backslash is written "
-               "\\\\, and \\u needs four hexadecimal digits";
+        return "a string contains an invalid escape; a backslash is written \\\\, and \\u needs "
+               "four hexadecimal digits";
     case JSON_WALK_TRAILING:
-        return "there is text after the object; --json needs one object per "
-               "line and nothing else";
+        return "there is text after the object; --json needs one object per line and nothing else";
     case JSON_WALK_VALID:
     case JSON_WALK_NOT_OBJECT:
     case JSON_WALK_TOO_DEEP:
         break;
     }
-    return "expected {, because --json needs one object per line, as jq -c "
-           "writes them";
+    return "expected {, because --json needs one object per line, as jq -c writes them";
 }
 
 int json_error_explain(struct bytes line, struct error *err)
@@ -126,12 +117,11 @@ int json_error_explain(struct bytes line, struct error *err)
     }
     if (error.fault == JSON_WALK_TOO_DEEP) {
         return error_set(err, ERR_INVALID,
-                "is nested too deeply at column %zu: the value of a field may "
-                "have at most %d levels of arrays and objects",
+                "is nested too deeply at column %zu: the value of a field may have at most %d "
+                "levels of arrays and objects",
                 column, JSON_WALK_DEPTH_MAX);
     }
     return error_set(err, ERR_INVALID, "%s at column %zu: %s",
-            error.fault == JSON_WALK_NOT_OBJECT ? "has no JSON object"
-                                                : "has invalid JSON",
-            column, cause_of(line, error));
+            error.fault == JSON_WALK_NOT_OBJECT ? "has no JSON object" : "has invalid JSON", column,
+            cause_of(line, error));
 }

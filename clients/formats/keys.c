@@ -35,8 +35,7 @@ static struct bytes take_part(struct bytes *list)
 
 void keys_init(struct keys *k, const struct keys_options *options)
 {
-    struct bytes numbers =
-            bytes_text(options->numbers == NULL ? "" : options->numbers);
+    struct bytes numbers = bytes_text(options->numbers == NULL ? "" : options->numbers);
     uint64_t number;
 
     *k = (struct keys){.options = *options};
@@ -65,14 +64,12 @@ void keys_close(struct keys *k)
 
 bool keys_has_header(const struct keys *k)
 {
-    return k->options.kind == KEYS_CSV &&
-           (k->options.name != NULL || k->options.has_header);
+    return k->options.kind == KEYS_CSV && (k->options.name != NULL || k->options.has_header);
 }
 
 bool keys_are_whole(const struct keys_options *options)
 {
-    return options->name == NULL && options->numbers == NULL &&
-           options->field == 0;
+    return options->name == NULL && options->numbers == NULL && options->field == 0;
 }
 
 bool keys_are_parts(const struct keys_options *options)
@@ -111,24 +108,21 @@ static int take_first(struct keys *k, struct error *err)
     if (k->options.name != NULL) {
         return find_columns(k, err);
     }
-    return k->last <= k->columns ? 0
-                                 : error_set(err, ERR_INVALID,
-                                           "has only %llu columns in its "
-                                           "header, so there is no column %llu",
-                                           (unsigned long long)k->columns,
-                                           (unsigned long long)k->last);
+    return k->last <= k->columns
+                   ? 0
+                   : error_set(err, ERR_INVALID,
+                             "has only %llu columns in its header, so there is no column %llu",
+                             (unsigned long long)k->columns, (unsigned long long)k->last);
 }
 
-int keys_take_header(
-        struct keys *k, struct bytes record, bool *is_first, struct error *err)
+int keys_take_header(struct keys *k, struct bytes record, bool *is_first, struct error *err)
 {
     struct csv_header header;
     bool is_same;
 
     if (memchr(record.data, '\0', record.size) != NULL) {
         return error_set(err, ERR_INVALID,
-                "has NUL bytes in its header; if it is UTF-16, convert it to "
-                "UTF-8");
+                "has NUL bytes in its header; if it is UTF-16, convert it to UTF-8");
     }
     csv_header_init(&header, record, k->options.format);
     *is_first = k->header.names == NULL;
@@ -140,16 +134,16 @@ int keys_take_header(
     csv_header_close(&header);
     return is_same ? 0
                    : error_set(err, ERR_INVALID,
-                             "has different columns from the previous file; "
-                             "send it to another stage");
+                             "has different columns from the previous file; send it to another "
+                             "stage");
 }
 
 /* --- one key --- */
 
 /* The text of field `number`; false if the record lacks it. Inline, as it runs for every
  * record. */
-static inline bool find_field(struct keys *k, struct bytes record,
-        uint64_t number, struct bytes *text)
+static inline bool find_field(
+        struct keys *k, struct bytes record, uint64_t number, struct bytes *text)
 {
     struct csv_format format = k->options.format;
     struct bytes field;
@@ -199,8 +193,7 @@ static bool find_several(struct keys *k, struct bytes record, struct bytes *key)
     return true;
 }
 
-static inline enum keys_status find_fields(
-        struct keys *k, struct bytes record, struct bytes *key)
+static inline enum keys_status find_fields(struct keys *k, struct bytes record, struct bytes *key)
 {
     if (k->fields_count == 1 ? find_field(k, record, k->fields[0], key)
                              : find_several(k, record, key)) {
@@ -218,8 +211,7 @@ static bool has_more_text(const struct keys *k, struct bytes record)
     bool has_text = false;
 
     for (uint64_t i = 1; csv_next_field(&fields, &field); i++) {
-        has_text |= i > k->columns &&
-                    csv_value(field, k->options.format, k->room).size > 0;
+        has_text |= i > k->columns && csv_value(field, k->options.format, k->room).size > 0;
     }
     return has_text;
 }
@@ -242,8 +234,7 @@ static enum keys_status find_csv(
 }
 
 /* A name with a comma is a member, or else a list of them. */
-static enum keys_status find_json(
-        struct keys *k, struct bytes record, struct bytes *key)
+static enum keys_status find_json(struct keys *k, struct bytes record, struct bytes *key)
 {
     struct bytes list = bytes_text(k->options.name);
     enum keys_status status = keys_json_find(record, list, k->room, key);
@@ -260,8 +251,7 @@ static enum keys_status find_json(
     return status;
 }
 
-enum keys_status keys_find(
-        struct keys *k, struct bytes record, uint64_t fields, struct bytes *key)
+enum keys_status keys_find(struct keys *k, struct bytes record, uint64_t fields, struct bytes *key)
 {
     if (record.size > k->record_max || k->room == NULL) {
         reserve_key(k, record.size);

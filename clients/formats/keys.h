@@ -61,8 +61,7 @@ struct keys {
     uint64_t columns; /* fields of each CSV record; 0 = not known yet */
     uint8_t *room; /* for keys without their quotes or escapes */
     size_t record_max; /* the size of `room` */
-    struct writer
-            joined; /* the latest key of several fields; it grows as needed */
+    struct writer joined; /* the latest key of several fields; it grows as needed */
 };
 
 /* The key is the whole record. */
@@ -90,10 +89,8 @@ bool keys_has_header(const struct keys *k);
 /* Reads a file's header. `is_first` is set for that of the first file. ERR_INVALID,
  * with a sentence that continues the file's name, if the column does not exist or the
  * files have different columns. */
-int keys_take_header(
-        struct keys *k, struct bytes record, bool *is_first, struct error *err);
+int keys_take_header(struct keys *k, struct bytes record, bool *is_first, struct error *err);
 
 /* `key` is borrowed from the record, or valid until the next call. `fields` is the number
  * of fields of a CSV record. */
-enum keys_status keys_find(struct keys *k, struct bytes record, uint64_t fields,
-        struct bytes *key);
+enum keys_status keys_find(struct keys *k, struct bytes record, uint64_t fields, struct bytes *key);

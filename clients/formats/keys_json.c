@@ -5,8 +5,7 @@
 #include "base/text/json_walk.h"
 
 /* The text of a JSON string. False if it has half a surrogate pair. */
-static bool decode(
-        struct bytes string, uint8_t *room, size_t capacity, struct bytes *text)
+static bool decode(struct bytes string, uint8_t *room, size_t capacity, struct bytes *text)
 {
     struct writer w = writer_of(room, capacity);
 
@@ -22,8 +21,8 @@ static bool decode(
 }
 
 /* The last member with this name, or no bytes. False if the text is no object. */
-static bool find_member(struct bytes object, struct bytes wanted, uint8_t *room,
-        struct bytes *value)
+static bool find_member(
+        struct bytes object, struct bytes wanted, uint8_t *room, struct bytes *value)
 {
     struct json_walk walk;
     struct bytes name;
@@ -34,8 +33,7 @@ static bool find_member(struct bytes object, struct bytes wanted, uint8_t *room,
         return false;
     }
     while (json_walk_next(&walk, &name, &found)) {
-        if (decode(name, room, object.size, &name) &&
-                bytes_equal(name, wanted)) {
+        if (decode(name, room, object.size, &name) && bytes_equal(name, wanted)) {
             *value = found;
         }
     }
@@ -43,16 +41,15 @@ static bool find_member(struct bytes object, struct bytes wanted, uint8_t *room,
 }
 
 /* Goes from object to object until the rest of the path is a member. */
-static bool find_value(struct bytes object, struct bytes path, uint8_t *room,
-        struct bytes *value)
+static bool find_value(struct bytes object, struct bytes path, uint8_t *room, struct bytes *value)
 {
     bool is_object = find_member(object, path, room, value);
 
     while (is_object && value->size == 0) {
         struct bytes first = bytes_cut(&path, '.');
 
-        if (first.size == 0 || !find_member(object, first, room, &object) ||
-                object.size == 0 || object.data[0] != '{') {
+        if (first.size == 0 || !find_member(object, first, room, &object) || object.size == 0 ||
+                object.data[0] != '{') {
             break;
         }
         (void)find_member(object, path, room, value);
@@ -60,15 +57,14 @@ static bool find_value(struct bytes object, struct bytes path, uint8_t *room,
     return is_object;
 }
 
-enum keys_status keys_json_find(struct bytes record, struct bytes name,
-        uint8_t *room, struct bytes *text)
+enum keys_status keys_json_find(
+        struct bytes record, struct bytes name, uint8_t *room, struct bytes *text)
 {
     struct bytes object = bytes_line(record);
     struct bytes value;
 
     *text = bytes_of(NULL, 0);
-    while (object.size > 0 &&
-            (object.data[0] == ' ' || object.data[0] == '\t')) {
+    while (object.size > 0 && (object.data[0] == ' ' || object.data[0] == '\t')) {
         object = bytes_skip(object, 1);
     }
     if (object.size == 0) {

@@ -7,5 +7,5 @@
 
 /* `text` is borrowed from the record, or written to `room`, which has at least the record's
  * size. */
-enum keys_status keys_json_find(struct bytes record, struct bytes name,
-        uint8_t *room, struct bytes *text);
+enum keys_status keys_json_find(
+        struct bytes record, struct bytes name, uint8_t *room, struct bytes *text);

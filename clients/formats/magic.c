@@ -8,19 +8,16 @@ enum {
     TAR_MAGIC_OFFSET = 257,
 };
 
-#define ROW(bytes, what, command, filter)                                      \
-    {                                                                          \
-        bytes, sizeof(bytes) - 1, what, command, filter                        \
+#define ROW(bytes, what, command, filter)                                                          \
+    {                                                                                              \
+        bytes, sizeof(bytes) - 1, what, command, filter                                            \
     }
 #define PACKED(bytes, command) ROW(bytes, "is compressed", command, command)
-#define UNSUPPORTED(bytes, program)                                            \
-    ROW(bytes,                                                                 \
-            "is compressed with " program                                      \
-            ", but only gzip and zstd can be read directly",                   \
+#define UNSUPPORTED(bytes, program)                                                                \
+    ROW(bytes, "is compressed with " program ", but only gzip and zstd can be read directly",      \
             program " -dc", program " -dc")
 #define UTF16(bytes) ROW(bytes, "is UTF-16", TO_UTF8, TO_UTF8)
-#define SPREADSHEET                                                            \
-    "is a spreadsheet: save it as CSV in UTF-8, and send that file"
+#define SPREADSHEET "is a spreadsheet: save it as CSV in UTF-8, and send that file"
 #define TO_UTF8 "iconv -f UTF-16 -t UTF-8"
 
 /* `?` stands for a digit from 1 to 9. The digits of pi begin each block of bzip2. */
@@ -49,8 +46,7 @@ static enum magic_status compare(struct bytes begin, const struct magic *magic)
     for (size_t i = 0; i < size; i++) {
         uint8_t c = begin.data[i];
 
-        if (magic->bytes[i] == '?' ? c < '1' || c > '9'
-                                   : c != (uint8_t)magic->bytes[i]) {
+        if (magic->bytes[i] == '?' ? c < '1' || c > '9' : c != (uint8_t)magic->bytes[i]) {
             return MAGIC_NONE;
         }
     }
@@ -72,16 +68,14 @@ static bool is_spreadsheet(struct bytes begin)
     if (begin.size > PARTS_BYTES) {
         begin.size = PARTS_BYTES;
     }
-    while (i < sizeof(parts) / sizeof(parts[0]) &&
-            !contains(begin, bytes_text(parts[i]))) {
+    while (i < sizeof(parts) / sizeof(parts[0]) && !contains(begin, bytes_text(parts[i]))) {
         i++;
     }
     return begin.data[0] == 'P' && i < sizeof(parts) / sizeof(parts[0]);
 }
 
 static const struct magic tar = ROW("",
-        "is a tar archive (if it contains several files, extract them and send "
-        "them separately)",
+        "is a tar archive (if it contains several files, extract them and send them separately)",
         "tar -xOf", "tar -xOf -");
 
 /* Recognizes POSIX and GNU archives. The header has no line feed before its magic number, so no
@@ -97,32 +91,29 @@ static bool is_tar(struct bytes begin)
 }
 
 /* Python keeps numbers of any size, and jq 1.6 does not. */
-#define LINES_OF_ARRAY                                                         \
-    "python3 -c 'import json, sys; [print(json.dumps(r)) for r in "            \
+#define LINES_OF_ARRAY                                                                             \
+    "python3 -c 'import json, sys; [print(json.dumps(r)) for r in "                                \
     "json.loads(sys.stdin.buffer.read())]'"
 
 /* UTF-16 without a byte-order mark: ASCII letters have a NUL behind or before them. */
 static const struct magic wide[] = {
-        ROW("", "is UTF-16", "iconv -f UTF-16BE -t UTF-8",
-                "iconv -f UTF-16BE -t UTF-8"),
-        ROW("", "is UTF-16", "iconv -f UTF-16LE -t UTF-8",
-                "iconv -f UTF-16LE -t UTF-8"),
+        ROW("", "is UTF-16", "iconv -f UTF-16BE -t UTF-8", "iconv -f UTF-16BE -t UTF-8"),
+        ROW("", "is UTF-16", "iconv -f UTF-16LE -t UTF-8", "iconv -f UTF-16LE -t UTF-8"),
 };
 
 static const struct magic *find_wide(struct bytes begin)
 {
     for (size_t nul = 0; nul < 2 && begin.size >= 4; nul++) {
-        if (begin.data[nul] == 0 && begin.data[nul + 2] == 0 &&
-                begin.data[1 - nul] != 0 && begin.data[3 - nul] != 0) {
+        if (begin.data[nul] == 0 && begin.data[nul + 2] == 0 && begin.data[1 - nul] != 0 &&
+                begin.data[3 - nul] != 0) {
             return &wide[nul];
         }
     }
     return NULL;
 }
 
-static const struct magic array =
-        ROW("", "is a JSON array, but --json needs one object per line",
-                LINES_OF_ARRAY " <", LINES_OF_ARRAY);
+static const struct magic array = ROW("", "is a JSON array, but --json needs one object per line",
+        LINES_OF_ARRAY " <", LINES_OF_ARRAY);
 
 static bool is_array(struct bytes text)
 {
@@ -133,8 +124,8 @@ static bool is_array(struct bytes text)
     return text.size > 0 && text.data[0] == '[';
 }
 
-static const struct magic returns = ROW("", "has carriage returns as line ends",
-        "tr '\\r' '\\n' <", "tr '\\r' '\\n'");
+static const struct magic returns =
+        ROW("", "has carriage returns as line ends", "tr '\\r' '\\n' <", "tr '\\r' '\\n'");
 
 static bool has_only_returns(struct bytes text)
 {
@@ -142,14 +133,12 @@ static bool has_only_returns(struct bytes text)
            memchr(text.data, '\r', text.size - 1) != NULL;
 }
 
-enum magic_status magic_find(struct bytes begin, bool is_all, bool is_json,
-        const struct magic **found)
+enum magic_status magic_find(
+        struct bytes begin, bool is_all, bool is_json, const struct magic **found)
 {
     enum magic_status status = MAGIC_NONE;
 
-    for (size_t i = 0;
-            status == MAGIC_NONE && i < sizeof(magics) / sizeof(magics[0]);
-            i++) {
+    for (size_t i = 0; status == MAGIC_NONE && i < sizeof(magics) / sizeof(magics[0]); i++) {
         *found = &magics[i];
         status = compare(begin, *found);
     }

@@ -24,5 +24,5 @@ enum magic_status {
 
 /* `begin` is the part of a file that has arrived; `is_all`: it is the whole file.
  * `is_json`: it should have JSON objects. */
-enum magic_status magic_find(struct bytes begin, bool is_all, bool is_json,
-        const struct magic **found);
+enum magic_status magic_find(
+        struct bytes begin, bool is_all, bool is_json, const struct magic **found);

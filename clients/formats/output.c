@@ -26,8 +26,7 @@ void output_take(struct output *o, struct bytes records)
     bool is_raw = o->mode == OUTPUT_RAW;
 
     assert(!output_has_frame(o));
-    o->records = shuffle_records_of(records,
-            is_raw ? SHUFFLE_FORMAT_LAMINAR : SHUFFLE_FORMAT_WHOLE,
+    o->records = shuffle_records_of(records, is_raw ? SHUFFLE_FORMAT_LAMINAR : SHUFFLE_FORMAT_WHOLE,
             is_raw ? SIZE_MAX : SHUFFLE_RECORD_MAX);
 }
 
@@ -72,8 +71,7 @@ static void copy_lines(struct output *o)
     size_t count = o->ends_count;
     size_t end = o->end;
 
-    while (count < OUTPUT_BATCH_RECORDS &&
-            shuffle_records_next_keyed(&records, &record)) {
+    while (count < OUTPUT_BATCH_RECORDS && shuffle_records_next_keyed(&records, &record)) {
         if (record.body.size >= o->capacity - end) {
             o->end = end;
             if (!reserve_output(o, record.body.size + 1)) {
@@ -122,8 +120,7 @@ void output_fill(struct output *o)
     if (o->mode != OUTPUT_RAW) {
         copy_lines(o);
     } else {
-        while (output_has_frame(o) && o->ends_count < OUTPUT_BATCH_RECORDS &&
-                copy_raw(o)) {
+        while (output_has_frame(o) && o->ends_count < OUTPUT_BATCH_RECORDS && copy_raw(o)) {
         }
     }
     if (o->records.failed) {
@@ -159,8 +156,7 @@ static void begin_batch(struct output *o)
 void output_written(struct output *o, size_t size)
 {
     /* Credit counts a length word where the output has a separator. */
-    size_t head =
-            o->mode == OUTPUT_RAW ? 0 : (size_t)SHUFFLE_WHOLE_HEAD_BYTES - 1;
+    size_t head = o->mode == OUTPUT_RAW ? 0 : (size_t)SHUFFLE_WHOLE_HEAD_BYTES - 1;
 
     assert(size <= o->end - o->start);
     o->start += size;
@@ -172,8 +168,7 @@ void output_written(struct output *o, size_t size)
         begin_batch(o);
         return;
     }
-    while (o->ends_first < o->ends_count &&
-            o->ends[o->ends_first] <= o->start) {
+    while (o->ends_first < o->ends_count && o->ends[o->ends_first] <= o->start) {
         size_t end = o->ends[o->ends_first++];
 
         o->written_records++;

@@ -24,8 +24,7 @@ static bool is_suspicious(struct bytes line, size_t size, uint8_t delimiter)
         odd ^= odd << 2;
         odd ^= odd << 4;
         odd ^= odd << 8;
-        if ((((odd & block_bits((block)(b == delimiter))) |
-                     block_bits((block)(b == '\\'))) &
+        if ((((odd & block_bits((block)(b == delimiter))) | block_bits((block)(b == '\\'))) &
                     ((1U << count) - 1)) != 0) {
             return true;
         }
@@ -34,8 +33,7 @@ static bool is_suspicious(struct bytes line, size_t size, uint8_t delimiter)
     return false;
 }
 
-static const uint8_t *skip_spaces(
-        const uint8_t *at, const uint8_t *end, uint8_t delimiter)
+static const uint8_t *skip_spaces(const uint8_t *at, const uint8_t *end, uint8_t delimiter)
 {
     while (at < end && *at == ' ' && delimiter != ' ') {
         at++;
@@ -45,8 +43,7 @@ static const uint8_t *skip_spaces(
 
 /* True if the text after an opening quote contains the delimiter and is then closed properly.
  * A quote inside the field is doubled or follows a backslash. */
-static bool encloses_delimiter(
-        const uint8_t *at, const uint8_t *end, uint8_t delimiter)
+static bool encloses_delimiter(const uint8_t *at, const uint8_t *end, uint8_t delimiter)
 {
     const uint8_t *start = at;
 
@@ -64,8 +61,7 @@ static bool encloses_delimiter(
     return false;
 }
 
-bool quotes_hide_delimiter(
-        struct bytes line, size_t prefix_size, uint8_t delimiter)
+bool quotes_hide_delimiter(struct bytes line, size_t prefix_size, uint8_t delimiter)
 {
     const uint8_t *end = line.data + line.size;
     const uint8_t *at = line.data;
@@ -79,8 +75,7 @@ bool quotes_hide_delimiter(
     }
     while (at < line.data + prefix_size) {
         at = skip_spaces(at, end, delimiter);
-        if (at < end && *at == '"' &&
-                encloses_delimiter(at + 1, end, delimiter)) {
+        if (at < end && *at == '"' && encloses_delimiter(at + 1, end, delimiter)) {
             return true;
         }
         at = block_search(at, end, delimiter);

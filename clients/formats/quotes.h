@@ -10,5 +10,4 @@
 
 /* True if a quoted field that begins within the first `prefix_size` bytes of `line` contains
  * the delimiter. */
-bool quotes_hide_delimiter(
-        struct bytes line, size_t prefix_size, uint8_t delimiter);
+bool quotes_hide_delimiter(struct bytes line, size_t prefix_size, uint8_t delimiter);

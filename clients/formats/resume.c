@@ -33,14 +33,12 @@ bool resume_expect(struct resume *r, struct bytes position, uint64_t records)
     struct bytes magic = reader_take(&reader, sizeof(MAGIC) - 1);
 
     assert(r->read_bytes == 0);
-    r->committed.follows_added_end =
-            (reader_u8(&reader) & FOLLOWS_ADDED_END) != 0;
+    r->committed.follows_added_end = (reader_u8(&reader) & FOLLOWS_ADDED_END) != 0;
     r->committed.offset = reader_u64le(&reader);
     r->committed.hash = reader_u64le(&reader);
     r->committed.line_max = reader_u32le(&reader);
     r->committed_records = records;
-    r->is_verifying = position.size == RESUME_POSITION_BYTES &&
-                      bytes_equal_text(magic, MAGIC) &&
+    r->is_verifying = position.size == RESUME_POSITION_BYTES && bytes_equal_text(magic, MAGIC) &&
                       r->committed.line_max > 0;
     return r->is_verifying;
 }
@@ -76,8 +74,7 @@ void resume_filled(struct resume *r, size_t size, bool is_added)
     }
 }
 
-void resume_advance(
-        struct resume *r, const struct input *in, const uint8_t *end)
+void resume_advance(struct resume *r, const struct input *in, const uint8_t *end)
 {
     uint64_t unhashed = r->read_bytes - r->hashed_bytes;
     const uint8_t *start;
@@ -94,8 +91,7 @@ struct bytes resume_encode(const struct resume *r, const struct input *in,
         uint8_t memory[static RESUME_POSITION_BYTES])
 {
     struct writer w = writer_of(memory, RESUME_POSITION_BYTES);
-    bool follows_added_end =
-            r->added_end != 0 && r->hashed_bytes == r->added_end;
+    bool follows_added_end = r->added_end != 0 && r->hashed_bytes == r->added_end;
 
     writer_put(&w, bytes_text(MAGIC));
     writer_u8(&w, follows_added_end ? FOLLOWS_ADDED_END : 0);
@@ -107,44 +103,37 @@ struct bytes resume_encode(const struct resume *r, const struct input *in,
 }
 
 /* True if the position follows a record, and follows as many records as were committed. */
-static bool has_same_records(
-        const struct resume *r, const struct input *in, uint64_t left_out)
+static bool has_same_records(const struct resume *r, const struct input *in, uint64_t left_out)
 {
     return input_unread(in).size == 0 && !in->is_skipping &&
            r->short_records <= r->committed_records &&
-           r->committed_records <=
-                   r->short_records + r->long_records + left_out;
+           r->committed_records <= r->short_records + r->long_records + left_out;
 }
 
-enum resume_result resume_verify(struct resume *r, const struct input *in,
-        uint64_t left_out, struct error *err)
+enum resume_result resume_verify(
+        struct resume *r, const struct input *in, uint64_t left_out, struct error *err)
 {
     const struct resume_position *committed = &r->committed;
     char size[FORMAT_TEXT_BYTES];
 
     assert(r->is_verifying);
-    (void)format_count(
-            committed->offset - (committed->follows_added_end ? 1 : 0), size);
+    (void)format_count(committed->offset - (committed->follows_added_end ? 1 : 0), size);
     if (r->read_bytes < committed->offset) {
-        (void)error_set(err, ERR_INVALID,
-                "it is shorter than the %s committed bytes", size);
+        (void)error_set(err, ERR_INVALID, "it is shorter than the %s committed bytes", size);
         return RESUME_OTHER_BYTES;
     }
     resume_advance(r, in, in->data + in->end);
     if (hash_stream_value(r->hash) != committed->hash) {
         (void)error_set(err, ERR_INVALID,
-                committed->follows_added_end
-                        ? "its first %s bytes differ, or the last committed "
-                          "line, which had no line feed, has grown"
-                        : "its first %s bytes differ",
+                committed->follows_added_end ? "its first %s bytes differ, or the last committed "
+                                               "line, which had no line feed, has grown"
+                                             : "its first %s bytes differ",
                 size);
         return RESUME_OTHER_BYTES;
     }
     if (!has_same_records(r, in, left_out)) {
         (void)error_set(err, ERR_INVALID,
-                "its first %s bytes match, but are now divided into other "
-                "records",
-                size);
+                "its first %s bytes match, but are now divided into other records", size);
         return RESUME_OTHER_RECORDS;
     }
     r->is_verifying = false;

@@ -85,8 +85,7 @@ bool resume_is_due(const struct resume *r);
 void resume_filled(struct resume *r, size_t size, bool is_added);
 
 /* Hashes the buffer's bytes up to `end`, unless they are hashed already. */
-void resume_advance(
-        struct resume *r, const struct input *in, const uint8_t *end);
+void resume_advance(struct resume *r, const struct input *in, const uint8_t *end);
 
 /* Encodes the position after the hashed bytes, which must end at a record boundary. */
 struct bytes resume_encode(const struct resume *r, const struct input *in,
@@ -96,5 +95,5 @@ struct bytes resume_encode(const struct resume *r, const struct input *in,
  * have been handled, or the input has ended before it. `left_out` is the number of long lines
  * that were skipped instead of counted. Unless the input matches, `err` describes the difference,
  * as in "its first 6 bytes differ". */
-enum resume_result resume_verify(struct resume *r, const struct input *in,
-        uint64_t left_out, struct error *err);
+enum resume_result resume_verify(
+        struct resume *r, const struct input *in, uint64_t left_out, struct error *err);

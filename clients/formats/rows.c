@@ -9,8 +9,7 @@
 #include "clients/formats/json_error.h"
 #include "clients/formats/quotes.h"
 
-void rows_init(
-        struct rows *r, const struct rows_options *options, size_t record_max)
+void rows_init(struct rows *r, const struct rows_options *options, size_t record_max)
 {
     const struct keys_options *keys = &options->keys;
 
@@ -55,34 +54,27 @@ static const char *advice(const struct rows *r, struct bytes record)
     const uint8_t *end = at + record.size;
 
     while (r->keys.options.format.escape == 0 && at != end &&
-            (at = memchr(at, '\\', (size_t)(end - at))) != NULL &&
-            ++at != end) {
+            (at = memchr(at, '\\', (size_t)(end - at))) != NULL && ++at != end) {
         if (*at == '"' || *at == r->keys.options.format.delimiter) {
-            return "if \\ is an escape character in this file, add --escape "
-                   "'\\'";
+            return "if \\ is an escape character in this file, add --escape '\\'";
         }
     }
-    return "put quotes around a field that contains delimiters, and double any "
-           "quote inside it";
+    return "put quotes around a field that contains delimiters, and double any quote inside it";
 }
 
-static int refuse_quote(
-        const struct rows *r, enum input_status status, struct error *err)
+static int refuse_quote(const struct rows *r, enum input_status status, struct error *err)
 {
     unsigned long long line = (unsigned long long)input_quote_line(&r->input);
     char most[FORMAT_TEXT_BYTES];
 
     if (status == INPUT_TOO_LONG) {
         return error_set(err, ERR_INVALID,
-                "the quote in line %llu of %s is not closed within the record "
-                "limit of %s bytes",
+                "the quote in line %llu of %s is not closed within the record limit of %s bytes",
                 line, r->name, format_count(r->input.line_max, most));
     }
-    return error_set(err, ERR_INVALID, "the quote in line %llu of %s is %s; %s",
-            line, r->name,
-            status == INPUT_CUT
-                    ? "never closed"
-                    : "closed on a later line, in the middle of a field",
+    return error_set(err, ERR_INVALID, "the quote in line %llu of %s is %s; %s", line, r->name,
+            status == INPUT_CUT ? "never closed"
+                                : "closed on a later line, in the middle of a field",
             advice(r, input_unread(&r->input)));
 }
 
@@ -98,49 +90,42 @@ __attribute__((noinline)) static int refuse_input(
         return refuse_quote(r, status, err);
     }
     if (status == INPUT_CUT) {
-        return error_set(err, ERR_INVALID,
-                "%s ends in the middle of record %llu", r->name, line);
+        return error_set(err, ERR_INVALID, "%s ends in the middle of record %llu", r->name, line);
     }
     if (in->kind == INPUT_RAW) {
         return error_set(err, ERR_INVALID,
-                "record %llu of %s has a length above 1 GiB; each record must "
-                "be a vnode (u32), a length (u32) and the bytes, little-endian",
+                "record %llu of %s has a length above 1 GiB; each record must be a vnode (u32), a "
+                "length (u32) and the bytes, little-endian",
                 line, r->name);
     }
     return error_set(err, ERR_INVALID,
-            "line %llu of %s is longer than the limit of %s bytes; use "
-            "--skip-long to skip such lines",
+            "line %llu of %s is longer than the limit of %s bytes; use --skip-long to skip such "
+            "lines",
             line, r->name, format_count(in->line_max, most));
 }
 
 /* The record has no key, or one that cannot be trusted. */
-__attribute__((noinline)) static int refuse_key(const struct rows *r,
-        enum keys_status status, const struct input_record *record,
-        struct error *err)
+__attribute__((noinline)) static int refuse_key(const struct rows *r, enum keys_status status,
+        const struct input_record *record, struct error *err)
 {
     const struct keys *k = &r->keys;
     unsigned long long line = (unsigned long long)input_last_line(&r->input);
 
     if (status == KEYS_SHIFTED) {
-        return error_set(err, ERR_INVALID,
-                "line %llu of %s has %llu fields, but %s %llu; %s", line,
+        return error_set(err, ERR_INVALID, "line %llu of %s has %llu fields, but %s %llu; %s", line,
                 r->name, (unsigned long long)record->fields,
-                keys_has_header(k) ? "the header has"
-                                   : "the earlier lines have",
+                keys_has_header(k) ? "the header has" : "the earlier lines have",
                 (unsigned long long)k->columns, advice(r, record->body));
     }
     if (status == KEYS_NO_OBJECT) {
         (void)json_error_explain(bytes_line(record->body), err);
-        return error_prefix(
-                err, ERR_INVALID, "line %llu of %s ", line, r->name);
+        return error_prefix(err, ERR_INVALID, "line %llu of %s ", line, r->name);
     }
     return error_set(err, ERR_INVALID,
-            status == KEYS_NO_KEY
-                    ? "line %llu of %s has an array or an object in its field "
-                      "\"%s\"; a key must be a string, a number, true or false"
-                    : "line %llu of %s has an unpaired surrogate (\\uD800 to "
-                      "\\uDFFF) in its field \"%s\"; a key must be valid "
-                      "Unicode",
+            status == KEYS_NO_KEY ? "line %llu of %s has an array or an object in its field "
+                                    "\"%s\"; a key must be a string, a number, true or false"
+                                  : "line %llu of %s has an unpaired surrogate (\\uD800 to "
+                                    "\\uDFFF) in its field \"%s\"; a key must be valid Unicode",
             line, r->name, k->options.name);
 }
 
@@ -151,8 +136,7 @@ const char *rows_field(const struct rows *r, char text[static ROWS_FIELD_BYTES])
     if (keys->numbers != NULL) {
         (void)snprintf(text, ROWS_FIELD_BYTES, "%.64s", keys->numbers);
     } else if (keys->name == NULL) {
-        (void)snprintf(text, ROWS_FIELD_BYTES, "%llu",
-                (unsigned long long)keys->field);
+        (void)snprintf(text, ROWS_FIELD_BYTES, "%llu", (unsigned long long)keys->field);
     } else {
         (void)snprintf(text, ROWS_FIELD_BYTES, "\"%.64s\"", keys->name);
     }
@@ -166,19 +150,16 @@ int rows_check_end(const struct rows *r, uint64_t records, struct error *err)
     if (records == 0 || r->keyless.count < records) {
         return 0;
     }
-    return error_set(err, ERR_INVALID, "no line contains the key field %s%s",
-            rows_field(r, field),
+    return error_set(err, ERR_INVALID, "no line contains the key field %s%s", rows_field(r, field),
             r->keys.options.kind == KEYS_JSON
                     ? ""
-                    : "; if fields are separated by another character, set "
-                      "--delimiter");
+                    : "; if fields are separated by another character, set --delimiter");
 }
 
 /* --- reading --- */
 
 /* Skips lines that are too long if the options say so, but never a CSV header. */
-static enum input_status next_record(
-        struct rows *r, struct input_record *record)
+static enum input_status next_record(struct rows *r, struct input_record *record)
 {
     enum input_status status = input_next(&r->input, record);
 
@@ -194,8 +175,7 @@ static enum input_status next_record(
 /* --- headers --- */
 
 /* True if the line has the columns of the key. */
-static bool is_header(
-        const struct rows *r, struct bytes line, struct csv_format format)
+static bool is_header(const struct rows *r, struct bytes line, struct csv_format format)
 {
     struct keys_options options = r->keys.options;
     struct keys keys;
@@ -204,33 +184,30 @@ static bool is_header(
 
     options.format = format;
     keys_init(&keys, &options);
-    is_right = keys_take_header(&keys, line, &is_first, NULL) == 0 &&
-               keys.columns > 1;
+    is_right = keys_take_header(&keys, line, &is_first, NULL) == 0 && keys.columns > 1;
     keys_close(&keys);
     return is_right;
 }
 
-static void write_flags(const struct rows *r, uint64_t titles,
-        uint8_t delimiter, char *flags, size_t capacity)
+static void write_flags(
+        const struct rows *r, uint64_t titles, uint8_t delimiter, char *flags, size_t capacity)
 {
     const char given[] = {(char)delimiter, '\0'};
     int used = 0;
 
     flags[0] = '\0';
     if (titles > 0) {
-        used = snprintf(flags, capacity, " --skip-lines %llu",
-                (unsigned long long)titles);
+        used = snprintf(flags, capacity, " --skip-lines %llu", (unsigned long long)titles);
     }
     if (delimiter != r->keys.options.format.delimiter) {
-        (void)snprintf(flags + used, capacity - (size_t)used,
-                " --delimiter '%s'", delimiter == '\t' ? "\\t" : given);
+        (void)snprintf(flags + used, capacity - (size_t)used, " --delimiter '%s'",
+                delimiter == '\t' ? "\\t" : given);
     }
 }
 
 /* Writes the flags with which a table can be read that does not begin with its header, or
  * that has another delimiter. `text` begins with the supposed header. */
-static void find_flags(
-        const struct rows *r, struct bytes text, char *flags, size_t capacity)
+static void find_flags(const struct rows *r, struct bytes text, char *flags, size_t capacity)
 {
     static const char delimiters[] = ",;\t|";
     struct csv_format given = r->keys.options.format;
@@ -243,8 +220,7 @@ static void find_flags(
         for (size_t d = 0; d < sizeof(delimiters); d++) {
             struct csv_format format = given;
 
-            format.delimiter =
-                    d == 0 ? given.delimiter : (uint8_t)delimiters[d - 1];
+            format.delimiter = d == 0 ? given.delimiter : (uint8_t)delimiters[d - 1];
             if (is_header(r, line, format)) {
                 write_flags(r, i, format.delimiter, flags, capacity);
                 return;
@@ -253,21 +229,19 @@ static void find_flags(
     }
 }
 
-static int refuse_header(const struct rows *r, struct bytes header,
-        const char *why, struct error *err)
+static int refuse_header(
+        const struct rows *r, struct bytes header, const char *why, struct error *err)
 {
     const uint8_t *end = r->input.data + r->input.end;
     char flags[64];
 
-    find_flags(r, bytes_of(header.data, (size_t)(end - header.data)), flags,
-            sizeof(flags));
+    find_flags(r, bytes_of(header.data, (size_t)(end - header.data)), flags, sizeof(flags));
     return error_set(err, ERR_INVALID, "%s %s%s%s", r->name, why,
             flags[0] == '\0' ? "" : "; to read this file, add", flags);
 }
 
 /* The first line `sep=;` tells Excel the delimiter, and is no record. */
-static int check_first(
-        const struct rows *r, struct bytes record, struct error *err)
+static int check_first(const struct rows *r, struct bytes record, struct error *err)
 {
     struct bytes line = bytes_line(record);
     char flags[64];
@@ -277,13 +251,11 @@ static int check_first(
     }
     write_flags(r, r->options->titles + 1, line.data[4], flags, sizeof(flags));
     return error_set(err, ERR_INVALID,
-            "%s begins with Excel's delimiter line \"%.5s\"; to read this "
-            "file, add%s",
-            r->name, (const char *)line.data, flags);
+            "%s begins with Excel's delimiter line \"%.5s\"; to read this file, add%s", r->name,
+            (const char *)line.data, flags);
 }
 
-static int take_header(struct rows *r, const struct row *row, bool *is_first,
-        struct error *err)
+static int take_header(struct rows *r, const struct row *row, bool *is_first, struct error *err)
 {
     struct error why;
 
@@ -310,8 +282,7 @@ static bool is_ascii(struct bytes text)
 
     for (; end - at >= 4 * BLOCK_BYTES; at += (size_t)4 * BLOCK_BYTES) {
         all |= block_load(at) | block_load(at + BLOCK_BYTES) |
-               block_load(at + (size_t)2 * BLOCK_BYTES) |
-               block_load(at + (size_t)3 * BLOCK_BYTES);
+               block_load(at + (size_t)2 * BLOCK_BYTES) | block_load(at + (size_t)3 * BLOCK_BYTES);
     }
     for (; at != end; at++) {
         rest |= *at;
@@ -329,8 +300,7 @@ static bool begins_accent(uint8_t c)
  * demand that, and begins no separate accent. */
 static bool is_usual_at(const uint8_t *text, size_t i)
 {
-    bool is_demanded = (i > 0 && text[i - 1] >= 0xC0) ||
-                       (i > 1 && text[i - 2] >= 0xE0) ||
+    bool is_demanded = (i > 0 && text[i - 1] >= 0xC0) || (i > 1 && text[i - 2] >= 0xE0) ||
                        (i > 2 && text[i - 3] >= 0xF0);
 
     return ((text[i] & 0xC0) == 0x80) == is_demanded && !begins_accent(text[i]);
@@ -351,10 +321,9 @@ static bool is_usual(const uint8_t *text, size_t at, size_t end)
         block b = block_load(now);
 
         wrong |= (block)((b & 0xFE) == 0xCC) |
-                 ((block)((b & 0xC0) == 0x80) ^
-                         ((block)(block_load(now - 1) >= 0xC0) |
-                                 (block)(block_load(now - 2) >= 0xE0) |
-                                 (block)(block_load(now - 3) >= 0xF0)));
+                 ((block)((b & 0xC0) == 0x80) ^ ((block)(block_load(now - 1) >= 0xC0) |
+                                                        (block)(block_load(now - 2) >= 0xE0) |
+                                                        (block)(block_load(now - 3) >= 0xF0)));
     }
     for (; at < end; at++) {
         is_right &= is_usual_at(text, at);
@@ -372,13 +341,10 @@ void rows_filled(struct rows *r, size_t size)
     struct input *in = &r->input;
     struct bytes text = bytes_of(in->data + in->end, size);
 
-    r->has_other =
-            (r->has_other && in->start < in->end) ||
-            (!is_ascii(text) && !is_usual(in->data, in->end, in->end + size));
-    r->checks_quotes = r->keys.options.kind == KEYS_FIELD &&
-                       r->quoted.count == 0 &&
-                       ((r->checks_quotes && has_quote(input_unread(in))) ||
-                               has_quote(text));
+    r->has_other = (r->has_other && in->start < in->end) ||
+                   (!is_ascii(text) && !is_usual(in->data, in->end, in->end + size));
+    r->checks_quotes = r->keys.options.kind == KEYS_FIELD && r->quoted.count == 0 &&
+                       ((r->checks_quotes && has_quote(input_unread(in))) || has_quote(text));
     input_filled(in, size);
 }
 
@@ -403,8 +369,7 @@ void rows_note_foreign(struct rows *r, struct bytes key)
 {
     bool is_utf8 = bytes_is_utf8(key);
 
-    if (!r->options->is_raw && !r->options->ends_with_nul &&
-            (!is_utf8 || has_accent(key))) {
+    if (!r->options->is_raw && !r->options->ends_with_nul && (!is_utf8 || has_accent(key))) {
         r->is_decomposed = is_utf8;
         doubt(r, &r->foreign);
     }
@@ -432,8 +397,7 @@ static void compare_first(struct rows *r, struct bytes record)
 
 /* Notes the first line in which a quoted delimiter comes before the end of the key. A line that
  * lacks the key's field is reported for that reason instead. */
-__attribute__((noinline)) static void check_quotes(
-        struct rows *r, const struct row *row)
+__attribute__((noinline)) static void check_quotes(struct rows *r, const struct row *row)
 {
     struct bytes line = bytes_line(row->record.body);
     uint8_t delimiter = r->keys.options.format.delimiter;
@@ -442,8 +406,7 @@ __attribute__((noinline)) static void check_quotes(
     if (r->keys.fields_count > 1) {
         (void)input_field(line, r->keys.last, delimiter, &last);
     }
-    if (quotes_hide_delimiter(
-                line, (size_t)(last.data - line.data) + last.size, delimiter)) {
+    if (quotes_hide_delimiter(line, (size_t)(last.data - line.data) + last.size, delimiter)) {
         doubt(r, &r->quoted);
         r->checks_quotes = false;
     }
@@ -508,8 +471,7 @@ int rows_next(struct rows *r, struct row *row, struct error *err)
         rows_check_key(r, row->record.body);
         return ROWS_RECORD;
     }
-    found = keys_find(
-            &r->keys, row->record.body, row->record.fields, &row->key);
+    found = keys_find(&r->keys, row->record.body, row->record.fields, &row->key);
     if (found > KEYS_MISSING) {
         return refuse_key(r, found, &row->record, err);
     }
@@ -519,8 +481,7 @@ int rows_next(struct rows *r, struct row *row, struct error *err)
     } else if (r->checks_quotes) {
         check_quotes(r, row);
     }
-    if (found == KEYS_UNEVEN ||
-            (r->input.kind == INPUT_CSV && row->record.is_odd)) {
+    if (found == KEYS_UNEVEN || (r->input.kind == INPUT_CSV && row->record.is_odd)) {
         doubt(r, &r->odd);
     }
     return ROWS_RECORD;

@@ -69,8 +69,7 @@ struct row {
 };
 
 /* `record_max` is the size of the largest record. */
-void rows_init(
-        struct rows *r, const struct rows_options *options, size_t record_max);
+void rows_init(struct rows *r, const struct rows_options *options, size_t record_max);
 void rows_close(struct rows *r);
 
 /* Begins another file. What is left of the one before is dropped. */
@@ -98,5 +97,4 @@ int rows_next(struct rows *r, struct row *row, struct error *err);
 int rows_check_end(const struct rows *r, uint64_t records, struct error *err);
 
 /* The key's field for a message: `2` or `"city"`. Returns `text`. */
-const char *rows_field(
-        const struct rows *r, char text[static ROWS_FIELD_BYTES]);
+const char *rows_field(const struct rows *r, char text[static ROWS_FIELD_BYTES]);

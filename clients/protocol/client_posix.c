@@ -34,14 +34,12 @@ int client_left_ms(uint64_t deadline_ms)
     if (deadline_ms <= now_ms) {
         return 0;
     }
-    return deadline_ms - now_ms > INT_MAX ? INT_MAX
-                                          : (int)(deadline_ms - now_ms);
+    return deadline_ms - now_ms > INT_MAX ? INT_MAX : (int)(deadline_ms - now_ms);
 }
 
 void client_adopt(struct client *c, int fd)
 {
-    *c = (struct client){
-            .fd = fd, .out_fd = -1, .frame_max = SHUFFLE_FRAME_MAX};
+    *c = (struct client){.fd = fd, .out_fd = -1, .frame_max = SHUFFLE_FRAME_MAX};
     (void)fcntl(fd, F_SETFD, FD_CLOEXEC);
     (void)fcntl(fd, F_SETFL, O_NONBLOCK);
     client_widen(fd);
@@ -62,17 +60,15 @@ void client_widen(int fd)
     (void)setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &bytes, sizeof(bytes));
 }
 
-static int explain_no_connection(
-        const char *path, int reason, struct error *err)
+static int explain_no_connection(const char *path, int reason, struct error *err)
 {
     if (reason == EACCES || reason == EPERM) {
         return error_set(err, ERR_DENIED,
-                "permission denied for the node at %s; run this as the node's "
-                "user, as a member of its node.socket_group, or as root",
+                "permission denied for the node at %s; run this as the node's user, as a member of "
+                "its node.socket_group, or as root",
                 path);
     }
-    return error_set(err, ERR_NOT_FOUND, "no node answers at %s: %s", path,
-            strerror(reason));
+    return error_set(err, ERR_NOT_FOUND, "no node answers at %s: %s", path, strerror(reason));
 }
 
 int client_connect(struct client *c, const char *path, struct error *err)
@@ -96,8 +92,7 @@ int client_connect(struct client *c, const char *path, struct error *err)
         int reason = errno;
 
         client_close(c);
-        return reason == EAGAIN ? CLIENT_BUSY
-                                : explain_no_connection(path, reason, err);
+        return reason == EAGAIN ? CLIENT_BUSY : explain_no_connection(path, reason, err);
     }
     return 0;
 }
@@ -119,8 +114,7 @@ void client_close(struct client *c)
 
 /* Makes room for `size` bytes after the data, which moves to the front if needed. False
  * if there is no memory. */
-static bool reserve_buffer(
-        struct client *c, struct client_buffer *b, size_t size)
+static bool reserve_buffer(struct client *c, struct client_buffer *b, size_t size)
 {
     size_t held = b->end - b->start;
     size_t wanted = b->capacity == 0 ? 1 << 12 : b->capacity;
@@ -188,8 +182,7 @@ static uint8_t *append(uint8_t *to, struct bytes b)
     return to + b.size;
 }
 
-void client_put(
-        struct client *c, uint8_t tag, struct bytes head, struct bytes body)
+void client_put(struct client *c, uint8_t tag, struct bytes head, struct bytes body)
 {
     size_t payload = head.size + body.size;
     uint8_t *to = client_room(c, FRAME_HEADER_BYTES + payload);
@@ -202,8 +195,7 @@ void client_put(
     client_packed(c, FRAME_HEADER_BYTES + payload);
 }
 
-void client_put_payload(
-        struct client *c, uint8_t tag, const struct writer *payload)
+void client_put_payload(struct client *c, uint8_t tag, const struct writer *payload)
 {
     assert(!payload->failed);
     client_put(c, tag, writer_bytes(payload), bytes_of("", 0));
@@ -217,8 +209,7 @@ static bool must_wait(int reason)
 void client_flush(struct client *c)
 {
     while (client_queued(c) > 0 && !c->is_cut_off && !c->lacks_memory) {
-        ssize_t sent = send(c->fd, c->out.data + c->out.start, client_queued(c),
-                MSG_NOSIGNAL);
+        ssize_t sent = send(c->fd, c->out.data + c->out.start, client_queued(c), MSG_NOSIGNAL);
 
         if (sent < 0 && must_wait(errno)) {
             return;
@@ -239,8 +230,7 @@ int client_fill(struct client *c, struct error *err)
     if (!reserve_buffer(c, &c->in, CLIENT_READ_BYTES) || c->lacks_memory) {
         return fail_without_memory(err);
     }
-    got = recv(
-            c->fd, c->in.data + c->in.end, c->in.capacity - c->in.end - 1, 0);
+    got = recv(c->fd, c->in.data + c->in.end, c->in.capacity - c->in.end - 1, 0);
     if (got == 0 || (got < 0 && errno == ECONNRESET)) {
         c->ended = true;
         return 0;
@@ -248,8 +238,7 @@ int client_fill(struct client *c, struct error *err)
     if (got < 0) {
         return must_wait(errno)
                        ? 0
-                       : error_set(err, ERR_IO, "cannot read from the node: %s",
-                                 strerror(errno));
+                       : error_set(err, ERR_IO, "cannot read from the node: %s", strerror(errno));
     }
     c->in.end += (size_t)got;
     return 0;
@@ -257,8 +246,7 @@ int client_fill(struct client *c, struct error *err)
 
 int client_next(struct client *c, struct frame *frame, struct error *err)
 {
-    struct bytes input =
-            bytes_of(c->in.data + c->in.start, c->in.end - c->in.start);
+    struct bytes input = bytes_of(c->in.data + c->in.start, c->in.end - c->in.start);
     size_t size;
     enum frame_status status;
 
@@ -271,8 +259,8 @@ int client_next(struct client *c, struct frame *frame, struct error *err)
     status = frame_peek(input, frame, &size);
     if (status == FRAME_EMPTY || size > 4 + c->frame_max) {
         return error_set(err, ERR_INVALID,
-                "the program at this socket is not a compatible Weft node: it "
-                "sent a frame of %zu bytes",
+                "the program at this socket is not a compatible Weft node: it sent a frame of %zu "
+                "bytes",
                 size);
     }
     if (status == FRAME_PARTIAL) {
@@ -307,8 +295,7 @@ void client_call_json(struct client *c, struct bytes json)
 }
 
 /* Looks for an answer in the frames received so far: 1, or 0 if there is none. */
-static int find_answer(
-        struct client *c, struct client_answer *answer, struct error *err)
+static int find_answer(struct client *c, struct client_answer *answer, struct error *err)
 {
     struct shuffle_wire_result result;
     struct frame frame = {0};
@@ -319,14 +306,12 @@ static int find_answer(
             struct shuffle_wire_state state;
 
             if (shuffle_wire_decode(SHUFFLE_TAG_STATE, frame.payload, &state)) {
-                return error_set(err, ERR_DENIED,
-                        "the node refused the request: %.*s",
+                return error_set(err, ERR_DENIED, "the node refused the request: %.*s",
                         (int)state.text.size, (const char *)state.text.data);
             }
         }
         if (frame.tag == SHUFFLE_TAG_RESULT &&
-                shuffle_wire_decode(
-                        SHUFFLE_TAG_RESULT, frame.payload, &result) &&
+                shuffle_wire_decode(SHUFFLE_TAG_RESULT, frame.payload, &result) &&
                 result.id == c->calls) {
             answer->exit = result.exit;
             answer->last = result.last;
@@ -358,8 +343,8 @@ static int wait_once(struct client *c, uint64_t deadline_ms, struct error *err)
     return (fds[0].revents & ~POLLOUT) != 0 ? client_fill(c, err) : 0;
 }
 
-int client_answer(struct client *c, uint64_t deadline_ms,
-        struct client_answer *answer, struct error *err)
+int client_answer(
+        struct client *c, uint64_t deadline_ms, struct client_answer *answer, struct error *err)
 {
     for (;;) {
         int rc = find_answer(c, answer, err);
@@ -368,8 +353,7 @@ int client_answer(struct client *c, uint64_t deadline_ms,
             return rc > 0 ? 0 : rc;
         }
         if (c->ended) {
-            return error_set(err, ERR_IO,
-                    "the node closed the connection before answering");
+            return error_set(err, ERR_IO, "the node closed the connection before answering");
         }
         rc = wait_once(c, deadline_ms, err);
         if (rc != 0) {
@@ -378,8 +362,8 @@ int client_answer(struct client *c, uint64_t deadline_ms,
     }
 }
 
-int client_answer_whole(struct client *c, uint64_t deadline_ms,
-        struct client_answer *answer, struct error *err)
+int client_answer_whole(
+        struct client *c, uint64_t deadline_ms, struct client_answer *answer, struct error *err)
 {
     int rc;
 

@@ -70,12 +70,10 @@ void client_widen(int fd);
 void client_close(struct client *c);
 
 /* Queues a frame whose payload is `head` followed by `body`. */
-void client_put(
-        struct client *c, uint8_t tag, struct bytes head, struct bytes body);
+void client_put(struct client *c, uint8_t tag, struct bytes head, struct bytes body);
 
 /* The same for a payload that an encoder has written; it was large enough (asserted). */
-void client_put_payload(
-        struct client *c, uint8_t tag, const struct writer *payload);
+void client_put_payload(struct client *c, uint8_t tag, const struct writer *payload);
 
 /* Room for `size` bytes at the end of the send queue, for callers that build frames
  * themselves; NULL if there is no memory. Valid until the next call; client_packed adds
@@ -116,11 +114,11 @@ void client_call_json(struct client *c, struct bytes json);
 
 /* Waits for the next answer to the latest CALL: 0, CLIENT_TIMED_OUT, CLIENT_UNREAD,
  * or ERR_IO if the node closed the connection first. */
-int client_answer(struct client *c, uint64_t deadline_ms,
-        struct client_answer *answer, struct error *err);
+int client_answer(
+        struct client *c, uint64_t deadline_ms, struct client_answer *answer, struct error *err);
 
 /* Waits for a complete answer, which a node sends in several frames if it is long.
  * `json` is borrowed until the client is closed. Returns the same as client_answer;
  * after CLIENT_TIMED_OUT it can be called again. */
-int client_answer_whole(struct client *c, uint64_t deadline_ms,
-        struct client_answer *answer, struct error *err);
+int client_answer_whole(
+        struct client *c, uint64_t deadline_ms, struct client_answer *answer, struct error *err);

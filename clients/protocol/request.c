@@ -39,8 +39,7 @@ static const char *const names[] = {
 
 const char *request_name(enum request_command command)
 {
-    return (size_t)command < sizeof(names) / sizeof(names[0]) ? names[command]
-                                                              : NULL;
+    return (size_t)command < sizeof(names) / sizeof(names[0]) ? names[command] : NULL;
 }
 
 int request_read_node(struct bytes text, uint64_t *id, struct error *err)
@@ -48,11 +47,10 @@ int request_read_node(struct bytes text, uint64_t *id, struct error *err)
     if (bytes_to_u64(text, id) && *id != 0) {
         return 0;
     }
-    text = bytes_whole(bytes_of(
-            text.data, text.size < QUOTED_BYTES ? text.size : QUOTED_BYTES));
+    text = bytes_whole(bytes_of(text.data, text.size < QUOTED_BYTES ? text.size : QUOTED_BYTES));
     return error_set(err, ERR_INVALID,
-            "\"%.*s\" is not a node id, which is a number from 1 to 2^64-1",
-            (int)text.size, text.size == 0 ? "" : (const char *)text.data);
+            "\"%.*s\" is not a node id, which is a number from 1 to 2^64-1", (int)text.size,
+            text.size == 0 ? "" : (const char *)text.data);
 }
 
 int request_add_node(struct request *r, struct bytes text, struct error *err)
@@ -64,14 +62,12 @@ int request_add_node(struct request *r, struct bytes text, struct error *err)
     }
     for (size_t i = 0; i < r->nodes_count; i++) {
         if (r->nodes[i] == id) {
-            return error_set(
-                    err, ERR_INVALID, "node %" PRIu64 " is listed twice", id);
+            return error_set(err, ERR_INVALID, "node %" PRIu64 " is listed twice", id);
         }
     }
     if (r->nodes_count == REQUEST_NODES_MAX) {
         return error_set(err, ERR_INVALID,
-                "at most %d nodes can be listed, because a cluster has no more "
-                "voters than that",
+                "at most %d nodes can be listed, because a cluster has no more voters than that",
                 REQUEST_NODES_MAX);
     }
     r->nodes[r->nodes_count++] = id;
@@ -104,10 +100,9 @@ static void add_flag(struct writer *w, const char *name, bool flag)
 
 char *request_format(const struct request *r)
 {
-    size_t capacity =
-            ESCAPE_MAX * (r->key.size + r->value.size + r->prefix.size +
-                                 r->stage.size + r->name.size) +
-            FIELDS_BYTES;
+    size_t capacity = ESCAPE_MAX * (r->key.size + r->value.size + r->prefix.size + r->stage.size +
+                                           r->name.size) +
+                      FIELDS_BYTES;
     char *json = malloc(capacity);
     struct writer w = writer_of(json, capacity);
     int rc;

@@ -12,8 +12,7 @@ static struct bytes repeated(struct bytes text)
     return bytes_whole(bytes_of(text.data, text.size < 64 ? text.size : 64));
 }
 
-static int find_command(
-        struct bytes name, enum request_command *command, struct error *err)
+static int find_command(struct bytes name, enum request_command *command, struct error *err)
 {
     const char *known;
 
@@ -25,42 +24,36 @@ static int find_command(
         (*command)++;
     }
     name = repeated(name);
-    return error_set(err, ERR_INVALID, "there is no command \"%.*s\"",
-            (int)name.size, (const char *)name.data);
+    return error_set(err, ERR_INVALID, "there is no command \"%.*s\"", (int)name.size,
+            (const char *)name.data);
 }
 
 /* Reads a number that is a string of digits; an absent or empty one is 0. */
-static int read_digits(struct json_object *object, const char *name,
-        uint64_t *number, struct error *err)
+static int read_digits(
+        struct json_object *object, const char *name, uint64_t *number, struct error *err)
 {
     struct bytes digits = json_text(object, name);
 
     if (digits.size > 0 && !bytes_to_u64(digits, number)) {
         digits = repeated(digits);
-        return error_set(err, ERR_INVALID,
-                "the %s \"%.*s\" is not a number from 0 to 2^64-1", name,
+        return error_set(err, ERR_INVALID, "the %s \"%.*s\" is not a number from 0 to 2^64-1", name,
                 (int)digits.size, (const char *)digits.data);
     }
     return 0;
 }
 
 /* Any other value would read as an empty text, and be stored so. */
-static int check_value(
-        const struct request *r, struct json_object *object, struct error *err)
+static int check_value(const struct request *r, struct json_object *object, struct error *err)
 {
     struct json_object *value;
 
-    return r->command != REQUEST_KV_SET ||
-                           !json_object_object_get_ex(
-                                   object, "value", &value) ||
+    return r->command != REQUEST_KV_SET || !json_object_object_get_ex(object, "value", &value) ||
                            json_object_is_type(value, json_type_string)
                    ? 0
-                   : error_set(err, ERR_INVALID,
-                             "the value of a KV entry must be a JSON string");
+                   : error_set(err, ERR_INVALID, "the value of a KV entry must be a JSON string");
 }
 
-static int read_nodes(
-        struct request *r, struct json_object *object, struct error *err)
+static int read_nodes(struct request *r, struct json_object *object, struct error *err)
 {
     struct json_object *nodes = json_field(object, "nodes");
     bool are_strings = json_count(nodes) > 0;
@@ -75,12 +68,11 @@ static int read_nodes(
     }
     return are_strings ? 0
                        : error_set(err, ERR_INVALID,
-                                 "\"nodes\" must be an array of one or more "
-                                 "node ids, each a string of digits");
+                                 "\"nodes\" must be an array of one or more node ids, each a "
+                                 "string of digits");
 }
 
-static int read_fields(
-        struct request *r, struct json_object *object, struct error *err)
+static int read_fields(struct request *r, struct json_object *object, struct error *err)
 {
     struct bytes node = json_text(object, "node");
 
@@ -127,8 +119,7 @@ static struct bytes find_field(struct bytes object, const char *name)
 
 /* json-c leaves copies of every text in memory that it has freed. A request about the
  * cluster's keys, which may have one, is therefore read without it. */
-static int parse_keys_request(
-        struct request *r, struct bytes object, struct error *err)
+static int parse_keys_request(struct request *r, struct bytes object, struct error *err)
 {
     struct bytes command = find_field(object, "\"cmd\"");
     struct writer w = writer_of(r->secret, sizeof(r->secret));
@@ -138,15 +129,13 @@ static int parse_keys_request(
         w.size = 0; /* what is missing or too long is no key */
     }
     r->key = writer_bytes(&w);
-    return find_command(
-            bytes_of(command.data + 1, command.size - 2), &r->command, err);
+    return find_command(bytes_of(command.data + 1, command.size - 2), &r->command, err);
 }
 
 static bool is_about_keys(struct bytes json, struct bytes *object)
 {
     return json_walk_document(json, object) &&
-           bytes_starts_with(
-                   find_field(*object, "\"cmd\""), bytes_text("\"keys"));
+           bytes_starts_with(find_field(*object, "\"cmd\""), bytes_text("\"keys"));
 }
 
 int request_parse(struct request *r, struct bytes json, struct error *err)
@@ -160,8 +149,7 @@ int request_parse(struct request *r, struct bytes json, struct error *err)
         *r = (struct request){.document = json_parse(json)};
         code = json_object_is_type(r->document, json_type_object)
                        ? read_fields(r, r->document, err)
-                       : error_set(err, ERR_INVALID,
-                                 "a request must be one JSON object");
+                       : error_set(err, ERR_INVALID, "a request must be one JSON object");
     }
     if (code != 0) {
         request_close(r);

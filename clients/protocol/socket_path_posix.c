@@ -23,12 +23,10 @@ static const char root_directory[] = "/run/weft";
 /* /tmp/weft-UID */
 static void tmp_directory(char directory[static SOCKET_PATH_BYTES])
 {
-    (void)snprintf(directory, SOCKET_PATH_BYTES, "/tmp/weft-%lu",
-            (unsigned long)geteuid());
+    (void)snprintf(directory, SOCKET_PATH_BYTES, "/tmp/weft-%lu", (unsigned long)geteuid());
 }
 
-int socket_path(const char *configured, char path[static SOCKET_PATH_BYTES],
-        struct error *err)
+int socket_path(const char *configured, char path[static SOCKET_PATH_BYTES], struct error *err)
 {
     const char *runtime = getenv("XDG_RUNTIME_DIR");
     char directory[SOCKET_PATH_BYTES];
@@ -48,8 +46,8 @@ int socket_path(const char *configured, char path[static SOCKET_PATH_BYTES],
     }
     if (size < 0 || size >= SOCKET_PATH_BYTES) {
         return error_set(err, ERR_INVALID,
-                "the path of the local socket is longer than %d bytes: "
-                "\"%s…\"; set node.socket to a shorter path",
+                "the path of the local socket is longer than %d bytes: \"%s…\"; set node.socket to "
+                "a shorter path",
                 SOCKET_PATH_BYTES - 1, path);
     }
     return 0;
@@ -61,8 +59,7 @@ bool socket_path_is_listening(const char *path)
     bool is_listening;
     int fd;
 
-    if (strlen(path) >= sizeof(address.sun_path) ||
-            socket_path_check(path, NULL) != 0) {
+    if (strlen(path) >= sizeof(address.sun_path) || socket_path_check(path, NULL) != 0) {
         return false;
     }
     memcpy(address.sun_path, path, strlen(path) + 1);
@@ -71,14 +68,12 @@ bool socket_path_is_listening(const char *path)
         return false;
     }
     is_listening =
-            connect(fd, (struct sockaddr *)&address, sizeof(address)) == 0 ||
-            errno == EAGAIN;
+            connect(fd, (struct sockaddr *)&address, sizeof(address)) == 0 || errno == EAGAIN;
     (void)close(fd);
     return is_listening;
 }
 
-int socket_path_find(const char *configured,
-        char path[static SOCKET_PATH_BYTES], struct error *err)
+int socket_path_find(const char *configured, char path[static SOCKET_PATH_BYTES], struct error *err)
 {
     const char *runtime = getenv("XDG_RUNTIME_DIR");
     int code = socket_path(configured, path, err);
@@ -89,10 +84,8 @@ int socket_path_find(const char *configured,
             (runtime != NULL && *runtime == '/')) {
         return code;
     }
-    (void)snprintf(login, sizeof(login), "/run/user/%lu/weft.sock",
-            (unsigned long)geteuid());
-    if (stat(login, &st) == 0 && st.st_uid == geteuid() &&
-            !socket_path_is_listening(path)) {
+    (void)snprintf(login, sizeof(login), "/run/user/%lu/weft.sock", (unsigned long)geteuid());
+    if (stat(login, &st) == 0 && st.st_uid == geteuid() && !socket_path_is_listening(path)) {
         memcpy(path, login, strlen(login) + 1);
     }
     return 0;
@@ -100,8 +93,7 @@ int socket_path_find(const char *configured,
 
 /* --- waiting for a cluster that is starting --- */
 
-static const char *lock_path(
-        const char *first, char path[static LOCK_PATH_BYTES])
+static const char *lock_path(const char *first, char path[static LOCK_PATH_BYTES])
 {
     (void)snprintf(path, LOCK_PATH_BYTES, "%s.starting", first);
     return path;
@@ -112,19 +104,18 @@ int socket_path_hold(const char *first, int *fd, struct error *err)
     struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
     char path[LOCK_PATH_BYTES];
 
-    *fd = open(lock_path(first, path),
-            O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    *fd = open(lock_path(first, path), O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (*fd < 0) {
         return error_set(err, ERR_IO,
-                "cannot create the socket %s: %s; choose another path with -S",
-                first, strerror(errno));
+                "cannot create the socket %s: %s; choose another path with -S", first,
+                strerror(errno));
     }
     if (fcntl(*fd, F_SETLK, &lock) != 0) {
         (void)close(*fd);
         *fd = -1;
         return error_set(err, ERR_IO,
-                "another weft dev is starting on %s; stop it, or give this "
-                "cluster another socket with -S PATH",
+                "another weft dev is starting on %s; stop it, or give this cluster another socket "
+                "with -S PATH",
                 first);
     }
     return 0;
@@ -155,11 +146,9 @@ static bool is_starting(const char *first)
 
 void socket_path_await(const char *first, const char *path)
 {
-    for (int waited_ms = 0; waited_ms < SOCKET_PATH_START_MS;
-            waited_ms += POLL_MS) {
+    for (int waited_ms = 0; waited_ms < SOCKET_PATH_START_MS; waited_ms += POLL_MS) {
         /* In this order, because the lock is taken before a node listens. */
-        bool may_proceed =
-                waited_ms >= LOCK_GRACE_MS || socket_path_is_listening(path);
+        bool may_proceed = waited_ms >= LOCK_GRACE_MS || socket_path_is_listening(path);
 
         if (may_proceed && !is_starting(first)) {
             return;
@@ -191,9 +180,8 @@ int socket_path_check(const char *path, struct error *err)
     if (!S_ISDIR(st.st_mode) || st.st_uid != geteuid() ||
             (st.st_mode & 07777 & ~(mode_t)S_IXGRP) != 0700) {
         return error_set(err, ERR_DENIED,
-                "%s must belong to this user and have mode 0700, or another "
-                "user could impersonate the node; remove the directory, or set "
-                "node.socket",
+                "%s must belong to this user and have mode 0700, or another user could impersonate "
+                "the node; remove the directory, or set node.socket",
                 directory);
     }
     return 0;
@@ -212,15 +200,13 @@ int socket_group(const char *configured, gid_t *group, struct error *err)
         *group = (gid_t)number;
         return number < SOCKET_GROUP_NONE
                        ? 0
-                       : error_set(err, ERR_INVALID,
-                                 "\"%s\" is not a valid group number",
+                       : error_set(err, ERR_INVALID, "\"%s\" is not a valid group number",
                                  configured);
     }
     found = getgrnam(configured);
     if (found == NULL) {
         return error_set(err, ERR_NOT_FOUND,
-                "there is no group \"%s\" on this machine; create it, or use a "
-                "group number",
+                "there is no group \"%s\" on this machine; create it, or use a group number",
                 configured);
     }
     *group = found->gr_gid;
@@ -233,15 +219,14 @@ int socket_path_give(const char *path, gid_t group, struct error *err)
         return 0;
     }
     return error_set(err, ERR_IO,
-            "cannot change the group of %s to node.socket_group %lu (%s); the "
-            "node must run as root or as a member of that group",
+            "cannot change the group of %s to node.socket_group %lu (%s); the node must run as "
+            "root or as a member of that group",
             path, (unsigned long)group, strerror(errno));
 }
 
 static bool may_search(const struct stat *st, gid_t group)
 {
-    return (st->st_mode & S_IXOTH) != 0 ||
-           (st->st_gid == group && (st->st_mode & S_IXGRP) != 0);
+    return (st->st_mode & S_IXOTH) != 0 || (st->st_gid == group && (st->st_mode & S_IXGRP) != 0);
 }
 
 bool socket_path_is_open(const char *path, gid_t group)
@@ -255,8 +240,7 @@ bool socket_path_is_open(const char *path, gid_t group)
     if (end != NULL) {
         end[end == directory ? 1 : 0] = '\0';
     }
-    return stat(end == NULL ? "." : directory, &st) != 0 ||
-           may_search(&st, group);
+    return stat(end == NULL ? "." : directory, &st) != 0 || may_search(&st, group);
 }
 
 /* Permission to search the directory is enough: the group cannot create a socket
@@ -266,15 +250,14 @@ static int let_through(const char *directory, gid_t group, struct error *err)
     struct stat st;
     int code;
 
-    if (group == SOCKET_GROUP_NONE || stat(directory, &st) != 0 ||
-            st.st_uid != geteuid() || may_search(&st, group)) {
+    if (group == SOCKET_GROUP_NONE || stat(directory, &st) != 0 || st.st_uid != geteuid() ||
+            may_search(&st, group)) {
         return 0;
     }
     code = socket_path_give(directory, group, err);
     if (code == 0 && chmod(directory, 0710) != 0) {
-        code = error_set(err, ERR_IO,
-                "cannot make %s accessible to node.socket_group: %s", directory,
-                strerror(errno));
+        code = error_set(err, ERR_IO, "cannot make %s accessible to node.socket_group: %s",
+                directory, strerror(errno));
     }
     return code;
 }
@@ -295,8 +278,8 @@ int socket_path_prepare(const char *path, gid_t group, struct error *err)
     }
     if (mkdir(directory, mode) != 0 && errno != EEXIST) {
         return error_set(err, ERR_IO,
-                "cannot create the directory %s for the local socket: %s; set "
-                "node.socket to another path",
+                "cannot create the directory %s for the local socket: %s; set node.socket to "
+                "another path",
                 directory, strerror(errno));
     }
     code = socket_path_check(path, err);

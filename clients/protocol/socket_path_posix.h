@@ -21,14 +21,13 @@ enum {
 
 /* Writes the path; `configured` is `[node] socket` or "". ERR_INVALID if it is too
  * long for a socket. */
-int socket_path(const char *configured, char path[static SOCKET_PATH_BYTES],
-        struct error *err);
+int socket_path(const char *configured, char path[static SOCKET_PATH_BYTES], struct error *err);
 
 /* Like socket_path, but for a client. Jobs of cron have no XDG_RUNTIME_DIR, although the
  * user's node may have had one. So unless a node is listening in /tmp/weft-UID, they use
  * /run/user/UID/weft.sock if it exists and belongs to this user. */
-int socket_path_find(const char *configured,
-        char path[static SOCKET_PATH_BYTES], struct error *err);
+int socket_path_find(
+        const char *configured, char path[static SOCKET_PATH_BYTES], struct error *err);
 
 /* True if a process is listening on the socket. */
 bool socket_path_is_listening(const char *path);

@@ -22,14 +22,12 @@ struct attempt {
     uint64_t deadline_ms; /* for the next request */
 };
 
-static int connect_and_receive(
-        const struct cli *cli, const struct recv_options *options)
+static int connect_and_receive(const struct cli *cli, const struct recv_options *options)
 {
     struct client client;
     int code = cmd_connect(cli, options->deadline_ms, &client);
 
-    return code == CLI_EXIT_DONE ? recv_run(client_release(&client), options)
-                                 : code;
+    return code == CLI_EXIT_DONE ? recv_run(client_release(&client), options) : code;
 }
 
 /* --- output into files --- */
@@ -37,9 +35,8 @@ static int connect_and_receive(
 /* The command may end at once, which removes the file. */
 static void show_continued(const struct run_file *run)
 {
-    (void)cmd_fail(0, RUN_FILE_CONTINUES "%s/%s%s", run->dir->path,
-            run->dir->path, sink_dir_prefix(run->dir, &run->marker),
-            run->marker.name);
+    (void)cmd_fail(0, RUN_FILE_CONTINUES "%s/%s%s", run->dir->path, run->dir->path,
+            sink_dir_prefix(run->dir, &run->marker), run->marker.name);
 }
 
 /* With --follow there is no run that could be continued. */
@@ -48,31 +45,27 @@ static int begin_run(const struct recv_options *options, struct client *client,
 {
     bool was_continued = options->run->is_continued;
     struct error err;
-    int rc =
-            options->sources == 0
-                    ? run_file_migrate(options->run,
-                              options->files->files.current.node, &err)
-                    : run_file_begin(options->run, false, client, answer, &err);
+    int rc = options->sources == 0
+                     ? run_file_migrate(options->run, options->files->files.current.node, &err)
+                     : run_file_begin(options->run, false, client, answer, &err);
 
     if (options->run->is_continued && !was_continued) {
         show_continued(options->run);
     }
     return rc < 0 ? cmd_fail(CLI_EXIT_NO, "%s", err.text)
-           : rc == 1 && client_left_ms(options->deadline_ms) != 0
-                   ? REPEAT
-                   : CLI_EXIT_DONE;
+           : rc == 1 && client_left_ms(options->deadline_ms) != 0 ? REPEAT
+                                                                  : CLI_EXIT_DONE;
 }
 
-static int check_history(const struct recv_options *options,
-        struct attempt *attempt, const struct client_answer *answer)
+static int check_history(const struct recv_options *options, struct attempt *attempt,
+        const struct client_answer *answer)
 {
     struct error err;
-    int rc = history_check(&attempt->history, options->files->dir,
-            options->settle->socket, answer, 0, &err);
+    int rc = history_check(
+            &attempt->history, options->files->dir, options->settle->socket, answer, 0, &err);
 
     if (rc == HISTORY_UNKNOWN && client_left_ms(options->deadline_ms) != 0) {
-        progress_wait(
-                &attempt->progress, client_now_ms(), bytes_text(err.text));
+        progress_wait(&attempt->progress, client_now_ms(), bytes_text(err.text));
         progress_tick(&attempt->progress, client_now_ms());
         /* If the command times out, it must report this reason and not a late answer. */
         if (attempt->deadline_ms < client_now_ms() + ANSWER_MS) {
@@ -88,15 +81,14 @@ static int check_history(const struct recv_options *options,
 }
 
 /* The node's id is a part of the names of new files. */
-static int begin_files(struct recv_options *options, struct attempt *attempt,
-        struct client *client, const struct client_answer *answer)
+static int begin_files(struct recv_options *options, struct attempt *attempt, struct client *client,
+        const struct client_answer *answer)
 {
     int code;
 
     if (answer->exit == CLI_EXIT_USAGE) {
-        return cmd_fail(CLI_EXIT_NO,
-                "the running node is too old for --commit-to; "
-                "restart the node with this version of Weft");
+        return cmd_fail(CLI_EXIT_NO, "the running node is too old for --commit-to; restart the "
+                                     "node with this version of Weft");
     }
     options->is_shared = settle_can_share(answer);
     if (!settle_begin(options->settle, answer)) {
@@ -107,8 +99,8 @@ static int begin_files(struct recv_options *options, struct attempt *attempt,
 }
 
 /* Requests need a connection of their own. */
-static int request_node(const struct cli *cli, struct recv_options *options,
-        struct attempt *attempt)
+static int request_node(
+        const struct cli *cli, struct recv_options *options, struct attempt *attempt)
 {
     struct client_answer answer;
     struct client client;
@@ -118,18 +110,15 @@ static int request_node(const struct cli *cli, struct recv_options *options,
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    code = settle_request(&client, &(struct commit_file){0},
-            attempt->deadline_ms, &answer, &err);
-    code = code == 0 ? begin_files(options, attempt, &client, &answer)
-           : code == CLIENT_TIMED_OUT
-                   ? cmd_timed_out(cli)
-                   : cmd_fail(CLI_EXIT_NO_NODE, "%s", err.text);
+    code = settle_request(&client, &(struct commit_file){0}, attempt->deadline_ms, &answer, &err);
+    code = code == 0                  ? begin_files(options, attempt, &client, &answer)
+           : code == CLIENT_TIMED_OUT ? cmd_timed_out(cli)
+                                      : cmd_fail(CLI_EXIT_NO_NODE, "%s", err.text);
     client_close(&client);
     return code;
 }
 
-static int settle_and_attach(
-        const struct cli *cli, struct recv_options *options)
+static int settle_and_attach(const struct cli *cli, struct recv_options *options)
 {
     struct attempt attempt = {.deadline_ms = options->deadline_ms};
     struct error err;
@@ -157,8 +146,7 @@ static int settle_last(struct settle *s)
             return cmd_fail(CLI_EXIT_NO, "%s", err.text);
         }
     }
-    return s->left.text[0] == '\0' ? CLI_EXIT_DONE
-                                   : cmd_fail(CLI_EXIT_NO, "%s", s->left.text);
+    return s->left.text[0] == '\0' ? CLI_EXIT_DONE : cmd_fail(CLI_EXIT_NO, "%s", s->left.text);
 }
 
 /* All sources have ended: the next command begins a new run. */
@@ -172,9 +160,7 @@ static int end_run(const struct recv_options *options, int code)
             return code; /* the next command settles the rest */
         }
     }
-    return run_file_end(options->run, &err) == 0
-                   ? code
-                   : cmd_fail(CLI_EXIT_NO, "%s", err.text);
+    return run_file_end(options->run, &err) == 0 ? code : cmd_fail(CLI_EXIT_NO, "%s", err.text);
 }
 
 /* The exit code is 1 if a source was lost at any time. */
@@ -224,17 +210,16 @@ static int commit_to(const struct cli *cli, const struct recv_options *options)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    sink_dir_init(&dir, cli->flag[CLI_COMMIT_TO].text,
-            bytes_text(options->stage), suffix->given ? suffix->text : "");
+    sink_dir_init(&dir, cli->flag[CLI_COMMIT_TO].text, bytes_text(options->stage),
+            suffix->given ? suffix->text : "");
     commit_files_bind(&files, &dir);
     settle_init(&settle, &dir, socket, &files.files);
     run_file_init(&run, &dir);
     with_files.files = &files;
     with_files.settle = &settle;
     with_files.run = &run;
-    code = sink_dir_open(&dir, &err) == 0
-                   ? leave_directory(&dir, run_with_files(cli, &with_files))
-                   : cmd_fail(CLI_EXIT_NO, "%s", err.text);
+    code = sink_dir_open(&dir, &err) == 0 ? leave_directory(&dir, run_with_files(cli, &with_files))
+                                          : cmd_fail(CLI_EXIT_NO, "%s", err.text);
     if (code == CLI_EXIT_DONE) {
         sink_dir_hide_latest(&dir);
     }
@@ -248,13 +233,10 @@ int cmd_recv(const struct cli *cli)
     bool commits = flag[CLI_COMMIT_TO].given;
     struct recv_options options = {
             .stage = cli->arguments[0],
-            .sources = flag[CLI_FOLLOW].given ? 0
-                       : flag[CLI_SOURCES].given
-                               ? (uint32_t)flag[CLI_SOURCES].number
-                               : 1,
-            .workers = flag[CLI_WORKERS].given
-                               ? (uint32_t)flag[CLI_WORKERS].number
-                               : 0,
+            .sources = flag[CLI_FOLLOW].given    ? 0
+                       : flag[CLI_SOURCES].given ? (uint32_t)flag[CLI_SOURCES].number
+                                                 : 1,
+            .workers = flag[CLI_WORKERS].given ? (uint32_t)flag[CLI_WORKERS].number : 0,
             .mode = flag[CLI_RAW].given    ? OUTPUT_RAW
                     : flag[CLI_NULL].given ? OUTPUT_NULS
                                            : OUTPUT_LINES,
@@ -264,6 +246,5 @@ int cmd_recv(const struct cli *cli)
             .shows_marks = flag[CLI_MARKS].given,
     };
 
-    return commits ? commit_to(cli, &options)
-                   : connect_and_receive(cli, &options);
+    return commits ? commit_to(cli, &options) : connect_and_receive(cli, &options);
 }

@@ -12,5 +12,5 @@ struct cli;
 
 /* `sinks`: how many the source would have waited for. Takes half a second at most. Prints
  * nothing. */
-void fail_at_sinks(const struct cli *cli, const char *stage, uint32_t sinks,
-        enum weft_format format);
+void fail_at_sinks(
+        const struct cli *cli, const char *stage, uint32_t sinks, enum weft_format format);

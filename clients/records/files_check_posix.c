@@ -23,13 +23,10 @@ static int check_readable(const char *path)
     struct stat st;
 
     if (flags == -1 || (!files_is_stdin(path) && access(path, R_OK) != 0) ||
-            (files_is_stdin(path) ? fstat(STDIN_FILENO, &st)
-                                  : stat(path, &st)) != 0) {
+            (files_is_stdin(path) ? fstat(STDIN_FILENO, &st) : stat(path, &st)) != 0) {
         return errno;
     }
-    return (flags & O_ACCMODE) == O_WRONLY ? EBADF
-           : S_ISDIR(st.st_mode)           ? EISDIR
-                                           : 0;
+    return (flags & O_ACCMODE) == O_WRONLY ? EBADF : S_ISDIR(st.st_mode) ? EISDIR : 0;
 }
 
 static int refuse_magic(const struct files_options *options, size_t index,
@@ -37,15 +34,13 @@ static int refuse_magic(const struct files_options *options, size_t index,
 {
     char *text = suggestion(options, index, compression, magic, SUGGESTION_MAX);
 
-    (void)cmd_fail(
-            0, "%s %s", files_shown_name(files_path_at(options, index)), text);
+    (void)cmd_fail(0, "%s %s", files_shown_name(files_path_at(options, index)), text);
     free(text);
     return ERR_INVALID;
 }
 
 /* Reads the first rows as they will be read when they are sent. Fails after a message. */
-static int check_rows(
-        const struct files_options *options, size_t index, struct rows *rows)
+static int check_rows(const struct files_options *options, size_t index, struct rows *rows)
 {
     const char *path = files_path_at(options, index);
     struct error err;
@@ -58,8 +53,7 @@ static int check_rows(
 
     rows_begin(rows, files_shown_name(path));
     text = input_room(&rows->input, &room);
-    preview =
-            input_file_peek(path, files_are_checked(rows->options), text, room);
+    preview = input_file_peek(path, files_are_checked(rows->options), text, room);
     input_filled(&rows->input, preview.size);
     if (preview.is_complete) {
         input_end(&rows->input);
@@ -87,8 +81,8 @@ int files_check(const struct files_options *options)
         int reason = check_readable(path);
 
         rc = reason == 0 ? check_rows(options, i, &rows)
-                         : cmd_fail(ERR_IO, "cannot read %s: %s",
-                                   files_shown_name(path), strerror(reason));
+                         : cmd_fail(ERR_IO, "cannot read %s: %s", files_shown_name(path),
+                                   strerror(reason));
     }
     rows_close(&rows);
     return rc == 0 ? CLI_EXIT_DONE : CLI_EXIT_NO;

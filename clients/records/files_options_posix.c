@@ -37,15 +37,13 @@ enum weft_format files_format(const struct files_options *options)
 
 bool files_are_checked(const struct rows_options *options)
 {
-    return !options->is_raw && !options->ends_with_nul &&
-           !options->is_unchecked;
+    return !options->is_raw && !options->ends_with_nul && !options->is_unchecked;
 }
 
-enum magic_status files_find_magic(const struct input *in,
-        const struct files_options *options, const struct magic **magic)
+enum magic_status files_find_magic(
+        const struct input *in, const struct files_options *options, const struct magic **magic)
 {
-    return magic_find(input_unread(in), in->ended,
-            options->rows.keys.kind == KEYS_JSON, magic);
+    return magic_find(input_unread(in), in->ended, options->rows.keys.kind == KEYS_JSON, magic);
 }
 
 static bool is_terminal(const char *path)
@@ -68,8 +66,7 @@ static bool is_terminal(const char *path)
 
 bool files_are_typed(const struct files_options *options)
 {
-    for (size_t i = 0; options->spool == NULL && i < files_count(options);
-            i++) {
+    for (size_t i = 0; options->spool == NULL && i < files_count(options); i++) {
         if (is_terminal(files_path_at(options, i))) {
             return true;
         }

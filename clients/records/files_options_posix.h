@@ -35,8 +35,8 @@ enum weft_format files_format(const struct files_options *options);
 bool files_are_checked(const struct rows_options *options);
 
 /* Examines the unread bytes at the beginning of a file for a format that cannot be sent. */
-enum magic_status files_find_magic(const struct input *in,
-        const struct files_options *options, const struct magic **magic);
+enum magic_status files_find_magic(
+        const struct input *in, const struct files_options *options, const struct magic **magic);
 
 /* True if one of the files, or standard input, is a terminal. */
 bool files_are_typed(const struct files_options *options);

@@ -21,14 +21,13 @@ enum {
 
 /* --- positions of a named source (clients/formats/resume.h) --- */
 
-static int refuse_input(
-        const struct files *f, const char *reason, struct error *err)
+static int refuse_input(const struct files *f, const char *reason, struct error *err)
 {
     const char *name = f->options->name;
 
     return error_set(err, ERR_INVALID,
-            "the input is not the one that was committed as \"%s\": %s; "
-            "use another --name, or run: weft forget source %s %s",
+            "the input is not the one that was committed as \"%s\": %s; use another --name, or "
+            "run: weft forget source %s %s",
             name, reason, f->options->stage, name);
 }
 
@@ -39,14 +38,11 @@ static int expect_position(struct files *f, struct error *err)
     uint64_t skip;
 
     if (!f->has_positions || f->committed == 0 ||
-            weft_source_position(f->source, &position, &skip) != WEFT_OK ||
-            position.size == 0) {
+            weft_source_position(f->source, &position, &skip) != WEFT_OK || position.size == 0) {
         return 0;
     }
-    if (!resume_expect(&f->resume, bytes_of(position.data, position.size),
-                f->committed - skip)) {
-        return refuse_input(f,
-                "its position was stored by a program, not by weft send", err);
+    if (!resume_expect(&f->resume, bytes_of(position.data, position.size), f->committed - skip)) {
+        return refuse_input(f, "its position was stored by a program, not by weft send", err);
     }
     return 0;
 }
@@ -60,8 +56,7 @@ static void set_line_limit(struct files *f)
 
     if (f->resume.is_verifying && !f->options->rows.skips_long) {
         *line_max = SHUFFLE_BODY_MAX;
-    } else if (committed_max != 0 &&
-               (files_is_passing(f) || f->sinks == NULL)) {
+    } else if (committed_max != 0 && (files_is_passing(f) || f->sinks == NULL)) {
         *line_max = committed_max;
     } else if (!f->options->rows.is_raw) {
         *line_max = weft_source_record_max(f->source);
@@ -85,15 +80,13 @@ static int verify(struct files *f, struct error *err)
 {
     struct error reason;
 
-    switch (resume_verify(
-            &f->resume, &f->rows.input, f->rows.skipped, &reason)) {
+    switch (resume_verify(&f->resume, &f->rows.input, f->rows.skipped, &reason)) {
     case RESUME_OTHER_BYTES:
         return refuse_input(f, reason.text, err);
     case RESUME_OTHER_RECORDS:
         return error_set(err, ERR_INVALID,
-                "cannot resume the input that was committed as \"%s\": %s, "
-                "because the flags or the files differ from the earlier "
-                "command's",
+                "cannot resume the input that was committed as \"%s\": %s, because the flags or "
+                "the files differ from the earlier command's",
                 f->options->name, reason.text);
     case RESUME_MATCHES:
         break;
@@ -115,8 +108,7 @@ static void note_progress(struct files *f, const uint8_t *end, bool is_boundary)
     }
     resume_advance(&f->resume, &f->rows.input, end);
     if (is_boundary && !files_is_passing(f) && f->sinks != NULL) {
-        source_put_position(
-                f->source, resume_encode(&f->resume, &f->rows.input, memory));
+        source_put_position(f->source, resume_encode(&f->resume, &f->rows.input, memory));
     }
 }
 
@@ -183,12 +175,10 @@ static int open_next(struct files *f, struct error *err)
         return open_spooled(f, err);
     }
     path = files_path_at(f->options, f->next++);
-    f->fd = files_is_stdin(path)
-                    ? STDIN_FILENO
-                    : open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    f->fd = files_is_stdin(path) ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (f->fd < 0) {
-        return error_set(err, ERR_IO, "cannot read %s: %s",
-                files_shown_name(path), strerror(errno));
+        return error_set(
+                err, ERR_IO, "cannot read %s: %s", files_shown_name(path), strerror(errno));
     }
     begin_file(f, files_shown_name(path));
     return 0;
@@ -203,9 +193,8 @@ static int open_first(struct files *f, uint64_t committed, struct error *err)
         return 0;
     }
     f->committed = committed;
-    rc = f->options->spool != NULL
-                 ? spool_begin(f->options->spool, committed, &f->committed, err)
-                 : expect_position(f, err);
+    rc = f->options->spool != NULL ? spool_begin(f->options->spool, committed, &f->committed, err)
+                                   : expect_position(f, err);
     set_line_limit(f);
     return rc == 0 ? open_next(f, err) : rc;
 }
@@ -227,8 +216,7 @@ int files_begin(struct files *f, struct bytes sinks, struct error *err)
 
     (void)weft_source_committed(f->source, &committed);
     f->sinks = xcalloc(1, sinks.size + 1);
-    (void)snprintf(f->sinks, sinks.size + 1, "%.*s", (int)sinks.size,
-            (const char *)sinks.data);
+    (void)snprintf(f->sinks, sinks.size + 1, "%.*s", (int)sinks.size, (const char *)sinks.data);
     rc = open_first(f, committed, err);
     set_line_limit(f);
     return rc;
@@ -239,8 +227,7 @@ static int reject_file(struct files *f, int rc)
 {
     struct spool *spool = f->options->spool;
 
-    if (spool != NULL &&
-            (f->passed + f->records > f->before || !spool_return(spool))) {
+    if (spool != NULL && (f->passed + f->records > f->before || !spool_return(spool))) {
         f->kept = spool->file;
     }
     return rc;
@@ -286,8 +273,7 @@ int files_read(struct files *f, struct error *err)
 
 /* The source is ready, so it takes the record unless it has failed. `hash` is that of the
  * key, if the format needs it. Inline, as it runs for every record. */
-static inline int send_row(struct files *f, const struct row *row,
-        uint64_t hash, struct error *err)
+static inline int send_row(struct files *f, const struct row *row, uint64_t hash, struct error *err)
 {
     const uint8_t *data = row->record.body.data;
     size_t size = row->record.body.size;
@@ -298,22 +284,19 @@ static inline int send_row(struct files *f, const struct row *row,
         rc = weft_source_send(f->source, data, size);
         break;
     case WEFT_KEYED:
-        rc = weft_source_send_keyed(f->source, data, size,
-                (size_t)(row->key.data - data), row->key.size);
+        rc = weft_source_send_keyed(
+                f->source, data, size, (size_t)(row->key.data - data), row->key.size);
         break;
     case WEFT_HASHED:
         rc = weft_source_send_hashed(f->source, data, size, hash);
         break;
     case WEFT_LAMINAR:
-        rc = weft_source_send_laminar(
-                f->source, data, size, f->options->to, row->record.vnode);
+        rc = weft_source_send_laminar(f->source, data, size, f->options->to, row->record.vnode);
         break;
     }
     f->records++;
     f->bytes += size;
-    return rc == WEFT_OK
-                   ? 0
-                   : error_set(err, ERR_IO, "%s", weft_source_error(f->source));
+    return rc == WEFT_OK ? 0 : error_set(err, ERR_IO, "%s", weft_source_error(f->source));
 }
 
 /* The first file's header goes to every sink, so that each of them writes a complete CSV file:
@@ -334,8 +317,7 @@ static void take_header(struct files *f, struct bytes header)
 /* Sends the header to the next sink, or ends that if there is none. */
 static int put_header(struct files *f, struct error *err)
 {
-    const struct row row = {
-            .record.body = bytes_of(f->header, f->header_bytes)};
+    const struct row row = {.record.body = bytes_of(f->header, f->header_bytes)};
     char *end;
     uint64_t vnode = strtoull(f->sinks_at, &end, 10);
 
@@ -385,9 +367,7 @@ static void send_lines(struct files *f)
     size_t sent;
 
     do {
-        for (count = 0;
-                count < LINES_MAX && input_next_line(&f->rows.input, &line);
-                count++) {
+        for (count = 0; count < LINES_MAX && input_next_line(&f->rows.input, &line); count++) {
             rows_check_key(&f->rows, line);
             lines[count].data = (const char *)line.data;
             lines[count].size = line.size;
@@ -426,8 +406,7 @@ static int send_next(struct files *f, struct error *err)
         f->passed++;
         set_line_limit(f);
     } else if (status == ROWS_RECORD) {
-        rc = send_row(f, &row,
-                f->format == WEFT_HASHED ? hash_xxh3(row.key) : 0, err);
+        rc = send_row(f, &row, f->format == WEFT_HASHED ? hash_xxh3(row.key) : 0, err);
     } else if (resume_is_due(&f->resume)) {
         rc = verify(f, err);
         status = ROWS_RECORD; /* The withheld bytes may contain more rows. */
@@ -448,8 +427,7 @@ static int end_of_input(struct files *f, struct error *err)
         struct error reason;
 
         (void)error_set(&reason, 0, "it has %s records, and %s were committed",
-                format_count(f->passed, counts[0]),
-                format_count(f->committed, counts[1]));
+                format_count(f->passed, counts[0]), format_count(f->committed, counts[1]));
         return refuse_input(f, reason.text, err);
     }
     rc = rows_check_end(&f->rows, f->passed + f->records - f->headers, err);
@@ -458,20 +436,15 @@ static int end_of_input(struct files *f, struct error *err)
 
 static int next_spooled(struct files *f, struct error *err)
 {
-    int rc = f->is_idle ? 0
-                        : spool_end(f->options->spool,
-                                  f->passed + f->records - f->before, err);
+    int rc = f->is_idle ? 0 : spool_end(f->options->spool, f->passed + f->records - f->before, err);
 
     if (atomic_load(&f->options->spool->has_failed)) {
-        return error_set(
-                err, ERR_IO, "the pipe stopped before the end of its input");
+        return error_set(err, ERR_IO, "the pipe stopped before the end of its input");
     }
     if (rc == 0) {
         rc = open_next(f, err);
     }
-    return rc == 0 && f->is_idle && f->options->spool->is_exhausted
-                   ? end_of_input(f, err)
-                   : rc;
+    return rc == 0 && f->is_idle && f->options->spool->is_exhausted ? end_of_input(f, err) : rc;
 }
 
 /* The present file is read. */
@@ -480,8 +453,7 @@ static int next_input(struct files *f, struct error *err)
     if (f->options->spool != NULL) {
         return next_spooled(f, err);
     }
-    return f->next < files_count(f->options) ? open_next(f, err)
-                                             : end_of_input(f, err);
+    return f->next < files_count(f->options) ? open_next(f, err) : end_of_input(f, err);
 }
 
 /* Records that are committed need no sink. */
@@ -494,9 +466,8 @@ static bool can_go_on(const struct files *f)
  * read could complete such a line, counting it as a record would send a later record twice. */
 static bool needs_line_limit(const struct files *f)
 {
-    static_assert(
-            RESUME_SHORT_BYTES + INPUT_READ_BYTES <
-                    SHUFFLE_RECORD_COMMON_MAX - SHUFFLE_LAMINAR_HEAD_BYTES,
+    static_assert(RESUME_SHORT_BYTES + INPUT_READ_BYTES <
+                          SHUFFLE_RECORD_COMMON_MAX - SHUFFLE_LAMINAR_HEAD_BYTES,
             "one read cannot make a short line too long");
 
     return f->options->rows.skips_long && f->resume.committed.line_max == 0 &&
@@ -513,8 +484,7 @@ int files_pass(struct files *f, uint64_t committed, struct error *err)
     if (needs_line_limit(f)) {
         f->needs_input = false;
     }
-    if (rc != 0 || files_is_passing(f) ||
-            input_unread(&f->rows.input).size > 0) {
+    if (rc != 0 || files_is_passing(f) || input_unread(&f->rows.input).size > 0) {
         return rc;
     }
     /* The remaining files may be empty, which only reading them can show. */
@@ -534,15 +504,13 @@ int files_send(struct files *f, struct error *err)
     if (rc != 0 || f->needs_input || f->is_idle) {
         return rc;
     }
-    while (status > ROWS_MORE && can_go_on(f) &&
-            !(sends_one && f->records > 0)) {
+    while (status > ROWS_MORE && can_go_on(f) && !(sends_one && f->records > 0)) {
         if (f->header != NULL) {
             rc = put_header(f, err);
             status = rc == 0 ? status : rc;
             continue;
         }
-        if (f->format == WEFT_WHOLE && f->rows.titles == 0 && !sends_one &&
-                !files_is_passing(f)) {
+        if (f->format == WEFT_WHOLE && f->rows.titles == 0 && !sends_one && !files_is_passing(f)) {
             send_lines(f);
         }
         if (can_go_on(f)) {
@@ -553,7 +521,6 @@ int files_send(struct files *f, struct error *err)
     if (status < 0) {
         return status;
     }
-    note_progress(
-            f, input_unread(&f->rows.input).data, !f->rows.input.is_skipping);
+    note_progress(f, input_unread(&f->rows.input).data, !f->rows.input.is_skipping);
     return status == ROWS_MORE && f->fd < 0 ? next_input(f, err) : 0;
 }

@@ -24,13 +24,11 @@ static int64_t size_of(int fd)
     return fstat(fd, &st) == 0 && S_ISREG(st.st_mode) ? st.st_size : 0;
 }
 
-void input_file_init(
-        struct input_file *f, int fd, const char *name, bool decompresses)
+void input_file_init(struct input_file *f, int fd, const char *name, bool decompresses)
 {
     *f = (struct input_file){.fd = fd,
             .name = name,
-            .compression =
-                    decompresses ? COMPRESSION_UNDECIDED : COMPRESSION_NONE,
+            .compression = decompresses ? COMPRESSION_UNDECIDED : COMPRESSION_NONE,
             .opened_bytes = size_of(fd),
             .peek_offset = -1};
 }
@@ -63,15 +61,12 @@ static int read_once(struct input_file *f, struct writer *w, struct error *err)
     if (got < 0) {
         return errno == EINTR || errno == EAGAIN
                        ? 0
-                       : error_set(err, ERR_IO, "cannot read %s: %s", f->name,
-                                 strerror(errno));
+                       : error_set(err, ERR_IO, "cannot read %s: %s", f->name, strerror(errno));
     }
     /* A log that is rotated by copying and truncating ends in the middle of a line. */
     if (got == 0 && size_of(f->fd) < f->opened_bytes) {
         return error_set(err, ERR_IO,
-                "%s was truncated while it was being read, so a part of it was "
-                "not sent",
-                f->name);
+                "%s was truncated while it was being read, so a part of it was not sent", f->name);
     }
     f->peek_offset += f->peek_offset < 0 ? 0 : got;
     f->is_at_end = got == 0;
@@ -79,8 +74,7 @@ static int read_once(struct input_file *f, struct writer *w, struct error *err)
     return 0;
 }
 
-static int read_uncompressed(
-        struct input_file *f, struct writer *output, struct error *err)
+static int read_uncompressed(struct input_file *f, struct writer *output, struct error *err)
 {
     int rc = read_once(f, output, err);
 
@@ -99,16 +93,14 @@ static int refill(struct input_file *f, struct error *err)
     return rc;
 }
 
-static int read_compressed(
-        struct input_file *f, struct writer *output, struct error *err)
+static int read_compressed(struct input_file *f, struct writer *output, struct error *err)
 {
     int rc = input_file_is_pending(f) ? 0 : refill(f, err);
 
     if (rc != 0) {
         return rc;
     }
-    rc = decompress_run(
-            &f->decompress, &f->unconsumed, f->is_at_end, output, err);
+    rc = decompress_run(&f->decompress, &f->unconsumed, f->is_at_end, output, err);
     f->is_pending = rc != DECOMPRESS_NEEDS_INPUT;
     if (rc < 0) {
         return error_prefix(err, rc, "%s ", f->name);
@@ -117,11 +109,10 @@ static int read_compressed(
 }
 
 /* Reads into the caller's buffer, and moves the bytes out again if they are not text. */
-static int read_undecided(
-        struct input_file *f, struct writer *output, struct error *err)
+static int read_undecided(struct input_file *f, struct writer *output, struct error *err)
 {
-    struct writer first = writer_of(output->data,
-            output->capacity < BUFFER_BYTES ? output->capacity : BUFFER_BYTES);
+    struct writer first = writer_of(
+            output->data, output->capacity < BUFFER_BYTES ? output->capacity : BUFFER_BYTES);
     int rc;
 
     writer_put(&first, bytes_of(f->head, f->head_size));
@@ -148,19 +139,17 @@ static int read_undecided(
     return read_compressed(f, output, err);
 }
 
-static int read_into(
-        struct input_file *f, struct writer *output, struct error *err)
+static int read_into(struct input_file *f, struct writer *output, struct error *err)
 {
     if (f->compression == COMPRESSION_NONE) {
         return read_uncompressed(f, output, err);
     }
-    return f->compression == COMPRESSION_UNDECIDED
-                   ? read_undecided(f, output, err)
-                   : read_compressed(f, output, err);
+    return f->compression == COMPRESSION_UNDECIDED ? read_undecided(f, output, err)
+                                                   : read_compressed(f, output, err);
 }
 
-int input_file_read(struct input_file *f, uint8_t *to, size_t capacity,
-        size_t *size, struct error *err)
+int input_file_read(
+        struct input_file *f, uint8_t *to, size_t capacity, size_t *size, struct error *err)
 {
     struct writer output = writer_of(to, capacity);
     int rc;
@@ -173,8 +162,7 @@ int input_file_read(struct input_file *f, uint8_t *to, size_t capacity,
 
 /* --- previews --- */
 
-static struct input_file_preview peek_at(
-        int fd, bool decompresses, struct writer output)
+static struct input_file_preview peek_at(int fd, bool decompresses, struct writer output)
 {
     struct input_file_preview preview = {0};
     struct input_file f;
@@ -182,8 +170,8 @@ static struct input_file_preview peek_at(
 
     input_file_init(&f, fd, "", decompresses);
     f.peek_offset = lseek(fd, 0, SEEK_CUR);
-    for (int i = 0; i < PEEK_READS_MAX && f.peek_offset >= 0 &&
-                    rc == INPUT_FILE_MORE && output.size < output.capacity;
+    for (int i = 0; i < PEEK_READS_MAX && f.peek_offset >= 0 && rc == INPUT_FILE_MORE &&
+                    output.size < output.capacity;
             i++) {
         rc = read_into(&f, &output, NULL);
     }
@@ -206,12 +194,10 @@ struct input_file_preview input_file_peek(
     int fd;
 
     assert(capacity >= DECOMPRESS_MAGIC_BYTES);
-    if ((is_stdin ? fstat(STDIN_FILENO, &st) : stat(path, &st)) != 0 ||
-            !S_ISREG(st.st_mode)) {
+    if ((is_stdin ? fstat(STDIN_FILENO, &st) : stat(path, &st)) != 0 || !S_ISREG(st.st_mode)) {
         return preview;
     }
-    fd = is_stdin ? STDIN_FILENO
-                  : open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    fd = is_stdin ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (fd < 0) {
         return preview;
     }

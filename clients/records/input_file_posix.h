@@ -35,8 +35,7 @@ struct input_file {
 };
 
 /* Without `decompresses`, all bytes are returned as they are. */
-void input_file_init(
-        struct input_file *f, int fd, const char *name, bool decompresses);
+void input_file_init(struct input_file *f, int fd, const char *name, bool decompresses);
 
 /* Does not close the descriptor. Also accepts a struct that is all zeros or already closed. */
 void input_file_close(struct input_file *f);
@@ -49,8 +48,8 @@ void input_file_close(struct input_file *f);
  * INPUT_FILE_END, ERR_INVALID for a truncated or corrupt file, or ERR_IO, which includes a file
  * that shrinks while it is being read. After an error, the bytes that follow the last line end
  * are not a complete record. */
-int input_file_read(struct input_file *f, uint8_t *to, size_t capacity,
-        size_t *size, struct error *err);
+int input_file_read(
+        struct input_file *f, uint8_t *to, size_t capacity, size_t *size, struct error *err);
 
 /* True if input_file_read must be called again without waiting for the descriptor. */
 bool input_file_is_pending(const struct input_file *f);

@@ -51,8 +51,7 @@ static void keep_sentence(struct recv *r, struct bytes text)
     if (r->sentences_count < RECV_SENTENCES_MAX) {
         char *copy = xcalloc(1, text.size + 1);
 
-        (void)snprintf(copy, text.size + 1, "%.*s", (int)text.size,
-                (const char *)text.data);
+        (void)snprintf(copy, text.size + 1, "%.*s", (int)text.size, (const char *)text.data);
         r->sentences[r->sentences_count] = copy;
     }
     r->sentences_count++;
@@ -92,8 +91,8 @@ static void write_files(struct recv *r)
     struct error err;
     struct bytes b;
 
-    while (output_fill(&r->output), (b = output_pending(&r->output)).size > 0 ||
-                                            output_has_records(&r->output)) {
+    while (output_fill(&r->output),
+            (b = output_pending(&r->output)).size > 0 || output_has_records(&r->output)) {
         if (b.size > 0 && commit_files_write(r->files, b, &err) != 0) {
             end_with(r, bytes_text(err.text));
             return;
@@ -169,8 +168,8 @@ static void report_other_columns(struct recv *r)
 
     r->has_other_columns = true;
     (void)error_set(&err, ERR_INVALID,
-            "a source of %s has different columns from the previous source; "
-            "send them to different stages",
+            "a source of %s has different columns from the previous source; send them to different "
+            "stages",
             r->options->stage);
     if (r->files != NULL) {
         report_loss(r, err.text);
@@ -192,8 +191,8 @@ static void on_header(struct recv *r, const char *header)
         }
         free(r->header);
         r->header = xmalloc(size + 2);
-        (void)snprintf(r->header, size + 2, "%s%c", header,
-                r->options->mode == OUTPUT_NULS ? '\0' : '\n');
+        (void)snprintf(
+                r->header, size + 2, "%s%c", header, r->options->mode == OUTPUT_NULS ? '\0' : '\n');
     }
     if (r->files != NULL) {
         r->files->header = bytes_of(r->header, size > 0 ? size + 1 : 0);
@@ -211,8 +210,7 @@ static void on_attached(struct recv *r)
 {
     struct error waits;
 
-    (void)error_set(
-            &waits, 0, "waiting for a source of stage %s", r->options->stage);
+    (void)error_set(&waits, 0, "waiting for a source of stage %s", r->options->stage);
     progress_wait(&r->progress, client_now_ms(), bytes_text(waits.text));
 }
 
@@ -232,17 +230,16 @@ static void on_waiting(struct recv *r, const char *text)
 
 /* Prints "epoch 5 committed, 1,204 records before it"; without a number if the
  * checkpoint ended before its mark arrived. */
-static void show_outcome(struct recv *r, const struct weft_event *event,
-        enum shuffle_outcome_code outcome)
+static void show_outcome(
+        struct recv *r, const struct weft_event *event, enum shuffle_outcome_code outcome)
 {
     char records[FORMAT_TEXT_BYTES];
 
     progress_clear(&r->progress);
-    (void)fprintf(stderr, "weft: epoch %llu %s",
-            (unsigned long long)event->epoch, shuffle_outcome_name(outcome));
+    (void)fprintf(stderr, "weft: epoch %llu %s", (unsigned long long)event->epoch,
+            shuffle_outcome_name(outcome));
     if (event->records != WEFT_NO_MARK) {
-        (void)fprintf(stderr, ", %s record%s before it",
-                format_count(event->records, records),
+        (void)fprintf(stderr, ", %s record%s before it", format_count(event->records, records),
                 event->records == 1 ? "" : "s");
     }
     (void)fputs(*event->text != '\0' ? ": " : "", stderr);
@@ -250,8 +247,8 @@ static void show_outcome(struct recv *r, const struct weft_event *event,
     (void)fputc('\n', stderr);
 }
 
-static void on_outcome(struct recv *r, const struct weft_event *event,
-        enum shuffle_outcome_code outcome)
+static void on_outcome(
+        struct recv *r, const struct weft_event *event, enum shuffle_outcome_code outcome)
 {
     if (r->files != NULL) {
         (void)settle_files_at(r, event);
@@ -322,8 +319,7 @@ static int on_sink_event(void *context, const struct weft_event *event)
 static void on_end_of_input(struct recv *r)
 {
     if (r->files != NULL && !commit_files_is_settled(&r->files->files)) {
-        end_with(r, bytes_text("the node ended the input before the last "
-                               "records were committed"));
+        end_with(r, bytes_text("the node ended the input before the last records were committed"));
         return;
     }
     r->flags |= r->files != NULL ? RECV_IS_OVER : 0;
@@ -333,8 +329,7 @@ static void on_end_of_input(struct recv *r)
 /* True if more records can be taken: the last ones are copied. */
 static bool is_listening(const struct recv *r)
 {
-    return (r->state == WAITING || r->state == RUNNING) &&
-           !output_has_frame(&r->output);
+    return (r->state == WAITING || r->state == RUNNING) && !output_has_frame(&r->output);
 }
 
 static void fill_output(struct recv *r)
@@ -345,9 +340,8 @@ static void fill_output(struct recv *r)
         output_fill(&r->output);
     }
     if (r->output.is_malformed && r->state == RUNNING) {
-        finish_with(
-                r, bytes_text("the node sent a truncated record; are the node "
-                              "and this command of the same version?"));
+        finish_with(r, bytes_text("the node sent a truncated record; are the node and this command "
+                                  "of the same version?"));
     }
 }
 
@@ -375,8 +369,7 @@ static void take_records(struct recv *r)
 /* A record is acknowledged when it is written. */
 static void acknowledge(struct recv *r)
 {
-    weft_sink_acknowledge(
-            r->sink, r->output.written_records, r->output.written_bytes);
+    weft_sink_acknowledge(r->sink, r->output.written_records, r->output.written_bytes);
 }
 
 /* --- standard output --- */
@@ -392,16 +385,14 @@ static void on_write_failed(struct recv *r, int reason)
         r->sentences_count = 0;
         return;
     }
-    (void)error_set(&err, ERR_IO, "cannot write to standard output: %s",
-            strerror(reason));
+    (void)error_set(&err, ERR_IO, "cannot write to standard output: %s", strerror(reason));
     end_with(r, bytes_text(err.text));
 }
 
 /* Called when poll reports room. */
 static void write_some(struct recv *r)
 {
-    ssize_t written =
-            stdout_write(&r->out, output_pending(&r->output), client_now_ms());
+    ssize_t written = stdout_write(&r->out, output_pending(&r->output), client_now_ms());
 
     if (written >= 0) {
         output_written(&r->output, (size_t)written);
@@ -422,14 +413,11 @@ static void on_deadline(struct recv *r)
 
     if (!r->is_attached) {
         (void)error_set(&err, ERR_NOT_FOUND,
-                "the node did not attach the sink of %s in time; it may be "
-                "paused or overloaded",
+                "the node did not attach the sink of %s in time; it may be paused or overloaded",
                 r->options->stage);
     } else {
-        (void)error_set(&err, ERR_NOT_FOUND,
-                "timed out before any source of %s started%s%s",
-                r->options->stage, r->waiting.text[0] == '\0' ? "" : ": ",
-                r->waiting.text);
+        (void)error_set(&err, ERR_NOT_FOUND, "timed out before any source of %s started%s%s",
+                r->options->stage, r->waiting.text[0] == '\0' ? "" : ": ", r->waiting.text);
     }
     end_with(r, bytes_text(err.text));
     r->exit = CLI_EXIT_TIMED_OUT;
@@ -465,8 +453,7 @@ static int wait(struct recv *r, struct pollfd fds[static WATCHED])
             r->rotation_due_ms < until_ms) {
         until_ms = r->rotation_due_ms;
     }
-    if (r->still_ms != 0 && !r->progress.is_reported &&
-            r->still_ms + RECV_STILL_MS < until_ms) {
+    if (r->still_ms != 0 && !r->progress.is_reported && r->still_ms + RECV_STILL_MS < until_ms) {
         until_ms = r->still_ms + RECV_STILL_MS;
     }
 
@@ -477,8 +464,7 @@ static int wait(struct recv *r, struct pollfd fds[static WATCHED])
     }
     weft_sink_flush(r->sink);
     watched_fds(r, fds);
-    return poll(fds, WATCHED,
-            progress_left_ms(&r->progress, client_left_ms(until_ms)));
+    return poll(fds, WATCHED, progress_left_ms(&r->progress, client_left_ms(until_ms)));
 }
 
 static void wait_and_act(struct recv *r)
@@ -511,8 +497,7 @@ static void check_reader(struct recv *r, uint64_t now_ms)
     } else if (r->still_ms == 0) {
         r->still_ms = now_ms;
     } else if (now_ms >= r->still_ms + RECV_STILL_MS) {
-        progress_stall(&r->progress,
-                "waiting for the program that reads standard output");
+        progress_stall(&r->progress, "waiting for the program that reads standard output");
     }
 }
 
@@ -520,9 +505,7 @@ static void show_progress(struct recv *r)
 {
     uint64_t now_ms = client_now_ms();
     const struct output *o = &r->output;
-    uint64_t heads = o->mode == OUTPUT_RAW
-                             ? 0
-                             : o->written_records * SHUFFLE_WHOLE_HEAD_BYTES;
+    uint64_t heads = o->mode == OUTPUT_RAW ? 0 : o->written_records * SHUFFLE_WHOLE_HEAD_BYTES;
 
     progress_tick(&r->progress, now_ms);
     check_reader(r, now_ms);
@@ -530,9 +513,8 @@ static void show_progress(struct recv *r)
             progress_is_due(&r->progress, now_ms, o->written_records)) {
         progress_count(&r->progress, o->written_bytes - heads,
                 !progress_is_stalled(&r->progress) ? ""
-                : output_pending(o).size > 0
-                        ? "waiting for the program that reads standard output"
-                        : "waiting for records");
+                : output_pending(o).size > 0 ? "waiting for the program that reads standard output"
+                                             : "waiting for records");
     }
 }
 
@@ -591,20 +573,16 @@ static void print_sentences(const struct recv *r)
 static struct weft_sink *attach_sink(int fd, const struct recv_options *options)
 {
     if (options->is_shared) {
-        return weft_sink_attach_shared(fd, options->stage, options->sources,
-                options->number, run_file_epoch(options->run), 0);
+        return weft_sink_attach_shared(fd, options->stage, options->sources, options->number,
+                run_file_epoch(options->run), 0);
     }
     if (options->workers > 1) {
-        return weft_sink_attach_workers(
-                fd, options->stage, options->sources, options->workers);
+        return weft_sink_attach_workers(fd, options->stage, options->sources, options->workers);
     }
     return options->files == NULL
                    ? weft_sink_attach(fd, options->stage, options->sources,
-                             options->mode == OUTPUT_RAW ? WEFT_LAMINAR
-                                                         : WEFT_WHOLE,
-                             false)
-                   : weft_sink_attach_since(fd, options->stage,
-                             options->sources, WEFT_WHOLE,
+                             options->mode == OUTPUT_RAW ? WEFT_LAMINAR : WEFT_WHOLE, false)
+                   : weft_sink_attach_since(fd, options->stage, options->sources, WEFT_WHOLE,
                              run_file_epoch(options->run));
 }
 

@@ -84,15 +84,15 @@ static void report_skipping(struct send *s)
     s->has_reported_skipping = true;
     if (unverified > 0) {
         (void)error_set(&doubt, 0,
-                "; cannot verify that %s%s match this input, because no "
-                "position was committed after them",
+                "; cannot verify that %s%s match this input, because no position was committed "
+                "after them",
                 verified == 0 ? "they" : "the last ",
                 verified == 0 ? "" : format_count(unverified, count));
     }
     progress_show(&s->progress, bytes_text(""));
     (void)cmd_fail(0, "skipped %s record%s already committed as \"%s\"%s",
-            format_count(f->committed, count), f->committed == 1 ? "" : "s",
-            s->options->files.name, doubt.text);
+            format_count(f->committed, count), f->committed == 1 ? "" : "s", s->options->files.name,
+            doubt.text);
 }
 
 /* While a source with a name waits for sinks: if all of its input is committed, and it has
@@ -102,8 +102,7 @@ static void pass_files(struct send *s)
     uint64_t committed;
     int rc;
 
-    if (s->options->files.name == NULL ||
-            weft_source_committed(s->source, &committed) != WEFT_OK ||
+    if (s->options->files.name == NULL || weft_source_committed(s->source, &committed) != WEFT_OK ||
             (committed == 0 && s->options->files.spool == NULL)) {
         return;
     }
@@ -163,8 +162,7 @@ static void end_given_up(struct send *s)
     }
     if (records > 0) {
         (void)snprintf(s->failure.text + used, sizeof(s->failure.text) - used,
-                "; %s of the %s records sent were confirmed", acked,
-                format_count(records, sent));
+                "; %s of the %s records sent were confirmed", acked, format_count(records, sent));
     }
 }
 
@@ -177,8 +175,7 @@ static void show_missing_sink(struct send *s, const char *text)
     if (strstr(text, "no node has one") == NULL) {
         (void)error_set(&sentence, 0, "%s", text);
     } else {
-        (void)error_set(&sentence, 0, "%s; start one with: weft recv %s%s",
-                text, files->stage,
+        (void)error_set(&sentence, 0, "%s; start one with: weft recv %s%s", text, files->stage,
                 files->name == NULL ? "" : " --commit-to DIR");
     }
     progress_wait(&s->progress, client_now_ms(), bytes_text(sentence.text));
@@ -202,8 +199,7 @@ static void on_start(struct send *s, const char *sinks)
         s->deadline_ms = UINT64_MAX;
         s->started_ms = client_now_ms();
         progress_go_on(&s->progress, s->options->files.stage);
-        s->has_no_input =
-                files_begin(&s->files, bytes_text(sinks), &s->failure) != 0;
+        s->has_no_input = files_begin(&s->files, bytes_text(sinks), &s->failure) != 0;
     }
 }
 
@@ -215,8 +211,7 @@ static void on_report(struct send *s, const char *json)
         (void)strcpy(s->summary, json);
     } else if (s->failure.text[0] == '\0') {
         s->exit = CLI_EXIT_NO;
-        (void)error_set(&s->failure, ERR_INVALID,
-                "cannot parse the node's report of the sinks");
+        (void)error_set(&s->failure, ERR_INVALID, "cannot parse the node's report of the sinks");
     }
 }
 
@@ -227,8 +222,7 @@ static void on_commit(struct send *s, const struct weft_event *event)
             files_committed(&s->files, event->records, &s->failure) != 0) {
         s->has_no_input = true;
     }
-    if (event->records != WEFT_NO_MARK &&
-            event->records >= s->committed_records) {
+    if (event->records != WEFT_NO_MARK && event->records >= s->committed_records) {
         s->has_committed = true;
         s->committed_records = event->records;
         s->committed_epoch = event->epoch;
@@ -280,8 +274,7 @@ static void end_failed(struct send *s)
         return;
     }
     end_with_error(s, CLI_EXIT_NO, "%s (at least %s %s committed)", reason,
-            format_count(s->committed_records, count),
-            s->committed_records == 1 ? "was" : "were");
+            format_count(s->committed_records, count), s->committed_records == 1 ? "was" : "were");
 }
 
 static void advance(struct send *s)
@@ -311,8 +304,7 @@ static void on_deadline(struct send *s)
         end_given_up(s);
         return;
     }
-    end_with_error(s, CLI_EXIT_TIMED_OUT,
-            "timed out before anything was sent: %s",
+    end_with_error(s, CLI_EXIT_TIMED_OUT, "timed out before anything was sent: %s",
             s->progress.waiting.text[0] == '\0' ? "the source was not attached"
                                                 : s->progress.waiting.text);
 }
@@ -350,21 +342,18 @@ static bool has_pending_input(const struct send *s)
 /* The descriptor to wait for; -1 = none. */
 static int input_fd(const struct send *s)
 {
-    return wants_input(s)     ? s->files.fd
-           : s->files.is_idle ? s->options->files.spool->wake_fd
-                              : -1;
+    return wants_input(s) ? s->files.fd : s->files.is_idle ? s->options->files.spool->wake_fd : -1;
 }
 
 static int wait_ms(const struct send *s)
 {
-    bool can_send = s->state == SENDING && !wants_input(s) &&
-                    !s->files.is_idle && weft_source_is_ready(s->source);
-    int left_ms =
-            progress_left_ms(&s->progress, client_left_ms(s->deadline_ms));
+    bool can_send = s->state == SENDING && !wants_input(s) && !s->files.is_idle &&
+                    weft_source_is_ready(s->source);
+    int left_ms = progress_left_ms(&s->progress, client_left_ms(s->deadline_ms));
 
     return can_send || has_pending_input(s) ? 0
-           : s->files.is_idle ? spool_wait_ms(s->options->files.spool, left_ms)
-                              : left_ms;
+           : s->files.is_idle               ? spool_wait_ms(s->options->files.spool, left_ms)
+                                            : left_ms;
 }
 
 static void wait_and_act(struct send *s)
@@ -384,8 +373,8 @@ static void wait_and_act(struct send *s)
     }
     if (fds[1].revents != 0 && s->files.is_idle) {
         spool_woken(s->options->files.spool);
-    } else if ((fds[1].revents != 0 || has_pending_input(s)) &&
-               wants_input(s) && files_read(&s->files, &s->failure) != 0) {
+    } else if ((fds[1].revents != 0 || has_pending_input(s)) && wants_input(s) &&
+               files_read(&s->files, &s->failure) != 0) {
         give_up(s, CLI_EXIT_NO);
     }
     if (s->state != ENDED && client_left_ms(s->deadline_ms) == 0) {
@@ -401,8 +390,7 @@ static struct json_object *find_object(
 {
     size_t i = 0;
 
-    while (i < json_count(array) &&
-            !bytes_equal(json_text(json_item(array, i), field), text)) {
+    while (i < json_count(array) && !bytes_equal(json_text(json_item(array, i), field), text)) {
         i++;
     }
     return json_item(array, i);
@@ -410,29 +398,25 @@ static struct json_object *find_object(
 
 /* Writes "waiting for node 2 (loom)", or "" if all records of the stage's local sources
  * are acknowledged. */
-static void request_blocker(struct weft_node *node, const char *stage,
-        char text[static BLOCKER_BYTES])
+static void request_blocker(
+        struct weft_node *node, const char *stage, char text[static BLOCKER_BYTES])
 {
     const char *json = weft_node_call(node, "{\"cmd\":\"info\"}");
-    struct json_object *info =
-            json == NULL ? NULL : json_parse(bytes_text(json));
+    struct json_object *info = json == NULL ? NULL : json_parse(bytes_text(json));
     struct bytes id = json_text(
-            find_object(json_field(info, "stages"), "name", bytes_text(stage)),
-            "waits_for");
+            find_object(json_field(info, "stages"), "name", bytes_text(stage)), "waits_for");
 
     text[0] = '\0';
     if (info == NULL) {
         (void)snprintf(text, BLOCKER_BYTES, "waiting for the local node");
     } else if (id.size > 0) {
         const char *rows = weft_node_members(node, 0);
-        struct json_object *members =
-                rows == NULL ? NULL : json_parse(bytes_text(rows));
+        struct json_object *members = rows == NULL ? NULL : json_parse(bytes_text(rows));
         struct bytes name = json_text(find_object(members, "id", id), "name");
 
-        (void)snprintf(text, BLOCKER_BYTES, "waiting for node %.*s%s%.*s%s",
-                (int)id.size, (const char *)id.data, name.size == 0 ? "" : " (",
-                (int)name.size, (const char *)name.data,
-                name.size == 0 ? "" : ")");
+        (void)snprintf(text, BLOCKER_BYTES, "waiting for node %.*s%s%.*s%s", (int)id.size,
+                (const char *)id.data, name.size == 0 ? "" : " (", (int)name.size,
+                (const char *)name.data, name.size == 0 ? "" : ")");
         json_close(members);
     }
     json_close(info);
@@ -450,8 +434,7 @@ static const char *blocker(struct send *s, uint64_t now_ms)
         return "";
     }
     if (wants_input(s)) {
-        (void)snprintf(s->blocker, BLOCKER_BYTES, "waiting for %s",
-                s->files.rows.name);
+        (void)snprintf(s->blocker, BLOCKER_BYTES, "waiting for %s", s->files.rows.name);
     } else if (options->files.to != 0) {
         (void)snprintf(s->blocker, BLOCKER_BYTES, "waiting for node %llu",
                 (unsigned long long)options->files.to);
@@ -478,8 +461,7 @@ static void show_progress(struct send *s)
             progress_is_due(&s->progress, now_ms, sent->records)) {
         name = blocker(s, now_ms);
         (void)snprintf(waits, sizeof(waits), "%s%s",
-                s->state == DRAINING && *name != '\0' ? "all sent, " : "",
-                name);
+                s->state == DRAINING && *name != '\0' ? "all sent, " : "", name);
         progress_count(&s->progress, sent->bytes, waits);
     }
 }
@@ -496,13 +478,11 @@ static void print_report(const struct send *s, uint64_t took_ms)
                  "\"confirmed\":%llu,",
             (unsigned long long)f->records, (unsigned long long)f->bytes,
             (unsigned long long)took_ms / 1000, (unsigned long long)took_ms,
-            (unsigned long long)f->rows.keyless.count,
-            (unsigned long long)f->rows.skipped,
+            (unsigned long long)f->rows.keyless.count, (unsigned long long)f->rows.skipped,
             (unsigned long long)f->committed, (unsigned long long)s->acked);
     if (s->has_committed) {
         (void)printf("\"committed_records\":%llu,\"committed_epoch\":\"%llu\",",
-                (unsigned long long)s->committed_records,
-                (unsigned long long)s->committed_epoch);
+                (unsigned long long)s->committed_records, (unsigned long long)s->committed_epoch);
     } else {
         (void)printf("\"committed_records\":null,\"committed_epoch\":null,");
     }
@@ -517,10 +497,9 @@ static void print_total(const struct files *sent, uint64_t took_ms)
     char took[FORMAT_TEXT_BYTES];
     char rate[FORMAT_TEXT_BYTES];
 
-    (void)cmd_fail(0, "%s record%s, %s in %s, %s/s",
-            format_count(sent->records, records), sent->records == 1 ? "" : "s",
-            format_bytes(sent->bytes, size), format_ms(took_ms, took),
-            format_count(sent->records * 1000 / (took_ms + 1), rate));
+    (void)cmd_fail(0, "%s record%s, %s in %s, %s/s", format_count(sent->records, records),
+            sent->records == 1 ? "" : "s", format_bytes(sent->bytes, size),
+            format_ms(took_ms, took), format_count(sent->records * 1000 / (took_ms + 1), rate));
 }
 
 /* Tells the user how to get past a file of the spool that cannot be sent. */
@@ -529,20 +508,16 @@ static void print_remedy(const struct send *s)
     const struct files_options *files = &s->options->files;
 
     if (files->spool != NULL && files->spool->is_of_pipe) {
-        bool needs_header = files->rows.keys.kind != KEYS_JSON &&
-                            files->rows.keys.name != NULL;
+        bool needs_header = files->rows.keys.kind != KEYS_JSON && files->rows.keys.name != NULL;
 
         (void)cmd_fail(0,
-                "that file holds the program's output, in which the pipe looks "
-                "for the keys%s",
-                needs_header ? "; for --key-field NAME, every run must print "
-                               "the header line first, so if the program drops "
-                               "it, use a column number instead"
+                "that file holds the program's output, in which the pipe looks for the keys%s",
+                needs_header ? "; for --key-field NAME, every run must print the header line "
+                               "first, so if the program drops it, use a column number instead"
                              : "");
     }
     (void)cmd_fail(0,
-            "correct %s without changing the lines before the error, and run "
-            "the command again",
+            "correct %s without changing the lines before the error, and run the command again",
             s->files.kept);
 }
 
@@ -564,15 +539,13 @@ static void print_end(const struct send *s)
         return;
     }
     warnings_print(&s->files);
-    if (s->options->shows_progress && !s->options->is_json &&
-            isatty(STDERR_FILENO) != 0) {
+    if (s->options->shows_progress && !s->options->is_json && isatty(STDERR_FILENO) != 0) {
         print_total(&s->files, took_ms);
     }
 }
 
 /* Prints a message of the spool. --quiet suppresses notices, but not problems. */
-static void print_spool_message(
-        void *context, bool is_problem, const char *text)
+static void print_spool_message(void *context, bool is_problem, const char *text)
 {
     struct send *s = context;
 
@@ -590,14 +563,13 @@ int send_run(int fd, const struct send_options *options)
     };
 
     files_init(&s.files, &options->files);
-    progress_init(&s.progress, options->shows_progress,
-            files_are_typed(&options->files));
+    progress_init(&s.progress, options->shows_progress, files_are_typed(&options->files));
     if (options->files.spool != NULL && !options->files.spool->is_of_pipe) {
-        options->files.spool->report = (struct spool_report){
-                .print = print_spool_message, .context = &s};
+        options->files.spool->report =
+                (struct spool_report){.print = print_spool_message, .context = &s};
     }
-    s.source = weft_source_attach_named(fd, options->files.stage,
-            options->sinks, s.files.format, options->files.name);
+    s.source = weft_source_attach_named(
+            fd, options->files.stage, options->sinks, s.files.format, options->files.name);
     s.files.source = s.source;
     weft_source_set_timeout(s.source, 0);
     weft_source_on_event(s.source, on_source_event, &s);
@@ -665,18 +637,16 @@ struct send_options send_options_of(const struct cli *cli)
 {
     const struct cli_value *flag = cli->flag;
 
-    return (struct send_options){
-            .files = {.cli = cli,
-                    .stage = cli->arguments[0],
-                    .rows = {.keys = keys_of(flag),
-                            .is_raw = flag[CLI_TO].given,
-                            .ends_with_nul = flag[CLI_NULL].given,
-                            .skips_long = flag[CLI_SKIP_LONG].given,
-                            .titles = flag[CLI_SKIP_LINES].number},
-                    .to = flag[CLI_TO].number,
-                    .name = flag[CLI_NAME].text},
-            .sinks = flag[CLI_SINKS].given ? (uint32_t)flag[CLI_SINKS].number
-                                           : 1,
+    return (struct send_options){.files = {.cli = cli,
+                                         .stage = cli->arguments[0],
+                                         .rows = {.keys = keys_of(flag),
+                                                 .is_raw = flag[CLI_TO].given,
+                                                 .ends_with_nul = flag[CLI_NULL].given,
+                                                 .skips_long = flag[CLI_SKIP_LONG].given,
+                                                 .titles = flag[CLI_SKIP_LINES].number},
+                                         .to = flag[CLI_TO].number,
+                                         .name = flag[CLI_NAME].text},
+            .sinks = flag[CLI_SINKS].given ? (uint32_t)flag[CLI_SINKS].number : 1,
             .deadline_ms = cmd_deadline_ms(cli),
             .is_json = cli_is_json(cli),
             .shows_progress = !flag[CLI_QUIET].given,
@@ -692,8 +662,7 @@ static int connect_and_send(const struct cli *cli, struct send_options *options)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    options->socket =
-            settings_socket(cli, socket) == CLI_EXIT_DONE ? socket : NULL;
+    options->socket = settings_socket(cli, socket) == CLI_EXIT_DONE ? socket : NULL;
     options->stop_fd = cmd_catch_signals();
     return cmd_finish(send_run(client_release(&client), options));
 }
@@ -704,13 +673,11 @@ static int run_from(const struct cli *cli, struct send_options options)
     struct error err;
     int code;
 
-    if (spool_open(&spool, cli->flag[CLI_FROM].text, options.files.name,
-                &err) != 0) {
+    if (spool_open(&spool, cli->flag[CLI_FROM].text, options.files.name, &err) != 0) {
         return cmd_fail(CLI_EXIT_NO, "%s", err.text);
     }
     if (spool.was_created && options.shows_progress) {
-        (void)cmd_fail(
-                0, "created the directory %s, which did not exist", spool.path);
+        (void)cmd_fail(0, "created the directory %s, which did not exist", spool.path);
     }
     spool.include = cli->flag[CLI_INCLUDE].text;
     atomic_store(&spool.is_followed, cli->flag[CLI_FOLLOW].given);
@@ -739,8 +706,7 @@ int cmd_send(const struct cli *cli)
     options.files.paths_count = cli->arguments_count - 1;
     code = files_check(&options.files);
     if (code != CLI_EXIT_DONE) {
-        fail_at_sinks(cli, options.files.stage, options.sinks,
-                files_format(&options.files));
+        fail_at_sinks(cli, options.files.stage, options.sinks, files_format(&options.files));
         return code;
     }
     return connect_and_send(cli, &options);

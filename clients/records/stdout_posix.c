@@ -47,8 +47,7 @@ int stdout_open(struct stdout_file *out)
 
     out->fd = pipe_fd >= 0 ? pipe_fd : fd;
     out->write_max = pipe_fd < 0 && may_block(fd) ? PIPE_BUF : SIZE_MAX;
-    out->may_grow =
-            pipe_fd >= 0 && fcntl(pipe_fd, F_GETPIPE_SZ) < STDOUT_PIPE_BYTES;
+    out->may_grow = pipe_fd >= 0 && fcntl(pipe_fd, F_GETPIPE_SZ) < STDOUT_PIPE_BYTES;
     return is_read_only(fd) ? -1 : 0;
 }
 
@@ -74,11 +73,10 @@ static void grow_if_fast(struct stdout_file *out, size_t bytes, uint64_t now_ms)
     }
 }
 
-ssize_t stdout_write(
-        struct stdout_file *out, struct bytes data, uint64_t now_ms)
+ssize_t stdout_write(struct stdout_file *out, struct bytes data, uint64_t now_ms)
 {
-    ssize_t written = write(out->fd, data.data,
-            data.size < out->write_max ? data.size : out->write_max);
+    ssize_t written =
+            write(out->fd, data.data, data.size < out->write_max ? data.size : out->write_max);
 
     if (written > 0 && out->may_grow) {
         grow_if_fast(out, (size_t)written, now_ms);

@@ -32,5 +32,4 @@ int stdout_open(struct stdout_file *out);
 void stdout_close(struct stdout_file *out);
 
 /* Writes a part, after poll has reported room. The same result as write. */
-ssize_t stdout_write(
-        struct stdout_file *out, struct bytes data, uint64_t now_ms);
+ssize_t stdout_write(struct stdout_file *out, struct bytes data, uint64_t now_ms);

@@ -72,18 +72,15 @@ static void print_converter(const char *path, struct rejection r, FILE *out)
 }
 
 /* Looks at one of the other files. A file that cannot be previewed counts as fine. */
-static struct rejection examine(
-        const struct files_options *options, const char *path)
+static struct rejection examine(const struct files_options *options, const char *path)
 {
     uint8_t begin[BEGIN_BYTES];
-    struct input_file_preview preview =
-            input_file_peek(path, true, begin, sizeof(begin));
+    struct input_file_preview preview = input_file_peek(path, true, begin, sizeof(begin));
     struct rejection r = {.compression = preview.compression};
 
     if (preview.size == 0 ||
             magic_find(bytes_of(begin, preview.size), preview.is_complete,
-                    options->rows.keys.kind == KEYS_JSON,
-                    &r.magic) != MAGIC_FOUND) {
+                    options->rows.keys.kind == KEYS_JSON, &r.magic) != MAGIC_FOUND) {
         r.magic = NULL;
     }
     return r;
@@ -91,8 +88,8 @@ static struct rejection examine(
 
 /* Several files keep their order, because the converted ones are read through the shell's
  * process substitution. */
-static void print_files(const struct files_options *options, size_t index,
-        struct rejection rejection, FILE *out)
+static void print_files(
+        const struct files_options *options, size_t index, struct rejection rejection, FILE *out)
 {
     for (size_t i = 0; i < options->paths_count; i++) {
         const char *path = options->paths[i];
@@ -110,14 +107,13 @@ static void print_files(const struct files_options *options, size_t index,
     }
 }
 
-static void print_command(const struct files_options *options, size_t index,
-        struct rejection rejection, FILE *out)
+static void print_command(
+        const struct files_options *options, size_t index, struct rejection rejection, FILE *out)
 {
     bool is_alone = options->paths_count <= 1;
 
     if (is_alone) {
-        print_converter(options->paths_count == 0 ? "-" : options->paths[index],
-                rejection, out);
+        print_converter(options->paths_count == 0 ? "-" : options->paths[index], rejection, out);
         (void)fputs(" | ", out);
     }
     (void)fputs("weft send", out);
@@ -130,9 +126,8 @@ static void print_command(const struct files_options *options, size_t index,
     }
 }
 
-char *suggestion(const struct files_options *options, size_t index,
-        enum compression compression, const struct magic *magic,
-        size_t bytes_max)
+char *suggestion(const struct files_options *options, size_t index, enum compression compression,
+        const struct magic *magic, size_t bytes_max)
 {
     const struct rejection rejection = {compression, magic};
     char *text = NULL;
@@ -144,8 +139,7 @@ char *suggestion(const struct files_options *options, size_t index,
         abort();
     }
     if (rejection.compression != COMPRESSION_NONE) {
-        (void)fprintf(out, "is a %s file whose content ",
-                decompress_name(rejection.compression));
+        (void)fprintf(out, "is a %s file whose content ", decompress_name(rejection.compression));
     }
     (void)fputs(magic->what, out);
     command_at = ftell(out);

@@ -10,6 +10,5 @@
  * iconv … | weft send words". `compression` is that of the file, and `magic` describes its
  * decompressed content. The command is left out if there is none, or if the message would be
  * longer than `bytes_max`. The caller frees the message. */
-char *suggestion(const struct files_options *options, size_t index,
-        enum compression compression, const struct magic *magic,
-        size_t bytes_max);
+char *suggestion(const struct files_options *options, size_t index, enum compression compression,
+        const struct magic *magic, size_t bytes_max);

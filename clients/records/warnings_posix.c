@@ -11,12 +11,11 @@ static void warn_of_keyless(const struct files *f)
     char lines[FORMAT_TEXT_BYTES];
 
     (void)cmd_fail(0,
-            "%s of %s lines have no field %s, so they were all sent to one "
-            "sink with an empty key; the first is line %llu of %s",
+            "%s of %s lines have no field %s, so they were all sent to one sink with an empty key; "
+            "the first is line %llu of %s",
             format_count(missing->count, keyless),
-            format_count(f->passed + f->records - f->headers, lines),
-            rows_field(&f->rows, name), (unsigned long long)missing->line,
-            missing->file);
+            format_count(f->passed + f->records - f->headers, lines), rows_field(&f->rows, name),
+            (unsigned long long)missing->line, missing->file);
 }
 
 static void warn_of_odd(const struct rows_doubt *odd)
@@ -24,41 +23,37 @@ static void warn_of_odd(const struct rows_doubt *odd)
     char lines[FORMAT_TEXT_BYTES];
 
     (void)cmd_fail(0,
-            "%s line%s misplaced quotes or a different number of fields from "
-            "the header, so the key may be wrong; the first is line %llu of %s",
-            format_count(odd->count, lines),
-            odd->count == 1 ? " has" : "s have", (unsigned long long)odd->line,
-            odd->file);
+            "%s line%s misplaced quotes or a different number of fields from the header, so the "
+            "key may be wrong; the first is line %llu of %s",
+            format_count(odd->count, lines), odd->count == 1 ? " has" : "s have",
+            (unsigned long long)odd->line, odd->file);
 }
 
 static void warn_of_foreign(const struct rows *rows)
 {
     (void)cmd_fail(0,
             rows->is_decomposed
-                    ? "line %llu of %s contains decomposed accents (Unicode "
-                      "NFD), so its key differs from the same text with "
-                      "composed accents; uconv -x nfc converts the file"
-                    : "line %llu of %s is not UTF-8, so its key differs from "
-                      "the same text in UTF-8; iconv converts the file, for "
-                      "example from WINDOWS-1252",
+                    ? "line %llu of %s contains decomposed accents (Unicode NFD), so its key "
+                      "differs from the same text with composed accents; uconv -x nfc converts the "
+                      "file"
+                    : "line %llu of %s is not UTF-8, so its key differs from the same text in "
+                      "UTF-8; iconv converts the file, for example from WINDOWS-1252",
             (unsigned long long)rows->foreign.line, rows->foreign.file);
 }
 
 static void warn_of_quoted(const struct rows_doubt *quoted)
 {
     (void)cmd_fail(0,
-            "line %llu of %s has a delimiter inside quotes, before or in the "
-            "key field; lines are split at every delimiter, so keys may be "
-            "wrong. If the input is CSV, add --csv",
+            "line %llu of %s has a delimiter inside quotes, before or in the key field; lines are "
+            "split at every delimiter, so keys may be wrong. If the input is CSV, add --csv",
             (unsigned long long)quoted->line, quoted->file);
 }
 
 static void warn_of_mixed(const struct rows_doubt *mixed)
 {
     (void)cmd_fail(0,
-            "%s begins with the same fields as the first file, in a different "
-            "order; if these lines are headers, add --header so that such "
-            "files are rejected",
+            "%s begins with the same fields as the first file, in a different order; if these "
+            "lines are headers, add --header so that such files are rejected",
             mixed->file);
 }
 
@@ -68,8 +63,7 @@ void warnings_print_skipped(const struct files *f)
     char most[FORMAT_TEXT_BYTES];
 
     (void)cmd_fail(0, "%s line%s longer than %s bytes and skipped",
-            format_count(f->rows.skipped, skipped),
-            f->rows.skipped == 1 ? " was" : "s were",
+            format_count(f->rows.skipped, skipped), f->rows.skipped == 1 ? " was" : "s were",
             format_count(f->rows.input.line_max, most));
 }
 
@@ -77,17 +71,16 @@ void warnings_print(const struct files *f)
 {
     if (f->unterminated != NULL && f->records > 0) {
         (void)cmd_fail(0,
-                "the last line of %s has no line end and was sent as a record; "
-                "if that line grows, the input cannot be resumed under this "
-                "name",
+                "the last line of %s has no line end and was sent as a record; if that line grows, "
+                "the input cannot be resumed under this name",
                 f->unterminated);
     }
     if (f->rows.keyless.count > 0) {
         warn_of_keyless(f);
     }
     if (f->has_long_header) {
-        (void)cmd_fail(0, "the header is larger than 64 KiB, so it is not "
-                          "written to the committed files");
+        (void)cmd_fail(
+                0, "the header is larger than 64 KiB, so it is not written to the committed files");
     }
     if (f->rows.foreign.count > 0) {
         warn_of_foreign(&f->rows);

@@ -10,14 +10,14 @@
 #define STORE(to, value) _mm_storeu_si128((__m128i *)(void *)(to), value)
 
 /* Copies `size` bytes, from one to two times that of the type, and reads all before it writes. */
-#define COPY_ENDS(type)                                                        \
-    do {                                                                       \
-        type first, last;                                                      \
-        __builtin_memcpy(&first, from, sizeof(type));                          \
-        __builtin_memcpy(&last, from + size - sizeof(type), sizeof(type));     \
-        __builtin_memcpy(to, &first, sizeof(type));                            \
-        __builtin_memcpy(to + size - sizeof(type), &last, sizeof(type));       \
-        return target;                                                         \
+#define COPY_ENDS(type)                                                                            \
+    do {                                                                                           \
+        type first, last;                                                                          \
+        __builtin_memcpy(&first, from, sizeof(type));                                              \
+        __builtin_memcpy(&last, from + size - sizeof(type), sizeof(type));                         \
+        __builtin_memcpy(to, &first, sizeof(type));                                                \
+        __builtin_memcpy(to + size - sizeof(type), &last, sizeof(type));                           \
+        return target;                                                                             \
     } while (0)
 
 void *memmove(void *target, const void *source, size_t size)
@@ -50,10 +50,7 @@ void *memmove(void *target, const void *source, size_t size)
         if (size >= 2048 && (uintptr_t)from - (uintptr_t)to >= size) {
             void *next = to;
 
-            __asm__ volatile("rep movsb"
-                             : "+D"(next), "+S"(from), "+c"(size)
-                             :
-                             : "memory");
+            __asm__ volatile("rep movsb" : "+D"(next), "+S"(from), "+c"(size) : : "memory");
             return target;
         }
         for (; at + 32 < size; at += 32) {
@@ -89,8 +86,7 @@ void *memcpy(void *restrict target, const void *restrict source, size_t size)
 /* Reads whole aligned blocks, so never beyond the page of a byte that it may read. */
 void *memchr(const void *text, int byte, size_t size)
 {
-    const unsigned char *block =
-            (const unsigned char *)((uintptr_t)text & ~(uintptr_t)15);
+    const unsigned char *block = (const unsigned char *)((uintptr_t)text & ~(uintptr_t)15);
     size_t skipped = (size_t)((const unsigned char *)text - block);
     __m128i wanted = _mm_set1_epi8((char)byte);
     unsigned found;
@@ -98,8 +94,7 @@ void *memchr(const void *text, int byte, size_t size)
     if (size == 0) {
         return NULL;
     }
-    found = (unsigned)_mm_movemask_epi8(_mm_cmpeq_epi8(LOAD(block), wanted)) >>
-            skipped << skipped;
+    found = (unsigned)_mm_movemask_epi8(_mm_cmpeq_epi8(LOAD(block), wanted)) >> skipped << skipped;
     for (size_t left = size > SIZE_MAX - skipped ? SIZE_MAX : size + skipped;;
             left -= 16, block += 16) {
         if (found != 0) {
@@ -110,8 +105,7 @@ void *memchr(const void *text, int byte, size_t size)
         if (left <= 16) {
             return NULL;
         }
-        found = (unsigned)_mm_movemask_epi8(
-                _mm_cmpeq_epi8(LOAD(block + 16), wanted));
+        found = (unsigned)_mm_movemask_epi8(_mm_cmpeq_epi8(LOAD(block + 16), wanted));
     }
 }
 
@@ -124,9 +118,9 @@ int memcmp(const void *left, const void *right, size_t size)
 
     if (size >= 16) {
         for (;; at = at + 32 <= size ? at + 16 : size - 16) {
-            unsigned differ = ~(unsigned)_mm_movemask_epi8(_mm_cmpeq_epi8(
-                                      LOAD(a + at), LOAD(b + at))) &
-                              0xFFFF;
+            unsigned differ =
+                    ~(unsigned)_mm_movemask_epi8(_mm_cmpeq_epi8(LOAD(a + at), LOAD(b + at))) &
+                    0xFFFF;
 
             if (differ != 0) {
                 at += (size_t)__builtin_ctz(differ);

@@ -11,9 +11,8 @@ static const char TABLES[] = "CREATE TABLE IF NOT EXISTS totals (customer TEXT "
                              "PRIMARY KEY, cents INT);"
                              "CREATE TABLE IF NOT EXISTS done (batch INT)";
 
-static const char ADD[] =
-        "INSERT INTO totals VALUES (?1, ?2) "
-        "ON CONFLICT (customer) DO UPDATE SET cents = cents + excluded.cents";
+static const char ADD[] = "INSERT INTO totals VALUES (?1, ?2) "
+                          "ON CONFLICT (customer) DO UPDATE SET cents = cents + excluded.cents";
 
 static void check(sqlite3 *db, int is_done)
 {
@@ -38,8 +37,7 @@ static sqlite3_stmt *prepare(sqlite3 *db, const char *sql)
 
 static uint64_t last_batch(sqlite3 *db)
 {
-    sqlite3_stmt *last =
-            prepare(db, "SELECT coalesce(max(batch), 0) FROM done");
+    sqlite3_stmt *last = prepare(db, "SELECT coalesce(max(batch), 0) FROM done");
     uint64_t number;
 
     check(db, sqlite3_step(last) == SQLITE_ROW);
@@ -65,8 +63,7 @@ static void add_order(sqlite3 *db, sqlite3_stmt *add, struct weft_record order)
 }
 
 /* Stores the totals and the batch's number in one transaction. */
-static int add_batch(sqlite3 *db, sqlite3_stmt *add,
-        struct weft_batches *batches, uint64_t number)
+static int add_batch(sqlite3 *db, sqlite3_stmt *add, struct weft_batches *batches, uint64_t number)
 {
     struct weft_record order;
     char sql[64];
@@ -76,8 +73,7 @@ static int add_batch(sqlite3 *db, sqlite3_stmt *add,
     while ((rc = weft_batches_record(batches, &order)) == WEFT_OK) {
         add_order(db, add, order);
     }
-    snprintf(sql, sizeof(sql), "INSERT INTO done VALUES (%llu)",
-            (unsigned long long)number);
+    snprintf(sql, sizeof(sql), "INSERT INTO done VALUES (%llu)", (unsigned long long)number);
     run(db, sql);
     run(db, rc == WEFT_END ? "COMMIT" : "ROLLBACK");
     return rc == WEFT_END ? WEFT_OK : rc;
@@ -95,8 +91,7 @@ int main(void)
     check(db, rc == SQLITE_OK);
     run(db, TABLES);
     add = prepare(db, ADD);
-    batches = weft_batches_open(
-            NULL, "orders", 1, "orders.batches", last_batch(db));
+    batches = weft_batches_open(NULL, "orders", 1, "orders.batches", last_batch(db));
     while ((rc = weft_batches_next(batches, &number)) == WEFT_OK &&
             (rc = add_batch(db, add, batches, number)) == WEFT_OK) {
     }

@@ -2,12 +2,10 @@
 
 uint64_t gossip_failure_detector_deadline_ms(const struct gossip_members *t)
 {
-    return t->next_check_ms > t->no_check_until_ms ? t->next_check_ms
-                                                   : t->no_check_until_ms;
+    return t->next_check_ms > t->no_check_until_ms ? t->next_check_ms : t->no_check_until_ms;
 }
 
-static void update_deadline(
-        struct gossip_members *t, const struct gossip_member *m)
+static void update_deadline(struct gossip_members *t, const struct gossip_member *m)
 {
     uint64_t deadline_ms;
 
@@ -20,8 +18,7 @@ static void update_deadline(
     }
 }
 
-static void set_beating(
-        struct gossip_members *t, struct gossip_member *m, bool is_beating)
+static void set_beating(struct gossip_members *t, struct gossip_member *m, bool is_beating)
 {
     if (m->is_beating != is_beating) {
         m->is_beating = is_beating;
@@ -29,8 +26,7 @@ static void set_beating(
     }
 }
 
-void gossip_failure_detector_heartbeat(
-        struct gossip_members *t, struct gossip_member *m)
+void gossip_failure_detector_heartbeat(struct gossip_members *t, struct gossip_member *m)
 {
     gossip_phi_heartbeat(&m->phi, t->now_ms);
     set_beating(t, m, true);
@@ -44,11 +40,9 @@ static void declare_live(struct gossip_members *t, struct gossip_member *m)
     gossip_members_add_event(t, m, GOSSIP_LIVE);
 }
 
-void gossip_failure_detector_declare_dead(
-        struct gossip_members *t, struct gossip_member *m)
+void gossip_failure_detector_declare_dead(struct gossip_members *t, struct gossip_member *m)
 {
-    bool is_silent = !m->phi.has_heartbeat ||
-                     t->now_ms >= gossip_phi_deadline_ms(&m->phi);
+    bool is_silent = !m->phi.has_heartbeat || t->now_ms >= gossip_phi_deadline_ms(&m->phi);
 
     if (m->is_live || is_silent) {
         set_beating(t, m, false);
@@ -68,8 +62,7 @@ void gossip_failure_detector_declare_dead(
 
 void gossip_failure_detector_check(struct gossip_members *t, bool only_live)
 {
-    if (t->now_ms < t->no_check_until_ms ||
-            (only_live && t->now_ms < t->next_check_ms)) {
+    if (t->now_ms < t->no_check_until_ms || (only_live && t->now_ms < t->next_check_ms)) {
         return;
     }
     t->next_check_ms = UINT64_MAX;

@@ -21,16 +21,14 @@
 uint64_t gossip_failure_detector_deadline_ms(const struct gossip_members *t);
 
 /* The member's heartbeat has risen. */
-void gossip_failure_detector_heartbeat(
-        struct gossip_members *t, struct gossip_member *m);
+void gossip_failure_detector_heartbeat(struct gossip_members *t, struct gossip_member *m);
 
 /* Checks all members but this node; with `only_live` only live ones, and only if a
  * deadline has passed. */
 void gossip_failure_detector_check(struct gossip_members *t, bool only_live);
 
 /* There is other evidence that the member is dead. Two new heartbeats revive it. */
-void gossip_failure_detector_declare_dead(
-        struct gossip_members *t, struct gossip_member *m);
+void gossip_failure_detector_declare_dead(struct gossip_members *t, struct gossip_member *m);
 
 /* This node did not receive for the last `pause_ms`. Checks resume after
  * `listen_ms`. */

@@ -18,8 +18,7 @@ bool gossip_member_is_live(const struct gossip_member *m)
 }
 
 /* Strictly more than half: at exactly half it is not scheduled yet. */
-bool gossip_member_is_scheduled(
-        const struct gossip_members *t, const struct gossip_member *m)
+bool gossip_member_is_scheduled(const struct gossip_members *t, const struct gossip_member *m)
 {
     return m->is_dead && t->now_ms - m->dead_since_ms > t->dead_grace_ms / 2;
 }
@@ -27,19 +26,16 @@ bool gossip_member_is_scheduled(
 /* This node knows such a member only from others, and dates its death from the
  * first digest that listed it. If nodes advertised it for the usual time, each
  * new node would restart that time, and the member would never disappear. */
-static bool is_unseen_and_dead(
-        const struct gossip_members *t, const struct gossip_member *m)
+static bool is_unseen_and_dead(const struct gossip_members *t, const struct gossip_member *m)
 {
     return m->is_dead && !m->was_declared_dead &&
            t->now_ms - m->dead_since_ms >
                    (uint64_t)UNSEEN_INTERVALS * m->phi.options->max_interval_ms;
 }
 
-bool gossip_member_is_advertised(
-        const struct gossip_members *t, const struct gossip_member *m)
+bool gossip_member_is_advertised(const struct gossip_members *t, const struct gossip_member *m)
 {
-    return !m->is_hidden && !is_unseen_and_dead(t, m) &&
-           !gossip_member_is_scheduled(t, m);
+    return !m->is_hidden && !is_unseen_and_dead(t, m) && !gossip_member_is_scheduled(t, m);
 }
 
 bool gossip_member_is_unconfirmed(const struct gossip_member *m)
@@ -47,8 +43,7 @@ bool gossip_member_is_unconfirmed(const struct gossip_member *m)
     return !m->is_self && !m->phi.has_heartbeat && m->state.max_version == 0;
 }
 
-bool gossip_member_silence_ms(
-        const struct gossip_member *m, uint64_t now_ms, uint64_t *silence_ms)
+bool gossip_member_silence_ms(const struct gossip_member *m, uint64_t now_ms, uint64_t *silence_ms)
 {
     if (!m->phi.has_heartbeat) {
         return false;
@@ -124,22 +119,18 @@ static int compare_id(const void *id, const void *item)
     return gossip_id_compare(id, &(*member)->id);
 }
 
-size_t gossip_members_index(
-        const struct gossip_members *t, const struct gossip_id *id)
+size_t gossip_members_index(const struct gossip_members *t, const struct gossip_id *id)
 {
     return sort_position(id, t->list, t->count, sizeof(t->list[0]), compare_id);
 }
 
-static struct gossip_member *member_at(const struct gossip_members *t,
-        const struct gossip_id *id, size_t index)
+static struct gossip_member *member_at(
+        const struct gossip_members *t, const struct gossip_id *id, size_t index)
 {
-    return index < t->count && gossip_id_equal(&t->list[index]->id, id)
-                   ? t->list[index]
-                   : NULL;
+    return index < t->count && gossip_id_equal(&t->list[index]->id, id) ? t->list[index] : NULL;
 }
 
-size_t gossip_members_index_after(
-        const struct gossip_members *t, const struct gossip_id *id)
+size_t gossip_members_index_after(const struct gossip_members *t, const struct gossip_id *id)
 {
     size_t index = gossip_members_index(t, id);
 
@@ -165,16 +156,15 @@ static void prefetch(const struct gossip_members *t, size_t index)
     }
 }
 
-struct gossip_member *gossip_members_find_next(const struct gossip_members *t,
-        const struct gossip_id *id, size_t *index)
+struct gossip_member *gossip_members_find_next(
+        const struct gossip_members *t, const struct gossip_id *id, size_t *index)
 {
     size_t end = *index;
     size_t step = 1;
     int order = -1;
 
     prefetch(t, end + PREFETCH_AHEAD);
-    while (end < t->count &&
-            (order = gossip_id_compare(id, &t->list[end]->id)) > 0) {
+    while (end < t->count && (order = gossip_id_compare(id, &t->list[end]->id)) > 0) {
         *index = end + 1;
         end += step;
         step *= 2;
@@ -184,8 +174,7 @@ struct gossip_member *gossip_members_find_next(const struct gossip_members *t,
         return t->list[end];
     }
     end = end < t->count ? end : t->count;
-    *index += sort_position(
-            id, t->list + *index, end - *index, sizeof(t->list[0]), compare_id);
+    *index += sort_position(id, t->list + *index, end - *index, sizeof(t->list[0]), compare_id);
     return member_at(t, id, *index);
 }
 
@@ -198,8 +187,7 @@ enum rank {
     RANK_BEATING,
 };
 
-static enum rank rank_of(
-        const struct gossip_members *t, const struct gossip_member *m)
+static enum rank rank_of(const struct gossip_members *t, const struct gossip_member *m)
 {
     if (m->is_self || m->is_beating) {
         return RANK_BEATING;
@@ -210,18 +198,15 @@ static enum rank rank_of(
     return gossip_member_is_scheduled(t, m) ? RANK_SCHEDULED : RANK_DEAD;
 }
 
-static struct gossip_member *find_newest(
-        const struct gossip_members *t, struct bytes name)
+static struct gossip_member *find_newest(const struct gossip_members *t, struct bytes name)
 {
-    const struct gossip_id last = {.node_id = name,
-            .generation = UINT64_MAX,
-            .addr = {.family = UINT8_MAX}};
+    const struct gossip_id last = {
+            .node_id = name, .generation = UINT64_MAX, .addr = {.family = UINT8_MAX}};
     struct gossip_member *newest = NULL;
     enum rank best = RANK_UNCONFIRMED;
     size_t i = gossip_members_index(t, &last);
 
-    while (i > 0 && best < RANK_BEATING &&
-            bytes_equal(t->list[i - 1]->id.node_id, name)) {
+    while (i > 0 && best < RANK_BEATING && bytes_equal(t->list[i - 1]->id.node_id, name)) {
         struct gossip_member *m = t->list[--i];
         enum rank rank = rank_of(t, m);
 
@@ -235,8 +220,7 @@ static struct gossip_member *find_newest(
 
 /* Cached, because a digest may list thousands of generations of one name, and
  * readers call this for each key. */
-const struct gossip_member *gossip_members_newest(
-        const struct gossip_members *t, struct bytes name)
+const struct gossip_member *gossip_members_newest(const struct gossip_members *t, struct bytes name)
 {
     if (*t->newest == NULL || !bytes_equal((*t->newest)->id.node_id, name)) {
         *t->newest = find_newest(t, name);
@@ -250,14 +234,13 @@ void gossip_members_clear_cache(struct gossip_members *t)
 }
 
 /* One allocation: the member, its name, its ring of intervals. */
-static struct gossip_member *create(const struct gossip_members *t,
-        const struct gossip_id *id, struct budget *budget, uint64_t seed)
+static struct gossip_member *create(const struct gossip_members *t, const struct gossip_id *id,
+        struct budget *budget, uint64_t seed)
 {
     size_t ring_bytes = t->phi_options->window * sizeof(uint32_t);
-    size_t ring_at = (id->node_id.size + sizeof(uint32_t) - 1) /
-                     sizeof(uint32_t) * sizeof(uint32_t);
-    struct gossip_member *member =
-            malloc(sizeof(*member) + ring_at + ring_bytes);
+    size_t ring_at =
+            (id->node_id.size + sizeof(uint32_t) - 1) / sizeof(uint32_t) * sizeof(uint32_t);
+    struct gossip_member *member = malloc(sizeof(*member) + ring_at + ring_bytes);
     uint8_t *name;
 
     if (member == NULL || !budget_take(budget, id->node_id.size)) {
@@ -266,8 +249,7 @@ static struct gossip_member *create(const struct gossip_members *t,
     }
     name = (uint8_t *)(member + 1);
     *member = (struct gossip_member){.id = *id,
-            .phi = {.options = t->phi_options,
-                    .intervals_ms = (uint32_t *)(name + ring_at)}};
+            .phi = {.options = t->phi_options, .intervals_ms = (uint32_t *)(name + ring_at)}};
     if (id->node_id.size > 0) {
         memcpy(name, id->node_id.data, id->node_id.size);
     }
@@ -291,8 +273,7 @@ static void insert(struct gossip_members *t, struct gossip_member *member)
     t->count++;
 }
 
-static void take_out(
-        struct gossip_members *t, const struct gossip_member *member)
+static void take_out(struct gossip_members *t, const struct gossip_member *member)
 {
     size_t i = gossip_members_index(t, &member->id);
 
@@ -301,13 +282,11 @@ static void take_out(
     memmove(&t->list[i], &t->list[i + 1], (t->count - i) * sizeof(t->list[0]));
 }
 
-struct gossip_member *gossip_members_add(struct gossip_members *t,
-        const struct gossip_id *id, struct budget *budget)
+struct gossip_member *gossip_members_add(
+        struct gossip_members *t, const struct gossip_id *id, struct budget *budget)
 {
     struct gossip_member *member =
-            gossip_members_is_full(t)
-                    ? NULL
-                    : create(t, id, budget, prng_u64(&t->chance));
+            gossip_members_is_full(t) ? NULL : create(t, id, budget, prng_u64(&t->chance));
 
     if (member != NULL) {
         member->added_ms = t->now_ms;
@@ -316,16 +295,14 @@ struct gossip_member *gossip_members_add(struct gossip_members *t,
     return member;
 }
 
-void gossip_members_remove(
-        struct gossip_members *t, struct gossip_member *member)
+void gossip_members_remove(struct gossip_members *t, struct gossip_member *member)
 {
     take_out(t, member);
     gossip_members_add_event(t, member, GOSSIP_REMOVED);
 }
 
-void gossip_members_rename(struct gossip_members *t,
-        struct gossip_member *member, uint64_t generation,
-        const struct addr *addr)
+void gossip_members_rename(struct gossip_members *t, struct gossip_member *member,
+        uint64_t generation, const struct addr *addr)
 {
     take_out(t, member);
     member->id.generation = generation;
@@ -333,8 +310,8 @@ void gossip_members_rename(struct gossip_members *t,
     insert(t, member);
 }
 
-void gossip_members_add_event(struct gossip_members *t,
-        struct gossip_member *member, enum gossip_event event)
+void gossip_members_add_event(
+        struct gossip_members *t, struct gossip_member *member, enum gossip_event event)
 {
     if (event == GOSSIP_LIVE || event == GOSSIP_DEAD) {
         member->events &= ~(1U << GOSSIP_LIVE | 1U << GOSSIP_DEAD);
@@ -372,8 +349,7 @@ static enum gossip_event first_of(unsigned events)
     return (enum gossip_event)event;
 }
 
-bool gossip_members_next_event(
-        struct gossip_members *t, struct gossip_action *action)
+bool gossip_members_next_event(struct gossip_members *t, struct gossip_action *action)
 {
     struct gossip_member *m;
 
@@ -383,8 +359,7 @@ bool gossip_members_next_event(
             dequeue(t, m);
             continue;
         }
-        *action = (struct gossip_action){
-                .kind = first_of(m->events), .member = m};
+        *action = (struct gossip_action){.kind = first_of(m->events), .member = m};
         if (action->kind == GOSSIP_KEY) {
             action->entry = kv_state_next_change(&m->state);
             if (action->entry != NULL) {

@@ -94,22 +94,19 @@ struct gossip_member {
 bool gossip_member_is_live(const struct gossip_member *m);
 
 /* Dead for more than half of the grace period. */
-bool gossip_member_is_scheduled(
-        const struct gossip_members *t, const struct gossip_member *m);
+bool gossip_member_is_scheduled(const struct gossip_members *t, const struct gossip_member *m);
 
 /* True if our digests and deltas include this member. Not included: members
  * scheduled for removal, hidden members, and members that we have never seen
  * alive and that have been dead for three times `max_interval_ms`. */
-bool gossip_member_is_advertised(
-        const struct gossip_members *t, const struct gossip_member *m);
+bool gossip_member_is_advertised(const struct gossip_members *t, const struct gossip_member *m);
 
 /* True if only the identity is known: no keys, and the heartbeat has never
  * risen. Any datagram can name such a member. */
 bool gossip_member_is_unconfirmed(const struct gossip_member *m);
 
 /* Time since the heartbeat last rose; false if it never did. */
-bool gossip_member_silence_ms(
-        const struct gossip_member *m, uint64_t now_ms, uint64_t *silence_ms);
+bool gossip_member_silence_ms(const struct gossip_member *m, uint64_t now_ms, uint64_t *silence_ms);
 
 /* The node id of a member named `node-<id>`; false for any other name. */
 bool gossip_member_node_id(const struct gossip_member *m, uint64_t *node_id);
@@ -148,17 +145,15 @@ struct gossip_member *gossip_members_find(
 /* The same for one of several ascending identities: all members before `*index` are
  * below it. Moves the index to the first member at or above the identity, in
  * logarithmic time of the distance. */
-struct gossip_member *gossip_members_find_next(const struct gossip_members *t,
-        const struct gossip_id *id, size_t *index);
+struct gossip_member *gossip_members_find_next(
+        const struct gossip_members *t, const struct gossip_id *id, size_t *index);
 
 /* The index of the first member at or above the identity; the count if none
  * is. */
-size_t gossip_members_index(
-        const struct gossip_members *t, const struct gossip_id *id);
+size_t gossip_members_index(const struct gossip_members *t, const struct gossip_id *id);
 
 /* The index of the first member above the identity. */
-size_t gossip_members_index_after(
-        const struct gossip_members *t, const struct gossip_id *id);
+size_t gossip_members_index_after(const struct gossip_members *t, const struct gossip_id *id);
 
 /* The generation of a name that represents its node, or NULL if the name is
  * unknown: the newest one that is beating. (A higher number alone proves
@@ -178,26 +173,23 @@ bool gossip_members_is_full(const struct gossip_members *t);
 /* Adds a member that is not in the table, and copies its name. Name and keys
  * are taken from `budget`, which is borrowed until the member is freed. NULL at
  * a bound. */
-struct gossip_member *gossip_members_add(struct gossip_members *t,
-        const struct gossip_id *id, struct budget *budget);
+struct gossip_member *gossip_members_add(
+        struct gossip_members *t, const struct gossip_id *id, struct budget *budget);
 
 /* Takes a member out of the table. It is freed after its removal was
  * reported. */
-void gossip_members_remove(
-        struct gossip_members *t, struct gossip_member *member);
+void gossip_members_remove(struct gossip_members *t, struct gossip_member *member);
 
 /* Changes the member's identity, which no other member has. */
-void gossip_members_rename(struct gossip_members *t,
-        struct gossip_member *member, uint64_t generation,
-        const struct addr *addr);
+void gossip_members_rename(struct gossip_members *t, struct gossip_member *member,
+        uint64_t generation, const struct addr *addr);
 
 /* Queues an event. LIVE and DEAD replace each other. */
-void gossip_members_add_event(struct gossip_members *t,
-        struct gossip_member *member, enum gossip_event event);
+void gossip_members_add_event(
+        struct gossip_members *t, struct gossip_member *member, enum gossip_event event);
 
 /* Takes the next event. False when the queue is empty. */
-bool gossip_members_next_event(
-        struct gossip_members *t, struct gossip_action *action);
+bool gossip_members_next_event(struct gossip_members *t, struct gossip_action *action);
 
 /* Asserts order and counts. */
 void gossip_members_check(const struct gossip_members *t);

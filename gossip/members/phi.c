@@ -20,8 +20,7 @@ static void push_interval(struct gossip_phi *phi, uint32_t interval_ms)
 void gossip_phi_heartbeat(struct gossip_phi *phi, uint64_t now_ms)
 {
     assert(now_ms >= phi->last_heartbeat_ms);
-    if (phi->has_heartbeat &&
-            now_ms - phi->last_heartbeat_ms <= phi->options->max_interval_ms) {
+    if (phi->has_heartbeat && now_ms - phi->last_heartbeat_ms <= phi->options->max_interval_ms) {
         push_interval(phi, (uint32_t)(now_ms - phi->last_heartbeat_ms));
     }
     phi->has_heartbeat = true;
@@ -35,8 +34,7 @@ void gossip_phi_clear_intervals(struct gossip_phi *phi)
     phi->sum_ms = 0;
 }
 
-void gossip_phi_discount_pause(
-        struct gossip_phi *phi, uint64_t pause_ms, uint64_t now_ms)
+void gossip_phi_discount_pause(struct gossip_phi *phi, uint64_t pause_ms, uint64_t now_ms)
 {
     uint64_t silence_ms = now_ms - phi->last_heartbeat_ms;
 
@@ -52,8 +50,7 @@ bool gossip_phi_is_defined(const struct gossip_phi *phi)
 
 double gossip_phi_mean_ms(const struct gossip_phi *phi)
 {
-    double sum_ms =
-            (double)phi->sum_ms + PRIOR_WEIGHT * (double)phi->options->prior_ms;
+    double sum_ms = (double)phi->sum_ms + PRIOR_WEIGHT * (double)phi->options->prior_ms;
     double mean_ms = sum_ms / ((double)phi->interval_count + PRIOR_WEIGHT);
     double floor_ms = (double)phi->options->min_mean_ms;
 

@@ -45,8 +45,7 @@ void gossip_phi_heartbeat(struct gossip_phi *phi, uint64_t now_ms);
 void gossip_phi_clear_intervals(struct gossip_phi *phi);
 
 /* Takes the time in which this node did not receive off the silence. */
-void gossip_phi_discount_pause(
-        struct gossip_phi *phi, uint64_t pause_ms, uint64_t now_ms);
+void gossip_phi_discount_pause(struct gossip_phi *phi, uint64_t pause_ms, uint64_t now_ms);
 
 bool gossip_phi_is_defined(const struct gossip_phi *phi);
 

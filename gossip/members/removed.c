@@ -5,8 +5,7 @@
 
 #include "base/error.h"
 
-int gossip_removed_init(
-        struct gossip_removed *r, size_t capacity, uint64_t seed)
+int gossip_removed_init(struct gossip_removed *r, size_t capacity, uint64_t seed)
 {
     assert(capacity > 0);
     *r = (struct gossip_removed){.capacity = capacity};
@@ -31,8 +30,7 @@ struct gossip_removed_entry *gossip_removed_find(
             r->by_hash, bytes_of(&id_hash, sizeof(id_hash)));
 }
 
-void gossip_removed_drop(
-        struct gossip_removed *r, struct gossip_removed_entry *entry)
+void gossip_removed_drop(struct gossip_removed *r, struct gossip_removed_entry *entry)
 {
     if (entry != NULL && entry->is_used) {
         kv_tree_remove(&r->by_hash, &entry->node);
@@ -41,8 +39,7 @@ void gossip_removed_drop(
     }
 }
 
-void gossip_removed_put(struct gossip_removed *r, const struct gossip_id *id,
-        uint64_t heartbeat)
+void gossip_removed_put(struct gossip_removed *r, const struct gossip_id *id, uint64_t heartbeat)
 {
     struct gossip_removed_entry *entry = &r->entries[r->next];
 
@@ -59,8 +56,7 @@ void gossip_removed_put(struct gossip_removed *r, const struct gossip_id *id,
     r->next = (r->next + 1) % r->capacity;
 }
 
-const struct gossip_removed_entry *gossip_removed_latest(
-        const struct gossip_removed *r, size_t age)
+const struct gossip_removed_entry *gossip_removed_latest(const struct gossip_removed *r, size_t age)
 {
     return &r->entries[(r->next + r->capacity - 1 - age) % r->capacity];
 }

@@ -35,12 +35,10 @@ struct gossip_removed {
 };
 
 /* Returns 0, or ERR_FULL without memory. `capacity` is at least 1. */
-int gossip_removed_init(
-        struct gossip_removed *r, size_t capacity, uint64_t seed);
+int gossip_removed_init(struct gossip_removed *r, size_t capacity, uint64_t seed);
 void gossip_removed_close(struct gossip_removed *r);
 
-void gossip_removed_put(struct gossip_removed *r, const struct gossip_id *id,
-        uint64_t heartbeat);
+void gossip_removed_put(struct gossip_removed *r, const struct gossip_id *id, uint64_t heartbeat);
 
 /* The entry of this identity, or NULL. The member was removed with the entry's heartbeat,
  * and is accepted with a higher one. */
@@ -48,8 +46,7 @@ struct gossip_removed_entry *gossip_removed_find(
         const struct gossip_removed *r, const struct gossip_id *id);
 
 /* The member was added again. `entry` may be NULL. */
-void gossip_removed_drop(
-        struct gossip_removed *r, struct gossip_removed_entry *entry);
+void gossip_removed_drop(struct gossip_removed *r, struct gossip_removed_entry *entry);
 
 /* The entry of the member that was removed `age` removals before the latest one; it may
  * be unused. */

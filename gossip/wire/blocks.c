@@ -18,8 +18,7 @@ enum {
     PENDING_MAX_BYTES = GOSSIP_BLOCK_BYTES + GOSSIP_BLOCKS_MAX_BYTES,
 };
 
-int gossip_blocks_reader_init(
-        struct gossip_blocks_reader *b, size_t plain_max_bytes)
+int gossip_blocks_reader_init(struct gossip_blocks_reader *b, size_t plain_max_bytes)
 {
     *b = (struct gossip_blocks_reader){
             .zstd = ZSTD_createDCtx(),
@@ -41,21 +40,20 @@ void gossip_blocks_reader_close(struct gossip_blocks_reader *b)
 }
 
 /* Decompresses one block after the first `size` bytes; there is always room for it. */
-static enum gossip_drop inflate(struct gossip_blocks_reader *b, size_t size,
-        struct bytes block, size_t *inflated)
+static enum gossip_drop inflate(
+        struct gossip_blocks_reader *b, size_t size, struct bytes block, size_t *inflated)
 {
-    *inflated = ZSTD_decompressDCtx(b->zstd, b->plain + size,
-            GOSSIP_BLOCK_PLAIN_MAX_BYTES, block.data, block.size);
+    *inflated = ZSTD_decompressDCtx(
+            b->zstd, b->plain + size, GOSSIP_BLOCK_PLAIN_MAX_BYTES, block.data, block.size);
     if (!ZSTD_isError(*inflated)) {
         return GOSSIP_DROP_NONE;
     }
-    return ZSTD_getErrorCode(*inflated) == ZSTD_error_dstSize_tooSmall
-                   ? GOSSIP_DROP_BLOCK_LARGE
-                   : GOSSIP_DROP_BLOCK_ZSTD;
+    return ZSTD_getErrorCode(*inflated) == ZSTD_error_dstSize_tooSmall ? GOSSIP_DROP_BLOCK_LARGE
+                                                                       : GOSSIP_DROP_BLOCK_ZSTD;
 }
 
-enum gossip_drop gossip_blocks_read(struct gossip_blocks_reader *b,
-        struct reader *r, struct bytes *plain, bool *is_over)
+enum gossip_drop gossip_blocks_read(
+        struct gossip_blocks_reader *b, struct reader *r, struct bytes *plain, bool *is_over)
 {
     size_t size = 0;
 
@@ -125,8 +123,8 @@ void gossip_blocks_writer_close(struct gossip_blocks_writer *b)
     *b = (struct gossip_blocks_writer){.zstd = NULL};
 }
 
-void gossip_blocks_begin(struct gossip_blocks_writer *b, void *memory,
-        size_t budget_bytes, size_t threshold_bytes)
+void gossip_blocks_begin(
+        struct gossip_blocks_writer *b, void *memory, size_t budget_bytes, size_t threshold_bytes)
 {
     assert(budget_bytes >= END_BYTES);
     assert(budget_bytes <= GOSSIP_BLOCKS_MAX_BYTES);
@@ -145,8 +143,7 @@ static size_t room_in(const struct gossip_blocks_writer *b, size_t bytes)
     size_t last = (bytes - END_BYTES) % block_bytes;
     size_t room = (bytes - END_BYTES) / block_bytes * b->threshold_bytes;
 
-    return last > TAG_AND_LENGTH_BYTES ? room + last - TAG_AND_LENGTH_BYTES
-                                       : room;
+    return last > TAG_AND_LENGTH_BYTES ? room + last - TAG_AND_LENGTH_BYTES : room;
 }
 
 size_t gossip_blocks_room(const struct gossip_blocks_writer *b)
@@ -164,16 +161,14 @@ struct writer gossip_blocks_item(struct gossip_blocks_writer *b)
 /* Writes the first pending bytes as a block. It fits, because each item did. */
 static void flush(struct gossip_blocks_writer *b)
 {
-    size_t size = b->pending_size < b->threshold_bytes ? b->pending_size
-                                                       : b->threshold_bytes;
+    size_t size = b->pending_size < b->threshold_bytes ? b->pending_size : b->threshold_bytes;
     size_t left = b->pending_size - size;
     uint8_t *body = b->out.data + b->out.size + TAG_AND_LENGTH_BYTES;
     size_t stored;
 
-    assert(b->out.size + TAG_AND_LENGTH_BYTES + size + END_BYTES <=
-            b->out.capacity);
-    stored = ZSTD_compressCCtx(b->zstd, body, size, b->pending, size,
-            b->is_fast ? FAST_LEVEL : DEFAULT_LEVEL);
+    assert(b->out.size + TAG_AND_LENGTH_BYTES + size + END_BYTES <= b->out.capacity);
+    stored = ZSTD_compressCCtx(
+            b->zstd, body, size, b->pending, size, b->is_fast ? FAST_LEVEL : DEFAULT_LEVEL);
     if (ZSTD_isError(stored)) {
         writer_u8(&b->out, GOSSIP_BLOCK_RAW);
         writer_string16(&b->out, bytes_of(b->pending, size));
@@ -186,8 +181,7 @@ static void flush(struct gossip_blocks_writer *b)
     b->pending_size = left;
 }
 
-bool gossip_blocks_append(
-        struct gossip_blocks_writer *b, const struct writer *item)
+bool gossip_blocks_append(struct gossip_blocks_writer *b, const struct writer *item)
 {
     assert(item->data == b->pending + b->pending_size);
     if (item->failed) {

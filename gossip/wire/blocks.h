@@ -48,16 +48,15 @@ struct gossip_blocks_reader {
 
 /* Memory: `plain_max_bytes`, one more block, and zstd's context of about 160
  * KiB. Returns 0, or ERR_FULL without memory. */
-int gossip_blocks_reader_init(
-        struct gossip_blocks_reader *b, size_t plain_max_bytes);
+int gossip_blocks_reader_init(struct gossip_blocks_reader *b, size_t plain_max_bytes);
 
 void gossip_blocks_reader_close(struct gossip_blocks_reader *b);
 
 /* Reads a stream with its end tag. The plain bytes are borrowed until the next
  * call. At a block that exceeds `plain_max_bytes` reading stops and `*is_over` is
  * true; the position of `r` is undefined then. */
-enum gossip_drop gossip_blocks_read(struct gossip_blocks_reader *b,
-        struct reader *r, struct bytes *plain, bool *is_over);
+enum gossip_drop gossip_blocks_read(
+        struct gossip_blocks_reader *b, struct reader *r, struct bytes *plain, bool *is_over);
 
 /* Writing: init; then for each stream begin, { item, append }, finish. */
 
@@ -81,8 +80,8 @@ void gossip_blocks_writer_close(struct gossip_blocks_writer *b);
 /* Writes to `memory`, borrowed until finish. `budget_bytes` is from 1, for the
  * end tag, to GOSSIP_BLOCKS_MAX_BYTES. Blocks are cut at `threshold_bytes`,
  * which is GOSSIP_BLOCK_BYTES except in tests. */
-void gossip_blocks_begin(struct gossip_blocks_writer *b, void *memory,
-        size_t budget_bytes, size_t threshold_bytes);
+void gossip_blocks_begin(
+        struct gossip_blocks_writer *b, void *memory, size_t budget_bytes, size_t threshold_bytes);
 
 /* The plain bytes that fit into an empty stream without compression. */
 size_t gossip_blocks_room(const struct gossip_blocks_writer *b);
@@ -91,8 +90,7 @@ size_t gossip_blocks_room(const struct gossip_blocks_writer *b);
  * the stream only after it was written completely and appended; append returns false
  * for one that failed. */
 struct writer gossip_blocks_item(struct gossip_blocks_writer *b);
-bool gossip_blocks_append(
-        struct gossip_blocks_writer *b, const struct writer *item);
+bool gossip_blocks_append(struct gossip_blocks_writer *b, const struct writer *item);
 
 /* Returns the whole stream, with its end tag. */
 struct bytes gossip_blocks_finish(struct gossip_blocks_writer *b);

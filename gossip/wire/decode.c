@@ -10,8 +10,7 @@
 static_assert(GOSSIP_DIGEST_MAX == 25575, "the digest's bound in entries");
 static_assert((size_t)GOSSIP_BLOCKS_MAX_BYTES == GOSSIP_DATAGRAM_BYTES,
         "a block stream may fill a datagram");
-static_assert((size_t)GOSSIP_DATAGRAM_BYTES / GOSSIP_DIGEST_ENTRY_MIN_BYTES <=
-                      GOSSIP_DIGEST_MAX,
+static_assert((size_t)GOSSIP_DATAGRAM_BYTES / GOSSIP_DIGEST_ENTRY_MIN_BYTES <= GOSSIP_DIGEST_MAX,
         "every V0 digest fits into the array");
 
 /* One more item than the maximum, because an item is written before the decoder
@@ -24,12 +23,9 @@ int gossip_decoder_init(struct gossip_decoder *d)
             .node_hashes = malloc(GOSSIP_NODES_MAX * sizeof(*d->node_hashes)),
             .entries = malloc((GOSSIP_ENTRIES_MAX + 1) * sizeof(*d->entries)),
     };
-    if (gossip_blocks_reader_init(&d->digest_blocks, GOSSIP_PLAIN_MAX_BYTES) !=
-                    0 ||
-            gossip_blocks_reader_init(
-                    &d->delta_blocks, GOSSIP_PLAIN_MAX_BYTES) != 0 ||
-            d->digest == NULL || d->nodes == NULL || d->node_hashes == NULL ||
-            d->entries == NULL) {
+    if (gossip_blocks_reader_init(&d->digest_blocks, GOSSIP_PLAIN_MAX_BYTES) != 0 ||
+            gossip_blocks_reader_init(&d->delta_blocks, GOSSIP_PLAIN_MAX_BYTES) != 0 ||
+            d->digest == NULL || d->nodes == NULL || d->node_hashes == NULL || d->entries == NULL) {
         gossip_decoder_close(d);
         return ERR_FULL;
     }
@@ -57,8 +53,8 @@ static void drop(struct gossip_decoder *d, enum gossip_drop why)
     }
 }
 
-static void decode_digest_entry(struct gossip_decoder *d, struct reader *r,
-        struct gossip_digest_entry *entry)
+static void decode_digest_entry(
+        struct gossip_decoder *d, struct reader *r, struct gossip_digest_entry *entry)
 {
     drop(d, gossip_id_decode(r, &entry->id));
     entry->heartbeat = reader_u64le(r);
@@ -89,8 +85,7 @@ static int compare_entries(const void *a, const void *b)
     if (order != 0) {
         return order;
     }
-    return (x->node_id.data > y->node_id.data) -
-           (x->node_id.data < y->node_id.data);
+    return (x->node_id.data > y->node_id.data) - (x->node_id.data < y->node_id.data);
 }
 
 /* Sorts the entries and keeps only the last one of each member. Usually they
@@ -144,11 +139,9 @@ static size_t decode_digest_v1(struct gossip_decoder *d, struct reader *r)
     return count;
 }
 
-static void decode_digest(
-        struct gossip_decoder *d, struct reader *r, struct gossip_message *m)
+static void decode_digest(struct gossip_decoder *d, struct reader *r, struct gossip_message *m)
 {
-    size_t count = m->version == GOSSIP_V0 ? decode_digest_v0(d, r)
-                                           : decode_digest_v1(d, r);
+    size_t count = m->version == GOSSIP_V0 ? decode_digest_v0(d, r) : decode_digest_v1(d, r);
 
     if (d->why == GOSSIP_DROP_NONE) {
         m->digest = d->digest;
@@ -156,8 +149,7 @@ static void decode_digest(
     }
 }
 
-static void decode_cluster(
-        struct gossip_decoder *d, struct reader *r, struct gossip_message *m)
+static void decode_cluster(struct gossip_decoder *d, struct reader *r, struct gossip_message *m)
 {
     m->cluster = reader_string16(r);
     if (r->failed) {
@@ -179,8 +171,7 @@ static struct gossip_node_delta *current_node(
 /* The functions below read one operation after its tag. A truncated one fails
  * the reader and adds nothing. */
 
-static void decode_node(
-        struct gossip_decoder *d, struct reader *r, struct gossip_message *m)
+static void decode_node(struct gossip_decoder *d, struct reader *r, struct gossip_message *m)
 {
     struct gossip_node_delta *node = &d->nodes[m->node_count];
 
@@ -194,8 +185,8 @@ static void decode_node(
 }
 
 /* `node` is NULL before the first Node operation. */
-static enum gossip_drop check_entry(const struct gossip_entry *entry,
-        uint8_t status, const struct gossip_node_delta *node)
+static enum gossip_drop check_entry(
+        const struct gossip_entry *entry, uint8_t status, const struct gossip_node_delta *node)
 {
     if (node == NULL) {
         return GOSSIP_DROP_OP_ORPHAN;
@@ -212,8 +203,7 @@ static enum gossip_drop check_entry(const struct gossip_entry *entry,
     return GOSSIP_DROP_NONE;
 }
 
-static void decode_entry(
-        struct gossip_decoder *d, struct reader *r, struct gossip_message *m)
+static void decode_entry(struct gossip_decoder *d, struct reader *r, struct gossip_message *m)
 {
     struct gossip_entry *entry = &d->entries[m->entry_count];
     struct gossip_node_delta *node = current_node(d, m);
@@ -236,8 +226,7 @@ static void decode_entry(
     }
 }
 
-static void decode_max_version(
-        struct gossip_decoder *d, struct reader *r, struct gossip_message *m)
+static void decode_max_version(struct gossip_decoder *d, struct reader *r, struct gossip_message *m)
 {
     uint64_t max_version = reader_u64le(r);
     struct gossip_node_delta *node = current_node(d, m);
@@ -256,11 +245,10 @@ static void decode_max_version(
 
 /* Reads the whole plain stream. A truncated last operation is an error, unless
  * our own bound has cut it. */
-static void decode_ops(
-        struct gossip_decoder *d, struct bytes plain, struct gossip_message *m)
+static void decode_ops(struct gossip_decoder *d, struct bytes plain, struct gossip_message *m)
 {
-    static void (*const decode_op[])(struct gossip_decoder *, struct reader *,
-            struct gossip_message *) = {
+    static void (*const decode_op[])(
+            struct gossip_decoder *, struct reader *, struct gossip_message *) = {
             [GOSSIP_OP_NODE] = decode_node,
             [GOSSIP_OP_KEY_VALUE] = decode_entry,
             [GOSSIP_OP_SET_MAX_VERSION] = decode_max_version,
@@ -288,8 +276,7 @@ static bool has_duplicate(struct gossip_decoder *d, size_t node_count)
     for (size_t i = 0; i < node_count; i++) {
         d->node_hashes[i] = gossip_id_hash(&d->nodes[i].id);
     }
-    qsort(d->node_hashes, node_count, sizeof(d->node_hashes[0]),
-            sort_compare_id);
+    qsort(d->node_hashes, node_count, sizeof(d->node_hashes[0]), sort_compare_id);
     for (size_t i = 1; i < node_count; i++) {
         if (d->node_hashes[i - 1] == d->node_hashes[i]) {
             return true;
@@ -298,8 +285,7 @@ static bool has_duplicate(struct gossip_decoder *d, size_t node_count)
     return false;
 }
 
-static void decode_delta(
-        struct gossip_decoder *d, struct reader *r, struct gossip_message *m)
+static void decode_delta(struct gossip_decoder *d, struct reader *r, struct gossip_message *m)
 {
     const struct gossip_node_delta *last;
     struct bytes plain;
@@ -319,8 +305,7 @@ static void decode_delta(
 
 /* ---- message ---- */
 
-static void decode_body(
-        struct gossip_decoder *d, struct reader *r, struct gossip_message *m)
+static void decode_body(struct gossip_decoder *d, struct reader *r, struct gossip_message *m)
 {
     if (m->type == GOSSIP_SYN || m->type == GOSSIP_SYN_ACK) {
         decode_digest(d, r, m);
@@ -335,8 +320,7 @@ static void decode_body(
     }
 }
 
-static enum gossip_drop decode_header(
-        struct reader *r, struct gossip_message *m)
+static enum gossip_drop decode_header(struct reader *r, struct gossip_message *m)
 {
     uint16_t magic = reader_u16le(r);
     uint8_t version = reader_u8(r);
@@ -363,8 +347,8 @@ static enum gossip_drop decode_header(
     return GOSSIP_DROP_NONE;
 }
 
-int gossip_decode(struct gossip_decoder *d, struct bytes datagram,
-        struct gossip_message *m, enum gossip_drop *why)
+int gossip_decode(struct gossip_decoder *d, struct bytes datagram, struct gossip_message *m,
+        enum gossip_drop *why)
 {
     struct reader r = reader_of(datagram);
 

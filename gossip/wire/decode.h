@@ -52,5 +52,5 @@ void gossip_decoder_close(struct gossip_decoder *d);
 /* Returns 0, or ERR_INVALID with the reason in `*why`, which is otherwise
  * GOSSIP_DROP_NONE. The message borrows from the datagram and from the decoder,
  * until the next call. After an error it is empty. */
-int gossip_decode(struct gossip_decoder *d, struct bytes datagram,
-        struct gossip_message *m, enum gossip_drop *why);
+int gossip_decode(struct gossip_decoder *d, struct bytes datagram, struct gossip_message *m,
+        enum gossip_drop *why);

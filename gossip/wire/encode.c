@@ -22,8 +22,7 @@ static void begin_blocks(struct gossip_encoder *e)
 {
     struct writer rest = rest_of(e);
 
-    gossip_blocks_begin(
-            &e->blocks, rest.data, rest.capacity, GOSSIP_BLOCK_BYTES);
+    gossip_blocks_begin(&e->blocks, rest.data, rest.capacity, GOSSIP_BLOCK_BYTES);
 }
 
 /* The blocks are already in their place in the datagram; only the size is missing. */
@@ -40,8 +39,7 @@ static void begin_digest(struct gossip_encoder *e)
     e->state = GOSSIP_ENCODER_DIGEST;
     e->entry_count = 0;
     e->plain_bytes = 0;
-    e->out.capacity = e->limit_bytes -
-                      (e->type == GOSSIP_SYN ? 2 + e->cluster.size : (size_t)1);
+    e->out.capacity = e->limit_bytes - (e->type == GOSSIP_SYN ? 2 + e->cluster.size : (size_t)1);
     if (e->version == GOSSIP_V0) {
         writer_u16le(&e->out, 0); /* the count, written by close_digest */
     } else {
@@ -70,16 +68,12 @@ size_t gossip_digest_entry_bytes(const struct gossip_id *id)
 
 size_t gossip_encode_digest_room(const struct gossip_encoder *e)
 {
-    return e->version == GOSSIP_V0 ? rest_of(e).capacity
-                                   : gossip_blocks_room(&e->blocks);
+    return e->version == GOSSIP_V0 ? rest_of(e).capacity : gossip_blocks_room(&e->blocks);
 }
 
-bool gossip_encode_digest_entry(
-        struct gossip_encoder *e, const struct gossip_digest_entry *entry)
+bool gossip_encode_digest_entry(struct gossip_encoder *e, const struct gossip_digest_entry *entry)
 {
-    struct writer item = e->version == GOSSIP_V0
-                                 ? rest_of(e)
-                                 : gossip_blocks_item(&e->blocks);
+    struct writer item = e->version == GOSSIP_V0 ? rest_of(e) : gossip_blocks_item(&e->blocks);
 
     assert(e->state == GOSSIP_ENCODER_DIGEST);
     gossip_id_encode(&item, &entry->id);
@@ -112,14 +106,13 @@ size_t gossip_encode_delta(struct gossip_encoder *e)
     return rest_of(e).capacity;
 }
 
-bool gossip_encode_is_too_large(const struct gossip_encoder *e,
-        const struct gossip_id *id, const struct gossip_entry *entry)
+bool gossip_encode_is_too_large(const struct gossip_encoder *e, const struct gossip_id *id,
+        const struct gossip_entry *entry)
 {
     size_t bytes = 1 + gossip_id_bytes(id) + 8 + 8;
 
     if (entry != NULL) {
-        bytes += 1 + 2 + entry->key_prefix.size + entry->key.size + 2 +
-                 entry->value.size + 8 + 1;
+        bytes += 1 + 2 + entry->key_prefix.size + entry->key.size + 2 + entry->value.size + 8 + 1;
     }
     return bytes > gossip_blocks_room(&e->blocks);
 }
@@ -132,8 +125,8 @@ static void put_node(struct writer *w, const struct gossip_node_delta *node)
     writer_u64le(w, node->from_excluded);
 }
 
-bool gossip_encode_node(struct gossip_encoder *e, const struct gossip_id *id,
-        uint64_t last_gc, uint64_t from_excluded)
+bool gossip_encode_node(struct gossip_encoder *e, const struct gossip_id *id, uint64_t last_gc,
+        uint64_t from_excluded)
 {
     struct writer item = gossip_blocks_item(&e->blocks);
 
@@ -142,8 +135,7 @@ bool gossip_encode_node(struct gossip_encoder *e, const struct gossip_id *id,
             .id = *id, .last_gc = last_gc, .from_excluded = from_excluded};
     put_node(&item, &e->node);
     e->is_node_held = from_excluded == 0 && last_gc > 0;
-    return e->is_node_held ? !item.failed
-                           : gossip_blocks_append(&e->blocks, &item);
+    return e->is_node_held ? !item.failed : gossip_blocks_append(&e->blocks, &item);
 }
 
 /* Begins an operation of the current node. If the Node operation was held back,
@@ -159,8 +151,7 @@ static struct writer begin_op(struct gossip_encoder *e, enum gossip_op op)
     return item;
 }
 
-static bool end_op(
-        struct gossip_encoder *e, const struct writer *item, uint64_t version)
+static bool end_op(struct gossip_encoder *e, const struct writer *item, uint64_t version)
 {
     if (!gossip_blocks_append(&e->blocks, item)) {
         return false;
@@ -170,8 +161,7 @@ static bool end_op(
     return true;
 }
 
-bool gossip_encode_entry(
-        struct gossip_encoder *e, const struct gossip_entry *entry)
+bool gossip_encode_entry(struct gossip_encoder *e, const struct gossip_entry *entry)
 {
     struct writer item = begin_op(e, GOSSIP_OP_KEY_VALUE);
 
@@ -197,8 +187,7 @@ bool gossip_encode_max_version(struct gossip_encoder *e, uint64_t max_version)
 /* --- message --- */
 
 void gossip_encode_begin(struct gossip_encoder *e, enum gossip_version version,
-        enum gossip_type type, struct bytes cluster,
-        uint8_t datagram[static GOSSIP_DATAGRAM_BYTES])
+        enum gossip_type type, struct bytes cluster, uint8_t datagram[static GOSSIP_DATAGRAM_BYTES])
 {
     assert(cluster.size <= GOSSIP_CLUSTER_MAX_BYTES);
     assert(e->limit_bytes <= GOSSIP_DATAGRAM_BYTES);

@@ -63,8 +63,7 @@ void gossip_encode_begin(struct gossip_encoder *e, enum gossip_version version,
 
 /* For a Syn or SynAck. False, without effect, if the entry exceeds the limit or
  * GOSSIP_PLAIN_MAX_BYTES. Entries are added in ascending order. */
-bool gossip_encode_digest_entry(
-        struct gossip_encoder *e, const struct gossip_digest_entry *entry);
+bool gossip_encode_digest_entry(struct gossip_encoder *e, const struct gossip_digest_entry *entry);
 
 /* The uncompressed size of this member's digest entry. */
 size_t gossip_digest_entry_bytes(const struct gossip_id *id);
@@ -80,16 +79,15 @@ size_t gossip_encode_delta(struct gossip_encoder *e);
 /* Each adds its operation to the delta, or returns false without effect. The id is
  * borrowed until the node's first entry, the next node or finish. Versions rise from
  * entry to entry. SetMaxVersion is for a node without entries. */
-bool gossip_encode_node(struct gossip_encoder *e, const struct gossip_id *id,
-        uint64_t last_gc, uint64_t from_excluded);
-bool gossip_encode_entry(
-        struct gossip_encoder *e, const struct gossip_entry *entry);
+bool gossip_encode_node(struct gossip_encoder *e, const struct gossip_id *id, uint64_t last_gc,
+        uint64_t from_excluded);
+bool gossip_encode_entry(struct gossip_encoder *e, const struct gossip_entry *entry);
 bool gossip_encode_max_version(struct gossip_encoder *e, uint64_t max_version);
 
 /* True if the Node operation, with this entry unless NULL, does not even fit
  * into an empty delta of this budget. */
-bool gossip_encode_is_too_large(const struct gossip_encoder *e,
-        const struct gossip_id *id, const struct gossip_entry *entry);
+bool gossip_encode_is_too_large(const struct gossip_encoder *e, const struct gossip_id *id,
+        const struct gossip_entry *entry);
 
 /* Returns the message, in the caller's memory. */
 struct bytes gossip_encode_finish(struct gossip_encoder *e);

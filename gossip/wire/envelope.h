@@ -45,15 +45,13 @@ enum gossip_envelope_drop {
 
 /* Encrypts the envelope into `datagram`, which has GOSSIP_DATAGRAM_BYTES. Returns
  * nothing if the message is too long for that. */
-struct bytes gossip_envelope_seal(const struct keyring *ring,
-        const struct keyring_key *key, const struct gossip_envelope *envelope,
-        uint8_t *datagram);
+struct bytes gossip_envelope_seal(const struct keyring *ring, const struct keyring_key *key,
+        const struct gossip_envelope *envelope, uint8_t *datagram);
 
 /* The fingerprint of the key with which a datagram is encrypted; 0 if it is not. */
 uint64_t gossip_envelope_key(struct bytes datagram);
 
 /* Decrypts a datagram into `plain`, which has GOSSIP_DATAGRAM_BYTES and keeps the
  * message. `*key` is the key in use if the ring has it, else NULL. */
-enum gossip_envelope_drop gossip_envelope_open(const struct keyring *ring,
-        struct bytes datagram, uint8_t *plain, struct gossip_envelope *envelope,
-        const struct keyring_key **key);
+enum gossip_envelope_drop gossip_envelope_open(const struct keyring *ring, struct bytes datagram,
+        uint8_t *plain, struct gossip_envelope *envelope, const struct keyring_key **key);

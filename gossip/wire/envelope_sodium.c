@@ -16,8 +16,7 @@ enum {
     INNER_BYTES = 3 * 8,
 };
 
-static_assert(GOSSIP_ENVELOPE_BYTES ==
-                      HEADER_BYTES + NONCE_BYTES + INNER_BYTES + TAG_BYTES,
+static_assert(GOSSIP_ENVELOPE_BYTES == HEADER_BYTES + NONCE_BYTES + INNER_BYTES + TAG_BYTES,
         "as the header says");
 
 struct associated_data {
@@ -25,8 +24,7 @@ struct associated_data {
     size_t size;
 };
 
-static struct associated_data associated_data_of(
-        const struct keyring *ring, struct bytes header)
+static struct associated_data associated_data_of(const struct keyring *ring, struct bytes header)
 {
     struct associated_data data;
     struct writer w = writer_of(data.bytes, sizeof(data.bytes));
@@ -38,12 +36,10 @@ static struct associated_data associated_data_of(
     return data;
 }
 
-struct bytes gossip_envelope_seal(const struct keyring *ring,
-        const struct keyring_key *key, const struct gossip_envelope *envelope,
-        uint8_t *datagram)
+struct bytes gossip_envelope_seal(const struct keyring *ring, const struct keyring_key *key,
+        const struct gossip_envelope *envelope, uint8_t *datagram)
 {
-    struct writer w =
-            writer_of(datagram, GOSSIP_DATAGRAM_BYTES - (size_t)TAG_BYTES);
+    struct writer w = writer_of(datagram, GOSSIP_DATAGRAM_BYTES - (size_t)TAG_BYTES);
     uint8_t *nonce = datagram + HEADER_BYTES;
     uint8_t *inner = nonce + NONCE_BYTES;
     struct associated_data data;
@@ -63,15 +59,13 @@ struct bytes gossip_envelope_seal(const struct keyring *ring,
         return bytes_of(NULL, 0);
     }
     (void)crypto_aead_xchacha20poly1305_ietf_encrypt(inner, NULL, inner,
-            INNER_BYTES + envelope->message.size, data.bytes, data.size, NULL,
-            nonce, key->gossip);
+            INNER_BYTES + envelope->message.size, data.bytes, data.size, NULL, nonce, key->gossip);
     return bytes_of(datagram, w.size + TAG_BYTES);
 }
 
 /* Reads the part in the clear. */
-static enum gossip_envelope_drop read_header(const struct keyring *ring,
-        struct reader *r, struct gossip_envelope *envelope,
-        const struct keyring_key **key)
+static enum gossip_envelope_drop read_header(const struct keyring *ring, struct reader *r,
+        struct gossip_envelope *envelope, const struct keyring_key **key)
 {
     uint16_t magic = reader_u16le(r);
     uint8_t version = reader_u8(r);
@@ -89,8 +83,7 @@ static enum gossip_envelope_drop read_header(const struct keyring *ring,
     if (*key == NULL) {
         return GOSSIP_ENVELOPE_UNKNOWN_KEY;
     }
-    return bytes_equal(tag,
-                   bytes_of((*key)->cluster_tag, sizeof((*key)->cluster_tag)))
+    return bytes_equal(tag, bytes_of((*key)->cluster_tag, sizeof((*key)->cluster_tag)))
                    ? GOSSIP_ENVELOPE_OPENED
                    : GOSSIP_ENVELOPE_OTHER_CLUSTER;
 }
@@ -106,9 +99,8 @@ uint64_t gossip_envelope_key(struct bytes datagram)
     return envelope.key;
 }
 
-enum gossip_envelope_drop gossip_envelope_open(const struct keyring *ring,
-        struct bytes datagram, uint8_t *plain, struct gossip_envelope *envelope,
-        const struct keyring_key **key)
+enum gossip_envelope_drop gossip_envelope_open(const struct keyring *ring, struct bytes datagram,
+        uint8_t *plain, struct gossip_envelope *envelope, const struct keyring_key **key)
 {
     struct reader r = reader_of(datagram);
     enum gossip_envelope_drop why;
@@ -123,9 +115,8 @@ enum gossip_envelope_drop gossip_envelope_open(const struct keyring *ring,
     data = associated_data_of(ring, bytes_of(datagram.data, HEADER_BYTES));
     nonce = reader_take(&r, NONCE_BYTES);
     if (r.rest.size > GOSSIP_DATAGRAM_BYTES ||
-            crypto_aead_xchacha20poly1305_ietf_decrypt(plain, NULL, NULL,
-                    r.rest.data, r.rest.size, data.bytes, data.size, nonce.data,
-                    (*key)->gossip) != 0) {
+            crypto_aead_xchacha20poly1305_ietf_decrypt(plain, NULL, NULL, r.rest.data, r.rest.size,
+                    data.bytes, data.size, nonce.data, (*key)->gossip) != 0) {
         return GOSSIP_ENVELOPE_FORGED;
     }
     r = reader_of(bytes_of(plain, r.rest.size - TAG_BYTES));

@@ -18,9 +18,7 @@ static_assert(GOSSIP_ID_MIN_BYTES == 2 + 8 + 1 + OCTETS_IPV4 + 2,
 /* 0 for an unknown family. */
 static size_t octets_of(uint8_t family)
 {
-    return family == ADDR_IPV4   ? OCTETS_IPV4
-           : family == ADDR_IPV6 ? OCTETS_IPV6
-                                 : (size_t)0;
+    return family == ADDR_IPV4 ? OCTETS_IPV4 : family == ADDR_IPV6 ? OCTETS_IPV6 : (size_t)0;
 }
 
 int gossip_id_compare(const struct gossip_id *a, const struct gossip_id *b)
@@ -91,8 +89,7 @@ enum gossip_drop gossip_id_decode(struct reader *r, struct gossip_id *id)
 
 static const char PREFIX[] = "node-";
 
-const char *gossip_node_name(
-        uint64_t node_id, char name[static GOSSIP_NODE_NAME_BYTES])
+const char *gossip_node_name(uint64_t node_id, char name[static GOSSIP_NODE_NAME_BYTES])
 {
     assert(node_id > 0);
     snprintf(name, GOSSIP_NODE_NAME_BYTES, "%s%" PRIu64, PREFIX, node_id);

@@ -52,8 +52,7 @@ void gossip_id_encode(struct writer *w, const struct gossip_id *id);
 enum gossip_drop gossip_id_decode(struct reader *r, struct gossip_id *id);
 
 /* Writes `node-<id>` and its NUL, and returns `name`. The id is at least 1. */
-const char *gossip_node_name(
-        uint64_t node_id, char name[static GOSSIP_NODE_NAME_BYTES]);
+const char *gossip_node_name(uint64_t node_id, char name[static GOSSIP_NODE_NAME_BYTES]);
 
 /* False for any name that gossip_node_name does not write. */
 bool gossip_node_id_parse(struct bytes name, uint64_t *node_id);

@@ -4,16 +4,15 @@
 
 static int compare_id(const void *id, const void *entry)
 {
-    return gossip_id_compare(
-            id, &((const struct gossip_digest_entry *)entry)->id);
+    return gossip_id_compare(id, &((const struct gossip_digest_entry *)entry)->id);
 }
 
 const struct gossip_digest_entry *gossip_digest_find(
         const struct gossip_message *m, const struct gossip_id *id)
 {
-    return m->digest_count == 0 ? NULL
-                                : bsearch(id, m->digest, m->digest_count,
-                                          sizeof(*m->digest), compare_id);
+    return m->digest_count == 0
+                   ? NULL
+                   : bsearch(id, m->digest, m->digest_count, sizeof(*m->digest), compare_id);
 }
 
 /* --- trailer ------------------------------------------------------------ */
@@ -30,10 +29,8 @@ enum flag {
 
 static unsigned flags_of(const struct gossip_trailer *t)
 {
-    return (t->is_from_first ? FLAG_FROM_FIRST : 0U) |
-           (t->is_to_last ? FLAG_TO_LAST : 0U) |
-           (t->back_is_to_last ? FLAG_BACK_TO_LAST : 0U) |
-           (t->has_more ? FLAG_MORE : 0U) |
+    return (t->is_from_first ? FLAG_FROM_FIRST : 0U) | (t->is_to_last ? FLAG_TO_LAST : 0U) |
+           (t->back_is_to_last ? FLAG_BACK_TO_LAST : 0U) | (t->has_more ? FLAG_MORE : 0U) |
            (t->is_misaddressed ? FLAG_MISADDRESSED : 0U);
 }
 

@@ -105,8 +105,7 @@ struct gossip_trailer {
 enum {
     GOSSIP_TRAILER_MIN_BYTES = 4 + 1 + 8 + 4 + 4 + 1,
     GOSSIP_WANTED_MAX_BYTES = 64, /* longer than any `node-<id>` */
-    GOSSIP_TRAILER_MAX_BYTES =
-            GOSSIP_TRAILER_MIN_BYTES + GOSSIP_WANTED_MAX_BYTES,
+    GOSSIP_TRAILER_MAX_BYTES = GOSSIP_TRAILER_MIN_BYTES + GOSSIP_WANTED_MAX_BYTES,
 };
 
 struct gossip_message {

@@ -80,8 +80,7 @@ bool gossip_part_is(struct bytes datagram)
 
 /* The join of this message, or a new one in place of an unused one or the
  * oldest. */
-static struct gossip_join *join_for(
-        struct gossip_joins *j, uint64_t hash, size_t count)
+static struct gossip_join *join_for(struct gossip_joins *j, uint64_t hash, size_t count)
 {
     struct gossip_join *oldest = &j->joins[0];
 
@@ -116,8 +115,8 @@ static void release(struct gossip_join *join)
     join->turn = 0;
 }
 
-bool gossip_joins_take(struct gossip_joins *j, struct bytes datagram,
-        struct bytes *message, enum gossip_drop *why)
+bool gossip_joins_take(
+        struct gossip_joins *j, struct bytes datagram, struct bytes *message, enum gossip_drop *why)
 {
     struct reader r = reader_of(bytes_skip(datagram, GOSSIP_HEADER_BYTES));
     uint64_t hash = reader_u64le(&r);

@@ -22,8 +22,7 @@ enum {
     GOSSIP_SMALL_BYTES = 1200 - 80,
     GOSSIP_PART_HEADER_BYTES = GOSSIP_HEADER_BYTES + 8 + 1 + 1,
     GOSSIP_PART_BYTES = GOSSIP_SMALL_BYTES - GOSSIP_PART_HEADER_BYTES,
-    GOSSIP_PARTS_MAX =
-            (GOSSIP_DATAGRAM_BYTES + GOSSIP_PART_BYTES - 1) / GOSSIP_PART_BYTES,
+    GOSSIP_PARTS_MAX = (GOSSIP_DATAGRAM_BYTES + GOSSIP_PART_BYTES - 1) / GOSSIP_PART_BYTES,
     GOSSIP_JOINS_MAX = 16,
 };
 
@@ -65,5 +64,5 @@ bool gossip_part_is(struct bytes datagram);
 /* Adds a part. Returns true if the message is complete; `*message` is borrowed
  * until the next call. Otherwise `*why` is GOSSIP_DROP_PART for a part that
  * contradicts itself or the message's hash, else GOSSIP_DROP_NONE. */
-bool gossip_joins_take(struct gossip_joins *j, struct bytes datagram,
-        struct bytes *message, enum gossip_drop *why);
+bool gossip_joins_take(struct gossip_joins *j, struct bytes datagram, struct bytes *message,
+        enum gossip_drop *why);

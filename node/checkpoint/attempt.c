@@ -7,8 +7,7 @@
 #include "base/sort.h"
 #include "base/writer.h"
 
-uint64_t checkpoint_attempt_id(
-        uint64_t leader, uint64_t generation, uint64_t epoch)
+uint64_t checkpoint_attempt_id(uint64_t leader, uint64_t generation, uint64_t epoch)
 {
     const uint64_t words[] = {leader, generation};
 
@@ -25,8 +24,7 @@ uint64_t checkpoint_attempt_cut(
 
 /* --- lists --- */
 
-static const uint64_t *put_ids(
-        struct writer *w, const uint64_t *ids, size_t count)
+static const uint64_t *put_ids(struct writer *w, const uint64_t *ids, size_t count)
 {
     const void *at = w->data + w->size;
 
@@ -36,8 +34,7 @@ static const uint64_t *put_ids(
 
 static struct writer allocate_lists(const struct control_announcement *prepare)
 {
-    size_t size = (2 * prepare->members_count + prepare->left_out_count) *
-                          sizeof(uint64_t) +
+    size_t size = (2 * prepare->members_count + prepare->left_out_count) * sizeof(uint64_t) +
                   prepare->rotate_count * sizeof(struct bytes);
     void *memory;
 
@@ -51,8 +48,8 @@ static struct writer allocate_lists(const struct control_announcement *prepare)
     return writer_of(memory, size);
 }
 
-void checkpoint_attempt_copy(struct control_announcement *to,
-        const struct control_announcement *prepare)
+void checkpoint_attempt_copy(
+        struct control_announcement *to, const struct control_announcement *prepare)
 {
     struct control_announcement copy = *prepare;
     struct writer w = allocate_lists(prepare);
@@ -63,8 +60,7 @@ void checkpoint_attempt_copy(struct control_announcement *to,
     copy.generations = put_ids(&w, prepare->generations, copy.members_count);
     copy.left_out = put_ids(&w, prepare->left_out, copy.left_out_count);
     rotate = (void *)(w.data + w.size);
-    writer_put(
-            &w, bytes_of(prepare->rotate, copy.rotate_count * sizeof(*rotate)));
+    writer_put(&w, bytes_of(prepare->rotate, copy.rotate_count * sizeof(*rotate)));
     for (size_t i = 0; i < copy.rotate_count; i++) {
         rotate[i].data = w.data + w.size;
         writer_put(&w, prepare->rotate[i]);
@@ -82,14 +78,11 @@ void checkpoint_attempt_close(struct control_announcement *a)
     *a = (struct control_announcement){.epoch = 0};
 }
 
-size_t checkpoint_attempt_find(
-        const struct control_announcement *a, uint64_t id)
+size_t checkpoint_attempt_find(const struct control_announcement *a, uint64_t id)
 {
-    size_t at = sort_position(
-            &id, a->members, a->members_count, sizeof(id), sort_compare_id);
+    size_t at = sort_position(&id, a->members, a->members_count, sizeof(id), sort_compare_id);
 
-    return at < a->members_count && a->members[at] == id ? at
-                                                         : a->members_count;
+    return at < a->members_count && a->members[at] == id ? at : a->members_count;
 }
 
 bool checkpoint_attempt_lists(
@@ -109,16 +102,13 @@ static void add_stage(struct checkpoint_stages *s, struct bytes stage)
     while (at < s->count && bytes_compare(s->list[at], stage) < 0) {
         at++;
     }
-    if (stage.size == 0 || stage.size > SHUFFLE_STAGE_MAX ||
-            s->count == CHECKPOINT_STAGES_MAX ||
+    if (stage.size == 0 || stage.size > SHUFFLE_STAGE_MAX || s->count == CHECKPOINT_STAGES_MAX ||
             (at < s->count && bytes_equal(s->list[at], stage))) {
         return;
     }
-    memmove(s->names[at + 1], s->names[at],
-            (s->count - at) * sizeof(s->names[0]));
+    memmove(s->names[at + 1], s->names[at], (s->count - at) * sizeof(s->names[0]));
     memcpy(s->names[at], stage.data, stage.size);
-    memmove(&s->list[at + 1], &s->list[at],
-            (s->count - at) * sizeof(s->list[0]));
+    memmove(&s->list[at + 1], &s->list[at], (s->count - at) * sizeof(s->list[0]));
     s->list[at].size = stage.size;
     s->count++;
     for (size_t i = at; i < s->count; i++) {
@@ -126,8 +116,7 @@ static void add_stage(struct checkpoint_stages *s, struct bytes stage)
     }
 }
 
-void checkpoint_stages_add(
-        struct checkpoint_stages *s, const struct bytes *stages, size_t count)
+void checkpoint_stages_add(struct checkpoint_stages *s, const struct bytes *stages, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
         add_stage(s, stages[i]);

@@ -9,21 +9,19 @@ enum {
 
 /* The id that a Weft leader announces: the low half of the epoch, then half a hash
  * of leader and generation. */
-uint64_t checkpoint_attempt_id(
-        uint64_t leader, uint64_t generation, uint64_t epoch);
+uint64_t checkpoint_attempt_id(uint64_t leader, uint64_t generation, uint64_t epoch);
 
 /* The streams' number for an attempt of a LaminarDB leader, which reuses ids. */
 uint64_t checkpoint_attempt_cut(
         uint64_t leader, uint64_t generation, uint64_t epoch, uint64_t version);
 
 /* Replaces `to`, which owns its lists, with a copy of the Prepare. */
-void checkpoint_attempt_copy(struct control_announcement *to,
-        const struct control_announcement *prepare);
+void checkpoint_attempt_copy(
+        struct control_announcement *to, const struct control_announcement *prepare);
 void checkpoint_attempt_close(struct control_announcement *a);
 
 /* The member's index, or members_count. */
-size_t checkpoint_attempt_find(
-        const struct control_announcement *a, uint64_t id);
+size_t checkpoint_attempt_find(const struct control_announcement *a, uint64_t id);
 bool checkpoint_attempt_lists(
         const struct control_announcement *a, uint64_t id, uint64_t generation);
 
@@ -36,5 +34,4 @@ struct checkpoint_stages {
 };
 
 /* Copies the names. */
-void checkpoint_stages_add(
-        struct checkpoint_stages *s, const struct bytes *stages, size_t count);
+void checkpoint_stages_add(struct checkpoint_stages *s, const struct bytes *stages, size_t count);

@@ -11,8 +11,8 @@ struct checkpoint_options checkpoint_defaults(void)
     };
 }
 
-void checkpoint_init(struct checkpoint *c,
-        const struct checkpoint_options *options, uint64_t now_us)
+void checkpoint_init(
+        struct checkpoint *c, const struct checkpoint_options *options, uint64_t now_us)
 {
     assert(options->id != 0 && options->align_timeout_ms > 0);
     memset(c, 0, offsetof(struct checkpoint, history));
@@ -23,8 +23,7 @@ void checkpoint_init(struct checkpoint *c,
     c->leaderless_us = now_us;
     c->epoch = options->epoch_floor;
     c->held.epoch = options->epoch_floor;
-    c->reservation.stored =
-            options->has_disk ? options->epoch_floor : UINT64_MAX;
+    c->reservation.stored = options->has_disk ? options->epoch_floor : UINT64_MAX;
     actions_init(&c->actions, sizeof(struct checkpoint_action));
 }
 
@@ -45,8 +44,7 @@ void checkpoint_close(struct checkpoint *c)
 
 /* --- this node --- */
 
-void checkpoint_generation(
-        struct checkpoint *c, uint64_t now_us, uint64_t generation)
+void checkpoint_generation(struct checkpoint *c, uint64_t now_us, uint64_t generation)
 {
     assert(generation > c->options.generation);
     if (c->lead.state == LEADER_WAITING) {
@@ -54,8 +52,8 @@ void checkpoint_generation(
                 "node %" PRIu64 " has rejoined the cluster", c->options.id);
     }
     c->lead.state = LEADER_IDLE; /* STORING: unknown until it is stored */
-    checkpoint_participant_give_up(c, now_us, 0,
-            "node %" PRIu64 " has rejoined the cluster", c->options.id);
+    checkpoint_participant_give_up(
+            c, now_us, 0, "node %" PRIu64 " has rejoined the cluster", c->options.id);
     c->options.generation = generation;
     c->attempts = 0;
     c->is_fenced = false;
@@ -63,8 +61,7 @@ void checkpoint_generation(
     checkpoint_tick(c, now_us);
 }
 
-void checkpoint_restore(
-        struct checkpoint *c, const struct checkpoint_decision *decision)
+void checkpoint_restore(struct checkpoint *c, const struct checkpoint_decision *decision)
 {
     const struct control_announcement outcome = {.epoch = decision->epoch,
             .phase = decision->is_committed ? CONTROL_COMMIT : CONTROL_ABORT,
@@ -80,8 +77,7 @@ void checkpoint_restore(
     checkpoint_outcome_apply(c, 0, decision->leader, &outcome);
 }
 
-void checkpoint_state(
-        struct checkpoint *c, uint64_t now_us, bool active, bool draining)
+void checkpoint_state(struct checkpoint *c, uint64_t now_us, bool active, bool draining)
 {
     assert(!(active && draining));
     c->active = active;
@@ -89,16 +85,15 @@ void checkpoint_state(
     checkpoint_tick(c, now_us);
 }
 
-void checkpoint_rotate(struct checkpoint *c, uint64_t now_us,
-        const struct bytes *stages, size_t count)
+void checkpoint_rotate(
+        struct checkpoint *c, uint64_t now_us, const struct bytes *stages, size_t count)
 {
     c->rotate.count = 0;
     checkpoint_stages_add(&c->rotate, stages, count);
     checkpoint_tick(c, now_us);
 }
 
-void checkpoint_sinks(struct checkpoint *c,
-        const struct shuffle_member_sink *sinks, size_t count)
+void checkpoint_sinks(struct checkpoint *c, const struct shuffle_member_sink *sinks, size_t count)
 {
     c->sinks_count = 0;
     for (size_t i = 0; i < count && i < CHECKPOINT_SINKS_MAX; i++) {
@@ -113,28 +108,25 @@ void checkpoint_sinks(struct checkpoint *c,
 
 /* --- other members --- */
 
-void checkpoint_epoch_floor(
-        struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t epoch)
+void checkpoint_epoch_floor(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t epoch)
 {
     (void)checkpoint_note_epoch(c, epoch, from, false);
     checkpoint_tick(c, now_us);
 }
 
-void checkpoint_announced(struct checkpoint *c, uint64_t now_us, uint64_t from,
-        uint64_t version, const struct control_announcement *a)
+void checkpoint_announced(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
+        const struct control_announcement *a)
 {
     bool may_approach = a->phase == CONTROL_PREPARE && from == c->leader;
 
-    if (checkpoint_note_epoch(c, a->epoch, from, may_approach) &&
-            from != c->options.id) {
+    if (checkpoint_note_epoch(c, a->epoch, from, may_approach) && from != c->options.id) {
         checkpoint_receive(c, now_us, from, version, a);
     }
     checkpoint_tick(c, now_us);
 }
 
-static bool is_about_our_attempt(const struct checkpoint *c,
-        const struct checkpoint_peer *peer, uint64_t version,
-        const struct control_ack *ack)
+static bool is_about_our_attempt(const struct checkpoint *c, const struct checkpoint_peer *peer,
+        uint64_t version, const struct control_ack *ack)
 {
     const struct control_announcement *ours = &c->lead.attempt;
     size_t at = checkpoint_attempt_find(ours, peer->facts.id);
@@ -146,12 +138,11 @@ static bool is_about_our_attempt(const struct checkpoint *c,
         return checkpoint_laminar_acks(c, peer, version, ack);
     }
     return ack->leader == c->options.id && ack->epoch == ours->epoch &&
-           ack->attempt == ours->attempt &&
-           ack->checkpoint_id == ours->checkpoint_id;
+           ack->attempt == ours->attempt && ack->checkpoint_id == ours->checkpoint_id;
 }
 
-void checkpoint_acked(struct checkpoint *c, uint64_t now_us, uint64_t from,
-        uint64_t version, const struct control_ack *ack)
+void checkpoint_acked(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
+        const struct control_ack *ack)
 {
     struct checkpoint_peer *peer = checkpoint_find(c, from);
     const struct control_announcement *ours = &c->lead.attempt;
@@ -194,8 +185,7 @@ void checkpoint_connected(struct checkpoint *c, uint64_t now_us, uint64_t peer)
     checkpoint_tick(c, now_us);
 }
 
-void checkpoint_unreachable(
-        struct checkpoint *c, uint64_t now_us, uint64_t peer, const char *text)
+void checkpoint_unreachable(struct checkpoint *c, uint64_t now_us, uint64_t peer, const char *text)
 {
     size_t at = checkpoint_attempt_find(&c->lead.attempt, peer);
 
@@ -206,8 +196,8 @@ void checkpoint_unreachable(
     }
     if (c->lead.state == LEADER_WAITING && at < c->lead.attempt.members_count &&
             c->lead.replies[at] == REPLY_NONE) {
-        checkpoint_leader_abort(c, now_us, &peer, 1,
-                "node %" PRIu64 " cannot be reached: %s", peer, text);
+        checkpoint_leader_abort(
+                c, now_us, &peer, 1, "node %" PRIu64 " cannot be reached: %s", peer, text);
     }
     checkpoint_tick(c, now_us);
 }
@@ -217,17 +207,14 @@ void checkpoint_unreachable(
 static bool may_begin(const struct checkpoint *c)
 {
     return checkpoint_leads(c) && c->lead.state == LEADER_IDLE &&
-           c->drain.state != CHECKPOINT_DRAIN_DONE &&
-           !checkpoint_is_running(c) && !c->is_storing &&
+           c->drain.state != CHECKPOINT_DRAIN_DONE && !checkpoint_is_running(c) && !c->is_storing &&
            checkpoint_reservation_covers(c, c->epoch + 1);
 }
 
 /* When requests are refused because a decision is still being stored. */
 static uint64_t storing_refuse_us(const struct checkpoint *c)
 {
-    return c->is_storing
-                   ? c->storing_us + checkpoint_us(c->options.align_timeout_ms)
-                   : UINT64_MAX;
+    return c->is_storing ? c->storing_us + checkpoint_us(c->options.align_timeout_ms) : UINT64_MAX;
 }
 
 /* The same for either kind of write. */
@@ -251,8 +238,8 @@ static void refuse_for_disk(struct checkpoint *c, uint64_t now_us)
         c->begun_us = now_us;
         if (now_us >= storing_refuse_us(c)) {
             checkpoint_reason_add(reason,
-                    "node %" PRIu64 " has not stored the outcome of epoch "
-                    "%" PRIu64 " on its disk yet",
+                    "node %" PRIu64 " has not stored the outcome of epoch %" PRIu64
+                    " on its disk yet",
                     c->options.id, c->lead.attempt.epoch);
         } else {
             checkpoint_reservation_explain(c, c->epoch + 1, reason);
@@ -277,8 +264,7 @@ void checkpoint_tick(struct checkpoint *c, uint64_t now_us)
     if (checkpoint_has_unknown(c) && now_us >= c->ask_due_us) {
         checkpoint_outcome_ask(c, now_us);
     }
-    if (may_begin(c) && (checkpoint_is_wanted(c, now_us) ||
-                                now_us >= checkpoint_rotation_due(c))) {
+    if (may_begin(c) && (checkpoint_is_wanted(c, now_us) || now_us >= checkpoint_rotation_due(c))) {
         checkpoint_leader_begin(c, now_us);
         checkpoint_reservation_tick(c, now_us);
         checkpoint_drain_tick(c, now_us);
@@ -294,11 +280,9 @@ uint64_t checkpoint_deadline_us(const struct checkpoint *c)
             checkpoint_leader_due(c),
             checkpoint_requests_due(c),
             checkpoint_reservation_due(c),
-            c->drain.state == CHECKPOINT_DRAIN_MOVING ? c->drain.deadline_us
-                                                      : UINT64_MAX,
+            c->drain.state == CHECKPOINT_DRAIN_MOVING ? c->drain.deadline_us : UINT64_MAX,
             checkpoint_is_requested(c) ? disk_refuse_us(c) : UINT64_MAX,
-            has_interval ? c->begun_us + checkpoint_us(c->options.interval_ms)
-                         : UINT64_MAX,
+            has_interval ? c->begun_us + checkpoint_us(c->options.interval_ms) : UINT64_MAX,
             may_begin(c) ? checkpoint_rotation_due(c) : UINT64_MAX,
             checkpoint_has_suspended(c) ? c->probe_due_us : UINT64_MAX,
             checkpoint_has_unknown(c) ? c->ask_due_us : UINT64_MAX,
@@ -334,8 +318,7 @@ const struct checkpoint_history *checkpoint_history(const struct checkpoint *c)
     return &c->history;
 }
 
-struct control_watermark checkpoint_cluster_watermark(
-        const struct checkpoint *c)
+struct control_watermark checkpoint_cluster_watermark(const struct checkpoint *c)
 {
     return c->watermark;
 }
@@ -375,8 +358,7 @@ static void check_participant(const struct checkpoint *c)
     if (p->state == PARTICIPANT_ACKED && p->attempt.is_weft) {
         assert(checkpoint_reservation_covers(c, p->attempt.epoch));
         assert(c->held.epoch > p->attempt.epoch ||
-                (c->held.epoch == p->attempt.epoch &&
-                        c->held.leader == p->attempt.leader &&
+                (c->held.epoch == p->attempt.epoch && c->held.leader == p->attempt.leader &&
                         c->held.generation == p->attempt.generation));
     }
 }

@@ -359,82 +359,72 @@ struct checkpoint {
     char text[CHECKPOINT_TEXT_BYTES]; /* the record that is being written */
 };
 
-void checkpoint_init(struct checkpoint *c,
-        const struct checkpoint_options *options, uint64_t now_us);
+void checkpoint_init(
+        struct checkpoint *c, const struct checkpoint_options *options, uint64_t now_us);
 void checkpoint_close(struct checkpoint *c);
 
 /* The node continues under a higher generation, which ends all its attempts. */
-void checkpoint_generation(
-        struct checkpoint *c, uint64_t now_us, uint64_t generation);
+void checkpoint_generation(struct checkpoint *c, uint64_t now_us, uint64_t generation);
 
 /* Restores a stored decision; in the order in which they were stored. */
-void checkpoint_restore(
-        struct checkpoint *c, const struct checkpoint_decision *decision);
+void checkpoint_restore(struct checkpoint *c, const struct checkpoint_decision *decision);
 
 /* --- what the node reports --- */
 
 /* Only an active node leads; an active or draining one takes part. */
-void checkpoint_state(
-        struct checkpoint *c, uint64_t now_us, bool active, bool draining);
+void checkpoint_state(struct checkpoint *c, uint64_t now_us, bool active, bool draining);
 
 /* Another member has changed, or was removed. */
-void checkpoint_member_changed(struct checkpoint *c, uint64_t now_us,
-        const struct checkpoint_member *member);
+void checkpoint_member_changed(
+        struct checkpoint *c, uint64_t now_us, const struct checkpoint_member *member);
 void checkpoint_member_gone(struct checkpoint *c, uint64_t now_us, uint64_t id);
 
 /* A member will not ack up to that epoch: its earlier generations may have. */
-void checkpoint_epoch_floor(
-        struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t epoch);
+void checkpoint_epoch_floor(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t epoch);
 
 /* Replaces the list of stages that the next attempt gives a new placement. */
-void checkpoint_rotate(struct checkpoint *c, uint64_t now_us,
-        const struct bytes *stages, size_t count);
+void checkpoint_rotate(
+        struct checkpoint *c, uint64_t now_us, const struct bytes *stages, size_t count);
 
 /* The leader should start a checkpoint for sinks that are in no placement yet. `due`
  * identifies them; 0: there are none. The first one begins within a second. While the same
  * sinks are due, others follow at growing intervals, with more time each: 0.5 s at first,
  * since sources are not read meanwhile. One that is aborted counts as no member's failure,
  * and does not postpone the next by `interval_ms`. */
-void checkpoint_rotate_soon(
-        struct checkpoint *c, uint64_t now_us, uint64_t due);
+void checkpoint_rotate_soon(struct checkpoint *c, uint64_t now_us, uint64_t due);
 
 /* Replaces the list of this node's sinks: one per stage, numbered from 1. */
-void checkpoint_sinks(struct checkpoint *c,
-        const struct shuffle_member_sink *sinks, size_t count);
+void checkpoint_sinks(struct checkpoint *c, const struct shuffle_member_sink *sinks, size_t count);
 
 /* A member's record, from its key (`version` is the entry's) or from a CONTROL
  * frame (0). Repeated records change nothing. */
-void checkpoint_announced(struct checkpoint *c, uint64_t now_us, uint64_t from,
-        uint64_t version, const struct control_announcement *a);
-void checkpoint_acked(struct checkpoint *c, uint64_t now_us, uint64_t from,
-        uint64_t version, const struct control_ack *ack);
+void checkpoint_announced(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
+        const struct control_announcement *a);
+void checkpoint_acked(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
+        const struct control_ack *ack);
 void checkpoint_requested(struct checkpoint *c, uint64_t now_us, uint64_t from,
         const struct control_request *request);
 
 /* A connection to the peer could not be made, was lost, or is up again. What a lost
  * one may have swallowed is sent again. */
-void checkpoint_unreachable(
-        struct checkpoint *c, uint64_t now_us, uint64_t peer, const char *text);
+void checkpoint_unreachable(struct checkpoint *c, uint64_t now_us, uint64_t peer, const char *text);
 void checkpoint_disconnected(struct checkpoint *c, uint64_t peer);
 void checkpoint_connected(struct checkpoint *c, uint64_t now_us, uint64_t peer);
 
 /* Progress of the cut. FAILED has `text`, and `peer` if one caused it. */
 void checkpoint_cut(struct checkpoint *c, uint64_t now_us, uint64_t checkpoint,
-        enum shuffle_cut_event event, uint64_t peer, const char *text,
-        uint64_t parked_bytes);
+        enum shuffle_cut_event event, uint64_t peer, const char *text, uint64_t parked_bytes);
 
 /* True when the cut is late. Answer with checkpoint_blockers, which says what it
  * waits for; the node refuses then. Ask after every call. */
 bool checkpoint_needs_blockers(const struct checkpoint *c);
-void checkpoint_blockers(struct checkpoint *c, uint64_t now_us,
-        const struct shuffle_cut_blockers *blockers);
+void checkpoint_blockers(
+        struct checkpoint *c, uint64_t now_us, const struct shuffle_cut_blockers *blockers);
 
 /* STORE_DECISION or RESERVE_EPOCHS is done. `error` is NULL, or the system's: then
  * the disk is as it was before. */
-void checkpoint_decision_stored(
-        struct checkpoint *c, uint64_t now_us, const char *error);
-void checkpoint_epochs_reserved(
-        struct checkpoint *c, uint64_t now_us, const char *error);
+void checkpoint_decision_stored(struct checkpoint *c, uint64_t now_us, const char *error);
+void checkpoint_epochs_reserved(struct checkpoint *c, uint64_t now_us, const char *error);
 
 /* A program waits for a checkpoint that begins from now on, until ANSWER; repeated
  * calls change nothing. Or it waits no longer. */
@@ -447,8 +437,7 @@ void checkpoint_cancel_request(struct checkpoint *c, uint32_t client);
 void checkpoint_drain(struct checkpoint *c, uint64_t now_us);
 
 /* The process was paused for so long. Emits UNFENCED or DECLARED_DEAD. */
-void checkpoint_paused(
-        struct checkpoint *c, uint64_t now_us, uint64_t paused_ms);
+void checkpoint_paused(struct checkpoint *c, uint64_t now_us, uint64_t paused_ms);
 
 /* --- time, actions, state --- */
 
@@ -470,11 +459,9 @@ struct checkpoint_health {
     const uint64_t *epochs; /* latest consecutive failures, latest last */
     size_t epochs_count;
 };
-struct checkpoint_health checkpoint_health(
-        const struct checkpoint *c, uint64_t id);
+struct checkpoint_health checkpoint_health(const struct checkpoint *c, uint64_t id);
 
-struct control_watermark checkpoint_cluster_watermark(
-        const struct checkpoint *c);
+struct control_watermark checkpoint_cluster_watermark(const struct checkpoint *c);
 
 /* Asserts the invariants. */
 void checkpoint_check(const struct checkpoint *c);

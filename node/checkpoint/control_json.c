@@ -21,8 +21,7 @@ enum {
 
     /* Steps of a commit. */
     CUT = 1 << CONTROL_PREPARE_CUT,
-    VALUE = CUT | 1 << CONTROL_ACCEPT | 1 << CONTROL_DECIDED |
-            1 << CONTROL_CANCEL,
+    VALUE = CUT | 1 << CONTROL_ACCEPT | 1 << CONTROL_DECIDED | 1 << CONTROL_CANCEL,
     STATE = 1 << CONTROL_PROMISE | 1 << CONTROL_REFUSE | 1 << CONTROL_STATE,
 
     /* The field is absent if it is 0, false or empty. Earlier releases ignore it. */
@@ -68,10 +67,9 @@ enum kind {
 /* By kind and enumerator. */
 static const char *const WORDS[][12] = {
         [PHASE] = {"Prepare", "Commit", "Abort"},
-        [WHY] = {"barrier", "drain", "outcome", "probe", "well", "awake",
-                "alive", "buried"},
-        [STEP] = {"elect", "prepare", "accept", "decided", "cancel", "promise",
-                "written", "accepted", "refuse", "want", "state", "blocked"},
+        [WHY] = {"barrier", "drain", "outcome", "probe", "well", "awake", "alive", "buried"},
+        [STEP] = {"elect", "prepare", "accept", "decided", "cancel", "promise", "written",
+                "accepted", "refuse", "want", "state", "blocked"},
         [PLACING] = {"ask", "list", "sink", "reject", "placed"},
 };
 
@@ -145,35 +143,27 @@ static const struct field STEPS[] = {
         {"leader", DIGITS, S(leader), 0, VALUE},
         {"generation", DIGITS, S(generation), 0, VALUE},
         {"attempt", DIGITS, S(attempt), 0,
-                VALUE | 1 << CONTROL_WRITTEN | 1 << CONTROL_REFUSE |
-                        1 << CONTROL_BLOCKED},
+                VALUE | 1 << CONTROL_WRITTEN | 1 << CONTROL_REFUSE | 1 << CONTROL_BLOCKED},
         {"cut", BOOLEAN, S(has_cut), 0, VALUE},
         {"keeper", DIGITS, S(keeper), 0, VALUE | STATE},
         {"keeper_epoch", NUMBER, S(keeper_epoch), 0, STATE | OPTIONAL},
-        {"place", PLACES, S(places), S(places_count),
-                VALUE | STATE | 1 << CONTROL_WANT},
-        {"members", ASCENDING_IDS, S(members), S(members_count),
-                CUT | 1 << CONTROL_BLOCKED},
+        {"place", PLACES, S(places), S(places_count), VALUE | STATE | 1 << CONTROL_WANT},
+        {"members", ASCENDING_IDS, S(members), S(members_count), CUT | 1 << CONTROL_BLOCKED},
         {"wait_ms", NUMBER, S(wait_ms), 0, CUT | OPTIONAL},
-        {"without", REASONS, S(without), S(without_count),
-                VALUE | 1 << CONTROL_BLOCKED | OPTIONAL},
+        {"without", REASONS, S(without), S(without_count), VALUE | 1 << CONTROL_BLOCKED | OPTIONAL},
         {"difference", DIGITS, S(difference), 0, 1 << CONTROL_WRITTEN},
         {"cut_epoch", DIGITS, S(cut_epoch), 0, STATE},
         {"behind", EPOCHS, S(behind), S(behind_count), STATE | OPTIONAL},
         {"names", NAMES, S(names), S(names_count),
-                1 << CONTROL_ACCEPT | 1 << CONTROL_DECIDED |
-                        1 << CONTROL_WRITTEN | 1 << CONTROL_WANT | STATE |
-                        OPTIONAL},
+                1 << CONTROL_ACCEPT | 1 << CONTROL_DECIDED | 1 << CONTROL_WRITTEN |
+                        1 << CONTROL_WANT | STATE | OPTIONAL},
         {"removal_epoch", DIGITS, S(removal_epoch), 0, STATE | OPTIONAL},
         {"log", TEXT, S(log), 0, STATE},
         {"accepted", TEXT, S(accepted), 0, STATE},
-        {"reason", TEXT, S(reason), 0,
-                1 << CONTROL_REFUSE | 1 << CONTROL_CANCEL},
-        {"history", DIGITS, S(history), 0,
-                ROSTER | 1 << CONTROL_ELECT | 1 << CONTROL_WANT},
+        {"reason", TEXT, S(reason), 0, 1 << CONTROL_REFUSE | 1 << CONTROL_CANCEL},
+        {"history", DIGITS, S(history), 0, ROSTER | 1 << CONTROL_ELECT | 1 << CONTROL_WANT},
         {"former", DIGITS, S(former), 0, ROSTER},
-        {"roster_epoch", DIGITS, S(roster_epoch), 0,
-                ROSTER | 1 << CONTROL_WANT},
+        {"roster_epoch", DIGITS, S(roster_epoch), 0, ROSTER | 1 << CONTROL_WANT},
         {"voters", VOTERS, S(voters), S(voters_count), ROSTER},
         {"leaving", LEAVING, S(leaving), S(leaving_count), ROSTER},
         {"disk", DIGITS, S(disk), 0, STATE | 1 << CONTROL_ACCEPTED | OPTIONAL},
@@ -297,42 +287,33 @@ static const struct list_type {
 } LISTS[] = {
         [IDS] = {sizeof(uint64_t), NONE, ID, 0, SIZE_MAX, ANY_ORDER},
         [ASCENDING_IDS] = {sizeof(uint64_t), NONE, ID, 0, SIZE_MAX, ASCENDING},
-        [GENERATIONS] = {sizeof(uint64_t), NONE, DIGITS, 0, SIZE_MAX,
-                ANY_ORDER},
-        [STAGES] = {sizeof(struct bytes), NONE, STAGE, 0, CONTROL_STAGES_MAX,
-                ANY_ORDER},
-        [ASKED] = {sizeof(struct control_asked), ID, DIGITS,
-                offsetof(struct control_asked, token), SIZE_MAX, ASCENDING},
+        [GENERATIONS] = {sizeof(uint64_t), NONE, DIGITS, 0, SIZE_MAX, ANY_ORDER},
+        [STAGES] = {sizeof(struct bytes), NONE, STAGE, 0, CONTROL_STAGES_MAX, ANY_ORDER},
+        [ASKED] = {sizeof(struct control_asked), ID, DIGITS, offsetof(struct control_asked, token),
+                SIZE_MAX, ASCENDING},
         [SINKS] = {sizeof(struct shuffle_member_sink), STAGE, ID,
-                offsetof(struct shuffle_member_sink, number),
-                CONTROL_STAGES_MAX, DISTINCT},
-        [PLACES] = {sizeof(struct shuffle_cut_placement), STAGE, PLACE, 0,
-                CONTROL_STAGES_MAX, DISTINCT},
-        [REASONS] = {sizeof(struct shuffle_wait), STAGE, TEXT,
-                offsetof(struct shuffle_wait, text), CONTROL_STAGES_MAX,
+                offsetof(struct shuffle_member_sink, number), CONTROL_STAGES_MAX, DISTINCT},
+        [PLACES] = {sizeof(struct shuffle_cut_placement), STAGE, PLACE, 0, CONTROL_STAGES_MAX,
                 DISTINCT},
+        [REASONS] = {sizeof(struct shuffle_wait), STAGE, TEXT, offsetof(struct shuffle_wait, text),
+                CONTROL_STAGES_MAX, DISTINCT},
         [EPOCHS] = {sizeof(struct control_stage_epoch), STAGE, DIGITS,
-                offsetof(struct control_stage_epoch, epoch), CONTROL_STAGES_MAX,
-                DISTINCT},
-        [VOTERS] = {sizeof(struct control_node), ID, ID,
-                offsetof(struct control_node, incarnation), CONTROL_VOTERS_MAX,
-                ASCENDING},
+                offsetof(struct control_stage_epoch, epoch), CONTROL_STAGES_MAX, DISTINCT},
+        [VOTERS] = {sizeof(struct control_node), ID, ID, offsetof(struct control_node, incarnation),
+                CONTROL_VOTERS_MAX, ASCENDING},
         [LEAVING] = {sizeof(struct control_node), ID, DIGITS,
-                offsetof(struct control_node, incarnation), CONTROL_LEAVING_MAX,
-                ASCENDING},
-        [NAMES] = {sizeof(struct shuffle_name), NONE, NAME, 0,
-                CONTROL_NAMES_MAX, ANY_ORDER},
+                offsetof(struct control_node, incarnation), CONTROL_LEAVING_MAX, ASCENDING},
+        [NAMES] = {sizeof(struct shuffle_name), NONE, NAME, 0, CONTROL_NAMES_MAX, ANY_ORDER},
 };
 
 /* Values may be lists and objects of values. */
-static bool read_list(struct control_memory *m, const struct list_type *t,
-        struct bytes value, void *at, size_t *count);
-static void put_list(struct writer *w, const struct list_type *t,
-        const void *at, size_t count);
-static bool read_object(struct control_memory *m, struct bytes object,
-        const struct field *fields, size_t count, void *record);
-static void put_object(struct writer *w, const struct field *fields,
-        size_t count, unsigned phases, const void *record);
+static bool read_list(struct control_memory *m, const struct list_type *t, struct bytes value,
+        void *at, size_t *count);
+static void put_list(struct writer *w, const struct list_type *t, const void *at, size_t count);
+static bool read_object(struct control_memory *m, struct bytes object, const struct field *fields,
+        size_t count, void *record);
+static void put_object(struct writer *w, const struct field *fields, size_t count, unsigned phases,
+        const void *record);
 
 /* --- values --- */
 
@@ -344,8 +325,7 @@ static bool read_digits(struct bytes value, uint64_t *number)
     return json_walk_text(value, &w) && bytes_to_u64(writer_bytes(&w), number);
 }
 
-static bool read_text(
-        struct control_memory *m, struct bytes value, struct bytes *text)
+static bool read_text(struct control_memory *m, struct bytes value, struct bytes *text)
 {
     struct writer w = begin_text(m);
     bool ok = json_walk_text(value, &w);
@@ -354,22 +334,19 @@ static bool read_text(
     return ok;
 }
 
-static bool read_position(
-        struct control_memory *m, struct bytes value, struct bytes *position)
+static bool read_position(struct control_memory *m, struct bytes value, struct bytes *position)
 {
     uint8_t memory[2 * SHUFFLE_POSITION_MAX];
     struct writer text = writer_of(memory, sizeof(memory));
     struct writer w = begin_text(m);
-    bool ok = json_walk_text(value, &text) &&
-              base64_decode(&w, writer_bytes(&text));
+    bool ok = json_walk_text(value, &text) && base64_decode(&w, writer_bytes(&text));
 
     *position = end_text(m, &w);
     return ok && position->size <= SHUFFLE_POSITION_MAX;
 }
 
 /* Lists are read into memory that is not cleared, so optional fields are reset first. */
-static bool read_name(
-        struct control_memory *m, struct bytes value, struct shuffle_name *name)
+static bool read_name(struct control_memory *m, struct bytes value, struct shuffle_name *name)
 {
     *name = (struct shuffle_name){.node = 0};
     return read_object(m, value, NAME_FIELDS, COUNT_OF(NAME_FIELDS), name) &&
@@ -388,8 +365,7 @@ static bool read_sink_id(struct bytes value, struct shuffle_sink_id *sink)
         return false;
     }
     for (size_t i = 0; i < COUNT_OF(parts); i++) {
-        if (!json_walk_next(&walk, NULL, &item) ||
-                !read_digits(item, parts[i])) {
+        if (!json_walk_next(&walk, NULL, &item) || !read_digits(item, parts[i])) {
             return false;
         }
     }
@@ -397,8 +373,7 @@ static bool read_sink_id(struct bytes value, struct shuffle_sink_id *sink)
 }
 
 /* At least one sink, by ascending node id. */
-static bool read_packed(
-        struct control_memory *m, struct bytes value, struct bytes *packed)
+static bool read_packed(struct control_memory *m, struct bytes value, struct bytes *packed)
 {
     struct writer w = begin_text(m);
     struct json_walk walk;
@@ -418,8 +393,7 @@ static bool read_packed(
         shuffle_wire_put_sink(&w, &sink);
     }
     *packed = end_text(m, &w);
-    return !w.failed && packed->size > 0 &&
-           packed->size / SHUFFLE_SINK_BYTES <= SHUFFLE_SINKS_MAX;
+    return !w.failed && packed->size > 0 && packed->size / SHUFFLE_SINK_BYTES <= SHUFFLE_SINKS_MAX;
 }
 
 static void put_packed(struct writer *w, struct bytes packed)
@@ -441,8 +415,7 @@ static void put_packed(struct writer *w, struct bytes packed)
 /* --- words --- */
 
 /* The decoded string; empty when it is too long to be a known word. */
-static struct bytes word_of(
-        struct bytes string, uint8_t text[static WORD_BYTES])
+static struct bytes word_of(struct bytes string, uint8_t text[static WORD_BYTES])
 {
     struct writer w = writer_of(text, WORD_BYTES);
 
@@ -475,8 +448,8 @@ static void put_word(struct writer *w, enum kind kind, const void *at)
 
 /* --- values of any kind; `count` is that of a list --- */
 
-static bool read_value(struct control_memory *m, enum kind kind,
-        struct bytes value, void *at, size_t *count)
+static bool read_value(
+        struct control_memory *m, enum kind kind, struct bytes value, void *at, size_t *count)
 {
     struct control_watermark *watermark = at;
     uint64_t reserved;
@@ -509,8 +482,7 @@ static bool read_value(struct control_memory *m, enum kind kind,
     case TEXT_OR_NULL:
         return read_text(m, value, at);
     case STAGE:
-        return read_text(m, value, at) &&
-               shuffle_wire_is_stage(*(struct bytes *)at);
+        return read_text(m, value, at) && shuffle_wire_is_stage(*(struct bytes *)at);
     case PLACE:
         return read_object(m, value, PLACE_FIELDS, COUNT_OF(PLACE_FIELDS), at);
     case PACKED_SINKS:
@@ -521,8 +493,7 @@ static bool read_value(struct control_memory *m, enum kind kind,
         return read_position(m, value, at);
     case GENERATIONS:
         members = *count;
-        return read_list(m, &LISTS[kind], value, at, count) &&
-               *count == members;
+        return read_list(m, &LISTS[kind], value, at, count) && *count == members;
     case IDS:
     case ASCENDING_IDS:
     case STAGES:
@@ -539,8 +510,7 @@ static bool read_value(struct control_memory *m, enum kind kind,
     return false;
 }
 
-static void put_value(
-        struct writer *w, enum kind kind, const void *at, size_t count)
+static void put_value(struct writer *w, enum kind kind, const void *at, size_t count)
 {
     const struct control_watermark *watermark = at;
 
@@ -571,8 +541,8 @@ static void put_value(
         break;
     case WATERMARK:
         json_write(w, watermark->ms < 0 ? "-" : "");
-        json_write_number(w, watermark->ms < 0 ? -(uint64_t)watermark->ms
-                                               : (uint64_t)watermark->ms);
+        json_write_number(
+                w, watermark->ms < 0 ? -(uint64_t)watermark->ms : (uint64_t)watermark->ms);
         break;
     case TEXT:
     case TEXT_OR_NULL:
@@ -613,8 +583,7 @@ static void put_value(
 /* --- lists --- */
 
 /* Elements begin with a number that ascends, or with a stage that is new. */
-static bool is_in_order(
-        const struct list_type *t, const uint8_t *list, size_t i)
+static bool is_in_order(const struct list_type *t, const uint8_t *list, size_t i)
 {
     const void *last = list + i * t->size;
 
@@ -626,8 +595,7 @@ static bool is_in_order(
     for (size_t k = 0; t->order == DISTINCT && k < i; k++) {
         const void *other = list + k * t->size;
 
-        if (bytes_equal(*(const struct bytes *)other,
-                    *(const struct bytes *)last)) {
+        if (bytes_equal(*(const struct bytes *)other, *(const struct bytes *)last)) {
             return false;
         }
     }
@@ -635,11 +603,10 @@ static bool is_in_order(
 }
 
 /* `at` holds a pointer to the first element. */
-static bool read_list(struct control_memory *m, const struct list_type *t,
-        struct bytes value, void *at, size_t *count)
+static bool read_list(struct control_memory *m, const struct list_type *t, struct bytes value,
+        void *at, size_t *count)
 {
-    size_t begin =
-            (m->arrays_used + ALIGN_BYTES - 1) / ALIGN_BYTES * ALIGN_BYTES;
+    size_t begin = (m->arrays_used + ALIGN_BYTES - 1) / ALIGN_BYTES * ALIGN_BYTES;
     uint8_t *list = m->bytes + begin;
     bool is_object = t->key != NONE;
     struct bytes name = {.size = 0};
@@ -658,8 +625,7 @@ static bool read_list(struct control_memory *m, const struct list_type *t,
         m->arrays_used = begin + (*count + 1) * t->size;
         if (m->arrays_used > m->arrays_max || *count == t->max ||
                 !read_value(m, t->key, name, element, &no_list) ||
-                !read_value(
-                        m, t->value, item, element + t->value_at, &no_list) ||
+                !read_value(m, t->value, item, element + t->value_at, &no_list) ||
                 !is_in_order(t, list, *count)) {
             return false;
         }
@@ -668,8 +634,7 @@ static bool read_list(struct control_memory *m, const struct list_type *t,
     return true;
 }
 
-static void put_list(struct writer *w, const struct list_type *t,
-        const void *at, size_t count)
+static void put_list(struct writer *w, const struct list_type *t, const void *at, size_t count)
 {
     const uint8_t *element;
 
@@ -692,8 +657,8 @@ struct value {
 };
 
 /* In LaminarDB's optional fields absent means null. */
-static bool read_field(struct control_memory *m, const struct field *f,
-        const struct value *value, uint8_t *record)
+static bool read_field(
+        struct control_memory *m, const struct field *f, const struct value *value, uint8_t *record)
 {
     bool is_optional = f->kind == WATERMARK || f->kind == TEXT_OR_NULL;
     void *count = record + f->count_at;
@@ -701,19 +666,16 @@ static bool read_field(struct control_memory *m, const struct field *f,
     if ((f->phases & OPTIONAL) != 0 && value->times == 0) {
         return true;
     }
-    if (is_optional &&
-            (value->times == 0 || bytes_equal_text(value->text, "null"))) {
+    if (is_optional && (value->times == 0 || bytes_equal_text(value->text, "null"))) {
         return value->times < 2;
     }
     if (f->kind == TEXT_OR_NULL) {
         *(bool *)count = true;
     }
-    return value->times == 1 &&
-           read_value(m, f->kind, value->text, record + f->at, count);
+    return value->times == 1 && read_value(m, f->kind, value->text, record + f->at, count);
 }
 
-static void put_field(
-        struct writer *w, const struct field *f, const uint8_t *record)
+static void put_field(struct writer *w, const struct field *f, const uint8_t *record)
 {
     const void *at = record + f->at;
     const void *count = record + f->count_at;
@@ -721,8 +683,7 @@ static void put_field(
     json_write(w, f->name);
     json_write(w, "\":");
     if ((f->kind == TEXT_OR_NULL && !*(const bool *)count) ||
-            (f->kind == WATERMARK &&
-                    !((const struct control_watermark *)at)->is_set)) {
+            (f->kind == WATERMARK && !((const struct control_watermark *)at)->is_set)) {
         json_write(w, "null");
     } else {
         put_value(w, f->kind, at, f->kind >= IDS ? *(const size_t *)count : 0);
@@ -730,8 +691,8 @@ static void put_field(
 }
 
 /* Finds the values of the fields; false when the text is not an object. */
-static bool find_values(struct bytes object, const struct field *fields,
-        size_t count, struct value values[static FIELDS_MAX])
+static bool find_values(struct bytes object, const struct field *fields, size_t count,
+        struct value values[static FIELDS_MAX])
 {
     uint8_t text[WORD_BYTES];
     struct json_walk walk;
@@ -762,12 +723,11 @@ static bool is_common(const struct field *f)
 }
 
 /* Reads the common fields if `phases` is 0, and otherwise the fields of these phases. */
-static bool read_values(struct control_memory *m, const struct field *fields,
-        size_t count, const struct value *values, unsigned phases, void *record)
+static bool read_values(struct control_memory *m, const struct field *fields, size_t count,
+        const struct value *values, unsigned phases, void *record)
 {
     for (size_t i = 0; i < count; i++) {
-        bool is_read = phases == 0 ? is_common(&fields[i])
-                                   : (fields[i].phases & phases) != 0;
+        bool is_read = phases == 0 ? is_common(&fields[i]) : (fields[i].phases & phases) != 0;
 
         if (is_read && !read_field(m, &fields[i], &values[i], record)) {
             return false;
@@ -776,8 +736,8 @@ static bool read_values(struct control_memory *m, const struct field *fields,
     return true;
 }
 
-static bool read_object(struct control_memory *m, struct bytes object,
-        const struct field *fields, size_t count, void *record)
+static bool read_object(struct control_memory *m, struct bytes object, const struct field *fields,
+        size_t count, void *record)
 {
     struct value values[FIELDS_MAX];
 
@@ -798,12 +758,11 @@ static bool is_absent(const struct field *f, const uint8_t *record)
     if (f->kind == POSITION) {
         return ((const struct bytes *)at)->size == 0;
     }
-    return (f->kind >= IDS ? *(const size_t *)(record + f->count_at)
-                           : *(const uint64_t *)at) == 0;
+    return (f->kind >= IDS ? *(const size_t *)(record + f->count_at) : *(const uint64_t *)at) == 0;
 }
 
-static void put_object(struct writer *w, const struct field *fields,
-        size_t count, unsigned phases, const void *record)
+static void put_object(struct writer *w, const struct field *fields, size_t count, unsigned phases,
+        const void *record)
 {
     for (size_t i = 0; i < count; i++) {
         if ((is_common(&fields[i]) || (fields[i].phases & phases) != 0) &&
@@ -818,8 +777,7 @@ static void put_object(struct writer *w, const struct field *fields,
 /* --- records --- */
 
 /* Both lists ascend. */
-static bool share_id(
-        const uint64_t *a, size_t a_count, const uint64_t *b, size_t b_count)
+static bool share_id(const uint64_t *a, size_t a_count, const uint64_t *b, size_t b_count)
 {
     size_t at = 0;
 
@@ -839,16 +797,14 @@ static bool share_id(
 static bool is_consistent(const struct control_announcement *a)
 {
     return a->checkpoint_id != 0 &&
-           (a->phase != CONTROL_PREPARE ||
-                   (share_id(&a->leader, 1, a->members, a->members_count) &&
-                           !share_id(a->left_out, a->left_out_count, a->members,
-                                   a->members_count)));
+           (a->phase != CONTROL_PREPARE || (share_id(&a->leader, 1, a->members, a->members_count) &&
+                                                   !share_id(a->left_out, a->left_out_count,
+                                                           a->members, a->members_count)));
 }
 
 /* Reads LaminarDB's fields, and finds the values of the others. */
-static bool read_record(struct control_memory *m, struct bytes json,
-        const struct field *fields, size_t count,
-        struct value values[static FIELDS_MAX], void *record)
+static bool read_record(struct control_memory *m, struct bytes json, const struct field *fields,
+        size_t count, struct value values[static FIELDS_MAX], void *record)
 {
     struct bytes object;
 
@@ -857,8 +813,8 @@ static bool read_record(struct control_memory *m, struct bytes json,
            read_values(m, fields, count, values, 0, record);
 }
 
-bool control_read_announcement(struct control_memory *m, struct bytes json,
-        struct control_announcement *a)
+bool control_read_announcement(
+        struct control_memory *m, struct bytes json, struct control_announcement *a)
 {
     struct control_announcement laminar = {.epoch = 0};
     struct value values[FIELDS_MAX];
@@ -869,17 +825,14 @@ bool control_read_announcement(struct control_memory *m, struct bytes json,
         return false;
     }
     *a = laminar;
-    a->is_weft =
-            read_values(m, ANNOUNCEMENT, count, values, 1U << a->phase, a) &&
-            is_consistent(a);
+    a->is_weft = read_values(m, ANNOUNCEMENT, count, values, 1U << a->phase, a) && is_consistent(a);
     if (!a->is_weft) {
         *a = laminar;
     }
     return true;
 }
 
-bool control_read_ack(
-        struct control_memory *m, struct bytes json, struct control_ack *ack)
+bool control_read_ack(struct control_memory *m, struct bytes json, struct control_ack *ack)
 {
     struct control_ack laminar = {.epoch = 0};
     struct value values[FIELDS_MAX];
@@ -896,8 +849,8 @@ bool control_read_ack(
     return true;
 }
 
-bool control_read_request(struct control_memory *m, struct bytes json,
-        struct control_request *request)
+bool control_read_request(
+        struct control_memory *m, struct bytes json, struct control_request *request)
 {
     struct control_request read = {.asked = 0};
     struct value values[FIELDS_MAX];
@@ -910,31 +863,27 @@ bool control_read_request(struct control_memory *m, struct bytes json,
 /* Where a record carries a roster, a history and its voters come together. */
 static bool has_valid_roster(const struct control_commit *r)
 {
-    return ((1U << r->step) & (VALUE | STATE)) == 0 ||
-           (r->history != 0) == (r->voters_count > 0);
+    return ((1U << r->step) & (VALUE | STATE)) == 0 || (r->history != 0) == (r->voters_count > 0);
 }
 
-bool control_read_commit(struct control_memory *m, struct bytes json,
-        struct control_commit *commit)
+bool control_read_commit(struct control_memory *m, struct bytes json, struct control_commit *commit)
 {
     struct control_commit read = {.round = 0};
     struct value values[FIELDS_MAX];
     bool ok = read_record(m, json, STEPS, COUNT_OF(STEPS), values, &read) &&
-              read_values(m, STEPS, COUNT_OF(STEPS), values, 1U << read.step,
-                      &read) &&
+              read_values(m, STEPS, COUNT_OF(STEPS), values, 1U << read.step, &read) &&
               has_valid_roster(&read);
 
     *commit = ok ? read : (struct control_commit){.round = 0};
     return ok;
 }
 
-bool control_read_placing(struct control_memory *m, struct bytes json,
-        struct control_placing *placing)
+bool control_read_placing(
+        struct control_memory *m, struct bytes json, struct control_placing *placing)
 {
     struct control_placing read = {.ballot = 0};
     struct value values[FIELDS_MAX];
-    bool ok = read_record(m, json, PLACING_FIELDS, COUNT_OF(PLACING_FIELDS),
-                      values, &read) &&
+    bool ok = read_record(m, json, PLACING_FIELDS, COUNT_OF(PLACING_FIELDS), values, &read) &&
               read.places_count <= 1;
 
     *placing = ok ? read : (struct control_placing){.ballot = 0};
@@ -952,8 +901,8 @@ bool control_read_sinks(struct control_memory *m, struct bytes json,
     return ok;
 }
 
-bool control_read_place(struct control_memory *m, struct bytes json,
-        struct shuffle_wire_sinks *place)
+bool control_read_place(
+        struct control_memory *m, struct bytes json, struct shuffle_wire_sinks *place)
 {
     struct shuffle_cut_placement read = {.sinks.epoch = 0};
     struct bytes object;
@@ -964,20 +913,19 @@ bool control_read_place(struct control_memory *m, struct bytes json,
     return ok;
 }
 
-bool control_read_epochs(struct control_memory *m, struct bytes json,
-        struct shuffle_member_epochs *epochs)
+bool control_read_epochs(
+        struct control_memory *m, struct bytes json, struct shuffle_member_epochs *epochs)
 {
     struct shuffle_member_epochs read = {.is_known = true};
     struct value values[FIELDS_MAX];
-    bool ok = read_record(
-            m, json, EPOCHS_FIELDS, COUNT_OF(EPOCHS_FIELDS), values, &read);
+    bool ok = read_record(m, json, EPOCHS_FIELDS, COUNT_OF(EPOCHS_FIELDS), values, &read);
 
     *epochs = ok ? read : (struct shuffle_member_epochs){.is_known = false};
     return ok;
 }
 
-static int write_record(const struct field *fields, size_t count,
-        unsigned phases, const void *record, char *text, size_t capacity)
+static int write_record(const struct field *fields, size_t count, unsigned phases,
+        const void *record, char *text, size_t capacity)
 {
     struct writer w = writer_of(text, capacity);
 
@@ -985,42 +933,34 @@ static int write_record(const struct field *fields, size_t count,
     return json_write_end(&w);
 }
 
-int control_write_announcement(
-        const struct control_announcement *a, char *text, size_t capacity)
+int control_write_announcement(const struct control_announcement *a, char *text, size_t capacity)
 {
-    return write_record(ANNOUNCEMENT, COUNT_OF(ANNOUNCEMENT),
-            a->is_weft ? 1U << a->phase : 0, a, text, capacity);
+    return write_record(ANNOUNCEMENT, COUNT_OF(ANNOUNCEMENT), a->is_weft ? 1U << a->phase : 0, a,
+            text, capacity);
 }
 
-int control_write_ack(
-        const struct control_ack *ack, char *text, size_t capacity)
+int control_write_ack(const struct control_ack *ack, char *text, size_t capacity)
 {
-    return write_record(
-            ACK, COUNT_OF(ACK), ack->is_weft ? ALL : 0, ack, text, capacity);
+    return write_record(ACK, COUNT_OF(ACK), ack->is_weft ? ALL : 0, ack, text, capacity);
 }
 
-int control_write_request(
-        const struct control_request *request, char *text, size_t capacity)
+int control_write_request(const struct control_request *request, char *text, size_t capacity)
 {
     return write_record(REQUEST, COUNT_OF(REQUEST), 0, request, text, capacity);
 }
 
-int control_write_commit(
-        const struct control_commit *commit, char *text, size_t capacity)
+int control_write_commit(const struct control_commit *commit, char *text, size_t capacity)
 {
-    return write_record(
-            STEPS, COUNT_OF(STEPS), 1U << commit->step, commit, text, capacity);
+    return write_record(STEPS, COUNT_OF(STEPS), 1U << commit->step, commit, text, capacity);
 }
 
-int control_write_placing(
-        const struct control_placing *placing, char *text, size_t capacity)
+int control_write_placing(const struct control_placing *placing, char *text, size_t capacity)
 {
-    return write_record(PLACING_FIELDS, COUNT_OF(PLACING_FIELDS), 0, placing,
-            text, capacity);
+    return write_record(PLACING_FIELDS, COUNT_OF(PLACING_FIELDS), 0, placing, text, capacity);
 }
 
-int control_write_sinks(const struct shuffle_member_sink *sinks, size_t count,
-        char *text, size_t capacity)
+int control_write_sinks(
+        const struct shuffle_member_sink *sinks, size_t count, char *text, size_t capacity)
 {
     struct writer w = writer_of(text, capacity);
 
@@ -1028,18 +968,14 @@ int control_write_sinks(const struct shuffle_member_sink *sinks, size_t count,
     return json_write_end(&w);
 }
 
-int control_write_place(
-        const struct shuffle_wire_sinks *place, char *text, size_t capacity)
+int control_write_place(const struct shuffle_wire_sinks *place, char *text, size_t capacity)
 {
     const struct shuffle_cut_placement placement = {.sinks = *place};
 
-    return write_record(PLACE_FIELDS, COUNT_OF(PLACE_FIELDS), 0, &placement,
-            text, capacity);
+    return write_record(PLACE_FIELDS, COUNT_OF(PLACE_FIELDS), 0, &placement, text, capacity);
 }
 
-int control_write_epochs(
-        const struct shuffle_member_epochs *epochs, char *text, size_t capacity)
+int control_write_epochs(const struct shuffle_member_epochs *epochs, char *text, size_t capacity)
 {
-    return write_record(
-            EPOCHS_FIELDS, COUNT_OF(EPOCHS_FIELDS), 0, epochs, text, capacity);
+    return write_record(EPOCHS_FIELDS, COUNT_OF(EPOCHS_FIELDS), 0, epochs, text, capacity);
 }

@@ -269,38 +269,30 @@ void control_memory_close(struct control_memory *m);
 /* False: not a valid record, or no memory; the record is empty then. Its pointers are
  * valid until the next read with `m`. If a Weft field is missing, repeated or invalid,
  * the record counts as LaminarDB's: `is_weft` is false, and no Weft field is set. */
-bool control_read_announcement(struct control_memory *m, struct bytes json,
-        struct control_announcement *a);
-bool control_read_ack(
-        struct control_memory *m, struct bytes json, struct control_ack *ack);
-bool control_read_request(struct control_memory *m, struct bytes json,
-        struct control_request *request);
-bool control_read_commit(struct control_memory *m, struct bytes json,
-        struct control_commit *commit);
-bool control_read_placing(struct control_memory *m, struct bytes json,
-        struct control_placing *placing);
+bool control_read_announcement(
+        struct control_memory *m, struct bytes json, struct control_announcement *a);
+bool control_read_ack(struct control_memory *m, struct bytes json, struct control_ack *ack);
+bool control_read_request(
+        struct control_memory *m, struct bytes json, struct control_request *request);
+bool control_read_commit(
+        struct control_memory *m, struct bytes json, struct control_commit *commit);
+bool control_read_placing(
+        struct control_memory *m, struct bytes json, struct control_placing *placing);
 bool control_read_sinks(struct control_memory *m, struct bytes json,
         const struct shuffle_member_sink **sinks, size_t *count);
-bool control_read_place(struct control_memory *m, struct bytes json,
-        struct shuffle_wire_sinks *place);
-bool control_read_epochs(struct control_memory *m, struct bytes json,
-        struct shuffle_member_epochs *epochs);
+bool control_read_place(
+        struct control_memory *m, struct bytes json, struct shuffle_wire_sinks *place);
+bool control_read_epochs(
+        struct control_memory *m, struct bytes json, struct shuffle_member_epochs *epochs);
 
 /* Write a text with its NUL; ERR_FULL when it does not fit. Without `is_weft` only
  * LaminarDB's fields are written. Bytes that are not UTF-8 become U+FFFD. */
-int control_write_announcement(
-        const struct control_announcement *a, char *text, size_t capacity);
-int control_write_ack(
-        const struct control_ack *ack, char *text, size_t capacity);
-int control_write_request(
-        const struct control_request *request, char *text, size_t capacity);
-int control_write_commit(
-        const struct control_commit *commit, char *text, size_t capacity);
-int control_write_placing(
-        const struct control_placing *placing, char *text, size_t capacity);
-int control_write_sinks(const struct shuffle_member_sink *sinks, size_t count,
-        char *text, size_t capacity);
-int control_write_place(
-        const struct shuffle_wire_sinks *place, char *text, size_t capacity);
-int control_write_epochs(const struct shuffle_member_epochs *epochs, char *text,
-        size_t capacity);
+int control_write_announcement(const struct control_announcement *a, char *text, size_t capacity);
+int control_write_ack(const struct control_ack *ack, char *text, size_t capacity);
+int control_write_request(const struct control_request *request, char *text, size_t capacity);
+int control_write_commit(const struct control_commit *commit, char *text, size_t capacity);
+int control_write_placing(const struct control_placing *placing, char *text, size_t capacity);
+int control_write_sinks(
+        const struct shuffle_member_sink *sinks, size_t count, char *text, size_t capacity);
+int control_write_place(const struct shuffle_wire_sinks *place, char *text, size_t capacity);
+int control_write_epochs(const struct shuffle_member_epochs *epochs, char *text, size_t capacity);

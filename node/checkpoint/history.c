@@ -25,8 +25,7 @@ void checkpoint_history_init(struct checkpoint_history *h)
     h->count = 0;
 }
 
-struct checkpoint_entry *checkpoint_history_add(
-        struct checkpoint_history *h, bool is_listed)
+struct checkpoint_entry *checkpoint_history_add(struct checkpoint_history *h, bool is_listed)
 {
     size_t at = h->used;
     struct checkpoint_entry *entry;
@@ -44,13 +43,11 @@ struct checkpoint_entry *checkpoint_history_add(
     h->count += is_listed ? 1 : 0;
     memmove(&h->order[1], &h->order[0], at);
     h->order[0] = (uint8_t)(entry - h->entries);
-    *entry = (struct checkpoint_entry){
-            .is_listed = is_listed, .is_running = true};
+    *entry = (struct checkpoint_entry){.is_listed = is_listed, .is_running = true};
     return entry;
 }
 
-const struct checkpoint_entry *checkpoint_history_at(
-        const struct checkpoint_history *h, size_t age)
+const struct checkpoint_entry *checkpoint_history_at(const struct checkpoint_history *h, size_t age)
 {
     size_t i = 0;
 
@@ -61,14 +58,13 @@ const struct checkpoint_entry *checkpoint_history_at(
     return &h->entries[h->order[i]];
 }
 
-struct checkpoint_entry *checkpoint_history_find(struct checkpoint_history *h,
-        uint64_t leader, uint64_t generation, uint64_t epoch, uint64_t attempt)
+struct checkpoint_entry *checkpoint_history_find(struct checkpoint_history *h, uint64_t leader,
+        uint64_t generation, uint64_t epoch, uint64_t attempt)
 {
     for (size_t i = 0; i < h->used; i++) {
         struct checkpoint_entry *e = &h->entries[h->order[i]];
 
-        if (e->epoch == epoch && e->leader == leader &&
-                e->generation == generation &&
+        if (e->epoch == epoch && e->leader == leader && e->generation == generation &&
                 (attempt == 0 ? !e->is_laminar : e->attempt == attempt)) {
             return e;
         }
@@ -81,13 +77,11 @@ bool checkpoint_entry_is_decided(const struct checkpoint_entry *e)
     return e != NULL && !e->is_running && e->outcome != SHUFFLE_OUTCOME_UNKNOWN;
 }
 
-void checkpoint_entry_step(
-        struct checkpoint_entry *e, enum checkpoint_step step, uint64_t now_us)
+void checkpoint_entry_step(struct checkpoint_entry *e, enum checkpoint_step step, uint64_t now_us)
 {
     if (!e->has_step[step]) {
         e->has_step[step] = true;
-        e->step_us[step] =
-                now_us > e->prepared_us ? now_us - e->prepared_us : 0;
+        e->step_us[step] = now_us > e->prepared_us ? now_us - e->prepared_us : 0;
     }
 }
 
@@ -108,8 +102,8 @@ static void append(char *reason, const char *more)
     strcpy(reason + end, "...");
 }
 
-void checkpoint_reason_add_list(char reason[static CHECKPOINT_REASON_BYTES],
-        const char *format, va_list arguments)
+void checkpoint_reason_add_list(
+        char reason[static CHECKPOINT_REASON_BYTES], const char *format, va_list arguments)
 {
     char clause[CHECKPOINT_REASON_BYTES + 1];
 
@@ -118,8 +112,7 @@ void checkpoint_reason_add_list(char reason[static CHECKPOINT_REASON_BYTES],
     append(reason, clause);
 }
 
-void checkpoint_reason_add(
-        char reason[static CHECKPOINT_REASON_BYTES], const char *format, ...)
+void checkpoint_reason_add(char reason[static CHECKPOINT_REASON_BYTES], const char *format, ...)
 {
     va_list arguments;
 
@@ -128,8 +121,8 @@ void checkpoint_reason_add(
     va_end(arguments);
 }
 
-void checkpoint_reason_add_nodes(char reason[static CHECKPOINT_REASON_BYTES],
-        const char *words, const uint64_t *ids, size_t count)
+void checkpoint_reason_add_nodes(char reason[static CHECKPOINT_REASON_BYTES], const char *words,
+        const uint64_t *ids, size_t count)
 {
     size_t shown = count > REASON_NODES_MAX ? REASON_NODES_MAX - 1 : count;
     char names[REASON_NODES_MAX * 28];
@@ -138,27 +131,22 @@ void checkpoint_reason_add_nodes(char reason[static CHECKPOINT_REASON_BYTES],
     for (size_t i = 0; i < shown; i++) {
         const char *before = i == 0 ? "" : i + 1 == count ? " and " : ", ";
 
-        size += snprintf(names + size, sizeof(names) - (size_t)size,
-                "%s%" PRIu64, before, ids[i]);
+        size += snprintf(names + size, sizeof(names) - (size_t)size, "%s%" PRIu64, before, ids[i]);
     }
     if (shown < count) {
-        (void)snprintf(names + size, sizeof(names) - (size_t)size,
-                " and %zu more", count - shown);
+        (void)snprintf(names + size, sizeof(names) - (size_t)size, " and %zu more", count - shown);
     }
-    checkpoint_reason_add(
-            reason, "%s %s %s", words, count == 1 ? "node" : "nodes", names);
+    checkpoint_reason_add(reason, "%s %s %s", words, count == 1 ? "node" : "nodes", names);
 }
 
-void checkpoint_reason_copy(
-        char reason[static CHECKPOINT_REASON_BYTES], struct bytes text)
+void checkpoint_reason_copy(char reason[static CHECKPOINT_REASON_BYTES], struct bytes text)
 {
     size_t size = 0;
 
     if (!bytes_is_utf8(text)) {
         text.size = 0;
     }
-    for (size_t i = 0; i < text.size && size < CHECKPOINT_REASON_BYTES - 1;
-            i++) {
+    for (size_t i = 0; i < text.size && size < CHECKPOINT_REASON_BYTES - 1; i++) {
         if (text.data[i] >= 0x20 && text.data[i] != 0x7F) {
             reason[size++] = (char)text.data[i];
         }

@@ -82,38 +82,35 @@ struct checkpoint_history {
 void checkpoint_history_init(struct checkpoint_history *h);
 
 /* A running entry for that attempt. */
-struct checkpoint_entry *checkpoint_history_add(
-        struct checkpoint_history *h, bool is_listed);
+struct checkpoint_entry *checkpoint_history_add(struct checkpoint_history *h, bool is_listed);
 
 /* Listed entries by age: 0 is the latest. */
 const struct checkpoint_entry *checkpoint_history_at(
         const struct checkpoint_history *h, size_t age);
 
 /* NULL when there is none. Attempt 0: any of a Weft leader. */
-struct checkpoint_entry *checkpoint_history_find(struct checkpoint_history *h,
-        uint64_t leader, uint64_t generation, uint64_t epoch, uint64_t attempt);
+struct checkpoint_entry *checkpoint_history_find(struct checkpoint_history *h, uint64_t leader,
+        uint64_t generation, uint64_t epoch, uint64_t attempt);
 
 /* Committed or aborted. `e` may be NULL. */
 bool checkpoint_entry_is_decided(const struct checkpoint_entry *e);
 
 /* Records the time of a step, once. */
-void checkpoint_entry_step(
-        struct checkpoint_entry *e, enum checkpoint_step step, uint64_t now_us);
+void checkpoint_entry_step(struct checkpoint_entry *e, enum checkpoint_step step, uint64_t now_us);
 
 /* --- reasons: "node 2 is not done: barrier of node 3; no answer from node 4".
  * A text that does not fit ends with "...". --- */
 
 /* Appends a clause. */
-void checkpoint_reason_add(char reason[static CHECKPOINT_REASON_BYTES],
-        const char *format, ...) __attribute__((format(printf, 2, 3)));
-void checkpoint_reason_add_list(char reason[static CHECKPOINT_REASON_BYTES],
-        const char *format, va_list arguments);
+void checkpoint_reason_add(char reason[static CHECKPOINT_REASON_BYTES], const char *format, ...)
+        __attribute__((format(printf, 2, 3)));
+void checkpoint_reason_add_list(
+        char reason[static CHECKPOINT_REASON_BYTES], const char *format, va_list arguments);
 
 /* Appends "no answer from" and up to eight nodes by id. */
-void checkpoint_reason_add_nodes(char reason[static CHECKPOINT_REASON_BYTES],
-        const char *words, const uint64_t *ids, size_t count);
+void checkpoint_reason_add_nodes(char reason[static CHECKPOINT_REASON_BYTES], const char *words,
+        const uint64_t *ids, size_t count);
 
 /* Copies a text from a record without its control characters; one that is not
  * UTF-8 becomes empty. */
-void checkpoint_reason_copy(
-        char reason[static CHECKPOINT_REASON_BYTES], struct bytes text);
+void checkpoint_reason_copy(char reason[static CHECKPOINT_REASON_BYTES], struct bytes text);

@@ -23,21 +23,19 @@ static inline bool checkpoint_takes_part(const struct checkpoint *c)
 
 void *checkpoint_allocate(size_t count, size_t bytes); /* zeroed, or abort */
 void checkpoint_emit(struct checkpoint *c, struct checkpoint_action action);
-void checkpoint_log(struct checkpoint *c, bool is_warning, const char *format,
-        ...) __attribute__((format(printf, 3, 4)));
+void checkpoint_log(struct checkpoint *c, bool is_warning, const char *format, ...)
+        __attribute__((format(printf, 3, 4)));
 
 /* Write a record to `c->text`; it has to fit. */
-void checkpoint_write_announcement(
-        struct checkpoint *c, const struct control_announcement *a);
+void checkpoint_write_announcement(struct checkpoint *c, const struct control_announcement *a);
 void checkpoint_write_ack(struct checkpoint *c, const struct control_ack *ack);
 
 /* Sends a CONTROL frame. */
-void checkpoint_send(struct checkpoint *c, uint64_t peer,
-        enum shuffle_control_kind kind, const char *text);
-void checkpoint_send_request(struct checkpoint *c, uint64_t peer,
-        const struct control_request *request);
-void checkpoint_send_all(
-        struct checkpoint *c, const struct control_request *request);
+void checkpoint_send(
+        struct checkpoint *c, uint64_t peer, enum shuffle_control_kind kind, const char *text);
+void checkpoint_send_request(
+        struct checkpoint *c, uint64_t peer, const struct control_request *request);
+void checkpoint_send_all(struct checkpoint *c, const struct control_request *request);
 
 /* Publishes `c->text`, and sends it to the members of our attempt and to the nodes that
  * requested it. */
@@ -45,16 +43,14 @@ void checkpoint_announce(struct checkpoint *c);
 
 /* Replaces the copy with one of `text`. */
 void checkpoint_copy_text(char **copy, const char *text);
-void checkpoint_keep_record(struct checkpoint_record *record, const char *text,
-        const struct control_announcement *a);
+void checkpoint_keep_record(
+        struct checkpoint_record *record, const char *text, const struct control_announcement *a);
 
 /* Counts the epoch as known; false if it is invalid. With `may_approach` an invalid
  * one raises the highest known epoch as far as one record may. */
-bool checkpoint_note_epoch(
-        struct checkpoint *c, uint64_t epoch, uint64_t from, bool may_approach);
+bool checkpoint_note_epoch(struct checkpoint *c, uint64_t epoch, uint64_t from, bool may_approach);
 
-void checkpoint_raise_watermark(
-        struct checkpoint *c, const struct control_watermark *watermark);
+void checkpoint_raise_watermark(struct checkpoint *c, const struct control_watermark *watermark);
 
 /* The attempt's entry in the history, or NULL. */
 struct checkpoint_entry *checkpoint_entry_of(
@@ -62,8 +58,7 @@ struct checkpoint_entry *checkpoint_entry_of(
 
 /* --- members.c: members, leader election, suspension --- */
 
-struct checkpoint_peer *checkpoint_find(
-        const struct checkpoint *c, uint64_t id); /* or NULL */
+struct checkpoint_peer *checkpoint_find(const struct checkpoint *c, uint64_t id); /* or NULL */
 
 /* The next attempt lists it. */
 bool checkpoint_is_eligible(const struct checkpoint_peer *peer);
@@ -74,8 +69,8 @@ size_t checkpoint_list_members(const struct checkpoint *c,
         uint64_t *generations);
 
 /* Fewer members than `expect` demands; then `reason` says so. */
-bool checkpoint_is_minority(const struct checkpoint *c,
-        char reason[static CHECKPOINT_REASON_BYTES]);
+bool checkpoint_is_minority(
+        const struct checkpoint *c, char reason[static CHECKPOINT_REASON_BYTES]);
 
 /* This node is the leader, and not fenced. */
 bool checkpoint_leads(const struct checkpoint *c);
@@ -85,8 +80,8 @@ uint64_t checkpoint_successor(const struct checkpoint *c);
 void checkpoint_elect_leader(struct checkpoint *c, uint64_t now_us);
 
 /* A checkpoint failed because of the member, or did not. True: this suspends it. */
-bool checkpoint_count_failure(struct checkpoint *c, uint64_t now_us,
-        uint64_t id, uint64_t epoch, bool has_timed_out);
+bool checkpoint_count_failure(
+        struct checkpoint *c, uint64_t now_us, uint64_t id, uint64_t epoch, bool has_timed_out);
 void checkpoint_reset_failures(struct checkpoint *c, uint64_t id);
 
 /* Ends a suspension, unless more checkpoints have to go without the member. */
@@ -95,8 +90,7 @@ bool checkpoint_has_suspended(const struct checkpoint *c);
 void checkpoint_probe(struct checkpoint *c, uint64_t now_us);
 
 /* What ended that generation of the member: "is dead"; NULL while it is live. */
-const char *checkpoint_change_of(
-        const struct checkpoint *c, uint64_t id, uint64_t generation);
+const char *checkpoint_change_of(const struct checkpoint *c, uint64_t id, uint64_t generation);
 
 /* --- leader.c: the leader's side of an attempt --- */
 
@@ -104,67 +98,61 @@ const char *checkpoint_change_of(
 void checkpoint_leader_begin(struct checkpoint *c, uint64_t now_us);
 
 /* Sends our latest outcomes and the running Prepare again. */
-void checkpoint_leader_resend(
-        struct checkpoint *c, const struct checkpoint_peer *peer);
+void checkpoint_leader_resend(struct checkpoint *c, const struct checkpoint_peer *peer);
 
 /* A member's first reply to our attempt. */
-void checkpoint_leader_reply(struct checkpoint *c, uint64_t now_us, uint64_t id,
-        const struct control_ack *ack);
-void checkpoint_leader_member_changed(
-        struct checkpoint *c, uint64_t now_us, uint64_t id);
+void checkpoint_leader_reply(
+        struct checkpoint *c, uint64_t now_us, uint64_t id, const struct control_ack *ack);
+void checkpoint_leader_member_changed(struct checkpoint *c, uint64_t now_us, uint64_t id);
 void checkpoint_leader_tick(struct checkpoint *c, uint64_t now_us);
 uint64_t checkpoint_leader_due(const struct checkpoint *c);
 
 /* Aborts our attempt; `failed` are the members that caused it. */
-void checkpoint_leader_abort(struct checkpoint *c, uint64_t now_us,
-        const uint64_t *failed, size_t failed_count, const char *format, ...)
-        __attribute__((format(printf, 5, 6)));
+void checkpoint_leader_abort(struct checkpoint *c, uint64_t now_us, const uint64_t *failed,
+        size_t failed_count, const char *format, ...) __attribute__((format(printf, 5, 6)));
 
 /* --- receive.c: Prepare, Commit and Abort of other leaders, and outcomes --- */
 
-void checkpoint_receive(struct checkpoint *c, uint64_t now_us, uint64_t from,
-        uint64_t version, const struct control_announcement *a);
+void checkpoint_receive(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
+        const struct control_announcement *a);
 
 /* Records an outcome; a contrary one is counted and logged. */
-void checkpoint_outcome_apply(struct checkpoint *c, uint64_t now_us,
-        uint64_t from, const struct control_announcement *a);
+void checkpoint_outcome_apply(
+        struct checkpoint *c, uint64_t now_us, uint64_t from, const struct control_announcement *a);
 
 /* Asks all other nodes for unknown outcomes. */
 void checkpoint_outcome_ask(struct checkpoint *c, uint64_t now_us);
 bool checkpoint_has_unknown(const struct checkpoint *c);
-void checkpoint_outcome_answer(struct checkpoint *c, uint64_t from,
-        const struct control_request *request);
+void checkpoint_outcome_answer(
+        struct checkpoint *c, uint64_t from, const struct control_request *request);
 
 /* --- participant.c: this node's part in an attempt --- */
 
 /* Begins the cut; if the attempt does not list this node, only waits for its outcome. */
-void checkpoint_participant_begin(struct checkpoint *c, uint64_t now_us,
-        const struct control_announcement *prepare);
+void checkpoint_participant_begin(
+        struct checkpoint *c, uint64_t now_us, const struct control_announcement *prepare);
 
 /* Sets the reason, and the members that caused it. */
-void checkpoint_entry_explain(
-        struct checkpoint_entry *entry, const struct control_announcement *a);
+void checkpoint_entry_explain(struct checkpoint_entry *entry, const struct control_announcement *a);
 
 void checkpoint_participant_end(struct checkpoint *c, uint64_t now_us,
         enum shuffle_outcome_code code, const struct control_announcement *a);
 
 /* An entry that ended as unknown has an outcome. `cut` is the streams' number. */
 void checkpoint_participant_end_late(struct checkpoint *c, uint64_t now_us,
-        struct checkpoint_entry *entry, uint64_t cut,
-        enum shuffle_outcome_code code, const struct control_announcement *a);
+        struct checkpoint_entry *entry, uint64_t cut, enum shuffle_outcome_code code,
+        const struct control_announcement *a);
 
 /* Stops waiting for the outcome. `failed` is the member that caused it, or 0. */
-void checkpoint_participant_give_up(struct checkpoint *c, uint64_t now_us,
-        uint64_t failed, const char *format, ...)
-        __attribute__((format(printf, 4, 5)));
+void checkpoint_participant_give_up(struct checkpoint *c, uint64_t now_us, uint64_t failed,
+        const char *format, ...) __attribute__((format(printf, 4, 5)));
 
 /* Sends the ack again, if that node leads the running attempt. */
 void checkpoint_participant_resend(struct checkpoint *c, uint64_t leader);
 
 /* Acks or refuses when READY, if nothing stands in the way any longer. */
 void checkpoint_participant_reply(struct checkpoint *c, uint64_t now_us);
-void checkpoint_participant_member_changed(
-        struct checkpoint *c, uint64_t now_us, uint64_t id);
+void checkpoint_participant_member_changed(struct checkpoint *c, uint64_t now_us, uint64_t id);
 void checkpoint_participant_tick(struct checkpoint *c, uint64_t now_us);
 uint64_t checkpoint_participant_due(const struct checkpoint *c);
 
@@ -175,8 +163,8 @@ void checkpoint_reservation_tick(struct checkpoint *c, uint64_t now_us);
 uint64_t checkpoint_reservation_due(const struct checkpoint *c);
 
 /* Why the epoch is not reserved. */
-void checkpoint_reservation_explain(const struct checkpoint *c, uint64_t epoch,
-        char reason[static CHECKPOINT_REASON_BYTES]);
+void checkpoint_reservation_explain(
+        const struct checkpoint *c, uint64_t epoch, char reason[static CHECKPOINT_REASON_BYTES]);
 
 /* When requests are refused because of it; UINT64_MAX: the next epoch is there. */
 uint64_t checkpoint_reservation_refuse_us(const struct checkpoint *c);
@@ -193,13 +181,11 @@ void checkpoint_requests_refuse(struct checkpoint *c, const char *reason);
 
 /* A leader's attempt answers our requests up to `token`. If we have no part in it
  * (`is_ours` false), they are sent again. */
-void checkpoint_requests_bind(
-        struct checkpoint *c, uint64_t now_us, uint64_t token, bool is_ours);
+void checkpoint_requests_bind(struct checkpoint *c, uint64_t now_us, uint64_t token, bool is_ours);
 
 /* The attempt that they are bound to has ended. */
 void checkpoint_requests_answer(struct checkpoint *c, uint64_t now_us,
-        const struct checkpoint_entry *entry,
-        const struct control_announcement *outcome);
+        const struct checkpoint_entry *entry, const struct control_announcement *outcome);
 void checkpoint_requests_tick(struct checkpoint *c, uint64_t now_us);
 uint64_t checkpoint_requests_due(const struct checkpoint *c);
 
@@ -208,8 +194,7 @@ bool checkpoint_drain_is_wanted(const struct checkpoint *c);
 /* One checkpoint can move only so many stages, so a draining node moves them in batches, in the
  * order of their names. Call this when a checkpoint for the current batch is committed. It loads
  * the next batch, and returns false if no stage is left. */
-bool checkpoint_drain_next_batch(
-        struct checkpoint *c, const struct control_announcement *commit);
+bool checkpoint_drain_next_batch(struct checkpoint *c, const struct control_announcement *commit);
 void checkpoint_drain_ended(struct checkpoint *c, bool is_committed);
 void checkpoint_drain_tick(struct checkpoint *c, uint64_t now_us);
 
@@ -222,22 +207,20 @@ uint64_t checkpoint_rotation_due(const struct checkpoint *c);
 uint64_t checkpoint_rotation_left_ms(const struct checkpoint *c, uint64_t most);
 
 /* An attempt has ended, or could not begin. */
-void checkpoint_rotation_ended(
-        struct checkpoint *c, uint64_t now_us, bool is_committed);
+void checkpoint_rotation_ended(struct checkpoint *c, uint64_t now_us, bool is_committed);
 
 /* --- laminar.c: LaminarDB servers as the leader, and as members --- */
 
 /* The key `control:barrier` of one. */
-void checkpoint_laminar_announced(struct checkpoint *c, uint64_t now_us,
-        uint64_t from, uint64_t version, const struct control_announcement *a);
+void checkpoint_laminar_announced(struct checkpoint *c, uint64_t now_us, uint64_t from,
+        uint64_t version, const struct control_announcement *a);
 
 /* Deletes our published ack. */
 void checkpoint_laminar_withdraw(struct checkpoint *c);
 
 /* True if the ack, which names no leader, is for our attempt. */
-bool checkpoint_laminar_acks(const struct checkpoint *c,
-        const struct checkpoint_peer *peer, uint64_t version,
-        const struct control_ack *ack);
+bool checkpoint_laminar_acks(const struct checkpoint *c, const struct checkpoint_peer *peer,
+        uint64_t version, const struct control_ack *ack);
 
 /* Ends the suspension after a minute: such members answer no probe. */
 void checkpoint_laminar_readmit(
@@ -248,7 +231,7 @@ void checkpoint_laminar_readmit(
 void checkpoint_pause_tick(struct checkpoint *c, uint64_t now_us);
 
 /* Another node's answer to us, and its question. */
-void checkpoint_pause_answered(struct checkpoint *c, uint64_t now_us,
+void checkpoint_pause_answered(
+        struct checkpoint *c, uint64_t now_us, const struct control_request *request);
+void checkpoint_pause_answer(struct checkpoint *c, uint64_t now_us, struct checkpoint_peer *peer,
         const struct control_request *request);
-void checkpoint_pause_answer(struct checkpoint *c, uint64_t now_us,
-        struct checkpoint_peer *peer, const struct control_request *request);

@@ -22,8 +22,7 @@ static void begin_laminar_attempt(struct checkpoint *c, uint64_t now_us,
 
     prepare.members = ids;
     prepare.generations = ids + max;
-    prepare.members_count =
-            checkpoint_list_members(c, is_active, ids, ids + max);
+    prepare.members_count = checkpoint_list_members(c, is_active, ids, ids + max);
     prepare.leader = leader->facts.id;
     prepare.generation = leader->facts.generation;
     prepare.attempt = version;
@@ -32,51 +31,48 @@ static void begin_laminar_attempt(struct checkpoint *c, uint64_t now_us,
     free(ids);
 }
 
-static void end_laminar_attempt(struct checkpoint *c, uint64_t now_us,
-        const struct control_announcement *a)
+static void end_laminar_attempt(
+        struct checkpoint *c, uint64_t now_us, const struct control_announcement *a)
 {
     const struct control_announcement *attempt = &c->participant.attempt;
     bool is_commit = a->phase == CONTROL_COMMIT;
     enum shuffle_outcome_code code =
             is_commit ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED;
-    struct control_announcement outcome = {.epoch = a->epoch,
-            .reason = bytes_text(is_commit ? "" : "its leader aborted it")};
+    struct control_announcement outcome = {
+            .epoch = a->epoch, .reason = bytes_text(is_commit ? "" : "its leader aborted it")};
     struct checkpoint_entry *entry = checkpoint_entry_of(c, attempt);
 
     if (checkpoint_is_running(c)) {
         checkpoint_participant_end(c, now_us, code, &outcome);
     } else if (entry != NULL && entry->outcome == SHUFFLE_OUTCOME_UNKNOWN) {
-        checkpoint_participant_end_late(
-                c, now_us, entry, c->participant.cut, code, &outcome);
+        checkpoint_participant_end_late(c, now_us, entry, c->participant.cut, code, &outcome);
     }
 }
 
 /* Only the keys of the current leader count; the version orders its records. */
-void checkpoint_laminar_announced(struct checkpoint *c, uint64_t now_us,
-        uint64_t from, uint64_t version, const struct control_announcement *a)
+void checkpoint_laminar_announced(struct checkpoint *c, uint64_t now_us, uint64_t from,
+        uint64_t version, const struct control_announcement *a)
 {
     const struct checkpoint_peer *peer = checkpoint_find(c, from);
     const struct control_announcement *last = &c->participant.attempt;
     bool is_same_leader;
 
-    if (peer == NULL || peer->facts.speaks_weft || version == 0 ||
-            from != c->leader) {
+    if (peer == NULL || peer->facts.speaks_weft || version == 0 || from != c->leader) {
         return;
     }
-    is_same_leader = !last->is_weft && last->leader == from &&
-                     last->generation == peer->facts.generation;
+    is_same_leader =
+            !last->is_weft && last->leader == from && last->generation == peer->facts.generation;
     if (a->phase == CONTROL_COMMIT) {
         checkpoint_raise_watermark(c, &a->min_watermark);
     }
     if (a->phase != CONTROL_PREPARE) {
-        if (is_same_leader && last->epoch == a->epoch &&
-                version > last->attempt) {
+        if (is_same_leader && last->epoch == a->epoch && version > last->attempt) {
             end_laminar_attempt(c, now_us, a);
         }
     } else if (checkpoint_takes_part(c) && c->lead.state == LEADER_IDLE &&
                !(is_same_leader && version <= last->attempt)) {
-        checkpoint_participant_give_up(c, now_us, 0,
-                "node %" PRIu64 " has started another checkpoint", from);
+        checkpoint_participant_give_up(
+                c, now_us, 0, "node %" PRIu64 " has started another checkpoint", from);
         begin_laminar_attempt(c, now_us, peer, version, a);
     }
 }
@@ -86,24 +82,21 @@ void checkpoint_laminar_withdraw(struct checkpoint *c)
 {
     free(c->participant.ack_text);
     c->participant.ack_text = NULL;
-    checkpoint_emit(c, (struct checkpoint_action){
-                               .type = CHECKPOINT_PUBLISH_ACK, .text = ""});
+    checkpoint_emit(c, (struct checkpoint_action){.type = CHECKPOINT_PUBLISH_ACK, .text = ""});
 }
 
 /* --- as members --- */
 
 /* The version shows that the ack was written after our attempt began. */
-bool checkpoint_laminar_acks(const struct checkpoint *c,
-        const struct checkpoint_peer *peer, uint64_t version,
-        const struct control_ack *ack)
+bool checkpoint_laminar_acks(const struct checkpoint *c, const struct checkpoint_peer *peer,
+        uint64_t version, const struct control_ack *ack)
 {
     assert(!ack->is_weft && c->lead.state == LEADER_WAITING);
     return ack->epoch == c->lead.attempt.epoch && !peer->facts.speaks_weft &&
            version > peer->ack_version;
 }
 
-void checkpoint_laminar_readmit(
-        struct checkpoint *c, uint64_t now_us, struct checkpoint_peer *peer)
+void checkpoint_laminar_readmit(struct checkpoint *c, uint64_t now_us, struct checkpoint_peer *peer)
 {
     assert(peer->is_suspended && !peer->facts.speaks_weft);
     if (now_us - peer->suspended_us >= checkpoint_us(CHECKPOINT_UNPROBED_MS)) {

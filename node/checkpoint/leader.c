@@ -29,13 +29,11 @@ struct draft {
     struct checkpoint_stages rotate;
 };
 
-static void list_stages(
-        const struct checkpoint *c, struct checkpoint_stages *rotate)
+static void list_stages(const struct checkpoint *c, struct checkpoint_stages *rotate)
 {
     rotate->count = 0;
     if (checkpoint_drain_is_wanted(c)) {
-        checkpoint_stages_add(
-                rotate, c->drain.stages.list, c->drain.stages.count);
+        checkpoint_stages_add(rotate, c->drain.stages.list, c->drain.stages.count);
     }
     checkpoint_stages_add(rotate, c->leaving.list, c->leaving.count);
     checkpoint_stages_add(rotate, c->rotate.list, c->rotate.count);
@@ -50,8 +48,8 @@ static struct control_announcement draft_prepare(
     uint64_t align_ms = c->options.align_timeout_ms;
     struct control_announcement prepare = {
             .epoch = c->epoch + 1,
-            .checkpoint_id = checkpoint_attempt_id(
-                    c->options.id, c->options.generation, c->epoch + 1),
+            .checkpoint_id =
+                    checkpoint_attempt_id(c->options.id, c->options.generation, c->epoch + 1),
             .phase = CONTROL_PREPARE,
             .is_weft = true,
             .leader = c->options.id,
@@ -66,8 +64,7 @@ static struct control_announcement draft_prepare(
     if (is_automatic) {
         prepare.left_ms = checkpoint_rotation_left_ms(c, prepare.left_ms);
     }
-    prepare.members_count =
-            checkpoint_list_members(c, checkpoint_is_eligible, ids, ids + max);
+    prepare.members_count = checkpoint_list_members(c, checkpoint_is_eligible, ids, ids + max);
     d->ids = ids;
     d->asked = checkpoint_allocate(max, sizeof(*d->asked));
     for (size_t i = 0; i < c->peers_count; i++) {
@@ -77,8 +74,8 @@ static struct control_announcement draft_prepare(
             excluded[prepare.left_out_count++] = peer->facts.id;
         }
         if (peer->has_requested) {
-            d->asked[prepare.asked_count++] = (struct control_asked){
-                    .node = peer->facts.id, .token = peer->token};
+            d->asked[prepare.asked_count++] =
+                    (struct control_asked){.node = peer->facts.id, .token = peer->token};
         }
     }
     list_stages(c, &d->rotate);
@@ -89,29 +86,25 @@ static struct control_announcement draft_prepare(
 }
 
 /* Writes Prepare to `c->text`; false with a reason when no attempt can begin. */
-static bool write_prepare(struct checkpoint *c,
-        const struct control_announcement *prepare,
+static bool write_prepare(struct checkpoint *c, const struct control_announcement *prepare,
         char reason[static CHECKPOINT_REASON_BYTES])
 {
     if (c->epoch == UINT64_MAX) {
         checkpoint_reason_add(reason,
-                "epoch numbers are exhausted: %" PRIu64
-                " is the highest, and node %" PRIu64 " has used it",
+                "epoch numbers are exhausted: %" PRIu64 " is the highest, and node %" PRIu64
+                " has used it",
                 c->epoch, c->epoch_from == 0 ? c->options.id : c->epoch_from);
     } else if (!checkpoint_is_minority(c, reason) &&
-               control_write_announcement(
-                       prepare, c->text, CHECKPOINT_TEXT_BYTES) != 0) {
+               control_write_announcement(prepare, c->text, CHECKPOINT_TEXT_BYTES) != 0) {
         checkpoint_reason_add(reason,
-                "%zu members and %zu stages exceed the %d KiB limit of a "
-                "checkpoint announcement",
-                prepare->members_count, prepare->rotate_count,
-                CHECKPOINT_TEXT_BYTES / 1024);
+                "%zu members and %zu stages exceed the %d KiB limit of a checkpoint announcement",
+                prepare->members_count, prepare->rotate_count, CHECKPOINT_TEXT_BYTES / 1024);
     }
     return reason[0] == '\0';
 }
 
-static void start_attempt(struct checkpoint *c, uint64_t now_us,
-        const struct control_announcement *prepare)
+static void start_attempt(
+        struct checkpoint *c, uint64_t now_us, const struct control_announcement *prepare)
 {
     struct checkpoint_lead *lead = &c->lead;
     size_t members = prepare->members_count;
@@ -121,15 +114,13 @@ static void start_attempt(struct checkpoint *c, uint64_t now_us,
     free(lead->replies);
     free(lead->sinks);
     lead->replies = checkpoint_allocate(members, 1);
-    lead->sinks = checkpoint_allocate(
-            members * prepare->rotate_count, sizeof(uint64_t));
+    lead->sinks = checkpoint_allocate(members * prepare->rotate_count, sizeof(uint64_t));
     lead->state = LEADER_WAITING;
     lead->acks = 0;
     lead->replied = 0;
     lead->gather_us = now_us + checkpoint_us(prepare->left_ms);
     lead->deadline_us = now_us + checkpoint_us(c->options.align_timeout_ms);
-    if (lead->is_automatic &&
-            lead->gather_us + checkpoint_us(ANSWER_MS) < lead->deadline_us) {
+    if (lead->is_automatic && lead->gather_us + checkpoint_us(ANSWER_MS) < lead->deadline_us) {
         lead->deadline_us = lead->gather_us + checkpoint_us(ANSWER_MS);
     }
     lead->watermark = (struct control_watermark){.is_set = false};
@@ -146,8 +137,7 @@ static void resend_outcomes(struct checkpoint *c, uint64_t peer)
 
     if (c->placement.text != NULL && c->placement.leader == c->options.id &&
             c->placement.epoch != outcome->epoch) {
-        checkpoint_send(
-                c, peer, SHUFFLE_CONTROL_ANNOUNCEMENT, c->placement.text);
+        checkpoint_send(c, peer, SHUFFLE_CONTROL_ANNOUNCEMENT, c->placement.text);
     }
     if (outcome->text != NULL) {
         checkpoint_send(c, peer, SHUFFLE_CONTROL_ANNOUNCEMENT, outcome->text);
@@ -168,8 +158,7 @@ static void update_peers(struct checkpoint *c)
         if (peer->excluded_for > 0) {
             peer->excluded_for--;
         }
-        if (peer->is_disconnected && checkpoint_is_eligible(peer) &&
-                peer->facts.speaks_weft) {
+        if (peer->is_disconnected && checkpoint_is_eligible(peer) && peer->facts.speaks_weft) {
             resend_outcomes(c, peer->facts.id);
         }
     }
@@ -209,25 +198,22 @@ void checkpoint_leader_begin(struct checkpoint *c, uint64_t now_us)
     free(draft.asked);
 }
 
-void checkpoint_leader_resend(
-        struct checkpoint *c, const struct checkpoint_peer *peer)
+void checkpoint_leader_resend(struct checkpoint *c, const struct checkpoint_peer *peer)
 {
     const struct checkpoint_lead *lead = &c->lead;
     uint64_t id = peer->facts.id;
 
     resend_outcomes(c, id);
-    if (lead->state != LEADER_IDLE && checkpoint_attempt_lists(&lead->attempt,
-                                              id, peer->facts.generation)) {
-        checkpoint_send(
-                c, id, SHUFFLE_CONTROL_ANNOUNCEMENT, lead->prepare_text);
+    if (lead->state != LEADER_IDLE &&
+            checkpoint_attempt_lists(&lead->attempt, id, peer->facts.generation)) {
+        checkpoint_send(c, id, SHUFFLE_CONTROL_ANNOUNCEMENT, lead->prepare_text);
     }
 }
 
 /* --- new placements of stages, from the sinks in the acks --- */
 
 /* Notes the sinks of the stages to rotate. */
-static void note_sinks(
-        struct checkpoint_lead *lead, size_t at, const struct control_ack *ack)
+static void note_sinks(struct checkpoint_lead *lead, size_t at, const struct control_ack *ack)
 {
     size_t stages = lead->attempt.rotate_count;
 
@@ -241,8 +227,7 @@ static void note_sinks(
 }
 
 /* Appends the stage's sinks, in the order of the members. */
-static struct bytes put_sinks(
-        struct writer *w, const struct checkpoint_lead *lead, size_t stage)
+static struct bytes put_sinks(struct writer *w, const struct checkpoint_lead *lead, size_t stage)
 {
     const struct control_announcement *attempt = &lead->attempt;
     size_t before = w->size;
@@ -250,12 +235,10 @@ static struct bytes put_sinks(
     for (size_t i = 0; i < attempt->members_count; i++) {
         uint64_t number = lead->sinks[i * attempt->rotate_count + stage];
 
-        if (number != 0 &&
-                w->size - before < SHUFFLE_SINKS_MAX * SHUFFLE_SINK_BYTES) {
-            shuffle_wire_put_sink(
-                    w, &(struct shuffle_sink_id){.node = attempt->members[i],
-                               .generation = attempt->generations[i],
-                               .number = number});
+        if (number != 0 && w->size - before < SHUFFLE_SINKS_MAX * SHUFFLE_SINK_BYTES) {
+            shuffle_wire_put_sink(w, &(struct shuffle_sink_id){.node = attempt->members[i],
+                                             .generation = attempt->generations[i],
+                                             .number = number});
         }
     }
     return bytes_of(w->data + before, w->size - before);
@@ -278,8 +261,7 @@ static struct shuffle_cut_placement *build_places(
         struct bytes sinks = put_sinks(&w, lead, stage);
 
         if (sinks.size > 0) {
-            places[(*count)++] = (struct shuffle_cut_placement){
-                    .stage = attempt->rotate[stage],
+            places[(*count)++] = (struct shuffle_cut_placement){.stage = attempt->rotate[stage],
                     .sinks = {.epoch = attempt->epoch, .packed = sinks}};
         }
     }
@@ -298,8 +280,7 @@ static struct control_announcement record_of(
     return record;
 }
 
-static void announce_outcome(
-        struct checkpoint *c, const struct control_announcement *record)
+static void announce_outcome(struct checkpoint *c, const struct control_announcement *record)
 {
     checkpoint_write_announcement(c, record);
     checkpoint_keep_record(&c->lead.outcome, c->text, record);
@@ -310,8 +291,7 @@ static void announce_outcome(
 static struct control_announcement commit_record(
         const struct checkpoint_lead *lead, size_t stages_max)
 {
-    struct control_announcement record =
-            record_of(&lead->attempt, CONTROL_COMMIT);
+    struct control_announcement record = record_of(&lead->attempt, CONTROL_COMMIT);
 
     record.min_watermark = lead->watermark;
     record.places = build_places(lead, stages_max, &record.places_count);
@@ -333,8 +313,7 @@ static size_t count_places_that_fit(struct checkpoint *c)
     do {
         struct control_announcement record = commit_record(&c->lead, --stages);
 
-        code = control_write_announcement(
-                &record, c->text, CHECKPOINT_TEXT_BYTES);
+        code = control_write_announcement(&record, c->text, CHECKPOINT_TEXT_BYTES);
         free_places(&record);
         assert(code == 0 || stages > 0);
     } while (code != 0);
@@ -355,9 +334,8 @@ static void commit(struct checkpoint *c, uint64_t now_us)
     checkpoint_participant_end(c, now_us, SHUFFLE_OUTCOME_COMMITTED, &record);
     checkpoint_rotation_ended(c, now_us, true);
     if (c->aborted > 1) {
-        checkpoint_log(c, false,
-                "checkpoints are succeeding again after %u were aborted",
-                c->aborted);
+        checkpoint_log(
+                c, false, "checkpoints are succeeding again after %u were aborted", c->aborted);
     }
     c->aborted = 0;
     if (lead->is_drain && !checkpoint_drain_next_batch(c, &record)) {
@@ -372,8 +350,7 @@ static void decide_commit(struct checkpoint *c, uint64_t now_us)
 
     assert(c->lead.state == LEADER_WAITING);
     c->lead.places_max = count_places_that_fit(c);
-    checkpoint_entry_step(
-            checkpoint_entry_of(c, attempt), CHECKPOINT_DECIDED, now_us);
+    checkpoint_entry_step(checkpoint_entry_of(c, attempt), CHECKPOINT_DECIDED, now_us);
     if (!c->options.has_disk) {
         commit(c, now_us);
         return;
@@ -381,12 +358,11 @@ static void decide_commit(struct checkpoint *c, uint64_t now_us)
     c->lead.state = LEADER_STORING;
     c->is_storing = true;
     c->storing_us = now_us;
-    checkpoint_emit(
-            c, (struct checkpoint_action){.type = CHECKPOINT_STORE_DECISION,
-                       .decision = {.leader = attempt->leader,
-                               .generation = attempt->generation,
-                               .epoch = attempt->epoch,
-                               .is_committed = true}});
+    checkpoint_emit(c, (struct checkpoint_action){.type = CHECKPOINT_STORE_DECISION,
+                               .decision = {.leader = attempt->leader,
+                                       .generation = attempt->generation,
+                                       .epoch = attempt->epoch,
+                                       .is_committed = true}});
 }
 
 /* --- abort --- */
@@ -404,62 +380,52 @@ static bool is_failure(const struct checkpoint *c, uint64_t now_us, uint64_t id)
         return false;
     }
     return c->lead.replies[at] != REPLY_REFUSAL || peer->failures == 0 ||
-           now_us - peer->failed_us >=
-                   checkpoint_us(c->options.align_timeout_ms) / 2;
+           now_us - peer->failed_us >= checkpoint_us(c->options.align_timeout_ms) / 2;
 }
 
 /* It did not reply by the deadline, or could not be reached: then an answer to a probe
  * shows that it has recovered. If others only missed its barrier, it may have had no
  * time to reply. */
-static bool has_timed_out(
-        const struct checkpoint *c, uint64_t now_us, uint64_t id)
+static bool has_timed_out(const struct checkpoint *c, uint64_t now_us, uint64_t id)
 {
     const struct checkpoint_lead *lead = &c->lead;
     size_t at = checkpoint_attempt_find(&lead->attempt, id);
 
-    return checkpoint_find(c, id)->facts.speaks_weft &&
-           lead->replies[at] == REPLY_NONE &&
-           (now_us >= lead->deadline_us ||
-                   !has_id(lead->failed_members, lead->failed_count, id));
+    return checkpoint_find(c, id)->facts.speaks_weft && lead->replies[at] == REPLY_NONE &&
+           (now_us >= lead->deadline_us || !has_id(lead->failed_members, lead->failed_count, id));
 }
 
 /* Resets the failure count of members that acked. Increments it for members that
  * caused the abort, if the same generation is still live, and adds to the reason which
  * of them this suspends: streams to them continue until the next attempt. */
-static void count_failures(struct checkpoint *c, uint64_t now_us,
-        const uint64_t *failed, size_t failed_count,
-        char reason[static CHECKPOINT_REASON_BYTES])
+static void count_failures(struct checkpoint *c, uint64_t now_us, const uint64_t *failed,
+        size_t failed_count, char reason[static CHECKPOINT_REASON_BYTES])
 {
     const struct control_announcement *attempt = &c->lead.attempt;
 
     for (size_t i = 0; i < attempt->members_count; i++) {
-        if (c->lead.replies[i] == REPLY_ACK &&
-                !has_id(failed, failed_count, attempt->members[i])) {
+        if (c->lead.replies[i] == REPLY_ACK && !has_id(failed, failed_count, attempt->members[i])) {
             checkpoint_reset_failures(c, attempt->members[i]);
         }
     }
     for (size_t i = 0; i < failed_count; i++) {
         uint64_t id = failed[i];
 
-        if (is_failure(c, now_us, id) &&
-                checkpoint_count_failure(c, now_us, id, attempt->epoch,
-                        has_timed_out(c, now_us, id))) {
+        if (is_failure(c, now_us, id) && checkpoint_count_failure(c, now_us, id, attempt->epoch,
+                                                 has_timed_out(c, now_us, id))) {
             checkpoint_reason_add(reason,
                     "%sthe next checkpoint excludes node %" PRIu64
                     ", and sources with unconfirmed records for it will fail",
-                    has_timed_out(c, now_us, id) ? "unless it responds first, "
-                                                 : "",
-                    id);
+                    has_timed_out(c, now_us, id) ? "unless it responds first, " : "", id);
         }
     }
 }
 
-void checkpoint_leader_abort(struct checkpoint *c, uint64_t now_us,
-        const uint64_t *failed, size_t failed_count, const char *format, ...)
+void checkpoint_leader_abort(struct checkpoint *c, uint64_t now_us, const uint64_t *failed,
+        size_t failed_count, const char *format, ...)
 {
     struct checkpoint_lead *lead = &c->lead;
-    struct control_announcement record =
-            record_of(&lead->attempt, CONTROL_ABORT);
+    struct control_announcement record = record_of(&lead->attempt, CONTROL_ABORT);
     char reason[CHECKPOINT_REASON_BYTES] = "";
     va_list args;
 
@@ -477,11 +443,9 @@ void checkpoint_leader_abort(struct checkpoint *c, uint64_t now_us,
     record.missing = failed;
     record.missing_count = failed_count;
     lead->state = LEADER_IDLE;
-    checkpoint_entry_step(
-            checkpoint_entry_of(c, &lead->attempt), CHECKPOINT_DECIDED, now_us);
+    checkpoint_entry_step(checkpoint_entry_of(c, &lead->attempt), CHECKPOINT_DECIDED, now_us);
     announce_outcome(c, &record);
-    checkpoint_log(c, true, "checkpoint of epoch %" PRIu64 " aborted: %s",
-            record.epoch, reason);
+    checkpoint_log(c, true, "checkpoint of epoch %" PRIu64 " aborted: %s", record.epoch, reason);
     c->aborted++;
     checkpoint_participant_end(c, now_us, SHUFFLE_OUTCOME_ABORTED, &record);
     checkpoint_rotation_ended(c, now_us, false);
@@ -505,8 +469,7 @@ static void add_failed(struct checkpoint_lead *lead, uint64_t id)
 
 /* A refusal names the members that its sender waited for. If it names none, its
  * sender failed. Unlisted nodes did not: the next attempt lists them. */
-static void note_refusal(struct checkpoint_lead *lead, uint64_t id,
-        const struct control_ack *ack)
+static void note_refusal(struct checkpoint_lead *lead, uint64_t id, const struct control_ack *ack)
 {
     char error[CHECKPOINT_REASON_BYTES];
 
@@ -514,8 +477,7 @@ static void note_refusal(struct checkpoint_lead *lead, uint64_t id,
     if (error[0] != '\0' && ack->is_weft) {
         checkpoint_reason_add(lead->reason, "%s", error); /* names its node */
     } else {
-        checkpoint_reason_add(lead->reason,
-                "node %" PRIu64 " rejected the checkpoint%s%s", id,
+        checkpoint_reason_add(lead->reason, "node %" PRIu64 " rejected the checkpoint%s%s", id,
                 error[0] == '\0' ? "" : ": ", error);
     }
     for (size_t i = 0; i < ack->missing_count; i++) {
@@ -529,21 +491,19 @@ static void note_refusal(struct checkpoint_lead *lead, uint64_t id,
     }
 }
 
-static void note_ack(
-        struct checkpoint_lead *lead, size_t at, const struct control_ack *ack)
+static void note_ack(struct checkpoint_lead *lead, size_t at, const struct control_ack *ack)
 {
     const struct control_watermark *watermark = &ack->local_watermark;
 
     lead->acks++;
-    if (watermark->is_set &&
-            (!lead->watermark.is_set || watermark->ms < lead->watermark.ms)) {
+    if (watermark->is_set && (!lead->watermark.is_set || watermark->ms < lead->watermark.ms)) {
         lead->watermark = *watermark;
     }
     note_sinks(lead, at, ack);
 }
 
-void checkpoint_leader_reply(struct checkpoint *c, uint64_t now_us, uint64_t id,
-        const struct control_ack *ack)
+void checkpoint_leader_reply(
+        struct checkpoint *c, uint64_t now_us, uint64_t id, const struct control_ack *ack)
 {
     struct checkpoint_lead *lead = &c->lead;
     size_t members = lead->attempt.members_count;
@@ -563,15 +523,13 @@ void checkpoint_leader_reply(struct checkpoint *c, uint64_t now_us, uint64_t id,
     }
     if (lead->acks == members) {
         decide_commit(c, now_us);
-    } else if (lead->replied == members ||
-               (!ack->ok && now_us < lead->gather_us)) {
-        checkpoint_leader_abort(c, now_us, lead->failed_members,
-                lead->failed_count, "%s", lead->reason);
+    } else if (lead->replied == members || (!ack->ok && now_us < lead->gather_us)) {
+        checkpoint_leader_abort(
+                c, now_us, lead->failed_members, lead->failed_count, "%s", lead->reason);
     }
 }
 
-void checkpoint_leader_member_changed(
-        struct checkpoint *c, uint64_t now_us, uint64_t id)
+void checkpoint_leader_member_changed(struct checkpoint *c, uint64_t now_us, uint64_t id)
 {
     const struct control_announcement *attempt = &c->lead.attempt;
     const struct checkpoint_peer *peer = checkpoint_find(c, id);
@@ -586,8 +544,7 @@ void checkpoint_leader_member_changed(
         change = "has left";
     }
     if (change != NULL) {
-        checkpoint_leader_abort(
-                c, now_us, &id, 1, "node %" PRIu64 " %s", id, change);
+        checkpoint_leader_abort(c, now_us, &id, 1, "node %" PRIu64 " %s", id, change);
     }
 }
 
@@ -636,8 +593,7 @@ void checkpoint_leader_tick(struct checkpoint *c, uint64_t now_us)
     }
     c->lead.state = LEADER_IDLE;
     checkpoint_participant_give_up(c, now_us, 0,
-            "the leader, node %" PRIu64
-            ", has not stored the decision on its disk yet",
+            "the leader, node %" PRIu64 ", has not stored the decision on its disk yet",
             c->options.id);
     if (c->lead.is_drain) {
         checkpoint_drain_ended(c, false);
@@ -650,8 +606,7 @@ void checkpoint_leader_tick(struct checkpoint *c, uint64_t now_us)
  * began since then. */
 static void end_late(struct checkpoint *c, uint64_t now_us, const char *error)
 {
-    struct control_announcement record =
-            commit_record(&c->lead, c->lead.places_max);
+    struct control_announcement record = commit_record(&c->lead, c->lead.places_max);
 
     if (error != NULL) {
         free_places(&record);
@@ -663,8 +618,7 @@ static void end_late(struct checkpoint *c, uint64_t now_us, const char *error)
     free_places(&record);
 }
 
-void checkpoint_decision_stored(
-        struct checkpoint *c, uint64_t now_us, const char *error)
+void checkpoint_decision_stored(struct checkpoint *c, uint64_t now_us, const char *error)
 {
     assert(c->is_storing);
     c->is_storing = false;

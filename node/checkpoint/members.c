@@ -8,16 +8,14 @@
 /* The member's index, or the one it would have. */
 static size_t index_of(const struct checkpoint *c, uint64_t id)
 {
-    return sort_position(
-            &id, c->peers, c->peers_count, sizeof(*c->peers), sort_compare_id);
+    return sort_position(&id, c->peers, c->peers_count, sizeof(*c->peers), sort_compare_id);
 }
 
 struct checkpoint_peer *checkpoint_find(const struct checkpoint *c, uint64_t id)
 {
     size_t at = index_of(c, id);
 
-    return at < c->peers_count && c->peers[at].facts.id == id ? &c->peers[at]
-                                                              : NULL;
+    return at < c->peers_count && c->peers[at].facts.id == id ? &c->peers[at] : NULL;
 }
 
 static struct checkpoint_peer *add_peer(struct checkpoint *c, uint64_t id)
@@ -26,8 +24,7 @@ static struct checkpoint_peer *add_peer(struct checkpoint *c, uint64_t id)
 
     if (c->peers_count == c->peers_capacity) {
         size_t capacity = c->peers_capacity == 0 ? 8 : c->peers_capacity * 2;
-        struct checkpoint_peer *more =
-                realloc(c->peers, capacity * sizeof(*more));
+        struct checkpoint_peer *more = realloc(c->peers, capacity * sizeof(*more));
 
         if (more == NULL) {
             abort(); /* attempts would commit without this member */
@@ -35,22 +32,18 @@ static struct checkpoint_peer *add_peer(struct checkpoint *c, uint64_t id)
         c->peers = more;
         c->peers_capacity = capacity;
     }
-    memmove(&c->peers[at + 1], &c->peers[at],
-            (c->peers_count - at) * sizeof(c->peers[0]));
+    memmove(&c->peers[at + 1], &c->peers[at], (c->peers_count - at) * sizeof(c->peers[0]));
     c->peers[at] = (struct checkpoint_peer){.facts.id = id};
     c->peers_count++;
     return &c->peers[at];
 }
 
-static void set_suspended(
-        struct checkpoint *c, struct checkpoint_peer *peer, bool on)
+static void set_suspended(struct checkpoint *c, struct checkpoint_peer *peer, bool on)
 {
     if (peer->is_suspended != on) {
         peer->is_suspended = on;
-        checkpoint_emit(
-                c, (struct checkpoint_action){.type = CHECKPOINT_SUSPENDED,
-                           .peer = peer->facts.id,
-                           .on = on});
+        checkpoint_emit(c, (struct checkpoint_action){
+                                   .type = CHECKPOINT_SUSPENDED, .peer = peer->facts.id, .on = on});
     }
 }
 
@@ -61,8 +54,8 @@ static void reset_peer(struct checkpoint *c, struct checkpoint_peer *peer)
     *peer = (struct checkpoint_peer){.facts.id = peer->facts.id};
 }
 
-void checkpoint_member_changed(struct checkpoint *c, uint64_t now_us,
-        const struct checkpoint_member *member)
+void checkpoint_member_changed(
+        struct checkpoint *c, uint64_t now_us, const struct checkpoint_member *member)
 {
     struct checkpoint_peer *peer = checkpoint_find(c, member->id);
 
@@ -94,14 +87,12 @@ void checkpoint_member_gone(struct checkpoint *c, uint64_t now_us, uint64_t id)
     reset_peer(c, peer);
     checkpoint_leader_member_changed(c, now_us, id);
     checkpoint_participant_member_changed(c, now_us, id);
-    memmove(peer, peer + 1,
-            (size_t)(&c->peers[c->peers_count] - (peer + 1)) * sizeof(*peer));
+    memmove(peer, peer + 1, (size_t)(&c->peers[c->peers_count] - (peer + 1)) * sizeof(*peer));
     c->peers_count--;
     checkpoint_tick(c, now_us);
 }
 
-const char *checkpoint_change_of(
-        const struct checkpoint *c, uint64_t id, uint64_t generation)
+const char *checkpoint_change_of(const struct checkpoint *c, uint64_t id, uint64_t generation)
 {
     const struct checkpoint_peer *peer = checkpoint_find(c, id);
 
@@ -111,21 +102,18 @@ const char *checkpoint_change_of(
     if (peer->facts.generation > generation) {
         return "has restarted";
     }
-    return peer->facts.generation < generation || peer->facts.live ? NULL
-                                                                   : "is dead";
+    return peer->facts.generation < generation || peer->facts.live ? NULL : "is dead";
 }
 
 /* --- leader election --- */
 
 bool checkpoint_is_eligible(const struct checkpoint_peer *peer)
 {
-    return peer->facts.live && (peer->facts.active || peer->facts.draining) &&
-           !peer->is_suspended;
+    return peer->facts.live && (peer->facts.active || peer->facts.draining) && !peer->is_suspended;
 }
 
 size_t checkpoint_list_members(const struct checkpoint *c,
-        bool (*is_listed)(const struct checkpoint_peer *peer), uint64_t *ids,
-        uint64_t *generations)
+        bool (*is_listed)(const struct checkpoint_peer *peer), uint64_t *ids, uint64_t *generations)
 {
     size_t at = index_of(c, c->options.id); /* this node's place */
     size_t count = 0;
@@ -143,8 +131,7 @@ size_t checkpoint_list_members(const struct checkpoint *c,
     return count;
 }
 
-bool checkpoint_is_minority(
-        const struct checkpoint *c, char reason[static CHECKPOINT_REASON_BYTES])
+bool checkpoint_is_minority(const struct checkpoint *c, char reason[static CHECKPOINT_REASON_BYTES])
 {
     size_t present = checkpoint_takes_part(c) ? 1 : 0;
 
@@ -155,8 +142,8 @@ bool checkpoint_is_minority(
         return false;
     }
     checkpoint_reason_add(reason,
-            "only %zu of %" PRIu32 " expected nodes %s live, and a checkpoint "
-            "needs a majority (checkpoint.expect)",
+            "only %zu of %" PRIu32
+            " expected nodes %s live, and a checkpoint needs a majority (checkpoint.expect)",
             present, c->options.expect, present == 1 ? "is" : "are");
     return true;
 }
@@ -179,11 +166,11 @@ bool checkpoint_leads(const struct checkpoint *c)
 static void stop_leading(struct checkpoint *c, uint64_t now_us)
 {
     if (c->lead.state == LEADER_WAITING && c->leader != 0) {
-        checkpoint_leader_abort(c, now_us, NULL, 0,
-                "node %" PRIu64 " has become the leader", c->leader);
+        checkpoint_leader_abort(
+                c, now_us, NULL, 0, "node %" PRIu64 " has become the leader", c->leader);
     } else if (c->lead.state == LEADER_WAITING) {
-        checkpoint_leader_abort(c, now_us, NULL, 0,
-                "node %" PRIu64 " is no longer the leader", c->options.id);
+        checkpoint_leader_abort(
+                c, now_us, NULL, 0, "node %" PRIu64 " is no longer the leader", c->options.id);
     }
     for (size_t i = 0; i < c->peers_count; i++) { /* the next leader's now */
         set_suspended(c, &c->peers[i], false);
@@ -197,9 +184,7 @@ void checkpoint_elect_leader(struct checkpoint *c, uint64_t now_us)
     uint64_t other = checkpoint_successor(c);
     const struct checkpoint_peer *peer;
 
-    c->leader = c->active && (other == 0 || c->options.id < other)
-                        ? c->options.id
-                        : other;
+    c->leader = c->active && (other == 0 || c->options.id < other) ? c->options.id : other;
     if (c->leader == previous) {
         return;
     }
@@ -225,8 +210,8 @@ void checkpoint_elect_leader(struct checkpoint *c, uint64_t now_us)
 
 /* --- suspension --- */
 
-static void suspend(struct checkpoint *c, uint64_t now_us,
-        struct checkpoint_peer *peer, bool has_timed_out)
+static void suspend(
+        struct checkpoint *c, uint64_t now_us, struct checkpoint_peer *peer, bool has_timed_out)
 {
     peer->suspended_us = now_us;
     if (peer->suspensions < CHECKPOINT_EXCLUDED_MAX) {
@@ -237,22 +222,20 @@ static void suspend(struct checkpoint *c, uint64_t now_us,
     set_suspended(c, peer, true);
 }
 
-bool checkpoint_count_failure(struct checkpoint *c, uint64_t now_us,
-        uint64_t id, uint64_t epoch, bool has_timed_out)
+bool checkpoint_count_failure(
+        struct checkpoint *c, uint64_t now_us, uint64_t id, uint64_t epoch, bool has_timed_out)
 {
     struct checkpoint_peer *peer = checkpoint_find(c, id);
 
     assert(peer != NULL);
     if (peer->failed_count == CHECKPOINT_FAILED_MAX) {
         peer->failed_count--;
-        memmove(peer->failed, peer->failed + 1,
-                peer->failed_count * sizeof(peer->failed[0]));
+        memmove(peer->failed, peer->failed + 1, peer->failed_count * sizeof(peer->failed[0]));
     }
     peer->failed[peer->failed_count++] = epoch;
     peer->failed_us = now_us;
     peer->failures++;
-    if (c->options.patience == 0 || peer->failures < c->options.patience ||
-            peer->is_suspended) {
+    if (c->options.patience == 0 || peer->failures < c->options.patience || peer->is_suspended) {
         return false;
     }
     suspend(c, now_us, peer, has_timed_out);
@@ -307,8 +290,7 @@ void checkpoint_probe(struct checkpoint *c, uint64_t now_us)
     c->probe_due_us = now_us + checkpoint_us(CHECKPOINT_PROBE_MS);
 }
 
-struct checkpoint_health checkpoint_health(
-        const struct checkpoint *c, uint64_t id)
+struct checkpoint_health checkpoint_health(const struct checkpoint *c, uint64_t id)
 {
     const struct checkpoint_peer *peer = checkpoint_find(c, id);
 

@@ -11,8 +11,7 @@ enum {
 
 bool checkpoint_is_running(const struct checkpoint *c)
 {
-    return c->participant.state != PARTICIPANT_IDLE &&
-           c->participant.state != PARTICIPANT_ENDED;
+    return c->participant.state != PARTICIPANT_IDLE && c->participant.state != PARTICIPANT_ENDED;
 }
 
 static bool is_led_here(const struct checkpoint *c)
@@ -23,15 +22,13 @@ static bool is_led_here(const struct checkpoint *c)
 /* While the attempt runs, the history keeps its entry. */
 static struct checkpoint_entry *entry_of(struct checkpoint *c)
 {
-    struct checkpoint_entry *entry =
-            checkpoint_entry_of(c, &c->participant.attempt);
+    struct checkpoint_entry *entry = checkpoint_entry_of(c, &c->participant.attempt);
 
     assert(entry != NULL);
     return entry;
 }
 
-static size_t copy_ids(uint64_t to[static CHECKPOINT_NAMED_MAX],
-        const uint64_t *from, size_t count)
+static size_t copy_ids(uint64_t to[static CHECKPOINT_NAMED_MAX], const uint64_t *from, size_t count)
 {
     size_t named = count < CHECKPOINT_NAMED_MAX ? count : CHECKPOINT_NAMED_MAX;
 
@@ -57,12 +54,11 @@ static void add_entry(struct checkpoint *c, uint64_t now_us)
     entry->checkpoint_id = attempt->checkpoint_id;
     entry->members_count = attempt->members_count;
     (void)copy_ids(entry->members, attempt->members, attempt->members_count);
-    entry->excluded_count = copy_ids(
-            entry->excluded, attempt->left_out, attempt->left_out_count);
+    entry->excluded_count = copy_ids(entry->excluded, attempt->left_out, attempt->left_out_count);
 }
 
-static void start_cut(struct checkpoint *c, uint64_t now_us,
-        const struct control_announcement *prepare)
+static void start_cut(
+        struct checkpoint *c, uint64_t now_us, const struct control_announcement *prepare)
 {
     struct checkpoint_participant *p = &c->participant;
     uint64_t left_max_ms = LEFT_MAX * c->options.align_timeout_ms;
@@ -71,8 +67,7 @@ static void start_cut(struct checkpoint *c, uint64_t now_us,
     assert(!checkpoint_is_running(c));
     checkpoint_attempt_copy(&p->attempt, prepare);
     p->cut = p->attempt.is_weft ? p->attempt.checkpoint_id
-                                : checkpoint_attempt_cut(p->attempt.leader,
-                                          p->attempt.generation,
+                                : checkpoint_attempt_cut(p->attempt.leader, p->attempt.generation,
                                           p->attempt.epoch, p->attempt.attempt);
     if (p->attempt.left_ms > left_max_ms) {
         p->attempt.left_ms = left_max_ms;
@@ -83,8 +78,7 @@ static void start_cut(struct checkpoint *c, uint64_t now_us,
     }
     p->deadline_us = now_us + checkpoint_us(p->attempt.left_ms);
     p->end_us = is_led_here(c) ? UINT64_MAX
-                               : now_us + checkpoint_us(outcome_ms +
-                                                        CHECKPOINT_OUTCOME_MS);
+                               : now_us + checkpoint_us(outcome_ms + CHECKPOINT_OUTCOME_MS);
     p->needs_blockers = false;
     free(p->ack_text);
     p->ack_text = NULL;
@@ -113,9 +107,7 @@ static void update_unlisted(struct checkpoint *c)
 static bool is_exact(const struct checkpoint *c, uint64_t now_us)
 {
     return c->participant.attempt.is_weft &&
-           (c->unlisted_us == 0 ||
-                   now_us - c->unlisted_us <
-                           checkpoint_us(CHECKPOINT_UNLISTED_MS));
+           (c->unlisted_us == 0 || now_us - c->unlisted_us < checkpoint_us(CHECKPOINT_UNLISTED_MS));
 }
 
 static void begin_cut(struct checkpoint *c, uint64_t now_us)
@@ -130,31 +122,29 @@ static void begin_cut(struct checkpoint *c, uint64_t now_us)
         const struct checkpoint_peer *peer = checkpoint_find(c, id);
 
         if (id != c->options.id) {
-            members[count++] = (struct shuffle_cut_member){.id = id,
-                    .speaks_weft = peer == NULL || peer->facts.speaks_weft};
+            members[count++] = (struct shuffle_cut_member){
+                    .id = id, .speaks_weft = peer == NULL || peer->facts.speaks_weft};
         }
     }
-    checkpoint_emit(
-            c, (struct checkpoint_action){.type = CHECKPOINT_CUT,
-                       .order = {.checkpoint = c->participant.cut,
-                               .announced = attempt->checkpoint_id,
-                               .epoch = attempt->epoch,
-                               .members = members,
-                               .members_count = count,
-                               .excluded = attempt->left_out,
-                               .excluded_count = attempt->left_out_count,
-                               .is_exact = is_exact(c, now_us),
-                               .rotate = attempt->rotate,
-                               .rotate_count = attempt->rotate_count}});
+    checkpoint_emit(c, (struct checkpoint_action){.type = CHECKPOINT_CUT,
+                               .order = {.checkpoint = c->participant.cut,
+                                       .announced = attempt->checkpoint_id,
+                                       .epoch = attempt->epoch,
+                                       .members = members,
+                                       .members_count = count,
+                                       .excluded = attempt->left_out,
+                                       .excluded_count = attempt->left_out_count,
+                                       .is_exact = is_exact(c, now_us),
+                                       .rotate = attempt->rotate,
+                                       .rotate_count = attempt->rotate_count}});
     free(members);
 }
 
-void checkpoint_participant_begin(struct checkpoint *c, uint64_t now_us,
-        const struct control_announcement *prepare)
+void checkpoint_participant_begin(
+        struct checkpoint *c, uint64_t now_us, const struct control_announcement *prepare)
 {
     start_cut(c, now_us, prepare);
-    if (!checkpoint_attempt_lists(
-                prepare, c->options.id, c->options.generation)) {
+    if (!checkpoint_attempt_lists(prepare, c->options.id, c->options.generation)) {
         c->participant.state = PARTICIPANT_WATCHING;
         return;
     }
@@ -174,8 +164,7 @@ static void hold(struct checkpoint *c)
     bool is_above =
             attempt->epoch > held->epoch ||
             (attempt->epoch == held->epoch && attempt->leader == held->leader &&
-                    attempt->generation == held->generation &&
-                    attempt->attempt > held->attempt);
+                    attempt->generation == held->generation && attempt->attempt > held->attempt);
 
     assert(is_above || !attempt->is_weft);
     if (is_above) {
@@ -189,8 +178,8 @@ static void hold(struct checkpoint *c)
 }
 
 /* Our sinks of the stages to rotate. A node that leaves keeps none. */
-static size_t list_sinks(const struct checkpoint *c,
-        struct shuffle_member_sink sinks[static CHECKPOINT_STAGES_MAX])
+static size_t list_sinks(
+        const struct checkpoint *c, struct shuffle_member_sink sinks[static CHECKPOINT_STAGES_MAX])
 {
     const struct control_announcement *attempt = &c->participant.attempt;
     size_t count = 0;
@@ -218,15 +207,13 @@ static void publish_ack(struct checkpoint *c, const struct control_ack *ack)
     checkpoint_write_ack(c, ack);
     if (!ack->is_weft || leader == NULL || leader->facts.speaks_weft) {
         checkpoint_emit(
-                c, (struct checkpoint_action){
-                           .type = CHECKPOINT_PUBLISH_ACK, .text = c->text});
+                c, (struct checkpoint_action){.type = CHECKPOINT_PUBLISH_ACK, .text = c->text});
     }
 }
 
 /* Our own leader side may end the attempt when it gets the ack: callers do nothing
  * afterwards. */
-static void send_reply(
-        struct checkpoint *c, uint64_t now_us, struct control_ack ack)
+static void send_reply(struct checkpoint *c, uint64_t now_us, struct control_ack ack)
 {
     struct checkpoint_participant *p = &c->participant;
 
@@ -246,8 +233,8 @@ static void send_reply(
     }
 }
 
-static void reject_attempt(struct checkpoint *c, uint64_t now_us,
-        const char *error, const uint64_t *missing, size_t missing_count)
+static void reject_attempt(struct checkpoint *c, uint64_t now_us, const char *error,
+        const uint64_t *missing, size_t missing_count)
 {
     struct checkpoint_participant *p = &c->participant;
 
@@ -277,15 +264,13 @@ void checkpoint_participant_reply(struct checkpoint *c, uint64_t now_us)
     if (p->state != PARTICIPANT_READY || c->is_fenced) {
         return;
     }
-    if (!p->attempt.is_weft ||
-            checkpoint_reservation_covers(c, p->attempt.epoch)) {
+    if (!p->attempt.is_weft || checkpoint_reservation_covers(c, p->attempt.epoch)) {
         p->state = PARTICIPANT_ACKED;
         hold(c);
         checkpoint_entry_step(entry_of(c), CHECKPOINT_ACKED, now_us);
         send_reply(c, now_us,
-                (struct control_ack){.ok = true,
-                        .sinks = sinks,
-                        .sinks_count = list_sinks(c, sinks)});
+                (struct control_ack){
+                        .ok = true, .sinks = sinks, .sinks_count = list_sinks(c, sinks)});
     } else if (c->reservation.error[0] != '\0') {
         refuse_unreserved(c, now_us);
     }
@@ -303,15 +288,12 @@ void checkpoint_participant_resend(struct checkpoint *c, uint64_t leader)
 
 /* --- the cut --- */
 
-static void cut_failed(
-        struct checkpoint *c, uint64_t now_us, uint64_t peer, const char *text)
+static void cut_failed(struct checkpoint *c, uint64_t now_us, uint64_t peer, const char *text)
 {
     char error[CHECKPOINT_REASON_BYTES] = "";
 
-    checkpoint_reason_add(error,
-            "node %" PRIu64 " could not complete the checkpoint: %s",
-            c->options.id,
-            text == NULL ? "its records could not be aligned" : text);
+    checkpoint_reason_add(error, "node %" PRIu64 " could not complete the checkpoint: %s",
+            c->options.id, text == NULL ? "its records could not be aligned" : text);
     if (peer != 0 && !is_listed(c, peer) && c->unlisted_us == 0) {
         c->unlisted_us = now_us;
         c->unlisted = peer;
@@ -319,8 +301,8 @@ static void cut_failed(
     reject_attempt(c, now_us, error, &peer, peer == 0 ? 0 : 1);
 }
 
-static void take_event(struct checkpoint *c, uint64_t now_us,
-        enum shuffle_cut_event event, uint64_t peer, const char *text)
+static void take_event(struct checkpoint *c, uint64_t now_us, enum shuffle_cut_event event,
+        uint64_t peer, const char *text)
 {
     struct checkpoint_participant *p = &c->participant;
 
@@ -349,11 +331,9 @@ static void take_event(struct checkpoint *c, uint64_t now_us,
 }
 
 void checkpoint_cut(struct checkpoint *c, uint64_t now_us, uint64_t checkpoint,
-        enum shuffle_cut_event event, uint64_t peer, const char *text,
-        uint64_t parked_bytes)
+        enum shuffle_cut_event event, uint64_t peer, const char *text, uint64_t parked_bytes)
 {
-    if (checkpoint_is_running(c) &&
-            c->participant.state != PARTICIPANT_WATCHING &&
+    if (checkpoint_is_running(c) && c->participant.state != PARTICIPANT_WATCHING &&
             c->participant.cut == checkpoint) {
         struct checkpoint_entry *entry = entry_of(c);
 
@@ -370,29 +350,25 @@ bool checkpoint_needs_blockers(const struct checkpoint *c)
     return c->participant.needs_blockers;
 }
 
-void checkpoint_blockers(struct checkpoint *c, uint64_t now_us,
-        const struct shuffle_cut_blockers *blockers)
+void checkpoint_blockers(
+        struct checkpoint *c, uint64_t now_us, const struct shuffle_cut_blockers *blockers)
 {
     char error[CHECKPOINT_REASON_BYTES] = "";
 
     if (c->participant.needs_blockers) {
-        checkpoint_reason_add(error,
-                "node %" PRIu64 " did not finish in time%s%s", c->options.id,
+        checkpoint_reason_add(error, "node %" PRIu64 " did not finish in time%s%s", c->options.id,
                 blockers->text[0] == '\0' ? "" : ": ", blockers->text);
-        reject_attempt(
-                c, now_us, error, blockers->nodes, blockers->nodes_count);
+        reject_attempt(c, now_us, error, blockers->nodes, blockers->nodes_count);
     }
     checkpoint_tick(c, now_us);
 }
 
 /* --- the end --- */
 
-void checkpoint_entry_explain(
-        struct checkpoint_entry *entry, const struct control_announcement *a)
+void checkpoint_entry_explain(struct checkpoint_entry *entry, const struct control_announcement *a)
 {
     checkpoint_reason_copy(entry->reason, a->reason);
-    entry->missing_count =
-            copy_ids(entry->missing, a->missing, a->missing_count);
+    entry->missing_count = copy_ids(entry->missing, a->missing, a->missing_count);
 }
 
 static void end_entry(struct checkpoint_entry *entry, uint64_t now_us,
@@ -406,13 +382,11 @@ static void end_entry(struct checkpoint_entry *entry, uint64_t now_us,
     checkpoint_entry_explain(entry, a);
 }
 
-static void notify_streams(struct checkpoint *c, uint64_t cut,
-        const struct checkpoint_entry *entry,
+static void notify_streams(struct checkpoint *c, uint64_t cut, const struct checkpoint_entry *entry,
         const struct control_announcement *a)
 {
     /* Other nodes may ask for the placements later. */
-    if (a->places_count > 0 && control_write_announcement(a, c->text,
-                                       CHECKPOINT_TEXT_BYTES) == 0) {
+    if (a->places_count > 0 && control_write_announcement(a, c->text, CHECKPOINT_TEXT_BYTES) == 0) {
         checkpoint_keep_record(&c->placement, c->text, a);
     }
     checkpoint_emit(c, (struct checkpoint_action){.type = CHECKPOINT_OUTCOME,
@@ -445,8 +419,8 @@ void checkpoint_participant_end(struct checkpoint *c, uint64_t now_us,
 }
 
 void checkpoint_participant_end_late(struct checkpoint *c, uint64_t now_us,
-        struct checkpoint_entry *entry, uint64_t cut,
-        enum shuffle_outcome_code code, const struct control_announcement *a)
+        struct checkpoint_entry *entry, uint64_t cut, enum shuffle_outcome_code code,
+        const struct control_announcement *a)
 {
     assert(!entry->is_running && entry->outcome == SHUFFLE_OUTCOME_UNKNOWN);
     end_entry(entry, now_us, code, a);
@@ -457,14 +431,13 @@ void checkpoint_participant_end_late(struct checkpoint *c, uint64_t now_us,
     notify_streams(c, cut, entry, a);
 }
 
-void checkpoint_participant_give_up(struct checkpoint *c, uint64_t now_us,
-        uint64_t failed, const char *format, ...)
+void checkpoint_participant_give_up(
+        struct checkpoint *c, uint64_t now_us, uint64_t failed, const char *format, ...)
 {
     struct checkpoint_participant *p = &c->participant;
     char reason[CHECKPOINT_REASON_BYTES] = "";
-    struct control_announcement end = {.epoch = p->attempt.epoch,
-            .missing = &failed,
-            .missing_count = failed == 0 ? 0 : 1};
+    struct control_announcement end = {
+            .epoch = p->attempt.epoch, .missing = &failed, .missing_count = failed == 0 ? 0 : 1};
     bool was_acked = p->state == PARTICIPANT_ACKED;
     va_list args;
 
@@ -484,8 +457,8 @@ void checkpoint_participant_give_up(struct checkpoint *c, uint64_t now_us,
         return;
     }
     checkpoint_log(c, true,
-            "the outcome of the checkpoint of epoch %" PRIu64
-            " led by node %" PRIu64 " is unknown: %s",
+            "the outcome of the checkpoint of epoch %" PRIu64 " led by node %" PRIu64
+            " is unknown: %s",
             p->attempt.epoch, p->attempt.leader, reason);
     checkpoint_participant_end(c, now_us, SHUFFLE_OUTCOME_UNKNOWN, &end);
     if (was_acked) {
@@ -495,15 +468,13 @@ void checkpoint_participant_give_up(struct checkpoint *c, uint64_t now_us,
 
 /* --- the leader, and time --- */
 
-void checkpoint_participant_member_changed(
-        struct checkpoint *c, uint64_t now_us, uint64_t id)
+void checkpoint_participant_member_changed(struct checkpoint *c, uint64_t now_us, uint64_t id)
 {
     const struct control_announcement *attempt = &c->participant.attempt;
     const char *change = checkpoint_change_of(c, id, attempt->generation);
 
     if (checkpoint_is_running(c) && attempt->leader == id && change != NULL) {
-        checkpoint_participant_give_up(
-                c, now_us, id, "node %" PRIu64 " %s", id, change);
+        checkpoint_participant_give_up(c, now_us, id, "node %" PRIu64 " %s", id, change);
     }
 }
 
@@ -525,8 +496,7 @@ void checkpoint_participant_tick(struct checkpoint *c, uint64_t now_us)
     }
     if (now_us >= p->end_us) {
         checkpoint_participant_give_up(c, now_us, p->attempt.leader,
-                "the leader, node %" PRIu64 ", has not announced the outcome",
-                p->attempt.leader);
+                "the leader, node %" PRIu64 ", has not announced the outcome", p->attempt.leader);
     } else if (p->state == PARTICIPANT_READY) {
         refuse_unreserved(c, now_us);
     } else {
@@ -541,6 +511,5 @@ uint64_t checkpoint_participant_due(const struct checkpoint *c)
     if (!checkpoint_is_running(c)) {
         return UINT64_MAX;
     }
-    return has_deadline(c) && p->deadline_us < p->end_us ? p->deadline_us
-                                                         : p->end_us;
+    return has_deadline(c) && p->deadline_us < p->end_us ? p->deadline_us : p->end_us;
 }

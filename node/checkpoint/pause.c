@@ -1,11 +1,10 @@
 #include "node/checkpoint/internal.h"
 
-void checkpoint_paused(
-        struct checkpoint *c, uint64_t now_us, uint64_t paused_ms)
+void checkpoint_paused(struct checkpoint *c, uint64_t now_us, uint64_t paused_ms)
 {
     if (c->lead.state == LEADER_WAITING) {
-        checkpoint_leader_abort(c, now_us, &c->options.id, 1,
-                "node %" PRIu64 " was paused", c->options.id);
+        checkpoint_leader_abort(
+                c, now_us, &c->options.id, 1, "node %" PRIu64 " was paused", c->options.id);
     }
     if (!c->is_fenced) {
         c->paused_us = now_us - checkpoint_us(paused_ms); /* modulo 2^64 */
@@ -56,19 +55,17 @@ void checkpoint_pause_tick(struct checkpoint *c, uint64_t now_us)
     }
 }
 
-void checkpoint_pause_answered(struct checkpoint *c, uint64_t now_us,
-        const struct control_request *request)
+void checkpoint_pause_answered(
+        struct checkpoint *c, uint64_t now_us, const struct control_request *request)
 {
-    if (!c->is_fenced || c->is_declared_dead ||
-            request->generation != c->options.generation) {
+    if (!c->is_fenced || c->is_declared_dead || request->generation != c->options.generation) {
         return;
     }
     if (request->why == CONTROL_WHY_ALIVE) {
         unfence(c, now_us);
     } else {
         c->is_declared_dead = true;
-        checkpoint_emit(c,
-                (struct checkpoint_action){.type = CHECKPOINT_DECLARED_DEAD});
+        checkpoint_emit(c, (struct checkpoint_action){.type = CHECKPOINT_DECLARED_DEAD});
     }
 }
 
@@ -76,16 +73,14 @@ void checkpoint_pause_answered(struct checkpoint *c, uint64_t now_us,
  * here, and we ran during its whole pause. AWAKE: it is live, but we started or were
  * paused during its pause, so we may have missed that it was declared dead. No answer
  * while we are fenced ourselves, or do not see it live; it asks again. */
-void checkpoint_pause_answer(struct checkpoint *c, uint64_t now_us,
-        struct checkpoint_peer *peer, const struct control_request *request)
+void checkpoint_pause_answer(struct checkpoint *c, uint64_t now_us, struct checkpoint_peer *peer,
+        const struct control_request *request)
 {
     const struct checkpoint_member *known = &peer->facts;
     bool is_current = request->generation == known->generation;
-    struct control_request answer = {
-            .why = CONTROL_WHY_ALIVE, .generation = request->generation};
+    struct control_request answer = {.why = CONTROL_WHY_ALIVE, .generation = request->generation};
 
-    if (request->generation < known->generation ||
-            (is_current && known->declared_dead)) {
+    if (request->generation < known->generation || (is_current && known->declared_dead)) {
         answer.why = CONTROL_WHY_DECLARED_DEAD;
     } else if (c->is_fenced) {
         peer->was_paused = is_current;

@@ -6,14 +6,12 @@ enum {
 
 static enum shuffle_outcome_code code_of(const struct control_announcement *a)
 {
-    return a->phase == CONTROL_COMMIT ? SHUFFLE_OUTCOME_COMMITTED
-                                      : SHUFFLE_OUTCOME_ABORTED;
+    return a->phase == CONTROL_COMMIT ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED;
 }
 
 /* --- outcomes from other nodes --- */
 
-static void add_outcome(
-        struct checkpoint *c, const struct control_announcement *a)
+static void add_outcome(struct checkpoint *c, const struct control_announcement *a)
 {
     struct checkpoint_entry *entry = checkpoint_history_add(&c->history, false);
 
@@ -25,26 +23,24 @@ static void add_outcome(
     checkpoint_reason_copy(entry->reason, a->reason);
 }
 
-void checkpoint_outcome_apply(struct checkpoint *c, uint64_t now_us,
-        uint64_t from, const struct control_announcement *a)
+void checkpoint_outcome_apply(
+        struct checkpoint *c, uint64_t now_us, uint64_t from, const struct control_announcement *a)
 {
     enum shuffle_outcome_code code = code_of(a);
-    struct checkpoint_entry *entry = checkpoint_history_find(
-            &c->history, a->leader, a->generation, a->epoch, 0);
+    struct checkpoint_entry *entry =
+            checkpoint_history_find(&c->history, a->leader, a->generation, a->epoch, 0);
 
     if (entry == NULL) {
         add_outcome(c, a);
     } else if (entry->is_running) {
         checkpoint_participant_end(c, now_us, code, a);
     } else if (entry->outcome == SHUFFLE_OUTCOME_UNKNOWN) {
-        checkpoint_participant_end_late(
-                c, now_us, entry, entry->checkpoint_id, code, a);
+        checkpoint_participant_end_late(c, now_us, entry, entry->checkpoint_id, code, a);
     } else if (entry->outcome != code) {
         c->contradictions++;
         checkpoint_log(c, true,
-                "ignored a message from node %" PRIu64
-                ": it reports that epoch %" PRIu64 " of leader %" PRIu64
-                " was %s, but it was %s",
+                "ignored a message from node %" PRIu64 ": it reports that epoch %" PRIu64
+                " of leader %" PRIu64 " was %s, but it was %s",
                 from, a->epoch, a->leader, shuffle_outcome_name(code),
                 shuffle_outcome_name(entry->outcome));
     } else if (from == a->leader && a->reason.size > 0) {
@@ -53,8 +49,7 @@ void checkpoint_outcome_apply(struct checkpoint *c, uint64_t now_us,
 }
 
 /* Only this node decides its own attempts, until the decision is stored. */
-static bool is_ours_to_decide(const struct checkpoint *c,
-        const struct checkpoint_entry *entry,
+static bool is_ours_to_decide(const struct checkpoint *c, const struct checkpoint_entry *entry,
         const struct control_announcement *a)
 {
     return a->leader == c->options.id &&
@@ -64,17 +59,16 @@ static bool is_ours_to_decide(const struct checkpoint *c,
 
 /* Other nodes may know of a Commit, but not its placements. The leader's own record
  * has them, and is waited for until the leader is lost. */
-static bool lacks_placements(const struct checkpoint *c, uint64_t from,
-        const struct control_announcement *a)
+static bool lacks_placements(
+        const struct checkpoint *c, uint64_t from, const struct control_announcement *a)
 {
-    return a->phase == CONTROL_COMMIT && a->places_count == 0 &&
-           from != a->leader && c->participant.attempt.rotate_count > 0 &&
-           c->participant.state == PARTICIPANT_ACKED;
+    return a->phase == CONTROL_COMMIT && a->places_count == 0 && from != a->leader &&
+           c->participant.attempt.rotate_count > 0 && c->participant.state == PARTICIPANT_ACKED;
 }
 
 /* A Commit without our ack, or with placements that would outlast all later ones. */
-static bool is_impossible(const struct checkpoint *c, bool is_running,
-        const struct control_announcement *a)
+static bool is_impossible(
+        const struct checkpoint *c, bool is_running, const struct control_announcement *a)
 {
     enum checkpoint_participant_state state = c->participant.state;
 
@@ -89,15 +83,14 @@ static bool is_impossible(const struct checkpoint *c, bool is_running,
 }
 
 /* A Commit or Abort of a Weft leader, sent by any node. */
-static void receive_outcome(struct checkpoint *c, uint64_t now_us,
-        uint64_t from, const struct control_announcement *a)
+static void receive_outcome(
+        struct checkpoint *c, uint64_t now_us, uint64_t from, const struct control_announcement *a)
 {
-    const struct checkpoint_entry *entry = checkpoint_history_find(
-            &c->history, a->leader, a->generation, a->epoch, 0);
+    const struct checkpoint_entry *entry =
+            checkpoint_history_find(&c->history, a->leader, a->generation, a->epoch, 0);
     bool is_running = entry != NULL && entry->is_running;
 
-    if (is_ours_to_decide(c, entry, a) ||
-            (is_running && lacks_placements(c, from, a))) {
+    if (is_ours_to_decide(c, entry, a) || (is_running && lacks_placements(c, from, a))) {
         return;
     }
     if (is_impossible(c, is_running, a)) {
@@ -112,8 +105,7 @@ static void receive_outcome(struct checkpoint *c, uint64_t now_us,
 /* LaminarDB leaders reuse epochs, so no other node can answer for theirs. */
 static bool is_unknown(const struct checkpoint_entry *entry)
 {
-    return !entry->is_running && !entry->is_laminar &&
-           entry->outcome == SHUFFLE_OUTCOME_UNKNOWN;
+    return !entry->is_running && !entry->is_laminar && entry->outcome == SHUFFLE_OUTCOME_UNKNOWN;
 }
 
 bool checkpoint_has_unknown(const struct checkpoint *c)
@@ -132,19 +124,16 @@ void checkpoint_outcome_ask(struct checkpoint *c, uint64_t now_us)
     size_t unknown = 0;
 
     for (size_t age = 0; age < c->history.count; age++) {
-        const struct checkpoint_entry *entry =
-                checkpoint_history_at(&c->history, age);
+        const struct checkpoint_entry *entry = checkpoint_history_at(&c->history, age);
 
         if (!is_unknown(entry)) {
             continue;
         }
-        if (unknown == 0 ||
-                (unknown > c->asked && unknown <= c->asked + ASKED_IN_TURN)) {
-            checkpoint_send_all(
-                    c, &(struct control_request){.why = CONTROL_WHY_OUTCOME,
-                               .leader = entry->leader,
-                               .generation = entry->generation,
-                               .epoch = entry->epoch});
+        if (unknown == 0 || (unknown > c->asked && unknown <= c->asked + ASKED_IN_TURN)) {
+            checkpoint_send_all(c, &(struct control_request){.why = CONTROL_WHY_OUTCOME,
+                                           .leader = entry->leader,
+                                           .generation = entry->generation,
+                                           .epoch = entry->epoch});
         }
         unknown++;
     }
@@ -158,11 +147,9 @@ void checkpoint_outcome_ask(struct checkpoint *c, uint64_t now_us)
 /* An earlier generation of this node stored its commits on this disk before it
  * announced them: an epoch that is not there was aborted. That holds for generations
  * that had this disk, and for epochs that a full history has not dropped. */
-static bool is_presumed_aborted(
-        const struct checkpoint *c, const struct control_request *request)
+static bool is_presumed_aborted(const struct checkpoint *c, const struct control_request *request)
 {
-    if (!c->options.has_disk || c->is_storing ||
-            request->leader != c->options.id ||
+    if (!c->options.has_disk || c->is_storing || request->leader != c->options.id ||
             request->generation < c->options.first_generation ||
             request->generation >= c->options.generation) {
         return false;
@@ -170,34 +157,31 @@ static bool is_presumed_aborted(
     for (size_t i = 0; i < c->history.used; i++) {
         const struct checkpoint_entry *e = &c->history.entries[i];
 
-        if (e->leader == c->options.id && !e->is_running &&
-                e->epoch < request->epoch) {
+        if (e->leader == c->options.id && !e->is_running && e->epoch < request->epoch) {
             return true;
         }
     }
     return c->history.used < CHECKPOINT_HISTORY_MAX;
 }
 
-static bool is_record_of(const struct checkpoint_record *record,
-        const struct control_request *request)
+static bool is_record_of(
+        const struct checkpoint_record *record, const struct control_request *request)
 {
     return record->text != NULL && record->leader == request->leader &&
-           record->generation == request->generation &&
-           record->epoch == request->epoch;
+           record->generation == request->generation && record->epoch == request->epoch;
 }
 
-void checkpoint_outcome_answer(struct checkpoint *c, uint64_t from,
-        const struct control_request *request)
+void checkpoint_outcome_answer(
+        struct checkpoint *c, uint64_t from, const struct control_request *request)
 {
-    const struct checkpoint_entry *entry = checkpoint_history_find(&c->history,
-            request->leader, request->generation, request->epoch, 0);
-    const struct checkpoint_record *const kept[] = {
-            &c->lead.outcome, &c->placement};
+    const struct checkpoint_entry *entry = checkpoint_history_find(
+            &c->history, request->leader, request->generation, request->epoch, 0);
+    const struct checkpoint_record *const kept[] = {&c->lead.outcome, &c->placement};
     bool is_decided = checkpoint_entry_is_decided(entry);
     struct control_announcement outcome = {
             .epoch = request->epoch,
-            .checkpoint_id = checkpoint_attempt_id(
-                    request->leader, request->generation, request->epoch),
+            .checkpoint_id =
+                    checkpoint_attempt_id(request->leader, request->generation, request->epoch),
             .phase = CONTROL_ABORT,
             .reason = bytes_text("its leader restarted before committing it"),
             .is_weft = true,
@@ -211,15 +195,13 @@ void checkpoint_outcome_answer(struct checkpoint *c, uint64_t from,
     }
     for (size_t i = 0; i < 2; i++) {
         if (is_record_of(kept[i], request)) {
-            checkpoint_send(
-                    c, from, SHUFFLE_CONTROL_ANNOUNCEMENT, kept[i]->text);
+            checkpoint_send(c, from, SHUFFLE_CONTROL_ANNOUNCEMENT, kept[i]->text);
             return;
         }
     }
     if (is_decided) {
-        outcome.phase = entry->outcome == SHUFFLE_OUTCOME_COMMITTED
-                                ? CONTROL_COMMIT
-                                : CONTROL_ABORT;
+        outcome.phase =
+                entry->outcome == SHUFFLE_OUTCOME_COMMITTED ? CONTROL_COMMIT : CONTROL_ABORT;
         outcome.reason = bytes_text(entry->reason);
     }
     checkpoint_write_announcement(c, &outcome);
@@ -230,8 +212,7 @@ void checkpoint_outcome_answer(struct checkpoint *c, uint64_t from,
 
 /* We acked that stages get a new placement, and the other leader has not announced whether
  * they do: joining another attempt now would fail our sources if they do. */
-static bool awaits_placement(
-        const struct checkpoint *c, const struct control_announcement *a)
+static bool awaits_placement(const struct checkpoint *c, const struct control_announcement *a)
 {
     const struct checkpoint_participant *p = &c->participant;
 
@@ -241,8 +222,7 @@ static bool awaits_placement(
 
 /* Returns the epoch above which the leader has to go, with the reason; 0 when nothing
  * that we acked stands against the Prepare. */
-static uint64_t find_conflict(const struct checkpoint *c,
-        const struct control_announcement *a,
+static uint64_t find_conflict(const struct checkpoint *c, const struct control_announcement *a,
         char reason[static CHECKPOINT_REASON_BYTES])
 {
     const struct control_announcement *held = &c->held;
@@ -251,33 +231,28 @@ static uint64_t find_conflict(const struct checkpoint *c,
     if (checkpoint_is_running(c) && running->is_weft &&
             (running->epoch >= a->epoch || awaits_placement(c, a))) {
         checkpoint_reason_add(reason,
-                "node %" PRIu64 " is already working on epoch %" PRIu64
-                " of leader %" PRIu64,
+                "node %" PRIu64 " is already working on epoch %" PRIu64 " of leader %" PRIu64,
                 c->options.id, running->epoch, running->leader);
         return running->epoch;
     }
     if (a->epoch > held->epoch ||
-            (a->epoch == held->epoch && a->attempt > held->attempt &&
-                    a->leader == held->leader &&
+            (a->epoch == held->epoch && a->attempt > held->attempt && a->leader == held->leader &&
                     a->generation == held->generation)) {
         return 0;
     }
     if (held->leader == 0) {
         checkpoint_reason_add(reason,
-                "node %" PRIu64 " has already reserved epoch %" PRIu64
-                " on its disk",
+                "node %" PRIu64 " has already reserved epoch %" PRIu64 " on its disk",
                 c->options.id, held->epoch);
     } else {
         checkpoint_reason_add(reason,
-                "node %" PRIu64 " has already acknowledged epoch %" PRIu64
-                " of leader %" PRIu64,
+                "node %" PRIu64 " has already acknowledged epoch %" PRIu64 " of leader %" PRIu64,
                 c->options.id, held->epoch, held->leader);
     }
     return held->epoch;
 }
 
-static void send_ack(
-        struct checkpoint *c, uint64_t to, const struct control_ack *ack)
+static void send_ack(struct checkpoint *c, uint64_t to, const struct control_ack *ack)
 {
     checkpoint_write_ack(c, ack);
     checkpoint_send(c, to, SHUFFLE_CONTROL_ACK, c->text);
@@ -285,9 +260,8 @@ static void send_ack(
 
 /* Refuses without taking part. The published ack stays as it is. The leader learns a
  * conflicting epoch first, so that its next one is above. */
-static void reject_announcement(struct checkpoint *c,
-        const struct control_announcement *a, const char *reason,
-        uint64_t conflict)
+static void reject_announcement(struct checkpoint *c, const struct control_announcement *a,
+        const char *reason, uint64_t conflict)
 {
     struct control_ack ack = {
             .epoch = conflict,
@@ -307,25 +281,20 @@ static void reject_announcement(struct checkpoint *c,
 }
 
 /* While this node leads an attempt, only a leader with a lower id replaces it. */
-static bool refuse_if_needed(struct checkpoint *c,
-        const struct checkpoint_peer *leader,
+static bool refuse_if_needed(struct checkpoint *c, const struct checkpoint_peer *leader,
         const struct control_announcement *a)
 {
     char reason[CHECKPOINT_REASON_BYTES] = "";
     uint64_t conflict = 0;
 
     if (!checkpoint_takes_part(c)) {
-        checkpoint_reason_add(
-                reason, "node %" PRIu64 " is not active", c->options.id);
-    } else if (!leader->facts.live &&
-               leader->facts.generation == a->generation) {
-        checkpoint_reason_add(reason,
-                "node %" PRIu64 " has declared node %" PRIu64 " dead",
+        checkpoint_reason_add(reason, "node %" PRIu64 " is not active", c->options.id);
+    } else if (!leader->facts.live && leader->facts.generation == a->generation) {
+        checkpoint_reason_add(reason, "node %" PRIu64 " has declared node %" PRIu64 " dead",
                 c->options.id, a->leader);
     } else if (c->lead.state == LEADER_STORING ||
                (c->lead.state == LEADER_WAITING && a->leader > c->options.id)) {
-        checkpoint_reason_add(reason,
-                "node %" PRIu64 " is leading epoch %" PRIu64 " itself",
+        checkpoint_reason_add(reason, "node %" PRIu64 " is leading epoch %" PRIu64 " itself",
                 c->options.id, c->lead.attempt.epoch);
         conflict = c->lead.attempt.epoch;
     } else {
@@ -340,23 +309,20 @@ static bool refuse_if_needed(struct checkpoint *c,
 /* --- Prepare --- */
 
 /* Ends what runs here, for a later attempt. */
-static void end_running(struct checkpoint *c, uint64_t now_us,
-        const struct control_announcement *a)
+static void end_running(struct checkpoint *c, uint64_t now_us, const struct control_announcement *a)
 {
     if (c->lead.state == LEADER_WAITING) {
-        checkpoint_leader_abort(c, now_us, NULL, 0,
-                "node %" PRIu64 " has become the leader", a->leader);
+        checkpoint_leader_abort(
+                c, now_us, NULL, 0, "node %" PRIu64 " has become the leader", a->leader);
     } else {
         checkpoint_participant_give_up(c, now_us, 0,
-                "node %" PRIu64 " has moved on to epoch %" PRIu64
-                " of leader %" PRIu64,
+                "node %" PRIu64 " has moved on to epoch %" PRIu64 " of leader %" PRIu64,
                 c->options.id, a->epoch, a->leader);
     }
 }
 
 /* The latest request of ours that the attempt answers; 0 = none. */
-static uint64_t answered_token(
-        const struct checkpoint *c, const struct control_announcement *a)
+static uint64_t answered_token(const struct checkpoint *c, const struct control_announcement *a)
 {
     for (size_t i = 0; i < a->asked_count; i++) {
         if (a->asked[i].node == c->options.id) {
@@ -370,8 +336,7 @@ static uint64_t answered_token(
  * still ends what the same leader began before, and is watched if a program here
  * requested it. */
 static bool join_attempt(struct checkpoint *c, uint64_t now_us,
-        const struct checkpoint_peer *leader,
-        const struct control_announcement *a)
+        const struct checkpoint_peer *leader, const struct control_announcement *a)
 {
     if (checkpoint_attempt_lists(a, c->options.id, c->options.generation)) {
         if (refuse_if_needed(c, leader, a)) {
@@ -381,8 +346,7 @@ static bool join_attempt(struct checkpoint *c, uint64_t now_us,
         checkpoint_participant_begin(c, now_us, a);
         return true;
     }
-    if (checkpoint_is_running(c) &&
-            c->participant.attempt.leader == a->leader) {
+    if (checkpoint_is_running(c) && c->participant.attempt.leader == a->leader) {
         end_running(c, now_us, a);
     }
     if (checkpoint_is_running(c) || answered_token(c, a) == 0) {
@@ -392,20 +356,18 @@ static bool join_attempt(struct checkpoint *c, uint64_t now_us,
     return true;
 }
 
-static void receive_prepare(struct checkpoint *c, uint64_t now_us,
-        uint64_t from, uint64_t version, const struct control_announcement *a)
+static void receive_prepare(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
+        const struct control_announcement *a)
 {
     const struct checkpoint_peer *peer = checkpoint_find(c, from);
     const struct control_announcement *last = &c->participant.attempt;
-    bool is_same_leader = last->is_weft && last->leader == a->leader &&
-                          last->generation == a->generation;
+    bool is_same_leader =
+            last->is_weft && last->leader == a->leader && last->generation == a->generation;
 
-    if (a->leader != from || peer == NULL ||
-            a->generation < peer->facts.generation) {
+    if (a->leader != from || peer == NULL || a->generation < peer->facts.generation) {
         return; /* only the leader's current generation announces attempts */
     }
-    if (is_same_leader && last->epoch == a->epoch &&
-            last->attempt == a->attempt) {
+    if (is_same_leader && last->epoch == a->epoch && last->attempt == a->attempt) {
         /* The key repeats what came in a frame; or the leader missed our ack. */
         checkpoint_participant_resend(c, a->leader);
     } else if ((is_same_leader && last->epoch >= a->epoch) ||
@@ -421,8 +383,8 @@ static void receive_prepare(struct checkpoint *c, uint64_t now_us,
     }
 }
 
-void checkpoint_receive(struct checkpoint *c, uint64_t now_us, uint64_t from,
-        uint64_t version, const struct control_announcement *a)
+void checkpoint_receive(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
+        const struct control_announcement *a)
 {
     if (!a->is_weft) {
         checkpoint_laminar_announced(c, now_us, from, version, a);

@@ -24,8 +24,7 @@ static void answer_request(struct checkpoint *c, uint32_t client,
 static void remove_client(struct checkpoint *c, size_t at)
 {
     c->clients_count--;
-    memmove(&c->clients[at], &c->clients[at + 1],
-            (c->clients_count - at) * sizeof(c->clients[0]));
+    memmove(&c->clients[at], &c->clients[at + 1], (c->clients_count - at) * sizeof(c->clients[0]));
 }
 
 static size_t find_client(const struct checkpoint *c, uint32_t client)
@@ -40,8 +39,8 @@ static size_t find_client(const struct checkpoint *c, uint32_t client)
 
 static void add_client(struct checkpoint *c, uint64_t now_us, uint32_t client)
 {
-    c->clients[c->clients_count++] = (struct checkpoint_client){
-            .client = client, .token = ++c->token, .since_us = now_us};
+    c->clients[c->clients_count++] =
+            (struct checkpoint_client){.client = client, .token = ++c->token, .since_us = now_us};
     c->request_due_us = now_us;
 }
 
@@ -50,8 +49,7 @@ void checkpoint_request(struct checkpoint *c, uint64_t now_us, uint32_t client)
     bool is_new = find_client(c, client) == c->clients_count;
 
     if (is_new && c->clients_count >= CHECKPOINT_CLIENTS_MAX) {
-        answer_request(c, client, NULL,
-                "too many programs are waiting for a checkpoint");
+        answer_request(c, client, NULL, "too many programs are waiting for a checkpoint");
     } else if (is_new) {
         add_client(c, now_us, client);
     }
@@ -93,8 +91,7 @@ bool checkpoint_is_wanted(const struct checkpoint *c, uint64_t now_us)
 {
     return checkpoint_is_requested(c) ||
            (c->options.interval_ms > 0 &&
-                   now_us >=
-                           c->begun_us + checkpoint_us(c->options.interval_ms));
+                   now_us >= c->begun_us + checkpoint_us(c->options.interval_ms));
 }
 
 static void refuse_clients(struct checkpoint *c, const char *reason)
@@ -129,8 +126,8 @@ void checkpoint_requests_refuse(struct checkpoint *c, const char *reason)
 /* A request with a known token during an attempt is a repetition, and that attempt
  * answers it; afterwards the member has missed the answer. A request may arrive before
  * this node has found out that it leads. */
-static void take_request(struct checkpoint *c, struct checkpoint_peer *peer,
-        const struct control_request *request)
+static void take_request(
+        struct checkpoint *c, struct checkpoint_peer *peer, const struct control_request *request)
 {
     bool is_new = request->asked > peer->token;
 
@@ -140,8 +137,7 @@ static void take_request(struct checkpoint *c, struct checkpoint_peer *peer,
     peer->has_requested = true;
     peer->token = is_new ? request->asked : peer->token;
     if (request->why == CONTROL_WHY_DRAIN) {
-        checkpoint_stages_add(
-                &c->leaving, request->stages, request->stages_count);
+        checkpoint_stages_add(&c->leaving, request->stages, request->stages_count);
     }
 }
 
@@ -153,8 +149,7 @@ static void delay_request(struct checkpoint *c, uint64_t now_us)
     c->request_due_us = now_us + checkpoint_us(CHECKPOINT_RETRY_MS);
 }
 
-void checkpoint_requests_bind(
-        struct checkpoint *c, uint64_t now_us, uint64_t token, bool is_ours)
+void checkpoint_requests_bind(struct checkpoint *c, uint64_t now_us, uint64_t token, bool is_ours)
 {
     bool is_repeated = false;
 
@@ -178,8 +173,7 @@ void checkpoint_requests_bind(
 
 /* A draining node asks again if the attempt was not committed, or has left stages to move. */
 void checkpoint_requests_answer(struct checkpoint *c, uint64_t now_us,
-        const struct checkpoint_entry *entry,
-        const struct control_announcement *outcome)
+        const struct checkpoint_entry *entry, const struct control_announcement *outcome)
 {
     size_t i = 0;
 
@@ -188,12 +182,10 @@ void checkpoint_requests_answer(struct checkpoint *c, uint64_t now_us,
 
         if (!client->is_bound) {
             i++;
-        } else if (client->client == DRAIN_CLIENT &&
-                   entry->outcome != SHUFFLE_OUTCOME_COMMITTED) {
+        } else if (client->client == DRAIN_CLIENT && entry->outcome != SHUFFLE_OUTCOME_COMMITTED) {
             client->is_bound = false;
             client->token = ++c->token;
-        } else if (client->client == DRAIN_CLIENT &&
-                   checkpoint_drain_next_batch(c, outcome)) {
+        } else if (client->client == DRAIN_CLIENT && checkpoint_drain_next_batch(c, outcome)) {
             remove_client(c, i);
             add_client(c, now_us, DRAIN_CLIENT);
         } else {
@@ -206,24 +198,21 @@ void checkpoint_requests_answer(struct checkpoint *c, uint64_t now_us,
 /* Something here waits for an attempt of another leader. */
 static bool needs_leader(const struct checkpoint *c)
 {
-    return c->leader != 0 && c->leader != c->options.id &&
-           has_unbound_client(c);
+    return c->leader != 0 && c->leader != c->options.id && has_unbound_client(c);
 }
 
 /* DRAIN asks for a checkpoint as BARRIER does. Only one is sent: the leader would
  * ignore a second request with the same token. */
 static void send_request(struct checkpoint *c, uint64_t now_us)
 {
-    struct control_request request = {
-            .why = CONTROL_WHY_BARRIER, .asked = c->token};
+    struct control_request request = {.why = CONTROL_WHY_BARRIER, .asked = c->token};
     size_t drain = find_client(c, DRAIN_CLIENT);
     char reason[CHECKPOINT_REASON_BYTES] = "";
 
     if (!checkpoint_find(c, c->leader)->facts.speaks_weft) {
         checkpoint_reason_add(reason,
                 "the leader, node %" PRIu64
-                ", is a LaminarDB server, which does not accept checkpoint "
-                "requests",
+                ", is a LaminarDB server, which does not accept checkpoint requests",
                 c->leader);
     } else {
         (void)checkpoint_is_minority(c, reason);
@@ -253,13 +242,11 @@ static uint64_t wait_ms(const struct checkpoint *c)
     if (is_leader_unreached(c)) {
         return CHECKPOINT_UNREACHED_MS;
     }
-    return c->leader == 0
-                   ? CHECKPOINT_LEADERLESS_MS
-                   : CHECKPOINT_LEADERLESS_MS + 2 * c->options.align_timeout_ms;
+    return c->leader == 0 ? CHECKPOINT_LEADERLESS_MS
+                          : CHECKPOINT_LEADERLESS_MS + 2 * c->options.align_timeout_ms;
 }
 
-static uint64_t refuse_at_us(
-        const struct checkpoint *c, const struct checkpoint_client *client)
+static uint64_t refuse_at_us(const struct checkpoint *c, const struct checkpoint_client *client)
 {
     uint64_t since_us = client->since_us;
 
@@ -277,16 +264,14 @@ static void refuse_late(struct checkpoint *c, uint32_t client)
     char reason[CHECKPOINT_REASON_BYTES] = "";
 
     if (c->leader == 0) {
-        checkpoint_reason_add(reason, "the cluster has had no leader for %d s",
-                CHECKPOINT_LEADERLESS_MS / 1000);
+        checkpoint_reason_add(
+                reason, "the cluster has had no leader for %d s", CHECKPOINT_LEADERLESS_MS / 1000);
     } else if (is_leader_unreached(c)) {
-        checkpoint_reason_add(reason,
-                "the leader, node %" PRIu64 ", cannot be reached: %s",
+        checkpoint_reason_add(reason, "the leader, node %" PRIu64 ", cannot be reached: %s",
                 c->leader, c->unreached_reason);
     } else {
         checkpoint_reason_add(reason,
-                "the leader, node %" PRIu64
-                ", has not started a checkpoint within %" PRIu64 " s",
+                "the leader, node %" PRIu64 ", has not started a checkpoint within %" PRIu64 " s",
                 c->leader, wait_ms(c) / 1000);
     }
     answer_request(c, client, NULL, reason);
@@ -334,8 +319,7 @@ static void load_batch(struct checkpoint *c, struct bytes after)
     }
 }
 
-static bool is_rotated(
-        const struct control_announcement *attempt, struct bytes stage)
+static bool is_rotated(const struct control_announcement *attempt, struct bytes stage)
 {
     for (size_t i = 0; i < attempt->rotate_count; i++) {
         if (bytes_equal(attempt->rotate[i], stage)) {
@@ -348,29 +332,26 @@ static bool is_rotated(
 /* Returns how many stages at the start of the batch the checkpoint has dealt with. A full
  * Prepare may lack some of them, and a full Commit lacks the last placements. A stage without
  * another sink has no placement either, so a Commit that places none finishes the batch. */
-static size_t count_handled(
-        const struct checkpoint *c, const struct control_announcement *commit)
+static size_t count_handled(const struct checkpoint *c, const struct control_announcement *commit)
 {
     const struct control_announcement *attempt = &c->participant.attempt;
     const struct checkpoint_stages *batch = &c->drain.stages;
     size_t listed = 0;
     size_t placed = 0;
 
-    while (listed < batch->count &&
-            (attempt->rotate_count < CHECKPOINT_STAGES_MAX ||
-                    is_rotated(attempt, batch->list[listed]))) {
+    while (listed < batch->count && (attempt->rotate_count < CHECKPOINT_STAGES_MAX ||
+                                            is_rotated(attempt, batch->list[listed]))) {
         listed++;
     }
     while (placed < listed && commit->places_count > 0 &&
-            bytes_compare(batch->list[placed],
-                    commit->places[commit->places_count - 1].stage) <= 0) {
+            bytes_compare(batch->list[placed], commit->places[commit->places_count - 1].stage) <=
+                    0) {
         placed++;
     }
     return placed > 0 ? placed : listed;
 }
 
-bool checkpoint_drain_next_batch(
-        struct checkpoint *c, const struct control_announcement *commit)
+bool checkpoint_drain_next_batch(struct checkpoint *c, const struct control_announcement *commit)
 {
     size_t handled = count_handled(c, commit);
     uint8_t name[SHUFFLE_STAGE_MAX];
@@ -390,8 +371,7 @@ static void finish_drain(struct checkpoint *c, uint64_t now_us)
 
     drain->state = CHECKPOINT_DRAIN_DONE;
     checkpoint_emit(c, (struct checkpoint_action){.type = CHECKPOINT_DRAINED});
-    if (drain->stages.count > 0 && !drain->is_moved &&
-            checkpoint_successor(c) != 0) {
+    if (drain->stages.count > 0 && !drain->is_moved && checkpoint_successor(c) != 0) {
         add_client(c, now_us, DRAIN_CLIENT);
     }
 }
@@ -414,9 +394,8 @@ void checkpoint_drain(struct checkpoint *c, uint64_t now_us)
 
 bool checkpoint_drain_is_wanted(const struct checkpoint *c)
 {
-    return c->drain.state == CHECKPOINT_DRAIN_MOVING &&
-           c->drain.stages.count > 0 && !c->drain.is_moved &&
-           c->drain.tries < DRAIN_TRIES_MAX;
+    return c->drain.state == CHECKPOINT_DRAIN_MOVING && c->drain.stages.count > 0 &&
+           !c->drain.is_moved && c->drain.tries < DRAIN_TRIES_MAX;
 }
 
 void checkpoint_drain_ended(struct checkpoint *c, bool is_committed)
@@ -429,16 +408,15 @@ void checkpoint_drain_tick(struct checkpoint *c, uint64_t now_us)
 {
     if (c->drain.state == CHECKPOINT_DRAIN_MOVING &&
             (now_us >= c->drain.deadline_us || !checkpoint_leads(c) ||
-                    (c->lead.state == LEADER_IDLE &&
-                            !checkpoint_drain_is_wanted(c)))) {
+                    (c->lead.state == LEADER_IDLE && !checkpoint_drain_is_wanted(c)))) {
         finish_drain(c, now_us);
     }
 }
 
 /* --- requests of other members --- */
 
-void checkpoint_requested(struct checkpoint *c, uint64_t now_us, uint64_t from,
-        const struct control_request *request)
+void checkpoint_requested(
+        struct checkpoint *c, uint64_t now_us, uint64_t from, const struct control_request *request)
 {
     const struct control_request well = {.why = CONTROL_WHY_WELL};
     struct checkpoint_peer *peer = checkpoint_find(c, from);

@@ -24,9 +24,7 @@ uint64_t checkpoint_reservation_due(const struct checkpoint *c)
     if (c->reservation.pending != 0 || !is_low(c)) {
         return UINT64_MAX;
     }
-    return has_failed(c) ? c->reservation.since_us +
-                                   checkpoint_us(CHECKPOINT_RETRY_MS)
-                         : 0;
+    return has_failed(c) ? c->reservation.since_us + checkpoint_us(CHECKPOINT_RETRY_MS) : 0;
 }
 
 void checkpoint_reservation_tick(struct checkpoint *c, uint64_t now_us)
@@ -36,14 +34,12 @@ void checkpoint_reservation_tick(struct checkpoint *c, uint64_t now_us)
                                          ? c->epoch + CHECKPOINT_RESERVED
                                          : UINT64_MAX;
         c->reservation.since_us = now_us;
-        checkpoint_emit(
-                c, (struct checkpoint_action){.type = CHECKPOINT_RESERVE_EPOCHS,
-                           .epoch = c->reservation.pending});
+        checkpoint_emit(c, (struct checkpoint_action){.type = CHECKPOINT_RESERVE_EPOCHS,
+                                   .epoch = c->reservation.pending});
     }
 }
 
-void checkpoint_epochs_reserved(
-        struct checkpoint *c, uint64_t now_us, const char *error)
+void checkpoint_epochs_reserved(struct checkpoint *c, uint64_t now_us, const char *error)
 {
     struct checkpoint_reservation *r = &c->reservation;
 
@@ -51,9 +47,8 @@ void checkpoint_epochs_reserved(
     if (error == NULL) {
         r->stored = r->pending;
     } else {
-        checkpoint_log(c, true,
-                "cannot reserve epochs above %" PRIu64 " on disk: %s",
-                r->stored, error);
+        checkpoint_log(
+                c, true, "cannot reserve epochs above %" PRIu64 " on disk: %s", r->stored, error);
     }
     checkpoint_reason_copy(r->error, bytes_text(error == NULL ? "" : error));
     r->since_us = now_us;
@@ -62,14 +57,12 @@ void checkpoint_epochs_reserved(
     checkpoint_tick(c, now_us);
 }
 
-void checkpoint_reservation_explain(const struct checkpoint *c, uint64_t epoch,
-        char reason[static CHECKPOINT_REASON_BYTES])
+void checkpoint_reservation_explain(
+        const struct checkpoint *c, uint64_t epoch, char reason[static CHECKPOINT_REASON_BYTES])
 {
     checkpoint_reason_add(reason,
-            "node %" PRIu64 " has not reserved epoch %" PRIu64
-            " on its disk yet%s%s",
-            c->options.id, epoch, has_failed(c) ? ": " : "",
-            c->reservation.error);
+            "node %" PRIu64 " has not reserved epoch %" PRIu64 " on its disk yet%s%s",
+            c->options.id, epoch, has_failed(c) ? ": " : "", c->reservation.error);
 }
 
 uint64_t checkpoint_reservation_refuse_us(const struct checkpoint *c)

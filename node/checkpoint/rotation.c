@@ -40,16 +40,14 @@ uint64_t checkpoint_rotation_left_ms(const struct checkpoint *c, uint64_t most)
     uint64_t left_ms = (uint64_t)FIRST_LEFT_MS << c->rotation.tries;
 
     for (size_t i = 0; i < c->peers_count; i++) {
-        if (checkpoint_is_eligible(&c->peers[i]) &&
-                !c->peers[i].facts.speaks_weft) {
+        if (checkpoint_is_eligible(&c->peers[i]) && !c->peers[i].facts.speaks_weft) {
             return most;
         }
     }
     return left_ms < most ? left_ms : most;
 }
 
-void checkpoint_rotation_ended(
-        struct checkpoint *c, uint64_t now_us, bool is_committed)
+void checkpoint_rotation_ended(struct checkpoint *c, uint64_t now_us, bool is_committed)
 {
     struct checkpoint_rotation *r = &c->rotation;
     uint64_t wait_ms = (uint64_t)(WAIT_FACTOR * FIRST_LEFT_MS) << r->tries;
@@ -57,8 +55,7 @@ void checkpoint_rotation_ended(
     r->tries += r->tries < TRIES_MAX ? 1 : 0;
     if (is_committed && r->tries < COMMITTED_TRIES) {
         r->tries = COMMITTED_TRIES;
-        wait_ms = (uint64_t)(WAIT_FACTOR * FIRST_LEFT_MS)
-                  << (COMMITTED_TRIES - 1);
+        wait_ms = (uint64_t)(WAIT_FACTOR * FIRST_LEFT_MS) << (COMMITTED_TRIES - 1);
     }
     r->next_us = now_us + checkpoint_us(wait_ms);
 }

@@ -19,8 +19,7 @@ void *checkpoint_allocate(size_t count, size_t bytes)
 
 static const char *keep_text(struct checkpoint *c, const char *text)
 {
-    return text == NULL ? NULL
-                        : actions_copy(&c->actions, text, strlen(text) + 1);
+    return text == NULL ? NULL : actions_copy(&c->actions, text, strlen(text) + 1);
 }
 
 static void keep_bytes(struct actions *q, struct bytes *bytes)
@@ -30,17 +29,14 @@ static void keep_bytes(struct actions *q, struct bytes *bytes)
 
 static void keep_order(struct actions *q, struct shuffle_cut_order *o)
 {
-    struct bytes *rotate =
-            actions_copy(q, o->rotate, o->rotate_count * sizeof(*rotate));
+    struct bytes *rotate = actions_copy(q, o->rotate, o->rotate_count * sizeof(*rotate));
 
     for (size_t i = 0; i < o->rotate_count; i++) {
         keep_bytes(q, &rotate[i]);
     }
     o->rotate = rotate;
-    o->members =
-            actions_copy(q, o->members, o->members_count * sizeof(*o->members));
-    o->excluded = actions_copy(
-            q, o->excluded, o->excluded_count * sizeof(*o->excluded));
+    o->members = actions_copy(q, o->members, o->members_count * sizeof(*o->members));
+    o->excluded = actions_copy(q, o->excluded, o->excluded_count * sizeof(*o->excluded));
 }
 
 static void keep_places(struct actions *q, struct shuffle_cut_outcome *o)
@@ -69,8 +65,7 @@ void checkpoint_emit(struct checkpoint *c, struct checkpoint_action action)
     push(c, &action);
 }
 
-void checkpoint_log(
-        struct checkpoint *c, bool is_warning, const char *format, ...)
+void checkpoint_log(struct checkpoint *c, bool is_warning, const char *format, ...)
 {
     char text[CHECKPOINT_REASON_BYTES + 128];
     va_list args;
@@ -78,9 +73,8 @@ void checkpoint_log(
     va_start(args, format);
     (void)vsnprintf(text, sizeof(text), format, args);
     va_end(args);
-    checkpoint_emit(c, (struct checkpoint_action){.type = CHECKPOINT_LOG,
-                               .is_warning = is_warning,
-                               .text = text});
+    checkpoint_emit(c, (struct checkpoint_action){
+                               .type = CHECKPOINT_LOG, .is_warning = is_warning, .text = text});
 }
 
 /* --- records --- */
@@ -91,8 +85,7 @@ static void must_fit(int code)
     (void)code;
 }
 
-void checkpoint_write_announcement(
-        struct checkpoint *c, const struct control_announcement *a)
+void checkpoint_write_announcement(struct checkpoint *c, const struct control_announcement *a)
 {
     must_fit(control_write_announcement(a, c->text, CHECKPOINT_TEXT_BYTES));
 }
@@ -102,27 +95,24 @@ void checkpoint_write_ack(struct checkpoint *c, const struct control_ack *ack)
     must_fit(control_write_ack(ack, c->text, CHECKPOINT_TEXT_BYTES));
 }
 
-void checkpoint_send(struct checkpoint *c, uint64_t peer,
-        enum shuffle_control_kind kind, const char *text)
+void checkpoint_send(
+        struct checkpoint *c, uint64_t peer, enum shuffle_control_kind kind, const char *text)
 {
-    checkpoint_emit(c, (struct checkpoint_action){.type = CHECKPOINT_CONTROL,
-                               .peer = peer,
-                               .kind = kind,
-                               .text = text});
+    checkpoint_emit(
+            c, (struct checkpoint_action){
+                       .type = CHECKPOINT_CONTROL, .peer = peer, .kind = kind, .text = text});
 }
 
-void checkpoint_send_request(struct checkpoint *c, uint64_t peer,
-        const struct control_request *request)
+void checkpoint_send_request(
+        struct checkpoint *c, uint64_t peer, const struct control_request *request)
 {
     must_fit(control_write_request(request, c->text, CHECKPOINT_TEXT_BYTES));
     checkpoint_send(c, peer, SHUFFLE_CONTROL_REQUEST, c->text);
 }
 
-void checkpoint_send_all(
-        struct checkpoint *c, const struct control_request *request)
+void checkpoint_send_all(struct checkpoint *c, const struct control_request *request)
 {
-    struct checkpoint_action action = {
-            .type = CHECKPOINT_CONTROL, .kind = SHUFFLE_CONTROL_REQUEST};
+    struct checkpoint_action action = {.type = CHECKPOINT_CONTROL, .kind = SHUFFLE_CONTROL_REQUEST};
 
     must_fit(control_write_request(request, c->text, CHECKPOINT_TEXT_BYTES));
     action.text = keep_text(c, c->text); /* one copy for all */
@@ -137,8 +127,7 @@ void checkpoint_send_all(
 void checkpoint_announce(struct checkpoint *c)
 {
     const struct control_announcement *attempt = &c->lead.attempt;
-    struct checkpoint_action action = {
-            .type = CHECKPOINT_PUBLISH, .text = keep_text(c, c->text)};
+    struct checkpoint_action action = {.type = CHECKPOINT_PUBLISH, .text = keep_text(c, c->text)};
 
     push(c, &action);
     action.type = CHECKPOINT_CONTROL;
@@ -149,8 +138,7 @@ void checkpoint_announce(struct checkpoint *c)
 
         if (facts->live && facts->speaks_weft &&
                 (peer->answered_epoch == attempt->epoch ||
-                        checkpoint_attempt_lists(
-                                attempt, facts->id, facts->generation))) {
+                        checkpoint_attempt_lists(attempt, facts->id, facts->generation))) {
             action.peer = facts->id;
             push(c, &action);
         }
@@ -163,8 +151,8 @@ void checkpoint_copy_text(char **copy, const char *text)
     *copy = strcpy(checkpoint_allocate(strlen(text) + 1, 1), text);
 }
 
-void checkpoint_keep_record(struct checkpoint_record *record, const char *text,
-        const struct control_announcement *a)
+void checkpoint_keep_record(
+        struct checkpoint_record *record, const char *text, const struct control_announcement *a)
 {
     checkpoint_copy_text(&record->text, text);
     record->leader = a->leader;
@@ -177,8 +165,8 @@ void checkpoint_keep_record(struct checkpoint_record *record, const char *text,
 struct checkpoint_entry *checkpoint_entry_of(
         struct checkpoint *c, const struct control_announcement *attempt)
 {
-    return checkpoint_history_find(&c->history, attempt->leader,
-            attempt->generation, attempt->epoch, attempt->attempt);
+    return checkpoint_history_find(
+            &c->history, attempt->leader, attempt->generation, attempt->epoch, attempt->attempt);
 }
 
 /* Below 2^62 every epoch is valid: a restarted node may know none. */
@@ -199,8 +187,7 @@ static void raise_epoch(struct checkpoint *c, uint64_t epoch, uint64_t from)
     }
 }
 
-bool checkpoint_note_epoch(
-        struct checkpoint *c, uint64_t epoch, uint64_t from, bool may_approach)
+bool checkpoint_note_epoch(struct checkpoint *c, uint64_t epoch, uint64_t from, bool may_approach)
 {
     struct checkpoint_peer *peer = checkpoint_find(c, from);
     uint64_t highest = highest_valid(c);
@@ -224,11 +211,9 @@ bool checkpoint_note_epoch(
     return false;
 }
 
-void checkpoint_raise_watermark(
-        struct checkpoint *c, const struct control_watermark *watermark)
+void checkpoint_raise_watermark(struct checkpoint *c, const struct control_watermark *watermark)
 {
-    if (watermark->is_set &&
-            (!c->watermark.is_set || watermark->ms > c->watermark.ms)) {
+    if (watermark->is_set && (!c->watermark.is_set || watermark->ms > c->watermark.ms)) {
         c->watermark = *watermark;
     }
 }

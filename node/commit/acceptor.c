@@ -17,9 +17,8 @@ void commit_store_state(struct commit *c, uint64_t now_ms)
     }
     if (!commit_write_state(c, CONTROL_STATE, 0, "")) {
         commit_emit(c, (struct commit_action){.type = COMMIT_LOG,
-                               .text = "the placements of all stages and the "
-                                       "names of their sources exceed the "
-                                       "limit of 1 MiB"});
+                               .text = "the placements of all stages and the names of their "
+                                       "sources exceed the limit of 1 MiB"});
         c->is_disk_failing = true;
         c->store_ms = now_ms + STORE_RETRY_MS;
         return;
@@ -30,14 +29,13 @@ void commit_store_state(struct commit *c, uint64_t now_ms)
     c->stored_to = c->answer_to;
     c->stored = c->answer;
     c->answer_to = 0;
-    commit_emit(
-            c, (struct commit_action){.type = COMMIT_STORE, .text = c->text});
+    commit_emit(c, (struct commit_action){.type = COMMIT_STORE, .text = c->text});
 }
 
 /* Sends PROMISE, WRITTEN or ACCEPTED when the present state is on disk. A later answer
  * replaces an earlier one, which belongs to a lower term or an earlier step. */
-static void answer_when_stored(struct commit *c, uint64_t now_ms, uint64_t to,
-        enum control_step answer)
+static void answer_when_stored(
+        struct commit *c, uint64_t now_ms, uint64_t to, enum control_step answer)
 {
     c->answer_to = to;
     c->answer = answer;
@@ -117,8 +115,7 @@ void commit_stored(struct commit *c, uint64_t now_ms, const char *error)
             answer_step(c, c->stored_to, c->stored);
         }
     } else {
-        commit_emit(
-                c, (struct commit_action){.type = COMMIT_LOG, .text = error});
+        commit_emit(c, (struct commit_action){.type = COMMIT_LOG, .text = error});
         c->store_ms = now_ms + STORE_RETRY_MS;
         c->has_changed = true;
         if (c->answer_to == 0) {
@@ -139,8 +136,7 @@ void commit_send_refusal(struct commit *c, uint64_t to, uint64_t attempt)
 
 /* Returns whether the value continues this node's state. Otherwise the node answers with its state,
  * so that whichever side knows less can catch up. */
-static bool continues_state(
-        const struct commit *c, const struct control_commit *value)
+static bool continues_state(const struct commit *c, const struct control_commit *value)
 {
     return value->epoch == commit_log_head(&c->log) + 1 &&
            commit_history_of_proposer(value) == c->roster.history;
@@ -148,14 +144,13 @@ static bool continues_state(
 
 static bool is_next(const struct commit *c, const struct control_commit *r)
 {
-    return commit_compare_terms(commit_term_of(r), c->promised) >= 0 &&
-           continues_state(c, r);
+    return commit_compare_terms(commit_term_of(r), c->promised) >= 0 && continues_state(c, r);
 }
 
 /* A node with a history promises only to leaders of that history. Leaders of earlier releases name
  * none, and learn from the refusal that they can no longer decide. */
-static void on_elect(struct commit *c, uint64_t now_ms, uint64_t from,
-        const struct control_commit *r)
+static void on_elect(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {
     if (commit_compare_terms(commit_term_of(r), c->promised) < 0 ||
             (c->roster.history != 0 && r->history != c->roster.history)) {
@@ -180,8 +175,8 @@ static bool has_sinks(const struct commit *c, const struct control_commit *r)
     return false;
 }
 
-static void on_prepare(struct commit *c, uint64_t now_ms, uint64_t from,
-        const struct control_commit *r)
+static void on_prepare(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {
     uint64_t cut = commit_cut_number(r->leader, r->generation, r->attempt);
 
@@ -211,8 +206,8 @@ static void on_prepare(struct commit *c, uint64_t now_ms, uint64_t from,
 
 /* WRITTEN waits until the log is stored: a restarted node without the latest epochs would
  * not know which nodes to ask for the outcome of its files. */
-void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut,
-        uint64_t difference, const struct shuffle_names *names)
+void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut, uint64_t difference,
+        const struct shuffle_names *names)
 {
     if (cut == 0 || cut != c->cut) {
         return;
@@ -228,8 +223,8 @@ void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut,
     commit_tick(c, now_ms);
 }
 
-void commit_not_written(struct commit *c, uint64_t now_ms, uint64_t cut,
-        const struct shuffle_waits *blocked)
+void commit_not_written(
+        struct commit *c, uint64_t now_ms, uint64_t cut, const struct shuffle_waits *blocked)
 {
     if (cut == 0 || cut != c->cut) {
         return;
@@ -238,14 +233,13 @@ void commit_not_written(struct commit *c, uint64_t now_ms, uint64_t cut,
     if (c->is_split) {
         commit_blocked(c, now_ms, blocked);
     } else {
-        commit_send_state(c, c->cut_by, CONTROL_REFUSE, c->attempt,
-                "a stage is not ready to commit");
+        commit_send_state(
+                c, c->cut_by, CONTROL_REFUSE, c->attempt, "a stage is not ready to commit");
         commit_tick(c, now_ms);
     }
 }
 
-void commit_blocked(
-        struct commit *c, uint64_t now_ms, const struct shuffle_waits *blocked)
+void commit_blocked(struct commit *c, uint64_t now_ms, const struct shuffle_waits *blocked)
 {
     uint64_t leader = c->cut != 0 ? c->cut_by : commit_leader(c);
     const struct shuffle_member_entry *entry = commit_find_node(c, leader);
@@ -257,8 +251,8 @@ void commit_blocked(
     commit_tick(c, now_ms);
 }
 
-static void on_accept(struct commit *c, uint64_t now_ms, uint64_t from,
-        const struct control_commit *r)
+static void on_accept(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {
     if (!is_next(c, r) || !commit_copy_value(c, &c->accepted, r)) {
         commit_send_refusal(c, from, r->attempt);
@@ -268,8 +262,8 @@ static void on_accept(struct commit *c, uint64_t now_ms, uint64_t from,
     answer_when_stored(c, now_ms, from, CONTROL_ACCEPTED);
 }
 
-static void on_decided(struct commit *c, uint64_t now_ms, uint64_t from,
-        const struct control_commit *r)
+static void on_decided(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {
     bool is_newer = r->epoch > commit_log_head(&c->log);
 
@@ -292,19 +286,17 @@ static void on_cancel(struct commit *c, const struct control_commit *r)
 }
 
 /* Another node's state may have more epochs: then that node follows another leader. */
-static void on_member_state(
-        struct commit *c, uint64_t now_ms, const struct control_commit *r)
+static void on_member_state(struct commit *c, uint64_t now_ms, const struct control_commit *r)
 {
-    if (r->history == c->roster.history &&
-            r->epoch > commit_log_head(&c->log)) {
+    if (r->history == c->roster.history && r->epoch > commit_log_head(&c->log)) {
         commit_lead_superseded(c, r->round);
     }
     commit_catch_up(c, now_ms, r);
 }
 
 /* BLOCKED of the leader lists the stages that wait; that of a member, those it cannot cut. */
-static void on_blocked(struct commit *c, uint64_t now_ms, uint64_t from,
-        const struct control_commit *r)
+static void on_blocked(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {
     if (commit_leader(c) == c->options.id) {
         commit_lead_receive(c, now_ms, from, r);
@@ -315,8 +307,8 @@ static void on_blocked(struct commit *c, uint64_t now_ms, uint64_t from,
     }
 }
 
-bool commit_receive(struct commit *c, uint64_t now_ms, uint64_t from,
-        struct control_memory *memory, struct bytes text)
+bool commit_receive(struct commit *c, uint64_t now_ms, uint64_t from, struct control_memory *memory,
+        struct bytes text)
 {
     struct control_commit r;
 

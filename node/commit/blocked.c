@@ -80,8 +80,8 @@ void commit_blocked_answered(struct commit *c, uint64_t now_ms, uint64_t from)
 static void add_silent(struct commit *c, uint64_t now_ms, uint64_t id)
 {
     if (!commit_is_silent(c, id)) {
-        c->silent = shuffle_allocated(
-                realloc(c->silent, (c->silent_count + 1) * sizeof(*c->silent)));
+        c->silent =
+                shuffle_allocated(realloc(c->silent, (c->silent_count + 1) * sizeof(*c->silent)));
         c->silent[c->silent_count++] = (struct commit_silent){id, now_ms};
         c->must_review = true;
     }
@@ -93,12 +93,10 @@ bool commit_blocked_find_silent(struct commit *c, uint64_t now_ms, bool is_all)
 
     for (size_t i = 0; i < c->lead.asked_count; i++) {
         const struct commit_participant *asked = &c->lead.asked[i];
-        const struct shuffle_member_entry *entry =
-                commit_find_node(c, asked->id);
+        const struct shuffle_member_entry *entry = commit_find_node(c, asked->id);
 
-        if (!asked->has_answered && asked->id != c->options.id &&
-                entry != NULL && (is_all || entry->facts.epochs.is_known) &&
-                now_ms >= asked->heard_ms + SILENT_MS) {
+        if (!asked->has_answered && asked->id != c->options.id && entry != NULL &&
+                (is_all || entry->facts.epochs.is_known) && now_ms >= asked->heard_ms + SILENT_MS) {
             add_silent(c, now_ms, asked->id);
         }
     }
@@ -113,8 +111,7 @@ bool commit_blocked_find_silent(struct commit *c, uint64_t now_ms, bool is_all)
 static void check_silent(struct commit *c, uint64_t now_ms)
 {
     for (size_t i = 0; i < c->silent_count;) {
-        const struct shuffle_member_entry *entry =
-                commit_find_node(c, c->silent[i].id);
+        const struct shuffle_member_entry *entry = commit_find_node(c, c->silent[i].id);
 
         if (entry == NULL || !commit_is_participant(c, entry)) {
             remove_silent(c, i);
@@ -126,8 +123,7 @@ static void check_silent(struct commit *c, uint64_t now_ms)
         const struct commit_place *place = &c->places[i];
 
         for (size_t k = 0; k < shuffle_wire_sinks_count(&place->sinks); k++) {
-            struct shuffle_sink_id sink =
-                    shuffle_wire_sink_at(&place->sinks, k);
+            struct shuffle_sink_id sink = shuffle_wire_sink_at(&place->sinks, k);
 
             for (size_t m = 0; m < c->silent_count; m++) {
                 if (c->silent[m].id == sink.node &&
@@ -144,13 +140,11 @@ static void check_silent(struct commit *c, uint64_t now_ms)
 /* A sink that was lost to an outage may have noticed nothing. */
 static bool is_attached(const struct commit *c, const struct commit_lost *lost)
 {
-    const struct shuffle_member_entry *entry =
-            commit_find_node(c, lost->sink.node);
+    const struct shuffle_member_entry *entry = commit_find_node(c, lost->sink.node);
 
     return entry != NULL && commit_is_participant(c, entry) &&
            entry->facts.generation == lost->sink.generation &&
-           commit_stages_sink_number(&entry->facts, bytes_text(lost->stage)) ==
-                   lost->sink.number;
+           commit_stages_sink_number(&entry->facts, bytes_text(lost->stage)) == lost->sink.number;
 }
 
 static bool is_any_lost_attached(const struct commit *c)
@@ -174,8 +168,7 @@ static void report_lost(struct commit *c, const struct commit_lost *lost)
     shuffle_wire_put_sink(&w, &lost->sink);
     place.sinks.packed = writer_bytes(&w);
     commit_send(c, lost->sink.node,
-            &(struct control_commit){
-                    .step = CONTROL_WANT, .places = &place, .places_count = 1});
+            &(struct control_commit){.step = CONTROL_WANT, .places = &place, .places_count = 1});
 }
 
 static void report_attached_lost(struct commit *c)
@@ -231,8 +224,7 @@ static bool is_left_out(const struct commit *c, const char *stage)
 
 void commit_blocked_decided(struct commit *c, uint64_t now_ms)
 {
-    for (size_t i = 0;
-            now_ms < c->lead.begun_ms + WAIT_MS && i < c->slow_count;) {
+    for (size_t i = 0; now_ms < c->lead.begun_ms + WAIT_MS && i < c->slow_count;) {
         if (is_left_out(c, c->slow[i].stage)) {
             i++;
         } else {
@@ -270,8 +262,8 @@ static struct commit_report *report_of(struct commit *c, uint64_t node)
             return &c->reports[i];
         }
     }
-    c->reports = shuffle_allocated(
-            realloc(c->reports, (c->reports_count + 1) * sizeof(*c->reports)));
+    c->reports =
+            shuffle_allocated(realloc(c->reports, (c->reports_count + 1) * sizeof(*c->reports)));
     c->reports[c->reports_count] = (struct commit_report){.node = node};
     return &c->reports[c->reports_count++];
 }
@@ -280,11 +272,10 @@ static void drop_old_reports(struct commit *c, uint64_t now_ms)
 {
     for (size_t i = 0; i < c->reports_count;) {
         struct commit_report *report = &c->reports[i];
-        const struct shuffle_member_entry *entry =
-                commit_find_node(c, report->node);
+        const struct shuffle_member_entry *entry = commit_find_node(c, report->node);
 
-        if (now_ms >= report->until_ms || report->blocked.count == 0 ||
-                entry == NULL || !commit_is_participant(c, entry)) {
+        if (now_ms >= report->until_ms || report->blocked.count == 0 || entry == NULL ||
+                !commit_is_participant(c, entry)) {
             shuffle_waits_clear(&report->blocked);
             *report = c->reports[--c->reports_count];
         } else {
@@ -294,15 +285,14 @@ static void drop_old_reports(struct commit *c, uint64_t now_ms)
 }
 
 /* The stages that the running cut includes have this reason to fail. */
-static bool fails_cut(struct commit *c, uint64_t now_ms, uint64_t from,
-        const struct control_commit *r)
+static bool fails_cut(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {
     struct commit_participant *asked = commit_find_asked(&c->lead, from);
     struct control_commit value;
     bool is_failed = false;
 
-    if (c->lead.state != COMMIT_CUTTING || r->attempt != c->lead.attempts ||
-            asked == NULL) {
+    if (c->lead.state != COMMIT_CUTTING || r->attempt != c->lead.attempts || asked == NULL) {
         return false;
     }
     asked->heard_ms = now_ms;
@@ -319,8 +309,8 @@ static bool fails_cut(struct commit *c, uint64_t now_ms, uint64_t from,
     return is_failed;
 }
 
-bool commit_blocked_report(struct commit *c, uint64_t now_ms, uint64_t from,
-        const struct control_commit *r)
+bool commit_blocked_report(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {
     struct commit_report *report = report_of(c, from);
     bool is_failed = fails_cut(c, now_ms, from, r);
@@ -338,14 +328,12 @@ static void add_reported(const struct commit *c, struct shuffle_waits *found)
 
         for (size_t k = 0; k < blocked->count; k++) {
             shuffle_waits_add(found, blocked->items[k].stage, "%.*s",
-                    (int)blocked->items[k].text.size,
-                    (const char *)blocked->items[k].text.data);
+                    (int)blocked->items[k].text.size, (const char *)blocked->items[k].text.data);
         }
     }
 }
 
-static void add_silent_sinks(
-        const struct commit *c, struct shuffle_waits *found)
+static void add_silent_sinks(const struct commit *c, struct shuffle_waits *found)
 {
     for (size_t i = 0; c->silent_count > 0 && i < c->places_count; i++) {
         const struct commit_place *place = &c->places[i];
@@ -355,8 +343,7 @@ static void add_silent_sinks(
 
             if (commit_is_silent(c, node)) {
                 shuffle_waits_add(found, bytes_text(place->stage),
-                        "waiting for node %" PRIu64
-                        ", which has a sink and is not responding",
+                        "waiting for node %" PRIu64 ", which has a sink and is not responding",
                         node);
             }
         }
@@ -381,8 +368,7 @@ void commit_blocked_update(struct commit *c, uint64_t now_ms)
     }
     shuffle_waits_update(&c->without, &found, now_ms);
     if (c->watch_ms == UINT64_MAX &&
-            (c->without.count > 0 || c->silent_count > 0 ||
-                    is_any_lost_attached(c))) {
+            (c->without.count > 0 || c->silent_count > 0 || is_any_lost_attached(c))) {
         c->watch_ms = now_ms + WATCH_MS;
     }
 }
@@ -415,8 +401,7 @@ static void ask_silent(struct commit *c)
 /* Also who takes part: a stage that was blocked by a silent member may go on. */
 static void report_waiting(struct commit *c)
 {
-    uint64_t *ids =
-            shuffle_allocated(calloc(c->members->count + 1, sizeof(*ids)));
+    uint64_t *ids = shuffle_allocated(calloc(c->members->count + 1, sizeof(*ids)));
     struct control_commit blocked = {.step = CONTROL_BLOCKED,
             .round = c->lead.term.round,
             .by = c->lead.term.leader,
@@ -431,8 +416,7 @@ static void report_waiting(struct commit *c)
     for (size_t i = 0; i <= c->members->count; i++) {
         const struct shuffle_member_entry *entry = commit_node_at(c, i);
 
-        if (commit_is_participant(c, entry) &&
-                !commit_is_silent(c, entry->facts.id)) {
+        if (commit_is_participant(c, entry) && !commit_is_silent(c, entry->facts.id)) {
             ids[blocked.members_count++] = entry->facts.id;
         }
     }

@@ -24,11 +24,10 @@ static bool restore(struct commit *c, const char *stored)
     bool ok;
 
     control_memory_init(&memory);
-    ok = control_read_commit(&memory, bytes_text(stored), &r) &&
-         r.step == CONTROL_STATE && commit_log_merge(&c->log, r.log) &&
-         (r.accepted.size == 0 ||
-                 (control_read_commit(&c->memory, r.accepted, &accepted) &&
-                         commit_copy_value(c, &c->accepted, &accepted)));
+    ok = control_read_commit(&memory, bytes_text(stored), &r) && r.step == CONTROL_STATE &&
+         commit_log_merge(&c->log, r.log) &&
+         (r.accepted.size == 0 || (control_read_commit(&c->memory, r.accepted, &accepted) &&
+                                          commit_copy_value(c, &c->accepted, &accepted)));
     if (ok) {
         c->promised = commit_term_of(&r);
         commit_roster_read(&c->roster, &r);
@@ -47,18 +46,16 @@ static bool restore(struct commit *c, const char *stored)
 int commit_init(struct commit *c, const struct commit_options *options,
         const struct shuffle_members *members, struct error *err)
 {
-    assert(options->voters_max >= 1 &&
-            options->voters_max <= CONTROL_VOTERS_MAX);
+    assert(options->voters_max >= 1 && options->voters_max <= CONTROL_VOTERS_MAX);
     memset(c, 0, sizeof(*c));
     c->options = *options;
     c->members = members;
-    shuffle_members_set(&c->own, &(struct shuffle_member){.id = options->id,
-                                         .generation = options->generation,
-                                         .live = true,
-                                         .can_commit = options->has_disk,
-                                         .epochs = {.is_known = true,
-                                                 .can_lead = true,
-                                                 .can_forget = true}});
+    shuffle_members_set(
+            &c->own, &(struct shuffle_member){.id = options->id,
+                             .generation = options->generation,
+                             .live = true,
+                             .can_commit = options->has_disk,
+                             .epochs = {.is_known = true, .can_lead = true, .can_forget = true}});
     c->must_plan = true;
     c->ask_ms = UINT64_MAX;
     c->sign_ms = UINT64_MAX;
@@ -69,14 +66,12 @@ int commit_init(struct commit *c, const struct commit_options *options,
     c->text = malloc(COMMIT_TEXT_BYTES);
     c->log_text = malloc((size_t)COMMIT_RANGES_MAX * COMMIT_RANGE_BYTES);
     if (c->text == NULL || c->log_text == NULL) {
-        return error_set(
-                err, ERR_FULL, "not enough memory for the commit state");
+        return error_set(err, ERR_FULL, "not enough memory for the commit state");
     }
     if (options->stored != NULL && !restore(c, options->stored)) {
         return error_set(err, ERR_INVALID,
-                "the file \"commits\" in node.data_dir is damaged; move it "
-                "away to start without it, but the node will forget what was "
-                "committed");
+                "the file \"commits\" in node.data_dir is damaged; move it away to start without "
+                "it, but the node will forget what was committed");
     }
     if (commit_self(c)->epochs.disk == 0) {
         commit_history_draw_disk(c); /* It is stored with the first promise. */
@@ -137,8 +132,8 @@ void commit_state(struct commit *c, uint64_t now_ms, bool active, bool draining)
     members_changed(c, now_ms);
 }
 
-void commit_sinks(struct commit *c, uint64_t now_ms,
-        const struct shuffle_member_sink *sinks, size_t count)
+void commit_sinks(
+        struct commit *c, uint64_t now_ms, const struct shuffle_member_sink *sinks, size_t count)
 {
     struct shuffle_member facts = *commit_self(c);
 
@@ -150,20 +145,18 @@ void commit_sinks(struct commit *c, uint64_t now_ms,
 
 void commit_member_changed(struct commit *c, uint64_t now_ms, uint64_t id)
 {
-    const struct shuffle_member_entry *entry =
-            shuffle_members_find(c->members, id);
+    const struct shuffle_member_entry *entry = shuffle_members_find(c->members, id);
 
     if (c->options.has_disk && entry != NULL) {
-        c->is_wanted |= entry->facts.epochs.is_waiting &&
-                        commit_can_commit(c, entry) && !commit_is_silent(c, id);
+        c->is_wanted |= entry->facts.epochs.is_waiting && commit_can_commit(c, entry) &&
+                        !commit_is_silent(c, id);
         commit_keeper_learn(c, now_ms, &entry->facts.epochs);
         commit_history_member_changed(c, now_ms, entry);
     }
     members_changed(c, now_ms);
 }
 
-void commit_want_record(
-        struct commit *c, uint64_t now_ms, const struct control_commit *want)
+void commit_want_record(struct commit *c, uint64_t now_ms, const struct control_commit *want)
 {
     uint64_t leader = commit_leader(c);
 
@@ -178,19 +171,17 @@ void commit_want_record(
 
 void commit_want_outcome(struct commit *c, uint64_t now_ms, uint64_t epoch)
 {
-    commit_want_record(c, now_ms,
-            &(struct control_commit){.step = CONTROL_WANT, .epoch = epoch});
+    commit_want_record(c, now_ms, &(struct control_commit){.step = CONTROL_WANT, .epoch = epoch});
 }
 
-void commit_want(struct commit *c, uint64_t now_ms, struct bytes stage,
-        const struct shuffle_sink_id *sink)
+void commit_want(
+        struct commit *c, uint64_t now_ms, struct bytes stage, const struct shuffle_sink_id *sink)
 {
     uint8_t packed[SHUFFLE_SINK_BYTES];
     struct writer w = writer_of(packed, sizeof(packed));
     struct shuffle_cut_placement lost = {.stage = stage};
-    const struct control_commit record = {.step = CONTROL_WANT,
-            .places = &lost,
-            .places_count = sink == NULL ? 0 : 1};
+    const struct control_commit record = {
+            .step = CONTROL_WANT, .places = &lost, .places_count = sink == NULL ? 0 : 1};
 
     if (sink != NULL) {
         shuffle_wire_put_sink(&w, sink);
@@ -208,8 +199,7 @@ static void ask_for_state(struct commit *c, uint64_t now_ms)
     uint64_t leader = commit_leader(c);
 
     c->ask_ms = UINT64_MAX;
-    if (!c->has_joined || leader == 0 ||
-            (!c->is_unsure && !commit_lacks_places(c))) {
+    if (!c->has_joined || leader == 0 || (!c->is_unsure && !commit_lacks_places(c))) {
         return;
     }
     if (leader == c->options.id) {
@@ -237,8 +227,7 @@ static void update_epochs(struct commit *c, uint64_t now_ms)
     }
     own->is_disk_failing = c->is_disk_failing;
     own->can_lead = !c->is_disk_failing && !c->is_cut_off;
-    own->is_waiting =
-            c->unanswered_ms != 0 && now_ms >= c->unanswered_ms + UNANSWERED_MS;
+    own->is_waiting = c->unanswered_ms != 0 && now_ms >= c->unanswered_ms + UNANSWERED_MS;
 }
 
 /* WRITTEN waits for the disk of a node with sinks: the leader leaves their stages out. */
@@ -306,8 +295,7 @@ bool commit_must_stay(const struct commit *c)
     if (!c->options.has_disk || leader == 0 || leader == c->options.id) {
         return false;
     }
-    return c->roster.history != 0 ? commit_voters_need_node(c)
-                                  : c->keeper == c->options.id;
+    return c->roster.history != 0 ? commit_voters_need_node(c) : c->keeper == c->options.id;
 }
 
 bool commit_next(struct commit *c, struct commit_action *action)

@@ -350,51 +350,49 @@ static inline struct shuffle_member *commit_self(const struct commit *c)
 
 /* --- what the node reports --- */
 
-void commit_state(
-        struct commit *c, uint64_t now_ms, bool active, bool draining);
+void commit_state(struct commit *c, uint64_t now_ms, bool active, bool draining);
 
 /* Replaces the list of this node's committing sinks. */
-void commit_sinks(struct commit *c, uint64_t now_ms,
-        const struct shuffle_member_sink *sinks, size_t count);
+void commit_sinks(
+        struct commit *c, uint64_t now_ms, const struct shuffle_member_sink *sinks, size_t count);
 
 /* That member of the table has changed, or is gone. */
 void commit_member_changed(struct commit *c, uint64_t now_ms, uint64_t id);
 
 /* A CONTROL frame, also one from this node. False: not a record. */
-bool commit_receive(struct commit *c, uint64_t now_ms, uint64_t from,
-        struct control_memory *memory, struct bytes text);
+bool commit_receive(struct commit *c, uint64_t now_ms, uint64_t from, struct control_memory *memory,
+        struct bytes text);
 
 /* The cut's part on this node is on disk. `names` are those of present sources, with their
  * records before the cut. */
-void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut,
-        uint64_t difference, const struct shuffle_names *names);
+void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut, uint64_t difference,
+        const struct shuffle_names *names);
 
 /* The cut has failed here, since these stages cannot be cut now. */
-void commit_not_written(struct commit *c, uint64_t now_ms, uint64_t cut,
-        const struct shuffle_waits *blocked);
+void commit_not_written(
+        struct commit *c, uint64_t now_ms, uint64_t cut, const struct shuffle_waits *blocked);
 
 /* The same list without a cut: repeat it while it has any, and when it changes. */
-void commit_blocked(
-        struct commit *c, uint64_t now_ms, const struct shuffle_waits *blocked);
+void commit_blocked(struct commit *c, uint64_t now_ms, const struct shuffle_waits *blocked);
 
 /* COMMIT_STORE is done; `error` is NULL or the system's. */
 void commit_stored(struct commit *c, uint64_t now_ms, const char *error);
 
 /* Asks the leader for an epoch. `sink`: a sink of the stage that a local source has lost,
  * or NULL. Repeat it while it is needed. */
-void commit_want(struct commit *c, uint64_t now_ms, struct bytes stage,
-        const struct shuffle_sink_id *sink);
+void commit_want(
+        struct commit *c, uint64_t now_ms, struct bytes stage, const struct shuffle_sink_id *sink);
 
 /* Asks for a name for a source of this node, and writes why it has to wait. Repeat it until
  * COMMIT_NAMED. */
-void commit_want_name(struct commit *c, uint64_t now_ms,
-        const struct shuffle_name *wanted, char why[static SHUFFLE_WAIT_BYTES]);
+void commit_want_name(struct commit *c, uint64_t now_ms, const struct shuffle_name *wanted,
+        char why[static SHUFFLE_WAIT_BYTES]);
 
 /* Asks the leader to remove the name of a source; only `stage` and `name` are used. `since` is
  * the latest decided epoch at the first call. Repeat the call until COMMIT_NAME_REMOVED, or until
  * it returns an error because the name does not exist, is in use or cannot be removed. */
-int commit_forget_name(struct commit *c, uint64_t now_ms,
-        const struct shuffle_name *name, uint64_t since, struct error *err);
+int commit_forget_name(struct commit *c, uint64_t now_ms, const struct shuffle_name *name,
+        uint64_t since, struct error *err);
 
 /* The arguments of `weft forget node`, and what commit_forget_begin notes about it. */
 struct commit_forget {
@@ -409,17 +407,15 @@ struct commit_forget {
 
 /* Checks the command, and sets `history` and `is_recovery`. ERR_INVALID: a node is running, or the
  * majority is lost and the command does not allow a recovery. */
-int commit_forget_begin(const struct commit *c, struct commit_forget *forget,
-        struct error *err);
+int commit_forget_begin(const struct commit *c, struct commit_forget *forget, struct error *err);
 
 /* Asks the leader to give up the nodes. Repeat the call several times a second, until it fails or
  * sets `is_done`. */
-int commit_forget_continue(struct commit *c, uint64_t now_ms,
-        const struct commit_forget *forget, bool *is_done, struct error *err);
+int commit_forget_continue(struct commit *c, uint64_t now_ms, const struct commit_forget *forget,
+        bool *is_done, struct error *err);
 
 /* The number of the stage's named sources that have ended after the epoch `since`. */
-uint64_t commit_names_ended(
-        const struct commit *c, struct bytes stage, uint64_t since);
+uint64_t commit_names_ended(const struct commit *c, struct bytes stage, uint64_t since);
 
 /* Asks for epochs up to that one, whose outcome a program needs. */
 void commit_want_outcome(struct commit *c, uint64_t now_ms, uint64_t epoch);
@@ -434,8 +430,7 @@ bool commit_next(struct commit *c, struct commit_action *action);
 bool commit_must_stay(const struct commit *c);
 
 /* Returns whether gossip shows that voter as live, with the listed disk id. */
-bool commit_quorum_is_present(
-        const struct commit *c, const struct control_node *voter);
+bool commit_quorum_is_present(const struct commit *c, const struct control_node *voter);
 
 /* Returns whether the cluster still follows the rule of earlier releases and cannot switch to
  * voters yet. `why` may be NULL. */
@@ -450,8 +445,7 @@ enum commit_trouble {
 
 /* Returns what an operator has to repair, and describes it in `why`. A node that has never been
  * needed for a commit has no trouble. */
-enum commit_trouble commit_find_trouble(
-        const struct commit *c, struct error *why);
+enum commit_trouble commit_find_trouble(const struct commit *c, struct error *why);
 
 /* Asserts the invariants. */
 void commit_check(const struct commit *c);

@@ -6,13 +6,10 @@ enum {
 };
 
 /* What became of this node's part in the latest cut. */
-static struct commit_action end_cut(
-        struct commit *c, enum shuffle_outcome_code outcome)
+static struct commit_action end_cut(struct commit *c, enum shuffle_outcome_code outcome)
 {
-    struct commit_action action = {.type = COMMIT_DECIDED,
-            .cut = c->cut,
-            .epoch = c->epoch,
-            .outcome = outcome};
+    struct commit_action action = {
+            .type = COMMIT_DECIDED, .cut = c->cut, .epoch = c->epoch, .outcome = outcome};
 
     c->cut = 0;
     c->sign_ms = UINT64_MAX;
@@ -30,8 +27,7 @@ void commit_cancel_cut(struct commit *c, enum shuffle_outcome_code outcome)
  * other deciders has to be elected again. */
 static void set_deciders(struct commit *c, const struct control_commit *r)
 {
-    bool has_changed = r->history != c->roster.history ||
-                       r->roster_epoch != c->roster.epoch ||
+    bool has_changed = r->history != c->roster.history || r->roster_epoch != c->roster.epoch ||
                        (r->history == 0 && r->keeper != c->keeper);
 
     if (c->keeper != r->keeper || c->keeper_epoch == 0) {
@@ -48,8 +44,7 @@ static void set_deciders(struct commit *c, const struct control_commit *r)
     }
 }
 
-static void set_decided(
-        struct commit *c, uint64_t now_ms, const struct control_commit *r)
+static void set_decided(struct commit *c, uint64_t now_ms, const struct control_commit *r)
 {
     if (r->former != 0 && r->former == c->roster.history) {
         c->former_until_ms = now_ms + FORMER_MS;
@@ -76,27 +71,23 @@ static void note_cut(struct commit *c, const struct control_commit *r)
 void commit_confirm_places(struct commit *c)
 {
     struct shuffle_cut_placement places[COMMIT_STAGES_MAX];
-    const struct control_commit r = {
-            .places = places, .places_count = c->places_count};
+    const struct control_commit r = {.places = places, .places_count = c->places_count};
 
     for (size_t i = 0; i < c->places_count; i++) {
-        places[i] = (struct shuffle_cut_placement){
-                bytes_text(c->places[i].stage), c->places[i].sinks};
+        places[i] =
+                (struct shuffle_cut_placement){bytes_text(c->places[i].stage), c->places[i].sinks};
     }
     if (c->is_unsure) {
-        commit_emit(c,
-                (struct commit_action){.type = COMMIT_DECIDED, .record = &r});
+        commit_emit(c, (struct commit_action){.type = COMMIT_DECIDED, .record = &r});
     }
     c->is_unsure = false;
 }
 
-void commit_apply(
-        struct commit *c, uint64_t now_ms, const struct control_commit *r)
+void commit_apply(struct commit *c, uint64_t now_ms, const struct control_commit *r)
 {
     uint64_t cut = commit_cut_number(r->leader, r->generation, r->attempt);
     struct commit_action action =
-            end_cut(c, c->cut == cut ? SHUFFLE_OUTCOME_COMMITTED
-                                     : SHUFFLE_OUTCOME_ABORTED);
+            end_cut(c, c->cut == cut ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED);
 
     assert(r->epoch == commit_log_head(&c->log) + 1);
     commit_confirm_places(c);
@@ -121,8 +112,7 @@ void commit_take_places(struct commit *c, const struct control_commit *r)
     commit_set_places(c, r->places, r->places_count);
     for (size_t i = 0; i < r->behind_count; i++) {
         struct commit_place *place =
-                (struct commit_place *)(uintptr_t)commit_find_place(
-                        c, r->behind[i].stage);
+                (struct commit_place *)(uintptr_t)commit_find_place(c, r->behind[i].stage);
 
         if (place != NULL) {
             place->cut_epoch = r->behind[i].epoch;
@@ -141,15 +131,13 @@ static void end_missed(struct commit *c, uint64_t head, uint64_t own)
         const struct commit_place *place = &c->places[i];
 
         if (place->cut_epoch <= head || place->cut_epoch == own) {
-            spared[r.without_count++] =
-                    (struct shuffle_wait){.stage = bytes_text(place->stage)};
+            spared[r.without_count++] = (struct shuffle_wait){.stage = bytes_text(place->stage)};
         }
     }
     commit_emit(c, (struct commit_action){.type = COMMIT_MISSED, .record = &r});
 }
 
-void commit_catch_up(
-        struct commit *c, uint64_t now_ms, const struct control_commit *r)
+void commit_catch_up(struct commit *c, uint64_t now_ms, const struct control_commit *r)
 {
     bool is_other_history = r->history != c->roster.history;
     enum shuffle_outcome_code outcome;
@@ -157,8 +145,7 @@ void commit_catch_up(
     uint64_t head;
     uint64_t own;
 
-    if (is_other_history ? !commit_history_join(c, r)
-                         : commit_history_has_diverged(c, r)) {
+    if (is_other_history ? !commit_history_join(c, r) : commit_history_has_diverged(c, r)) {
         return;
     }
     head = commit_log_head(&c->log);
@@ -174,22 +161,19 @@ void commit_catch_up(
     }
     /* The leader may include a node in epochs before that node considers itself joined. Its part in
      * a cut and its running streams must then be ended like those of any other node. */
-    if (!c->has_joined && c->cut == 0 &&
-            (c->is_unsure || c->places_count == 0)) {
+    if (!c->has_joined && c->cut == 0 && (c->is_unsure || c->places_count == 0)) {
         commit_take_places(c, r);
         commit_names_replace(c, r, head);
         c->is_unsure = true;
         set_decided(c, now_ms, r);
         return;
     }
-    outcome = c->cut == 0 ? SHUFFLE_OUTCOME_UNKNOWN
-                          : commit_log_find(&c->log, c->epoch, c->cut);
+    outcome = c->cut == 0 ? SHUFFLE_OUTCOME_UNKNOWN : commit_log_find(&c->log, c->epoch, c->cut);
     own = outcome == SHUFFLE_OUTCOME_COMMITTED ? c->epoch : 0;
     action = end_cut(c, outcome);
     commit_take_places(c, r);
     if (r->cut_epoch > head && r->cut_epoch != own && !c->is_unsure) {
-        commit_emit(c,
-                action); /* before the new placements, which may have new sinks */
+        commit_emit(c, action); /* before the new placements, which may have new sinks */
         end_missed(c, head, own);
         action = (struct commit_action){.type = COMMIT_DECIDED};
     }

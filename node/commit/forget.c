@@ -19,31 +19,28 @@ enum {
 
 /* The requester has checked the command against its own roster, so the request holds for no other
  * roster. That also keeps a late copy of it from forcing a second recovery. */
-void commit_forget_request(struct commit *c, uint64_t now_ms, uint64_t from,
-        const struct control_commit *want)
+void commit_forget_request(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *want)
 {
     if (want->roster_epoch > c->roster.epoch) {
         commit_send_refusal(c, from, 0);
         return;
     }
-    if (want->history != c->roster.history ||
-            want->roster_epoch != c->roster.epoch) {
+    if (want->history != c->roster.history || want->roster_epoch != c->roster.epoch) {
         commit_send_state(c, from, CONTROL_STATE, 0, "");
         return;
     }
     if (c->forgetting == COMMIT_FORGETS_BY_FORCE && !want->is_forced) {
         return;
     }
-    c->forgetting =
-            want->is_forced ? COMMIT_FORGETS_BY_FORCE : COMMIT_FORGETS_VOTERS;
+    c->forgetting = want->is_forced ? COMMIT_FORGETS_BY_FORCE : COMMIT_FORGETS_VOTERS;
     c->forgetting_until_ms = now_ms + REQUEST_MS;
     c->must_review = true;
 }
 
 bool commit_forget_needs_force(const struct commit *c)
 {
-    return c->forgetting == COMMIT_FORGETS_BY_FORCE &&
-           !commit_quorum_is_possible(c);
+    return c->forgetting == COMMIT_FORGETS_BY_FORCE && !commit_quorum_is_possible(c);
 }
 
 /* --- at the requesting node --- */
@@ -65,8 +62,7 @@ static uint64_t find_absent_voter(
     for (size_t i = 0; i < c->roster.voters_count; i++) {
         const struct control_node *voter = &c->roster.voters[i];
 
-        if (!commit_quorum_is_present(c, voter) &&
-                is_given_up(forget, voter->id) == named) {
+        if (!commit_quorum_is_present(c, voter) && is_given_up(forget, voter->id) == named) {
             return voter->id;
         }
     }
@@ -74,70 +70,64 @@ static uint64_t find_absent_voter(
 }
 
 /* A node that has returned with an empty disk is running, but the voter that it was is gone. */
-static int check_not_running(const struct commit *c,
-        const struct commit_forget *forget, struct error *err)
+static int check_not_running(
+        const struct commit *c, const struct commit_forget *forget, struct error *err)
 {
     for (size_t i = 0; i < forget->count; i++) {
         uint64_t id = forget->ids[i];
         const struct shuffle_member_entry *entry = commit_find_node(c, id);
-        const struct control_node *voter =
-                commit_roster_find_voter(&c->roster, id);
+        const struct control_node *voter = commit_roster_find_voter(&c->roster, id);
         bool is_lost = voter != NULL ? !commit_quorum_is_present(c, voter)
-                                     : c->roster.history == 0 &&
-                                               !commit_quorum_is_possible(c);
+                                     : c->roster.history == 0 && !commit_quorum_is_possible(c);
 
         if (entry != NULL && commit_is_participant(c, entry) && !is_lost) {
             return error_set(err, ERR_INVALID,
-                    "node %" PRIu64 " is running; stop it first. A node that "
-                    "is stopped with SIGTERM hands over its vote by itself",
+                    "node %" PRIu64 " is running; stop it first. A node that is stopped with "
+                    "SIGTERM hands over its vote by itself",
                     id);
         }
     }
     return 0;
 }
 
-static int check_force(const struct commit *c,
-        const struct commit_forget *forget, struct error *err)
+static int check_force(
+        const struct commit *c, const struct commit_forget *forget, struct error *err)
 {
     uint64_t unnamed = find_absent_voter(c, forget, false);
     uint64_t outdated = commit_keeper_find_outdated(c, true);
 
     if (!forget->is_forced) {
         return error_set(err, ERR_INVALID,
-                "the cluster has no majority that could remove a node. Start "
-                "the missing nodes, or add --force if they are lost for good; "
-                "the latest commits may then be lost");
+                "the cluster has no majority that could remove a node. Start the missing nodes, or "
+                "add --force if they are lost for good; the latest commits may then be lost");
     }
-    if (unnamed == 0 && commit_keeper_is_absent(c) &&
-            c->keeper != COMMIT_KEEPER_FENCE &&
+    if (unnamed == 0 && commit_keeper_is_absent(c) && c->keeper != COMMIT_KEEPER_FENCE &&
             !is_given_up(forget, c->keeper)) {
         unnamed = c->keeper;
     }
     if (unnamed != 0) {
         return error_set(err, ERR_INVALID,
-                "node %" PRIu64 " is missing too, and may know the latest "
-                "commits. Start it, or add it to the command if it is lost for "
-                "good",
+                "node %" PRIu64 " is missing too, and may know the latest commits. Start it, or "
+                "add it to the command if it is lost for good",
                 unnamed);
     }
     if (outdated != 0) {
         return error_set(err, ERR_INVALID,
-                "node %" PRIu64 " runs a version of Weft that cannot take part "
-                "in a recovery; upgrade or stop it first",
+                "node %" PRIu64 " runs a version of Weft that cannot take part in a recovery; "
+                "upgrade or stop it first",
                 outdated);
     }
     return 0;
 }
 
-int commit_forget_begin(
-        const struct commit *c, struct commit_forget *forget, struct error *err)
+int commit_forget_begin(const struct commit *c, struct commit_forget *forget, struct error *err)
 {
     int code = check_not_running(c, forget, err);
 
     if (!commit_self(c)->active) {
         return error_set(err, ERR_INVALID,
-                "this node is still joining the cluster, or is leaving it; try "
-                "again in a few seconds, or on another node");
+                "this node is still joining the cluster, or is leaving it; try again in a few "
+                "seconds, or on another node");
     }
     if (code == 0 && !commit_quorum_is_possible(c)) {
         code = check_force(c, forget, err);
@@ -147,8 +137,8 @@ int commit_forget_begin(
     return code;
 }
 
-int commit_forget_continue(struct commit *c, uint64_t now_ms,
-        const struct commit_forget *forget, bool *is_done, struct error *err)
+int commit_forget_continue(struct commit *c, uint64_t now_ms, const struct commit_forget *forget,
+        bool *is_done, struct error *err)
 {
     bool has_quorum = commit_quorum_is_possible(c);
     bool has_voter = find_absent_voter(c, forget, true) != 0;

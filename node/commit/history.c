@@ -17,10 +17,8 @@
 #include "base/hash.h"
 
 enum {
-    ASK_MS =
-            500, /* between requests for the state, while this node has no history */
-    ASK_AGAIN_MS =
-            5000, /* the same, once it is known to belong to another one */
+    ASK_MS = 500, /* between requests for the state, while this node has no history */
+    ASK_AGAIN_MS = 5000, /* the same, once it is known to belong to another one */
 };
 
 /* The history as it is published in gossip. */
@@ -37,14 +35,12 @@ static bool is_history_id(uint64_t history)
 void commit_history_draw_disk(struct commit *c)
 {
     uint64_t *disk = &commit_self(c)->epochs.disk;
-    const uint64_t parts[] = {
-            c->options.seed, c->options.id, c->options.generation, *disk};
+    const uint64_t parts[] = {c->options.seed, c->options.id, c->options.generation, *disk};
 
     *disk = hash_words(parts, 4) | 1;
 }
 
-bool commit_history_is_foreign(
-        const struct commit *c, const struct shuffle_member *facts)
+bool commit_history_is_foreign(const struct commit *c, const struct shuffle_member *facts)
 {
     uint64_t other = facts->epochs.history;
 
@@ -69,8 +65,7 @@ uint64_t commit_history_holder(const struct commit *c)
 uint64_t commit_history_of_proposer(const struct control_commit *value)
 {
     bool is_founding =
-            value->history ==
-            commit_cut_number(value->leader, value->generation, value->attempt);
+            value->history == commit_cut_number(value->leader, value->generation, value->attempt);
 
     return is_founding ? value->former : value->history;
 }
@@ -81,13 +76,11 @@ static bool is_cut(struct commit *c, struct bytes value)
 {
     struct control_commit r;
 
-    return value.size > 0 && control_read_commit(&c->memory, value, &r) &&
-           r.has_cut;
+    return value.size > 0 && control_read_commit(&c->memory, value, &r) && r.has_cut;
 }
 
 /* Cuts from before two logs parted are in both, so neither side would lose them. */
-static bool is_unshared(const struct commit *c, const struct commit_log *other,
-        uint64_t cut_epoch)
+static bool is_unshared(const struct commit *c, const struct commit_log *other, uint64_t cut_epoch)
 {
     return cut_epoch != 0 && !commit_log_shares(&c->log, other, cut_epoch);
 }
@@ -96,17 +89,15 @@ static bool is_unshared(const struct commit *c, const struct commit_log *other,
 static bool has_cut_to_lose(struct commit *c, const struct commit_log *other)
 {
     return is_unshared(c, other, c->cut_epoch) || c->cut != 0 ||
-           (c->accepted.text != NULL &&
-                   is_cut(c, bytes_text(c->accepted.text)));
+           (c->accepted.text != NULL && is_cut(c, bytes_text(c->accepted.text)));
 }
 
-static bool may_discard_state(struct commit *c,
-        const struct control_commit *state, const struct commit_log *log)
+static bool may_discard_state(
+        struct commit *c, const struct control_commit *state, const struct commit_log *log)
 {
     return !has_cut_to_lose(c, log) &&
            (c->roster.history == 0 || state->history < c->roster.history ||
-                   is_unshared(c, log, state->cut_epoch) ||
-                   is_cut(c, state->accepted));
+                   is_unshared(c, log, state->cut_epoch) || is_cut(c, state->accepted));
 }
 
 /* The node forgets what it has accepted, so it needs a new disk id. */
@@ -122,14 +113,12 @@ static void discard_state(struct commit *c)
 
 bool commit_history_join(struct commit *c, const struct control_commit *state)
 {
-    bool is_successor =
-            c->roster.history == 0 || c->roster.history == state->former;
+    bool is_successor = c->roster.history == 0 || c->roster.history == state->former;
     struct commit_log log = {.count = 0};
 
     assert(state->history != c->roster.history);
-    if (state->history == 0 || state->history == c->roster.former ||
-            state->epoch == 0 || !commit_log_merge(&log, state->log) ||
-            commit_log_head(&log) != state->epoch) {
+    if (state->history == 0 || state->history == c->roster.former || state->epoch == 0 ||
+            !commit_log_merge(&log, state->log) || commit_log_head(&log) != state->epoch) {
         return false;
     }
     if (!is_successor || !commit_log_extends(&log, &c->log)) {
@@ -147,15 +136,13 @@ bool commit_history_join(struct commit *c, const struct control_commit *state)
 
 /* Logs of one history contradict each other only after a backup was restored, or a forced recovery
  * was interrupted. Merging them would report two cuts of one epoch as committed. */
-bool commit_history_has_diverged(
-        struct commit *c, const struct control_commit *state)
+bool commit_history_has_diverged(struct commit *c, const struct control_commit *state)
 {
     struct commit_log log = {.count = 0};
 
     assert(state->history == c->roster.history);
     if (state->history == 0 || !commit_log_merge(&log, state->log) ||
-            commit_log_head(&log) < commit_log_head(&c->log) ||
-            commit_log_extends(&log, &c->log)) {
+            commit_log_head(&log) < commit_log_head(&c->log) || commit_log_extends(&log, &c->log)) {
         return false;
     }
     commit_self(c)->epochs.history = COMMIT_HISTORY_DIVERGED;
@@ -164,11 +151,9 @@ bool commit_history_has_diverged(
 
 /* --- asking for the state of another history --- */
 
-static bool has_other_history(
-        const struct commit *c, const struct shuffle_member_entry *entry)
+static bool has_other_history(const struct commit *c, const struct shuffle_member_entry *entry)
 {
-    return entry->is_member && entry->facts.live &&
-           is_history_id(entry->facts.epochs.history) &&
+    return entry->is_member && entry->facts.live && is_history_id(entry->facts.epochs.history) &&
            entry->facts.epochs.history != c->roster.history;
 }
 
@@ -185,20 +170,18 @@ void commit_history_tick(struct commit *c, uint64_t now_ms)
     }
     c->history_ms = UINT64_MAX;
     for (size_t i = 0; i < count; i++) {
-        const struct shuffle_member_entry *entry =
-                &c->members->items[c->history_turn++ % count];
+        const struct shuffle_member_entry *entry = &c->members->items[c->history_turn++ % count];
 
         if (has_other_history(c, entry)) {
             commit_send_refusal(c, entry->facts.id, 0);
-            c->history_ms =
-                    now_ms + (published(c) == 0 ? ASK_MS : ASK_AGAIN_MS);
+            c->history_ms = now_ms + (published(c) == 0 ? ASK_MS : ASK_AGAIN_MS);
             return;
         }
     }
 }
 
-void commit_history_member_changed(struct commit *c, uint64_t now_ms,
-        const struct shuffle_member_entry *entry)
+void commit_history_member_changed(
+        struct commit *c, uint64_t now_ms, const struct shuffle_member_entry *entry)
 {
     if (c->history_ms == UINT64_MAX && has_other_history(c, entry)) {
         c->history_ms = now_ms;

@@ -22,8 +22,7 @@ static inline struct commit_term commit_term_of(const struct control_commit *r)
 }
 
 /* Negative if `a` is lower. */
-static inline int commit_compare_terms(
-        struct commit_term a, struct commit_term b)
+static inline int commit_compare_terms(struct commit_term a, struct commit_term b)
 {
     if (a.round != b.round) {
         return a.round < b.round ? -1 : 1;
@@ -32,8 +31,7 @@ static inline int commit_compare_terms(
 }
 
 /* True if the record leaves that stage out of its cut. */
-static inline bool commit_leaves_out(
-        const struct control_commit *r, struct bytes stage)
+static inline bool commit_leaves_out(const struct control_commit *r, struct bytes stage)
 {
     for (size_t i = 0; i < r->without_count; i++) {
         if (bytes_equal(r->without[i].stage, stage)) {
@@ -52,37 +50,34 @@ static inline bool commit_roster_is_confirmed(const struct commit *c)
 /* --- commit.c --- */
 
 /* Sends WANT to the leader. */
-void commit_want_record(
-        struct commit *c, uint64_t now_ms, const struct control_commit *want);
+void commit_want_record(struct commit *c, uint64_t now_ms, const struct control_commit *want);
 
 /* --- send.c --- */
 
 void commit_emit(struct commit *c, struct commit_action action);
 
 /* Sends a record, unless it is too long. */
-void commit_send(
-        struct commit *c, uint64_t peer, const struct control_commit *r);
+void commit_send(struct commit *c, uint64_t peer, const struct control_commit *r);
 
 /* The members of the next cut, for this node's streams. */
 void commit_set_members(struct commit *c, const struct control_commit *r);
 
 /* Writes this node's state to `c->text`. False: it is too long. */
-bool commit_write_state(struct commit *c, enum control_step step,
-        uint64_t attempt, const char *reason);
+bool commit_write_state(
+        struct commit *c, enum control_step step, uint64_t attempt, const char *reason);
 
 /* Sends this node's state: as STATE, PROMISE or, with a reason, REFUSE. */
-void commit_send_state(struct commit *c, uint64_t peer, enum control_step step,
-        uint64_t attempt, const char *reason);
+void commit_send_state(struct commit *c, uint64_t peer, enum control_step step, uint64_t attempt,
+        const char *reason);
 
 /* Replaces the accepted record by a copy of `r`. False: it is too long. */
-bool commit_copy_value(struct commit *c, struct commit_accepted *value,
-        const struct control_commit *r);
+bool commit_copy_value(
+        struct commit *c, struct commit_accepted *value, const struct control_commit *r);
 
 void commit_free_value(struct commit_accepted *value);
 
 /* Reads a stored record; valid until the next call. */
-struct control_commit commit_read_value(
-        struct commit *c, const struct commit_accepted *value);
+struct control_commit commit_read_value(struct commit *c, const struct commit_accepted *value);
 
 /* --- acceptor.c --- */
 
@@ -107,17 +102,15 @@ void commit_confirm_places(struct commit *c);
 void commit_take_places(struct commit *c, const struct control_commit *r);
 
 /* The next epoch is decided. */
-void commit_apply(
-        struct commit *c, uint64_t now_ms, const struct control_commit *r);
+void commit_apply(struct commit *c, uint64_t now_ms, const struct control_commit *r);
 
 /* Takes over decided epochs from another node's state, if that has more. */
-void commit_catch_up(
-        struct commit *c, uint64_t now_ms, const struct control_commit *r);
+void commit_catch_up(struct commit *c, uint64_t now_ms, const struct control_commit *r);
 
 /* --- leader.c --- */
 
-void commit_lead_receive(struct commit *c, uint64_t now_ms, uint64_t from,
-        const struct control_commit *r);
+void commit_lead_receive(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r);
 void commit_lead_members_changed(struct commit *c, uint64_t now_ms);
 void commit_lead_tick(struct commit *c, uint64_t now_ms);
 uint64_t commit_lead_deadline_ms(const struct commit *c);
@@ -138,19 +131,15 @@ void commit_lead_step_down(struct commit *c);
 uint64_t commit_leader(const struct commit *c);
 
 /* All nodes by ascending id, this one included: index 0 to `members->count`. */
-const struct shuffle_member_entry *commit_node_at(
-        const struct commit *c, size_t i);
-const struct shuffle_member_entry *commit_find_node(
-        const struct commit *c, uint64_t id);
+const struct shuffle_member_entry *commit_node_at(const struct commit *c, size_t i);
+const struct shuffle_member_entry *commit_find_node(const struct commit *c, uint64_t id);
 
 /* Returns whether the node is live, has a disk, and can belong to this node's history. Once there
  * is a history, that excludes nodes of earlier releases. */
-bool commit_can_commit(
-        const struct commit *c, const struct shuffle_member_entry *entry);
+bool commit_can_commit(const struct commit *c, const struct shuffle_member_entry *entry);
 
 /* Returns whether the node can commit, and is active or leaving. */
-bool commit_is_participant(
-        const struct commit *c, const struct shuffle_member_entry *entry);
+bool commit_is_participant(const struct commit *c, const struct shuffle_member_entry *entry);
 
 /* Counts the participants, including this node. */
 size_t commit_count_participants(const struct commit *c, bool only_active);
@@ -161,12 +150,10 @@ bool commit_can_split(const struct commit *c);
 /* The nodes that are asked in the next state. */
 void commit_set_asked(struct commit *c, uint64_t now_ms, bool with_silent);
 
-struct commit_participant *commit_find_asked(
-        const struct commit_lead *lead, uint64_t id);
+struct commit_participant *commit_find_asked(const struct commit_lead *lead, uint64_t id);
 
 /* Counts the first answer of a participant that was asked, and returns false for any other. */
-bool commit_count_answer(
-        struct commit_lead *lead, uint64_t from, uint64_t disk);
+bool commit_count_answer(struct commit_lead *lead, uint64_t from, uint64_t disk);
 
 /* --- quorum.c: whose answers are needed --- */
 
@@ -194,8 +181,7 @@ bool commit_quorum_is_possible(const struct commit *c);
 /* --- voters.c: the leader's policy for the roster --- */
 
 /* Chooses the next roster, except for the fields that depend on the epoch that carries it. */
-enum commit_change commit_voters_choose(
-        const struct commit *c, struct commit_roster *next);
+enum commit_change commit_voters_choose(const struct commit *c, struct commit_roster *next);
 
 /* Returns whether an election would change the roster, as far as gossip can tell. */
 bool commit_voters_are_outdated(const struct commit *c);
@@ -208,8 +194,7 @@ bool commit_voters_need_node(const struct commit *c);
 /* Gives this node a new disk id. */
 void commit_history_draw_disk(struct commit *c);
 
-bool commit_history_is_foreign(
-        const struct commit *c, const struct shuffle_member *facts);
+bool commit_history_is_foreign(const struct commit *c, const struct shuffle_member *facts);
 
 /* If this node can still join any history, returns a member, live or not, that has one. Otherwise
  * returns 0. */
@@ -225,18 +210,17 @@ bool commit_history_join(struct commit *c, const struct control_commit *state);
 
 /* Returns whether a state of this node's own history contradicts its log. The node then keeps apart
  * from the others, as if it had another history. */
-bool commit_history_has_diverged(
-        struct commit *c, const struct control_commit *state);
+bool commit_history_has_diverged(struct commit *c, const struct control_commit *state);
 
-void commit_history_member_changed(struct commit *c, uint64_t now_ms,
-        const struct shuffle_member_entry *entry);
+void commit_history_member_changed(
+        struct commit *c, uint64_t now_ms, const struct shuffle_member_entry *entry);
 void commit_history_tick(struct commit *c, uint64_t now_ms);
 
 /* --- forget.c: giving up nodes --- */
 
 /* At the leader: notes the request in a WANT. */
-void commit_forget_request(struct commit *c, uint64_t now_ms, uint64_t from,
-        const struct control_commit *want);
+void commit_forget_request(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *want);
 
 /* Returns whether a forced recovery is requested and necessary. */
 bool commit_forget_needs_force(const struct commit *c);
@@ -260,19 +244,18 @@ bool commit_keeper_is_absent(const struct commit *c);
 struct commit_plan;
 
 /* Returns whether the keeper is leaving, or no stage needs it any more. */
-bool commit_keeper_must_change(
-        const struct commit *c, const struct commit_plan *plan);
+bool commit_keeper_must_change(const struct commit *c, const struct commit_plan *plan);
 
 /* Returns the keeper of a value with that roster. */
-uint64_t commit_keeper_choose(const struct commit *c,
-        const struct commit_plan *plan, const struct commit_roster *next);
+uint64_t commit_keeper_choose(
+        const struct commit *c, const struct commit_plan *plan, const struct commit_roster *next);
 
 /* Returns a member of an earlier release that has a disk, or 0. */
 uint64_t commit_keeper_find_outdated(const struct commit *c, bool only_live);
 
 /* Takes a later keeper from what another node publishes. */
-void commit_keeper_learn(struct commit *c, uint64_t now_ms,
-        const struct shuffle_member_epochs *known);
+void commit_keeper_learn(
+        struct commit *c, uint64_t now_ms, const struct shuffle_member_epochs *known);
 void commit_keeper_publish(struct commit *c);
 
 /* --- blocked.c: what takes no part in the next cuts --- */
@@ -291,8 +274,8 @@ bool commit_blocked_find_silent(struct commit *c, uint64_t now_ms, bool is_all);
 bool commit_is_silent(const struct commit *c, uint64_t id);
 
 /* A member's list. True if it fails the running cut. */
-bool commit_blocked_report(struct commit *c, uint64_t now_ms, uint64_t from,
-        const struct control_commit *r);
+bool commit_blocked_report(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r);
 
 /* Finds the stages that the next cut leaves out. */
 void commit_blocked_update(struct commit *c, uint64_t now_ms);
@@ -312,8 +295,7 @@ void commit_blocked_tick(struct commit *c, uint64_t now_ms);
 /* --- name_requests.c: granting and removing source names --- */
 
 /* At the leader: notes the requests of a WANT from that node. */
-void commit_names_request(
-        struct commit *c, uint64_t from, const struct control_commit *r);
+void commit_names_request(struct commit *c, uint64_t from, const struct control_commit *r);
 
 /* Turns the noted requests into the changes of the next epoch. The caller frees the list. */
 struct shuffle_names commit_names_plan(struct commit *c);
@@ -325,8 +307,7 @@ const struct shuffle_name *commit_names_find(
         const struct commit *c, const struct shuffle_name *name);
 
 /* True if the node of the name's source is live and has not been restarted since. */
-bool commit_names_is_held(
-        const struct commit *c, const struct shuffle_name *name);
+bool commit_names_is_held(const struct commit *c, const struct shuffle_name *name);
 
 /* This node's part of a cut: the sources that have names here. */
 void commit_names_count(struct commit *c, const struct shuffle_names *present);
@@ -341,8 +322,7 @@ void commit_names_apply(struct commit *c, const struct control_commit *r);
 
 /* Replaces the table by the one of a stored or received state. `head` is the latest epoch that
  * this node knew before. */
-void commit_names_replace(
-        struct commit *c, const struct control_commit *r, uint64_t head);
+void commit_names_replace(struct commit *c, const struct control_commit *r, uint64_t head);
 
 /* Empties the table, because this node leaves its history. */
 void commit_names_discard(struct commit *c);
@@ -352,8 +332,8 @@ void commit_names_discard(struct commit *c);
 void commit_waiting_update(struct commit *c, uint64_t now_ms);
 
 /* Writes why no stage can commit. Returns false if this node knows of no such reason. */
-bool commit_waiting_explain(const struct commit *c, uint64_t now_ms,
-        char text[static SHUFFLE_WAIT_BYTES]);
+bool commit_waiting_explain(
+        const struct commit *c, uint64_t now_ms, char text[static SHUFFLE_WAIT_BYTES]);
 
 /* --- placement.c --- */
 
@@ -369,25 +349,22 @@ struct commit_plan {
 void commit_plan(struct commit *c, struct commit_plan *plan);
 
 /* The placement in force, or NULL. */
-const struct commit_place *commit_find_place(
-        const struct commit *c, struct bytes stage);
+const struct commit_place *commit_find_place(const struct commit *c, struct bytes stage);
 
 /* Puts new placements into force. */
-void commit_set_places(struct commit *c,
-        const struct shuffle_cut_placement *places, size_t count);
+void commit_set_places(struct commit *c, const struct shuffle_cut_placement *places, size_t count);
 void commit_clear_places(struct commit *c);
 
 /* A sink is lost: a source has reported it, or its node does not answer. Ignored unless the
  * sink is placed or belongs to this node. */
-void commit_add_lost(struct commit *c, uint64_t now_ms, struct bytes stage,
-        const struct shuffle_sink_id *sink);
+void commit_add_lost(
+        struct commit *c, uint64_t now_ms, struct bytes stage, const struct shuffle_sink_id *sink);
 
 /* Members have taken part in a cut: sinks that they have since may be placed again. */
 void commit_remove_lost(struct commit *c, uint64_t now_ms);
 
 /* Stages with a committing sink on a live node. */
-size_t commit_list_stages(
-        const struct commit *c, struct bytes names[static COMMIT_STAGES_MAX]);
+size_t commit_list_stages(const struct commit *c, struct bytes names[static COMMIT_STAGES_MAX]);
 
 /* True if one of them is not placed. */
 bool commit_lacks_places(const struct commit *c);

@@ -24,11 +24,9 @@ static bool has_heard_unpublished(const struct commit *c)
 {
     for (size_t i = 0; i < c->lead.asked_count; i++) {
         const struct commit_participant *asked = &c->lead.asked[i];
-        const struct shuffle_member_entry *entry =
-                commit_find_node(c, asked->id);
+        const struct shuffle_member_entry *entry = commit_find_node(c, asked->id);
 
-        if (!asked->has_answered &&
-                (entry == NULL || !entry->facts.epochs.is_known)) {
+        if (!asked->has_answered && (entry == NULL || !entry->facts.epochs.is_known)) {
             return false;
         }
     }
@@ -42,12 +40,10 @@ static bool has_told_all(const struct commit *c)
 
     for (size_t i = 0; i < c->lead.asked_count; i++) {
         const struct commit_participant *asked = &c->lead.asked[i];
-        const struct shuffle_member_entry *entry =
-                commit_find_node(c, asked->id);
+        const struct shuffle_member_entry *entry = commit_find_node(c, asked->id);
 
         if (!asked->has_answered && entry != NULL &&
-                !(entry->facts.epochs.is_known &&
-                        entry->facts.epochs.keeper == value->keeper &&
+                !(entry->facts.epochs.is_known && entry->facts.epochs.keeper == value->keeper &&
                         entry->facts.epochs.epoch >= value->epoch)) {
             return false;
         }
@@ -62,8 +58,7 @@ bool commit_keeper_is_vacant(const struct commit *c)
 
 bool commit_keeper_agrees(const struct commit *c)
 {
-    const struct commit_participant *keeper =
-            commit_find_asked(&c->lead, c->keeper);
+    const struct commit_participant *keeper = commit_find_asked(&c->lead, c->keeper);
 
     assert(c->roster.history == 0);
     if (c->keeper != 0 && (keeper == NULL || !keeper->has_answered)) {
@@ -76,40 +71,33 @@ bool commit_keeper_agrees(const struct commit *c)
         return has_heard_unpublished(c) &&
                (c->keeper != 0 || c->keeper_epoch <= commit_log_head(&c->log));
     }
-    return c->keeper != 0 || c->lead.value.keeper == COMMIT_KEEPER_FENCE ||
-           has_told_all(c);
+    return c->keeper != 0 || c->lead.value.keeper == COMMIT_KEEPER_FENCE || has_told_all(c);
 }
 
 bool commit_keeper_is_absent(const struct commit *c)
 {
     const struct shuffle_member_entry *keeper = commit_find_node(c, c->keeper);
 
-    return c->roster.history == 0 && c->keeper != 0 &&
-           c->keeper != c->options.id &&
+    return c->roster.history == 0 && c->keeper != 0 && c->keeper != c->options.id &&
            (keeper == NULL || !commit_is_participant(c, keeper));
 }
 
 /* --- the keeper of the next epoch --- */
 
-bool commit_keeper_must_change(
-        const struct commit *c, const struct commit_plan *plan)
+bool commit_keeper_must_change(const struct commit *c, const struct commit_plan *plan)
 {
-    const struct shuffle_member_entry *keeper =
-            shuffle_members_find(c->members, c->keeper);
+    const struct shuffle_member_entry *keeper = shuffle_members_find(c->members, c->keeper);
 
     return c->roster.history == 0 && c->keeper != 0 &&
            (!plan->has_sinks ||
-                   (keeper != NULL && commit_is_participant(c, keeper) &&
-                           keeper->facts.draining));
+                   (keeper != NULL && commit_is_participant(c, keeper) && keeper->facts.draining));
 }
 
-uint64_t commit_keeper_choose(const struct commit *c,
-        const struct commit_plan *plan, const struct commit_roster *next)
+uint64_t commit_keeper_choose(
+        const struct commit *c, const struct commit_plan *plan, const struct commit_roster *next)
 {
     if (next->history == 0) {
-        return c->options.expect == 0 && (plan->has_sinks || c->keeper == 0)
-                       ? c->options.id
-                       : 0;
+        return c->options.expect == 0 && (plan->has_sinks || c->keeper == 0) ? c->options.id : 0;
     }
     return next->voters_count == 1 && next->history == c->roster.history &&
                            commit_roster_has_same_voters(next, &c->roster)
@@ -124,8 +112,7 @@ uint64_t commit_keeper_find_outdated(const struct commit *c, bool only_live)
     for (size_t i = 0; i < c->members->count; i++) {
         const struct shuffle_member_entry *entry = &c->members->items[i];
 
-        if (entry->is_member && entry->facts.can_commit &&
-                entry->facts.epochs.disk == 0 &&
+        if (entry->is_member && entry->facts.can_commit && entry->facts.epochs.disk == 0 &&
                 (entry->facts.live || !only_live)) {
             return entry->facts.id;
         }
@@ -143,16 +130,14 @@ bool commit_keeper_must_remain(const struct commit *c, struct error *why)
     outdated = commit_keeper_find_outdated(c, false);
     if (outdated != 0) {
         (void)error_set(why, 0,
-                "node %" PRIu64 " runs an older version of Weft; upgrade it, "
-                "or wait until weft members no longer lists it",
+                "node %" PRIu64 " runs an older version of Weft; upgrade it, or wait until weft "
+                "members no longer lists it",
                 outdated);
         return true;
     }
-    if (commit_log_head(&c->log) > 0 &&
-            commit_count_participants(c, true) < c->options.expect) {
+    if (commit_log_head(&c->log) > 0 && commit_count_participants(c, true) < c->options.expect) {
         (void)error_set(why, 0,
-                "only %zu of the %" PRIu32
-                " expected nodes (checkpoint.expect) are active",
+                "only %zu of the %" PRIu32 " expected nodes (checkpoint.expect) are active",
                 commit_count_participants(c, true), c->options.expect);
         return true;
     }
@@ -161,8 +146,8 @@ bool commit_keeper_must_remain(const struct commit *c, struct error *why)
 
 /* --- gossip --- */
 
-void commit_keeper_learn(struct commit *c, uint64_t now_ms,
-        const struct shuffle_member_epochs *known)
+void commit_keeper_learn(
+        struct commit *c, uint64_t now_ms, const struct shuffle_member_epochs *known)
 {
     if (c->roster.history != 0 || known->history != 0 || !known->is_known ||
             known->epoch <= c->keeper_epoch || known->keeper == c->options.id) {
@@ -180,8 +165,7 @@ void commit_keeper_learn(struct commit *c, uint64_t now_ms,
 void commit_keeper_publish(struct commit *c)
 {
     struct shuffle_member_epochs *own = &commit_self(c)->epochs;
-    bool has_next = c->accepted.text != NULL && c->keeper == 0 &&
-                    c->accepted.keeper != 0 &&
+    bool has_next = c->accepted.text != NULL && c->keeper == 0 && c->accepted.keeper != 0 &&
                     c->accepted.keeper != COMMIT_KEEPER_FENCE &&
                     c->accepted.epoch > c->keeper_epoch;
 

@@ -11,8 +11,8 @@ enum {
 };
 
 /* The state begins: its participants are asked. */
-static void enter_state(struct commit *c, uint64_t now_ms,
-        enum commit_state state, bool with_silent)
+static void enter_state(
+        struct commit *c, uint64_t now_ms, enum commit_state state, bool with_silent)
 {
     commit_set_asked(c, now_ms, with_silent);
     c->lead.state = state;
@@ -32,8 +32,7 @@ void commit_lead_close(struct commit_lead *lead)
 
 /* Sends to the participants that have not answered. The message, or its answer, may be lost with
  * a connection, so it is repeated. */
-static void ask_unanswered(
-        struct commit *c, uint64_t now_ms, const struct control_commit *r)
+static void ask_unanswered(struct commit *c, uint64_t now_ms, const struct control_commit *r)
 {
     for (size_t i = 0; i < c->lead.asked_count; i++) {
         if (!c->lead.asked[i].has_answered) {
@@ -86,8 +85,7 @@ static void send_elect(struct commit *c, uint64_t now_ms)
 static uint64_t next_round(const struct commit *c)
 {
     const uint64_t random_bits = (UINT64_C(1) << ROUND_RANDOM_BITS) - 1;
-    uint64_t highest = c->seen_round > c->promised.round ? c->seen_round
-                                                         : c->promised.round;
+    uint64_t highest = c->seen_round > c->promised.round ? c->seen_round : c->promised.round;
 
     return (highest | random_bits) + 1 + (c->options.seed & random_bits);
 }
@@ -180,26 +178,23 @@ static void note_accepted(struct commit *c, struct bytes text)
     struct commit_accepted *best = &c->lead.value;
     struct control_commit r;
 
-    if (text.size == 0 || !control_read_commit(&c->memory, text, &r) ||
-            r.step != CONTROL_ACCEPT ||
+    if (text.size == 0 || !control_read_commit(&c->memory, text, &r) || r.step != CONTROL_ACCEPT ||
             commit_history_of_proposer(&r) != c->roster.history) {
         return;
     }
     if (best->text == NULL || r.epoch > best->epoch ||
-            (r.epoch == best->epoch &&
-                    commit_compare_terms(commit_term_of(&r), best->term) > 0)) {
+            (r.epoch == best->epoch && commit_compare_terms(commit_term_of(&r), best->term) > 0)) {
         (void)commit_copy_value(c, best, &r);
     }
 }
 
-static bool is_foreign(
-        const struct commit *c, const struct control_commit *state)
+static bool is_foreign(const struct commit *c, const struct control_commit *state)
 {
     return state->history != 0 && state->history != c->roster.history;
 }
 
-static void on_promise(struct commit *c, uint64_t now_ms, uint64_t from,
-        const struct control_commit *r)
+static void on_promise(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {
     /* The sender may have changed to another history while it was storing its promise. */
     if (c->lead.state != COMMIT_ELECTING || is_foreign(c, r) ||
@@ -272,10 +267,8 @@ static bool is_needed(struct commit *c, struct commit_plan *plan)
 {
     commit_plan(c, plan);
     c->must_plan = plan->count > 0 || c->lead.change != COMMIT_KEEPS_ROSTER ||
-                   !commit_roster_is_confirmed(c) ||
-                   commit_keeper_must_change(c, plan);
-    return c->must_plan || c->is_wanted || c->requested.count > 0 ||
-           is_outcome_wanted(c);
+                   !commit_roster_is_confirmed(c) || commit_keeper_must_change(c, plan);
+    return c->must_plan || c->is_wanted || c->requested.count > 0 || is_outcome_wanted(c);
 }
 
 /* The first epoch of a term has no cut, and one without a stage to cut has none either. */
@@ -283,15 +276,12 @@ static bool must_cut(const struct commit *c, const struct commit_plan *plan)
 {
     return !c->lead.is_new &&
            (plan->count > 0 ? plan->has_cut
-                            : c->is_wanted &&
-                                      (c->must_count ||
-                                              commit_blocked_leaves_any(c)));
+                            : c->is_wanted && (c->must_count || commit_blocked_leaves_any(c)));
 }
 
 /* Completes the value with its roster and keeper, and makes it the one to decide. Returns false if
  * it is too long. */
-static bool set_value(struct commit *c, const struct commit_plan *plan,
-        struct control_commit value)
+static bool set_value(struct commit *c, const struct commit_plan *plan, struct control_commit value)
 {
     struct commit_roster *next = &c->roster;
 
@@ -302,8 +292,7 @@ static bool set_value(struct commit *c, const struct commit_plan *plan,
     }
     if (c->lead.change == COMMIT_FOUNDS_HISTORY) {
         next->former = c->roster.history;
-        next->history = commit_cut_number(
-                value.leader, value.generation, value.attempt);
+        next->history = commit_cut_number(value.leader, value.generation, value.attempt);
     }
     commit_roster_write(next, &value);
     value.keeper = commit_keeper_choose(c, plan, next);
@@ -311,13 +300,12 @@ static bool set_value(struct commit *c, const struct commit_plan *plan,
 }
 
 /* Proposes the next epoch. */
-static void propose(
-        struct commit *c, uint64_t now_ms, const struct commit_plan *plan)
+static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan *plan)
 {
     struct shuffle_names names = commit_names_plan(c);
     bool has_cut = names.count == 0 && must_cut(c, plan);
-    bool is_useful = has_cut || c->must_plan || c->lead.is_new ||
-                     names.count > 0 || is_outcome_wanted(c);
+    bool is_useful =
+            has_cut || c->must_plan || c->lead.is_new || names.count > 0 || is_outcome_wanted(c);
     const struct control_commit r = {.step = CONTROL_ACCEPT,
             .round = c->lead.term.round,
             .by = c->lead.term.leader,
@@ -394,13 +382,12 @@ static bool is_current(const struct commit *c, const struct control_commit *r)
 }
 
 /* A difference: some records are on the way, or were lost with their sink. */
-static void on_written(struct commit *c, uint64_t now_ms, uint64_t from,
-        const struct control_commit *r)
+static void on_written(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {
     struct commit_lead *lead = &c->lead;
 
-    if (lead->state != COMMIT_CUTTING || !is_current(c, r) ||
-            r->attempt != lead->attempts ||
+    if (lead->state != COMMIT_CUTTING || !is_current(c, r) || r->attempt != lead->attempts ||
             !commit_count_answer(lead, from, 0)) {
         return;
     }
@@ -416,12 +403,11 @@ static void on_written(struct commit *c, uint64_t now_ms, uint64_t from,
     }
 }
 
-static void on_accepted(struct commit *c, uint64_t now_ms, uint64_t from,
-        const struct control_commit *r)
+static void on_accepted(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {
     if (c->lead.state == COMMIT_ACCEPTING && is_current(c, r) &&
-            commit_count_answer(&c->lead, from, r->disk) &&
-            commit_quorum_is_reached(c)) {
+            commit_count_answer(&c->lead, from, r->disk) && commit_quorum_is_reached(c)) {
         decide_epoch(c, now_ms);
     }
 }
@@ -432,14 +418,14 @@ static bool lacks_state(const struct commit *c, const struct control_commit *r)
 {
     uint64_t head = commit_log_head(&c->log);
 
-    return (c->roster.history != 0 && r->history != c->roster.history) ||
-           r->epoch < head || (r->epoch == head && r->attempt == 0);
+    return (c->roster.history != 0 && r->history != c->roster.history) || r->epoch < head ||
+           (r->epoch == head && r->attempt == 0);
 }
 
 /* The member has a higher term, more epochs, fewer epochs or another history; or it could not write
  * its part of the cut. */
-static void on_refuse(struct commit *c, uint64_t now_ms, uint64_t from,
-        const struct control_commit *r)
+static void on_refuse(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {
     uint64_t head = commit_log_head(&c->log);
     bool is_same_history = r->history == c->roster.history;
@@ -464,12 +450,10 @@ static void on_refuse(struct commit *c, uint64_t now_ms, uint64_t from,
                commit_compare_terms(commit_term_of(r), c->lead.term) > 0) {
         commit_lead_superseded(c, r->round);
         commit_catch_up(c, now_ms, r);
-    } else if (c->lead.state == COMMIT_ACCEPTING && r->epoch < head &&
-               entry != NULL && commit_is_participant(c, entry) &&
-               commit_quorum_asks(c, from)) {
+    } else if (c->lead.state == COMMIT_ACCEPTING && r->epoch < head && entry != NULL &&
+               commit_is_participant(c, entry) && commit_quorum_asks(c, from)) {
         /* It can accept the value once it has the state. */
-        const struct control_commit value =
-                commit_read_value(c, &c->lead.value);
+        const struct control_commit value = commit_read_value(c, &c->lead.value);
 
         commit_send(c, from, &value);
     }
@@ -480,20 +464,18 @@ static bool is_coming(const struct commit *c, uint64_t from)
 {
     const struct commit_participant *asked = commit_find_asked(&c->lead, from);
 
-    return c->lead.state == COMMIT_CUTTING && asked != NULL &&
-           !asked->has_answered;
+    return c->lead.state == COMMIT_CUTTING && asked != NULL && !asked->has_answered;
 }
 
-static void on_want(struct commit *c, uint64_t now_ms, uint64_t from,
-        const struct control_commit *r)
+static void on_want(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {
     if (r->forgets) {
         commit_forget_request(c, now_ms, from, r);
         return;
     }
     commit_names_request(c, from, r);
-    c->is_wanted |=
-            r->places_count == 0 && r->names_count == 0 && !is_coming(c, from);
+    c->is_wanted |= r->places_count == 0 && r->names_count == 0 && !is_coming(c, from);
     if (r->epoch > c->wanted_epoch) {
         c->wanted_epoch = r->epoch;
     }
@@ -513,16 +495,16 @@ static void on_want(struct commit *c, uint64_t now_ms, uint64_t from,
 }
 
 /* The cut is tried again at once, without these stages. */
-static void on_blocked(struct commit *c, uint64_t now_ms, uint64_t from,
-        const struct control_commit *r)
+static void on_blocked(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {
     if (commit_blocked_report(c, now_ms, from, r)) {
         cancel(c, now_ms, 0);
     }
 }
 
-void commit_lead_receive(struct commit *c, uint64_t now_ms, uint64_t from,
-        const struct control_commit *r)
+void commit_lead_receive(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {
     switch (r->step) {
     case CONTROL_PROMISE:
@@ -558,15 +540,12 @@ void commit_lead_receive(struct commit *c, uint64_t now_ms, uint64_t from,
 
 /* --- members and time --- */
 
-static bool is_gone(
-        const struct commit *c, const struct commit_participant *asked)
+static bool is_gone(const struct commit *c, const struct commit_participant *asked)
 {
-    const struct shuffle_member_entry *entry =
-            shuffle_members_find(c->members, asked->id);
+    const struct shuffle_member_entry *entry = shuffle_members_find(c->members, asked->id);
 
-    return asked->id != c->options.id &&
-           (entry == NULL || !commit_is_participant(c, entry) ||
-                   entry->facts.generation != asked->generation);
+    return asked->id != c->options.id && (entry == NULL || !commit_is_participant(c, entry) ||
+                                                 entry->facts.generation != asked->generation);
 }
 
 void commit_lead_members_changed(struct commit *c, uint64_t now_ms)
@@ -575,8 +554,7 @@ void commit_lead_members_changed(struct commit *c, uint64_t now_ms)
             commit_quorum_is_reached(c)) {
         decide_epoch(c, now_ms); /* the others know it by gossip */
     }
-    for (size_t i = 0;
-            c->lead.state == COMMIT_CUTTING && i < c->lead.asked_count; i++) {
+    for (size_t i = 0; c->lead.state == COMMIT_CUTTING && i < c->lead.asked_count; i++) {
         if (is_gone(c, &c->lead.asked[i])) {
             cancel(c, now_ms, RETRY_MS);
         }
@@ -585,8 +563,8 @@ void commit_lead_members_changed(struct commit *c, uint64_t now_ms)
 
 static bool is_busy(const struct commit *c)
 {
-    return c->is_wanted || c->must_plan || c->must_review ||
-           c->requested.count > 0 || is_outcome_wanted(c);
+    return c->is_wanted || c->must_plan || c->must_review || c->requested.count > 0 ||
+           is_outcome_wanted(c);
 }
 
 /* Asks again, also nodes that have come back since. Answers stay valid: what they report
@@ -603,18 +581,15 @@ static void repeat(struct commit *c, uint64_t now_ms)
     c->lead.asked = NULL;
     commit_set_asked(c, now_ms, true);
     for (size_t i = 0; i < count; i++) {
-        const struct shuffle_member_entry *entry =
-                commit_find_node(c, before[i].id);
+        const struct shuffle_member_entry *entry = commit_find_node(c, before[i].id);
 
         /* A node that has returned with another disk has not answered with that disk yet. */
-        if (before[i].has_answered && entry != NULL &&
-                entry->facts.epochs.disk == before[i].disk) {
+        if (before[i].has_answered && entry != NULL && entry->facts.epochs.disk == before[i].disk) {
             (void)commit_count_answer(&c->lead, before[i].id, before[i].disk);
         }
     }
     free(before);
-    if (commit_quorum_is_reached(
-                c)) { /* without members that are dead, or silent */
+    if (commit_quorum_is_reached(c)) { /* without members that are dead, or silent */
         if (is_electing) {
             end_election(c, now_ms);
         } else {
@@ -693,8 +668,7 @@ static uint64_t next_step_ms(const struct commit *c)
     case COMMIT_LEADING:
         return is_busy(c) ? c->lead.begin_ms : UINT64_MAX;
     case COMMIT_CUTTING:
-        return c->lead.repeat_ms < c->lead.deadline_ms ? c->lead.repeat_ms
-                                                       : c->lead.deadline_ms;
+        return c->lead.repeat_ms < c->lead.deadline_ms ? c->lead.repeat_ms : c->lead.deadline_ms;
     }
     return UINT64_MAX;
 }

@@ -7,8 +7,7 @@
 
 #include "base/hash.h"
 
-uint64_t commit_cut_number(
-        uint64_t leader, uint64_t generation, uint64_t attempt)
+uint64_t commit_cut_number(uint64_t leader, uint64_t generation, uint64_t attempt)
 {
     const uint64_t parts[] = {leader, generation, attempt};
     uint64_t number = hash_words(parts, 3);
@@ -28,40 +27,34 @@ static void insert(struct commit_log *log, const struct commit_range *range)
 
     if (log->count == COMMIT_RANGES_MAX) {
         log->count--;
-        memmove(&log->ranges[0], &log->ranges[1],
-                log->count * sizeof(log->ranges[0]));
+        memmove(&log->ranges[0], &log->ranges[1], log->count * sizeof(log->ranges[0]));
     }
     at = log->count;
     while (at > 0 && log->ranges[at - 1].last > range->last) {
         at--;
     }
-    memmove(&log->ranges[at + 1], &log->ranges[at],
-            (log->count - at) * sizeof(log->ranges[0]));
+    memmove(&log->ranges[at + 1], &log->ranges[at], (log->count - at) * sizeof(log->ranges[0]));
     log->ranges[at] = *range;
     log->count++;
 }
 
-void commit_log_add(struct commit_log *log, uint64_t epoch, uint64_t leader,
-        uint64_t generation, uint64_t attempt)
+void commit_log_add(struct commit_log *log, uint64_t epoch, uint64_t leader, uint64_t generation,
+        uint64_t attempt)
 {
-    struct commit_range *last =
-            log->count == 0 ? NULL : &log->ranges[log->count - 1];
+    struct commit_range *last = log->count == 0 ? NULL : &log->ranges[log->count - 1];
 
     assert(epoch > commit_log_head(log));
     if (last != NULL && epoch == last->last + 1 && leader == last->leader &&
-            generation == last->generation &&
-            attempt == last->attempt + (epoch - last->first)) {
+            generation == last->generation && attempt == last->attempt + (epoch - last->first)) {
         last->last = epoch;
         return;
     }
-    insert(log,
-            &(struct commit_range){epoch, epoch, leader, generation, attempt});
+    insert(log, &(struct commit_range){epoch, epoch, leader, generation, attempt});
 }
 
 static uint64_t cut_of(const struct commit_range *r, uint64_t epoch)
 {
-    return commit_cut_number(
-            r->leader, r->generation, r->attempt + (epoch - r->first));
+    return commit_cut_number(r->leader, r->generation, r->attempt + (epoch - r->first));
 }
 
 enum shuffle_outcome_code commit_log_find(
@@ -83,27 +76,23 @@ enum shuffle_outcome_code commit_log_find(
     return is_known ? SHUFFLE_OUTCOME_ABORTED : SHUFFLE_OUTCOME_UNKNOWN;
 }
 
-bool commit_log_extends(
-        const struct commit_log *log, const struct commit_log *prefix)
+bool commit_log_extends(const struct commit_log *log, const struct commit_log *prefix)
 {
     uint64_t head = commit_log_head(prefix);
 
     return head == 0 ||
            (head <= commit_log_head(log) &&
-                   commit_log_find(log, head,
-                           cut_of(&prefix->ranges[prefix->count - 1], head)) !=
+                   commit_log_find(log, head, cut_of(&prefix->ranges[prefix->count - 1], head)) !=
                            SHUFFLE_OUTCOME_ABORTED);
 }
 
-bool commit_log_shares(
-        const struct commit_log *a, const struct commit_log *b, uint64_t epoch)
+bool commit_log_shares(const struct commit_log *a, const struct commit_log *b, uint64_t epoch)
 {
     for (size_t i = 0; i < a->count; i++) {
         const struct commit_range *r = &a->ranges[i];
 
         if (epoch >= r->first && epoch <= r->last) {
-            return commit_log_find(b, epoch, cut_of(r, epoch)) ==
-                   SHUFFLE_OUTCOME_COMMITTED;
+            return commit_log_find(b, epoch, cut_of(r, epoch)) == SHUFFLE_OUTCOME_COMMITTED;
         }
     }
     return false;
@@ -118,8 +107,8 @@ void commit_log_write(const struct commit_log *log, struct writer *w)
         char line[COMMIT_RANGE_BYTES + 1];
 
         (void)snprintf(line, sizeof(line),
-                "%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 "\n",
-                r->first, r->last, r->leader, r->generation, r->attempt);
+                "%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 "\n", r->first, r->last,
+                r->leader, r->generation, r->attempt);
         writer_put(w, bytes_text(line));
     }
 }
@@ -130,12 +119,10 @@ static bool take_range(struct bytes *text, struct commit_range *r)
            bytes_to_u64(bytes_cut(text, ' '), &r->last) &&
            bytes_to_u64(bytes_cut(text, ' '), &r->leader) &&
            bytes_to_u64(bytes_cut(text, ' '), &r->generation) &&
-           bytes_to_u64(bytes_cut(text, '\n'), &r->attempt) && r->first > 0 &&
-           r->first <= r->last;
+           bytes_to_u64(bytes_cut(text, '\n'), &r->attempt) && r->first > 0 && r->first <= r->last;
 }
 
-static bool has_same_cuts(
-        const struct commit_range *a, const struct commit_range *b)
+static bool has_same_cuts(const struct commit_range *a, const struct commit_range *b)
 {
     return a->leader == b->leader && a->generation == b->generation &&
            a->attempt - a->first == b->attempt - b->first;
@@ -149,12 +136,10 @@ static void merge_range(struct commit_log *log, const struct commit_range *r)
     while (i < log->count) {
         const struct commit_range *known = &log->ranges[i];
 
-        if (has_same_cuts(known, r) && known->first <= r->first &&
-                known->last >= r->last) {
+        if (has_same_cuts(known, r) && known->first <= r->first && known->last >= r->last) {
             return;
         }
-        if (has_same_cuts(known, r) && known->first >= r->first &&
-                known->last <= r->last) {
+        if (has_same_cuts(known, r) && known->first >= r->first && known->last <= r->last) {
             log->count--;
             memmove(&log->ranges[i], &log->ranges[i + 1],
                     (log->count - i) * sizeof(log->ranges[0]));

@@ -35,15 +35,14 @@ struct commit_log {
 };
 
 /* The number by which programs and streams know a cut; never 0. */
-uint64_t commit_cut_number(
-        uint64_t leader, uint64_t generation, uint64_t attempt);
+uint64_t commit_cut_number(uint64_t leader, uint64_t generation, uint64_t attempt);
 
 /* The latest decided epoch, or 0. */
 uint64_t commit_log_head(const struct commit_log *log);
 
 /* Adds an epoch above all others. */
-void commit_log_add(struct commit_log *log, uint64_t epoch, uint64_t leader,
-        uint64_t generation, uint64_t attempt);
+void commit_log_add(struct commit_log *log, uint64_t epoch, uint64_t leader, uint64_t generation,
+        uint64_t attempt);
 
 /* What became of that cut, which was to become `epoch`. Unknown: the epoch is not
  * decided yet, or its range was dropped. */
@@ -52,12 +51,10 @@ enum shuffle_outcome_code commit_log_find(
 
 /* Returns whether `log` contains all of `prefix`. It is enough to compare the latest epoch of
  * `prefix`; if `log` has dropped that epoch's range, nothing contradicts it. */
-bool commit_log_extends(
-        const struct commit_log *log, const struct commit_log *prefix);
+bool commit_log_extends(const struct commit_log *log, const struct commit_log *prefix);
 
 /* Returns whether both logs know that epoch, with the same cut. */
-bool commit_log_shares(
-        const struct commit_log *a, const struct commit_log *b, uint64_t epoch);
+bool commit_log_shares(const struct commit_log *a, const struct commit_log *b, uint64_t epoch);
 
 void commit_log_write(const struct commit_log *log, struct writer *w);
 

@@ -13,8 +13,8 @@
 #include <stdio.h>
 
 /* A live node that takes part in commits and is too old for `can_do`, or 0. */
-static uint64_t find_outdated(const struct commit *c,
-        bool (*can_do)(const struct shuffle_member_epochs *))
+static uint64_t find_outdated(
+        const struct commit *c, bool (*can_do)(const struct shuffle_member_epochs *))
 {
     for (size_t i = 0; i < c->members->count; i++) {
         const struct shuffle_member_entry *entry = &c->members->items[i];
@@ -38,27 +38,24 @@ static bool can_forget(const struct shuffle_member_epochs *epochs)
 
 /* --- eviction --- */
 
-static bool is_listed(
-        const struct shuffle_names *names, const struct shuffle_name *name)
+static bool is_listed(const struct shuffle_names *names, const struct shuffle_name *name)
 {
     return shuffle_names_find(names, name->stage, name->name) != NULL;
 }
 
 /* The generated name, or the user's name, that ended first. Names that are requested or are
  * already among the `changes` of the next epoch stay. NULL if there is none. */
-static const struct shuffle_name *find_oldest(const struct commit *c,
-        const struct shuffle_names *changes, bool is_generated)
+static const struct shuffle_name *find_oldest(
+        const struct commit *c, const struct shuffle_names *changes, bool is_generated)
 {
     const struct shuffle_name *oldest = NULL;
 
     for (size_t i = 0; i < c->names.count; i++) {
         const struct shuffle_name *name = &c->names.items[i];
 
-        if (name->ended != 0 &&
-                (oldest == NULL || name->ended < oldest->ended) &&
-                shuffle_name_is_generated(name) == is_generated &&
-                !commit_names_is_held(c, name) && !is_listed(changes, name) &&
-                !is_listed(&c->requested, name)) {
+        if (name->ended != 0 && (oldest == NULL || name->ended < oldest->ended) &&
+                shuffle_name_is_generated(name) == is_generated && !commit_names_is_held(c, name) &&
+                !is_listed(changes, name) && !is_listed(&c->requested, name)) {
             oldest = name;
         }
     }
@@ -93,12 +90,11 @@ static struct occupancy occupancy_of(const struct shuffle_names *names)
     return o;
 }
 
-static const struct shuffle_name *find_victim(const struct commit *c,
-        const struct shuffle_names *changes, const struct occupancy *o)
+static const struct shuffle_name *find_victim(
+        const struct commit *c, const struct shuffle_names *changes, const struct occupancy *o)
 {
-    const struct shuffle_name *victim = o->user_names > COMMIT_USER_NAMES_KEPT
-                                                ? find_oldest(c, changes, false)
-                                                : NULL;
+    const struct shuffle_name *victim =
+            o->user_names > COMMIT_USER_NAMES_KEPT ? find_oldest(c, changes, false) : NULL;
 
     return victim != NULL ? victim : find_oldest(c, changes, true);
 }
@@ -108,24 +104,20 @@ static bool has_room(const struct commit *c)
     const struct shuffle_names no_changes = {.items = NULL};
     struct occupancy o = occupancy_of(&c->names);
 
-    return o.names < CONTROL_NAMES_MAX ||
-           find_victim(c, &no_changes, &o) != NULL;
+    return o.names < CONTROL_NAMES_MAX || find_victim(c, &no_changes, &o) != NULL;
 }
 
 /* --- at the leader --- */
 
 /* A request to remove a name describes the entry that its sender has seen. A request that was
  * delayed must not remove a newer entry with the same name. */
-static bool is_same_entry(
-        const struct shuffle_name *a, const struct shuffle_name *b)
+static bool is_same_entry(const struct shuffle_name *a, const struct shuffle_name *b)
 {
-    return a->generation == b->generation && a->number == b->number &&
-           a->records == b->records;
+    return a->generation == b->generation && a->number == b->number && a->records == b->records;
 }
 
 /* True if the result of the request is already decided, and its sender has missed that. */
-static bool is_outdated(
-        const struct shuffle_name *wanted, const struct shuffle_name *known)
+static bool is_outdated(const struct shuffle_name *wanted, const struct shuffle_name *known)
 {
     if (wanted->is_removed) {
         return known == NULL || !is_same_entry(known, wanted);
@@ -133,8 +125,7 @@ static bool is_outdated(
     return known != NULL && shuffle_name_has_same_source(known, wanted);
 }
 
-void commit_names_request(
-        struct commit *c, uint64_t from, const struct control_commit *r)
+void commit_names_request(struct commit *c, uint64_t from, const struct control_commit *r)
 {
     for (size_t i = 0; i < r->names_count && commit_can_split(c); i++) {
         const struct shuffle_name *wanted = &r->names[i];
@@ -142,8 +133,7 @@ void commit_names_request(
 
         if (is_outdated(wanted, known)) {
             commit_send_state(c, from, CONTROL_STATE, 0, "");
-        } else if (known == NULL ? !has_room(c)
-                                 : commit_names_is_held(c, known)) {
+        } else if (known == NULL ? !has_room(c) : commit_names_is_held(c, known)) {
             /* A source may have ended since the latest cut. Another cut shows that. */
             c->must_count = true;
             c->is_wanted = true;
@@ -180,14 +170,13 @@ static void plan_new_name(const struct commit *c, struct shuffle_names *changes,
 }
 
 /* The table may have changed since the request arrived, so its conditions are checked again. */
-static void plan_request(const struct commit *c, struct shuffle_names *changes,
-        struct occupancy *o, const struct shuffle_name *wanted)
+static void plan_request(const struct commit *c, struct shuffle_names *changes, struct occupancy *o,
+        const struct shuffle_name *wanted)
 {
     const struct shuffle_name *known = commit_names_find(c, wanted);
     struct shuffle_name name = {.stage = wanted->stage, .name = wanted->name};
 
-    if (is_outdated(wanted, known) ||
-            (known != NULL && commit_names_is_held(c, known))) {
+    if (is_outdated(wanted, known) || (known != NULL && commit_names_is_held(c, known))) {
         return;
     }
     if (wanted->is_removed) {
@@ -226,16 +215,14 @@ struct shuffle_names commit_names_plan(struct commit *c)
 
 /* --- at the requesting node --- */
 
-static void send_request(
-        struct commit *c, uint64_t now_ms, const struct shuffle_name *wanted)
+static void send_request(struct commit *c, uint64_t now_ms, const struct shuffle_name *wanted)
 {
     commit_want_record(c, now_ms,
-            &(struct control_commit){
-                    .step = CONTROL_WANT, .names = wanted, .names_count = 1});
+            &(struct control_commit){.step = CONTROL_WANT, .names = wanted, .names_count = 1});
 }
 
-void commit_want_name(struct commit *c, uint64_t now_ms,
-        const struct shuffle_name *wanted, char why[static SHUFFLE_WAIT_BYTES])
+void commit_want_name(struct commit *c, uint64_t now_ms, const struct shuffle_name *wanted,
+        char why[static SHUFFLE_WAIT_BYTES])
 {
     const struct shuffle_name *known = commit_names_find(c, wanted);
     uint64_t outdated = find_outdated(c, knows_names);
@@ -245,8 +232,7 @@ void commit_want_name(struct commit *c, uint64_t now_ms,
     if (outdated != 0) {
         (void)snprintf(why, SHUFFLE_WAIT_BYTES,
                 "waiting for node %" PRIu64
-                " to be upgraded: its version of Weft does not support named "
-                "sources",
+                " to be upgraded: its version of Weft does not support named sources",
                 outdated);
         return;
     }
@@ -257,21 +243,19 @@ void commit_want_name(struct commit *c, uint64_t now_ms,
                 known->node, size, name);
     } else if (known == NULL && !has_room(c)) {
         (void)snprintf(why, SHUFFLE_WAIT_BYTES,
-                "waiting for room in the table of %d source names; list them "
-                "with weft info -o json, and remove one with: weft forget "
-                "source STAGE NAME",
+                "waiting for room in the table of %d source names; list them with weft info -o "
+                "json, and remove one with: weft forget source STAGE NAME",
                 CONTROL_NAMES_MAX);
     } else if (!commit_waiting_explain(c, now_ms, why)) {
         (void)snprintf(why, SHUFFLE_WAIT_BYTES,
-                "waiting for node %" PRIu64
-                ", the leader, to register the source name \"%.*s\"",
+                "waiting for node %" PRIu64 ", the leader, to register the source name \"%.*s\"",
                 commit_leader(c), size, name);
     }
     send_request(c, now_ms, wanted);
 }
 
-int commit_forget_name(struct commit *c, uint64_t now_ms,
-        const struct shuffle_name *name, uint64_t since, struct error *err)
+int commit_forget_name(struct commit *c, uint64_t now_ms, const struct shuffle_name *name,
+        uint64_t since, struct error *err)
 {
     const struct shuffle_name *known = commit_names_find(c, name);
     uint64_t outdated = find_outdated(c, can_forget);
@@ -279,8 +263,8 @@ int commit_forget_name(struct commit *c, uint64_t now_ms,
 
     if (outdated != 0) {
         return error_set(err, ERR_INVALID,
-                "node %" PRIu64 " runs a version of Weft that cannot remove "
-                "names; upgrade it first",
+                "node %" PRIu64
+                " runs a version of Weft that cannot remove names; upgrade it first",
                 outdated);
     }
     /* This node's table is known to be current only after a new epoch. */
@@ -290,20 +274,17 @@ int commit_forget_name(struct commit *c, uint64_t now_ms,
     }
     if (known == NULL) {
         return error_set(err, ERR_NOT_FOUND,
-                "the stage %.*s has no source named \"%.*s\"; weft info -o "
-                "json lists the names",
-                (int)name->stage.size, (const char *)name->stage.data,
-                (int)name->name.size, (const char *)name->name.data);
+                "the stage %.*s has no source named \"%.*s\"; weft info -o json lists the names",
+                (int)name->stage.size, (const char *)name->stage.data, (int)name->name.size,
+                (const char *)name->name.data);
     }
     /* Each request for a held name causes a cut, which releases it if its source is gone. */
-    if (commit_names_is_held(c, known) &&
-            c->cut_epoch > since + COMMIT_FORGET_EPOCHS) {
+    if (commit_names_is_held(c, known) && c->cut_epoch > since + COMMIT_FORGET_EPOCHS) {
         return error_set(err, ERR_INVALID,
-                "a source on node %" PRIu64 " is using the name \"%.*s\"; stop "
-                "it first, or if it has exited, try again when the sinks of "
-                "its stage accept records",
-                known->node, (int)name->name.size,
-                (const char *)name->name.data);
+                "a source on node %" PRIu64
+                " is using the name \"%.*s\"; stop it first, or if it has exited, try again when "
+                "the sinks of its stage accept records",
+                known->node, (int)name->name.size, (const char *)name->name.data);
     }
     wanted = *known;
     wanted.is_removed = true;

@@ -12,26 +12,21 @@ const struct shuffle_name *commit_names_find(
     return shuffle_names_find(&c->names, name->stage, name->name);
 }
 
-bool commit_names_is_held(
-        const struct commit *c, const struct shuffle_name *name)
+bool commit_names_is_held(const struct commit *c, const struct shuffle_name *name)
 {
     const struct shuffle_member_entry *entry =
             name->node == 0 ? NULL : commit_find_node(c, name->node);
 
-    return entry != NULL && entry->facts.live &&
-           entry->facts.generation == name->generation;
+    return entry != NULL && entry->facts.live && entry->facts.generation == name->generation;
 }
 
-uint64_t commit_names_ended(
-        const struct commit *c, struct bytes stage, uint64_t since)
+uint64_t commit_names_ended(const struct commit *c, struct bytes stage, uint64_t since)
 {
     uint64_t count = 0;
 
     for (size_t i = 0; i < c->names.count; i++) {
-        count += c->names.items[i].ended > since &&
-                                 bytes_equal(c->names.items[i].stage, stage)
-                         ? 1
-                         : 0;
+        count += c->names.items[i].ended > since && bytes_equal(c->names.items[i].stage, stage) ? 1
+                                                                                                : 0;
     }
     return count;
 }
@@ -47,8 +42,7 @@ static void count_source(struct commit *c, struct shuffle_name name)
         name.position = known->position;
         name.position_at = known->position_at;
     }
-    if (known == NULL || known->records != name.records ||
-            known->position_at != name.position_at ||
+    if (known == NULL || known->records != name.records || known->position_at != name.position_at ||
             !bytes_equal(known->position, name.position) ||
             !shuffle_name_has_same_source(known, &name)) {
         shuffle_names_set(&c->counted, &name);
@@ -64,8 +58,7 @@ void commit_names_count(struct commit *c, const struct shuffle_names *present)
     for (size_t i = 0; i < c->names.count; i++) {
         struct shuffle_name name = c->names.items[i];
 
-        if (name.node == c->options.id &&
-                name.generation == c->options.generation &&
+        if (name.node == c->options.id && name.generation == c->options.generation &&
                 shuffle_names_find(present, name.stage, name.name) == NULL) {
             name.node = 0; /* Its source has failed, so the name is released. */
             shuffle_names_set(&c->counted, &name);
@@ -100,31 +93,26 @@ bool commit_names_complete(struct commit *c)
 static void report_holder(struct commit *c, const struct shuffle_name *name)
 {
     const struct shuffle_name *known = commit_names_find(c, name);
-    struct shuffle_name pair[2] = {
-            *name, {.stage = name->stage, .name = name->name}};
-    const struct control_commit r = {
-            .step = CONTROL_DECIDED, .names = pair, .names_count = 2};
+    struct shuffle_name pair[2] = {*name, {.stage = name->stage, .name = name->name}};
+    const struct control_commit r = {.step = CONTROL_DECIDED, .names = pair, .names_count = 2};
 
     if (known != NULL) {
         pair[1] = *known;
     }
     if (!shuffle_name_has_same_source(&pair[0], &pair[1])) {
-        commit_emit(
-                c, (struct commit_action){.type = COMMIT_NAMED, .record = &r});
+        commit_emit(c, (struct commit_action){.type = COMMIT_NAMED, .record = &r});
     }
 }
 
 /* `known` is an entry of the table, or NULL. */
-static void remove_name(struct commit *c, const struct shuffle_name *known,
-        enum commit_removal removal)
+static void remove_name(
+        struct commit *c, const struct shuffle_name *known, enum commit_removal removal)
 {
-    const struct control_commit r = {
-            .step = CONTROL_DECIDED, .names = known, .names_count = 1};
+    const struct control_commit r = {.step = CONTROL_DECIDED, .names = known, .names_count = 1};
 
     if (known != NULL) {
-        commit_emit(c, (struct commit_action){.type = COMMIT_NAME_REMOVED,
-                               .removal = removal,
-                               .record = &r});
+        commit_emit(c, (struct commit_action){
+                               .type = COMMIT_NAME_REMOVED, .removal = removal, .record = &r});
         shuffle_names_remove(&c->names, (size_t)(known - c->names.items));
     }
 }
@@ -136,8 +124,7 @@ static bool make_room(struct commit *c)
 {
     const struct shuffle_name *oldest = NULL;
 
-    for (size_t i = 0;
-            c->names.count == CONTROL_NAMES_MAX && i < c->names.count; i++) {
+    for (size_t i = 0; c->names.count == CONTROL_NAMES_MAX && i < c->names.count; i++) {
         const struct shuffle_name *name = &c->names.items[i];
 
         if (name->ended != 0 && name->node == 0 &&
@@ -175,8 +162,7 @@ void commit_names_apply(struct commit *c, const struct control_commit *r)
 
         if (name->is_removed) {
             remove_name(c, commit_names_find(c, name),
-                    name->ended == COMMIT_EVICTED_EPOCH ? COMMIT_EVICTED
-                                                        : COMMIT_FORGOTTEN);
+                    name->ended == COMMIT_EVICTED_EPOCH ? COMMIT_EVICTED : COMMIT_FORGOTTEN);
             c->removal_epoch = r->epoch;
         } else {
             set_name(c, name);
@@ -184,8 +170,7 @@ void commit_names_apply(struct commit *c, const struct control_commit *r)
     }
 }
 
-void commit_names_replace(
-        struct commit *c, const struct control_commit *r, uint64_t head)
+void commit_names_replace(struct commit *c, const struct control_commit *r, uint64_t head)
 {
     struct shuffle_names names = {.items = NULL};
 
@@ -214,8 +199,7 @@ void commit_names_replace(
 void commit_names_discard(struct commit *c)
 {
     while (c->names.count > 0) {
-        remove_name(c, &c->names.items[c->names.count - 1],
-                COMMIT_REMOVED_MEANWHILE);
+        remove_name(c, &c->names.items[c->names.count - 1], COMMIT_REMOVED_MEANWHILE);
     }
     c->removal_epoch = 0;
 }

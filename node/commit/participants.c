@@ -5,19 +5,16 @@
 
 /* --- nodes --- */
 
-bool commit_can_commit(
-        const struct commit *c, const struct shuffle_member_entry *entry)
+bool commit_can_commit(const struct commit *c, const struct shuffle_member_entry *entry)
 {
     return entry->is_member && entry->facts.live && entry->facts.can_commit &&
            (c->roster.history == 0 || entry->facts.epochs.disk != 0) &&
            !commit_history_is_foreign(c, &entry->facts);
 }
 
-bool commit_is_participant(
-        const struct commit *c, const struct shuffle_member_entry *entry)
+bool commit_is_participant(const struct commit *c, const struct shuffle_member_entry *entry)
 {
-    return commit_can_commit(c, entry) &&
-           (entry->facts.active || entry->facts.draining);
+    return commit_can_commit(c, entry) && (entry->facts.active || entry->facts.draining);
 }
 
 size_t commit_count_participants(const struct commit *c, bool only_active)
@@ -27,16 +24,14 @@ size_t commit_count_participants(const struct commit *c, bool only_active)
     for (size_t i = 0; i <= c->members->count; i++) {
         const struct shuffle_member_entry *entry = commit_node_at(c, i);
 
-        if (commit_is_participant(c, entry) &&
-                (entry->facts.active || !only_active)) {
+        if (commit_is_participant(c, entry) && (entry->facts.active || !only_active)) {
             count++;
         }
     }
     return count;
 }
 
-const struct shuffle_member_entry *commit_node_at(
-        const struct commit *c, size_t i)
+const struct shuffle_member_entry *commit_node_at(const struct commit *c, size_t i)
 {
     const struct shuffle_member_entry *others = c->members->items;
     uint64_t own = c->options.id;
@@ -44,15 +39,12 @@ const struct shuffle_member_entry *commit_node_at(
     if (i > 0 && others[i - 1].facts.id >= own) {
         return &others[i - 1];
     }
-    return i < c->members->count && others[i].facts.id < own ? &others[i]
-                                                             : c->own.items;
+    return i < c->members->count && others[i].facts.id < own ? &others[i] : c->own.items;
 }
 
-const struct shuffle_member_entry *commit_find_node(
-        const struct commit *c, uint64_t id)
+const struct shuffle_member_entry *commit_find_node(const struct commit *c, uint64_t id)
 {
-    return id == c->options.id ? c->own.items
-                               : shuffle_members_find(c->members, id);
+    return id == c->options.id ? c->own.items : shuffle_members_find(c->members, id);
 }
 
 static bool can_lead(const struct shuffle_member_entry *entry)
@@ -97,8 +89,7 @@ void commit_set_asked(struct commit *c, uint64_t now_ms, bool with_silent)
     struct commit_lead *lead = &c->lead;
 
     free(lead->asked);
-    lead->asked = shuffle_allocated(
-            calloc(c->members->count + 1, sizeof(*lead->asked)));
+    lead->asked = shuffle_allocated(calloc(c->members->count + 1, sizeof(*lead->asked)));
     lead->asked_count = 0;
     lead->answers = 0;
     for (size_t i = 0; i <= c->members->count; i++) {
@@ -106,18 +97,14 @@ void commit_set_asked(struct commit *c, uint64_t now_ms, bool with_silent)
         uint64_t id = entry->facts.id;
 
         if (entry == c->own.items ||
-                (commit_is_participant(c, entry) &&
-                        (with_silent || !commit_is_silent(c, id)))) {
-            lead->asked[lead->asked_count++] =
-                    (struct commit_participant){.id = id,
-                            .generation = entry->facts.generation,
-                            .heard_ms = now_ms};
+                (commit_is_participant(c, entry) && (with_silent || !commit_is_silent(c, id)))) {
+            lead->asked[lead->asked_count++] = (struct commit_participant){
+                    .id = id, .generation = entry->facts.generation, .heard_ms = now_ms};
         }
     }
 }
 
-struct commit_participant *commit_find_asked(
-        const struct commit_lead *lead, uint64_t id)
+struct commit_participant *commit_find_asked(const struct commit_lead *lead, uint64_t id)
 {
     for (size_t i = 0; i < lead->asked_count; i++) {
         if (lead->asked[i].id == id) {

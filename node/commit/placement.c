@@ -14,8 +14,7 @@ enum {
 
 /* --- placements in force --- */
 
-const struct commit_place *commit_find_place(
-        const struct commit *c, struct bytes stage)
+const struct commit_place *commit_find_place(const struct commit *c, struct bytes stage)
 {
     for (size_t i = 0; i < c->places_count; i++) {
         if (bytes_equal_text(stage, c->places[i].stage)) {
@@ -39,8 +38,7 @@ static struct commit_place *add_place(struct commit *c, struct bytes stage)
     if (c->places_count == COMMIT_STAGES_MAX) {
         free_place(&c->places[0]);
         c->places_count--;
-        memmove(&c->places[0], &c->places[1],
-                c->places_count * sizeof(c->places[0]));
+        memmove(&c->places[0], &c->places[1], c->places_count * sizeof(c->places[0]));
     }
     place = &c->places[c->places_count++];
     *place = (struct commit_place){.cut_epoch = c->cut_epoch};
@@ -48,13 +46,11 @@ static struct commit_place *add_place(struct commit *c, struct bytes stage)
     return place;
 }
 
-void commit_set_places(struct commit *c,
-        const struct shuffle_cut_placement *places, size_t count)
+void commit_set_places(struct commit *c, const struct shuffle_cut_placement *places, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
         struct commit_place *place =
-                (struct commit_place *)(uintptr_t)commit_find_place(
-                        c, places[i].stage);
+                (struct commit_place *)(uintptr_t)commit_find_place(c, places[i].stage);
         struct bytes packed = places[i].sinks.packed;
         uint8_t *copy = shuffle_allocated(malloc(packed.size + 1));
 
@@ -63,8 +59,8 @@ void commit_set_places(struct commit *c,
             place = add_place(c, places[i].stage);
         }
         free_place(place);
-        place->sinks = (struct shuffle_wire_sinks){
-                places[i].sinks.epoch, bytes_of(copy, packed.size)};
+        place->sinks =
+                (struct shuffle_wire_sinks){places[i].sinks.epoch, bytes_of(copy, packed.size)};
     }
     c->must_plan = true;
 }
@@ -78,11 +74,9 @@ void commit_clear_places(struct commit *c)
 
 /* --- sinks --- */
 
-static bool is_same(
-        const struct shuffle_sink_id *a, const struct shuffle_sink_id *b)
+static bool is_same(const struct shuffle_sink_id *a, const struct shuffle_sink_id *b)
 {
-    return a->node == b->node && a->generation == b->generation &&
-           a->number == b->number;
+    return a->node == b->node && a->generation == b->generation && a->number == b->number;
 }
 
 static bool has_sink(struct bytes packed, const struct shuffle_sink_id *sink)
@@ -99,28 +93,27 @@ static bool has_sink(struct bytes packed, const struct shuffle_sink_id *sink)
     return false;
 }
 
-static bool is_sink_lost(const struct commit *c, struct bytes stage,
-        const struct shuffle_sink_id *sink)
+static bool is_sink_lost(
+        const struct commit *c, struct bytes stage, const struct shuffle_sink_id *sink)
 {
     for (size_t i = 0; i < c->lost_count; i++) {
-        if (bytes_equal_text(stage, c->lost[i].stage) &&
-                is_same(&c->lost[i].sink, sink)) {
+        if (bytes_equal_text(stage, c->lost[i].stage) && is_same(&c->lost[i].sink, sink)) {
             return true;
         }
     }
     return false;
 }
 
-static bool is_placed(const struct commit *c, struct bytes stage,
-        const struct shuffle_sink_id *sink)
+static bool is_placed(
+        const struct commit *c, struct bytes stage, const struct shuffle_sink_id *sink)
 {
     const struct commit_place *place = commit_find_place(c, stage);
 
     return place != NULL && has_sink(place->sinks.packed, sink);
 }
 
-static bool is_published(const struct commit *c, struct bytes stage,
-        const struct shuffle_sink_id *sink)
+static bool is_published(
+        const struct commit *c, struct bytes stage, const struct shuffle_sink_id *sink)
 {
     const struct shuffle_member_entry *entry = commit_find_node(c, sink->node);
 
@@ -143,8 +136,8 @@ static bool drop_redundant_lost(struct commit *c)
 
 /* A node may have missed the placement of its own sink, so it accepts any report about one. If the
  * table stays full, the report is ignored. It is repeated every second. */
-void commit_add_lost(struct commit *c, uint64_t now_ms, struct bytes stage,
-        const struct shuffle_sink_id *sink)
+void commit_add_lost(
+        struct commit *c, uint64_t now_ms, struct bytes stage, const struct shuffle_sink_id *sink)
 {
     struct commit_lost *entry;
 
@@ -168,11 +161,9 @@ void commit_remove_lost(struct commit *c, uint64_t now_ms)
 {
     for (size_t i = 0; i < c->lost_count;) {
         const struct commit_lost *lost = &c->lost[i];
-        const struct commit_participant *asked =
-                commit_find_asked(&c->lead, lost->sink.node);
+        const struct commit_participant *asked = commit_find_asked(&c->lead, lost->sink.node);
 
-        if (asked != NULL && asked->has_answered &&
-                now_ms >= lost->since_ms + LOST_MS &&
+        if (asked != NULL && asked->has_answered && now_ms >= lost->since_ms + LOST_MS &&
                 !is_placed(c, bytes_text(lost->stage), &lost->sink)) {
             c->lost[i] = c->lost[--c->lost_count];
             c->must_plan = true;
@@ -184,22 +175,20 @@ void commit_remove_lost(struct commit *c, uint64_t now_ms)
 
 /* The stage's sinks on live nodes, by ascending node id, with or without those of nodes
  * that are leaving. */
-static struct bytes list_sinks(const struct commit *c, struct writer *w,
-        struct bytes stage, bool with_leaving)
+static struct bytes list_sinks(
+        const struct commit *c, struct writer *w, struct bytes stage, bool with_leaving)
 {
     size_t before = w->size;
 
     for (size_t i = 0; i <= c->members->count; i++) {
         const struct shuffle_member_entry *entry = commit_node_at(c, i);
         const struct shuffle_member *facts = &entry->facts;
-        const struct shuffle_sink_id sink = {facts->id, facts->generation,
-                commit_stages_sink_number(facts, stage)};
+        const struct shuffle_sink_id sink = {
+                facts->id, facts->generation, commit_stages_sink_number(facts, stage)};
 
-        if (commit_can_commit(c, entry) &&
-                (facts->active || (with_leaving && facts->draining)) &&
+        if (commit_can_commit(c, entry) && (facts->active || (with_leaving && facts->draining)) &&
                 sink.number != 0 && !is_sink_lost(c, stage, &sink) &&
-                (!commit_is_silent(c, facts->id) ||
-                        is_placed(c, stage, &sink))) {
+                (!commit_is_silent(c, facts->id) || is_placed(c, stage, &sink))) {
             shuffle_wire_put_sink(w, &sink);
         }
     }
@@ -230,8 +219,7 @@ uint64_t commit_find_unable(const struct commit *c)
         const struct shuffle_member_entry *entry = &c->members->items[i];
 
         if (entry->is_member && entry->facts.live && entry->facts.active &&
-                !commit_can_commit(c, entry) &&
-                !commit_history_is_foreign(c, &entry->facts)) {
+                !commit_can_commit(c, entry) && !commit_history_is_foreign(c, &entry->facts)) {
             return entry->facts.id;
         }
     }
@@ -242,8 +230,8 @@ uint64_t commit_find_unable(const struct commit *c)
  * placement does not change. An epoch with a cut adds and removes sinks of a stage that has lost
  * none. In an epoch without a cut, a stage that has lost sinks keeps the remaining ones; if none
  * remains, or if the stage is new, it gets all its live sinks. */
-static struct bytes choose_sinks(const struct commit *c, bool has_cut,
-        struct writer *w, struct bytes stage)
+static struct bytes choose_sinks(
+        const struct commit *c, bool has_cut, struct writer *w, struct bytes stage)
 {
     const struct bytes none = bytes_of(NULL, 0);
     const struct commit_place *place = commit_find_place(c, stage);
@@ -265,8 +253,8 @@ static struct bytes choose_sinks(const struct commit *c, bool has_cut,
 }
 
 /* Only the chosen sinks stay in `w`, so that unchanged stages take no room from later ones. */
-static void plan_stage(const struct commit *c, struct commit_plan *plan,
-        struct writer *w, struct bytes stage)
+static void plan_stage(
+        const struct commit *c, struct commit_plan *plan, struct writer *w, struct bytes stage)
 {
     size_t before = w->size;
     struct bytes sinks = choose_sinks(c, plan->has_cut, w, stage);
@@ -274,8 +262,7 @@ static void plan_stage(const struct commit *c, struct commit_plan *plan,
     w->size = before + sinks.size;
     if (sinks.size > 0) {
         memmove(w->data + before, sinks.data, sinks.size);
-        plan->places[plan->count++] = (struct shuffle_cut_placement){
-                .stage = stage,
+        plan->places[plan->count++] = (struct shuffle_cut_placement){.stage = stage,
                 .sinks = {.epoch = commit_log_head(&c->log) + 1,
                         .packed = bytes_of(w->data + before, sinks.size)}};
     }
@@ -291,21 +278,18 @@ enum usage {
     USAGE_EVICTED, /* it has been chosen as a victim */
 };
 
-static void find_usage(const struct commit *c, const struct bytes *admitted,
-        size_t admitted_count, enum usage usage[static COMMIT_STAGES_MAX])
+static void find_usage(const struct commit *c, const struct bytes *admitted, size_t admitted_count,
+        enum usage usage[static COMMIT_STAGES_MAX])
 {
     for (size_t i = 0; i < c->places_count; i++) {
         struct bytes stage = bytes_text(c->places[i].stage);
 
-        usage[i] = shuffle_waits_find(&c->without, stage) != NULL
-                           ? USAGE_SOURCES
-                           : USAGE_NONE;
+        usage[i] = shuffle_waits_find(&c->without, stage) != NULL ? USAGE_SOURCES : USAGE_NONE;
     }
     for (size_t i = 0; i < c->lost_count + admitted_count; i++) {
         bool is_lost = i < c->lost_count;
-        const struct commit_place *place =
-                commit_find_place(c, is_lost ? bytes_text(c->lost[i].stage)
-                                             : admitted[i - c->lost_count]);
+        const struct commit_place *place = commit_find_place(
+                c, is_lost ? bytes_text(c->lost[i].stage) : admitted[i - c->lost_count]);
 
         if (place != NULL) {
             usage[place - c->places] = is_lost ? USAGE_SOURCES : USAGE_SINKS;
@@ -315,8 +299,8 @@ static void find_usage(const struct commit *c, const struct bytes *admitted,
 
 /* Marks the victims, and returns the position after the last one. Admission guarantees that
  * there are enough stages without sinks. */
-static size_t choose_victims(const struct commit *c, size_t victims,
-        enum usage usage[static COMMIT_STAGES_MAX])
+static size_t choose_victims(
+        const struct commit *c, size_t victims, enum usage usage[static COMMIT_STAGES_MAX])
 {
     size_t end = 0;
 
@@ -338,9 +322,8 @@ static size_t choose_victims(const struct commit *c, size_t victims,
  * placement that is older than the last victim and has to stay. Such a placement is evicted and
  * added again at once, so in the end exactly the victims are gone. This also works for nodes of
  * earlier releases. */
-static void protect_from_eviction(const struct commit *c,
-        struct commit_plan *plan, const struct bytes *admitted,
-        size_t admitted_count)
+static void protect_from_eviction(const struct commit *c, struct commit_plan *plan,
+        const struct bytes *admitted, size_t admitted_count)
 {
     struct shuffle_wire_sinks changed[COMMIT_STAGES_MAX] = {{0}};
     struct shuffle_cut_placement added[COMMIT_STAGES_MAX];
@@ -349,8 +332,7 @@ static void protect_from_eviction(const struct commit *c,
     size_t end;
 
     for (size_t i = 0; i < plan->count; i++) {
-        const struct commit_place *place =
-                commit_find_place(c, plan->places[i].stage);
+        const struct commit_place *place = commit_find_place(c, plan->places[i].stage);
 
         if (place == NULL) {
             added[added_count++] = plan->places[i];
@@ -362,8 +344,7 @@ static void protect_from_eviction(const struct commit *c,
         return;
     }
     find_usage(c, admitted, admitted_count, usage);
-    end = choose_victims(
-            c, c->places_count + added_count - COMMIT_STAGES_MAX, usage);
+    end = choose_victims(c, c->places_count + added_count - COMMIT_STAGES_MAX, usage);
     memcpy(plan->places, added, added_count * sizeof(added[0]));
     plan->count = added_count;
     for (size_t i = 0; i < c->places_count; i++) {
@@ -371,8 +352,7 @@ static void protect_from_eviction(const struct commit *c,
 
         if (is_changed || (i < end && usage[i] != USAGE_EVICTED)) {
             plan->places[plan->count++] = (struct shuffle_cut_placement){
-                    bytes_text(c->places[i].stage),
-                    is_changed ? changed[i] : c->places[i].sinks};
+                    bytes_text(c->places[i].stage), is_changed ? changed[i] : c->places[i].sinks};
         }
     }
 }
@@ -427,8 +407,7 @@ void commit_plan(struct commit *c, struct commit_plan *plan)
     for (int has_cut = 0; has_cut < 2 && plan->count == 0; has_cut++) {
         plan->has_cut = has_cut != 0;
         for (size_t i = 0; i < count; i++) {
-            if (!plan->has_cut ||
-                    shuffle_waits_find(&c->without, names[i]) == NULL) {
+            if (!plan->has_cut || shuffle_waits_find(&c->without, names[i]) == NULL) {
                 plan_stage(c, plan, &w, names[i]);
             }
         }

@@ -10,12 +10,11 @@ static bool has_heard_all(const struct commit *c)
 {
     for (size_t i = 0; i < c->lead.asked_count; i++) {
         const struct commit_participant *asked = &c->lead.asked[i];
-        const struct shuffle_member_entry *entry =
-                commit_find_node(c, asked->id);
+        const struct shuffle_member_entry *entry = commit_find_node(c, asked->id);
 
         /* Weft 0.2 sends no signs of life, so its nodes are never found to be silent. */
-        if (!asked->has_answered && !commit_is_silent(c, asked->id) &&
-                entry != NULL && entry->facts.epochs.is_known) {
+        if (!asked->has_answered && !commit_is_silent(c, asked->id) && entry != NULL &&
+                entry->facts.epochs.is_known) {
             return false;
         }
     }
@@ -28,11 +27,9 @@ size_t commit_quorum_count_votes(const struct commit *c)
 
     for (size_t i = 0; i < c->roster.voters_count; i++) {
         const struct control_node *voter = &c->roster.voters[i];
-        const struct commit_participant *asked =
-                commit_find_asked(&c->lead, voter->id);
+        const struct commit_participant *asked = commit_find_asked(&c->lead, voter->id);
 
-        if (asked != NULL && asked->has_answered &&
-                asked->disk == voter->incarnation) {
+        if (asked != NULL && asked->has_answered && asked->disk == voter->incarnation) {
             votes++;
         }
     }
@@ -42,8 +39,7 @@ size_t commit_quorum_count_votes(const struct commit *c)
 bool commit_quorum_is_regular(const struct commit *c)
 {
     if (c->roster.history != 0) {
-        return commit_roster_is_majority(
-                &c->roster, commit_quorum_count_votes(c));
+        return commit_roster_is_majority(&c->roster, commit_quorum_count_votes(c));
     }
     /* A history exists elsewhere, so this node must not found a second one. It may only
      * complete a value, which can be the first epoch of that very history. */
@@ -57,8 +53,7 @@ bool commit_quorum_is_regular(const struct commit *c)
 bool commit_quorum_needs_all(const struct commit *c)
 {
     return c->lead.state == COMMIT_ELECTING || c->lead.is_forced ||
-           (c->lead.value.keeper == COMMIT_KEEPER_FENCE &&
-                   commit_keeper_is_vacant(c));
+           (c->lead.value.keeper == COMMIT_KEEPER_FENCE && commit_keeper_is_vacant(c));
 }
 
 bool commit_quorum_asks(const struct commit *c, uint64_t id)
@@ -74,13 +69,10 @@ bool commit_quorum_asks(const struct commit *c, uint64_t id)
 
 bool commit_quorum_is_reached(const struct commit *c)
 {
-    const struct commit_participant *self =
-            commit_find_asked(&c->lead, c->options.id);
+    const struct commit_participant *self = commit_find_asked(&c->lead, c->options.id);
 
-    assert(c->lead.state == COMMIT_ELECTING ||
-            c->lead.state == COMMIT_ACCEPTING);
-    if (!self->has_answered ||
-            (commit_quorum_needs_all(c) && !has_heard_all(c))) {
+    assert(c->lead.state == COMMIT_ELECTING || c->lead.state == COMMIT_ACCEPTING);
+    if (!self->has_answered || (commit_quorum_needs_all(c) && !has_heard_all(c))) {
         return false;
     }
     return c->lead.is_forced || commit_quorum_is_regular(c);
@@ -88,8 +80,7 @@ bool commit_quorum_is_reached(const struct commit *c)
 
 /* --- according to gossip --- */
 
-bool commit_quorum_is_present(
-        const struct commit *c, const struct control_node *voter)
+bool commit_quorum_is_present(const struct commit *c, const struct control_node *voter)
 {
     const struct shuffle_member_entry *entry = commit_find_node(c, voter->id);
 
@@ -110,8 +101,7 @@ size_t commit_quorum_count_present(const struct commit *c)
 bool commit_quorum_is_possible(const struct commit *c)
 {
     if (c->roster.history != 0) {
-        return commit_roster_is_majority(
-                &c->roster, commit_quorum_count_present(c));
+        return commit_roster_is_majority(&c->roster, commit_quorum_count_present(c));
     }
     return commit_count_participants(c, false) > c->options.expect / 2 &&
            commit_history_holder(c) == 0 && !commit_keeper_is_absent(c);

@@ -2,8 +2,7 @@
 
 #include <assert.h>
 
-static void copy_nodes(
-        struct control_node *to, const struct control_node *from, size_t count)
+static void copy_nodes(struct control_node *to, const struct control_node *from, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
         to[i] = from[i];
@@ -21,8 +20,7 @@ static const struct control_node *find_node(
     return NULL;
 }
 
-void commit_roster_read(
-        struct commit_roster *roster, const struct control_commit *r)
+void commit_roster_read(struct commit_roster *roster, const struct control_commit *r)
 {
     assert(r->voters_count <= CONTROL_VOTERS_MAX);
     assert(r->leaving_count <= CONTROL_LEAVING_MAX);
@@ -35,8 +33,7 @@ void commit_roster_read(
     copy_nodes(roster->leaving, r->leaving, r->leaving_count);
 }
 
-void commit_roster_write(
-        const struct commit_roster *roster, struct control_commit *r)
+void commit_roster_write(const struct commit_roster *roster, struct control_commit *r)
 {
     r->history = roster->history;
     r->former = roster->former;
@@ -47,35 +44,29 @@ void commit_roster_write(
     r->leaving_count = roster->leaving_count;
 }
 
-const struct control_node *commit_roster_find_voter(
-        const struct commit_roster *roster, uint64_t id)
+const struct control_node *commit_roster_find_voter(const struct commit_roster *roster, uint64_t id)
 {
     return find_node(roster->voters, roster->voters_count, id);
 }
 
-bool commit_roster_has_voter(
-        const struct commit_roster *roster, uint64_t id, uint64_t disk)
+bool commit_roster_has_voter(const struct commit_roster *roster, uint64_t id, uint64_t disk)
 {
     const struct control_node *voter = commit_roster_find_voter(roster, id);
 
     return voter != NULL && voter->incarnation == disk;
 }
 
-bool commit_roster_has_leaving(
-        const struct commit_roster *roster, uint64_t id, uint64_t generation)
+bool commit_roster_has_leaving(const struct commit_roster *roster, uint64_t id, uint64_t generation)
 {
-    const struct control_node *node =
-            find_node(roster->leaving, roster->leaving_count, id);
+    const struct control_node *node = find_node(roster->leaving, roster->leaving_count, id);
 
     return node != NULL && node->incarnation == generation;
 }
 
-bool commit_roster_has_same_voters(
-        const struct commit_roster *a, const struct commit_roster *b)
+bool commit_roster_has_same_voters(const struct commit_roster *a, const struct commit_roster *b)
 {
     for (size_t i = 0; i < a->voters_count; i++) {
-        if (!commit_roster_has_voter(
-                    b, a->voters[i].id, a->voters[i].incarnation)) {
+        if (!commit_roster_has_voter(b, a->voters[i].id, a->voters[i].incarnation)) {
             return false;
         }
     }

@@ -27,26 +27,21 @@ struct commit_roster {
 };
 
 /* Copies the roster out of a value or a state. */
-void commit_roster_read(
-        struct commit_roster *roster, const struct control_commit *r);
+void commit_roster_read(struct commit_roster *roster, const struct control_commit *r);
 
 /* Puts the roster into a record, which borrows its lists. */
-void commit_roster_write(
-        const struct commit_roster *roster, struct control_commit *r);
+void commit_roster_write(const struct commit_roster *roster, struct control_commit *r);
 
 /* Returns the voter with this node id, whatever its disk id is, or NULL. */
 const struct control_node *commit_roster_find_voter(
         const struct commit_roster *roster, uint64_t id);
 
-bool commit_roster_has_voter(
-        const struct commit_roster *roster, uint64_t id, uint64_t disk);
+bool commit_roster_has_voter(const struct commit_roster *roster, uint64_t id, uint64_t disk);
 bool commit_roster_has_leaving(
         const struct commit_roster *roster, uint64_t id, uint64_t generation);
-bool commit_roster_has_same_voters(
-        const struct commit_roster *a, const struct commit_roster *b);
+bool commit_roster_has_same_voters(const struct commit_roster *a, const struct commit_roster *b);
 
-static inline bool commit_roster_is_majority(
-        const struct commit_roster *roster, size_t voters)
+static inline bool commit_roster_is_majority(const struct commit_roster *roster, size_t voters)
 {
     return 2 * voters > roster->voters_count;
 }

@@ -12,20 +12,18 @@ void commit_free_value(struct commit_accepted *value)
 
 static struct bytes copy_bytes(struct commit *c, struct bytes bytes)
 {
-    return bytes_of(
-            actions_copy(&c->actions, bytes.data, bytes.size), bytes.size);
+    return bytes_of(actions_copy(&c->actions, bytes.data, bytes.size), bytes.size);
 }
 
-static const struct control_commit *copy_record(
-        struct commit *c, const struct control_commit *r)
+static const struct control_commit *copy_record(struct commit *c, const struct control_commit *r)
 {
     struct control_commit copy = *r;
-    struct shuffle_cut_placement *places = actions_copy(
-            &c->actions, r->places, r->places_count * sizeof(*places));
-    struct shuffle_wait *without = actions_copy(
-            &c->actions, r->without, r->without_count * sizeof(*without));
-    struct shuffle_name *names = actions_copy(
-            &c->actions, r->names, r->names_count * sizeof(*names));
+    struct shuffle_cut_placement *places =
+            actions_copy(&c->actions, r->places, r->places_count * sizeof(*places));
+    struct shuffle_wait *without =
+            actions_copy(&c->actions, r->without, r->without_count * sizeof(*without));
+    struct shuffle_name *names =
+            actions_copy(&c->actions, r->names, r->names_count * sizeof(*names));
 
     for (size_t i = 0; i < r->places_count; i++) {
         places[i].stage = copy_bytes(c, places[i].stage);
@@ -43,8 +41,7 @@ static const struct control_commit *copy_record(
     copy.names = names;
     copy.places = places;
     copy.without = without;
-    copy.members = actions_copy(
-            &c->actions, r->members, r->members_count * sizeof(*r->members));
+    copy.members = actions_copy(&c->actions, r->members, r->members_count * sizeof(*r->members));
     copy.behind_count = 0;
     copy.voters_count = 0;
     copy.leaving_count = 0;
@@ -60,8 +57,7 @@ void commit_emit(struct commit *c, struct commit_action action)
         action.record = copy_record(c, action.record);
     }
     if (action.text != NULL) {
-        action.text =
-                actions_copy(&c->actions, action.text, strlen(action.text) + 1);
+        action.text = actions_copy(&c->actions, action.text, strlen(action.text) + 1);
     }
     *(struct commit_action *)actions_push(&c->actions) = action;
 }
@@ -71,13 +67,10 @@ static bool write_record(struct commit *c, const struct control_commit *r)
     return control_write_commit(r, c->text, COMMIT_TEXT_BYTES) == 0;
 }
 
-void commit_send(
-        struct commit *c, uint64_t peer, const struct control_commit *r)
+void commit_send(struct commit *c, uint64_t peer, const struct control_commit *r)
 {
     if (write_record(c, r)) {
-        commit_emit(
-                c, (struct commit_action){
-                           .type = COMMIT_SEND, .peer = peer, .text = c->text});
+        commit_emit(c, (struct commit_action){.type = COMMIT_SEND, .peer = peer, .text = c->text});
     }
 }
 
@@ -86,13 +79,12 @@ void commit_set_members(struct commit *c, const struct control_commit *r)
     commit_emit(c, (struct commit_action){.type = COMMIT_MEMBERS, .record = r});
 }
 
-bool commit_write_state(struct commit *c, enum control_step step,
-        uint64_t attempt, const char *reason)
+bool commit_write_state(
+        struct commit *c, enum control_step step, uint64_t attempt, const char *reason)
 {
     struct shuffle_cut_placement places[COMMIT_STAGES_MAX];
     struct control_stage_epoch behind[COMMIT_STAGES_MAX];
-    struct writer log = writer_of(
-            c->log_text, (size_t)COMMIT_RANGES_MAX * COMMIT_RANGE_BYTES);
+    struct writer log = writer_of(c->log_text, (size_t)COMMIT_RANGES_MAX * COMMIT_RANGE_BYTES);
     struct control_commit r = {.step = step,
             .round = c->promised.round,
             .by = c->promised.leader,
@@ -107,8 +99,7 @@ bool commit_write_state(struct commit *c, enum control_step step,
             .names = c->names.items,
             .names_count = c->names.count,
             .removal_epoch = c->removal_epoch,
-            .accepted = bytes_text(
-                    c->accepted.text == NULL ? "" : c->accepted.text),
+            .accepted = bytes_text(c->accepted.text == NULL ? "" : c->accepted.text),
             .reason = bytes_text(reason),
             .disk = commit_self(c)->epochs.disk};
 
@@ -118,8 +109,7 @@ bool commit_write_state(struct commit *c, enum control_step step,
 
         places[i] = (struct shuffle_cut_placement){stage, place->sinks};
         if (place->cut_epoch < c->cut_epoch) {
-            behind[r.behind_count++] =
-                    (struct control_stage_epoch){stage, place->cut_epoch};
+            behind[r.behind_count++] = (struct control_stage_epoch){stage, place->cut_epoch};
         }
     }
     commit_roster_write(&c->roster, &r);
@@ -128,18 +118,16 @@ bool commit_write_state(struct commit *c, enum control_step step,
     return write_record(c, &r);
 }
 
-void commit_send_state(struct commit *c, uint64_t peer, enum control_step step,
-        uint64_t attempt, const char *reason)
+void commit_send_state(struct commit *c, uint64_t peer, enum control_step step, uint64_t attempt,
+        const char *reason)
 {
     if (commit_write_state(c, step, attempt, reason)) {
-        commit_emit(
-                c, (struct commit_action){
-                           .type = COMMIT_SEND, .peer = peer, .text = c->text});
+        commit_emit(c, (struct commit_action){.type = COMMIT_SEND, .peer = peer, .text = c->text});
     }
 }
 
-bool commit_copy_value(struct commit *c, struct commit_accepted *value,
-        const struct control_commit *r)
+bool commit_copy_value(
+        struct commit *c, struct commit_accepted *value, const struct control_commit *r)
 {
     struct control_commit accept = *r;
 
@@ -148,16 +136,14 @@ bool commit_copy_value(struct commit *c, struct commit_accepted *value,
         return false;
     }
     commit_free_value(value);
-    value->text =
-            strcpy(shuffle_allocated(malloc(strlen(c->text) + 1)), c->text);
+    value->text = strcpy(shuffle_allocated(malloc(strlen(c->text) + 1)), c->text);
     value->epoch = r->epoch;
     value->keeper = r->keeper;
     value->term = commit_term_of(r);
     return true;
 }
 
-struct control_commit commit_read_value(
-        struct commit *c, const struct commit_accepted *value)
+struct control_commit commit_read_value(struct commit *c, const struct commit_accepted *value)
 {
     struct control_commit r;
     bool ok = control_read_commit(&c->memory, bytes_text(value->text), &r);

@@ -8,16 +8,13 @@ struct sink_cursor {
     size_t sink;
 };
 
-static bool next_sink(
-        const struct commit *c, struct sink_cursor *at, struct bytes *stage)
+static bool next_sink(const struct commit *c, struct sink_cursor *at, struct bytes *stage)
 {
     for (; at->node <= c->members->count; at->node++, at->sink = 0) {
         const struct shuffle_member_entry *entry = commit_node_at(c, at->node);
 
-        while (commit_can_commit(c, entry) &&
-                at->sink < entry->facts.sinks_count) {
-            const struct shuffle_member_sink *sink =
-                    &entry->facts.sinks[at->sink++];
+        while (commit_can_commit(c, entry) && at->sink < entry->facts.sinks_count) {
+            const struct shuffle_member_sink *sink = &entry->facts.sinks[at->sink++];
 
             if (sink->commits) {
                 *stage = sink->stage;
@@ -28,12 +25,10 @@ static bool next_sink(
     return false;
 }
 
-uint64_t commit_stages_sink_number(
-        const struct shuffle_member *facts, struct bytes stage)
+uint64_t commit_stages_sink_number(const struct shuffle_member *facts, struct bytes stage)
 {
     for (size_t i = 0; i < facts->sinks_count; i++) {
-        if (facts->sinks[i].commits &&
-                bytes_equal(facts->sinks[i].stage, stage)) {
+        if (facts->sinks[i].commits && bytes_equal(facts->sinks[i].stage, stage)) {
             return facts->sinks[i].number;
         }
     }
@@ -47,8 +42,7 @@ static size_t count_sinks(const struct commit *c, struct bytes stage)
     for (size_t i = 0; i <= c->members->count; i++) {
         const struct shuffle_member_entry *entry = commit_node_at(c, i);
 
-        if (commit_can_commit(c, entry) &&
-                commit_stages_sink_number(&entry->facts, stage) != 0) {
+        if (commit_can_commit(c, entry) && commit_stages_sink_number(&entry->facts, stage) != 0) {
             count++;
         }
     }
@@ -67,9 +61,8 @@ static bool has_name(const struct bytes *names, size_t count, struct bytes name)
 
 /* Appends stages without a placement for as long as there is room, and returns the new count.
  * `sinks` is the number of sinks of the stages that are listed already. */
-static size_t admit_new(const struct commit *c,
-        struct bytes names[static COMMIT_STAGES_MAX], size_t count,
-        size_t sinks)
+static size_t admit_new(const struct commit *c, struct bytes names[static COMMIT_STAGES_MAX],
+        size_t count, size_t sinks)
 {
     struct sink_cursor at = {0};
     struct bytes stage;
@@ -86,8 +79,7 @@ static size_t admit_new(const struct commit *c,
     return count;
 }
 
-size_t commit_list_stages(
-        const struct commit *c, struct bytes names[static COMMIT_STAGES_MAX])
+size_t commit_list_stages(const struct commit *c, struct bytes names[static COMMIT_STAGES_MAX])
 {
     bool is_listed[COMMIT_STAGES_MAX] = {false};
     struct sink_cursor at = {0};
@@ -112,9 +104,8 @@ size_t commit_list_stages(
     return has_new ? admit_new(c, names, count, sinks) : count;
 }
 
-void commit_stages_add_refused(const struct commit *c,
-        const struct bytes *admitted, size_t admitted_count,
-        struct shuffle_waits *waits)
+void commit_stages_add_refused(const struct commit *c, const struct bytes *admitted,
+        size_t admitted_count, struct shuffle_waits *waits)
 {
     bool has_all_stages = admitted_count == COMMIT_STAGES_MAX;
     struct sink_cursor at = {0};
@@ -123,26 +114,23 @@ void commit_stages_add_refused(const struct commit *c,
     while (next_sink(c, &at, &stage)) {
         if (!has_name(admitted, admitted_count, stage)) {
             shuffle_waits_add(waits, stage,
-                    "waiting because the cluster is at its limit of %d "
-                    "exactly-once %s; stop the sinks of another stage",
-                    has_all_stages ? COMMIT_STAGES_MAX
-                                   : COMMIT_ADMITTED_SINKS_MAX,
+                    "waiting because the cluster is at its limit of %d exactly-once %s; stop the "
+                    "sinks of another stage",
+                    has_all_stages ? COMMIT_STAGES_MAX : COMMIT_ADMITTED_SINKS_MAX,
                     has_all_stages ? "stages" : "sinks");
         }
     }
 }
 
-static void add_while_room(const struct commit *c,
-        const struct shuffle_waits *waits, bool placed,
+static void add_while_room(const struct commit *c, const struct shuffle_waits *waits, bool placed,
         struct shuffle_waits *kept)
 {
-    for (size_t i = 0; i < waits->count && kept->count < COMMIT_STAGES_MAX;
-            i++) {
+    for (size_t i = 0; i < waits->count && kept->count < COMMIT_STAGES_MAX; i++) {
         const struct shuffle_wait *wait = &waits->items[i];
 
         if ((commit_find_place(c, wait->stage) != NULL) == placed) {
-            shuffle_waits_add(kept, wait->stage, "%.*s", (int)wait->text.size,
-                    (const char *)wait->text.data);
+            shuffle_waits_add(
+                    kept, wait->stage, "%.*s", (int)wait->text.size, (const char *)wait->text.data);
         }
     }
 }

@@ -18,13 +18,11 @@ enum {
 };
 
 /* Returns the number of the node's committing sink of that stage, or 0 if it has none. */
-uint64_t commit_stages_sink_number(
-        const struct shuffle_member *facts, struct bytes stage);
+uint64_t commit_stages_sink_number(const struct shuffle_member *facts, struct bytes stage);
 
 /* Adds each stage that has a sink but is not among the admitted ones, with the reason. */
-void commit_stages_add_refused(const struct commit *c,
-        const struct bytes *admitted, size_t admitted_count,
-        struct shuffle_waits *waits);
+void commit_stages_add_refused(const struct commit *c, const struct bytes *admitted,
+        size_t admitted_count, struct shuffle_waits *waits);
 
 /* Shortens the list to the COMMIT_STAGES_MAX stages that a record can carry. Stages with a
  * placement are always kept, because only they can make a cut fail. */

@@ -8,8 +8,7 @@ enum {
 };
 
 /* Writes the ids of the absent voters, each after a space. */
-static const char *list_absent(
-        const struct commit *c, char text[static IDS_BYTES])
+static const char *list_absent(const struct commit *c, char text[static IDS_BYTES])
 {
     size_t size = 0;
 
@@ -18,8 +17,7 @@ static const char *list_absent(
         const struct control_node *voter = &c->roster.voters[i];
 
         if (!commit_quorum_is_present(c, voter)) {
-            size += (size_t)snprintf(
-                    text + size, IDS_BYTES - size, " %" PRIu64, voter->id);
+            size += (size_t)snprintf(text + size, IDS_BYTES - size, " %" PRIu64, voter->id);
         }
     }
     return text;
@@ -31,16 +29,14 @@ static void explain_voters(const struct commit *c, struct error *why)
 
     if (c->roster.voters_count == 1) {
         (void)error_set(why, 0,
-                "waiting for node%s, the only voter; start it with its data, "
-                "or if that is lost, run: weft forget node%s --force",
+                "waiting for node%s, the only voter; start it with its data, or if that is lost, "
+                "run: weft forget node%s --force",
                 list_absent(c, absent), absent);
     } else {
         (void)error_set(why, 0,
-                "waiting for a majority of the voters (%zu of %zu are up); "
-                "start more, or if their data is lost, run: weft forget "
-                "node%s --force",
-                commit_quorum_count_present(c), c->roster.voters_count,
-                list_absent(c, absent));
+                "waiting for a majority of the voters (%zu of %zu are up); start more, or if their "
+                "data is lost, run: weft forget node%s --force",
+                commit_quorum_count_present(c), c->roster.voters_count, list_absent(c, absent));
     }
 }
 
@@ -52,9 +48,7 @@ static uint64_t find_needed_node(const struct commit *c)
     if (holder != 0) {
         return holder;
     }
-    return commit_keeper_is_absent(c) && c->keeper != COMMIT_KEEPER_FENCE
-                   ? c->keeper
-                   : 0;
+    return commit_keeper_is_absent(c) && c->keeper != COMMIT_KEEPER_FENCE ? c->keeper : 0;
 }
 
 void commit_trouble_explain_quorum(const struct commit *c, struct error *why)
@@ -66,26 +60,22 @@ void commit_trouble_explain_quorum(const struct commit *c, struct error *why)
     if (c->roster.history != 0) {
         explain_voters(c, why);
     } else if (entry != NULL && commit_is_participant(c, entry)) {
-        (void)error_set(why, 0,
-                "waiting for node %" PRIu64 " to send the latest commits",
-                needed);
+        (void)error_set(why, 0, "waiting for node %" PRIu64 " to send the latest commits", needed);
     } else if (needed != 0) {
         (void)error_set(why, 0,
-                "waiting for node %" PRIu64 ", which knows the latest commits; "
-                "start it with its data, or if that is lost, run: weft forget "
-                "node %" PRIu64 " --force",
+                "waiting for node %" PRIu64
+                ", which knows the latest commits; start it with its data, or if that is lost, "
+                "run: weft forget node %" PRIu64 " --force",
                 needed, needed);
     } else if (c->keeper == COMMIT_KEEPER_FENCE) {
         (void)error_set(why, 0,
-                "waiting for the voters, whose list an older version of Weft "
-                "has dropped; start them, or if they are lost, run: weft "
-                "forget node %" PRIu64 " --force",
+                "waiting for the voters, whose list an older version of Weft has dropped; start "
+                "them, or if they are lost, run: weft forget node %" PRIu64 " --force",
                 c->options.id);
     } else {
         (void)error_set(why, 0,
                 "waiting for a majority of the %" PRIu32
-                " expected nodes (checkpoint.expect); weft members shows which "
-                "are down",
+                " expected nodes (checkpoint.expect); weft members shows which are down",
                 c->options.expect);
     }
 }
@@ -95,45 +85,42 @@ static const struct shuffle_member *find_foreign(const struct commit *c)
     for (size_t i = 0; i < c->members->count; i++) {
         const struct shuffle_member_entry *entry = &c->members->items[i];
 
-        if (entry->is_member && entry->facts.live &&
-                commit_history_is_foreign(c, &entry->facts)) {
+        if (entry->is_member && entry->facts.live && commit_history_is_foreign(c, &entry->facts)) {
             return &entry->facts;
         }
     }
     return NULL;
 }
 
-static void explain_foreign(const struct commit *c,
-        const struct shuffle_member *foreign, struct error *why)
+static void explain_foreign(
+        const struct commit *c, const struct shuffle_member *foreign, struct error *why)
 {
     if (foreign->epochs.history == c->roster.former) {
         (void)error_set(why, 0,
-                "node %" PRIu64 " still has the commit history that a forced "
-                "recovery has replaced; if that lasts, stop all such nodes, "
-                "delete the file commits in their node.data_dir, and start "
-                "them again",
+                "node %" PRIu64 " still has the commit history that a forced recovery has "
+                "replaced; if that lasts, stop all such nodes, delete the file "
+                "commits in their node.data_dir, and start them again",
                 foreign->id);
     } else {
         (void)error_set(why, 0,
-                "node %" PRIu64 " has another commit history, so it and this "
-                "node commit separately; stop the nodes of the history that "
-                "you can give up, delete the file commits in their "
+                "node %" PRIu64
+                " has another commit history, so it and this node commit separately; stop the "
+                "nodes of the history that you can give up, delete the file commits in their "
                 "node.data_dir, and start them again",
                 foreign->id);
     }
 }
 
-enum commit_trouble commit_find_trouble(
-        const struct commit *c, struct error *why)
+enum commit_trouble commit_find_trouble(const struct commit *c, struct error *why)
 {
     const struct shuffle_member *foreign = find_foreign(c);
-    bool is_needed = commit_log_head(&c->log) > 0 || c->waiting.count > 0 ||
-                     commit_history_holder(c) != 0;
+    bool is_needed =
+            commit_log_head(&c->log) > 0 || c->waiting.count > 0 || commit_history_holder(c) != 0;
 
     if (c->is_disk_failing) {
         (void)error_set(why, 0,
-                "this node cannot write to its node.data_dir; check whether "
-                "that disk is full or failing");
+                "this node cannot write to its node.data_dir; check whether that disk is full or "
+                "failing");
         return COMMIT_TROUBLE_DISK;
     }
     if (!commit_self(c)->active || !is_needed) {

@@ -12,29 +12,23 @@
 #include "node/commit/internal.h"
 
 enum {
-    RESILIENT_VOTERS =
-            3, /* the smallest list that survives the loss of a voter */
+    RESILIENT_VOTERS = 3, /* the smallest list that survives the loss of a voter */
 };
 
-static bool is_leaving(
-        const struct commit *c, const struct shuffle_member_entry *entry)
+static bool is_leaving(const struct commit *c, const struct shuffle_member_entry *entry)
 {
     return entry != NULL && commit_is_participant(c, entry) &&
            (entry->facts.draining ||
-                   commit_roster_has_leaving(&c->roster, entry->facts.id,
-                           entry->facts.generation));
+                   commit_roster_has_leaving(&c->roster, entry->facts.id, entry->facts.generation));
 }
 
-static bool is_voter(
-        const struct commit *c, const struct shuffle_member_entry *entry)
+static bool is_voter(const struct commit *c, const struct shuffle_member_entry *entry)
 {
-    return commit_roster_has_voter(
-            &c->roster, entry->facts.id, entry->facts.epochs.disk);
+    return commit_roster_has_voter(&c->roster, entry->facts.id, entry->facts.epochs.disk);
 }
 
 /* An election shows which nodes respond. Between elections, all do that are not silent. */
-static bool is_responding(
-        const struct commit *c, const struct shuffle_member *facts)
+static bool is_responding(const struct commit *c, const struct shuffle_member *facts)
 {
     const struct commit_participant *asked;
 
@@ -42,17 +36,14 @@ static bool is_responding(
         return !commit_is_silent(c, facts->id);
     }
     asked = commit_find_asked(&c->lead, facts->id);
-    return asked != NULL && asked->has_answered &&
-           asked->disk == facts->epochs.disk;
+    return asked != NULL && asked->has_answered && asked->disk == facts->epochs.disk;
 }
 
-static bool is_candidate(
-        const struct commit *c, const struct shuffle_member_entry *entry)
+static bool is_candidate(const struct commit *c, const struct shuffle_member_entry *entry)
 {
     return entry == c->own.items ||
            (commit_is_participant(c, entry) && !is_leaving(c, entry) &&
-                   entry->facts.epochs.disk != 0 &&
-                   !entry->facts.epochs.is_disk_failing &&
+                   entry->facts.epochs.disk != 0 && !entry->facts.epochs.is_disk_failing &&
                    is_responding(c, &entry->facts));
 }
 
@@ -76,12 +67,10 @@ static struct candidates count_candidates(const struct commit *c)
     return found;
 }
 
-static void add_voter(
-        struct commit_roster *next, const struct shuffle_member *facts)
+static void add_voter(struct commit_roster *next, const struct shuffle_member *facts)
 {
     assert(next->voters_count < CONTROL_VOTERS_MAX);
-    next->voters[next->voters_count++] =
-            (struct control_node){facts->id, facts->epochs.disk};
+    next->voters[next->voters_count++] = (struct control_node){facts->id, facts->epochs.disk};
 }
 
 /* A single voter is the leader. A longer list keeps the current voters, and is filled up with the
@@ -125,8 +114,7 @@ static bool must_shrink(const struct commit *c, struct candidates candidates)
 }
 
 /* Returns the length of the next list, or 0 if the list stays as it is. */
-static size_t choose_size(
-        const struct commit *c, struct candidates candidates, bool is_founding)
+static size_t choose_size(const struct commit *c, struct candidates candidates, bool is_founding)
 {
     size_t limit = c->options.voters_max;
     size_t most = candidates.count < limit ? candidates.count : limit;
@@ -153,32 +141,27 @@ static bool list_leaving(const struct commit *c, struct commit_roster *next)
     bool has_grown = false;
 
     next->leaving_count = 0;
-    for (size_t i = 0;
-            i <= c->members->count && next->leaving_count < CONTROL_LEAVING_MAX;
-            i++) {
+    for (size_t i = 0; i <= c->members->count && next->leaving_count < CONTROL_LEAVING_MAX; i++) {
         const struct shuffle_member_entry *entry = commit_node_at(c, i);
         const struct shuffle_member *facts = &entry->facts;
 
         if (is_leaving(c, entry)) {
             next->leaving[next->leaving_count++] =
                     (struct control_node){facts->id, facts->generation};
-            has_grown |= !commit_roster_has_leaving(
-                    &c->roster, facts->id, facts->generation);
+            has_grown |= !commit_roster_has_leaving(&c->roster, facts->id, facts->generation);
         }
     }
     return has_grown;
 }
 
-enum commit_change commit_voters_choose(
-        const struct commit *c, struct commit_roster *next)
+enum commit_change commit_voters_choose(const struct commit *c, struct commit_roster *next)
 {
     bool is_founding = c->roster.history == 0 || c->lead.is_forced;
     struct candidates candidates = count_candidates(c);
     size_t size = choose_size(c, candidates, is_founding);
     bool has_new_leaving;
 
-    if (is_founding && !c->lead.is_forced &&
-            commit_keeper_must_remain(c, NULL)) {
+    if (is_founding && !c->lead.is_forced && commit_keeper_must_remain(c, NULL)) {
         return COMMIT_KEEPS_ROSTER;
     }
     *next = c->roster;
@@ -199,8 +182,7 @@ bool commit_voters_are_outdated(const struct commit *c)
     struct commit_roster next;
 
     /* A cluster that has never committed founds its history with the first epoch that it needs. */
-    return commit_log_head(&c->log) > 0 &&
-           commit_voters_choose(c, &next) != COMMIT_KEEPS_ROSTER;
+    return commit_log_head(&c->log) > 0 && commit_voters_choose(c, &next) != COMMIT_KEEPS_ROSTER;
 }
 
 /* A node that judged by its own view of the cluster could exit just when the leader makes it a
@@ -210,6 +192,5 @@ bool commit_voters_need_node(const struct commit *c)
 {
     return commit_quorum_is_possible(c) &&
            !(commit_roster_is_confirmed(c) &&
-                   commit_roster_has_leaving(
-                           &c->roster, c->options.id, c->options.generation));
+                   commit_roster_has_leaving(&c->roster, c->options.id, c->options.generation));
 }

@@ -21,8 +21,7 @@ static uint64_t find_unanswered(const struct commit *c)
         const struct commit_participant *asked = &c->lead.asked[i];
 
         if (!asked->has_answered && asked->id != c->options.id &&
-                (c->lead.state == COMMIT_ELECTING ||
-                        commit_quorum_asks(c, asked->id))) {
+                (c->lead.state == COMMIT_ELECTING || commit_quorum_asks(c, asked->id))) {
             return asked->id;
         }
     }
@@ -30,11 +29,10 @@ static uint64_t find_unanswered(const struct commit *c)
 }
 
 /* A leader that cannot decide. */
-static bool find_own_trouble(const struct commit *c, uint64_t now_ms,
-        char text[static SHUFFLE_WAIT_BYTES])
+static bool find_own_trouble(
+        const struct commit *c, uint64_t now_ms, char text[static SHUFFLE_WAIT_BYTES])
 {
-    bool is_stuck = (c->lead.state == COMMIT_ELECTING ||
-                            c->lead.state == COMMIT_ACCEPTING) &&
+    bool is_stuck = (c->lead.state == COMMIT_ELECTING || c->lead.state == COMMIT_ACCEPTING) &&
                     now_ms >= c->lead.begun_ms + WAIT_MIN_MS;
     uint64_t other = find_unanswered(c);
 
@@ -48,16 +46,15 @@ static bool find_own_trouble(const struct commit *c, uint64_t now_ms,
                 c->options.id);
     } else {
         (void)snprintf(text, SHUFFLE_WAIT_BYTES,
-                "waiting for node %" PRIu64 ", which is not responding; weft "
-                "health on that node may show why",
+                "waiting for node %" PRIu64
+                ", which is not responding; weft health on that node may show why",
                 other);
     }
     return c->is_disk_failing || other != 0;
 }
 
 /* The advice contains node ids, which can have 20 digits each, and must never be cut short. */
-static void explain_quorum(
-        const struct commit *c, char text[static SHUFFLE_WAIT_BYTES])
+static void explain_quorum(const struct commit *c, char text[static SHUFFLE_WAIT_BYTES])
 {
     struct error why;
 
@@ -65,12 +62,12 @@ static void explain_quorum(
     (void)snprintf(text, SHUFFLE_WAIT_BYTES, "%.*s", REASON_BYTES_MAX,
             strlen(why.text) <= REASON_BYTES_MAX
                     ? why.text
-                    : "waiting for nodes that must confirm each commit; weft "
-                      "health shows which, and what to do");
+                    : "waiting for nodes that must confirm each commit; weft health shows which, "
+                      "and what to do");
 }
 
-bool commit_waiting_explain(const struct commit *c, uint64_t now_ms,
-        char text[static SHUFFLE_WAIT_BYTES])
+bool commit_waiting_explain(
+        const struct commit *c, uint64_t now_ms, char text[static SHUFFLE_WAIT_BYTES])
 {
     if (c->has_joined && !commit_quorum_is_possible(c)) {
         explain_quorum(c, text);
@@ -78,19 +75,18 @@ bool commit_waiting_explain(const struct commit *c, uint64_t now_ms,
     }
     if (c->unanswered_ms != 0 && now_ms >= c->unanswered_ms + UNANSWERED_MS) {
         (void)snprintf(text, SHUFFLE_WAIT_BYTES,
-                "waiting for node %" PRIu64
-                ", the leader, which is not responding",
+                "waiting for node %" PRIu64 ", the leader, which is not responding",
                 commit_leader(c));
         return true;
     }
     return find_own_trouble(c, now_ms, text);
 }
 
-static void add_reason(struct shuffle_waits *found, struct bytes stage,
-        const struct shuffle_wait *reason)
+static void add_reason(
+        struct shuffle_waits *found, struct bytes stage, const struct shuffle_wait *reason)
 {
-    shuffle_waits_add(found, stage, "%.*s", (int)reason->text.size,
-            (const char *)reason->text.data);
+    shuffle_waits_add(
+            found, stage, "%.*s", (int)reason->text.size, (const char *)reason->text.data);
 }
 
 void commit_waiting_update(struct commit *c, uint64_t now_ms)
@@ -109,16 +105,14 @@ void commit_waiting_update(struct commit *c, uint64_t now_ms)
             add_reason(&found, reason->stage, reason);
         }
     }
-    for (size_t i = 0; now_ms < c->reported_until_ms && i < c->reported.count;
-            i++) {
+    for (size_t i = 0; now_ms < c->reported_until_ms && i < c->reported.count; i++) {
         add_reason(&found, c->reported.items[i].stage, &c->reported.items[i]);
     }
     for (size_t i = 0; i < count && unable != 0; i++) {
         if (commit_find_place(c, names[i]) == NULL) {
             shuffle_waits_add(&found, names[i],
-                    "waiting for node %" PRIu64
-                    ", which cannot commit: it has no node.data_dir, or runs "
-                    "an older version of Weft",
+                    "waiting for node %" PRIu64 ", which cannot commit: it has no node.data_dir, "
+                    "or runs an older version of Weft",
                     unable);
         }
     }

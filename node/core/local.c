@@ -7,15 +7,13 @@
 
 enum {
     /* the longest frame with a common record */
-    RECORD_FRAME_BYTES = FRAME_HEADER_BYTES + SHUFFLE_DATA_HEAD_BYTES +
-                         SHUFFLE_RECORD_COMMON_MAX,
+    RECORD_FRAME_BYTES = FRAME_HEADER_BYTES + SHUFFLE_DATA_HEAD_BYTES + SHUFFLE_RECORD_COMMON_MAX,
     KEPT_BYTES = 256 * 1024, /* of free blocks of each kind */
     FIRST_CLIENTS = 8,
     FIRST_STASH_BYTES = 4 * 1024,
 };
 
-void local_init(
-        struct local *l, struct block_pool *blocks, size_t max_frame_bytes)
+void local_init(struct local *l, struct block_pool *blocks, size_t max_frame_bytes)
 {
     bool reserved = budget_take(blocks->budget, LOCAL_RESERVE_BYTES);
 
@@ -41,22 +39,17 @@ bool local_is_full(const struct local *l)
 /* --- lists of clients --- */
 
 /* What points to the client behind `client`, or to the first one. */
-static uint32_t *next_at(
-        struct local *l, enum local_list_name name, uint32_t client)
+static uint32_t *next_at(struct local *l, enum local_list_name name, uint32_t client)
 {
-    return client == LOCAL_NOBODY ? &l->lists[name].first
-                                  : &l->clients[client].places[name].next;
+    return client == LOCAL_NOBODY ? &l->lists[name].first : &l->clients[client].places[name].next;
 }
 
-static uint32_t *before_at(
-        struct local *l, enum local_list_name name, uint32_t client)
+static uint32_t *before_at(struct local *l, enum local_list_name name, uint32_t client)
 {
-    return client == LOCAL_NOBODY ? &l->lists[name].last
-                                  : &l->clients[client].places[name].before;
+    return client == LOCAL_NOBODY ? &l->lists[name].last : &l->clients[client].places[name].before;
 }
 
-static void add_to_list(
-        struct local *l, enum local_list_name name, uint32_t client)
+static void add_to_list(struct local *l, enum local_list_name name, uint32_t client)
 {
     struct local_place *place = &l->clients[client].places[name];
 
@@ -91,15 +84,14 @@ static struct local_client *client_at(struct local *l, uint32_t client)
 
 bool local_wait_stays(enum local_wait wait)
 {
-    return wait == LOCAL_WAIT_MEMBERS || wait == LOCAL_WAIT_KEYS ||
-           wait == LOCAL_WAIT_EVENTS || wait == LOCAL_WAIT_STATUS;
+    return wait == LOCAL_WAIT_MEMBERS || wait == LOCAL_WAIT_KEYS || wait == LOCAL_WAIT_EVENTS ||
+           wait == LOCAL_WAIT_STATUS;
 }
 
 static bool is_staying(const struct local_client *c)
 {
-    return !c->ending &&
-           (c->role == LOCAL_SOURCE || c->role == LOCAL_SINK ||
-                   (c->role == LOCAL_CALLER && local_wait_stays(c->wait)));
+    return !c->ending && (c->role == LOCAL_SOURCE || c->role == LOCAL_SINK ||
+                                 (c->role == LOCAL_CALLER && local_wait_stays(c->wait)));
 }
 
 bool local_may_stay(const struct local *l, uint32_t client)
@@ -115,8 +107,8 @@ bool local_may_stay(const struct local *l, uint32_t client)
 /* True for a caller that has received all answers and is not waiting for one. */
 static bool is_idle(const struct local_client *c)
 {
-    return c->role == LOCAL_CALLER && c->wait == LOCAL_WAIT_NONE &&
-           !c->ending && outbox_is_empty(&c->out);
+    return c->role == LOCAL_CALLER && c->wait == LOCAL_WAIT_NONE && !c->ending &&
+           outbox_is_empty(&c->out);
 }
 
 static void end_idle(struct local *l)
@@ -125,8 +117,7 @@ static void end_idle(struct local *l)
 
     for (uint32_t i = 0; i < l->clients_count; i++) {
         if (is_idle(&l->clients[i]) &&
-                (idlest == LOCAL_NOBODY ||
-                        l->clients[i].fed_at < l->clients[idlest].fed_at)) {
+                (idlest == LOCAL_NOBODY || l->clients[i].fed_at < l->clients[idlest].fed_at)) {
             idlest = i;
         }
     }
@@ -138,8 +129,7 @@ static void end_idle(struct local *l)
 /* Doubles the table; false if there is no memory for it. */
 static bool grow_clients(struct local *l)
 {
-    uint32_t count =
-            l->clients_count == 0 ? FIRST_CLIENTS : 2 * l->clients_count;
+    uint32_t count = l->clients_count == 0 ? FIRST_CLIENTS : 2 * l->clients_count;
     struct local_client *clients;
 
     if (count > LOCAL_CLIENTS_MAX) {
@@ -151,8 +141,7 @@ static bool grow_clients(struct local *l)
     }
     l->clients = clients;
     while (l->clients_count < count) {
-        l->clients[l->clients_count++] =
-                (struct local_client){.role = LOCAL_FREE};
+        l->clients[l->clients_count++] = (struct local_client){.role = LOCAL_FREE};
     }
     return true;
 }
@@ -162,8 +151,7 @@ static uint32_t find_slot(struct local *l)
 {
     uint32_t slot = 0;
 
-    if (local_is_full(l) ||
-            (l->used_count == l->clients_count && !grow_clients(l))) {
+    if (local_is_full(l) || (l->used_count == l->clients_count && !grow_clients(l))) {
         return LOCAL_NOBODY;
     }
     while (l->clients[slot].role != LOCAL_FREE) {
@@ -181,10 +169,8 @@ int local_accept(struct local *l, uint64_t now_ms)
         return ERR_FULL;
     }
     c = &l->clients[slot];
-    *c = (struct local_client){
-            .role = LOCAL_NEW, .since_ms = now_ms, .is_read_on = true};
-    inbox_init(&c->in, &l->inputs, NULL,
-            l->max_frame_bytes + SHUFFLE_MAX_FRAME_EXTRA);
+    *c = (struct local_client){.role = LOCAL_NEW, .since_ms = now_ms, .is_read_on = true};
+    inbox_init(&c->in, &l->inputs, NULL, l->max_frame_bytes + SHUFFLE_MAX_FRAME_EXTRA);
     outbox_init(&c->out, &l->longs, &l->shorts, LOCAL_QUEUE_BYTES);
     l->used_count++;
     add_to_list(l, LOCAL_TIMED, slot);
@@ -258,12 +244,11 @@ static bool role_allows(enum local_role role, uint8_t tag)
     case LOCAL_CALLER:
         return tag == SHUFFLE_TAG_CALL;
     case LOCAL_SOURCE:
-        return tag == SHUFFLE_TAG_DATA || tag == SHUFFLE_TAG_MARK ||
-               tag == SHUFFLE_TAG_FAIL || tag == SHUFFLE_TAG_HEADER ||
-               tag == SHUFFLE_TAG_POSITION;
+        return tag == SHUFFLE_TAG_DATA || tag == SHUFFLE_TAG_MARK || tag == SHUFFLE_TAG_FAIL ||
+               tag == SHUFFLE_TAG_HEADER || tag == SHUFFLE_TAG_POSITION;
     case LOCAL_SINK:
-        return tag == SHUFFLE_TAG_GRANT || tag == SHUFFLE_TAG_MARK ||
-               tag == SHUFFLE_TAG_DONE || tag == SHUFFLE_TAG_FAIL;
+        return tag == SHUFFLE_TAG_GRANT || tag == SHUFFLE_TAG_MARK || tag == SHUFFLE_TAG_DONE ||
+               tag == SHUFFLE_TAG_FAIL;
     case LOCAL_FREE:
     case LOCAL_NEW:
         break;
@@ -271,15 +256,12 @@ static bool role_allows(enum local_role role, uint8_t tag)
     return false;
 }
 
-static bool accept_frame(
-        const struct local *l, struct local_client *c, struct frame *frame)
+static bool accept_frame(const struct local *l, struct local_client *c, struct frame *frame)
 {
-    if (frame->payload.size >
-            shuffle_wire_local_payload_max(frame->tag, l->max_frame_bytes)) {
+    if (frame->payload.size > shuffle_wire_local_payload_max(frame->tag, l->max_frame_bytes)) {
         return false;
     }
-    return c->role == LOCAL_NEW ? take_role(c, frame)
-                                : role_allows(c->role, frame->tag);
+    return c->role == LOCAL_NEW ? take_role(c, frame) : role_allows(c->role, frame->tag);
 }
 
 static enum local_input broken(struct local *l, uint32_t client)
@@ -291,17 +273,16 @@ static enum local_input broken(struct local *l, uint32_t client)
 /* Reserves memory for a long frame; without memory the client is not read. */
 static bool reserve_long_frame(struct local *l, struct local_client *c)
 {
-    bool is_record = c->role == LOCAL_SOURCE && !c->is_laminar &&
-                     c->in.long_bytes <= RECORD_FRAME_BYTES;
+    bool is_record =
+            c->role == LOCAL_SOURCE && !c->is_laminar && c->in.long_bytes <= RECORD_FRAME_BYTES;
 
     c->in.spare_bytes = is_record ? 0 : SHUFFLE_CLIENT_READ_MAX;
-    c->starved = !inbox_reserve(&c->in, l->blocks) &&
-                 !(is_record && inbox_reserve(&c->in, &l->longs));
+    c->starved =
+            !inbox_reserve(&c->in, l->blocks) && !(is_record && inbox_reserve(&c->in, &l->longs));
     return !c->starved;
 }
 
-enum local_input local_next(
-        struct local *l, uint32_t client, struct frame *frame)
+enum local_input local_next(struct local *l, uint32_t client, struct frame *frame)
 {
     struct local_client *c = client_at(l, client);
 
@@ -335,8 +316,7 @@ struct block *local_take(struct local *l, uint32_t client)
 }
 
 /* Makes room for `bytes` more in the client's stash. */
-static bool make_stash_room(
-        struct local *l, struct local_client *c, size_t bytes)
+static bool make_stash_room(struct local *l, struct local_client *c, size_t bytes)
 {
     size_t size = bytes + (c->stash == NULL ? 0 : c->stash->size);
     size_t capacity = FIRST_STASH_BYTES;
@@ -348,8 +328,7 @@ static bool make_stash_room(
     while (capacity < size) {
         capacity *= 2;
     }
-    larger = capacity > LOCAL_STASH_BYTES ? NULL
-                                          : block_new(l->blocks, capacity);
+    larger = capacity > LOCAL_STASH_BYTES ? NULL : block_new(l->blocks, capacity);
     if (larger != NULL && c->stash != NULL) {
         block_append(larger, block_bytes(c->stash));
         block_free(c->stash);
@@ -384,8 +363,7 @@ struct block *local_unstash(struct local *l, uint32_t client)
 bool local_retry(struct local *l, uint32_t client)
 {
     return client < l->clients_count && l->clients[client].role != LOCAL_FREE &&
-           l->clients[client].starved &&
-           reserve_long_frame(l, client_at(l, client));
+           l->clients[client].starved && reserve_long_frame(l, client_at(l, client));
 }
 
 /* Even short frames may exceed the reserve, if many programs get one in the same turn. */
@@ -401,8 +379,7 @@ static bool queue(struct outbox *out, struct outbox_frame frame)
     return outbox_push(out, &frame) == 0;
 }
 
-static void push(
-        struct local *l, uint32_t client, const struct outbox_frame *frame)
+static void push(struct local *l, uint32_t client, const struct outbox_frame *frame)
 {
     struct local_client *c = client_at(l, client);
 
@@ -428,20 +405,17 @@ static bool is_reserve_short(const struct local *l)
     return l->reserve.used_bytes > LOCAL_RESERVE_BYTES / 2;
 }
 
-void local_push(struct local *l, uint32_t client, uint8_t tag,
-        struct bytes head, struct bytes body)
+void local_push(struct local *l, uint32_t client, uint8_t tag, struct bytes head, struct bytes body)
 {
     const struct local_client *c = client_at(l, client);
-    bool is_long =
-            is_behind(c) || (c->role == LOCAL_CALLER && is_reserve_short(l));
-    struct outbox_frame frame = {
-            is_long ? OUTBOX_BULK : OUTBOX_CONTROL, tag, head, body, NULL};
+    bool is_long = is_behind(c) || (c->role == LOCAL_CALLER && is_reserve_short(l));
+    struct outbox_frame frame = {is_long ? OUTBOX_BULK : OUTBOX_CONTROL, tag, head, body, NULL};
 
     push(l, client, &frame);
 }
 
-void local_push_long(struct local *l, uint32_t client, uint8_t tag,
-        struct bytes head, struct bytes body)
+void local_push_long(
+        struct local *l, uint32_t client, uint8_t tag, struct bytes head, struct bytes body)
 {
     struct outbox_frame frame = {OUTBOX_BULK, tag, head, body, NULL};
 
@@ -475,11 +449,9 @@ void local_end(struct local *l, uint32_t client)
     }
 }
 
-size_t local_output(struct local *l, uint32_t client, struct bytes pieces[],
-        size_t pieces_max)
+size_t local_output(struct local *l, uint32_t client, struct bytes pieces[], size_t pieces_max)
 {
-    return outbox_gather(
-            &client_at(l, client)->out, pieces, pieces_max, 1024 * 1024);
+    return outbox_gather(&client_at(l, client)->out, pieces, pieces_max, 1024 * 1024);
 }
 
 void local_written(struct local *l, uint32_t client, size_t bytes)
@@ -506,13 +478,10 @@ static uint64_t limit_ms(const struct local *l, const struct local_client *c)
     bool is_new = c->role == LOCAL_NEW;
 
     if (c->wants_close ||
-            (!is_new && (c->role != LOCAL_CALLER || is_staying(c) ||
-                                outbox_is_empty(&c->out)))) {
+            (!is_new && (c->role != LOCAL_CALLER || is_staying(c) || outbox_is_empty(&c->out)))) {
         return UINT64_MAX;
     }
-    return is_crowded(l) ? LOCAL_CROWDED_MS
-           : is_new      ? LOCAL_FIRST_FRAME_MS
-                         : LOCAL_ANSWER_MS;
+    return is_crowded(l) ? LOCAL_CROWDED_MS : is_new ? LOCAL_FIRST_FRAME_MS : LOCAL_ANSWER_MS;
 }
 
 void local_tick(struct local *l, uint64_t now_ms)
@@ -557,8 +526,7 @@ uint64_t local_deadline_ms(const struct local *l)
 static bool next_of(struct local *l, uint32_t i, struct local_action *action)
 {
     struct local_client *c = &l->clients[i];
-    bool read = !c->hold && !c->starved && !c->refused && !c->ending &&
-                !is_behind(c);
+    bool read = !c->hold && !c->starved && !c->refused && !c->ending && !is_behind(c);
 
     action->client = i;
     if (c->wants_close) {

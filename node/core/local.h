@@ -175,8 +175,7 @@ struct local {
 
 /* Takes the reserve from the budget of `blocks`, which has it: asserted. `blocks`
  * outlives the module; `max_frame_bytes` is the setting. */
-void local_init(
-        struct local *l, struct block_pool *blocks, size_t max_frame_bytes);
+void local_init(struct local *l, struct block_pool *blocks, size_t max_frame_bytes);
 void local_close(struct local *l);
 
 /* The number of a new client, or ERR_FULL. May end an idle client, and move the table of
@@ -201,8 +200,7 @@ enum local_input {
 };
 
 /* The next frame that the client's role allows; the first one sets the role. */
-enum local_input local_next(
-        struct local *l, uint32_t client, struct frame *frame);
+enum local_input local_next(struct local *l, uint32_t client, struct frame *frame);
 
 /* Takes over the memory of the long frame that `local_next` returned last; NULL if
  * it is shared. */
@@ -220,10 +218,10 @@ bool local_retry(struct local *l, uint32_t client);
 
 /* Queues a frame: a short one, a part of a long answer, or a block of whole frames,
  * of which it takes ownership. A client without room for it is ended. */
-void local_push(struct local *l, uint32_t client, uint8_t tag,
-        struct bytes head, struct bytes body);
-void local_push_long(struct local *l, uint32_t client, uint8_t tag,
-        struct bytes head, struct bytes body);
+void local_push(
+        struct local *l, uint32_t client, uint8_t tag, struct bytes head, struct bytes body);
+void local_push_long(
+        struct local *l, uint32_t client, uint8_t tag, struct bytes head, struct bytes body);
 void local_push_block(struct local *l, uint32_t client, struct block *block);
 
 /* Pauses or resumes reading the client. */
@@ -236,8 +234,7 @@ void local_end(struct local *l, uint32_t client);
 void local_remove(struct local *l, uint32_t client);
 
 /* The next output (see outbox_gather), and how much of it was written. */
-size_t local_output(struct local *l, uint32_t client, struct bytes pieces[],
-        size_t pieces_max);
+size_t local_output(struct local *l, uint32_t client, struct bytes pieces[], size_t pieces_max);
 void local_written(struct local *l, uint32_t client, size_t bytes);
 
 /* Ends clients without a first frame in time; and the next such deadline. */

@@ -21,8 +21,7 @@ static const double bucket_bounds[NODE_DURATION_BUCKETS] = {
 
 /* --- text --- */
 
-static void put(struct writer *w, const char *format, ...)
-        __attribute__((format(printf, 2, 3)));
+static void put(struct writer *w, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 static void put(struct writer *w, const char *format, ...)
 {
@@ -57,8 +56,7 @@ static const char *label(struct bytes text, char out[static LABEL_BYTES])
     return out;
 }
 
-static void put_family(
-        struct writer *w, const char *name, const char *type, const char *help)
+static void put_family(struct writer *w, const char *name, const char *type, const char *help)
 {
     put(w, "# HELP weft_%s %s\n# TYPE weft_%s %s\n", name, help, name, type);
 }
@@ -67,12 +65,10 @@ static void put_family(
 static void put_process(struct writer *w, const struct node_process_facts *p)
 {
     put(w,
-            "# HELP process_start_time_seconds Start time of the process, in "
-            "seconds since 1970.\n"
+            "# HELP process_start_time_seconds Start time of the process, in seconds since 1970.\n"
             "# TYPE process_start_time_seconds gauge\n"
             "process_start_time_seconds %.3f\n"
-            "# HELP process_cpu_seconds_total Processor time, user and "
-            "system.\n"
+            "# HELP process_cpu_seconds_total Processor time, user and system.\n"
             "# TYPE process_cpu_seconds_total counter\n"
             "process_cpu_seconds_total %.6f\n"
             "# HELP process_resident_memory_bytes Resident memory.\n"
@@ -84,8 +80,7 @@ static void put_process(struct writer *w, const struct node_process_facts *p)
             "# HELP process_max_fds Limit on open file descriptors.\n"
             "# TYPE process_max_fds gauge\n"
             "process_max_fds %" PRIu64 "\n",
-            p->start_s, p->cpu_s, p->resident_bytes, p->descriptors,
-            p->descriptors_max);
+            p->start_s, p->cpu_s, p->resident_bytes, p->descriptors, p->descriptors_max);
 }
 
 struct metric {
@@ -95,8 +90,7 @@ struct metric {
     double value;
 };
 
-static void put_metrics(
-        struct writer *w, const struct metric metrics[], size_t count)
+static void put_metrics(struct writer *w, const struct metric metrics[], size_t count)
 {
     for (size_t i = 0; i < count; i++) {
         const struct metric *m = &metrics[i];
@@ -106,8 +100,7 @@ static void put_metrics(
     }
 }
 
-#define PUT_METRICS(w, metrics)                                                \
-    put_metrics(w, metrics, sizeof(metrics) / sizeof((metrics)[0]))
+#define PUT_METRICS(w, metrics) put_metrics(w, metrics, sizeof(metrics) / sizeof((metrics)[0]))
 
 /* --- node and members --- */
 
@@ -118,16 +111,12 @@ static void put_node(struct writer *w, const struct node *n)
 
     put_family(w, "node_info", "gauge",
             "Identity of this node, in the labels; the value is always 1.");
-    put(w,
-            "weft_node_info{id=\"%" PRIu64
-            "\",name=\"%s\",cluster=\"%s\",version=\"%s\"} 1\n",
+    put(w, "weft_node_info{id=\"%" PRIu64 "\",name=\"%s\",cluster=\"%s\",version=\"%s\"} 1\n",
             n->options.id, label(bytes_text(n->options.name), name),
             label(bytes_text(n->options.cluster), cluster), n->options.version);
-    put_family(
-            w, "node_state", "gauge", "1 for the state that the node is in.");
+    put_family(w, "node_state", "gauge", "1 for the state that the node is in.");
     for (enum node_state s = NODE_JOINING; s <= NODE_LEFT; s++) {
-        put(w, "weft_node_state{state=\"%s\"} %d\n", node_state_name(s),
-                n->state == s);
+        put(w, "weft_node_state{state=\"%s\"} %d\n", node_state_name(s), n->state == s);
     }
     put_family(w, "node_healthy", "gauge",
             "1 if the node is healthy; otherwise weft health shows why not.");
@@ -137,8 +126,8 @@ static void put_node(struct writer *w, const struct node *n)
     put(w, "weft_node_alone %d\n", node_is_alone(n));
 }
 
-static const char *const member_states[] = {"joining", "active", "draining",
-        "left", "suspended", "dead", "unknown"};
+static const char *const member_states[] = {
+        "joining", "active", "draining", "left", "suspended", "dead", "unknown"};
 
 enum {
     MEMBER_SUSPENDED = NODE_LEFT + 1,
@@ -163,28 +152,26 @@ static size_t state_of(const struct node *n, const struct gossip_member *m)
     if (!gossip_member_is_live(m)) {
         return MEMBER_DEAD;
     }
-    if (gossip_member_node_id(m, &id) &&
-            checkpoint_health(&n->checkpoint, id).is_suspended) {
+    if (gossip_member_node_id(m, &id) && checkpoint_health(&n->checkpoint, id).is_suspended) {
         return MEMBER_SUSPENDED;
     }
     return state <= NODE_LEFT ? state : MEMBER_UNKNOWN;
 }
 
-static void put_member_state(struct writer *w, const struct node *n,
-        struct bytes id, struct bytes name, size_t state)
+static void put_member_state(
+        struct writer *w, const struct node *n, struct bytes id, struct bytes name, size_t state)
 {
     char labels[3][LABEL_BYTES];
 
     put(w,
             "weft_member_state{cluster=\"%s\",id=\"%s\",name=\"%s\","
             "state=\"%s\"} 1\n",
-            label(bytes_text(n->options.cluster), labels[0]),
-            label(id, labels[1]), label(name, labels[2]), member_states[state]);
+            label(bytes_text(n->options.cluster), labels[0]), label(id, labels[1]),
+            label(name, labels[2]), member_states[state]);
 }
 
 /* The same id as in `weft members`, or the name that another program has in gossip. */
-static void put_member(
-        struct writer *w, const struct node *n, const struct gossip_member *m)
+static void put_member(struct writer *w, const struct node *n, const struct gossip_member *m)
 {
     struct bytes id = m->id.node_id;
     char number[24];
@@ -194,8 +181,7 @@ static void put_member(
         (void)snprintf(number, sizeof(number), "%" PRIu64, value);
         id = bytes_text(number);
     }
-    put_member_state(
-            w, n, id, node_member_value(m, "node:name"), state_of(n, m));
+    put_member_state(w, n, id, node_member_value(m, "node:name"), state_of(n, m));
 }
 
 /* Any datagram can name a member of which nothing else is known: it is not listed. Returns
@@ -208,8 +194,8 @@ static size_t put_member_states(struct writer *w, const struct node *n)
     char id[24];
 
     put_family(w, "member_state", "gauge",
-            "1 for each member that is dead or suspended. A dead member is "
-            "listed until it returns, for at most a week.");
+            "1 for each member that is dead or suspended. A dead member is listed until it "
+            "returns, for at most a week.");
     for (size_t i = 0; i < n->gossip.members.count; i++) {
         const struct gossip_member *m = n->gossip.members.list[i];
         size_t state = state_of(n, m);
@@ -222,8 +208,7 @@ static size_t put_member_states(struct writer *w, const struct node *n)
     }
     while ((gone = node_next_gone(n, &next)) != NULL) {
         (void)snprintf(id, sizeof(id), "%" PRIu64, gone->id);
-        put_member_state(
-                w, n, bytes_text(id), bytes_text(gone->name), MEMBER_DEAD);
+        put_member_state(w, n, bytes_text(id), bytes_text(gone->name), MEMBER_DEAD);
         count++;
     }
     return count;
@@ -241,8 +226,7 @@ static void put_members(struct writer *w, const struct node *n)
             continue;
         }
         counts[state_of(n, m)]++;
-        if (!m->is_self && gossip_member_is_live(m) &&
-                gossip_phi_is_defined(&m->phi) &&
+        if (!m->is_self && gossip_member_is_live(m) && gossip_phi_is_defined(&m->phi) &&
                 gossip_phi_at(&m->phi, n->now_ms) > phi) {
             phi = gossip_phi_at(&m->phi, n->now_ms);
         }
@@ -253,8 +237,8 @@ static void put_members(struct writer *w, const struct node *n)
         put(w, "weft_members{state=\"%s\"} %zu\n", member_states[s], counts[s]);
     }
     put_family(w, "gossip_phi_max", "gauge",
-            "The highest suspicion level (phi) of a live member; a member is "
-            "declared dead when it reaches gossip.phi.");
+            "The highest suspicion level (phi) of a live member; a member is declared dead when it "
+            "reaches gossip.phi.");
     put(w, "weft_gossip_phi_max %.2f\n", phi);
     put_family(w, "gossip_detection_seconds", "summary",
             "How long members had been silent when they were declared dead.");
@@ -266,38 +250,32 @@ static void put_members(struct writer *w, const struct node *n)
 
 /* --- gossip --- */
 
-static void put_drop(struct writer *w, const char *family, const char *reason,
-        uint64_t count)
+static void put_drop(struct writer *w, const char *family, const char *reason, uint64_t count)
 {
-    put(w, "weft_%s_dropped_total{reason=\"%s\"} %" PRIu64 "\n", family, reason,
-            count);
+    put(w, "weft_%s_dropped_total{reason=\"%s\"} %" PRIu64 "\n", family, reason, count);
 }
 
 static void put_gossip(struct writer *w, const struct node *n)
 {
     const struct gossip_counters *c = &n->gossip.counters;
     const struct metric metrics[] = {
-            {"gossip_rounds_total", "counter", "Rounds of gossip.",
-                    (double)c->rounds},
-            {"gossip_sent_packets_total", "counter", "Datagrams sent.",
-                    (double)c->sent_packets},
+            {"gossip_rounds_total", "counter", "Rounds of gossip.", (double)c->rounds},
+            {"gossip_sent_packets_total", "counter", "Datagrams sent.", (double)c->sent_packets},
             {"gossip_sent_bytes_total", "counter", "Bytes sent in datagrams.",
                     (double)c->sent_bytes},
             {"gossip_received_packets_total", "counter", "Datagrams received.",
                     (double)c->received_packets},
-            {"gossip_received_bytes_total", "counter",
-                    "Bytes received in datagrams.", (double)c->received_bytes},
+            {"gossip_received_bytes_total", "counter", "Bytes received in datagrams.",
+                    (double)c->received_bytes},
             {"gossip_round_delay_seconds_max", "gauge",
-                    "The longest delay of a gossip round since the node "
-                    "started.",
+                    "The longest delay of a gossip round since the node started.",
                     (double)c->latest_round_ms / 1e3},
     };
 
     PUT_METRICS(w, metrics);
     put_family(w, "gossip_dropped_total", "counter",
             "Datagrams, or parts of them, that were dropped, by reason.");
-    for (enum gossip_drop i = GOSSIP_DROP_NONE + 1; i < GOSSIP_DROP_COUNT;
-            i++) {
+    for (enum gossip_drop i = GOSSIP_DROP_NONE + 1; i < GOSSIP_DROP_COUNT; i++) {
         put_drop(w, "gossip", gossip_drop_name(i), c->malformed[i]);
     }
     for (enum gossip_refusal i = 0; i < GOSSIP_REFUSED_COUNT; i++) {
@@ -309,11 +287,9 @@ static void put_gossip(struct writer *w, const struct node *n)
     put_drop(w, "gossip", "udp_send", n->loop.udp_send);
     put_drop(w, "gossip", "udp_full", n->loop.udp_full);
     put_family(w, "encryption_dropped_total", "counter",
-            "Datagrams that were dropped before they were decrypted, by "
-            "reason.");
+            "Datagrams that were dropped before they were decrypted, by reason.");
     for (enum gossip_envelope_drop i = 0; i < GOSSIP_ENVELOPE_DROPS; i++) {
-        put_drop(w, "encryption", gossip_sealing_drop_name(i),
-                n->sealing.drops[i]);
+        put_drop(w, "encryption", gossip_sealing_drop_name(i), n->sealing.drops[i]);
     }
 }
 
@@ -325,10 +301,9 @@ static void put_shuffle(struct writer *w, const struct node *n)
     const struct metric metrics[] = {
             {"shuffle_connections", "gauge", "Open connections with peers.",
                     (double)n->pool.links_count},
-            {"shuffle_sent_bytes_total", "counter", "Bytes sent to peers.",
-                    (double)c->bytes_out},
-            {"shuffle_received_bytes_total", "counter",
-                    "Bytes received from peers.", (double)c->bytes_in},
+            {"shuffle_sent_bytes_total", "counter", "Bytes sent to peers.", (double)c->bytes_out},
+            {"shuffle_received_bytes_total", "counter", "Bytes received from peers.",
+                    (double)c->bytes_in},
     };
 
     PUT_METRICS(w, metrics);
@@ -348,21 +323,18 @@ struct peer_metric {
     uint64_t (*value)(const struct node *n, const struct shuffle_info *peer);
 };
 
-static uint64_t queued_bytes(
-        const struct node *n, const struct shuffle_info *peer)
+static uint64_t queued_bytes(const struct node *n, const struct shuffle_info *peer)
 {
     (void)n;
     return peer->queued_bytes;
 }
 
-static uint64_t unacked_records(
-        const struct node *n, const struct shuffle_info *peer)
+static uint64_t unacked_records(const struct node *n, const struct shuffle_info *peer)
 {
     return shuffle_streams_flow(&n->streams, peer->id).unacked_records;
 }
 
-static uint64_t reconnects(
-        const struct node *n, const struct shuffle_info *peer)
+static uint64_t reconnects(const struct node *n, const struct shuffle_info *peer)
 {
     (void)n;
     return peer->reconnects;
@@ -371,13 +343,11 @@ static uint64_t reconnects(
 static void put_peers(struct writer *w, const struct node *n)
 {
     static const struct peer_metric metrics[] = {
-            {"peer_queued_bytes", "gauge", "Bytes queued for sending.",
-                    queued_bytes},
-            {"peer_unacked_records", "gauge",
-                    "Records that the peer has not acknowledged.",
+            {"peer_queued_bytes", "gauge", "Bytes queued for sending.", queued_bytes},
+            {"peer_unacked_records", "gauge", "Records that the peer has not acknowledged.",
                     unacked_records},
-            {"peer_reconnects_total", "counter",
-                    "Connections that replaced a broken one.", reconnects},
+            {"peer_reconnects_total", "counter", "Connections that replaced a broken one.",
+                    reconnects},
     };
     struct shuffle_info peer;
 
@@ -385,8 +355,8 @@ static void put_peers(struct writer *w, const struct node *n)
         put_family(w, metrics[m].name, metrics[m].type, metrics[m].help);
         for (size_t i = 0; shuffle_info_at(&n->pool, i, &peer); i++) {
             if (peer.outgoing) {
-                put(w, "weft_%s{peer=\"%" PRIu64 "\"} %" PRIu64 "\n",
-                        metrics[m].name, peer.id, metrics[m].value(n, &peer));
+                put(w, "weft_%s{peer=\"%" PRIu64 "\"} %" PRIu64 "\n", metrics[m].name, peer.id,
+                        metrics[m].value(n, &peer));
             }
         }
     }
@@ -409,31 +379,24 @@ struct stage_metric {
 
 static const struct stage_metric stage_metrics[] = {
         {"stage_records_total", "counter",
-                "Records from local sources (in) and to the local sink (out).",
-                ",direction=\"in\"", AT(records_in), 1},
-        {"stage_records_total", NULL, NULL, ",direction=\"out\"",
-                AT(records_out), 1},
+                "Records from local sources (in) and to the local sink (out).", ",direction=\"in\"",
+                AT(records_in), 1},
+        {"stage_records_total", NULL, NULL, ",direction=\"out\"", AT(records_out), 1},
         {"stage_bytes_total", "counter",
-                "Bytes of records from local sources (in) and to the local "
-                "sink (out).",
+                "Bytes of records from local sources (in) and to the local sink (out).",
                 ",direction=\"in\"", AT(bytes_in), 1},
-        {"stage_bytes_total", NULL, NULL, ",direction=\"out\"", AT(bytes_out),
-                1},
-        {"stage_waiting_bytes", "gauge",
-                "Bytes of records buffered in this node.", "",
+        {"stage_bytes_total", NULL, NULL, ",direction=\"out\"", AT(bytes_out), 1},
+        {"stage_waiting_bytes", "gauge", "Bytes of records buffered in this node.", "",
                 AT(waiting_bytes), 1},
         {"stage_credit_wait_seconds_total", "counter",
-                "Time that local sources spent waiting for a sink to accept "
-                "more records.",
-                "", AT(without_credit_ms), 1e3},
+                "Time that local sources spent waiting for a sink to accept more records.", "",
+                AT(without_credit_ms), 1e3},
         {"stage_lost_records_total", "counter",
-                "Records of failed local sources that no sink had "
-                "acknowledged.",
-                "", AT(lost_records), 1},
+                "Records of failed local sources that no sink had acknowledged.", "",
+                AT(lost_records), 1},
 };
 
-static bool has_stage(
-        const struct bytes names[], size_t count, struct bytes name)
+static bool has_stage(const struct bytes names[], size_t count, struct bytes name)
 {
     for (size_t i = 0; i < count; i++) {
         if (bytes_equal(names[i], name)) {
@@ -454,15 +417,13 @@ static void put_unused_stages(struct writer *w, const struct node *n)
     for (size_t i = 0; i < members->count; i++) {
         const struct shuffle_member *m = &members->items[i].facts;
 
-        for (size_t s = 0; s < m->sinks_count && count < SHUFFLE_STAGES_MAX;
-                s++) {
+        for (size_t s = 0; s < m->sinks_count && count < SHUFFLE_STAGES_MAX; s++) {
             struct bytes name = m->sinks[s].stage;
 
-            if (shuffle_stage_find(&n->streams, name) == NULL &&
-                    !has_stage(names, count, name)) {
+            if (shuffle_stage_find(&n->streams, name) == NULL && !has_stage(names, count, name)) {
                 names[count++] = name;
-                put(w, "weft_stage_lost_records_total{stage=\"%.*s\"} 0\n",
-                        (int)name.size, (const char *)name.data);
+                put(w, "weft_stage_lost_records_total{stage=\"%.*s\"} 0\n", (int)name.size,
+                        (const char *)name.data);
             }
         }
     }
@@ -474,8 +435,7 @@ static void put_stages(struct writer *w, const struct node *n)
     struct shuffle_stage_info stage;
     uint64_t value;
 
-    for (size_t m = 0; m < sizeof(stage_metrics) / sizeof(stage_metrics[0]);
-            m++) {
+    for (size_t m = 0; m < sizeof(stage_metrics) / sizeof(stage_metrics[0]); m++) {
         const struct stage_metric *metric = &stage_metrics[m];
 
         if (metric->help != NULL) {
@@ -484,9 +444,8 @@ static void put_stages(struct writer *w, const struct node *n)
         stage.stage = NULL;
         while (shuffle_streams_next_stage(&n->streams, &stage)) {
             memcpy(&value, (const char *)&stage + metric->at, sizeof(value));
-            put(w, "weft_%s{stage=\"%.*s\"%s} %.15g\n", metric->name,
-                    (int)stage.name.size, (const char *)stage.name.data,
-                    metric->direction, (double)value / metric->unit);
+            put(w, "weft_%s{stage=\"%.*s\"%s} %.15g\n", metric->name, (int)stage.name.size,
+                    (const char *)stage.name.data, metric->direction, (double)value / metric->unit);
         }
     }
     put_unused_stages(w, n); /* of the last family */
@@ -504,13 +463,10 @@ static void put_trouble(struct writer *w, const struct node *n)
     enum commit_trouble trouble = node_find_trouble(n, NULL);
 
     put_family(w, "commit_trouble", "gauge",
-            "1 if this node cannot write to its disk, lacks a majority of the "
-            "voters, or sees a second commit history; weft health has the "
-            "details.");
-    for (enum commit_trouble i = COMMIT_TROUBLE_DISK;
-            i <= COMMIT_TROUBLE_HISTORY; i++) {
-        put(w, "weft_commit_trouble{cause=\"%s\"} %d\n", causes[i],
-                trouble == i);
+            "1 if this node cannot write to its disk, lacks a majority of the voters, or sees a "
+            "second commit history; weft health has the details.");
+    for (enum commit_trouble i = COMMIT_TROUBLE_DISK; i <= COMMIT_TROUBLE_HISTORY; i++) {
+        put(w, "weft_commit_trouble{cause=\"%s\"} %d\n", causes[i], trouble == i);
     }
 }
 
@@ -520,8 +476,7 @@ static void put_commits(struct writer *w, const struct node *n)
     char cluster[LABEL_BYTES];
 
     put_family(w, "commits_waiting", "gauge",
-            "1 for each exactly-once stage that cannot commit; weft info shows "
-            "why.");
+            "1 for each exactly-once stage that cannot commit; weft info shows why.");
     for (size_t i = 0; i < waiting->count; i++) {
         struct bytes stage = waiting->items[i].stage;
 
@@ -552,8 +507,7 @@ static size_t aborted_in_a_row(const struct node *n)
     size_t count = 0;
 
     for (size_t age = 0; age < log->count; age++) {
-        enum shuffle_outcome_code outcome =
-                checkpoint_history_at(log, age)->outcome;
+        enum shuffle_outcome_code outcome = checkpoint_history_at(log, age)->outcome;
 
         if (outcome == SHUFFLE_OUTCOME_COMMITTED) {
             return count;
@@ -572,24 +526,20 @@ static void put_checkpoints(struct writer *w, const struct node *n)
             "Checkpoints that this node took part in, by outcome.");
     for (size_t i = SHUFFLE_OUTCOME_COMMITTED; i < NODE_OUTCOMES; i++) {
         put(w, "weft_checkpoints_total{outcome=\"%s\"} %" PRIu64 "\n",
-                shuffle_outcome_name((enum shuffle_outcome_code)i),
-                t->outcomes[i]);
+                shuffle_outcome_name((enum shuffle_outcome_code)i), t->outcomes[i]);
         count += t->outcomes[i];
     }
     put_family(w, "checkpoints_aborted_in_a_row", "gauge",
-            "Checkpoints aborted since the last committed checkpoint. Only the "
-            "leader reports this.");
+            "Checkpoints aborted since the last committed checkpoint. Only the leader reports "
+            "this.");
     if (checkpoint_leader(&n->checkpoint) == n->options.id) {
         put(w, "weft_checkpoints_aborted_in_a_row %zu\n", aborted_in_a_row(n));
     }
     put_family(w, "checkpoint_duration_seconds", "histogram",
-            "Time from the start of a checkpoint until this node knew its "
-            "outcome.");
+            "Time from the start of a checkpoint until this node knew its outcome.");
     for (size_t i = 0; i < NODE_DURATION_BUCKETS; i++) {
-        put(w,
-                "weft_checkpoint_duration_seconds_bucket{le=\"%g\"} %" PRIu64
-                "\n",
-                bucket_bounds[i], t->durations[i]);
+        put(w, "weft_checkpoint_duration_seconds_bucket{le=\"%g\"} %" PRIu64 "\n", bucket_bounds[i],
+                t->durations[i]);
     }
     put(w,
             "weft_checkpoint_duration_seconds_bucket{le=\"+Inf\"} %" PRIu64
@@ -604,28 +554,21 @@ static void put_resources(struct writer *w, const struct node *n)
 {
     size_t unused_reserves = n->budget.used_bytes - node_queued_bytes(n);
     const struct metric metrics[] = {
-            {"record_memory_bytes", "gauge",
-                    "Memory in use for records in transit.",
+            {"record_memory_bytes", "gauge", "Memory in use for records in transit.",
                     (double)node_queued_bytes(n)},
             {"record_memory_limit_bytes", "gauge",
-                    "Limit on memory for records in transit: "
-                    "shuffle.memory_budget minus reserves.",
+                    "Limit on memory for records in transit: shuffle.memory_budget minus reserves.",
                     (double)(n->budget.max_bytes - unused_reserves)},
-            {"remote_keys_bytes", "gauge",
-                    "Memory in use for the KV entries of other nodes.",
+            {"remote_keys_bytes", "gauge", "Memory in use for the KV entries of other nodes.",
                     (double)n->gossip.remote_budget.used_bytes},
             {"remote_keys_limit_bytes", "gauge",
-                    "Limit on memory for the KV entries of other nodes: "
-                    "kv.max_remote.",
+                    "Limit on memory for the KV entries of other nodes: kv.max_remote.",
                     (double)n->options.gossip.remote_max_bytes},
-            {"loop_busy_seconds_total", "counter",
-                    "Time that the event loop spent on events.",
+            {"loop_busy_seconds_total", "counter", "Time that the event loop spent on events.",
                     (double)n->loop.busy_us / 1e6},
-            {"loop_turns_total", "counter", "Iterations of the event loop.",
-                    (double)n->loop.turns},
+            {"loop_turns_total", "counter", "Iterations of the event loop.", (double)n->loop.turns},
             {"loop_turn_seconds_max", "gauge",
-                    "The longest iteration of the event loop since the node "
-                    "started.",
+                    "The longest iteration of the event loop since the node started.",
                     (double)n->loop.longest_turn_us / 1e6},
     };
 

@@ -15,5 +15,4 @@
 char *node_metrics(const struct node *n);
 
 /* Counts a checkpoint whose outcome this node has just learned. */
-void node_count_checkpoint(
-        struct node *n, const struct checkpoint_entry *entry);
+void node_count_checkpoint(struct node *n, const struct checkpoint_entry *entry);

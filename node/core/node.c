@@ -21,8 +21,7 @@ enum {
 
 const char *node_state_name(enum node_state state)
 {
-    static const char *const names[] = {
-            "joining", "active", "draining", "left"};
+    static const char *const names[] = {"joining", "active", "draining", "left"};
 
     return names[state];
 }
@@ -30,8 +29,7 @@ const char *node_state_name(enum node_state state)
 static void set_state(struct node *n, enum node_state state)
 {
     /* the drawing in node.h has one transition back */
-    assert(state > n->state ||
-            (state == NODE_JOINING && n->state == NODE_ACTIVE));
+    assert(state > n->state || (state == NODE_JOINING && n->state == NODE_ACTIVE));
     n->state = state;
     node_publish(n, "node:state", node_state_name(state));
 }
@@ -41,8 +39,7 @@ void node_act(struct node *n, const struct node_action *action)
     *(struct node_action *)actions_push(&n->own) = *action;
 }
 
-void node_log(
-        struct node *n, enum node_urgency urgency, const char *format, ...)
+void node_log(struct node *n, enum node_urgency urgency, const char *format, ...)
 {
     struct error line;
     va_list args;
@@ -55,8 +52,7 @@ void node_log(
     va_end(args);
     node_act(n, &(struct node_action){.type = NODE_LOG,
                         .urgency = urgency,
-                        .text = actions_copy(
-                                &n->own, line.text, strlen(line.text) + 1)});
+                        .text = actions_copy(&n->own, line.text, strlen(line.text) + 1)});
 }
 
 bool node_is_due(const struct node *n, uint64_t *logged_ms)
@@ -72,8 +68,7 @@ void node_publish(struct node *n, const char *key, const char *value)
 {
     struct error err;
 
-    if (gossip_kv_publish(
-                &n->gossip, bytes_text(key), bytes_text(value), &err) != 0) {
+    if (gossip_kv_publish(&n->gossip, bytes_text(key), bytes_text(value), &err) != 0) {
         node_log(n, NODE_ERROR, "cannot publish %s: %s", key, err.text);
     }
 }
@@ -114,8 +109,7 @@ void node_publish_shuffle(struct node *n)
         node_publish_commits(n);
         node_publish_epochs(n);
         node_publish_session(n);
-        (void)gossip_kv_delete(
-                &n->gossip, n->now_ms, bytes_text("weft:protocol"), NULL);
+        (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text("weft:protocol"), NULL);
         node_publish(n, "weft:protocol", "1");
         node_publish(n, "shuffle:addr", addr_format(&n->shuffle_addr, text));
     }
@@ -160,8 +154,8 @@ static void start_shuffle(struct node *n, uint64_t now_ms)
     shuffle_streams_init(&n->streams, &streams, now_ms);
 }
 
-int node_init(struct node *n, const struct node_options *options,
-        uint64_t now_ms, struct error *err)
+int node_init(
+        struct node *n, const struct node_options *options, uint64_t now_ms, struct error *err)
 {
     int code;
 
@@ -214,8 +208,7 @@ void node_close(struct node *n)
     actions_close(&n->own);
 }
 
-void node_listening(
-        struct node *n, uint64_t now_ms, const struct addr *advertised)
+void node_listening(struct node *n, uint64_t now_ms, const struct addr *advertised)
 {
     n->now_ms = now_ms;
     n->shuffle_addr = *advertised;
@@ -226,8 +219,7 @@ void node_listening(
 
 /* --- facts --- */
 
-void node_datagram(struct node *n, uint64_t now_ms, const struct addr *from,
-        struct bytes datagram)
+void node_datagram(struct node *n, uint64_t now_ms, const struct addr *from, struct bytes datagram)
 {
     const uint64_t *refused = n->gossip.counters.refused;
     uint64_t foreign = refused[GOSSIP_REFUSED_FOREIGN_CLUSTER];
@@ -296,8 +288,7 @@ void node_begin_draining(struct node *n)
     node_act(n, &(struct node_action){.type = NODE_DRAINING_BEGAN});
     checkpoint_state(&n->checkpoint, node_now_us(n), false, true);
     node_attach_waiting(n); /* they are rejected with a message */
-    shuffle_streams_drain(
-            &n->streams, n->now_ms, n->stop_ms + SHUFFLE_DRAIN_MS);
+    shuffle_streams_drain(&n->streams, n->now_ms, n->stop_ms + SHUFFLE_DRAIN_MS);
 }
 
 /* --- state --- */
@@ -307,8 +298,7 @@ static bool is_ready(const struct node *n)
     uint64_t age_ms = n->now_ms - n->started_ms;
     uint64_t listened_ms = LISTEN_INTERVALS * n->options.gossip.interval_ms;
 
-    if (n->shuffle_addr.family == ADDR_NONE || n->gossip.self->is_hidden ||
-            !node_has_own_id(n)) {
+    if (n->shuffle_addr.family == ADDR_NONE || n->gossip.self->is_hidden || !node_has_own_id(n)) {
         return false;
     }
     return !n->options.has_seeds || age_ms >= ALONE_AFTER_MS ||
@@ -326,8 +316,7 @@ static void become_active(struct node *n)
 {
     if (node_is_unanswered(n)) {
         node_log(n, NODE_WARNING,
-                "no seed has answered in %d s; running alone, and still trying "
-                "to reach the seeds",
+                "no seed has answered in %d s; running alone, and still trying to reach the seeds",
                 ALONE_AFTER_MS / 1000);
     }
     set_state(n, NODE_ACTIVE);
@@ -376,8 +365,7 @@ bool node_advance(struct node *n)
     case NODE_ACTIVE:
         break;
     case NODE_DRAINING:
-        if ((shuffle_streams_is_idle(&n->streams) &&
-                    !commit_must_stay(&n->commit)) ||
+        if ((shuffle_streams_is_idle(&n->streams) && !commit_must_stay(&n->commit)) ||
                 stopping_ms >= DRAIN_MS) {
             publish_left(n);
         }
@@ -385,8 +373,7 @@ bool node_advance(struct node *n)
     case NODE_LEFT:
         if (stopping_ms >= STOP_MS ||
                 (n->pool.links_count == 0 &&
-                        n->gossip.counters.rounds >=
-                                n->left_round + LEFT_ROUNDS)) {
+                        n->gossip.counters.rounds >= n->left_round + LEFT_ROUNDS)) {
             node_finish(n, 0);
         }
         break;
@@ -401,11 +388,10 @@ static uint64_t life_deadline_ms(const struct node *n)
 
     switch (n->state) {
     case NODE_JOINING:
-        deadline = n->started_ms +
-                   (n->gossip.counters.exchanges > 0
-                                   ? LISTEN_INTERVALS *
-                                             n->options.gossip.interval_ms
-                                   : ALONE_AFTER_MS);
+        deadline =
+                n->started_ms + (n->gossip.counters.exchanges > 0
+                                                ? LISTEN_INTERVALS * n->options.gossip.interval_ms
+                                                : ALONE_AFTER_MS);
         break;
     case NODE_ACTIVE:
         break;
@@ -459,25 +445,21 @@ static uint64_t checkpoint_deadline_ms(const struct node *n)
 {
     uint64_t deadline_us = checkpoint_deadline_us(&n->checkpoint);
 
-    return deadline_us > UINT64_MAX - 999 ? UINT64_MAX
-                                          : (deadline_us + 999) / 1000;
+    return deadline_us > UINT64_MAX - 999 ? UINT64_MAX : (deadline_us + 999) / 1000;
 }
 
 uint64_t node_deadline_ms(const struct node *n)
 {
-    uint64_t cores = earlier(
-            earlier(gossip_deadline_ms(&n->gossip), checkpoint_deadline_ms(n)),
-            earlier(n->pool.deadline_ms,
-                    shuffle_streams_deadline_ms(&n->streams)));
+    uint64_t cores = earlier(earlier(gossip_deadline_ms(&n->gossip), checkpoint_deadline_ms(n)),
+            earlier(n->pool.deadline_ms, shuffle_streams_deadline_ms(&n->streams)));
 
     cores = earlier(cores, placement_deadline_ms(&n->placement));
     cores = earlier(cores, node_commit_deadline_ms(n));
-    return earlier(
-            cores, earlier(local_deadline_ms(&n->local), life_deadline_ms(n)));
+    return earlier(cores, earlier(local_deadline_ms(&n->local), life_deadline_ms(n)));
 }
 
 size_t node_queued_bytes(const struct node *n)
 {
-    return n->budget.used_bytes - shuffle_pool_idle_bytes(&n->pool) -
-           n->local.reserve.max_bytes + n->local.reserve.used_bytes;
+    return n->budget.used_bytes - shuffle_pool_idle_bytes(&n->pool) - n->local.reserve.max_bytes +
+           n->local.reserve.used_bytes;
 }

@@ -358,28 +358,26 @@ struct node {
 
 /* ERR_FULL without memory, ERR_INVALID for contradictory options and damaged files. Then
  * there is nothing to close. */
-int node_init(struct node *n, const struct node_options *options,
-        uint64_t now_ms, struct error *err);
+int node_init(
+        struct node *n, const struct node_options *options, uint64_t now_ms, struct error *err);
 void node_close(struct node *n);
 
 /* --- events --- */
 
 /* The shuffle listens and is reachable at `advertised`. */
-void node_listening(
-        struct node *n, uint64_t now_ms, const struct addr *advertised);
+void node_listening(struct node *n, uint64_t now_ms, const struct addr *advertised);
 
 /* The host's address has changed: the node takes a higher generation. Its streams go on,
  * unless it has to rejoin. No effect if the address is the same. */
-void node_address_changed(struct node *n, uint64_t now_ms,
-        const struct addr *gossip_addr, const struct addr *shuffle_addr);
+void node_address_changed(struct node *n, uint64_t now_ms, const struct addr *gossip_addr,
+        const struct addr *shuffle_addr);
 
 /* Changes the advertised addresses of a node from which no peer has received
  * anything. Generation and streams stay. */
-void node_set_address(struct node *n, uint64_t now_ms,
-        const struct addr *gossip_addr, const struct addr *shuffle_addr);
+void node_set_address(struct node *n, uint64_t now_ms, const struct addr *gossip_addr,
+        const struct addr *shuffle_addr);
 
-void node_datagram(struct node *n, uint64_t now_ms, const struct addr *from,
-        struct bytes datagram);
+void node_datagram(struct node *n, uint64_t now_ms, const struct addr *from, struct bytes datagram);
 void node_seeds(struct node *n, const struct addr *addrs, size_t count);
 
 /* Updates `has_seeds` of the options after names were resolved. */
@@ -389,11 +387,10 @@ void node_has_seeds(struct node *n, bool has_seeds);
  * should wait, since most clients stay only for a request. */
 int node_client_accepted(struct node *n, uint64_t now_ms);
 bool node_has_client_room(const struct node *n);
-void node_client_received(
-        struct node *n, uint64_t now_ms, uint32_t client, struct bytes bytes);
+void node_client_received(struct node *n, uint64_t now_ms, uint32_t client, struct bytes bytes);
 void node_client_gone(struct node *n, uint64_t now_ms, uint32_t client);
-size_t node_client_output(struct node *n, uint32_t client,
-        struct bytes pieces[], size_t pieces_max);
+size_t node_client_output(
+        struct node *n, uint32_t client, struct bytes pieces[], size_t pieces_max);
 void node_client_written(struct node *n, uint32_t client, size_t bytes);
 
 /* NODE_STORE_DECISION is done; `why` is NULL or the system's error message. */

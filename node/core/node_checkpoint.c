@@ -68,8 +68,7 @@ void node_publish_floor(struct node *n)
     char number[24];
 
     if (n->checkpoint.held.epoch != 0) {
-        (void)snprintf(
-                number, sizeof(number), "%" PRIu64, n->checkpoint.held.epoch);
+        (void)snprintf(number, sizeof(number), "%" PRIu64, n->checkpoint.held.epoch);
         node_publish(n, KEYS[EPOCH_FLOOR], number);
     }
 }
@@ -77,8 +76,8 @@ void node_publish_floor(struct node *n)
 /* --- gossip --- */
 
 /* Records come from keys, with a version, and from frames, with version 0. */
-static void receive_record(struct node *n, uint64_t from, uint64_t version,
-        unsigned kind, struct bytes text)
+static void receive_record(
+        struct node *n, uint64_t from, uint64_t version, unsigned kind, struct bytes text)
 {
     struct checkpoint *c = &n->checkpoint;
     uint64_t now_us = node_now_us(n);
@@ -92,8 +91,7 @@ static void receive_record(struct node *n, uint64_t from, uint64_t version,
     } else if (kind == SHUFFLE_CONTROL_ANNOUNCEMENT &&
                control_read_announcement(&n->control, text, &announcement)) {
         checkpoint_announced(c, now_us, from, version, &announcement);
-    } else if (kind == SHUFFLE_CONTROL_ACK &&
-               control_read_ack(&n->control, text, &ack)) {
+    } else if (kind == SHUFFLE_CONTROL_ACK && control_read_ack(&n->control, text, &ack)) {
         checkpoint_acked(c, now_us, from, version, &ack);
     } else if (kind == SHUFFLE_CONTROL_REQUEST &&
                control_read_request(&n->control, text, &request)) {
@@ -103,8 +101,7 @@ static void receive_record(struct node *n, uint64_t from, uint64_t version,
     }
 }
 
-void node_checkpoint_key(
-        struct node *n, const struct gossip_member *m, const struct kv_entry *e)
+void node_checkpoint_key(struct node *n, const struct gossip_member *m, const struct kv_entry *e)
 {
     unsigned kind = 0;
     uint64_t id;
@@ -163,9 +160,8 @@ void node_take_barrier(struct node *n, const struct shuffle_pool_action *action)
     struct shuffle_wire_barrier barrier;
 
     if (shuffle_wire_decode(SHUFFLE_TAG_BARRIER, action->payload, &barrier)) {
-        shuffle_streams_barrier(&n->streams, n->now_ms, action->link,
-                action->peer, action->dialect == SHUFFLE_WEFT_DIALECT,
-                &barrier);
+        shuffle_streams_barrier(&n->streams, n->now_ms, action->link, action->peer,
+                action->dialect == SHUFFLE_WEFT_DIALECT, &barrier);
     } else {
         shuffle_pool_count_unused(&n->pool, action->link);
     }
@@ -177,20 +173,17 @@ void node_update_rotation(struct node *n)
 {
     const struct checkpoint *c = &n->checkpoint;
     uint64_t suspended[CHECKPOINT_NAMED_MAX];
-    struct shuffle_excluded excluded = {
-            .nodes = suspended, .has_self = n->is_stopping};
+    struct shuffle_excluded excluded = {.nodes = suspended, .has_self = n->is_stopping};
     struct bytes stages[STAGES_MAX];
     size_t count;
     uint64_t due;
 
-    for (size_t i = 0;
-            i < c->peers_count && excluded.count < CHECKPOINT_NAMED_MAX; i++) {
+    for (size_t i = 0; i < c->peers_count && excluded.count < CHECKPOINT_NAMED_MAX; i++) {
         if (c->peers[i].is_suspended) {
             suspended[excluded.count++] = c->peers[i].facts.id;
         }
     }
-    count = shuffle_rotate_stale_stages(
-            &n->streams, &excluded, stages, STAGES_MAX, &due);
+    count = shuffle_rotate_stale_stages(&n->streams, &excluded, stages, STAGES_MAX, &due);
     checkpoint_rotate(&n->checkpoint, node_now_us(n), stages, count);
     checkpoint_rotate_soon(&n->checkpoint, node_now_us(n), due);
 }
@@ -209,8 +202,7 @@ static bool has_connection_from(const struct node *n, uint64_t id)
 
 /* A firewall may pass gossip and drop TCP: a missing connection then explains why a
  * barrier is missing. Entries that do not fit are omitted. */
-static void add_unconnected(
-        struct node *n, struct shuffle_cut_blockers *blockers)
+static void add_unconnected(struct node *n, struct shuffle_cut_blockers *blockers)
 {
     char address[ADDR_TEXT_BYTES];
 
@@ -219,8 +211,7 @@ static void add_unconnected(
         size_t size = strlen(blockers->text);
         size_t room = sizeof(blockers->text) - size;
 
-        if (blockers->nodes[i] != n->options.id &&
-                !has_connection_from(n, blockers->nodes[i]) &&
+        if (blockers->nodes[i] != n->options.id && !has_connection_from(n, blockers->nodes[i]) &&
                 (size_t)snprintf(blockers->text + size, room,
                         "; %s has not connected to this node at %s",
                         node_peer_text(n, blockers->nodes[i], name),
@@ -247,28 +238,25 @@ static void send_control(struct node *n, const struct checkpoint_action *action)
 
     if (shuffle_pool_control(&n->pool, n->now_ms, action->peer, action->kind,
                 bytes_text(action->text), &err) != 0) {
-        checkpoint_unreachable(
-                &n->checkpoint, node_now_us(n), action->peer, err.text);
+        checkpoint_unreachable(&n->checkpoint, node_now_us(n), action->peer, err.text);
     }
 }
 
-static void log_suspension(
-        struct node *n, const struct checkpoint_action *action)
+static void log_suspension(struct node *n, const struct checkpoint_action *action)
 {
     if (action->on) {
         node_log(n, NODE_WARNING,
-                "node %" PRIu64 " is suspended from checkpoints, because it "
-                "made the last ones fail",
+                "node %" PRIu64
+                " is suspended from checkpoints, because it made the last ones fail",
                 action->peer);
     } else {
-        node_log(n, NODE_NOTICE,
-                "node %" PRIu64 " is taking part in checkpoints again",
+        node_log(n, NODE_NOTICE, "node %" PRIu64 " is taking part in checkpoints again",
                 action->peer);
     }
 }
 
-bool node_checkpoint_action(struct node *n,
-        const struct checkpoint_action *action, struct node_action *for_process)
+bool node_checkpoint_action(
+        struct node *n, const struct checkpoint_action *action, struct node_action *for_process)
 {
     switch (action->type) {
     case CHECKPOINT_PUBLISH:
@@ -276,8 +264,8 @@ bool node_checkpoint_action(struct node *n,
         break;
     case CHECKPOINT_PUBLISH_ACK:
         if (action->text[0] == '\0') {
-            (void)gossip_kv_delete(&n->gossip, n->now_ms,
-                    bytes_text(KEYS[SHUFFLE_CONTROL_ACK]), NULL);
+            (void)gossip_kv_delete(
+                    &n->gossip, n->now_ms, bytes_text(KEYS[SHUFFLE_CONTROL_ACK]), NULL);
         } else {
             node_publish(n, KEYS[SHUFFLE_CONTROL_ACK], action->text);
         }
@@ -321,8 +309,7 @@ bool node_checkpoint_action(struct node *n,
         node_rejoin(n);
         break;
     case CHECKPOINT_LOG:
-        node_log(n, action->is_warning ? NODE_WARNING : NODE_NOTICE, "%s",
-                action->text);
+        node_log(n, action->is_warning ? NODE_WARNING : NODE_NOTICE, "%s", action->text);
         break;
     }
     return false;

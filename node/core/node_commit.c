@@ -20,8 +20,7 @@ int node_commit_init(struct node *n, struct error *err)
             .generation = n->options.generation,
             .align_timeout_ms = n->options.checkpoint.align_timeout_ms,
             .expect = n->options.checkpoint.expect,
-            .voters_max = n->options.voters_max != 0 ? n->options.voters_max
-                                                     : CONTROL_VOTERS_MAX,
+            .voters_max = n->options.voters_max != 0 ? n->options.voters_max : CONTROL_VOTERS_MAX,
             .seed = n->options.seed + 3,
             .has_disk = n->options.checkpoint.has_disk,
             .stored = n->options.commits};
@@ -52,15 +51,12 @@ void node_publish_commits(struct node *n)
     if (!n->options.checkpoint.has_disk) {
         return;
     }
-    count = shuffle_streams_sinks(
-            &n->streams, true, sinks, SHUFFLE_COMMIT_SINKS_MAX);
+    count = shuffle_streams_sinks(&n->streams, true, sinks, SHUFFLE_COMMIT_SINKS_MAX);
     commit_sinks(&n->commit, n->now_ms, sinks, count);
     if (control_write_sinks(sinks, count, n->value, sizeof(n->value)) == 0) {
         node_publish(n, NODE_COMMITS_KEY, n->value);
     } else {
-        node_log(n, NODE_ERROR,
-                "this node has too many sinks to announce them all to the "
-                "cluster");
+        node_log(n, NODE_ERROR, "this node has too many sinks to announce them all to the cluster");
     }
 }
 
@@ -68,15 +64,13 @@ void node_publish_commits(struct node *n)
 static uint64_t settled_ms(const struct node *n)
 {
     return n->active_ms +
-           (n->options.has_seeds
-                           ? SETTLE_INTERVALS * n->options.gossip.interval_ms
-                           : 0);
+           (n->options.has_seeds ? SETTLE_INTERVALS * n->options.gossip.interval_ms : 0);
 }
 
 void node_update_commit(struct node *n)
 {
-    bool is_active = n->state == NODE_ACTIVE && !n->checkpoint.is_fenced &&
-                     n->now_ms >= settled_ms(n);
+    bool is_active =
+            n->state == NODE_ACTIVE && !n->checkpoint.is_fenced && n->now_ms >= settled_ms(n);
     bool is_draining = n->state == NODE_DRAINING;
 
     if (n->options.checkpoint.has_disk &&
@@ -90,8 +84,7 @@ void node_publish_epochs(struct node *n)
 {
     if (n->options.checkpoint.has_disk) {
         n->published_epochs = commit_self(&n->commit)->epochs;
-        (void)control_write_epochs(
-                &n->published_epochs, n->value, sizeof(n->value));
+        (void)control_write_epochs(&n->published_epochs, n->value, sizeof(n->value));
         node_publish(n, NODE_EPOCHS_KEY, n->value);
     }
 }
@@ -102,11 +95,10 @@ static void update_epochs(struct node *n)
     const struct shuffle_member_epochs *last = &n->published_epochs;
 
     if (last->is_known &&
-            (own->keeper != last->keeper || own->epoch != last->epoch ||
-                    own->disk != last->disk || own->history != last->history ||
+            (own->keeper != last->keeper || own->epoch != last->epoch || own->disk != last->disk ||
+                    own->history != last->history ||
                     own->is_disk_failing != last->is_disk_failing ||
-                    own->can_lead != last->can_lead ||
-                    own->is_waiting != last->is_waiting)) {
+                    own->can_lead != last->can_lead || own->is_waiting != last->is_waiting)) {
         node_publish_epochs(n);
     }
 }
@@ -119,10 +111,8 @@ uint64_t node_commit_deadline_ms(const struct node *n)
     if (n->forget_ms < due_ms) {
         due_ms = n->forget_ms;
     }
-    return n->state == NODE_ACTIVE && n->now_ms < settles_ms &&
-                           settles_ms < due_ms
-                   ? settles_ms
-                   : due_ms;
+    return n->state == NODE_ACTIVE && n->now_ms < settles_ms && settles_ms < due_ms ? settles_ms
+                                                                                    : due_ms;
 }
 
 void node_commit_tick(struct node *n)
@@ -141,11 +131,10 @@ static void send_commit_step(struct node *n, const struct commit_action *action)
     struct bytes text = bytes_text(action->text);
 
     if (action->peer == n->options.id) {
-        (void)commit_receive(
-                &n->commit, n->now_ms, action->peer, &n->commit_memory, text);
+        (void)commit_receive(&n->commit, n->now_ms, action->peer, &n->commit_memory, text);
     } else {
-        (void)shuffle_pool_control(&n->pool, n->now_ms, action->peer,
-                SHUFFLE_CONTROL_COMMIT, text, NULL);
+        (void)shuffle_pool_control(
+                &n->pool, n->now_ms, action->peer, SHUFFLE_CONTROL_COMMIT, text, NULL);
     }
 }
 
@@ -158,8 +147,7 @@ static void begin_cut(struct node *n, const struct control_commit *r)
     }
     shuffle_streams_commit(&n->streams, n->now_ms,
             &(struct shuffle_commit_order){
-                    .checkpoint = commit_cut_number(
-                            r->leader, r->generation, r->attempt),
+                    .checkpoint = commit_cut_number(r->leader, r->generation, r->attempt),
                     .epoch = r->epoch,
                     .members = r->members,
                     .members_count = r->members_count,
@@ -173,12 +161,11 @@ static void begin_cut(struct node *n, const struct control_commit *r)
 /* The epoch may be the last one of sources with names. */
 void node_count_ended(struct node *n)
 {
-    for (const struct shuffle_sink *sink = n->streams.sinks; sink != NULL;
-            sink = sink->next) {
+    for (const struct shuffle_sink *sink = n->streams.sinks; sink != NULL; sink = sink->next) {
         if (sink->counts_names) {
             shuffle_streams_ended(&n->streams, sink->client,
-                    commit_names_ended(&n->commit,
-                            bytes_text(sink->stage->name), sink->names_since));
+                    commit_names_ended(
+                            &n->commit, bytes_text(sink->stage->name), sink->names_since));
         }
     }
 }
@@ -186,10 +173,8 @@ void node_count_ended(struct node *n)
 static void pass_outcome(struct node *n, const struct commit_action *action)
 {
     const struct control_commit *r = action->record;
-    struct shuffle_cut_outcome outcome = {.checkpoint = action->cut,
-            .epoch = action->epoch,
-            .code = action->outcome,
-            .text = ""};
+    struct shuffle_cut_outcome outcome = {
+            .checkpoint = action->cut, .epoch = action->epoch, .code = action->outcome, .text = ""};
 
     if (r != NULL) {
         outcome.places = r->places;
@@ -199,8 +184,8 @@ static void pass_outcome(struct node *n, const struct commit_action *action)
     node_count_ended(n);
 }
 
-bool node_commit_action(struct node *n, const struct commit_action *action,
-        struct node_action *for_process)
+bool node_commit_action(
+        struct node *n, const struct commit_action *action, struct node_action *for_process)
 {
     switch (action->type) {
     case COMMIT_SEND:
@@ -217,30 +202,29 @@ bool node_commit_action(struct node *n, const struct commit_action *action,
         pass_outcome(n, action);
         break;
     case COMMIT_MISSED:
-        shuffle_streams_commit_missed(&n->streams, n->now_ms,
-                action->record->without, action->record->without_count);
+        shuffle_streams_commit_missed(
+                &n->streams, n->now_ms, action->record->without, action->record->without_count);
         break;
     case COMMIT_DISCARDED:
         node_log(n, NODE_NOTICE,
-                "this node had begun a commit history of its own, without any "
-                "records in it, and now joins the history of another node");
+                "this node had begun a commit history of its own, without any records in it, and "
+                "now joins the history of another node");
         shuffle_streams_commit_retain(&n->streams, n->now_ms, NULL, 0,
                 "this node has joined the commit history of other nodes");
         break;
     case COMMIT_MEMBERS:
-        shuffle_streams_commit_members(&n->streams, n->now_ms,
-                action->record->members, action->record->members_count);
+        shuffle_streams_commit_members(
+                &n->streams, n->now_ms, action->record->members, action->record->members_count);
         break;
     case COMMIT_NAMED:
-        shuffle_streams_named(&n->streams, n->now_ms, &action->record->names[0],
-                &action->record->names[1]);
+        shuffle_streams_named(
+                &n->streams, n->now_ms, &action->record->names[0], &action->record->names[1]);
         break;
     case COMMIT_NAME_REMOVED:
         node_name_removed(n, &action->record->names[0], action->removal);
         break;
     case COMMIT_LOG:
-        node_log(n, NODE_WARNING, "cannot store commit decisions: %s",
-                action->text);
+        node_log(n, NODE_WARNING, "cannot store commit decisions: %s", action->text);
         break;
     }
     return false;

@@ -34,17 +34,14 @@ static enum claim claim_of(const struct node *n, const struct gossip_member *m)
     const struct gossip_id *self = &n->gossip.self->id;
     uint64_t interval_ms = n->options.gossip.interval_ms;
     uint64_t judged_ms = n->gossip.started_ms + SILENT_INTERVALS * interval_ms;
-    bool is_above = m->id.generation > self->generation &&
-                    m->id.generation <= GENERATION_MAX;
+    bool is_above = m->id.generation > self->generation && m->id.generation <= GENERATION_MAX;
     bool is_predecessor = !is_above && addr_equal(&m->id.addr, &self->addr);
-    uint64_t decided_ms =
-            m->phi.has_heartbeat
-                    ? m->phi.last_heartbeat_ms + SILENT_INTERVALS * interval_ms
-                    : m->added_ms + NEW_INTERVALS * interval_ms;
+    uint64_t decided_ms = m->phi.has_heartbeat
+                                  ? m->phi.last_heartbeat_ms + SILENT_INTERVALS * interval_ms
+                                  : m->added_ms + NEW_INTERVALS * interval_ms;
 
     if (m->is_live && m->phi.last_heartbeat_ms >= judged_ms) {
-        return is_predecessor && n->state == NODE_JOINING ? CLAIM_NONE
-                                                          : CLAIM_LIVE;
+        return is_predecessor && n->state == NODE_JOINING ? CLAIM_NONE : CLAIM_LIVE;
     }
     if (is_predecessor) {
         return CLAIM_NONE;
@@ -52,15 +49,13 @@ static enum claim claim_of(const struct node *n, const struct gossip_member *m)
     if (n->now_ms < decided_ms) {
         return CLAIM_UNDECIDED;
     }
-    return is_above && (n->state == NODE_JOINING ||
-                               !gossip_member_is_unconfirmed(m))
+    return is_above && (n->state == NODE_JOINING || !gossip_member_is_unconfirmed(m))
                    ? CLAIM_GENERATION
                    : CLAIM_NONE;
 }
 
 /* The strongest claim, and its member; of several generations the highest. */
-static enum claim find_claim(
-        const struct node *n, const struct gossip_member **claimant)
+static enum claim find_claim(const struct node *n, const struct gossip_member **claimant)
 {
     const struct gossip_member *self = n->gossip.self;
     enum claim strongest = CLAIM_NONE;
@@ -100,8 +95,7 @@ bool node_may_announce(const struct node *n)
     }
     return n->gossip.counters.exchanges > 0
                    ? node_has_own_id(n)
-                   : age_ms >= UNANSWERED_INTERVALS *
-                                       n->options.gossip.interval_ms;
+                   : age_ms >= UNANSWERED_INTERVALS * n->options.gossip.interval_ms;
 }
 
 /* --- new generations --- */
@@ -112,8 +106,7 @@ static void reconnect(struct node *n)
     for (size_t i = 0; i < n->gossip.members.count; i++) {
         uint64_t id;
 
-        if (gossip_member_node_id(n->gossip.members.list[i], &id) &&
-                id != n->options.id) {
+        if (gossip_member_node_id(n->gossip.members.list[i], &id) && id != n->options.id) {
             shuffle_pool_peer_gone(&n->pool, n->now_ms, id);
             node_update_member(n, id);
         }
@@ -127,11 +120,9 @@ static void raise_generation(struct node *n, uint64_t past)
 
     do {
         generation++;
-    } while (!gossip_change_identity(
-            &n->gossip, generation, &n->options.gossip_addr));
+    } while (!gossip_change_identity(&n->gossip, generation, &n->options.gossip_addr));
     n->options.generation = generation;
-    node_act(n, &(struct node_action){.type = NODE_STORE_GENERATION,
-                        .generation = generation});
+    node_act(n, &(struct node_action){.type = NODE_STORE_GENERATION, .generation = generation});
     n->pool.options.generation = generation;
 }
 
@@ -177,10 +168,8 @@ static void take_over(struct node *n, uint64_t generation)
         return;
     }
     node_log(n, NODE_WARNING,
-            "another node used this node's id %" PRIu64
-            " for a while (generation %" PRIu64
-            "); rejoining the cluster, which disconnects local sources and "
-            "sinks",
+            "another node used this node's id %" PRIu64 " for a while (generation %" PRIu64
+            "); rejoining the cluster, which disconnects local sources and sinks",
             n->options.id, generation);
     rejoin(n, generation, "had a duplicate id");
 }
@@ -192,15 +181,14 @@ static void report_duplicate(struct node *n, const struct gossip_member *m)
     (void)addr_format(&m->id.addr, text);
     if (n->state == NODE_JOINING) {
         node_log(n, NODE_ERROR,
-                "node id %" PRIu64 " is already used by the node at %s; set "
-                "node.id to an unused number",
+                "node id %" PRIu64
+                " is already used by the node at %s; set node.id to an unused number",
                 n->options.id, text);
         node_finish(n, 1);
     } else if (node_is_due(n, &n->duplicate_logged_ms)) {
         node_log(n, NODE_WARNING,
                 "this node's id %" PRIu64
-                " is also used by the node at %s; set node.id of one of them "
-                "to an unused number",
+                " is also used by the node at %s; set node.id of one of them to an unused number",
                 n->options.id, text);
     }
 }
@@ -238,9 +226,8 @@ void node_rejoin(struct node *n)
         return;
     }
     node_log(n, NODE_WARNING,
-            "this node was paused for so long that the others declared it "
-            "dead; rejoining the cluster, which disconnects local sources and "
-            "sinks");
+            "this node was paused for so long that the others declared it dead; rejoining the "
+            "cluster, which disconnects local sources and sinks");
     rejoin(n, n->options.generation, "was declared dead");
 }
 
@@ -255,11 +242,10 @@ void node_on_cloned_identity(struct node *n)
         return;
     }
     node_log(n, NODE_WARNING,
-            "the cluster has newer KV entries from this node than the node "
-            "itself, so it was restored from a snapshot or cloned; rejoining "
-            "the cluster, which disconnects local sources and sinks");
-    rejoin(n, n->options.generation + chance,
-            "was restored from a snapshot or cloned");
+            "the cluster has newer KV entries from this node than the node itself, so it was "
+            "restored from a snapshot or cloned; rejoining the cluster, which disconnects local "
+            "sources and sinks");
+    rejoin(n, n->options.generation + chance, "was restored from a snapshot or cloned");
 }
 
 /* --- addresses --- */
@@ -268,12 +254,12 @@ void node_on_cloned_identity(struct node *n)
  * streams. */
 static bool may_keep_session(const struct node *n)
 {
-    return n->state == NODE_ACTIVE && !n->checkpoint.is_fenced &&
-           !n->streams.is_fenced && node_all_know_sessions(n);
+    return n->state == NODE_ACTIVE && !n->checkpoint.is_fenced && !n->streams.is_fenced &&
+           node_all_know_sessions(n);
 }
 
-void node_address_changed(struct node *n, uint64_t now_ms,
-        const struct addr *gossip_addr, const struct addr *shuffle_addr)
+void node_address_changed(struct node *n, uint64_t now_ms, const struct addr *gossip_addr,
+        const struct addr *shuffle_addr)
 {
     bool goes_on = may_keep_session(n);
     char text[ADDR_TEXT_BYTES];
@@ -282,12 +268,10 @@ void node_address_changed(struct node *n, uint64_t now_ms,
     if (!may_rejoin(n) || addr_equal(gossip_addr, &n->options.gossip_addr)) {
         return;
     }
-    node_log(n, goes_on ? NODE_NOTICE : NODE_WARNING,
-            "this node's address has changed to %s; %s",
+    node_log(n, goes_on ? NODE_NOTICE : NODE_WARNING, "this node's address has changed to %s; %s",
             addr_format(gossip_addr, text),
             goes_on ? "sources and sinks keep running"
-                    : "rejoining the cluster, which disconnects local sources "
-                      "and sinks");
+                    : "rejoining the cluster, which disconnects local sources and sinks");
     n->options.gossip_addr = *gossip_addr;
     n->shuffle_addr = *shuffle_addr;
     n->pool.listening = *shuffle_addr;
@@ -304,23 +288,20 @@ void node_address_changed(struct node *n, uint64_t now_ms,
 
 void node_check_session(struct node *n)
 {
-    if (n->session == n->options.generation || !may_rejoin(n) ||
-            node_all_know_sessions(n)) {
+    if (n->session == n->options.generation || !may_rejoin(n) || node_all_know_sessions(n)) {
         return;
     }
     node_log(n, NODE_WARNING,
-            "a node with an older version of Weft does not recognize this node "
-            "at its new address; rejoining the cluster, which disconnects "
-            "local sources and sinks");
+            "a node with an older version of Weft does not recognize this node at its new address; "
+            "rejoining the cluster, which disconnects local sources and sinks");
     rejoin(n, n->options.generation, "changed its address");
 }
 
 /* A joining node waits for its seeds from the start again. */
-void node_set_address(struct node *n, uint64_t now_ms,
-        const struct addr *gossip_addr, const struct addr *shuffle_addr)
+void node_set_address(struct node *n, uint64_t now_ms, const struct addr *gossip_addr,
+        const struct addr *shuffle_addr)
 {
-    if (!gossip_change_identity(
-                &n->gossip, n->options.generation, gossip_addr)) {
+    if (!gossip_change_identity(&n->gossip, n->options.generation, gossip_addr)) {
         node_address_changed(n, now_ms, gossip_addr, shuffle_addr);
         return;
     }

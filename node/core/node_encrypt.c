@@ -9,8 +9,7 @@
 #include "gossip/send.h"
 
 /* The newest member at this address, or NULL. */
-static const struct gossip_member *member_at(
-        const struct node *n, const struct addr *addr)
+static const struct gossip_member *member_at(const struct node *n, const struct addr *addr)
 {
     const struct gossip_member *found = NULL;
 
@@ -38,8 +37,7 @@ static uint64_t key_of_address(struct node *n, const struct addr *to)
 }
 
 /* NULL: plain text, which only an insecure node sends. */
-static const struct keyring_key *choose_key(
-        struct node *n, const struct addr *to)
+static const struct keyring_key *choose_key(struct node *n, const struct addr *to)
 {
     const struct keyring_key *primary = &n->keys.keys[0];
     const struct keyring_key *key = primary;
@@ -54,8 +52,7 @@ static const struct keyring_key *choose_key(
 
 bool node_encrypt(struct node *n, const struct addr *to, struct bytes *datagram)
 {
-    const struct keyring_key *key =
-            n->keys.count == 0 ? NULL : choose_key(n, to);
+    const struct keyring_key *key = n->keys.count == 0 ? NULL : choose_key(n, to);
 
     if (key != NULL) {
         *datagram = gossip_seal(&n->sealing, key, to, *datagram);
@@ -74,23 +71,22 @@ static void report_unknown_key(struct node *n, uint64_t id)
     (void)keyring_id_text(id, key);
     if (n->options.checkpoint.has_disk && n->keys.count > 0) {
         node_log(n, NODE_WARNING,
-                "other nodes use cluster key %s, which this node does not "
-                "have; copy the file \"keys\" from the node.data_dir of one of "
-                "them (or, if there is none, its security.key_file), and run "
-                "weft keys add FILE here",
+                "other nodes use cluster key %s, which this node does not have; copy the file "
+                "\"keys\" from the node.data_dir of one of them (or, if there is none, its "
+                "security.key_file), and run weft keys add FILE here",
                 key);
     } else {
         node_log(n, NODE_WARNING,
-                "other nodes use cluster key %s, which this node does not "
-                "have; add it to security.key_file, and restart the node",
+                "other nodes use cluster key %s, which this node does not have; add it to "
+                "security.key_file, and restart the node",
                 key);
     }
 }
 
 /* An empty message with an unknown key, or of another cluster, answers a datagram of this
  * node (gossip/sealing.h). */
-static void note_refusal(struct node *n, const struct addr *from,
-        size_t datagram_bytes, const struct gossip_opened *opened)
+static void note_refusal(struct node *n, const struct addr *from, size_t datagram_bytes,
+        const struct gossip_opened *opened)
 {
     if (datagram_bytes != GOSSIP_ENVELOPE_BYTES) {
         return;
@@ -106,8 +102,7 @@ static void note_refusal(struct node *n, const struct addr *from,
 }
 
 /* The same for a node without a key. */
-static void note_encrypted(
-        struct node *n, const struct addr *from, struct bytes datagram)
+static void note_encrypted(struct node *n, const struct addr *from, struct bytes datagram)
 {
     uint64_t key = gossip_envelope_key(datagram);
 
@@ -117,26 +112,24 @@ static void note_encrypted(
             report_unknown_key(n, key);
         }
     } else if (key != 0 && node_asks_caller(n, from, key)) {
-        (void)gossip_send_syn(
-                &n->gossip, &(struct gossip_pending_syn){.to = *from});
+        (void)gossip_send_syn(&n->gossip, &(struct gossip_pending_syn){.to = *from});
     }
 }
 
 /* One byte is enough to be refused. So the answer is shorter than what it answers, and two
  * nodes do not go on for ever. */
-static void ask_caller(struct node *n, const struct addr *from,
-        size_t datagram_bytes, struct gossip_opened *opened)
+static void ask_caller(struct node *n, const struct addr *from, size_t datagram_bytes,
+        struct gossip_opened *opened)
 {
     if (opened->why == GOSSIP_ENVELOPE_UNKNOWN_KEY && opened->answer.size > 0 &&
             datagram_bytes > GOSSIP_ENVELOPE_BYTES + 1 &&
             node_asks_caller(n, from, opened->key_id)) {
-        opened->answer = gossip_seal(
-                &n->sealing, &n->keys.keys[0], from, bytes_text("?"));
+        opened->answer = gossip_seal(&n->sealing, &n->keys.keys[0], from, bytes_text("?"));
     }
 }
 
-static void report_refused(struct node *n, const struct addr *from,
-        const struct gossip_opened *opened)
+static void report_refused(
+        struct node *n, const struct addr *from, const struct gossip_opened *opened)
 {
     if (opened->why == GOSSIP_ENVELOPE_UNKNOWN_KEY && node_is_alone(n) &&
             !node_has_removed_key(n, opened->key_id)) {
@@ -146,8 +139,7 @@ static void report_refused(struct node *n, const struct addr *from,
     }
 }
 
-bool node_decrypt(
-        struct node *n, const struct addr *from, struct bytes *datagram)
+bool node_decrypt(struct node *n, const struct addr *from, struct bytes *datagram)
 {
     struct gossip_opened opened;
 
@@ -157,8 +149,7 @@ bool node_decrypt(
         note_encrypted(n, from, *datagram);
         return true;
     }
-    opened = gossip_open(
-            &n->sealing, n->now_ms, from, *datagram, n->options.is_insecure);
+    opened = gossip_open(&n->sealing, n->now_ms, from, *datagram, n->options.is_insecure);
     note_refusal(n, from, datagram->size, &opened);
     report_refused(n, from, &opened);
     ask_caller(n, from, datagram->size, &opened);
@@ -167,8 +158,7 @@ bool node_decrypt(
         n->token_answer_to = *from;
     }
     if (opened.must_repeat) {
-        (void)gossip_send_syn(
-                &n->gossip, &(struct gossip_pending_syn){.to = *from});
+        (void)gossip_send_syn(&n->gossip, &(struct gossip_pending_syn){.to = *from});
     }
     if (opened.message.size == 0) {
         return false;

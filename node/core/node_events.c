@@ -64,8 +64,7 @@ void node_event_key(struct node *n, const struct report_key *key)
     }
 }
 
-void node_event_checkpoint(
-        struct node *n, const struct shuffle_cut_outcome *outcome)
+void node_event_checkpoint(struct node *n, const struct shuffle_cut_outcome *outcome)
 {
     const struct checkpoint_history *log = checkpoint_history(&n->checkpoint);
 

@@ -15,8 +15,7 @@ static void drop(struct node *n, uint64_t id)
     for (size_t i = 0; i < n->gone_count; i++) {
         if (n->gone[i].id == id) {
             n->gone_count--;
-            memmove(&n->gone[i], &n->gone[i + 1],
-                    (n->gone_count - i) * sizeof(n->gone[0]));
+            memmove(&n->gone[i], &n->gone[i + 1], (n->gone_count - i) * sizeof(n->gone[0]));
             return;
         }
     }
@@ -32,8 +31,7 @@ void node_note_removed(struct node *n, const struct gossip_member *m)
         return; /* another generation is known */
     }
     drop(n, id);
-    if (!m->was_declared_dead ||
-            bytes_equal_text(node_member_value(m, "node:state"), "left")) {
+    if (!m->was_declared_dead || bytes_equal_text(node_member_value(m, "node:state"), "left")) {
         return;
     }
     if (n->gone_count == NODE_GONE_MAX) {
@@ -42,8 +40,8 @@ void node_note_removed(struct node *n, const struct gossip_member *m)
     gone = &n->gone[n->gone_count++];
     *gone = (struct node_gone){.id = id, .removed_ms = n->now_ms};
     if (name.size < sizeof(gone->name)) {
-        (void)snprintf(gone->name, sizeof(gone->name), "%.*s", (int)name.size,
-                (const char *)name.data);
+        (void)snprintf(
+                gone->name, sizeof(gone->name), "%.*s", (int)name.size, (const char *)name.data);
     }
 }
 

@@ -48,31 +48,26 @@ void node_note_refusal(struct node *n, const struct addr *from, uint64_t key)
     const struct gossip_versions *known = &n->gossip.versions;
 
     if (key == 0 ? gossip_versions_is_seed(known, from)
-                 : gossip_versions_has(known, from) ||
-                            addr_equal(from, &n->caller)) {
-        *refusal_row(n, from) = (struct node_refusal){
-                .from = *from, .key = key, .at_ms = n->now_ms};
+                 : gossip_versions_has(known, from) || addr_equal(from, &n->caller)) {
+        *refusal_row(n, from) =
+                (struct node_refusal){.from = *from, .key = key, .at_ms = n->now_ms};
     }
 }
 
 /* Since when answers count. */
 static uint64_t recent_ms(const struct node *n)
 {
-    uint64_t recent_ms =
-            REFUSED_MS + REFUSED_INTERVALS * n->options.gossip.interval_ms;
+    uint64_t recent_ms = REFUSED_MS + REFUSED_INTERVALS * n->options.gossip.interval_ms;
 
     return n->now_ms > recent_ms ? n->now_ms - recent_ms : 0;
 }
 
 static bool still_refuses(const struct node *n, const struct node_refusal *r)
 {
-    const struct gossip_member *there =
-            gossip_versions_member(&n->gossip.versions, &r->from);
+    const struct gossip_member *there = gossip_versions_member(&n->gossip.versions, &r->from);
 
-    return r->at_ms != 0 && r->at_ms >= recent_ms(n) &&
-           (there == NULL || !there->is_live) &&
-           keyring_find(&n->keys, r->key) == NULL &&
-           !node_has_removed_key(n, r->key);
+    return r->at_ms != 0 && r->at_ms >= recent_ms(n) && (there == NULL || !there->is_live) &&
+           keyring_find(&n->keys, r->key) == NULL && !node_has_removed_key(n, r->key);
 }
 
 /* A peer may have several addresses, among the seeds: those that refuse this node are
@@ -80,8 +75,7 @@ static bool still_refuses(const struct node *n, const struct node_refusal *r)
 static size_t count_friends(const struct node *n)
 {
     struct addr addrs[GOSSIP_REACH_PEERS];
-    size_t answering =
-            gossip_reach_peers(&n->gossip.reach, recent_ms(n), addrs);
+    size_t answering = gossip_reach_peers(&n->gossip.reach, recent_ms(n), addrs);
     size_t live = gossip_live_count(&n->gossip);
 
     return live == 0 || live > answering ? live : answering;
@@ -123,20 +117,18 @@ bool node_asks_caller(struct node *n, const struct addr *from, uint64_t key)
     return n->is_caller_asked;
 }
 
-static void explain_refusal(const struct node *n, const struct node_refusal *r,
-        const char *state, struct error *reason)
+static void explain_refusal(
+        const struct node *n, const struct node_refusal *r, const char *state, struct error *reason)
 {
     char key[KEYRING_ID_TEXT_BYTES];
     char from[ADDR_TEXT_BYTES];
 
     if (r->key != 0) {
         (void)error_set(reason, 0,
-                "%s: other nodes use cluster key %s, which this node does not "
-                "have",
-                state, keyring_id_text(r->key, key));
+                "%s: other nodes use cluster key %s, which this node does not have", state,
+                keyring_id_text(r->key, key));
     } else {
-        (void)error_set(reason, 0,
-                "%s: the seed %s is not a member of cluster \"%s\"", state,
+        (void)error_set(reason, 0, "%s: the seed %s is not a member of cluster \"%s\"", state,
                 addr_format(&r->from, from), n->options.cluster);
     }
 }
@@ -171,13 +163,11 @@ static bool may_ask(const struct node *n, const struct gossip_member *m)
 static uint64_t next_asked(const struct node *n)
 {
     const struct gossip_members *members = &n->gossip.members;
-    size_t first = gossip_members_index(members, &n->gossip.self->id) +
-                   n->asked_back + 1;
+    size_t first = gossip_members_index(members, &n->gossip.self->id) + n->asked_back + 1;
     uint64_t id;
 
     for (size_t i = 0; i < members->count; i++) {
-        const struct gossip_member *m =
-                members->list[(first + i) % members->count];
+        const struct gossip_member *m = members->list[(first + i) % members->count];
 
         if (may_ask(n, m) && gossip_member_node_id(m, &id)) {
             return id;
@@ -200,15 +190,14 @@ static void ask_back(struct node *n)
         return;
     }
     n->asked_back++;
-    (void)shuffle_pool_control(&n->pool, n->now_ms, id,
-            SHUFFLE_CONTROL_ASK_INFO, bytes_text("0"), NULL);
+    (void)shuffle_pool_control(
+            &n->pool, n->now_ms, id, SHUFFLE_CONTROL_ASK_INFO, bytes_text("0"), NULL);
 }
 
 static bool is_unconnected(const struct node *n)
 {
-    unsigned asked_max = gossip_reach_is_lossy(&n->gossip.reach)
-                                 ? ASKED_BACK_LOSSY_MAX
-                                 : ASKED_BACK_MAX;
+    unsigned asked_max =
+            gossip_reach_is_lossy(&n->gossip.reach) ? ASKED_BACK_LOSSY_MAX : ASKED_BACK_MAX;
 
     return n->asked_back > asked_max && !node_is_alone(n);
 }
@@ -219,8 +208,7 @@ static const char *find_other_vnodes(const struct node *n)
     struct shuffle_info row;
     const char *found = NULL;
 
-    for (size_t i = 0; found == NULL && shuffle_info_at(&n->pool, i, &row);
-            i++) {
+    for (size_t i = 0; found == NULL && shuffle_info_at(&n->pool, i, &row); i++) {
         found = strstr(row.last_error, "shuffle.vnodes is");
     }
     return found;
@@ -233,14 +221,13 @@ static void explain_unconnected(const struct node *n, struct error *reason)
 
     if (other_vnodes != NULL) {
         (void)error_set(reason, 0,
-                "other nodes cannot connect to this node: %s; set the same "
-                "number on all nodes",
+                "other nodes cannot connect to this node: %s; set the same number on all nodes",
                 other_vnodes);
     } else {
         (void)error_set(reason, 0,
-                "other nodes cannot connect to this node at its advertised "
-                "address %s; set shuffle.advertise to an address that they can "
-                "reach, or open this TCP port in the firewall",
+                "other nodes cannot connect to this node at its advertised address %s; set "
+                "shuffle.advertise to an address that they can reach, or open this TCP port in the "
+                "firewall",
                 addr_format(&n->shuffle_addr, text));
     }
 }
@@ -264,8 +251,7 @@ static void add_lost(struct lost *lost, const char *name)
         lost->unnamed++;
         return;
     }
-    lost->size += (size_t)snprintf(
-            lost->text + lost->size, room, "%s%s", comma, name);
+    lost->size += (size_t)snprintf(lost->text + lost->size, room, "%s%s", comma, name);
 }
 
 static bool is_lost(const struct node *n, const struct gossip_member *m)
@@ -276,8 +262,7 @@ static bool is_lost(const struct node *n, const struct gossip_member *m)
 }
 
 /* Other programs may have any name in gossip. */
-static void add_lost_member(
-        const struct node *n, struct lost *lost, const struct gossip_member *m)
+static void add_lost_member(const struct node *n, struct lost *lost, const struct gossip_member *m)
 {
     char name[NODE_PEER_BYTES];
     uint64_t id;
@@ -307,9 +292,8 @@ static struct lost find_lost(const struct node *n)
         char name[NODE_NAME_BYTES + 32];
 
         (void)snprintf(name, sizeof(name),
-                gone->name[0] == '\0' ? "node %" PRIu64
-                                      : "node %" PRIu64 " (%s)",
-                gone->id, gone->name);
+                gone->name[0] == '\0' ? "node %" PRIu64 : "node %" PRIu64 " (%s)", gone->id,
+                gone->name);
         add_lost(&lost, name);
     }
     return lost;
@@ -317,12 +301,10 @@ static struct lost find_lost(const struct node *n)
 
 bool node_is_unanswered(const struct node *n)
 {
-    return n->options.has_seeds && node_is_alone(n) &&
-           n->gossip.counters.exchanges == 0;
+    return n->options.has_seeds && node_is_alone(n) && n->gossip.counters.exchanges == 0;
 }
 
-static void explain_alone(
-        const struct node *n, const char *more, struct error *reason)
+static void explain_alone(const struct node *n, const char *more, struct error *reason)
 {
     struct lost lost = find_lost(n);
     char key[KEYRING_ID_TEXT_BYTES];
@@ -334,17 +316,15 @@ static void explain_alone(
     }
     if (n->called_ms != 0 && n->called_ms >= recent_ms(n)) {
         (void)snprintf(called, sizeof(called),
-                "; other nodes use cluster key %s, which this node does not "
-                "have",
+                "; other nodes use cluster key %s, which this node does not have",
                 keyring_id_text(n->called_key, key));
     }
     if (lost.count > 0) {
-        (void)error_set(reason, 0, "active alone: lost contact with %s%s%s",
-                lost.text, unnamed, more);
+        (void)error_set(
+                reason, 0, "active alone: lost contact with %s%s%s", lost.text, unnamed, more);
     } else {
         (void)error_set(reason, 0, "active alone: %s%s%s",
-                node_is_unanswered(n) ? "no seed has answered yet"
-                                      : "no other node is live",
+                node_is_unanswered(n) ? "no seed has answered yet" : "no other node is live",
                 called, more);
     }
 }
@@ -373,15 +353,14 @@ static bool is_included(const struct node *n, struct error *reason)
     char text[ADDR_TEXT_BYTES];
 
     if (refusal != NULL) {
-        explain_refusal(n, refusal,
-                node_is_alone(n) ? "active alone" : "outside the cluster",
-                reason);
+        explain_refusal(
+                n, refusal, node_is_alone(n) ? "active alone" : "outside the cluster", reason);
         return false;
     }
     if (gossip_is_unreached(&n->gossip)) {
         (void)error_set(reason, 0,
-                "other nodes cannot reach this node at its advertised address "
-                "%s; set gossip.advertise to an address that they can reach",
+                "other nodes cannot reach this node at its advertised address %s; set "
+                "gossip.advertise to an address that they can reach",
                 addr_format(&n->options.gossip_addr, text));
         return false;
     }
@@ -396,8 +375,7 @@ bool node_is_healthy(const struct node *n, struct error *reason)
 {
     const struct gossip_member *duplicate = node_duplicate(n);
     const char *more = n->keys.count > 0 && n->options.is_insecure
-                               ? "; unencrypted traffic is also accepted "
-                                 "(security.insecure)"
+                               ? "; unencrypted traffic is also accepted (security.insecure)"
                                : "";
     char text[ADDR_TEXT_BYTES];
 
@@ -405,15 +383,13 @@ bool node_is_healthy(const struct node *n, struct error *reason)
         return false;
     }
     if (duplicate != NULL) {
-        (void)error_set(reason, 0,
-                "the node at %s has the same node.id as this node",
+        (void)error_set(reason, 0, "the node at %s has the same node.id as this node",
                 addr_format(&duplicate->id.addr, text));
         return false;
     }
     if (n->checkpoint.is_fenced) {
         (void)error_set(reason, 0,
-                "this node was paused, and is checking whether the others "
-                "declared it dead");
+                "this node was paused, and is checking whether the others declared it dead");
         return false;
     }
     if (!is_included(n, reason)) {
@@ -422,8 +398,7 @@ bool node_is_healthy(const struct node *n, struct error *reason)
     if (node_is_alone(n)) {
         explain_alone(n, more, reason);
     } else {
-        (void)error_set(reason, 0, "active with %zu live members%s",
-                node_live_count(n) + 1, more);
+        (void)error_set(reason, 0, "active with %zu live members%s", node_live_count(n) + 1, more);
     }
     return true;
 }
@@ -438,8 +413,7 @@ void node_check_health(struct node *n)
         return;
     }
     ask_back(n);
-    if ((gossip_is_unreached(&n->gossip) || is_unconnected(n)) &&
-            !node_is_healthy(n, &reason) &&
+    if ((gossip_is_unreached(&n->gossip) || is_unconnected(n)) && !node_is_healthy(n, &reason) &&
             node_is_due(n, &n->unreached_logged_ms)) {
         node_log(n, NODE_WARNING, "%s", reason.text);
     }

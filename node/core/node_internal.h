@@ -8,8 +8,8 @@
 void node_act(struct node *n, const struct node_action *action);
 
 /* Queues a message for the operator. */
-void node_log(struct node *n, enum node_urgency urgency, const char *format,
-        ...) __attribute__((format(printf, 3, 4)));
+void node_log(struct node *n, enum node_urgency urgency, const char *format, ...)
+        __attribute__((format(printf, 3, 4)));
 
 /* True if the latest such message is a minute old. Then sets `logged_ms` to now. */
 bool node_is_due(const struct node *n, uint64_t *logged_ms);
@@ -84,8 +84,7 @@ uint64_t node_session_of(const struct node *n, const struct gossip_member *m);
 
 /* True if any generation of the newest one's session is live: after a change of address
  * the former one stays live until the new one is. */
-bool node_session_is_live(
-        const struct node *n, const struct gossip_member *newest);
+bool node_session_is_live(const struct node *n, const struct gossip_member *newest);
 
 /* True if all live Weft nodes publish their sessions. */
 bool node_all_know_sessions(const struct node *n);
@@ -97,8 +96,7 @@ enum {
 };
 
 /* The node's id and name, for messages. */
-const char *node_peer_text(
-        const struct node *n, uint64_t id, char text[static NODE_PEER_BYTES]);
+const char *node_peer_text(const struct node *n, uint64_t id, char text[static NODE_PEER_BYTES]);
 
 /* Handles an event of gossip, except SEND. */
 void node_on_gossip(struct node *n, const struct gossip_action *event);
@@ -168,12 +166,10 @@ const struct node_gone *node_next_gone(const struct node *n, size_t *next);
 /* --- node_encrypt.c: encrypted gossip --- */
 
 /* Encrypts a datagram, unless it is for a peer without a key. False: do not send it. */
-bool node_encrypt(
-        struct node *n, const struct addr *to, struct bytes *datagram);
+bool node_encrypt(struct node *n, const struct addr *to, struct bytes *datagram);
 
 /* Decrypts a datagram. False: it is not to be handled. */
-bool node_decrypt(
-        struct node *n, const struct addr *from, struct bytes *datagram);
+bool node_decrypt(struct node *n, const struct addr *from, struct bytes *datagram);
 
 /* The datagram that answers one without a valid token. */
 bool node_next_token_answer(struct node *n, struct node_action *action);
@@ -181,12 +177,11 @@ bool node_next_token_answer(struct node *n, struct node_action *action);
 /* --- node_unknown_senders.c: gossip and connections from outside the cluster --- */
 
 /* Gossip that was dropped before it was decrypted. */
-void node_refuse_gossip(struct node *n, const struct addr *from,
-        enum gossip_envelope_drop drop, uint64_t key);
+void node_refuse_gossip(
+        struct node *n, const struct addr *from, enum gossip_envelope_drop drop, uint64_t key);
 
 /* SHUFFLE_POOL_REFUSED. */
-void node_refuse_connection(
-        struct node *n, const struct shuffle_pool_action *action);
+void node_refuse_connection(struct node *n, const struct shuffle_pool_action *action);
 
 /* --- node_keys.c: the keys of the cluster --- */
 
@@ -200,8 +195,7 @@ enum node_key_relation {
     NODE_KEY_USED, /* to encrypt, too */
 };
 
-enum node_key_relation node_key_relation(
-        const struct gossip_member *m, uint64_t key);
+enum node_key_relation node_key_relation(const struct gossip_member *m, uint64_t key);
 
 /* True for one of the keys that were removed last, since the start. */
 bool node_has_removed_key(const struct node *n, uint64_t key);
@@ -211,8 +205,7 @@ uint64_t node_common_key(const struct node *n, const struct gossip_member *m);
 
 /* The next node that has keys: this one, or a live member; NULL at the end. `*next`
  * starts at 0. */
-const struct gossip_member *node_next_holder(
-        const struct node *n, size_t *next);
+const struct gossip_member *node_next_holder(const struct node *n, size_t *next);
 
 enum node_key_verb {
     NODE_KEY_ADD,
@@ -227,18 +220,16 @@ struct node_key_order {
 };
 
 /* `key` is the key to add, or a fingerprint. */
-int node_key_order_read(struct node_key_order *order, enum node_key_verb verb,
-        struct bytes key, struct error *err);
+int node_key_order_read(
+        struct node_key_order *order, enum node_key_verb verb, struct bytes key, struct error *err);
 
 /* Changes the keys of all nodes. Repeat it until node_key_is_done for each. */
-int node_order_keys(
-        struct node *n, const struct node_key_order *order, struct error *err);
-bool node_key_is_done(
-        const struct gossip_member *m, enum node_key_verb verb, uint64_t key);
+int node_order_keys(struct node *n, const struct node_key_order *order, struct error *err);
+bool node_key_is_done(const struct gossip_member *m, enum node_key_verb verb, uint64_t key);
 
 /* An order of another node. */
-void node_take_key_order(struct node *n,
-        const struct shuffle_pool_action *action, struct bytes text);
+void node_take_key_order(
+        struct node *n, const struct shuffle_pool_action *action, struct bytes text);
 
 /* --- node_key_changes.c: reports of them --- */
 
@@ -254,8 +245,8 @@ void node_keys_recovered(struct node *n);
 void node_key_ordered(struct node *n, const struct node_key_order *order);
 
 /* A sentence about why a node has not carried out an order. */
-void node_key_obstacle(const struct node *n, const struct gossip_member *m,
-        char text[static NODE_OBSTACLE_BYTES]);
+void node_key_obstacle(
+        const struct node *n, const struct gossip_member *m, char text[static NODE_OBSTACLE_BYTES]);
 
 /* At each tick: stores the keys again if that has failed, and logs what is due. */
 void node_check_keys(struct node *n);
@@ -273,8 +264,7 @@ void node_check_port(struct node *n, uint64_t id);
 
 /* Performs an action of the pool; false if it is for the TCP adaptor. */
 bool node_pool_action(struct node *n, const struct shuffle_pool_action *action);
-void node_streams_action(
-        struct node *n, const struct shuffle_streams_action *action);
+void node_streams_action(struct node *n, const struct shuffle_streams_action *action);
 
 /* --- node_checkpoint.c: between the checkpoints and the other cores --- */
 
@@ -288,17 +278,14 @@ void node_publish_floor(struct node *n);
 uint64_t node_now_us(const struct node *n);
 
 /* A key of a member's newest generation has changed. */
-void node_checkpoint_key(struct node *n, const struct gossip_member *m,
-        const struct kv_entry *e);
+void node_checkpoint_key(struct node *n, const struct gossip_member *m, const struct kv_entry *e);
 
 /* The same for all keys of a generation that counts from now on. */
 void node_checkpoint_keys(struct node *n, const struct gossip_member *m);
 
 /* A CONTROL frame, and a Barrier. */
-void node_take_control(
-        struct node *n, const struct shuffle_pool_action *action);
-void node_take_barrier(
-        struct node *n, const struct shuffle_pool_action *action);
+void node_take_control(struct node *n, const struct shuffle_pool_action *action);
+void node_take_barrier(struct node *n, const struct shuffle_pool_action *action);
 
 /* Which stages need another placement. */
 void node_update_rotation(struct node *n);
@@ -311,9 +298,8 @@ void node_report_blockers(struct node *n);
 bool node_publish_changed_sinks(struct node *n);
 
 /* Performs an action of the checkpoint core; true if it becomes one for the process. */
-bool node_checkpoint_action(struct node *n,
-        const struct checkpoint_action *action,
-        struct node_action *for_process);
+bool node_checkpoint_action(
+        struct node *n, const struct checkpoint_action *action, struct node_action *for_process);
 
 /* --- node_commit.c: between the commits and the other cores --- */
 
@@ -340,8 +326,8 @@ void node_update_commit(struct node *n);
 void node_count_ended(struct node *n);
 
 /* Performs an action of the commit core; true if it becomes one for the process. */
-bool node_commit_action(struct node *n, const struct commit_action *action,
-        struct node_action *for_process);
+bool node_commit_action(
+        struct node *n, const struct commit_action *action, struct node_action *for_process);
 
 /* --- node_placement.c: between the placement of plain stages and the other cores --- */
 
@@ -371,8 +357,8 @@ void node_values_close(struct node *n);
 /* Repeats a write that has failed. Otherwise a key that was deleted meanwhile would return. */
 void node_check_values(struct node *n);
 
-int node_value_may_stay(const struct node *n, struct bytes key,
-        struct bytes value, struct error *err);
+int node_value_may_stay(
+        const struct node *n, struct bytes key, struct bytes value, struct error *err);
 
 /* The key was set or deleted. Returns the number of the change that the disk should have; 0
  * if the key does not stay, and did not. */
@@ -418,8 +404,7 @@ void node_retry_clients(struct node *n);
 
 /* --- node_request.c: requests of local programs --- */
 
-void node_request(
-        struct node *n, uint32_t client, const struct shuffle_wire_call *call);
+void node_request(struct node *n, uint32_t client, const struct shuffle_wire_call *call);
 
 /* The prefix that reserves the key for the node, or NULL if programs may write it. */
 const char *node_own_prefix(struct bytes key);
@@ -441,12 +426,10 @@ void node_answer_key(struct node *n, const struct gossip_action *event);
 void node_answer_liveness(struct node *n, const struct gossip_member *m);
 
 /* Answers the client that requested the checkpoint. */
-void node_answer_barrier(
-        struct node *n, const struct checkpoint_action *answer);
+void node_answer_barrier(struct node *n, const struct checkpoint_action *answer);
 
 /* Sends the report to a waiting client as its last answer, and frees the report. */
-void node_end_waiting(
-        struct node *n, uint32_t client, int exit_code, char *report);
+void node_end_waiting(struct node *n, uint32_t client, int exit_code, char *report);
 
 /* Repeats the waiting requests `forget_source` and `forget_node` when that is due. */
 void node_repeat_forgetting(struct node *n);
@@ -454,8 +437,8 @@ void node_repeat_forgetting(struct node *n);
 /* --- node_forget.c: removal of voters --- */
 
 /* Checks a request, and prepares `forget` for a client that will wait with LOCAL_WAIT_VOTERS. */
-int node_forget_voters(struct node *n, struct local_forget *forget,
-        const struct request *r, struct error *err);
+int node_forget_voters(
+        struct node *n, struct local_forget *forget, const struct request *r, struct error *err);
 
 /* Repeats the client's request to the leader. Returns false once it has answered the client. */
 bool node_continue_forgetting_voters(struct node *n, uint32_t client);
@@ -463,15 +446,14 @@ bool node_continue_forgetting_voters(struct node *n, uint32_t client);
 /* --- node_names.c: removal of source names --- */
 
 /* Begins to remove the name for a client that waits with LOCAL_WAIT_FORGET. */
-void node_forget_name(
-        struct node *n, uint32_t client, struct bytes stage, struct bytes name);
+void node_forget_name(struct node *n, uint32_t client, struct bytes stage, struct bytes name);
 
 /* Repeats the client's request to the leader. Returns false once it has answered with an error. */
 bool node_continue_forgetting_name(struct node *n, uint32_t client);
 
 /* Logs the removal, and tells the streams and the waiting clients. */
-void node_name_removed(struct node *n, const struct shuffle_name *name,
-        enum commit_removal removal);
+void node_name_removed(
+        struct node *n, const struct shuffle_name *name, enum commit_removal removal);
 
 /* --- node_remote.c: requests about other nodes --- */
 
@@ -492,9 +474,8 @@ struct report_key;
 void node_event_key(struct node *n, const struct report_key *key);
 
 /* This node knows the outcome of a checkpoint. */
-void node_event_checkpoint(
-        struct node *n, const struct shuffle_cut_outcome *outcome);
+void node_event_checkpoint(struct node *n, const struct shuffle_cut_outcome *outcome);
 
 /* Sends a RESULT to a client; `json` is copied. */
-void node_answer(struct node *n, uint32_t client, uint32_t call, int exit_code,
-        bool last, const char *json);
+void node_answer(
+        struct node *n, uint32_t client, uint32_t call, int exit_code, bool last, const char *json);

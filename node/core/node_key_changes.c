@@ -33,30 +33,25 @@ void node_keys_recovered(struct node *n)
 {
     if (n->keys_retry_ms != 0) {
         n->keys_retry_ms = 0;
-        (void)gossip_kv_delete(
-                &n->gossip, n->now_ms, bytes_text(OBSTACLE), NULL);
-        node_log(n, NODE_NOTICE,
-                "the cluster keys are now stored in node.data_dir");
+        (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(OBSTACLE), NULL);
+        node_log(n, NODE_NOTICE, "the cluster keys are now stored in node.data_dir");
     }
 }
 
 /* --- rotations --- */
 
 /* "node 1 (loom) at 10.0.0.1:7741" */
-static void name_orderer(
-        const struct node *n, char text[static NODE_PEER_BYTES + 64])
+static void name_orderer(const struct node *n, char text[static NODE_PEER_BYTES + 64])
 {
-    const struct gossip_member *m =
-            n->keys_by == 0 ? NULL : node_member(n, n->keys_by);
+    const struct gossip_member *m = n->keys_by == 0 ? NULL : node_member(n, n->keys_by);
     char peer[NODE_PEER_BYTES];
     char address[ADDR_TEXT_BYTES];
 
     if (n->keys_by == 0) {
         (void)snprintf(text, NODE_PEER_BYTES + 64, "a program on this node");
     } else {
-        (void)snprintf(text, NODE_PEER_BYTES + 64, "%s%s%s",
-                node_peer_text(n, n->keys_by, peer), m == NULL ? "" : " at ",
-                m == NULL ? "" : addr_format(&m->id.addr, address));
+        (void)snprintf(text, NODE_PEER_BYTES + 64, "%s%s%s", node_peer_text(n, n->keys_by, peer),
+                m == NULL ? "" : " at ", m == NULL ? "" : addr_format(&m->id.addr, address));
     }
 }
 
@@ -74,11 +69,8 @@ static void log_rotation(struct node *n)
         return;
     }
     name_orderer(n, by);
-    node_log(n, NODE_NOTICE,
-            "now encrypting with cluster key %s instead of %s, as requested by "
-            "%s",
-            keyring_id_text(key, ids[0]),
-            keyring_id_text(n->logged_key, ids[1]), by);
+    node_log(n, NODE_NOTICE, "now encrypting with cluster key %s instead of %s, as requested by %s",
+            keyring_id_text(key, ids[0]), keyring_id_text(n->logged_key, ids[1]), by);
     n->logged_key = key;
 }
 
@@ -91,15 +83,14 @@ static const char *connection_error(const struct node *n, uint64_t id)
 
     for (size_t i = 0; shuffle_info_at(&n->pool, i, &row); i++) {
         if (row.id == id && row.outgoing) {
-            return shuffle_pool_link_to(&n->pool, id) == 0 ? row.last_error
-                                                           : "";
+            return shuffle_pool_link_to(&n->pool, id) == 0 ? row.last_error : "";
         }
     }
     return "";
 }
 
-void node_key_obstacle(const struct node *n, const struct gossip_member *m,
-        char text[static NODE_OBSTACLE_BYTES])
+void node_key_obstacle(
+        const struct node *n, const struct gossip_member *m, char text[static NODE_OBSTACLE_BYTES])
 {
     struct bytes reason = node_member_value(m, OBSTACLE);
     char peer[NODE_PEER_BYTES];
@@ -112,17 +103,15 @@ void node_key_obstacle(const struct node *n, const struct gossip_member *m,
     (void)node_peer_text(n, id, peer);
     error = connection_error(n, id);
     if (reason.size > 0) {
-        (void)snprintf(text, NODE_OBSTACLE_BYTES, "%s %.*s", peer,
-                (int)reason.size, (const char *)reason.data);
-    } else if (!m->is_self &&
-               gossip_member_silence_ms(m, n->now_ms, &silence_ms) &&
+        (void)snprintf(text, NODE_OBSTACLE_BYTES, "%s %.*s", peer, (int)reason.size,
+                (const char *)reason.data);
+    } else if (!m->is_self && gossip_member_silence_ms(m, n->now_ms, &silence_ms) &&
                silence_ms >= SILENT_MS) {
-        (void)snprintf(text, NODE_OBSTACLE_BYTES, "%s has been silent for %s",
-                peer, format_ms(silence_ms, took));
+        (void)snprintf(text, NODE_OBSTACLE_BYTES, "%s has been silent for %s", peer,
+                format_ms(silence_ms, took));
     } else {
-        (void)snprintf(text, NODE_OBSTACLE_BYTES,
-                "%s has not updated its cluster keys yet%s%s", peer,
-                *error == '\0' ? "" : ": ", error);
+        (void)snprintf(text, NODE_OBSTACLE_BYTES, "%s has not updated its cluster keys yet%s%s",
+                peer, *error == '\0' ? "" : ": ", error);
     }
 }
 
@@ -148,8 +137,7 @@ static const struct gossip_member *find_late(const struct node *n)
     size_t next = 0;
 
     while ((m = node_next_holder(n, &next)) != NULL &&
-            node_key_is_done(
-                    m, (enum node_key_verb)n->key_wait.verb, n->key_wait.key)) {
+            node_key_is_done(m, (enum node_key_verb)n->key_wait.verb, n->key_wait.key)) {
     }
     return m;
 }
@@ -171,8 +159,7 @@ static void check_order(struct node *n)
         *w = (struct node_key_wait){.key = 0};
     } else if (!w->is_reported && n->now_ms >= w->since_ms + REPORT_MS) {
         node_key_obstacle(n, late, text);
-        node_log(n, NODE_WARNING,
-                "the cluster key change has been blocked for 10 s: %s", text);
+        node_log(n, NODE_WARNING, "the cluster key change has been blocked for 10 s: %s", text);
         w->is_reported = true;
     }
 }

@@ -61,8 +61,8 @@ void node_publish_keys(struct node *n)
         return;
     }
     for (size_t i = 0; i < n->keys.count; i++) {
-        size += (size_t)snprintf(text + size, sizeof(text) - size, "%s%s",
-                i == 0 ? "" : " ", keyring_id_text(n->keys.keys[i].id, id));
+        size += (size_t)snprintf(text + size, sizeof(text) - size, "%s%s", i == 0 ? "" : " ",
+                keyring_id_text(n->keys.keys[i].id, id));
     }
     if (!n->options.checkpoint.has_disk) {
         (void)snprintf(text + size, sizeof(text) - size, " %s", FIXED);
@@ -79,8 +79,7 @@ static struct bytes keys_of(const struct gossip_member *m)
 
 static struct bytes take_word(struct bytes *text)
 {
-    const uint8_t *space =
-            text->size == 0 ? NULL : memchr(text->data, ' ', text->size);
+    const uint8_t *space = text->size == 0 ? NULL : memchr(text->data, ' ', text->size);
     size_t size = space == NULL ? text->size : (size_t)(space - text->data);
     struct bytes word = bytes_of(text->data, size);
 
@@ -88,8 +87,7 @@ static struct bytes take_word(struct bytes *text)
     return word;
 }
 
-enum node_key_relation node_key_relation(
-        const struct gossip_member *m, uint64_t key)
+enum node_key_relation node_key_relation(const struct gossip_member *m, uint64_t key)
 {
     struct bytes keys = keys_of(m);
     enum node_key_relation relation = NODE_KEY_USED;
@@ -142,9 +140,8 @@ const struct gossip_member *node_next_holder(const struct node *n, size_t *next)
         const struct gossip_member *m = n->gossip.members.list[(*next)++];
         uint64_t id;
 
-        if ((m->is_self || gossip_member_is_live(m)) &&
-                gossip_member_node_id(m, &id) && node_member(n, id) == m &&
-                keys_of(m).size > 0) {
+        if ((m->is_self || gossip_member_is_live(m)) && gossip_member_node_id(m, &id) &&
+                node_member(n, id) == m && keys_of(m).size > 0) {
             return m;
         }
     }
@@ -153,8 +150,7 @@ const struct gossip_member *node_next_holder(const struct node *n, size_t *next)
 
 /* --- orders --- */
 
-bool node_key_is_done(
-        const struct gossip_member *m, enum node_key_verb verb, uint64_t key)
+bool node_key_is_done(const struct gossip_member *m, enum node_key_verb verb, uint64_t key)
 {
     enum node_key_relation relation = node_key_relation(m, key);
 
@@ -180,8 +176,7 @@ bool node_has_removed_key(const struct node *n, uint64_t key)
 }
 
 /* A node that is alone because it lacks this key encrypts with it from now on. */
-static int add_key(
-        struct node *n, const struct node_key_order *order, struct error *err)
+static int add_key(struct node *n, const struct node_key_order *order, struct error *err)
 {
     int code = keyring_add(&n->keys, order->secret, err);
 
@@ -193,8 +188,7 @@ static int add_key(
 }
 
 /* The node's own keys after an order, which may be repeated. */
-static int change_ring(
-        struct node *n, const struct node_key_order *order, struct error *err)
+static int change_ring(struct node *n, const struct node_key_order *order, struct error *err)
 {
     char id[KEYRING_ID_TEXT_BYTES];
     bool has_key = keyring_find(&n->keys, order->key) != NULL;
@@ -204,8 +198,7 @@ static int change_ring(
         return add_key(n, order, err);
     case NODE_KEY_USE:
         if (!has_key) {
-            return error_set(err, ERR_NOT_FOUND,
-                    "this node does not have cluster key %s",
+            return error_set(err, ERR_NOT_FOUND, "this node does not have cluster key %s",
                     keyring_id_text(order->key, id));
         }
         keyring_use(&n->keys, order->key);
@@ -213,8 +206,8 @@ static int change_ring(
     case NODE_KEY_REMOVE:
         if (n->keys.keys[0].id == order->key) {
             return error_set(err, ERR_INVALID,
-                    "this node is encrypting with key %s; use another key "
-                    "first, with weft keys use",
+                    "this node is encrypting with key %s; use another key first, with weft keys "
+                    "use",
                     keyring_id_text(order->key, id));
         }
         if (has_key) {
@@ -227,13 +220,11 @@ static int change_ring(
 }
 
 /* Carries out an order here, and has the keys stored. */
-static int obey(
-        struct node *n, const struct node_key_order *order, struct error *err)
+static int obey(struct node *n, const struct node_key_order *order, struct error *err)
 {
     int code = change_ring(n, order, err);
 
-    if (code == 0 &&
-            !node_key_is_done(n->gossip.self, order->verb, order->key)) {
+    if (code == 0 && !node_key_is_done(n->gossip.self, order->verb, order->key)) {
         node_act(n, &(struct node_action){.type = NODE_STORE_KEYS});
     }
     return code;
@@ -255,17 +246,14 @@ void node_follow_keys(struct node *n)
             continue;
         }
         if (node_key_relation(m, n->keys.keys[0].id) != NODE_KEY_MISSING ||
-                !node_key_at(m, 0, &used) ||
-                keyring_find(&n->keys, used) == NULL) {
+                !node_key_at(m, 0, &used) || keyring_find(&n->keys, used) == NULL) {
             return;
         }
         (void)gossip_member_node_id(m, &by);
     }
     if (used != 0) {
         n->keys_by = by;
-        (void)obey(n,
-                &(struct node_key_order){.verb = NODE_KEY_USE, .key = used},
-                NULL);
+        (void)obey(n, &(struct node_key_order){.verb = NODE_KEY_USE, .key = used}, NULL);
     }
 }
 
@@ -290,8 +278,7 @@ void node_keys_stored(struct node *n, uint64_t now_ms, const char *why)
 }
 
 /* Reads the one key to add. */
-static int read_new_key(
-        struct node_key_order *order, struct bytes text, struct error *err)
+static int read_new_key(struct node_key_order *order, struct bytes text, struct error *err)
 {
     struct keyring ring;
     int code = keyring_init(&ring, bytes_of(NULL, 0), err);
@@ -300,8 +287,7 @@ static int read_new_key(
         code = keyring_parse(&ring, text, err);
     }
     if (code == 0 && ring.count != 1) {
-        code = error_set(err, ERR_INVALID,
-                "only one cluster key can be added at a time");
+        code = error_set(err, ERR_INVALID, "only one cluster key can be added at a time");
     }
     if (code == 0) {
         order->key = ring.keys[0].id;
@@ -311,23 +297,21 @@ static int read_new_key(
     return code;
 }
 
-int node_key_order_read(struct node_key_order *order, enum node_key_verb verb,
-        struct bytes key, struct error *err)
+int node_key_order_read(
+        struct node_key_order *order, enum node_key_verb verb, struct bytes key, struct error *err)
 {
     *order = (struct node_key_order){.verb = verb};
     if (verb == NODE_KEY_ADD) {
         return read_new_key(order, key, err);
     }
     /* The text is not repeated: it may be a key. */
-    return keyring_id_parse(key, &order->key)
-                   ? 0
-                   : error_set(err, ERR_INVALID,
-                             "expected a key fingerprint of 16 hexadecimal "
-                             "digits; see weft keys list");
+    return keyring_id_parse(key, &order->key) ? 0
+                                              : error_set(err, ERR_INVALID,
+                                                        "expected a key fingerprint of 16 "
+                                                        "hexadecimal digits; see weft keys list");
 }
 
-static void send_order(
-        struct node *n, uint64_t to, const struct node_key_order *order)
+static void send_order(struct node *n, uint64_t to, const struct node_key_order *order)
 {
     char text[ORDER_TEXT_BYTES];
     int size = snprintf(text, sizeof(text), "%s ", verbs[order->verb]);
@@ -337,8 +321,8 @@ static void send_order(
     } else {
         (void)keyring_id_text(order->key, text + size);
     }
-    (void)shuffle_pool_control(&n->pool, n->now_ms, to, SHUFFLE_CONTROL_KEYS,
-            bytes_text(text), NULL); /* the command repeats it */
+    (void)shuffle_pool_control(&n->pool, n->now_ms, to, SHUFFLE_CONTROL_KEYS, bytes_text(text),
+            NULL); /* the command repeats it */
     keyring_wipe(text, sizeof(text));
 }
 
@@ -357,43 +341,37 @@ static int check_holder(const struct node *n, const struct gossip_member *m,
     (void)keyring_id_text(order->key, key);
     if (is_fixed(m)) {
         return error_set(err, ERR_INVALID,
-                "%s has no data directory to store cluster keys in; set "
-                "node.data_dir there, or change the key file of each node and "
-                "restart them one after another",
+                "%s has no data directory to store cluster keys in; set node.data_dir there, or "
+                "change the key file of each node and restart them one after another",
                 peer);
     }
     if (order->verb == NODE_KEY_ADD && relation == NODE_KEY_MISSING &&
             node_key_at(m, KEYRING_MAX - 1, &last_key)) {
         return error_set(err, ERR_FULL,
-                "%s already holds %d keys, which is the limit: remove one with "
-                "weft keys remove",
+                "%s already holds %d keys, which is the limit: remove one with weft keys remove",
                 peer, KEYRING_MAX);
     }
     if (order->verb == NODE_KEY_USE && relation == NODE_KEY_MISSING) {
         return error_set(err, ERR_INVALID,
-                "%s does not have key %s yet; add it first, with weft keys add",
-                peer, key);
+                "%s does not have key %s yet; add it first, with weft keys add", peer, key);
     }
     if (order->verb == NODE_KEY_REMOVE && relation == NODE_KEY_USED) {
         return error_set(err, ERR_INVALID,
-                "%s is still encrypting with key %s; use another key first, "
-                "with weft keys use",
+                "%s is still encrypting with key %s; use another key first, with weft keys use",
                 peer, key);
     }
     return 0;
 }
 
-int node_order_keys(
-        struct node *n, const struct node_key_order *order, struct error *err)
+int node_order_keys(struct node *n, const struct node_key_order *order, struct error *err)
 {
     const struct gossip_member *m;
     size_t next = 0;
     uint64_t id;
-    int code = n->keys.count > 0
-                       ? 0
-                       : error_set(err, ERR_INVALID,
-                                 "this node has no cluster key, so its traffic "
-                                 "is unencrypted; set security.key_file");
+    int code = n->keys.count > 0 ? 0
+                                 : error_set(err, ERR_INVALID,
+                                           "this node has no cluster key, so its traffic is "
+                                           "unencrypted; set security.key_file");
 
     while (code == 0 && (m = node_next_holder(n, &next)) != NULL) {
         code = check_holder(n, m, order, err);
@@ -414,29 +392,26 @@ int node_order_keys(
 }
 
 /* The text is a word and a key or fingerprint, as `send_order` writes it. */
-static int read_order(
-        struct node_key_order *order, struct bytes text, struct error *err)
+static int read_order(struct node_key_order *order, struct bytes text, struct error *err)
 {
     struct bytes word = take_word(&text);
 
     for (int verb = NODE_KEY_ADD; verb <= NODE_KEY_REMOVE; verb++) {
         if (bytes_equal_text(word, verbs[verb])) {
-            return node_key_order_read(
-                    order, (enum node_key_verb)verb, text, err);
+            return node_key_order_read(order, (enum node_key_verb)verb, text, err);
         }
     }
     return ERR_INVALID;
 }
 
-void node_take_key_order(struct node *n,
-        const struct shuffle_pool_action *action, struct bytes text)
+void node_take_key_order(
+        struct node *n, const struct shuffle_pool_action *action, struct bytes text)
 {
     struct node_key_order order;
     struct error err;
     int code = ERR_DENIED;
 
-    if (shuffle_pool_is_encrypted(&n->pool, action->link) &&
-            n->options.checkpoint.has_disk) {
+    if (shuffle_pool_is_encrypted(&n->pool, action->link) && n->options.checkpoint.has_disk) {
         code = read_order(&order, text, &err);
     }
     if (code == 0) {

@@ -23,13 +23,11 @@ bool node_may_stay(struct node *n, uint32_t client, struct error *why)
     (void)shuffle_count_text(LOCAL_STAYING_MAX, most);
     if (!may_stay) {
         (void)error_set(why, ERR_FULL,
-                "this node is at its limit of %s attached programs; stop one "
-                "first",
-                most);
+                "this node is at its limit of %s attached programs; stop one first", most);
         if (!n->client_limit_logged) {
             node_log(n, NODE_WARNING,
-                    "this node is at its limit of %s attached programs, and "
-                    "refuses more until one exits",
+                    "this node is at its limit of %s attached programs, and refuses more until one "
+                    "exits",
                     most);
         }
     }
@@ -37,28 +35,24 @@ bool node_may_stay(struct node *n, uint32_t client, struct error *why)
     return may_stay;
 }
 
-static void refuse_program(
-        struct node *n, uint32_t client, const char *sentence)
+static void refuse_program(struct node *n, uint32_t client, const char *sentence)
 {
-    struct shuffle_wire_state state = {
-            .code = SHUFFLE_STATE_REFUSED, .text = bytes_text(sentence)};
+    struct shuffle_wire_state state = {.code = SHUFFLE_STATE_REFUSED, .text = bytes_text(sentence)};
     uint8_t payload[256];
     struct writer w = writer_of(payload, sizeof(payload));
 
     shuffle_wire_encode(&w, SHUFFLE_TAG_STATE, &state);
     assert(!w.failed);
-    local_push(&n->local, client, SHUFFLE_TAG_STATE, writer_bytes(&w),
-            bytes_of(NULL, 0));
+    local_push(&n->local, client, SHUFFLE_TAG_STATE, writer_bytes(&w), bytes_of(NULL, 0));
     local_end(&n->local, client);
 }
 
 /* Before the node is active a program has to wait, and so do the frames behind its
  * ATTACH. */
-static void wait_until_active(struct node *n, uint32_t client,
-        const struct frame *frame, const char *sentence)
+static void wait_until_active(
+        struct node *n, uint32_t client, const struct frame *frame, const char *sentence)
 {
-    struct shuffle_wire_state state = {
-            .code = SHUFFLE_STATE_WAITING, .text = bytes_text(sentence)};
+    struct shuffle_wire_state state = {.code = SHUFFLE_STATE_WAITING, .text = bytes_text(sentence)};
     uint8_t payload[128];
     struct writer w = writer_of(payload, sizeof(payload));
 
@@ -66,12 +60,10 @@ static void wait_until_active(struct node *n, uint32_t client,
     local_stash(&n->local, client, frame);
     local_pause(&n->local, client, true);
     shuffle_wire_encode(&w, SHUFFLE_TAG_STATE, &state);
-    local_push(&n->local, client, SHUFFLE_TAG_STATE, writer_bytes(&w),
-            bytes_of(NULL, 0));
+    local_push(&n->local, client, SHUFFLE_TAG_STATE, writer_bytes(&w), bytes_of(NULL, 0));
 }
 
-static void continue_run(struct node *n, uint32_t client,
-        const struct shuffle_wire_attach *attach)
+static void continue_run(struct node *n, uint32_t client, const struct shuffle_wire_attach *attach)
 {
     struct bytes digits = shuffle_attach_parts(attach).since;
     uint64_t since;
@@ -82,8 +74,7 @@ static void continue_run(struct node *n, uint32_t client,
     }
 }
 
-static void attach_client(
-        struct node *n, uint32_t client, const struct frame *frame)
+static void attach_client(struct node *n, uint32_t client, const struct frame *frame)
 {
     struct shuffle_wire_attach attach;
     struct error why;
@@ -93,18 +84,15 @@ static void attach_client(
     } else if (!node_may_stay(n, client, &why)) {
         refuse_program(n, client, why.text);
     } else if (n->state == NODE_JOINING) {
-        wait_until_active(
-                n, client, frame, "this node is still joining its cluster");
+        wait_until_active(n, client, frame, "this node is still joining its cluster");
     } else if (n->state != NODE_ACTIVE) {
         refuse_program(n, client, "this node is shutting down");
     } else if (n->checkpoint.is_fenced) {
         /* If others have declared this node dead, all streams will fail. */
         wait_until_active(n, client, frame,
-                "this node was paused, and is checking whether the others "
-                "declared it dead");
+                "this node was paused, and is checking whether the others declared it dead");
     } else {
-        shuffle_streams_attach(
-                &n->streams, n->now_ms, node_program_of(client), &attach);
+        shuffle_streams_attach(&n->streams, n->now_ms, node_program_of(client), &attach);
         continue_run(n, client, &attach);
     }
 }
@@ -121,8 +109,8 @@ static void take_call(struct node *n, uint32_t client, struct bytes payload)
 }
 
 /* Takes ownership of `own`, the block that contains the frame, or NULL. */
-static void take_program_frame(struct node *n, uint32_t client,
-        const struct frame *frame, struct block *own)
+static void take_program_frame(
+        struct node *n, uint32_t client, const struct frame *frame, struct block *own)
 {
     bool is_fine = true;
 
@@ -133,8 +121,8 @@ static void take_program_frame(struct node *n, uint32_t client,
     } else if (frame->tag == SHUFFLE_TAG_ATTACH) {
         attach_client(n, client, frame);
     } else {
-        is_fine = shuffle_streams_client(&n->streams, n->now_ms,
-                node_program_of(client), frame->tag, frame->payload, own);
+        is_fine = shuffle_streams_client(
+                &n->streams, n->now_ms, node_program_of(client), frame->tag, frame->payload, own);
         own = NULL;
     }
     block_free(own);
@@ -152,14 +140,12 @@ static void take_program_frames(struct node *n, uint32_t client)
         take_program_frame(n, client, &frame, local_take(&n->local, client));
     }
     if (input == LOCAL_TOO_LONG &&
-            !shuffle_streams_client_too_long(
-                    &n->streams, n->now_ms, node_program_of(client))) {
+            !shuffle_streams_client_too_long(&n->streams, n->now_ms, node_program_of(client))) {
         local_end(&n->local, client);
     }
 }
 
-void node_client_received(
-        struct node *n, uint64_t now_ms, uint32_t client, struct bytes bytes)
+void node_client_received(struct node *n, uint64_t now_ms, uint32_t client, struct bytes bytes)
 {
     n->now_ms = now_ms;
     n->has_input = true;
@@ -170,8 +156,7 @@ void node_client_received(
 void node_remove_client(struct node *n, uint32_t client)
 {
     checkpoint_cancel_request(&n->checkpoint, client);
-    shuffle_streams_client_gone(
-            &n->streams, n->now_ms, node_program_of(client));
+    shuffle_streams_client_gone(&n->streams, n->now_ms, node_program_of(client));
 }
 
 void node_client_gone(struct node *n, uint64_t now_ms, uint32_t client)
@@ -181,8 +166,7 @@ void node_client_gone(struct node *n, uint64_t now_ms, uint32_t client)
     node_remove_client(n, client);
 }
 
-size_t node_client_output(struct node *n, uint32_t client,
-        struct bytes pieces[], size_t pieces_max)
+size_t node_client_output(struct node *n, uint32_t client, struct bytes pieces[], size_t pieces_max)
 {
     return local_output(&n->local, client, pieces, pieces_max);
 }

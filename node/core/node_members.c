@@ -16,8 +16,7 @@ const struct gossip_member *node_member(const struct node *n, uint64_t id)
 {
     char name[GOSSIP_NODE_NAME_BYTES];
 
-    return gossip_members_newest(
-            &n->gossip.members, bytes_text(gossip_node_name(id, name)));
+    return gossip_members_newest(&n->gossip.members, bytes_text(gossip_node_name(id, name)));
 }
 
 bool node_is_alone(const struct node *n)
@@ -37,9 +36,7 @@ static struct bytes value_of(const struct node *n, uint64_t id, const char *key)
 {
     struct bytes value;
 
-    return gossip_kv_read(&n->gossip, id, bytes_text(key), &value)
-                   ? value
-                   : bytes_of(NULL, 0);
+    return gossip_kv_read(&n->gossip, id, bytes_text(key), &value) ? value : bytes_of(NULL, 0);
 }
 
 bool node_is_active(const struct node *n, uint64_t id)
@@ -47,8 +44,7 @@ bool node_is_active(const struct node *n, uint64_t id)
     return bytes_equal_text(value_of(n, id, "node:state"), "active");
 }
 
-const char *node_peer_text(
-        const struct node *n, uint64_t id, char text[static NODE_PEER_BYTES])
+const char *node_peer_text(const struct node *n, uint64_t id, char text[static NODE_PEER_BYTES])
 {
     struct bytes name = value_of(n, id, "node:name");
     size_t max = NODE_PEER_BYTES - sizeof("node 18446744073709551615 ()");
@@ -56,8 +52,8 @@ const char *node_peer_text(
     if (name.size == 0 || name.size > max) {
         (void)snprintf(text, NODE_PEER_BYTES, "node %" PRIu64, id);
     } else {
-        (void)snprintf(text, NODE_PEER_BYTES, "node %" PRIu64 " (%.*s)", id,
-                (int)name.size, (const char *)name.data);
+        (void)snprintf(text, NODE_PEER_BYTES, "node %" PRIu64 " (%.*s)", id, (int)name.size,
+                (const char *)name.data);
     }
     return text;
 }
@@ -72,8 +68,7 @@ static bool has_left(const struct gossip_member *m)
     return is_in_state(m, "left");
 }
 
-static bool is_active_member(
-        const struct node *n, const struct gossip_member *m)
+static bool is_active_member(const struct node *n, const struct gossip_member *m)
 {
     return gossip_member_is_live(m) && is_in_state(m, "active") &&
            gossip_members_newest(&n->gossip.members, m->id.node_id) == m;
@@ -83,8 +78,7 @@ static bool is_suspended(const struct node *n, const struct gossip_member *m)
 {
     uint64_t id;
 
-    return gossip_member_node_id(m, &id) &&
-           checkpoint_health(&n->checkpoint, id).is_suspended;
+    return gossip_member_node_id(m, &id) && checkpoint_health(&n->checkpoint, id).is_suspended;
 }
 
 static size_t count_active(const struct node *n, bool with_suspended)
@@ -95,10 +89,7 @@ static size_t count_active(const struct node *n, bool with_suspended)
     for (size_t i = 0; i < count; i++) {
         const struct gossip_member *m = n->gossip.members.list[i];
 
-        active += is_active_member(n, m) &&
-                                  (with_suspended || !is_suspended(n, m))
-                          ? 1
-                          : 0;
+        active += is_active_member(n, m) && (with_suspended || !is_suspended(n, m)) ? 1 : 0;
     }
     return active;
 }
@@ -121,8 +112,7 @@ size_t node_live_count(const struct node *n)
     for (size_t i = 0; i < members->count; i++) {
         const struct gossip_member *m = members->list[i];
 
-        if (m->is_live &&
-                !bytes_equal(m->id.node_id, n->gossip.self->id.node_id) &&
+        if (m->is_live && !bytes_equal(m->id.node_id, n->gossip.self->id.node_id) &&
                 gossip_members_newest(members, m->id.node_id) == m) {
             live++;
         }
@@ -139,8 +129,7 @@ size_t node_dead_count(const struct node *n)
         const struct gossip_member *m = n->gossip.members.list[i];
 
         dead += m->is_dead && !has_left(m) &&
-                                gossip_members_newest(
-                                        &n->gossip.members, m->id.node_id) == m
+                                gossip_members_newest(&n->gossip.members, m->id.node_id) == m
                         ? 1
                         : 0;
     }
@@ -155,8 +144,7 @@ static size_t read_places(struct node *n, const struct gossip_member *m)
     size_t count = 0;
 
     for (const struct kv_entry *e = kv_state_first(&m->state, prefix);
-            e != NULL && count < NODE_PLACES_MAX;
-            e = kv_state_next(&m->state, e, prefix)) {
+            e != NULL && count < NODE_PLACES_MAX; e = kv_state_next(&m->state, e, prefix)) {
         struct shuffle_member_placement *place = &n->places[count];
         const uint8_t *packed = w.data + w.size;
 
@@ -171,8 +159,7 @@ static size_t read_places(struct node *n, const struct gossip_member *m)
     return count;
 }
 
-static void update_pool(
-        struct node *n, uint64_t id, const struct gossip_member *m, bool weft)
+static void update_pool(struct node *n, uint64_t id, const struct gossip_member *m, bool weft)
 {
     struct shuffle_peer_facts facts = {
             .id = id,
@@ -186,8 +173,8 @@ static void update_pool(
 }
 
 /* `keys` is the generation that has the node's keys (node_session_keys). */
-static void update_streams(struct node *n, uint64_t id,
-        const struct gossip_member *newest, const struct gossip_member *keys)
+static void update_streams(struct node *n, uint64_t id, const struct gossip_member *newest,
+        const struct gossip_member *keys)
 {
     struct shuffle_member_sink sinks[NODE_SINKS_MAX];
     bool weft = node_member_speaks_weft(keys);
@@ -198,25 +185,23 @@ static void update_streams(struct node *n, uint64_t id,
             .active = is_in_state(keys, "active"),
             .draining = is_in_state(keys, "draining"),
             .speaks_weft = weft,
-            .can_place =
-                    weft && node_member_value(keys, NODE_PLACING_KEY).size > 0,
-            .can_commit =
-                    weft && node_member_value(keys, NODE_COMMITS_KEY).size > 0,
+            .can_place = weft && node_member_value(keys, NODE_PLACING_KEY).size > 0,
+            .can_commit = weft && node_member_value(keys, NODE_COMMITS_KEY).size > 0,
             .places = n->places,
             .places_count = read_places(n, keys),
             .sinks = sinks,
     };
 
-    (void)control_read_epochs(&n->commit_memory,
-            node_member_value(keys, NODE_EPOCHS_KEY), &facts.epochs);
+    (void)control_read_epochs(
+            &n->commit_memory, node_member_value(keys, NODE_EPOCHS_KEY), &facts.epochs);
     facts.sinks_count = node_read_sinks(n, keys, sinks);
     shuffle_streams_member(&n->streams, n->now_ms, &facts);
     placement_member_changed(&n->placement, n->now_ms);
     commit_member_changed(&n->commit, n->now_ms, id);
 }
 
-static void update_checkpoint(struct node *n, uint64_t id,
-        const struct gossip_member *newest, const struct gossip_member *keys)
+static void update_checkpoint(struct node *n, uint64_t id, const struct gossip_member *newest,
+        const struct gossip_member *keys)
 {
     uint64_t session = node_session_of(n, keys);
     const struct checkpoint_member facts = {
@@ -227,8 +212,7 @@ static void update_checkpoint(struct node *n, uint64_t id,
             .draining = is_in_state(keys, "draining"),
             .speaks_weft = node_member_speaks_weft(keys),
             .declared_dead = newest->was_declared_dead ||
-                             shuffle_members_was_declared_dead(
-                                     &n->streams.members, id, session),
+                             shuffle_members_was_declared_dead(&n->streams.members, id, session),
     };
 
     if (session != 0) {
@@ -300,19 +284,16 @@ void node_report_silence(struct node *n)
 /* True for keys that the shuffle uses. */
 static bool concerns_shuffle(struct bytes key)
 {
-    return bytes_starts_with(key, bytes_text("weft:")) ||
-           bytes_equal_text(key, "shuffle:addr") ||
+    return bytes_starts_with(key, bytes_text("weft:")) || bytes_equal_text(key, "shuffle:addr") ||
            bytes_equal_text(key, "node:state");
 }
 
-static void log_member(
-        struct node *n, const struct gossip_member *m, const char *what)
+static void log_member(struct node *n, const struct gossip_member *m, const char *what)
 {
     char addr[ADDR_TEXT_BYTES];
 
     node_log(n, NODE_NOTICE, "%.*s at %s %s", (int)m->id.node_id.size,
-            (const char *)m->id.node_id.data, addr_format(&m->id.addr, addr),
-            what);
+            (const char *)m->id.node_id.data, addr_format(&m->id.addr, addr), what);
 }
 
 /* Older generations, and nodes that have left, are not reported as dead. */
@@ -345,8 +326,7 @@ static void log_leaving(struct node *n, const struct gossip_action *event)
  * they are gone, not of an older version. */
 static bool is_silent(const struct node *n, const struct addr *at)
 {
-    uint64_t recent_ms =
-            GOSSIP_SPREAD_INTERVALS * n->options.gossip.interval_ms;
+    uint64_t recent_ms = GOSSIP_SPREAD_INTERVALS * n->options.gossip.interval_ms;
     size_t count = n->gossip.members.count;
     bool is_known = false;
 
@@ -357,8 +337,7 @@ static bool is_silent(const struct node *n, const struct addr *at)
         if (!addr_equal(&m->id.addr, at)) {
             continue;
         }
-        if (gossip_member_silence_ms(m, n->now_ms, &silence_ms) &&
-                silence_ms <= recent_ms) {
+        if (gossip_member_silence_ms(m, n->now_ms, &silence_ms) && silence_ms <= recent_ms) {
             return false;
         }
         is_known = true;
@@ -372,8 +351,7 @@ static void log_unanswered(struct node *n, const struct addr *to)
 
     if (!is_silent(n, to)) {
         node_log(n, NODE_NOTICE,
-                "%s does not answer gossip protocol V1; falling back to V0 for "
-                "%d minutes",
+                "%s does not answer gossip protocol V1; falling back to V0 for %d minutes",
                 addr_format(to, addr), GOSSIP_REFUSED_MS / 60000);
     }
 }
@@ -383,9 +361,8 @@ static void log_too_large(struct node *n, const struct addr *to)
     char addr[ADDR_TEXT_BYTES];
 
     node_log(n, NODE_WARNING,
-            "%s is live but does not answer large gossip datagrams, probably "
-            "because the network drops IP fragments; run this release of Weft "
-            "there, which sends smaller ones",
+            "%s is live but does not answer large gossip datagrams, probably because the network "
+            "drops IP fragments; run this release of Weft there, which sends smaller ones",
             addr_format(to, addr));
 }
 
@@ -394,8 +371,8 @@ static void log_foreign_seed(struct node *n, const struct addr *seed)
     char addr[ADDR_TEXT_BYTES];
 
     node_log(n, NODE_WARNING,
-            "the seed %s is not a member of cluster \"%s\"; set cluster.name "
-            "to the same value on all nodes",
+            "the seed %s is not a member of cluster \"%s\"; set cluster.name to the same value on "
+            "all nodes",
             addr_format(seed, addr), n->options.cluster);
 }
 
@@ -407,28 +384,23 @@ static bool is_beating(const struct node *n, const struct gossip_member *m)
     uint64_t silence_ms;
 
     return m->is_self ||
-           (gossip_member_is_live(m) &&
-                   gossip_member_silence_ms(m, n->now_ms, &silence_ms) &&
+           (gossip_member_is_live(m) && gossip_member_silence_ms(m, n->now_ms, &silence_ms) &&
                    silence_ms < SHARED_SILENCE_INTERVALS * interval_ms &&
                    n->now_ms - m->added_ms > SHARED_INTERVALS * interval_ms);
 }
 
-static void log_shared(struct node *n, const struct gossip_member *a,
-        const struct gossip_member *b)
+static void log_shared(struct node *n, const struct gossip_member *a, const struct gossip_member *b)
 {
     char names[2][NODE_PEER_BYTES];
     char addr[ADDR_TEXT_BYTES];
     uint64_t ids[2];
 
-    if (gossip_member_node_id(a, &ids[0]) &&
-            gossip_member_node_id(b, &ids[1]) &&
+    if (gossip_member_node_id(a, &ids[0]) && gossip_member_node_id(b, &ids[1]) &&
             node_is_due(n, &n->shared_logged_ms)) {
         node_log(n, NODE_WARNING,
-                "%s and %s both advertise the address %s, so only one of them "
-                "can be reached; set gossip.advertise and shuffle.advertise of "
-                "each to an address of its own",
-                node_peer_text(n, ids[0], names[0]),
-                node_peer_text(n, ids[1], names[1]),
+                "%s and %s both advertise the address %s, so only one of them can be reached; set "
+                "gossip.advertise and shuffle.advertise of each to an address of its own",
+                node_peer_text(n, ids[0], names[0]), node_peer_text(n, ids[1], names[1]),
                 addr_format(&a->id.addr, addr));
     }
 }
@@ -451,8 +423,8 @@ void node_check_members(struct node *n)
         const struct gossip_member *other = n->gossip.members.list[i];
 
         if (addr_equal(&other->id.addr, &m->id.addr) &&
-                !bytes_equal(other->id.node_id, m->id.node_id) &&
-                is_beating(n, m) && is_beating(n, other)) {
+                !bytes_equal(other->id.node_id, m->id.node_id) && is_beating(n, m) &&
+                is_beating(n, other)) {
             log_shared(n, m, other);
         }
     }
@@ -462,8 +434,7 @@ void node_check_members(struct node *n)
  * it has published before. */
 static void follow_generation(struct node *n, const struct gossip_member *m)
 {
-    const struct gossip_member *newest =
-            gossip_members_newest(&n->gossip.members, m->id.node_id);
+    const struct gossip_member *newest = gossip_members_newest(&n->gossip.members, m->id.node_id);
     uint64_t id;
 
     if (newest == NULL || newest->is_self || !gossip_member_node_id(m, &id)) {
@@ -497,8 +468,7 @@ static void on_liveness(struct node *n, const struct gossip_member *m)
 /* True for keys that a row of `weft members` shows. */
 static bool is_shown(struct bytes key)
 {
-    return bytes_starts_with(key, bytes_text("node:")) ||
-           bytes_equal_text(key, "shuffle:addr");
+    return bytes_starts_with(key, bytes_text("node:")) || bytes_equal_text(key, "shuffle:addr");
 }
 
 void node_on_gossip(struct node *n, const struct gossip_action *event)

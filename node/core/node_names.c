@@ -20,8 +20,7 @@ static struct shuffle_name wanted_by(const struct local_client *c)
     return name;
 }
 
-void node_forget_name(
-        struct node *n, uint32_t client, struct bytes stage, struct bytes name)
+void node_forget_name(struct node *n, uint32_t client, struct bytes stage, struct bytes name)
 {
     struct local_client *c = &n->local.clients[client];
     struct writer w = writer_of(c->prefix, sizeof(c->prefix));
@@ -41,19 +40,17 @@ bool node_continue_forgetting_name(struct node *n, uint32_t client)
     struct shuffle_name name = wanted_by(c);
     struct error err;
 
-    if (commit_forget_name(&n->commit, n->now_ms, &name, c->wait_count, &err) !=
-            0) {
+    if (commit_forget_name(&n->commit, n->now_ms, &name, c->wait_count, &err) != 0) {
         node_end_waiting(n, client, 1, report_error(err.text));
         return false;
     }
     return true;
 }
 
-static void log_removal(struct node *n, const struct shuffle_name *name,
-        enum commit_removal removal)
+static void log_removal(
+        struct node *n, const struct shuffle_name *name, enum commit_removal removal)
 {
-    bool is_loss =
-            removal == COMMIT_EVICTED && !shuffle_name_is_generated(name);
+    bool is_loss = removal == COMMIT_EVICTED && !shuffle_name_is_generated(name);
     const char *why = "while this node was away";
 
     if (removal == COMMIT_FORGOTTEN) {
@@ -62,16 +59,13 @@ static void log_removal(struct node *n, const struct shuffle_name *name,
         why = "because the table of names is full";
     }
     node_log(n, is_loss ? NODE_WARNING : NODE_NOTICE,
-            "the source name %.*s of stage %.*s (%" PRIu64
-            " records) was removed %s%s",
-            (int)name->name.size, (const char *)name->name.data,
-            (int)name->stage.size, (const char *)name->stage.data,
-            name->records, why,
+            "the source name %.*s of stage %.*s (%" PRIu64 " records) was removed %s%s",
+            (int)name->name.size, (const char *)name->name.data, (int)name->stage.size,
+            (const char *)name->stage.data, name->records, why,
             is_loss ? "; sending its input again would duplicate them" : "");
 }
 
-void node_name_removed(struct node *n, const struct shuffle_name *name,
-        enum commit_removal removal)
+void node_name_removed(struct node *n, const struct shuffle_name *name, enum commit_removal removal)
 {
     log_removal(n, name, removal);
     shuffle_streams_name_removed(&n->streams, n->now_ms, name);
@@ -84,8 +78,7 @@ void node_name_removed(struct node *n, const struct shuffle_name *name,
             continue;
         }
         wanted = wanted_by(c);
-        if (bytes_equal(wanted.stage, name->stage) &&
-                bytes_equal(wanted.name, name->name)) {
+        if (bytes_equal(wanted.stage, name->stage) && bytes_equal(wanted.name, name->name)) {
             node_end_waiting(n, i, 0, report_name(name));
         }
     }

@@ -115,15 +115,13 @@ static void pass_on_evictions(struct node *n)
         return;
     }
     for (size_t i = 0; i < COMMIT_STAGES_MAX; i++) {
-        stages[i] = (struct shuffle_wait){
-                .stage = bytes_text(n->commit.places[i].stage)};
+        stages[i] = (struct shuffle_wait){.stage = bytes_text(n->commit.places[i].stage)};
     }
     (void)snprintf(why, sizeof(why),
-            "its stage had no sink and was dropped to make room for another, "
-            "because a cluster has at most %d exactly-once stages",
+            "its stage had no sink and was dropped to make room for another, because a cluster has "
+            "at most %d exactly-once stages",
             COMMIT_STAGES_MAX);
-    shuffle_streams_commit_retain(
-            &n->streams, n->now_ms, stages, COMMIT_STAGES_MAX, why);
+    shuffle_streams_commit_retain(&n->streams, n->now_ms, stages, COMMIT_STAGES_MAX, why);
 }
 
 static enum step next_of_commit(struct node *n, struct node_action *action)
@@ -137,8 +135,7 @@ static enum step next_of_commit(struct node *n, struct node_action *action)
     if (node_commit_action(n, &next, action)) {
         return RETURNED;
     }
-    if (next.type == COMMIT_DECIDED && next.record != NULL &&
-            next.record->places_count > 0) {
+    if (next.type == COMMIT_DECIDED && next.record != NULL && next.record->places_count > 0) {
         pass_on_evictions(n);
     }
     return PASSED_ON;
@@ -188,10 +185,9 @@ static enum step next_of_end(struct node *n, struct node_action *action)
 
 bool node_next(struct node *n, struct node_action *action)
 {
-    static enum step (*const cores[])(struct node *, struct node_action *) = {
-            next_own, next_of_pool, next_of_gossip, next_of_streams,
-            next_of_placement, next_of_commit, next_of_checkpoint, next_of_life,
-            next_of_local, next_of_end};
+    static enum step (*const cores[])(struct node *, struct node_action *) = {next_own,
+            next_of_pool, next_of_gossip, next_of_streams, next_of_placement, next_of_commit,
+            next_of_checkpoint, next_of_life, next_of_local, next_of_end};
     size_t i = 0;
 
     while (i < sizeof(cores) / sizeof(cores[0])) {

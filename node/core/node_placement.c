@@ -26,23 +26,20 @@ void node_take_placing(struct node *n, uint64_t peer, struct bytes text)
 static int send_text(struct node *n, uint64_t peer, struct bytes text)
 {
     const uint8_t kind = SHUFFLE_CONTROL_PLACING;
-    uint32_t link = shuffle_pool_link_to(&n->pool, peer) == 0
-                            ? shuffle_pool_link_from(&n->pool, peer)
-                            : 0;
+    uint32_t link =
+            shuffle_pool_link_to(&n->pool, peer) == 0 ? shuffle_pool_link_from(&n->pool, peer) : 0;
 
-    return link == 0 ? shuffle_pool_control(&n->pool, n->now_ms, peer,
-                               SHUFFLE_CONTROL_PLACING, text, NULL)
-                     : shuffle_pool_frame(&n->pool, n->now_ms, link,
-                               SHUFFLE_TAG_CONTROL, bytes_of(&kind, 1), text);
+    return link == 0 ? shuffle_pool_control(
+                               &n->pool, n->now_ms, peer, SHUFFLE_CONTROL_PLACING, text, NULL)
+                     : shuffle_pool_frame(&n->pool, n->now_ms, link, SHUFFLE_TAG_CONTROL,
+                               bytes_of(&kind, 1), text);
 }
 
 /* A message with more than 1,000 sinks may not fit: then the far end stops waiting for it,
  * and goes on by itself. */
-static void send_placing_step(
-        struct node *n, const struct placement_action *action)
+static void send_placing_step(struct node *n, const struct placement_action *action)
 {
-    if (control_write_placing(&action->message, n->value, sizeof(n->value)) ==
-                    0 &&
+    if (control_write_placing(&action->message, n->value, sizeof(n->value)) == 0 &&
             send_text(n, action->peer, bytes_text(n->value)) != 0) {
         placement_unreachable(&n->placement, n->now_ms, action->peer);
     }
@@ -54,12 +51,10 @@ static void report_sink(struct node *n, const struct placement_action *action)
     struct shuffle_sink_id sink =
             shuffle_streams_sink(&n->streams, action->message.stage, &in_force);
 
-    placement_report(
-            &n->placement, action->peer, &action->message, &sink, &in_force);
+    placement_report(&n->placement, action->peer, &action->message, &sink, &in_force);
 }
 
-static void perform_placement(
-        struct node *n, const struct placement_action *action)
+static void perform_placement(struct node *n, const struct placement_action *action)
 {
     struct bytes stage = action->message.stage;
 
@@ -71,8 +66,7 @@ static void perform_placement(
         report_sink(n, action);
         break;
     case PLACEMENT_PLACED:
-        shuffle_streams_placed(
-                &n->streams, n->now_ms, stage, &action->place.sinks);
+        shuffle_streams_placed(&n->streams, n->now_ms, stage, &action->place.sinks);
         break;
     case PLACEMENT_FREE:
         shuffle_streams_placed(&n->streams, n->now_ms, stage, NULL);

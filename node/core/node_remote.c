@@ -19,8 +19,7 @@ enum {
 
 static const char error_head[] = "{\"error\"";
 
-static void answer_error(
-        struct node *n, uint32_t client, const struct error *err)
+static void answer_error(struct node *n, uint32_t client, const struct error *err)
 {
     struct local_client *c = &n->local.clients[client];
     char *report = report_error(err->text);
@@ -40,10 +39,9 @@ void node_ask_member(struct node *n, uint32_t client, uint64_t peer)
     c->wait_node = peer;
     c->wait_until_ms = n->now_ms + ANSWER_MS;
     (void)snprintf(text, sizeof(text), "%" PRIu64, n->asked);
-    if (shuffle_pool_control(&n->pool, n->now_ms, peer,
-                SHUFFLE_CONTROL_ASK_INFO, bytes_text(text), &err) != 0) {
-        (void)error_prefix(
-                &err, ERR_IO, "cannot query node %" PRIu64 ": ", peer);
+    if (shuffle_pool_control(
+                &n->pool, n->now_ms, peer, SHUFFLE_CONTROL_ASK_INFO, bytes_text(text), &err) != 0) {
+        (void)error_prefix(&err, ERR_IO, "cannot query node %" PRIu64 ": ", peer);
         answer_error(n, client, &err);
     }
 }
@@ -63,23 +61,21 @@ void node_answer_member(struct node *n, uint64_t peer, struct bytes question)
     info = number == 0 ? report_state(n->state) : report_info(n);
     if (strlen(info) > INFO_BYTES) {
         report_free(info);
-        info = report_error(
-                "the answer is too large to forward; query that node directly");
+        info = report_error("the answer is too large to forward; query that node directly");
     }
     size = strlen(info) + sizeof("18446744073709551615 ");
     text = malloc(size);
     assert(text != NULL);
     (void)snprintf(text, size, "%" PRIu64 " %s", number, info);
-    (void)shuffle_pool_control(&n->pool, n->now_ms, peer, SHUFFLE_CONTROL_INFO,
-            bytes_text(text), NULL);
+    (void)shuffle_pool_control(
+            &n->pool, n->now_ms, peer, SHUFFLE_CONTROL_INFO, bytes_text(text), NULL);
     free(text);
     report_free(info);
 }
 
 void node_take_member_answer(struct node *n, uint64_t peer, struct bytes text)
 {
-    const uint8_t *space =
-            text.size == 0 ? NULL : memchr(text.data, ' ', text.size);
+    const uint8_t *space = text.size == 0 ? NULL : memchr(text.data, ' ', text.size);
     size_t at = space == NULL ? 0 : (size_t)(space - text.data);
     uint64_t number;
     char *json;
@@ -98,11 +94,10 @@ void node_take_member_answer(struct node *n, uint64_t peer, struct bytes text)
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
         struct local_client *c = &n->local.clients[i];
 
-        if (c->role == LOCAL_CALLER && c->wait == LOCAL_WAIT_NODE &&
-                c->wait_count == number && c->wait_node == peer) {
+        if (c->role == LOCAL_CALLER && c->wait == LOCAL_WAIT_NODE && c->wait_count == number &&
+                c->wait_node == peer) {
             c->wait = LOCAL_WAIT_NONE;
-            node_answer(n, i, c->wait_call,
-                    strncmp(json, error_head, sizeof(error_head) - 1) == 0,
+            node_answer(n, i, c->wait_call, strncmp(json, error_head, sizeof(error_head) - 1) == 0,
                     true, json);
         }
     }
@@ -118,8 +113,8 @@ void node_expire_questions(struct node *n)
         if (c->role == LOCAL_CALLER && c->wait == LOCAL_WAIT_NODE &&
                 n->now_ms >= c->wait_until_ms) {
             (void)error_set(&err, ERR_IO,
-                    "node %" PRIu64 " did not answer: it is busy or down, or "
-                    "runs an older version of Weft",
+                    "node %" PRIu64
+                    " did not answer: it is busy or down, or runs an older version of Weft",
                     c->wait_node);
             answer_error(n, i, &err);
         }

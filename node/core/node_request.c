@@ -20,8 +20,8 @@ static const char *const own_prefixes[] = {
 
 /* Sends one RESULT frame. An answer that is followed by others counts as long,
  * since their number is unknown. */
-static void answer_piece(struct node *n, uint32_t client,
-        const struct shuffle_wire_result *head, struct bytes json)
+static void answer_piece(
+        struct node *n, uint32_t client, const struct shuffle_wire_result *head, struct bytes json)
 {
     uint8_t bytes[SHUFFLE_RESULT_HEAD_BYTES];
     struct writer w = writer_of(bytes, sizeof(bytes));
@@ -29,17 +29,15 @@ static void answer_piece(struct node *n, uint32_t client,
     shuffle_wire_encode(&w, SHUFFLE_TAG_RESULT, head);
     assert(!w.failed);
     if (head->last && json.size <= LOCAL_SHORT_BYTES) {
-        local_push(
-                &n->local, client, SHUFFLE_TAG_RESULT, writer_bytes(&w), json);
+        local_push(&n->local, client, SHUFFLE_TAG_RESULT, writer_bytes(&w), json);
     } else {
-        local_push_long(
-                &n->local, client, SHUFFLE_TAG_RESULT, writer_bytes(&w), json);
+        local_push_long(&n->local, client, SHUFFLE_TAG_RESULT, writer_bytes(&w), json);
     }
 }
 
 /* A text that is too long for one frame is sent in several; the last one is marked. */
-void node_answer(struct node *n, uint32_t client, uint32_t call, int exit_code,
-        bool last, const char *json)
+void node_answer(
+        struct node *n, uint32_t client, uint32_t call, int exit_code, bool last, const char *json)
 {
     struct shuffle_wire_result head = {.id = call, .exit = (uint8_t)exit_code};
     struct bytes rest = bytes_text(json);
@@ -53,15 +51,14 @@ void node_answer(struct node *n, uint32_t client, uint32_t call, int exit_code,
 }
 
 /* Sends the report and frees it. */
-static void answer_report(struct node *n, uint32_t client, uint32_t call,
-        int exit_code, char *report)
+static void answer_report(
+        struct node *n, uint32_t client, uint32_t call, int exit_code, char *report)
 {
     struct error err;
 
     if (strlen(report) > ANSWER_BYTES) {
         (void)error_set(&err, ERR_FULL,
-                "the answer would be %zu MiB, and the limit is %d MiB; request "
-                "less at a time",
+                "the answer would be %zu MiB, and the limit is %d MiB; request less at a time",
                 strlen(report) >> 20, ANSWER_BYTES >> 20);
         report_free(report);
         report = report_error(err.text);
@@ -71,16 +68,15 @@ static void answer_report(struct node *n, uint32_t client, uint32_t call,
     report_free(report);
 }
 
-static void answer_error(struct node *n, uint32_t client, uint32_t call,
-        int exit_code, const struct error *err)
+static void answer_error(
+        struct node *n, uint32_t client, uint32_t call, int exit_code, const struct error *err)
 {
     answer_report(n, client, call, exit_code, report_error(err->text));
 }
 
 /* --- members --- */
 
-static bool is_waiting(
-        const struct node *n, uint32_t client, enum local_wait wait)
+static bool is_waiting(const struct node *n, uint32_t client, enum local_wait wait)
 {
     const struct local_client *c = &n->local.clients[client];
 
@@ -88,16 +84,15 @@ static bool is_waiting(
 }
 
 /* A connection can wait for one thing at a time. */
-static bool begin_waiting(
-        struct node *n, uint32_t client, enum local_wait wait, uint32_t call)
+static bool begin_waiting(struct node *n, uint32_t client, enum local_wait wait, uint32_t call)
 {
     struct local_client *c = &n->local.clients[client];
     struct error err;
 
     if (c->wait != LOCAL_WAIT_NONE) {
         (void)error_set(&err, ERR_INVALID,
-                "this connection is already waiting for another request; use a "
-                "connection for each");
+                "this connection is already waiting for another request; use a connection for "
+                "each");
         answer_error(n, client, call, 1, &err);
         return false;
     }
@@ -110,8 +105,7 @@ static bool begin_waiting(
     return true;
 }
 
-void node_end_waiting(
-        struct node *n, uint32_t client, int exit_code, char *report)
+void node_end_waiting(struct node *n, uint32_t client, int exit_code, char *report)
 {
     struct local_client *c = &n->local.clients[client];
 
@@ -139,8 +133,7 @@ void node_answer_members(struct node *n)
     }
 }
 
-static void request_members(
-        struct node *n, uint32_t client, uint32_t call, const struct request *r)
+static void request_members(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
     if (r->wait == 0) {
         answer_report(n, client, call, 0, report_members(n));
@@ -172,8 +165,7 @@ void node_answer_left(struct node *n)
 {
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
         if (is_waiting(n, i, LOCAL_WAIT_LEFT)) {
-            answer_report(n, i, n->local.clients[i].wait_call, 0,
-                    report_state(n->state));
+            answer_report(n, i, n->local.clients[i].wait_call, 0, report_state(n->state));
         }
     }
 }
@@ -229,8 +221,8 @@ static struct report_key key_of(uint64_t node, const struct kv_entry *entry)
             .version = entry->version};
 }
 
-static void answer_key(struct node *n, uint32_t client, uint32_t call,
-        uint64_t node, const struct kv_entry *entry)
+static void answer_key(
+        struct node *n, uint32_t client, uint32_t call, uint64_t node, const struct kv_entry *entry)
 {
     struct report_key key = key_of(node, entry);
 
@@ -239,8 +231,7 @@ static void answer_key(struct node *n, uint32_t client, uint32_t call,
 
 const char *node_own_prefix(struct bytes key)
 {
-    for (size_t i = 0; i < sizeof(own_prefixes) / sizeof(own_prefixes[0]);
-            i++) {
+    for (size_t i = 0; i < sizeof(own_prefixes) / sizeof(own_prefixes[0]); i++) {
         if (bytes_starts_with(key, bytes_text(own_prefixes[i]))) {
             return own_prefixes[i];
         }
@@ -252,35 +243,31 @@ static int check_key(const struct request *r, struct error *err)
 {
     const char *prefix = node_own_prefix(r->key);
 
-    return prefix == NULL
-                   ? 0
-                   : error_set(err, ERR_INVALID,
-                             "names that begin with \"%s\" are reserved for "
-                             "the node's own KV entries; choose another name",
-                             prefix);
+    return prefix == NULL ? 0
+                          : error_set(err, ERR_INVALID,
+                                    "names that begin with \"%s\" are reserved for the node's own "
+                                    "KV entries; choose another name",
+                                    prefix);
 }
 
 /* NULL, and an answer, if the node is unknown. */
 static const struct gossip_member *find_owner(
         struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
-    const struct gossip_member *owner = r->node == 0 || r->node == n->options.id
-                                                ? n->gossip.self
-                                                : node_member(n, r->node);
+    const struct gossip_member *owner =
+            r->node == 0 || r->node == n->options.id ? n->gossip.self : node_member(n, r->node);
     struct error err;
 
     if (owner == NULL) {
         (void)error_set(&err, ERR_NOT_FOUND,
-                "node %" PRIu64 " is not a known member; see weft members",
-                r->node);
+                "node %" PRIu64 " is not a known member; see weft members", r->node);
         answer_error(n, client, call, 1, &err);
     }
     return owner;
 }
 
 /* Often the key belongs to another node: the message names it. */
-static void explain_missing_key(
-        const struct node *n, const struct request *r, struct error *err)
+static void explain_missing_key(const struct node *n, const struct request *r, struct error *err)
 {
     struct gossip_kv_cursor cursor = {.index = 0};
     struct gossip_kv_found found;
@@ -289,16 +276,14 @@ static void explain_missing_key(
         (void)error_set(err, ERR_NOT_FOUND,
                 "this node has no KV entry \"%.*s\", but node %" PRIu64
                 " does; read it with --node %" PRIu64,
-                (int)r->key.size, (const char *)r->key.data, found.node_id,
-                found.node_id);
+                (int)r->key.size, (const char *)r->key.data, found.node_id, found.node_id);
         return;
     }
-    (void)error_set(err, ERR_NOT_FOUND, "there is no KV entry \"%.*s\"",
-            (int)r->key.size, (const char *)r->key.data);
+    (void)error_set(err, ERR_NOT_FOUND, "there is no KV entry \"%.*s\"", (int)r->key.size,
+            (const char *)r->key.data);
 }
 
-static void request_info(
-        struct node *n, uint32_t client, uint32_t call, const struct request *r)
+static void request_info(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
     const struct gossip_member *m = find_owner(n, client, call, r);
 
@@ -309,17 +294,14 @@ static void request_info(
     }
 }
 
-static void request_get(
-        struct node *n, uint32_t client, uint32_t call, const struct request *r)
+static void request_get(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
     const struct gossip_member *owner = find_owner(n, client, call, r);
-    const struct kv_entry *entry =
-            owner == NULL ? NULL : kv_state_get(&owner->state, r->key);
+    const struct kv_entry *entry = owner == NULL ? NULL : kv_state_get(&owner->state, r->key);
     struct error err;
 
     if (entry != NULL) {
-        answer_key(
-                n, client, call, r->node == 0 ? n->options.id : r->node, entry);
+        answer_key(n, client, call, r->node == 0 ? n->options.id : r->node, entry);
     } else if (owner != NULL) {
         explain_missing_key(n, r, &err);
         answer_error(n, client, call, 1, &err);
@@ -328,8 +310,7 @@ static void request_get(
 
 /* A key that stays has changed: the answer waits for the disk, unless the connection waits
  * for something else. */
-static bool wait_for_disk(
-        struct node *n, uint32_t client, uint32_t call, const struct request *r)
+static bool wait_for_disk(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
     struct local_client *c = &n->local.clients[client];
     uint64_t change = node_value_changed(n, r->key, r->keep);
@@ -345,21 +326,18 @@ static bool wait_for_disk(
     return true;
 }
 
-static void request_set(
-        struct node *n, uint32_t client, uint32_t call, const struct request *r)
+static void request_set(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
     const struct gossip_member *self = n->gossip.self;
     struct error err;
     int code = check_key(r, &err);
 
     if (code == 0 && r->keep) {
-        code = r->ttl ? error_set(&err, ERR_INVALID,
-                                "a KV entry cannot have both --keep and --ttl")
+        code = r->ttl ? error_set(&err, ERR_INVALID, "a KV entry cannot have both --keep and --ttl")
                       : node_value_may_stay(n, r->key, r->value, &err);
     }
     if (code == 0) {
-        code = r->ttl ? gossip_kv_set_with_ttl(
-                                &n->gossip, n->now_ms, r->key, r->value, &err)
+        code = r->ttl ? gossip_kv_set_with_ttl(&n->gossip, n->now_ms, r->key, r->value, &err)
                       : gossip_kv_set(&n->gossip, r->key, r->value, &err);
     }
     if (code != 0) {
@@ -367,13 +345,11 @@ static void request_set(
         return;
     }
     if (!wait_for_disk(n, client, call, r)) {
-        answer_key(n, client, call, n->options.id,
-                kv_state_get(&self->state, r->key));
+        answer_key(n, client, call, n->options.id, kv_state_get(&self->state, r->key));
     }
 }
 
-static void request_del(
-        struct node *n, uint32_t client, uint32_t call, const struct request *r)
+static void request_del(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
     const struct report_key key = {.node = n->options.id, .key = r->key};
     struct error err;
@@ -395,8 +371,8 @@ void node_answer_stored(struct node *n, uint64_t change, const char *why)
 {
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
         struct local_client *c = &n->local.clients[i];
-        struct report_key key = {.node = n->options.id,
-                .key = bytes_of(c->prefix, c->prefix_bytes)};
+        struct report_key key = {
+                .node = n->options.id, .key = bytes_of(c->prefix, c->prefix_bytes)};
         const struct kv_entry *entry;
         struct error err;
 
@@ -407,9 +383,7 @@ void node_answer_stored(struct node *n, uint64_t change, const char *why)
         entry = kv_state_get(&n->gossip.self->state, key.key);
         if (why != NULL) {
             (void)error_set(&err, ERR_IO,
-                    "the KV entry was changed, but could not be saved to disk: "
-                    "%s",
-                    why);
+                    "the KV entry was changed, but could not be saved to disk: %s", why);
             answer_error(n, i, c->wait_call, 1, &err);
         } else if (entry != NULL) {
             answer_key(n, i, c->wait_call, n->options.id, entry);
@@ -419,8 +393,7 @@ void node_answer_stored(struct node *n, uint64_t change, const char *why)
     }
 }
 
-static void request_ls(
-        struct node *n, uint32_t client, uint32_t call, const struct request *r)
+static void request_ls(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
     struct report_keys_filter filter = {
             .prefix = r->prefix,
@@ -433,13 +406,11 @@ static void request_ls(
     }
 }
 
-static void send_key(
-        struct node *n, uint32_t client, const struct report_key *key)
+static void send_key(struct node *n, uint32_t client, const struct report_key *key)
 {
     char *report = report_key(key);
 
-    node_answer(
-            n, client, n->local.clients[client].wait_call, 0, false, report);
+    node_answer(n, client, n->local.clients[client].wait_call, 0, false, report);
     report_free(report);
 }
 
@@ -450,8 +421,7 @@ static void notify_watches(struct node *n, const struct report_key *key)
         const struct local_client *c = &n->local.clients[i];
 
         if (is_waiting(n, i, LOCAL_WAIT_KEYS) &&
-                bytes_starts_with(
-                        key->key, bytes_of(c->prefix, c->prefix_bytes))) {
+                bytes_starts_with(key->key, bytes_of(c->prefix, c->prefix_bytes))) {
             send_key(n, i, key);
         }
     }
@@ -488,8 +458,7 @@ void node_answer_liveness(struct node *n, const struct gossip_member *m)
 
         key.has_value = newest != NULL && gossip_member_is_live(newest) &&
                         kv_state_get(&newest->state, e->node.key) != NULL;
-        if (!key.has_value ||
-                (m == newest && kv_state_is_reported(&m->state, e))) {
+        if (!key.has_value || (m == newest && kv_state_is_reported(&m->state, e))) {
             notify_watches(n, &key);
         }
     }
@@ -501,12 +470,11 @@ static void send_keys(struct node *n, uint32_t client, struct bytes prefix)
     struct gossip_kv_cursor cursor = {.index = 0};
     struct gossip_kv_found found;
 
-    while (gossip_kv_scan(
-            &n->gossip, bytes_text("node:state"), &cursor, &found)) {
+    while (gossip_kv_scan(&n->gossip, bytes_text("node:state"), &cursor, &found)) {
         const struct gossip_member *m = node_member(n, found.node_id);
 
-        for (const struct kv_entry *e = kv_state_first(&m->state, prefix);
-                e != NULL; e = kv_state_next(&m->state, e, prefix)) {
+        for (const struct kv_entry *e = kv_state_first(&m->state, prefix); e != NULL;
+                e = kv_state_next(&m->state, e, prefix)) {
             struct report_key key = key_of(found.node_id, e);
 
             send_key(n, client, &key);
@@ -514,15 +482,13 @@ static void send_keys(struct node *n, uint32_t client, struct bytes prefix)
     }
 }
 
-static void request_watch(
-        struct node *n, uint32_t client, uint32_t call, const struct request *r)
+static void request_watch(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
     struct local_client *c = &n->local.clients[client];
     struct error err;
 
     if (r->prefix.size > LOCAL_PREFIX_BYTES) {
-        (void)error_set(&err, ERR_INVALID,
-                "the prefix is longer than the limit of %d bytes",
+        (void)error_set(&err, ERR_INVALID, "the prefix is longer than the limit of %d bytes",
                 LOCAL_PREFIX_BYTES);
         answer_error(n, client, call, 1, &err);
         return;
@@ -537,8 +503,8 @@ static void request_watch(
 
 /* --- keys of the cluster --- */
 
-static void request_key_order(struct node *n, uint32_t client, uint32_t call,
-        enum node_key_verb verb, struct bytes key)
+static void request_key_order(
+        struct node *n, uint32_t client, uint32_t call, enum node_key_verb verb, struct bytes key)
 {
     struct node_key_order order;
     struct error err;
@@ -558,11 +524,9 @@ static void request_key_order(struct node *n, uint32_t client, uint32_t call,
 /* --- commits --- */
 
 /* An epoch that is still open is decided at the latest with the next cut. */
-static void request_outcome(
-        struct node *n, uint32_t client, uint32_t call, const struct request *r)
+static void request_outcome(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
-    enum shuffle_outcome_code outcome =
-            commit_log_find(&n->commit.log, r->epoch, r->checkpoint);
+    enum shuffle_outcome_code outcome = commit_log_find(&n->commit.log, r->epoch, r->checkpoint);
 
     if (r->epoch > commit_log_head(&n->commit.log)) {
         commit_want_outcome(&n->commit, n->now_ms, r->epoch);
@@ -577,13 +541,13 @@ static void request_forget_source(
 
     if (!shuffle_wire_is_stage(r->stage) || !shuffle_wire_is_stage(r->name)) {
         (void)error_set(&err, ERR_INVALID,
-                "the name of a stage or source must be 1 to 64 letters, "
-                "digits, dots, dashes or underscores");
+                "the name of a stage or source must be 1 to 64 letters, digits, dots, dashes or "
+                "underscores");
         answer_error(n, client, call, 2, &err);
     } else if (!n->options.checkpoint.has_disk) {
         (void)error_set(&err, ERR_INVALID,
-                "this node has no node.data_dir, so it does not know the names "
-                "of sources; use a node that has one");
+                "this node has no node.data_dir, so it does not know the names of sources; use a "
+                "node that has one");
         answer_error(n, client, call, 1, &err);
     } else if (begin_waiting(n, client, LOCAL_WAIT_FORGET, call)) {
         node_forget_name(n, client, r->stage, r->name);
@@ -598,8 +562,8 @@ static void request_forget_node(
 
     if (!n->options.checkpoint.has_disk) {
         (void)error_set(&err, ERR_INVALID,
-                "this node has no node.data_dir, so it does not know the "
-                "voters; use a node that has one");
+                "this node has no node.data_dir, so it does not know the voters; use a node that "
+                "has one");
         answer_error(n, client, call, 1, &err);
     } else if (node_forget_voters(n, &forget, r, &err) != 0) {
         answer_error(n, client, call, 1, &err);
@@ -615,18 +579,15 @@ void node_repeat_forgetting(struct node *n)
     }
     n->forget_ms = UINT64_MAX;
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
-        if ((is_waiting(n, i, LOCAL_WAIT_FORGET) &&
-                    node_continue_forgetting_name(n, i)) ||
-                (is_waiting(n, i, LOCAL_WAIT_VOTERS) &&
-                        node_continue_forgetting_voters(n, i))) {
+        if ((is_waiting(n, i, LOCAL_WAIT_FORGET) && node_continue_forgetting_name(n, i)) ||
+                (is_waiting(n, i, LOCAL_WAIT_VOTERS) && node_continue_forgetting_voters(n, i))) {
             n->forget_ms = n->now_ms + FORGET_REPEAT_MS;
         }
     }
 }
 
 /* `info` shows the status as long as the connection is open. */
-static void request_status(
-        struct node *n, uint32_t client, uint32_t call, const struct request *r)
+static void request_status(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
     struct local_client *c = &n->local.clients[client];
     struct writer w = writer_of(c->prefix, sizeof(c->prefix));
@@ -634,8 +595,7 @@ static void request_status(
     struct error err;
 
     if (!shuffle_wire_is_stage(r->key)) {
-        (void)error_set(&err, ERR_INVALID,
-                "the \"key\" of a status request must be a stage name");
+        (void)error_set(&err, ERR_INVALID, "the \"key\" of a status request must be a stage name");
         answer_error(n, client, call, 2, &err);
         return;
     }
@@ -655,8 +615,7 @@ static void request_status(
 
 /* --- dispatch --- */
 
-static void dispatch(
-        struct node *n, uint32_t client, uint32_t call, const struct request *r)
+static void dispatch(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
     switch (r->command) {
     case REQUEST_MEMBERS:
@@ -728,8 +687,7 @@ static void dispatch(
     }
 }
 
-void node_request(
-        struct node *n, uint32_t client, const struct shuffle_wire_call *call)
+void node_request(struct node *n, uint32_t client, const struct shuffle_wire_call *call)
 {
     struct request r;
     struct error err;

@@ -36,22 +36,17 @@ static uint64_t published_session(const struct gossip_member *m)
  * writes weft:gossip first and weft:protocol last. */
 static bool is_undecided(const struct gossip_member *m)
 {
-    return !node_member_speaks_weft(m) &&
-           (kv_state_first(&m->state, bytes_text("")) == NULL ||
-                   node_member_value(m, "weft:gossip").size > 0);
+    return !node_member_speaks_weft(m) && (kv_state_first(&m->state, bytes_text("")) == NULL ||
+                                                  node_member_value(m, "weft:gossip").size > 0);
 }
 
 /* The next older generation of the same node, or NULL. */
-static const struct gossip_member *older(
-        const struct node *n, const struct gossip_member *m)
+static const struct gossip_member *older(const struct node *n, const struct gossip_member *m)
 {
     size_t at = gossip_members_index(&n->gossip.members, &m->id);
-    const struct gossip_member *before =
-            at == 0 ? NULL : n->gossip.members.list[at - 1];
+    const struct gossip_member *before = at == 0 ? NULL : n->gossip.members.list[at - 1];
 
-    return before != NULL && bytes_equal(before->id.node_id, m->id.node_id)
-                   ? before
-                   : NULL;
+    return before != NULL && bytes_equal(before->id.node_id, m->id.node_id) ? before : NULL;
 }
 
 const struct gossip_member *node_session_keys(
@@ -60,8 +55,7 @@ const struct gossip_member *node_session_keys(
     const struct gossip_member *m = newest;
 
     while (m != NULL && is_undecided(newest)) {
-        if (gossip_member_is_live(m) && node_member_speaks_weft(m) &&
-                published_session(m) != 0) {
+        if (gossip_member_is_live(m) && node_member_speaks_weft(m) && published_session(m) != 0) {
             return m;
         }
         m = older(n, m);
@@ -82,15 +76,13 @@ uint64_t node_session_of(const struct node *n, const struct gossip_member *m)
     return known == NULL ? 0 : known->facts.generation;
 }
 
-bool node_session_is_live(
-        const struct node *n, const struct gossip_member *newest)
+bool node_session_is_live(const struct node *n, const struct gossip_member *newest)
 {
     uint64_t session = node_session_of(n, newest);
     const struct gossip_member *m = newest;
 
     while (m != NULL &&
-            !(gossip_member_is_live(m) &&
-                    (m == newest || published_session(m) == session))) {
+            !(gossip_member_is_live(m) && (m == newest || published_session(m) == session))) {
         m = older(n, m);
     }
     return m != NULL;
@@ -101,8 +93,8 @@ bool node_all_know_sessions(const struct node *n)
     for (size_t i = 0; i < n->gossip.members.count; i++) {
         const struct gossip_member *m = n->gossip.members.list[i];
 
-        if (!m->is_self && gossip_member_is_live(m) &&
-                node_member_speaks_weft(m) && published_session(m) == 0) {
+        if (!m->is_self && gossip_member_is_live(m) && node_member_speaks_weft(m) &&
+                published_session(m) == 0) {
             return false;
         }
     }

@@ -17,28 +17,26 @@ static void detach_lost_sinks(struct node *n)
         const struct commit_lost *lost = &n->commit.lost[i];
 
         if (lost->sink.node == n->options.id) {
-            shuffle_streams_commit_lost(&n->streams, n->now_ms,
-                    bytes_text(lost->stage), &lost->sink);
+            shuffle_streams_commit_lost(
+                    &n->streams, n->now_ms, bytes_text(lost->stage), &lost->sink);
         }
     }
 }
 
-static void take_peer_frame(
-        struct node *n, const struct shuffle_pool_action *action)
+static void take_peer_frame(struct node *n, const struct shuffle_pool_action *action)
 {
     if (action->tag == SHUFFLE_TAG_CONTROL) {
         node_take_control(n, action);
         detach_lost_sinks(n);
         return;
     }
-    if (!shuffle_streams_receive(&n->streams, n->now_ms, action->link,
-                action->peer, action->tag, action->payload)) {
+    if (!shuffle_streams_receive(
+                &n->streams, n->now_ms, action->link, action->peer, action->tag, action->payload)) {
         shuffle_pool_reject(&n->pool, n->now_ms, action->link);
     }
 }
 
-static void take_laminar(
-        struct node *n, const struct shuffle_pool_action *action)
+static void take_laminar(struct node *n, const struct shuffle_pool_action *action)
 {
     struct shuffle_wire_vnode_data data;
 
@@ -51,23 +49,19 @@ static void take_laminar(
         shuffle_pool_count_unused(&n->pool, action->link);
         return;
     }
-    if (!shuffle_streams_laminar(&n->streams, n->now_ms, action->link,
-                action->peer, &data, shuffle_pool_take(&n->pool))) {
+    if (!shuffle_streams_laminar(&n->streams, n->now_ms, action->link, action->peer, &data,
+                shuffle_pool_take(&n->pool))) {
         shuffle_pool_no_memory(&n->pool, n->now_ms, action->link);
     }
 }
 
 /* The live member if its port is open as long as its process runs, otherwise NULL. Members
  * of earlier releases do not promise that. */
-static const struct gossip_member *member_with_port(
-        const struct node *n, uint64_t id)
+static const struct gossip_member *member_with_port(const struct node *n, uint64_t id)
 {
     const struct gossip_member *m = node_member(n, id);
 
-    return m != NULL && m->is_live &&
-                           node_member_value(m, NODE_PORT_KEY).size > 0
-                   ? m
-                   : NULL;
+    return m != NULL && m->is_live && node_member_value(m, NODE_PORT_KEY).size > 0 ? m : NULL;
 }
 
 void node_check_port(struct node *n, uint64_t id)
@@ -90,17 +84,14 @@ static void take_closed_port(struct node *n, uint64_t id)
  * process closes its connections. */
 static void take_down(struct node *n, const struct shuffle_pool_action *action)
 {
-    if (action->reason == SHUFFLE_REASON_NONE ||
-            action->reason == SHUFFLE_REASON_LOST) {
+    if (action->reason == SHUFFLE_REASON_NONE || action->reason == SHUFFLE_REASON_LOST) {
         node_check_port(n, action->peer);
     }
     shuffle_streams_link_down(&n->streams, n->now_ms, action->link);
     if (action->outgoing) {
-        const struct shuffle_laminar_loss loss = {
-                action->unsent_frames, action->unacked_frames};
+        const struct shuffle_laminar_loss loss = {action->unsent_frames, action->unacked_frames};
 
-        shuffle_streams_laminar_lost(
-                &n->streams, n->now_ms, action->peer, &loss, action->text);
+        shuffle_streams_laminar_lost(&n->streams, n->now_ms, action->peer, &loss, action->text);
         checkpoint_disconnected(&n->checkpoint, action->peer);
     }
 }
@@ -113,14 +104,13 @@ static void log_unreachable(struct node *n, uint64_t peer, const char *why)
 
     if (m != NULL && gossip_member_is_live(m) && node_is_active(n, peer) &&
             node_is_due(n, &n->unreachable_logged_ms)) {
-        node_log(n, NODE_WARNING, "no connection%s %s",
-                strstr(why, " at ") != NULL ? " to" : ":", why);
+        node_log(n, NODE_WARNING, "no connection%s %s", strstr(why, " at ") != NULL ? " to" : ":",
+                why);
     }
 }
 
 /* The frames that waited for the link were not sent. */
-static void take_unreachable(
-        struct node *n, const struct shuffle_pool_action *action)
+static void take_unreachable(struct node *n, const struct shuffle_pool_action *action)
 {
     const struct shuffle_laminar_loss loss = {UINT64_MAX, UINT64_MAX};
 
@@ -128,13 +118,10 @@ static void take_unreachable(
     if (action->is_port_closed) {
         take_closed_port(n, action->peer);
     }
-    shuffle_streams_laminar_lost(
-            &n->streams, n->now_ms, action->peer, &loss, action->text);
-    shuffle_streams_unreachable(
-            &n->streams, n->now_ms, action->peer, action->text);
+    shuffle_streams_laminar_lost(&n->streams, n->now_ms, action->peer, &loss, action->text);
+    shuffle_streams_unreachable(&n->streams, n->now_ms, action->peer, action->text);
     placement_unreachable(&n->placement, n->now_ms, action->peer);
-    checkpoint_unreachable(
-            &n->checkpoint, node_now_us(n), action->peer, action->text);
+    checkpoint_unreachable(&n->checkpoint, node_now_us(n), action->peer, action->text);
 }
 
 bool node_pool_action(struct node *n, const struct shuffle_pool_action *action)
@@ -154,11 +141,10 @@ bool node_pool_action(struct node *n, const struct shuffle_pool_action *action)
             node_note_connected(n);
         }
         if (action->dialect == SHUFFLE_WEFT_DIALECT) {
-            shuffle_streams_link_up(&n->streams, n->now_ms, action->link,
-                    action->peer, action->outgoing);
+            shuffle_streams_link_up(
+                    &n->streams, n->now_ms, action->link, action->peer, action->outgoing);
             if (action->outgoing) {
-                checkpoint_connected(
-                        &n->checkpoint, node_now_us(n), action->peer);
+                checkpoint_connected(&n->checkpoint, node_now_us(n), action->peer);
             }
         }
         break;
@@ -175,8 +161,8 @@ bool node_pool_action(struct node *n, const struct shuffle_pool_action *action)
         take_laminar(n, action);
         break;
     case SHUFFLE_POOL_BARRIER_SENT:
-        shuffle_streams_barrier_sent(&n->streams, n->now_ms, action->peer,
-                action->checkpoint, action->code, action->text);
+        shuffle_streams_barrier_sent(&n->streams, n->now_ms, action->peer, action->checkpoint,
+                action->code, action->text);
         break;
     case SHUFFLE_POOL_REFUSED:
         node_refuse_connection(n, action);
@@ -203,8 +189,7 @@ static void want(struct node *n, uint64_t peer)
     }
     while (shuffle_info_at(&n->pool, i, &row)) {
         if (row.id == peer && row.outgoing && row.address.family != ADDR_NONE) {
-            (void)snprintf(text, sizeof(text), "%s at %s",
-                    node_peer_text(n, peer, name),
+            (void)snprintf(text, sizeof(text), "%s at %s", node_peer_text(n, peer, name),
                     addr_format(&row.address, address));
             shuffle_streams_connecting(&n->streams, n->now_ms, peer, text);
             return;
@@ -220,30 +205,26 @@ static void queue_block(struct node *n, uint32_t link, struct block *block)
     }
 }
 
-static void send_laminar(
-        struct node *n, const struct shuffle_streams_action *action)
+static void send_laminar(struct node *n, const struct shuffle_streams_action *action)
 {
     struct error err = {.text = ""};
-    int code = shuffle_pool_vnode_data(&n->pool, n->now_ms, action->peer,
-            action->vnode, block_bytes(action->block), action->block, &err);
+    int code = shuffle_pool_vnode_data(&n->pool, n->now_ms, action->peer, action->vnode,
+            block_bytes(action->block), action->block, &err);
 
-    shuffle_streams_laminar_sent(
-            &n->streams, n->now_ms, action->client, code, err.text);
+    shuffle_streams_laminar_sent(&n->streams, n->now_ms, action->client, code, err.text);
 }
 
 /* Reports whether all frames queued for the peer have been written. */
-static void answer_flush(
-        struct node *n, const struct shuffle_streams_action *action)
+static void answer_flush(struct node *n, const struct shuffle_streams_action *action)
 {
     uint32_t link = shuffle_pool_link_to(&n->pool, action->peer);
     bool is_written = link != 0 && !shuffle_pool_has_output(&n->pool, link);
 
-    shuffle_streams_laminar_sent(&n->streams, n->now_ms, action->client,
-            is_written ? 0 : ERR_FULL, "");
+    shuffle_streams_laminar_sent(
+            &n->streams, n->now_ms, action->client, is_written ? 0 : ERR_FULL, "");
 }
 
-static void publish_place(
-        struct node *n, const struct shuffle_streams_action *action)
+static void publish_place(struct node *n, const struct shuffle_streams_action *action)
 {
     char key[sizeof("weft:place:") + SHUFFLE_STAGE_MAX];
 
@@ -251,17 +232,14 @@ static void publish_place(
             (const char *)action->stage.data);
     if (!action->has_placement) {
         (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(key), NULL);
-    } else if (control_write_place(
-                       &action->sinks, n->value, sizeof(n->value)) == 0) {
+    } else if (control_write_place(&action->sinks, n->value, sizeof(n->value)) == 0) {
         node_publish(n, key, n->value);
     } else {
-        node_log(n, NODE_ERROR,
-                "%s has too many sinks to announce them to the cluster", key);
+        node_log(n, NODE_ERROR, "%s has too many sinks to announce them to the cluster", key);
     }
 }
 
-static void answer_summary(
-        struct node *n, const struct shuffle_streams_action *action)
+static void answer_summary(struct node *n, const struct shuffle_streams_action *action)
 {
     char *json = report_summary(action->rows, action->rows_count);
 
@@ -269,20 +247,17 @@ static void answer_summary(
     report_free(json);
 }
 
-static void want_commit(
-        struct node *n, const struct shuffle_streams_action *action)
+static void want_commit(struct node *n, const struct shuffle_streams_action *action)
 {
     struct shuffle_sink_id lost = {0};
 
     if (action->on) {
         lost = shuffle_wire_sink_at(&action->sinks, 0);
     }
-    commit_want(
-            &n->commit, n->now_ms, action->stage, action->on ? &lost : NULL);
+    commit_want(&n->commit, n->now_ms, action->stage, action->on ? &lost : NULL);
 }
 
-static void want_name(
-        struct node *n, const struct shuffle_streams_action *action)
+static void want_name(struct node *n, const struct shuffle_streams_action *action)
 {
     const struct shuffle_name wanted = {.stage = action->stage,
             .name = action->name,
@@ -295,8 +270,7 @@ static void want_name(
     shuffle_streams_name_waits(&n->streams, n->now_ms, action->count, why);
 }
 
-void node_streams_action(
-        struct node *n, const struct shuffle_streams_action *action)
+void node_streams_action(struct node *n, const struct shuffle_streams_action *action)
 {
     struct bytes none = bytes_of(NULL, 0);
 
@@ -305,8 +279,8 @@ void node_streams_action(
         want(n, action->peer);
         break;
     case SHUFFLE_STREAMS_FRAME:
-        (void)shuffle_pool_frame(&n->pool, n->now_ms, action->link, action->tag,
-                action->payload, none);
+        (void)shuffle_pool_frame(
+                &n->pool, n->now_ms, action->link, action->tag, action->payload, none);
         break;
     case SHUFFLE_STREAMS_BLOCK:
         queue_block(n, action->link, action->block);
@@ -315,12 +289,10 @@ void node_streams_action(
         shuffle_pool_stream_open(&n->pool, n->now_ms, action->link, action->on);
         break;
     case SHUFFLE_STREAMS_CLIENT_FRAME:
-        local_push(&n->local, node_client_of(action->client), action->tag,
-                action->payload, none);
+        local_push(&n->local, node_client_of(action->client), action->tag, action->payload, none);
         break;
     case SHUFFLE_STREAMS_CLIENT_BLOCK:
-        local_push_block(
-                &n->local, node_client_of(action->client), action->block);
+        local_push_block(&n->local, node_client_of(action->client), action->block);
         break;
     case SHUFFLE_STREAMS_CLIENT_READ:
         local_pause(&n->local, node_client_of(action->client), !action->on);
@@ -339,8 +311,7 @@ void node_streams_action(
         n->placement_changed = true;
         break;
     case SHUFFLE_STREAMS_PLACE:
-        placement_request(
-                &n->placement, n->now_ms, action->stage, action->count);
+        placement_request(&n->placement, n->now_ms, action->stage, action->count);
         break;
     case SHUFFLE_STREAMS_LAMINAR:
         send_laminar(n, action);
@@ -355,16 +326,15 @@ void node_streams_action(
         shuffle_pool_pause(&n->pool, n->now_ms, action->link, action->on);
         break;
     case SHUFFLE_STREAMS_BARRIER:
-        shuffle_pool_barrier(
-                &n->pool, n->now_ms, action->peer, &action->barrier);
+        shuffle_pool_barrier(&n->pool, n->now_ms, action->peer, &action->barrier);
         break;
     case SHUFFLE_STREAMS_COMMIT_WRITTEN:
         if (action->on) {
-            commit_written(&n->commit, n->now_ms, action->barrier.checkpoint,
-                    action->difference, &n->streams.commit.names);
+            commit_written(&n->commit, n->now_ms, action->barrier.checkpoint, action->difference,
+                    &n->streams.commit.names);
         } else {
-            commit_not_written(&n->commit, n->now_ms,
-                    action->barrier.checkpoint, &n->streams.commit.blocked);
+            commit_not_written(
+                    &n->commit, n->now_ms, action->barrier.checkpoint, &n->streams.commit.blocked);
         }
         break;
     case SHUFFLE_STREAMS_COMMIT_BLOCKED:
@@ -377,9 +347,8 @@ void node_streams_action(
         want_commit(n, action);
         break;
     case SHUFFLE_STREAMS_CUT:
-        checkpoint_cut(&n->checkpoint, node_now_us(n),
-                action->barrier.checkpoint, action->event, action->peer,
-                (const char *)action->text.data,
+        checkpoint_cut(&n->checkpoint, node_now_us(n), action->barrier.checkpoint, action->event,
+                action->peer, (const char *)action->text.data,
                 shuffle_streams_parked_bytes(&n->streams));
         break;
     }

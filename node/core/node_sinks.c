@@ -11,30 +11,25 @@
 static const char *const KEYS[NODE_SINK_LISTS] = {
         "weft:sinks", "weft:sinks:2", "weft:sinks:3", "weft:sinks:4"};
 
-static_assert(
-        (int)NODE_SINK_LISTS * CONTROL_STAGES_MAX >= (int)LOCAL_STAYING_MAX &&
-                (int)SHUFFLE_STAGES_MAX >= (int)LOCAL_STAYING_MAX,
+static_assert((int)NODE_SINK_LISTS * CONTROL_STAGES_MAX >= (int)LOCAL_STAYING_MAX &&
+                      (int)SHUFFLE_STAGES_MAX >= (int)LOCAL_STAYING_MAX,
         "all programs can be sinks");
 
-static void publish_list(struct node *n, const char *key,
-        const struct shuffle_member_sink *sinks, size_t count)
+static void publish_list(
+        struct node *n, const char *key, const struct shuffle_member_sink *sinks, size_t count)
 {
     if (count == 0) {
         (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(key), NULL);
-    } else if (control_write_sinks(sinks, count, n->value, sizeof(n->value)) ==
-               0) {
+    } else if (control_write_sinks(sinks, count, n->value, sizeof(n->value)) == 0) {
         node_publish(n, key, n->value);
     } else {
-        node_log(n, NODE_ERROR,
-                "this node has too many sinks to announce them all to the "
-                "cluster");
+        node_log(n, NODE_ERROR, "this node has too many sinks to announce them all to the cluster");
     }
 }
 
 /* Publishes the sinks with numbers from `first` to `last`. */
-static void publish_range(struct node *n, const char *key,
-        const struct shuffle_member_sink *sinks, size_t count, uint64_t first,
-        uint64_t last)
+static void publish_range(struct node *n, const char *key, const struct shuffle_member_sink *sinks,
+        size_t count, uint64_t first, uint64_t last)
 {
     struct shuffle_member_sink list[CONTROL_STAGES_MAX];
     size_t listed = 0;
@@ -57,8 +52,7 @@ void node_publish_sinks(struct node *n)
 {
     struct shuffle_member_sink sinks[SHUFFLE_STAGES_MAX];
     uint64_t numbers[SHUFFLE_STAGES_MAX];
-    size_t count = shuffle_streams_sinks(
-            &n->streams, false, sinks, SHUFFLE_STAGES_MAX);
+    size_t count = shuffle_streams_sinks(&n->streams, false, sinks, SHUFFLE_STAGES_MAX);
 
     checkpoint_sinks(&n->checkpoint, sinks, count);
     n->placement_changed = true;
@@ -80,8 +74,8 @@ void node_publish_sinks(struct node *n)
 }
 
 /* Adds the sinks of a key to the list. */
-static size_t read_list(struct control_memory *memory, struct bytes value,
-        bool commits, struct shuffle_member_sink *sinks)
+static size_t read_list(struct control_memory *memory, struct bytes value, bool commits,
+        struct shuffle_member_sink *sinks)
 {
     const struct shuffle_member_sink *read;
     size_t count;
@@ -90,9 +84,8 @@ static size_t read_list(struct control_memory *memory, struct bytes value,
         return 0;
     }
     for (size_t i = 0; i < count; i++) {
-        sinks[i] = (struct shuffle_member_sink){.stage = read[i].stage,
-                .number = read[i].number,
-                .commits = commits};
+        sinks[i] = (struct shuffle_member_sink){
+                .stage = read[i].stage, .number = read[i].number, .commits = commits};
     }
     return count;
 }
@@ -100,12 +93,11 @@ static size_t read_list(struct control_memory *memory, struct bytes value,
 size_t node_read_sinks(struct node *n, const struct gossip_member *m,
         struct shuffle_member_sink sinks[static NODE_SINKS_MAX])
 {
-    size_t count = read_list(&n->commit_memory,
-            node_member_value(m, NODE_COMMITS_KEY), true, sinks);
+    size_t count =
+            read_list(&n->commit_memory, node_member_value(m, NODE_COMMITS_KEY), true, sinks);
 
     for (size_t i = 0; i < NODE_SINK_LISTS; i++) {
-        count += read_list(&n->sink_memory[i], node_member_value(m, KEYS[i]),
-                false, sinks + count);
+        count += read_list(&n->sink_memory[i], node_member_value(m, KEYS[i]), false, sinks + count);
     }
     return count;
 }

@@ -25,12 +25,9 @@ enum commit_trouble node_find_trouble(const struct node *n, struct error *why)
 static void log_end(struct node *n)
 {
     static const char *const ends[] = {
-            [COMMIT_TROUBLE_DISK] =
-                    "this node can write to its data directory again",
-            [COMMIT_TROUBLE_MAJORITY] =
-                    "enough nodes are present to commit again",
-            [COMMIT_TROUBLE_HISTORY] =
-                    "no live node has another commit history any more",
+            [COMMIT_TROUBLE_DISK] = "this node can write to its data directory again",
+            [COMMIT_TROUBLE_MAJORITY] = "enough nodes are present to commit again",
+            [COMMIT_TROUBLE_HISTORY] = "no live node has another commit history any more",
     };
     char took[FORMAT_TEXT_BYTES];
 
@@ -48,8 +45,7 @@ static void check_trouble(struct node *n)
         if (n->trouble.is_logged && cause == COMMIT_TROUBLE_NONE) {
             log_end(n);
         }
-        n->trouble =
-                (struct node_trouble){.cause = cause, .since_ms = n->now_ms};
+        n->trouble = (struct node_trouble){.cause = cause, .since_ms = n->now_ms};
     } else if (cause != COMMIT_TROUBLE_NONE && !n->trouble.is_logged &&
                n->now_ms - n->trouble.since_ms >= QUIET_MS) {
         node_log(n, NODE_WARNING, "%s", why.text);
@@ -63,8 +59,8 @@ static void log_voters(struct node *n, const struct commit_roster *roster)
     size_t size = 0;
 
     for (size_t i = 0; i < roster->voters_count; i++) {
-        size += (size_t)snprintf(ids + size, sizeof(ids) - size, "%s%" PRIu64,
-                i == 0 ? "" : ", ", roster->voters[i].id);
+        size += (size_t)snprintf(ids + size, sizeof(ids) - size, "%s%" PRIu64, i == 0 ? "" : ", ",
+                roster->voters[i].id);
     }
     node_log(n, NODE_NOTICE,
             roster->voters_count == 1 ? "the only voter is now node %s"
@@ -79,11 +75,10 @@ static void check_voters(struct node *n)
 
     if (roster->former != 0 && roster->former == logged->history) {
         node_log(n, NODE_WARNING,
-                "the cluster was recovered by force; commits that only the "
-                "absent voters knew are lost");
+                "the cluster was recovered by force; commits that only the absent voters knew are "
+                "lost");
     }
-    if (roster->voters_count > 0 &&
-            !commit_roster_has_same_voters(roster, logged)) {
+    if (roster->voters_count > 0 && !commit_roster_has_same_voters(roster, logged)) {
         log_voters(n, roster);
     }
     n->logged_roster = *roster;

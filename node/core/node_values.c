@@ -23,8 +23,7 @@ static const struct kv_entry *value_of(const struct node *n, struct bytes key)
 
 static void add_name(struct node *n, struct bytes key)
 {
-    int code = kv_state_set(
-            &n->values.names, key, bytes_of(NULL, 0), KV_SET, n->now_ms);
+    int code = kv_state_set(&n->values.names, key, bytes_of(NULL, 0), KV_SET, n->now_ms);
 
     assert(code == 0);
     (void)code;
@@ -37,19 +36,16 @@ static bool restore(struct node *n, struct bytes stored, uint8_t *room)
     struct bytes name;
     struct bytes text;
 
-    if (!json_walk_document(stored, &text) ||
-            !json_walk_enter(text, '{', &walk)) {
+    if (!json_walk_document(stored, &text) || !json_walk_enter(text, '{', &walk)) {
         return false;
     }
     while (json_walk_next(&walk, &name, &text)) {
         struct writer key = writer_of(room, stored.size);
         bool is_text = json_walk_text(name, &key);
-        struct writer value =
-                writer_of(room + key.size, stored.size - key.size);
+        struct writer value = writer_of(room + key.size, stored.size - key.size);
 
         if (!is_text || !json_walk_text(text, &value) ||
-                gossip_kv_set(&n->gossip, writer_bytes(&key),
-                        writer_bytes(&value), NULL) != 0) {
+                gossip_kv_set(&n->gossip, writer_bytes(&key), writer_bytes(&value), NULL) != 0) {
             return false;
         }
         add_name(n, writer_bytes(&key));
@@ -65,8 +61,7 @@ void node_values_init(struct node *n)
 
 int node_values_restore(struct node *n, struct error *err)
 {
-    struct bytes stored =
-            bytes_text(n->options.values == NULL ? "{}" : n->options.values);
+    struct bytes stored = bytes_text(n->options.values == NULL ? "{}" : n->options.values);
     uint8_t *room = shuffle_allocated(malloc(stored.size + 1));
     bool is_restored;
 
@@ -75,8 +70,8 @@ int node_values_restore(struct node *n, struct error *err)
     free(room);
     if (!is_restored) {
         return error_set(err, ERR_INVALID,
-                "the file \"values\" in node.data_dir is damaged; move it away "
-                "to start without the KV entries that were set with --keep");
+                "the file \"values\" in node.data_dir is damaged; move it away to start without "
+                "the KV entries that were set with --keep");
     }
     return 0;
 }
@@ -94,8 +89,8 @@ static size_t bytes_without(const struct node *n, struct bytes key)
 {
     size_t bytes = 0;
 
-    for (const struct kv_entry *e = kv_state_first(&n->values.names, ALL);
-            e != NULL; e = kv_state_next(&n->values.names, e, ALL)) {
+    for (const struct kv_entry *e = kv_state_first(&n->values.names, ALL); e != NULL;
+            e = kv_state_next(&n->values.names, e, ALL)) {
         const struct kv_entry *value = value_of(n, e->node.key);
 
         if (value != NULL && !bytes_equal(e->node.key, key)) {
@@ -107,14 +102,14 @@ static size_t bytes_without(const struct node *n, struct bytes key)
 
 static char *format(const struct node *n)
 {
-    size_t size = ESCAPED_MAX * bytes_without(n, ALL) +
-                  AROUND_BYTES * (n->values.names.visible + 1);
+    size_t size =
+            ESCAPED_MAX * bytes_without(n, ALL) + AROUND_BYTES * (n->values.names.visible + 1);
     char *text = shuffle_allocated(malloc(size));
     struct writer w = writer_of((uint8_t *)text, size);
     const char *before = "{";
 
-    for (const struct kv_entry *e = kv_state_first(&n->values.names, ALL);
-            e != NULL; e = kv_state_next(&n->values.names, e, ALL)) {
+    for (const struct kv_entry *e = kv_state_first(&n->values.names, ALL); e != NULL;
+            e = kv_state_next(&n->values.names, e, ALL)) {
         const struct kv_entry *value = value_of(n, e->node.key);
 
         if (value != NULL) {
@@ -136,22 +131,20 @@ static void write(struct node *n)
     free(n->values.text);
     n->values.text = format(n);
     n->values.writing = n->values.changes;
-    node_act(n, &(struct node_action){
-                        .type = NODE_STORE_VALUES, .text = n->values.text});
+    node_act(n, &(struct node_action){.type = NODE_STORE_VALUES, .text = n->values.text});
 }
 
-int node_value_may_stay(const struct node *n, struct bytes key,
-        struct bytes value, struct error *err)
+int node_value_may_stay(
+        const struct node *n, struct bytes key, struct bytes value, struct error *err)
 {
     if (!n->options.checkpoint.has_disk) {
         return error_set(err, ERR_INVALID,
-                "--keep needs a data directory, and this node has none; set "
-                "node.data_dir");
+                "--keep needs a data directory, and this node has none; set node.data_dir");
     }
     if (bytes_without(n, key) + key.size + value.size > NODE_VALUES_MAX_BYTES) {
         return error_set(err, ERR_FULL,
-                "the KV entries that are set with --keep would exceed their "
-                "limit of %d KiB in total",
+                "the KV entries that are set with --keep would exceed their limit of %d KiB in "
+                "total",
                 NODE_VALUES_MAX_BYTES >> 10);
     }
     return 0;
@@ -190,8 +183,7 @@ void node_values_stored(struct node *n, uint64_t now_ms, const char *why)
 
 void node_check_values(struct node *n)
 {
-    if (n->values.retry_ms != 0 && n->now_ms >= n->values.retry_ms &&
-            n->values.writing == 0) {
+    if (n->values.retry_ms != 0 && n->now_ms >= n->values.retry_ms && n->values.writing == 0) {
         write(n);
     }
 }

@@ -11,9 +11,8 @@ static void log_wait(struct node *n, const struct shuffle_wait *wait)
 {
     bool commits = shuffle_waits_find(&n->commit.waiting, wait->stage) != NULL;
 
-    node_log(n, NODE_WARNING, "stage %.*s %s for 10 s: %.*s",
-            (int)wait->stage.size, (const char *)wait->stage.data,
-            commits ? "has not committed" : "has been stalled",
+    node_log(n, NODE_WARNING, "stage %.*s %s for 10 s: %.*s", (int)wait->stage.size,
+            (const char *)wait->stage.data, commits ? "has not committed" : "has been stalled",
             (int)wait->text.size, (const char *)wait->text.data);
 }
 
@@ -22,9 +21,8 @@ static void log_end(struct node *n, const struct shuffle_wait *wait)
 {
     char took[FORMAT_TEXT_BYTES];
 
-    node_log(n, NODE_NOTICE, "stage %.*s is no longer waiting (after %s)",
-            (int)wait->stage.size, (const char *)wait->stage.data,
-            format_ms(n->now_ms - wait->since_ms, took));
+    node_log(n, NODE_NOTICE, "stage %.*s is no longer waiting (after %s)", (int)wait->stage.size,
+            (const char *)wait->stage.data, format_ms(n->now_ms - wait->since_ms, took));
 }
 
 void node_check_waits(struct node *n)

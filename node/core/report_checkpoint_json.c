@@ -7,11 +7,11 @@
 #include "node/core/report_internal.h"
 
 /* Null while it runs. */
-static void add_outcome(struct json_object *object, const char *name,
-        const struct checkpoint_entry *entry)
+static void add_outcome(
+        struct json_object *object, const char *name, const struct checkpoint_entry *entry)
 {
-    json_add_text_or_null(object, name,
-            entry->is_running ? "" : shuffle_outcome_name(entry->outcome));
+    json_add_text_or_null(
+            object, name, entry->is_running ? "" : shuffle_outcome_name(entry->outcome));
 }
 
 /* The time from Prepare to a step; null while it was not reached. */
@@ -19,16 +19,13 @@ static void add_step(struct json_object *object, const char *name,
         const struct checkpoint_entry *entry, enum checkpoint_step step)
 {
     json_add(object, name,
-            entry->has_step[step] ? json_object_new_uint64(entry->step_us[step])
-                                  : NULL);
+            entry->has_step[step] ? json_object_new_uint64(entry->step_us[step]) : NULL);
 }
 
-static void add_entry(
-        struct json_object *object, const struct checkpoint_entry *entry)
+static void add_entry(struct json_object *object, const struct checkpoint_entry *entry)
 {
-    size_t named = entry->members_count < CHECKPOINT_NAMED_MAX
-                           ? entry->members_count
-                           : CHECKPOINT_NAMED_MAX;
+    size_t named = entry->members_count < CHECKPOINT_NAMED_MAX ? entry->members_count
+                                                               : CHECKPOINT_NAMED_MAX;
 
     json_add_digits(object, "epoch", entry->epoch);
     json_add_digits(object, "checkpoint_id", entry->checkpoint_id);
@@ -50,8 +47,8 @@ char *report_barrier(const struct checkpoint_entry *entry)
     return json_finish(object);
 }
 
-static void add_logged(struct json_object *object, const struct node *n,
-        const struct checkpoint_entry *entry)
+static void add_logged(
+        struct json_object *object, const struct node *n, const struct checkpoint_entry *entry)
 {
     uint64_t prepared_ms = entry->prepared_us / 1000;
 
@@ -61,8 +58,7 @@ static void add_logged(struct json_object *object, const struct node *n,
     json_add_text(object, "dialect", entry->is_laminar ? "laminar" : "weft");
     json_add_number(object, "parked_bytes", entry->parked_bytes);
     json_add_digits_or_null(object, "last_acked", entry->last);
-    json_add_number(object, "age_ms",
-            n->now_ms > prepared_ms ? n->now_ms - prepared_ms : 0);
+    json_add_number(object, "age_ms", n->now_ms > prepared_ms ? n->now_ms - prepared_ms : 0);
     for (enum checkpoint_step step = 0; step < CHECKPOINT_STEPS; step++) {
         char name[32];
 
@@ -71,8 +67,7 @@ static void add_logged(struct json_object *object, const struct node *n,
     }
 }
 
-char *report_checkpoint(
-        const struct node *n, const struct checkpoint_entry *entry)
+char *report_checkpoint(const struct node *n, const struct checkpoint_entry *entry)
 {
     struct json_object *object = json_object_new_object();
 
@@ -86,8 +81,7 @@ char *report_checkpoints(const struct node *n)
     struct json_object *array = json_object_new_array();
 
     for (size_t age = 0; age < log->count; age++) {
-        add_logged(
-                json_append_object(array), n, checkpoint_history_at(log, age));
+        add_logged(json_append_object(array), n, checkpoint_history_at(log, age));
     }
     return json_finish(array);
 }
@@ -95,8 +89,7 @@ char *report_checkpoints(const struct node *n)
 /* --- of `info` --- */
 
 /* All fields are null before the first one has ended. */
-static void add_latest(
-        struct json_object *object, const struct checkpoint_history *log)
+static void add_latest(struct json_object *object, const struct checkpoint_history *log)
 {
     static const struct checkpoint_entry none = {.is_running = true};
     const struct checkpoint_entry *entry = &none;
@@ -120,9 +113,8 @@ static void add_suspended(struct json_object *array, const struct node *n)
     for (size_t i = 0; i < n->gossip.members.count; i++) {
         uint64_t id;
 
-        if (gossip_member_node_id(n->gossip.members.list[i], &id) &&
-                id != last && id != n->options.id &&
-                checkpoint_health(&n->checkpoint, id).is_suspended) {
+        if (gossip_member_node_id(n->gossip.members.list[i], &id) && id != last &&
+                id != n->options.id && checkpoint_health(&n->checkpoint, id).is_suspended) {
             json_append_id(array, id);
             last = id; /* generations of a name stand side by side */
         }
@@ -131,14 +123,12 @@ static void add_suspended(struct json_object *array, const struct node *n)
 
 void report_add_checkpoint(struct json_object *object, const struct node *n)
 {
-    struct control_watermark watermark =
-            checkpoint_cluster_watermark(&n->checkpoint);
+    struct control_watermark watermark = checkpoint_cluster_watermark(&n->checkpoint);
     struct json_object *dropped;
 
     add_latest(object, checkpoint_history(&n->checkpoint));
     json_add_flag(object, "running", checkpoint_is_running(&n->checkpoint));
-    json_add(object, "watermark_ms",
-            watermark.is_set ? json_object_new_int64(watermark.ms) : NULL);
+    json_add(object, "watermark_ms", watermark.is_set ? json_object_new_int64(watermark.ms) : NULL);
     add_suspended(json_add_array(object, "suspended"), n);
     dropped = json_add_object(object, "dropped");
     json_add_number(dropped, "record", n->control_refused);

@@ -10,8 +10,8 @@ enum {
     WAIT_MIN_MS = 1000, /* shorter waits are not reported */
 };
 
-static void add_traffic(struct json_object *object, const char *name,
-        const char *unit, uint64_t units, uint64_t bytes)
+static void add_traffic(struct json_object *object, const char *name, const char *unit,
+        uint64_t units, uint64_t bytes)
 {
     struct json_object *traffic = json_add_object(object, name);
 
@@ -19,8 +19,8 @@ static void add_traffic(struct json_object *object, const char *name,
     json_add_number(traffic, "bytes", bytes);
 }
 
-static void add_syns(struct json_object *object, const char *name,
-        const uint64_t counts[static GOSSIP_VERSIONS])
+static void add_syns(
+        struct json_object *object, const char *name, const uint64_t counts[static GOSSIP_VERSIONS])
 {
     struct json_object *syns = json_add_object(object, name);
 
@@ -39,8 +39,7 @@ static void add_encryption(struct json_object *object, const struct node *n)
     json_add_text_or_null(object, "key", key);
     dropped = json_add_object(object, "dropped");
     for (enum gossip_envelope_drop i = 0; i < GOSSIP_ENVELOPE_DROPS; i++) {
-        json_add_number(
-                dropped, gossip_sealing_drop_name(i), n->sealing.drops[i]);
+        json_add_number(dropped, gossip_sealing_drop_name(i), n->sealing.drops[i]);
     }
 }
 
@@ -48,8 +47,7 @@ static void add_gossip_dropped(struct json_object *object, const struct node *n)
 {
     const struct gossip_counters *c = &n->gossip.counters;
 
-    for (enum gossip_drop i = GOSSIP_DROP_NONE + 1; i < GOSSIP_DROP_COUNT;
-            i++) {
+    for (enum gossip_drop i = GOSSIP_DROP_NONE + 1; i < GOSSIP_DROP_COUNT; i++) {
         json_add_number(object, gossip_drop_name(i), c->malformed[i]);
     }
     for (enum gossip_refusal i = 0; i < GOSSIP_REFUSED_COUNT; i++) {
@@ -68,31 +66,28 @@ static void add_gossip(struct json_object *object, const struct node *n)
 
     json_add_addr(object, "addr", &n->options.gossip_addr);
     json_add_text(object, "dialect", n->keys.count > 0 ? "encrypted" : "plain");
-    json_add_text(object, "protocol",
-            gossip_protocol_name(n->gossip.options.protocol));
+    json_add_text(object, "protocol", gossip_protocol_name(n->gossip.options.protocol));
     json_add_number(object, "rounds", c->rounds);
     json_add_number(object, "live", node_live_count(n));
     json_add_number(object, "dead", node_dead_count(n));
     json_add_number(object, "deaths", n->totals.detections);
     json_add_number(object, "resets", c->resets);
     add_traffic(object, "sent", "packets", c->sent_packets, c->sent_bytes);
-    add_traffic(object, "received", "packets", c->received_packets,
-            c->received_bytes);
+    add_traffic(object, "received", "packets", c->received_packets, c->received_bytes);
     add_syns(object, "syns_sent", c->sent_syns);
     add_syns(object, "syns_received", c->received_syns);
     add_gossip_dropped(json_add_object(object, "dropped"), n);
     add_encryption(json_add_object(object, "encryption"), n);
 }
 
-static void add_peer(struct json_object *object, const struct node *n,
-        const struct shuffle_info *peer)
+static void add_peer(
+        struct json_object *object, const struct node *n, const struct shuffle_info *peer)
 {
     struct shuffle_flow flow = {0};
 
     json_add_digits(object, "id", peer->id);
     json_add_addr(object, "addr", &peer->address);
-    json_add_text(object, "dialect",
-            peer->dialect == SHUFFLE_WEFT_DIALECT ? "weft" : "laminar");
+    json_add_text(object, "dialect", peer->dialect == SHUFFLE_WEFT_DIALECT ? "weft" : "laminar");
     json_add_flag(object, "encrypted", peer->is_encrypted);
     json_add_text(object, "direction", peer->outgoing ? "out" : "in");
     json_add_text(object, "state", peer->state);
@@ -131,20 +126,17 @@ static void add_shuffle(struct json_object *object, const struct node *n)
 }
 
 /* Why the stage stands still. Committing stages have theirs in `commits`. */
-static void add_wait(
-        struct json_object *object, const struct node *n, struct bytes stage)
+static void add_wait(struct json_object *object, const struct node *n, struct bytes stage)
 {
-    const struct shuffle_wait *wait =
-            shuffle_waits_find(&n->streams.waits, stage);
-    bool is_told =
-            wait != NULL && n->now_ms >= wait->since_ms + WAIT_MIN_MS &&
-            shuffle_waits_find(&n->streams.commit.waiting, stage) == NULL;
+    const struct shuffle_wait *wait = shuffle_waits_find(&n->streams.waits, stage);
+    bool is_told = wait != NULL && n->now_ms >= wait->since_ms + WAIT_MIN_MS &&
+                   shuffle_waits_find(&n->streams.commit.waiting, stage) == NULL;
 
     json_add_bytes(object, "obstacle", is_told ? wait->text : bytes_of("", 0));
 }
 
-static void add_stage(struct json_object *object, const struct node *n,
-        const struct shuffle_stage_info *stage)
+static void add_stage(
+        struct json_object *object, const struct node *n, const struct shuffle_stage_info *stage)
 {
     size_t count = shuffle_wire_sinks_count(&stage->placement);
     struct json_object *placement;
@@ -154,23 +146,20 @@ static void add_stage(struct json_object *object, const struct node *n,
     json_add_number(object, "sinks", stage->sinks);
     placement = json_add_array(object, "placement");
     for (size_t i = 0; i < count; i++) {
-        json_append_id(
-                placement, shuffle_wire_sink_at(&stage->placement, i).node);
+        json_append_id(placement, shuffle_wire_sink_at(&stage->placement, i).node);
     }
     json_add_number(object, "records_in", stage->records_in);
     json_add_number(object, "records_out", stage->records_out);
     json_add_number(object, "bytes_in", stage->bytes_in);
     json_add_number(object, "bytes_out", stage->bytes_out);
     json_add_number(object, "waiting_bytes", stage->waiting_bytes);
-    json_add_number(object, "longest_without_credit_ms",
-            stage->longest_without_credit_ms);
+    json_add_number(object, "longest_without_credit_ms", stage->longest_without_credit_ms);
     json_add_digits_or_null(object, "waits_for", stage->waits_for);
     add_wait(object, n, stage->name);
 }
 
 /* "orders waits for node 3, which does not answer; lines …" */
-static void add_obstacle(
-        struct json_object *object, const struct shuffle_waits *waiting)
+static void add_obstacle(struct json_object *object, const struct shuffle_waits *waiting)
 {
     char text[4 * SHUFFLE_WAIT_BYTES] = "";
     size_t size = 0;
@@ -178,10 +167,9 @@ static void add_obstacle(
     for (size_t i = 0; i < waiting->count && size < sizeof(text); i++) {
         const struct shuffle_wait *reason = &waiting->items[i];
 
-        size += (size_t)snprintf(text + size, sizeof(text) - size,
-                "%s%.*s %.*s", i == 0 ? "" : "; ", (int)reason->stage.size,
-                (const char *)reason->stage.data, (int)reason->text.size,
-                (const char *)reason->text.data);
+        size += (size_t)snprintf(text + size, sizeof(text) - size, "%s%.*s %.*s",
+                i == 0 ? "" : "; ", (int)reason->stage.size, (const char *)reason->stage.data,
+                (int)reason->text.size, (const char *)reason->text.data);
     }
     json_add_text(object, "obstacle", text);
 }
@@ -204,11 +192,9 @@ char *report_name(const struct shuffle_name *name)
 }
 
 /* The names of sources, if there are any. */
-static void add_names(
-        struct json_object *object, const struct shuffle_names *names)
+static void add_names(struct json_object *object, const struct shuffle_names *names)
 {
-    struct json_object *rows =
-            names->count == 0 ? NULL : json_add_array(object, "names");
+    struct json_object *rows = names->count == 0 ? NULL : json_add_array(object, "names");
 
     for (size_t i = 0; i < names->count; i++) {
         add_name(json_append_object(rows), &names->items[i]);
@@ -260,11 +246,9 @@ static void add_resources(struct json_object *object, const struct node *n)
     json_add_number(memory, "queued_bytes", node_queued_bytes(n));
     json_add_number(memory, "budget_bytes", n->budget.max_bytes);
     json_add_number(memory, "remote_bytes", n->gossip.remote_budget.used_bytes);
-    json_add_number(
-            memory, "max_remote_bytes", n->options.gossip.remote_max_bytes);
+    json_add_number(memory, "max_remote_bytes", n->options.gossip.remote_max_bytes);
     json_add_number(loop, "longest_turn_us", n->loop.longest_turn_us);
-    json_add_number(
-            loop, "latest_round_ms", n->gossip.counters.latest_round_ms);
+    json_add_number(loop, "latest_round_ms", n->gossip.counters.latest_round_ms);
 }
 
 static void add_stages(struct json_object *array, const struct node *n)
@@ -297,8 +281,7 @@ char *report_info(const struct node *n)
     json_add_text(object, "state", node_state_name(n->state));
     report_add_health(json_add_object(object, "health"), n);
     json_add_number(object, "uptime_ms", n->now_ms - n->started_ms);
-    json_add_digits_or_null(
-            object, "leader", checkpoint_leader(&n->checkpoint));
+    json_add_digits_or_null(object, "leader", checkpoint_leader(&n->checkpoint));
     add_gossip(json_add_object(object, "gossip"), n);
     add_shuffle(json_add_object(object, "shuffle"), n);
     add_stages(json_add_array(object, "stages"), n);

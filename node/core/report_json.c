@@ -20,8 +20,7 @@ void report_add_health(struct json_object *object, const struct node *n)
     json_add_flag(object, "alone", node_is_alone(n));
     json_add_text(object, "reason", reason.text);
     json_add_text_or_null(object, "commit_trouble",
-            node_find_trouble(n, &reason) == COMMIT_TROUBLE_NONE ? ""
-                                                                 : reason.text);
+            node_find_trouble(n, &reason) == COMMIT_TROUBLE_NONE ? "" : reason.text);
 }
 
 char *report_health(const struct node *n)

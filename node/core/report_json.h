@@ -28,8 +28,7 @@ char *report_barrier(const struct checkpoint_entry *entry);
 char *report_checkpoints(const struct node *n);
 
 /* One entry of it. */
-char *report_checkpoint(
-        const struct node *n, const struct checkpoint_entry *entry);
+char *report_checkpoint(const struct node *n, const struct checkpoint_entry *entry);
 
 /* An entry of the table of source names, as `info` lists it. */
 char *report_name(const struct shuffle_name *name);
@@ -63,8 +62,7 @@ char *report_keyring(const struct node *n);
 
 /* An order to change the keys: the nodes that have yet to carry it out. */
 struct node_key_order;
-char *report_key_order(
-        const struct node *n, const struct node_key_order *order);
+char *report_key_order(const struct node *n, const struct node_key_order *order);
 
 /* Selects the keys to list. */
 struct report_keys_filter {
@@ -73,8 +71,7 @@ struct report_keys_filter {
     bool dead; /* also keys of members that are not live */
 };
 
-char *report_keys(
-        const struct node *n, const struct report_keys_filter *filter);
+char *report_keys(const struct node *n, const struct report_keys_filter *filter);
 
 /* The result of each stream of a source. */
 char *report_summary(const struct shuffle_summary_row *rows, size_t count);

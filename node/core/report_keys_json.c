@@ -24,8 +24,7 @@ static struct json_object *nodes_with(
     uint64_t id;
 
     while ((m = node_next_holder(n, &next)) != NULL) {
-        if (node_key_relation(m, key) == relation &&
-                gossip_member_node_id(m, &id)) {
+        if (node_key_relation(m, key) == relation && gossip_member_node_id(m, &id)) {
             json_append_id(ids, id);
         }
     }
@@ -33,8 +32,8 @@ static struct json_object *nodes_with(
 }
 
 /* Adds the row of a key, unless it is `listed` already. */
-static void add_key(const struct node *n, struct json_object *rows,
-        uint64_t key, uint64_t listed[static REQUEST_KEYS_MAX])
+static void add_key(const struct node *n, struct json_object *rows, uint64_t key,
+        uint64_t listed[static REQUEST_KEYS_MAX])
 {
     size_t count = json_count(rows);
     struct json_object *row;
@@ -84,8 +83,7 @@ char *report_key_order(const struct node *n, const struct node_key_order *order)
     uint64_t id;
 
     while ((m = node_next_holder(n, &next)) != NULL) {
-        if (!node_key_is_done(m, order->verb, order->key) &&
-                gossip_member_node_id(m, &id)) {
+        if (!node_key_is_done(m, order->verb, order->key) && gossip_member_node_id(m, &id)) {
             json_append_id(ids, id);
             if (obstacle[0] == '\0') {
                 node_key_obstacle(n, m, obstacle);

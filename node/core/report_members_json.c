@@ -17,8 +17,8 @@ enum {
 /* --- members --- */
 
 /* Adds a key's value, or null. */
-static void add_value(struct json_object *object, const char *name,
-        const struct gossip_member *m, const char *key)
+static void add_value(struct json_object *object, const char *name, const struct gossip_member *m,
+        const char *key)
 {
     const struct kv_entry *entry = kv_state_get(&m->state, bytes_text(key));
 
@@ -29,11 +29,9 @@ static void add_value(struct json_object *object, const char *name,
     }
 }
 
-static void add_shuffle_addr(
-        struct json_object *object, const struct gossip_member *m)
+static void add_shuffle_addr(struct json_object *object, const struct gossip_member *m)
 {
-    const struct kv_entry *entry =
-            kv_state_get(&m->state, bytes_text("shuffle:addr"));
+    const struct kv_entry *entry = kv_state_get(&m->state, bytes_text("shuffle:addr"));
     struct addr addr = {.family = ADDR_NONE};
 
     if (entry != NULL) {
@@ -42,8 +40,8 @@ static void add_shuffle_addr(
     json_add_addr(object, "shuffle_addr", &addr);
 }
 
-static void add_liveness(struct json_object *object, const struct node *n,
-        const struct gossip_member *m)
+static void add_liveness(
+        struct json_object *object, const struct node *n, const struct gossip_member *m)
 {
     struct json_object *silence = NULL;
     struct json_object *suspicion = NULL;
@@ -65,11 +63,10 @@ static void add_liveness(struct json_object *object, const struct node *n,
     json_add(object, "last_heard_ms", silence);
 }
 
-static void add_member(struct json_object *object, const struct node *n,
-        const struct gossip_member *m)
+static void add_member(
+        struct json_object *object, const struct node *n, const struct gossip_member *m)
 {
-    bool is_v1 = gossip_versions_peek(&n->gossip.versions, &m->id.addr,
-                         n->now_ms) == GOSSIP_V1;
+    bool is_v1 = gossip_versions_peek(&n->gossip.versions, &m->id.addr, n->now_ms) == GOSSIP_V1;
     struct checkpoint_health health = {.is_suspended = false};
     uint64_t id = 0;
 
@@ -80,8 +77,7 @@ static void add_member(struct json_object *object, const struct node *n,
     json_add_bytes(object, "gossip_id", m->id.node_id);
     json_add_digits(object, "generation", m->id.generation);
     json_add_addr(object, "gossip_addr", &m->id.addr);
-    json_add_text_or_null(
-            object, "protocol", m->is_self ? "" : (is_v1 ? "v1" : "v0"));
+    json_add_text_or_null(object, "protocol", m->is_self ? "" : (is_v1 ? "v1" : "v0"));
     add_value(object, "name", m, "node:name");
     add_value(object, "state", m, "node:state");
     add_value(object, "version", m, "node:version");
@@ -121,8 +117,7 @@ static int by_node_id(const void *a, const void *b)
 }
 
 /* The newest generation of each node, sorted. The caller frees the array. */
-static const struct gossip_member **current_members(
-        const struct node *n, size_t *count)
+static const struct gossip_member **current_members(const struct node *n, size_t *count)
 {
     size_t all = n->gossip.members.count;
     const struct gossip_member **members = calloc(all, sizeof(*members));
@@ -176,9 +171,7 @@ static void write_digits_or_null(struct writer *w, uint64_t number)
 /* As text, and not by way of an object: a cluster can have a great many keys. */
 static void write_key(struct writer *w, const struct report_key *key)
 {
-    reserve_text(
-            w, KEY_FIELDS_BYTES +
-                       JSON_BYTES_PER_BYTE * (key->key.size + key->value.size));
+    reserve_text(w, KEY_FIELDS_BYTES + JSON_BYTES_PER_BYTE * (key->key.size + key->value.size));
     json_write(w, "{\"node\":");
     write_digits_or_null(w, key->node);
     json_write(w, ",\"key\":");
@@ -210,15 +203,12 @@ char *report_key(const struct report_key *key)
     return terminate_text(&w);
 }
 
-static void list_keys(
-        struct writer *w, const struct gossip_member *m, struct bytes prefix)
+static void list_keys(struct writer *w, const struct gossip_member *m, struct bytes prefix)
 {
-    for (const struct kv_entry *e = kv_state_first(&m->state, prefix);
-            e != NULL; e = kv_state_next(&m->state, e, prefix)) {
-        struct report_key key = {.key = e->node.key,
-                .has_value = true,
-                .value = e->value,
-                .version = e->version};
+    for (const struct kv_entry *e = kv_state_first(&m->state, prefix); e != NULL;
+            e = kv_state_next(&m->state, e, prefix)) {
+        struct report_key key = {
+                .key = e->node.key, .has_value = true, .value = e->value, .version = e->version};
 
         (void)gossip_member_node_id(m, &key.node);
         reserve_text(w, 1);
@@ -236,8 +226,7 @@ char *report_keys(const struct node *n, const struct report_keys_filter *filter)
     for (size_t i = 0; i < count; i++) {
         const struct gossip_member *m = members[i];
 
-        if (filter->owner == NULL ? filter->dead || gossip_member_is_live(m)
-                                  : filter->owner == m) {
+        if (filter->owner == NULL ? filter->dead || gossip_member_is_live(m) : filter->owner == m) {
             list_keys(&w, m, filter->prefix);
         }
     }

@@ -13,8 +13,7 @@
 /* fe80::/10, which needs a scope id. */
 static bool is_scoped(const struct addr *host)
 {
-    return host->family == ADDR_IPV6 && host->octets[0] == 0xfe &&
-           (host->octets[1] & 0xc0) == 0x80;
+    return host->family == ADDR_IPV6 && host->octets[0] == 0xfe && (host->octets[1] & 0xc0) == 0x80;
 }
 
 /* The local address that the routing table selects for `target`. Connecting a UDP
@@ -33,9 +32,8 @@ static bool local_address_towards(const struct addr *target, struct addr *host)
     }
     ok = connect(fd, (struct sockaddr *)&sa, size) == 0 &&
          getsockname(fd, (struct sockaddr *)&sa, &name_size) == 0 &&
-         addr_posix_from_sockaddr((struct sockaddr *)&sa, host) &&
-         !addr_is_wildcard(host) && !is_scoped(host) &&
-         (!addr_is_loopback(host) || addr_is_loopback(target));
+         addr_posix_from_sockaddr((struct sockaddr *)&sa, host) && !addr_is_wildcard(host) &&
+         !is_scoped(host) && (!addr_is_loopback(host) || addr_is_loopback(target));
     (void)close(fd);
     return ok;
 }
@@ -56,30 +54,27 @@ bool advertise_is_here(const struct addr *addr)
     if (fd < 0) {
         return true;
     }
-    is_gone = bind(fd, (struct sockaddr *)&sa, size) != 0 &&
-              errno == EADDRNOTAVAIL;
+    is_gone = bind(fd, (struct sockaddr *)&sa, size) != 0 && errno == EADDRNOTAVAIL;
     (void)close(fd);
     return !is_gone;
 }
 
 /* --- candidates --- */
 
-enum advertise_rank advertise_rank(
-        const struct addr *host, enum advertise_rank way)
+enum advertise_rank advertise_rank(const struct addr *host, enum advertise_rank way)
 {
     if (addr_is_loopback(host)) {
         return ADVERTISE_LOOPBACK;
     }
-    if (host->family == ADDR_IPV4 && host->octets[0] == 169 &&
-            host->octets[1] == 254) {
+    if (host->family == ADDR_IPV4 && host->octets[0] == 169 && host->octets[1] == 254) {
         return ADVERTISE_LINK_LOCAL;
     }
     return way;
 }
 
 /* Keeps the first of two candidates with the same rank. */
-static void consider(struct advertise_choice *best, const struct addr *host,
-        enum advertise_rank way)
+static void consider(
+        struct advertise_choice *best, const struct addr *host, enum advertise_rank way)
 {
     enum advertise_rank rank = advertise_rank(host, way);
 
@@ -98,11 +93,9 @@ static bool is_served(const struct addr *bind, const struct addr *target)
 
 /* True if the seed is this node: the same port at the local address towards the
  * seed, or at a loopback address, as a host's own name often has. */
-static bool is_ours(const struct addr *seed, const struct addr *bind,
-        const struct addr *host)
+static bool is_ours(const struct addr *seed, const struct addr *bind, const struct addr *host)
 {
-    return seed->port == bind->port &&
-           (addr_is_loopback(seed) || addr_same_host(seed, host));
+    return seed->port == bind->port && (addr_is_loopback(seed) || addr_same_host(seed, host));
 }
 
 /* The route to an address of this machine starts at that address. A bind would show
@@ -118,9 +111,8 @@ static bool is_ourselves(const struct addr *seed, const struct addr *bind)
 }
 
 /* A host name may also have addresses of a family that the socket does not serve. */
-bool advertise_has_others(const struct addr *bind,
-        const struct addr *advertised, const struct addr *seeds,
-        size_t seed_count)
+bool advertise_has_others(const struct addr *bind, const struct addr *advertised,
+        const struct addr *seeds, size_t seed_count)
 {
     size_t ours = 0;
 
@@ -128,8 +120,7 @@ bool advertise_has_others(const struct addr *bind,
         if (!is_served(bind, &seeds[i])) {
             continue;
         }
-        if (!addr_equal(&seeds[i], advertised) &&
-                !is_ourselves(&seeds[i], bind)) {
+        if (!addr_equal(&seeds[i], advertised) && !is_ourselves(&seeds[i], bind)) {
             return true;
         }
         ours++;
@@ -138,34 +129,28 @@ bool advertise_has_others(const struct addr *bind,
 }
 
 /* The local addresses towards the targets; `way` is their rank. */
-static void consider_targets(struct advertise_choice *best,
-        const struct addr *bind, const struct addr *targets, size_t count,
-        enum advertise_rank way)
+static void consider_targets(struct advertise_choice *best, const struct addr *bind,
+        const struct addr *targets, size_t count, enum advertise_rank way)
 {
     struct addr host;
 
     for (size_t i = 0; i < count; i++) {
-        if (is_served(bind, &targets[i]) &&
-                local_address_towards(&targets[i], &host)) {
-            consider(best, &host,
-                    is_ours(&targets[i], bind, &host) ? ADVERTISE_ROUTE : way);
+        if (is_served(bind, &targets[i]) && local_address_towards(&targets[i], &host)) {
+            consider(best, &host, is_ours(&targets[i], bind, &host) ? ADVERTISE_ROUTE : way);
         }
     }
 }
 
-static bool is_candidate(const struct ifaddrs *interface,
-        const struct addr *bind, struct addr *host)
+static bool is_candidate(
+        const struct ifaddrs *interface, const struct addr *bind, struct addr *host)
 {
-    return interface->ifa_addr != NULL &&
-           (interface->ifa_flags & IFF_UP) != 0 &&
+    return interface->ifa_addr != NULL && (interface->ifa_flags & IFF_UP) != 0 &&
            (interface->ifa_flags & IFF_RUNNING) != 0 &&
            (interface->ifa_flags & IFF_LOOPBACK) == 0 &&
-           addr_posix_from_sockaddr(interface->ifa_addr, host) &&
-           is_served(bind, host);
+           addr_posix_from_sockaddr(interface->ifa_addr, host) && is_served(bind, host);
 }
 
-static void consider_interfaces(
-        struct advertise_choice *best, const struct addr *bind)
+static void consider_interfaces(struct advertise_choice *best, const struct addr *bind)
 {
     struct ifaddrs *all;
     struct addr host;
@@ -191,8 +176,7 @@ struct advertise_choice advertise_auto(
         const struct addr *bind, const struct addr *seeds, size_t seed_count)
 {
     static const struct addr unused[] = {
-            {9, ADDR_IPV6, {0x20, 0x01, 0x0d, 0xb8, [15] = 1}},
-            {9, ADDR_IPV4, {192, 0, 2, 1}}};
+            {9, ADDR_IPV6, {0x20, 0x01, 0x0d, 0xb8, [15] = 1}}, {9, ADDR_IPV4, {192, 0, 2, 1}}};
     const struct addr loopback = addr_ipv4(127, 0, 0, 1, 0);
     struct advertise_choice best = {.host = *bind, .rank = ADVERTISE_SEED};
 
@@ -220,12 +204,10 @@ static bool address_towards_peer(
         const struct addr *bind, const struct addr *peer, struct addr *host)
 {
     return is_served(bind, peer) && local_address_towards(peer, host) &&
-           !addr_same_host(peer, host) &&
-           advertise_rank(host, ADVERTISE_SEED) == ADVERTISE_SEED;
+           !addr_same_host(peer, host) && advertise_rank(host, ADVERTISE_SEED) == ADVERTISE_SEED;
 }
 
-static size_t count_host(
-        const struct addr *hosts, size_t count, const struct addr *host)
+static size_t count_host(const struct addr *hosts, size_t count, const struct addr *host)
 {
     size_t same = 0;
 
@@ -235,9 +217,8 @@ static size_t count_host(
     return same;
 }
 
-bool advertise_towards_peers(const struct addr *bind,
-        const struct addr *advertised, const struct addr *peers,
-        size_t peer_count, struct addr *best)
+bool advertise_towards_peers(const struct addr *bind, const struct addr *advertised,
+        const struct addr *peers, size_t peer_count, struct addr *best)
 {
     struct addr hosts[GOSSIP_REACH_PEERS] = {{.family = ADDR_NONE}};
     size_t count = 0;

@@ -43,8 +43,7 @@ struct advertise_choice {
 };
 
 /* The rank of an address whose source has the rank `way`. */
-enum advertise_rank advertise_rank(
-        const struct addr *host, enum advertise_rank way);
+enum advertise_rank advertise_rank(const struct addr *host, enum advertise_rank way);
 
 /* The host to advertise for a socket bound to `bind`. `seeds` are resolved
  * addresses. */
@@ -53,17 +52,15 @@ struct advertise_choice advertise_auto(
 
 /* False only if all seeds are this node itself, which is bound to `bind` and
  * advertises `advertised`. */
-bool advertise_has_others(const struct addr *bind,
-        const struct addr *advertised, const struct addr *seeds,
-        size_t seed_count);
+bool advertise_has_others(const struct addr *bind, const struct addr *advertised,
+        const struct addr *seeds, size_t seed_count);
 
 /* The address to advertise instead of `advertised`, by the routes to peers that have answered
  * (at most GOSSIP_REACH_PEERS). It stays unless more than twice as many of them are
  * reached from another one. False if no peer is on another machine: then nothing is
  * known. */
-bool advertise_towards_peers(const struct addr *bind,
-        const struct addr *advertised, const struct addr *peers,
-        size_t peer_count, struct addr *best);
+bool advertise_towards_peers(const struct addr *bind, const struct addr *advertised,
+        const struct addr *peers, size_t peer_count, struct addr *best);
 
 /* True if this machine has the address and can use it; the port is ignored. */
 bool advertise_is_here(const struct addr *addr);

@@ -44,8 +44,7 @@ static bool is_closing(const struct local_uv_client *client)
 
 static void watch(struct local_uv_client *client)
 {
-    int events = (client->reading ? UV_READABLE : 0) |
-                 (client->blocked ? UV_WRITABLE : 0);
+    int events = (client->reading ? UV_READABLE : 0) | (client->blocked ? UV_WRITABLE : 0);
 
     if (events == 0) {
         /* still detects that the peer closes */
@@ -108,8 +107,8 @@ static bool read_client(struct local_uv_client *client)
         report_gone(client);
         return false;
     }
-    node_client_received(self->node, uv_now(self->loop), client->number,
-            bytes_of(self->buffer, (size_t)size));
+    node_client_received(
+            self->node, uv_now(self->loop), client->number, bytes_of(self->buffer, (size_t)size));
     wipe_request(client, (size_t)size);
     self->options.on_turn(self->options.owner);
     return true;
@@ -128,12 +127,11 @@ static void drain_input(struct local_uv_client *client)
     }
 }
 
-static size_t gather(struct local_uv_client *client,
-        struct iovec iov[static PIECES_MAX], size_t *bytes)
+static size_t gather(
+        struct local_uv_client *client, struct iovec iov[static PIECES_MAX], size_t *bytes)
 {
     struct bytes pieces[PIECES_MAX];
-    size_t count = node_client_output(
-            client->owner->node, client->number, pieces, PIECES_MAX);
+    size_t count = node_client_output(client->owner->node, client->number, pieces, PIECES_MAX);
 
     *bytes = 0;
     for (size_t i = 0; i < count; i++) {
@@ -156,8 +154,7 @@ static void write_client(struct local_uv_client *client)
     client->blocked = false;
     while ((count = gather(client, iov, &wanted)) > 0) {
         struct msghdr message = {
-                .msg_iov = iov,
-                .msg_iovlen = (uint16_t)count, /* size_t, or int with musl */
+                .msg_iov = iov, .msg_iovlen = (uint16_t)count, /* size_t, or int with musl */
         };
         ssize_t size = sendmsg(client->fd, &message, MSG_NOSIGNAL);
 
@@ -272,8 +269,7 @@ static int try_connect(const struct sockaddr_un *address)
 }
 
 /* Removes the socket of a node that has crashed, and nothing else. */
-static int clear_path(
-        const char *path, const struct sockaddr_un *address, struct error *err)
+static int clear_path(const char *path, const struct sockaddr_un *address, struct error *err)
 {
     struct stat st;
     int reason;
@@ -283,21 +279,17 @@ static int clear_path(
     }
     if (!S_ISSOCK(st.st_mode)) {
         return error_set(err, ERR_IO,
-                "\"%s\" exists and is not a socket; set node.socket to another "
-                "path",
-                path);
+                "\"%s\" exists and is not a socket; set node.socket to another path", path);
     }
     reason = try_connect(address);
     if (reason == 0 || reason == EAGAIN) {
         return error_set(err, ERR_IO,
-                "another node is already running at \"%s\"; set node.socket to "
-                "another path",
-                path);
+                "another node is already running at \"%s\"; set node.socket to another path", path);
     }
     if (reason != ECONNREFUSED && reason != ENOENT) {
         return error_set(err, ERR_IO,
-                "the socket \"%s\" may belong to another user's node (%s); "
-                "remove it, or set node.socket to another path",
+                "the socket \"%s\" may belong to another user's node (%s); remove it, or set "
+                "node.socket to another path",
                 path, strerror(reason));
     }
     (void)unlink(path);
@@ -305,8 +297,8 @@ static int clear_path(
 }
 
 /* Clients cannot connect before `listen`, so the mode is set in time. */
-static int bind_path(struct local_uv *self, int fd,
-        const struct sockaddr_un *address, struct error *err)
+static int bind_path(
+        struct local_uv *self, int fd, const struct sockaddr_un *address, struct error *err)
 {
     gid_t group = self->options.group;
     struct stat st = {.st_ino = 0};
@@ -314,16 +306,13 @@ static int bind_path(struct local_uv *self, int fd,
 
     if (bind(fd, (const struct sockaddr *)address, sizeof(*address)) != 0) {
         return error_set(err, ERR_IO,
-                "cannot create the local socket \"%s\" (%s); set node.socket "
-                "to another path",
+                "cannot create the local socket \"%s\" (%s); set node.socket to another path",
                 self->path, strerror(errno));
     }
     code = socket_path_give(self->path, group, err);
-    if (code == 0 &&
-            (chmod(self->path, group == SOCKET_GROUP_NONE ? 0600 : 0660) != 0 ||
-                    lstat(self->path, &st) != 0 || listen(fd, BACKLOG) != 0)) {
-        code = error_set(err, ERR_IO, "cannot listen at \"%s\": %s", self->path,
-                strerror(errno));
+    if (code == 0 && (chmod(self->path, group == SOCKET_GROUP_NONE ? 0600 : 0660) != 0 ||
+                             lstat(self->path, &st) != 0 || listen(fd, BACKLOG) != 0)) {
+        code = error_set(err, ERR_IO, "cannot listen at \"%s\": %s", self->path, strerror(errno));
     }
     if (code != 0) {
         (void)unlink(self->path);
@@ -346,8 +335,7 @@ static int listen_at_path(struct local_uv *self, struct error *err)
     }
     fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0) {
-        return error_set(err, ERR_IO, "cannot open the local socket: %s",
-                strerror(errno));
+        return error_set(err, ERR_IO, "cannot open the local socket: %s", strerror(errno));
     }
     code = bind_path(self, fd, &address, err);
     if (code != 0) {
@@ -364,8 +352,7 @@ static bool has_path(const struct local_uv *self)
 {
     struct stat st;
 
-    return lstat(self->path, &st) == 0 && st.st_dev == self->device &&
-           st.st_ino == self->inode;
+    return lstat(self->path, &st) == 0 && st.st_dev == self->device && st.st_ino == self->inode;
 }
 
 /* The new socket replaces the old descriptor, so that the handle stays valid. */
@@ -432,13 +419,12 @@ int local_uv_init(struct local_uv *self, uv_loop_t *loop, struct node *node,
     if (code != 0) {
         (void)unlink(self->path);
         (void)close(fd);
-        return error_set(err, ERR_IO, "cannot accept connections at \"%s\": %s",
-                self->path, uv_strerror(code));
+        return error_set(err, ERR_IO, "cannot accept connections at \"%s\": %s", self->path,
+                uv_strerror(code));
     }
     (void)uv_timer_init(loop, &self->check);
     self->check.data = self;
-    (void)uv_timer_start(
-            &self->check, on_check, LOCAL_UV_CHECK_MS, LOCAL_UV_CHECK_MS);
+    (void)uv_timer_start(&self->check, on_check, LOCAL_UV_CHECK_MS, LOCAL_UV_CHECK_MS);
     return 0;
 }
 

@@ -34,8 +34,7 @@ static void format_now(char text[static TIME_BYTES])
     (void)clock_gettime(CLOCK_REALTIME, &now);
     (void)gmtime_r(&now.tv_sec, &utc);
     used = strftime(text, TIME_BYTES, "%Y-%m-%dT%H:%M:%S", &utc);
-    (void)snprintf(
-            text + used, TIME_BYTES - used, ".%03ldZ", now.tv_nsec / 1000000);
+    (void)snprintf(text + used, TIME_BYTES - used, ".%03ldZ", now.tv_nsec / 1000000);
 }
 
 static bool is_writable(int fd)
@@ -45,43 +44,38 @@ static bool is_writable(int fd)
     return poll(&p, 1, 0) == 1 && (p.revents & POLLOUT) != 0;
 }
 
-static int format_json(const struct log *log, const struct log_repeat *message,
-        const char *now, char line[static LINE_BYTES])
+static int format_json(const struct log *log, const struct log_repeat *message, const char *now,
+        char line[static LINE_BYTES])
 {
     char quoted[TEXT_BYTES];
     char repeated[40] = "";
 
     if (message->count > 0) {
-        (void)snprintf(repeated, sizeof(repeated), "\"repeated\":%" PRIu64 ",",
-                message->count);
+        (void)snprintf(repeated, sizeof(repeated), "\"repeated\":%" PRIu64 ",", message->count);
     }
     json_quote(bytes_text(message->text.text), quoted, sizeof(quoted));
     return snprintf(line, LINE_BYTES,
-            "{\"time\":\"%s\",\"level\":\"%s\",\"dropped\":%" PRIu64
-            ",%s\"message\":%s}\n",
-            now, level_names[message->level], log->dropped, repeated, quoted);
+            "{\"time\":\"%s\",\"level\":\"%s\",\"dropped\":%" PRIu64 ",%s\"message\":%s}\n", now,
+            level_names[message->level], log->dropped, repeated, quoted);
 }
 
-static int format_text(const struct log *log, const struct log_repeat *message,
-        const char *now, char line[static LINE_BYTES])
+static int format_text(const struct log *log, const struct log_repeat *message, const char *now,
+        char line[static LINE_BYTES])
 {
     char safe[TEXT_BYTES];
     char repeated[40] = "";
     char dropped[64] = "";
 
     if (message->count > 0) {
-        (void)snprintf(repeated, sizeof(repeated), " (repeated: %" PRIu64 ")",
-                message->count);
+        (void)snprintf(repeated, sizeof(repeated), " (repeated: %" PRIu64 ")", message->count);
     }
     if (log->dropped > 0) {
-        (void)snprintf(dropped, sizeof(dropped),
-                " (%" PRIu64 " lines were dropped before this)", log->dropped);
+        (void)snprintf(dropped, sizeof(dropped), " (%" PRIu64 " lines were dropped before this)",
+                log->dropped);
     }
-    return snprintf(line, LINE_BYTES, "%s %-5s %s%s%s\n", now,
-            level_names[message->level],
-            format_printable(
-                    bytes_text(message->text.text), safe, sizeof(safe)),
-            repeated, dropped);
+    return snprintf(line, LINE_BYTES, "%s %-5s %s%s%s\n", now, level_names[message->level],
+            format_printable(bytes_text(message->text.text), safe, sizeof(safe)), repeated,
+            dropped);
 }
 
 static void write_line(struct log *log, const struct log_repeat *message)
@@ -91,8 +85,7 @@ static void write_line(struct log *log, const struct log_repeat *message)
     int size;
 
     format_now(now);
-    size = log->json ? format_json(log, message, now, line)
-                     : format_text(log, message, now, line);
+    size = log->json ? format_json(log, message, now, line) : format_text(log, message, now, line);
     if (!is_writable(log->fd) || write(log->fd, line, (size_t)size) < 0) {
         log->dropped++;
         return;
@@ -121,8 +114,7 @@ static bool is_same_text(const char *a, const char *b)
     return *a == *b;
 }
 
-static struct log_repeat *find_repeat(
-        struct log *log, const struct log_repeat *message)
+static struct log_repeat *find_repeat(struct log *log, const struct log_repeat *message)
 {
     for (size_t i = 0; i < log->repeats_count; i++) {
         if (log->repeats[i].level == message->level &&
@@ -140,8 +132,7 @@ static void end_oldest(struct log *log)
         write_line(log, &log->repeats[0]);
     }
     log->repeats_count--;
-    memmove(log->repeats, log->repeats + 1,
-            log->repeats_count * sizeof(log->repeats[0]));
+    memmove(log->repeats, log->repeats + 1, log->repeats_count * sizeof(log->repeats[0]));
 }
 
 static void remember(struct log *log, const struct log_repeat *message)
@@ -163,8 +154,7 @@ void log_end(struct log *log)
 void log_tick(struct log *log, uint64_t now_ms)
 {
     log->now_ms = now_ms;
-    while (log->repeats_count > 0 &&
-            now_ms - log->repeats[0].written_ms >= LOG_REPEAT_MS) {
+    while (log->repeats_count > 0 && now_ms - log->repeats[0].written_ms >= LOG_REPEAT_MS) {
         struct log_repeat oldest = log->repeats[0];
 
         end_oldest(log);

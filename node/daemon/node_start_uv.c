@@ -112,18 +112,15 @@ static void log_keys(struct process *p)
     if (keys->count == 0) {
         return;
     }
-    log_line(&p->log, LOG_INFO, "encrypted with key %s",
-            keyring_id_text(keys->keys[0].id, key));
+    log_line(&p->log, LOG_INFO, "encrypted with key %s", keyring_id_text(keys->keys[0].id, key));
     if (!keys->is_locked) {
         log_line(&p->log, LOG_WARN,
-                "cannot lock memory, so the cluster keys may be written to "
-                "swap; allow 64 KiB of locked memory (ulimit -l, or "
-                "LimitMEMLOCK for a service)");
+                "cannot lock memory, so the cluster keys may be written to swap; allow 64 KiB of "
+                "locked memory (ulimit -l, or LimitMEMLOCK for a service)");
     }
     if (p->conf->security.insecure) {
         log_line(&p->log, LOG_WARN,
-                "unencrypted traffic is also accepted, because "
-                "security.insecure is set");
+                "unencrypted traffic is also accepted, because security.insecure is set");
     }
 }
 
@@ -147,8 +144,7 @@ static struct advertise_choice gossip_address(const struct process *p)
 }
 
 /* The shuffle address to advertise; with a wildcard bind address, gossip's host. */
-static struct addr shuffle_address(
-        const struct process *p, const struct addr *gossip_addr)
+static struct addr shuffle_address(const struct process *p, const struct addr *gossip_addr)
 {
     struct addr addr = p->conf->shuffle.advertise;
 
@@ -174,14 +170,13 @@ static bool has_others_to_ask(const struct process *p)
 
     return p->conf->cluster.seed.count > 0 &&
            (!seeds_uv_known(&p->seeds) ||
-                   advertise_has_others(gossip_udp_uv_bound(&p->gossip_udp_uv),
-                           &p->advertised.host, seeds, count));
+                   advertise_has_others(gossip_udp_uv_bound(&p->gossip_udp_uv), &p->advertised.host,
+                           seeds, count));
 }
 
 /* --- node and sockets --- */
 
-static void fill_options(struct process *p, struct node_options *o,
-        const struct addr *gossip_addr)
+static void fill_options(struct process *p, struct node_options *o, const struct addr *gossip_addr)
 {
     long cores = sysconf(_SC_NPROCESSORS_ONLN);
 
@@ -222,8 +217,7 @@ static int start_shuffle(struct process *p, struct error *err)
     p->shuffle_tcp.owner = p;
     shuffle_tcp_init(&p->shuffle_tcp, &p->loop, &p->node.pool);
     watch_turns(p);
-    code = shuffle_tcp_listen(
-            &p->shuffle_tcp, &p->conf->shuffle.bind, &p->shuffle_bound, err);
+    code = shuffle_tcp_listen(&p->shuffle_tcp, &p->conf->shuffle.bind, &p->shuffle_bound, err);
     if (code != 0) {
         return error_prefix(err, code, "shuffle.bind: ");
     }
@@ -246,9 +240,8 @@ static int start_local(struct process *p, struct error *err)
     if (code == 0 && p->socket_group != SOCKET_GROUP_NONE &&
             !socket_path_is_open(p->socket, p->socket_group)) {
         log_line(&p->log, LOG_WARN,
-                "members of node.socket_group \"%s\" cannot reach %s, because "
-                "they may not enter its directory; give them access, or set "
-                "node.socket to another path",
+                "members of node.socket_group \"%s\" cannot reach %s, because they may not enter "
+                "its directory; give them access, or set node.socket to another path",
                 p->conf->node.socket_group, p->socket);
     }
     return code;
@@ -277,12 +270,11 @@ static int start_http(struct process *p, struct error *err)
     p->http.owner = p;
     code = admin_http_init(&p->http, &p->loop, bind, err);
     if (code == 0) {
-        log_line(&p->log, LOG_INFO, "admin HTTP at http://%s",
-                addr_format(&p->http.bound, text));
+        log_line(&p->log, LOG_INFO, "admin HTTP at http://%s", addr_format(&p->http.bound, text));
     } else if (conf_is_default(p->conf, "admin", "bind")) {
         log_line(&p->log, LOG_INFO,
-                "the console and HTTP API are off, because %s is in use; set "
-                "admin.bind to another port, or to an empty value",
+                "the console and HTTP API are off, because %s is in use; set admin.bind to another "
+                "port, or to an empty value",
                 addr_format(bind, text));
         code = 0;
     }
@@ -301,11 +293,10 @@ static void register_peers(struct process *p)
     const struct conf_list *peers = &p->conf->shuffle.peer;
 
     for (size_t i = 0; i < peers->count; i++) {
-        if (shuffle_pool_register(&p->node.pool, uv_now(&p->loop),
-                    peers->items[i].id, &peers->items[i].addr) != 0) {
+        if (shuffle_pool_register(&p->node.pool, uv_now(&p->loop), peers->items[i].id,
+                    &peers->items[i].addr) != 0) {
             log_line(&p->log, LOG_WARN,
-                    "ignoring shuffle.peer %" PRIu64
-                    ": it is this node, or its address is invalid",
+                    "ignoring shuffle.peer %" PRIu64 ": it is this node, or its address is invalid",
                     peers->items[i].id);
         }
     }
@@ -325,8 +316,8 @@ static void log_memory(struct process *p)
     if (limit > 0 && limit < records + keys) {
         log_line(&p->log, LOG_WARN,
                 "the system limits this node to %" PRIu64
-                " MiB of memory, which is less than its own limits; raise that "
-                "limit, or set shuffle.memory_budget and kv.max_remote to fit",
+                " MiB of memory, which is less than its own limits; raise that limit, or set "
+                "shuffle.memory_budget and kv.max_remote to fit",
                 limit >> 20);
     }
 }
@@ -340,8 +331,7 @@ static void log_start(struct process *p)
     log_line(&p->log, LOG_INFO,
             "weft %s, node %" PRIu64 " (%s), generation %" PRIu64
             ", cluster %s; bound to %s UDP, %s TCP and %s",
-            version_text(), p->store.id, p->name, p->store.generation,
-            conf->cluster.name,
+            version_text(), p->store.id, p->name, p->store.generation, conf->cluster.name,
             addr_format(gossip_udp_uv_bound(&p->gossip_udp_uv), gossip),
             addr_format(&p->shuffle_bound, shuffle), p->socket);
     log_memory(p);
@@ -354,10 +344,9 @@ static void log_alone(struct process *p)
     if (p->conf->cluster.seed.count == 0 &&
             addr_is_loopback(gossip_udp_uv_bound(&p->gossip_udp_uv))) {
         log_line(&p->log, LOG_INFO,
-                "this node has no seeds and listens only on loopback; to join "
-                "other machines, set cluster.seed to one of their nodes, "
-                "gossip.bind and shuffle.bind to an address that they can "
-                "reach, and security.key_file to the cluster key");
+                "this node has no seeds and listens only on loopback; to join other machines, set "
+                "cluster.seed to one of their nodes, gossip.bind and shuffle.bind to an address "
+                "that they can reach, and security.key_file to the cluster key");
     }
 }
 
@@ -373,17 +362,14 @@ static void log_address(struct process *p)
     (void)addr_format(&p->node.options.gossip_addr, gossip);
     (void)addr_format(&p->node.shuffle_addr, shuffle);
     if (choice->rank < ADVERTISE_LINK_LOCAL) {
-        log_line(&p->log, LOG_INFO,
-                "others reach this node at %s UDP and %s TCP", gossip, shuffle);
+        log_line(&p->log, LOG_INFO, "others reach this node at %s UDP and %s TCP", gossip, shuffle);
         return;
     }
     log_line(&p->log, LOG_WARN,
-            "advertising %s UDP and %s TCP, which are reachable only from this "
-            "%s; waiting for a better address, because %s %s",
-            gossip, shuffle,
-            choice->rank == ADVERTISE_LOOPBACK ? "machine" : "link",
-            has_pending ? addr_format(&choice->pending, pending)
-                        : "no connected interface",
+            "advertising %s UDP and %s TCP, which are reachable only from this %s; waiting for a "
+            "better address, because %s %s",
+            gossip, shuffle, choice->rank == ADVERTISE_LOOPBACK ? "machine" : "link",
+            has_pending ? addr_format(&choice->pending, pending) : "no connected interface",
             has_pending ? "is not ready yet" : "has one");
 }
 
@@ -396,8 +382,7 @@ static bool looks_for_address(const struct process *p)
 
 /* If no peer has received anything yet, the generation stays. After a suspension the
  * node must know of that first. */
-static void change_address(
-        struct process *p, const struct advertise_choice *choice)
+static void change_address(struct process *p, const struct advertise_choice *choice)
 {
     struct addr shuffle_addr = shuffle_address(p, &choice->host);
     uint64_t now_ms;
@@ -420,8 +405,7 @@ static void change_address(
 
 /* The lost address may come back. Until then it is replaced at once by one of the
  * same rank, and after ADDRESS_LOST_MS by any that other machines can reach. */
-static bool replaces_lost_address(
-        const struct process *p, const struct advertise_choice *choice)
+static bool replaces_lost_address(const struct process *p, const struct advertise_choice *choice)
 {
     return choice->rank <= p->advertised.rank ||
            (choice->rank < ADVERTISE_LINK_LOCAL && p->address_lost_ms != 0 &&
@@ -438,8 +422,7 @@ static void on_address_lost(struct process *p)
     } else if (p->address_lost_ms == 0) {
         p->address_lost_ms = uv_now(&p->loop);
         log_line(&p->log, LOG_WARN,
-                "this machine no longer has the advertised address %s; waiting "
-                "for a new address",
+                "this machine no longer has the advertised address %s; waiting for a new address",
                 addr_format(&p->node.options.gossip_addr, text));
     }
 }
@@ -451,8 +434,8 @@ static void learn_address(struct process *p)
     struct advertise_choice choice = {.rank = ADVERTISE_SEED};
     struct addr peers[GOSSIP_REACH_PEERS];
     uint64_t now_ms = uv_now(&p->loop);
-    size_t count = gossip_reach_peers(&p->node.gossip.reach,
-            now_ms > recent_ms ? now_ms - recent_ms : 0, peers);
+    size_t count = gossip_reach_peers(
+            &p->node.gossip.reach, now_ms > recent_ms ? now_ms - recent_ms : 0, peers);
 
     if (advertise_towards_peers(gossip_udp_uv_bound(&p->gossip_udp_uv),
                 &p->node.options.gossip_addr, peers, count, &choice.host)) {
@@ -487,8 +470,7 @@ static void on_check_address(uv_timer_t *timer)
 }
 
 /* Starts the node and all its sockets. */
-static int start_node(struct process *p, const struct advertise_choice *choice,
-        struct error *err)
+static int start_node(struct process *p, const struct advertise_choice *choice, struct error *err)
 {
     struct node_options options;
     struct addr seeds[SEEDS_ADDRS_MAX];
@@ -504,9 +486,7 @@ static int start_node(struct process *p, const struct advertise_choice *choice,
     }
     options.commits = commits;
     options.values = values;
-    code = err->text[0] != '\0'
-                   ? ERR_IO
-                   : node_init(&p->node, &options, uv_now(&p->loop), err);
+    code = err->text[0] != '\0' ? ERR_IO : node_init(&p->node, &options, uv_now(&p->loop), err);
     free(commits);
     free(values);
     keyring_close(&p->keys); /* where a removed key would stay */
@@ -532,8 +512,7 @@ static int start_node(struct process *p, const struct advertise_choice *choice,
         notify("READY=1"); /* programs can attach now; joining the cluster may take longer */
     }
     if (code == 0 && looks_for_address(p)) {
-        uv_timer_start(&p->retry, on_check_address, ADDRESS_CHECK_MS,
-                ADDRESS_CHECK_MS);
+        uv_timer_start(&p->retry, on_check_address, ADDRESS_CHECK_MS, ADDRESS_CHECK_MS);
     }
     return code;
 }
@@ -580,8 +559,8 @@ static bool waits_for_bind_address(struct process *p)
     if (p->bind_deadline_ms == 0) {
         p->bind_deadline_ms = now_ms + BIND_WAIT_MS;
         log_line(&p->log, LOG_WARN,
-                "cannot bind to %s, which is not an address of this machine "
-                "yet; waiting up to %d s for it",
+                "cannot bind to %s, which is not an address of this machine yet; waiting up to %d "
+                "s for it",
                 addr_format(missing, text), BIND_WAIT_MS / 1000);
     }
     if (now_ms >= p->bind_deadline_ms) {
@@ -597,8 +576,7 @@ static void try_to_start(struct process *p)
     struct advertise_choice choice;
     struct error err;
 
-    if (p->phase != RESOLVING ||
-            (!p->has_gossip && waits_for_bind_address(p))) {
+    if (p->phase != RESOLVING || (!p->has_gossip && waits_for_bind_address(p))) {
         return;
     }
     if (!p->has_gossip && open_gossip(p, &err) != 0) {
@@ -646,8 +624,7 @@ static int init_loop(struct process *p, struct error *err)
     int code = uv_loop_init(&p->loop);
 
     if (code != 0) {
-        return error_set(err, ERR_IO, "cannot start an event loop: %s",
-                uv_strerror(code));
+        return error_set(err, ERR_IO, "cannot start an event loop: %s", uv_strerror(code));
     }
     (void)uv_loop_configure(&p->loop, UV_METRICS_IDLE_TIME);
     p->has_loop = true;
@@ -664,9 +641,8 @@ static int init_loop(struct process *p, struct error *err)
 static void on_no_threads(int number)
 {
     static const char sentence[] =
-            "weft: cannot start threads, because the limit on processes and "
-            "threads has been reached; raise it (ulimit -u, a container's pids "
-            "limit, or TasksMax for a service)\n";
+            "weft: cannot start threads, because the limit on processes and threads has been "
+            "reached; raise it (ulimit -u, a container's pids limit, or TasksMax for a service)\n";
 
     (void)number;
     (void)!write(STDERR_FILENO, sentence, sizeof(sentence) - 1);
@@ -700,13 +676,11 @@ static int watch_signals(struct process *p, struct error *err)
         if (code == 0) {
             p->signals_count++;
             p->signals[i].data = p;
-            code = uv_signal_start(
-                    &p->signals[i], process_on_signal, numbers[i]);
+            code = uv_signal_start(&p->signals[i], process_on_signal, numbers[i]);
         }
     }
     return code == 0 ? 0
-                     : error_set(err, ERR_IO, "cannot watch for signals: %s",
-                               uv_strerror(code));
+                     : error_set(err, ERR_IO, "cannot watch for signals: %s", uv_strerror(code));
 }
 
 /* Many peers need more descriptors than the usual soft limit. */

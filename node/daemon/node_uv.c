@@ -113,13 +113,11 @@ static void perform_action(struct process *p, const struct node_action *action)
         store_cluster_keys(p);
         break;
     case NODE_READY:
-        log_line(&p->log, LOG_INFO, "active in cluster %s",
-                p->conf->cluster.name);
+        log_line(&p->log, LOG_INFO, "active in cluster %s", p->conf->cluster.name);
         break;
     case NODE_DRAINING_BEGAN:
-        log_line(&p->log, LOG_INFO,
-                "draining: refusing new work; signal again to exit "
-                "immediately");
+        log_line(
+                &p->log, LOG_INFO, "draining: refusing new work; signal again to exit immediately");
         notify("STOPPING=1");
         break;
     case NODE_STOPPED:
@@ -196,8 +194,7 @@ static void arm_deadline(struct process *p)
         uv_timer_stop(&p->deadline);
         return;
     }
-    uv_timer_start(&p->deadline, on_deadline,
-            deadline_ms > now_ms ? deadline_ms - now_ms : 0, 0);
+    uv_timer_start(&p->deadline, on_deadline, deadline_ms > now_ms ? deadline_ms - now_ms : 0, 0);
 }
 
 /* Measures a turn without the wait for events, from the end of the turn before. */
@@ -255,8 +252,7 @@ void process_on_turn_end(uv_prepare_t *prepare)
 
 /* --- events --- */
 
-void process_on_datagram(
-        void *owner, const struct addr *from, struct bytes datagram)
+void process_on_datagram(void *owner, const struct addr *from, struct bytes datagram)
 {
     struct process *p = owner;
 
@@ -299,16 +295,14 @@ void process_on_path(void *owner, const char *why)
         log_line(&p->log, LOG_INFO, "recreated the local socket %s", p->socket);
     } else {
         log_line(&p->log, LOG_WARN,
-                "the local socket %s is gone (%s); recreating it as soon as "
-                "possible",
-                p->socket, why);
+                "the local socket %s is gone (%s); recreating it as soon as possible", p->socket,
+                why);
     }
 }
 
 /* If the outcome of a write is uncertain, the process ends without announcing the
  * decision; the next start reads it from disk. */
-void process_on_stored(
-        void *owner, enum store_writer_kind kind, const char *why)
+void process_on_stored(void *owner, enum store_writer_kind kind, const char *why)
 {
     struct process *p = owner;
     struct error err;
@@ -352,8 +346,8 @@ void process_on_signal(uv_signal_t *handle, int number)
 
     if (number == SIGHUP) {
         log_line(&p->log, LOG_INFO,
-                "ignoring SIGHUP: settings are read only at startup; restart "
-                "the node to apply changes");
+                "ignoring SIGHUP: settings are read only at startup; restart the node to apply "
+                "changes");
         if (p->has_local) {
             local_uv_check(&p->local_uv);
         }
@@ -364,9 +358,7 @@ void process_on_signal(uv_signal_t *handle, int number)
         return;
     }
     if (p->stopping) {
-        (void)error_set(&err, 0,
-                "exiting on a second signal, without leaving the cluster "
-                "cleanly");
+        (void)error_set(&err, 0, "exiting on a second signal, without leaving the cluster cleanly");
         process_fail(p, 1, &err);
         return;
     }

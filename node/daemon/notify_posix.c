@@ -28,8 +28,7 @@ void notify(const char *state)
         return;
     }
     (void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof(patience));
-    (void)sendto(fd, state, strlen(state), MSG_NOSIGNAL,
-            (struct sockaddr *)&address,
+    (void)sendto(fd, state, strlen(state), MSG_NOSIGNAL, (struct sockaddr *)&address,
             (socklen_t)(offsetof(struct sockaddr_un, sun_path) + size));
     (void)close(fd);
 }

@@ -34,8 +34,7 @@ static void read_settings(struct resolver_settings *settings)
         }
         ndots = strstr(values, "ndots:");
         if (strcmp(line, "search") == 0 || strcmp(line, "domain") == 0) {
-            (void)snprintf(
-                    settings->domains, sizeof(settings->domains), "%s", values);
+            (void)snprintf(settings->domains, sizeof(settings->domains), "%s", values);
         } else if (strcmp(line, "options") == 0 && ndots != NULL) {
             settings->ndots = strtoul(ndots + strlen("ndots:"), NULL, 10);
         }
@@ -55,11 +54,9 @@ static size_t count_dots(const char *host)
 
 /* Writes "HOST.DOMAIN.", or "HOST." if the domain is empty. Returns false if the result is too
  * long for a DNS name. */
-static bool join(const char *host, const char *domain,
-        char name[static SEARCH_DOMAINS_NAME_BYTES])
+static bool join(const char *host, const char *domain, char name[static SEARCH_DOMAINS_NAME_BYTES])
 {
-    int size =
-            snprintf(name, SEARCH_DOMAINS_NAME_BYTES, "%s.%s.", host, domain);
+    int size = snprintf(name, SEARCH_DOMAINS_NAME_BYTES, "%s.%s.", host, domain);
 
     if (size < 0 || size >= SEARCH_DOMAINS_NAME_BYTES) {
         return false;
@@ -70,8 +67,8 @@ static bool join(const char *host, const char *domain,
     return true;
 }
 
-bool search_domains_candidate(const char *host, size_t index,
-        char name[static SEARCH_DOMAINS_NAME_BYTES])
+bool search_domains_candidate(
+        const char *host, size_t index, char name[static SEARCH_DOMAINS_NAME_BYTES])
 {
     struct resolver_settings settings;
     const char *last_dot = strrchr(host, '.');
@@ -87,8 +84,8 @@ bool search_domains_candidate(const char *host, size_t index,
     if (is_bare_first && position++ == index) {
         return join(host, "", name);
     }
-    for (const char *domain = strtok_r(settings.domains, BLANKS, &rest);
-            domain != NULL; domain = strtok_r(NULL, BLANKS, &rest)) {
+    for (const char *domain = strtok_r(settings.domains, BLANKS, &rest); domain != NULL;
+            domain = strtok_r(NULL, BLANKS, &rest)) {
         if (join(host, domain, name) && position++ == index) {
             return true;
         }

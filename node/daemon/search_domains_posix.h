@@ -15,5 +15,5 @@ enum {
 /* Writes the candidate number `index` for `host`, counted from 0, as an absolute name with a
  * trailing dot. Returns false if there are no more candidates. Each call reads
  * /etc/resolv.conf, and treats a missing file like an empty one. */
-bool search_domains_candidate(const char *host, size_t index,
-        char name[static SEARCH_DOMAINS_NAME_BYTES]);
+bool search_domains_candidate(
+        const char *host, size_t index, char name[static SEARCH_DOMAINS_NAME_BYTES]);

@@ -12,9 +12,8 @@ static const char advice[] = "check the name in cluster.seed";
 #else
 static const bool needs_fallback = true;
 static const char advice[] =
-        "this build of Weft uses only /etc/hosts and DNS, so write "
-        "cluster.seed "
-        "as a fully qualified name with a trailing dot, or as an IP address";
+        "this build of Weft uses only /etc/hosts and DNS, so write cluster.seed as a fully "
+        "qualified name with a trailing dot, or as an IP address";
 #endif
 
 enum {
@@ -22,8 +21,7 @@ enum {
     PERIOD_JOINED_MS = 30000,
 };
 
-void seeds_uv_init(
-        struct seeds_uv *self, uv_loop_t *loop, const struct conf_list *seeds)
+void seeds_uv_init(struct seeds_uv *self, uv_loop_t *loop, const struct conf_list *seeds)
 {
     *self = (struct seeds_uv){.loop = loop, .name_count = seeds->count};
     for (size_t i = 0; i < seeds->count; i++) {
@@ -56,8 +54,7 @@ static bool consume_answers(struct seeds_uv_name *name)
 
     for (size_t i = 0; i < SEEDS_QUERIES_MAX; i++) {
         for (const struct addrinfo *found = name->answers[i];
-                found != NULL && count < SEEDS_ADDRS_OF_NAME_MAX;
-                found = found->ai_next) {
+                found != NULL && count < SEEDS_ADDRS_OF_NAME_MAX; found = found->ai_next) {
             struct addr addr;
 
             if (addr_posix_from_sockaddr(found->ai_addr, &addr)) {
@@ -83,23 +80,21 @@ static void report_failure(struct seeds_uv_name *name, const char *why)
     }
     name->failed = true;
     (void)snprintf(sentence, sizeof(sentence),
-            "seed \"%s:%u\" does not resolve (%s); the node keeps trying; %s",
-            name->seed->host, name->seed->port, why, advice);
+            "seed \"%s:%u\" does not resolve (%s); the node keeps trying; %s", name->seed->host,
+            name->seed->port, why, advice);
     name->owner->on_resolved(name->owner->owner, sentence);
 }
 
-static void on_name_resolved(
-        uv_getaddrinfo_t *request, int status, struct addrinfo *found);
+static void on_name_resolved(uv_getaddrinfo_t *request, int status, struct addrinfo *found);
 
 /* Starts a query with the request number `slot`, and returns 0 or a libuv error. */
-static int query(
-        struct seeds_uv_name *name, size_t slot, const char *host, int family)
+static int query(struct seeds_uv_name *name, size_t slot, const char *host, int family)
 {
     struct addrinfo hints = {.ai_family = family, .ai_socktype = SOCK_DGRAM};
     int status;
 
-    status = uv_getaddrinfo(name->owner->loop, &name->requests[slot],
-            on_name_resolved, host, NULL, &hints);
+    status = uv_getaddrinfo(
+            name->owner->loop, &name->requests[slot], on_name_resolved, host, NULL, &hints);
     if (status == 0) {
         name->requests[slot].data = name; /* NULL unless it is pending */
         name->pending_count++;
@@ -113,16 +108,14 @@ static bool query_next_candidate(struct seeds_uv_name *name)
 {
     char host[SEARCH_DOMAINS_NAME_BYTES];
 
-    if (search_domains_candidate(
-                name->seed->host, name->next_candidate++, host)) {
+    if (search_domains_candidate(name->seed->host, name->next_candidate++, host)) {
         (void)query(name, 0, host, AF_INET);
         (void)query(name, 1, host, AF_INET6);
     }
     return name->resolving;
 }
 
-static void on_name_resolved(
-        uv_getaddrinfo_t *request, int status, struct addrinfo *found)
+static void on_name_resolved(uv_getaddrinfo_t *request, int status, struct addrinfo *found)
 {
     struct seeds_uv_name *name = request->data;
     struct seeds_uv *self = name->owner;
@@ -183,8 +176,7 @@ static void on_period(uv_timer_t *timer)
         }
     }
     resolve_all(self);
-    uv_timer_start(&self->timer, on_period,
-            self->joined ? PERIOD_JOINED_MS : PERIOD_JOINING_MS, 0);
+    uv_timer_start(&self->timer, on_period, self->joined ? PERIOD_JOINED_MS : PERIOD_JOINING_MS, 0);
 }
 
 void seeds_uv_start(struct seeds_uv *self)
@@ -204,16 +196,14 @@ void seeds_uv_joined(struct seeds_uv *self, bool joined)
     }
 }
 
-size_t seeds_uv_addrs(
-        const struct seeds_uv *self, struct addr addrs[static SEEDS_ADDRS_MAX])
+size_t seeds_uv_addrs(const struct seeds_uv *self, struct addr addrs[static SEEDS_ADDRS_MAX])
 {
     size_t count = 0;
 
     for (size_t i = 0; i < self->name_count; i++) {
         const struct seeds_uv_name *name = &self->names[i];
 
-        for (size_t j = 0; j < name->addr_count && count < SEEDS_ADDRS_MAX;
-                j++) {
+        for (size_t j = 0; j < name->addr_count && count < SEEDS_ADDRS_MAX; j++) {
             addrs[count++] = name->addrs[j];
         }
     }

@@ -27,8 +27,7 @@ enum {
 struct seeds_uv_name {
     /* A lookup's first query uses only the first request. */
     uv_getaddrinfo_t requests[SEEDS_QUERIES_MAX];
-    struct addrinfo
-            *answers[SEEDS_QUERIES_MAX]; /* kept until no query is pending */
+    struct addrinfo *answers[SEEDS_QUERIES_MAX]; /* kept until no query is pending */
     size_t pending_count;
     size_t next_candidate; /* the number of candidate names that this lookup has tried */
     int status; /* the result of this lookup's first query */
@@ -57,8 +56,7 @@ struct seeds_uv {
 };
 
 /* `seeds` is borrowed until close. Lookups begin with seeds_uv_start. */
-void seeds_uv_init(
-        struct seeds_uv *self, uv_loop_t *loop, const struct conf_list *seeds);
+void seeds_uv_init(struct seeds_uv *self, uv_loop_t *loop, const struct conf_list *seeds);
 
 void seeds_uv_start(struct seeds_uv *self);
 
@@ -67,8 +65,7 @@ void seeds_uv_joined(struct seeds_uv *self, bool joined);
 
 /* Writes all known addresses in the order of the configuration, and returns their
  * number. */
-size_t seeds_uv_addrs(
-        const struct seeds_uv *self, struct addr addrs[static SEEDS_ADDRS_MAX]);
+size_t seeds_uv_addrs(const struct seeds_uv *self, struct addr addrs[static SEEDS_ADDRS_MAX]);
 
 /* True if each name has addresses. */
 bool seeds_uv_known(const struct seeds_uv *self);

@@ -33,20 +33,17 @@ static bool exists(const char *dir)
 }
 
 /* The system's reason, and what helps if the directory is missing or not this user's. */
-static int fail_at(
-        struct error *err, const char *what, const char *dir, const char *name)
+static int fail_at(struct error *err, const char *what, const char *dir, const char *name)
 {
     int reason = errno;
-    int code = error_set(err, ERR_IO, "cannot %s node.data_dir \"%s%s\": %s",
-            what, dir, name, strerror(reason));
+    int code = error_set(
+            err, ERR_IO, "cannot %s node.data_dir \"%s%s\": %s", what, dir, name, strerror(reason));
     size_t size = strlen(err->text);
     char word[400];
 
     if (reason == EACCES || reason == ENOENT) {
-        (void)snprintf(err->text + size, sizeof(err->text) - size,
-                "; as root, run %s%lu %s",
-                exists(dir) ? "chown -R " : "install -d -m 700 -o ",
-                (unsigned long)geteuid(),
+        (void)snprintf(err->text + size, sizeof(err->text) - size, "; as root, run %s%lu %s",
+                exists(dir) ? "chown -R " : "install -d -m 700 -o ", (unsigned long)geteuid(),
                 format_shell_word(dir, word, sizeof(word)));
     }
     return code;
@@ -55,8 +52,7 @@ static int fail_at(
 /* Opens a file for writing, which is made if it is missing. -1 after an error. */
 static int open_own(const struct store *s, const char *name, int flags)
 {
-    int fd = openat(
-            s->dir_fd, name, flags | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    int fd = openat(s->dir_fd, name, flags | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
 
     if (fd >= 0) {
         owner_give(s->dir_fd, fd);
@@ -74,8 +70,8 @@ static int lock_directory(struct store *s, const char *dir, struct error *err)
     }
     if (fcntl(s->lock_fd, F_SETLK, &whole) != 0) {
         return error_set(err, ERR_IO,
-                "node.data_dir \"%s\" is in use by another node: give each "
-                "node a directory of its own",
+                "node.data_dir \"%s\" is in use by another node: give each node a directory of its "
+                "own",
                 dir);
     }
     return 0;
@@ -92,33 +88,28 @@ static bool parse_identity(struct store *s, struct bytes text)
         generation = line;
     }
     return text.size == 0 && bytes_to_u64(id, &s->id) && s->id != 0 &&
-           bytes_to_u64(generation, &s->generation) &&
-           bytes_to_u64(line, &s->first_generation);
+           bytes_to_u64(generation, &s->generation) && bytes_to_u64(line, &s->first_generation);
 }
 
-static bool is_same_attempt(const struct checkpoint_decision *a,
-        const struct checkpoint_decision *b)
+static bool is_same_attempt(
+        const struct checkpoint_decision *a, const struct checkpoint_decision *b)
 {
-    return a->leader == b->leader && a->generation == b->generation &&
-           a->epoch == b->epoch;
+    return a->leader == b->leader && a->generation == b->generation && a->epoch == b->epoch;
 }
 
 /* The index of the decision about the same attempt, or the count. */
-static size_t place_of(
-        const struct store *s, const struct checkpoint_decision *decision)
+static size_t place_of(const struct store *s, const struct checkpoint_decision *decision)
 {
     size_t i = 0;
 
-    while (i < s->decisions_count &&
-            !is_same_attempt(&s->decisions[i], decision)) {
+    while (i < s->decisions_count && !is_same_attempt(&s->decisions[i], decision)) {
         i++;
     }
     return i;
 }
 
 /* "<leader> <generation> <epoch> committed|aborted". */
-static bool parse_decision(
-        struct bytes line, struct checkpoint_decision *decision)
+static bool parse_decision(struct bytes line, struct checkpoint_decision *decision)
 {
     struct bytes leader = bytes_cut(&line, ' ');
     struct bytes generation = bytes_cut(&line, ' ');
@@ -151,8 +142,7 @@ static bool parse_reservation(struct store *s, struct bytes text)
 {
     struct bytes line = bytes_cut(&text, '\n');
 
-    return text.size == 0 && bytes_to_u64(line, &s->reserved_epoch) &&
-           s->reserved_epoch != 0;
+    return text.size == 0 && bytes_to_u64(line, &s->reserved_epoch) && s->reserved_epoch != 0;
 }
 
 static const struct file {
@@ -160,19 +150,17 @@ static const struct file {
     bool (*parse)(struct store *s, struct bytes text);
     const char *mistake; /* continues the file's path */
 } files[] = {
-        {"identity", parse_identity,
-                "is damaged; move it away to start as a new node"},
+        {"identity", parse_identity, "is damaged; move it away to start as a new node"},
         {"decisions", parse_decisions,
-                "is damaged; move it away to start without it, but the node "
-                "will forget which checkpoints it committed"},
+                "is damaged; move it away to start without it, but the node will forget which "
+                "checkpoints it committed"},
         {"promise", parse_reservation,
-                "is damaged; move it away to start without it, but the node "
-                "will forget which checkpoints it acknowledged"},
+                "is damaged; move it away to start without it, but the node will forget which "
+                "checkpoints it acknowledged"},
 };
 
 /* A missing file is no error. */
-static int read_file(struct store *s, const char *dir, const struct file *file,
-        struct error *err)
+static int read_file(struct store *s, const char *dir, const struct file *file, struct error *err)
 {
     uint8_t text[DECISIONS_BYTES_MAX + 1];
     int fd = openat(s->dir_fd, file->name, O_RDONLY | O_CLOEXEC);
@@ -192,8 +180,7 @@ static int read_file(struct store *s, const char *dir, const struct file *file,
     }
     return file->parse(s, bytes_of(text, (size_t)size))
                    ? 0
-                   : error_set(err, ERR_INVALID, "%s/%s %s", dir, file->name,
-                             file->mistake);
+                   : error_set(err, ERR_INVALID, "%s/%s %s", dir, file->name, file->mistake);
 }
 
 static int read_all(struct store *s, const char *dir, struct error *err)
@@ -204,22 +191,19 @@ static int read_all(struct store *s, const char *dir, struct error *err)
         code = read_file(s, dir, &files[i], err);
     }
     if (code == 0 && fsync(s->dir_fd) != 0) {
-        code = error_set(err, ERR_IO, "cannot sync node.data_dir \"%s\": %s",
-                dir, strerror(errno));
+        code = error_set(err, ERR_IO, "cannot sync node.data_dir \"%s\": %s", dir, strerror(errno));
     }
     return code;
 }
 
 /* A new directory survives a crash only after its parent was synced. */
-static int sync_parent(
-        const struct store *s, const char *dir, struct error *err)
+static int sync_parent(const struct store *s, const char *dir, struct error *err)
 {
     int fd = openat(s->dir_fd, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int code = 0;
 
     if (fd < 0 || fsync(fd) != 0) {
-        code = error_set(err, ERR_IO,
-                "cannot sync the parent of node.data_dir \"%s\": %s", dir,
+        code = error_set(err, ERR_IO, "cannot sync the parent of node.data_dir \"%s\": %s", dir,
                 strerror(errno));
     }
     if (fd >= 0) {
@@ -262,8 +246,7 @@ int store_open(struct store *s, const char *dir, struct error *err)
 
 /* --- writing --- */
 
-static bool write_synced(
-        const struct store *s, const char *name, const char *text)
+static bool write_synced(const struct store *s, const char *name, const char *text)
 {
     size_t size = strlen(text);
     int fd = open_own(s, name, O_WRONLY | O_TRUNC);
@@ -279,16 +262,16 @@ static bool write_synced(
 
 /* Replaces a file. `is_replaced` is also set if only the directory could not be synced.
  * `what` continues the error message. */
-static int replace(const struct store *s, const char *name, const char *text,
-        const char *what, bool *is_replaced, struct error *err)
+static int replace(const struct store *s, const char *name, const char *text, const char *what,
+        bool *is_replaced, struct error *err)
 {
     char beside[32];
     char why[64];
     int reason;
 
     (void)snprintf(beside, sizeof(beside), "%s.new", name);
-    *is_replaced = write_synced(s, beside, text) &&
-                   renameat(s->dir_fd, beside, s->dir_fd, name) == 0;
+    *is_replaced =
+            write_synced(s, beside, text) && renameat(s->dir_fd, beside, s->dir_fd, name) == 0;
     if (*is_replaced && fsync(s->dir_fd) == 0) {
         return 0;
     }
@@ -299,8 +282,7 @@ static int replace(const struct store *s, const char *name, const char *text,
     return error_set(err, ERR_IO, "cannot save %s: %s", what, why);
 }
 
-int store_save(
-        struct store *s, uint64_t id, uint64_t generation, struct error *err)
+int store_save(struct store *s, uint64_t id, uint64_t generation, struct error *err)
 {
     char text[IDENTITY_BYTES_MAX];
     bool is_replaced;
@@ -313,22 +295,20 @@ int store_save(
     if (s->dir_fd < 0) {
         return 0;
     }
-    (void)snprintf(text, sizeof(text), "%" PRIu64 " %" PRIu64 " %" PRIu64 "\n",
-            id, generation, s->first_generation);
-    return replace(s, "identity", text, "the generation in node.data_dir",
-            &is_replaced, err);
+    (void)snprintf(text, sizeof(text), "%" PRIu64 " %" PRIu64 " %" PRIu64 "\n", id, generation,
+            s->first_generation);
+    return replace(s, "identity", text, "the generation in node.data_dir", &is_replaced, err);
 }
 
-static void write_decisions(const struct checkpoint_decision *decisions,
-        size_t count, char text[static DECISIONS_BYTES_MAX + 1])
+static void write_decisions(const struct checkpoint_decision *decisions, size_t count,
+        char text[static DECISIONS_BYTES_MAX + 1])
 {
     size_t size = 0;
 
     for (size_t i = 0; i < count; i++) {
         const struct checkpoint_decision *d = &decisions[i];
         int written = snprintf(&text[size], DECISIONS_BYTES_MAX + 1 - size,
-                "%" PRIu64 " %" PRIu64 " %" PRIu64 " %s\n", d->leader,
-                d->generation, d->epoch,
+                "%" PRIu64 " %" PRIu64 " %" PRIu64 " %s\n", d->leader, d->generation, d->epoch,
                 d->is_committed ? "committed" : "aborted");
 
         assert(written > 0 && written <= DECISION_BYTES_MAX);
@@ -337,8 +317,8 @@ static void write_decisions(const struct checkpoint_decision *decisions,
 }
 
 /* A decision enters the store only after it is on disk. */
-int store_write_decision(struct store *s,
-        const struct checkpoint_decision *decision, struct error *err)
+int store_write_decision(
+        struct store *s, const struct checkpoint_decision *decision, struct error *err)
 {
     struct checkpoint_decision kept[STORE_DECISIONS_MAX];
     size_t place = place_of(s, decision);
@@ -348,13 +328,10 @@ int store_write_decision(struct store *s,
     bool is_replaced;
     int code;
 
-    if (place < s->decisions_count &&
-            s->decisions[place].is_committed != decision->is_committed) {
+    if (place < s->decisions_count && s->decisions[place].is_committed != decision->is_committed) {
         return error_set(err, ERR_INVALID,
-                "epoch %" PRIu64 " of leader %" PRIu64 " was %s before, and "
-                "cannot be %s now",
-                decision->epoch, decision->leader,
-                decision->is_committed ? "aborted" : "committed",
+                "epoch %" PRIu64 " of leader %" PRIu64 " was %s before, and cannot be %s now",
+                decision->epoch, decision->leader, decision->is_committed ? "aborted" : "committed",
                 decision->is_committed ? "committed" : "aborted");
     }
     if (s->dir_fd < 0) {
@@ -370,8 +347,7 @@ int store_write_decision(struct store *s,
     }
     kept[count++] = *decision;
     write_decisions(kept, count, text);
-    (void)snprintf(what, sizeof(what),
-            "the outcome of epoch %" PRIu64 " in node.data_dir",
+    (void)snprintf(what, sizeof(what), "the outcome of epoch %" PRIu64 " in node.data_dir",
             decision->epoch);
     code = replace(s, "decisions", text, what, &is_replaced, err);
     if (code != 0) {
@@ -394,14 +370,12 @@ int store_write_reservation(struct store *s, uint64_t epoch, struct error *err)
         return 0;
     }
     (void)snprintf(text, sizeof(text), "%" PRIu64 "\n", epoch);
-    code = replace(s, "promise", text, "the reserved epochs in node.data_dir",
-            &is_replaced, err);
+    code = replace(s, "promise", text, "the reserved epochs in node.data_dir", &is_replaced, err);
     s->reserved_epoch = code == 0 ? epoch : s->reserved_epoch;
     return code;
 }
 
-char *store_read_text(
-        const struct store *s, const char *name, struct error *err)
+char *store_read_text(const struct store *s, const char *name, struct error *err)
 {
     int fd = s->dir_fd < 0 ? -1 : openat(s->dir_fd, name, O_RDONLY | O_CLOEXEC);
     struct stat about = {.st_size = 0};
@@ -415,8 +389,7 @@ char *store_read_text(
     }
     if (size < 0) {
         if (s->dir_fd >= 0 && errno != ENOENT) {
-            (void)error_set(err, ERR_IO, "cannot read node.data_dir/%s: %s",
-                    name, strerror(errno));
+            (void)error_set(err, ERR_IO, "cannot read node.data_dir/%s: %s", name, strerror(errno));
         }
         free(text);
         text = NULL;
@@ -429,8 +402,7 @@ char *store_read_text(
     return text;
 }
 
-int store_write_text(const struct store *s, const char *name, const char *text,
-        struct error *err)
+int store_write_text(const struct store *s, const char *name, const char *text, struct error *err)
 {
     bool is_replaced;
     char what[64];
@@ -439,32 +411,26 @@ int store_write_text(const struct store *s, const char *name, const char *text,
     return replace(s, name, text, what, &is_replaced, err);
 }
 
-int store_read_keys(
-        const struct store *s, struct keyring *ring, struct error *err)
+int store_read_keys(const struct store *s, struct keyring *ring, struct error *err)
 {
-    int code = s->dir_fd < 0 ? ERR_NOT_FOUND
-                             : key_file_read(s->dir_fd, "keys", ring, err);
+    int code = s->dir_fd < 0 ? ERR_NOT_FOUND : key_file_read(s->dir_fd, "keys", ring, err);
 
     if (code == ERR_INVALID) {
         return error_set(err, code,
-                "the file \"keys\" in node.data_dir is damaged; copy it from "
-                "another node");
+                "the file \"keys\" in node.data_dir is damaged; copy it from another node");
     }
-    return code == 0 || code == ERR_NOT_FOUND
-                   ? code
-                   : error_prefix(err, code, "node.data_dir: keys ");
+    return code == 0 || code == ERR_NOT_FOUND ? code
+                                              : error_prefix(err, code, "node.data_dir: keys ");
 }
 
-int store_write_keys(
-        const struct store *s, const struct keyring *ring, struct error *err)
+int store_write_keys(const struct store *s, const struct keyring *ring, struct error *err)
 {
     char text[KEYRING_MAX * KEYRING_KEY_TEXT_BYTES + 1];
     bool is_replaced;
     int code;
 
     text[keyring_format(ring, text)] = '\0';
-    code = replace(s, "keys", text, "the cluster keys in node.data_dir",
-            &is_replaced, err);
+    code = replace(s, "keys", text, "the cluster keys in node.data_dir", &is_replaced, err);
     keyring_wipe(text, sizeof(text));
     return code;
 }

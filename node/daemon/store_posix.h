@@ -56,8 +56,7 @@ struct store {
 int store_open(struct store *s, const char *dir, struct error *err);
 
 /* Writes the identity to disk. After ERR_IO the old content is valid. */
-int store_save(
-        struct store *s, uint64_t id, uint64_t generation, struct error *err);
+int store_save(struct store *s, uint64_t id, uint64_t generation, struct error *err);
 
 /* Writes a decision to disk; a known one is written again. ERR_INVALID: the attempt
  * was decided the other way. ERR_IO: a system error. The old content is valid after
@@ -67,8 +66,8 @@ int store_save(
  *
  * This function and store_write_reservation may run on another thread, one call at a
  * time; they share only the directory with the others. */
-int store_write_decision(struct store *s,
-        const struct checkpoint_decision *decision, struct error *err);
+int store_write_decision(
+        struct store *s, const struct checkpoint_decision *decision, struct error *err);
 
 /* Writes an epoch reservation to disk; it only rises. After ERR_IO the new value
  * may survive a crash, which does no harm. */
@@ -76,20 +75,16 @@ int store_write_reservation(struct store *s, uint64_t epoch, struct error *err);
 
 /* The text of the file STORE_COMMITS or STORE_VALUES, which the caller frees; NULL if there
  * is none. Also NULL after an error, which `err` has. */
-char *store_read_text(
-        const struct store *s, const char *name, struct error *err);
+char *store_read_text(const struct store *s, const char *name, struct error *err);
 
 /* Writes it to disk. After ERR_IO either text may survive a crash, which does no harm:
  * no answer has relied on it. */
-int store_write_text(const struct store *s, const char *name, const char *text,
-        struct error *err);
+int store_write_text(const struct store *s, const char *name, const char *text, struct error *err);
 
 /* Adds the stored keys to the ring; ERR_NOT_FOUND if there are none. */
-int store_read_keys(
-        const struct store *s, struct keyring *ring, struct error *err);
+int store_read_keys(const struct store *s, struct keyring *ring, struct error *err);
 
 /* Writes the keys to disk. After ERR_IO the old ones are valid. */
-int store_write_keys(
-        const struct store *s, const struct keyring *ring, struct error *err);
+int store_write_keys(const struct store *s, const struct keyring *ring, struct error *err);
 
 void store_close(struct store *s);

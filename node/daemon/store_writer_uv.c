@@ -4,8 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-void store_writer_init(
-        struct store_writer *self, uv_loop_t *loop, struct store *store)
+void store_writer_init(struct store_writer *self, uv_loop_t *loop, struct store *store)
 {
     assert(self->on_stored != NULL);
     self->loop = loop;
@@ -25,20 +24,16 @@ static void on_work(uv_work_t *work)
 
     switch (job->kind) {
     case STORE_WRITER_DECISION:
-        self->code =
-                store_write_decision(self->store, &job->decision, &self->err);
+        self->code = store_write_decision(self->store, &job->decision, &self->err);
         break;
     case STORE_WRITER_RESERVATION:
-        self->code =
-                store_write_reservation(self->store, job->epoch, &self->err);
+        self->code = store_write_reservation(self->store, job->epoch, &self->err);
         break;
     case STORE_WRITER_COMMITS:
-        self->code = store_write_text(
-                self->store, STORE_COMMITS, job->text, &self->err);
+        self->code = store_write_text(self->store, STORE_COMMITS, job->text, &self->err);
         break;
     case STORE_WRITER_VALUES:
-        self->code = store_write_text(
-                self->store, STORE_VALUES, job->text, &self->err);
+        self->code = store_write_text(self->store, STORE_VALUES, job->text, &self->err);
         break;
     }
 }
@@ -75,8 +70,7 @@ static void on_worked(uv_work_t *work, int status)
     self->on_stored(self->owner, kind, code == 0 ? NULL : err.text);
 }
 
-static void queue_write(
-        struct store_writer *self, const struct store_writer_job *job)
+static void queue_write(struct store_writer *self, const struct store_writer_job *job)
 {
     assert(!self->closing && self->count < STORE_WRITER_JOBS_MAX);
     self->waiting[(self->first + self->count) % STORE_WRITER_JOBS_MAX] = *job;
@@ -86,29 +80,24 @@ static void queue_write(
     }
 }
 
-void store_writer_decision(
-        struct store_writer *self, const struct checkpoint_decision *decision)
+void store_writer_decision(struct store_writer *self, const struct checkpoint_decision *decision)
 {
     queue_write(self, &(struct store_writer_job){.decision = *decision});
 }
 
 void store_writer_reservation(struct store_writer *self, uint64_t epoch)
 {
-    queue_write(
-            self, &(struct store_writer_job){
-                          .kind = STORE_WRITER_RESERVATION, .epoch = epoch});
+    queue_write(self, &(struct store_writer_job){.kind = STORE_WRITER_RESERVATION, .epoch = epoch});
 }
 
-void store_writer_text(struct store_writer *self, enum store_writer_kind kind,
-        const char *text)
+void store_writer_text(struct store_writer *self, enum store_writer_kind kind, const char *text)
 {
     char *copy = malloc(strlen(text) + 1);
 
     if (copy == NULL) {
         abort(); /* an answer waits for this write */
     }
-    queue_write(self, &(struct store_writer_job){
-                              .kind = kind, .text = strcpy(copy, text)});
+    queue_write(self, &(struct store_writer_job){.kind = kind, .text = strcpy(copy, text)});
 }
 
 void store_writer_close(struct store_writer *self)

@@ -50,20 +50,16 @@ struct store_writer {
     void *owner;
     /* The oldest job was written, or `why` has the error. For a decision, the store
      * says if the outcome is uncertain. */
-    void (*on_stored)(
-            void *owner, enum store_writer_kind kind, const char *why);
+    void (*on_stored)(void *owner, enum store_writer_kind kind, const char *why);
 };
 
 /* The caller sets `owner` and `on_stored` before. The store is borrowed until the loop
  * has ended; the caller must not write decisions itself meanwhile. */
-void store_writer_init(
-        struct store_writer *self, uv_loop_t *loop, struct store *store);
+void store_writer_init(struct store_writer *self, uv_loop_t *loop, struct store *store);
 
-void store_writer_decision(
-        struct store_writer *self, const struct checkpoint_decision *decision);
+void store_writer_decision(struct store_writer *self, const struct checkpoint_decision *decision);
 void store_writer_reservation(struct store_writer *self, uint64_t epoch);
-void store_writer_text(struct store_writer *self, enum store_writer_kind kind,
-        const char *text);
+void store_writer_text(struct store_writer *self, enum store_writer_kind kind, const char *text);
 
 /* May be called twice. The loop ends after the running job. */
 void store_writer_close(struct store_writer *self);

@@ -11,8 +11,8 @@ enum {
     RESULT_BYTES = FRAME_HEADER_BYTES + SHUFFLE_RESULT_HEAD_BYTES,
 };
 
-bool admin_answer_request(struct admin_answer *answer, struct node *node,
-        uint64_t now_ms, const struct request *request)
+bool admin_answer_request(struct admin_answer *answer, struct node *node, uint64_t now_ms,
+        const struct request *request)
 {
     uint8_t head[FRAME_HEADER_BYTES + 4] = {0};
     char *json = request_format(request);
@@ -22,8 +22,7 @@ bool admin_answer_request(struct admin_answer *answer, struct node *node,
         answer->node = node;
         answer->client = (uint32_t)client;
         frame_put_header(head, SHUFFLE_TAG_CALL, 4 + strlen(json));
-        node_client_received(
-                node, now_ms, answer->client, bytes_of(head, sizeof(head)));
+        node_client_received(node, now_ms, answer->client, bytes_of(head, sizeof(head)));
         node_client_received(node, now_ms, answer->client, bytes_text(json));
     }
     free(json);
@@ -40,11 +39,9 @@ static size_t take_output(struct admin_answer *answer, void *out, size_t size)
     if (answer->client == ADMIN_NO_CLIENT) {
         return 0;
     }
-    count = node_client_output(
-            answer->node, answer->client, pieces, PIECES_MAX);
+    count = node_client_output(answer->node, answer->client, pieces, PIECES_MAX);
     for (size_t i = 0; i < count && taken < size; i++) {
-        size_t part =
-                pieces[i].size < size - taken ? pieces[i].size : size - taken;
+        size_t part = pieces[i].size < size - taken ? pieces[i].size : size - taken;
 
         memcpy((uint8_t *)out + taken, pieces[i].data, part);
         taken += part;
@@ -66,9 +63,7 @@ bool admin_answer_next(struct admin_answer *answer)
     }
     if (take_output(answer, head, sizeof(head)) < sizeof(head) ||
             !shuffle_wire_decode(SHUFFLE_TAG_RESULT,
-                    bytes_skip(
-                            bytes_of(head, sizeof(head)), FRAME_HEADER_BYTES),
-                    &result)) {
+                    bytes_skip(bytes_of(head, sizeof(head)), FRAME_HEADER_BYTES), &result)) {
         return false;
     }
     answer->has_result = true;
@@ -91,14 +86,11 @@ static size_t take_glue(struct admin_answer *answer, char *out, size_t size)
 
 static size_t take_text(struct admin_answer *answer, char *out, size_t size)
 {
-    size_t taken = take_output(
-            answer, out, size < answer->left_bytes ? size : answer->left_bytes);
+    size_t taken = take_output(answer, out, size < answer->left_bytes ? size : answer->left_bytes);
 
     answer->left_bytes -= taken;
     if (answer->left_bytes == 0) {
-        answer->glue = answer->is_stream ? "\n\n"
-                       : answer->is_last ? "\n"
-                                         : NULL;
+        answer->glue = answer->is_stream ? "\n\n" : answer->is_last ? "\n" : NULL;
     }
     return taken;
 }
@@ -116,8 +108,7 @@ static size_t read_body(struct admin_answer *answer, char *out, size_t size)
 
 static bool is_body_read(const struct admin_answer *answer)
 {
-    return answer->has_result && answer->is_last && answer->left_bytes == 0 &&
-           answer->glue == NULL;
+    return answer->has_result && answer->is_last && answer->left_bytes == 0 && answer->glue == NULL;
 }
 
 void admin_answer_pack(struct admin_answer *answer)
@@ -134,8 +125,7 @@ static size_t read_packed(struct admin_answer *answer, char *out, size_t size)
 
     while (packed == 0 && !gzip->is_ended) {
         if (gzip->left.size == 0) {
-            gzip->left = bytes_of(gzip->text,
-                    read_body(answer, gzip->text, sizeof(gzip->text)));
+            gzip->left = bytes_of(gzip->text, read_body(answer, gzip->text, sizeof(gzip->text)));
         }
         if (gzip->left.size == 0 && !is_body_read(answer)) {
             break;
@@ -147,8 +137,7 @@ static size_t read_packed(struct admin_answer *answer, char *out, size_t size)
 
 size_t admin_answer_read(struct admin_answer *answer, char *out, size_t size)
 {
-    return answer->gzip == NULL ? read_body(answer, out, size)
-                                : read_packed(answer, out, size);
+    return answer->gzip == NULL ? read_body(answer, out, size) : read_packed(answer, out, size);
 }
 
 bool admin_answer_is_complete(const struct admin_answer *answer)

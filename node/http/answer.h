@@ -32,8 +32,8 @@ struct admin_answer {
 };
 
 /* Sends the request. False if the node has no room for a client. */
-bool admin_answer_request(struct admin_answer *answer, struct node *node,
-        uint64_t now_ms, const struct request *request);
+bool admin_answer_request(struct admin_answer *answer, struct node *node, uint64_t now_ms,
+        const struct request *request);
 
 /* Reads the head of the next RESULT, with `exit_code`. False if there is none yet. */
 bool admin_answer_next(struct admin_answer *answer);

@@ -34,6 +34,6 @@ void admin_call_suspend(struct admin_call *call);
 
 /* The handler of libmicrohttpd: called with the head of the request, with each part of its
  * body, at its end, and when a suspended connection goes on. */
-enum MHD_Result admin_request(void *owner, struct MHD_Connection *connection,
-        const char *path, const char *method, const char *version,
-        const char *data, size_t *data_bytes, void **context);
+enum MHD_Result admin_request(void *owner, struct MHD_Connection *connection, const char *path,
+        const char *method, const char *version, const char *data, size_t *data_bytes,
+        void **context);

@@ -74,14 +74,13 @@ struct admin_gzip *admin_gzip_open(void)
     int code;
 
     assert(gzip != NULL);
-    code = deflateInit2(&gzip->stream, LEVEL, Z_DEFLATED,
-            WINDOW_BITS + GZIP_HEADER, MEMORY_LEVEL, Z_DEFAULT_STRATEGY);
+    code = deflateInit2(&gzip->stream, LEVEL, Z_DEFLATED, WINDOW_BITS + GZIP_HEADER, MEMORY_LEVEL,
+            Z_DEFAULT_STRATEGY);
     assert(code == Z_OK);
     return gzip;
 }
 
-size_t admin_gzip_read(
-        struct admin_gzip *gzip, bool is_last, char *out, size_t size)
+size_t admin_gzip_read(struct admin_gzip *gzip, bool is_last, char *out, size_t size)
 {
     z_stream *stream = &gzip->stream;
     int code;

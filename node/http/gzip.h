@@ -24,8 +24,7 @@ struct admin_gzip *admin_gzip_open(void);
 
 /* Compresses `left` and returns the number of bytes in `out`. 0: it needs more text, or is
  * ended. `is_last`: no text follows. */
-size_t admin_gzip_read(
-        struct admin_gzip *gzip, bool is_last, char *out, size_t size);
+size_t admin_gzip_read(struct admin_gzip *gzip, bool is_last, char *out, size_t size);
 
 /* No effect on NULL. */
 void admin_gzip_close(struct admin_gzip *gzip);

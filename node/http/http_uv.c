@@ -89,11 +89,8 @@ static void free_a_place(struct admin_http *self)
     if (self->calls_count < ADMIN_CONNECTIONS_MAX - 1) {
         return;
     }
-    for (struct admin_call *call = self->calls; call != NULL;
-            call = call->next) {
-        if (is_waited_for(call) &&
-                (slowest == NULL ||
-                        call->progress_ms <= slowest->progress_ms)) {
+    for (struct admin_call *call = self->calls; call != NULL; call = call->next) {
+        if (is_waited_for(call) && (slowest == NULL || call->progress_ms <= slowest->progress_ms)) {
             slowest = call;
         }
     }
@@ -104,8 +101,7 @@ static void free_a_place(struct admin_http *self)
     }
 }
 
-static void start_call(struct admin_http *self,
-        struct MHD_Connection *connection, void **context)
+static void start_call(struct admin_http *self, struct MHD_Connection *connection, void **context)
 {
     const unsigned unacked_ms = ADMIN_ANSWER_MS;
     struct admin_call *call = calloc(1, sizeof(*call));
@@ -122,8 +118,8 @@ static void start_call(struct admin_http *self,
     self->calls_count++;
     *context = call;
     /* The client's host may vanish without a word. */
-    (void)setsockopt(descriptor(call), IPPROTO_TCP, TCP_USER_TIMEOUT,
-            &unacked_ms, sizeof(unacked_ms));
+    (void)setsockopt(
+            descriptor(call), IPPROTO_TCP, TCP_USER_TIMEOUT, &unacked_ms, sizeof(unacked_ms));
 }
 
 static void end_call(struct admin_call *call)
@@ -146,8 +142,8 @@ static void end_call(struct admin_call *call)
     run_again(self);
 }
 
-static void on_connection(void *owner, struct MHD_Connection *connection,
-        void **context, enum MHD_ConnectionNotificationCode code)
+static void on_connection(void *owner, struct MHD_Connection *connection, void **context,
+        enum MHD_ConnectionNotificationCode code)
 {
     if (code == MHD_CONNECTION_NOTIFY_STARTED) {
         start_call(owner, connection, context);
@@ -162,8 +158,7 @@ static void on_sweep(uv_timer_t *timer)
 {
     struct admin_http *self = timer->data;
 
-    for (struct admin_call *call = self->calls; call != NULL;
-            call = call->next) {
+    for (struct admin_call *call = self->calls; call != NULL; call = call->next) {
         if (now_ms(self) < call->deadline_ms) {
             continue;
         }
@@ -203,8 +198,7 @@ static void on_ready(uv_poll_t *poll, int status, int events)
     run_daemon(poll->data);
 }
 
-void admin_http_perform(
-        struct admin_http *self, const struct local_action *action)
+void admin_http_perform(struct admin_http *self, const struct local_action *action)
 {
     struct admin_call *call = self->calls;
 
@@ -229,8 +223,7 @@ void admin_http_flush(struct admin_http *self)
 }
 
 /* A text with %00 would end there: nothing is found under it. */
-static size_t unescape(
-        void *owner, struct MHD_Connection *connection, char *text)
+static size_t unescape(void *owner, struct MHD_Connection *connection, char *text)
 {
     const struct admin_http *self = owner;
 
@@ -243,8 +236,7 @@ static size_t unescape(
 
 static void watch_daemon(struct admin_http *self)
 {
-    int fd = self->mhd.get_daemon_info(self->daemon, MHD_DAEMON_INFO_EPOLL_FD)
-                     ->epoll_fd;
+    int fd = self->mhd.get_daemon_info(self->daemon, MHD_DAEMON_INFO_EPOLL_FD)->epoll_fd;
 
     (void)uv_poll_init(self->loop, &self->poll, fd);
     (void)uv_timer_init(self->loop, &self->again);
@@ -263,16 +255,13 @@ static int start_server(struct admin_http *self, struct error *err)
     if (code != 0) {
         return code;
     }
-    self->daemon = self->mhd.start_daemon(
-            MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME, 0, NULL, NULL,
+    self->daemon = self->mhd.start_daemon(MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME, 0, NULL, NULL,
             admin_request, self, MHD_OPTION_LISTEN_SOCKET, self->listener,
-            MHD_OPTION_NOTIFY_CONNECTION, on_connection, self,
-            MHD_OPTION_UNESCAPE_CALLBACK, unescape, self,
-            MHD_OPTION_CONNECTION_LIMIT, (unsigned)ADMIN_CONNECTIONS_MAX,
+            MHD_OPTION_NOTIFY_CONNECTION, on_connection, self, MHD_OPTION_UNESCAPE_CALLBACK,
+            unescape, self, MHD_OPTION_CONNECTION_LIMIT, (unsigned)ADMIN_CONNECTIONS_MAX,
             MHD_OPTION_SIGPIPE_HANDLED_BY_APP, 1, MHD_OPTION_END);
     if (self->daemon == NULL) {
-        return error_set(err, ERR_IO, "cannot start the HTTP server: %s",
-                strerror(errno));
+        return error_set(err, ERR_IO, "cannot start the HTTP server: %s", strerror(errno));
     }
     watch_daemon(self);
     return 0;
@@ -295,8 +284,8 @@ static void on_first(uv_poll_t *poll, int status, int events)
     (void)close(self->listener);
 }
 
-int admin_http_init(struct admin_http *self, uv_loop_t *loop,
-        const struct addr *at, struct error *err)
+int admin_http_init(
+        struct admin_http *self, uv_loop_t *loop, const struct addr *at, struct error *err)
 {
     uv_timeval64_t now;
 
@@ -316,8 +305,7 @@ int admin_http_init(struct admin_http *self, uv_loop_t *loop,
 /* libmicrohttpd must not be stopped with suspended connections. */
 static void stop_server(struct admin_http *self)
 {
-    for (struct admin_call *call = self->calls; call != NULL;
-            call = call->next) {
+    for (struct admin_call *call = self->calls; call != NULL; call = call->next) {
         resume_call(call);
     }
     (void)uv_poll_stop(&self->poll);

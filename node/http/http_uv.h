@@ -72,12 +72,11 @@ struct admin_http {
 };
 
 /* Listens at `at`. The caller sets the callbacks, `owner` and `token`. */
-int admin_http_init(struct admin_http *self, uv_loop_t *loop,
-        const struct addr *at, struct error *err);
+int admin_http_init(
+        struct admin_http *self, uv_loop_t *loop, const struct addr *at, struct error *err);
 
 /* Performs an action of one of the node's clients; no effect if it is another's. */
-void admin_http_perform(
-        struct admin_http *self, const struct local_action *action);
+void admin_http_perform(struct admin_http *self, const struct local_action *action);
 
 /* Sends answers that are ready. The last act of a node that has left. */
 void admin_http_flush(struct admin_http *self);

@@ -28,8 +28,7 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buffer)
     struct admin_lingering *connection = handle->data;
 
     (void)suggested;
-    *buffer = uv_buf_init(connection->linger->discarded,
-            sizeof(connection->linger->discarded));
+    *buffer = uv_buf_init(connection->linger->discarded, sizeof(connection->linger->discarded));
 }
 
 static void on_read(uv_stream_t *stream, ssize_t size, const uv_buf_t *buffer)

@@ -30,8 +30,7 @@ int microhttpd_load(struct microhttpd *mhd, struct error *err)
     void *library = dlopen(LIBRARY, RTLD_NOW | RTLD_LOCAL);
 
     for (size_t i = 0; i < sizeof(functions) / sizeof(functions[0]); i++) {
-        void *found =
-                library == NULL ? NULL : dlsym(library, functions[i].name);
+        void *found = library == NULL ? NULL : dlsym(library, functions[i].name);
 
         if (found == NULL) {
             return error_set(err, ERR_IO, "%s", dlerror());

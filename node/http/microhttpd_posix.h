@@ -8,23 +8,23 @@
 #include "base/error.h"
 
 /* The functions that Weft calls, without the prefix MHD_. */
-#define MICROHTTPD_FUNCTIONS(X)                                                \
-    X(add_response_header)                                                     \
-    X(create_response_from_buffer)                                             \
-    X(create_response_from_callback)                                           \
-    X(destroy_response)                                                        \
-    X(get_connection_info)                                                     \
-    X(get_connection_values)                                                   \
-    X(get_daemon_info)                                                         \
-    X(get_timeout)                                                             \
-    X(get_version)                                                             \
-    X(http_unescape)                                                           \
-    X(lookup_connection_value)                                                 \
-    X(queue_response)                                                          \
-    X(resume_connection)                                                       \
-    X(run)                                                                     \
-    X(start_daemon)                                                            \
-    X(stop_daemon)                                                             \
+#define MICROHTTPD_FUNCTIONS(X)                                                                    \
+    X(add_response_header)                                                                         \
+    X(create_response_from_buffer)                                                                 \
+    X(create_response_from_callback)                                                               \
+    X(destroy_response)                                                                            \
+    X(get_connection_info)                                                                         \
+    X(get_connection_values)                                                                       \
+    X(get_daemon_info)                                                                             \
+    X(get_timeout)                                                                                 \
+    X(get_version)                                                                                 \
+    X(http_unescape)                                                                               \
+    X(lookup_connection_value)                                                                     \
+    X(queue_response)                                                                              \
+    X(resume_connection)                                                                           \
+    X(run)                                                                                         \
+    X(start_daemon)                                                                                \
+    X(stop_daemon)                                                                                 \
     X(suspend_connection)
 
 struct microhttpd {

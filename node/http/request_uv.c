@@ -17,20 +17,19 @@ static uint64_t now_ms(const struct admin_call *call)
 
 static const char *header(const struct admin_call *call, const char *name)
 {
-    return call->self->mhd.lookup_connection_value(
-            call->connection, MHD_HEADER_KIND, name);
+    return call->self->mhd.lookup_connection_value(call->connection, MHD_HEADER_KIND, name);
 }
 
 /* --- responses --- */
 
-static void add_header(const struct admin_call *call,
-        struct MHD_Response *response, const char *name, const char *value)
+static void add_header(const struct admin_call *call, struct MHD_Response *response,
+        const char *name, const char *value)
 {
     (void)call->self->mhd.add_response_header(response, name, value);
 }
 
-static enum MHD_Result respond(struct admin_call *call, unsigned status,
-        const char *type, struct MHD_Response *response)
+static enum MHD_Result respond(
+        struct admin_call *call, unsigned status, const char *type, struct MHD_Response *response)
 {
     const struct microhttpd *mhd = &call->self->mhd;
     enum MHD_Result result;
@@ -50,43 +49,36 @@ static enum MHD_Result respond(struct admin_call *call, unsigned status,
     return result;
 }
 
-static struct MHD_Response *response_of(const struct admin_call *call,
-        struct bytes body, enum MHD_ResponseMemoryMode mode)
+static struct MHD_Response *response_of(
+        const struct admin_call *call, struct bytes body, enum MHD_ResponseMemoryMode mode)
 {
     return call->self->mhd.create_response_from_buffer(
             body.size, (void *)(uintptr_t)body.data, mode);
 }
 
-static enum MHD_Result respond_text(
-        struct admin_call *call, unsigned status, const char *text)
+static enum MHD_Result respond_text(struct admin_call *call, unsigned status, const char *text)
 {
     return respond(call, status, "text/plain; charset=utf-8",
             response_of(call, bytes_text(text), MHD_RESPMEM_MUST_COPY));
 }
 
-static enum MHD_Result respond_page(
-        struct admin_call *call, const struct admin_resource *resource)
+static enum MHD_Result respond_page(struct admin_call *call, const struct admin_resource *resource)
 {
-    struct MHD_Response *response =
-            response_of(call, *resource->page, MHD_RESPMEM_PERSISTENT);
+    struct MHD_Response *response = response_of(call, *resource->page, MHD_RESPMEM_PERSISTENT);
 
     add_header(call, response, "Content-Security-Policy",
-            "default-src 'none'; script-src 'self'; connect-src 'self'; "
-            "style-src 'unsafe-inline'; frame-ancestors 'none'; form-action "
-            "'self'");
+            "default-src 'none'; script-src 'self'; connect-src 'self'; style-src 'unsafe-inline'; "
+            "frame-ancestors 'none'; form-action 'self'");
     return respond(call, MHD_HTTP_OK, resource->type, response);
 }
 
 /* {"error": SENTENCE}, as from the node. */
-static struct MHD_Response *error_of(
-        const struct admin_call *call, const char *sentence)
+static struct MHD_Response *error_of(const struct admin_call *call, const char *sentence)
 {
-    return response_of(
-            call, bytes_text(report_error(sentence)), MHD_RESPMEM_MUST_FREE);
+    return response_of(call, bytes_text(report_error(sentence)), MHD_RESPMEM_MUST_FREE);
 }
 
-static enum MHD_Result respond_error(
-        struct admin_call *call, unsigned status, const char *sentence)
+static enum MHD_Result respond_error(struct admin_call *call, unsigned status, const char *sentence)
 {
     return respond(call, status, "application/json", error_of(call, sentence));
 }
@@ -176,8 +168,8 @@ static bool is_of_proxy(const char *name)
 }
 
 /* Ends the iteration at a header that a proxy has added. */
-static enum MHD_Result check_header(void *found, enum MHD_ValueKind kind,
-        const char *name, const char *value)
+static enum MHD_Result check_header(
+        void *found, enum MHD_ValueKind kind, const char *name, const char *value)
 {
     (void)kind;
     (void)value;
@@ -188,8 +180,7 @@ static enum MHD_Result check_header(void *found, enum MHD_ValueKind kind,
 static bool is_local(const struct admin_call *call)
 {
     const struct sockaddr *from =
-            admin_call_fact(call, MHD_CONNECTION_INFO_CLIENT_ADDRESS)
-                    ->client_addr;
+            admin_call_fact(call, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
     bool is_proxied = false;
     struct addr addr;
 
@@ -208,8 +199,7 @@ static bool has_token(const struct admin_call *call)
     size_t size = strlen(token);
     unsigned difference = 0;
 
-    if (size == 0 || given == NULL ||
-            strncasecmp(given, scheme, sizeof(scheme) - 1) != 0) {
+    if (size == 0 || given == NULL || strncasecmp(given, scheme, sizeof(scheme) - 1) != 0) {
         return false;
     }
     given += sizeof(scheme) - 1;
@@ -225,21 +215,18 @@ static bool has_token(const struct admin_call *call)
 static bool is_allowed(const struct admin_call *call, enum admin_access access)
 {
     return access == ADMIN_PROBE || has_token(call) ||
-           (access == ADMIN_READ && call->self->token[0] == '\0' &&
-                   is_local(call));
+           (access == ADMIN_READ && call->self->token[0] == '\0' && is_local(call));
 }
 
 static enum MHD_Result respond_denied(struct admin_call *call)
 {
     return call->self->token[0] == '\0'
                    ? respond_error(call, MHD_HTTP_FORBIDDEN,
-                             "without a token, this node accepts only read "
-                             "requests that come directly from its own host; "
-                             "set admin.token_file to allow others")
+                             "without a token, this node accepts only read requests that come "
+                             "directly from its own host; set admin.token_file to allow others")
                    : respond_error(call, MHD_HTTP_UNAUTHORIZED,
-                             "this request needs the header \"Authorization: "
-                             "Bearer TOKEN\", with the token from "
-                             "admin.token_file");
+                             "this request needs the header \"Authorization: Bearer TOKEN\", with "
+                             "the token from admin.token_file");
 }
 
 /* --- requests --- */
@@ -256,22 +243,18 @@ static enum MHD_Result respond_ready(struct admin_call *call)
     if (!is_allowed(call, ADMIN_READ)) {
         (void)error_set(&reason, 0, is_ready ? "ready" : "not ready");
     }
-    (void)strncat(
-            reason.text, "\n", sizeof(reason.text) - strlen(reason.text) - 1);
-    return respond_text(call,
-            is_ready ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE, reason.text);
+    (void)strncat(reason.text, "\n", sizeof(reason.text) - strlen(reason.text) - 1);
+    return respond_text(call, is_ready ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE, reason.text);
 }
 
 static enum MHD_Result respond_too_large(struct admin_call *call)
 {
-    return respond_error(call, MHD_HTTP_CONTENT_TOO_LARGE,
-            "the value is too large for a KV entry");
+    return respond_error(call, MHD_HTTP_CONTENT_TOO_LARGE, "the value is too large for a KV entry");
 }
 
 static bool has_body(const struct admin_call *call)
 {
-    return header(call, "Content-Length") != NULL ||
-           header(call, "Transfer-Encoding") != NULL;
+    return header(call, "Content-Length") != NULL || header(call, "Transfer-Encoding") != NULL;
 }
 
 static bool announces_too_much(const struct admin_call *call)
@@ -279,20 +262,17 @@ static bool announces_too_much(const struct admin_call *call)
     const char *length = header(call, "Content-Length");
     uint64_t bytes;
 
-    return length != NULL && bytes_to_u64(bytes_text(length), &bytes) &&
-           bytes > ADMIN_BODY_BYTES;
+    return length != NULL && bytes_to_u64(bytes_text(length), &bytes) && bytes > ADMIN_BODY_BYTES;
 }
 
 /* NULL if the request has none of that name. */
 static const char *argument(const struct admin_call *call, const char *name)
 {
-    return call->self->mhd.lookup_connection_value(
-            call->connection, MHD_GET_ARGUMENT_KIND, name);
+    return call->self->mhd.lookup_connection_value(call->connection, MHD_GET_ARGUMENT_KIND, name);
 }
 
 /* Reads the argument `node`. Returns 0, or the status of an error. */
-static unsigned read_node(
-        const struct admin_call *call, uint64_t *id, struct error *err)
+static unsigned read_node(const struct admin_call *call, uint64_t *id, struct error *err)
 {
     const char *text = argument(call, "node");
     const struct node *node = call->self->node;
@@ -310,8 +290,7 @@ static unsigned read_node(
     }
     if (call->resource->access == ADMIN_WRITE && *id != node->options.id) {
         (void)error_set(err, 0,
-                "this is node %" PRIu64
-                ", which cannot make changes on behalf of node %" PRIu64,
+                "this is node %" PRIu64 ", which cannot make changes on behalf of node %" PRIu64,
                 node->options.id, *id);
         return MHD_HTTP_BAD_REQUEST;
     }
@@ -339,8 +318,7 @@ static enum MHD_Result submit(struct admin_call *call, const char *path)
                 "the names and values of KV entries must be valid UTF-8");
     }
     if (keep != NULL && !request.keep && strcasecmp(keep, "false") != 0) {
-        return respond_error(
-                call, MHD_HTTP_BAD_REQUEST, "keep must be true or false");
+        return respond_error(call, MHD_HTTP_BAD_REQUEST, "keep must be true or false");
     }
     status = read_node(call, &request.node, &err);
     if (status != 0) {
@@ -351,10 +329,8 @@ static enum MHD_Result submit(struct admin_call *call, const char *path)
         call->self->node->process.start_s = call->self->start_s;
         usage_measure(&call->self->node->process);
     }
-    if (!admin_answer_request(
-                &call->answer, call->self->node, now_ms(call), &request)) {
-        return respond_error(call, MHD_HTTP_SERVICE_UNAVAILABLE,
-                "the node has too many clients");
+    if (!admin_answer_request(&call->answer, call->self->node, now_ms(call), &request)) {
+        return respond_error(call, MHD_HTTP_SERVICE_UNAVAILABLE, "the node has too many clients");
     }
     call->deadline_ms = UINT64_MAX; /* the node answers in time */
     if (call->answer.is_stream) {
@@ -364,26 +340,21 @@ static enum MHD_Result submit(struct admin_call *call, const char *path)
     return MHD_YES;
 }
 
-static enum MHD_Result respond_not_found(
-        struct admin_call *call, const char *path)
+static enum MHD_Result respond_not_found(struct admin_call *call, const char *path)
 {
     char methods[ADMIN_METHODS_BYTES];
     struct MHD_Response *response;
 
     if (!admin_resource_methods(path, methods)) {
-        return respond_error(call, MHD_HTTP_NOT_FOUND,
-                "there is no such resource; see weft(1)");
+        return respond_error(call, MHD_HTTP_NOT_FOUND, "there is no such resource; see weft(1)");
     }
-    response = error_of(
-            call, "this method is not allowed here; see the Allow header");
+    response = error_of(call, "this method is not allowed here; see the Allow header");
     add_header(call, response, "Allow", methods);
-    return respond(
-            call, MHD_HTTP_METHOD_NOT_ALLOWED, "application/json", response);
+    return respond(call, MHD_HTTP_METHOD_NOT_ALLOWED, "application/json", response);
 }
 
 /* Sets the resource of a request that the node may answer; responds to any other. */
-static enum MHD_Result begin_call(
-        struct admin_call *call, const char *path, const char *method)
+static enum MHD_Result begin_call(struct admin_call *call, const char *path, const char *method)
 {
     const struct admin_resource *resource = admin_resource_find(method, path);
 
@@ -403,8 +374,7 @@ static enum MHD_Result begin_call(
         return respond_ready(call);
     }
     if (call->self->node == NULL) {
-        return respond_error(
-                call, MHD_HTTP_SERVICE_UNAVAILABLE, "the node is starting");
+        return respond_error(call, MHD_HTTP_SERVICE_UNAVAILABLE, "the node is starting");
     }
     if (announces_too_much(call)) {
         return respond_too_large(call);
@@ -412,8 +382,7 @@ static enum MHD_Result begin_call(
     if (resource->kind == ADMIN_EVENTS) {
         if (call->self->streams_count >= ADMIN_STREAMS_MAX) {
             return respond_error(call, MHD_HTTP_SERVICE_UNAVAILABLE,
-                    "the limit of 16 open event streams has been reached; "
-                    "close one first");
+                    "the limit of 16 open event streams has been reached; close one first");
         }
         call->answer.is_stream = true;
         call->self->streams_count++;
@@ -435,13 +404,13 @@ static void add_body(struct admin_call *call, const char *data, size_t size)
     call->body_bytes += size;
 }
 
-enum MHD_Result admin_request(void *owner, struct MHD_Connection *connection,
-        const char *path, const char *method, const char *version,
-        const char *data, size_t *data_bytes, void **context)
+enum MHD_Result admin_request(void *owner, struct MHD_Connection *connection, const char *path,
+        const char *method, const char *version, const char *data, size_t *data_bytes,
+        void **context)
 {
     const struct admin_http *self = owner;
-    const union MHD_ConnectionInfo *info = self->mhd.get_connection_info(
-            connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT);
+    const union MHD_ConnectionInfo *info =
+            self->mhd.get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT);
     struct admin_call *call = info->socket_context;
 
     (void)version;

@@ -39,36 +39,31 @@ static const struct admin_resource resources[] = {
 
 static bool has_key(const struct admin_resource *resource)
 {
-    return resource->kind != ADMIN_PAGE &&
-           resource->path[strlen(resource->path) - 1] == '/';
+    return resource->kind != ADMIN_PAGE && resource->path[strlen(resource->path) - 1] == '/';
 }
 
 static bool is_at(const struct admin_resource *resource, const char *path)
 {
     size_t size = strlen(resource->path);
 
-    return has_key(resource) ? strncmp(path, resource->path, size) == 0 &&
-                                       path[size] != '\0'
+    return has_key(resource) ? strncmp(path, resource->path, size) == 0 && path[size] != '\0'
                              : strcmp(path, resource->path) == 0;
 }
 
-const struct admin_resource *admin_resource_find(
-        const char *method, const char *path)
+const struct admin_resource *admin_resource_find(const char *method, const char *path)
 {
     if (strcmp(method, "HEAD") == 0) {
         method = "GET";
     }
     for (size_t i = 0; i < sizeof(resources) / sizeof(resources[0]); i++) {
-        if (is_at(&resources[i], path) &&
-                strcmp(method, resources[i].method) == 0) {
+        if (is_at(&resources[i], path) && strcmp(method, resources[i].method) == 0) {
             return &resources[i];
         }
     }
     return NULL;
 }
 
-bool admin_resource_methods(
-        const char *path, char methods[static ADMIN_METHODS_BYTES])
+bool admin_resource_methods(const char *path, char methods[static ADMIN_METHODS_BYTES])
 {
     size_t size = 0;
 
@@ -77,17 +72,15 @@ bool admin_resource_methods(
         const char *method = resources[i].method;
 
         if (is_at(&resources[i], path)) {
-            size += (size_t)snprintf(methods + size, ADMIN_METHODS_BYTES - size,
-                    "%s%s", size == 0 ? "" : ", ",
-                    strcmp(method, "GET") == 0 ? "GET, HEAD" : method);
+            size += (size_t)snprintf(methods + size, ADMIN_METHODS_BYTES - size, "%s%s",
+                    size == 0 ? "" : ", ", strcmp(method, "GET") == 0 ? "GET, HEAD" : method);
             assert(size < ADMIN_METHODS_BYTES);
         }
     }
     return size > 0;
 }
 
-struct bytes admin_resource_key(
-        const struct admin_resource *resource, const char *path)
+struct bytes admin_resource_key(const struct admin_resource *resource, const char *path)
 {
     return bytes_text(has_key(resource) ? path + strlen(resource->path) : "");
 }
@@ -101,8 +94,6 @@ bool admin_host_is_safe(const char *host)
     if (host == NULL) {
         return false;
     }
-    return addr_parse(bytes_text(host), &addr) ||
-           addr_parse_host(bytes_text(host), &addr) ||
-           (strncmp(host, local, size) == 0 &&
-                   (host[size] == '\0' || host[size] == ':'));
+    return addr_parse(bytes_text(host), &addr) || addr_parse_host(bytes_text(host), &addr) ||
+           (strncmp(host, local, size) == 0 && (host[size] == '\0' || host[size] == ':'));
 }

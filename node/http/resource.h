@@ -45,17 +45,14 @@ struct admin_resource {
 };
 
 /* NULL: there is no such resource, or it has other methods. HEAD finds what GET does. */
-const struct admin_resource *admin_resource_find(
-        const char *method, const char *path);
+const struct admin_resource *admin_resource_find(const char *method, const char *path);
 
 /* The methods of the resource, as in the header Allow. False if there is no such
  * resource. */
-bool admin_resource_methods(
-        const char *path, char methods[static ADMIN_METHODS_BYTES]);
+bool admin_resource_methods(const char *path, char methods[static ADMIN_METHODS_BYTES]);
 
 /* The key behind the resource's path; empty if it has none. */
-struct bytes admin_resource_key(
-        const struct admin_resource *resource, const char *path);
+struct bytes admin_resource_key(const struct admin_resource *resource, const char *path);
 
 /* True if `host`, a header's value, is a numeric address or localhost. NULL is none. */
 bool admin_host_is_safe(const char *host);

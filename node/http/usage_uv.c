@@ -28,9 +28,8 @@ void usage_measure(struct node_process_facts *facts)
     (void)uv_getrusage(&usage);
     (void)uv_resident_set_memory(&resident_bytes);
     (void)getrlimit(RLIMIT_NOFILE, &limit);
-    facts->cpu_s =
-            (double)(usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) +
-            (double)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) / 1e6;
+    facts->cpu_s = (double)(usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) +
+                   (double)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) / 1e6;
     facts->resident_bytes = resident_bytes;
     facts->descriptors = count_descriptors();
     facts->descriptors_max = limit.rlim_cur;

@@ -8,8 +8,7 @@ enum {
     REJECTED_MAX_MS = 50, /* random delay before a rejected list is repeated */
 };
 
-static struct placement_list *find_list(
-        const struct placement *p, struct bytes stage)
+static struct placement_list *find_list(const struct placement *p, struct bytes stage)
 {
     for (size_t i = 0; i < p->lists_count; i++) {
         if (bytes_equal_text(stage, p->lists[i].stage)) {
@@ -19,8 +18,7 @@ static struct placement_list *find_list(
     return NULL;
 }
 
-static struct placement_member *find_member(
-        const struct placement_list *list, uint64_t id)
+static struct placement_member *find_member(const struct placement_list *list, uint64_t id)
 {
     for (size_t i = 0; i < list->members_count; i++) {
         if (list->members[i].id == id) {
@@ -33,8 +31,7 @@ static struct placement_member *find_member(
 static void clear_in_force(struct placement_list *list)
 {
     while (list->in_force_count > 0) {
-        free((void *)(uintptr_t)list->in_force[--list->in_force_count]
-                        .sinks.packed.data);
+        free((void *)(uintptr_t)list->in_force[--list->in_force_count].sinks.packed.data);
     }
 }
 
@@ -52,19 +49,16 @@ static void add_members(const struct placement *p, struct placement_list *list)
     const struct shuffle_members *m = p->members;
     bool is_own_put = false;
 
-    list->members =
-            shuffle_allocated(calloc(m->count + 1, sizeof(*list->members)));
+    list->members = shuffle_allocated(calloc(m->count + 1, sizeof(*list->members)));
     for (size_t i = 0; i <= m->count; i++) {
-        const struct shuffle_member_entry *entry =
-                i < m->count ? &m->items[i] : NULL;
+        const struct shuffle_member_entry *entry = i < m->count ? &m->items[i] : NULL;
 
         if (!is_own_put && (entry == NULL || entry->facts.id > p->options.id)) {
             list->members[list->members_count++].id = p->options.id;
             is_own_put = true;
         }
         if (entry != NULL && placement_is_asked(entry)) {
-            struct placement_member *member =
-                    &list->members[list->members_count++];
+            struct placement_member *member = &list->members[list->members_count++];
 
             member->id = entry->facts.id;
             member->is_silent = placement_is_silent(p, member->id);
@@ -73,21 +67,19 @@ static void add_members(const struct placement *p, struct placement_list *list)
 }
 
 /* Every member has to answer this ballot. */
-static void restart(
-        struct placement *p, struct placement_list *list, uint64_t begin_ms)
+static void restart(struct placement *p, struct placement_list *list, uint64_t begin_ms)
 {
     list->ballot = ++p->ballot;
     list->due_ms = begin_ms;
-    list->late_ms =
-            begin_ms + PLACEMENT_SILENT_INTERVALS * p->options.interval_ms;
+    list->late_ms = begin_ms + PLACEMENT_SILENT_INTERVALS * p->options.interval_ms;
     clear_in_force(list);
     for (size_t i = 0; i < list->members_count; i++) {
         list->members[i].has_answered = false;
     }
 }
 
-void placement_list_for(struct placement *p, uint64_t now_ms,
-        struct bytes stage, uint64_t node, uint64_t want)
+void placement_list_for(
+        struct placement *p, uint64_t now_ms, struct bytes stage, uint64_t node, uint64_t want)
 {
     struct placement_list *list = find_list(p, stage);
     struct placement_member *member;
@@ -96,8 +88,7 @@ void placement_list_for(struct placement *p, uint64_t now_ms,
         if (p->lists_count == PLACEMENT_STAGES_MAX) {
             return; /* the node asks again */
         }
-        p->lists = shuffle_allocated(
-                realloc(p->lists, (p->lists_count + 1) * sizeof(*p->lists)));
+        p->lists = shuffle_allocated(realloc(p->lists, (p->lists_count + 1) * sizeof(*p->lists)));
         list = &p->lists[p->lists_count++];
         *list = (struct placement_list){.ballot = 0};
         memcpy(list->stage, stage.data, stage.size);
@@ -113,16 +104,14 @@ void placement_list_for(struct placement *p, uint64_t now_ms,
 
 /* --- answers --- */
 
-static void note_in_force(
-        struct placement_list *list, const struct shuffle_wire_sinks *sinks)
+static void note_in_force(struct placement_list *list, const struct shuffle_wire_sinks *sinks)
 {
     uint8_t *copy;
 
     for (size_t i = 0; i < list->in_force_count; i++) {
         struct placement_in_force *known = &list->in_force[i];
 
-        if (known->sinks.epoch == sinks->epoch &&
-                bytes_equal(known->sinks.packed, sinks->packed)) {
+        if (known->sinks.epoch == sinks->epoch && bytes_equal(known->sinks.packed, sinks->packed)) {
             known->reports++;
             return;
         }
@@ -130,20 +119,18 @@ static void note_in_force(
     if (list->in_force_count < PLACEMENT_FORCES_MAX) {
         copy = shuffle_allocated(malloc(sinks->packed.size));
         memcpy(copy, sinks->packed.data, sinks->packed.size);
-        list->in_force[list->in_force_count++] = (struct placement_in_force){
-                {sinks->epoch, bytes_of(copy, sinks->packed.size)}, 1};
+        list->in_force[list->in_force_count++] =
+                (struct placement_in_force){{sinks->epoch, bytes_of(copy, sinks->packed.size)}, 1};
     }
 }
 
-void placement_list_answer(struct placement *p, uint64_t from,
-        const struct control_placing *message)
+void placement_list_answer(
+        struct placement *p, uint64_t from, const struct control_placing *message)
 {
     struct placement_list *list = find_list(p, message->stage);
-    struct placement_member *member =
-            list == NULL ? NULL : find_member(list, from);
+    struct placement_member *member = list == NULL ? NULL : find_member(list, from);
 
-    if (member == NULL || member->has_answered ||
-            message->ballot != list->ballot) {
+    if (member == NULL || member->has_answered || message->ballot != list->ballot) {
         return;
     }
     member->has_answered = true;
@@ -154,8 +141,8 @@ void placement_list_answer(struct placement *p, uint64_t from,
     }
 }
 
-void placement_list_rejected(struct placement *p, uint64_t now_ms,
-        const struct control_placing *message)
+void placement_list_rejected(
+        struct placement *p, uint64_t now_ms, const struct control_placing *message)
 {
     struct placement_list *list = find_list(p, message->stage);
 
@@ -167,46 +154,39 @@ void placement_list_rejected(struct placement *p, uint64_t now_ms,
 /* --- the result --- */
 
 /* The number of the sink that the member publishes, or 0. */
-static uint64_t published_number(
-        const struct shuffle_member *facts, struct bytes stage)
+static uint64_t published_number(const struct shuffle_member *facts, struct bytes stage)
 {
     for (size_t i = 0; i < facts->sinks_count; i++) {
-        if (!facts->sinks[i].commits &&
-                bytes_equal(facts->sinks[i].stage, stage)) {
+        if (!facts->sinks[i].commits && bytes_equal(facts->sinks[i].stage, stage)) {
             return facts->sinks[i].number;
         }
     }
     return 0;
 }
 
-static struct shuffle_sink_id sink_of(const struct placement *p,
-        const struct placement_list *list,
+static struct shuffle_sink_id sink_of(const struct placement *p, const struct placement_list *list,
         const struct placement_member *member)
 {
-    const struct shuffle_member_entry *entry =
-            shuffle_members_find(p->members, member->id);
+    const struct shuffle_member_entry *entry = shuffle_members_find(p->members, member->id);
 
-    if (member->id != p->options.id &&
-            (entry == NULL || !shuffle_members_is_usable(entry))) {
+    if (member->id != p->options.id && (entry == NULL || !shuffle_members_is_usable(entry))) {
         return (struct shuffle_sink_id){.node = member->id};
     }
     if (member->has_answered || entry == NULL) {
-        return (struct shuffle_sink_id){
-                member->id, member->generation, member->number};
+        return (struct shuffle_sink_id){member->id, member->generation, member->number};
     }
     return (struct shuffle_sink_id){member->id, entry->facts.generation,
             published_number(&entry->facts, bytes_text(list->stage))};
 }
 
 /* The present sinks, in the memory of `w`. */
-static struct shuffle_wire_sinks list_sinks(const struct placement *p,
-        const struct placement_list *list, struct writer *w)
+static struct shuffle_wire_sinks list_sinks(
+        const struct placement *p, const struct placement_list *list, struct writer *w)
 {
     for (size_t i = 0; i < list->members_count; i++) {
         struct shuffle_sink_id sink = sink_of(p, list, &list->members[i]);
 
-        if (sink.number != 0 &&
-                w->size < SHUFFLE_SINKS_MAX * SHUFFLE_SINK_BYTES) {
+        if (sink.number != 0 && w->size < SHUFFLE_SINKS_MAX * SHUFFLE_SINK_BYTES) {
             shuffle_wire_put_sink(w, &sink);
         }
     }
@@ -218,8 +198,7 @@ static struct shuffle_wire_sinks list_sinks(const struct placement *p,
  * If one of these has ended or is leaving, the placement is about to end, and all present
  * sinks follow it. Those that are in both accept nothing else before. If none is in both,
  * nothing may be placed now. */
-static void keep_in_force(const struct placement *p,
-        const struct shuffle_wire_sinks *in_force,
+static void keep_in_force(const struct placement *p, const struct shuffle_wire_sinks *in_force,
         struct shuffle_wire_sinks *present, uint8_t *memory)
 {
     struct writer w = writer_of(memory, in_force->packed.size);
@@ -231,21 +210,18 @@ static void keep_in_force(const struct placement *p,
         if (shuffle_wire_has_sink(present, &sink)) {
             shuffle_wire_put_sink(&w, &sink);
         } else if (sink.node == p->options.id ||
-                   !shuffle_members_is_dead(
-                           p->members, sink.node, sink.generation)) {
+                   !shuffle_members_is_dead(p->members, sink.node, sink.generation)) {
             is_ending = true;
         }
     }
     if (!is_ending || w.size == 0) {
-        *present =
-                (struct shuffle_wire_sinks){in_force->epoch, writer_bytes(&w)};
+        *present = (struct shuffle_wire_sinks){in_force->epoch, writer_bytes(&w)};
     }
 }
 
 /* The latest placement in force, and of several the one at most sinks: a source may just
  * be trying another one. */
-static const struct shuffle_wire_sinks *latest_in_force(
-        const struct placement_list *list)
+static const struct shuffle_wire_sinks *latest_in_force(const struct placement_list *list)
 {
     const struct placement_in_force *best = NULL;
 
@@ -253,8 +229,7 @@ static const struct shuffle_wire_sinks *latest_in_force(
         const struct placement_in_force *other = &list->in_force[i];
 
         if (best == NULL || other->sinks.epoch > best->sinks.epoch ||
-                (other->sinks.epoch == best->sinks.epoch &&
-                        other->reports > best->reports)) {
+                (other->sinks.epoch == best->sinks.epoch && other->reports > best->reports)) {
             best = other;
         }
     }
@@ -281,8 +256,7 @@ static void drop_old(struct placement *p, uint64_t now_ms)
     }
 }
 
-static bool are_present(
-        struct bytes packed, const struct shuffle_wire_sinks *present)
+static bool are_present(struct bytes packed, const struct shuffle_wire_sinks *present)
 {
     const struct shuffle_wire_sinks sinks = {.packed = packed};
 
@@ -298,8 +272,8 @@ static bool are_present(
 
 /* Replaces the present sinks by those that were placed within the last second, or keeps
  * them for the next one. */
-static void keep_placed(struct placement *p, uint64_t now_ms,
-        const struct placement_list *list, struct shuffle_wire_sinks *sinks)
+static void keep_placed(struct placement *p, uint64_t now_ms, const struct placement_list *list,
+        struct shuffle_wire_sinks *sinks)
 {
     struct placement_kept *kept;
     uint8_t *copy;
@@ -317,21 +291,19 @@ static void keep_placed(struct placement *p, uint64_t now_ms,
     if (sinks->packed.size == 0 || p->kept_count == PLACEMENT_STAGES_MAX) {
         return;
     }
-    p->kept = shuffle_allocated(
-            realloc(p->kept, (p->kept_count + 1) * sizeof(*p->kept)));
+    p->kept = shuffle_allocated(realloc(p->kept, (p->kept_count + 1) * sizeof(*p->kept)));
     kept = &p->kept[p->kept_count++];
     copy = shuffle_allocated(malloc(sinks->packed.size));
     memcpy(copy, sinks->packed.data, sinks->packed.size);
-    *kept = (struct placement_kept){.until_ms = now_ms + PLACEMENT_KEPT_MS,
-            .packed = bytes_of(copy, sinks->packed.size)};
+    *kept = (struct placement_kept){
+            .until_ms = now_ms + PLACEMENT_KEPT_MS, .packed = bytes_of(copy, sinks->packed.size)};
     memcpy(kept->stage, list->stage, sizeof(kept->stage));
 }
 
 static void announce(struct placement *p, const struct placement_list *list,
         const struct shuffle_wire_sinks *sinks)
 {
-    const struct shuffle_cut_placement place = {
-            bytes_text(list->stage), *sinks};
+    const struct shuffle_cut_placement place = {bytes_text(list->stage), *sinks};
     const struct control_placing message = {.step = CONTROL_PLACED,
             .stage = place.stage,
             .places = &place,
@@ -370,15 +342,14 @@ static void finish_list(struct placement *p, uint64_t now_ms, size_t at)
 static void add_silent(struct placement *p, uint64_t id)
 {
     if (!placement_is_silent(p, id)) {
-        p->silent = shuffle_allocated(
-                realloc(p->silent, (p->silent_count + 1) * sizeof(*p->silent)));
+        p->silent =
+                shuffle_allocated(realloc(p->silent, (p->silent_count + 1) * sizeof(*p->silent)));
         p->silent[p->silent_count++] = id;
     }
 }
 
 /* It takes part, and has not answered. */
-static bool is_missing(
-        const struct placement *p, const struct placement_member *member)
+static bool is_missing(const struct placement *p, const struct placement_member *member)
 {
     const struct shuffle_member_entry *entry;
 
@@ -386,13 +357,11 @@ static bool is_missing(
         return false;
     }
     entry = shuffle_members_find(p->members, member->id);
-    return member->id == p->options.id ||
-           (entry != NULL && placement_is_asked(entry));
+    return member->id == p->options.id || (entry != NULL && placement_is_asked(entry));
 }
 
 /* True if the list waits for no member. */
-static bool is_complete(
-        const struct placement *p, const struct placement_list *list)
+static bool is_complete(const struct placement *p, const struct placement_list *list)
 {
     for (size_t i = 0; i < list->members_count; i++) {
         if (!list->members[i].is_silent && is_missing(p, &list->members[i])) {
@@ -415,9 +384,8 @@ static void note_silent(struct placement *p, const struct placement_list *list)
 static void send(struct placement *p, uint64_t now_ms, size_t at)
 {
     const struct placement_list *list = &p->lists[at];
-    const struct control_placing message = {.step = CONTROL_LIST,
-            .stage = bytes_text(list->stage),
-            .ballot = list->ballot};
+    const struct control_placing message = {
+            .step = CONTROL_LIST, .stage = bytes_text(list->stage), .ballot = list->ballot};
 
     p->lists[at].due_ms = now_ms + PLACEMENT_REPEAT_MS;
     for (size_t i = 0; i < list->members_count; i++) {

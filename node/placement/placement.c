@@ -3,8 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-void placement_init(struct placement *p,
-        const struct placement_options *options,
+void placement_init(struct placement *p, const struct placement_options *options,
         const struct shuffle_members *members)
 {
     *p = (struct placement){.options = *options, .members = members};
@@ -33,20 +32,17 @@ void placement_close(struct placement *p)
 static struct bytes copy_bytes(struct placement *p, struct bytes b)
 {
     return b.size == 0 ? bytes_of(NULL, 0)
-                       : bytes_of(actions_copy(&p->actions, b.data, b.size),
-                                 b.size);
+                       : bytes_of(actions_copy(&p->actions, b.data, b.size), b.size);
 }
 
-void placement_emit(struct placement *p, enum placement_action_type type,
-        uint64_t peer, const struct control_placing *message)
+void placement_emit(struct placement *p, enum placement_action_type type, uint64_t peer,
+        const struct control_placing *message)
 {
-    struct placement_action action = {
-            .type = type, .peer = peer, .message = *message};
+    struct placement_action action = {.type = type, .peer = peer, .message = *message};
 
     action.message.stage = copy_bytes(p, message->stage);
     if (message->places_count > 0) {
-        action.place = (struct shuffle_cut_placement){
-                .stage = action.message.stage,
+        action.place = (struct shuffle_cut_placement){.stage = action.message.stage,
                 .sinks = {message->places[0].sinks.epoch,
                         copy_bytes(p, message->places[0].sinks.packed)}};
     }
@@ -56,8 +52,7 @@ void placement_emit(struct placement *p, enum placement_action_type type,
 /* Moves what the action refers to out of the queue, whose memory the next call may use. */
 static void take_copies(struct placement *p, struct placement_action *action)
 {
-    struct bytes *parts[] = {
-            &action->message.stage, &action->place.sinks.packed};
+    struct bytes *parts[] = {&action->message.stage, &action->place.sinks.packed};
     size_t size = parts[0]->size + parts[1]->size;
     uint8_t *copy = shuffle_allocated(malloc(size + 1));
     struct writer w = writer_of(copy, size);
@@ -72,8 +67,7 @@ static void take_copies(struct placement *p, struct placement_action *action)
     p->popped = copy;
 }
 
-bool placement_next(
-        struct placement *p, uint64_t now_ms, struct placement_action *action)
+bool placement_next(struct placement *p, uint64_t now_ms, struct placement_action *action)
 {
     const struct placement_action *oldest;
 
@@ -153,8 +147,7 @@ static bool has_earlier(const struct placement *p)
 
 /* --- requests of local sources --- */
 
-static struct placement_request *find_request(
-        const struct placement *p, struct bytes stage)
+static struct placement_request *find_request(const struct placement *p, struct bytes stage)
 {
     for (size_t i = 0; i < p->requests_count; i++) {
         if (bytes_equal_text(stage, p->requests[i].stage)) {
@@ -164,8 +157,7 @@ static struct placement_request *find_request(
     return NULL;
 }
 
-static void remove_request(
-        struct placement *p, struct placement_request *request)
+static void remove_request(struct placement *p, struct placement_request *request)
 {
     *request = p->requests[--p->requests_count];
 }
@@ -174,16 +166,13 @@ static void remove_request(
 static void ask_for_placement(
         struct placement *p, uint64_t now_ms, struct placement_request *request)
 {
-    const struct control_placing message = {.step = CONTROL_ASK,
-            .stage = bytes_text(request->stage),
-            .number = request->want};
+    const struct control_placing message = {
+            .step = CONTROL_ASK, .stage = bytes_text(request->stage), .number = request->want};
     uint64_t leader = find_leader(p);
 
     request->due_ms = now_ms + PLACEMENT_REPEAT_MS;
-    if (leader == p->options.id || now_ms >= request->alone_ms ||
-            placement_is_silent(p, leader)) {
-        placement_list_for(
-                p, now_ms, message.stage, p->options.id, request->want);
+    if (leader == p->options.id || now_ms >= request->alone_ms || placement_is_silent(p, leader)) {
+        placement_list_for(p, now_ms, message.stage, p->options.id, request->want);
     } else {
         placement_emit(p, PLACEMENT_SEND, leader, &message);
     }
@@ -198,8 +187,7 @@ static void requests_tick(struct placement *p, uint64_t now_ms)
 
         if (is_free) {
             placement_emit(p, PLACEMENT_FREE, 0,
-                    &(struct control_placing){
-                            .stage = bytes_text(request->stage)});
+                    &(struct control_placing){.stage = bytes_text(request->stage)});
             remove_request(p, request);
             continue;
         }
@@ -210,14 +198,13 @@ static void requests_tick(struct placement *p, uint64_t now_ms)
     }
 }
 
-void placement_request(
-        struct placement *p, uint64_t now_ms, struct bytes stage, uint32_t want)
+void placement_request(struct placement *p, uint64_t now_ms, struct bytes stage, uint32_t want)
 {
     struct placement_request *request = find_request(p, stage);
 
     if (request == NULL) {
-        p->requests = shuffle_allocated(realloc(
-                p->requests, (p->requests_count + 1) * sizeof(*p->requests)));
+        p->requests = shuffle_allocated(
+                realloc(p->requests, (p->requests_count + 1) * sizeof(*p->requests)));
         request = &p->requests[p->requests_count++];
         *request = (struct placement_request){
                 .due_ms = now_ms, .alone_ms = now_ms + p->options.interval_ms};
@@ -229,8 +216,7 @@ void placement_request(
 
 /* --- messages --- */
 
-static void take_placed(
-        struct placement *p, const struct control_placing *message)
+static void take_placed(struct placement *p, const struct control_placing *message)
 {
     struct placement_request *request = find_request(p, message->stage);
 
@@ -240,8 +226,7 @@ static void take_placed(
     }
 }
 
-static bool is_below(
-        uint64_t ballot, uint64_t by, uint64_t other_ballot, uint64_t other_by)
+static bool is_below(uint64_t ballot, uint64_t by, uint64_t other_ballot, uint64_t other_by)
 {
     return ballot < other_ballot || (ballot == other_ballot && by < other_by);
 }
@@ -266,8 +251,8 @@ static bool promise(struct placement *p, uint64_t ballot, uint64_t by)
     return true;
 }
 
-static void take_list(struct placement *p, uint64_t now_ms, uint64_t from,
-        const struct control_placing *message)
+static void take_list(
+        struct placement *p, uint64_t now_ms, uint64_t from, const struct control_placing *message)
 {
     struct placement_request *request = find_request(p, message->stage);
     struct control_placing reject = *message;
@@ -280,13 +265,12 @@ static void take_list(struct placement *p, uint64_t now_ms, uint64_t from,
     }
     placement_emit(p, PLACEMENT_REPORT, from, message);
     if (request != NULL && from != p->options.id) { /* the leader is at it */
-        request->alone_ms = now_ms + (PLACEMENT_SILENT_INTERVALS + 1) *
-                                             p->options.interval_ms;
+        request->alone_ms = now_ms + (PLACEMENT_SILENT_INTERVALS + 1) * p->options.interval_ms;
     }
 }
 
-static void take_placing(struct placement *p, uint64_t now_ms, uint64_t from,
-        const struct control_placing *message)
+static void take_placing(
+        struct placement *p, uint64_t now_ms, uint64_t from, const struct control_placing *message)
 {
     if (message->ballot > p->ballot) {
         p->ballot = message->ballot;
@@ -312,11 +296,10 @@ static void take_placing(struct placement *p, uint64_t now_ms, uint64_t from,
 
 /* A node that gossip does not know yet gets no answer: a list that it asks for would be
  * without its own sinks. */
-void placement_receive(struct placement *p, uint64_t now_ms, uint64_t from,
-        const struct control_placing *message)
+void placement_receive(
+        struct placement *p, uint64_t now_ms, uint64_t from, const struct control_placing *message)
 {
-    const struct shuffle_member_entry *entry =
-            shuffle_members_find(p->members, from);
+    const struct shuffle_member_entry *entry = shuffle_members_find(p->members, from);
 
     if (from == p->options.id || (entry != NULL && placement_is_asked(entry))) {
         note_answer(p, from);
@@ -325,10 +308,8 @@ void placement_receive(struct placement *p, uint64_t now_ms, uint64_t from,
     placement_tick(p, now_ms);
 }
 
-void placement_report(struct placement *p, uint64_t peer,
-        const struct control_placing *message,
-        const struct shuffle_sink_id *sink,
-        const struct shuffle_wire_sinks *in_force)
+void placement_report(struct placement *p, uint64_t peer, const struct control_placing *message,
+        const struct shuffle_sink_id *sink, const struct shuffle_wire_sinks *in_force)
 {
     const struct shuffle_cut_placement place = {message->stage, *in_force};
     const struct control_placing answer = {.step = CONTROL_SINK,
@@ -352,8 +333,7 @@ void placement_unreachable(struct placement *p, uint64_t now_ms, uint64_t peer)
     }
     for (size_t i = 0; i < p->lists_count; i++) {
         for (size_t k = 0; k < p->lists[i].members_count; k++) {
-            p->lists[i].members[k].is_silent |=
-                    p->lists[i].members[k].id == peer;
+            p->lists[i].members[k].is_silent |= p->lists[i].members[k].id == peer;
         }
     }
     placement_tick(p, now_ms);
@@ -391,8 +371,7 @@ uint64_t placement_deadline_ms(const struct placement *p)
     }
     for (size_t i = 0; i < p->lists_count; i++) {
         const struct placement_list *list = &p->lists[i];
-        uint64_t due_ms =
-                list->due_ms < list->late_ms ? list->due_ms : list->late_ms;
+        uint64_t due_ms = list->due_ms < list->late_ms ? list->due_ms : list->late_ms;
 
         first_ms = due_ms < first_ms ? due_ms : first_ms;
     }

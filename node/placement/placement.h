@@ -137,8 +137,7 @@ struct placement {
     uint8_t *popped; /* what the latest action refers to */
 };
 
-void placement_init(struct placement *p,
-        const struct placement_options *options,
+void placement_init(struct placement *p, const struct placement_options *options,
         const struct shuffle_members *members);
 void placement_close(struct placement *p);
 
@@ -150,24 +149,20 @@ void placement_member_changed(struct placement *p, uint64_t now_ms);
 
 /* A local source needs a placement, and waits for `want` sinks. PLACED or FREE follows, once
  * for all calls until then. */
-void placement_request(struct placement *p, uint64_t now_ms, struct bytes stage,
-        uint32_t want);
+void placement_request(struct placement *p, uint64_t now_ms, struct bytes stage, uint32_t want);
 
 /* A message of another node. */
-void placement_receive(struct placement *p, uint64_t now_ms, uint64_t from,
-        const struct control_placing *message);
+void placement_receive(
+        struct placement *p, uint64_t now_ms, uint64_t from, const struct control_placing *message);
 
 /* Answers REPORT of that peer and message. `in_force` is empty if no stream is open at the
  * sink. */
-void placement_report(struct placement *p, uint64_t peer,
-        const struct control_placing *message,
-        const struct shuffle_sink_id *sink,
-        const struct shuffle_wire_sinks *in_force);
+void placement_report(struct placement *p, uint64_t peer, const struct control_placing *message,
+        const struct shuffle_sink_id *sink, const struct shuffle_wire_sinks *in_force);
 
 /* A connection to the peer could not be made. */
 void placement_unreachable(struct placement *p, uint64_t now_ms, uint64_t peer);
 
 void placement_tick(struct placement *p, uint64_t now_ms);
 uint64_t placement_deadline_ms(const struct placement *p);
-bool placement_next(
-        struct placement *p, uint64_t now_ms, struct placement_action *action);
+bool placement_next(struct placement *p, uint64_t now_ms, struct placement_action *action);

@@ -43,10 +43,9 @@ const char *build_libraries(char text[static BUILD_LIBRARIES_BYTES])
             "json-c %s\n"
             "libsodium %s\n"
             "libmicrohttpd %s\n",
-            uv_version_string(), WEFT_INIH_VERSION, ZSTD_versionString(),
-            zlibVersion(), xxhash / 10000, xxhash / 100 % 100, xxhash % 100,
-            json_c_version(), sodium_version_string(),
-            has_mhd ? mhd.get_version() : "missing");
+            uv_version_string(), WEFT_INIH_VERSION, ZSTD_versionString(), zlibVersion(),
+            xxhash / 10000, xxhash / 100 % 100, xxhash % 100, json_c_version(),
+            sodium_version_string(), has_mhd ? mhd.get_version() : "missing");
     return text;
 }
 

@@ -13,15 +13,14 @@
 #include "conf/key_file_posix.h"
 #include "conf/table.h"
 
-static void add_mistake(struct settings *s, const char *section,
-        const char *key, const char *mistake)
+static void add_mistake(
+        struct settings *s, const char *section, const char *key, const char *mistake)
 {
     const struct conf_setting *setting = conf_find(section, key);
     char origin[CONF_ORIGIN_BYTES];
 
     conf_report_add(&s->report, "%s: %s.%s: %s",
-            conf_origin_text(&s->conf, setting,
-                    s->conf.origins[setting - conf_table], origin),
+            conf_origin_text(&s->conf, setting, s->conf.origins[setting - conf_table], origin),
             section, key, mistake);
 }
 
@@ -30,8 +29,7 @@ static void add_mistake(struct settings *s, const char *section,
 /* The service gets a copy of a credential, which its user can read. */
 static bool is_credential(const char *file)
 {
-    return strncmp(file, CHECK_CREDENTIALS "/",
-                   sizeof(CHECK_CREDENTIALS "/") - 1) == 0;
+    return strncmp(file, CHECK_CREDENTIALS "/", sizeof(CHECK_CREDENTIALS "/") - 1) == 0;
 }
 
 static void check_token(struct settings *s)
@@ -66,13 +64,12 @@ static void become_service_user(const struct settings *s)
     struct stat st;
     int code;
 
-    if (geteuid() != 0 || !start_hint_has_service() || dir[0] == '\0' ||
-            stat(dir, &st) != 0 || st.st_uid == 0) {
+    if (geteuid() != 0 || !start_hint_has_service() || dir[0] == '\0' || stat(dir, &st) != 0 ||
+            st.st_uid == 0) {
         return;
     }
     user = getpwuid(st.st_uid);
-    code = user == NULL ? setgroups(0, NULL)
-                        : initgroups(user->pw_name, user->pw_gid);
+    code = user == NULL ? setgroups(0, NULL) : initgroups(user->pw_name, user->pw_gid);
     if (code == 0 && setgid(user == NULL ? st.st_gid : user->pw_gid) == 0) {
         (void)!setuid(st.st_uid);
     }
@@ -127,12 +124,10 @@ static void check_writable(struct settings *s)
     if (dir[0] == '\0' || stat(dir, &st) != 0) {
         return;
     }
-    reason = !S_ISDIR(st.st_mode)                       ? ENOTDIR
-             : access(dir, W_OK) != 0 && errno == EROFS ? EROFS
-                                                        : 0;
+    reason = !S_ISDIR(st.st_mode) ? ENOTDIR : access(dir, W_OK) != 0 && errno == EROFS ? EROFS : 0;
     if (reason != 0) {
-        (void)snprintf(mistake, sizeof(mistake),
-                "cannot create files in \"%s\": %s", dir, strerror(reason));
+        (void)snprintf(mistake, sizeof(mistake), "cannot create files in \"%s\": %s", dir,
+                strerror(reason));
         add_mistake(s, "node", "data_dir", mistake);
     }
 }
@@ -145,8 +140,7 @@ static void check_ports(struct settings *s)
 
     if (admin->port != 0 && addr_equal(admin, shuffle)) {
         add_mistake(s, "admin", "bind",
-                "shuffle.bind uses the same address; give each a different "
-                "port");
+                "shuffle.bind uses the same address; give each a different port");
     }
 }
 

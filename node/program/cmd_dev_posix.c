@@ -45,13 +45,12 @@ struct dev {
     } nodes[CLI_DEV_NODES_MAX + 1];
 };
 
-static const char *quoted_file(const struct dev *d, unsigned node,
-        const char *suffix, char word[static WORD_BYTES])
+static const char *quoted_file(
+        const struct dev *d, unsigned node, const char *suffix, char word[static WORD_BYTES])
 {
     char path[DEV_PATH_BYTES];
 
-    return format_shell_word(dev_cluster_file(&d->cluster, node, suffix, path),
-            word, WORD_BYTES);
+    return format_shell_word(dev_cluster_file(&d->cluster, node, suffix, path), word, WORD_BYTES);
 }
 
 /* --- signals --- */
@@ -109,8 +108,7 @@ static bool is_for_nodes(const char *variable)
 }
 
 /* Runs in the child process. */
-static _Noreturn void exec_node(
-        const struct dev *d, unsigned node, pid_t supervisor, int log_fd)
+static _Noreturn void exec_node(const struct dev *d, unsigned node, pid_t supervisor, int log_fd)
 {
     char program[PATH_MAX] = "";
     char config[DEV_PATH_BYTES];
@@ -131,11 +129,9 @@ static _Noreturn void exec_node(
     environ[kept] = NULL;
     if (readlink("/proc/self/exe", program, sizeof(program) - 1) > 0) {
         (void)execl(program, "weft", "run", "-c",
-                dev_cluster_file(&d->cluster, node, ".ini", config),
-                (char *)NULL);
+                dev_cluster_file(&d->cluster, node, ".ini", config), (char *)NULL);
     }
-    _exit(cmd_fail(
-            CLI_EXIT_NO, "cannot execute /proc/self/exe: %s", strerror(errno)));
+    _exit(cmd_fail(CLI_EXIT_NO, "cannot execute /proc/self/exe: %s", strerror(errno)));
 }
 
 static int start_node(struct dev *d, unsigned node, struct error *err)
@@ -147,8 +143,7 @@ static int start_node(struct dev *d, unsigned node, struct error *err)
     pid_t pid;
 
     if (log_fd < 0) {
-        return error_set(
-                err, ERR_IO, "cannot write \"%s\": %s", path, strerror(errno));
+        return error_set(err, ERR_IO, "cannot write \"%s\": %s", path, strerror(errno));
     }
     pid = fork();
     if (pid == 0) {
@@ -156,8 +151,7 @@ static int start_node(struct dev *d, unsigned node, struct error *err)
     }
     (void)close(log_fd);
     if (pid < 0) {
-        return error_set(
-                err, ERR_IO, "cannot start node %u: %s", node, strerror(errno));
+        return error_set(err, ERR_IO, "cannot start node %u: %s", node, strerror(errno));
     }
     set_pid(d, node, pid, true);
     return 0;
@@ -169,10 +163,8 @@ static const char *reap(struct dev *d, unsigned node)
     pid_t pid = d->nodes[node].pid;
     int status = 0;
 
-    if (pid == 0 ||
-            (d->nodes[node].is_child
-                            ? waitpid(pid, &status, WNOHANG) != pid
-                            : dev_cluster_pid(&d->cluster, node) == pid)) {
+    if (pid == 0 || (d->nodes[node].is_child ? waitpid(pid, &status, WNOHANG) != pid
+                                             : dev_cluster_pid(&d->cluster, node) == pid)) {
         return NULL;
     }
     set_pid(d, node, 0, false);
@@ -185,8 +177,7 @@ static const char *reap(struct dev *d, unsigned node)
 /* Returns true if the user has just started this node again. */
 static bool adopt(struct dev *d, unsigned node)
 {
-    pid_t pid =
-            d->nodes[node].pid == 0 ? dev_cluster_pid(&d->cluster, node) : 0;
+    pid_t pid = d->nodes[node].pid == 0 ? dev_cluster_pid(&d->cluster, node) : 0;
 
     if (pid != 0) {
         set_pid(d, node, pid, false);
@@ -206,13 +197,11 @@ static bool sees_all_members(const struct dev *d, unsigned node)
     bool sees_all = false;
     FILE *out;
 
-    if (client_connect(&client, dev_cluster_socket(&d->cluster, node, path),
-                NULL) != 0) {
+    if (client_connect(&client, dev_cluster_socket(&d->cluster, node, path), NULL) != 0) {
         return false;
     }
     client_call(&client, &request);
-    if (client_answer_whole(
-                &client, client_now_ms() + ANSWER_MS, &answer, NULL) == 0 &&
+    if (client_answer_whole(&client, client_now_ms() + ANSWER_MS, &answer, NULL) == 0 &&
             (out = fmemopen(missing, sizeof(missing), "w")) != NULL) {
         sees_all = !show_missing(answer.json, d->cluster.nodes_count, out);
         (void)fclose(out);
@@ -222,8 +211,7 @@ static bool sees_all_members(const struct dev *d, unsigned node)
 }
 
 /* The last line of the node's log has the reason. */
-static int explain_failed_start(
-        const struct dev *d, unsigned node, struct error *err)
+static int explain_failed_start(const struct dev *d, unsigned node, struct error *err)
 {
     char path[DEV_PATH_BYTES];
     char line[LINE_BYTES];
@@ -236,8 +224,8 @@ static int explain_failed_start(
         }
         (void)fclose(log);
     }
-    return error_set(err, ERR_IO, "node %u did not start; %s ends with: %.*s",
-            node, path, (int)strcspn(last, "\n"), last);
+    return error_set(err, ERR_IO, "node %u did not start; %s ends with: %.*s", node, path,
+            (int)strcspn(last, "\n"), last);
 }
 
 /* Returns 0 when every node sees all others, 1 after a stop signal, or an error. */
@@ -266,10 +254,8 @@ static int start_cluster(struct dev *d, struct error *err)
         }
         if (client_now_ms() >= deadline_ms) {
             return error_set(err, ERR_IO,
-                    "node %u did not find the other nodes within %d seconds; "
-                    "see %s",
-                    waiting_for, SOCKET_PATH_START_MS / 1000,
-                    quoted_file(d, waiting_for, ".log", word));
+                    "node %u did not find the other nodes within %d seconds; see %s", waiting_for,
+                    SOCKET_PATH_START_MS / 1000, quoted_file(d, waiting_for, ".log", word));
         }
     }
     return 1;
@@ -282,8 +268,8 @@ static void warn_of_variables(void)
     for (size_t i = 0; environ[i] != NULL; i++) {
         if (conf_env_has_effect(environ[i])) {
             (void)cmd_fail(0,
-                    "weft dev ignores %.*s, but other weft commands do not; "
-                    "unset it in the shell where you use this cluster",
+                    "weft dev ignores %.*s, but other weft commands do not; unset it in the shell "
+                    "where you use this cluster",
                     (int)strcspn(environ[i], "="), environ[i]);
         }
     }
@@ -299,29 +285,24 @@ static void print_summary(const struct dev *d)
     char word[WORD_BYTES];
 
     (void)quoted_file(d, node, ".ini", config);
-    (void)printf("A Weft cluster of %u node%s is running. Press Ctrl-C to stop "
-                 "it.\n\n",
-            count, count == 1 ? "" : "s");
+    (void)printf("A Weft cluster of %u node%s is running. Press Ctrl-C to stop it.\n\n", count,
+            count == 1 ? "" : "s");
     (void)printf("  Console            http://127.0.0.1:%u/\n",
             dev_cluster_console_port(&d->cluster, 1));
-    if (find_socket(found, NULL) == 0 &&
-            strcmp(found, d->cluster.socket) == 0) {
-        (void)puts("  Use node 1         weft members    (commands and "
-                   "libraries find it by default)");
+    if (find_socket(found, NULL) == 0 && strcmp(found, d->cluster.socket) == 0) {
+        (void)puts(
+                "  Use node 1         weft members    (commands and libraries find it by default)");
     } else {
-        (void)printf("  Use node 1         weft members -c %s\n",
-                quoted_file(d, 1, ".ini", word));
+        (void)printf("  Use node 1         weft members -c %s\n", quoted_file(d, 1, ".ini", word));
     }
     if (count > 1) {
         (void)printf("  Use node 2         weft members -c %s\n", config);
     }
+    (void)printf("  From Python or C   WEFT_CONFIG=%s ./your-program\n", config);
     (void)printf(
-            "  From Python or C   WEFT_CONFIG=%s ./your-program\n", config);
-    (void)printf("  Kill node %u        kill -9 $(cat %s)\n", node,
-            quoted_file(d, node, ".pid", word));
+            "  Kill node %u        kill -9 $(cat %s)\n", node, quoted_file(d, node, ".pid", word));
     (void)printf("  Start it again     weft run -c %s\n", config);
-    (void)printf("  Read its log       tail %s\n\n",
-            quoted_file(d, node, ".log", word));
+    (void)printf("  Read its log       tail %s\n\n", quoted_file(d, node, ".log", word));
     (void)fflush(stdout);
 }
 
@@ -343,8 +324,8 @@ static void report_exit(const struct dev *d, unsigned node, const char *how)
     (void)printf("Node %u %s. To start it again: weft run -c %s\n", node, how,
             quoted_file(d, node, ".ini", word));
     if (count_running(d) < majority && d->cluster.nodes_count > 1) {
-        (void)printf("Checkpoints need %u of the %u nodes. Commits may be "
-                     "waiting too, which weft health shows.\n",
+        (void)printf("Checkpoints need %u of the %u nodes. Commits may be waiting too, which weft "
+                     "health shows.\n",
                 majority, d->cluster.nodes_count);
     }
 }
@@ -405,8 +386,7 @@ static int stop_cluster(struct dev *d)
     signal_nodes(d, SIGKILL);
     (void)wait_for_nodes(d);
     return cmd_fail(CLI_EXIT_NO,
-            "killed the nodes that had not stopped yet; committed records are "
-            "not affected");
+            "killed the nodes that had not stopped yet; committed records are not affected");
 }
 
 static int run_cluster(struct dev *d)
@@ -442,9 +422,8 @@ int cmd_dev(const struct cli *cli)
     int code;
 
     block_stop_signals(&d);
-    code = dev_cluster_open(&d.cluster, cli, &err) == 0
-                   ? run_cluster(&d)
-                   : cmd_fail(CLI_EXIT_NO, "%s", err.text);
+    code = dev_cluster_open(&d.cluster, cli, &err) == 0 ? run_cluster(&d)
+                                                        : cmd_fail(CLI_EXIT_NO, "%s", err.text);
     dev_cluster_close(&d.cluster);
     return cmd_finish(code);
 }

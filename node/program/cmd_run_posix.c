@@ -43,14 +43,12 @@ static void print_check_json(const struct settings *s)
     char text[QUOTED_BYTES];
 
     (void)printf("{\"file\":%s,\"mistakes\":[",
-            s->conf.file[0] == '\0'
-                    ? "null"
-                    : json_quote(bytes_text(s->conf.file), text, sizeof(text)));
+            s->conf.file[0] == '\0' ? "null"
+                                    : json_quote(bytes_text(s->conf.file), text, sizeof(text)));
     while (*lines != '\0') {
         size_t size = strcspn(lines, "\n");
 
-        (void)printf("%s%s", comma,
-                json_quote(bytes_of(lines, size), text, sizeof(text)));
+        (void)printf("%s%s", comma, json_quote(bytes_of(lines, size), text, sizeof(text)));
         comma = ",";
         lines += size + (lines[size] == '\n');
     }
@@ -80,8 +78,7 @@ int cmd_check_config(const struct cli *cli)
     } else if (is_shown) {
         conf_show(&s->conf, stdout);
     } else if (s->conf.file[0] == '\0') {
-        (void)puts(
-                "the configuration is valid (no configuration file is in use)");
+        (void)puts("the configuration is valid (no configuration file is in use)");
     } else {
         (void)printf("%s: the configuration is valid\n", s->conf.file);
     }

@@ -62,10 +62,9 @@ static int choose_seed(struct sim *sim)
     if (flag->given) {
         s->seed = flag->number;
     } else if (s->lines[SCENARIO_SEED] == 0) {
-        if (getrandom(&s->seed, sizeof(s->seed), 0) !=
-                (ssize_t)sizeof(s->seed)) {
-            return cmd_fail(CLI_EXIT_NO, "cannot get a random seed from the "
-                                         "system; specify one with --seed N");
+        if (getrandom(&s->seed, sizeof(s->seed), 0) != (ssize_t)sizeof(s->seed)) {
+            return cmd_fail(CLI_EXIT_NO,
+                    "cannot get a random seed from the system; specify one with --seed N");
         }
         s->seed %= SEED_MAX;
     }
@@ -84,8 +83,8 @@ static int choose(struct sim *sim)
     struct scenario *s = &sim->scenario;
     struct error err;
 
-    if (flag[CLI_ONLY].given && scenario_parse_nodes(s, flag[CLI_ONLY].text,
-                                        &sim->only, &err) != 0) {
+    if (flag[CLI_ONLY].given &&
+            scenario_parse_nodes(s, flag[CLI_ONLY].text, &sim->only, &err) != 0) {
         return cmd_fail(CLI_EXIT_USAGE, "--only: %s", err.text);
     }
     if (flag[CLI_RUNS].given) {
@@ -131,14 +130,12 @@ static int start_worker(struct sim *sim, size_t number)
 
     if (pipe(ends) != 0 || (worker->results = fdopen(ends[0], "rb")) == NULL ||
             (worker->pid = fork()) < 0) {
-        return cmd_fail(CLI_EXIT_NO, "cannot start a simulation run: %s",
-                strerror(errno));
+        return cmd_fail(CLI_EXIT_NO, "cannot start a simulation run: %s", strerror(errno));
     }
     if (worker->pid == 0) {
         FILE *out = fdopen(ends[1], "wb");
 
-        if (out != NULL && prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 &&
-                getppid() == parent) {
+        if (out != NULL && prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent) {
             work(sim, number, out);
         }
         exit(EXIT_SUCCESS);
@@ -152,8 +149,7 @@ static int start_workers(struct sim *sim)
     long processors = sysconf(_SC_NPROCESSORS_ONLN);
     int code = CLI_EXIT_DONE;
 
-    sim->workers_count =
-            processors < WORKERS_MAX ? (size_t)processors : (size_t)WORKERS_MAX;
+    sim->workers_count = processors < WORKERS_MAX ? (size_t)processors : (size_t)WORKERS_MAX;
     if (sim->workers_count > sim->scenario.runs) {
         sim->workers_count = (size_t)sim->scenario.runs;
     }
@@ -164,8 +160,7 @@ static int start_workers(struct sim *sim)
 }
 
 /* The command that repeats the run. */
-static void write_replay(
-        const struct sim *sim, uint64_t seed, char text[COMMAND_BYTES])
+static void write_replay(const struct sim *sim, uint64_t seed, char text[COMMAND_BYTES])
 {
     static const enum cli_flag_id flags[] = {CLI_CONFIG, CLI_ONLY, CLI_UNTIL};
     const struct cli *cli = sim->cli;
@@ -179,14 +174,12 @@ static void write_replay(
     (void)fprintf(out, "weft sim %s --seed %" PRIu64 " --runs 1",
             format_shell_word(cli->arguments[0], word, sizeof(word)), seed);
     for (size_t i = 0; i < cli->sets_count; i++) {
-        (void)fprintf(out, " --set %s",
-                format_shell_word(cli->sets[i], word, sizeof(word)));
+        (void)fprintf(out, " --set %s", format_shell_word(cli->sets[i], word, sizeof(word)));
     }
     for (size_t i = 0; i < sizeof(flags) / sizeof(flags[0]); i++) {
         if (cli->flag[flags[i]].given) {
             (void)fprintf(out, " --%s %s", cli_flags[flags[i]].name,
-                    format_shell_word(
-                            cli->flag[flags[i]].text, word, sizeof(word)));
+                    format_shell_word(cli->flag[flags[i]].text, word, sizeof(word)));
         }
     }
     (void)fclose(out);
@@ -203,12 +196,11 @@ static int report_failure(const struct sim *sim, const struct worker *worker)
     write_replay(sim, sim->scenario.seed + number, replay);
     if (WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT) {
         return cmd_fail(CLI_EXIT_NO,
-                "run %zu violated an invariant, which is a bug in Weft and not "
-                "in the scenario; to reproduce it: %s",
+                "run %zu violated an invariant, which is a bug in Weft and not in the scenario; to "
+                "reproduce it: %s",
                 number + 1, replay);
     }
-    return cmd_fail(CLI_EXIT_NO,
-            "run %zu was terminated by signal %d; to reproduce it: %s",
+    return cmd_fail(CLI_EXIT_NO, "run %zu was terminated by signal %d; to reproduce it: %s",
             number + 1, WIFSIGNALED(status) ? WTERMSIG(status) : 0, replay);
 }
 
@@ -220,11 +212,10 @@ static int read_results(struct sim *sim)
 
     progress_init(&progress, !sim->cli->flag[CLI_QUIET].given, false);
     while (all->runs < sim->scenario.runs) {
-        const struct worker *worker =
-                &sim->workers[all->runs % sim->workers_count];
+        const struct worker *worker = &sim->workers[all->runs % sim->workers_count];
 
-        (void)snprintf(text, sizeof(text), "%zu of %" PRIu64 " runs", all->runs,
-                sim->scenario.runs);
+        (void)snprintf(
+                text, sizeof(text), "%zu of %" PRIu64 " runs", all->runs, sim->scenario.runs);
         progress_show(&progress, bytes_text(text));
         if (!scenario_result_read(all, worker->results)) {
             progress_clear(&progress);
@@ -249,8 +240,7 @@ static int print(struct sim *sim)
 
 int cmd_sim(const struct cli *cli)
 {
-    static int (*const steps[])(struct sim *) = {
-            choose, start_workers, read_results, print};
+    static int (*const steps[])(struct sim *) = {choose, start_workers, read_results, print};
     struct sim *sim = xcalloc(1, sizeof(*sim));
     struct conf_report report;
     int code = CLI_EXIT_DONE;
@@ -262,9 +252,7 @@ int cmd_sim(const struct cli *cli)
         (void)fputs(conf_report_text(&report), stderr);
         code = CLI_EXIT_CONFIG;
     }
-    for (size_t i = 0;
-            code == CLI_EXIT_DONE && i < sizeof(steps) / sizeof(steps[0]);
-            i++) {
+    for (size_t i = 0; code == CLI_EXIT_DONE && i < sizeof(steps) / sizeof(steps[0]); i++) {
         code = steps[i](sim);
     }
     scenario_result_close(&sim->all);

@@ -20,8 +20,8 @@ static void print_libraries_json(const char *lines)
         size_t name = strcspn(lines, " ");
         size_t size = strcspn(lines, "\n");
 
-        (void)printf("%s\"%.*s\":\"%.*s\"", comma, (int)name, lines,
-                (int)(size - name - 1), lines + name + 1);
+        (void)printf("%s\"%.*s\":\"%.*s\"", comma, (int)name, lines, (int)(size - name - 1),
+                lines + name + 1);
         comma = ",";
         lines += size + 1;
     }
@@ -32,9 +32,8 @@ static void print_notices_json(void)
     /* JSON needs at most six bytes for each byte of text. */
     char quoted[6 * sizeof(notices) + 3];
 
-    (void)printf(
-            ",\"licenses\":%s", json_quote(bytes_of(notices, sizeof(notices)),
-                                        quoted, sizeof(quoted)));
+    (void)printf(",\"licenses\":%s",
+            json_quote(bytes_of(notices, sizeof(notices)), quoted, sizeof(quoted)));
 }
 
 static void print_json(bool is_verbose, bool with_licenses)
@@ -64,8 +63,7 @@ int cmd_version(const struct cli *cli)
     } else {
         (void)printf("weft %s\n", version_text());
         if (is_verbose) {
-            (void)printf("commit %s\n%s", build_commit(),
-                    build_libraries(libraries));
+            (void)printf("commit %s\n%s", build_commit(), build_libraries(libraries));
         }
         if (with_licenses) {
             (void)putchar('\n');

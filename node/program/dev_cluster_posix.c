@@ -31,18 +31,17 @@ enum port {
 
 static const char name_prefix[] = "weft-dev-";
 
-const char *dev_cluster_file(const struct dev_cluster *c, unsigned node,
-        const char *suffix, char path[static DEV_PATH_BYTES])
+const char *dev_cluster_file(const struct dev_cluster *c, unsigned node, const char *suffix,
+        char path[static DEV_PATH_BYTES])
 {
     bool has_slash = c->dir[strlen(c->dir) - 1] == '/';
 
-    (void)snprintf(path, DEV_PATH_BYTES, "%s%s%u%s", c->dir,
-            has_slash ? "" : "/", node, suffix);
+    (void)snprintf(path, DEV_PATH_BYTES, "%s%s%u%s", c->dir, has_slash ? "" : "/", node, suffix);
     return path;
 }
 
-const char *dev_cluster_socket(const struct dev_cluster *c, unsigned node,
-        char path[static DEV_PATH_BYTES])
+const char *dev_cluster_socket(
+        const struct dev_cluster *c, unsigned node, char path[static DEV_PATH_BYTES])
 {
     if (node == 1) {
         (void)snprintf(path, DEV_PATH_BYTES, "%s", c->socket);
@@ -57,8 +56,7 @@ pid_t dev_cluster_pid(const struct dev_cluster *c, unsigned node)
 {
     struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
     char path[DEV_PATH_BYTES];
-    int fd = open(
-            dev_cluster_file(c, node, "/lock", path), O_RDONLY | O_CLOEXEC);
+    int fd = open(dev_cluster_file(c, node, "/lock", path), O_RDONLY | O_CLOEXEC);
     bool is_held;
 
     if (fd < 0) {
@@ -71,8 +69,7 @@ pid_t dev_cluster_pid(const struct dev_cluster *c, unsigned node)
 
 /* --- ports --- */
 
-static unsigned port_of(
-        const struct dev_cluster *c, unsigned node, enum port port)
+static unsigned port_of(const struct dev_cluster *c, unsigned node, enum port port)
 {
     return c->first_port + (node - 1) * PORTS_PER_NODE + port;
 }
@@ -97,8 +94,7 @@ static bool can_bind(int type, unsigned port)
         return false;
     }
     (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reuse, sizeof(reuse));
-    is_bound =
-            bind(fd, (const struct sockaddr *)&address, sizeof(address)) == 0;
+    is_bound = bind(fd, (const struct sockaddr *)&address, sizeof(address)) == 0;
     (void)close(fd);
     return is_bound;
 }
@@ -123,10 +119,8 @@ static int choose_ports(struct dev_cluster *c, struct error *err)
             return 0;
         }
     }
-    return error_set(err, ERR_IO,
-            "cannot find free ports on 127.0.0.1 between %d and %d: %s",
-            FIRST_PORT, FIRST_PORT + PORT_RANGES * PORTS_PER_CLUSTER,
-            strerror(errno));
+    return error_set(err, ERR_IO, "cannot find free ports on 127.0.0.1 between %d and %d: %s",
+            FIRST_PORT, FIRST_PORT + PORT_RANGES * PORTS_PER_CLUSTER, strerror(errno));
 }
 
 /* --- the directory --- */
@@ -134,19 +128,15 @@ static int choose_ports(struct dev_cluster *c, struct error *err)
 static int open_directory(struct dev_cluster *c, struct error *err)
 {
     if ((mkdir(c->dir, 0700) != 0 && errno != EEXIST) ||
-            (c->dir_fd = open(c->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC)) <
-                    0 ||
-            access(c->dir, W_OK) != 0 ||
-            realpath(c->dir, c->absolute_dir) == NULL) {
+            (c->dir_fd = open(c->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC)) < 0 ||
+            access(c->dir, W_OK) != 0 || realpath(c->dir, c->absolute_dir) == NULL) {
         return error_set(err, ERR_IO,
-                "cannot store the cluster in \"%s\": %s; choose another "
-                "directory with --dir",
+                "cannot store the cluster in \"%s\": %s; choose another directory with --dir",
                 c->dir, strerror(errno));
     }
     if (flock(c->dir_fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
         return error_set(err, ERR_IO,
-                "weft dev is already running in \"%s\"; use that cluster, or "
-                "stop it first",
+                "weft dev is already running in \"%s\"; use that cluster, or stop it first",
                 c->dir);
     }
     return 0;
@@ -154,8 +144,7 @@ static int open_directory(struct dev_cluster *c, struct error *err)
 
 /* Takes the cluster's name and size from the settings of an earlier run, if there are
  * any. A file that `weft dev` did not write must not be overwritten. */
-static int read_earlier_settings(
-        struct dev_cluster *c, unsigned node, struct error *err)
+static int read_earlier_settings(struct dev_cluster *c, unsigned node, struct error *err)
 {
     struct conf_report report = {0};
     char path[DEV_PATH_BYTES];
@@ -169,11 +158,10 @@ static int read_earlier_settings(
     conf_init(conf);
     conf_read_file(conf, path, &report);
     if (strncmp(conf->cluster.name, name_prefix, strlen(name_prefix)) != 0 ||
-            conf->checkpoint.expect < node ||
-            conf->checkpoint.expect > CLI_DEV_NODES_MAX) {
+            conf->checkpoint.expect < node || conf->checkpoint.expect > CLI_DEV_NODES_MAX) {
         code = error_set(err, ERR_INVALID,
-                "\"%s\" was not written by weft dev, or has been changed; "
-                "choose another directory with --dir",
+                "\"%s\" was not written by weft dev, or has been changed; choose another directory "
+                "with --dir",
                 path);
     } else {
         memcpy(c->name, conf->cluster.name, sizeof(c->name));
@@ -186,24 +174,22 @@ static int read_earlier_settings(
 
 /* Each directory gets its own cluster name, so that two clusters never merge when one
  * uses a port that the other has used before. */
-static int choose_nodes(struct dev_cluster *c, const struct cli_value *wanted,
-        struct error *err)
+static int choose_nodes(struct dev_cluster *c, const struct cli_value *wanted, struct error *err)
 {
     struct stat st = {0};
     int code = 0;
 
     (void)fstat(c->dir_fd, &st);
-    (void)snprintf(c->name, sizeof(c->name), "%s%llx", name_prefix,
-            (unsigned long long)st.st_ino);
+    (void)snprintf(c->name, sizeof(c->name), "%s%llx", name_prefix, (unsigned long long)st.st_ino);
     c->nodes_count = wanted->given ? (unsigned)wanted->number : DEFAULT_NODES;
     for (unsigned node = 1; code == 0 && node <= c->nodes_count; node++) {
         code = read_earlier_settings(c, node, err);
     }
     if (code == 0 && wanted->given && wanted->number != c->nodes_count) {
         return error_set(err, ERR_INVALID,
-                "\"%s\" holds a cluster that was created with --nodes %u, and "
-                "its size cannot be changed; omit --nodes, choose another "
-                "directory with --dir, or delete this one to start afresh",
+                "\"%s\" holds a cluster that was created with --nodes %u, and its size cannot be "
+                "changed; omit --nodes, choose another directory with --dir, or delete this one to "
+                "start afresh",
                 c->dir, c->nodes_count);
     }
     return code;
@@ -211,19 +197,16 @@ static int choose_nodes(struct dev_cluster *c, const struct cli_value *wanted,
 
 /* --- sockets --- */
 
-static int choose_socket(
-        struct dev_cluster *c, const struct cli_value *flag, struct error *err)
+static int choose_socket(struct dev_cluster *c, const struct cli_value *flag, struct error *err)
 {
     char path[DEV_PATH_BYTES] = "";
     char current[PATH_MAX] = "";
     int code;
 
     if (flag->given) {
-        bool is_relative = flag->text[0] != '/' &&
-                           getcwd(current, sizeof(current)) != NULL;
+        bool is_relative = flag->text[0] != '/' && getcwd(current, sizeof(current)) != NULL;
 
-        (void)snprintf(path, sizeof(path), "%s%s%s", current,
-                is_relative ? "/" : "", flag->text);
+        (void)snprintf(path, sizeof(path), "%s%s%s", current, is_relative ? "/" : "", flag->text);
     }
     code = socket_path(path, c->socket, err);
     if (code == 0) {
@@ -232,21 +215,19 @@ static int choose_socket(
     return code == 0 ? socket_path_hold(c->socket, &c->starting_fd, err) : code;
 }
 
-static int check_not_running(
-        const struct dev_cluster *c, unsigned node, struct error *err)
+static int check_not_running(const struct dev_cluster *c, unsigned node, struct error *err)
 {
     pid_t pid = dev_cluster_pid(c, node);
     char path[DEV_PATH_BYTES];
 
     if (pid != 0) {
-        return error_set(err, ERR_IO,
-                "node %u of \"%s\" is still running; stop it with `kill %ld`",
+        return error_set(err, ERR_IO, "node %u of \"%s\" is still running; stop it with `kill %ld`",
                 node, c->dir, (long)pid);
     }
     if (socket_path_is_listening(dev_cluster_socket(c, node, path))) {
         return error_set(err, ERR_IO,
-                "another node is already listening on %s; stop it, or give "
-                "this cluster another socket with -S PATH",
+                "another node is already listening on %s; stop it, or give this cluster another "
+                "socket with -S PATH",
                 path);
     }
     return 0;
@@ -254,18 +235,16 @@ static int check_not_running(
 
 /* --- settings --- */
 
-static void print_settings(const struct dev_cluster *c, unsigned node,
-        const char *data_dir, const char *socket, FILE *out)
+static void print_settings(const struct dev_cluster *c, unsigned node, const char *data_dir,
+        const char *socket, FILE *out)
 {
     (void)fprintf(out,
-            "# weft dev writes this file each time it starts, so changes are "
-            "lost.\n\n"
+            "# weft dev writes this file each time it starts, so changes are lost.\n\n"
             "[node]\nid = %u\nname = node%u\ndata_dir = %s\nsocket = %s\n\n"
             "[cluster]\nname = %s\n",
             node, node, data_dir, socket, c->name);
     for (unsigned seed = 1; seed <= c->nodes_count; seed++) {
-        (void)fprintf(
-                out, "seed = 127.0.0.1:%u\n", port_of(c, seed, GOSSIP_PORT));
+        (void)fprintf(out, "seed = 127.0.0.1:%u\n", port_of(c, seed, GOSSIP_PORT));
     }
     (void)fprintf(out,
             "\n[gossip]\nbind = 127.0.0.1:%u\n\n"
@@ -273,13 +252,13 @@ static void print_settings(const struct dev_cluster *c, unsigned node,
             "[checkpoint]\nexpect = %u\n\n"
             "[admin]\nbind = 127.0.0.1:%u\n\n"
             "[log]\nformat = text\n",
-            port_of(c, node, GOSSIP_PORT), port_of(c, node, SHUFFLE_PORT),
-            c->nodes_count, port_of(c, node, CONSOLE_PORT));
+            port_of(c, node, GOSSIP_PORT), port_of(c, node, SHUFFLE_PORT), c->nodes_count,
+            port_of(c, node, CONSOLE_PORT));
 }
 
 /* An INI file cannot hold every path, so parse the text as the node will. */
-static int check_paths(const char *text, const char *data_dir,
-        const char *socket, struct error *err)
+static int check_paths(
+        const char *text, const char *data_dir, const char *socket, struct error *err)
 {
     struct conf *conf = xmalloc(sizeof(*conf));
     struct conf_report report = {0};
@@ -289,15 +268,14 @@ static int check_paths(const char *text, const char *data_dir,
     conf_read_text(conf, bytes_text(text), &report);
     if (strcmp(conf->node.data_dir, data_dir) != 0) {
         code = error_set(err, ERR_INVALID,
-                "choose another directory with --dir: the path of a data "
-                "directory is limited to %d bytes and cannot contain \" #\", "
-                "\" ;\" or control characters, but it would be \"%s\"",
+                "choose another directory with --dir: the path of a data directory is limited to "
+                "%d bytes and cannot contain \" #\", \" ;\" or control characters, but it would be "
+                "\"%s\"",
                 CONF_DIR_BYTES - 1, data_dir);
     } else if (strcmp(conf->node.socket, socket) != 0) {
         code = error_set(err, ERR_INVALID,
-                "choose another socket with -S: its path is limited to %d "
-                "bytes and cannot contain \" #\", \" ;\" or control "
-                "characters, but it would be \"%s\"",
+                "choose another socket with -S: its path is limited to %d bytes and cannot contain "
+                "\" #\", \" ;\" or control characters, but it would be \"%s\"",
                 CONF_SOCKET_BYTES - 1, socket);
     }
     conf_report_close(&report);
@@ -306,8 +284,8 @@ static int check_paths(const char *text, const char *data_dir,
 }
 
 /* A command that reads the file meanwhile sees the old or the new settings. */
-static int replace_settings(const struct dev_cluster *c, unsigned node,
-        const char *text, struct error *err)
+static int replace_settings(
+        const struct dev_cluster *c, unsigned node, const char *text, struct error *err)
 {
     char temporary[DEV_PATH_BYTES];
     char path[DEV_PATH_BYTES];
@@ -315,16 +293,13 @@ static int replace_settings(const struct dev_cluster *c, unsigned node,
     bool is_written = file != NULL && fputs(text, file) >= 0;
 
     (void)dev_cluster_file(c, node, ".ini", path);
-    if (file == NULL || fclose(file) != 0 || !is_written ||
-            rename(temporary, path) != 0) {
-        return error_set(
-                err, ERR_IO, "cannot write \"%s\": %s", path, strerror(errno));
+    if (file == NULL || fclose(file) != 0 || !is_written || rename(temporary, path) != 0) {
+        return error_set(err, ERR_IO, "cannot write \"%s\": %s", path, strerror(errno));
     }
     return 0;
 }
 
-static int write_settings(
-        const struct dev_cluster *c, unsigned node, struct error *err)
+static int write_settings(const struct dev_cluster *c, unsigned node, struct error *err)
 {
     char text[SETTINGS_BYTES] = "";
     char data_dir[DEV_PATH_BYTES];
@@ -344,15 +319,13 @@ static int write_settings(
 
 /* --- life cycle --- */
 
-int dev_cluster_open(
-        struct dev_cluster *c, const struct cli *cli, struct error *err)
+int dev_cluster_open(struct dev_cluster *c, const struct cli *cli, struct error *err)
 {
     const struct cli_value *dir = &cli->flag[CLI_DIR];
     int code;
 
-    *c = (struct dev_cluster){.dir = dir->given ? dir->text : "weft-dev",
-            .dir_fd = -1,
-            .starting_fd = -1};
+    *c = (struct dev_cluster){
+            .dir = dir->given ? dir->text : "weft-dev", .dir_fd = -1, .starting_fd = -1};
     code = open_directory(c, err);
     if (code == 0) {
         code = choose_socket(c, &cli->flag[CLI_SOCKET], err);

@@ -36,17 +36,16 @@ struct dev_cluster {
 /* Creates or reuses the directory, chooses free ports and writes the settings. Other
  * commands wait from now until dev_cluster_ready. Call dev_cluster_close even after a
  * failure. */
-int dev_cluster_open(
-        struct dev_cluster *c, const struct cli *cli, struct error *err);
+int dev_cluster_open(struct dev_cluster *c, const struct cli *cli, struct error *err);
 void dev_cluster_ready(struct dev_cluster *c);
 void dev_cluster_close(struct dev_cluster *c);
 
 /* Nodes are numbered from 1. These functions return `path`, which for a file is DIR/I
  * followed by `suffix`. */
-const char *dev_cluster_file(const struct dev_cluster *c, unsigned node,
-        const char *suffix, char path[static DEV_PATH_BYTES]);
-const char *dev_cluster_socket(const struct dev_cluster *c, unsigned node,
+const char *dev_cluster_file(const struct dev_cluster *c, unsigned node, const char *suffix,
         char path[static DEV_PATH_BYTES]);
+const char *dev_cluster_socket(
+        const struct dev_cluster *c, unsigned node, char path[static DEV_PATH_BYTES]);
 
 unsigned dev_cluster_console_port(const struct dev_cluster *c, unsigned node);
 

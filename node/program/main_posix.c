@@ -47,9 +47,8 @@ static void gather_messages(void)
 
 static bool is_client(enum cli_verb_id verb)
 {
-    return verb != CLI_DEV && verb != CLI_RUN && verb != CLI_SIM &&
-           verb != CLI_KEYS_GEN && verb != CLI_CHECK_CONFIG &&
-           verb != CLI_VERSION;
+    return verb != CLI_DEV && verb != CLI_RUN && verb != CLI_SIM && verb != CLI_KEYS_GEN &&
+           verb != CLI_CHECK_CONFIG && verb != CLI_VERSION;
 }
 
 int main(int argc, char **argv)

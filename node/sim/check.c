@@ -62,12 +62,11 @@ static void check_cores(const struct world *w, struct world_node *n)
     }
 }
 
-static void check_bound(const struct world *w, const struct world_node *n,
-        const char *what, uint64_t value, uint64_t most)
+static void check_bound(const struct world *w, const struct world_node *n, const char *what,
+        uint64_t value, uint64_t most)
 {
     if (value > most) {
-        world_fail(w, n->number, "has %" PRIu64 " %s, of %" PRIu64, value, what,
-                most);
+        world_fail(w, n->number, "has %" PRIu64 " %s, of %" PRIu64, value, what, most);
     }
 }
 
@@ -91,11 +90,10 @@ void world_check_node(struct world *w, struct world_node *n)
     check_cores(w, n);
     check_bound(w, n, "bytes in its memory budget", n->core.budget.used_bytes,
             n->core.budget.max_bytes);
-    check_bound(w, n, "bytes of keys of other nodes",
-            g->remote_budget.used_bytes, g->options.remote_max_bytes);
+    check_bound(w, n, "bytes of keys of other nodes", g->remote_budget.used_bytes,
+            g->options.remote_max_bytes);
     check_bound(w, n, "members", g->members.count, g->options.members_max + 1);
-    check_bound(w, n, "bytes of buffered records",
-            shuffle_streams_parked_bytes(st),
+    check_bound(w, n, "bytes of buffered records", shuffle_streams_parked_bytes(st),
             (uint64_t)st->instreams_count * st->options.window_bytes);
     if (w->has_forger) {
         return;
@@ -116,8 +114,7 @@ void world_check_node(struct world *w, struct world_node *n)
 static uint64_t *next_of(struct world_program *sink, size_t source)
 {
     while (sink->nexts_count <= source) {
-        sink->nexts =
-                grow(sink->nexts, sink->nexts_count, sizeof(sink->nexts[0]));
+        sink->nexts = grow(sink->nexts, sink->nexts_count, sizeof(sink->nexts[0]));
         sink->nexts[sink->nexts_count++] = 0;
     }
     return &sink->nexts[source];
@@ -130,19 +127,17 @@ void world_check_record(struct world *w, struct world_program *sink)
     uint64_t *next = next_of(sink, r->source);
 
     if (strcmp(source->stage, sink->stage) != 0) {
-        world_fail(w, 0, "sink %zu of %s was sent a record of %s", sink->number,
-                sink->stage, source->stage);
+        world_fail(w, 0, "sink %zu of %s was sent a record of %s", sink->number, sink->stage,
+                source->stage);
     }
     if (r->number < *next) {
         world_fail(w, 0,
-                "sink %zu was sent record %" PRIu64
-                " of source %zu, and is beyond %" PRIu64,
+                "sink %zu was sent record %" PRIu64 " of source %zu, and is beyond %" PRIu64,
                 sink->number, r->number, r->source, *next);
     }
     *next = r->number + 1;
     if (source->seen[r->number]) {
-        world_fail(w, 0, "record %" PRIu64 " of source %zu has come twice",
-                r->number, r->source);
+        world_fail(w, 0, "record %" PRIu64 " of source %zu has come twice", r->number, r->source);
     }
     source->seen[r->number] = true;
     source->delivered++;
@@ -150,25 +145,22 @@ void world_check_record(struct world *w, struct world_program *sink)
 
 void world_check_source_end(struct world *w, const struct world_program *p)
 {
-    if (p->taken > p->delivered ||
-            (p->state == WORLD_DONE && p->delivered != p->sent)) {
+    if (p->taken > p->delivered || (p->state == WORLD_DONE && p->delivered != p->sent)) {
         world_fail(w, 0,
-                "source %zu has sent %" PRIu64 " records, %" PRIu64
-                " were confirmed, and %" PRIu64 " are at sinks",
+                "source %zu has sent %" PRIu64 " records, %" PRIu64 " were confirmed, and %" PRIu64
+                " are at sinks",
                 p->number, p->sent, p->taken, p->delivered);
     }
     if (p->state == WORLD_DONE && p->lacking_epoch != 0) {
         world_fail(w, 0,
-                "source %zu has succeeded, but committed epoch %" PRIu64
-                " lacks records of it",
+                "source %zu has succeeded, but committed epoch %" PRIu64 " lacks records of it",
                 p->number, p->lacking_epoch);
     }
 }
 
 /* --- cuts ---------------------------------------------------------------------------- */
 
-static const struct world_mark *mark_of(
-        const struct world_program *c, uint64_t checkpoint)
+static const struct world_mark *mark_of(const struct world_program *c, uint64_t checkpoint)
 {
     for (size_t i = 0; i < c->marks_count; i++) {
         if (c->marks[i].checkpoint == checkpoint) {
@@ -180,8 +172,8 @@ static const struct world_mark *mark_of(
 
 /* Counts the source's records before the cut at this sink. A sink without the mark may
  * have records on both sides of the cut. */
-static uint64_t count_before(struct world *w, struct world_program *sink,
-        size_t source, const struct world_mark *cut)
+static uint64_t count_before(
+        struct world *w, struct world_program *sink, size_t source, const struct world_mark *cut)
 {
     const struct world_mark *mark = mark_of(sink, cut->checkpoint);
     uint64_t count = 0;
@@ -198,8 +190,8 @@ static uint64_t count_before(struct world *w, struct world_program *sink,
                     "epoch %" PRIu64 " is no cut: source %zu has sent %" PRIu64
                     " records before its mark, and its record %" PRIu64
                     " is %s the mark of sink %zu",
-                    cut->epoch, source, cut->records, r->number,
-                    is_before ? "behind" : "before", sink->number);
+                    cut->epoch, source, cut->records, r->number, is_before ? "behind" : "before",
+                    sink->number);
         }
         count += is_before ? 1 : 0;
     }
@@ -209,8 +201,7 @@ static uint64_t count_before(struct world *w, struct world_program *sink,
     return count;
 }
 
-void world_check_cut(
-        struct world *w, struct world_program *source, uint64_t checkpoint)
+void world_check_cut(struct world *w, struct world_program *source, uint64_t checkpoint)
 {
     const struct world_mark *cut = mark_of(source, checkpoint);
     uint64_t count = 0;
@@ -221,8 +212,7 @@ void world_check_cut(
     for (size_t i = 0; i < w->programs_count; i++) {
         struct world_program *sink = w->programs[i];
 
-        if (sink->role == WORLD_SINK &&
-                strcmp(sink->stage, source->stage) == 0) {
+        if (sink->role == WORLD_SINK && strcmp(sink->stage, source->stage) == 0) {
             count += count_before(w, sink, source->number, cut);
         }
     }
@@ -243,11 +233,10 @@ void world_check_end(struct world *w)
     for (size_t i = 0; i < w->programs_count; i++) {
         const struct world_program *c = w->programs[i];
 
-        if (c->role == WORLD_SOURCE && c->lacking_epoch != 0 &&
-                c->state == WORLD_RUNNING) {
+        if (c->role == WORLD_SOURCE && c->lacking_epoch != 0 && c->state == WORLD_RUNNING) {
             world_fail(w, 0,
-                    "source %zu runs and was not notified, but committed epoch "
-                    "%" PRIu64 " lacks records of it",
+                    "source %zu runs and was not notified, but committed epoch %" PRIu64
+                    " lacks records of it",
                     i, c->lacking_epoch);
         }
     }

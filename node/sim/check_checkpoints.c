@@ -11,8 +11,7 @@ enum {
 /* --- attempts ----------------------------------------------------------------------- */
 
 /* NULL: nothing was seen of the checkpoint. */
-static struct world_attempt *find_attempt(
-        const struct world *w, uint64_t checkpoint)
+static struct world_attempt *find_attempt(const struct world *w, uint64_t checkpoint)
 {
     for (size_t i = w->attempts_count; i > 0; i--) {
         if (w->attempts[i - 1].checkpoint == checkpoint) {
@@ -29,11 +28,9 @@ static struct world_attempt *find_or_add(
     struct world_attempt *a = find_attempt(w, checkpoint);
 
     if (a == NULL) {
-        w->attempts =
-                grow(w->attempts, w->attempts_count, sizeof(w->attempts[0]));
+        w->attempts = grow(w->attempts, w->attempts_count, sizeof(w->attempts[0]));
         a = &w->attempts[w->attempts_count++];
-        *a = (struct world_attempt){
-                .checkpoint = checkpoint, .leader = leader, .epoch = epoch};
+        *a = (struct world_attempt){.checkpoint = checkpoint, .leader = leader, .epoch = epoch};
     }
     return a;
 }
@@ -46,24 +43,21 @@ static void check_quorum(struct world *w, const struct world_attempt *a)
 
         if (m->id != a->leader && !m->has_acked) {
             world_fail(w, 0,
-                    "epoch %" PRIu64 " of leader %" PRIu64
-                    " is committed without node %" PRIu64,
+                    "epoch %" PRIu64 " of leader %" PRIu64 " is committed without node %" PRIu64,
                     a->epoch, a->leader, m->id);
         }
     }
 }
 
-static void on_prepare(struct world *w, const struct world_node *n,
-        const struct control_announcement *p)
+static void on_prepare(
+        struct world *w, const struct world_node *n, const struct control_announcement *p)
 {
-    struct world_attempt *a =
-            find_or_add(w, p->checkpoint_id, p->leader, p->epoch);
+    struct world_attempt *a = find_or_add(w, p->checkpoint_id, p->leader, p->epoch);
 
     if (a->number != 0 && a->number != p->attempt) {
         world_fail(w, n->number,
-                "announces epoch %" PRIu64 " of leader %" PRIu64
-                " with two contents",
-                a->epoch, a->leader);
+                "announces epoch %" PRIu64 " of leader %" PRIu64 " with two contents", a->epoch,
+                a->leader);
     }
     if (a->number != 0) {
         return;
@@ -75,8 +69,7 @@ static void on_prepare(struct world *w, const struct world_node *n,
         a->members[i].id = p->members[i];
         a->members[i].generation = p->generations[i];
     }
-    world_trace(w, n->number, "prepares epoch %" PRIu64 " (%" PRIx64 ")",
-            a->epoch, a->checkpoint);
+    world_trace(w, n->number, "prepares epoch %" PRIu64 " (%" PRIx64 ")", a->epoch, a->checkpoint);
     if (a->outcome == SHUFFLE_OUTCOME_COMMITTED) {
         check_quorum(w, a);
     }
@@ -94,17 +87,14 @@ static void check_number(const struct world *w, const struct world_attempt *a)
         const struct world_node *n = w->nodes[id];
 
         was_lost = was_lost || n->store.was_lost;
-        is_expected = is_expected ||
-                      (n->is_up && n->core.options.checkpoint.expect > 0);
+        is_expected = is_expected || (n->is_up && n->core.options.checkpoint.expect > 0);
     }
     for (size_t i = 0; is_expected && !was_lost && i < w->attempts_count; i++) {
         const struct world_attempt *other = &w->attempts[i];
 
-        if (other != a && other->epoch == a->epoch &&
-                other->outcome == SHUFFLE_OUTCOME_COMMITTED) {
+        if (other != a && other->epoch == a->epoch && other->outcome == SHUFFLE_OUTCOME_COMMITTED) {
             world_fail(w, 0,
-                    "epoch %" PRIu64 " is committed by leader %" PRIu64
-                    " and by leader %" PRIu64,
+                    "epoch %" PRIu64 " is committed by leader %" PRIu64 " and by leader %" PRIu64,
                     a->epoch, other->leader, a->leader);
         }
     }
@@ -127,8 +117,8 @@ static void on_commit(struct world *w, const struct world_attempt *a)
 
 /* `where` and `node` are the source of the outcome. A leader without members announces
  * only that. Otherwise Prepare is published, and seen here, before any outcome. */
-static void on_outcome(struct world *w, struct world_attempt *a,
-        enum shuffle_outcome_code outcome, const char *where, uint64_t node)
+static void on_outcome(struct world *w, struct world_attempt *a, enum shuffle_outcome_code outcome,
+        const char *where, uint64_t node)
 {
     bool is_commit = outcome == SHUFFLE_OUTCOME_COMMITTED;
     const char *name = is_commit ? "committed" : "aborted";
@@ -139,27 +129,23 @@ static void on_outcome(struct world *w, struct world_attempt *a,
     if (a->outcome != 0 || (is_commit && a->number == 0 && node != a->leader)) {
         world_fail(w, 0,
                 "epoch %" PRIu64 " of leader %" PRIu64
-                " has two outcomes, or no Prepare: %s of node %" PRIu64
-                " says %s",
+                " has two outcomes, or no Prepare: %s of node %" PRIu64 " says %s",
                 a->epoch, a->leader, where, node, name);
     }
     a->outcome = outcome;
-    world_trace(w, 0, "epoch %" PRIu64 " of leader %" PRIu64 " is %s", a->epoch,
-            a->leader, name);
+    world_trace(w, 0, "epoch %" PRIu64 " of leader %" PRIu64 " is %s", a->epoch, a->leader, name);
     if (is_commit) {
         on_commit(w, a);
     }
 }
 
-void world_check_outcome(struct world *w, const struct world_program *c,
-        const struct shuffle_wire_outcome *outcome)
+void world_check_outcome(
+        struct world *w, const struct world_program *c, const struct shuffle_wire_outcome *outcome)
 {
-    struct world_attempt *a =
-            w->shares_ids ? NULL : find_attempt(w, outcome->checkpoint);
+    struct world_attempt *a = w->shares_ids ? NULL : find_attempt(w, outcome->checkpoint);
 
     if (a != NULL) {
-        on_outcome(w, a, (enum shuffle_outcome_code)outcome->code, "a program",
-                c->node);
+        on_outcome(w, a, (enum shuffle_outcome_code)outcome->code, "a program", c->node);
     }
 }
 
@@ -173,21 +159,18 @@ bool world_is_committed(const struct world *w, uint64_t checkpoint)
 /* --- acks ---------------------------------------------------------------------------- */
 
 /* Each epoch is acked once, in ascending order; with a data_dir also across generations. */
-static void check_epoch(struct world *w, struct world_node *n,
-        uint64_t generation, const struct control_ack *ack)
+static void check_epoch(
+        struct world *w, struct world_node *n, uint64_t generation, const struct control_ack *ack)
 {
     const struct world_acked *past = &n->acked;
 
-    if ((past->generation == generation || w->options.has_disk) &&
-            past->epoch >= ack->epoch) {
+    if ((past->generation == generation || w->options.has_disk) && past->epoch >= ack->epoch) {
         world_fail(w, n->number,
-                "acks epoch %" PRIu64 " for %" PRIx64 ", after epoch %" PRIu64
-                " for %" PRIx64,
+                "acks epoch %" PRIu64 " for %" PRIx64 ", after epoch %" PRIu64 " for %" PRIx64,
                 ack->epoch, ack->checkpoint_id, past->epoch, past->checkpoint);
     }
-    n->acked = (struct world_acked){.generation = generation,
-            .epoch = ack->epoch,
-            .checkpoint = ack->checkpoint_id};
+    n->acked = (struct world_acked){
+            .generation = generation, .epoch = ack->epoch, .checkpoint = ack->checkpoint_id};
 }
 
 /* The leader aborted the attempt and published the next Prepare within one call, so that
@@ -197,8 +180,7 @@ static bool was_replaced(const struct world_attempt *a)
     return a != NULL && a->number == 0 && a->outcome == SHUFFLE_OUTCOME_ABORTED;
 }
 
-static void on_ack(
-        struct world *w, struct world_node *n, const struct control_ack *ack)
+static void on_ack(struct world *w, struct world_node *n, const struct control_ack *ack)
 {
     struct world_attempt *a = find_attempt(w, ack->checkpoint_id);
     struct world_listed *me = NULL;
@@ -207,8 +189,7 @@ static void on_ack(
         return;
     }
     if (a == NULL || a->number == 0) {
-        world_fail(w, n->number, "acks %" PRIx64 ", which has no Prepare",
-                ack->checkpoint_id);
+        world_fail(w, n->number, "acks %" PRIx64 ", which has no Prepare", ack->checkpoint_id);
     }
     for (size_t i = 0; i < a->members_count; i++) {
         if (a->members[i].id == n->settings.id) {
@@ -221,8 +202,7 @@ static void on_ack(
     /* The node may have raised its generation since it decided on the ack. */
     if (me == NULL || me->generation < n->first_generation ||
             me->generation > n->core.options.generation) {
-        world_fail(w, n->number,
-                "acks epoch %" PRIu64 ", which does not list its generation",
+        world_fail(w, n->number, "acks epoch %" PRIu64 ", which does not list its generation",
                 ack->epoch);
     }
     check_epoch(w, n, me->generation, ack);
@@ -231,21 +211,19 @@ static void on_ack(
 
 /* --- keys -------------------------------------------------------------------------- */
 
-static void read_announcement(
-        struct world *w, const struct world_node *n, struct bytes text)
+static void read_announcement(struct world *w, const struct world_node *n, struct bytes text)
 {
     struct control_announcement a;
 
     if (!control_read_announcement(&w->control, text, &a) || !a.is_weft) {
-        world_fail(w, n->number, "publishes a malformed announcement: %.*s",
-                (int)text.size, (const char *)text.data);
+        world_fail(w, n->number, "publishes a malformed announcement: %.*s", (int)text.size,
+                (const char *)text.data);
     }
     if (a.phase == CONTROL_PREPARE) {
         on_prepare(w, n, &a);
     } else {
         on_outcome(w, find_or_add(w, a.checkpoint_id, a.leader, a.epoch),
-                a.phase == CONTROL_COMMIT ? SHUFFLE_OUTCOME_COMMITTED
-                                          : SHUFFLE_OUTCOME_ABORTED,
+                a.phase == CONTROL_COMMIT ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED,
                 "an announcement", n->number);
     }
 }
@@ -255,14 +233,13 @@ static void read_ack(struct world *w, struct world_node *n, struct bytes text)
     struct control_ack ack;
 
     if (!control_read_ack(&w->control, text, &ack) || !ack.is_weft) {
-        world_fail(w, n->number, "publishes a malformed ack: %.*s",
-                (int)text.size, (const char *)text.data);
+        world_fail(w, n->number, "publishes a malformed ack: %.*s", (int)text.size,
+                (const char *)text.data);
     }
     on_ack(w, n, &ack);
 }
 
-void world_check_key(
-        struct world *w, struct world_node *n, const struct kv_entry *e)
+void world_check_key(struct world *w, struct world_node *n, const struct kv_entry *e)
 {
     if (w->shares_ids || !kv_entry_is_visible(e)) {
         return;
@@ -276,26 +253,24 @@ void world_check_key(
 
 /* --- ledgers ----------------------------------------------------------------------------- */
 
-static void check_time(struct world *w, const struct world_node *n,
-        const struct checkpoint_entry *e)
+static void check_time(
+        struct world *w, const struct world_node *n, const struct checkpoint_entry *e)
 {
     uint64_t began_us = e->prepared_us - n->clock_us;
     uint64_t from_us = began_us > n->resumed_us ? began_us : n->resumed_us;
-    uint64_t most_us =
-            (n->core.options.checkpoint.align_timeout_ms + END_MS) * 1000;
+    uint64_t most_us = (n->core.options.checkpoint.align_timeout_ms + END_MS) * 1000;
 
     if (w->now_us > from_us + most_us + LATE_US) {
         world_fail(w, 0,
-                "epoch %" PRIu64 " of leader %" PRIu64
-                " has not ended at node %" PRIu64 " in %" PRIu64 " ms",
+                "epoch %" PRIu64 " of leader %" PRIu64 " has not ended at node %" PRIu64
+                " in %" PRIu64 " ms",
                 e->epoch, e->leader, n->number, (w->now_us - began_us) / 1000);
     }
 }
 
 void world_check_checkpoints(struct world *w, struct world_node *n)
 {
-    const struct checkpoint_history *l =
-            checkpoint_history(&n->core.checkpoint);
+    const struct checkpoint_history *l = checkpoint_history(&n->core.checkpoint);
 
     if (w->shares_ids) {
         return;
@@ -306,8 +281,8 @@ void world_check_checkpoints(struct world *w, struct world_node *n)
         if (e->is_running) {
             check_time(w, n, e);
         } else {
-            on_outcome(w, find_or_add(w, e->checkpoint_id, e->leader, e->epoch),
-                    e->outcome, "the ledger", n->number);
+            on_outcome(w, find_or_add(w, e->checkpoint_id, e->leader, e->epoch), e->outcome,
+                    "the ledger", n->number);
         }
     }
 }

@@ -8,8 +8,7 @@
 #include "node/sim/internal.h"
 
 /* The fact that these numbers identify; its value is 0 if it is new. */
-static struct world_fact *fact_of(
-        struct world *w, const uint64_t *parts, size_t size)
+static struct world_fact *fact_of(struct world *w, const uint64_t *parts, size_t size)
 {
     uint64_t hash = hash_xxh3(bytes_of(parts, size)) | 1;
     struct world_fact *fact = &w->facts[(hash >> 1) % w->facts_count];
@@ -20,15 +19,12 @@ static struct world_fact *fact_of(
     return fact;
 }
 
-static bool has_identity(
-        const struct world_node *n, uint64_t id, uint64_t generation)
+static bool has_identity(const struct world_node *n, uint64_t id, uint64_t generation)
 {
-    return n->is_up && n->core.options.id == id &&
-           n->core.options.generation == generation;
+    return n->is_up && n->core.options.id == id && n->core.options.generation == generation;
 }
 
-const struct world_node *world_node_with_id(
-        const struct world *w, const struct gossip_id *id)
+const struct world_node *world_node_with_id(const struct world *w, const struct gossip_id *id)
 {
     const struct gossip_member m = {.id = *id};
     uint64_t number;
@@ -54,8 +50,7 @@ static void check_written(struct world *w, const struct world_node *n,
         const struct gossip_member *m, const struct kv_entry *e)
 {
     const struct world_node *owner = world_node_with_id(w, &m->id);
-    const uint64_t parts[] = {
-            gossip_id_hash(&m->id), hash_xxh3(e->node.key), e->version};
+    const uint64_t parts[] = {gossip_id_hash(&m->id), hash_xxh3(e->node.key), e->version};
     struct world_fact *written = fact_of(w, parts, sizeof(parts));
     uint64_t value = 1 | (kv_entry_is_visible(e) ? hash_xxh3(e->value) : 0);
 
@@ -65,18 +60,13 @@ static void check_written(struct world *w, const struct world_node *n,
     }
     if (written->value != 0 && written->value != value) {
         world_fail(w, n->number,
-                "has %.*s of %.*s at version %" PRIu64
-                " with a value that its owner never wrote",
-                (int)e->node.key.size, (const char *)e->node.key.data,
-                (int)m->id.node_id.size, (const char *)m->id.node_id.data,
-                e->version);
+                "has %.*s of %.*s at version %" PRIu64 " with a value that its owner never wrote",
+                (int)e->node.key.size, (const char *)e->node.key.data, (int)m->id.node_id.size,
+                (const char *)m->id.node_id.data, e->version);
     }
-    if (owner != NULL &&
-            e->version > owner->core.gossip.self->state.max_version) {
-        world_fail(w, n->number,
-                "has version %" PRIu64 " of %.*s, which has written %" PRIu64,
-                e->version, (int)m->id.node_id.size,
-                (const char *)m->id.node_id.data,
+    if (owner != NULL && e->version > owner->core.gossip.self->state.max_version) {
+        world_fail(w, n->number, "has version %" PRIu64 " of %.*s, which has written %" PRIu64,
+                e->version, (int)m->id.node_id.size, (const char *)m->id.node_id.data,
                 owner->core.gossip.self->state.max_version);
     }
 }
@@ -86,16 +76,14 @@ static void check_written(struct world *w, const struct world_node *n,
 static void check_reported(struct world *w, const struct world_node *n,
         const struct gossip_member *m, const struct kv_entry *e)
 {
-    const uint64_t parts[] = {n->number, n->life, n->core.gossip.started_ms,
-            gossip_id_hash(&m->id), m->added_ms, hash_xxh3(e->node.key)};
+    const uint64_t parts[] = {n->number, n->life, n->core.gossip.started_ms, gossip_id_hash(&m->id),
+            m->added_ms, hash_xxh3(e->node.key)};
     struct world_fact *reported = fact_of(w, parts, sizeof(parts));
 
     if (e->version < reported->value) {
         world_fail(w, n->number,
-                "receives version %" PRIu64
-                " of %.*s of %.*s after version %" PRIu64,
-                e->version, (int)e->node.key.size,
-                (const char *)e->node.key.data, (int)m->id.node_id.size,
+                "receives version %" PRIu64 " of %.*s of %.*s after version %" PRIu64, e->version,
+                (int)e->node.key.size, (const char *)e->node.key.data, (int)m->id.node_id.size,
                 (const char *)m->id.node_id.data, reported->value);
     }
     reported->value = e->version;
@@ -103,21 +91,18 @@ static void check_reported(struct world *w, const struct world_node *n,
 
 /* --- members -------------------------------------------------------------------------- */
 
-static void check_death(struct world *w, const struct world_node *n,
-        const struct gossip_member *m)
+static void check_death(struct world *w, const struct world_node *n, const struct gossip_member *m)
 {
     const struct world_node *other = world_node_with_id(w, &m->id);
 
-    if (other != NULL && !other->is_paused &&
-            !world_is_cut_between(w, other->number, n->number)) {
+    if (other != NULL && !other->is_paused && !world_is_cut_between(w, other->number, n->number)) {
         w->false_deaths++;
-        world_trace(w, n->number, "finds %.*s dead, which is not",
-                (int)m->id.node_id.size, (const char *)m->id.node_id.data);
+        world_trace(w, n->number, "finds %.*s dead, which is not", (int)m->id.node_id.size,
+                (const char *)m->id.node_id.data);
     }
 }
 
-void world_check_gossip(struct world *w, struct world_node *n,
-        const struct gossip_action *event)
+void world_check_gossip(struct world *w, struct world_node *n, const struct gossip_action *event)
 {
     if (w->has_forger) {
         return;

@@ -24,8 +24,8 @@ static bool is_present(const struct world *w, const struct shuffle_sink_id *id)
 
 static bool sends_records(const struct shuffle_source *source)
 {
-    return source->state == SHUFFLE_SOURCE_RUNNING && !source->commits &&
-           !source->is_held && source->opening_count == 0;
+    return source->state == SHUFFLE_SOURCE_RUNNING && !source->commits && !source->is_held &&
+           source->opening_count == 0;
 }
 
 /* True if the other placement has all present sinks of this one. */
@@ -44,8 +44,8 @@ static bool is_covered(const struct world *w, const struct shuffle_placement *p,
     return true;
 }
 
-static void compare(const struct world *w, const struct shuffle_source *a,
-        const struct shuffle_source *b)
+static void compare(
+        const struct world *w, const struct shuffle_source *a, const struct shuffle_source *b)
 {
     const struct shuffle_placement *p = &a->placement;
     const struct shuffle_placement *q = &b->placement;
@@ -58,12 +58,10 @@ static void compare(const struct world *w, const struct shuffle_source *a,
         struct shuffle_sink_id x = shuffle_placement_sink(p, p->owners[v]);
         struct shuffle_sink_id y = shuffle_placement_sink(q, q->owners[v]);
 
-        if (!shuffle_wire_is_same_sink(&x, &y) && is_present(w, &x) &&
-                is_present(w, &y)) {
+        if (!shuffle_wire_is_same_sink(&x, &y) && is_present(w, &x) && is_present(w, &y)) {
             world_fail(w, 0,
-                    "keys of %s have two owners: node %" PRIu64
-                    " (epoch %" PRIu64 ") and node %" PRIu64 " (epoch %" PRIu64
-                    ")",
+                    "keys of %s have two owners: node %" PRIu64 " (epoch %" PRIu64
+                    ") and node %" PRIu64 " (epoch %" PRIu64 ")",
                     a->stage->name, x.node, p->epoch, y.node, q->epoch);
         }
     }
@@ -74,16 +72,14 @@ void world_check_owners(const struct world *w, const struct world_node *n)
     if (w->was_split || w->shares_ids || w->false_deaths > 0) {
         return;
     }
-    for (const struct shuffle_source *s = n->core.streams.sources; s != NULL;
-            s = s->next) {
+    for (const struct shuffle_source *s = n->core.streams.sources; s != NULL; s = s->next) {
         for (uint64_t i = 1; sends_records(s) && i <= w->options.nodes; i++) {
             const struct world_node *other = w->nodes[i];
             const struct shuffle_stage *stage =
-                    other->is_up ? shuffle_stage_find(&other->core.streams,
-                                           bytes_text(s->stage->name))
-                                 : NULL;
-            const struct shuffle_source *o =
-                    stage != NULL ? stage->sources : NULL;
+                    other->is_up
+                            ? shuffle_stage_find(&other->core.streams, bytes_text(s->stage->name))
+                            : NULL;
+            const struct shuffle_source *o = stage != NULL ? stage->sources : NULL;
 
             for (; o != NULL; o = o->next_of_stage) {
                 if (sends_records(o)) {

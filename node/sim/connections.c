@@ -44,21 +44,18 @@ struct world_endpoint *world_other(const struct world_endpoint *end)
 }
 
 /* The node has moved away from the address of this endpoint. */
-static bool is_left_behind(
-        const struct world *w, const struct world_endpoint *end)
+static bool is_left_behind(const struct world *w, const struct world_endpoint *end)
 {
     return w->nodes[end->node]->address != end->address;
 }
 
 /* Bytes from this endpoint arrive at no system, or at one that does not answer. */
-static bool is_unreachable(
-        const struct world *w, const struct world_endpoint *end)
+static bool is_unreachable(const struct world *w, const struct world_endpoint *end)
 {
     const struct world_endpoint *other = world_other(end);
     uint64_t there = w->at[other->address];
 
-    return is_left_behind(w, end) || there == 0 ||
-           world_is_tcp_cut_between(w, end->node, there) ||
+    return is_left_behind(w, end) || there == 0 || world_is_tcp_cut_between(w, end->node, there) ||
            w->nodes[there]->is_lost || w->nodes[there]->is_frozen;
 }
 
@@ -97,9 +94,7 @@ static void on_answer(struct world *w, const struct world_event *event)
     }
     target = w->nodes[w->at[other->address]];
     other->node = target->number;
-    if (!target->is_up ||
-            world_random_bool(
-                    w, world_link_of(w, end->node, other->node)->refused)) {
+    if (!target->is_up || world_random_bool(w, world_link_of(w, end->node, other->node)->refused)) {
         other->state = WORLD_END_GONE;
         end->state = WORLD_END_REFUSED;
     } else {
@@ -111,8 +106,7 @@ static void on_answer(struct world *w, const struct world_event *event)
     world_wake(w, w->nodes[end->node]);
 }
 
-void world_connect(struct world *w, struct world_node *from, uint32_t link,
-        const struct addr *to)
+void world_connect(struct world *w, struct world_node *from, uint32_t link, const struct addr *to)
 {
     struct world_conn *c = xcalloc(1, sizeof(*c));
     uint64_t address = world_address_of(w, to);
@@ -123,8 +117,8 @@ void world_connect(struct world *w, struct world_node *from, uint32_t link,
     w->conns = c;
     c->ends[0] = (struct world_endpoint){
             .conn = c, .address = from->address, .link = link, .is_read = true};
-    c->ends[1] = (struct world_endpoint){
-            .conn = c, .address = address, .node = target, .is_read = true};
+    c->ends[1] =
+            (struct world_endpoint){.conn = c, .address = address, .node = target, .is_read = true};
     add_end(from, &c->ends[0]);
     schedule(w,
             w->now_us + world_delay_us(w, from->number, target) +
@@ -158,9 +152,8 @@ static void send_reset(struct world *w, struct world_endpoint *to)
 {
     drop_output(to);
     if (to->state != WORLD_END_GONE) {
-        schedule(w,
-                w->now_us + world_delay_us(w, world_other(to)->node, to->node),
-                on_reset, to, 0);
+        schedule(
+                w, w->now_us + world_delay_us(w, world_other(to)->node, to->node), on_reset, to, 0);
     }
 }
 
@@ -188,8 +181,7 @@ static void deliver(struct world *w, struct world_endpoint *end)
     struct bytes bytes = world_bytes_view(&end->outbound);
 
     bytes.size = least(bytes.size, end->arrived_bytes);
-    bytes.size =
-            least(bytes.size, w->options.buffer_bytes - other->inbound.size);
+    bytes.size = least(bytes.size, w->options.buffer_bytes - other->inbound.size);
     world_bytes_add(&other->inbound, bytes);
     world_bytes_drop(&end->outbound, bytes.size);
     end->arrived_bytes -= bytes.size;
@@ -221,8 +213,7 @@ static void on_arrival(struct world *w, const struct world_event *event)
         schedule(w, end->retry_at_us, on_arrival, end, 0);
         return;
     }
-    if (is_left_behind(w, other) || other->state == WORLD_END_GONE ||
-            other->is_reset) {
+    if (is_left_behind(w, other) || other->state == WORLD_END_GONE || other->is_reset) {
         send_reset(w, end);
     } else {
         deliver(w, end);
@@ -246,8 +237,7 @@ static void transmit(struct world *w, struct world_endpoint *end, size_t bytes)
 }
 
 /* In pieces of random size: many frames in one, or one frame in many. */
-void world_write(
-        struct world *w, struct world_endpoint *end, struct bytes bytes)
+void world_write(struct world *w, struct world_endpoint *end, struct bytes bytes)
 {
     world_bytes_add(&end->outbound, bytes);
     while (bytes.size > 0) {
@@ -273,8 +263,7 @@ void world_has_read(struct world *w, struct world_endpoint *end, size_t bytes)
 
     world_bytes_drop(&end->inbound, bytes);
     if (other->arrived_bytes > 0) {
-        schedule(w, w->now_us + world_delay_us(w, end->node, other->node),
-                on_arrival, other, 0);
+        schedule(w, w->now_us + world_delay_us(w, end->node, other->node), on_arrival, other, 0);
     }
 }
 
@@ -356,8 +345,7 @@ void world_break(struct world *w, uint64_t a, uint64_t b)
         uint64_t y = c->ends[1].node;
 
         for (size_t i = 0; i < 2; i++) {
-            if (((x == a && y == b) || (x == b && y == a)) &&
-                    c->ends[i].state == WORLD_END_UP) {
+            if (((x == a && y == b) || (x == b && y == a)) && c->ends[i].state == WORLD_END_UP) {
                 schedule(w, w->now_us, on_reset, &c->ends[i], 0);
             }
         }

@@ -15,8 +15,7 @@ static const uint64_t TURNS = UINT64_C(1) << 63; /* first number of a turn */
 
 static bool is_earlier(const struct world_event *a, const struct world_event *b)
 {
-    return a->due_us != b->due_us ? a->due_us < b->due_us
-                                  : a->number < b->number;
+    return a->due_us != b->due_us ? a->due_us < b->due_us : a->number < b->number;
 }
 
 static struct world_event *push_event(struct world *w, struct world_event event)
@@ -32,12 +31,10 @@ static struct world_event *push_event(struct world *w, struct world_event event)
     return &w->heap[i];
 }
 
-struct world_event *world_at(
-        struct world *w, uint64_t due_us, world_handler *handler)
+struct world_event *world_at(struct world *w, uint64_t due_us, world_handler *handler)
 {
-    return push_event(w, (struct world_event){.due_us = due_us,
-                                 .number = w->next_number++,
-                                 .handler = handler});
+    return push_event(w,
+            (struct world_event){.due_us = due_us, .number = w->next_number++, .handler = handler});
 }
 
 static struct world_event take_first(struct world *w)
@@ -48,8 +45,7 @@ static struct world_event take_first(struct world *w)
     size_t child;
 
     while ((child = 2 * i + 1) < w->heap_count) {
-        if (child + 1 < w->heap_count &&
-                is_earlier(&w->heap[child + 1], &w->heap[child])) {
+        if (child + 1 < w->heap_count && is_earlier(&w->heap[child + 1], &w->heap[child])) {
             child++;
         }
         if (!is_earlier(&w->heap[child], &last)) {
@@ -131,16 +127,14 @@ void world_run(struct world *w, uint64_t ms)
         steps = w->now_us == moment_us ? steps + 1 : 0;
         moment_us = w->now_us;
         if (steps > most) {
-            world_fail(
-                    w, 0, "time stands still: a node or event is always due");
+            world_fail(w, 0, "time stands still: a node or event is always due");
         }
     }
     w->now_us = end_us;
     world_free_conns(w);
 }
 
-bool world_within(
-        struct world *w, world_condition *holds, uint64_t about, uint64_t ms)
+bool world_within(struct world *w, world_condition *holds, uint64_t about, uint64_t ms)
 {
     while (!holds(w, about)) {
         uint64_t stride_ms = ms < STRIDE_MS ? ms : STRIDE_MS;

@@ -26,9 +26,7 @@ enum {
  * two, so it changes only when `count` is one. */
 static inline void *grow(void *items, size_t count, size_t item_bytes)
 {
-    return (count & (count - 1)) == 0
-                   ? xrealloc(items, (2 * count + 1) * item_bytes)
-                   : items;
+    return (count & (count - 1)) == 0 ? xrealloc(items, (2 * count + 1) * item_bytes) : items;
 }
 
 /* A byte queue. */
@@ -44,8 +42,7 @@ void world_bytes_drop(struct world_bytes *b, size_t size);
 
 static inline struct bytes world_bytes_view(const struct world_bytes *b)
 {
-    return b->data == NULL ? bytes_of(NULL, 0)
-                           : bytes_of(b->data + b->at, b->size);
+    return b->data == NULL ? bytes_of(NULL, 0) : bytes_of(b->data + b->at, b->size);
 }
 
 /* --- events --- */
@@ -218,13 +215,11 @@ struct world_node {
 struct world_handlers {
     /* Performs the next step before the next message; false: there is none. */
     bool (*step)(struct world *w, struct world_program *c);
-    void (*record)(struct world *w, struct world_program *c,
-            const struct world_record *record);
+    void (*record)(struct world *w, struct world_program *c, const struct world_record *record);
     /* A sink gets a mark, and returns it later. */
-    void (*mark)(struct world *w, struct world_program *c,
-            const struct shuffle_wire_mark *mark);
-    void (*outcome)(struct world *w, struct world_program *c,
-            const struct shuffle_wire_outcome *outcome);
+    void (*mark)(struct world *w, struct world_program *c, const struct shuffle_wire_mark *mark);
+    void (*outcome)(
+            struct world *w, struct world_program *c, const struct shuffle_wire_outcome *outcome);
     /* Of a shared sink: its number on the node. */
     void (*number)(struct world *w, struct world_program *c, uint32_t number);
     void (*ended)(struct world *w, struct world_program *c);
@@ -242,8 +237,7 @@ struct world_program {
     char name[WORLD_STAGE_BYTES]; /* of a source; "" = none */
     size_t origin; /* the first source with this name; or the program itself */
     uint64_t base; /* records that were committed under the name before */
-    uint64_t
-            resumed_at; /* of them, the records before the committed position */
+    uint64_t resumed_at; /* of them, the records before the committed position */
     /* of an origin: the most that any source of the name has sent */
     uint64_t last;
     uint64_t taken; /* records that a sink, or at its end a source, has acked */
@@ -354,12 +348,10 @@ struct world {
 
     void *test_data; /* of tests/sim/harness.h; freed with the world */
     /* Filters the datagrams that a node receives, for tests; may be NULL. */
-    bool (*accepts)(struct world *w, struct world_node *n,
-            const struct world_packet *packet);
+    bool (*accepts)(struct world *w, struct world_node *n, const struct world_packet *packet);
 };
 
-static inline size_t world_pair(
-        const struct world *w, uint64_t from, uint64_t to)
+static inline size_t world_pair(const struct world *w, uint64_t from, uint64_t to)
 {
     return (size_t)((from - 1) * w->options.nodes + (to - 1));
 }
@@ -407,8 +399,7 @@ void world_check_owners(const struct world *w, const struct world_node *n);
 
 void world_free_events(struct world *w);
 /* Adds an event; the caller sets its other fields at once. */
-struct world_event *world_at(
-        struct world *w, uint64_t due_us, world_handler *handler);
+struct world_event *world_at(struct world *w, uint64_t due_us, world_handler *handler);
 /* Sets the time of the node's next turn. Call it also after `is_up` or `is_paused`
  * has changed. */
 void world_wake_at(struct world *w, struct world_node *n, uint64_t at_us);
@@ -418,26 +409,24 @@ void world_wake_at(struct world *w, struct world_node *n, uint64_t at_us);
 /* The present delay. */
 uint64_t world_delay_us(struct world *w, uint64_t from, uint64_t to);
 /* Whether a datagram that is sent now arrives, when, and when again (0: only once). */
-bool world_carries(struct world *w, uint64_t from, uint64_t to, size_t size,
-        uint64_t *due_us, uint64_t *again_us);
+bool world_carries(struct world *w, uint64_t from, uint64_t to, size_t size, uint64_t *due_us,
+        uint64_t *again_us);
 
 /* 10.a.b.c */
 struct addr world_gossip_addr(uint64_t address);
 struct addr world_shuffle_addr(uint64_t address);
 /* 0: not an address of this world. */
 uint64_t world_address_of(const struct world *w, const struct addr *addr);
-void world_send(struct world *w, struct world_node *from, const struct addr *to,
-        struct bytes datagram);
+void world_send(
+        struct world *w, struct world_node *from, const struct addr *to, struct bytes datagram);
 
 /* --- connections.c --- */
 
 struct world_endpoint *world_other(const struct world_endpoint *end);
-void world_connect(struct world *w, struct world_node *from, uint32_t link,
-        const struct addr *to);
+void world_connect(struct world *w, struct world_node *from, uint32_t link, const struct addr *to);
 /* Free bytes in the send buffer. */
 size_t world_room(const struct world *w, const struct world_endpoint *end);
-void world_write(
-        struct world *w, struct world_endpoint *end, struct bytes bytes);
+void world_write(struct world *w, struct world_endpoint *end, struct bytes bytes);
 /* Ends the stream behind the bytes that were written. */
 void world_finish(struct world *w, struct world_endpoint *end);
 /* The node has read `bytes`. */
@@ -459,15 +448,14 @@ void world_start_process(struct world *w, struct world_node *n);
 /* Gives a node the seeds of its options. */
 void world_send_seeds(const struct world *w, struct world_node *n);
 /* WORLD_STOP: it exits by itself. */
-void world_end_process(
-        struct world *w, struct world_node *n, enum world_fault why);
+void world_end_process(struct world *w, struct world_node *n, enum world_fault why);
 /* Ends a pause. */
 void world_continue(struct world *w, struct world_node *n);
 /* Call after each effect: applies `strike` when it is due. */
 void world_count_effect(struct world *w, struct world_node *n);
 /* Begins to write to the data_dir what the action has. */
-void world_write_store(struct world *w, const struct world_node *n,
-        const struct node_action *action);
+void world_write_store(
+        struct world *w, const struct world_node *n, const struct node_action *action);
 
 /* --- loop.c --- */
 
@@ -485,21 +473,19 @@ void world_settle(struct world *w, struct world_node *n);
 /* --- programs.c --- */
 
 /* Connects a program to a node that is up. It has sent nothing yet. */
-struct world_program *world_add_program(struct world *w, enum world_role role,
-        uint64_t node, const char *stage);
+struct world_program *world_add_program(
+        struct world *w, enum world_role role, uint64_t node, const char *stage);
 void world_schedule(struct world *w, struct world_program *c, uint64_t at_us);
 /* Removes the program from its node's clients. */
 void world_disconnect(struct world *w, struct world_program *c);
 /* The node has closed its side. */
 void world_cut_off(struct world *w, struct world_program *c);
 /* The program exits, and its system closes the socket. */
-void world_exit_program(struct world *w, struct world_program *c,
-        enum world_program_state state, struct bytes text);
-void world_put_frame(struct world *w, struct world_program *c, uint8_t tag,
-        struct bytes payload);
+void world_exit_program(struct world *w, struct world_program *c, enum world_program_state state,
+        struct bytes text);
+void world_put_frame(struct world *w, struct world_program *c, uint8_t tag, struct bytes payload);
 /* Sends a message of shuffle/wire/wire.h to the node. */
-void world_put(struct world *w, struct world_program *c, uint8_t tag,
-        const void *message);
+void world_put(struct world *w, struct world_program *c, uint8_t tag, const void *message);
 void world_free_programs(struct world *w);
 
 /* --- check.c --- */
@@ -508,28 +494,23 @@ void world_free_programs(struct world *w);
 void world_check_node(struct world *w, struct world_node *n);
 /* The latest record of the sink. */
 void world_check_record(struct world *w, struct world_program *sink);
-void world_check_source_end(
-        struct world *w, const struct world_program *source);
+void world_check_source_end(struct world *w, const struct world_program *source);
 /* A committed checkpoint; the source may have its mark. */
-void world_check_cut(
-        struct world *w, struct world_program *source, uint64_t checkpoint);
+void world_check_cut(struct world *w, struct world_program *source, uint64_t checkpoint);
 
 /* --- check_checkpoints.c --- */
 
 /* A key that the node has written. */
-void world_check_key(
-        struct world *w, struct world_node *n, const struct kv_entry *e);
+void world_check_key(struct world *w, struct world_node *n, const struct kv_entry *e);
 /* The ledger of the node. */
 void world_check_checkpoints(struct world *w, struct world_node *n);
 /* An outcome that a program received. */
-void world_check_outcome(struct world *w, const struct world_program *c,
-        const struct shuffle_wire_outcome *outcome);
+void world_check_outcome(
+        struct world *w, const struct world_program *c, const struct shuffle_wire_outcome *outcome);
 bool world_is_committed(const struct world *w, uint64_t checkpoint);
 
 /* --- check_gossip.c --- */
 
-void world_check_gossip(struct world *w, struct world_node *n,
-        const struct gossip_action *event);
+void world_check_gossip(struct world *w, struct world_node *n, const struct gossip_action *event);
 /* The node that has this id and generation now, or NULL. */
-const struct world_node *world_node_with_id(
-        const struct world *w, const struct gossip_id *id);
+const struct world_node *world_node_with_id(const struct world *w, const struct gossip_id *id);

@@ -54,8 +54,7 @@ static void feed_datagram(struct world *w, struct world_node *n, void *unused)
     memmove(n->socket, n->socket + 1, n->socket_count * sizeof(n->socket[0]));
     world_set_clock(w, n);
     if (w->accepts == NULL || w->accepts(w, n, packet)) {
-        node_datagram(&n->core, world_clock_ms(n), &from,
-                bytes_of(packet->bytes, packet->size));
+        node_datagram(&n->core, world_clock_ms(n), &from, bytes_of(packet->bytes, packet->size));
     }
     free(packet);
 }
@@ -72,29 +71,26 @@ static void feed_sigterm(struct world *w, struct world_node *n, void *unused)
 
 static bool has_input(const struct world_endpoint *end)
 {
-    return end->state == WORLD_END_ANSWERED ||
-           end->state == WORLD_END_REFUSED || end->state == WORLD_END_BACKLOG ||
+    return end->state == WORLD_END_ANSWERED || end->state == WORLD_END_REFUSED ||
+           end->state == WORLD_END_BACKLOG ||
            (end->state == WORLD_END_UP && end->is_read &&
                    (end->inbound.size > 0 || end->is_at_end || end->is_reset));
 }
 
-static void close_link(
-        struct world_node *n, struct world_endpoint *end, const char *why)
+static void close_link(struct world_node *n, struct world_endpoint *end, const char *why)
 {
     end->state = WORLD_END_OVER;
-    shuffle_pool_unsent(&n->core.pool, end->link, end->outbound.size,
-            end->outbound.size + end->unacked_bytes);
+    shuffle_pool_unsent(
+            &n->core.pool, end->link, end->outbound.size, end->outbound.size + end->unacked_bytes);
     shuffle_pool_closed(&n->core.pool, world_clock_ms(n), end->link, why);
 }
 
-static void accept_link(
-        struct world *w, struct world_node *n, struct world_endpoint *end)
+static void accept_link(struct world *w, struct world_node *n, struct world_endpoint *end)
 {
     struct addr from = world_shuffle_addr(world_other(end)->address);
 
     from.port = 40000;
-    if (shuffle_pool_accepted(
-                &n->core.pool, world_clock_ms(n), &from, &end->link) != 0) {
+    if (shuffle_pool_accepted(&n->core.pool, world_clock_ms(n), &from, &end->link) != 0) {
         world_close_end(w, end);
         return;
     }
@@ -102,8 +98,7 @@ static void accept_link(
 }
 
 /* One read, sometimes of a few bytes only. */
-static void read_link(
-        struct world *w, struct world_node *n, struct world_endpoint *end)
+static void read_link(struct world *w, struct world_node *n, struct world_endpoint *end)
 {
     size_t most = WORLD_READ_BYTES;
     uint8_t *to = shuffle_pool_room(&n->core.pool, end->link, &most);
@@ -123,8 +118,7 @@ static void read_link(
     }
     memcpy(to, waiting.data, size);
     world_has_read(w, end, size);
-    shuffle_pool_received(
-            &n->core.pool, world_clock_ms(n), end->link, bytes_of(to, size));
+    shuffle_pool_received(&n->core.pool, world_clock_ms(n), end->link, bytes_of(to, size));
 }
 
 static void feed_link(struct world *w, struct world_node *n, void *about)
@@ -138,8 +132,8 @@ static void feed_link(struct world *w, struct world_node *n, void *about)
         break;
     case WORLD_END_REFUSED:
         end->state = WORLD_END_OVER;
-        shuffle_pool_connect_failed(&n->core.pool, world_clock_ms(n), end->link,
-                true, "connection refused");
+        shuffle_pool_connect_failed(
+                &n->core.pool, world_clock_ms(n), end->link, true, "connection refused");
         break;
     case WORLD_END_BACKLOG:
         accept_link(w, n, end);
@@ -148,8 +142,7 @@ static void feed_link(struct world *w, struct world_node *n, void *about)
         if (end->inbound.size > 0) {
             read_link(w, n, end);
         } else {
-            close_link(
-                    n, end, end->is_reset ? "connection reset by peer" : NULL);
+            close_link(n, end, end->is_reset ? "connection reset by peer" : NULL);
         }
         break;
     case WORLD_END_CALLING:
@@ -192,8 +185,7 @@ static void feed_client(struct world *w, struct world_node *n, void *about)
     memcpy(w->scratch, bytes.data, bytes.size);
     world_bytes_drop(&c->to_node, bytes.size);
     world_schedule(w, c, w->now_us + world_random(w, WORLD_DELAY_US));
-    node_client_received(&n->core, world_clock_ms(n), c->client,
-            bytes_of(w->scratch, bytes.size));
+    node_client_received(&n->core, world_clock_ms(n), c->client, bytes_of(w->scratch, bytes.size));
 }
 
 /* --- choosing an input --------------------------------------------------------------------- */
@@ -226,9 +218,7 @@ static struct input choose_input(struct world *w, struct world_node *n)
     }
     for (struct world_program *c = n->first_client; c != NULL; c = c->next) {
         offer(w, &i, !c->is_accepted, accept_client, c);
-        offer(w, &i,
-                c->is_accepted && (world_has_ended(c) ||
-                                          (c->is_read && c->to_node.size > 0)),
+        offer(w, &i, c->is_accepted && (world_has_ended(c) || (c->is_read && c->to_node.size > 0)),
                 feed_client, c);
     }
     return i;
@@ -266,17 +256,15 @@ static struct bytes join_pieces(
     return bytes_of(w->scratch, size);
 }
 
-static void write_link(
-        struct world *w, struct world_node *n, struct world_endpoint *end)
+static void write_link(struct world *w, struct world_node *n, struct world_endpoint *end)
 {
     struct bytes pieces[PIECES_MAX];
-    size_t count = shuffle_pool_output(
-            &n->core.pool, end->link, pieces, PIECES_MAX, WORLD_READ_BYTES);
+    size_t count =
+            shuffle_pool_output(&n->core.pool, end->link, pieces, PIECES_MAX, WORLD_READ_BYTES);
     struct bytes bytes = join_pieces(w, pieces, count, world_room(w, end));
 
     world_write(w, end, bytes);
-    shuffle_pool_written(
-            &n->core.pool, world_clock_ms(n), end->link, bytes.size);
+    shuffle_pool_written(&n->core.pool, world_clock_ms(n), end->link, bytes.size);
     end->has_output = shuffle_pool_has_output(&n->core.pool, end->link);
 }
 
@@ -285,9 +273,8 @@ static bool write_one_link(struct world *w, struct world_node *n)
 {
     struct world_endpoint *end = n->ends;
 
-    while (end != NULL &&
-            (end->state != WORLD_END_UP || !end->has_output ||
-                    (!end->is_reset && world_room(w, end) == 0))) {
+    while (end != NULL && (end->state != WORLD_END_UP || !end->has_output ||
+                                  (!end->is_reset && world_room(w, end) == 0))) {
         end = end->next;
     }
     if (end == NULL) {
@@ -318,8 +305,7 @@ static size_t room_of(const struct world_program *c)
     return c->from_node.size < most ? most - c->from_node.size : 0;
 }
 
-static bool write_client(
-        struct world *w, struct world_node *n, struct world_program *c)
+static bool write_client(struct world *w, struct world_node *n, struct world_program *c)
 {
     struct bytes pieces[PIECES_MAX];
     size_t room = room_of(c);
@@ -364,8 +350,8 @@ static void write_last(struct world *w, struct world_node *n)
 
 /* --- actions of the core -------------------------------------------------------------------- */
 
-static void perform_pool(struct world *w, struct world_node *n,
-        const struct shuffle_pool_action *action)
+static void perform_pool(
+        struct world *w, struct world_node *n, const struct shuffle_pool_action *action)
 {
     struct world_endpoint *end = n->ends;
 
@@ -373,8 +359,7 @@ static void perform_pool(struct world *w, struct world_node *n,
         world_connect(w, n, action->link, &action->address);
         return;
     }
-    while (end != NULL &&
-            (end->link != action->link || end->state == WORLD_END_BACKLOG)) {
+    while (end != NULL && (end->link != action->link || end->state == WORLD_END_BACKLOG)) {
         end = end->next;
     }
     if (end == NULL) {
@@ -394,13 +379,11 @@ static void perform_pool(struct world *w, struct world_node *n,
         end->is_read = action->on;
         break;
     default:
-        world_fail(w, n->number, "let an action of type %d out",
-                (int)action->type);
+        world_fail(w, n->number, "let an action of type %d out", (int)action->type);
     }
 }
 
-static void perform_local(struct world *w, struct world_node *n,
-        const struct local_action *action)
+static void perform_local(struct world *w, struct world_node *n, const struct local_action *action)
 {
     struct world_program *c = world_client(n, action->client);
 
@@ -414,9 +397,8 @@ static void perform_local(struct world *w, struct world_node *n,
 static void perform_simulated(
         struct world *w, struct world_node *n, const struct node_action *action)
 {
-    static const char *const urgencies[] = {[NODE_ERROR] = "error",
-            [NODE_WARNING] = "warning",
-            [NODE_NOTICE] = "notice"};
+    static const char *const urgencies[] = {
+            [NODE_ERROR] = "error", [NODE_WARNING] = "warning", [NODE_NOTICE] = "notice"};
 
     switch (action->type) {
     case NODE_SEND:
@@ -429,16 +411,14 @@ static void perform_simulated(
         perform_local(w, n, &action->local);
         break;
     case NODE_LOG:
-        world_trace(w, n->number, "%s: %s", urgencies[action->urgency],
-                action->text);
+        world_trace(w, n->number, "%s: %s", urgencies[action->urgency], action->text);
         break;
     case NODE_STORE_GENERATION:
         n->settings.generation = action->generation;
         n->store.generation = w->options.has_disk ? action->generation : 0;
         break;
     case NODE_STORE_DECISION:
-        world_trace(w, n->number, "keeps that epoch %" PRIu64 " is %s",
-                action->decision.epoch,
+        world_trace(w, n->number, "keeps that epoch %" PRIu64 " is %s", action->decision.epoch,
                 action->decision.is_committed ? "committed" : "aborted");
         world_write_store(w, n, action);
         break;
@@ -489,16 +469,14 @@ static uint64_t timer_us(const struct world *w, const struct world_node *n)
     if (n->due_ms == UINT64_MAX) {
         return UINT64_MAX;
     }
-    return n->due_ms * 1000 <= now_us ? w->now_us + 1
-                                      : n->due_ms * 1000 - n->clock_us;
+    return n->due_ms * 1000 <= now_us ? w->now_us + 1 : n->due_ms * 1000 - n->clock_us;
 }
 
 static void fall_asleep(struct world *w, struct world_node *n)
 {
     n->phase = WORLD_ASLEEP;
     n->due_ms = node_deadline_ms(&n->core);
-    world_wake_at(w, n,
-            choose_input(w, n).count > 0 ? w->now_us + 1 : timer_us(w, n));
+    world_wake_at(w, n, choose_input(w, n).count > 0 ? w->now_us + 1 : timer_us(w, n));
 }
 
 bool world_step_node(struct world *w, struct world_node *n)

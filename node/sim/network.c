@@ -9,22 +9,19 @@ enum {
 
 /* --- links and cuts --------------------------------------------------------------- */
 
-static struct world_pair *pair_of(
-        const struct world *w, uint64_t from, uint64_t to)
+static struct world_pair *pair_of(const struct world *w, uint64_t from, uint64_t to)
 {
     return &w->pairs[world_pair(w, from, to)];
 }
 
-const struct world_link *world_link_of(
-        const struct world *w, uint64_t from, uint64_t to)
+const struct world_link *world_link_of(const struct world *w, uint64_t from, uint64_t to)
 {
     const struct world_pair *pair = pair_of(w, from, to);
 
     return pair->has_link ? &pair->link : &w->options.link;
 }
 
-void world_set_link(struct world *w, uint64_t from, uint64_t to,
-        const struct world_link *link)
+void world_set_link(struct world *w, uint64_t from, uint64_t to, const struct world_link *link)
 {
     if (!world_skips_pair(w, from, to)) {
         pair_of(w, from, to)->link = *link;
@@ -43,8 +40,7 @@ void world_set_cut(struct world *w, uint64_t from, uint64_t to, bool is_cut)
             world_skips_pair(w, from, to)) {
         return;
     }
-    world_trace(w, from, "%s node %" PRIu64,
-            is_cut ? "can no longer reach" : "can reach", to);
+    world_trace(w, from, "%s node %" PRIu64, is_cut ? "can no longer reach" : "can reach", to);
     pair_of(w, from, to)->is_cut = is_cut;
     w->was_split = true;
 }
@@ -60,8 +56,7 @@ void world_set_tcp_cut(struct world *w, uint64_t from, uint64_t to, bool is_cut)
 {
     struct world_pair *pair = pair_of(w, from, to);
 
-    if (from == to || pair->is_tcp_cut == is_cut ||
-            world_skips_pair(w, from, to)) {
+    if (from == to || pair->is_tcp_cut == is_cut || world_skips_pair(w, from, to)) {
         return;
     }
     world_trace(w, from, "%s node %" PRIu64 " over TCP",
@@ -74,8 +69,7 @@ void world_end_faults(struct world *w)
 {
     world_trace(w, 0, "all faults end");
     free(w->pairs);
-    w->pairs =
-            xcalloc(w->options.nodes * w->options.nodes, sizeof(w->pairs[0]));
+    w->pairs = xcalloc(w->options.nodes * w->options.nodes, sizeof(w->pairs[0]));
     w->options.link = (struct world_link){.delay_us = 500, .jitter_us = 500};
     for (uint64_t i = 1; i <= w->options.nodes; i++) {
         world_continue(w, w->nodes[i]);
@@ -96,12 +90,10 @@ uint64_t world_delay_us(struct world *w, uint64_t from, uint64_t to)
 
 /* Gilbert's model: inside a burst all datagrams are lost, outside none. A burst ends
  * with probability 1/burst; its begin is as probable as `loss` requires. */
-static bool is_lost_in_burst(
-        struct world *w, const struct world_link *link, bool *is_in_burst)
+static bool is_lost_in_burst(struct world *w, const struct world_link *link, bool *is_in_burst)
 {
-    double turns = *is_in_burst
-                           ? 1.0 / link->burst
-                           : link->loss / ((1.0 - link->loss) * link->burst);
+    double turns =
+            *is_in_burst ? 1.0 / link->burst : link->loss / ((1.0 - link->loss) * link->burst);
 
     if (world_random_bool(w, turns)) {
         *is_in_burst = !*is_in_burst;
@@ -109,20 +101,17 @@ static bool is_lost_in_burst(
     return *is_in_burst;
 }
 
-static bool is_lost(
-        struct world *w, const struct world_link *link, bool *is_in_burst)
+static bool is_lost(struct world *w, const struct world_link *link, bool *is_in_burst)
 {
-    return link->burst > 1.0 && link->loss < 1.0
-                   ? is_lost_in_burst(w, link, is_in_burst)
-                   : world_random_bool(w, link->loss);
+    return link->burst > 1.0 && link->loss < 1.0 ? is_lost_in_burst(w, link, is_in_burst)
+                                                 : world_random_bool(w, link->loss);
 }
 
 /* Waits for the datagrams before it to be sent; false: the queue is full. */
-static bool queues(const struct world *w, const struct world_link *link,
-        uint64_t *free_us, size_t size, uint64_t *from_us)
+static bool queues(const struct world *w, const struct world_link *link, uint64_t *free_us,
+        size_t size, uint64_t *from_us)
 {
-    uint64_t most = link->queue_bytes > 0 ? link->queue_bytes
-                                          : (uint64_t)WORLD_QUEUE_BYTES;
+    uint64_t most = link->queue_bytes > 0 ? link->queue_bytes : (uint64_t)WORLD_QUEUE_BYTES;
     uint64_t waiting;
 
     *from_us = w->now_us;
@@ -139,8 +128,8 @@ static bool queues(const struct world *w, const struct world_link *link,
     return true;
 }
 
-bool world_carries(struct world *w, uint64_t from, uint64_t to, size_t size,
-        uint64_t *due_us, uint64_t *again_us)
+bool world_carries(struct world *w, uint64_t from, uint64_t to, size_t size, uint64_t *due_us,
+        uint64_t *again_us)
 {
     const struct world_link *link = world_link_of(w, from, to);
     struct world_pair *pair = pair_of(w, from, to);
@@ -155,9 +144,7 @@ bool world_carries(struct world *w, uint64_t from, uint64_t to, size_t size,
     if (world_random_bool(w, link->reordered)) {
         *due_us += link->reorder_us;
     }
-    *again_us = world_random_bool(w, link->doubled)
-                        ? from_us + delay_us(w, link)
-                        : 0;
+    *again_us = world_random_bool(w, link->doubled) ? from_us + delay_us(w, link) : 0;
     return true;
 }
 
@@ -165,8 +152,7 @@ bool world_carries(struct world *w, uint64_t from, uint64_t to, size_t size,
 
 static struct addr addr_of(uint64_t address, uint16_t port)
 {
-    return addr_ipv4(10, (uint8_t)(address >> 16), (uint8_t)(address >> 8),
-            (uint8_t)address, port);
+    return addr_ipv4(10, (uint8_t)(address >> 16), (uint8_t)(address >> 8), (uint8_t)address, port);
 }
 
 struct addr world_gossip_addr(uint64_t address)
@@ -181,11 +167,10 @@ struct addr world_shuffle_addr(uint64_t address)
 
 uint64_t world_address_of(const struct world *w, const struct addr *addr)
 {
-    uint64_t address = (uint64_t)addr->octets[1] << 16 |
-                       (uint64_t)addr->octets[2] << 8 | addr->octets[3];
+    uint64_t address =
+            (uint64_t)addr->octets[1] << 16 | (uint64_t)addr->octets[2] << 8 | addr->octets[3];
 
-    return addr->family == ADDR_IPV4 && addr->octets[0] == 10 &&
-                           address <= 2 * w->options.nodes
+    return addr->family == ADDR_IPV4 && addr->octets[0] == 10 && address <= 2 * w->options.nodes
                    ? address
                    : 0;
 }
@@ -198,8 +183,7 @@ static void arrive(struct world *w, const struct world_event *event)
     uint64_t target = w->at[packet->to_address];
     struct world_node *n = w->nodes[target];
 
-    if (target == 0 || !n->is_up || n->is_frozen ||
-            world_is_cut_between(w, packet->from, target) ||
+    if (target == 0 || !n->is_up || n->is_frozen || world_is_cut_between(w, packet->from, target) ||
             n->socket_count == WORLD_SOCKET_MAX) {
         free(packet);
         return;
@@ -208,8 +192,8 @@ static void arrive(struct world *w, const struct world_event *event)
     world_wake(w, n);
 }
 
-static void launch(struct world *w, const struct world_node *from,
-        uint64_t to_address, struct bytes datagram, uint64_t due_us)
+static void launch(struct world *w, const struct world_node *from, uint64_t to_address,
+        struct bytes datagram, uint64_t due_us)
 {
     struct world_packet *packet = xmalloc(sizeof(*packet) + datagram.size);
 
@@ -221,8 +205,8 @@ static void launch(struct world *w, const struct world_node *from,
     world_at(w, due_us, arrive)->packet = packet;
 }
 
-void world_send(struct world *w, struct world_node *from, const struct addr *to,
-        struct bytes datagram)
+void world_send(
+        struct world *w, struct world_node *from, const struct addr *to, struct bytes datagram)
 {
     uint64_t address = world_address_of(w, to);
     uint64_t target = w->at[address]; /* no node has address 0 */
@@ -230,14 +214,12 @@ void world_send(struct world *w, struct world_node *from, const struct addr *to,
     uint64_t again_us;
 
     if (datagram.size == 0 || datagram.size > DATAGRAM_MAX_BYTES) {
-        world_fail(w, from->number, "sends a datagram of %zu bytes",
-                datagram.size);
+        world_fail(w, from->number, "sends a datagram of %zu bytes", datagram.size);
     }
     from->traffic.packets++;
     from->traffic.bytes += datagram.size;
     if (target == 0 || to->port != GOSSIP_PORT ||
-            !world_carries(w, from->number, target, datagram.size, &due_us,
-                    &again_us)) {
+            !world_carries(w, from->number, target, datagram.size, &due_us, &again_us)) {
         return;
     }
     launch(w, from, address, datagram, due_us);

@@ -61,8 +61,7 @@ void world_send_seeds(const struct world *w, struct world_node *n)
     struct addr seeds[GOSSIP_SEEDS_MAX];
     size_t count = 0;
 
-    for (uint64_t i = n->first_seed;
-            i <= w->options.nodes && count < n->seeds_count; i++) {
+    for (uint64_t i = n->first_seed; i <= w->options.nodes && count < n->seeds_count; i++) {
         if (i != n->number && w->nodes[i]->address != 0) {
             seeds[count++] = world_gossip_addr(w->nodes[i]->address);
         }
@@ -165,15 +164,13 @@ static void drop_programs(struct world *w, struct world_node *n)
         struct world_program *c = n->first_client;
 
         if (n->is_lost) {
-            world_exit_program(
-                    w, c, WORLD_LEFT, bytes_text("its host is lost"));
+            world_exit_program(w, c, WORLD_LEFT, bytes_text("its host is lost"));
         }
         world_cut_off(w, c);
     }
 }
 
-void world_end_process(
-        struct world *w, struct world_node *n, enum world_fault why)
+void world_end_process(struct world *w, struct world_node *n, enum world_fault why)
 {
     node_close(&n->core);
     n->is_up = false;
@@ -273,8 +270,7 @@ void world_apply(struct world *w, uint64_t node, enum world_fault fault)
 void world_step_clock(struct world *w, uint64_t node, int64_t ms)
 {
     if (!world_skips(w, node)) {
-        world_trace(
-                w, node, "has its wall clock stepped by %" PRId64 " ms", ms);
+        world_trace(w, node, "has its wall clock stepped by %" PRId64 " ms", ms);
         world_node_at(w, node)->wall_ms += ms;
     }
 }
@@ -283,13 +279,11 @@ void world_step_clock(struct world *w, uint64_t node, int64_t ms)
 
 static void on_written(struct world *w, const struct world_event *event);
 
-static void begin_write(struct world *w, const struct world_node *n,
-        const struct world_write *write)
+static void begin_write(
+        struct world *w, const struct world_node *n, const struct world_write *write)
 {
-    uint64_t due_us =
-            w->now_us + WRITE_US + world_random(w, w->options.store_us);
-    bool is_good =
-            !world_random_bool(w, w->options.store_fails) && !n->disk_fails;
+    uint64_t due_us = w->now_us + WRITE_US + world_random(w, w->options.store_us);
+    bool is_good = !world_random_bool(w, w->options.store_fails) && !n->disk_fails;
     struct world_event *event = world_at(w, due_us, on_written);
 
     event->node = n->number;
@@ -298,15 +292,13 @@ static void begin_write(struct world *w, const struct world_node *n,
     event->is_good = is_good;
 }
 
-void world_write_store(struct world *w, const struct world_node *n,
-        const struct node_action *action)
+void world_write_store(
+        struct world *w, const struct world_node *n, const struct node_action *action)
 {
-    struct world_write write = {.type = action->type,
-            .decision = action->decision,
-            .epoch = action->epoch};
+    struct world_write write = {
+            .type = action->type, .decision = action->decision, .epoch = action->epoch};
 
-    if (action->type == NODE_STORE_COMMITS ||
-            action->type == NODE_STORE_VALUES) {
+    if (action->type == NODE_STORE_COMMITS || action->type == NODE_STORE_VALUES) {
         size_t size = strlen(action->text) + 1;
 
         write.text = memcpy(xmalloc(size), action->text, size);
@@ -320,8 +312,7 @@ static void store(struct world_store *s, struct world_write *write)
     char *former = *text;
 
     if (write->type == NODE_STORE_DECISION) {
-        s->decisions[s->decisions_written++ % WORLD_DECISIONS_MAX] =
-                write->decision;
+        s->decisions[s->decisions_written++ % WORLD_DECISIONS_MAX] = write->decision;
     } else if (write->type == NODE_STORE_RESERVATION) {
         s->reserved_epoch = write->epoch;
     } else {
@@ -354,8 +345,8 @@ static void on_written(struct world *w, const struct world_event *event)
     free(write.text);
     if (is_running) {
         world_set_clock(w, n);
-        kept[write.type](&n->core, world_clock_ms(n),
-                event->is_good ? NULL : "no space left on device");
+        kept[write.type](
+                &n->core, world_clock_ms(n), event->is_good ? NULL : "no space left on device");
         world_settle(w, n);
     }
 }

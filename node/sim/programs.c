@@ -39,8 +39,7 @@ static struct writer payload_of(const struct world *w)
     return writer_of(w->scratch, WORLD_SCRATCH_BYTES);
 }
 
-void world_put_frame(struct world *w, struct world_program *c, uint8_t tag,
-        struct bytes payload)
+void world_put_frame(struct world *w, struct world_program *c, uint8_t tag, struct bytes payload)
 {
     uint8_t header[FRAME_HEADER_BYTES];
 
@@ -50,8 +49,7 @@ void world_put_frame(struct world *w, struct world_program *c, uint8_t tag,
     wake_node(w, c);
 }
 
-void world_put(struct world *w, struct world_program *c, uint8_t tag,
-        const void *message)
+void world_put(struct world *w, struct world_program *c, uint8_t tag, const void *message)
 {
     struct writer payload = payload_of(w);
 
@@ -60,12 +58,10 @@ void world_put(struct world *w, struct world_program *c, uint8_t tag,
     world_put_frame(w, c, tag, writer_bytes(&payload));
 }
 
-static void put_attach(
-        struct world *w, struct world_program *c, uint8_t role, uint32_t want)
+static void put_attach(struct world *w, struct world_program *c, uint8_t role, uint32_t want)
 {
     const struct shuffle_wire_attach attach = {.role = role,
-            .format =
-                    c->keys > 0 ? SHUFFLE_FORMAT_HASHED : SHUFFLE_FORMAT_WHOLE,
+            .format = c->keys > 0 ? SHUFFLE_FORMAT_HASHED : SHUFFLE_FORMAT_WHOLE,
             .want = want,
             .stage = bytes_text(c->stage),
             .name = bytes_text(c->name)};
@@ -91,19 +87,17 @@ static const char *role_name(const struct world_program *c)
     return names[c->role];
 }
 
-void world_exit_program(struct world *w, struct world_program *c,
-        enum world_program_state state, struct bytes text)
+void world_exit_program(
+        struct world *w, struct world_program *c, enum world_program_state state, struct bytes text)
 {
     if (world_has_ended(c)) {
         return;
     }
     c->state = state;
     if (text.size > 0) {
-        (void)snprintf(c->text, sizeof(c->text), "%.*s", (int)text.size,
-                (const char *)text.data);
+        (void)snprintf(c->text, sizeof(c->text), "%.*s", (int)text.size, (const char *)text.data);
     }
-    world_trace(w, c->node,
-            "%s %zu is over (%d), %" PRIu64 " taken of %" PRIu64 ": %s",
+    world_trace(w, c->node, "%s %zu is over (%d), %" PRIu64 " taken of %" PRIu64 ": %s",
             role_name(c), c->number, (int)state, c->taken, c->sent, c->text);
     wake_node(w, c);
     if (c->on.ended != NULL) {
@@ -149,13 +143,12 @@ union message {
     struct shuffle_wire_result result;
 };
 
-static void on_state(
-        struct world *w, struct world_program *c, const union message *m)
+static void on_state(struct world *w, struct world_program *c, const union message *m)
 {
     const struct shuffle_wire_state *state = &m->state;
 
-    world_trace(w, c->node, "%s %zu: state %d, %.*s", role_name(c), c->number,
-            state->code, (int)state->text.size, (const char *)state->text.data);
+    world_trace(w, c->node, "%s %zu: state %d, %.*s", role_name(c), c->number, state->code,
+            (int)state->text.size, (const char *)state->text.data);
     if (state->code == SHUFFLE_STATE_ATTACHED) {
         c->state = WORLD_RUNNING;
         c->next_us = w->now_us;
@@ -164,24 +157,21 @@ static void on_state(
     }
 }
 
-static void add_record(
-        struct world *w, struct world_program *c, struct bytes body)
+static void add_record(struct world *w, struct world_program *c, struct bytes body)
 {
     struct world_record record;
     uint64_t words[2];
     size_t source;
 
     if (body.size < sizeof(words)) {
-        world_fail(w, 0, "sink %zu was sent a record of %zu bytes", c->number,
-                body.size);
+        world_fail(w, 0, "sink %zu was sent a record of %zu bytes", c->number, body.size);
     }
     memcpy(words, body.data, sizeof(words));
     source = (size_t)words[0];
-    if (source >= w->programs_count ||
-            w->programs[source]->role != WORLD_SOURCE ||
+    if (source >= w->programs_count || w->programs[source]->role != WORLD_SOURCE ||
             words[1] >= w->programs[source]->last) {
-        world_fail(w, 0, "sink %zu was sent record %" PRIu64 " of program %zu",
-                c->number, words[1], source);
+        world_fail(w, 0, "sink %zu was sent record %" PRIu64 " of program %zu", c->number, words[1],
+                source);
     }
     record = (struct world_record){.source = source, .number = words[1]};
     if (c->on.record != NULL) {
@@ -193,11 +183,10 @@ static void add_record(
     world_check_record(w, c);
 }
 
-static void on_data(
-        struct world *w, struct world_program *c, const union message *m)
+static void on_data(struct world *w, struct world_program *c, const union message *m)
 {
-    struct shuffle_records records = shuffle_records_of(
-            m->data.records, SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX);
+    struct shuffle_records records =
+            shuffle_records_of(m->data.records, SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX);
     struct shuffle_record record;
     size_t count = 0;
 
@@ -213,59 +202,49 @@ static void on_data(
 
 /* A named source resumes as a real program does: it seeks to the group of records that its
  * position names, and skips the committed records that follow. */
-static void on_position(
-        struct world *w, struct world_program *c, const union message *m)
+static void on_position(struct world *w, struct world_program *c, const union message *m)
 {
     struct reader position = reader_of(m->position.position);
     uint64_t group = position.rest.size == 0 ? 0 : reader_u64le(&position);
 
     if (position.failed || group * GROUP_RECORDS != m->position.records) {
         world_fail(w, c->node,
-                "gives source %zu the position of group %" PRIu64
-                " with %" PRIu64 " records before it",
+                "gives source %zu the position of group %" PRIu64 " with %" PRIu64
+                " records before it",
                 c->number, group, m->position.records);
     }
     c->resumed_at = m->position.records;
 }
 
 /* Comes to a source before its state. */
-static void on_grant(
-        struct world *w, struct world_program *c, const union message *m)
+static void on_grant(struct world *w, struct world_program *c, const union message *m)
 {
-    if (c->role != WORLD_SOURCE || c->state != WORLD_WAITING ||
-            c->name[0] == '\0') {
+    if (c->role != WORLD_SOURCE || c->state != WORLD_WAITING || c->name[0] == '\0') {
         return;
     }
     if (m->grant.taken < c->resumed_at) {
-        world_fail(w, c->node, "gives source %zu an uncommitted position",
-                c->number);
+        world_fail(w, c->node, "gives source %zu an uncommitted position", c->number);
     }
     c->base = m->grant.taken;
     c->sent = c->base;
 }
 
-static void add_mark(struct world_program *c,
-        const struct shuffle_wire_mark *mark, uint64_t records)
+static void add_mark(
+        struct world_program *c, const struct shuffle_wire_mark *mark, uint64_t records)
 {
     c->marks = grow(c->marks, c->marks_count, sizeof(c->marks[0]));
-    c->marks[c->marks_count++] =
-            (struct world_mark){.checkpoint = mark->checkpoint,
-                    .epoch = mark->epoch,
-                    .records = records};
+    c->marks[c->marks_count++] = (struct world_mark){
+            .checkpoint = mark->checkpoint, .epoch = mark->epoch, .records = records};
 }
 
-static void on_mark(
-        struct world *w, struct world_program *c, const union message *m)
+static void on_mark(struct world *w, struct world_program *c, const union message *m)
 {
     const struct shuffle_wire_mark *mark = &m->mark;
-    uint64_t records =
-            c->role == WORLD_SOURCE ? c->base + mark->next : c->taken;
+    uint64_t records = c->role == WORLD_SOURCE ? c->base + mark->next : c->taken;
 
     world_trace(w, c->node,
-            "%s %zu: mark of epoch %" PRIu64 " (%" PRIx64 ") at %" PRIu64
-            ", flags %" PRIu64,
-            role_name(c), c->number, mark->epoch, mark->checkpoint, records,
-            mark->flags);
+            "%s %zu: mark of epoch %" PRIu64 " (%" PRIx64 ") at %" PRIu64 ", flags %" PRIu64,
+            role_name(c), c->number, mark->epoch, mark->checkpoint, records, mark->flags);
     if (c->role == WORLD_SOURCE) {
         add_mark(c, mark, records);
         if (world_is_committed(w, mark->checkpoint)) {
@@ -275,9 +254,8 @@ static void on_mark(
         const struct shuffle_wire_done done = {.taken = c->taken};
 
         world_put(w, c, SHUFFLE_TAG_DONE, &done);
-        world_exit_program(w, c,
-                c->lost_sources > 0 ? WORLD_FAILED : WORLD_DONE,
-                bytes_of(NULL, 0));
+        world_exit_program(
+                w, c, c->lost_sources > 0 ? WORLD_FAILED : WORLD_DONE, bytes_of(NULL, 0));
     } else if (c->on.mark != NULL) {
         c->on.mark(w, c, mark);
     } else {
@@ -286,42 +264,37 @@ static void on_mark(
     }
 }
 
-static void on_outcome(
-        struct world *w, struct world_program *c, const union message *m)
+static void on_outcome(struct world *w, struct world_program *c, const union message *m)
 {
-    world_trace(w, c->node, "%s %zu: outcome %d of epoch %" PRIu64,
-            role_name(c), c->number, m->outcome.code, m->outcome.epoch);
+    world_trace(w, c->node, "%s %zu: outcome %d of epoch %" PRIu64, role_name(c), c->number,
+            m->outcome.code, m->outcome.epoch);
     if (c->on.outcome != NULL) {
         c->on.outcome(w, c, &m->outcome);
     }
     world_check_outcome(w, c, &m->outcome);
 }
 
-static void on_worker(
-        struct world *w, struct world_program *c, const union message *m)
+static void on_worker(struct world *w, struct world_program *c, const union message *m)
 {
     if (c->on.number != NULL) {
         c->on.number(w, c, m->worker.number);
     }
 }
 
-static void on_done(
-        struct world *w, struct world_program *c, const union message *m)
+static void on_done(struct world *w, struct world_program *c, const union message *m)
 {
     c->taken = c->base + m->done.taken;
-    world_exit_program(w, c, c->taken == c->sent ? WORLD_DONE : WORLD_FAILED,
-            bytes_of(NULL, 0));
+    world_exit_program(w, c, c->taken == c->sent ? WORLD_DONE : WORLD_FAILED, bytes_of(NULL, 0));
 }
 
-static void on_fail(
-        struct world *w, struct world_program *c, const union message *m)
+static void on_fail(struct world *w, struct world_program *c, const union message *m)
 {
     const struct shuffle_wire_fail *fail = &m->fail;
 
     if (c->role == WORLD_SINK && fail->code == SHUFFLE_FAIL_SOURCE_LOST) {
         c->lost_sources++;
-        world_trace(w, c->node, "sink %zu: %.*s", c->number,
-                (int)fail->text.size, (const char *)fail->text.data);
+        world_trace(w, c->node, "sink %zu: %.*s", c->number, (int)fail->text.size,
+                (const char *)fail->text.data);
         return;
     }
     if (c->role == WORLD_SOURCE) {
@@ -331,18 +304,14 @@ static void on_fail(
     world_exit_program(w, c, WORLD_FAILED, fail->text);
 }
 
-static void on_result(
-        struct world *w, struct world_program *c, const union message *m)
+static void on_result(struct world *w, struct world_program *c, const union message *m)
 {
     if (c->role == WORLD_CALLER) {
-        world_exit_program(w, c,
-                m->result.exit == 0 ? WORLD_DONE : WORLD_FAILED,
-                m->result.json);
+        world_exit_program(w, c, m->result.exit == 0 ? WORLD_DONE : WORLD_FAILED, m->result.json);
     }
 }
 
-static void ignore(
-        struct world *w, struct world_program *c, const union message *m)
+static void ignore(struct world *w, struct world_program *c, const union message *m)
 {
     (void)w;
     (void)c;
@@ -370,14 +339,11 @@ static bool read_frame(struct world *w, struct world_program *c)
     struct frame frame;
     size_t size;
 
-    if (frame_peek(world_bytes_view(&c->from_node), &frame, &size) !=
-            FRAME_WHOLE) {
+    if (frame_peek(world_bytes_view(&c->from_node), &frame, &size) != FRAME_WHOLE) {
         return false;
     }
-    if (handlers[frame.tag] == NULL ||
-            !shuffle_wire_decode(frame.tag, frame.payload, &message)) {
-        world_fail(w, c->node, "sends a %s an invalid frame of tag %02x",
-                role_name(c), frame.tag);
+    if (handlers[frame.tag] == NULL || !shuffle_wire_decode(frame.tag, frame.payload, &message)) {
+        world_fail(w, c->node, "sends a %s an invalid frame of tag %02x", role_name(c), frame.tag);
     }
     handlers[frame.tag](w, c, &message);
     world_bytes_drop(&c->from_node, size);
@@ -432,8 +398,7 @@ static void send_batch(struct world *w, struct world_program *c)
         origin->last = c->sent > origin->last ? c->sent : origin->last;
         c->next_us += c->pace_us;
     } while (has_due(w, c) && c->sent < end &&
-             payload.size + SHUFFLE_HASHED_HEAD_BYTES + c->record_bytes <=
-                     SHUFFLE_DATA_FRAME_MAX);
+             payload.size + SHUFFLE_HASHED_HEAD_BYTES + c->record_bytes <= SHUFFLE_DATA_FRAME_MAX);
     assert(!payload.failed);
     world_put_frame(w, c, SHUFFLE_TAG_DATA, writer_bytes(&payload));
 }
@@ -448,8 +413,7 @@ static void put_position(struct world *w, struct world_program *c)
     if (group * GROUP_RECORDS >= c->base) {
         writer_u64le(&position, group);
         world_put(w, c, SHUFFLE_TAG_POSITION,
-                &(struct shuffle_wire_position){
-                        .records = group * GROUP_RECORDS - c->base,
+                &(struct shuffle_wire_position){.records = group * GROUP_RECORDS - c->base,
                         .position = writer_bytes(&position)});
     }
 }
@@ -490,10 +454,9 @@ static void on_step(struct world *w, const struct world_event *event)
     if (is_busy(w, c)) {
         world_schedule(w, c, c->next_us);
     } else if (c->is_cut_off) {
-        world_exit_program(w, c, WORLD_FAILED,
-                bytes_text("the node ended before the end of the input"));
-    } else if (c->role == WORLD_SOURCE && c->state == WORLD_RUNNING &&
-               !c->has_drained) {
+        world_exit_program(
+                w, c, WORLD_FAILED, bytes_text("the node ended before the end of the input"));
+    } else if (c->role == WORLD_SOURCE && c->state == WORLD_RUNNING && !c->has_drained) {
         step_source(w, c);
     }
 }
@@ -533,8 +496,7 @@ static size_t find_origin(const struct world *w, const struct world_program *c)
 
 size_t world_source(struct world *w, const struct world_source_options *o)
 {
-    struct world_program *c =
-            world_add_program(w, WORLD_SOURCE, o->node, o->stage);
+    struct world_program *c = world_add_program(w, WORLD_SOURCE, o->node, o->stage);
 
     c->origin = c->number;
     if (o->name != NULL) {
@@ -545,8 +507,7 @@ size_t world_source(struct world *w, const struct world_source_options *o)
     c->records_max = o->records > 0 ? o->records : UINT64_MAX;
     c->keys = o->keys;
     c->pace_us = o->pace_us;
-    c->record_bytes =
-            o->record_bytes > RECORD_BYTES ? o->record_bytes : RECORD_BYTES;
+    c->record_bytes = o->record_bytes > RECORD_BYTES ? o->record_bytes : RECORD_BYTES;
     assert(c->record_bytes < WORLD_SCRATCH_BYTES - SHUFFLE_DATA_FRAME_MAX);
     put_attach(w, c, SHUFFLE_ROLE_SOURCE, o->sinks);
     return c->number;
@@ -554,16 +515,14 @@ size_t world_source(struct world *w, const struct world_source_options *o)
 
 size_t world_sink(struct world *w, const struct world_sink_options *o)
 {
-    struct world_program *c =
-            world_add_program(w, WORLD_SINK, o->node, o->stage);
+    struct world_program *c = world_add_program(w, WORLD_SINK, o->node, o->stage);
 
     c->pace_us = o->pace_us;
     c->window_bytes = o->window_bytes > 0 ? o->window_bytes : 64 * 1024;
     if (o->number != 0) {
         (void)snprintf(c->name, sizeof(c->name), "%u", o->number);
     }
-    put_attach(w, c, o->commits ? SHUFFLE_ROLE_WORKER : SHUFFLE_ROLE_SINK,
-            o->sources);
+    put_attach(w, c, o->commits ? SHUFFLE_ROLE_WORKER : SHUFFLE_ROLE_SINK, o->sources);
     put_grant(w, c);
     return c->number;
 }

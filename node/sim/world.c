@@ -84,13 +84,11 @@ void world_free(struct world *w)
 
 /* --- trace ---------------------------------------------------------------------- */
 
-static void print(
-        const struct world *w, uint64_t node, const char *format, va_list args)
+static void print(const struct world *w, uint64_t node, const char *format, va_list args)
 {
     FILE *out = w->options.out;
 
-    (void)fprintf(
-            out, "%10.3f ms  ", (double)(w->now_us - WORLD_BEGIN_US) / 1000.0);
+    (void)fprintf(out, "%10.3f ms  ", (double)(w->now_us - WORLD_BEGIN_US) / 1000.0);
     if (node != 0) {
         (void)fprintf(out, "node %" PRIu64 " ", node);
     }
@@ -114,8 +112,7 @@ void world_fail(const struct world *w, uint64_t node, const char *format, ...)
 {
     va_list args;
 
-    (void)fprintf(w->options.out,
-            "world: seed %" PRIu64 " broke an invariant:\n", w->options.seed);
+    (void)fprintf(w->options.out, "world: seed %" PRIu64 " broke an invariant:\n", w->options.seed);
     va_start(args, format);
     print(w, node, format, args);
     va_end(args);
@@ -140,8 +137,7 @@ bool world_skips_pair(const struct world *w, uint64_t a, uint64_t b)
 static const char *checkpoint_text(const struct node *core, char text[64])
 {
     const struct checkpoint_history *l = checkpoint_history(&core->checkpoint);
-    const struct checkpoint_entry *e =
-            l->count == 0 ? NULL : checkpoint_history_at(l, 0);
+    const struct checkpoint_entry *e = l->count == 0 ? NULL : checkpoint_history_at(l, 0);
 
     if (e == NULL) {
         return "no checkpoint";
@@ -158,23 +154,21 @@ static void print_node(const struct world *w, const struct world_node *n)
     char text[64];
 
     if (!n->is_up) {
-        world_trace(
-                w, n->number, n->is_starting ? "has not started" : "is down");
+        world_trace(w, n->number, n->is_starting ? "has not started" : "is down");
         return;
     }
     for (size_t i = 0; i < g->members.count; i++) {
         keys += g->members.list[i]->state.visible;
     }
     world_trace(w, n->number,
-            "is %s%s, generation %" PRIu64
-            ", %zu live members of %zu, leader %" PRIu64 ", %zu keys, %s",
+            "is %s%s, generation %" PRIu64 ", %zu live members of %zu, leader %" PRIu64
+            ", %zu keys, %s",
             node_state_name(n->core.state),
             n->is_frozen   ? " and frozen"
             : n->is_paused ? " and paused"
                            : "",
             n->settings.generation, gossip_live_count(g) + 1, g->members.count,
-            checkpoint_leader(&n->core.checkpoint), keys,
-            checkpoint_text(&n->core, text));
+            checkpoint_leader(&n->core.checkpoint), keys, checkpoint_text(&n->core, text));
 }
 
 void world_print_nodes(struct world *w)
@@ -200,16 +194,14 @@ bool world_is_over(struct world *w, uint64_t program)
     return world_has_ended(world_program(w, program));
 }
 
-void world_set(
-        struct world *w, uint64_t node, const char *key, const char *value)
+void world_set(struct world *w, uint64_t node, const char *key, const char *value)
 {
     struct world_node *n = world_node_at(w, node);
     struct error err;
 
     assert(n->is_up && !n->is_paused);
     world_set_clock(w, n);
-    if (gossip_kv_set(&n->core.gossip, bytes_text(key), bytes_text(value),
-                &err) != 0) {
+    if (gossip_kv_set(&n->core.gossip, bytes_text(key), bytes_text(value), &err) != 0) {
         world_fail(w, node, "does not set %s: %s", key, err.text);
     }
     world_settle(w, n);
@@ -242,10 +234,8 @@ bool world_agrees(struct world *w, uint64_t unused)
     for (uint64_t i = 1; i <= w->options.nodes; i++) {
         const struct node *n = world_node(w, i);
 
-        if (n != NULL &&
-                (n->state != NODE_ACTIVE ||
-                        gossip_live_count(&n->gossip) + 1 != up ||
-                        node_active_count(n) != up || !finds_all(w, n))) {
+        if (n != NULL && (n->state != NODE_ACTIVE || gossip_live_count(&n->gossip) + 1 != up ||
+                                 node_active_count(n) != up || !finds_all(w, n))) {
             return false;
         }
     }

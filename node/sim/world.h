@@ -139,8 +139,7 @@ void world_run(struct world *w, uint64_t ms);
 /* Runs until the condition holds, at most `ms`, and returns whether it does. The
  * condition is evaluated every 20 ms. */
 typedef bool world_condition(struct world *w, uint64_t about);
-bool world_within(
-        struct world *w, world_condition *holds, uint64_t about, uint64_t ms);
+bool world_within(struct world *w, world_condition *holds, uint64_t about, uint64_t ms);
 
 /* --- faults of nodes ------------------------------------------------------ */
 
@@ -156,21 +155,17 @@ void world_step_clock(struct world *w, uint64_t node, int64_t ms);
 
 /* --- the network ----------------------------------------------------------- */
 
-void world_set_link(struct world *w, uint64_t from, uint64_t to,
-        const struct world_link *link);
-const struct world_link *world_link_of(
-        const struct world *w, uint64_t from, uint64_t to);
+void world_set_link(struct world *w, uint64_t from, uint64_t to, const struct world_link *link);
+const struct world_link *world_link_of(const struct world *w, uint64_t from, uint64_t to);
 
 /* One direction. A cut is independent of the link's elements. */
 void world_set_cut(struct world *w, uint64_t from, uint64_t to, bool is_cut);
 bool world_is_cut_between(const struct world *w, uint64_t from, uint64_t to);
 
 /* The same for connections alone, as by a firewall that drops TCP: gossip passes. */
-void world_set_tcp_cut(
-        struct world *w, uint64_t from, uint64_t to, bool is_cut);
+void world_set_tcp_cut(struct world *w, uint64_t from, uint64_t to, bool is_cut);
 /* Connections do not pass; datagrams may. */
-bool world_is_tcp_cut_between(
-        const struct world *w, uint64_t from, uint64_t to);
+bool world_is_tcp_cut_between(const struct world *w, uint64_t from, uint64_t to);
 
 /* Resets all connections between the two nodes. */
 void world_break(struct world *w, uint64_t a, uint64_t b);
@@ -244,8 +239,7 @@ void world_end_source(struct world *w, size_t program);
 
 /* Writes a key of the node itself; the node is up and not paused. Aborts if the node
  * has no room for it. */
-void world_set(
-        struct world *w, uint64_t node, const char *key, const char *value);
+void world_set(struct world *w, uint64_t node, const char *key, const char *value);
 
 /* NULL while the node is down. */
 struct node *world_node(struct world *w, uint64_t node);

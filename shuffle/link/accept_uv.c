@@ -19,15 +19,13 @@ static void on_pause_over(uv_timer_t *timer)
 static void pause_listening(struct shuffle_accept *self)
 {
     (void)uv_poll_stop(&self->poll);
-    (void)uv_timer_start(
-            &self->pause, on_pause_over, SHUFFLE_ACCEPT_PAUSE_MS, 0);
+    (void)uv_timer_start(&self->pause, on_pause_over, SHUFFLE_ACCEPT_PAUSE_MS, 0);
 }
 
 /* No connection is waiting, or only this one has failed. */
 static bool is_harmless(int error)
 {
-    return error == EAGAIN || error == EWOULDBLOCK || error == EINTR ||
-           error == ECONNABORTED;
+    return error == EAGAIN || error == EWOULDBLOCK || error == EINTR || error == ECONNABORTED;
 }
 
 /* Accepts one connection a time, so that the owner can make room in between. */
@@ -43,8 +41,7 @@ static void on_readable(uv_poll_t *poll, int status, int events)
         pause_listening(self);
         return;
     }
-    fd = accept4(self->fd, (struct sockaddr *)&from, &size,
-            SOCK_NONBLOCK | SOCK_CLOEXEC);
+    fd = accept4(self->fd, (struct sockaddr *)&from, &size, SOCK_NONBLOCK | SOCK_CLOEXEC);
     if (fd >= 0) {
         self->on_accepted(self->owner, fd, (const struct sockaddr *)&from);
     } else if (status < 0 || !is_harmless(errno)) {

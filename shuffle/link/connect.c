@@ -8,8 +8,7 @@
 
 /* --- facts about peers --- */
 
-struct shuffle_peer *shuffle_connect_add_peer(
-        struct shuffle_pool *pool, uint64_t id)
+struct shuffle_peer *shuffle_connect_add_peer(struct shuffle_pool *pool, uint64_t id)
 {
     struct shuffle_peer *peer = shuffle_peers_find(&pool->peers, id);
 
@@ -25,8 +24,7 @@ struct shuffle_peer *shuffle_connect_add_peer(
     return peer;
 }
 
-static bool is_wanted(
-        const struct shuffle_pool *pool, const struct shuffle_peer *peer)
+static bool is_wanted(const struct shuffle_pool *pool, const struct shuffle_peer *peer)
 {
     return !pool->leaving && pool->now_ms < peer->wanted_until_ms;
 }
@@ -43,32 +41,28 @@ static void end_backoff(struct shuffle_pool *pool, struct shuffle_peer *peer)
 static void facts_changed(struct shuffle_pool *pool, struct shuffle_peer *peer)
 {
     peer->backoff_ms = pool->options.reconnect_min_ms;
-    if (peer->state == SHUFFLE_PEER_BACKOFF ||
-            peer->state == SHUFFLE_PEER_STOPPED) {
+    if (peer->state == SHUFFLE_PEER_BACKOFF || peer->state == SHUFFLE_PEER_STOPPED) {
         end_backoff(pool, peer);
     }
 }
 
-void shuffle_connect_peer_alive(
-        struct shuffle_pool *pool, struct shuffle_peer *peer)
+void shuffle_connect_peer_alive(struct shuffle_pool *pool, struct shuffle_peer *peer)
 {
     if (peer->state == SHUFFLE_PEER_BACKOFF) {
         facts_changed(pool, peer);
     }
 }
 
-static bool is_valid_target(
-        const struct shuffle_pool *pool, const struct addr *address)
+static bool is_valid_target(const struct shuffle_pool *pool, const struct addr *address)
 {
     return addr_is_target(address) && !addr_equal(address, &pool->listening);
 }
 
 /* Closes an outgoing link to an earlier generation of the peer. */
-static void drop_stale_link(
-        struct shuffle_pool *pool, struct shuffle_peer *peer)
+static void drop_stale_link(struct shuffle_pool *pool, struct shuffle_peer *peer)
 {
-    static const struct shuffle_ending ending = {SHUFFLE_REASON_GENERATION,
-            SHUFFLE_DROP_COUNT, "generation: the other node has restarted"};
+    static const struct shuffle_ending ending = {SHUFFLE_REASON_GENERATION, SHUFFLE_DROP_COUNT,
+            "generation: the other node has restarted"};
     struct shuffle_link *link = shuffle_link_find(pool, peer->link);
     bool is_weft;
 
@@ -76,21 +70,17 @@ static void drop_stale_link(
         return;
     }
     is_weft = link->dialect == SHUFFLE_WEFT_DIALECT;
-    if (is_weft != peer->speaks_weft ||
-            (is_weft && link->generation < peer->generation)) {
+    if (is_weft != peer->speaks_weft || (is_weft && link->generation < peer->generation)) {
         shuffle_link_close(pool, link, &ending);
     }
 }
 
-static void attempt_failed(
-        struct shuffle_pool *pool, struct shuffle_peer *peer, int code);
+static void attempt_failed(struct shuffle_pool *pool, struct shuffle_peer *peer, int code);
 
 /* Continues after RESOLVE if there is an address. */
-static void continue_resolving(
-        struct shuffle_pool *pool, struct shuffle_peer *peer)
+static void continue_resolving(struct shuffle_pool *pool, struct shuffle_peer *peer)
 {
-    if (peer->state != SHUFFLE_PEER_RESOLVING ||
-            peer->discovered.family == ADDR_NONE) {
+    if (peer->state != SHUFFLE_PEER_RESOLVING || peer->discovered.family == ADDR_NONE) {
         return;
     }
     if (addr_equal(&peer->discovered, &peer->failed)) {
@@ -100,8 +90,8 @@ static void continue_resolving(
     }
 }
 
-int shuffle_pool_peer(struct shuffle_pool *pool, uint64_t now_ms,
-        const struct shuffle_peer_facts *facts)
+int shuffle_pool_peer(
+        struct shuffle_pool *pool, uint64_t now_ms, const struct shuffle_peer_facts *facts)
 {
     struct shuffle_peer *peer;
     bool has_changed;
@@ -133,8 +123,7 @@ int shuffle_pool_peer(struct shuffle_pool *pool, uint64_t now_ms,
     return 0;
 }
 
-void shuffle_pool_peer_gone(
-        struct shuffle_pool *pool, uint64_t now_ms, uint64_t id)
+void shuffle_pool_peer_gone(struct shuffle_pool *pool, uint64_t now_ms, uint64_t id)
 {
     struct shuffle_peer *peer = shuffle_peers_find(&pool->peers, id);
 
@@ -149,15 +138,14 @@ void shuffle_pool_peer_gone(
     peer->key = 0;
     peer->discovered = (struct addr){.family = ADDR_NONE};
     if (peer->state == SHUFFLE_PEER_RESOLVING) {
-        (void)snprintf(peer->why, sizeof(peer->why),
-                "node %" PRIu64 " is unknown", id);
+        (void)snprintf(peer->why, sizeof(peer->why), "node %" PRIu64 " is unknown", id);
         attempt_failed(pool, peer, ERR_NOT_FOUND);
     }
     shuffle_connect_free_peer(pool, peer);
 }
 
-int shuffle_pool_register(struct shuffle_pool *pool, uint64_t now_ms,
-        uint64_t id, const struct addr *address)
+int shuffle_pool_register(
+        struct shuffle_pool *pool, uint64_t now_ms, uint64_t id, const struct addr *address)
 {
     struct shuffle_peer *peer;
 
@@ -176,12 +164,10 @@ int shuffle_pool_register(struct shuffle_pool *pool, uint64_t now_ms,
     return 0;
 }
 
-void shuffle_connect_free_peer(
-        struct shuffle_pool *pool, struct shuffle_peer *peer)
+void shuffle_connect_free_peer(struct shuffle_pool *pool, struct shuffle_peer *peer)
 {
     bool is_busy = peer->state == SHUFFLE_PEER_RESOLVING ||
-                   peer->state == SHUFFLE_PEER_CONNECTING ||
-                   peer->state == SHUFFLE_PEER_LINKED;
+                   peer->state == SHUFFLE_PEER_CONNECTING || peer->state == SHUFFLE_PEER_LINKED;
 
     if (!shuffle_peer_is_known(peer) && !is_busy && peer->accepted_count == 0) {
         shuffle_peers_remove(&pool->peers, peer);
@@ -190,15 +176,13 @@ void shuffle_connect_free_peer(
 
 /* --- attempts --- */
 
-static void set_deadline(struct shuffle_pool *pool, struct shuffle_peer *peer,
-        uint64_t deadline_ms)
+static void set_deadline(struct shuffle_pool *pool, struct shuffle_peer *peer, uint64_t deadline_ms)
 {
     peer->deadline_ms = deadline_ms;
     shuffle_pool_arm(pool, deadline_ms);
 }
 
-static void begin_resolving(
-        struct shuffle_pool *pool, struct shuffle_peer *peer)
+static void begin_resolving(struct shuffle_pool *pool, struct shuffle_peer *peer)
 {
     shuffle_peer_set_state(peer, SHUFFLE_PEER_RESOLVING);
     set_deadline(pool, peer, pool->now_ms + pool->options.connect_timeout_ms);
@@ -221,37 +205,32 @@ const struct keyring_key *shuffle_connect_key(
                            : &pool->options.keys->keys[0];
 }
 
-static bool may_connect(
-        const struct shuffle_pool *pool, const struct shuffle_peer *peer)
+static bool may_connect(const struct shuffle_pool *pool, const struct shuffle_peer *peer)
 {
-    return !has_keys(pool) || pool->options.is_insecure ||
-           shuffle_connect_key(pool, peer) != NULL;
+    return !has_keys(pool) || pool->options.is_insecure || shuffle_connect_key(pool, peer) != NULL;
 }
 
-static void begin_connecting(struct shuffle_pool *pool,
-        struct shuffle_peer *peer, const struct addr *address)
+static void begin_connecting(
+        struct shuffle_pool *pool, struct shuffle_peer *peer, const struct addr *address)
 {
     struct shuffle_link *link;
     struct shuffle_pool_event *event;
 
     if (!may_connect(pool, peer)) {
         (void)snprintf(peer->why, sizeof(peer->why),
-                "node %" PRIu64 " has no cluster key in common with this node",
-                peer->id);
+                "node %" PRIu64 " has no cluster key in common with this node", peer->id);
         attempt_failed(pool, peer, ERR_IO);
         return;
     }
     link = shuffle_link_open(pool, true, address);
     if (link == NULL) {
-        (void)snprintf(peer->why, sizeof(peer->why),
-                "all %" PRIu32 " connections are in use",
+        (void)snprintf(peer->why, sizeof(peer->why), "all %" PRIu32 " connections are in use",
                 pool->options.links_max);
         attempt_failed(pool, peer, ERR_FULL);
         return;
     }
     link->peer = peer->id;
-    link->dialect =
-            peer->speaks_weft ? SHUFFLE_WEFT_DIALECT : SHUFFLE_LAMINAR_DIALECT;
+    link->dialect = peer->speaks_weft ? SHUFFLE_WEFT_DIALECT : SHUFFLE_LAMINAR_DIALECT;
     peer->link = link->number;
     peer->tried = *address;
     shuffle_peer_set_state(peer, SHUFFLE_PEER_CONNECTING);
@@ -282,19 +261,18 @@ static void end_round(struct shuffle_peer *peer)
 }
 
 /* Reports what became of the barriers that waited for the link. */
-static void report_barriers(struct shuffle_pool *pool,
-        struct shuffle_peer *peer, int code, const char *why)
+static void report_barriers(
+        struct shuffle_pool *pool, struct shuffle_peer *peer, int code, const char *why)
 {
     for (size_t i = 0; i < peer->barriers_count; i++) {
-        shuffle_pool_emit_result(
-                pool, SHUFFLE_POOL_BARRIER_SENT, peer->id, code, why)
+        shuffle_pool_emit_result(pool, SHUFFLE_POOL_BARRIER_SENT, peer->id, code, why)
                 ->action.checkpoint = peer->barriers[i];
     }
     peer->barriers_count = 0;
 }
 
-void shuffle_connect_drop_pending(struct shuffle_pool *pool,
-        struct shuffle_peer *peer, int code, const char *why)
+void shuffle_connect_drop_pending(
+        struct shuffle_pool *pool, struct shuffle_peer *peer, int code, const char *why)
 {
     report_barriers(pool, peer, code, why);
     pool->drops[SHUFFLE_DROP_UNSENT] += peer->pending.queued_frames;
@@ -302,12 +280,11 @@ void shuffle_connect_drop_pending(struct shuffle_pool *pool,
 }
 
 /* Ends a round of attempts; `peer->why` has the message. */
-static void end_failed_round(struct shuffle_pool *pool,
-        struct shuffle_peer *peer, int code, enum shuffle_peer_state next)
+static void end_failed_round(struct shuffle_pool *pool, struct shuffle_peer *peer, int code,
+        enum shuffle_peer_state next)
 {
     end_round(peer);
-    shuffle_pool_emit_result(
-            pool, SHUFFLE_POOL_UNREACHABLE, peer->id, code, peer->why)
+    shuffle_pool_emit_result(pool, SHUFFLE_POOL_UNREACHABLE, peer->id, code, peer->why)
             ->action.is_port_closed = peer->is_port_closed;
     peer->is_port_closed = false;
     shuffle_connect_drop_pending(pool, peer, code, peer->why);
@@ -315,22 +292,18 @@ static void end_failed_round(struct shuffle_pool *pool,
 }
 
 /* The back-off with a jitter of 25 % either way; the next one is twice as long. */
-static uint64_t next_backoff_ms(
-        struct shuffle_pool *pool, struct shuffle_peer *peer)
+static uint64_t next_backoff_ms(struct shuffle_pool *pool, struct shuffle_peer *peer)
 {
     uint64_t base_ms = peer->backoff_ms;
-    uint64_t jittered_ms =
-            base_ms - base_ms / 4 + prng_below(&pool->prng, base_ms / 2 + 1);
+    uint64_t jittered_ms = base_ms - base_ms / 4 + prng_below(&pool->prng, base_ms / 2 + 1);
 
-    peer->backoff_ms = base_ms > pool->options.reconnect_max_ms / 2
-                               ? pool->options.reconnect_max_ms
-                               : base_ms * 2;
+    peer->backoff_ms = base_ms > pool->options.reconnect_max_ms / 2 ? pool->options.reconnect_max_ms
+                                                                    : base_ms * 2;
     return jittered_ms;
 }
 
 /* This round of attempts has failed; `peer->why` has the message. */
-static void attempt_failed(
-        struct shuffle_pool *pool, struct shuffle_peer *peer, int code)
+static void attempt_failed(struct shuffle_pool *pool, struct shuffle_peer *peer, int code)
 {
     end_failed_round(pool, peer, code, SHUFFLE_PEER_BACKOFF);
     set_deadline(pool, peer, pool->now_ms + next_backoff_ms(pool, peer));
@@ -351,17 +324,16 @@ static void address_failed(struct shuffle_pool *pool, struct shuffle_peer *peer)
     shuffle_connect_start(pool, peer);
 }
 
-static void store_reason(
-        struct shuffle_peer *peer, const struct shuffle_ending *ending)
+static void store_reason(struct shuffle_peer *peer, const struct shuffle_ending *ending)
 {
     char address[ADDR_TEXT_BYTES];
 
-    (void)snprintf(peer->why, sizeof(peer->why), "node %" PRIu64 " at %s: %s",
-            peer->id, addr_format(&peer->tried, address), ending->text);
+    (void)snprintf(peer->why, sizeof(peer->why), "node %" PRIu64 " at %s: %s", peer->id,
+            addr_format(&peer->tried, address), ending->text);
 }
 
-static void lost_while_connecting(struct shuffle_pool *pool,
-        struct shuffle_peer *peer, const struct shuffle_ending *ending)
+static void lost_while_connecting(
+        struct shuffle_pool *pool, struct shuffle_peer *peer, const struct shuffle_ending *ending)
 {
     switch (ending->reason) {
     case SHUFFLE_REASON_BUSY:
@@ -379,12 +351,11 @@ static void lost_while_connecting(struct shuffle_pool *pool,
     }
 }
 
-static void lost_while_linked(struct shuffle_pool *pool,
-        struct shuffle_peer *peer, const struct shuffle_ending *ending)
+static void lost_while_linked(
+        struct shuffle_pool *pool, struct shuffle_peer *peer, const struct shuffle_ending *ending)
 {
     enum shuffle_advice advice = shuffle_reason_advice(ending->reason);
-    bool was_short =
-            pool->now_ms - peer->up_ms < pool->options.connect_timeout_ms;
+    bool was_short = pool->now_ms - peer->up_ms < pool->options.connect_timeout_ms;
     bool is_repeated = was_short && peer->was_short;
 
     end_round(peer);
@@ -393,8 +364,7 @@ static void lost_while_linked(struct shuffle_pool *pool,
         shuffle_peer_set_state(peer, SHUFFLE_PEER_STOPPED);
         return;
     }
-    if (advice == SHUFFLE_ADVICE_RESOLVE &&
-            addr_equal(&peer->discovered, &peer->tried)) {
+    if (advice == SHUFFLE_ADVICE_RESOLVE && addr_equal(&peer->discovered, &peer->tried)) {
         peer->discovered = (struct addr){.family = ADDR_NONE};
     }
     if (ending->reason == SHUFFLE_REASON_LOST) {
@@ -412,8 +382,8 @@ static void lost_while_linked(struct shuffle_pool *pool,
     shuffle_peer_set_state(peer, SHUFFLE_PEER_IDLE);
 }
 
-void shuffle_connect_lost(struct shuffle_pool *pool, struct shuffle_peer *peer,
-        const struct shuffle_ending *ending)
+void shuffle_connect_lost(
+        struct shuffle_pool *pool, struct shuffle_peer *peer, const struct shuffle_ending *ending)
 {
     store_reason(peer, ending);
     if (peer->state == SHUFFLE_PEER_LINKED) {
@@ -426,8 +396,8 @@ void shuffle_connect_lost(struct shuffle_pool *pool, struct shuffle_peer *peer,
     shuffle_connect_free_peer(pool, peer);
 }
 
-void shuffle_connect_up(struct shuffle_pool *pool, struct shuffle_peer *peer,
-        struct shuffle_link *link)
+void shuffle_connect_up(
+        struct shuffle_pool *pool, struct shuffle_peer *peer, struct shuffle_link *link)
 {
     bool was_empty = outbox_is_empty(&link->out);
 
@@ -452,25 +422,20 @@ void shuffle_connect_leave(struct shuffle_pool *pool, struct shuffle_peer *peer)
     }
 }
 
-static void resolving_timed_out(
-        struct shuffle_pool *pool, struct shuffle_peer *peer)
+static void resolving_timed_out(struct shuffle_pool *pool, struct shuffle_peer *peer)
 {
-    bool has_failed =
-            peer->failed.family != ADDR_NONE || peer->registered_failed;
+    bool has_failed = peer->failed.family != ADDR_NONE || peer->registered_failed;
 
     if (!has_failed) {
         (void)snprintf(peer->why, sizeof(peer->why),
-                "node %" PRIu64
-                " is known, but has not published its shuffle:addr",
-                peer->id);
+                "node %" PRIu64 " is known, but has not published its shuffle:addr", peer->id);
     }
     attempt_failed(pool, peer, has_failed ? ERR_IO : ERR_NOT_FOUND);
 }
 
 void shuffle_connect_tick(struct shuffle_pool *pool, struct shuffle_peer *peer)
 {
-    bool is_timed = peer->state == SHUFFLE_PEER_RESOLVING ||
-                    peer->state == SHUFFLE_PEER_BACKOFF;
+    bool is_timed = peer->state == SHUFFLE_PEER_RESOLVING || peer->state == SHUFFLE_PEER_BACKOFF;
 
     if (!is_timed) {
         return;
@@ -497,16 +462,14 @@ void shuffle_pool_want(struct shuffle_pool *pool, uint64_t now_ms, uint64_t id)
     pool->now_ms = now_ms;
     if (peer == NULL || !shuffle_peer_is_known(peer)) {
         (void)error_set(&err, 0, "node %" PRIu64 " is unknown", id);
-        shuffle_pool_emit_result(
-                pool, SHUFFLE_POOL_UNREACHABLE, id, ERR_NOT_FOUND, err.text);
+        shuffle_pool_emit_result(pool, SHUFFLE_POOL_UNREACHABLE, id, ERR_NOT_FOUND, err.text);
         return;
     }
     if (peer->state == SHUFFLE_PEER_LINKED) {
         return;
     }
     if (pool->leaving || peer->state == SHUFFLE_PEER_STOPPED) {
-        shuffle_pool_emit_result(
-                pool, SHUFFLE_POOL_UNREACHABLE, id, ERR_INVALID, peer->why);
+        shuffle_pool_emit_result(pool, SHUFFLE_POOL_UNREACHABLE, id, ERR_INVALID, peer->why);
         return;
     }
     peer->wanted_until_ms = now_ms + 3 * pool->options.connect_timeout_ms;

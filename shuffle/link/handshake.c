@@ -18,13 +18,11 @@ void shuffle_handshake_up(struct shuffle_pool *pool, struct shuffle_link *link)
 }
 
 /* The peer's generation as greeted on this link, otherwise as known from gossip. */
-static uint64_t generation_of(
-        const struct shuffle_pool *pool, const struct shuffle_link *link)
+static uint64_t generation_of(const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
     const struct shuffle_peer *peer = shuffle_link_peer(pool, link);
 
-    return link->generation != 0 || peer == NULL ? link->generation
-                                                 : peer->generation;
+    return link->generation != 0 || peer == NULL ? link->generation : peer->generation;
 }
 
 /* What this node sends to the peer in GREET and WELCOME. */
@@ -45,8 +43,7 @@ static struct shuffle_wire_greet greeting(
 }
 
 /* Sends GREET or WELCOME; false if there is no memory. */
-static bool push_greeting(
-        struct shuffle_pool *pool, struct shuffle_link *link, uint8_t tag)
+static bool push_greeting(struct shuffle_pool *pool, struct shuffle_link *link, uint8_t tag)
 {
     struct shuffle_wire_greet greet = greeting(pool, link);
     uint8_t payload[SHUFFLE_GREET_MAX];
@@ -60,19 +57,16 @@ static bool push_greeting(
 /* Encrypts the new connection if the peer has a key. False without memory. */
 static bool encrypt(struct shuffle_pool *pool, struct shuffle_link *link)
 {
-    const struct keyring_key *key =
-            shuffle_connect_key(pool, shuffle_link_peer(pool, link));
+    const struct keyring_key *key = shuffle_connect_key(pool, shuffle_link_peer(pool, link));
 
     if (key == NULL) {
         return true;
     }
-    link->secure =
-            shuffle_secure_connect(pool->options.keys, key, &pool->control);
+    link->secure = shuffle_secure_connect(pool->options.keys, key, &pool->control);
     return link->secure != NULL;
 }
 
-void shuffle_pool_connected(
-        struct shuffle_pool *pool, uint64_t now_ms, uint32_t number)
+void shuffle_pool_connected(struct shuffle_pool *pool, uint64_t now_ms, uint32_t number)
 {
     struct shuffle_link *link = shuffle_link_find(pool, number);
 
@@ -81,8 +75,7 @@ void shuffle_pool_connected(
         return;
     }
     if (!encrypt(pool, link) ||
-            shuffle_link_push_number(
-                    pool, link, SHUFFLE_TAG_HELLO, pool->options.id) != 0) {
+            shuffle_link_push_number(pool, link, SHUFFLE_TAG_HELLO, pool->options.id) != 0) {
         shuffle_link_end(pool, link, &shuffle_link_no_memory);
         return;
     }
@@ -98,12 +91,11 @@ void shuffle_pool_connected(
     }
 }
 
-void shuffle_pool_connect_failed(struct shuffle_pool *pool, uint64_t now_ms,
-        uint32_t number, bool is_port_closed, const char *why)
+void shuffle_pool_connect_failed(struct shuffle_pool *pool, uint64_t now_ms, uint32_t number,
+        bool is_port_closed, const char *why)
 {
     struct shuffle_link *link = shuffle_link_find(pool, number);
-    struct shuffle_ending ending = {
-            SHUFFLE_REASON_LOST, SHUFFLE_DROP_CONNECT, why};
+    struct shuffle_ending ending = {SHUFFLE_REASON_LOST, SHUFFLE_DROP_CONNECT, why};
 
     pool->now_ms = now_ms;
     if (link != NULL) {
@@ -112,16 +104,14 @@ void shuffle_pool_connect_failed(struct shuffle_pool *pool, uint64_t now_ms,
     }
 }
 
-static size_t count_from_host(
-        const struct shuffle_pool *pool, const struct addr *from)
+static size_t count_from_host(const struct shuffle_pool *pool, const struct addr *from)
 {
     size_t count = 0;
 
     for (uint32_t slot = 0; slot < pool->options.links_max; slot++) {
         const struct shuffle_link *link = pool->links[slot];
 
-        if (link != NULL && !link->outgoing &&
-                addr_same_host(&link->address, from)) {
+        if (link != NULL && !link->outgoing && addr_same_host(&link->address, from)) {
             count++;
         }
     }
@@ -130,14 +120,12 @@ static size_t count_from_host(
 
 /* The limit that forbids another connection from there; SHUFFLE_DROP_COUNT if none
  * does. */
-static enum shuffle_drop refusal(
-        const struct shuffle_pool *pool, const struct addr *from)
+static enum shuffle_drop refusal(const struct shuffle_pool *pool, const struct addr *from)
 {
     if (pool->leaving) {
         return SHUFFLE_DROP_LEAVING;
     }
-    if (pool->accepted_count >=
-            pool->options.links_max - pool->options.links_max / 4) {
+    if (pool->accepted_count >= pool->options.links_max - pool->options.links_max / 4) {
         return SHUFFLE_DROP_LINKS;
     }
     if (count_from_host(pool, from) >= pool->options.links_per_host_max) {
@@ -148,37 +136,31 @@ static enum shuffle_drop refusal(
 
 static bool is_unfinished(const struct shuffle_link *link)
 {
-    return link->state == SHUFFLE_LINK_HELLO ||
-           link->state == SHUFFLE_LINK_NAMED;
+    return link->state == SHUFFLE_LINK_HELLO || link->state == SHUFFLE_LINK_NAMED;
 }
 
 /* True for an accepted link that can give its place to another: its handshake is
  * unfinished, or it is idle. A Weft peer connects again when it has something to send. */
-static bool is_expendable(
-        const struct shuffle_pool *pool, const struct shuffle_link *link)
+static bool is_expendable(const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
     return !link->outgoing &&
            (is_unfinished(link) ||
-                   (link->state == SHUFFLE_LINK_UP &&
-                           link->dialect == SHUFFLE_WEFT_DIALECT &&
+                   (link->state == SHUFFLE_LINK_UP && link->dialect == SHUFFLE_WEFT_DIALECT &&
                            link->streams_open == 0 && !link->unread &&
-                           pool->now_ms - link->received_ms >=
-                                   pool->options.connect_timeout_ms));
+                           pool->now_ms - link->received_ms >= pool->options.connect_timeout_ms));
 }
 
 /* Unfinished links go first, then those that have been silent longest. */
-static bool goes_before(
-        const struct shuffle_link *link, const struct shuffle_link *other)
+static bool goes_before(const struct shuffle_link *link, const struct shuffle_link *other)
 {
-    return is_unfinished(link) != is_unfinished(other)
-                   ? is_unfinished(link)
-                   : link->received_ms < other->received_ms;
+    return is_unfinished(link) != is_unfinished(other) ? is_unfinished(link)
+                                                       : link->received_ms < other->received_ms;
 }
 
 /* At a limit, ends a link other than the newest, so that the next peer finds a place.
  * `from` is the address of that peer. */
-static void evict_link(struct shuffle_pool *pool, const struct addr *from,
-        const struct shuffle_link *newest)
+static void evict_link(
+        struct shuffle_pool *pool, const struct addr *from, const struct shuffle_link *newest)
 {
     struct shuffle_ending ending = {SHUFFLE_REASON_BUSY, refusal(pool, from),
             "busy: closed to make room for another connection"};
@@ -191,8 +173,7 @@ static void evict_link(struct shuffle_pool *pool, const struct addr *from,
         struct shuffle_link *link = pool->links[slot];
 
         if (link != NULL && link != newest && is_expendable(pool, link) &&
-                (ending.drop == SHUFFLE_DROP_LINKS ||
-                        addr_same_host(&link->address, from)) &&
+                (ending.drop == SHUFFLE_DROP_LINKS || addr_same_host(&link->address, from)) &&
                 (first == NULL || goes_before(link, first))) {
             first = link;
         }
@@ -202,8 +183,8 @@ static void evict_link(struct shuffle_pool *pool, const struct addr *from,
     }
 }
 
-int shuffle_pool_accepted(struct shuffle_pool *pool, uint64_t now_ms,
-        const struct addr *from, uint32_t *number)
+int shuffle_pool_accepted(
+        struct shuffle_pool *pool, uint64_t now_ms, const struct addr *from, uint32_t *number)
 {
     enum shuffle_drop drop = refusal(pool, from);
     struct shuffle_link *link = NULL;
@@ -222,8 +203,8 @@ int shuffle_pool_accepted(struct shuffle_pool *pool, uint64_t now_ms,
     return 0;
 }
 
-void shuffle_handshake_hello(struct shuffle_pool *pool,
-        struct shuffle_link *link, const struct frame *frame)
+void shuffle_handshake_hello(
+        struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame)
 {
     struct shuffle_peer *peer;
     uint64_t id = 0;
@@ -231,14 +212,13 @@ void shuffle_handshake_hello(struct shuffle_pool *pool,
 
     assert(is_whole);
     if (id == 0 || id == pool->options.id) {
-        shuffle_link_reject(pool, link, SHUFFLE_DROP_HELLO_ID,
-                "protocol: a Hello with an invalid node id");
+        shuffle_link_reject(
+                pool, link, SHUFFLE_DROP_HELLO_ID, "protocol: a Hello with an invalid node id");
         return;
     }
     peer = shuffle_connect_add_peer(pool, id);
     if (peer == NULL) {
-        shuffle_link_reject(
-                pool, link, SHUFFLE_DROP_LINKS, "busy: too many peers");
+        shuffle_link_reject(pool, link, SHUFFLE_DROP_LINKS, "busy: too many peers");
         return;
     }
     link->peer = id;
@@ -258,10 +238,8 @@ static bool supersede(struct shuffle_pool *pool, struct shuffle_link *newer)
     for (uint32_t slot = 0; slot < pool->options.links_max; slot++) {
         struct shuffle_link *link = pool->links[slot];
 
-        if (link == NULL || link == newer || link->outgoing ||
-                link->peer != newer->peer ||
-                link->dialect != SHUFFLE_WEFT_DIALECT ||
-                shuffle_link_is_over(link)) {
+        if (link == NULL || link == newer || link->outgoing || link->peer != newer->peer ||
+                link->dialect != SHUFFLE_WEFT_DIALECT || shuffle_link_is_over(link)) {
             continue;
         }
         if (link->state == SHUFFLE_LINK_HELD) {
@@ -310,26 +288,23 @@ static int check_protocol(const struct shuffle_wire_greet *ours,
 {
     if (theirs->version != SHUFFLE_VERSION) {
         return error_set(err, SHUFFLE_REASON_VERSION,
-                "this node uses protocol version %u, and the other node uses "
-                "%u",
-                SHUFFLE_VERSION, theirs->version);
+                "this node uses protocol version %u, and the other node uses %u", SHUFFLE_VERSION,
+                theirs->version);
     }
     if (!bytes_equal(theirs->cluster, ours->cluster)) {
-        return error_set(err, SHUFFLE_REASON_CLUSTER,
-                "this node belongs to cluster \"%.*s\"",
+        return error_set(err, SHUFFLE_REASON_CLUSTER, "this node belongs to cluster \"%.*s\"",
                 ours->cluster.size < 64 ? (int)ours->cluster.size : 64,
                 (const char *)ours->cluster.data);
     }
     if (theirs->hash != SHUFFLE_HASH_XXH3) {
         return error_set(err, SHUFFLE_REASON_HASH,
-                "this node uses partitioning hash %u, and the other node uses "
-                "%u",
+                "this node uses partitioning hash %u, and the other node uses %u",
                 SHUFFLE_HASH_XXH3, theirs->hash);
     }
     if (theirs->vnodes != ours->vnodes) {
         return error_set(err, SHUFFLE_REASON_VNODES,
-                "shuffle.vnodes is %" PRIu32 " on node %" PRIu64
-                ", and %" PRIu32 " on node %" PRIu64,
+                "shuffle.vnodes is %" PRIu32 " on node %" PRIu64 ", and %" PRIu32
+                " on node %" PRIu64,
                 ours->vnodes, ours->own_id, theirs->vnodes, theirs->own_id);
     }
     return SHUFFLE_REASON_NONE;
@@ -340,24 +315,21 @@ static int check_identity(const struct shuffle_wire_greet *ours,
 {
     if (theirs->own_id != ours->peer_id) {
         return error_set(err, SHUFFLE_REASON_ID,
-                "expected node %" PRIu64 ", but node %" PRIu64 " answered",
-                ours->peer_id, theirs->own_id);
+                "expected node %" PRIu64 ", but node %" PRIu64 " answered", ours->peer_id,
+                theirs->own_id);
     }
     if (theirs->peer_id != ours->own_id) {
-        return error_set(err, SHUFFLE_REASON_ID,
-                "this is node %" PRIu64 ", not %" PRIu64, ours->own_id,
-                theirs->peer_id);
+        return error_set(err, SHUFFLE_REASON_ID, "this is node %" PRIu64 ", not %" PRIu64,
+                ours->own_id, theirs->peer_id);
     }
-    if (theirs->peer_generation != 0 &&
-            theirs->peer_generation != ours->own_generation) {
+    if (theirs->peer_generation != 0 && theirs->peer_generation != ours->own_generation) {
         return error_set(err, SHUFFLE_REASON_GENERATION,
-                "this node has generation %" PRIu64 ", not %" PRIu64,
-                ours->own_generation, theirs->peer_generation);
+                "this node has generation %" PRIu64 ", not %" PRIu64, ours->own_generation,
+                theirs->peer_generation);
     }
     if (theirs->own_generation < ours->peer_generation) {
         return error_set(err, SHUFFLE_REASON_GENERATION,
-                "node %" PRIu64 " already has generation %" PRIu64
-                ", which is newer than %" PRIu64,
+                "node %" PRIu64 " already has generation %" PRIu64 ", which is newer than %" PRIu64,
                 ours->peer_id, ours->peer_generation, theirs->own_generation);
     }
     return SHUFFLE_REASON_NONE;
@@ -368,8 +340,7 @@ static int check_identity(const struct shuffle_wire_greet *ours,
  * wanted peer on an outgoing one. A generation older than the one in ours is rejected, a
  * newer one accepted. Returns SHUFFLE_REASON_NONE if the peer is compatible; otherwise
  * `err` has a message that begins with the reason's word. */
-static enum shuffle_reason check_compatible(
-        const struct shuffle_wire_greet *ours,
+static enum shuffle_reason check_compatible(const struct shuffle_wire_greet *ours,
         const struct shuffle_wire_greet *theirs, struct error *err)
 {
     int code = check_protocol(ours, theirs, err);
@@ -387,18 +358,17 @@ static enum shuffle_reason check_compatible(
 
 /* Checks a GREET or WELCOME and stores the peer's generation. False if the link was
  * rejected. */
-static bool check_greeting(struct shuffle_pool *pool, struct shuffle_link *link,
-        const struct frame *frame)
+static bool check_greeting(
+        struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame)
 {
     struct shuffle_wire_greet ours = greeting(pool, link);
     struct shuffle_wire_greet greet;
     struct error err;
-    struct shuffle_ending ending = {
-            .drop = SHUFFLE_DROP_GREET, .text = err.text};
+    struct shuffle_ending ending = {.drop = SHUFFLE_DROP_GREET, .text = err.text};
 
     if (!shuffle_wire_decode(SHUFFLE_TAG_GREET, frame->payload, &greet)) {
-        shuffle_link_reject_frame(pool, link, SHUFFLE_DROP_MALFORMED,
-                frame->tag, frame->payload.size);
+        shuffle_link_reject_frame(
+                pool, link, SHUFFLE_DROP_MALFORMED, frame->tag, frame->payload.size);
         return false;
     }
     ending.reason = check_compatible(&ours, &greet, &err);
@@ -410,8 +380,8 @@ static bool check_greeting(struct shuffle_pool *pool, struct shuffle_link *link,
     return true;
 }
 
-void shuffle_handshake_greet(struct shuffle_pool *pool,
-        struct shuffle_link *link, const struct frame *frame)
+void shuffle_handshake_greet(
+        struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame)
 {
     link->dialect = SHUFFLE_WEFT_DIALECT;
     if (!check_greeting(pool, link, frame)) {
@@ -426,8 +396,8 @@ void shuffle_handshake_greet(struct shuffle_pool *pool,
     shuffle_pool_arm(pool, pool->now_ms + SHUFFLE_SUPERSEDED_QUIET_MS);
 }
 
-void shuffle_handshake_welcome(struct shuffle_pool *pool,
-        struct shuffle_link *link, const struct frame *frame)
+void shuffle_handshake_welcome(
+        struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame)
 {
     if (check_greeting(pool, link, frame)) {
         shuffle_handshake_up(pool, link);

@@ -24,20 +24,18 @@ static const char *const link_states[] = {
 
 static bool was_ever_used(const struct shuffle_peer *peer)
 {
-    return peer->state != SHUFFLE_PEER_IDLE || peer->count.frames_out > 0 ||
-           peer->why[0] != '\0';
+    return peer->state != SHUFFLE_PEER_IDLE || peer->count.frames_out > 0 || peer->why[0] != '\0';
 }
 
-static void describe_peer(const struct shuffle_pool *pool,
-        const struct shuffle_peer *peer, struct shuffle_info *row)
+static void describe_peer(
+        const struct shuffle_pool *pool, const struct shuffle_peer *peer, struct shuffle_info *row)
 {
     const struct shuffle_link *link = shuffle_link_find(pool, peer->link);
 
     *row = (struct shuffle_info){
             .id = peer->id,
             .address = peer->tried,
-            .dialect = peer->speaks_weft ? SHUFFLE_WEFT_DIALECT
-                                         : SHUFFLE_LAMINAR_DIALECT,
+            .dialect = peer->speaks_weft ? SHUFFLE_WEFT_DIALECT : SHUFFLE_LAMINAR_DIALECT,
             .outgoing = true,
             .state = peer_states[peer->state],
             .queued_bytes = peer->pending.queued_bytes,
@@ -54,8 +52,7 @@ static void describe_peer(const struct shuffle_pool *pool,
     }
 }
 
-static void describe_link(
-        const struct shuffle_link *link, struct shuffle_info *row)
+static void describe_link(const struct shuffle_link *link, struct shuffle_info *row)
 {
     bool is_unread = link->unread && link->state == SHUFFLE_LINK_UP;
 
@@ -72,8 +69,7 @@ static void describe_link(
     };
 }
 
-bool shuffle_info_at(
-        const struct shuffle_pool *pool, size_t index, struct shuffle_info *row)
+bool shuffle_info_at(const struct shuffle_pool *pool, size_t index, struct shuffle_info *row)
 {
     for (size_t i = 0; i < pool->peers.count; i++) {
         const struct shuffle_peer *peer = pool->peers.items[i];
@@ -86,8 +82,7 @@ bool shuffle_info_at(
     for (uint32_t slot = 0; slot < pool->options.links_max; slot++) {
         const struct shuffle_link *link = pool->links[slot];
 
-        if (link != NULL && !link->outgoing && link->peer != 0 &&
-                index-- == 0) {
+        if (link != NULL && !link->outgoing && link->peer != 0 && index-- == 0) {
             describe_link(link, row);
             return true;
         }
@@ -95,16 +90,14 @@ bool shuffle_info_at(
     return false;
 }
 
-uint64_t shuffle_info_received_ms(
-        const struct shuffle_pool *pool, uint64_t peer)
+uint64_t shuffle_info_received_ms(const struct shuffle_pool *pool, uint64_t peer)
 {
     uint64_t received_ms = 0;
 
     for (uint32_t slot = 0; slot < pool->options.links_max; slot++) {
         const struct shuffle_link *link = pool->links[slot];
 
-        if (link != NULL && link->peer == peer &&
-                link->received_ms > received_ms) {
+        if (link != NULL && link->peer == peer && link->received_ms > received_ms) {
             received_ms = link->received_ms;
         }
     }

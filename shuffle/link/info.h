@@ -23,10 +23,8 @@ struct shuffle_info {
 
 /* The row at `index`: outgoing ones by ascending id, then incoming ones. False
  * after the last. */
-bool shuffle_info_at(const struct shuffle_pool *pool, size_t index,
-        struct shuffle_info *row);
+bool shuffle_info_at(const struct shuffle_pool *pool, size_t index, struct shuffle_info *row);
 
 /* When the latest bytes came from the peer on any of its connections; 0 if there is
  * none. */
-uint64_t shuffle_info_received_ms(
-        const struct shuffle_pool *pool, uint64_t peer);
+uint64_t shuffle_info_received_ms(const struct shuffle_pool *pool, uint64_t peer);

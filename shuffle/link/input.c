@@ -28,11 +28,10 @@ enum phase {
     PHASE_TO_WEFT = 1 << 7, /* outgoing, to a Weft peer */
 
     PHASES_OF_DATA = PHASE_SECOND | PHASE_FROM_LAMINAR | PHASE_FROM_WEFT,
-    PHASES_OF_CLOSE = PHASES_OF_DATA | PHASE_HELD | PHASE_TO_LAMINAR |
-                      PHASE_WELCOME | PHASE_TO_WEFT,
+    PHASES_OF_CLOSE =
+            PHASES_OF_DATA | PHASE_HELD | PHASE_TO_LAMINAR | PHASE_WELCOME | PHASE_TO_WEFT,
     /* LaminarDB has one limit for all frames. */
-    PHASES_OF_LONG_FRAMES =
-            PHASE_FIRST | PHASE_SECOND | PHASE_FROM_LAMINAR | PHASE_TO_LAMINAR,
+    PHASES_OF_LONG_FRAMES = PHASE_FIRST | PHASE_SECOND | PHASE_FROM_LAMINAR | PHASE_TO_LAMINAR,
 };
 
 static enum phase phase_of(const struct shuffle_link *link)
@@ -87,17 +86,14 @@ static enum shuffle_drop check_payload(const struct frame *frame)
         }
         return is_arrow(data.body) ? SHUFFLE_DROP_COUNT : SHUFFLE_DROP_ARROW;
     case SHUFFLE_TAG_BARRIER:
-        return shuffle_wire_decode(
-                       SHUFFLE_TAG_BARRIER, frame->payload, &barrier)
+        return shuffle_wire_decode(SHUFFLE_TAG_BARRIER, frame->payload, &barrier)
                        ? SHUFFLE_DROP_COUNT
                        : SHUFFLE_DROP_BARRIER;
     case SHUFFLE_TAG_HELLO:
-        return shuffle_wire_decode(SHUFFLE_TAG_HELLO, frame->payload, &node)
-                       ? SHUFFLE_DROP_COUNT
-                       : SHUFFLE_DROP_HELLO;
+        return shuffle_wire_decode(SHUFFLE_TAG_HELLO, frame->payload, &node) ? SHUFFLE_DROP_COUNT
+                                                                             : SHUFFLE_DROP_HELLO;
     case SHUFFLE_TAG_CLOSE:
-        return bytes_is_utf8(frame->payload) ? SHUFFLE_DROP_COUNT
-                                             : SHUFFLE_DROP_CLOSE;
+        return bytes_is_utf8(frame->payload) ? SHUFFLE_DROP_COUNT : SHUFFLE_DROP_CLOSE;
     default:
         return SHUFFLE_DROP_COUNT;
     }
@@ -105,46 +101,43 @@ static enum shuffle_drop check_payload(const struct frame *frame)
 
 static size_t payload_max(enum phase phase, uint8_t tag, size_t max_frame_bytes)
 {
-    return (phase & PHASES_OF_LONG_FRAMES) != 0
-                   ? max_frame_bytes
-                   : shuffle_wire_payload_max(tag, max_frame_bytes);
+    return (phase & PHASES_OF_LONG_FRAMES) != 0 ? max_frame_bytes
+                                                : shuffle_wire_payload_max(tag, max_frame_bytes);
 }
 
 /* ---- frames ---- */
 
-static void handle_ping(struct shuffle_pool *pool, struct shuffle_link *link,
-        const struct frame *frame)
+static void handle_ping(
+        struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame)
 {
     uint64_t token;
 
     if (!shuffle_wire_decode(SHUFFLE_TAG_PING, frame->payload, &token)) {
-        shuffle_link_reject_frame(pool, link, SHUFFLE_DROP_MALFORMED,
-                frame->tag, frame->payload.size);
+        shuffle_link_reject_frame(
+                pool, link, SHUFFLE_DROP_MALFORMED, frame->tag, frame->payload.size);
         return;
     }
     (void)shuffle_link_push_number(pool, link, SHUFFLE_TAG_PONG, token);
 }
 
-static void handle_pong(struct shuffle_pool *pool, struct shuffle_link *link,
-        const struct frame *frame)
+static void handle_pong(
+        struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame)
 {
     (void)frame;
     link->ping_ms = 0;
     shuffle_pool_arm(pool, pool->now_ms + SHUFFLE_PING_AFTER_MS);
 }
 
-static void handle_close(struct shuffle_pool *pool, struct shuffle_link *link,
-        const struct frame *frame)
+static void handle_close(
+        struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame)
 {
     struct bytes reason = frame->payload;
     char text[SHUFFLE_TEXT_BYTES];
-    struct shuffle_ending ending = {
-            shuffle_reason_parse(reason), SHUFFLE_DROP_COUNT, text};
-    int size = reason.size < sizeof(text) ? (int)reason.size
-                                          : (int)sizeof(text) - 1;
+    struct shuffle_ending ending = {shuffle_reason_parse(reason), SHUFFLE_DROP_COUNT, text};
+    int size = reason.size < sizeof(text) ? (int)reason.size : (int)sizeof(text) - 1;
 
-    (void)snprintf(text, sizeof(text), "%.*s", size,
-            reason.size == 0 ? "" : (const char *)reason.data);
+    (void)snprintf(
+            text, sizeof(text), "%.*s", size, reason.size == 0 ? "" : (const char *)reason.data);
     shuffle_link_end(pool, link, &ending);
 }
 
@@ -154,8 +147,7 @@ static const struct rule {
     uint8_t tag;
     unsigned phases;
     enum shuffle_pool_action_type type;
-    void (*handle)(struct shuffle_pool *pool, struct shuffle_link *link,
-            const struct frame *frame);
+    void (*handle)(struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame);
 } rules[] = {
         {SHUFFLE_TAG_DATA, PHASE_FROM_WEFT, SHUFFLE_POOL_FRAME, NULL},
         {SHUFFLE_TAG_GRANT, PHASE_TO_WEFT, SHUFFLE_POOL_FRAME, NULL},
@@ -165,8 +157,7 @@ static const struct rule {
         {SHUFFLE_TAG_HELLO, PHASES_OF_DATA, SHUFFLE_POOL_LAMINAR, NULL},
         {SHUFFLE_TAG_GREET, PHASE_SECOND, 0, shuffle_handshake_greet},
         {SHUFFLE_TAG_WELCOME, PHASE_WELCOME, 0, shuffle_handshake_welcome},
-        {SHUFFLE_TAG_CONTROL, PHASE_FROM_WEFT | PHASE_TO_WEFT,
-                SHUFFLE_POOL_FRAME, NULL},
+        {SHUFFLE_TAG_CONTROL, PHASE_FROM_WEFT | PHASE_TO_WEFT, SHUFFLE_POOL_FRAME, NULL},
         {SHUFFLE_TAG_PING, PHASE_FROM_WEFT, 0, handle_ping},
         {SHUFFLE_TAG_PONG, PHASE_TO_WEFT, 0, handle_pong},
         {SHUFFLE_TAG_OPEN, PHASE_FROM_WEFT, SHUFFLE_POOL_FRAME, NULL},
@@ -174,8 +165,7 @@ static const struct rule {
         {SHUFFLE_TAG_MARK, PHASE_FROM_WEFT, SHUFFLE_POOL_FRAME, NULL},
         {SHUFFLE_TAG_NEED, PHASE_FROM_WEFT, SHUFFLE_POOL_FRAME, NULL},
         {SHUFFLE_TAG_DONE, PHASE_TO_WEFT, SHUFFLE_POOL_FRAME, NULL},
-        {SHUFFLE_TAG_FAIL, PHASE_FROM_WEFT | PHASE_TO_WEFT, SHUFFLE_POOL_FRAME,
-                NULL},
+        {SHUFFLE_TAG_FAIL, PHASE_FROM_WEFT | PHASE_TO_WEFT, SHUFFLE_POOL_FRAME, NULL},
         {SHUFFLE_TAG_CLOSE, PHASES_OF_CLOSE, 0, handle_close},
 };
 
@@ -202,22 +192,21 @@ static enum shuffle_drop unexpected(enum phase phase, uint8_t tag)
     if (shuffle_wire_is_skippable(tag)) {
         return SHUFFLE_DROP_SKIPPED;
     }
-    return shuffle_wire_payload_max(tag, 1) > 0 ? SHUFFLE_DROP_PLACE
-                                                : SHUFFLE_DROP_TAG;
+    return shuffle_wire_payload_max(tag, 1) > 0 ? SHUFFLE_DROP_PLACE : SHUFFLE_DROP_TAG;
 }
 
 /* The frame after Hello is not GREET, so the peer speaks LaminarDB's dialect. UP is
  * reported first; the frame is handled after it. */
-static void identify_laminar(struct shuffle_pool *pool,
-        struct shuffle_link *link, const struct frame *frame)
+static void identify_laminar(
+        struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame)
 {
     pool->deferred = *frame;
     pool->has_deferred = true;
     shuffle_handshake_up(pool, link);
 }
 
-static bool pass_on(struct shuffle_pool_action *action,
-        enum shuffle_pool_action_type type, const struct shuffle_link *link)
+static bool pass_on(struct shuffle_pool_action *action, enum shuffle_pool_action_type type,
+        const struct shuffle_link *link)
 {
     action->type = type;
     action->link = link->number;
@@ -238,12 +227,10 @@ static bool handle_frame(struct shuffle_pool *pool, struct shuffle_link *link,
 
     action->tag = frame->tag;
     action->payload = frame->payload;
-    if (frame->payload.size >
-            payload_max(phase, frame->tag, pool->options.max_frame_bytes)) {
+    if (frame->payload.size > payload_max(phase, frame->tag, pool->options.max_frame_bytes)) {
         drop = SHUFFLE_DROP_TOO_LONG;
     } else {
-        drop = rule == NULL ? unexpected(phase, frame->tag)
-                            : check_payload(frame);
+        drop = rule == NULL ? unexpected(phase, frame->tag) : check_payload(frame);
     }
     if (phase == PHASE_SECOND && rule != NULL && drop == SHUFFLE_DROP_COUNT &&
             frame->tag != SHUFFLE_TAG_GREET) {
@@ -255,8 +242,7 @@ static bool handle_frame(struct shuffle_pool *pool, struct shuffle_link *link,
     if (drop == SHUFFLE_DROP_SKIPPED) {
         pool->drops[drop]++;
     } else if (drop != SHUFFLE_DROP_COUNT) {
-        shuffle_link_reject_frame(
-                pool, link, drop, frame->tag, frame->payload.size);
+        shuffle_link_reject_frame(pool, link, drop, frame->tag, frame->payload.size);
     } else if (rule != NULL && rule->handle != NULL) {
         rule->handle(pool, link, frame);
     } else if (rule != NULL) {
@@ -289,12 +275,10 @@ static void start_waiting(struct shuffle_pool *pool, struct shuffle_link *link)
  * stream's credit, and control frames must not be delayed. */
 static bool never_waits(const struct shuffle_link *link, uint8_t tag)
 {
-    return link->dialect == SHUFFLE_WEFT_DIALECT &&
-           tag != SHUFFLE_TAG_VNODE_DATA;
+    return link->dialect == SHUFFLE_WEFT_DIALECT && tag != SHUFFLE_TAG_VNODE_DATA;
 }
 
-static bool reserve_at_once(
-        struct shuffle_pool *pool, struct shuffle_link *link)
+static bool reserve_at_once(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     struct block_pool *granted = pool->options.granted;
 
@@ -305,11 +289,9 @@ static bool reserve_at_once(
 }
 
 /* For a frame that may have to wait for its sink. */
-static bool reserve_for_frame(
-        const struct shuffle_pool *pool, struct shuffle_link *link)
+static bool reserve_for_frame(const struct shuffle_pool *pool, struct shuffle_link *link)
 {
-    return budget_can_spare(
-                   pool->options.blocks->budget, link->in.long_bytes) &&
+    return budget_can_spare(pool->options.blocks->budget, link->in.long_bytes) &&
            inbox_reserve(&link->in, pool->options.blocks);
 }
 
@@ -321,8 +303,7 @@ static enum shuffle_drop check_long(
     if (phase == PHASE_FIRST && tag != SHUFFLE_TAG_HELLO) {
         return SHUFFLE_DROP_NO_HELLO;
     }
-    if (phase != PHASE_FIRST &&
-            payload > payload_max(phase, tag, max_frame_bytes)) {
+    if (phase != PHASE_FIRST && payload > payload_max(phase, tag, max_frame_bytes)) {
         return SHUFFLE_DROP_TOO_LONG;
     }
     return tag == SHUFFLE_TAG_HELLO     ? SHUFFLE_DROP_HELLO
@@ -334,8 +315,8 @@ static void handle_long(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     uint8_t tag = link->in.long_tag;
     size_t payload = link->in.long_bytes - FRAME_HEADER_BYTES;
-    enum shuffle_drop drop = check_long(
-            phase_of(link), tag, payload, pool->options.max_frame_bytes);
+    enum shuffle_drop drop =
+            check_long(phase_of(link), tag, payload, pool->options.max_frame_bytes);
 
     if (drop != SHUFFLE_DROP_COUNT) {
         shuffle_link_reject_frame(pool, link, drop, tag, payload);
@@ -372,15 +353,13 @@ bool shuffle_input_retry(struct shuffle_pool *pool)
 /* Fast path for VnodeData that lies completely in the read buffer, on a link that
  * has carried some before: only its head is checked. False: nothing was done, use
  * the general path. */
-static inline bool next_vnode_data(struct shuffle_pool *pool,
-        struct shuffle_link *link, struct shuffle_pool_action *action)
+static inline bool next_vnode_data(
+        struct shuffle_pool *pool, struct shuffle_link *link, struct shuffle_pool_action *action)
 {
     struct frame frame;
 
-    if (!link->has_vnode_data || link->state != SHUFFLE_LINK_UP ||
-            !inbox_peek(&link->in, &frame) ||
-            frame.tag != SHUFFLE_TAG_VNODE_DATA ||
-            frame.payload.size < SHUFFLE_VNODE_HEAD_BYTES ||
+    if (!link->has_vnode_data || link->state != SHUFFLE_LINK_UP || !inbox_peek(&link->in, &frame) ||
+            frame.tag != SHUFFLE_TAG_VNODE_DATA || frame.payload.size < SHUFFLE_VNODE_HEAD_BYTES ||
             !is_arrow(bytes_skip(frame.payload, SHUFFLE_VNODE_HEAD_BYTES))) {
         return false;
     }
@@ -408,8 +387,7 @@ static bool decrypt_more(struct shuffle_pool *pool, struct shuffle_link *link)
         pool->decrypted = malloc(SHUFFLE_SECURE_BUFFER_BYTES);
         assert(pool->decrypted != NULL);
     }
-    switch (shuffle_secure_next(
-            link->secure, &link->in, pool->decrypted, &pool->pieces)) {
+    switch (shuffle_secure_next(link->secure, &link->in, pool->decrypted, &pool->pieces)) {
     case SHUFFLE_SECURE_MORE:
         return false;
     case SHUFFLE_SECURE_READY: /* what was queued meanwhile can be written */
@@ -427,8 +405,7 @@ static bool decrypt_more(struct shuffle_pool *pool, struct shuffle_link *link)
     return true;
 }
 
-bool shuffle_input_next(
-        struct shuffle_pool *pool, struct shuffle_pool_action *action)
+bool shuffle_input_next(struct shuffle_pool *pool, struct shuffle_pool_action *action)
 {
     struct shuffle_link *link = shuffle_link_find(pool, pool->reading);
     enum inbox_status status = INBOX_FRAME;
@@ -474,24 +451,21 @@ bool shuffle_input_next(
     return false;
 }
 
-uint8_t *shuffle_pool_room(
-        const struct shuffle_pool *pool, uint32_t number, size_t *size)
+uint8_t *shuffle_pool_room(const struct shuffle_pool *pool, uint32_t number, size_t *size)
 {
     struct shuffle_link *link = shuffle_link_find(pool, number);
 
-    return link == NULL || link->secure != NULL ? NULL
-                                                : inbox_room(&link->in, size);
+    return link == NULL || link->secure != NULL ? NULL : inbox_room(&link->in, size);
 }
 
 /* The first byte of an accepted connection shows whether it is encrypted. False if
  * the link was ended because it is not. */
-static bool detect_encryption(struct shuffle_pool *pool,
-        struct shuffle_link *link, struct bytes bytes)
+static bool detect_encryption(
+        struct shuffle_pool *pool, struct shuffle_link *link, struct bytes bytes)
 {
     const struct keyring *keys = pool->options.keys;
 
-    if (link->outgoing || link->count.bytes_in > 0 || keys == NULL ||
-            keys->count == 0) {
+    if (link->outgoing || link->count.bytes_in > 0 || keys == NULL || keys->count == 0) {
         return true;
     }
     if (shuffle_secure_is_preamble(bytes.data[0])) {
@@ -504,8 +478,8 @@ static bool detect_encryption(struct shuffle_pool *pool,
     return pool->options.is_insecure;
 }
 
-void shuffle_pool_received(struct shuffle_pool *pool, uint64_t now_ms,
-        uint32_t number, struct bytes bytes)
+void shuffle_pool_received(
+        struct shuffle_pool *pool, uint64_t now_ms, uint32_t number, struct bytes bytes)
 {
     struct shuffle_link *link = shuffle_link_find(pool, number);
 
@@ -526,8 +500,8 @@ void shuffle_pool_received(struct shuffle_pool *pool, uint64_t now_ms,
     pool->reading = number;
 }
 
-void shuffle_pool_unsent(struct shuffle_pool *pool, uint32_t number,
-        uint64_t unsent_bytes, uint64_t unacked_bytes)
+void shuffle_pool_unsent(
+        struct shuffle_pool *pool, uint32_t number, uint64_t unsent_bytes, uint64_t unacked_bytes)
 {
     struct shuffle_link *link = shuffle_link_find(pool, number);
 
@@ -540,23 +514,19 @@ void shuffle_pool_unsent(struct shuffle_pool *pool, uint32_t number,
 
 /* A member has announced through gossip the key that we use, so if it closes the connection
  * during the handshake, it is stopping. Only a peer known by its address alone may lack the key. */
-static bool may_lack_key(
-        const struct shuffle_pool *pool, const struct shuffle_link *link)
+static bool may_lack_key(const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
     const struct shuffle_peer *peer = shuffle_link_peer(pool, link);
 
-    return link->secure != NULL && !link->secure->is_ready && peer != NULL &&
-           !peer->is_member;
+    return link->secure != NULL && !link->secure->is_ready && peer != NULL && !peer->is_member;
 }
 
-void shuffle_pool_closed(struct shuffle_pool *pool, uint64_t now_ms,
-        uint32_t number, const char *why)
+void shuffle_pool_closed(
+        struct shuffle_pool *pool, uint64_t now_ms, uint32_t number, const char *why)
 {
     struct shuffle_link *link = shuffle_link_find(pool, number);
-    struct shuffle_ending ending = {
-            why == NULL ? SHUFFLE_REASON_NONE : SHUFFLE_REASON_LOST,
-            SHUFFLE_DROP_COUNT,
-            why == NULL ? "the other side closed the connection" : why};
+    struct shuffle_ending ending = {why == NULL ? SHUFFLE_REASON_NONE : SHUFFLE_REASON_LOST,
+            SHUFFLE_DROP_COUNT, why == NULL ? "the other side closed the connection" : why};
 
     assert(pool->reading == 0);
     pool->now_ms = now_ms;
@@ -567,8 +537,7 @@ void shuffle_pool_closed(struct shuffle_pool *pool, uint64_t now_ms,
         ending.drop = SHUFFLE_DROP_CUT;
     }
     if (may_lack_key(pool, link)) {
-        ending.text = "closed during the encryption handshake; that node may "
-                      "lack this cluster key";
+        ending.text = "closed during the encryption handshake; that node may lack this cluster key";
     }
     shuffle_link_end(pool, link, &ending);
 }

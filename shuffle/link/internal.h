@@ -43,8 +43,7 @@ struct shuffle_pool_event *shuffle_pool_emit(
 
 /* The same for BARRIER_SENT and UNREACHABLE; `why` is copied. */
 struct shuffle_pool_event *shuffle_pool_emit_result(struct shuffle_pool *pool,
-        enum shuffle_pool_action_type type, uint64_t peer, int code,
-        const char *why);
+        enum shuffle_pool_action_type type, uint64_t peer, int code, const char *why);
 
 /* Makes sure that the next tick is not later than this. */
 void shuffle_pool_arm(struct shuffle_pool *pool, uint64_t deadline_ms);
@@ -61,8 +60,7 @@ static inline struct shuffle_link *shuffle_link_find(
         const struct shuffle_pool *pool, uint32_t number)
 {
     uint32_t slot = shuffle_link_slot(number);
-    struct shuffle_link *link =
-            slot < pool->options.links_max ? pool->links[slot] : NULL;
+    struct shuffle_link *link = slot < pool->options.links_max ? pool->links[slot] : NULL;
 
     return link != NULL && link->number == number ? link : NULL;
 }
@@ -73,20 +71,17 @@ struct shuffle_peer *shuffle_link_peer(
 
 /* Queues UP, or DOWN if there is an ending. */
 void shuffle_link_emit(struct shuffle_pool *pool, struct shuffle_link *link,
-        enum shuffle_pool_action_type type,
-        const struct shuffle_ending *ending);
+        enum shuffle_pool_action_type type, const struct shuffle_ending *ending);
 
 /* Removes the link from the queue for memory. */
-void shuffle_link_stop_waiting(
-        struct shuffle_pool *pool, struct shuffle_link *link);
+void shuffle_link_stop_waiting(struct shuffle_pool *pool, struct shuffle_link *link);
 
 /* Requests a write, after a frame was queued in an empty outbox. */
-void shuffle_link_request_write(
-        struct shuffle_pool *pool, struct shuffle_link *link);
+void shuffle_link_request_write(struct shuffle_pool *pool, struct shuffle_link *link);
 
 /* Queues a frame. ERR_FULL as for outbox_push. */
-static inline int shuffle_link_push(struct shuffle_pool *pool,
-        struct shuffle_link *link, const struct outbox_frame *frame)
+static inline int shuffle_link_push(
+        struct shuffle_pool *pool, struct shuffle_link *link, const struct outbox_frame *frame)
 {
     bool was_empty = outbox_is_empty(&link->out);
 
@@ -104,52 +99,50 @@ static inline int shuffle_link_push(struct shuffle_pool *pool,
 }
 
 /* Queues the written payload as an urgent frame. */
-int shuffle_link_push_urgent(struct shuffle_pool *pool,
-        struct shuffle_link *link, uint8_t tag, const struct writer *payload);
+int shuffle_link_push_urgent(struct shuffle_pool *pool, struct shuffle_link *link, uint8_t tag,
+        const struct writer *payload);
 
 /* The same for Hello, PING and PONG. */
-int shuffle_link_push_number(struct shuffle_pool *pool,
-        struct shuffle_link *link, uint8_t tag, uint64_t number);
+int shuffle_link_push_number(
+        struct shuffle_pool *pool, struct shuffle_link *link, uint8_t tag, uint64_t number);
 
 /* Closes the connection at once and frees the link. */
-void shuffle_link_end(struct shuffle_pool *pool, struct shuffle_link *link,
-        const struct shuffle_ending *ending);
+void shuffle_link_end(
+        struct shuffle_pool *pool, struct shuffle_link *link, const struct shuffle_ending *ending);
 
 /* Sends Close first, if the link's state and dialect allow it. */
-void shuffle_link_close(struct shuffle_pool *pool, struct shuffle_link *link,
-        const struct shuffle_ending *ending);
+void shuffle_link_close(
+        struct shuffle_pool *pool, struct shuffle_link *link, const struct shuffle_ending *ending);
 
 /* Closes the link after a protocol error. `text` begins with the reason's word. */
 void shuffle_link_reject(struct shuffle_pool *pool, struct shuffle_link *link,
         enum shuffle_drop drop, const char *text);
 
 /* The same, with tag and size of the rejected frame. */
-void shuffle_link_reject_frame(struct shuffle_pool *pool,
-        struct shuffle_link *link, enum shuffle_drop drop, uint8_t tag,
-        size_t payload_bytes);
+void shuffle_link_reject_frame(struct shuffle_pool *pool, struct shuffle_link *link,
+        enum shuffle_drop drop, uint8_t tag, size_t payload_bytes);
 
 /* Ends a link whose encryption has failed. */
-void shuffle_link_end_insecure(struct shuffle_pool *pool,
-        struct shuffle_link *link, enum shuffle_drop drop);
+void shuffle_link_end_insecure(
+        struct shuffle_pool *pool, struct shuffle_link *link, enum shuffle_drop drop);
 
 extern const struct shuffle_ending shuffle_link_no_memory;
 extern const struct shuffle_ending shuffle_link_superseded;
 
 /* Starts or stops reading the link, according to its current state. */
-void shuffle_link_update_reading(
-        struct shuffle_pool *pool, struct shuffle_link *link);
+void shuffle_link_update_reading(struct shuffle_pool *pool, struct shuffle_link *link);
 
 /* True if there is something to write. */
 bool shuffle_link_has_output(const struct shuffle_link *link);
 
 /* --- shuffle/link/handshake.c --- */
 
-void shuffle_handshake_hello(struct shuffle_pool *pool,
-        struct shuffle_link *link, const struct frame *frame);
-void shuffle_handshake_greet(struct shuffle_pool *pool,
-        struct shuffle_link *link, const struct frame *frame);
-void shuffle_handshake_welcome(struct shuffle_pool *pool,
-        struct shuffle_link *link, const struct frame *frame);
+void shuffle_handshake_hello(
+        struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame);
+void shuffle_handshake_greet(
+        struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame);
+void shuffle_handshake_welcome(
+        struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame);
 
 /* The dialect is known: reports the link as UP. */
 void shuffle_handshake_up(struct shuffle_pool *pool, struct shuffle_link *link);
@@ -161,8 +154,7 @@ void shuffle_handshake_welcome_held(struct shuffle_pool *pool, uint64_t peer);
 
 /* The next frame of the link that is being read. False if there is none, or if it
  * was handled here. */
-bool shuffle_input_next(
-        struct shuffle_pool *pool, struct shuffle_pool_action *action);
+bool shuffle_input_next(struct shuffle_pool *pool, struct shuffle_pool_action *action);
 
 /* Bytes of an incomplete frame, or of an encrypted message that is incomplete. */
 size_t shuffle_input_held_bytes(const struct shuffle_link *link);
@@ -174,47 +166,41 @@ bool shuffle_input_retry(struct shuffle_pool *pool);
 /* --- shuffle/link/timeouts.c --- */
 
 /* Checks all deadlines of the link, which may end it. */
-void shuffle_link_check_timeouts(
-        struct shuffle_pool *pool, struct shuffle_link *link);
+void shuffle_link_check_timeouts(struct shuffle_pool *pool, struct shuffle_link *link);
 
 /* --- shuffle/link/connect.c --- */
 
 /* Finds or adds the peer; NULL at `peers_max`. */
-struct shuffle_peer *shuffle_connect_add_peer(
-        struct shuffle_pool *pool, uint64_t id);
+struct shuffle_peer *shuffle_connect_add_peer(struct shuffle_pool *pool, uint64_t id);
 
 /* The key to encrypt a connection to the peer with; NULL: none. */
 const struct keyring_key *shuffle_connect_key(
         const struct shuffle_pool *pool, const struct shuffle_peer *peer);
 
 /* Starts to connect. The peer is IDLE. */
-void shuffle_connect_start(
-        struct shuffle_pool *pool, struct shuffle_peer *peer);
+void shuffle_connect_start(struct shuffle_pool *pool, struct shuffle_peer *peer);
 
 /* The peer has connected to this node: ends a back-off. */
-void shuffle_connect_peer_alive(
-        struct shuffle_pool *pool, struct shuffle_peer *peer);
+void shuffle_connect_peer_alive(struct shuffle_pool *pool, struct shuffle_peer *peer);
 
 /* The outgoing link is up. */
-void shuffle_connect_up(struct shuffle_pool *pool, struct shuffle_peer *peer,
-        struct shuffle_link *link);
+void shuffle_connect_up(
+        struct shuffle_pool *pool, struct shuffle_peer *peer, struct shuffle_link *link);
 
 /* The outgoing link has ended. */
-void shuffle_connect_lost(struct shuffle_pool *pool, struct shuffle_peer *peer,
-        const struct shuffle_ending *ending);
+void shuffle_connect_lost(
+        struct shuffle_pool *pool, struct shuffle_peer *peer, const struct shuffle_ending *ending);
 
 /* This node is leaving: ends a wait for the peer's address. */
-void shuffle_connect_leave(
-        struct shuffle_pool *pool, struct shuffle_peer *peer);
+void shuffle_connect_leave(struct shuffle_pool *pool, struct shuffle_peer *peer);
 
 /* Drops the frames queued for the peer and reports each barrier among them as
  * failed. */
-void shuffle_connect_drop_pending(struct shuffle_pool *pool,
-        struct shuffle_peer *peer, int code, const char *why);
+void shuffle_connect_drop_pending(
+        struct shuffle_pool *pool, struct shuffle_peer *peer, int code, const char *why);
 
 /* Frees a peer that is neither a member, nor registered, nor connected. */
-void shuffle_connect_free_peer(
-        struct shuffle_pool *pool, struct shuffle_peer *peer);
+void shuffle_connect_free_peer(struct shuffle_pool *pool, struct shuffle_peer *peer);
 
 /* Checks the peer's deadline, which may free it. */
 void shuffle_connect_tick(struct shuffle_pool *pool, struct shuffle_peer *peer);

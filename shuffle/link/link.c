@@ -14,27 +14,23 @@ uint32_t shuffle_link_slot(uint32_t number)
 
 bool shuffle_link_is_over(const struct shuffle_link *link)
 {
-    return link->state == SHUFFLE_LINK_CLOSING ||
-           link->state == SHUFFLE_LINK_FINISHING;
+    return link->state == SHUFFLE_LINK_CLOSING || link->state == SHUFFLE_LINK_FINISHING;
 }
 
 /* The arrows of the drawing: a bit for each state that may follow. */
 static const uint8_t next_states[] = {
-        [SHUFFLE_LINK_CONNECTING] =
-                1 << SHUFFLE_LINK_GREETING | 1 << SHUFFLE_LINK_UP,
-        [SHUFFLE_LINK_GREETING] =
-                1 << SHUFFLE_LINK_UP | 1 << SHUFFLE_LINK_CLOSING,
+        [SHUFFLE_LINK_CONNECTING] = 1 << SHUFFLE_LINK_GREETING | 1 << SHUFFLE_LINK_UP,
+        [SHUFFLE_LINK_GREETING] = 1 << SHUFFLE_LINK_UP | 1 << SHUFFLE_LINK_CLOSING,
         [SHUFFLE_LINK_HELLO] = 1 << SHUFFLE_LINK_NAMED,
-        [SHUFFLE_LINK_NAMED] = 1 << SHUFFLE_LINK_HELD | 1 << SHUFFLE_LINK_UP |
-                               1 << SHUFFLE_LINK_CLOSING,
+        [SHUFFLE_LINK_NAMED] =
+                1 << SHUFFLE_LINK_HELD | 1 << SHUFFLE_LINK_UP | 1 << SHUFFLE_LINK_CLOSING,
         [SHUFFLE_LINK_HELD] = 1 << SHUFFLE_LINK_UP | 1 << SHUFFLE_LINK_CLOSING,
         [SHUFFLE_LINK_UP] = 1 << SHUFFLE_LINK_CLOSING,
         [SHUFFLE_LINK_CLOSING] = 1 << SHUFFLE_LINK_FINISHING,
         [SHUFFLE_LINK_FINISHING] = 0,
 };
 
-void shuffle_link_set_state(
-        struct shuffle_link *link, enum shuffle_link_state state)
+void shuffle_link_set_state(struct shuffle_link *link, enum shuffle_link_state state)
 {
     assert((next_states[link->state] & 1 << state) != 0);
     link->state = state;
@@ -80,10 +76,8 @@ struct shuffle_link *shuffle_link_open(
     link->progress_ms = pool->now_ms;
     link->look.frames_in = UINT64_MAX;
     link->deadline_ms = pool->now_ms + pool->options.connect_timeout_ms;
-    inbox_init(&link->in, &pool->pieces, pool->options.blocks,
-            pool->options.max_frame_bytes);
-    outbox_init(&link->out, pool->options.blocks, &pool->control,
-            pool->options.queue_max_bytes);
+    inbox_init(&link->in, &pool->pieces, pool->options.blocks, pool->options.max_frame_bytes);
+    outbox_init(&link->out, pool->options.blocks, &pool->control, pool->options.queue_max_bytes);
     pool->links[slot] = link;
     pool->links_count++;
     pool->accepted_count += outgoing ? 0 : 1;
@@ -94,12 +88,10 @@ struct shuffle_link *shuffle_link_open(
 struct shuffle_peer *shuffle_link_peer(
         const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
-    return link->peer == 0 ? NULL
-                           : shuffle_peers_find(&pool->peers, link->peer);
+    return link->peer == 0 ? NULL : shuffle_peers_find(&pool->peers, link->peer);
 }
 
-void shuffle_link_stop_waiting(
-        struct shuffle_pool *pool, struct shuffle_link *link)
+void shuffle_link_stop_waiting(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     struct shuffle_link **at = &pool->waiting;
 
@@ -131,8 +123,7 @@ static bool is_unacknowledged(const struct shuffle_link *link)
     return link->outgoing && link->dialect == SHUFFLE_LAMINAR_DIALECT;
 }
 
-static void add_loss(
-        const struct shuffle_link *link, struct shuffle_pool_action *action)
+static void add_loss(const struct shuffle_link *link, struct shuffle_pool_action *action)
 {
     uint64_t frames = link->count.frames_out;
 
@@ -161,8 +152,8 @@ void shuffle_link_emit(struct shuffle_pool *pool, struct shuffle_link *link,
 
 /* Reports the link as DOWN and detaches it from its peer, whose newer link may have
  * waited for that. */
-static void detach_link(struct shuffle_pool *pool, struct shuffle_link *link,
-        const struct shuffle_ending *ending)
+static void detach_link(
+        struct shuffle_pool *pool, struct shuffle_link *link, const struct shuffle_ending *ending)
 {
     struct shuffle_peer *peer = shuffle_link_peer(pool, link);
 
@@ -203,8 +194,8 @@ static void free_link(struct shuffle_pool *pool, struct shuffle_link *link)
     free(link);
 }
 
-void shuffle_link_end(struct shuffle_pool *pool, struct shuffle_link *link,
-        const struct shuffle_ending *ending)
+void shuffle_link_end(
+        struct shuffle_pool *pool, struct shuffle_link *link, const struct shuffle_ending *ending)
 {
     if (!shuffle_link_is_over(link)) {
         detach_link(pool, link, ending);
@@ -226,19 +217,18 @@ static bool may_write(const struct shuffle_link *link)
 }
 
 /* The text of Close, which begins with the stable word. */
-static void close_text(
-        const struct shuffle_ending *ending, char *text, size_t text_size)
+static void close_text(const struct shuffle_ending *ending, char *text, size_t text_size)
 {
     if (shuffle_reason_parse(bytes_text(ending->text)) == ending->reason) {
         (void)snprintf(text, text_size, "%s", ending->text);
     } else {
-        (void)snprintf(text, text_size, "%s: %s",
-                shuffle_reason_word(ending->reason), ending->text);
+        (void)snprintf(
+                text, text_size, "%s: %s", shuffle_reason_word(ending->reason), ending->text);
     }
 }
 
-void shuffle_link_close(struct shuffle_pool *pool, struct shuffle_link *link,
-        const struct shuffle_ending *ending)
+void shuffle_link_close(
+        struct shuffle_pool *pool, struct shuffle_link *link, const struct shuffle_ending *ending)
 {
     char text[SHUFFLE_TEXT_BYTES];
     struct outbox_frame frame = {
@@ -265,19 +255,15 @@ void shuffle_link_close(struct shuffle_pool *pool, struct shuffle_link *link,
  * could otherwise wait for each other. */
 static bool is_behind(const struct shuffle_link *link)
 {
-    return !link->outgoing &&
-           link->out.copied_bytes > SHUFFLE_UNREAD_OUTPUT_BYTES;
+    return !link->outgoing && link->out.copied_bytes > SHUFFLE_UNREAD_OUTPUT_BYTES;
 }
 
-void shuffle_link_update_reading(
-        struct shuffle_pool *pool, struct shuffle_link *link)
+void shuffle_link_update_reading(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     bool is_laminar_source = !link->outgoing &&
-                             (link->dialect == SHUFFLE_LAMINAR_DIALECT ||
-                                     link->has_vnode_data) &&
+                             (link->dialect == SHUFFLE_LAMINAR_DIALECT || link->has_vnode_data) &&
                              link->state == SHUFFLE_LINK_UP;
-    bool unread = link->waits_for_memory || link->is_paused ||
-                  is_behind(link) ||
+    bool unread = link->waits_for_memory || link->is_paused || is_behind(link) ||
                   (pool->laminar_paused && is_laminar_source);
     struct shuffle_pool_event *event;
 
@@ -297,12 +283,11 @@ void shuffle_link_update_reading(
 
 /* --- endings with a reason --- */
 
-const struct shuffle_ending shuffle_link_no_memory = {SHUFFLE_REASON_BUSY,
-        SHUFFLE_DROP_MEMORY, "busy: no memory is left for this connection"};
+const struct shuffle_ending shuffle_link_no_memory = {
+        SHUFFLE_REASON_BUSY, SHUFFLE_DROP_MEMORY, "busy: no memory is left for this connection"};
 
-const struct shuffle_ending shuffle_link_superseded = {
-        SHUFFLE_REASON_SUPERSEDED, SHUFFLE_DROP_SUPERSEDED,
-        "superseded: replaced by a newer connection"};
+const struct shuffle_ending shuffle_link_superseded = {SHUFFLE_REASON_SUPERSEDED,
+        SHUFFLE_DROP_SUPERSEDED, "superseded: replaced by a newer connection"};
 
 void shuffle_link_reject(struct shuffle_pool *pool, struct shuffle_link *link,
         enum shuffle_drop drop, const char *text)
@@ -312,15 +297,14 @@ void shuffle_link_reject(struct shuffle_pool *pool, struct shuffle_link *link,
     shuffle_link_close(pool, link, &ending);
 }
 
-void shuffle_link_end_insecure(struct shuffle_pool *pool,
-        struct shuffle_link *link, enum shuffle_drop drop)
+void shuffle_link_end_insecure(
+        struct shuffle_pool *pool, struct shuffle_link *link, enum shuffle_drop drop)
 {
     char text[SHUFFLE_TEXT_BYTES];
     struct shuffle_ending ending = {SHUFFLE_REASON_LOST, drop, text};
     struct shuffle_pool_event *event;
 
-    (void)snprintf(text, sizeof(text), "encryption failed: %s",
-            shuffle_drop_name(drop));
+    (void)snprintf(text, sizeof(text), "encryption failed: %s", shuffle_drop_name(drop));
     if (!link->outgoing) {
         event = shuffle_pool_emit(pool, SHUFFLE_POOL_REFUSED);
         event->action.address = link->address;
@@ -331,30 +315,27 @@ void shuffle_link_end_insecure(struct shuffle_pool *pool,
 }
 
 /* Names the frame in Close and in DOWN. */
-void shuffle_link_reject_frame(struct shuffle_pool *pool,
-        struct shuffle_link *link, enum shuffle_drop drop, uint8_t tag,
-        size_t payload_bytes)
+void shuffle_link_reject_frame(struct shuffle_pool *pool, struct shuffle_link *link,
+        enum shuffle_drop drop, uint8_t tag, size_t payload_bytes)
 {
     char text[SHUFFLE_TEXT_BYTES];
 
     (void)snprintf(text, sizeof(text), "protocol: %s (%s), tag %02x, %zu bytes",
-            shuffle_drop_class(drop), shuffle_drop_name(drop), tag,
-            payload_bytes);
+            shuffle_drop_class(drop), shuffle_drop_name(drop), tag, payload_bytes);
     shuffle_link_reject(pool, link, drop, text);
 }
 
 /* --- output --- */
 
-void shuffle_link_request_write(
-        struct shuffle_pool *pool, struct shuffle_link *link)
+void shuffle_link_request_write(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     link->progress_ms = pool->now_ms;
     shuffle_pool_arm(pool, pool->now_ms + pool->options.peer_timeout_ms);
     shuffle_pool_emit(pool, SHUFFLE_POOL_WRITE)->action.link = link->number;
 }
 
-int shuffle_link_push_number(struct shuffle_pool *pool,
-        struct shuffle_link *link, uint8_t tag, uint64_t number)
+int shuffle_link_push_number(
+        struct shuffle_pool *pool, struct shuffle_link *link, uint8_t tag, uint64_t number)
 {
     uint8_t payload[sizeof(number)];
     struct writer w = writer_of(payload, sizeof(payload));
@@ -363,8 +344,8 @@ int shuffle_link_push_number(struct shuffle_pool *pool,
     return shuffle_link_push_urgent(pool, link, tag, &w);
 }
 
-int shuffle_link_push_urgent(struct shuffle_pool *pool,
-        struct shuffle_link *link, uint8_t tag, const struct writer *payload)
+int shuffle_link_push_urgent(struct shuffle_pool *pool, struct shuffle_link *link, uint8_t tag,
+        const struct writer *payload)
 {
     struct outbox_frame frame = {
             .kind = OUTBOX_URGENT,
@@ -378,17 +359,15 @@ int shuffle_link_push_urgent(struct shuffle_pool *pool,
 
 bool shuffle_link_has_output(const struct shuffle_link *link)
 {
-    return link->secure == NULL
-                   ? !outbox_is_empty(&link->out)
-                   : shuffle_secure_has_output(link->secure, &link->out);
+    return link->secure == NULL ? !outbox_is_empty(&link->out)
+                                : shuffle_secure_has_output(link->secure, &link->out);
 }
 
 /* Returns the number of pieces: one, or none. */
-static size_t encrypt_output(struct shuffle_pool *pool,
-        struct shuffle_link *link, struct bytes *piece, size_t bytes_max)
+static size_t encrypt_output(
+        struct shuffle_pool *pool, struct shuffle_link *link, struct bytes *piece, size_t bytes_max)
 {
-    *piece = shuffle_secure_output(
-            link->secure, &link->out, pool->options.blocks, &pool->control);
+    *piece = shuffle_secure_output(link->secure, &link->out, pool->options.blocks, &pool->control);
     if (link->secure->is_starved) {
         shuffle_pool_arm(pool, pool->now_ms + SHUFFLE_RETRY_MS);
     }
@@ -396,17 +375,16 @@ static size_t encrypt_output(struct shuffle_pool *pool,
     return piece->size > 0 ? 1 : 0;
 }
 
-size_t shuffle_pool_output(struct shuffle_pool *pool, uint32_t number,
-        struct bytes pieces[], size_t pieces_max, size_t bytes_max)
+size_t shuffle_pool_output(struct shuffle_pool *pool, uint32_t number, struct bytes pieces[],
+        size_t pieces_max, size_t bytes_max)
 {
     struct shuffle_link *link = shuffle_link_find(pool, number);
 
     if (link == NULL) {
         return 0;
     }
-    return link->secure == NULL
-                   ? outbox_gather(&link->out, pieces, pieces_max, bytes_max)
-                   : encrypt_output(pool, link, &pieces[0], bytes_max);
+    return link->secure == NULL ? outbox_gather(&link->out, pieces, pieces_max, bytes_max)
+                                : encrypt_output(pool, link, &pieces[0], bytes_max);
 }
 
 bool shuffle_pool_has_output(const struct shuffle_pool *pool, uint32_t number)
@@ -416,8 +394,7 @@ bool shuffle_pool_has_output(const struct shuffle_pool *pool, uint32_t number)
     return link != NULL && shuffle_link_has_output(link);
 }
 
-void shuffle_pool_written(struct shuffle_pool *pool, uint64_t now_ms,
-        uint32_t number, size_t bytes)
+void shuffle_pool_written(struct shuffle_pool *pool, uint64_t now_ms, uint32_t number, size_t bytes)
 {
     struct shuffle_link *link = shuffle_link_find(pool, number);
 
@@ -437,8 +414,7 @@ void shuffle_pool_written(struct shuffle_pool *pool, uint64_t now_ms,
     link->count.bytes_out += bytes;
     pool->count.bytes_out += bytes;
     if (is_unacknowledged(link)) {
-        shuffle_sent_note(&link->sent, link->count.bytes_out,
-                link->count.frames_out, &link->out);
+        shuffle_sent_note(&link->sent, link->count.bytes_out, link->count.frames_out, &link->out);
     }
     if (!shuffle_link_has_output(link) && link->state == SHUFFLE_LINK_CLOSING) {
         shuffle_link_set_state(link, SHUFFLE_LINK_FINISHING);

@@ -85,5 +85,4 @@ uint32_t shuffle_link_slot(uint32_t number);
 bool shuffle_link_is_over(const struct shuffle_link *link);
 
 /* Asserts that the drawing above has this transition. */
-void shuffle_link_set_state(
-        struct shuffle_link *link, enum shuffle_link_state state);
+void shuffle_link_set_state(struct shuffle_link *link, enum shuffle_link_state state);

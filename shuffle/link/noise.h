@@ -43,32 +43,25 @@ struct shuffle_noise {
 };
 
 /* `ephemeral` is random, and used for this handshake only. */
-void shuffle_noise_begin(struct shuffle_noise *n,
-        const uint8_t psk[static SHUFFLE_NOISE_KEY_BYTES],
-        struct bytes prologue,
-        const uint8_t ephemeral[static SHUFFLE_NOISE_KEY_BYTES]);
+void shuffle_noise_begin(struct shuffle_noise *n, const uint8_t psk[static SHUFFLE_NOISE_KEY_BYTES],
+        struct bytes prologue, const uint8_t ephemeral[static SHUFFLE_NOISE_KEY_BYTES]);
 
 /* Writes a handshake message of SHUFFLE_NOISE_HANDSHAKE_BYTES and the payload. False,
  * for the second one only: the other side's public key is invalid. */
-bool shuffle_noise_write(
-        struct shuffle_noise *n, struct bytes payload, uint8_t *message);
+bool shuffle_noise_write(struct shuffle_noise *n, struct bytes payload, uint8_t *message);
 
 /* Reads a handshake message and its payload, which has
  * SHUFFLE_NOISE_HANDSHAKE_BYTES less. False: the other side has another key, or
  * another prologue. */
-bool shuffle_noise_read(
-        struct shuffle_noise *n, struct bytes message, uint8_t *payload);
+bool shuffle_noise_read(struct shuffle_noise *n, struct bytes message, uint8_t *payload);
 
 /* The handshake is complete: sets the ciphers and wipes `n`. */
-void shuffle_noise_split(struct shuffle_noise *n,
-        struct shuffle_noise_cipher *of_initiator,
+void shuffle_noise_split(struct shuffle_noise *n, struct shuffle_noise_cipher *of_initiator,
         struct shuffle_noise_cipher *of_responder);
 
 /* Writes `plain` and its tag to `message`. They must not overlap. */
-void shuffle_noise_encrypt(
-        struct shuffle_noise_cipher *c, struct bytes plain, uint8_t *message);
+void shuffle_noise_encrypt(struct shuffle_noise_cipher *c, struct bytes plain, uint8_t *message);
 
 /* Writes the message without its tag to `plain`. False if it is forged, damaged or
  * out of order. */
-bool shuffle_noise_decrypt(
-        struct shuffle_noise_cipher *c, struct bytes message, uint8_t *plain);
+bool shuffle_noise_decrypt(struct shuffle_noise_cipher *c, struct bytes message, uint8_t *plain);

@@ -7,8 +7,7 @@ static const char protocol[] = "Noise_NNpsk0_25519_ChaChaPoly_SHA256";
 
 /* --- ciphers --- */
 
-static void put_nonce(uint64_t number,
-        uint8_t nonce[crypto_aead_chacha20poly1305_IETF_NPUBBYTES])
+static void put_nonce(uint64_t number, uint8_t nonce[crypto_aead_chacha20poly1305_IETF_NPUBBYTES])
 {
     memset(nonce, 0, 4);
     for (size_t i = 0; i < 8; i++) {
@@ -16,25 +15,24 @@ static void put_nonce(uint64_t number,
     }
 }
 
-static void seal(const uint8_t *key, uint64_t number, struct bytes associated,
-        struct bytes plain, uint8_t *message)
+static void seal(const uint8_t *key, uint64_t number, struct bytes associated, struct bytes plain,
+        uint8_t *message)
 {
     uint8_t nonce[crypto_aead_chacha20poly1305_IETF_NPUBBYTES];
 
     put_nonce(number, nonce);
-    (void)crypto_aead_chacha20poly1305_ietf_encrypt(message, NULL, plain.data,
-            plain.size, associated.data, associated.size, NULL, nonce, key);
+    (void)crypto_aead_chacha20poly1305_ietf_encrypt(message, NULL, plain.data, plain.size,
+            associated.data, associated.size, NULL, nonce, key);
 }
 
-static bool open_sealed(const uint8_t *key, uint64_t number,
-        struct bytes associated, struct bytes message, uint8_t *plain)
+static bool open_sealed(const uint8_t *key, uint64_t number, struct bytes associated,
+        struct bytes message, uint8_t *plain)
 {
     uint8_t nonce[crypto_aead_chacha20poly1305_IETF_NPUBBYTES];
 
     put_nonce(number, nonce);
-    return crypto_aead_chacha20poly1305_ietf_decrypt(plain, NULL, NULL,
-                   message.data, message.size, associated.data, associated.size,
-                   nonce, key) == 0;
+    return crypto_aead_chacha20poly1305_ietf_decrypt(plain, NULL, NULL, message.data, message.size,
+                   associated.data, associated.size, nonce, key) == 0;
 }
 
 /* The specification's REKEY. */
@@ -43,8 +41,7 @@ static void change_key(struct shuffle_noise_cipher *c)
     static const uint8_t zeros[SHUFFLE_NOISE_KEY_BYTES];
     uint8_t next[SHUFFLE_NOISE_KEY_BYTES + SHUFFLE_NOISE_TAG_BYTES];
 
-    seal(c->key, UINT64_MAX, bytes_of(NULL, 0), bytes_of(zeros, sizeof(zeros)),
-            next);
+    seal(c->key, UINT64_MAX, bytes_of(NULL, 0), bytes_of(zeros, sizeof(zeros)), next);
     memcpy(c->key, next, sizeof(c->key));
     sodium_memzero(next, sizeof(next));
 }
@@ -57,16 +54,14 @@ static uint64_t next_nonce(struct shuffle_noise_cipher *c)
     return c->nonce++;
 }
 
-void shuffle_noise_encrypt(
-        struct shuffle_noise_cipher *c, struct bytes plain, uint8_t *message)
+void shuffle_noise_encrypt(struct shuffle_noise_cipher *c, struct bytes plain, uint8_t *message)
 {
     uint64_t nonce = next_nonce(c);
 
     seal(c->key, nonce, bytes_of(NULL, 0), plain, message);
 }
 
-bool shuffle_noise_decrypt(
-        struct shuffle_noise_cipher *c, struct bytes message, uint8_t *plain)
+bool shuffle_noise_decrypt(struct shuffle_noise_cipher *c, struct bytes message, uint8_t *plain)
 {
     uint64_t nonce = next_nonce(c);
 
@@ -86,8 +81,8 @@ static void mix_hash(struct shuffle_noise *n, struct bytes data)
 }
 
 /* HMAC of `data` and then the single byte `last`, unless that is 0. */
-static void hmac(const uint8_t *key, struct bytes data, uint8_t last,
-        uint8_t out[SHUFFLE_NOISE_HASH_BYTES])
+static void hmac(
+        const uint8_t *key, struct bytes data, uint8_t last, uint8_t out[SHUFFLE_NOISE_HASH_BYTES])
 {
     crypto_auth_hmacsha256_state state;
 
@@ -145,13 +140,10 @@ static void mix_psk(struct shuffle_noise *n, const uint8_t *psk)
 
 /* --- messages --- */
 
-void shuffle_noise_begin(struct shuffle_noise *n,
-        const uint8_t psk[static SHUFFLE_NOISE_KEY_BYTES],
-        struct bytes prologue,
-        const uint8_t ephemeral[static SHUFFLE_NOISE_KEY_BYTES])
+void shuffle_noise_begin(struct shuffle_noise *n, const uint8_t psk[static SHUFFLE_NOISE_KEY_BYTES],
+        struct bytes prologue, const uint8_t ephemeral[static SHUFFLE_NOISE_KEY_BYTES])
 {
-    (void)crypto_hash_sha256(
-            n->hash, (const uint8_t *)protocol, sizeof(protocol) - 1);
+    (void)crypto_hash_sha256(n->hash, (const uint8_t *)protocol, sizeof(protocol) - 1);
     memcpy(n->chaining_key, n->hash, sizeof(n->chaining_key));
     memcpy(n->ephemeral, ephemeral, sizeof(n->ephemeral));
     n->is_second = false;
@@ -183,8 +175,7 @@ static bool mix_shared(struct shuffle_noise *n)
     return is_valid;
 }
 
-bool shuffle_noise_write(
-        struct shuffle_noise *n, struct bytes payload, uint8_t *message)
+bool shuffle_noise_write(struct shuffle_noise *n, struct bytes payload, uint8_t *message)
 {
     uint8_t *sealed = message + SHUFFLE_NOISE_KEY_BYTES;
 
@@ -193,14 +184,12 @@ bool shuffle_noise_write(
     if (!mix_shared(n)) {
         return false;
     }
-    seal(n->cipher.key, n->cipher.nonce++, bytes_of(n->hash, sizeof(n->hash)),
-            payload, sealed);
+    seal(n->cipher.key, n->cipher.nonce++, bytes_of(n->hash, sizeof(n->hash)), payload, sealed);
     mix_hash(n, bytes_of(sealed, payload.size + SHUFFLE_NOISE_TAG_BYTES));
     return true;
 }
 
-bool shuffle_noise_read(
-        struct shuffle_noise *n, struct bytes message, uint8_t *payload)
+bool shuffle_noise_read(struct shuffle_noise *n, struct bytes message, uint8_t *payload)
 {
     struct bytes sealed;
     bool is_valid;
@@ -214,14 +203,13 @@ bool shuffle_noise_read(
         return false;
     }
     sealed = bytes_skip(message, SHUFFLE_NOISE_KEY_BYTES);
-    is_valid = open_sealed(n->cipher.key, n->cipher.nonce++,
-            bytes_of(n->hash, sizeof(n->hash)), sealed, payload);
+    is_valid = open_sealed(
+            n->cipher.key, n->cipher.nonce++, bytes_of(n->hash, sizeof(n->hash)), sealed, payload);
     mix_hash(n, sealed);
     return is_valid;
 }
 
-void shuffle_noise_split(struct shuffle_noise *n,
-        struct shuffle_noise_cipher *of_initiator,
+void shuffle_noise_split(struct shuffle_noise *n, struct shuffle_noise_cipher *of_initiator,
         struct shuffle_noise_cipher *of_responder)
 {
     uint8_t outputs[1][SHUFFLE_NOISE_HASH_BYTES];

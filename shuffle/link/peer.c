@@ -32,12 +32,10 @@ static int compare_id(const void *id, const void *item)
 /* The index of the first peer whose id is not below `id`, or the count. */
 static size_t position_of(const struct shuffle_peers *peers, uint64_t id)
 {
-    return sort_position(&id, peers->items, peers->count,
-            sizeof(peers->items[0]), compare_id);
+    return sort_position(&id, peers->items, peers->count, sizeof(peers->items[0]), compare_id);
 }
 
-struct shuffle_peer *shuffle_peers_find(
-        const struct shuffle_peers *peers, uint64_t id)
+struct shuffle_peer *shuffle_peers_find(const struct shuffle_peers *peers, uint64_t id)
 {
     size_t position = position_of(peers, id);
 
@@ -66,8 +64,7 @@ struct shuffle_peer *shuffle_peers_add(struct shuffle_peers *peers, uint64_t id)
     return peer;
 }
 
-void shuffle_peers_remove(
-        struct shuffle_peers *peers, struct shuffle_peer *peer)
+void shuffle_peers_remove(struct shuffle_peers *peers, struct shuffle_peer *peer)
 {
     size_t position = position_of(peers, peer->id);
 
@@ -94,21 +91,17 @@ const struct addr *shuffle_peer_candidate(const struct shuffle_peer *peer)
 
 /* The arrows of the drawing: a bit for each state that may follow. */
 static const uint8_t next_states[] = {
-        [SHUFFLE_PEER_IDLE] = 1 << SHUFFLE_PEER_RESOLVING |
-                              1 << SHUFFLE_PEER_CONNECTING |
+        [SHUFFLE_PEER_IDLE] = 1 << SHUFFLE_PEER_RESOLVING | 1 << SHUFFLE_PEER_CONNECTING |
                               1 << SHUFFLE_PEER_BACKOFF,
-        [SHUFFLE_PEER_RESOLVING] =
-                1 << SHUFFLE_PEER_CONNECTING | 1 << SHUFFLE_PEER_BACKOFF,
+        [SHUFFLE_PEER_RESOLVING] = 1 << SHUFFLE_PEER_CONNECTING | 1 << SHUFFLE_PEER_BACKOFF,
         [SHUFFLE_PEER_CONNECTING] = 0xff & ~(1 << SHUFFLE_PEER_IDLE),
-        [SHUFFLE_PEER_LINKED] = 1 << SHUFFLE_PEER_IDLE |
-                                1 << SHUFFLE_PEER_BACKOFF |
-                                1 << SHUFFLE_PEER_STOPPED,
+        [SHUFFLE_PEER_LINKED] =
+                1 << SHUFFLE_PEER_IDLE | 1 << SHUFFLE_PEER_BACKOFF | 1 << SHUFFLE_PEER_STOPPED,
         [SHUFFLE_PEER_BACKOFF] = 1 << SHUFFLE_PEER_IDLE,
         [SHUFFLE_PEER_STOPPED] = 1 << SHUFFLE_PEER_IDLE,
 };
 
-void shuffle_peer_set_state(
-        struct shuffle_peer *peer, enum shuffle_peer_state state)
+void shuffle_peer_set_state(struct shuffle_peer *peer, enum shuffle_peer_state state)
 {
     assert((next_states[peer->state] & 1 << state) != 0);
     peer->state = state;

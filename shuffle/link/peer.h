@@ -90,16 +90,13 @@ struct shuffle_peers {
 void shuffle_peers_init(struct shuffle_peers *peers, size_t max);
 void shuffle_peers_close(struct shuffle_peers *peers);
 
-struct shuffle_peer *shuffle_peers_find(
-        const struct shuffle_peers *peers, uint64_t id);
+struct shuffle_peer *shuffle_peers_find(const struct shuffle_peers *peers, uint64_t id);
 
 /* Adds a peer whose id is new: asserted. The caller initialises `pending`. NULL at
  * the bound. */
-struct shuffle_peer *shuffle_peers_add(
-        struct shuffle_peers *peers, uint64_t id);
+struct shuffle_peer *shuffle_peers_add(struct shuffle_peers *peers, uint64_t id);
 
-void shuffle_peers_remove(
-        struct shuffle_peers *peers, struct shuffle_peer *peer);
+void shuffle_peers_remove(struct shuffle_peers *peers, struct shuffle_peer *peer);
 
 /* True if the peer is a member or was registered, so that frames for it are
  * accepted. */
@@ -109,5 +106,4 @@ bool shuffle_peer_is_known(const struct shuffle_peer *peer);
 const struct addr *shuffle_peer_candidate(const struct shuffle_peer *peer);
 
 /* Asserts that the drawing above has this transition. */
-void shuffle_peer_set_state(
-        struct shuffle_peer *peer, enum shuffle_peer_state state);
+void shuffle_peer_set_state(struct shuffle_peer *peer, enum shuffle_peer_state state);

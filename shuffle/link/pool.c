@@ -30,8 +30,8 @@ struct shuffle_pool_options shuffle_pool_defaults(void)
     };
 }
 
-void shuffle_pool_init(struct shuffle_pool *pool,
-        const struct shuffle_pool_options *options, uint64_t now_ms)
+void shuffle_pool_init(
+        struct shuffle_pool *pool, const struct shuffle_pool_options *options, uint64_t now_ms)
 {
     bool is_reserved;
 
@@ -59,8 +59,8 @@ void shuffle_pool_init(struct shuffle_pool *pool,
 
 void shuffle_pool_close(struct shuffle_pool *pool)
 {
-    static const struct shuffle_ending ending = {SHUFFLE_REASON_LEAVING,
-            SHUFFLE_DROP_COUNT, "leaving: this node has stopped"};
+    static const struct shuffle_ending ending = {
+            SHUFFLE_REASON_LEAVING, SHUFFLE_DROP_COUNT, "leaving: this node has stopped"};
 
     pool->leaving = true;
     for (uint32_t slot = 0; slot < pool->options.links_max; slot++) {
@@ -69,8 +69,7 @@ void shuffle_pool_close(struct shuffle_pool *pool)
         }
     }
     for (size_t i = 0; i < pool->peers.count; i++) {
-        shuffle_connect_drop_pending(
-                pool, pool->peers.items[i], ERR_IO, ending.text);
+        shuffle_connect_drop_pending(pool, pool->peers.items[i], ERR_IO, ending.text);
     }
     shuffle_peers_close(&pool->peers);
     block_pool_close(&pool->pieces);
@@ -95,20 +94,17 @@ struct shuffle_pool_event *shuffle_pool_emit(
 }
 
 struct shuffle_pool_event *shuffle_pool_emit_result(struct shuffle_pool *pool,
-        enum shuffle_pool_action_type type, uint64_t peer, int code,
-        const char *why)
+        enum shuffle_pool_action_type type, uint64_t peer, int code, const char *why)
 {
     struct shuffle_pool_event *event = shuffle_pool_emit(pool, type);
 
     event->action.peer = peer;
     event->action.code = code;
-    (void)snprintf(event->text, sizeof(event->text), "%.*s",
-            (int)sizeof(event->text) - 1, why);
+    (void)snprintf(event->text, sizeof(event->text), "%.*s", (int)sizeof(event->text) - 1, why);
     return event;
 }
 
-static void take_event(
-        struct shuffle_pool *pool, struct shuffle_pool_action *action)
+static void take_event(struct shuffle_pool *pool, struct shuffle_pool_action *action)
 {
     const struct shuffle_pool_event *event = actions_pop(&pool->events);
 
@@ -126,8 +122,7 @@ static void wipe_input(struct shuffle_pool *pool)
     pool->has_secret = false;
 }
 
-bool shuffle_pool_next(
-        struct shuffle_pool *pool, struct shuffle_pool_action *action)
+bool shuffle_pool_next(struct shuffle_pool *pool, struct shuffle_pool_action *action)
 {
     for (;;) {
         if (pool->events.count > 0) {
@@ -147,13 +142,11 @@ bool shuffle_pool_next(
 
 /* --- frames for a link --- */
 
-static struct shuffle_link *weft_link(
-        const struct shuffle_pool *pool, uint32_t number)
+static struct shuffle_link *weft_link(const struct shuffle_pool *pool, uint32_t number)
 {
     struct shuffle_link *link = shuffle_link_find(pool, number);
 
-    if (link == NULL || link->state != SHUFFLE_LINK_UP ||
-            link->dialect != SHUFFLE_WEFT_DIALECT) {
+    if (link == NULL || link->state != SHUFFLE_LINK_UP || link->dialect != SHUFFLE_WEFT_DIALECT) {
         return NULL;
     }
     return link;
@@ -174,13 +167,13 @@ static enum outbox_kind kind_of(uint8_t tag)
     }
 }
 
-int shuffle_pool_frame(struct shuffle_pool *pool, uint64_t now_ms,
-        uint32_t number, uint8_t tag, struct bytes head, struct bytes body)
+int shuffle_pool_frame(struct shuffle_pool *pool, uint64_t now_ms, uint32_t number, uint8_t tag,
+        struct bytes head, struct bytes body)
 {
     struct shuffle_link *link = weft_link(pool, number);
     struct outbox_frame frame = {.tag = tag, .head = head, .body = body};
-    static const struct shuffle_ending ending = {SHUFFLE_REASON_BUSY,
-            SHUFFLE_DROP_COUNT, "busy: the send queue is full"};
+    static const struct shuffle_ending ending = {
+            SHUFFLE_REASON_BUSY, SHUFFLE_DROP_COUNT, "busy: the send queue is full"};
 
     pool->now_ms = now_ms;
     if (link == NULL) {
@@ -194,8 +187,8 @@ int shuffle_pool_frame(struct shuffle_pool *pool, uint64_t now_ms,
     return 0;
 }
 
-int shuffle_pool_block(struct shuffle_pool *pool, uint64_t now_ms,
-        uint32_t number, struct block *block)
+int shuffle_pool_block(
+        struct shuffle_pool *pool, uint64_t now_ms, uint32_t number, struct block *block)
 {
     struct shuffle_link *link = weft_link(pool, number);
     bool was_empty;
@@ -214,8 +207,8 @@ int shuffle_pool_block(struct shuffle_pool *pool, uint64_t now_ms,
     return 0;
 }
 
-void shuffle_pool_stream_open(struct shuffle_pool *pool, uint64_t now_ms,
-        uint32_t number, bool is_open)
+void shuffle_pool_stream_open(
+        struct shuffle_pool *pool, uint64_t now_ms, uint32_t number, bool is_open)
 {
     struct shuffle_link *link = shuffle_link_find(pool, number);
 
@@ -238,14 +231,13 @@ void shuffle_pool_stream_open(struct shuffle_pool *pool, uint64_t now_ms,
 /* --- frames for a peer --- */
 
 /* 0 if frames for the peer can be sent or queued. */
-static int check_peer_state(const struct shuffle_pool *pool,
-        const struct shuffle_peer *peer, uint64_t id, struct error *err)
+static int check_peer_state(const struct shuffle_pool *pool, const struct shuffle_peer *peer,
+        uint64_t id, struct error *err)
 {
     if (peer == NULL || !shuffle_peer_is_known(peer)) {
         return error_set(err, ERR_NOT_FOUND, "node %" PRIu64 " is unknown", id);
     }
-    if (peer->state == SHUFFLE_PEER_BACKOFF ||
-            peer->state == SHUFFLE_PEER_STOPPED) {
+    if (peer->state == SHUFFLE_PEER_BACKOFF || peer->state == SHUFFLE_PEER_STOPPED) {
         return error_set(err, ERR_IO, "%s", peer->why);
     }
     return pool->leaving ? error_set(err, ERR_IO, "this node is leaving") : 0;
@@ -253,8 +245,7 @@ static int check_peer_state(const struct shuffle_pool *pool,
 
 static int fail_full(uint64_t id, struct error *err)
 {
-    return error_set(
-            err, ERR_FULL, "the queue for node %" PRIu64 " is full", id);
+    return error_set(err, ERR_FULL, "the queue for node %" PRIu64 " is full", id);
 }
 
 /* Sends over the peer's link, or queues until it is up. */
@@ -265,9 +256,7 @@ static int send_to(struct shuffle_pool *pool, struct shuffle_peer *peer,
 
     if (peer->state == SHUFFLE_PEER_LINKED) {
         assert(link != NULL);
-        return shuffle_link_push(pool, link, frame) == 0
-                       ? 0
-                       : fail_full(peer->id, err);
+        return shuffle_link_push(pool, link, frame) == 0 ? 0 : fail_full(peer->id, err);
     }
     if (outbox_push(&peer->pending, frame) != 0) {
         pool->drops[SHUFFLE_DROP_QUEUE]++;
@@ -280,12 +269,11 @@ static int send_to(struct shuffle_pool *pool, struct shuffle_peer *peer,
 }
 
 /* The link of the latest frame, if it is still up and leads to this peer. */
-static struct shuffle_link *same_link(
-        const struct shuffle_pool *pool, uint64_t peer)
+static struct shuffle_link *same_link(const struct shuffle_pool *pool, uint64_t peer)
 {
     struct shuffle_link *link = shuffle_link_find(pool, pool->latest);
-    bool is_same = link != NULL && link->peer == peer && link->outgoing &&
-                   link->state == SHUFFLE_LINK_UP;
+    bool is_same =
+            link != NULL && link->peer == peer && link->outgoing && link->state == SHUFFLE_LINK_UP;
 
     return is_same ? link : NULL;
 }
@@ -299,8 +287,7 @@ int shuffle_pool_send(struct shuffle_pool *pool, uint64_t now_ms, uint64_t id,
 
     pool->now_ms = now_ms;
     if (link != NULL) { /* several frames in a row to one peer */
-        return shuffle_link_push(pool, link, frame) == 0 ? 0
-                                                         : fail_full(id, err);
+        return shuffle_link_push(pool, link, frame) == 0 ? 0 : fail_full(id, err);
     }
     peer = shuffle_peers_find(&pool->peers, id);
     code = check_peer_state(pool, peer, id, err);
@@ -315,13 +302,12 @@ int shuffle_pool_send(struct shuffle_pool *pool, uint64_t now_ms, uint64_t id,
 
 /* Fast path for a small frame to the same peer as the latest one. False: nothing
  * was done, use the general path. */
-static inline bool append_vnode_data(struct shuffle_pool *pool, uint64_t peer,
-        struct bytes head, struct bytes arrow)
+static inline bool append_vnode_data(
+        struct shuffle_pool *pool, uint64_t peer, struct bytes head, struct bytes arrow)
 {
     struct shuffle_link *link = same_link(pool, peer);
 
-    if (link == NULL ||
-            !outbox_append(&link->out, SHUFFLE_TAG_VNODE_DATA, head, arrow)) {
+    if (link == NULL || !outbox_append(&link->out, SHUFFLE_TAG_VNODE_DATA, head, arrow)) {
         return false;
     }
     link->count.frames_out++;
@@ -329,9 +315,8 @@ static inline bool append_vnode_data(struct shuffle_pool *pool, uint64_t peer,
     return true;
 }
 
-int shuffle_pool_vnode_data(struct shuffle_pool *pool, uint64_t now_ms,
-        uint64_t peer, uint32_t vnode, struct bytes arrow, struct block *own,
-        struct error *err)
+int shuffle_pool_vnode_data(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
+        uint32_t vnode, struct bytes arrow, struct block *own, struct error *err)
 {
     size_t payload = SHUFFLE_VNODE_HEAD_BYTES + arrow.size;
     bool is_copied = own == NULL || arrow.size <= OUTBOX_COPY_MAX_BYTES;
@@ -341,8 +326,8 @@ int shuffle_pool_vnode_data(struct shuffle_pool *pool, uint64_t now_ms,
 
     if (payload > pool->options.max_frame_bytes) {
         return error_set(err, ERR_INVALID,
-                "a frame of %zu bytes exceeds shuffle.max_frame, which is %zu",
-                payload, pool->options.max_frame_bytes);
+                "a frame of %zu bytes exceeds shuffle.max_frame, which is %zu", payload,
+                pool->options.max_frame_bytes);
     }
     writer_u32le(&w, vnode);
     pool->now_ms = now_ms;
@@ -364,8 +349,8 @@ int shuffle_pool_vnode_data(struct shuffle_pool *pool, uint64_t now_ms,
 }
 
 /* 1 if the barrier waits for a link and is reported later. */
-static int send_barrier(struct shuffle_pool *pool, uint64_t id,
-        struct bytes payload, uint64_t checkpoint, struct error *err)
+static int send_barrier(struct shuffle_pool *pool, uint64_t id, struct bytes payload,
+        uint64_t checkpoint, struct error *err)
 {
     struct shuffle_peer *peer = shuffle_peers_find(&pool->peers, id);
     int code = check_peer_state(pool, peer, id, err);
@@ -379,8 +364,7 @@ static int send_barrier(struct shuffle_pool *pool, uint64_t id,
         return send_to(pool, peer, &frame, err);
     }
     if (peer->barriers_count == SHUFFLE_PEER_BARRIERS_MAX) {
-        return error_set(err, ERR_FULL,
-                "%d barriers are already queued for node %" PRIu64,
+        return error_set(err, ERR_FULL, "%d barriers are already queued for node %" PRIu64,
                 SHUFFLE_PEER_BARRIERS_MAX, id);
     }
     peer->barriers[peer->barriers_count++] = checkpoint;
@@ -392,8 +376,8 @@ static int send_barrier(struct shuffle_pool *pool, uint64_t id,
     return 1;
 }
 
-void shuffle_pool_barrier(struct shuffle_pool *pool, uint64_t now_ms,
-        uint64_t peer, const struct shuffle_wire_barrier *barrier)
+void shuffle_pool_barrier(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
+        const struct shuffle_wire_barrier *barrier)
 {
     uint8_t payload[SHUFFLE_BARRIER_BYTES];
     struct writer w = writer_of(payload, sizeof(payload));
@@ -402,18 +386,15 @@ void shuffle_pool_barrier(struct shuffle_pool *pool, uint64_t now_ms,
 
     pool->now_ms = now_ms;
     shuffle_wire_encode(&w, SHUFFLE_TAG_BARRIER, barrier);
-    code = send_barrier(
-            pool, peer, writer_bytes(&w), barrier->checkpoint, &err);
+    code = send_barrier(pool, peer, writer_bytes(&w), barrier->checkpoint, &err);
     if (code <= 0) {
-        shuffle_pool_emit_result(
-                pool, SHUFFLE_POOL_BARRIER_SENT, peer, code, err.text)
+        shuffle_pool_emit_result(pool, SHUFFLE_POOL_BARRIER_SENT, peer, code, err.text)
                 ->action.checkpoint = barrier->checkpoint;
     }
 }
 
 /* NULL if the peer is unknown or does not speak Weft's dialect. */
-static const struct shuffle_peer *weft_peer(
-        const struct shuffle_pool *pool, uint64_t id)
+static const struct shuffle_peer *weft_peer(const struct shuffle_pool *pool, uint64_t id)
 {
     const struct shuffle_peer *peer = shuffle_peers_find(&pool->peers, id);
 
@@ -428,17 +409,14 @@ bool shuffle_pool_is_encrypted(const struct shuffle_pool *pool, uint32_t number)
 }
 
 /* True if frames for the peer are encrypted: on its link, or on the next one. */
-static bool is_private(
-        const struct shuffle_pool *pool, const struct shuffle_peer *peer)
+static bool is_private(const struct shuffle_pool *pool, const struct shuffle_peer *peer)
 {
-    return peer->state == SHUFFLE_PEER_LINKED
-                   ? shuffle_pool_is_encrypted(pool, peer->link)
-                   : shuffle_connect_key(pool, peer) != NULL;
+    return peer->state == SHUFFLE_PEER_LINKED ? shuffle_pool_is_encrypted(pool, peer->link)
+                                              : shuffle_connect_key(pool, peer) != NULL;
 }
 
-int shuffle_pool_control(struct shuffle_pool *pool, uint64_t now_ms,
-        uint64_t peer, enum shuffle_control_kind kind, struct bytes text,
-        struct error *err)
+int shuffle_pool_control(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
+        enum shuffle_control_kind kind, struct bytes text, struct error *err)
 {
     const uint8_t head[] = {(uint8_t)kind};
     const struct outbox_frame frame = {
@@ -451,21 +429,19 @@ int shuffle_pool_control(struct shuffle_pool *pool, uint64_t now_ms,
     assert(text.size < SHUFFLE_FRAME_MAX - sizeof(head));
     pool->now_ms = now_ms;
     if (weft_peer(pool, peer) == NULL) {
-        return error_set(err, ERR_NOT_FOUND,
-                "node %" PRIu64 " is unknown, or is not a Weft node", peer);
+        return error_set(
+                err, ERR_NOT_FOUND, "node %" PRIu64 " is unknown, or is not a Weft node", peer);
     }
-    if (kind == SHUFFLE_CONTROL_KEYS &&
-            !is_private(pool, weft_peer(pool, peer))) {
-        return error_set(err, ERR_DENIED,
-                "the connection to node %" PRIu64 " is not encrypted", peer);
+    if (kind == SHUFFLE_CONTROL_KEYS && !is_private(pool, weft_peer(pool, peer))) {
+        return error_set(
+                err, ERR_DENIED, "the connection to node %" PRIu64 " is not encrypted", peer);
     }
     return shuffle_pool_send(pool, now_ms, peer, &frame, err);
 }
 
 /* --- input --- */
 
-void shuffle_pool_pause(
-        struct shuffle_pool *pool, uint64_t now_ms, uint32_t number, bool held)
+void shuffle_pool_pause(struct shuffle_pool *pool, uint64_t now_ms, uint32_t number, bool held)
 {
     struct shuffle_link *link = shuffle_link_find(pool, number);
 
@@ -476,8 +452,7 @@ void shuffle_pool_pause(
     }
 }
 
-void shuffle_pool_pause_laminar(
-        struct shuffle_pool *pool, uint64_t now_ms, bool paused)
+void shuffle_pool_pause_laminar(struct shuffle_pool *pool, uint64_t now_ms, bool paused)
 {
     pool->now_ms = now_ms;
     pool->laminar_paused = paused;
@@ -507,8 +482,8 @@ void shuffle_pool_count_unused(struct shuffle_pool *pool, uint32_t number)
     }
 }
 
-static void close_up(struct shuffle_pool *pool, uint64_t now_ms,
-        uint32_t number, const struct shuffle_ending *ending)
+static void close_up(struct shuffle_pool *pool, uint64_t now_ms, uint32_t number,
+        const struct shuffle_ending *ending)
 {
     struct shuffle_link *link = shuffle_link_find(pool, number);
 
@@ -518,17 +493,14 @@ static void close_up(struct shuffle_pool *pool, uint64_t now_ms,
     }
 }
 
-void shuffle_pool_no_memory(
-        struct shuffle_pool *pool, uint64_t now_ms, uint32_t number)
+void shuffle_pool_no_memory(struct shuffle_pool *pool, uint64_t now_ms, uint32_t number)
 {
     close_up(pool, now_ms, number, &shuffle_link_no_memory);
 }
 
-void shuffle_pool_reject(
-        struct shuffle_pool *pool, uint64_t now_ms, uint32_t number)
+void shuffle_pool_reject(struct shuffle_pool *pool, uint64_t now_ms, uint32_t number)
 {
-    static const struct shuffle_ending ending = {SHUFFLE_REASON_PROTOCOL,
-            SHUFFLE_DROP_PLACE,
+    static const struct shuffle_ending ending = {SHUFFLE_REASON_PROTOCOL, SHUFFLE_DROP_PLACE,
             "protocol: a frame that its stream does not allow"};
 
     close_up(pool, now_ms, number, &ending);
@@ -540,16 +512,15 @@ void shuffle_pool_address_changed(struct shuffle_pool *pool, uint64_t now_ms)
         const struct shuffle_link *link = pool->links[slot];
 
         if (link != NULL) {
-            shuffle_pool_closed(pool, now_ms, link->number,
-                    "this host's address has changed");
+            shuffle_pool_closed(pool, now_ms, link->number, "this host's address has changed");
         }
     }
 }
 
 void shuffle_pool_leave(struct shuffle_pool *pool, uint64_t now_ms)
 {
-    static const struct shuffle_ending ending = {SHUFFLE_REASON_LEAVING,
-            SHUFFLE_DROP_COUNT, "leaving: this node is shutting down"};
+    static const struct shuffle_ending ending = {
+            SHUFFLE_REASON_LEAVING, SHUFFLE_DROP_COUNT, "leaving: this node is shutting down"};
 
     pool->now_ms = now_ms;
     pool->leaving = true;
@@ -622,26 +593,22 @@ uint32_t shuffle_pool_link_from(const struct shuffle_pool *pool, uint64_t id)
     return 0;
 }
 
-static void check_link(
-        const struct shuffle_pool *pool, const struct shuffle_link *link)
+static void check_link(const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
     bool may_write = link->outgoing || link->dialect == SHUFFLE_WEFT_DIALECT;
     const struct shuffle_peer *peer =
-            link->peer == 0 ? NULL
-                            : shuffle_peers_find(&pool->peers, link->peer);
+            link->peer == 0 ? NULL : shuffle_peers_find(&pool->peers, link->peer);
 
     assert(may_write || outbox_is_empty(&link->out));
     assert(link->outgoing || link->peer == 0 || peer != NULL);
     assert(!link->announced || link->state == SHUFFLE_LINK_UP);
 }
 
-static void check_peer(
-        const struct shuffle_pool *pool, const struct shuffle_peer *peer)
+static void check_peer(const struct shuffle_pool *pool, const struct shuffle_peer *peer)
 {
-    bool has_link = peer->state == SHUFFLE_PEER_CONNECTING ||
-                    peer->state == SHUFFLE_PEER_LINKED;
-    bool is_waiting = peer->state == SHUFFLE_PEER_CONNECTING ||
-                      peer->state == SHUFFLE_PEER_RESOLVING;
+    bool has_link = peer->state == SHUFFLE_PEER_CONNECTING || peer->state == SHUFFLE_PEER_LINKED;
+    bool is_waiting =
+            peer->state == SHUFFLE_PEER_CONNECTING || peer->state == SHUFFLE_PEER_RESOLVING;
 
     assert(has_link == (shuffle_link_find(pool, peer->link) != NULL));
     assert(is_waiting || outbox_is_empty(&peer->pending));

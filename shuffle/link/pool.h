@@ -126,8 +126,8 @@ struct shuffle_pool_action {
 struct shuffle_pool;
 
 /* Takes `reserve_bytes` from the budget of `blocks`, which has them: asserted. */
-void shuffle_pool_init(struct shuffle_pool *pool,
-        const struct shuffle_pool_options *options, uint64_t now_ms);
+void shuffle_pool_init(
+        struct shuffle_pool *pool, const struct shuffle_pool_options *options, uint64_t now_ms);
 void shuffle_pool_close(struct shuffle_pool *pool);
 
 /* --- facts about peers, from gossip and from settings --- */
@@ -136,26 +136,24 @@ void shuffle_pool_close(struct shuffle_pool *pool);
  * invalid address, or this node's own, counts as none. A new generation or address
  * ends a back-off and a rejection. ERR_FULL above `peers_max`; this node's own id
  * is ignored. */
-int shuffle_pool_peer(struct shuffle_pool *pool, uint64_t now_ms,
-        const struct shuffle_peer_facts *facts);
+int shuffle_pool_peer(
+        struct shuffle_pool *pool, uint64_t now_ms, const struct shuffle_peer_facts *facts);
 
 /* The member was removed. A registered peer stays, and so do links that are up. */
-void shuffle_pool_peer_gone(
-        struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer);
+void shuffle_pool_peer_gone(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer);
 
 /* Registers a peer with a fixed address, or replaces it; a link to the old one
  * stays in use. ERR_INVALID: the id is 0 or this node's own, or the address is
  * invalid. */
-int shuffle_pool_register(struct shuffle_pool *pool, uint64_t now_ms,
-        uint64_t peer, const struct addr *address);
+int shuffle_pool_register(
+        struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer, const struct addr *address);
 
 /* --- sending --- */
 
 /* Requests a link to the peer. UP follows unless it is up already, and UNREACHABLE
  * for every failed attempt. Attempts go on for three `connect_timeout`; another
  * call extends that, but does not shorten a back-off. */
-void shuffle_pool_want(
-        struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer);
+void shuffle_pool_want(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer);
 
 /* The outgoing link to the peer if it is up, otherwise 0. */
 uint32_t shuffle_pool_link_to(const struct shuffle_pool *pool, uint64_t peer);
@@ -168,19 +166,19 @@ uint32_t shuffle_pool_link_from(const struct shuffle_pool *pool, uint64_t peer);
  * no MARK may be sent before the stream's OPENED has arrived. ERR_NOT_FOUND: the
  * link has ended. ERR_FULL: no room; the link is closed, since both ends would
  * disagree from now on. */
-int shuffle_pool_frame(struct shuffle_pool *pool, uint64_t now_ms,
-        uint32_t link, uint8_t tag, struct bytes head, struct bytes body);
+int shuffle_pool_frame(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, uint8_t tag,
+        struct bytes head, struct bytes body);
 
 /* Queues a block that is one whole frame (`block_frame`), in order, and takes
  * ownership. ERR_NOT_FOUND: the link has ended, and the caller keeps the block. It
  * cannot fail otherwise: the block's memory was bounded when it was made. */
-int shuffle_pool_block(struct shuffle_pool *pool, uint64_t now_ms,
-        uint32_t link, struct block *block);
+int shuffle_pool_block(
+        struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, struct block *block);
 
 /* A stream was opened on the link, or has ended. While there are any, the connecting
  * node sends PING, and the accepting node treats silence as a failure. */
-void shuffle_pool_stream_open(struct shuffle_pool *pool, uint64_t now_ms,
-        uint32_t link, bool is_open);
+void shuffle_pool_stream_open(
+        struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, bool is_open);
 
 /* Sends a frame to the peer. If no link is up, one is made and the frame is queued.
  * ERR_NOT_FOUND: unknown peer. ERR_IO: not reachable now, in back-off; `err` says
@@ -192,38 +190,34 @@ int shuffle_pool_send(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
  * bytes: then they are not copied unless they are few. After 0 it belongs to the pool;
  * otherwise it is unchanged and the caller's. ERR_INVALID: larger than
  * `max_frame_bytes`. */
-int shuffle_pool_vnode_data(struct shuffle_pool *pool, uint64_t now_ms,
-        uint64_t peer, uint32_t vnode, struct bytes arrow, struct block *own,
-        struct error *err);
+int shuffle_pool_vnode_data(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
+        uint32_t vnode, struct bytes arrow, struct block *own, struct error *err);
 
 /* Sends a barrier. BARRIER_SENT is reported once: 0 when it is queued on a link that is
  * up, otherwise an error as soon as the first attempt to reach the peer has failed. To a
  * LaminarDB peer it stays in order behind queued VnodeData; between Weft nodes it
  * overtakes. */
-void shuffle_pool_barrier(struct shuffle_pool *pool, uint64_t now_ms,
-        uint64_t peer, const struct shuffle_wire_barrier *barrier);
+void shuffle_pool_barrier(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
+        const struct shuffle_wire_barrier *barrier);
 
 /* Sends a control message (docs/wire.md, "Checkpoints") to a Weft peer. If no link
  * is up, one is made and the message queued; it is lost if that attempt fails,
  * which UNREACHABLE reports. CONTROL, MARK and Barrier to one peer keep their
  * order. Keys are sent on encrypted links only. ERR_NOT_FOUND: no such Weft peer.
  * ERR_DENIED: the link would not be encrypted. ERR_IO: not reachable now. ERR_FULL. */
-int shuffle_pool_control(struct shuffle_pool *pool, uint64_t now_ms,
-        uint64_t peer, enum shuffle_control_kind kind, struct bytes text,
-        struct error *err);
+int shuffle_pool_control(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
+        enum shuffle_control_kind kind, struct bytes text, struct error *err);
 
 /* True if the link's traffic is encrypted. */
 bool shuffle_pool_is_encrypted(const struct shuffle_pool *pool, uint32_t link);
 
 /* Pauses or resumes reading one link. After a pause, data of at most one read still
  * follows. */
-void shuffle_pool_pause(
-        struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, bool held);
+void shuffle_pool_pause(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, bool held);
 
 /* Pauses or resumes reading all LaminarDB peers. After a pause, data of at most one
  * read still follows. */
-void shuffle_pool_pause_laminar(
-        struct shuffle_pool *pool, uint64_t now_ms, bool paused);
+void shuffle_pool_pause_laminar(struct shuffle_pool *pool, uint64_t now_ms, bool paused);
 
 /* Takes over the block of the latest FRAME or LAMINAR action, with the whole frame.
  * NULL if the frame is in shared memory and must be copied; long frames never are. */
@@ -238,13 +232,11 @@ void shuffle_pool_count_unused(struct shuffle_pool *pool, uint32_t link);
 
 /* There was no memory for a frame of this link: closes the link, so that the loss
  * is reported. */
-void shuffle_pool_no_memory(
-        struct shuffle_pool *pool, uint64_t now_ms, uint32_t link);
+void shuffle_pool_no_memory(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link);
 
 /* The streams do not allow a frame of this link: closes it as a protocol error. May
  * be called while the link's frames are being returned. */
-void shuffle_pool_reject(
-        struct shuffle_pool *pool, uint64_t now_ms, uint32_t link);
+void shuffle_pool_reject(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link);
 
 /* This host's address has changed: ends all connections, since their packets would
  * not arrive. */
@@ -258,42 +250,39 @@ void shuffle_pool_leave(struct shuffle_pool *pool, uint64_t now_ms);
 
 /* A connection from `from` was accepted: sets its link. ERR_FULL at a limit or when
  * leaving: close it. */
-int shuffle_pool_accepted(struct shuffle_pool *pool, uint64_t now_ms,
-        const struct addr *from, uint32_t *link);
+int shuffle_pool_accepted(
+        struct shuffle_pool *pool, uint64_t now_ms, const struct addr *from, uint32_t *link);
 
-void shuffle_pool_connected(
-        struct shuffle_pool *pool, uint64_t now_ms, uint32_t link);
+void shuffle_pool_connected(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link);
 
 /* `why` is the system's error message. `is_port_closed`: the peer's system has refused the
  * connection. */
-void shuffle_pool_connect_failed(struct shuffle_pool *pool, uint64_t now_ms,
-        uint32_t link, bool is_port_closed, const char *why);
+void shuffle_pool_connect_failed(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link,
+        bool is_port_closed, const char *why);
 
 /* Where the next bytes of the link can be read without a copy (see base/inbox.h);
  * NULL: use any buffer, of at most SHUFFLE_SECURE_INPUT_BYTES. */
-uint8_t *shuffle_pool_room(
-        const struct shuffle_pool *pool, uint32_t link, size_t *size);
+uint8_t *shuffle_pool_room(const struct shuffle_pool *pool, uint32_t link, size_t *size);
 
-void shuffle_pool_received(struct shuffle_pool *pool, uint64_t now_ms,
-        uint32_t link, struct bytes bytes);
+void shuffle_pool_received(
+        struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, struct bytes bytes);
 
 /* Call it right before `_closed`: how many written bytes the system has not sent,
  * and how many the peer's system has not acknowledged, unsent ones included. */
-void shuffle_pool_unsent(struct shuffle_pool *pool, uint32_t link,
-        uint64_t unsent_bytes, uint64_t unacked_bytes);
+void shuffle_pool_unsent(
+        struct shuffle_pool *pool, uint32_t link, uint64_t unsent_bytes, uint64_t unacked_bytes);
 
 /* The connection has ended; `why` is NULL if the peer closed it normally. CLOSE
  * follows. */
-void shuffle_pool_closed(struct shuffle_pool *pool, uint64_t now_ms,
-        uint32_t link, const char *why);
+void shuffle_pool_closed(
+        struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, const char *why);
 
 /* What to write next (see `outbox_gather`), and how much of it was written. The
  * pieces are valid until then. WRITE is reported when an empty queue gets output;
  * after that the adaptor continues until it is empty. */
-size_t shuffle_pool_output(struct shuffle_pool *pool, uint32_t link,
-        struct bytes pieces[], size_t pieces_max, size_t bytes_max);
-void shuffle_pool_written(struct shuffle_pool *pool, uint64_t now_ms,
-        uint32_t link, size_t bytes);
+size_t shuffle_pool_output(struct shuffle_pool *pool, uint32_t link, struct bytes pieces[],
+        size_t pieces_max, size_t bytes_max);
+void shuffle_pool_written(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, size_t bytes);
 
 /* True if there is output to write. */
 bool shuffle_pool_has_output(const struct shuffle_pool *pool, uint32_t link);
@@ -301,8 +290,7 @@ bool shuffle_pool_has_output(const struct shuffle_pool *pool, uint32_t link);
 /* --- time, actions, state --- */
 
 void shuffle_pool_tick(struct shuffle_pool *pool, uint64_t now_ms);
-bool shuffle_pool_next(
-        struct shuffle_pool *pool, struct shuffle_pool_action *action);
+bool shuffle_pool_next(struct shuffle_pool *pool, struct shuffle_pool_action *action);
 
 /* The unused part of `reserve_bytes`. */
 size_t shuffle_pool_idle_bytes(const struct shuffle_pool *pool);

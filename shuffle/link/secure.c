@@ -51,8 +51,7 @@ static void begin_noise(struct shuffle_secure *s, const struct keyring_key *key)
     s->key = key->id;
 }
 
-static struct shuffle_secure *create_session(
-        const struct keyring *ring, bool is_initiator)
+static struct shuffle_secure *create_session(const struct keyring *ring, bool is_initiator)
 {
     struct shuffle_secure *s = calloc(1, sizeof(*s));
 
@@ -62,8 +61,8 @@ static struct shuffle_secure *create_session(
     return s;
 }
 
-struct shuffle_secure *shuffle_secure_connect(const struct keyring *ring,
-        const struct keyring_key *key, struct block_pool *blocks)
+struct shuffle_secure *shuffle_secure_connect(
+        const struct keyring *ring, const struct keyring_key *key, struct block_pool *blocks)
 {
     struct shuffle_secure *s = create_session(ring, true);
     struct writer w;
@@ -97,16 +96,14 @@ void shuffle_secure_close(struct shuffle_secure *s)
     }
 }
 
-static enum shuffle_secure_status fail_session(
-        struct shuffle_secure *s, enum shuffle_drop drop)
+static enum shuffle_secure_status fail_session(struct shuffle_secure *s, enum shuffle_drop drop)
 {
     s->drop = drop;
     return SHUFFLE_SECURE_FAILED;
 }
 
 /* The key that the preamble names; NULL after setting `drop`. */
-static const struct keyring_key *read_preamble(
-        struct shuffle_secure *s, struct reader *r)
+static const struct keyring_key *read_preamble(struct shuffle_secure *s, struct reader *r)
 {
     struct bytes start = reader_take(r, sizeof(magic) - 1);
     uint8_t version = reader_u8(r);
@@ -132,8 +129,7 @@ static const struct keyring_key *read_preamble(
 }
 
 /* The accepting node has the whole first message: answers it. */
-static enum shuffle_secure_status answer_first(
-        struct shuffle_secure *s, struct block_pool *blocks)
+static enum shuffle_secure_status answer_first(struct shuffle_secure *s, struct block_pool *blocks)
 {
     struct reader r = reader_of(bytes_of(s->greeting, s->greeting_bytes));
     const struct keyring_key *key = read_preamble(s, &r);
@@ -152,8 +148,7 @@ static enum shuffle_secure_status answer_first(
     w = writer_of(block_end(s->written), SECOND_BYTES);
     write_length(&w, SHUFFLE_NOISE_HANDSHAKE_BYTES);
     if (!shuffle_noise_read(&s->noise, r.rest, &none) ||
-            !shuffle_noise_write(
-                    &s->noise, bytes_of(NULL, 0), w.data + w.size)) {
+            !shuffle_noise_write(&s->noise, bytes_of(NULL, 0), w.data + w.size)) {
         return fail_session(s, SHUFFLE_DROP_FORGED);
     }
     block_grow(s->written, SECOND_BYTES);
@@ -164,8 +159,8 @@ static enum shuffle_secure_status answer_first(
 /* The connecting node has the whole second message. */
 static enum shuffle_secure_status read_second(struct shuffle_secure *s)
 {
-    struct bytes message = bytes_skip(bytes_of(s->greeting, s->greeting_bytes),
-            SHUFFLE_SECURE_LENGTH_BYTES);
+    struct bytes message =
+            bytes_skip(bytes_of(s->greeting, s->greeting_bytes), SHUFFLE_SECURE_LENGTH_BYTES);
     uint8_t none;
 
     if (!shuffle_noise_read(&s->noise, message, &none)) {
@@ -176,8 +171,7 @@ static enum shuffle_secure_status read_second(struct shuffle_secure *s)
 }
 
 /* Both messages have a fixed size, so their lengths need no look. */
-static enum shuffle_secure_status shake_hands(
-        struct shuffle_secure *s, struct block_pool *blocks)
+static enum shuffle_secure_status shake_hands(struct shuffle_secure *s, struct block_pool *blocks)
 {
     size_t wanted = s->is_initiator ? SECOND_BYTES : SHUFFLE_SECURE_FIRST_BYTES;
     size_t missing = wanted - s->greeting_bytes;
@@ -211,8 +205,7 @@ static size_t message_bytes(struct bytes input)
 {
     return input.size < SHUFFLE_SECURE_LENGTH_BYTES
                    ? 0
-                   : SHUFFLE_SECURE_LENGTH_BYTES +
-                             ((size_t)input.data[0] << 8 | input.data[1]);
+                   : SHUFFLE_SECURE_LENGTH_BYTES + ((size_t)input.data[0] << 8 | input.data[1]);
 }
 
 /* Moves up to `bytes` of the input behind the incomplete message. */
@@ -231,8 +224,7 @@ static bool complete_partial(struct shuffle_secure *s)
     }
     add_to_partial(s, message_bytes(block_bytes(s->partial)) == 0
                               ? 0
-                              : message_bytes(block_bytes(s->partial)) -
-                                        s->partial->size);
+                              : message_bytes(block_bytes(s->partial)) - s->partial->size);
     return s->partial->size >= SHUFFLE_SECURE_LENGTH_BYTES &&
            s->partial->size == message_bytes(block_bytes(s->partial));
 }
@@ -244,16 +236,15 @@ static struct bytes next_message(struct shuffle_secure *s)
     size_t bytes;
 
     if (s->partial != NULL) {
-        return complete_partial(s) ? bytes_skip(block_bytes(s->partial),
-                                             SHUFFLE_SECURE_LENGTH_BYTES)
-                                   : bytes_of(NULL, 0);
+        return complete_partial(s)
+                       ? bytes_skip(block_bytes(s->partial), SHUFFLE_SECURE_LENGTH_BYTES)
+                       : bytes_of(NULL, 0);
     }
     bytes = message_bytes(message);
     if (bytes == 0 || bytes > message.size) {
         return bytes_of(NULL, 0);
     }
-    return bytes_skip(
-            bytes_of(message.data, bytes), SHUFFLE_SECURE_LENGTH_BYTES);
+    return bytes_skip(bytes_of(message.data, bytes), SHUFFLE_SECURE_LENGTH_BYTES);
 }
 
 /* The message has been decrypted. */
@@ -263,20 +254,17 @@ static void drop_message(struct shuffle_secure *s, struct bytes message)
         block_free(s->partial);
         s->partial = NULL;
     } else {
-        s->rest =
-                bytes_skip(s->rest, SHUFFLE_SECURE_LENGTH_BYTES + message.size);
+        s->rest = bytes_skip(s->rest, SHUFFLE_SECURE_LENGTH_BYTES + message.size);
     }
 }
 
 /* Keeps the incomplete message at the end of the input. */
-static enum shuffle_secure_status keep_rest(
-        struct shuffle_secure *s, struct block_pool *blocks)
+static enum shuffle_secure_status keep_rest(struct shuffle_secure *s, struct block_pool *blocks)
 {
     if (s->rest.size > 0 && s->partial == NULL) {
         size_t bytes = message_bytes(s->rest);
 
-        s->partial = block_new(
-                blocks, bytes == 0 ? SHUFFLE_NOISE_MESSAGE_BYTES : bytes);
+        s->partial = block_new(blocks, bytes == 0 ? SHUFFLE_NOISE_MESSAGE_BYTES : bytes);
         if (s->partial == NULL) {
             return SHUFFLE_SECURE_NO_MEMORY;
         }
@@ -295,8 +283,7 @@ static size_t decrypt(struct shuffle_secure *s, uint8_t *at, size_t room)
         struct bytes message = next_message(s);
         size_t plain = message.size - SHUFFLE_NOISE_TAG_BYTES;
 
-        if (message.size == 0 || (message.size >= SHUFFLE_NOISE_TAG_BYTES &&
-                                         plain > room - size)) {
+        if (message.size == 0 || (message.size >= SHUFFLE_NOISE_TAG_BYTES && plain > room - size)) {
             return size;
         }
         if (message.size < SHUFFLE_NOISE_TAG_BYTES ||
@@ -308,8 +295,8 @@ static size_t decrypt(struct shuffle_secure *s, uint8_t *at, size_t room)
     }
 }
 
-enum shuffle_secure_status shuffle_secure_next(struct shuffle_secure *s,
-        struct inbox *in, uint8_t *buffer, struct block_pool *blocks)
+enum shuffle_secure_status shuffle_secure_next(
+        struct shuffle_secure *s, struct inbox *in, uint8_t *buffer, struct block_pool *blocks)
 {
     size_t room = 0;
     uint8_t *at;
@@ -349,30 +336,27 @@ static size_t smaller(size_t a, size_t b)
 }
 
 /* Encrypts one piece, and returns how much of it fitted. */
-static size_t encrypt_piece(
-        struct shuffle_secure *s, struct block *b, struct bytes piece)
+static size_t encrypt_piece(struct shuffle_secure *s, struct block *b, struct bytes piece)
 {
     const size_t extra = SHUFFLE_SECURE_LENGTH_BYTES + SHUFFLE_NOISE_TAG_BYTES;
     size_t done = 0;
 
     while (done < piece.size && block_room(b) > extra) {
-        size_t plain =
-                smaller(smaller(piece.size - done, block_room(b) - extra),
-                        SHUFFLE_SECURE_PLAIN_BYTES);
+        size_t plain = smaller(
+                smaller(piece.size - done, block_room(b) - extra), SHUFFLE_SECURE_PLAIN_BYTES);
         uint8_t *at = block_end(b);
         struct writer w = writer_of(at, SHUFFLE_SECURE_LENGTH_BYTES);
 
         write_length(&w, plain + SHUFFLE_NOISE_TAG_BYTES);
-        shuffle_noise_encrypt(&s->out, bytes_of(piece.data + done, plain),
-                at + SHUFFLE_SECURE_LENGTH_BYTES);
+        shuffle_noise_encrypt(
+                &s->out, bytes_of(piece.data + done, plain), at + SHUFFLE_SECURE_LENGTH_BYTES);
         block_grow(b, plain + extra);
         done += plain;
     }
     return done;
 }
 
-static void encrypt_outbox(
-        struct shuffle_secure *s, struct outbox *out, struct block *b)
+static void encrypt_outbox(struct shuffle_secure *s, struct outbox *out, struct block *b)
 {
     struct bytes pieces[PIECES_MAX];
     size_t count = outbox_gather(out, pieces, PIECES_MAX, block_room(b));
@@ -393,11 +377,10 @@ struct bytes shuffle_secure_output(struct shuffle_secure *s, struct outbox *out,
         struct block_pool *blocks, struct block_pool *reserved)
 {
     if (s->written == NULL && s->is_ready && !outbox_is_empty(out)) {
-        size_t wanted = smaller(out->queued_bytes + SMALL_OUTPUT_BYTES / 2,
-                SHUFFLE_SECURE_OUTPUT_BYTES);
+        size_t wanted =
+                smaller(out->queued_bytes + SMALL_OUTPUT_BYTES / 2, SHUFFLE_SECURE_OUTPUT_BYTES);
 
-        s->written =
-                wanted <= SMALL_OUTPUT_BYTES ? NULL : block_new(blocks, wanted);
+        s->written = wanted <= SMALL_OUTPUT_BYTES ? NULL : block_new(blocks, wanted);
         if (s->written == NULL) {
             s->written = block_new(reserved, SMALL_OUTPUT_BYTES);
         }
@@ -418,8 +401,7 @@ void shuffle_secure_advance(struct shuffle_secure *s, size_t bytes)
     }
 }
 
-bool shuffle_secure_has_output(
-        const struct shuffle_secure *s, const struct outbox *out)
+bool shuffle_secure_has_output(const struct shuffle_secure *s, const struct outbox *out)
 {
     return s->written != NULL || (s->is_ready && !outbox_is_empty(out));
 }

@@ -27,15 +27,13 @@
 enum {
     SHUFFLE_SECURE_PREAMBLE_BYTES = 4 + 1 + 8 + KEYRING_CLUSTER_TAG_BYTES,
     SHUFFLE_SECURE_LENGTH_BYTES = 2,
-    SHUFFLE_SECURE_FIRST_BYTES = SHUFFLE_SECURE_PREAMBLE_BYTES +
-                                 SHUFFLE_SECURE_LENGTH_BYTES +
+    SHUFFLE_SECURE_FIRST_BYTES = SHUFFLE_SECURE_PREAMBLE_BYTES + SHUFFLE_SECURE_LENGTH_BYTES +
                                  SHUFFLE_NOISE_HANDSHAKE_BYTES,
     SHUFFLE_SECURE_PLAIN_BYTES = 32 * 1024, /* in one message */
     SHUFFLE_SECURE_OUTPUT_BYTES = 256 * 1024, /* encrypted at a time */
     SHUFFLE_SECURE_INPUT_BYTES = 256 * 1024, /* the most received at a time */
     /* What one input can contain, with an incomplete message from before. */
-    SHUFFLE_SECURE_BUFFER_BYTES =
-            SHUFFLE_SECURE_INPUT_BYTES + SHUFFLE_NOISE_MESSAGE_BYTES,
+    SHUFFLE_SECURE_BUFFER_BYTES = SHUFFLE_SECURE_INPUT_BYTES + SHUFFLE_NOISE_MESSAGE_BYTES,
 };
 
 enum shuffle_secure_status {
@@ -69,8 +67,8 @@ bool shuffle_secure_is_preamble(uint8_t first);
 
 /* Starts a handshake as the connecting node, with a key of the ring. NULL if
  * `blocks` has no memory. */
-struct shuffle_secure *shuffle_secure_connect(const struct keyring *ring,
-        const struct keyring_key *key, struct block_pool *blocks);
+struct shuffle_secure *shuffle_secure_connect(
+        const struct keyring *ring, const struct keyring_key *key, struct block_pool *blocks);
 
 /* The same as the accepting node. */
 struct shuffle_secure *shuffle_secure_accept(const struct keyring *ring);
@@ -84,8 +82,8 @@ void shuffle_secure_receive(struct shuffle_secure *s, struct bytes bytes);
 
 /* Handles the next part of the input. `buffer` has SHUFFLE_SECURE_BUFFER_BYTES and
  * is borrowed by the inbox, which is empty. */
-enum shuffle_secure_status shuffle_secure_next(struct shuffle_secure *s,
-        struct inbox *in, uint8_t *buffer, struct block_pool *blocks);
+enum shuffle_secure_status shuffle_secure_next(
+        struct shuffle_secure *s, struct inbox *in, uint8_t *buffer, struct block_pool *blocks);
 
 /* The next bytes to write, encrypted from the outbox if necessary; empty if there
  * are none, or no memory. Valid until `shuffle_secure_advance`. */
@@ -96,8 +94,7 @@ struct bytes shuffle_secure_output(struct shuffle_secure *s, struct outbox *out,
 void shuffle_secure_advance(struct shuffle_secure *s, size_t bytes);
 
 /* True if `shuffle_secure_output` would return something. */
-bool shuffle_secure_has_output(
-        const struct shuffle_secure *s, const struct outbox *out);
+bool shuffle_secure_has_output(const struct shuffle_secure *s, const struct outbox *out);
 
 /* Bytes of an incomplete message. */
 size_t shuffle_secure_held_bytes(const struct shuffle_secure *s);

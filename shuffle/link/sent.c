@@ -1,7 +1,6 @@
 #include "shuffle/link/sent.h"
 
-static const struct shuffle_sent_mark *mark_of(
-        const struct shuffle_sent *sent, size_t i)
+static const struct shuffle_sent_mark *mark_of(const struct shuffle_sent *sent, size_t i)
 {
     return &sent->marks[(sent->first + i) % SHUFFLE_SENT_MARKS];
 }
@@ -10,8 +9,8 @@ static const struct shuffle_sent_mark *mark_of(
  * before. */
 static size_t next_mark(struct shuffle_sent *sent, uint64_t bytes)
 {
-    if (sent->count >= 2 && bytes - mark_of(sent, sent->count - 2)->bytes <
-                                    SHUFFLE_SENT_STEP_BYTES) {
+    if (sent->count >= 2 &&
+            bytes - mark_of(sent, sent->count - 2)->bytes < SHUFFLE_SENT_STEP_BYTES) {
         return sent->count - 1;
     }
     if (sent->count == SHUFFLE_SENT_MARKS) {
@@ -21,8 +20,8 @@ static size_t next_mark(struct shuffle_sent *sent, uint64_t bytes)
     return sent->count++;
 }
 
-void shuffle_sent_note(struct shuffle_sent *sent, uint64_t bytes,
-        uint64_t frames, const struct outbox *out)
+void shuffle_sent_note(
+        struct shuffle_sent *sent, uint64_t bytes, uint64_t frames, const struct outbox *out)
 {
     uint64_t ended = frames - out->queued_frames;
     uint64_t begun = out->flight.head == NULL ? 0 : out->flight.head->frames;
@@ -30,12 +29,11 @@ void shuffle_sent_note(struct shuffle_sent *sent, uint64_t bytes,
     uint64_t doubtful = begun == 0 ? 0 : begun - 1;
     size_t i = next_mark(sent, bytes);
 
-    sent->marks[(sent->first + i) % SHUFFLE_SENT_MARKS] =
-            (struct shuffle_sent_mark){
-                    .bytes = bytes,
-                    .frames_min = ended,
-                    .frames_max = ended + doubtful,
-            };
+    sent->marks[(sent->first + i) % SHUFFLE_SENT_MARKS] = (struct shuffle_sent_mark){
+            .bytes = bytes,
+            .frames_min = ended,
+            .frames_max = ended + doubtful,
+    };
 }
 
 static uint64_t written_bytes(const struct shuffle_sent *sent)

@@ -33,8 +33,8 @@ struct shuffle_sent {
 };
 
 /* Call it after each write with the totals; `frames` includes those still in `out`. */
-void shuffle_sent_note(struct shuffle_sent *sent, uint64_t bytes,
-        uint64_t frames, const struct outbox *out);
+void shuffle_sent_note(
+        struct shuffle_sent *sent, uint64_t bytes, uint64_t frames, const struct outbox *out);
 
 /* Of `frames` in all, at least this many were not sent completely. */
 uint64_t shuffle_sent_unsent(const struct shuffle_sent *sent, uint64_t frames);

@@ -50,8 +50,7 @@ static uint64_t now_ms(const struct shuffle_tcp *self)
 static void on_before_poll(uv_prepare_t *prepare);
 static void on_after_poll(uv_check_t *check);
 
-void shuffle_tcp_init(
-        struct shuffle_tcp *self, uv_loop_t *loop, struct shuffle_pool *pool)
+void shuffle_tcp_init(struct shuffle_tcp *self, uv_loop_t *loop, struct shuffle_pool *pool)
 {
     assert(self->on_turn != NULL);
     self->loop = loop;
@@ -151,17 +150,15 @@ static void report_unsent(const struct shuffle_tcp_conn *conn)
 {
     const uv_stream_t *stream = (const uv_stream_t *)&conn->tcp;
     size_t waiting = uv_stream_get_write_queue_size(stream);
-    size_t unreported =
-            conn->writing_bytes > waiting ? conn->writing_bytes - waiting : 0;
+    size_t unreported = conn->writing_bytes > waiting ? conn->writing_bytes - waiting : 0;
     int unsent;
     int unacked;
     int fd;
 
     if (uv_fileno((const uv_handle_t *)&conn->tcp, &fd) == 0 &&
-            ioctl(fd, SIOCOUTQNSD, &unsent) == 0 &&
-            ioctl(fd, SIOCOUTQ, &unacked) == 0) {
-        shuffle_pool_unsent(conn->self->pool, conn->link,
-                without(unsent, unreported), without(unacked, unreported));
+            ioctl(fd, SIOCOUTQNSD, &unsent) == 0 && ioctl(fd, SIOCOUTQ, &unacked) == 0) {
+        shuffle_pool_unsent(conn->self->pool, conn->link, without(unsent, unreported),
+                without(unacked, unreported));
     }
 }
 
@@ -171,8 +168,8 @@ static void report_end(struct shuffle_tcp_conn *conn, int why)
     struct shuffle_tcp *self = conn->self;
 
     report_unsent(conn);
-    shuffle_pool_closed(self->pool, now_ms(self), conn->link,
-            why == UV_EOF ? NULL : uv_strerror(why));
+    shuffle_pool_closed(
+            self->pool, now_ms(self), conn->link, why == UV_EOF ? NULL : uv_strerror(why));
 }
 
 /* --- input --- */
@@ -235,8 +232,8 @@ static void on_read(uv_stream_t *stream, ssize_t size, const uv_buf_t *buffer)
     }
     if (size > 0) {
         pause_if_enough(conn, (size_t)size);
-        shuffle_pool_received(self->pool, now_ms(self), conn->link,
-                bytes_of(buffer->base, (size_t)size));
+        shuffle_pool_received(
+                self->pool, now_ms(self), conn->link, bytes_of(buffer->base, (size_t)size));
     } else {
         (void)uv_read_stop(stream);
         report_end(conn, (int)size);
@@ -269,12 +266,11 @@ static void mark_dirty(struct shuffle_tcp_conn *conn)
 }
 
 /* Gathers the next output as libuv buffers and returns their number. */
-static unsigned gather(struct shuffle_tcp_conn *conn, uv_buf_t buffers[],
-        size_t pieces_max, size_t bytes_max, size_t *bytes)
+static unsigned gather(struct shuffle_tcp_conn *conn, uv_buf_t buffers[], size_t pieces_max,
+        size_t bytes_max, size_t *bytes)
 {
     struct bytes pieces[PIECES_MAX];
-    size_t count = shuffle_pool_output(
-            conn->self->pool, conn->link, pieces, pieces_max, bytes_max);
+    size_t count = shuffle_pool_output(conn->self->pool, conn->link, pieces, pieces_max, bytes_max);
 
     *bytes = 0;
     for (size_t i = 0; i < count; i++) {
@@ -322,8 +318,7 @@ static void wait_for_room(struct shuffle_tcp_conn *conn)
     }
     conn->writing_bytes = bytes;
     conn->writing.data = conn;
-    status = uv_write(
-            &conn->writing, (uv_stream_t *)&conn->tcp, &buffer, 1, on_room);
+    status = uv_write(&conn->writing, (uv_stream_t *)&conn->tcp, &buffer, 1, on_room);
     if (status != 0) {
         conn->writing_bytes = 0;
         report_end(conn, status);
@@ -370,8 +365,7 @@ static void write_some(struct shuffle_tcp_conn *conn)
     struct shuffle_tcp *self = conn->self;
     uv_buf_t buffers[PIECES_MAX];
     size_t bytes;
-    unsigned count =
-            gather(conn, buffers, PIECES_MAX, SHUFFLE_TCP_WRITE_BYTES, &bytes);
+    unsigned count = gather(conn, buffers, PIECES_MAX, SHUFFLE_TCP_WRITE_BYTES, &bytes);
     int written;
 
     if (count == 0 || hold_back(conn, bytes)) {
@@ -469,8 +463,7 @@ static void delay_acks(int fd)
 {
     const int is_quick = 0;
 
-    (void)setsockopt(
-            fd, IPPROTO_TCP, TCP_QUICKACK, &is_quick, sizeof(is_quick));
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_QUICKACK, &is_quick, sizeof(is_quick));
 }
 
 static void on_accepted(void *owner, int fd, const struct sockaddr *from)
@@ -486,8 +479,7 @@ static void on_accepted(void *owner, int fd, const struct sockaddr *from)
         return;
     }
     delay_acks(fd);
-    if (!addr_posix_from_sockaddr(from, &address) ||
-            uv_tcp_nodelay(&conn->tcp, 1) != 0) {
+    if (!addr_posix_from_sockaddr(from, &address) || uv_tcp_nodelay(&conn->tcp, 1) != 0) {
         close_conn(conn);
         return;
     }
@@ -504,8 +496,8 @@ static void on_accepted(void *owner, int fd, const struct sockaddr *from)
 
 /* --- listening --- */
 
-int shuffle_tcp_listen(struct shuffle_tcp *self, const struct addr *at,
-        struct addr *bound, struct error *err)
+int shuffle_tcp_listen(
+        struct shuffle_tcp *self, const struct addr *at, struct addr *bound, struct error *err)
 {
     int fd = addr_posix_listen(at, bound, err);
     int code;
@@ -519,8 +511,7 @@ int shuffle_tcp_listen(struct shuffle_tcp *self, const struct addr *at,
     code = shuffle_accept_init(&self->accept, self->loop, fd);
     if (code != 0) {
         (void)close(fd);
-        return error_set(err, ERR_IO, "cannot accept connections: %s",
-                uv_strerror(code));
+        return error_set(err, ERR_IO, "cannot accept connections: %s", uv_strerror(code));
     }
     self->is_listening = true;
     return 0;
@@ -540,8 +531,8 @@ static void on_connected(uv_connect_t *request, int status)
         status = uv_tcp_nodelay(&conn->tcp, 1);
     }
     if (status != 0) {
-        shuffle_pool_connect_failed(self->pool, now_ms(self), conn->link,
-                status == UV_ECONNREFUSED, uv_strerror(status));
+        shuffle_pool_connect_failed(self->pool, now_ms(self), conn->link, status == UV_ECONNREFUSED,
+                uv_strerror(status));
     } else {
         conn->is_connected = true;
         update_reading(conn);
@@ -550,8 +541,7 @@ static void on_connected(uv_connect_t *request, int status)
     self->on_turn(self->owner);
 }
 
-static void connect_to(
-        struct shuffle_tcp *self, uint32_t link, const struct addr *to)
+static void connect_to(struct shuffle_tcp *self, uint32_t link, const struct addr *to)
 {
     struct shuffle_tcp_conn *conn = new_conn(self);
     struct sockaddr_storage address;
@@ -560,11 +550,11 @@ static void connect_to(
     bind_to_link(conn, link);
     (void)addr_posix_to_sockaddr(to, &address);
     conn->connecting.data = conn;
-    status = uv_tcp_connect(&conn->connecting, &conn->tcp,
-            (const struct sockaddr *)&address, on_connected);
+    status = uv_tcp_connect(
+            &conn->connecting, &conn->tcp, (const struct sockaddr *)&address, on_connected);
     if (status != 0) {
-        shuffle_pool_connect_failed(self->pool, now_ms(self), link,
-                status == UV_ECONNREFUSED, uv_strerror(status));
+        shuffle_pool_connect_failed(
+                self->pool, now_ms(self), link, status == UV_ECONNREFUSED, uv_strerror(status));
     }
 }
 
@@ -574,8 +564,7 @@ static void on_finished(uv_shutdown_t *request, int status)
     (void)status; /* the peer's end or the pool's deadline follows */
 }
 
-void shuffle_tcp_perform(
-        struct shuffle_tcp *self, const struct shuffle_pool_action *action)
+void shuffle_tcp_perform(struct shuffle_tcp *self, const struct shuffle_pool_action *action)
 {
     struct shuffle_tcp_conn *conn =
             self->closing ? NULL : self->conns[shuffle_link_slot(action->link)];
@@ -595,8 +584,7 @@ void shuffle_tcp_perform(
         close_conn(conn);
         break;
     case SHUFFLE_POOL_FINISH:
-        (void)uv_shutdown(
-                &conn->finishing, (uv_stream_t *)&conn->tcp, on_finished);
+        (void)uv_shutdown(&conn->finishing, (uv_stream_t *)&conn->tcp, on_finished);
         break;
     case SHUFFLE_POOL_WRITE:
         mark_dirty(conn);

@@ -57,16 +57,14 @@ struct shuffle_tcp {
 };
 
 /* `loop` and `pool` outlive the adaptor. */
-void shuffle_tcp_init(
-        struct shuffle_tcp *self, uv_loop_t *loop, struct shuffle_pool *pool);
+void shuffle_tcp_init(struct shuffle_tcp *self, uv_loop_t *loop, struct shuffle_pool *pool);
 
 /* Listens at `at` (port 0: any) and sets `bound` to the actual address. */
-int shuffle_tcp_listen(struct shuffle_tcp *self, const struct addr *at,
-        struct addr *bound, struct error *err);
+int shuffle_tcp_listen(
+        struct shuffle_tcp *self, const struct addr *at, struct addr *bound, struct error *err);
 
 /* Performs an action of the pool that is for the adaptor. */
-void shuffle_tcp_perform(
-        struct shuffle_tcp *self, const struct shuffle_pool_action *action);
+void shuffle_tcp_perform(struct shuffle_tcp *self, const struct shuffle_pool_action *action);
 
 /* Closes all handles. May be called twice. Nothing is reported to the pool. The memory
  * can be freed after the loop has ended. */

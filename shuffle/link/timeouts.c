@@ -27,47 +27,37 @@ static const struct {
         [SHUFFLE_LINK_CONNECTING] = {SHUFFLE_DROP_CONNECT, "no connection"},
         [SHUFFLE_LINK_GREETING] = {SHUFFLE_DROP_GREET_LATE, "no WELCOME"},
         [SHUFFLE_LINK_HELLO] = {SHUFFLE_DROP_HELLO_LATE, "no Hello"},
-        [SHUFFLE_LINK_CLOSING] = {SHUFFLE_DROP_COUNT,
-                "the connection did not close"},
-        [SHUFFLE_LINK_FINISHING] = {SHUFFLE_DROP_COUNT,
-                "the connection did not close"},
+        [SHUFFLE_LINK_CLOSING] = {SHUFFLE_DROP_COUNT, "the connection did not close"},
+        [SHUFFLE_LINK_FINISHING] = {SHUFFLE_DROP_COUNT, "the connection did not close"},
 };
 
-static void state_timed_out(
-        struct shuffle_pool *pool, struct shuffle_link *link)
+static void state_timed_out(struct shuffle_pool *pool, struct shuffle_link *link)
 {
-    uint64_t timeout_ms = shuffle_link_is_over(link)
-                                  ? SHUFFLE_CLOSE_MS
-                                  : pool->options.connect_timeout_ms;
+    uint64_t timeout_ms =
+            shuffle_link_is_over(link) ? SHUFFLE_CLOSE_MS : pool->options.connect_timeout_ms;
 
     if (link->state == SHUFFLE_LINK_CONNECTING) {
         /* The timeout was a wait already, and the network may be back at any time. */
-        shuffle_link_peer(pool, link)->backoff_ms =
-                pool->options.reconnect_min_ms;
+        shuffle_link_peer(pool, link)->backoff_ms = pool->options.reconnect_min_ms;
     }
     if (late[link->state].what != NULL) {
-        end_timed_out(pool, link, late[link->state].drop,
-                late[link->state].what, timeout_ms);
+        end_timed_out(pool, link, late[link->state].drop, late[link->state].what, timeout_ms);
     }
 }
 
 /* True if no more data is expected from the older link of a peer. */
-static bool is_drained(
-        const struct shuffle_pool *pool, const struct shuffle_link *link)
+static bool is_drained(const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
-    return link->is_superseded &&
-           pool->now_ms - link->received_ms >= SHUFFLE_SUPERSEDED_QUIET_MS;
+    return link->is_superseded && pool->now_ms - link->received_ms >= SHUFFLE_SUPERSEDED_QUIET_MS;
 }
 
 /* True if a newer link has waited too long for this older one. */
-static bool is_held_too_long(
-        const struct shuffle_pool *pool, const struct shuffle_link *older)
+static bool is_held_too_long(const struct shuffle_pool *pool, const struct shuffle_link *older)
 {
     for (uint32_t slot = 0; slot < pool->options.links_max; slot++) {
         const struct shuffle_link *link = pool->links[slot];
 
-        if (link != NULL && link->state == SHUFFLE_LINK_HELD &&
-                link->peer == older->peer &&
+        if (link != NULL && link->state == SHUFFLE_LINK_HELD && link->peer == older->peer &&
                 pool->now_ms >= link->deadline_ms) {
             return true;
         }
@@ -75,8 +65,7 @@ static bool is_held_too_long(
     return false;
 }
 
-static bool tick_superseded(
-        struct shuffle_pool *pool, struct shuffle_link *link)
+static bool tick_superseded(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     if (!link->is_superseded) {
         return false;
@@ -98,8 +87,7 @@ static bool tick_stalled(struct shuffle_pool *pool, struct shuffle_link *link)
         return false;
     }
     if (pool->now_ms - link->progress_ms >= timeout_ms) {
-        end_timed_out(pool, link, SHUFFLE_DROP_STALLED, "nothing could be sent",
-                timeout_ms);
+        end_timed_out(pool, link, SHUFFLE_DROP_STALLED, "nothing could be sent", timeout_ms);
         return true;
     }
     shuffle_pool_arm(pool, link->progress_ms + timeout_ms);
@@ -108,8 +96,7 @@ static bool tick_stalled(struct shuffle_pool *pool, struct shuffle_link *link)
 
 /* True if an incomplete frame grows too slowly: it occupies the memory of the whole
  * frame. */
-static bool grows_too_slowly(
-        const struct shuffle_pool *pool, struct shuffle_link *link)
+static bool grows_too_slowly(const struct shuffle_pool *pool, struct shuffle_link *link)
 {
     size_t held = shuffle_input_held_bytes(link);
     size_t least = link->in.long_bytes / SHUFFLE_UNFINISHED_TURNS;
@@ -122,32 +109,28 @@ static bool grows_too_slowly(
     if (least < SHUFFLE_UNFINISHED_MIN_BYTES) {
         least = SHUFFLE_UNFINISHED_MIN_BYTES;
     }
-    if (look->frames_in == link->count.frames_in &&
-            held - look->held_bytes < least) {
+    if (look->frames_in == link->count.frames_in && held - look->held_bytes < least) {
         return true;
     }
-    *look = (struct shuffle_link_look){.at_ms = pool->now_ms,
-            .frames_in = link->count.frames_in,
-            .held_bytes = held};
+    *look = (struct shuffle_link_look){
+            .at_ms = pool->now_ms, .frames_in = link->count.frames_in, .held_bytes = held};
     return false;
 }
 
 /* An incomplete frame without progress. */
-static bool tick_unfinished(
-        struct shuffle_pool *pool, struct shuffle_link *link)
+static bool tick_unfinished(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     if (shuffle_input_held_bytes(link) == 0 || link->unread) {
         return false;
     }
     if (pool->now_ms - link->received_ms >= SHUFFLE_UNFINISHED_MAX_MS ||
             grows_too_slowly(pool, link)) {
-        end_timed_out(pool, link, SHUFFLE_DROP_UNFINISHED,
-                "the rest of a frame did not arrive",
+        end_timed_out(pool, link, SHUFFLE_DROP_UNFINISHED, "the rest of a frame did not arrive",
                 SHUFFLE_UNFINISHED_MAX_MS);
         return true;
     }
-    shuffle_pool_arm(pool, earlier(link->received_ms, link->look.at_ms) +
-                                   SHUFFLE_UNFINISHED_MAX_MS);
+    shuffle_pool_arm(
+            pool, earlier(link->received_ms, link->look.at_ms) + SHUFFLE_UNFINISHED_MAX_MS);
     return false;
 }
 
@@ -157,13 +140,12 @@ static bool tick_named(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     uint64_t timeout_ms = pool->options.peer_timeout_ms;
 
-    if (link->state != SHUFFLE_LINK_NAMED || link->unread ||
-            shuffle_input_held_bytes(link) > 0) {
+    if (link->state != SHUFFLE_LINK_NAMED || link->unread || shuffle_input_held_bytes(link) > 0) {
         return false;
     }
     if (pool->now_ms - link->received_ms >= timeout_ms) {
-        end_timed_out(pool, link, SHUFFLE_DROP_HELLO_LATE,
-                "nothing arrived after Hello", timeout_ms);
+        end_timed_out(
+                pool, link, SHUFFLE_DROP_HELLO_LATE, "nothing arrived after Hello", timeout_ms);
         return true;
     }
     shuffle_pool_arm(pool, link->received_ms + timeout_ms);
@@ -174,8 +156,7 @@ static bool tick_named(struct shuffle_pool *pool, struct shuffle_link *link)
  * Control frames are answered on another connection, so this one may be dead. */
 static bool is_in_use(const struct shuffle_link *link)
 {
-    return link->streams_open > 0 ||
-           (link->outgoing && link->progress_ms > link->received_ms);
+    return link->streams_open > 0 || (link->outgoing && link->progress_ms > link->received_ms);
 }
 
 /* Since when the peer owes an answer. A connection that was idle gets its time from the PING on. */
@@ -197,26 +178,21 @@ static void tick_silent(struct shuffle_pool *pool, struct shuffle_link *link)
     bool awaits = !link->outgoing || link->ping_ms != 0;
 
     if (link->state != SHUFFLE_LINK_UP || !is_in_use(link) ||
-            link->dialect != SHUFFLE_WEFT_DIALECT ||
-            (!link->outgoing && link->unread)) {
+            link->dialect != SHUFFLE_WEFT_DIALECT || (!link->outgoing && link->unread)) {
         return;
     }
     if (awaits && pool->now_ms - silent_since_ms(link) >= timeout_ms) {
-        end_timed_out(pool, link, SHUFFLE_DROP_SILENT, "nothing was received",
-                timeout_ms);
+        end_timed_out(pool, link, SHUFFLE_DROP_SILENT, "nothing was received", timeout_ms);
         return;
     }
-    if (link->outgoing && link->ping_ms == 0 &&
-            pool->now_ms - quiet_ms >= SHUFFLE_PING_AFTER_MS) {
-        if (shuffle_link_push_number(
-                    pool, link, SHUFFLE_TAG_PING, pool->now_ms) == 0) {
+    if (link->outgoing && link->ping_ms == 0 && pool->now_ms - quiet_ms >= SHUFFLE_PING_AFTER_MS) {
+        if (shuffle_link_push_number(pool, link, SHUFFLE_TAG_PING, pool->now_ms) == 0) {
             link->ping_ms = pool->now_ms;
         }
         awaits = true;
     }
-    shuffle_pool_arm(pool,
-            awaits ? silent_since_ms(link) + timeout_ms
-                   : quiet_ms + earlier(SHUFFLE_PING_AFTER_MS, timeout_ms));
+    shuffle_pool_arm(pool, awaits ? silent_since_ms(link) + timeout_ms
+                                  : quiet_ms + earlier(SHUFFLE_PING_AFTER_MS, timeout_ms));
 }
 
 /* There was no memory to encrypt output. */
@@ -228,8 +204,7 @@ static void retry_output(struct shuffle_pool *pool, struct shuffle_link *link)
     }
 }
 
-void shuffle_link_check_timeouts(
-        struct shuffle_pool *pool, struct shuffle_link *link)
+void shuffle_link_check_timeouts(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     retry_output(pool, link);
     if (pool->now_ms >= link->deadline_ms && link->state != SHUFFLE_LINK_HELD) {
@@ -237,9 +212,8 @@ void shuffle_link_check_timeouts(
         return;
     }
     shuffle_pool_arm(pool, link->deadline_ms);
-    if (shuffle_link_is_over(link) || tick_superseded(pool, link) ||
-            tick_stalled(pool, link) || tick_unfinished(pool, link) ||
-            tick_named(pool, link)) {
+    if (shuffle_link_is_over(link) || tick_superseded(pool, link) || tick_stalled(pool, link) ||
+            tick_unfinished(pool, link) || tick_named(pool, link)) {
         return;
     }
     tick_silent(pool, link);

@@ -22,18 +22,17 @@ void shuffle_actions_close(struct actions *q)
     actions_close(q);
 }
 
-void shuffle_actions_push(struct actions *q,
-        const struct shuffle_streams_action *action, struct bytes copied)
+void shuffle_actions_push(
+        struct actions *q, const struct shuffle_streams_action *action, struct bytes copied)
 {
     if (copied.size > 0) {
         copied.data = actions_copy(q, copied.data, copied.size);
     }
-    *(struct item *)actions_push(q) =
-            (struct item){.action = *action, .copied = copied};
+    *(struct item *)actions_push(q) = (struct item){.action = *action, .copied = copied};
 }
 
-void shuffle_actions_push_text(struct actions *q,
-        const struct shuffle_streams_action *action, const char *text)
+void shuffle_actions_push_text(
+        struct actions *q, const struct shuffle_streams_action *action, const char *text)
 {
     shuffle_actions_push(q, action, bytes_of(text, strlen(text) + 1));
 }
@@ -49,8 +48,7 @@ static void lend(struct shuffle_streams_action *action, struct bytes copied)
     action->sinks.packed = action->name;
 }
 
-bool shuffle_actions_pop(
-        struct actions *q, struct shuffle_streams_action *action)
+bool shuffle_actions_pop(struct actions *q, struct shuffle_streams_action *action)
 {
     const struct item *item = actions_pop(q);
 

@@ -76,13 +76,12 @@ void shuffle_actions_close(struct actions *q);
 
 /* Queues `action`, and copies what its payload, stage, sinks or rows point
  * at. */
-void shuffle_actions_push(struct actions *q,
-        const struct shuffle_streams_action *action, struct bytes copied);
+void shuffle_actions_push(
+        struct actions *q, const struct shuffle_streams_action *action, struct bytes copied);
 
 /* The same with a copy of `text`. */
-void shuffle_actions_push_text(struct actions *q,
-        const struct shuffle_streams_action *action, const char *text);
+void shuffle_actions_push_text(
+        struct actions *q, const struct shuffle_streams_action *action, const char *text);
 
 /* False when the queue is empty. */
-bool shuffle_actions_pop(
-        struct actions *q, struct shuffle_streams_action *action);
+bool shuffle_actions_pop(struct actions *q, struct shuffle_streams_action *action);

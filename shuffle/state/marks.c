@@ -10,8 +10,7 @@ static void remove_outcome(struct shuffle_pending_outcomes *pending, size_t at)
             (pending->count - at) * sizeof(pending->checkpoints[0]));
 }
 
-void shuffle_pending_outcomes_add(
-        struct shuffle_pending_outcomes *pending, uint64_t checkpoint)
+void shuffle_pending_outcomes_add(struct shuffle_pending_outcomes *pending, uint64_t checkpoint)
 {
     if (pending->count == SHUFFLE_PENDING_MAX) {
         remove_outcome(pending, 0);
@@ -19,8 +18,8 @@ void shuffle_pending_outcomes_add(
     pending->checkpoints[pending->count++] = checkpoint;
 }
 
-bool shuffle_pending_outcomes_match(struct shuffle_pending_outcomes *pending,
-        uint64_t checkpoint, bool is_final)
+bool shuffle_pending_outcomes_match(
+        struct shuffle_pending_outcomes *pending, uint64_t checkpoint, bool is_final)
 {
     for (size_t i = 0; i < pending->count; i++) {
         if (pending->checkpoints[i] == checkpoint) {
@@ -33,35 +32,31 @@ bool shuffle_pending_outcomes_match(struct shuffle_pending_outcomes *pending,
     return false;
 }
 
-bool shuffle_pending_echoes_is_full(
-        const struct shuffle_pending_echoes *pending)
+bool shuffle_pending_echoes_is_full(const struct shuffle_pending_echoes *pending)
 {
     return pending->count == SHUFFLE_PENDING_MAX;
 }
 
-void shuffle_pending_echoes_add(struct shuffle_pending_echoes *pending,
-        const struct shuffle_wire_mark *mark)
+void shuffle_pending_echoes_add(
+        struct shuffle_pending_echoes *pending, const struct shuffle_wire_mark *mark)
 {
     assert(!shuffle_pending_echoes_is_full(pending));
     pending->marks[pending->count++] = *mark;
 }
 
-static bool is_same(
-        const struct shuffle_wire_mark *a, const struct shuffle_wire_mark *b)
+static bool is_same(const struct shuffle_wire_mark *a, const struct shuffle_wire_mark *b)
 {
-    return a->stream == b->stream && a->next == b->next &&
-           a->checkpoint == b->checkpoint && a->epoch == b->epoch &&
-           a->flags == b->flags;
+    return a->stream == b->stream && a->next == b->next && a->checkpoint == b->checkpoint &&
+           a->epoch == b->epoch && a->flags == b->flags;
 }
 
-bool shuffle_pending_echoes_match(struct shuffle_pending_echoes *pending,
-        const struct shuffle_wire_mark *mark)
+bool shuffle_pending_echoes_match(
+        struct shuffle_pending_echoes *pending, const struct shuffle_wire_mark *mark)
 {
     if (pending->count == 0 || !is_same(&pending->marks[0], mark)) {
         return false;
     }
     pending->count--;
-    memmove(pending->marks, pending->marks + 1,
-            pending->count * sizeof(pending->marks[0]));
+    memmove(pending->marks, pending->marks + 1, pending->count * sizeof(pending->marks[0]));
     return true;
 }

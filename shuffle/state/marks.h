@@ -33,24 +33,22 @@ struct shuffle_pending_outcomes {
 };
 
 /* Drops the oldest if there is no room. */
-void shuffle_pending_outcomes_add(
-        struct shuffle_pending_outcomes *pending, uint64_t checkpoint);
+void shuffle_pending_outcomes_add(struct shuffle_pending_outcomes *pending, uint64_t checkpoint);
 
 /* True if the checkpoint's outcome is pending. A final outcome removes it;
  * `unknown` is followed by another one. */
-bool shuffle_pending_outcomes_match(struct shuffle_pending_outcomes *pending,
-        uint64_t checkpoint, bool is_final);
+bool shuffle_pending_outcomes_match(
+        struct shuffle_pending_outcomes *pending, uint64_t checkpoint, bool is_final);
 
 struct shuffle_pending_echoes {
     struct shuffle_wire_mark marks[SHUFFLE_PENDING_MAX];
     size_t count;
 };
 
-bool shuffle_pending_echoes_is_full(
-        const struct shuffle_pending_echoes *pending);
-void shuffle_pending_echoes_add(struct shuffle_pending_echoes *pending,
-        const struct shuffle_wire_mark *mark);
+bool shuffle_pending_echoes_is_full(const struct shuffle_pending_echoes *pending);
+void shuffle_pending_echoes_add(
+        struct shuffle_pending_echoes *pending, const struct shuffle_wire_mark *mark);
 
 /* Removes the first mark if `mark` equals it; false if it does not. */
-bool shuffle_pending_echoes_match(struct shuffle_pending_echoes *pending,
-        const struct shuffle_wire_mark *mark);
+bool shuffle_pending_echoes_match(
+        struct shuffle_pending_echoes *pending, const struct shuffle_wire_mark *mark);

@@ -28,12 +28,10 @@ void shuffle_members_close(struct shuffle_members *m)
 /* The position of the id, or where it belongs. */
 static size_t position(const struct shuffle_members *m, uint64_t id)
 {
-    return sort_position(
-            &id, m->items, m->count, sizeof(*m->items), sort_compare_id);
+    return sort_position(&id, m->items, m->count, sizeof(*m->items), sort_compare_id);
 }
 
-struct shuffle_member_entry *shuffle_members_find(
-        const struct shuffle_members *m, uint64_t id)
+struct shuffle_member_entry *shuffle_members_find(const struct shuffle_members *m, uint64_t id)
 {
     size_t at = position(m, id);
 
@@ -48,8 +46,7 @@ void *shuffle_allocated(void *memory)
     return memory;
 }
 
-struct shuffle_member_entry *shuffle_members_entry(
-        struct shuffle_members *m, uint64_t id)
+struct shuffle_member_entry *shuffle_members_entry(struct shuffle_members *m, uint64_t id)
 {
     struct shuffle_member_entry *known = shuffle_members_find(m, id);
     size_t at = position(m, id);
@@ -59,11 +56,9 @@ struct shuffle_member_entry *shuffle_members_entry(
     }
     if (m->count == m->capacity) {
         m->capacity = m->capacity == 0 ? 16 : m->capacity * 2;
-        m->items = shuffle_allocated(
-                realloc(m->items, m->capacity * sizeof(*m->items)));
+        m->items = shuffle_allocated(realloc(m->items, m->capacity * sizeof(*m->items)));
     }
-    memmove(m->items + at + 1, m->items + at,
-            (m->count - at) * sizeof(*m->items));
+    memmove(m->items + at + 1, m->items + at, (m->count - at) * sizeof(*m->items));
     m->items[at] = (struct shuffle_member_entry){.facts = {.id = id}};
     m->count++;
     return &m->items[at];
@@ -93,8 +88,7 @@ static struct bytes copy_bytes(struct writer *w, struct bytes b)
 }
 
 /* Copies the arrays and what they point at into one piece of memory. */
-static void copy_facts(
-        struct shuffle_member_entry *entry, const struct shuffle_member *member)
+static void copy_facts(struct shuffle_member_entry *entry, const struct shuffle_member *member)
 {
     size_t sinks_bytes = member->sinks_count * sizeof(*member->sinks);
     size_t places_bytes = member->places_count * sizeof(*member->places);
@@ -120,8 +114,7 @@ static void copy_facts(
     entry->facts.places = places;
 }
 
-void shuffle_members_set(
-        struct shuffle_members *m, const struct shuffle_member *member)
+void shuffle_members_set(struct shuffle_members *m, const struct shuffle_member *member)
 {
     struct shuffle_member_entry *entry = shuffle_members_entry(m, member->id);
 
@@ -163,8 +156,7 @@ bool shuffle_members_note_claim(
     return generation > entry->facts.generation;
 }
 
-struct shuffle_member_entry *shuffle_members_link_down(
-        struct shuffle_members *m, uint32_t link)
+struct shuffle_member_entry *shuffle_members_link_down(struct shuffle_members *m, uint32_t link)
 {
     struct shuffle_member_entry *found = NULL;
 
@@ -185,12 +177,11 @@ bool shuffle_members_has_restarted(
 {
     const struct shuffle_member_entry *entry = shuffle_members_find(m, id);
 
-    return entry != NULL && (entry->claimed_generation > generation ||
-                                    entry->facts.generation > generation);
+    return entry != NULL &&
+           (entry->claimed_generation > generation || entry->facts.generation > generation);
 }
 
-bool shuffle_members_is_dead(
-        const struct shuffle_members *m, uint64_t id, uint64_t generation)
+bool shuffle_members_is_dead(const struct shuffle_members *m, uint64_t id, uint64_t generation)
 {
     const struct shuffle_member_entry *entry = shuffle_members_find(m, id);
 
@@ -207,8 +198,7 @@ bool shuffle_members_is_earlier(const struct shuffle_members *m, uint64_t id)
 
 bool shuffle_members_is_usable(const struct shuffle_member_entry *entry)
 {
-    return entry->is_member && entry->facts.live && entry->facts.active &&
-           entry->facts.speaks_weft;
+    return entry->is_member && entry->facts.live && entry->facts.active && entry->facts.speaks_weft;
 }
 
 bool shuffle_members_was_declared_dead(

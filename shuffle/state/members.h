@@ -81,16 +81,13 @@ void shuffle_members_close(struct shuffle_members *m);
 
 /* NULL when unknown. The pointer is valid until a member is added or
  * removed. */
-struct shuffle_member_entry *shuffle_members_find(
-        const struct shuffle_members *m, uint64_t id);
+struct shuffle_member_entry *shuffle_members_find(const struct shuffle_members *m, uint64_t id);
 
 /* Finds the member's entry, or adds one without facts. */
-struct shuffle_member_entry *shuffle_members_entry(
-        struct shuffle_members *m, uint64_t id);
+struct shuffle_member_entry *shuffle_members_entry(struct shuffle_members *m, uint64_t id);
 
 /* Replaces the facts. Everything is copied. */
-void shuffle_members_set(
-        struct shuffle_members *m, const struct shuffle_member *member);
+void shuffle_members_set(struct shuffle_members *m, const struct shuffle_member *member);
 
 /* Drops the facts, and the entry unless a link is up. */
 void shuffle_members_remove(struct shuffle_members *m, uint64_t id);
@@ -102,16 +99,14 @@ bool shuffle_members_note_claim(
         struct shuffle_member_entry *entry, uint32_t link, uint64_t generation);
 
 /* Drops the claim. Returns the member whose outgoing link this was, or NULL. */
-struct shuffle_member_entry *shuffle_members_link_down(
-        struct shuffle_members *m, uint32_t link);
+struct shuffle_member_entry *shuffle_members_link_down(struct shuffle_members *m, uint32_t link);
 
 /* True if a newer generation is published, or has sent OPEN. */
 bool shuffle_members_has_restarted(
         const struct shuffle_members *m, uint64_t id, uint64_t generation);
 
 /* True if that generation of the member is dead, was removed, or has restarted. */
-bool shuffle_members_is_dead(
-        const struct shuffle_members *m, uint64_t id, uint64_t generation);
+bool shuffle_members_is_dead(const struct shuffle_members *m, uint64_t id, uint64_t generation);
 
 /* True if the member is known to run Weft 0.1 or 0.2. */
 bool shuffle_members_is_earlier(const struct shuffle_members *m, uint64_t id);

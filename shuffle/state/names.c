@@ -5,12 +5,10 @@
 
 #include "shuffle/state/members.h"
 
-bool shuffle_name_has_same_source(
-        const struct shuffle_name *a, const struct shuffle_name *b)
+bool shuffle_name_has_same_source(const struct shuffle_name *a, const struct shuffle_name *b)
 {
     return a->node == b->node &&
-           (a->node == 0 ||
-                   (a->generation == b->generation && a->number == b->number));
+           (a->node == 0 || (a->generation == b->generation && a->number == b->number));
 }
 
 bool shuffle_name_is_generated(const struct shuffle_name *name)
@@ -28,12 +26,11 @@ bool shuffle_name_is_generated(const struct shuffle_name *name)
     return true;
 }
 
-const struct shuffle_name *shuffle_names_find(const struct shuffle_names *names,
-        struct bytes stage, struct bytes name)
+const struct shuffle_name *shuffle_names_find(
+        const struct shuffle_names *names, struct bytes stage, struct bytes name)
 {
     for (size_t i = 0; i < names->count; i++) {
-        if (bytes_equal(names->items[i].name, name) &&
-                bytes_equal(names->items[i].stage, stage)) {
+        if (bytes_equal(names->items[i].name, name) && bytes_equal(names->items[i].stage, stage)) {
             return &names->items[i];
         }
     }
@@ -72,18 +69,15 @@ static struct shuffle_name *append_name(struct shuffle_names *names)
     if ((names->count & (names->count - 1)) == 0) {
         size_t most = names->count == 0 ? 1 : 2 * names->count;
 
-        names->items = shuffle_allocated(
-                realloc(names->items, most * sizeof(*names->items)));
+        names->items = shuffle_allocated(realloc(names->items, most * sizeof(*names->items)));
     }
     return &names->items[names->count++];
 }
 
-void shuffle_names_set(
-        struct shuffle_names *names, const struct shuffle_name *name)
+void shuffle_names_set(struct shuffle_names *names, const struct shuffle_name *name)
 {
     const struct shuffle_name copy = copy_of(name);
-    const struct shuffle_name *known =
-            shuffle_names_find(names, name->stage, name->name);
+    const struct shuffle_name *known = shuffle_names_find(names, name->stage, name->name);
 
     if (known == NULL) {
         *append_name(names) = copy;

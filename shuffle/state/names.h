@@ -31,18 +31,16 @@ struct shuffle_names {
 };
 
 /* True if both have the same source, or none. */
-bool shuffle_name_has_same_source(
-        const struct shuffle_name *a, const struct shuffle_name *b);
+bool shuffle_name_has_same_source(const struct shuffle_name *a, const struct shuffle_name *b);
 
 /* True for names of 32 hexadecimal digits, which pipes and `send --from` generate. */
 bool shuffle_name_is_generated(const struct shuffle_name *name);
 
 /* NULL if the list does not have the stage's name. */
-const struct shuffle_name *shuffle_names_find(const struct shuffle_names *names,
-        struct bytes stage, struct bytes name);
+const struct shuffle_name *shuffle_names_find(
+        const struct shuffle_names *names, struct bytes stage, struct bytes name);
 
 /* Adds a copy, or replaces the entry of the same stage and name. */
-void shuffle_names_set(
-        struct shuffle_names *names, const struct shuffle_name *name);
+void shuffle_names_set(struct shuffle_names *names, const struct shuffle_name *name);
 void shuffle_names_remove(struct shuffle_names *names, size_t index);
 void shuffle_names_clear(struct shuffle_names *names);

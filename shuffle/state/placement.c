@@ -15,8 +15,7 @@ enum {
     HEAD_BYTES = NAME_BYTES + 2 + 4 + 8 + 8,
 };
 
-static void put_head(struct writer *w, uint32_t vnodes,
-        const struct shuffle_wire_sinks *sinks)
+static void put_head(struct writer *w, uint32_t vnodes, const struct shuffle_wire_sinks *sinks)
 {
     writer_put(w, bytes_text("weft-place-1"));
     writer_u16le(w, SHUFFLE_HASH_XXH3);
@@ -25,8 +24,7 @@ static void put_head(struct writer *w, uint32_t vnodes,
     writer_u64le(w, 0); /* reserved */
 }
 
-uint64_t shuffle_placement_id(
-        uint32_t vnodes, const struct shuffle_wire_sinks *sinks)
+uint64_t shuffle_placement_id(uint32_t vnodes, const struct shuffle_wire_sinks *sinks)
 {
     uint8_t text[HEAD_BYTES + SHUFFLE_SINKS_MAX * SHUFFLE_SINK_BYTES];
     struct writer w = writer_of(text, sizeof(text));
@@ -65,14 +63,13 @@ static uint16_t owner_of(const struct shuffle_wire_sinks *sinks, uint32_t vnode)
     return (uint16_t)owner;
 }
 
-void shuffle_placement_init(struct shuffle_placement *p, uint32_t vnodes,
-        const struct shuffle_wire_sinks *sinks)
+void shuffle_placement_init(
+        struct shuffle_placement *p, uint32_t vnodes, const struct shuffle_wire_sinks *sinks)
 {
     size_t count = shuffle_wire_sinks_count(sinks);
 
     assert(vnodes > 0 && count > 0 && count <= SHUFFLE_SINKS_MAX);
-    *p = (struct shuffle_placement){
-            .epoch = sinks->epoch, .vnodes = vnodes, .sinks_count = count};
+    *p = (struct shuffle_placement){.epoch = sinks->epoch, .vnodes = vnodes, .sinks_count = count};
     p->packed = shuffle_allocated(malloc(sinks->packed.size));
     p->owners = shuffle_allocated(malloc(vnodes * sizeof(*p->owners)));
     memcpy(p->packed, sinks->packed.data, sinks->packed.size);
@@ -90,15 +87,13 @@ void shuffle_placement_close(struct shuffle_placement *p)
     *p = (struct shuffle_placement){0};
 }
 
-struct shuffle_wire_sinks shuffle_placement_sinks(
-        const struct shuffle_placement *p)
+struct shuffle_wire_sinks shuffle_placement_sinks(const struct shuffle_placement *p)
 {
-    return (struct shuffle_wire_sinks){.epoch = p->epoch,
-            .packed = bytes_of(p->packed, p->sinks_count * SHUFFLE_SINK_BYTES)};
+    return (struct shuffle_wire_sinks){
+            .epoch = p->epoch, .packed = bytes_of(p->packed, p->sinks_count * SHUFFLE_SINK_BYTES)};
 }
 
-struct shuffle_sink_id shuffle_placement_sink(
-        const struct shuffle_placement *p, size_t index)
+struct shuffle_sink_id shuffle_placement_sink(const struct shuffle_placement *p, size_t index)
 {
     struct shuffle_wire_sinks sinks = shuffle_placement_sinks(p);
 

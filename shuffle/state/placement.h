@@ -28,34 +28,28 @@ struct shuffle_placement {
 };
 
 /* Copies `sinks`: 1 to SHUFFLE_SINKS_MAX, with ascending node ids. */
-void shuffle_placement_init(struct shuffle_placement *p, uint32_t vnodes,
-        const struct shuffle_wire_sinks *sinks);
+void shuffle_placement_init(
+        struct shuffle_placement *p, uint32_t vnodes, const struct shuffle_wire_sinks *sinks);
 void shuffle_placement_close(struct shuffle_placement *p);
 
 /* Computes the id alone, without a table of owners. */
-uint64_t shuffle_placement_id(
-        uint32_t vnodes, const struct shuffle_wire_sinks *sinks);
+uint64_t shuffle_placement_id(uint32_t vnodes, const struct shuffle_wire_sinks *sinks);
 
 /* Borrowed until close. */
-struct shuffle_wire_sinks shuffle_placement_sinks(
-        const struct shuffle_placement *p);
-struct shuffle_sink_id shuffle_placement_sink(
-        const struct shuffle_placement *p, size_t index);
+struct shuffle_wire_sinks shuffle_placement_sinks(const struct shuffle_placement *p);
+struct shuffle_sink_id shuffle_placement_sink(const struct shuffle_placement *p, size_t index);
 
 /* The index of that node's sink, or `sinks_count` when there is none. */
 size_t shuffle_placement_find(const struct shuffle_placement *p, uint64_t node);
 
 /* The vnode of a key's hash. */
-static inline uint32_t shuffle_placement_vnode(
-        const struct shuffle_placement *p, uint64_t hash)
+static inline uint32_t shuffle_placement_vnode(const struct shuffle_placement *p, uint64_t hash)
 {
-    return p->vnode_mask != 0 ? (uint32_t)(hash & p->vnode_mask)
-                              : (uint32_t)(hash % p->vnodes);
+    return p->vnode_mask != 0 ? (uint32_t)(hash & p->vnode_mask) : (uint32_t)(hash % p->vnodes);
 }
 
 /* The index of the sink that owns a key's hash. */
-static inline size_t shuffle_placement_owner(
-        const struct shuffle_placement *p, uint64_t hash)
+static inline size_t shuffle_placement_owner(const struct shuffle_placement *p, uint64_t hash)
 {
     return p->owners[shuffle_placement_vnode(p, hash)];
 }

@@ -14,11 +14,9 @@ const struct shuffle_position *shuffle_positions_find(
     return NULL;
 }
 
-static void drop_superseded(
-        struct shuffle_positions *positions, uint64_t routed)
+static void drop_superseded(struct shuffle_positions *positions, uint64_t routed)
 {
-    const struct shuffle_position *needed =
-            shuffle_positions_find(positions, routed);
+    const struct shuffle_position *needed = shuffle_positions_find(positions, routed);
 
     if (needed != NULL) {
         positions->count -= (size_t)(needed - positions->items);
@@ -34,8 +32,7 @@ bool shuffle_positions_add(struct shuffle_positions *positions,
     assert(position->position.size <= SHUFFLE_POSITION_MAX);
     if (position->position.size == 0 ||
             (positions->count > 0 &&
-                    position->records <
-                            positions->items[positions->count - 1].records)) {
+                    position->records < positions->items[positions->count - 1].records)) {
         return false;
     }
     drop_superseded(positions, routed);

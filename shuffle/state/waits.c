@@ -18,15 +18,13 @@ static uint32_t *slot_of(const struct shuffle_waits *r, struct bytes stage)
 {
     size_t at = (size_t)hash_xxh3(stage) % r->slots_count;
 
-    while (r->slots[at] != 0 &&
-            !bytes_equal(r->items[r->slots[at] - 1].stage, stage)) {
+    while (r->slots[at] != 0 && !bytes_equal(r->items[r->slots[at] - 1].stage, stage)) {
         at = (at + 1) % r->slots_count;
     }
     return &r->slots[at];
 }
 
-const struct shuffle_wait *shuffle_waits_find(
-        const struct shuffle_waits *r, struct bytes stage)
+const struct shuffle_wait *shuffle_waits_find(const struct shuffle_waits *r, struct bytes stage)
 {
     uint32_t position;
 
@@ -45,8 +43,7 @@ static void grow(struct shuffle_waits *r)
         free(r->slots);
         r->slots_count = r->slots_count == 0 ? FIRST_SLOTS : 2 * r->slots_count;
         r->slots = shuffle_allocated(calloc(r->slots_count, sizeof(*r->slots)));
-        r->items = shuffle_allocated(
-                realloc(r->items, r->slots_count / 2 * sizeof(*r->items)));
+        r->items = shuffle_allocated(realloc(r->items, r->slots_count / 2 * sizeof(*r->items)));
         for (size_t i = 0; i < r->count; i++) {
             *slot_of(r, r->items[i].stage) = (uint32_t)i + 1;
         }
@@ -55,8 +52,7 @@ static void grow(struct shuffle_waits *r)
 }
 
 /* One allocation holds the bytes of both. */
-static void add_wait(
-        struct shuffle_waits *r, struct bytes stage, struct bytes text)
+static void add_wait(struct shuffle_waits *r, struct bytes stage, struct bytes text)
 {
     uint8_t *copy;
 
@@ -69,14 +65,12 @@ static void add_wait(
     if (text.size > 0) {
         memcpy(copy + stage.size, text.data, text.size);
     }
-    r->items[r->count++] =
-            (struct shuffle_wait){.stage = bytes_of(copy, stage.size),
-                    .text = bytes_of(copy + stage.size, text.size)};
+    r->items[r->count++] = (struct shuffle_wait){
+            .stage = bytes_of(copy, stage.size), .text = bytes_of(copy + stage.size, text.size)};
     *slot_of(r, stage) = (uint32_t)r->count;
 }
 
-void shuffle_waits_add(
-        struct shuffle_waits *r, struct bytes stage, const char *format, ...)
+void shuffle_waits_add(struct shuffle_waits *r, struct bytes stage, const char *format, ...)
 {
     char text[SHUFFLE_WAIT_BYTES];
     va_list args;
@@ -97,8 +91,7 @@ void shuffle_waits_clear(struct shuffle_waits *r)
     *r = (struct shuffle_waits){.items = NULL};
 }
 
-void shuffle_waits_set(
-        struct shuffle_waits *r, const struct shuffle_wait *items, size_t count)
+void shuffle_waits_set(struct shuffle_waits *r, const struct shuffle_wait *items, size_t count)
 {
     shuffle_waits_clear(r);
     for (size_t i = 0; i < count; i++) {
@@ -106,8 +99,7 @@ void shuffle_waits_set(
     }
 }
 
-void shuffle_waits_set_names(
-        struct shuffle_waits *r, const struct bytes *names, size_t count)
+void shuffle_waits_set_names(struct shuffle_waits *r, const struct bytes *names, size_t count)
 {
     shuffle_waits_clear(r);
     for (size_t i = 0; i < count; i++) {
@@ -115,28 +107,24 @@ void shuffle_waits_set_names(
     }
 }
 
-void shuffle_waits_extend(const struct shuffle_waits *r,
-        struct shuffle_waits *by, uint64_t now_ms, uint64_t long_ms,
-        uint64_t end_ms)
+void shuffle_waits_extend(const struct shuffle_waits *r, struct shuffle_waits *by, uint64_t now_ms,
+        uint64_t long_ms, uint64_t end_ms)
 {
     for (size_t i = 0; i < r->count; i++) {
         const struct shuffle_wait *wait = &r->items[i];
 
         if (shuffle_waits_find(by, wait->stage) == NULL &&
-                wait->found_ms >= wait->since_ms + long_ms &&
-                now_ms < wait->found_ms + end_ms) {
+                wait->found_ms >= wait->since_ms + long_ms && now_ms < wait->found_ms + end_ms) {
             add_wait(by, wait->stage, wait->text);
             by->items[by->count - 1].found_ms = wait->found_ms;
         }
     }
 }
 
-void shuffle_waits_update(
-        struct shuffle_waits *r, struct shuffle_waits *by, uint64_t now_ms)
+void shuffle_waits_update(struct shuffle_waits *r, struct shuffle_waits *by, uint64_t now_ms)
 {
     for (size_t i = 0; i < by->count; i++) {
-        const struct shuffle_wait *before =
-                shuffle_waits_find(r, by->items[i].stage);
+        const struct shuffle_wait *before = shuffle_waits_find(r, by->items[i].stage);
 
         by->items[i].since_ms = before == NULL ? now_ms : before->since_ms;
         if (by->items[i].found_ms == 0) {
@@ -148,14 +136,12 @@ void shuffle_waits_update(
     *by = (struct shuffle_waits){.items = NULL};
 }
 
-bool shuffle_waits_equal(
-        const struct shuffle_waits *a, const struct shuffle_waits *b)
+bool shuffle_waits_equal(const struct shuffle_waits *a, const struct shuffle_waits *b)
 {
     bool is_equal = a->count == b->count;
 
     for (size_t i = 0; is_equal && i < a->count; i++) {
-        const struct shuffle_wait *other =
-                shuffle_waits_find(b, a->items[i].stage);
+        const struct shuffle_wait *other = shuffle_waits_find(b, a->items[i].stage);
 
         is_equal = other != NULL && bytes_equal(a->items[i].text, other->text);
     }

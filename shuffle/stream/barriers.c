@@ -26,15 +26,12 @@ void shuffle_barriers_close(struct shuffle_barriers *b)
     *b = (struct shuffle_barriers){0};
 }
 
-struct shuffle_barriers_peer *shuffle_barriers_peer(
-        const struct shuffle_streams *st, uint64_t node)
+struct shuffle_barriers_peer *shuffle_barriers_peer(const struct shuffle_streams *st, uint64_t node)
 {
     const struct shuffle_barriers *b = &st->barriers;
-    size_t at = sort_position(&node, b->peers, b->peers_count,
-            sizeof(*b->peers), sort_compare_id);
+    size_t at = sort_position(&node, b->peers, b->peers_count, sizeof(*b->peers), sort_compare_id);
 
-    return at < b->peers_count && b->peers[at].id == node ? &b->peers[at]
-                                                          : NULL;
+    return at < b->peers_count && b->peers[at].id == node ? &b->peers[at] : NULL;
 }
 
 bool shuffle_barriers_lists(const struct shuffle_streams *st, uint64_t node)
@@ -44,20 +41,18 @@ bool shuffle_barriers_lists(const struct shuffle_streams *st, uint64_t node)
 
 /* ---- events and failures ---- */
 
-static void emit(struct shuffle_streams *st, enum shuffle_cut_event event,
-        uint64_t peer, const char *text)
+static void emit(
+        struct shuffle_streams *st, enum shuffle_cut_event event, uint64_t peer, const char *text)
 {
     struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_CUT,
-            .barrier = {.checkpoint = st->barriers.cut.checkpoint,
-                    .epoch = st->barriers.cut.epoch},
+            .barrier = {.checkpoint = st->barriers.cut.checkpoint, .epoch = st->barriers.cut.epoch},
             .event = event,
             .peer = peer};
 
     shuffle_actions_push_text(&st->actions, &action, text);
 }
 
-void shuffle_barriers_fail(
-        struct shuffle_streams *st, uint64_t peer, const char *format, ...)
+void shuffle_barriers_fail(struct shuffle_streams *st, uint64_t peer, const char *format, ...)
 {
     char text[SHUFFLE_CUT_TEXT_BYTES];
     va_list args;
@@ -73,18 +68,15 @@ void shuffle_barriers_fail(
     emit(st, SHUFFLE_CUT_FAILED, peer, text);
 }
 
-void shuffle_barriers_source_failed(struct shuffle_streams *st,
-        const struct shuffle_source *source,
+void shuffle_barriers_source_failed(struct shuffle_streams *st, const struct shuffle_source *source,
         const struct shuffle_outstream *culprit, const char *why)
 {
     if (source->commits || !shuffle_source_is_established(source)) {
         return;
     }
-    st->barriers.has_failed_source =
-            st->barriers.cut.phase == SHUFFLE_PHASE_WRITTEN;
+    st->barriers.has_failed_source = st->barriers.cut.phase == SHUFFLE_PHASE_WRITTEN;
     shuffle_barriers_fail(st, culprit == NULL ? 0 : culprit->sink.node,
-            "source %" PRIu32 " of %s has failed: %s", source->number,
-            source->stage->name, why);
+            "source %" PRIu32 " of %s has failed: %s", source->number, source->stage->name, why);
 }
 
 /* ---- the end ---- */
@@ -114,54 +106,46 @@ void shuffle_barriers_clear_failed(struct shuffle_streams *st)
 /* ---- nodes that take no part ---- */
 
 /* True if this node saw that generation live, and then declared it dead. */
-static bool has_died(
-        const struct shuffle_members *m, uint64_t id, uint64_t generation)
+static bool has_died(const struct shuffle_members *m, uint64_t id, uint64_t generation)
 {
     const struct shuffle_member_entry *entry = shuffle_members_find(m, id);
 
     return entry != NULL && entry->is_member && !entry->facts.live &&
-           entry->facts.generation == generation &&
-           entry->last_live_generation == generation;
+           entry->facts.generation == generation && entry->last_live_generation == generation;
 }
 
 /* A node that was declared dead here as well is rightly not listed. */
-static bool is_unlisted(const struct shuffle_streams *st,
-        const struct shuffle_cut_order *order, uint64_t node,
-        uint64_t generation)
+static bool is_unlisted(const struct shuffle_streams *st, const struct shuffle_cut_order *order,
+        uint64_t node, uint64_t generation)
 {
     for (size_t i = 0; i < order->excluded_count; i++) {
         if (order->excluded[i] == node) {
             return false;
         }
     }
-    return !shuffle_barriers_lists(st, node) &&
-           !has_died(&st->members, node, generation);
+    return !shuffle_barriers_lists(st, node) && !has_died(&st->members, node, generation);
 }
 
 /* A node with a linked stream here that the order neither lists nor excludes,
  * and that is not known to be dead; 0 when there is none. */
-static uint64_t find_unlisted(
-        struct shuffle_streams *st, const struct shuffle_cut_order *order)
+static uint64_t find_unlisted(struct shuffle_streams *st, const struct shuffle_cut_order *order)
 {
     const struct shuffle_instream *in = NULL;
 
-    for (const struct shuffle_source *s =
-                    shuffle_source_from(st->sources, false);
-            s != NULL; s = shuffle_source_from(s->next, false)) {
+    for (const struct shuffle_source *s = shuffle_source_from(st->sources, false); s != NULL;
+            s = shuffle_source_from(s->next, false)) {
         for (size_t i = 0; i < s->streams_count; i++) {
             const struct shuffle_outstream *out = s->streams[i];
 
             if (out->state == SHUFFLE_OUT_OPEN &&
-                    is_unlisted(
-                            st, order, out->sink.node, out->sink.generation)) {
+                    is_unlisted(st, order, out->sink.node, out->sink.generation)) {
                 return out->sink.node;
             }
         }
     }
     while ((in = shuffle_cut_next_stream(st, &st->barriers.cut, in)) != NULL) {
         if (in->state == SHUFFLE_IN_OPEN && in->link != 0 &&
-                is_unlisted(
-                        st, order, in->source.node, in->source.generation)) {
+                is_unlisted(st, order, in->source.node, in->source.generation)) {
             return in->source.node;
         }
     }
@@ -169,14 +153,12 @@ static uint64_t find_unlisted(
 }
 
 /* Fails the source if an unlisted node has not acked all of its records. */
-static void check_acked(
-        struct shuffle_streams *st, struct shuffle_source *source)
+static void check_acked(struct shuffle_streams *st, struct shuffle_source *source)
 {
     for (size_t i = 0; i < source->streams_count; i++) {
         struct shuffle_outstream *out = source->streams[i];
 
-        if (!shuffle_barriers_lists(st, out->sink.node) &&
-                out->acked_records < out->cut_next) {
+        if (!shuffle_barriers_lists(st, out->sink.node) && out->acked_records < out->cut_next) {
             shuffle_source_fail_excluded(st, out);
             return;
         }
@@ -191,14 +173,11 @@ static void drop_unlisted(struct shuffle_streams *st)
     struct shuffle_source *next;
 
     while ((in = shuffle_cut_next_stream(st, &st->barriers.cut, in)) != NULL) {
-        if (in->state == SHUFFLE_IN_OPEN &&
-                !shuffle_barriers_lists(st, in->source.node)) {
-            shuffle_instream_abort(
-                    st, in, "its node was excluded from a checkpoint");
+        if (in->state == SHUFFLE_IN_OPEN && !shuffle_barriers_lists(st, in->source.node)) {
+            shuffle_instream_abort(st, in, "its node was excluded from a checkpoint");
         }
     }
-    for (struct shuffle_source *s = shuffle_source_from(st->sources, false);
-            s != NULL; s = next) {
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, false); s != NULL; s = next) {
         next = shuffle_source_from(s->next, false);
         (void)shuffle_route_cut(s);
         check_acked(st, s);
@@ -215,8 +194,8 @@ static void find_blocked(struct shuffle_streams *st)
     for (size_t i = 0; i < b->peers_count; i++) {
         b->peers[i].is_blocked = false;
     }
-    for (struct shuffle_source *s = shuffle_source_from(st->sources, false);
-            s != NULL; s = shuffle_source_from(s->next, false)) {
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, false); s != NULL;
+            s = shuffle_source_from(s->next, false)) {
         for (size_t i = 0; i < s->streams_count; i++) {
             struct shuffle_barriers_peer *peer =
                     shuffle_barriers_peer(st, s->streams[i]->sink.node);
@@ -229,15 +208,12 @@ static void find_blocked(struct shuffle_streams *st)
 }
 
 /* Sends our Barrier to the peer, with the number by which its dialect knows the cut. */
-static void send_barrier(
-        struct shuffle_streams *st, const struct shuffle_barriers_peer *peer)
+static void send_barrier(struct shuffle_streams *st, const struct shuffle_barriers_peer *peer)
 {
     const struct shuffle_cut *cut = &st->barriers.cut;
-    const struct shuffle_streams_action action = {
-            .type = SHUFFLE_STREAMS_BARRIER,
+    const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_BARRIER,
             .peer = peer->id,
-            .barrier = {.checkpoint = peer->speaks_weft ? cut->checkpoint
-                                                        : cut->announced,
+            .barrier = {.checkpoint = peer->speaks_weft ? cut->checkpoint : cut->announced,
                     .epoch = cut->epoch}};
 
     shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
@@ -274,8 +250,7 @@ static void send_barriers(struct shuffle_streams *st)
 
 /* ---- the beginning ---- */
 
-static void copy_order(
-        struct shuffle_barriers *b, const struct shuffle_cut_order *order)
+static void copy_order(struct shuffle_barriers *b, const struct shuffle_cut_order *order)
 {
     b->cut.checkpoint = order->checkpoint;
     b->cut.announced = order->announced;
@@ -286,8 +261,7 @@ static void copy_order(
     b->has_failed_source = false;
     b->retry_ms = 0;
     b->peers_count = order->members_count;
-    b->peers = shuffle_allocated(
-            realloc(b->peers, (b->peers_count + 1) * sizeof(*b->peers)));
+    b->peers = shuffle_allocated(realloc(b->peers, (b->peers_count + 1) * sizeof(*b->peers)));
     for (size_t i = 0; i < order->members_count; i++) {
         assert(i == 0 || order->members[i - 1].id < order->members[i].id);
         b->peers[i] = (struct shuffle_barriers_peer){.id = order->members[i].id,
@@ -303,8 +277,7 @@ static void apply_early(struct shuffle_streams *st)
 
     for (size_t i = 0; i < b->early_count; i++) {
         const struct shuffle_barriers_early *early = &b->early[i];
-        struct shuffle_barriers_peer *peer =
-                shuffle_barriers_peer(st, early->node);
+        struct shuffle_barriers_peer *peer = shuffle_barriers_peer(st, early->node);
 
         if (early->checkpoint != b->cut.checkpoint) {
             continue;
@@ -319,8 +292,8 @@ static void apply_early(struct shuffle_streams *st)
     shuffle_barriers_remove_early(b, b->cut.checkpoint);
 }
 
-void shuffle_streams_cut(struct shuffle_streams *st, uint64_t now_ms,
-        const struct shuffle_cut_order *order)
+void shuffle_streams_cut(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_order *order)
 {
     struct shuffle_cut *cut = &st->barriers.cut;
     bool is_late = shuffle_cut_find_finished(cut, order->checkpoint) != NULL;
@@ -343,16 +316,16 @@ void shuffle_streams_cut(struct shuffle_streams *st, uint64_t now_ms,
     cut->phase = SHUFFLE_PHASE_ALIGNING;
     if (unlisted != 0) {
         shuffle_barriers_fail(st, unlisted,
-                "node %" PRIu64 " exchanges records with this node, but the "
-                "leader does not know it yet",
+                "node %" PRIu64
+                " exchanges records with this node, but the leader does not know it yet",
                 unlisted);
     }
     shuffle_laminar_release(st, false, true);
     apply_early(st);
     if (is_late) {
         shuffle_barriers_fail(st, 0,
-                "barriers of this checkpoint arrived before the leader's "
-                "announcement, and were discarded");
+                "barriers of this checkpoint arrived before the leader's announcement, and were "
+                "discarded");
     }
     if (shuffle_cut_is_running(cut)) {
         shuffle_cut_mark_sources(st, cut);
@@ -365,9 +338,8 @@ void shuffle_streams_cut(struct shuffle_streams *st, uint64_t now_ms,
 
 /* ---- the Barriers of others ---- */
 
-void shuffle_streams_barrier(struct shuffle_streams *st, uint64_t now_ms,
-        uint32_t link, uint64_t peer, bool speaks_weft,
-        const struct shuffle_wire_barrier *barrier)
+void shuffle_streams_barrier(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
+        uint64_t peer, bool speaks_weft, const struct shuffle_wire_barrier *barrier)
 {
     const struct shuffle_cut *cut = &st->barriers.cut;
     struct shuffle_barriers_peer *listed;
@@ -383,28 +355,23 @@ void shuffle_streams_barrier(struct shuffle_streams *st, uint64_t now_ms,
             listed->has_barrier = true;
         }
     } else if (shuffle_cut_find_finished(cut, barrier->checkpoint) == NULL) {
-        shuffle_barriers_early(st, barrier->checkpoint, peer)->has_barrier =
-                true;
+        shuffle_barriers_early(st, barrier->checkpoint, peer)->has_barrier = true;
     }
 }
 
-void shuffle_streams_barrier_sent(struct shuffle_streams *st, uint64_t now_ms,
-        uint64_t peer, uint64_t checkpoint, int code, const char *text)
+void shuffle_streams_barrier_sent(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
+        uint64_t checkpoint, int code, const char *text)
 {
     const struct shuffle_cut *cut = &st->barriers.cut;
-    const struct shuffle_barriers_peer *listed =
-            shuffle_barriers_peer(st, peer);
+    const struct shuffle_barriers_peer *listed = shuffle_barriers_peer(st, peer);
 
     shuffle_streams_begin(st, now_ms);
     if (code == 0 || listed == NULL ||
-            checkpoint !=
-                    (listed->speaks_weft ? cut->checkpoint : cut->announced)) {
+            checkpoint != (listed->speaks_weft ? cut->checkpoint : cut->announced)) {
         return;
     }
-    shuffle_barriers_fail(st, peer,
-            "the barrier to node %" PRIu64 " was not sent: %s", peer, text);
-    if (shuffle_cut_is_undecided(
-                &st->barriers.cut)) { /* it was WRITTEN, and cannot fail */
+    shuffle_barriers_fail(st, peer, "the barrier to node %" PRIu64 " was not sent: %s", peer, text);
+    if (shuffle_cut_is_undecided(&st->barriers.cut)) { /* it was WRITTEN, and cannot fail */
         st->barriers.retry_ms = now_ms + BARRIER_RETRY_MS;
         shuffle_barriers_link_down(st, peer);
     }
@@ -418,8 +385,7 @@ void shuffle_barriers_link_down(struct shuffle_streams *st, uint64_t peer)
     struct shuffle_barriers *b = &st->barriers;
     struct shuffle_barriers_peer *listed = shuffle_barriers_peer(st, peer);
 
-    if (shuffle_cut_is_undecided(&b->cut) && listed != NULL &&
-            !b->has_failed_source) {
+    if (shuffle_cut_is_undecided(&b->cut) && listed != NULL && !b->has_failed_source) {
         listed->is_due = true;
         b->has_due = true;
         shuffle_streams_unsettle(st);
@@ -454,8 +420,7 @@ void shuffle_barriers_align(struct shuffle_streams *st)
         return;
     }
     send_barriers(st);
-    if (b->cut.phase == SHUFFLE_PHASE_ALIGNING && b->is_marked &&
-            is_aligned(st)) {
+    if (b->cut.phase == SHUFFLE_PHASE_ALIGNING && b->is_marked && is_aligned(st)) {
         shuffle_programs_make_due(st);
         emit(st, SHUFFLE_CUT_ALIGNED, 0, "");
         shuffle_cut_begin_writing(st, &b->cut);
@@ -477,38 +442,34 @@ void shuffle_barriers_finish(struct shuffle_streams *st)
 /* ---- the outcome ---- */
 
 /* `is_for_all`: no client here has got a MARK of that cut. */
-static void notify_clients(struct shuffle_streams *st,
-        const struct shuffle_wire_outcome *outcome, bool is_for_all)
+static void notify_clients(
+        struct shuffle_streams *st, const struct shuffle_wire_outcome *outcome, bool is_for_all)
 {
     struct shuffle_laminar *l = &st->laminar;
 
-    for (struct shuffle_source *s = shuffle_source_from(st->sources, false);
-            s != NULL; s = shuffle_source_from(s->next, false)) {
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, false); s != NULL;
+            s = shuffle_source_from(s->next, false)) {
         if (shuffle_source_is_established(s)) {
-            (void)shuffle_notify_outcome(
-                    st, s->client, &s->outcomes, outcome, is_for_all);
+            (void)shuffle_notify_outcome(st, s->client, &s->outcomes, outcome, is_for_all);
         }
     }
-    for (struct shuffle_sink *s = shuffle_sink_from(st->sinks, false);
-            s != NULL; s = shuffle_sink_from(s->next, false)) {
-        (void)shuffle_notify_outcome(
-                st, s->client, &s->outcomes, outcome, is_for_all);
+    for (struct shuffle_sink *s = shuffle_sink_from(st->sinks, false); s != NULL;
+            s = shuffle_sink_from(s->next, false)) {
+        (void)shuffle_notify_outcome(st, s->client, &s->outcomes, outcome, is_for_all);
     }
     for (size_t i = 0; i < l->sources_count; i++) {
-        (void)shuffle_notify_outcome(st, l->sources[i].client,
-                &l->sources[i].outcomes, outcome, is_for_all);
+        (void)shuffle_notify_outcome(
+                st, l->sources[i].client, &l->sources[i].outcomes, outcome, is_for_all);
     }
 }
 
 /* An outcome that comes before its Prepare, or again. */
-static void note_outcome(
-        struct shuffle_streams *st, const struct shuffle_cut_outcome *outcome)
+static void note_outcome(struct shuffle_streams *st, const struct shuffle_cut_outcome *outcome)
 {
     struct shuffle_barriers *b = &st->barriers;
     const struct shuffle_cut_finished *before =
             shuffle_cut_find_finished(&b->cut, outcome->checkpoint);
-    const struct shuffle_cut_finished finished = {
-            .checkpoint = outcome->checkpoint,
+    const struct shuffle_cut_finished finished = {.checkpoint = outcome->checkpoint,
             .announced = before == NULL ? 0 : before->announced,
             .epoch = outcome->epoch,
             .is_committed = outcome->code == SHUFFLE_OUTCOME_COMMITTED};
@@ -518,16 +479,15 @@ static void note_outcome(
     shuffle_cut_add_finished(&b->cut, &finished);
 }
 
-void shuffle_streams_outcome(struct shuffle_streams *st, uint64_t now_ms,
-        const struct shuffle_cut_outcome *outcome)
+void shuffle_streams_outcome(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_outcome *outcome)
 {
     const struct shuffle_cut *cut = &st->barriers.cut;
-    const struct shuffle_wire_outcome wire = {outcome->checkpoint,
-            outcome->epoch, (uint8_t)outcome->code, bytes_text(outcome->text)};
+    const struct shuffle_wire_outcome wire = {
+            outcome->checkpoint, outcome->epoch, (uint8_t)outcome->code, bytes_text(outcome->text)};
     bool is_committed = outcome->code == SHUFFLE_OUTCOME_COMMITTED;
     bool is_current = shuffle_cut_is_current(cut, outcome->checkpoint);
-    bool is_new = !is_current &&
-                  shuffle_cut_find_finished(cut, outcome->checkpoint) == NULL;
+    bool is_new = !is_current && shuffle_cut_find_finished(cut, outcome->checkpoint) == NULL;
 
     shuffle_streams_begin(st, now_ms);
     notify_clients(st, &wire, is_new);
@@ -548,8 +508,7 @@ void shuffle_streams_outcome(struct shuffle_streams *st, uint64_t now_ms,
 
 /* ---- invariants ---- */
 
-static void check_stream(
-        const struct shuffle_streams *st, const struct shuffle_instream *in)
+static void check_stream(const struct shuffle_streams *st, const struct shuffle_instream *in)
 {
     const struct shuffle_barriers *b = &st->barriers;
     uint64_t checkpoint = in->mark.checkpoint;
@@ -582,10 +541,9 @@ void shuffle_barriers_check(const struct shuffle_streams *st)
     while ((in = shuffle_cut_next_stream(st, &b->cut, in)) != NULL) {
         check_stream(st, in);
     }
-    for (const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, false);
-            sink != NULL; sink = shuffle_sink_from(sink->next, false)) {
-        assert(sink->cut == SHUFFLE_SINK_CUT_NONE ||
-                b->cut.phase == SHUFFLE_PHASE_WRITING ||
+    for (const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, false); sink != NULL;
+            sink = shuffle_sink_from(sink->next, false)) {
+        assert(sink->cut == SHUFFLE_SINK_CUT_NONE || b->cut.phase == SHUFFLE_PHASE_WRITING ||
                 b->cut.phase == SHUFFLE_PHASE_FAILED);
     }
 }

@@ -54,15 +54,14 @@ struct shuffle_barriers_peer *shuffle_barriers_peer(
         const struct shuffle_streams *st, uint64_t node);
 
 /* Fails the announced cut if it is running. `peer` is the cause, or 0. */
-void shuffle_barriers_fail(struct shuffle_streams *st, uint64_t peer,
-        const char *format, ...) __attribute__((format(printf, 3, 4)));
+void shuffle_barriers_fail(struct shuffle_streams *st, uint64_t peer, const char *format, ...)
+        __attribute__((format(printf, 3, 4)));
 
 /* Our link to the peer has ended: MARKs and Barrier on it may be lost. */
 void shuffle_barriers_link_down(struct shuffle_streams *st, uint64_t peer);
 
 /* A source ends before its records are acked; `culprit` may be NULL. */
-void shuffle_barriers_source_failed(struct shuffle_streams *st,
-        const struct shuffle_source *source,
+void shuffle_barriers_source_failed(struct shuffle_streams *st, const struct shuffle_source *source,
         const struct shuffle_outstream *culprit, const char *why);
 
 /* The steps of a turn: remove a failed cut; send due Barriers and check
@@ -76,18 +75,17 @@ void shuffle_barriers_finish(struct shuffle_streams *st);
 /* What the node has sent for a cut that is not announced. */
 struct shuffle_barriers_early *shuffle_barriers_early(
         struct shuffle_streams *st, uint64_t checkpoint, uint64_t node);
-void shuffle_barriers_remove_early(
-        struct shuffle_barriers *b, uint64_t checkpoint);
+void shuffle_barriers_remove_early(struct shuffle_barriers *b, uint64_t checkpoint);
 
 /* Discards early cuts after `align_timeout`, and arms the next tick. */
 void shuffle_barriers_expire(struct shuffle_streams *st);
 
 /* A MARK without DRAIN arrived. A stray one is for a stream that has ended
  * here: the records that it counts are lost. */
-void shuffle_barriers_marked(struct shuffle_streams *st,
-        struct shuffle_instream *in, const struct shuffle_wire_mark *mark);
-void shuffle_barriers_stray_mark(struct shuffle_streams *st, uint64_t peer,
+void shuffle_barriers_marked(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_mark *mark);
+void shuffle_barriers_stray_mark(
+        struct shuffle_streams *st, uint64_t peer, const struct shuffle_wire_mark *mark);
 
 /* The stream ends after `next` records. False: an earlier MARK counted more,
  * and the stream has failed. */
@@ -95,13 +93,9 @@ bool shuffle_barriers_stream_ends(
         struct shuffle_streams *st, struct shuffle_instream *in, uint64_t next);
 
 /* The first records of a stream arrive. */
-void shuffle_barriers_first_records(
-        struct shuffle_streams *st, struct shuffle_instream *in);
+void shuffle_barriers_first_records(struct shuffle_streams *st, struct shuffle_instream *in);
 
 /* A stream begins at a plain sink, or is lost; or the sink ends before its run does. */
-void shuffle_barriers_stream_begins(
-        struct shuffle_streams *st, struct shuffle_instream *in);
-void shuffle_barriers_stream_lost(
-        struct shuffle_streams *st, const struct shuffle_instream *in);
-void shuffle_barriers_sink_left(
-        struct shuffle_streams *st, const struct shuffle_sink *sink);
+void shuffle_barriers_stream_begins(struct shuffle_streams *st, struct shuffle_instream *in);
+void shuffle_barriers_stream_lost(struct shuffle_streams *st, const struct shuffle_instream *in);
+void shuffle_barriers_sink_left(struct shuffle_streams *st, const struct shuffle_sink *sink);

@@ -32,8 +32,8 @@ static void add_blocker(struct list *a, const char *format, ...)
     va_start(args, format);
     (void)vsnprintf(part, sizeof(part), format, args);
     va_end(args);
-    size = snprintf(a->blockers->text + a->size,
-            sizeof(a->blockers->text) - a->size, "%s%s", glue, part);
+    size = snprintf(
+            a->blockers->text + a->size, sizeof(a->blockers->text) - a->size, "%s%s", glue, part);
     if ((size_t)size >= sizeof(a->blockers->text) - a->size) {
         a->blockers->text[a->size] = '\0';
         return;
@@ -79,8 +79,7 @@ static void add_due(struct list *a)
 
     for (size_t i = 0; i < b->peers_count; i++) {
         if (b->peers[i].is_due) {
-            add_blocker(a, "records for node %" PRIu64 " are still being sent",
-                    b->peers[i].id);
+            add_blocker(a, "records for node %" PRIu64 " are still being sent", b->peers[i].id);
             add_node(a, b->peers[i].id);
         }
     }
@@ -93,8 +92,8 @@ static void add_marks(struct list *a)
 
     while ((in = shuffle_cut_next_stream(a->st, cut, in)) != NULL) {
         if (!shuffle_cut_is_aligned(cut, in)) {
-            add_blocker(a, "no barrier from node %" PRIu64 " on stage %s",
-                    in->source.node, in->stage);
+            add_blocker(
+                    a, "no barrier from node %" PRIu64 " on stage %s", in->source.node, in->stage);
             add_node(a, in->source.node);
         }
     }
@@ -106,8 +105,8 @@ struct rest {
     uint64_t bytes; /* received */
 };
 
-static void count_stream(const struct shuffle_streams *st,
-        const struct shuffle_instream *in, struct rest *rest)
+static void count_stream(
+        const struct shuffle_streams *st, const struct shuffle_instream *in, struct rest *rest)
 {
     uint64_t next = in->received_records;
 
@@ -119,8 +118,7 @@ static void count_stream(const struct shuffle_streams *st,
     if (next > in->received_records) {
         rest->records += next - in->received_records;
     }
-    rest->bytes +=
-            shuffle_window_bytes_before(in, next - in->delivered_records);
+    rest->bytes += shuffle_window_bytes_before(in, next - in->delivered_records);
 }
 
 /* Unacked deliveries before the client's MARK, or all of them if it has
@@ -136,8 +134,7 @@ static void count_deliveries(const struct shuffle_sink *sink, struct rest *rest)
     }
     for (size_t i = 0; records > 0 && i < sink->deliveries_count; i++) {
         const struct shuffle_delivery *d =
-                &sink->deliveries[(sink->deliveries_head + i) %
-                                  SHUFFLE_DELIVERIES_MAX];
+                &sink->deliveries[(sink->deliveries_head + i) % SHUFFLE_DELIVERIES_MAX];
 
         rest->bytes += d->bytes;
         records -= d->records < records ? d->records : records;
@@ -149,19 +146,15 @@ static void add_rest(struct list *a, const char *stage, const struct rest *rest)
     char count[SHUFFLE_COUNT_BYTES];
 
     if (rest->bytes >= 1 << 20) {
-        add_blocker(a, "the sink of %s has %" PRIu64 " MiB unread", stage,
-                rest->bytes >> 20);
+        add_blocker(a, "the sink of %s has %" PRIu64 " MiB unread", stage, rest->bytes >> 20);
     } else if (rest->bytes >= 1 << 10) {
-        add_blocker(a, "the sink of %s has %" PRIu64 " KiB unread", stage,
-                rest->bytes >> 10);
+        add_blocker(a, "the sink of %s has %" PRIu64 " KiB unread", stage, rest->bytes >> 10);
     } else if (rest->bytes > 0) {
-        add_blocker(a, "the sink of %s has %" PRIu64 " bytes unread", stage,
-                rest->bytes);
+        add_blocker(a, "the sink of %s has %" PRIu64 " bytes unread", stage, rest->bytes);
     }
     if (rest->records > 0) {
         add_blocker(a, "the sink of %s has %s %s still to arrive", stage,
-                shuffle_count_text(rest->records, count),
-                shuffle_records_word(rest->records));
+                shuffle_count_text(rest->records, count), shuffle_records_word(rest->records));
     }
 }
 
@@ -170,31 +163,26 @@ static void add_sink(struct list *a, const struct shuffle_sink *sink)
     const struct shuffle_cut *cut = &a->st->barriers.cut;
     struct rest rest = {0};
 
-    if (cut->phase == SHUFFLE_PHASE_WRITING &&
-            sink->cut == SHUFFLE_SINK_CUT_NONE) {
+    if (cut->phase == SHUFFLE_PHASE_WRITING && sink->cut == SHUFFLE_SINK_CUT_NONE) {
         return; /* the echo has arrived */
     }
     count_deliveries(sink, &rest);
     if (sink->cut == SHUFFLE_SINK_CUT_MARKED) {
         if (rest.bytes == 0) {
-            add_blocker(a, "the sink of %s has not confirmed the checkpoint",
-                    sink->stage->name);
+            add_blocker(a, "the sink of %s has not confirmed the checkpoint", sink->stage->name);
         }
     } else {
-        for (const struct shuffle_instream *in = sink->streams; in != NULL;
-                in = in->next) {
+        for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
             count_stream(a->st, in, &rest);
         }
         if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
-            rest.bytes += a->st->laminar.waiting_bytes -
-                          shuffle_laminar_parked(a->st);
+            rest.bytes += a->st->laminar.waiting_bytes - shuffle_laminar_parked(a->st);
         }
     }
     add_rest(a, sink->stage->name, &rest);
 }
 
-void shuffle_streams_cut_blockers(
-        struct shuffle_streams *st, struct shuffle_cut_blockers *blockers)
+void shuffle_streams_cut_blockers(struct shuffle_streams *st, struct shuffle_cut_blockers *blockers)
 {
     const struct shuffle_cut *cut = &st->barriers.cut;
     struct list a = {.st = st, .blockers = blockers};
@@ -204,16 +192,15 @@ void shuffle_streams_cut_blockers(
         return;
     }
     st->barriers.blockers = shuffle_allocated(realloc(st->barriers.blockers,
-            (st->barriers.peers_count + st->instreams_count + 1) *
-                    sizeof(uint64_t)));
+            (st->barriers.peers_count + st->instreams_count + 1) * sizeof(uint64_t)));
     blockers->nodes = st->barriers.blockers;
     if (cut->phase == SHUFFLE_PHASE_ALIGNING) {
         add_barriers(&a);
         add_marks(&a);
     }
     add_due(&a);
-    for (struct shuffle_sink *s = shuffle_sink_from(st->sinks, false);
-            s != NULL; s = shuffle_sink_from(s->next, false)) {
+    for (struct shuffle_sink *s = shuffle_sink_from(st->sinks, false); s != NULL;
+            s = shuffle_sink_from(s->next, false)) {
         add_sink(&a, s);
     }
 }
@@ -226,8 +213,7 @@ uint64_t shuffle_streams_parked_bytes(const struct shuffle_streams *st)
     while ((in = shuffle_cut_next_stream(st, &st->barriers.cut, in)) != NULL) {
         if (in->park_at != UINT64_MAX) {
             bytes += in->waiting_bytes -
-                     shuffle_window_bytes_before(
-                             in, in->park_at - in->delivered_records);
+                     shuffle_window_bytes_before(in, in->park_at - in->delivered_records);
         }
     }
     return bytes;

@@ -12,8 +12,7 @@
 
 /* ---- early cuts ---- */
 
-void shuffle_barriers_remove_early(
-        struct shuffle_barriers *b, uint64_t checkpoint)
+void shuffle_barriers_remove_early(struct shuffle_barriers *b, uint64_t checkpoint)
 {
     size_t kept = 0;
 
@@ -31,16 +30,15 @@ static void discard(struct shuffle_streams *st, uint64_t checkpoint)
 
     shuffle_barriers_remove_early(b, checkpoint);
     shuffle_cut_unmark(st, &b->cut, checkpoint);
-    shuffle_cut_add_finished(
-            &b->cut, &(struct shuffle_cut_finished){.checkpoint = checkpoint});
+    shuffle_cut_add_finished(&b->cut, &(struct shuffle_cut_finished){.checkpoint = checkpoint});
     b->discarded++;
 }
 
 static uint64_t expires_ms(const struct shuffle_streams *st)
 {
-    return st->barriers.early_count == 0 ? UINT64_MAX
-                                         : st->barriers.early[0].since_ms +
-                                                   st->options.align_timeout_ms;
+    return st->barriers.early_count == 0
+                   ? UINT64_MAX
+                   : st->barriers.early[0].since_ms + st->options.align_timeout_ms;
 }
 
 void shuffle_barriers_expire(struct shuffle_streams *st)
@@ -66,8 +64,7 @@ struct shuffle_barriers_early *shuffle_barriers_early(
     if (at < b->early_count) {
         discard(st, b->early[at].checkpoint);
     }
-    b->early = shuffle_allocated(
-            realloc(b->early, (b->early_count + 1) * sizeof(*b->early)));
+    b->early = shuffle_allocated(realloc(b->early, (b->early_count + 1) * sizeof(*b->early)));
     b->early[b->early_count++] = (struct shuffle_barriers_early){
             .checkpoint = checkpoint, .node = node, .since_ms = st->now_ms};
     shuffle_streams_arm(st, expires_ms(st));
@@ -75,8 +72,8 @@ struct shuffle_barriers_early *shuffle_barriers_early(
 }
 
 /* Fails the cut of that number; an early one when it is announced. */
-static void fail_checkpoint(struct shuffle_streams *st, uint64_t checkpoint,
-        uint64_t peer, const char *text)
+static void fail_checkpoint(
+        struct shuffle_streams *st, uint64_t checkpoint, uint64_t peer, const char *text)
 {
     const struct shuffle_cut *cut = &st->barriers.cut;
     struct shuffle_barriers_early *early;
@@ -106,8 +103,7 @@ static bool reject_mark(struct shuffle_streams *st, struct shuffle_instream *in,
     (void)snprintf(text, sizeof(text),
             "source %" PRIu32 " of node %" PRIu64
             " placed the checkpoint after %s records of stage %s, but %s %s",
-            in->source.number, in->source.node,
-            shuffle_count_text(next, marked), in->stage,
+            in->source.number, in->source.node, shuffle_count_text(next, marked), in->stage,
             shuffle_count_text(found, expected), what);
     fail_checkpoint(st, checkpoint, in->source.node, text);
     shuffle_instream_abort(st, in, text);
@@ -122,40 +118,34 @@ static bool is_possible(struct shuffle_streams *st, struct shuffle_instream *in,
 
     if (in->mark.checkpoint == checkpoint) {
         return in->mark.next == mark->next ||
-               reject_mark(st, in, checkpoint, mark->next, in->mark.next,
-                       "were reported earlier");
+               reject_mark(st, in, checkpoint, mark->next, in->mark.next, "were reported earlier");
     }
     if (mark->next < in->received_records) {
-        return reject_mark(st, in, checkpoint, mark->next, in->received_records,
-                "have already arrived");
+        return reject_mark(
+                st, in, checkpoint, mark->next, in->received_records, "have already arrived");
     }
     return !in->has_end || mark->next <= in->end_next ||
-           reject_mark(st, in, checkpoint, mark->next, in->end_next,
-                   "were sent in total");
+           reject_mark(st, in, checkpoint, mark->next, in->end_next, "were sent in total");
 }
 
 /* A mark that still parks records is needed: without it the announced cut fails. */
-void shuffle_barriers_marked(struct shuffle_streams *st,
-        struct shuffle_instream *in, const struct shuffle_wire_mark *mark)
+void shuffle_barriers_marked(struct shuffle_streams *st, struct shuffle_instream *in,
+        const struct shuffle_wire_mark *mark)
 {
     const struct shuffle_cut *cut = &st->barriers.cut;
     bool is_current = shuffle_cut_is_current(cut, mark->checkpoint);
 
-    if (mark->checkpoint == 0 ||
-            shuffle_cut_find_finished(cut, mark->checkpoint) != NULL ||
-            (is_current && cut->phase != SHUFFLE_PHASE_ALIGNING) ||
-            !is_possible(st, in, mark) ||
+    if (mark->checkpoint == 0 || shuffle_cut_find_finished(cut, mark->checkpoint) != NULL ||
+            (is_current && cut->phase != SHUFFLE_PHASE_ALIGNING) || !is_possible(st, in, mark) ||
             in->mark.checkpoint == mark->checkpoint) {
         return; /* late or repeated */
     }
     if (!is_current) {
         (void)shuffle_barriers_early(st, mark->checkpoint, in->source.node);
     }
-    if (in->park_at != UINT64_MAX &&
-            shuffle_cut_is_current(cut, in->mark.checkpoint)) {
+    if (in->park_at != UINT64_MAX && shuffle_cut_is_current(cut, in->mark.checkpoint)) {
         shuffle_barriers_fail(st, in->source.node,
-                "node %" PRIu64 " has started another checkpoint",
-                in->source.node);
+                "node %" PRIu64 " has started another checkpoint", in->source.node);
     } else if (in->park_at != UINT64_MAX) {
         discard(st, in->mark.checkpoint);
     }
@@ -163,35 +153,31 @@ void shuffle_barriers_marked(struct shuffle_streams *st,
 }
 
 /* True if the stream ended well: its DONE is in flight. */
-static bool is_done(const struct shuffle_streams *st, uint64_t peer,
-        const struct shuffle_wire_mark *mark)
+static bool is_done(
+        const struct shuffle_streams *st, uint64_t peer, const struct shuffle_wire_mark *mark)
 {
     const struct shuffle_instream *in = st->ended;
 
-    while (in != NULL &&
-            !(in->source.node == peer && in->number == mark->stream)) {
+    while (in != NULL && !(in->source.node == peer && in->number == mark->stream)) {
         in = in->next;
     }
-    return in != NULL && in->state == SHUFFLE_IN_DONE &&
-           mark->next <= in->acked_records;
+    return in != NULL && in->state == SHUFFLE_IN_DONE && mark->next <= in->acked_records;
 }
 
-void shuffle_barriers_stray_mark(struct shuffle_streams *st, uint64_t peer,
-        const struct shuffle_wire_mark *mark)
+void shuffle_barriers_stray_mark(
+        struct shuffle_streams *st, uint64_t peer, const struct shuffle_wire_mark *mark)
 {
     const struct shuffle_cut *cut = &st->barriers.cut;
     char text[SHUFFLE_CUT_TEXT_BYTES];
 
-    if ((mark->flags & (SHUFFLE_FLAG_DRAIN | SHUFFLE_FLAG_COMMIT)) != 0 ||
-            mark->next == 0 || is_done(st, peer, mark) ||
+    if ((mark->flags & (SHUFFLE_FLAG_DRAIN | SHUFFLE_FLAG_COMMIT)) != 0 || mark->next == 0 ||
+            is_done(st, peer, mark) ||
             (shuffle_cut_is_current(cut, mark->checkpoint) &&
                     cut->phase != SHUFFLE_PHASE_ALIGNING)) {
         return; /* no record before the cut is lost */
     }
     (void)snprintf(text, sizeof(text),
-            "node %" PRIu64
-            " sent a barrier for a source that had already ended here",
-            peer);
+            "node %" PRIu64 " sent a barrier for a source that had already ended here", peer);
     fail_checkpoint(st, mark->checkpoint, peer, text);
 }
 
@@ -201,18 +187,15 @@ bool shuffle_barriers_stream_ends(
         struct shuffle_streams *st, struct shuffle_instream *in, uint64_t next)
 {
     return in->park_at == UINT64_MAX || next >= in->mark.next ||
-           reject_mark(st, in, in->mark.checkpoint, in->mark.next, next,
-                   "were sent in total");
+           reject_mark(st, in, in->mark.checkpoint, in->mark.next, next, "were sent in total");
 }
 
-void shuffle_barriers_stream_begins(
-        struct shuffle_streams *st, struct shuffle_instream *in)
+void shuffle_barriers_stream_begins(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     /* The node aligned without this stream: all its records are behind the
      * cut. */
     if (!in->sink->commits && in->sink->cut == SHUFFLE_SINK_CUT_PENDING) {
-        const struct shuffle_wire_mark mark =
-                shuffle_cut_mark(&st->barriers.cut, 0);
+        const struct shuffle_wire_mark mark = shuffle_cut_mark(&st->barriers.cut, 0);
 
         shuffle_cut_park(in, &mark);
     }
@@ -220,44 +203,38 @@ void shuffle_barriers_stream_begins(
 
 /* A Barrier follows all marks of its node, so a stream that begins behind it is behind the cut.
  * It has no mark if that node has acked the checkpoint and then given up waiting. */
-void shuffle_barriers_first_records(
-        struct shuffle_streams *st, struct shuffle_instream *in)
+void shuffle_barriers_first_records(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     const struct shuffle_cut *cut = &st->barriers.cut;
-    const struct shuffle_barriers_peer *peer =
-            shuffle_barriers_peer(st, in->source.node);
+    const struct shuffle_barriers_peer *peer = shuffle_barriers_peer(st, in->source.node);
     const struct shuffle_wire_mark mark = shuffle_cut_mark(cut, 0);
 
-    if (cut->phase == SHUFFLE_PHASE_ALIGNING && !in->sink->commits &&
-            in->mark.checkpoint == 0 && peer != NULL && peer->has_barrier) {
+    if (cut->phase == SHUFFLE_PHASE_ALIGNING && !in->sink->commits && in->mark.checkpoint == 0 &&
+            peer != NULL && peer->has_barrier) {
         shuffle_cut_park(in, &mark);
     }
 }
 
-void shuffle_barriers_stream_lost(
-        struct shuffle_streams *st, const struct shuffle_instream *in)
+void shuffle_barriers_stream_lost(struct shuffle_streams *st, const struct shuffle_instream *in)
 {
     char text[SHUFFLE_CUT_TEXT_BYTES];
 
     (void)snprintf(text, sizeof(text),
-            "source %" PRIu32 " of node %" PRIu64 " was lost on stage %s",
-            in->source.number, in->source.node, in->stage);
+            "source %" PRIu32 " of node %" PRIu64 " was lost on stage %s", in->source.number,
+            in->source.node, in->stage);
     shuffle_barriers_fail(st, in->source.node, "%s", text);
     if (in->mark.checkpoint != 0) {
         fail_checkpoint(st, in->mark.checkpoint, in->source.node, text);
     }
 }
 
-void shuffle_barriers_sink_left(
-        struct shuffle_streams *st, const struct shuffle_sink *sink)
+void shuffle_barriers_sink_left(struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    shuffle_barriers_fail(
-            st, 0, "the sink of %s on this node has exited", sink->stage->name);
+    shuffle_barriers_fail(st, 0, "the sink of %s on this node has exited", sink->stage->name);
     if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
         shuffle_laminar_unpark(&st->laminar);
     }
-    for (const struct shuffle_instream *in = sink->streams; in != NULL;
-            in = in->next) {
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         shuffle_barriers_stream_lost(st, in);
     }
 }

@@ -11,8 +11,8 @@ enum {
     REPORT_MS = 1000,
 };
 
-void shuffle_blocked_add(struct shuffle_streams *st,
-        const struct shuffle_stage *stage, const char *format, ...)
+void shuffle_blocked_add(
+        struct shuffle_streams *st, const struct shuffle_stage *stage, const char *format, ...)
 {
     char text[SHUFFLE_WAIT_BYTES];
     va_list args;
@@ -36,26 +36,23 @@ static bool takes_part(const struct shuffle_streams *st, uint64_t node)
 }
 
 /* The streams between this node and another one. */
-static void check_peer(struct shuffle_streams *st,
-        const struct shuffle_stage *stage, uint64_t node, bool is_connected)
+static void check_peer(struct shuffle_streams *st, const struct shuffle_stage *stage, uint64_t node,
+        bool is_connected)
 {
     if (!takes_part(st, node)) {
         shuffle_blocked_add(st, stage,
-                "waiting for node %" PRIu64
-                ", which is not taking part in commits at the moment",
+                "waiting for node %" PRIu64 ", which is not taking part in commits at the moment",
                 node);
     } else if (!is_connected) {
         shuffle_blocked_add(st, stage,
-                "waiting for a connection between nodes %" PRIu64
-                " and %" PRIu64,
-                st->options.id, node);
+                "waiting for a connection between nodes %" PRIu64 " and %" PRIu64, st->options.id,
+                node);
     }
 }
 
 /* ---- sources ---- */
 
-static void check_source(
-        struct shuffle_streams *st, const struct shuffle_source *source)
+static void check_source(struct shuffle_streams *st, const struct shuffle_source *source)
 {
     for (size_t i = 0; i < source->streams_count; i++) {
         const struct shuffle_outstream *out = source->streams[i];
@@ -63,11 +60,9 @@ static void check_source(
         if (out->state == SHUFFLE_OUT_LOST) {
             shuffle_blocked_add(st, source->stage,
                     "waiting for a new sink: the sink on node %" PRIu64
-                    " has exited or detached; its own messages, or weft info "
-                    "there, show why",
+                    " has exited or detached; its own messages, or weft info there, show why",
                     out->sink.node);
-        } else if (out->state != SHUFFLE_OUT_DONE &&
-                   shuffle_commit_needs_mark(out)) {
+        } else if (out->state != SHUFFLE_OUT_DONE && shuffle_commit_needs_mark(out)) {
             check_peer(st, source->stage, out->sink.node,
                     !out->was_open || out->state == SHUFFLE_OUT_OPEN);
         }
@@ -82,23 +77,19 @@ static void check_source(
 
 /* ---- sinks ---- */
 
-static void add_sink(
-        struct shuffle_streams *st, const struct shuffle_sink *sink)
+static void add_sink(struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     shuffle_blocked_add(st, sink->stage,
-            "waiting for the sink on node %" PRIu64
-            " to write its records to disk",
+            "waiting for the sink on node %" PRIu64 " to write its records to disk",
             st->options.id);
 }
 
-static void check_sink(
-        struct shuffle_streams *st, const struct shuffle_sink *sink)
+static void check_sink(struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     if (shuffle_pace_blocks(st, sink)) {
         add_sink(st, sink);
     }
-    for (const struct shuffle_instream *in = sink->streams; in != NULL;
-            in = in->next) {
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->state == SHUFFLE_IN_OPEN) {
             check_peer(st, sink->stage, in->source.node, in->link != 0);
         }
@@ -119,8 +110,8 @@ static const struct shuffle_instream *find_unmarked(
 
 void shuffle_blocked_add_late(struct shuffle_streams *st)
 {
-    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, true);
-            sink != NULL; sink = shuffle_sink_from(sink->next, true)) {
+    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, true); sink != NULL;
+            sink = shuffle_sink_from(sink->next, true)) {
         const struct shuffle_instream *in = find_unmarked(st, sink);
 
         if (sink->cut == SHUFFLE_SINK_CUT_NONE) {
@@ -128,8 +119,7 @@ void shuffle_blocked_add_late(struct shuffle_streams *st)
         }
         if (in != NULL) {
             shuffle_blocked_add(st, sink->stage,
-                    "waiting for a source on node %" PRIu64
-                    " to reach the commit point",
+                    "waiting for a source on node %" PRIu64 " to reach the commit point",
                     in->source.node);
             continue;
         }
@@ -149,8 +139,8 @@ void shuffle_blocked_find(struct shuffle_streams *st)
             check_source(st, s);
         }
     }
-    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, true);
-            sink != NULL; sink = shuffle_sink_from(sink->next, true)) {
+    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, true); sink != NULL;
+            sink = shuffle_sink_from(sink->next, true)) {
         check_sink(st, sink);
     }
 }
@@ -160,8 +150,7 @@ bool shuffle_blocked_fails_cut(const struct shuffle_streams *st)
     const struct shuffle_waits *blocked = &st->commit.blocked;
 
     for (size_t i = 0; i < blocked->count; i++) {
-        if (shuffle_waits_find(
-                    &st->commit.cut.without, blocked->items[i].stage) == NULL) {
+        if (shuffle_waits_find(&st->commit.cut.without, blocked->items[i].stage) == NULL) {
             return true;
         }
     }
@@ -172,8 +161,7 @@ static void report_blocked(struct shuffle_streams *st)
 {
     st->commit.reported_ms = st->now_ms;
     shuffle_actions_push(&st->actions,
-            &(struct shuffle_streams_action){
-                    .type = SHUFFLE_STREAMS_COMMIT_BLOCKED},
+            &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_COMMIT_BLOCKED},
             bytes_of(NULL, 0));
 }
 

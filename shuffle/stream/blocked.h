@@ -14,9 +14,8 @@
 #include "shuffle/stream/streams.h"
 
 /* Until the next search. Ignored if the stage is blocked already. */
-void shuffle_blocked_add(struct shuffle_streams *st,
-        const struct shuffle_stage *stage, const char *format, ...)
-        __attribute__((format(printf, 3, 4)));
+void shuffle_blocked_add(struct shuffle_streams *st, const struct shuffle_stage *stage,
+        const char *format, ...) __attribute__((format(printf, 3, 4)));
 
 /* Finds all blocked stages again. */
 void shuffle_blocked_find(struct shuffle_streams *st);

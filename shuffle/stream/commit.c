@@ -38,21 +38,18 @@ void shuffle_commit_close(struct shuffle_commit *commit)
     free(commit->members);
 }
 
-static void set_place(
-        struct shuffle_commit *commit, const struct shuffle_cut_placement *p)
+static void set_place(struct shuffle_commit *commit, const struct shuffle_cut_placement *p)
 {
     struct shuffle_commit_place **at = &commit->places;
     size_t size = p->sinks.packed.size;
-    struct shuffle_commit_place *place =
-            shuffle_allocated(calloc(1, sizeof(*place) + size));
+    struct shuffle_commit_place *place = shuffle_allocated(calloc(1, sizeof(*place) + size));
 
     while (*at != NULL && !bytes_equal_text(p->stage, (*at)->stage)) {
         at = &(*at)->next;
     }
     memcpy(place->stage, p->stage.data, p->stage.size);
     memcpy(place + 1, p->sinks.packed.data, size);
-    place->sinks = (struct shuffle_wire_sinks){
-            p->sinks.epoch, bytes_of(place + 1, size)};
+    place->sinks = (struct shuffle_wire_sinks){p->sinks.epoch, bytes_of(place + 1, size)};
     if (*at != NULL) {
         place->next = (*at)->next;
         free(*at);
@@ -60,26 +57,22 @@ static void set_place(
     *at = place;
 }
 
-static bool is_present(const struct shuffle_streams *st, struct bytes name,
-        const struct shuffle_sink_id *id)
+static bool is_present(
+        const struct shuffle_streams *st, struct bytes name, const struct shuffle_sink_id *id)
 {
-    const struct shuffle_member_entry *entry =
-            shuffle_members_find(&st->members, id->node);
+    const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, id->node);
     const struct shuffle_stage *stage = shuffle_stage_find(st, name);
 
     if (id->node == st->options.id) {
         return stage != NULL && stage->sink != NULL && stage->sink->commits &&
-               id->generation == st->options.generation &&
-               id->number == stage->sink->number;
+               id->generation == st->options.generation && id->number == stage->sink->number;
     }
     for (size_t i = 0; entry != NULL && entry->facts.live &&
-                       id->generation == entry->facts.generation &&
-                       i < entry->facts.sinks_count;
+                       id->generation == entry->facts.generation && i < entry->facts.sinks_count;
             i++) {
         const struct shuffle_member_sink *sink = &entry->facts.sinks[i];
 
-        if (sink->commits && sink->number == id->number &&
-                bytes_equal(sink->stage, name)) {
+        if (sink->commits && sink->number == id->number && bytes_equal(sink->stage, name)) {
             return true;
         }
     }
@@ -103,8 +96,7 @@ const struct shuffle_wire_sinks *shuffle_commit_placement(
 {
     const struct shuffle_commit_place *place = find_place(&st->commit, stage);
 
-    for (size_t i = 0;
-            place != NULL && i < shuffle_wire_sinks_count(&place->sinks); i++) {
+    for (size_t i = 0; place != NULL && i < shuffle_wire_sinks_count(&place->sinks); i++) {
         struct shuffle_sink_id id = shuffle_wire_sink_at(&place->sinks, i);
 
         if (is_present(st, stage, &id)) {
@@ -118,11 +110,11 @@ const struct shuffle_wire_sinks *shuffle_commit_placement(
 
 /* What a mark adds to the sum of all nodes. A stream without records adds nothing: one end
  * may not know it yet. */
-static uint64_t weight(const struct shuffle_source_id *source,
-        const struct shuffle_sink_id *sink, uint64_t next)
+static uint64_t weight(
+        const struct shuffle_source_id *source, const struct shuffle_sink_id *sink, uint64_t next)
 {
-    const uint64_t parts[] = {source->node, source->generation, source->number,
-            sink->node, sink->generation, sink->number, next};
+    const uint64_t parts[] = {source->node, source->generation, source->number, sink->node,
+            sink->generation, sink->number, next};
 
     return next == 0 ? 0 : hash_words(parts, 7);
 }
@@ -132,17 +124,14 @@ static uint64_t weight(const struct shuffle_source_id *source,
 /* A cut that is not written has failed because of `blocked`. */
 static void answer_cut(struct shuffle_streams *st, bool is_written)
 {
-    struct shuffle_streams_action action = {
-            .type = SHUFFLE_STREAMS_COMMIT_WRITTEN,
+    struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_COMMIT_WRITTEN,
             .barrier = {.checkpoint = st->commit.cut.checkpoint},
             .difference = st->commit.difference,
             .on = is_written};
 
     if (shuffle_cut_is_running(&st->commit.cut)) {
-        st->commit.cut.phase =
-                is_written ? SHUFFLE_PHASE_WRITTEN : SHUFFLE_PHASE_FAILED;
-        st->commit.reported_ms =
-                is_written ? st->commit.reported_ms : st->now_ms;
+        st->commit.cut.phase = is_written ? SHUFFLE_PHASE_WRITTEN : SHUFFLE_PHASE_FAILED;
+        st->commit.reported_ms = is_written ? st->commit.reported_ms : st->now_ms;
         shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
     }
 }
@@ -166,11 +155,9 @@ bool shuffle_commit_needs_mark(const struct shuffle_outstream *out)
 /* Adds the marks of our sources. Streams that open later have sent nothing before the cut. */
 static void count_sources(struct shuffle_streams *st)
 {
-    for (const struct shuffle_source *s =
-                    shuffle_source_from(st->sources, true);
-            s != NULL; s = shuffle_source_from(s->next, true)) {
-        const struct shuffle_source_id id = {
-                st->options.id, st->options.generation, s->number};
+    for (const struct shuffle_source *s = shuffle_source_from(st->sources, true); s != NULL;
+            s = shuffle_source_from(s->next, true)) {
+        const struct shuffle_source_id id = {st->options.id, st->options.generation, s->number};
 
         for (size_t i = 0; i < s->streams_count; i++) {
             const struct shuffle_outstream *out = s->streams[i];
@@ -182,20 +169,18 @@ static void count_sources(struct shuffle_streams *st)
     }
 }
 
-static void set_members(
-        struct shuffle_commit *commit, const uint64_t *members, size_t count)
+static void set_members(struct shuffle_commit *commit, const uint64_t *members, size_t count)
 {
     free(commit->members);
-    commit->members =
-            shuffle_allocated(calloc(count + 1, sizeof(*commit->members)));
+    commit->members = shuffle_allocated(calloc(count + 1, sizeof(*commit->members)));
     commit->members_count = count;
     for (size_t i = 0; i < count; i++) {
         commit->members[i] = members[i];
     }
 }
 
-void shuffle_streams_commit_members(struct shuffle_streams *st, uint64_t now_ms,
-        const uint64_t *members, size_t count)
+void shuffle_streams_commit_members(
+        struct shuffle_streams *st, uint64_t now_ms, const uint64_t *members, size_t count)
 {
     shuffle_streams_begin(st, now_ms);
     if (st->commit.cut.phase == SHUFFLE_PHASE_NONE) {
@@ -207,8 +192,8 @@ void shuffle_streams_commit_members(struct shuffle_streams *st, uint64_t now_ms,
  * cannot block it: the leader can leave out only as many stages as can have a placement. */
 static void leave_out_unplaced(struct shuffle_streams *st)
 {
-    for (const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, true);
-            sink != NULL; sink = shuffle_sink_from(sink->next, true)) {
+    for (const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, true); sink != NULL;
+            sink = shuffle_sink_from(sink->next, true)) {
         struct bytes stage = bytes_text(sink->stage->name);
 
         if (sink->packed == NULL && find_place(&st->commit, stage) == NULL) {
@@ -217,8 +202,7 @@ static void leave_out_unplaced(struct shuffle_streams *st)
     }
 }
 
-static void copy_order(
-        struct shuffle_streams *st, const struct shuffle_commit_order *order)
+static void copy_order(struct shuffle_streams *st, const struct shuffle_commit_order *order)
 {
     struct shuffle_commit *commit = &st->commit;
 
@@ -226,20 +210,17 @@ static void copy_order(
     commit->cut.checkpoint = order->checkpoint;
     commit->cut.epoch = order->epoch;
     commit->begun_ms = st->now_ms;
-    commit->wait_ms = order->wait_ms != 0 ? order->wait_ms
-                                          : shuffle_commit_wait_max_ms(st);
+    commit->wait_ms = order->wait_ms != 0 ? order->wait_ms : shuffle_commit_wait_max_ms(st);
     commit->is_split = order->wait_ms != 0;
     commit->difference = 0;
-    shuffle_waits_set(
-            &commit->cut.without, order->without, order->without_count);
+    shuffle_waits_set(&commit->cut.without, order->without, order->without_count);
     shuffle_waits_set(&commit->left_out, order->without, order->without_count);
-    shuffle_waits_set_names(
-            &commit->cut.moving, order->moving, order->moving_count);
+    shuffle_waits_set_names(&commit->cut.moving, order->moving, order->moving_count);
     set_members(commit, order->members, order->members_count);
 }
 
-void shuffle_streams_commit(struct shuffle_streams *st, uint64_t now_ms,
-        const struct shuffle_commit_order *order)
+void shuffle_streams_commit(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_commit_order *order)
 {
     assert(order->checkpoint != 0);
     assert(st->commit.cut.phase == SHUFFLE_PHASE_NONE);
@@ -264,20 +245,18 @@ void shuffle_streams_commit(struct shuffle_streams *st, uint64_t now_ms,
 
 /* ---- at the sinks ---- */
 
-void shuffle_commit_marked(struct shuffle_streams *st,
-        struct shuffle_instream *in, const struct shuffle_wire_mark *mark)
+void shuffle_commit_marked(struct shuffle_streams *st, struct shuffle_instream *in,
+        const struct shuffle_wire_mark *mark)
 {
     if (shuffle_cut_find_finished(&st->commit.cut, mark->checkpoint) != NULL ||
-            mark->epoch <= in->sink->epoch ||
-            in->mark.checkpoint == mark->checkpoint ||
+            mark->epoch <= in->sink->epoch || in->mark.checkpoint == mark->checkpoint ||
             mark->next < in->received_records) {
         return; /* late, repeated, or behind what it should stop: the cut fails */
     }
     shuffle_cut_park(in, mark);
 }
 
-bool shuffle_commit_count_sink(
-        struct shuffle_streams *st, struct shuffle_sink *sink)
+bool shuffle_commit_count_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     const struct shuffle_sink_id id = shuffle_sink_id(st, sink);
 
@@ -285,8 +264,7 @@ bool shuffle_commit_count_sink(
         return false;
     }
     sink->cut_records = sink->delivered_records;
-    for (const struct shuffle_instream *in = sink->streams; in != NULL;
-            in = in->next) {
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->mark.checkpoint == st->commit.cut.checkpoint) {
             st->commit.difference -= weight(&in->source, &id, in->mark.next);
         }
@@ -295,15 +273,12 @@ bool shuffle_commit_count_sink(
     return true;
 }
 
-void shuffle_commit_sink_left(
-        struct shuffle_streams *st, const struct shuffle_sink *sink)
+void shuffle_commit_sink_left(struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    if (sink->cut != SHUFFLE_SINK_CUT_NONE &&
-            shuffle_cut_is_running(&st->commit.cut)) {
+    if (sink->cut != SHUFFLE_SINK_CUT_NONE && shuffle_cut_is_running(&st->commit.cut)) {
         shuffle_blocked_add(st, sink->stage,
                 "waiting for a new sink: the sink on node %" PRIu64
-                " has exited or detached; its own messages, or weft info "
-                "there, show why",
+                " has exited or detached; its own messages, or weft info there, show why",
                 st->options.id);
         answer_cut(st, false);
     }
@@ -317,17 +292,14 @@ bool shuffle_commit_is_clean(const struct shuffle_sink *sink)
 /* ---- lost sources ---- */
 
 /* The sink has counted the stream's last records, so the cut may still include them. */
-static bool is_counted(
-        const struct shuffle_streams *st, const struct shuffle_instream *in)
+static bool is_counted(const struct shuffle_streams *st, const struct shuffle_instream *in)
 {
     return shuffle_cut_is_undecided(&st->commit.cut) &&
            in->mark.checkpoint == st->commit.cut.checkpoint &&
-           in->sink->cut != SHUFFLE_SINK_CUT_PENDING &&
-           in->delivered_records >= in->mark.next;
+           in->sink->cut != SHUFFLE_SINK_CUT_PENDING && in->delivered_records >= in->mark.next;
 }
 
-void shuffle_commit_source_lost(
-        struct shuffle_streams *st, struct shuffle_instream *in)
+void shuffle_commit_source_lost(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     if (!is_counted(st, in)) {
         shuffle_cut_remove_mark(in);
@@ -339,17 +311,15 @@ void shuffle_commit_source_lost(
 
 bool shuffle_commit_is_source_settled(const struct shuffle_instream *in)
 {
-    return in->mark.checkpoint == 0 &&
-           in->delivered_records == in->committed_records;
+    return in->mark.checkpoint == 0 && in->delivered_records == in->committed_records;
 }
 
 static bool must_go_back(const struct shuffle_sink *sink)
 {
     const struct shuffle_instream *in = sink->streams;
 
-    while (in != NULL &&
-            (in->state != SHUFFLE_IN_LOST || in->mark.checkpoint != 0 ||
-                    shuffle_commit_is_source_settled(in))) {
+    while (in != NULL && (in->state != SHUFFLE_IN_LOST || in->mark.checkpoint != 0 ||
+                                 shuffle_commit_is_source_settled(in))) {
         in = in->next;
     }
     return in != NULL;
@@ -373,8 +343,7 @@ static void go_back(struct shuffle_streams *st)
 
 /* ---- lost sinks ---- */
 
-bool shuffle_commit_lose(
-        struct shuffle_streams *st, struct shuffle_outstream *out)
+bool shuffle_commit_lose(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     if (!out->source->commits || !shuffle_source_is_established(out->source)) {
         return false;
@@ -385,8 +354,7 @@ bool shuffle_commit_lose(
         return true;
     }
     if (out->state != SHUFFLE_OUT_LOST) {
-        shuffle_outstream_fail(st, out, SHUFFLE_FAIL_SOURCE_LOST,
-                "the stage's sinks have changed");
+        shuffle_outstream_fail(st, out, SHUFFLE_FAIL_SOURCE_LOST, "the stage's sinks have changed");
         shuffle_outstream_unlink(st, out);
         out->state = SHUFFLE_OUT_LOST;
         st->commit.report_lost_ms = 0;
@@ -395,8 +363,8 @@ bool shuffle_commit_lose(
     return true;
 }
 
-void shuffle_streams_commit_lost(struct shuffle_streams *st, uint64_t now_ms,
-        struct bytes stage, const struct shuffle_sink_id *sink)
+void shuffle_streams_commit_lost(struct shuffle_streams *st, uint64_t now_ms, struct bytes stage,
+        const struct shuffle_sink_id *sink)
 {
     if (sink->node == st->options.id && is_present(st, stage, sink)) {
         shuffle_streams_begin(st, now_ms);
@@ -407,27 +375,24 @@ void shuffle_streams_commit_lost(struct shuffle_streams *st, uint64_t now_ms,
 
 /* A sink that is left out with all its records committed ends by itself. One that is lost
  * and still placed may commit what it has: it has to be reported again. */
-static bool must_take_back(const struct shuffle_outstream *out,
-        const struct shuffle_wire_sinks *sinks)
+static bool must_take_back(
+        const struct shuffle_outstream *out, const struct shuffle_wire_sinks *sinks)
 {
-    return out->state != SHUFFLE_OUT_DONE &&
-           !shuffle_wire_has_sink(sinks, &out->sink) &&
-           (out->state == SHUFFLE_OUT_LOST ||
-                   out->routed_records > out->committed_records);
+    return out->state != SHUFFLE_OUT_DONE && !shuffle_wire_has_sink(sinks, &out->sink) &&
+           (out->state == SHUFFLE_OUT_LOST || out->routed_records > out->committed_records);
 }
 
 /* Streams to sinks outside the new placement end; what they have not committed is sent
  * again, before what still waits to be: that is newer. */
-static void move_source(struct shuffle_streams *st,
-        struct shuffle_source *source, const struct shuffle_wire_sinks *sinks)
+static void move_source(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_sinks *sinks)
 {
     struct block_list waiting = source->replay;
     bool is_fine = true;
 
     if (!shuffle_source_is_established(source)) {
         if (source->state == SHUFFLE_SOURCE_OPENING) {
-            shuffle_open_send_withdraw(
-                    st, source, "the stage's sinks have changed");
+            shuffle_open_send_withdraw(st, source, "the stage's sinks have changed");
         }
         return;
     }
@@ -439,8 +404,8 @@ static void move_source(struct shuffle_streams *st,
         struct shuffle_outstream *out = source->streams[i];
 
         if (must_take_back(out, sinks)) {
-            shuffle_outstream_fail(st, out, SHUFFLE_FAIL_SOURCE_LOST,
-                    "the stage's sinks have changed");
+            shuffle_outstream_fail(
+                    st, out, SHUFFLE_FAIL_SOURCE_LOST, "the stage's sinks have changed");
             is_fine = shuffle_outstream_take_back(st, out, &source->replay);
         }
     }
@@ -450,19 +415,16 @@ static void move_source(struct shuffle_streams *st,
         shuffle_open_send_replace(st, source, sinks);
     } else {
         shuffle_source_fail(st, source,
-                "the node does not have enough memory to switch to the stage's "
-                "new sinks");
+                "the node does not have enough memory to switch to the stage's new sinks");
     }
 }
 
 /* A mark may belong to a cut of which this node gets neither Prepare nor outcome. Usually the
  * next mark replaces it. But after a new placement the stage is not cut before the records of
  * lost sinks have been sent again, and these would wait behind the mark. */
-static void remove_decided_marks(
-        struct shuffle_streams *st, struct shuffle_sink *sink)
+static void remove_decided_marks(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    for (struct shuffle_instream *in = sink->streams; in != NULL;
-            in = in->next) {
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->mark.checkpoint != 0 && in->mark.epoch <= sink->epoch &&
                 !shuffle_cut_is_current(&st->commit.cut, in->mark.checkpoint)) {
             shuffle_cut_remove_mark(in);
@@ -478,20 +440,17 @@ static void move_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
     bool is_placed = shuffle_sink_is_in(st, sink, sinks);
 
     if (is_placed) {
-        shuffle_sink_place(
-                sink, sinks, shuffle_placement_id(st->options.vnodes, sinks));
+        shuffle_sink_place(sink, sinks, shuffle_placement_id(st->options.vnodes, sinks));
         remove_decided_marks(st, sink);
-    } else if (sink->packed != NULL && st->drain_at_ms != 0 &&
-               shuffle_commit_is_clean(sink)) {
+    } else if (sink->packed != NULL && st->drain_at_ms != 0 && shuffle_commit_is_clean(sink)) {
         sink->is_removed = true;
     } else if (sink->packed != NULL) {
-        shuffle_sink_leave_out(st, sink,
-                "was detached, because its keys have moved to other sinks");
+        shuffle_sink_leave_out(
+                st, sink, "was detached, because its keys have moved to other sinks");
     }
 }
 
-static void place(
-        struct shuffle_streams *st, const struct shuffle_cut_placement *p)
+static void place(struct shuffle_streams *st, const struct shuffle_cut_placement *p)
 {
     struct shuffle_stage *stage = shuffle_stage_find(st, p->stage);
     struct shuffle_source *next;
@@ -517,18 +476,15 @@ static void place(
 /* It was opened behind the last cut of its source, and gets no records. */
 static void withdraw(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
-    shuffle_outstream_fail(
-            st, out, SHUFFLE_FAIL_NOT_STARTED, "the source has ended");
+    shuffle_outstream_fail(st, out, SHUFFLE_FAIL_NOT_STARTED, "the source has ended");
     shuffle_outstream_finish(st, out);
 }
 
-static void end_source(struct shuffle_streams *st,
-        struct shuffle_source *source,
+static void end_source(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_wire_outcome *outcome)
 {
     bool is_committed = outcome->code == SHUFFLE_OUTCOME_COMMITTED;
-    bool is_over =
-            is_committed && source->is_cut_final && source->leaves_ms == 0;
+    bool is_over = is_committed && source->is_cut_final && source->leaves_ms == 0;
 
     for (size_t i = 0; i < source->streams_count; i++) {
         struct shuffle_outstream *out = source->streams[i];
@@ -543,8 +499,7 @@ static void end_source(struct shuffle_streams *st,
         }
     }
     source->has_replayed &= !is_committed;
-    if (shuffle_notify_outcome(
-                st, source->client, &source->outcomes, outcome, false) &&
+    if (shuffle_notify_outcome(st, source->client, &source->outcomes, outcome, false) &&
             is_committed && source->is_cut_final) {
         shuffle_source_committed(st, source);
     }
@@ -558,8 +513,7 @@ static void end_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
     if (is_committed) {
         sink->committed_records = sink->cut_records;
     }
-    for (struct shuffle_instream *in = sink->streams; in != NULL;
-            in = in->next) {
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (!is_committed || in->mark.checkpoint != outcome->checkpoint) {
             continue;
         }
@@ -570,28 +524,25 @@ static void end_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
             shuffle_instream_settle(in);
         }
     }
-    (void)shuffle_notify_outcome(
-            st, sink->client, &sink->outcomes, outcome, false);
+    (void)shuffle_notify_outcome(st, sink->client, &sink->outcomes, outcome, false);
 }
 
-static void end_cut(
-        struct shuffle_streams *st, const struct shuffle_cut_outcome *outcome)
+static void end_cut(struct shuffle_streams *st, const struct shuffle_cut_outcome *outcome)
 {
-    const struct shuffle_wire_outcome wire = {outcome->checkpoint,
-            outcome->epoch, (uint8_t)outcome->code, bytes_text("")};
+    const struct shuffle_wire_outcome wire = {
+            outcome->checkpoint, outcome->epoch, (uint8_t)outcome->code, bytes_text("")};
     struct shuffle_cut *cut = &st->commit.cut;
     struct shuffle_source *next;
 
     assert(outcome->checkpoint == cut->checkpoint);
-    for (struct shuffle_source *s = shuffle_source_from(st->sources, true);
-            s != NULL; s = next) {
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, true); s != NULL; s = next) {
         next = shuffle_source_from(s->next, true);
         if (shuffle_cut_includes(cut, s->stage)) {
             end_source(st, s, &wire);
         }
     }
-    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, true);
-            sink != NULL; sink = shuffle_sink_from(sink->next, true)) {
+    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, true); sink != NULL;
+            sink = shuffle_sink_from(sink->next, true)) {
         if (shuffle_cut_includes(cut, sink->stage)) {
             end_sink(st, sink, &wire);
         }
@@ -601,8 +552,8 @@ static void end_cut(
     st->commit.has_lost_source = true;
 }
 
-void shuffle_streams_commit_outcome(struct shuffle_streams *st, uint64_t now_ms,
-        const struct shuffle_cut_outcome *outcome)
+void shuffle_streams_commit_outcome(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_outcome *outcome)
 {
     shuffle_streams_begin(st, now_ms);
     st->commit.repeat_ms = 0;
@@ -622,8 +573,7 @@ void shuffle_streams_commit_outcome(struct shuffle_streams *st, uint64_t now_ms,
     shuffle_cut_release_sources(st, &st->commit.cut);
 }
 
-static bool is_spared(struct bytes stage, const struct shuffle_wait *spared,
-        size_t spared_count)
+static bool is_spared(struct bytes stage, const struct shuffle_wait *spared, size_t spared_count)
 {
     for (size_t i = 0; i < spared_count; i++) {
         if (bytes_equal(stage, spared[i].stage)) {
@@ -640,29 +590,26 @@ void shuffle_streams_commit_missed(struct shuffle_streams *st, uint64_t now_ms,
     struct shuffle_sink *next;
 
     shuffle_streams_begin(st, now_ms);
-    for (struct shuffle_source *s = shuffle_source_from(st->sources, true);
-            s != NULL; s = next_source) {
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, true); s != NULL;
+            s = next_source) {
         next_source = shuffle_source_from(s->next, true);
         if (shuffle_source_is_established(s) && s->leaves_ms == 0 &&
                 !is_spared(bytes_text(s->stage->name), spared, spared_count)) {
-            shuffle_source_fail(st, s,
-                    "the other nodes committed an epoch without this source");
+            shuffle_source_fail(st, s, "the other nodes committed an epoch without this source");
         }
     }
     for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = next) {
         next = sink->next;
         if (sink->commits && sink->packed != NULL &&
-                !is_spared(
-                        bytes_text(sink->stage->name), spared, spared_count)) {
-            shuffle_sink_leave_out(st, sink,
-                    "was detached, because an epoch was committed without it");
+                !is_spared(bytes_text(sink->stage->name), spared, spared_count)) {
+            shuffle_sink_leave_out(
+                    st, sink, "was detached, because an epoch was committed without it");
         }
     }
 }
 
 /* Ends the sources of the stage and detaches its sinks, which then attach again. */
-static void evict_stage(
-        struct shuffle_streams *st, const char *name, const char *why)
+static void evict_stage(struct shuffle_streams *st, const char *name, const char *why)
 {
     struct shuffle_stage *stage = shuffle_stage_find(st, bytes_text(name));
     struct shuffle_source *next;
@@ -676,13 +623,11 @@ static void evict_stage(
         next = s->next_of_stage;
         if (s->commits && s->state == SHUFFLE_SOURCE_OPENING) {
             shuffle_open_send_withdraw(st, s, "the stage has no sinks");
-        } else if (s->commits && shuffle_source_is_established(s) &&
-                   s->leaves_ms == 0) {
+        } else if (s->commits && shuffle_source_is_established(s) && s->leaves_ms == 0) {
             shuffle_source_fail(st, s, text);
         }
     }
-    if (stage->sink != NULL && stage->sink->commits &&
-            stage->sink->packed != NULL) {
+    if (stage->sink != NULL && stage->sink->commits && stage->sink->packed != NULL) {
         (void)snprintf(text, sizeof(text), "was detached, because %s", why);
         shuffle_sink_leave_out(st, stage->sink, text);
     }
@@ -707,8 +652,8 @@ void shuffle_streams_commit_retain(struct shuffle_streams *st, uint64_t now_ms,
     }
 }
 
-void shuffle_streams_commit_waiting(struct shuffle_streams *st, uint64_t now_ms,
-        const struct shuffle_waits *waiting)
+void shuffle_streams_commit_waiting(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_waits *waiting)
 {
     st->now_ms = now_ms;
     if (!shuffle_waits_equal(&st->commit.waiting, waiting)) {
@@ -728,8 +673,7 @@ const char *shuffle_commit_why_waiting(const struct shuffle_streams *st,
     if (reason == NULL) {
         return NULL;
     }
-    room = (int)(SHUFFLE_WAIT_BYTES - sizeof(" (stage )") -
-                 strlen(stage->name));
+    room = (int)(SHUFFLE_WAIT_BYTES - sizeof(" (stage )") - strlen(stage->name));
     (void)snprintf(text, SHUFFLE_WAIT_BYTES, "%.*s (stage %s)",
             (int)reason->text.size < room ? (int)reason->text.size : room,
             (const char *)reason->text.data, stage->name);
@@ -745,15 +689,12 @@ enum need {
 };
 
 /* An epoch would not include the stage. */
-static bool is_blocked(
-        const struct shuffle_streams *st, const struct shuffle_stage *stage)
+static bool is_blocked(const struct shuffle_streams *st, const struct shuffle_stage *stage)
 {
-    return shuffle_waits_find(&st->commit.blocked, bytes_text(stage->name)) !=
-           NULL;
+    return shuffle_waits_find(&st->commit.blocked, bytes_text(stage->name)) != NULL;
 }
 
-static const struct shuffle_outstream *find_lost(
-        const struct shuffle_source *source)
+static const struct shuffle_outstream *find_lost(const struct shuffle_source *source)
 {
     for (size_t i = 0; i < source->streams_count; i++) {
         if (source->streams[i]->state == SHUFFLE_OUT_LOST) {
@@ -768,9 +709,8 @@ static enum need need_of_source(
 {
     enum need need = NONE;
 
-    if (!source->commits || source->leaves_ms != 0 ||
-            source->replay.head != NULL || find_lost(source) != NULL ||
-            is_blocked(st, source->stage)) {
+    if (!source->commits || source->leaves_ms != 0 || source->replay.head != NULL ||
+            find_lost(source) != NULL || is_blocked(st, source->stage)) {
         return NONE;
     }
     if (!shuffle_source_is_established(source)) {
@@ -787,16 +727,14 @@ static enum need need_of_source(
     }
     if (need == SOON &&
             (source->has_replayed ||
-                    source->stage->kept_bytes >=
-                            shuffle_outstream_room(st, source->stage) / 2)) {
+                    source->stage->kept_bytes >= shuffle_outstream_room(st, source->stage) / 2)) {
         need = NOW;
     }
     return source->is_drained && !shuffle_route_is_spilled(source) ? NOW : need;
 }
 
 /* The node of an open stream's source asks itself. */
-static enum need need_of_sink(
-        const struct shuffle_streams *st, const struct shuffle_sink *sink)
+static enum need need_of_sink(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     if (shuffle_sink_has_open_stream(sink) || shuffle_commit_is_clean(sink) ||
             is_blocked(st, sink->stage)) {
@@ -812,11 +750,10 @@ static enum need most(enum need a, enum need b)
 
 /* The next cut would probably leave the stage out again, so its need is not urgent. The leader
  * begins an epoch by itself as soon as the stage can be cut. */
-static enum need unless_left_out(const struct shuffle_streams *st,
-        const struct shuffle_stage *stage, enum need need)
+static enum need unless_left_out(
+        const struct shuffle_streams *st, const struct shuffle_stage *stage, enum need need)
 {
-    return need == NOW && shuffle_waits_find(&st->commit.left_out,
-                                  bytes_text(stage->name)) != NULL
+    return need == NOW && shuffle_waits_find(&st->commit.left_out, bytes_text(stage->name)) != NULL
                    ? SOON
                    : need;
 }
@@ -826,28 +763,22 @@ static enum need find_need(struct shuffle_streams *st)
 {
     enum need need = NONE;
 
-    for (const struct shuffle_program *p = shuffle_programs_due(st); p != NULL;
-            p = p->next_due) {
+    for (const struct shuffle_program *p = shuffle_programs_due(st); p != NULL; p = p->next_due) {
         if (p->source != NULL) {
-            need = most(need, unless_left_out(st, p->source->stage,
-                                      need_of_source(st, p->source)));
+            need = most(need, unless_left_out(st, p->source->stage, need_of_source(st, p->source)));
         } else if (p->sink->commits) {
-            need = most(need, unless_left_out(st, p->sink->stage,
-                                      need_of_sink(st, p->sink)));
+            need = most(need, unless_left_out(st, p->sink->stage, need_of_sink(st, p->sink)));
         }
     }
     return need;
 }
 
-static void want(struct shuffle_streams *st, struct bytes stage,
-        const struct shuffle_sink_id *lost)
+static void want(struct shuffle_streams *st, struct bytes stage, const struct shuffle_sink_id *lost)
 {
     uint8_t copied[SHUFFLE_STAGE_MAX + SHUFFLE_SINK_BYTES];
     struct writer w = writer_of(copied, sizeof(copied));
     const struct shuffle_streams_action action = {
-            .type = SHUFFLE_STREAMS_COMMIT_WANTED,
-            .stage = stage,
-            .on = lost != NULL};
+            .type = SHUFFLE_STREAMS_COMMIT_WANTED, .stage = stage, .on = lost != NULL};
 
     writer_put(&w, stage);
     if (lost != NULL) {
@@ -892,8 +823,7 @@ static void ask_for_epoch(struct shuffle_streams *st)
 {
     struct shuffle_commit *commit = &st->commit;
     enum need need = find_need(st);
-    uint64_t due_ms = commit->wanted_ms +
-                      (need == NOW ? commit->repeat_ms : SHUFFLE_COMMIT_MS);
+    uint64_t due_ms = commit->wanted_ms + (need == NOW ? commit->repeat_ms : SHUFFLE_COMMIT_MS);
 
     if (need == NONE) {
         return;
@@ -903,10 +833,9 @@ static void ask_for_epoch(struct shuffle_streams *st)
         return;
     }
     commit->wanted_ms = st->now_ms;
-    commit->repeat_ms = commit->repeat_ms == 0 ? WANT_MIN_MS
-                        : commit->repeat_ms < SHUFFLE_COMMIT_MS
-                                ? 2 * commit->repeat_ms
-                                : SHUFFLE_COMMIT_MS;
+    commit->repeat_ms = commit->repeat_ms == 0                  ? WANT_MIN_MS
+                        : commit->repeat_ms < SHUFFLE_COMMIT_MS ? 2 * commit->repeat_ms
+                                                                : SHUFFLE_COMMIT_MS;
     want(st, bytes_text(""), NULL);
     shuffle_streams_arm(st, st->now_ms + SHUFFLE_COMMIT_MS);
 }
@@ -947,13 +876,13 @@ void shuffle_commit_check(const struct shuffle_streams *st)
 {
     bool is_cut = st->commit.cut.phase != SHUFFLE_PHASE_NONE;
 
-    for (const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, true);
-            sink != NULL; sink = shuffle_sink_from(sink->next, true)) {
+    for (const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, true); sink != NULL;
+            sink = shuffle_sink_from(sink->next, true)) {
         assert(sink->committed_records <= sink->delivered_records);
         assert(sink->cut == SHUFFLE_SINK_CUT_NONE || is_cut);
     }
-    for (struct shuffle_source *s = shuffle_source_from(st->sources, true);
-            s != NULL; s = shuffle_source_from(s->next, true)) {
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, true); s != NULL;
+            s = shuffle_source_from(s->next, true)) {
         for (size_t i = 0; i < s->streams_count; i++) {
             const struct shuffle_outstream *out = s->streams[i];
 

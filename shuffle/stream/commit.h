@@ -94,12 +94,12 @@ void shuffle_commit_check(const struct shuffle_streams *st);
 /* --- for the node --- */
 
 /* Begins a cut. COMMIT_WRITTEN reports the result. */
-void shuffle_streams_commit(struct shuffle_streams *st, uint64_t now_ms,
-        const struct shuffle_commit_order *order);
+void shuffle_streams_commit(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_commit_order *order);
 
 /* The outcome of a cut, unless `checkpoint` is 0; and new placements. */
-void shuffle_streams_commit_outcome(struct shuffle_streams *st, uint64_t now_ms,
-        const struct shuffle_cut_outcome *outcome);
+void shuffle_streams_commit_outcome(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_outcome *outcome);
 
 /* Epochs were decided without this node: its part in committing stages ends, but for those
  * that were not cut meanwhile. */
@@ -107,8 +107,8 @@ void shuffle_streams_commit_missed(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_wait *spared, size_t spared_count);
 
 /* Another node has given up this sink. Detaches the sink if it is still attached here. */
-void shuffle_streams_commit_lost(struct shuffle_streams *st, uint64_t now_ms,
-        struct bytes stage, const struct shuffle_sink_id *sink);
+void shuffle_streams_commit_lost(struct shuffle_streams *st, uint64_t now_ms, struct bytes stage,
+        const struct shuffle_sink_id *sink);
 
 /* Drops the placements of all stages other than these. Sources of a dropped stage fail, and
  * its sinks attach again. Both are told `why`. */
@@ -116,12 +116,12 @@ void shuffle_streams_commit_retain(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_wait *stages, size_t count, const char *why);
 
 /* The nodes that take part in the next cut. */
-void shuffle_streams_commit_members(struct shuffle_streams *st, uint64_t now_ms,
-        const uint64_t *members, size_t count);
+void shuffle_streams_commit_members(
+        struct shuffle_streams *st, uint64_t now_ms, const uint64_t *members, size_t count);
 
 /* Replaces the list of stages that get no epochs now. Their programs get the reason. */
-void shuffle_streams_commit_waiting(struct shuffle_streams *st, uint64_t now_ms,
-        const struct shuffle_waits *waiting);
+void shuffle_streams_commit_waiting(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_waits *waiting);
 
 /* --- for the other files of this folder --- */
 
@@ -135,37 +135,32 @@ uint64_t shuffle_commit_wait_max_ms(const struct shuffle_streams *st);
 
 /* Writes why the stage gets no epochs now, and returns `text`; NULL if it gets them. */
 const char *shuffle_commit_why_waiting(const struct shuffle_streams *st,
-        const struct shuffle_stage *stage,
-        char text[static SHUFFLE_WAIT_BYTES]);
+        const struct shuffle_stage *stage, char text[static SHUFFLE_WAIT_BYTES]);
 
 /* False: the stream is ending, and all its records are committed. */
 bool shuffle_commit_needs_mark(const struct shuffle_outstream *out);
 
 /* The stream's sink is lost. False: the source is not a committing one that can wait for
  * another sink. */
-bool shuffle_commit_lose(
-        struct shuffle_streams *st, struct shuffle_outstream *out);
+bool shuffle_commit_lose(struct shuffle_streams *st, struct shuffle_outstream *out);
 
 /* The stream's source is lost. */
-void shuffle_commit_source_lost(
-        struct shuffle_streams *st, struct shuffle_instream *in);
+void shuffle_commit_source_lost(struct shuffle_streams *st, struct shuffle_instream *in);
 
 /* False: the next outcome decides whether the sink keeps what it has of a lost source, or it
  * has to drop that. */
 bool shuffle_commit_is_source_settled(const struct shuffle_instream *in);
 
 /* MARK of a cut from a source. */
-void shuffle_commit_marked(struct shuffle_streams *st,
-        struct shuffle_instream *in, const struct shuffle_wire_mark *mark);
+void shuffle_commit_marked(struct shuffle_streams *st, struct shuffle_instream *in,
+        const struct shuffle_wire_mark *mark);
 
 /* The sink has all records before the cut and gets its MARK: adds them to the counts of
  * the cut. False: the cut has failed, and the sink gets none. */
-bool shuffle_commit_count_sink(
-        struct shuffle_streams *st, struct shuffle_sink *sink);
+bool shuffle_commit_count_sink(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* The sink ends. What it has not echoed is not on disk, and never will be. */
-void shuffle_commit_sink_left(
-        struct shuffle_streams *st, const struct shuffle_sink *sink);
+void shuffle_commit_sink_left(struct shuffle_streams *st, const struct shuffle_sink *sink);
 
 /* True if the sink has delivered nothing that is not committed. */
 bool shuffle_commit_is_clean(const struct shuffle_sink *sink);

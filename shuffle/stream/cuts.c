@@ -15,8 +15,7 @@ void shuffle_cut_close(struct shuffle_cut *cut)
     shuffle_waits_clear(&cut->without);
 }
 
-const struct shuffle_cut *shuffle_cut_of(
-        const struct shuffle_streams *st, bool commits)
+const struct shuffle_cut *shuffle_cut_of(const struct shuffle_streams *st, bool commits)
 {
     return commits ? &st->commit.cut : &st->barriers.cut;
 }
@@ -28,8 +27,7 @@ bool shuffle_cut_is_current(const struct shuffle_cut *cut, uint64_t checkpoint)
 
 bool shuffle_cut_is_running(const struct shuffle_cut *cut)
 {
-    return cut->phase == SHUFFLE_PHASE_ALIGNING ||
-           cut->phase == SHUFFLE_PHASE_WRITING;
+    return cut->phase == SHUFFLE_PHASE_ALIGNING || cut->phase == SHUFFLE_PHASE_WRITING;
 }
 
 bool shuffle_cut_is_undecided(const struct shuffle_cut *cut)
@@ -37,22 +35,19 @@ bool shuffle_cut_is_undecided(const struct shuffle_cut *cut)
     return shuffle_cut_is_running(cut) || cut->phase == SHUFFLE_PHASE_WRITTEN;
 }
 
-bool shuffle_cut_includes(
-        const struct shuffle_cut *cut, const struct shuffle_stage *stage)
+bool shuffle_cut_includes(const struct shuffle_cut *cut, const struct shuffle_stage *stage)
 {
     return cut->phase != SHUFFLE_PHASE_NONE &&
            shuffle_waits_find(&cut->without, bytes_text(stage->name)) == NULL;
 }
 
-bool shuffle_cut_moves(
-        const struct shuffle_cut *cut, const struct shuffle_stage *stage)
+bool shuffle_cut_moves(const struct shuffle_cut *cut, const struct shuffle_stage *stage)
 {
     return cut->phase != SHUFFLE_PHASE_NONE &&
            shuffle_waits_find(&cut->moving, bytes_text(stage->name)) != NULL;
 }
 
-struct shuffle_wire_mark shuffle_cut_mark(
-        const struct shuffle_cut *cut, uint64_t next)
+struct shuffle_wire_mark shuffle_cut_mark(const struct shuffle_cut *cut, uint64_t next)
 {
     return (struct shuffle_wire_mark){
             .next = next, .checkpoint = cut->checkpoint, .epoch = cut->epoch};
@@ -61,8 +56,7 @@ struct shuffle_wire_mark shuffle_cut_mark(
 const struct shuffle_cut_finished *shuffle_cut_find_finished(
         const struct shuffle_cut *cut, uint64_t checkpoint)
 {
-    for (size_t i = 0; i < SHUFFLE_CUT_FINISHED_MAX && i < cut->finished_count;
-            i++) {
+    for (size_t i = 0; i < SHUFFLE_CUT_FINISHED_MAX && i < cut->finished_count; i++) {
         if (cut->finished[i].checkpoint == checkpoint) {
             return &cut->finished[i];
         }
@@ -70,20 +64,17 @@ const struct shuffle_cut_finished *shuffle_cut_find_finished(
     return NULL;
 }
 
-void shuffle_cut_add_finished(
-        struct shuffle_cut *cut, const struct shuffle_cut_finished *finished)
+void shuffle_cut_add_finished(struct shuffle_cut *cut, const struct shuffle_cut_finished *finished)
 {
     const struct shuffle_cut_finished *before =
             shuffle_cut_find_finished(cut, finished->checkpoint);
-    size_t at = before != NULL
-                        ? (size_t)(before - cut->finished)
-                        : cut->finished_count++ % SHUFFLE_CUT_FINISHED_MAX;
+    size_t at = before != NULL ? (size_t)(before - cut->finished)
+                               : cut->finished_count++ % SHUFFLE_CUT_FINISHED_MAX;
 
     cut->finished[at] = *finished;
 }
 
-void shuffle_cut_end(
-        struct shuffle_streams *st, struct shuffle_cut *cut, bool is_committed)
+void shuffle_cut_end(struct shuffle_streams *st, struct shuffle_cut *cut, bool is_committed)
 {
     const struct shuffle_cut_finished finished = {.checkpoint = cut->checkpoint,
             .announced = cut->announced,
@@ -92,13 +83,12 @@ void shuffle_cut_end(
 
     assert(cut->phase != SHUFFLE_PHASE_NONE);
     shuffle_cut_unmark(st, cut, cut->checkpoint);
-    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, cut->commits);
-            sink != NULL; sink = shuffle_sink_from(sink->next, cut->commits)) {
+    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, cut->commits); sink != NULL;
+            sink = shuffle_sink_from(sink->next, cut->commits)) {
         sink->cut = SHUFFLE_SINK_CUT_NONE;
     }
-    for (struct shuffle_source *s =
-                    shuffle_source_from(st->sources, cut->commits);
-            s != NULL; s = shuffle_source_from(s->next, cut->commits)) {
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, cut->commits); s != NULL;
+            s = shuffle_source_from(s->next, cut->commits)) {
         for (size_t i = 0; i < s->streams_count; i++) {
             s->streams[i]->has_cut_mark = false;
             s->streams[i]->is_cut_mark_sent = false;
@@ -115,8 +105,7 @@ void shuffle_cut_end(
  * gets one: the sink node may have dropped the stream, and its answer reports that. */
 static bool needs_mark(const struct shuffle_outstream *out)
 {
-    bool has_end =
-            out->is_leaving || out->source->state == SHUFFLE_SOURCE_DRAINING;
+    bool has_end = out->is_leaving || out->source->state == SHUFFLE_SOURCE_DRAINING;
 
     if (!out->was_open || out->state == SHUFFLE_OUT_DONE) {
         return false;
@@ -127,8 +116,7 @@ static bool needs_mark(const struct shuffle_outstream *out)
     return !has_end || out->acked_records != out->cut_next;
 }
 
-static void mark_stream(
-        struct shuffle_streams *st, struct shuffle_outstream *out)
+static void mark_stream(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     if (out->source->commits || shuffle_barriers_lists(st, out->sink.node)) {
         out->has_cut_mark = true;
@@ -136,13 +124,11 @@ static void mark_stream(
     }
 }
 
-static void hold(struct shuffle_streams *st, struct shuffle_source *source,
-        size_t spill_held)
+static void hold(struct shuffle_streams *st, struct shuffle_source *source, size_t spill_held)
 {
     const struct shuffle_cut *cut = shuffle_cut_of(st, source->commits);
 
-    if (source->state == SHUFFLE_SOURCE_RUNNING &&
-            shuffle_cut_moves(cut, source->stage)) {
+    if (source->state == SHUFFLE_SOURCE_RUNNING && shuffle_cut_moves(cut, source->stage)) {
         source->spill_held = spill_held;
         source->is_held = true;
         if (!source->commits) {
@@ -154,81 +140,67 @@ static void hold(struct shuffle_streams *st, struct shuffle_source *source,
 
 /* Records in the spill of a committing source are behind the cut. A source that is not
  * established has sent nothing, but some of its streams may be open. */
-static void mark_source(
-        struct shuffle_streams *st, struct shuffle_source *source)
+static void mark_source(struct shuffle_streams *st, struct shuffle_source *source)
 {
     source->cut_records = shuffle_route_cut(source);
-    source->is_cut_final =
-            source->is_drained && source->cut_records == source->read_records;
+    source->is_cut_final = source->is_drained && source->cut_records == source->read_records;
     for (size_t i = 0; i < source->streams_count; i++) {
         if (needs_mark(source->streams[i])) {
             mark_stream(st, source->streams[i]);
         }
     }
     if (shuffle_source_is_established(source)) {
-        hold(st, source,
-                source->commits ? source->spill_used
-                                : shuffle_route_end(source));
+        hold(st, source, source->commits ? source->spill_used : shuffle_route_end(source));
         shuffle_notify_mark(st, source->client,
-                shuffle_cut_mark(shuffle_cut_of(st, source->commits),
-                        source->cut_records),
+                shuffle_cut_mark(shuffle_cut_of(st, source->commits), source->cut_records),
                 &source->outcomes);
     }
 }
 
-void shuffle_cut_mark_sources(
-        struct shuffle_streams *st, const struct shuffle_cut *cut)
+void shuffle_cut_mark_sources(struct shuffle_streams *st, const struct shuffle_cut *cut)
 {
     assert(shuffle_cut_is_running(cut));
-    for (struct shuffle_source *s =
-                    shuffle_source_from(st->sources, cut->commits);
-            s != NULL; s = shuffle_source_from(s->next, cut->commits)) {
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, cut->commits); s != NULL;
+            s = shuffle_source_from(s->next, cut->commits)) {
         if (s->leaves_ms == 0 && shuffle_cut_includes(cut, s->stage)) {
             mark_source(st, s);
         }
     }
 }
 
-void shuffle_cut_release_sources(
-        struct shuffle_streams *st, const struct shuffle_cut *cut)
+void shuffle_cut_release_sources(struct shuffle_streams *st, const struct shuffle_cut *cut)
 {
-    for (struct shuffle_source *s =
-                    shuffle_source_from(st->sources, cut->commits);
-            s != NULL; s = shuffle_source_from(s->next, cut->commits)) {
+    for (struct shuffle_source *s = shuffle_source_from(st->sources, cut->commits); s != NULL;
+            s = shuffle_source_from(s->next, cut->commits)) {
         s->is_held = false;
     }
     shuffle_streams_unsettle(st);
 }
 
-void shuffle_cut_stream_opened(
-        struct shuffle_streams *st, struct shuffle_outstream *out)
+void shuffle_cut_stream_opened(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     const struct shuffle_cut *cut = shuffle_cut_of(st, out->source->commits);
 
-    if (shuffle_cut_is_undecided(cut) &&
-            shuffle_cut_includes(cut, out->source->stage)) {
+    if (shuffle_cut_is_undecided(cut) && shuffle_cut_includes(cut, out->source->stage)) {
         assert(out->routed_records == 0 && out->cut_next == 0);
         mark_stream(st, out);
     }
 }
 
-void shuffle_cut_source_established(
-        struct shuffle_streams *st, struct shuffle_source *source)
+void shuffle_cut_source_established(struct shuffle_streams *st, struct shuffle_source *source)
 {
     const struct shuffle_cut *cut = shuffle_cut_of(st, source->commits);
 
     if (!source->commits && shuffle_cut_is_undecided(cut)) {
-        shuffle_notify_mark(st, source->client, shuffle_cut_mark(cut, 0),
-                &source->outcomes);
+        shuffle_notify_mark(st, source->client, shuffle_cut_mark(cut, 0), &source->outcomes);
     }
     hold(st, source, 0);
 }
 
 /* ---- at the sinks ---- */
 
-struct shuffle_instream *shuffle_cut_next_stream(
-        const struct shuffle_streams *st, const struct shuffle_cut *cut,
-        const struct shuffle_instream *after)
+struct shuffle_instream *shuffle_cut_next_stream(const struct shuffle_streams *st,
+        const struct shuffle_cut *cut, const struct shuffle_instream *after)
 {
     struct shuffle_instream *in = shuffle_instream_next(st, after);
 
@@ -238,8 +210,7 @@ struct shuffle_instream *shuffle_cut_next_stream(
     return in;
 }
 
-void shuffle_cut_park(
-        struct shuffle_instream *in, const struct shuffle_wire_mark *mark)
+void shuffle_cut_park(struct shuffle_instream *in, const struct shuffle_wire_mark *mark)
 {
     in->mark = (struct shuffle_mark){.checkpoint = mark->checkpoint,
             .epoch = mark->epoch,
@@ -254,8 +225,8 @@ void shuffle_cut_remove_mark(struct shuffle_instream *in)
     in->park_at = UINT64_MAX;
 }
 
-void shuffle_cut_unmark(struct shuffle_streams *st,
-        const struct shuffle_cut *cut, uint64_t checkpoint)
+void shuffle_cut_unmark(
+        struct shuffle_streams *st, const struct shuffle_cut *cut, uint64_t checkpoint)
 {
     struct shuffle_instream *in = NULL;
 
@@ -267,11 +238,9 @@ void shuffle_cut_unmark(struct shuffle_streams *st,
     shuffle_streams_unsettle(st);
 }
 
-bool shuffle_cut_is_aligned(
-        const struct shuffle_cut *cut, const struct shuffle_instream *in)
+bool shuffle_cut_is_aligned(const struct shuffle_cut *cut, const struct shuffle_instream *in)
 {
-    return in->state != SHUFFLE_IN_OPEN || in->has_end ||
-           in->mark.checkpoint == cut->checkpoint;
+    return in->state != SHUFFLE_IN_OPEN || in->has_end || in->mark.checkpoint == cut->checkpoint;
 }
 
 /* The client has its MARK, or will get none: what the cut has parked flows on. */
@@ -283,8 +252,7 @@ static void unpark(struct shuffle_streams *st, struct shuffle_sink *sink)
     if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
         shuffle_laminar_unpark(&st->laminar);
     }
-    for (struct shuffle_instream *in = sink->streams; in != NULL;
-            in = in->next) {
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->mark.checkpoint == cut->checkpoint) {
             in->park_at = UINT64_MAX;
         }
@@ -293,13 +261,12 @@ static void unpark(struct shuffle_streams *st, struct shuffle_sink *sink)
 
 /* A client that has MARK DRAIN already gets no other mark: its DONE counts as the echo. That
  * of a committing sink has all its records committed, and nothing to echo. */
-void shuffle_cut_begin_writing(
-        struct shuffle_streams *st, struct shuffle_cut *cut)
+void shuffle_cut_begin_writing(struct shuffle_streams *st, struct shuffle_cut *cut)
 {
     assert(shuffle_cut_is_running(cut));
     cut->phase = SHUFFLE_PHASE_WRITING;
-    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, cut->commits);
-            sink != NULL; sink = shuffle_sink_from(sink->next, cut->commits)) {
+    for (struct shuffle_sink *sink = shuffle_sink_from(st->sinks, cut->commits); sink != NULL;
+            sink = shuffle_sink_from(sink->next, cut->commits)) {
         if (!sink->is_end_sent && shuffle_cut_includes(cut, sink->stage)) {
             sink->cut = SHUFFLE_SINK_CUT_PENDING;
         } else if (!sink->commits) {
@@ -309,16 +276,14 @@ void shuffle_cut_begin_writing(
 }
 
 /* The client has all records before the cut. */
-static bool is_delivered(
-        const struct shuffle_cut *cut, const struct shuffle_instream *in)
+static bool is_delivered(const struct shuffle_cut *cut, const struct shuffle_instream *in)
 {
     return in->mark.checkpoint == cut->checkpoint
                    ? in->delivered_records == in->mark.next
                    : in->state != SHUFFLE_IN_OPEN && in->waiting.head == NULL;
 }
 
-static bool are_delivered(
-        const struct shuffle_streams *st, const struct shuffle_sink *sink)
+static bool are_delivered(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     const struct shuffle_cut *cut = shuffle_cut_of(st, sink->commits);
     const struct shuffle_instream *in = sink->streams;
@@ -332,16 +297,13 @@ static bool are_delivered(
     return in == NULL;
 }
 
-bool shuffle_cut_mark_sink(
-        struct shuffle_streams *st, struct shuffle_sink *sink)
+bool shuffle_cut_mark_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    const struct shuffle_wire_mark mark = shuffle_cut_mark(
-            shuffle_cut_of(st, sink->commits), sink->delivered_records);
+    const struct shuffle_wire_mark mark =
+            shuffle_cut_mark(shuffle_cut_of(st, sink->commits), sink->delivered_records);
 
-    if (sink->cut != SHUFFLE_SINK_CUT_PENDING || st->is_fenced ||
-            sink->own_mark != 0 ||
-            shuffle_pending_echoes_is_full(&sink->echoes) ||
-            !are_delivered(st, sink) ||
+    if (sink->cut != SHUFFLE_SINK_CUT_PENDING || st->is_fenced || sink->own_mark != 0 ||
+            shuffle_pending_echoes_is_full(&sink->echoes) || !are_delivered(st, sink) ||
             (sink->commits && !shuffle_commit_count_sink(st, sink))) {
         return false;
     }
@@ -351,11 +313,10 @@ bool shuffle_cut_mark_sink(
     return true;
 }
 
-bool shuffle_cut_echoed(struct shuffle_streams *st, struct shuffle_sink *sink,
-        const struct shuffle_wire_mark *mark)
+bool shuffle_cut_echoed(
+        struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
 {
-    if (!shuffle_cut_is_current(
-                shuffle_cut_of(st, sink->commits), mark->checkpoint)) {
+    if (!shuffle_cut_is_current(shuffle_cut_of(st, sink->commits), mark->checkpoint)) {
         return false;
     }
     sink->cut = SHUFFLE_SINK_CUT_NONE;
@@ -363,11 +324,9 @@ bool shuffle_cut_echoed(struct shuffle_streams *st, struct shuffle_sink *sink,
     return true;
 }
 
-bool shuffle_cut_is_written(
-        const struct shuffle_streams *st, const struct shuffle_cut *cut)
+bool shuffle_cut_is_written(const struct shuffle_streams *st, const struct shuffle_cut *cut)
 {
-    const struct shuffle_sink *sink =
-            shuffle_sink_from(st->sinks, cut->commits);
+    const struct shuffle_sink *sink = shuffle_sink_from(st->sinks, cut->commits);
 
     while (sink != NULL && sink->cut == SHUFFLE_SINK_CUT_NONE) {
         sink = shuffle_sink_from(sink->next, cut->commits);

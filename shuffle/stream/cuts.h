@@ -63,8 +63,7 @@ struct shuffle_cut {
 void shuffle_cut_close(struct shuffle_cut *cut);
 
 /* The cut that such stages belong to. */
-const struct shuffle_cut *shuffle_cut_of(
-        const struct shuffle_streams *st, bool commits);
+const struct shuffle_cut *shuffle_cut_of(const struct shuffle_streams *st, bool commits);
 
 /* The cut has begun, and has that number. */
 bool shuffle_cut_is_current(const struct shuffle_cut *cut, uint64_t checkpoint);
@@ -76,72 +75,57 @@ bool shuffle_cut_is_running(const struct shuffle_cut *cut);
 bool shuffle_cut_is_undecided(const struct shuffle_cut *cut);
 
 /* True if the stage is cut; and if it gets another placement. */
-bool shuffle_cut_includes(
-        const struct shuffle_cut *cut, const struct shuffle_stage *stage);
-bool shuffle_cut_moves(
-        const struct shuffle_cut *cut, const struct shuffle_stage *stage);
+bool shuffle_cut_includes(const struct shuffle_cut *cut, const struct shuffle_stage *stage);
+bool shuffle_cut_moves(const struct shuffle_cut *cut, const struct shuffle_stage *stage);
 
 /* Its mark behind `next` records. */
-struct shuffle_wire_mark shuffle_cut_mark(
-        const struct shuffle_cut *cut, uint64_t next);
+struct shuffle_wire_mark shuffle_cut_mark(const struct shuffle_cut *cut, uint64_t next);
 
 /* NULL when the cut is not among the finished ones. */
 const struct shuffle_cut_finished *shuffle_cut_find_finished(
         const struct shuffle_cut *cut, uint64_t checkpoint);
-void shuffle_cut_add_finished(
-        struct shuffle_cut *cut, const struct shuffle_cut_finished *finished);
+void shuffle_cut_add_finished(struct shuffle_cut *cut, const struct shuffle_cut_finished *finished);
 
 /* Removes all marks, and remembers the outcome. Held sources stay so until they have their
  * new placements: then _release_sources. */
-void shuffle_cut_end(
-        struct shuffle_streams *st, struct shuffle_cut *cut, bool is_committed);
+void shuffle_cut_end(struct shuffle_streams *st, struct shuffle_cut *cut, bool is_committed);
 
 /* --- at the sources --- */
 
 /* Sends MARK on all open streams, and holds sources whose stage moves. */
-void shuffle_cut_mark_sources(
-        struct shuffle_streams *st, const struct shuffle_cut *cut);
-void shuffle_cut_release_sources(
-        struct shuffle_streams *st, const struct shuffle_cut *cut);
+void shuffle_cut_mark_sources(struct shuffle_streams *st, const struct shuffle_cut *cut);
+void shuffle_cut_release_sources(struct shuffle_streams *st, const struct shuffle_cut *cut);
 
 /* A stream opened for the first time, or a source was established. */
-void shuffle_cut_stream_opened(
-        struct shuffle_streams *st, struct shuffle_outstream *out);
-void shuffle_cut_source_established(
-        struct shuffle_streams *st, struct shuffle_source *source);
+void shuffle_cut_stream_opened(struct shuffle_streams *st, struct shuffle_outstream *out);
+void shuffle_cut_source_established(struct shuffle_streams *st, struct shuffle_source *source);
 
 /* --- at the sinks --- */
 
 /* The next stream at sinks of the cut's kind; NULL behind the last. */
-struct shuffle_instream *shuffle_cut_next_stream(
-        const struct shuffle_streams *st, const struct shuffle_cut *cut,
-        const struct shuffle_instream *after);
+struct shuffle_instream *shuffle_cut_next_stream(const struct shuffle_streams *st,
+        const struct shuffle_cut *cut, const struct shuffle_instream *after);
 
 /* Parks the stream's records behind the mark, which replaces the one before. */
-void shuffle_cut_park(
-        struct shuffle_instream *in, const struct shuffle_wire_mark *mark);
+void shuffle_cut_park(struct shuffle_instream *in, const struct shuffle_wire_mark *mark);
 
 /* Removes the stream's mark, or all of that number: what they parked flows on. */
 void shuffle_cut_remove_mark(struct shuffle_instream *in);
-void shuffle_cut_unmark(struct shuffle_streams *st,
-        const struct shuffle_cut *cut, uint64_t checkpoint);
+void shuffle_cut_unmark(
+        struct shuffle_streams *st, const struct shuffle_cut *cut, uint64_t checkpoint);
 
 /* True if the stream has the cut's mark, or needs none. */
-bool shuffle_cut_is_aligned(
-        const struct shuffle_cut *cut, const struct shuffle_instream *in);
+bool shuffle_cut_is_aligned(const struct shuffle_cut *cut, const struct shuffle_instream *in);
 
 /* From now on the sinks get MARK when they have all records before the cut. */
-void shuffle_cut_begin_writing(
-        struct shuffle_streams *st, struct shuffle_cut *cut);
+void shuffle_cut_begin_writing(struct shuffle_streams *st, struct shuffle_cut *cut);
 
 /* Sends the sink its MARK if that is due. True: parked records may be delivered now. */
-bool shuffle_cut_mark_sink(
-        struct shuffle_streams *st, struct shuffle_sink *sink);
+bool shuffle_cut_mark_sink(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* True if the mark is the cut's, and the sink has written its part. */
 bool shuffle_cut_echoed(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_mark *mark);
 
 /* True if all sinks have written their part. */
-bool shuffle_cut_is_written(
-        const struct shuffle_streams *st, const struct shuffle_cut *cut);
+bool shuffle_cut_is_written(const struct shuffle_streams *st, const struct shuffle_cut *cut);

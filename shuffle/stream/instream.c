@@ -36,8 +36,8 @@ static void unbind(struct shuffle_streams *st, struct shuffle_instream *in)
     shuffle_streams_use_link(st, link, false);
 }
 
-void shuffle_instream_bind(struct shuffle_streams *st,
-        struct shuffle_instream *in, uint32_t link, uint32_t number)
+void shuffle_instream_bind(
+        struct shuffle_streams *st, struct shuffle_instream *in, uint32_t link, uint32_t number)
 {
     struct shuffle_instream **first = instream_bucket(st, link, number);
 
@@ -52,8 +52,7 @@ void shuffle_instream_bind(struct shuffle_streams *st,
 struct shuffle_instream *shuffle_instream_find(
         const struct shuffle_streams *st, uint32_t link, uint32_t number)
 {
-    struct shuffle_instream *in =
-            st->in_buckets[(link * 31 + number) % SHUFFLE_BUCKETS];
+    struct shuffle_instream *in = st->in_buckets[(link * 31 + number) % SHUFFLE_BUCKETS];
 
     while (in != NULL && !(in->link == link && in->number == number)) {
         in = in->next_in_bucket;
@@ -67,18 +66,15 @@ static size_t source_bucket(const struct shuffle_source_id *source)
 }
 
 struct shuffle_instream *shuffle_instream_of_source(
-        const struct shuffle_streams *st,
-        const struct shuffle_source_id *source)
+        const struct shuffle_streams *st, const struct shuffle_source_id *source)
 {
     return st->source_buckets[source_bucket(source)];
 }
 
 /* The stream is in no list any more. */
-static void free_instream(
-        struct shuffle_streams *st, struct shuffle_instream *in)
+static void free_instream(struct shuffle_streams *st, struct shuffle_instream *in)
 {
-    struct shuffle_instream **at =
-            &st->source_buckets[source_bucket(&in->source)];
+    struct shuffle_instream **at = &st->source_buckets[source_bucket(&in->source)];
 
     while (*at != in) {
         at = &(*at)->next_of_source;
@@ -90,8 +86,7 @@ static void free_instream(
 struct shuffle_instream *shuffle_instream_next(
         const struct shuffle_streams *st, const struct shuffle_instream *after)
 {
-    const struct shuffle_sink *sink =
-            after == NULL ? st->sinks : after->sink->next;
+    const struct shuffle_sink *sink = after == NULL ? st->sinks : after->sink->next;
 
     if (after != NULL && after->next != NULL) {
         return after->next;
@@ -102,8 +97,8 @@ struct shuffle_instream *shuffle_instream_next(
     return sink == NULL ? NULL : sink->streams;
 }
 
-struct shuffle_instream *shuffle_instream_new(struct shuffle_streams *st,
-        const struct shuffle_wire_open *open, struct shuffle_sink *sink)
+struct shuffle_instream *shuffle_instream_new(
+        struct shuffle_streams *st, const struct shuffle_wire_open *open, struct shuffle_sink *sink)
 {
     struct shuffle_instream *in;
 
@@ -111,8 +106,7 @@ struct shuffle_instream *shuffle_instream_new(struct shuffle_streams *st,
         return NULL;
     }
     in = calloc(1, sizeof(*in));
-    if (in == NULL || !shuffle_window_open(
-                              st, in, sink->commits || sink->streams == NULL)) {
+    if (in == NULL || !shuffle_window_open(st, in, sink->commits || sink->streams == NULL)) {
         free(in);
         return NULL;
     }
@@ -136,8 +130,7 @@ struct shuffle_instream *shuffle_instream_new(struct shuffle_streams *st,
 void shuffle_instream_settle(struct shuffle_instream *in)
 {
     shuffle_sink_serve(in);
-    if (in->state == SHUFFLE_IN_OPEN && in->has_end &&
-            in->received_records == in->end_next) {
+    if (in->state == SHUFFLE_IN_OPEN && in->has_end && in->received_records == in->end_next) {
         in->state = SHUFFLE_IN_DRAINED;
         in->expires_ms = UINT64_MAX;
         if (!in->sink->counts_names || !shuffle_source_has_name(&in->source)) {
@@ -148,12 +141,11 @@ void shuffle_instream_settle(struct shuffle_instream *in)
 
 static bool is_allowed(const struct shuffle_instream *in, size_t bytes)
 {
-    return in->state == SHUFFLE_IN_OPEN &&
-           bytes <= in->credit_limit - in->received_bytes;
+    return in->state == SHUFFLE_IN_OPEN && bytes <= in->credit_limit - in->received_bytes;
 }
 
-bool shuffle_instream_data(struct shuffle_streams *st,
-        struct shuffle_instream *in, const struct shuffle_wire_data *data)
+bool shuffle_instream_data(struct shuffle_streams *st, struct shuffle_instream *in,
+        const struct shuffle_wire_data *data)
 {
     struct shuffle_window_intake t;
     size_t length = data->records.size + SHUFFLE_DATA_HEAD_BYTES + 1;
@@ -180,12 +172,11 @@ bool shuffle_instream_data(struct shuffle_streams *st,
            (t.count == 1 || length <= SHUFFLE_DATA_FRAME_MAX);
 }
 
-void shuffle_instream_block(struct shuffle_streams *st,
-        struct shuffle_instream *in, struct block *block)
+void shuffle_instream_block(
+        struct shuffle_streams *st, struct shuffle_instream *in, struct block *block)
 {
-    const struct shuffle_wire_data data = {.stream = in->number,
-            .first = in->received_records,
-            .records = block_bytes(block)};
+    const struct shuffle_wire_data data = {
+            .stream = in->number, .first = in->received_records, .records = block_bytes(block)};
     bool is_fine;
 
     if (in->format != shuffle_window_format(in) || block->owners > 1) {
@@ -205,13 +196,12 @@ void shuffle_instream_block(struct shuffle_streams *st,
     shuffle_instream_settle(in);
 }
 
-bool shuffle_instream_need(struct shuffle_streams *st,
-        struct shuffle_instream *in, const struct shuffle_wire_need *need)
+bool shuffle_instream_need(struct shuffle_streams *st, struct shuffle_instream *in,
+        const struct shuffle_wire_need *need)
 {
     if (in->state != SHUFFLE_IN_OPEN || need->limit < in->received_bytes ||
             need->limit - in->received_bytes >
-                    in->window_bytes +
-                            shuffle_window_record_max(st, in->sink)) {
+                    in->window_bytes + shuffle_window_record_max(st, in->sink)) {
         return false;
     }
     in->needed_limit = need->limit;
@@ -222,8 +212,8 @@ bool shuffle_instream_need(struct shuffle_streams *st,
 
 /* ---- acks and credit ---- */
 
-void shuffle_instream_report(struct shuffle_streams *st,
-        const struct shuffle_instream *in, uint32_t link)
+void shuffle_instream_report(
+        struct shuffle_streams *st, const struct shuffle_instream *in, uint32_t link)
 {
     const struct shuffle_wire_grant grant = {.stream = in->number,
             .taken = in->acked_records,
@@ -247,8 +237,8 @@ static void grant(struct shuffle_streams *st, struct shuffle_instream *in)
     shuffle_instream_report(st, in, in->link);
 }
 
-void shuffle_instream_acked(struct shuffle_streams *st,
-        struct shuffle_instream *in, uint64_t records, uint64_t bytes)
+void shuffle_instream_acked(
+        struct shuffle_streams *st, struct shuffle_instream *in, uint64_t records, uint64_t bytes)
 {
     in->acked_records += records;
     in->acked_bytes += bytes;
@@ -260,8 +250,7 @@ void shuffle_instream_acked(struct shuffle_streams *st,
     }
     shuffle_sink_serve(in);
     if (in->link != 0 &&
-            in->acked_bytes + in->window_bytes - in->credit_limit >=
-                    in->window_bytes / 4) {
+            in->acked_bytes + in->window_bytes - in->credit_limit >= in->window_bytes / 4) {
         grant(st, in);
     }
 }
@@ -274,8 +263,7 @@ static bool may_wait(const struct shuffle_instream *in)
            in->credit_limit - in->received_bytes >= SHUFFLE_RECORD_COMMON_MAX;
 }
 
-void shuffle_instream_flush(
-        struct shuffle_streams *st, struct shuffle_instream *in)
+void shuffle_instream_flush(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     if (in->needed_limit != 0) {
         shuffle_window_extend(st, in);
@@ -293,22 +281,20 @@ void shuffle_instream_flush(
  * one, which shuffle/stream/shares.c knows by its hash. */
 static void set_header(struct shuffle_instream *in, struct bytes header)
 {
-    if (in->header != NULL || header.size == 0 ||
-            header.size > SHUFFLE_HEADER_MAX) {
+    if (in->header != NULL || header.size == 0 || header.size > SHUFFLE_HEADER_MAX) {
         return;
     }
     in->header = shuffle_allocated(malloc(header.size));
     in->header_bytes = header.size;
     in->header_hash = hash_xxh3(header);
     memcpy(in->header, header.data, header.size);
-    if (in->sink->commits && in->sink->workers != NULL &&
-            !shuffle_source_has_name(&in->source)) {
+    if (in->sink->commits && in->sink->workers != NULL && !shuffle_source_has_name(&in->source)) {
         shuffle_window_keep_keys(in);
     }
 }
 
-bool shuffle_instream_mark(struct shuffle_streams *st,
-        struct shuffle_instream *in, const struct shuffle_wire_mark *mark)
+bool shuffle_instream_mark(struct shuffle_streams *st, struct shuffle_instream *in,
+        const struct shuffle_wire_mark *mark)
 {
     if ((mark->flags & SHUFFLE_FLAG_COMMIT) != 0 && mark->epoch == 0) {
         set_header(in, mark->header);
@@ -324,8 +310,7 @@ bool shuffle_instream_mark(struct shuffle_streams *st,
         shuffle_barriers_marked(st, in, mark);
         return true;
     }
-    if (mark->next < in->received_records ||
-            (in->has_end && mark->next != in->end_next)) {
+    if (mark->next < in->received_records || (in->has_end && mark->next != in->end_next)) {
         return false;
     }
     if (!shuffle_barriers_stream_ends(st, in, mark->next)) {
@@ -337,8 +322,8 @@ bool shuffle_instream_mark(struct shuffle_streams *st,
     return true;
 }
 
-void shuffle_instream_fail(struct shuffle_streams *st,
-        struct shuffle_instream *in, const struct shuffle_wire_fail *fail)
+void shuffle_instream_fail(struct shuffle_streams *st, struct shuffle_instream *in,
+        const struct shuffle_wire_fail *fail)
 {
     if (fail->code == SHUFFLE_FAIL_NOT_STARTED && in->received_records == 0 &&
             in->state == SHUFFLE_IN_OPEN) {
@@ -348,8 +333,7 @@ void shuffle_instream_fail(struct shuffle_streams *st,
     shuffle_instream_lose(st, in);
 }
 
-void shuffle_instream_lose(
-        struct shuffle_streams *st, struct shuffle_instream *in)
+void shuffle_instream_lose(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     if (in->state == SHUFFLE_IN_OPEN && !shuffle_source_has_name(&in->source)) {
         in->sink->ended++;
@@ -363,32 +347,28 @@ void shuffle_instream_lose(
     in->state = SHUFFLE_IN_LOST;
     shuffle_sink_serve(in);
     /* A committing sink keeps what it has: the source must not send it to another one. */
-    in->fail_code = in->sink->commits ? SHUFFLE_FAIL_SOURCE_LOST
-                                      : SHUFFLE_FAIL_NODE_LOST;
+    in->fail_code = in->sink->commits ? SHUFFLE_FAIL_SOURCE_LOST : SHUFFLE_FAIL_NODE_LOST;
     in->expires_ms = UINT64_MAX;
     in->is_grant_due = false;
 }
 
-void shuffle_instream_abort(struct shuffle_streams *st,
-        struct shuffle_instream *in, const char *text)
+void shuffle_instream_abort(
+        struct shuffle_streams *st, struct shuffle_instream *in, const char *text)
 {
     uint32_t link = in->link;
 
     shuffle_instream_lose(st, in);
     if (link != 0) {
-        shuffle_send_fail(
-                st, link, in->number, in->acked_records, in->fail_code, text);
+        shuffle_send_fail(st, link, in->number, in->acked_records, in->fail_code, text);
     }
 }
 
 /* Without a link, the source has time to make another. A link may be up though the
  * node is dead: then the node must have been silent as well. If gossip has removed
  * the node, only the end of the link counts. */
-static bool is_node_lost(
-        struct shuffle_streams *st, const struct shuffle_instream *in)
+static bool is_node_lost(struct shuffle_streams *st, const struct shuffle_instream *in)
 {
-    const struct shuffle_member_entry *entry =
-            shuffle_members_find(&st->members, in->source.node);
+    const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, in->source.node);
 
     if (in->link != 0) {
         return entry != NULL && entry->is_member &&
@@ -397,24 +377,20 @@ static bool is_node_lost(
     return st->now_ms >= in->expires_ms;
 }
 
-void shuffle_instream_check_node(
-        struct shuffle_streams *st, struct shuffle_instream *in)
+void shuffle_instream_check_node(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     if (in->state != SHUFFLE_IN_OPEN || in->source.node == st->options.id) {
         return;
     }
-    if (shuffle_members_has_restarted(
-                &st->members, in->source.node, in->source.generation) ||
+    if (shuffle_members_has_restarted(&st->members, in->source.node, in->source.generation) ||
             is_node_lost(st, in)) {
-        shuffle_instream_abort(
-                st, in, shuffle_fail_text(SHUFFLE_FAIL_NODE_LOST));
+        shuffle_instream_abort(st, in, shuffle_fail_text(SHUFFLE_FAIL_NODE_LOST));
         return;
     }
     shuffle_streams_arm(st, in->expires_ms);
 }
 
-void shuffle_instream_link_down(
-        struct shuffle_streams *st, struct shuffle_instream *in)
+void shuffle_instream_link_down(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     unbind(st, in);
     if (in->state != SHUFFLE_IN_OPEN) {
@@ -429,13 +405,11 @@ void shuffle_instream_link_down(
  * ended, and then tries to connect again. */
 static uint64_t remember_until(const struct shuffle_streams *st)
 {
-    return st->now_ms + st->options.peer_timeout_ms +
-           3 * st->options.connect_timeout_ms + 1000;
+    return st->now_ms + st->options.peer_timeout_ms + 3 * st->options.connect_timeout_ms + 1000;
 }
 
 /* Removes the stream from its link and its sink. */
-static void detach_instream(
-        struct shuffle_streams *st, struct shuffle_instream *in)
+static void detach_instream(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     unbind(st, in);
     shuffle_window_release(st, in);
@@ -445,22 +419,21 @@ static void detach_instream(
     st->instreams_count--;
 }
 
-void shuffle_instream_report_end(struct shuffle_streams *st,
-        const struct shuffle_instream *in, uint32_t link)
+void shuffle_instream_report_end(
+        struct shuffle_streams *st, const struct shuffle_instream *in, uint32_t link)
 {
     const struct shuffle_wire_done done = {in->number, in->acked_records};
 
     if (in->state == SHUFFLE_IN_DONE) {
         shuffle_send(st, link, SHUFFLE_TAG_DONE, &done);
     } else {
-        shuffle_send_fail(st, link, in->number, in->acked_records,
-                in->fail_code, shuffle_fail_text(in->fail_code));
+        shuffle_send_fail(st, link, in->number, in->acked_records, in->fail_code,
+                shuffle_fail_text(in->fail_code));
     }
 }
 
-void shuffle_instream_end(struct shuffle_streams *st,
-        struct shuffle_instream *in, enum shuffle_instream_state state,
-        enum shuffle_fail_code code)
+void shuffle_instream_end(struct shuffle_streams *st, struct shuffle_instream *in,
+        enum shuffle_instream_state state, enum shuffle_fail_code code)
 {
     assert(state == SHUFFLE_IN_DONE || state == SHUFFLE_IN_FAILED);
     in->state = state;
@@ -477,8 +450,7 @@ void shuffle_instream_end(struct shuffle_streams *st,
     (void)shuffle_instream_expire(st, SHUFFLE_ENDED_MAX);
 }
 
-void shuffle_instream_free(
-        struct shuffle_streams *st, struct shuffle_instream *in)
+void shuffle_instream_free(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     detach_instream(st, in);
     free_instream(st, in);
@@ -519,11 +491,9 @@ void shuffle_instream_check(const struct shuffle_instream *in)
     assert(in->delivered_records + records == in->received_records);
     assert(in->delivered_records <= in->park_at);
     assert(in->received_bytes <= in->credit_limit);
-    assert(in->credit_limit <=
-            in->acked_bytes + in->window_bytes + in->extra_bytes);
+    assert(in->credit_limit <= in->acked_bytes + in->window_bytes + in->extra_bytes);
     assert(in->reserved_bytes >= 2 * in->window_bytes);
     assert(!in->has_end || in->received_records <= in->end_next);
-    assert(in->state != SHUFFLE_IN_DRAINED ||
-            in->received_records == in->end_next);
+    assert(in->state != SHUFFLE_IN_DRAINED || in->received_records == in->end_next);
     assert(in->state != SHUFFLE_IN_LOST || in->link == 0);
 }

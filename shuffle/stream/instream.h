@@ -86,8 +86,8 @@ struct shuffle_instream *shuffle_instream_new(struct shuffle_streams *st,
         const struct shuffle_wire_open *open, struct shuffle_sink *sink);
 
 /* Attaches the stream to a link, and detaches it from its former one. */
-void shuffle_instream_bind(struct shuffle_streams *st,
-        struct shuffle_instream *in, uint32_t link, uint32_t number);
+void shuffle_instream_bind(
+        struct shuffle_streams *st, struct shuffle_instream *in, uint32_t link, uint32_t number);
 
 /* NULL when no present stream has this number on this link. */
 struct shuffle_instream *shuffle_instream_find(
@@ -96,8 +96,7 @@ struct shuffle_instream *shuffle_instream_find(
 /* The first stream in the source's bucket, which has those of other sources too. Streams
  * that are only remembered have no sink. */
 struct shuffle_instream *shuffle_instream_of_source(
-        const struct shuffle_streams *st,
-        const struct shuffle_source_id *source);
+        const struct shuffle_streams *st, const struct shuffle_source_id *source);
 
 /* The stream behind `after` (NULL: the first) at any local sink; NULL behind
  * the last. */
@@ -106,72 +105,66 @@ struct shuffle_instream *shuffle_instream_next(
 
 /* Copies the records into the window. False: out of sequence, beyond the
  * credit, or malformed. */
-bool shuffle_instream_data(struct shuffle_streams *st,
-        struct shuffle_instream *in, const struct shuffle_wire_data *data);
+bool shuffle_instream_data(struct shuffle_streams *st, struct shuffle_instream *in,
+        const struct shuffle_wire_data *data);
 
 /* The same for records from our own node. Takes over the block, which then counts as a
  * part of the window. */
-void shuffle_instream_block(struct shuffle_streams *st,
-        struct shuffle_instream *in, struct block *block);
+void shuffle_instream_block(
+        struct shuffle_streams *st, struct shuffle_instream *in, struct block *block);
 
 /* NEED. False: for a record that the sink does not take. */
-bool shuffle_instream_need(struct shuffle_streams *st,
-        struct shuffle_instream *in, const struct shuffle_wire_need *need);
+bool shuffle_instream_need(struct shuffle_streams *st, struct shuffle_instream *in,
+        const struct shuffle_wire_need *need);
 
 /* Enters DRAINED if all records before the end have arrived. */
 void shuffle_instream_settle(struct shuffle_instream *in);
 
 /* MARK, of the end or of a cut. False: not a possible one. */
-bool shuffle_instream_mark(struct shuffle_streams *st,
-        struct shuffle_instream *in, const struct shuffle_wire_mark *mark);
-void shuffle_instream_fail(struct shuffle_streams *st,
-        struct shuffle_instream *in, const struct shuffle_wire_fail *fail);
+bool shuffle_instream_mark(struct shuffle_streams *st, struct shuffle_instream *in,
+        const struct shuffle_wire_mark *mark);
+void shuffle_instream_fail(struct shuffle_streams *st, struct shuffle_instream *in,
+        const struct shuffle_wire_fail *fail);
 
 /* The sink has acked so many more records. `bytes` are those of deliveries that
  * are now acked in full. Sends GRANT at once if a quarter of the window is
  * free. */
-void shuffle_instream_acked(struct shuffle_streams *st,
-        struct shuffle_instream *in, uint64_t records, uint64_t bytes);
+void shuffle_instream_acked(
+        struct shuffle_streams *st, struct shuffle_instream *in, uint64_t records, uint64_t bytes);
 
 /* Sends GRANT with the present counts. */
-void shuffle_instream_report(struct shuffle_streams *st,
-        const struct shuffle_instream *in, uint32_t link);
+void shuffle_instream_report(
+        struct shuffle_streams *st, const struct shuffle_instream *in, uint32_t link);
 
 /* Sends DONE or FAIL of a stream that is lost or has ended. */
-void shuffle_instream_report_end(struct shuffle_streams *st,
-        const struct shuffle_instream *in, uint32_t link);
+void shuffle_instream_report_end(
+        struct shuffle_streams *st, const struct shuffle_instream *in, uint32_t link);
 
 /* End of a turn: sends a due GRANT. While data arrives the GRANT may be delayed
  * by one turn, if the source has credit for the largest record. */
-void shuffle_instream_flush(
-        struct shuffle_streams *st, struct shuffle_instream *in);
+void shuffle_instream_flush(struct shuffle_streams *st, struct shuffle_instream *in);
 
-void shuffle_instream_link_down(
-        struct shuffle_streams *st, struct shuffle_instream *in);
+void shuffle_instream_link_down(struct shuffle_streams *st, struct shuffle_instream *in);
 
 /* Aborts the stream if its source's node is lost, or its link is down for too
  * long. */
-void shuffle_instream_check_node(
-        struct shuffle_streams *st, struct shuffle_instream *in);
+void shuffle_instream_check_node(struct shuffle_streams *st, struct shuffle_instream *in);
 
 /* Marks the source as lost. Sends nothing. */
-void shuffle_instream_lose(
-        struct shuffle_streams *st, struct shuffle_instream *in);
+void shuffle_instream_lose(struct shuffle_streams *st, struct shuffle_instream *in);
 
 /* The same, after FAIL 3 to the source: its node may be alive, and should not
  * wait. */
-void shuffle_instream_abort(struct shuffle_streams *st,
-        struct shuffle_instream *in, const char *text);
+void shuffle_instream_abort(
+        struct shuffle_streams *st, struct shuffle_instream *in, const char *text);
 
 /* Sends DONE or FAIL, and moves the stream from its sink to the remembered
  * ones. */
-void shuffle_instream_end(struct shuffle_streams *st,
-        struct shuffle_instream *in, enum shuffle_instream_state state,
-        enum shuffle_fail_code code);
+void shuffle_instream_end(struct shuffle_streams *st, struct shuffle_instream *in,
+        enum shuffle_instream_state state, enum shuffle_fail_code code);
 
 /* Frees the stream. Sends nothing. */
-void shuffle_instream_free(
-        struct shuffle_streams *st, struct shuffle_instream *in);
+void shuffle_instream_free(struct shuffle_streams *st, struct shuffle_instream *in);
 
 /* Frees remembered streams that have expired, and the oldest above `max`; returns when
  * the next one expires. */

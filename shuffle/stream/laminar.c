@@ -53,9 +53,8 @@ void shuffle_laminar_attach(struct shuffle_streams *st, uint32_t client)
     struct shuffle_laminar *l = &st->laminar;
 
     if (l->sources_count == SHUFFLE_LAMINAR_CLIENTS_MAX) {
-        shuffle_notify_refused(st, client,
-                "this node is at its limit of 64 sources for the stage "
-                "laminar");
+        shuffle_notify_refused(
+                st, client, "this node is at its limit of 64 sources for the stage laminar");
         return;
     }
     l->sources[l->sources_count++] =
@@ -66,11 +65,9 @@ void shuffle_laminar_attach(struct shuffle_streams *st, uint32_t client)
 
 /* ---- receiving: from LaminarDB peers to the sink ---- */
 
-static void set_paused(
-        struct shuffle_streams *st, struct shuffle_laminar *l, bool paused)
+static void set_paused(struct shuffle_streams *st, struct shuffle_laminar *l, bool paused)
 {
-    struct shuffle_streams_action action = {
-            .type = SHUFFLE_STREAMS_LAMINAR_PAUSE, .on = paused};
+    struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_LAMINAR_PAUSE, .on = paused};
 
     if (l->is_paused != paused) {
         l->is_paused = paused;
@@ -80,8 +77,7 @@ static void set_paused(
 
 /* A block with the body alone: `own` without its head, or a copy. NULL when
  * there is no memory. */
-static struct block *body_block(
-        struct shuffle_streams *st, struct bytes body, struct block *own)
+static struct block *body_block(struct shuffle_streams *st, struct bytes body, struct block *own)
 {
     struct block *copy;
 
@@ -97,9 +93,8 @@ static struct block *body_block(
     return copy;
 }
 
-bool shuffle_streams_laminar(struct shuffle_streams *st, uint64_t now_ms,
-        uint32_t link, uint64_t peer,
-        const struct shuffle_wire_vnode_data *data, struct block *own)
+bool shuffle_streams_laminar(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
+        uint64_t peer, const struct shuffle_wire_vnode_data *data, struct block *own)
 {
     struct shuffle_laminar *l = &st->laminar;
     struct block *block = body_block(st, data->body, own);
@@ -131,8 +126,7 @@ static void check_memory(struct shuffle_streams *st, struct shuffle_laminar *l)
 {
     const struct budget *budget = st->options.budget;
 
-    if (budget->max_bytes - budget->used_bytes >=
-            SHUFFLE_LAMINAR_WAITING_BYTES) {
+    if (budget->max_bytes - budget->used_bytes >= SHUFFLE_LAMINAR_WAITING_BYTES) {
         l->is_out_of_memory = false;
     } else {
         shuffle_streams_arm(st, st->now_ms + MEMORY_RETRY_MS);
@@ -141,16 +135,14 @@ static void check_memory(struct shuffle_streams *st, struct shuffle_laminar *l)
 
 /* ---- sending: from sources to LaminarDB peers ---- */
 
-static void remove_source(
-        struct shuffle_laminar *l, struct shuffle_laminar_source *source)
+static void remove_source(struct shuffle_laminar *l, struct shuffle_laminar_source *source)
 {
     free_source(source);
     *source = l->sources[--l->sources_count];
 }
 
-static void fail_source(struct shuffle_streams *st,
-        struct shuffle_laminar_source *source, enum shuffle_fail_code code,
-        const char *text)
+static void fail_source(struct shuffle_streams *st, struct shuffle_laminar_source *source,
+        enum shuffle_fail_code code, const char *text)
 {
     shuffle_barriers_fail(st, 0, "a source of laminar has failed: %s", text);
     shuffle_notify_fail(st, source->client, source->sent_records, code, text);
@@ -163,8 +155,8 @@ static void fail_source(struct shuffle_streams *st,
 static void next_record(struct shuffle_laminar_source *source)
 {
     struct block *block = block_list_pop(&source->records);
-    struct shuffle_records records = shuffle_records_of(
-            block_bytes(block), SHUFFLE_FORMAT_LAMINAR, SIZE_MAX);
+    struct shuffle_records records =
+            shuffle_records_of(block_bytes(block), SHUFFLE_FORMAT_LAMINAR, SIZE_MAX);
     struct shuffle_record record;
     bool is_there = shuffle_records_next(&records, &record);
 
@@ -178,13 +170,10 @@ static void next_record(struct shuffle_laminar_source *source)
 }
 
 /* Asks the node whether everything for the latest peer is written. */
-static void ask_written(
-        struct shuffle_streams *st, struct shuffle_laminar_source *source)
+static void ask_written(struct shuffle_streams *st, struct shuffle_laminar_source *source)
 {
     struct shuffle_streams_action action = {
-            .type = SHUFFLE_STREAMS_LAMINAR_FLUSH,
-            .client = source->client,
-            .peer = source->peer};
+            .type = SHUFFLE_STREAMS_LAMINAR_FLUSH, .client = source->client, .peer = source->peer};
 
     source->is_asked = true;
     source->asks_written = true;
@@ -194,8 +183,7 @@ static void ask_written(
 /* Offers the first record to the node, perhaps again. A record for another peer
  * waits until everything for the latest is written, because losses are counted
  * for the latest alone. */
-static void ask_send(
-        struct shuffle_streams *st, struct shuffle_laminar_source *source)
+static void ask_send(struct shuffle_streams *st, struct shuffle_laminar_source *source)
 {
     struct shuffle_streams_action action = {
             .type = SHUFFLE_STREAMS_LAMINAR, .client = source->client};
@@ -203,8 +191,7 @@ static void ask_send(
     if (source->asked_bytes == 0) {
         next_record(source);
     }
-    if (source->asked_peer != source->peer && source->peer_records > 0 &&
-            !source->is_written) {
+    if (source->asked_peer != source->peer && source->peer_records > 0 && !source->is_written) {
         ask_written(st, source);
         return;
     }
@@ -213,11 +200,9 @@ static void ask_send(
     shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
 }
 
-bool shuffle_laminar_lend(
-        struct shuffle_laminar *l, struct shuffle_streams_action *action)
+bool shuffle_laminar_lend(struct shuffle_laminar *l, struct shuffle_streams_action *action)
 {
-    const struct shuffle_laminar_source *source =
-            shuffle_laminar_find(l, action->client);
+    const struct shuffle_laminar_source *source = shuffle_laminar_find(l, action->client);
 
     if (source == NULL) {
         return false;
@@ -231,8 +216,7 @@ bool shuffle_laminar_lend(
 
 /* Offers the next record, or ends or reads the source. True: it has ended and
  * is freed. */
-static bool go_on(
-        struct shuffle_streams *st, struct shuffle_laminar_source *source)
+static bool go_on(struct shuffle_streams *st, struct shuffle_laminar_source *source)
 {
     uint32_t client = source->client;
 
@@ -260,8 +244,7 @@ static bool go_on(
 }
 
 /* The pool has taken the offered record, and its block. */
-static void count_sent(
-        struct shuffle_streams *st, struct shuffle_laminar_source *source)
+static void count_sent(struct shuffle_streams *st, struct shuffle_laminar_source *source)
 {
     struct shuffle_laminar *l = &st->laminar;
 
@@ -292,37 +275,31 @@ static uint64_t certainly_own(const struct shuffle_laminar *l,
     return frames > others ? frames - others : 0;
 }
 
-static void fail_lost(struct shuffle_streams *st,
-        struct shuffle_laminar_source *source,
+static void fail_lost(struct shuffle_streams *st, struct shuffle_laminar_source *source,
         const struct shuffle_laminar_loss *loss, const char *text)
 {
     uint64_t most = source->peer_records;
     uint64_t least = certainly_own(&st->laminar, source, loss->unsent_frames);
-    uint64_t acked =
-            loss->unacked_frames < most ? most - loss->unacked_frames : 0;
+    uint64_t acked = loss->unacked_frames < most ? most - loss->unacked_frames : 0;
     char counts[3][SHUFFLE_COUNT_BYTES];
     char known[SHUFFLE_MESSAGE_BYTES] = "";
     char sentence[2 * SHUFFLE_MESSAGE_BYTES];
 
     if (loss->unacked_frames != UINT64_MAX) {
-        (void)snprintf(known, sizeof(known),
-                "; its TCP stack had acknowledged %s of them",
+        (void)snprintf(known, sizeof(known), "; its TCP stack had acknowledged %s of them",
                 shuffle_count_text(acked, counts[2]));
     }
     (void)snprintf(sentence, sizeof(sentence),
             "node %llu: %s: between %s and %s frames may be lost%s",
-            (unsigned long long)source->peer, text,
-            shuffle_count_text(least, counts[0]),
+            (unsigned long long)source->peer, text, shuffle_count_text(least, counts[0]),
             shuffle_count_text(most, counts[1]), known);
     fail_source(st, source, SHUFFLE_FAIL_NODE_LOST, sentence);
 }
 
-void shuffle_streams_laminar_lost(struct shuffle_streams *st, uint64_t now_ms,
-        uint64_t peer, const struct shuffle_laminar_loss *loss,
-        const char *text)
+void shuffle_streams_laminar_lost(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
+        const struct shuffle_laminar_loss *loss, const char *text)
 {
-    const struct shuffle_barriers_peer *listed =
-            shuffle_barriers_peer(st, peer);
+    const struct shuffle_barriers_peer *listed = shuffle_barriers_peer(st, peer);
     struct shuffle_laminar *l = &st->laminar;
     size_t i = 0;
 
@@ -339,11 +316,10 @@ void shuffle_streams_laminar_lost(struct shuffle_streams *st, uint64_t now_ms,
     }
 }
 
-void shuffle_streams_laminar_sent(struct shuffle_streams *st, uint64_t now_ms,
-        uint32_t client, int code, const char *text)
+void shuffle_streams_laminar_sent(
+        struct shuffle_streams *st, uint64_t now_ms, uint32_t client, int code, const char *text)
 {
-    struct shuffle_laminar_source *source =
-            shuffle_laminar_find(&st->laminar, client);
+    struct shuffle_laminar_source *source = shuffle_laminar_find(&st->laminar, client);
 
     st->now_ms = now_ms;
     if (source == NULL) {
@@ -398,8 +374,7 @@ static int refuse_long(const struct shuffle_streams *st,
     char most[SHUFFLE_COUNT_BYTES];
 
     return error_set(err, ERR_FULL,
-            "record %s is longer than the %s bytes that shuffle.max_frame "
-            "allows on this node",
+            "record %s is longer than the %s bytes that shuffle.max_frame allows on this node",
             shuffle_count_text(source->read_records + 1, number),
             shuffle_count_text(body_max(st), most));
 }
@@ -407,27 +382,23 @@ static int refuse_long(const struct shuffle_streams *st,
 static int refuse_weft(uint64_t peer, struct error *err)
 {
     return error_set(err, ERR_FULL,
-            "node %llu is a Weft node, and the stage laminar is only for "
-            "LaminarDB servers; send to another stage",
+            "node %llu is a Weft node, and the stage laminar is only for LaminarDB servers; send "
+            "to another stage",
             (unsigned long long)peer);
 }
 
 static bool is_weft(const struct shuffle_streams *st, uint64_t peer)
 {
-    const struct shuffle_member_entry *known =
-            shuffle_members_find(&st->members, peer);
+    const struct shuffle_member_entry *known = shuffle_members_find(&st->members, peer);
 
-    return peer == st->options.id ||
-           (known != NULL && known->facts.speaks_weft);
+    return peer == st->options.id || (known != NULL && known->facts.speaks_weft);
 }
 
 /* Queues the records, each in its own block; sets `own` to NULL if it is used
  * for one. ERR_INVALID: malformed. ERR_FULL: a record is refused, with a
  * reason. */
-static int keep_records(struct shuffle_streams *st,
-        struct shuffle_laminar_source *source,
-        const struct shuffle_wire_data *data, struct block **own,
-        struct error *err)
+static int keep_records(struct shuffle_streams *st, struct shuffle_laminar_source *source,
+        const struct shuffle_wire_data *data, struct block **own, struct error *err)
 {
     struct shuffle_records records =
             shuffle_records_of(data->records, SHUFFLE_FORMAT_LAMINAR, SIZE_MAX);
@@ -444,8 +415,7 @@ static int keep_records(struct shuffle_streams *st,
         }
         block = record_block(st, record.whole, own);
         if (block == NULL) {
-            return error_set(err, ERR_FULL,
-                    "the node's memory budget has no room for a record");
+            return error_set(err, ERR_FULL, "the node's memory budget has no room for a record");
         }
         block_list_push(&source->records, block);
         source->read_records++;
@@ -453,8 +423,7 @@ static int keep_records(struct shuffle_streams *st,
     return records.failed ? ERR_INVALID : 0;
 }
 
-static bool accept_data(struct shuffle_streams *st,
-        struct shuffle_laminar_source *source,
+static bool accept_data(struct shuffle_streams *st, struct shuffle_laminar_source *source,
         const struct shuffle_wire_data *data, struct block **own)
 {
     struct error err;
@@ -479,12 +448,10 @@ static bool accept_data(struct shuffle_streams *st,
     return true;
 }
 
-static bool accept_mark(struct shuffle_streams *st,
-        struct shuffle_laminar_source *source,
+static bool accept_mark(struct shuffle_streams *st, struct shuffle_laminar_source *source,
         const struct shuffle_wire_mark *mark)
 {
-    if (mark->next != source->read_records ||
-            (mark->flags & SHUFFLE_FLAG_DRAIN) == 0) {
+    if (mark->next != source->read_records || (mark->flags & SHUFFLE_FLAG_DRAIN) == 0) {
         return false;
     }
     source->is_drained = true;
@@ -494,9 +461,8 @@ static bool accept_mark(struct shuffle_streams *st,
 
 /* ---- clients and turns ---- */
 
-bool shuffle_laminar_client(struct shuffle_streams *st,
-        struct shuffle_laminar_source *source, uint8_t tag,
-        const union shuffle_wire_frame *frame, struct block **own)
+bool shuffle_laminar_client(struct shuffle_streams *st, struct shuffle_laminar_source *source,
+        uint8_t tag, const union shuffle_wire_frame *frame, struct block **own)
 {
     uint32_t client = source->client;
 
@@ -514,11 +480,9 @@ bool shuffle_laminar_client(struct shuffle_streams *st,
     }
 }
 
-bool shuffle_streams_client_too_long(
-        struct shuffle_streams *st, uint64_t now_ms, uint32_t client)
+bool shuffle_streams_client_too_long(struct shuffle_streams *st, uint64_t now_ms, uint32_t client)
 {
-    struct shuffle_laminar_source *source =
-            shuffle_laminar_find(&st->laminar, client);
+    struct shuffle_laminar_source *source = shuffle_laminar_find(&st->laminar, client);
     struct error err;
 
     st->now_ms = now_ms;
@@ -536,8 +500,7 @@ void shuffle_laminar_client_gone(struct shuffle_streams *st, uint32_t client)
     struct shuffle_laminar_source *source = shuffle_laminar_find(l, client);
 
     if (source != NULL) {
-        shuffle_barriers_fail(
-                st, 0, "a source of laminar on this node has left");
+        shuffle_barriers_fail(st, 0, "a source of laminar on this node has left");
         remove_source(l, source);
     }
 }
@@ -561,8 +524,7 @@ void shuffle_laminar_flush(struct shuffle_streams *st)
     }
 }
 
-void shuffle_laminar_end(struct shuffle_streams *st,
-        enum shuffle_fail_code code, const char *text)
+void shuffle_laminar_end(struct shuffle_streams *st, enum shuffle_fail_code code, const char *text)
 {
     struct shuffle_laminar *l = &st->laminar;
 

@@ -111,31 +111,28 @@ struct shuffle_laminar_source *shuffle_laminar_find(
 
 /* A frame of a source. `own` is the block that the frame lies in, or NULL; it becomes
  * NULL if it is taken over. */
-bool shuffle_laminar_client(struct shuffle_streams *st,
-        struct shuffle_laminar_source *source, uint8_t tag,
-        const union shuffle_wire_frame *frame, struct block **own);
+bool shuffle_laminar_client(struct shuffle_streams *st, struct shuffle_laminar_source *source,
+        uint8_t tag, const union shuffle_wire_frame *frame, struct block **own);
 void shuffle_laminar_client_gone(struct shuffle_streams *st, uint32_t client);
 
 /* Points the action LAMINAR at its source's record; false when the source has
  * gone. */
-bool shuffle_laminar_lend(
-        struct shuffle_laminar *l, struct shuffle_streams_action *action);
+bool shuffle_laminar_lend(struct shuffle_laminar *l, struct shuffle_streams_action *action);
 
 /* End of a turn. */
 void shuffle_laminar_flush(struct shuffle_streams *st);
 
 /* Fails all sources. */
-void shuffle_laminar_end(struct shuffle_streams *st,
-        enum shuffle_fail_code code, const char *text);
+void shuffle_laminar_end(struct shuffle_streams *st, enum shuffle_fail_code code, const char *text);
 
 /* --- checkpoints: shuffle/stream/laminar_cut.c --- */
 
 /* Queues a record of that link, in front of the cut or behind it. */
-void shuffle_laminar_queue(struct shuffle_streams *st, uint32_t link,
-        uint64_t peer, struct block *record);
+void shuffle_laminar_queue(
+        struct shuffle_streams *st, uint32_t link, uint64_t peer, struct block *record);
 
-void shuffle_laminar_barrier(struct shuffle_streams *st, uint32_t link,
-        uint64_t peer, const struct shuffle_wire_barrier *barrier);
+void shuffle_laminar_barrier(struct shuffle_streams *st, uint32_t link, uint64_t peer,
+        const struct shuffle_wire_barrier *barrier);
 void shuffle_laminar_link_down(struct shuffle_streams *st, uint32_t link);
 
 /* Sends the sources the announced cut's MARK. */
@@ -143,14 +140,12 @@ void shuffle_laminar_cut_mark(struct shuffle_streams *st);
 
 /* Reads the links again that are held by the announced cut, or by others, and queues
  * what they had brought. */
-void shuffle_laminar_release(
-        struct shuffle_streams *st, bool announced, bool others);
+void shuffle_laminar_release(struct shuffle_streams *st, bool announced, bool others);
 
 /* The next link behind `after` (NULL: the first) whose Barrier the cut waits
  * for; NULL behind the last. */
 const struct shuffle_laminar_link *shuffle_laminar_next_blocker(
-        const struct shuffle_streams *st,
-        const struct shuffle_laminar_link *after);
+        const struct shuffle_streams *st, const struct shuffle_laminar_link *after);
 
 /* The sink has its MARK, or will get none: records behind it may be delivered. */
 void shuffle_laminar_unpark(struct shuffle_laminar *l);

@@ -8,8 +8,7 @@
 
 /* ---- links ---- */
 
-static struct shuffle_laminar_link *find_link(
-        const struct shuffle_laminar *l, uint32_t link)
+static struct shuffle_laminar_link *find_link(const struct shuffle_laminar *l, uint32_t link)
 {
     for (size_t i = 0; i < l->links_count; i++) {
         if (l->links[i].link == link) {
@@ -19,18 +18,15 @@ static struct shuffle_laminar_link *find_link(
     return NULL;
 }
 
-static struct shuffle_laminar_link *link_of(
-        struct shuffle_laminar *l, uint32_t link, uint64_t peer)
+static struct shuffle_laminar_link *link_of(struct shuffle_laminar *l, uint32_t link, uint64_t peer)
 {
     struct shuffle_laminar_link *known = find_link(l, link);
 
     if (known != NULL) {
         return known;
     }
-    l->links = shuffle_allocated(
-            realloc(l->links, (l->links_count + 1) * sizeof(*l->links)));
-    l->links[l->links_count] =
-            (struct shuffle_laminar_link){.link = link, .peer = peer};
+    l->links = shuffle_allocated(realloc(l->links, (l->links_count + 1) * sizeof(*l->links)));
+    l->links[l->links_count] = (struct shuffle_laminar_link){.link = link, .peer = peer};
     return &l->links[l->links_count++];
 }
 
@@ -40,12 +36,11 @@ static struct block_list *open_queue(struct shuffle_laminar *l)
 {
     const struct shuffle_sink *sink = l->stage.sink;
 
-    return sink != NULL && sink->cut == SHUFFLE_SINK_CUT_PENDING ? &l->behind
-                                                                 : &l->waiting;
+    return sink != NULL && sink->cut == SHUFFLE_SINK_CUT_PENDING ? &l->behind : &l->waiting;
 }
 
-void shuffle_laminar_queue(struct shuffle_streams *st, uint32_t link,
-        uint64_t peer, struct block *record)
+void shuffle_laminar_queue(
+        struct shuffle_streams *st, uint32_t link, uint64_t peer, struct block *record)
 {
     struct shuffle_laminar *l = &st->laminar;
     struct shuffle_laminar_link *from = link_of(l, link, peer);
@@ -71,15 +66,13 @@ static uint64_t bytes_in(const struct block_list *list)
 }
 
 /* Moves the link's records behind its barrier to the common queue. */
-static void move_behind(
-        struct shuffle_laminar *l, struct shuffle_laminar_link *link)
+static void move_behind(struct shuffle_laminar *l, struct shuffle_laminar_link *link)
 {
     l->held_bytes -= bytes_in(&link->behind);
     block_list_move(open_queue(l), &link->behind);
 }
 
-static void set_held(
-        struct shuffle_streams *st, struct shuffle_laminar_link *link, bool on)
+static void set_held(struct shuffle_streams *st, struct shuffle_laminar_link *link, bool on)
 {
     const struct shuffle_streams_action action = {
             .type = SHUFFLE_STREAMS_LINK_HOLD, .link = link->link, .on = on};
@@ -91,18 +84,15 @@ static void set_held(
 }
 
 /* Reads the link again. */
-static void release_link(
-        struct shuffle_streams *st, struct shuffle_laminar_link *link)
+static void release_link(struct shuffle_streams *st, struct shuffle_laminar_link *link)
 {
     set_held(st, link, false);
     move_behind(&st->laminar, link);
 }
 
-static bool has_barrier_of(
-        const struct shuffle_laminar_link *link, const struct shuffle_cut *cut)
+static bool has_barrier_of(const struct shuffle_laminar_link *link, const struct shuffle_cut *cut)
 {
-    return link->has_barrier && link->checkpoint == cut->announced &&
-           link->epoch == cut->epoch;
+    return link->has_barrier && link->checkpoint == cut->announced && link->epoch == cut->epoch;
 }
 
 /* Records behind the announced cut's barrier stay with the link until the node
@@ -130,13 +120,12 @@ void shuffle_laminar_link_down(struct shuffle_streams *st, uint32_t link)
 /* True if the barrier's cut is finished. A LaminarDB leader may reuse the
  * announced number of an aborted attempt, unless it is the attempt's own
  * number. */
-static bool is_finished(const struct shuffle_streams *st,
-        const struct shuffle_wire_barrier *barrier)
+static bool is_finished(
+        const struct shuffle_streams *st, const struct shuffle_wire_barrier *barrier)
 {
     const struct shuffle_cut *cut = &st->barriers.cut;
 
-    for (size_t i = 0; i < SHUFFLE_CUT_FINISHED_MAX && i < cut->finished_count;
-            i++) {
+    for (size_t i = 0; i < SHUFFLE_CUT_FINISHED_MAX && i < cut->finished_count; i++) {
         const struct shuffle_cut_finished *f = &cut->finished[i];
 
         if (f->announced == barrier->checkpoint && f->epoch == barrier->epoch &&
@@ -147,17 +136,15 @@ static bool is_finished(const struct shuffle_streams *st,
     return false;
 }
 
-void shuffle_laminar_barrier(struct shuffle_streams *st, uint32_t link,
-        uint64_t peer, const struct shuffle_wire_barrier *barrier)
+void shuffle_laminar_barrier(struct shuffle_streams *st, uint32_t link, uint64_t peer,
+        const struct shuffle_wire_barrier *barrier)
 {
     const struct shuffle_cut *cut = &st->barriers.cut;
-    bool is_current = cut->phase != SHUFFLE_PHASE_NONE &&
-                      barrier->checkpoint == cut->announced &&
+    bool is_current = cut->phase != SHUFFLE_PHASE_NONE && barrier->checkpoint == cut->announced &&
                       barrier->epoch == cut->epoch;
     struct shuffle_laminar_link *from;
 
-    if (is_finished(st, barrier) ||
-            (is_current && cut->phase != SHUFFLE_PHASE_ALIGNING)) {
+    if (is_finished(st, barrier) || (is_current && cut->phase != SHUFFLE_PHASE_ALIGNING)) {
         return; /* it arrived late */
     }
     from = link_of(&st->laminar, link, peer);
@@ -180,9 +167,8 @@ void shuffle_laminar_expire(struct shuffle_streams *st)
         struct shuffle_laminar_link *link = &l->links[i];
         uint64_t at_ms = link->since_ms + st->options.align_timeout_ms;
 
-        if (!link->has_barrier ||
-                (st->barriers.cut.phase != SHUFFLE_PHASE_NONE &&
-                        has_barrier_of(link, &st->barriers.cut))) {
+        if (!link->has_barrier || (st->barriers.cut.phase != SHUFFLE_PHASE_NONE &&
+                                          has_barrier_of(link, &st->barriers.cut))) {
             continue;
         }
         if (st->now_ms >= at_ms) {
@@ -195,8 +181,7 @@ void shuffle_laminar_expire(struct shuffle_streams *st)
 
 /* ---- the cut ---- */
 
-void shuffle_laminar_release(
-        struct shuffle_streams *st, bool announced, bool others)
+void shuffle_laminar_release(struct shuffle_streams *st, bool announced, bool others)
 {
     struct shuffle_laminar *l = &st->laminar;
     size_t kept = 0;
@@ -204,9 +189,7 @@ void shuffle_laminar_release(
     for (size_t i = 0; i < l->links_count; i++) {
         struct shuffle_laminar_link *link = &l->links[i];
 
-        if (link->has_barrier &&
-                (has_barrier_of(link, &st->barriers.cut) ? announced
-                                                         : others)) {
+        if (link->has_barrier && (has_barrier_of(link, &st->barriers.cut) ? announced : others)) {
             release_link(st, link);
         }
         if (link->link != 0 || link->has_barrier) {
@@ -224,22 +207,19 @@ void shuffle_laminar_cut_mark(struct shuffle_streams *st)
         struct shuffle_laminar_source *source = &l->sources[i];
 
         shuffle_notify_mark(st, source->client,
-                shuffle_cut_mark(&st->barriers.cut, source->sent_records),
-                &source->outcomes);
+                shuffle_cut_mark(&st->barriers.cut, source->sent_records), &source->outcomes);
     }
 }
 
 const struct shuffle_laminar_link *shuffle_laminar_next_blocker(
-        const struct shuffle_streams *st,
-        const struct shuffle_laminar_link *after)
+        const struct shuffle_streams *st, const struct shuffle_laminar_link *after)
 {
     const struct shuffle_laminar *l = &st->laminar;
     size_t i = after == NULL ? 0 : (size_t)(after - l->links) + 1;
 
     for (; i < l->links_count; i++) {
         const struct shuffle_laminar_link *link = &l->links[i];
-        const struct shuffle_barriers_peer *peer =
-                shuffle_barriers_peer(st, link->peer);
+        const struct shuffle_barriers_peer *peer = shuffle_barriers_peer(st, link->peer);
 
         if (peer != NULL && !peer->speaks_weft && link->has_data &&
                 !has_barrier_of(link, &st->barriers.cut)) {

@@ -12,11 +12,9 @@ enum {
     NOTIFY_MS = 1000, /* until the program learns why it waits */
 };
 
-bool shuffle_named_may_open(
-        struct shuffle_streams *st, struct shuffle_source *source)
+bool shuffle_named_may_open(struct shuffle_streams *st, struct shuffle_source *source)
 {
-    const struct shuffle_streams_action action = {
-            .type = SHUFFLE_STREAMS_NAME_WANTED,
+    const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_NAME_WANTED,
             .stage = bytes_text(source->stage->name),
             .count = source->number};
     char text[2 * (SHUFFLE_STAGE_MAX + 1)];
@@ -29,8 +27,7 @@ bool shuffle_named_may_open(
     }
     if (st->now_ms >= source->name_ms) {
         source->name_ms = st->now_ms + REPEAT_MS;
-        (void)snprintf(
-                text, sizeof(text), "%s%s", source->stage->name, source->name);
+        (void)snprintf(text, sizeof(text), "%s%s", source->stage->name, source->name);
         shuffle_actions_push(&st->actions, &action, bytes_text(text));
     }
     shuffle_streams_arm(st, source->name_ms);
@@ -66,14 +63,12 @@ bool shuffle_named_position(struct shuffle_source *source, struct bytes payload)
     for (size_t i = 0; i < source->streams_count; i++) {
         routed += source->streams[i]->routed_records;
     }
-    return source->has_name &&
-           shuffle_wire_decode(SHUFFLE_TAG_POSITION, payload, &position) &&
+    return source->has_name && shuffle_wire_decode(SHUFFLE_TAG_POSITION, payload, &position) &&
            position.records <= source->read_records &&
            shuffle_positions_add(&source->positions, &position, routed);
 }
 
-static void add_cut_position(
-        const struct shuffle_source *source, struct shuffle_name *name)
+static void add_cut_position(const struct shuffle_source *source, struct shuffle_name *name)
 {
     const struct shuffle_position *position =
             shuffle_positions_find(&source->positions, source->cut_records);
@@ -91,14 +86,12 @@ void shuffle_named_count(struct shuffle_streams *st)
     shuffle_names_clear(&st->commit.names);
     for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         struct shuffle_name name = name_of(st, s);
-        bool is_cut = shuffle_source_is_established(s) &&
-                      shuffle_cut_includes(cut, s->stage);
+        bool is_cut = shuffle_source_is_established(s) && shuffle_cut_includes(cut, s->stage);
 
         if (!s->has_name || s->leaves_ms != 0) {
             continue;
         }
-        name.records = s->base_records +
-                       (is_cut ? s->cut_records : committed_records(s));
+        name.records = s->base_records + (is_cut ? s->cut_records : committed_records(s));
         if (is_cut) {
             add_cut_position(s, &name);
         }
@@ -118,24 +111,23 @@ void shuffle_named_fail(struct shuffle_streams *st)
         next = s->next;
         if (s->has_name && s->leaves_ms == 0) {
             shuffle_source_fail(st, s,
-                    "a node has joined whose version of Weft does not support "
-                    "named sources");
+                    "a node has joined whose version of Weft does not support named sources");
         }
     }
 }
 
 /* --- for the node --- */
 
-static void continue_source(struct shuffle_streams *st,
-        struct shuffle_source *source, const struct shuffle_name *name)
+static void continue_source(
+        struct shuffle_streams *st, struct shuffle_source *source, const struct shuffle_name *name)
 {
     if (!source->has_name) {
         source->has_name = true;
         source->base_records = name->records;
         source->next_status_ms = st->now_ms;
         shuffle_notify(st, source->client, SHUFFLE_TAG_POSITION,
-                &(struct shuffle_wire_position){.records = name->position_at,
-                        .position = name->position});
+                &(struct shuffle_wire_position){
+                        .records = name->position_at, .position = name->position});
         shuffle_notify(st, source->client, SHUFFLE_TAG_GRANT,
                 &(struct shuffle_wire_grant){
                         .taken = name->records, .is_paused = name->ended != 0});
@@ -143,23 +135,19 @@ static void continue_source(struct shuffle_streams *st,
     }
 }
 
-static void end_former(struct shuffle_streams *st,
-        struct shuffle_source *source, const struct shuffle_name *name)
+static void end_former(
+        struct shuffle_streams *st, struct shuffle_source *source, const struct shuffle_name *name)
 {
     char reason[SHUFFLE_MESSAGE_BYTES];
 
-    (void)snprintf(reason, sizeof(reason),
-            "a source on node %llu has taken over the name \"%s\"",
+    (void)snprintf(reason, sizeof(reason), "a source on node %llu has taken over the name \"%s\"",
             (unsigned long long)name->node, source->name);
     shuffle_source_fail(st, source,
-            name->node != 0 ? reason
-                            : "its name was released while its node was "
-                              "considered dead");
+            name->node != 0 ? reason : "its name was released while its node was considered dead");
 }
 
 /* The sinks drop the records of the former source that were not committed. */
-static void end_streams(
-        struct shuffle_streams *st, const struct shuffle_name *former)
+static void end_streams(struct shuffle_streams *st, const struct shuffle_name *former)
 {
     struct shuffle_instream *in = NULL;
 
@@ -167,8 +155,7 @@ static void end_streams(
         if (in->state == SHUFFLE_IN_OPEN && in->source.node == former->node &&
                 in->source.generation == former->generation &&
                 in->source.number == former->number) {
-            shuffle_instream_abort(
-                    st, in, "another source has taken over its name");
+            shuffle_instream_abort(st, in, "another source has taken over its name");
         }
     }
 }
@@ -183,8 +170,7 @@ void shuffle_streams_named(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_name own = name_of(st, s);
 
         next = s->next;
-        if (!bytes_equal(own.name, name->name) ||
-                !bytes_equal(own.stage, name->stage)) {
+        if (!bytes_equal(own.name, name->name) || !bytes_equal(own.stage, name->stage)) {
             continue;
         }
         if (shuffle_name_has_same_source(&own, name)) {
@@ -199,11 +185,10 @@ void shuffle_streams_named(struct shuffle_streams *st, uint64_t now_ms,
     shuffle_streams_unsettle(st);
 }
 
-void shuffle_streams_name_removed(struct shuffle_streams *st, uint64_t now_ms,
-        const struct shuffle_name *name)
+void shuffle_streams_name_removed(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_name *name)
 {
-    const struct shuffle_name released = {
-            .stage = name->stage, .name = name->name};
+    const struct shuffle_name released = {.stage = name->stage, .name = name->name};
     const struct shuffle_stage *stage = shuffle_stage_find(st, name->stage);
     struct shuffle_sink *sink = stage == NULL ? NULL : stage->sink;
 
@@ -217,8 +202,8 @@ void shuffle_streams_name_removed(struct shuffle_streams *st, uint64_t now_ms,
     }
 }
 
-void shuffle_streams_name_waits(struct shuffle_streams *st, uint64_t now_ms,
-        uint32_t number, const char *text)
+void shuffle_streams_name_waits(
+        struct shuffle_streams *st, uint64_t now_ms, uint32_t number, const char *text)
 {
     st->now_ms = now_ms;
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {

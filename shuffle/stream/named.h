@@ -15,12 +15,10 @@
 #include "shuffle/stream/source.h"
 
 /* False while the source waits for its name, which it requests. */
-bool shuffle_named_may_open(
-        struct shuffle_streams *st, struct shuffle_source *source);
+bool shuffle_named_may_open(struct shuffle_streams *st, struct shuffle_source *source);
 
 /* Takes a POSITION frame from the source's program. Returns false if the frame is invalid. */
-bool shuffle_named_position(
-        struct shuffle_source *source, struct bytes payload);
+bool shuffle_named_position(struct shuffle_source *source, struct bytes payload);
 
 /* Lists the local sources that hold a name, each with its record count at the cut. The position
  * is empty unless the cut includes one that the source has reported. */
@@ -36,9 +34,9 @@ void shuffle_streams_named(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_name *name, const struct shuffle_name *former);
 
 /* The name has been removed from the table. `name` is its last entry. */
-void shuffle_streams_name_removed(struct shuffle_streams *st, uint64_t now_ms,
-        const struct shuffle_name *name);
+void shuffle_streams_name_removed(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_name *name);
 
 /* Why the source with that number does not have its name yet. */
-void shuffle_streams_name_waits(struct shuffle_streams *st, uint64_t now_ms,
-        uint32_t number, const char *text);
+void shuffle_streams_name_waits(
+        struct shuffle_streams *st, uint64_t now_ms, uint32_t number, const char *text);

@@ -24,8 +24,8 @@ void shuffle_open_accept_close(struct shuffle_deferred_opens *deferred)
     *deferred = (struct shuffle_deferred_opens){0};
 }
 
-static bool add_deferred(struct shuffle_streams *st, uint32_t link,
-        uint64_t peer, uint32_t stream, struct bytes payload)
+static bool add_deferred(struct shuffle_streams *st, uint32_t link, uint64_t peer, uint32_t stream,
+        struct bytes payload)
 {
     struct shuffle_deferred_opens *deferred = &st->deferred;
     struct block *copy;
@@ -34,8 +34,8 @@ static bool add_deferred(struct shuffle_streams *st, uint32_t link,
         return false;
     }
     if (deferred->items == NULL) {
-        deferred->items = shuffle_allocated(
-                calloc(SHUFFLE_DEFERRED_MAX, sizeof(deferred->items[0])));
+        deferred->items =
+                shuffle_allocated(calloc(SHUFFLE_DEFERRED_MAX, sizeof(deferred->items[0])));
     }
     copy = block_new(st->options.blocks, payload.size);
     if (copy == NULL) {
@@ -48,21 +48,18 @@ static bool add_deferred(struct shuffle_streams *st, uint32_t link,
 }
 
 /* The position of the stream's OPEN, or the end. */
-static size_t position(
-        const struct shuffle_streams *st, uint32_t link, uint32_t stream)
+static size_t position(const struct shuffle_streams *st, uint32_t link, uint32_t stream)
 {
     const struct shuffle_deferred_open *items = st->deferred.items;
     size_t i = 0;
 
-    while (i < st->deferred.count &&
-            !(items[i].link == link && items[i].stream == stream)) {
+    while (i < st->deferred.count && !(items[i].link == link && items[i].stream == stream)) {
         i++;
     }
     return i;
 }
 
-void shuffle_open_accept_cancel(
-        struct shuffle_streams *st, uint32_t link, uint32_t stream)
+void shuffle_open_accept_cancel(struct shuffle_streams *st, uint32_t link, uint32_t stream)
 {
     struct shuffle_deferred_opens *deferred = &st->deferred;
     size_t kept = 0;
@@ -81,11 +78,9 @@ void shuffle_open_accept_cancel(
 
 /* ---- answers ---- */
 
-static bool is_same_source(
-        const struct shuffle_source_id *a, const struct shuffle_source_id *b)
+static bool is_same_source(const struct shuffle_source_id *a, const struct shuffle_source_id *b)
 {
-    return a->node == b->node && a->generation == b->generation &&
-           a->number == b->number;
+    return a->node == b->node && a->generation == b->generation && a->number == b->number;
 }
 
 /* Compares the number too: after a rotation the source may have an older stream
@@ -95,9 +90,9 @@ static struct shuffle_instream *find_resumed(
 {
     struct shuffle_instream *in = shuffle_instream_of_source(st, &open->source);
 
-    while (in != NULL && !(in->number == open->stream &&
-                                 is_same_source(&in->source, &open->source) &&
-                                 bytes_equal_text(open->stage, in->stage))) {
+    while (in != NULL &&
+            !(in->number == open->stream && is_same_source(&in->source, &open->source) &&
+                    bytes_equal_text(open->stage, in->stage))) {
         in = in->next_of_source;
     }
     return in;
@@ -110,25 +105,22 @@ static void free_withdrawn(struct shuffle_streams *st, uint32_t link,
 {
     struct shuffle_instream *next;
 
-    for (struct shuffle_instream *in =
-                    shuffle_instream_of_source(st, &open->source);
-            in != NULL; in = next) {
+    for (struct shuffle_instream *in = shuffle_instream_of_source(st, &open->source); in != NULL;
+            in = next) {
         next = in->next_of_source;
-        if (in->sink == sink && in->link != link &&
-                in->state == SHUFFLE_IN_OPEN && in->received_records == 0 &&
-                !in->has_end && is_same_source(&in->source, &open->source)) {
+        if (in->sink == sink && in->link != link && in->state == SHUFFLE_IN_OPEN &&
+                in->received_records == 0 && !in->has_end &&
+                is_same_source(&in->source, &open->source)) {
             shuffle_instream_free(st, in);
         }
     }
 }
 
 /* `sink` has the other placement, for SHUFFLE_OPENED_OTHER_PLACEMENT; else NULL. */
-static void refuse_open(struct shuffle_streams *st, uint32_t link,
-        uint32_t stream, enum shuffle_opened_code code,
-        const struct shuffle_sink *sink)
+static void refuse_open(struct shuffle_streams *st, uint32_t link, uint32_t stream,
+        enum shuffle_opened_code code, const struct shuffle_sink *sink)
 {
-    struct shuffle_wire_opened opened = {
-            .stream = stream, .code = (uint8_t)code};
+    struct shuffle_wire_opened opened = {.stream = stream, .code = (uint8_t)code};
 
     if (sink != NULL) {
         opened.sinks = shuffle_sink_placement(sink);
@@ -138,16 +130,14 @@ static void refuse_open(struct shuffle_streams *st, uint32_t link,
 
 /* GRANT goes first: when OPENED arrives, the source compares what was acked
  * with what it sent, and tells its program how large a record may be. */
-static void answer_ok(struct shuffle_streams *st, uint32_t link,
-        const struct shuffle_instream *in)
+static void answer_ok(struct shuffle_streams *st, uint32_t link, const struct shuffle_instream *in)
 {
     const struct shuffle_wire_opened opened = {.stream = in->number,
             .code = SHUFFLE_OPENED_OK,
             .next = in->received_records,
             .limit = in->credit_limit};
 
-    if (in->received_records > 0 ||
-            shuffle_window_record_max(st, in->sink) > 0) {
+    if (in->received_records > 0 || shuffle_window_record_max(st, in->sink) > 0) {
         shuffle_instream_report(st, in, link);
     }
     shuffle_send(st, link, SHUFFLE_TAG_OPENED, &opened);
@@ -158,8 +148,7 @@ static bool takes_format(const struct shuffle_sink *sink, uint8_t format)
 {
     return format == sink->format ||
            (sink->format == SHUFFLE_FORMAT_WHOLE &&
-                   (format == SHUFFLE_FORMAT_KEYED ||
-                           format == SHUFFLE_FORMAT_HASHED));
+                   (format == SHUFFLE_FORMAT_KEYED || format == SHUFFLE_FORMAT_HASHED));
 }
 
 /* The present sink, if the placement in OPEN names it and not a former one. */
@@ -171,8 +160,7 @@ static struct shuffle_sink *named_sink(
 
     if (sink == NULL || sink->state != SHUFFLE_SINK_RUNNING ||
             sink->format == SHUFFLE_FORMAT_LAMINAR || st->drain_at_ms != 0 ||
-            shuffle_placement_id(st->options.vnodes, &open->sinks) !=
-                    open->placement_id) {
+            shuffle_placement_id(st->options.vnodes, &open->sinks) != open->placement_id) {
         return NULL;
     }
     return shuffle_sink_is_in(st, sink, &open->sinks) ? stage->sink : NULL;
@@ -180,18 +168,17 @@ static struct shuffle_sink *named_sink(
 
 /* True if one end is behind, or if the undecided cut moves the stage: it has no mark of a new
  * stream, whose records would stay at the sink that loses their keys. */
-static bool is_outdated(const struct shuffle_streams *st,
-        const struct shuffle_sink *sink, const struct shuffle_wire_open *open)
+static bool is_outdated(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        const struct shuffle_wire_open *open)
 {
     const struct shuffle_cut *cut = &st->commit.cut;
 
     return sink->placement_id != open->placement_id ||
-           (shuffle_cut_is_undecided(cut) &&
-                   shuffle_cut_moves(cut, sink->stage));
+           (shuffle_cut_is_undecided(cut) && shuffle_cut_moves(cut, sink->stage));
 }
 
-static void accept_stream(struct shuffle_streams *st, uint32_t link,
-        const struct shuffle_wire_open *open)
+static void accept_stream(
+        struct shuffle_streams *st, uint32_t link, const struct shuffle_wire_open *open)
 {
     struct shuffle_sink *sink = named_sink(st, open);
     struct shuffle_instream *in;
@@ -209,8 +196,7 @@ static void accept_stream(struct shuffle_streams *st, uint32_t link,
         return;
     }
     if (!sink->commits && !shuffle_sink_accepts(st, sink, open)) {
-        refuse_open(
-                st, link, open->stream, SHUFFLE_OPENED_OTHER_PLACEMENT, sink);
+        refuse_open(st, link, open->stream, SHUFFLE_OPENED_OTHER_PLACEMENT, sink);
         return;
     }
     in = shuffle_instream_new(st, open, sink);
@@ -240,16 +226,15 @@ static void resume_stream(struct shuffle_streams *st, uint32_t link,
         return;
     }
     if (in->received_records > 0 || in->has_end) {
-        refuse_open(st, link, open->stream, SHUFFLE_OPENED_OTHER_PLACEMENT,
-                in->sink);
+        refuse_open(st, link, open->stream, SHUFFLE_OPENED_OTHER_PLACEMENT, in->sink);
         return;
     }
     shuffle_instream_free(st, in);
     accept_stream(st, link, open);
 }
 
-static void defer(struct shuffle_streams *st, uint32_t link, uint64_t peer,
-        uint32_t stream, struct bytes payload)
+static void defer(struct shuffle_streams *st, uint32_t link, uint64_t peer, uint32_t stream,
+        struct bytes payload)
 {
     if (!add_deferred(st, link, peer, stream, payload)) {
         refuse_open(st, link, stream, SHUFFLE_OPENED_FULL, NULL);
@@ -258,15 +243,13 @@ static void defer(struct shuffle_streams *st, uint32_t link, uint64_t peer,
 
 /* True if the undecided checkpoint installs the named placement, or the peer
  * takes no part in it. */
-static bool must_wait(const struct shuffle_streams *st, uint64_t peer,
-        const struct shuffle_wire_open *open)
+static bool must_wait(
+        const struct shuffle_streams *st, uint64_t peer, const struct shuffle_wire_open *open)
 {
     const struct shuffle_cut *cut = &st->barriers.cut;
-    bool is_installed =
-            open->sinks.epoch != 0 && open->sinks.epoch == cut->epoch;
+    bool is_installed = open->sinks.epoch != 0 && open->sinks.epoch == cut->epoch;
 
-    return shuffle_cut_is_undecided(cut) &&
-           (is_installed || !shuffle_barriers_lists(st, peer));
+    return shuffle_cut_is_undecided(cut) && (is_installed || !shuffle_barriers_lists(st, peer));
 }
 
 static bool is_committing(const struct shuffle_stage *stage)
@@ -305,12 +288,10 @@ static void handle(struct shuffle_streams *st, uint32_t link, uint64_t peer,
     }
 }
 
-bool shuffle_open_accept_receive(struct shuffle_streams *st, uint32_t link,
-        uint64_t peer, const struct shuffle_wire_open *open,
-        struct bytes payload)
+bool shuffle_open_accept_receive(struct shuffle_streams *st, uint32_t link, uint64_t peer,
+        const struct shuffle_wire_open *open, struct bytes payload)
 {
-    if (open->source.node != peer ||
-            position(st, link, open->stream) < st->deferred.count) {
+    if (open->source.node != peer || position(st, link, open->stream) < st->deferred.count) {
         return false;
     }
     shuffle_streams_claimed(st, link, peer, open->source.generation);
@@ -326,8 +307,7 @@ void shuffle_open_accept_resume(struct shuffle_streams *st)
     for (size_t i = 0; i < before.count; i++) {
         const struct shuffle_deferred_open *kept = &before.items[i];
         struct shuffle_wire_open open;
-        bool is_fine = shuffle_wire_decode(
-                SHUFFLE_TAG_OPEN, block_bytes(kept->payload), &open);
+        bool is_fine = shuffle_wire_decode(SHUFFLE_TAG_OPEN, block_bytes(kept->payload), &open);
 
         assert(is_fine); /* it was decoded when it arrived */
         (void)is_fine;

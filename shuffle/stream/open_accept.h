@@ -39,13 +39,11 @@ void shuffle_open_accept_close(struct shuffle_deferred_opens *deferred);
 
 /* Answers or defers an OPEN, whose number no present stream of the link has.
  * False: it names another node's source, or that stream's OPEN is deferred. */
-bool shuffle_open_accept_receive(struct shuffle_streams *st, uint32_t link,
-        uint64_t peer, const struct shuffle_wire_open *open,
-        struct bytes payload);
+bool shuffle_open_accept_receive(struct shuffle_streams *st, uint32_t link, uint64_t peer,
+        const struct shuffle_wire_open *open, struct bytes payload);
 
 /* Answers the deferred OPENs; some may be deferred again. */
 void shuffle_open_accept_resume(struct shuffle_streams *st);
 
 /* Drops the deferred OPEN of that stream; 0: all of that link. */
-void shuffle_open_accept_cancel(
-        struct shuffle_streams *st, uint32_t link, uint32_t stream);
+void shuffle_open_accept_cancel(struct shuffle_streams *st, uint32_t link, uint32_t stream);

@@ -26,11 +26,10 @@ enum {
 
 /* ---- STATE 1 ---- */
 
-void shuffle_open_send_notify(struct shuffle_streams *st,
-        struct shuffle_source *source, const char *text)
+void shuffle_open_send_notify(
+        struct shuffle_streams *st, struct shuffle_source *source, const char *text)
 {
-    bool has_changed = strncmp(source->waits_for, text,
-                               sizeof(source->waits_for) - 1) != 0;
+    bool has_changed = strncmp(source->waits_for, text, sizeof(source->waits_for) - 1) != 0;
 
     if (has_changed && source->next_status_ms > st->now_ms + CHANGE_NOTIFY_MS) {
         source->next_status_ms = st->now_ms + CHANGE_NOTIFY_MS;
@@ -43,8 +42,8 @@ void shuffle_open_send_notify(struct shuffle_streams *st,
     shuffle_streams_arm(st, source->next_status_ms);
 }
 
-static void notify_missing_sinks(struct shuffle_streams *st,
-        struct shuffle_source *source, const struct shuffle_wire_sinks *live)
+static void notify_missing_sinks(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_sinks *live)
 {
     size_t count = shuffle_wire_sinks_count(live);
     const char *stage = source->stage->name;
@@ -54,41 +53,35 @@ static void notify_missing_sinks(struct shuffle_streams *st,
 
     if ((own != NULL && own->state == SHUFFLE_SINK_GATHERING &&
                 shuffle_workers_why_waiting(st, own, text)) ||
-            (count == 0 && shuffle_commit_why_waiting(
-                                   st, source->stage, text) != NULL)) {
+            (count == 0 && shuffle_commit_why_waiting(st, source->stage, text) != NULL)) {
         shuffle_open_send_notify(st, source, text);
         return;
     }
     /* Clients of release 0.3 and later look for the words "no node has one". */
     if (source->want == 1) {
-        (void)snprintf(text, sizeof(text),
-                "waiting for a sink of stage %s: no node has one", stage);
+        (void)snprintf(
+                text, sizeof(text), "waiting for a sink of stage %s: no node has one", stage);
     } else if (count == 0) {
-        (void)snprintf(text, sizeof(text),
-                "waiting for %u sinks of stage %s: no node has one",
+        (void)snprintf(text, sizeof(text), "waiting for %u sinks of stage %s: no node has one",
                 source->want, stage);
     } else {
         (void)snprintf(text, sizeof(text),
-                "waiting for %u sinks of stage %s: only %zu %s running, on %s",
-                source->want, stage, count, count == 1 ? "is" : "are",
-                shuffle_nodes_text(live, nodes));
+                "waiting for %u sinks of stage %s: only %zu %s running, on %s", source->want, stage,
+                count, count == 1 ? "is" : "are", shuffle_nodes_text(live, nodes));
     }
     shuffle_open_send_notify(st, source, text);
 }
 
-static void notify_opening(
-        struct shuffle_streams *st, struct shuffle_source *source)
+static void notify_opening(struct shuffle_streams *st, struct shuffle_source *source)
 {
-    struct shuffle_wire_sinks sinks =
-            shuffle_placement_sinks(&source->placement);
+    struct shuffle_wire_sinks sinks = shuffle_placement_sinks(&source->placement);
     char nodes[SHUFFLE_MESSAGE_BYTES];
     char text[2 * SHUFFLE_MESSAGE_BYTES];
 
-    (void)snprintf(text, sizeof(text),
-            "waiting for the sink%s of stage %s on %s to respond%s%s",
+    (void)snprintf(text, sizeof(text), "waiting for the sink%s of stage %s on %s to respond%s%s",
             source->placement.sinks_count == 1 ? "" : "s", source->stage->name,
-            shuffle_nodes_text(&sinks, nodes),
-            source->obstacle[0] == '\0' ? "" : "; ", source->obstacle);
+            shuffle_nodes_text(&sinks, nodes), source->obstacle[0] == '\0' ? "" : "; ",
+            source->obstacle);
     shuffle_open_send_notify(st, source, text);
 }
 
@@ -105,20 +98,17 @@ static bool is_excluded(const struct shuffle_excluded *excluded, uint64_t node)
 }
 
 /* The number of the member's sink of that stage, or 0. Committing sinks do not count. */
-static uint64_t sink_of(
-        const struct shuffle_member_entry *entry, struct bytes stage)
+static uint64_t sink_of(const struct shuffle_member_entry *entry, struct bytes stage)
 {
     for (size_t i = 0; i < entry->facts.sinks_count; i++) {
-        if (!entry->facts.sinks[i].commits &&
-                bytes_equal(entry->facts.sinks[i].stage, stage)) {
+        if (!entry->facts.sinks[i].commits && bytes_equal(entry->facts.sinks[i].stage, stage)) {
             return entry->facts.sinks[i].number;
         }
     }
     return 0;
 }
 
-static void put_own_sink(
-        const struct shuffle_streams *st, struct bytes name, struct writer *w)
+static void put_own_sink(const struct shuffle_streams *st, struct bytes name, struct writer *w)
 {
     const struct shuffle_stage *stage = shuffle_stage_find(st, name);
 
@@ -130,25 +120,22 @@ static void put_own_sink(
     }
 }
 
-struct shuffle_wire_sinks shuffle_open_send_sinks(
-        const struct shuffle_streams *st, struct bytes stage,
-        const struct shuffle_excluded *excluded)
+struct shuffle_wire_sinks shuffle_open_send_sinks(const struct shuffle_streams *st,
+        struct bytes stage, const struct shuffle_excluded *excluded)
 {
-    struct writer w = writer_of(
-            st->scratch, (size_t)SHUFFLE_SINKS_MAX * SHUFFLE_SINK_BYTES);
+    struct writer w = writer_of(st->scratch, (size_t)SHUFFLE_SINKS_MAX * SHUFFLE_SINK_BYTES);
     bool is_own_put = excluded->has_self;
 
     for (size_t i = 0; i < st->members.count; i++) {
         const struct shuffle_member_entry *entry = &st->members.items[i];
-        struct shuffle_sink_id id = {entry->facts.id, entry->facts.generation,
-                sink_of(entry, stage)};
+        struct shuffle_sink_id id = {
+                entry->facts.id, entry->facts.generation, sink_of(entry, stage)};
 
         if (!is_own_put && id.node > st->options.id) {
             put_own_sink(st, stage, &w);
             is_own_put = true;
         }
-        if (id.number != 0 && shuffle_members_is_usable(entry) &&
-                !is_excluded(excluded, id.node)) {
+        if (id.number != 0 && shuffle_members_is_usable(entry) && !is_excluded(excluded, id.node)) {
             shuffle_wire_put_sink(&w, &id);
         }
     }
@@ -172,8 +159,8 @@ static const struct shuffle_member_placement *placement_of(
 }
 
 /* True if all of these very sinks are present. */
-static bool are_present(const struct shuffle_wire_sinks *sinks,
-        const struct shuffle_wire_sinks *present)
+static bool are_present(
+        const struct shuffle_wire_sinks *sinks, const struct shuffle_wire_sinks *present)
 {
     for (size_t i = 0; i < shuffle_wire_sinks_count(sinks); i++) {
         struct shuffle_sink_id id = shuffle_wire_sink_at(sinks, i);
@@ -188,45 +175,37 @@ static bool are_present(const struct shuffle_wire_sinks *sinks,
 /* Replaces `sinks` if all sinks of `found` are present and its epoch is
  * later. */
 static void take_if_newer(const struct shuffle_wire_sinks *present,
-        const struct shuffle_wire_sinks *found,
-        struct shuffle_wire_sinks *sinks)
+        const struct shuffle_wire_sinks *found, struct shuffle_wire_sinks *sinks)
 {
     bool is_newer = sinks->packed.size == 0 || found->epoch > sinks->epoch;
 
-    if (is_newer && found->packed.size > 0 &&
-            (present == NULL || are_present(found, present))) {
+    if (is_newer && found->packed.size > 0 && (present == NULL || are_present(found, present))) {
         *sinks = *found;
     }
 }
 
 /* The same for the sources of this node alone. */
 static void find_own_latest(const struct shuffle_stage *stage,
-        const struct shuffle_wire_sinks *present,
-        struct shuffle_wire_sinks *sinks)
+        const struct shuffle_wire_sinks *present, struct shuffle_wire_sinks *sinks)
 {
-    for (const struct shuffle_source *s = stage->sources; s != NULL;
-            s = s->next_of_stage) {
+    for (const struct shuffle_source *s = stage->sources; s != NULL; s = s->next_of_stage) {
         if (!s->commits && shuffle_source_is_established(s)) {
-            struct shuffle_wire_sinks own =
-                    shuffle_placement_sinks(&s->placement);
+            struct shuffle_wire_sinks own = shuffle_placement_sinks(&s->placement);
 
             take_if_newer(present, &own, sinks);
         }
     }
 }
 
-void shuffle_open_send_latest(const struct shuffle_streams *st,
-        const struct shuffle_stage *stage,
-        const struct shuffle_wire_sinks *present,
-        struct shuffle_wire_sinks *sinks)
+void shuffle_open_send_latest(const struct shuffle_streams *st, const struct shuffle_stage *stage,
+        const struct shuffle_wire_sinks *present, struct shuffle_wire_sinks *sinks)
 {
     struct bytes name = bytes_text(stage->name);
 
     find_own_latest(stage, present, sinks);
     for (size_t i = 0; i < st->members.count; i++) {
         const struct shuffle_member_entry *entry = &st->members.items[i];
-        const struct shuffle_member_placement *place =
-                placement_of(entry, name);
+        const struct shuffle_member_placement *place = placement_of(entry, name);
 
         if (place != NULL && shuffle_members_is_usable(entry)) {
             take_if_newer(present, &place->sinks, sinks);
@@ -234,22 +213,20 @@ void shuffle_open_send_latest(const struct shuffle_streams *st,
     }
 }
 
-static void keep_hint(
-        struct shuffle_source *source, const struct shuffle_wire_sinks *sinks)
+static void keep_hint(struct shuffle_source *source, const struct shuffle_wire_sinks *sinks)
 {
     uint8_t *copy = shuffle_allocated(malloc(sinks->packed.size));
 
     memcpy(copy, sinks->packed.data, sinks->packed.size);
     free(source->hint);
     source->hint = copy;
-    source->hint_sinks = (struct shuffle_wire_sinks){
-            sinks->epoch, bytes_of(copy, sinks->packed.size)};
+    source->hint_sinks =
+            (struct shuffle_wire_sinks){sinks->epoch, bytes_of(copy, sinks->packed.size)};
 }
 
 /* ---- opening ---- */
 
-void shuffle_open_send_close(
-        struct shuffle_streams *st, struct shuffle_source *source)
+void shuffle_open_send_close(struct shuffle_streams *st, struct shuffle_source *source)
 {
     for (size_t i = 0; i < source->streams_count; i++) {
         shuffle_outstream_free(st, source->streams[i]);
@@ -261,12 +238,10 @@ void shuffle_open_send_close(
     source->opening_count = 0;
 }
 
-void shuffle_open_send_publish(
-        struct shuffle_streams *st, const struct shuffle_stage *stage)
+void shuffle_open_send_publish(struct shuffle_streams *st, const struct shuffle_stage *stage)
 {
     struct shuffle_streams_action action = {
-            .type = SHUFFLE_STREAMS_PUBLISH_PLACE,
-            .stage = bytes_text(stage->name)};
+            .type = SHUFFLE_STREAMS_PUBLISH_PLACE, .stage = bytes_text(stage->name)};
     struct writer w = writer_of(st->scratch, st->scratch_capacity);
 
     find_own_latest(stage, NULL, &action.sinks);
@@ -280,15 +255,15 @@ void shuffle_open_send_publish(
 /* A random time 50 to 200 ms from now, for which it arms the tick. */
 static uint64_t next_retry_ms(struct shuffle_streams *st)
 {
-    uint64_t at_ms = st->now_ms + RETRY_MIN_MS +
-                     prng_below(&st->prng, RETRY_MAX_MS - RETRY_MIN_MS + 1);
+    uint64_t at_ms =
+            st->now_ms + RETRY_MIN_MS + prng_below(&st->prng, RETRY_MAX_MS - RETRY_MIN_MS + 1);
 
     shuffle_streams_arm(st, at_ms);
     return at_ms;
 }
 
-void shuffle_open_send_withdraw(struct shuffle_streams *st,
-        struct shuffle_source *source, const char *format, ...)
+void shuffle_open_send_withdraw(
+        struct shuffle_streams *st, struct shuffle_source *source, const char *format, ...)
 {
     char before[sizeof(source->obstacle)];
     va_list args;
@@ -302,16 +277,15 @@ void shuffle_open_send_withdraw(struct shuffle_streams *st,
         source->next_status_ms = st->now_ms; /* with the next try */
     }
     for (size_t i = 0; i < source->streams_count; i++) {
-        shuffle_outstream_fail(st, source->streams[i], SHUFFLE_FAIL_NOT_STARTED,
-                "another sink is not ready");
+        shuffle_outstream_fail(
+                st, source->streams[i], SHUFFLE_FAIL_NOT_STARTED, "another sink is not ready");
     }
     shuffle_open_send_close(st, source);
     source->state = SHUFFLE_SOURCE_WAITING;
     source->retry_ms = next_retry_ms(st);
 }
 
-void shuffle_open_send_deadline(
-        struct shuffle_streams *st, struct shuffle_outstream *out)
+void shuffle_open_send_deadline(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     out->connect_deadline_ms = st->now_ms + 3 * st->options.connect_timeout_ms;
     shuffle_streams_arm(st, out->connect_deadline_ms);
@@ -332,11 +306,9 @@ static struct shuffle_outstream *take_stream(
         struct shuffle_source *source, const struct shuffle_sink_id *id)
 {
     size_t at = shuffle_placement_find(&source->placement, id->node);
-    struct shuffle_outstream *out =
-            at < source->placement.sinks_count ? source->streams[at] : NULL;
+    struct shuffle_outstream *out = at < source->placement.sinks_count ? source->streams[at] : NULL;
 
-    if (out == NULL || !out->was_open ||
-            !shuffle_wire_is_same_sink(&out->sink, id)) {
+    if (out == NULL || !out->was_open || !shuffle_wire_is_same_sink(&out->sink, id)) {
         return NULL;
     }
     source->streams[at] = NULL;
@@ -353,8 +325,7 @@ static bool merge_ended(struct plan *plan, const struct shuffle_outstream *out)
     for (size_t i = plan->placement.sinks_count; i < plan->count; i++) {
         struct shuffle_outstream *other = plan->streams[i];
 
-        if (other->state == SHUFFLE_OUT_DONE &&
-                other->sink.node == out->sink.node) {
+        if (other->state == SHUFFLE_OUT_DONE && other->sink.node == out->sink.node) {
             other->routed_records += out->routed_records;
             other->routed_bytes += out->routed_bytes;
             other->sent_records += out->sent_records;
@@ -369,12 +340,12 @@ static bool merge_ended(struct plan *plan, const struct shuffle_outstream *out)
 }
 
 /* Ends a stream that is not in the new placement. */
-static void drain_stream(struct shuffle_streams *st,
-        struct shuffle_outstream *out, struct plan *plan)
+static void drain_stream(
+        struct shuffle_streams *st, struct shuffle_outstream *out, struct plan *plan)
 {
     if (!out->was_open) {
-        shuffle_outstream_fail(st, out, SHUFFLE_FAIL_NOT_STARTED,
-                "its sink is no longer in the placement");
+        shuffle_outstream_fail(
+                st, out, SHUFFLE_FAIL_NOT_STARTED, "its sink is no longer in the placement");
         shuffle_outstream_free(st, out);
         return;
     }
@@ -388,8 +359,7 @@ static void drain_stream(struct shuffle_streams *st,
 }
 
 /* Sends OPEN to the new sinks. */
-static void open_streams(
-        struct shuffle_streams *st, struct shuffle_source *source)
+static void open_streams(struct shuffle_streams *st, struct shuffle_source *source)
 {
     source->opening_count = 0;
     for (size_t i = 0; i < source->placement.sinks_count; i++) {
@@ -404,20 +374,18 @@ static void open_streams(
     }
 }
 
-void shuffle_open_send_replace(struct shuffle_streams *st,
-        struct shuffle_source *source, const struct shuffle_wire_sinks *sinks)
+void shuffle_open_send_replace(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_sinks *sinks)
 {
     size_t most = shuffle_wire_sinks_count(sinks) + source->streams_count;
-    struct plan plan = {
-            .streams = shuffle_allocated(calloc(most, sizeof(*plan.streams)))};
+    struct plan plan = {.streams = shuffle_allocated(calloc(most, sizeof(*plan.streams)))};
 
     shuffle_placement_init(&plan.placement, st->options.vnodes, sinks);
     for (size_t i = 0; i < plan.placement.sinks_count; i++) {
         struct shuffle_sink_id id = shuffle_placement_sink(&plan.placement, i);
         struct shuffle_outstream *out = take_stream(source, &id);
 
-        plan.streams[plan.count++] =
-                out != NULL ? out : shuffle_outstream_new(st, source, &id);
+        plan.streams[plan.count++] = out != NULL ? out : shuffle_outstream_new(st, source, &id);
     }
     for (size_t i = 0; i < source->streams_count; i++) {
         if (source->streams[i] != NULL) {
@@ -435,8 +403,8 @@ void shuffle_open_send_replace(struct shuffle_streams *st,
 /* ---- the first placement ---- */
 
 /* Sends OPEN to the sinks of the first placement. */
-static void open_first_streams(struct shuffle_streams *st,
-        struct shuffle_source *source, const struct shuffle_wire_sinks *sinks)
+static void open_first_streams(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_sinks *sinks)
 {
     source->asked_ms = 0;
     shuffle_open_send_replace(st, source, sinks);
@@ -455,14 +423,12 @@ static void choose(struct shuffle_streams *st, struct shuffle_source *source,
 }
 
 /* Meanwhile the source's node connects to the sinks that it knows. */
-static void want_links(
-        struct shuffle_streams *st, const struct shuffle_wire_sinks *live)
+static void want_links(struct shuffle_streams *st, const struct shuffle_wire_sinks *live)
 {
     for (size_t i = 0; i < shuffle_wire_sinks_count(live); i++) {
-        struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_WANT,
-                .peer = shuffle_wire_sink_at(live, i).node};
-        const struct shuffle_member_entry *entry =
-                shuffle_members_find(&st->members, action.peer);
+        struct shuffle_streams_action action = {
+                .type = SHUFFLE_STREAMS_WANT, .peer = shuffle_wire_sink_at(live, i).node};
+        const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, action.peer);
 
         if (entry != NULL && entry->link == 0) {
             shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
@@ -471,8 +437,8 @@ static void want_links(
 }
 
 /* Asks the node for the placement, once. */
-static void ask_node_to_place(struct shuffle_streams *st,
-        struct shuffle_source *source, const struct shuffle_wire_sinks *live)
+static void ask_node_to_place(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_sinks *live)
 {
     const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_PLACE,
             .stage = bytes_text(source->stage->name),
@@ -496,8 +462,7 @@ static void ask_node_to_place(struct shuffle_streams *st,
 
 /* A stage with exactly-once sinks ignores its at-most-once sinks. Reports those, if there are
  * any, because they look as if they should count. */
-static bool notify_mixed_sinks(
-        struct shuffle_streams *st, struct shuffle_source *source)
+static bool notify_mixed_sinks(struct shuffle_streams *st, struct shuffle_source *source)
 {
     const struct shuffle_excluded none = {0};
     struct shuffle_wire_sinks ignored =
@@ -509,16 +474,14 @@ static bool notify_mixed_sinks(
         return false;
     }
     (void)snprintf(text, sizeof(text),
-            "waiting for %u exactly-once sinks of stage %s: at-most-once sinks "
-            "on %s do not count; restart them with --commit-to",
-            source->want, source->stage->name,
-            shuffle_nodes_text(&ignored, nodes));
+            "waiting for %u exactly-once sinks of stage %s: at-most-once sinks on %s do not count; "
+            "restart them with --commit-to",
+            source->want, source->stage->name, shuffle_nodes_text(&ignored, nodes));
     shuffle_open_send_notify(st, source, text);
     return true;
 }
 
-void shuffle_open_send_try(
-        struct shuffle_streams *st, struct shuffle_source *source)
+void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *source)
 {
     const struct shuffle_excluded none = {0};
     struct bytes stage = bytes_text(source->stage->name);
@@ -551,8 +514,8 @@ void shuffle_open_send_try(
     }
     if (source->name[0] != '\0') {
         shuffle_open_send_notify(st, source,
-                "waiting for an exactly-once sink, which a named source needs; "
-                "the stage's sinks are at-most-once (no --commit-to)");
+                "waiting for an exactly-once sink, which a named source needs; the stage's sinks "
+                "are at-most-once (no --commit-to)");
         return;
     }
     take_if_newer(&live, &source->hint_sinks, &sinks);
@@ -566,8 +529,8 @@ void shuffle_open_send_try(
     }
 }
 
-void shuffle_open_send_placed(struct shuffle_streams *st,
-        struct shuffle_source *source, const struct shuffle_wire_sinks *sinks)
+void shuffle_open_send_placed(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_sinks *sinks)
 {
     const struct shuffle_excluded none = {0};
     struct shuffle_wire_sinks live;
@@ -577,8 +540,7 @@ void shuffle_open_send_placed(struct shuffle_streams *st,
     }
     source->asked_ms = 0;
     if (sinks == NULL) {
-        live = shuffle_open_send_sinks(
-                st, bytes_text(source->stage->name), &none);
+        live = shuffle_open_send_sinks(st, bytes_text(source->stage->name), &none);
         if (shuffle_wire_sinks_count(&live) >= source->want) {
             choose(st, source, &live);
         }
@@ -606,8 +568,7 @@ static void establish(struct shuffle_streams *st, struct shuffle_source *source)
 }
 
 /* Hundreds of sources may wait for memory: each tries again four times later than usual. */
-static void wait_for_memory(
-        struct shuffle_streams *st, struct shuffle_source *source)
+static void wait_for_memory(struct shuffle_streams *st, struct shuffle_source *source)
 {
     source->retry_ms += 3 * (source->retry_ms - st->now_ms);
     shuffle_streams_arm(st, source->retry_ms);
@@ -615,16 +576,13 @@ static void wait_for_memory(
 
 /* A sink node has refused the stream. An established source fails, or tries again if that
  * node had no memory. Any other withdraws its OPENs, unless no attempt can succeed. */
-static void handle_refusal(struct shuffle_streams *st,
-        struct shuffle_outstream *out, const struct shuffle_wire_opened *opened)
+static void handle_refusal(struct shuffle_streams *st, struct shuffle_outstream *out,
+        const struct shuffle_wire_opened *opened)
 {
     static const char *const why[] = {
-            [SHUFFLE_OPENED_NO_SINK] =
-                    "has no sink for the stage at the moment",
-            [SHUFFLE_OPENED_OTHER_PLACEMENT] =
-                    "is using a different set of sinks",
-            [SHUFFLE_OPENED_FULL] =
-                    "has no memory for another source at the moment",
+            [SHUFFLE_OPENED_NO_SINK] = "has no sink for the stage at the moment",
+            [SHUFFLE_OPENED_OTHER_PLACEMENT] = "is using a different set of sinks",
+            [SHUFFLE_OPENED_FULL] = "has no memory for another source at the moment",
             /* The Python client looks for these words. */
             [SHUFFLE_OPENED_FORMAT] = "takes records of another format",
     };
@@ -632,21 +590,19 @@ static void handle_refusal(struct shuffle_streams *st,
     unsigned long long node = out->sink.node;
     char text[SHUFFLE_MESSAGE_BYTES];
 
-    if (opened->code == SHUFFLE_OPENED_NO_SINK &&
-            shuffle_commit_lose(st, out)) {
+    if (opened->code == SHUFFLE_OPENED_NO_SINK && shuffle_commit_lose(st, out)) {
         return;
     }
     shuffle_outstream_unlink(st, out); /* no FAIL: that node has no stream */
     if (!shuffle_source_is_established(source)) {
         if (opened->code == SHUFFLE_OPENED_OTHER_PLACEMENT) {
             keep_hint(source, &opened->sinks);
-            shuffle_open_send_withdraw(st, source,
-                    "node %llu is using a different set of sinks", node);
+            shuffle_open_send_withdraw(
+                    st, source, "node %llu is using a different set of sinks", node);
             return;
         }
         if (opened->code != SHUFFLE_OPENED_FORMAT) {
-            shuffle_open_send_withdraw(st, source, "node %llu %s%s", node,
-                    why[opened->code],
+            shuffle_open_send_withdraw(st, source, "node %llu %s%s", node, why[opened->code],
                     source->commits && opened->code == SHUFFLE_OPENED_FULL
                             ? ", or is waiting for a commit to finish"
                             : "");
@@ -655,26 +611,24 @@ static void handle_refusal(struct shuffle_streams *st,
             }
             return;
         }
-        (void)snprintf(text, sizeof(text), "the sink of %s on node %llu %s",
-                source->stage->name, node, why[opened->code]);
+        (void)snprintf(text, sizeof(text), "the sink of %s on node %llu %s", source->stage->name,
+                node, why[opened->code]);
         shuffle_notify_refused(st, source->client, text);
         shuffle_source_abandon(st, source);
     } else if (opened->code == SHUFFLE_OPENED_FULL) {
         out->retry_ms = next_retry_ms(st);
         shuffle_streams_arm(st, out->connect_deadline_ms);
     } else {
-        (void)snprintf(text, sizeof(text),
-                "node %llu, which was just added to stage %s, %s", node,
+        (void)snprintf(text, sizeof(text), "node %llu, which was just added to stage %s, %s", node,
                 source->stage->name,
-                opened->code == SHUFFLE_OPENED_NO_SINK
-                        ? "no longer has a sink for it"
-                        : why[opened->code]);
+                opened->code == SHUFFLE_OPENED_NO_SINK ? "no longer has a sink for it"
+                                                       : why[opened->code]);
         shuffle_source_fail(st, source, text);
     }
 }
 
-bool shuffle_open_send_answered(struct shuffle_streams *st,
-        struct shuffle_outstream *out, const struct shuffle_wire_opened *opened)
+bool shuffle_open_send_answered(struct shuffle_streams *st, struct shuffle_outstream *out,
+        const struct shuffle_wire_opened *opened)
 {
     if (opened->code != SHUFFLE_OPENED_OK) {
         handle_refusal(st, out, opened);
@@ -701,15 +655,13 @@ bool shuffle_open_send_answered(struct shuffle_streams *st,
     return true;
 }
 
-void shuffle_open_send_tick(
-        struct shuffle_streams *st, struct shuffle_source *source)
+void shuffle_open_send_tick(struct shuffle_streams *st, struct shuffle_source *source)
 {
     shuffle_open_send_try(st, source);
     if (source->state == SHUFFLE_SOURCE_OPENING) {
         notify_opening(st, source);
     }
-    for (size_t i = 0; source->opening_count > 0 && i < source->streams_count;
-            i++) {
+    for (size_t i = 0; source->opening_count > 0 && i < source->streams_count; i++) {
         struct shuffle_outstream *out = source->streams[i];
 
         if (out->state != SHUFFLE_OUT_WANTED || out->retry_ms == 0) {

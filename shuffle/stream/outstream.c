@@ -17,8 +17,7 @@ enum {
     FRAME_BYTES = FRAME_HEADER_BYTES + SHUFFLE_DATA_HEAD_BYTES,
 };
 
-static struct shuffle_outstream **outstream_bucket(
-        struct shuffle_streams *st, uint32_t number)
+static struct shuffle_outstream **outstream_bucket(struct shuffle_streams *st, uint32_t number)
 {
     return &st->out_buckets[number % SHUFFLE_BUCKETS];
 }
@@ -40,8 +39,7 @@ struct shuffle_outstream *shuffle_outstream_new(struct shuffle_streams *st,
     return out;
 }
 
-static void remove_from_bucket(
-        struct shuffle_streams *st, struct shuffle_outstream *out)
+static void remove_from_bucket(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     struct shuffle_outstream **at = outstream_bucket(st, out->number);
 
@@ -51,8 +49,8 @@ static void remove_from_bucket(
     *at = out->next_in_bucket;
 }
 
-static void set_link(struct shuffle_streams *st, struct shuffle_outstream *out,
-        uint32_t link, enum shuffle_outstream_state state)
+static void set_link(struct shuffle_streams *st, struct shuffle_outstream *out, uint32_t link,
+        enum shuffle_outstream_state state)
 {
     uint32_t before = out->link;
 
@@ -66,8 +64,7 @@ static void set_link(struct shuffle_streams *st, struct shuffle_outstream *out,
 
 static size_t filling_bytes(const struct shuffle_outstream *out)
 {
-    return out->filling == NULL ? 0
-                                : (size_t)(out->at - block_end(out->filling));
+    return out->filling == NULL ? 0 : (size_t)(out->at - block_end(out->filling));
 }
 
 /* Finishes the filling block, which can then be sent or wait as the full
@@ -136,8 +133,7 @@ static void keep_sent(struct shuffle_streams *st, struct shuffle_outstream *out,
 }
 
 /* Drops the blocks whose records are all below `end`. */
-static void drop_kept(
-        struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t end)
+static void drop_kept(struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t end)
 {
     struct block *block = out->kept;
 
@@ -153,8 +149,8 @@ static void drop_kept(
 /* The bytes of a kept block from `start` on, for another owner: the block itself, unless
  * its former connection still writes it before it closes: then a copy. NULL without
  * memory. */
-static struct block *share(struct shuffle_streams *st, struct block *block,
-        size_t start, size_t size)
+static struct block *share(
+        struct shuffle_streams *st, struct block *block, size_t start, size_t size)
 {
     struct block *copy;
 
@@ -176,8 +172,8 @@ static struct block *share(struct shuffle_streams *st, struct block *block,
     return copy;
 }
 
-bool shuffle_outstream_resume(struct shuffle_streams *st,
-        struct shuffle_outstream *out, uint64_t next)
+bool shuffle_outstream_resume(
+        struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t next)
 {
     struct block *block = out->kept;
 
@@ -191,8 +187,7 @@ bool shuffle_outstream_resume(struct shuffle_streams *st,
         struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_BLOCK,
                 .link = out->link,
                 .count = out->number,
-                .block = share(
-                        st, block, block->frame_start, block->frame_size)};
+                .block = share(st, block, block->frame_start, block->frame_size)};
 
         if (action.block == NULL) {
             return false;
@@ -202,21 +197,21 @@ bool shuffle_outstream_resume(struct shuffle_streams *st,
     return true;
 }
 
-void shuffle_outstream_committed(struct shuffle_streams *st,
-        struct shuffle_outstream *out, uint64_t records)
+void shuffle_outstream_committed(
+        struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t records)
 {
     out->committed_records = records;
     drop_kept(st, out, records);
 }
 
-bool shuffle_outstream_take_back(struct shuffle_streams *st,
-        struct shuffle_outstream *out, struct block_list *to)
+bool shuffle_outstream_take_back(
+        struct shuffle_streams *st, struct shuffle_outstream *out, struct block_list *to)
 {
     while (out->kept != NULL) {
         uint64_t first = out->kept->first_record;
         size_t end = out->kept->frame_start + out->kept->frame_size;
-        size_t start = out->kept->frame_start +
-                       (out->sink.node == st->options.id ? 0 : FRAME_BYTES);
+        size_t start =
+                out->kept->frame_start + (out->sink.node == st->options.id ? 0 : FRAME_BYTES);
         struct block *block = share(st, out->kept, start, end - start);
 
         if (block == NULL) {
@@ -225,9 +220,8 @@ bool shuffle_outstream_take_back(struct shuffle_streams *st,
         drop_kept(st, out, first + block->records);
         if (first < out->committed_records) {
             uint32_t count;
-            size_t bytes = shuffle_records_prefix(block_bytes(block),
-                    out->source->format, out->committed_records - first,
-                    SIZE_MAX, &count);
+            size_t bytes = shuffle_records_prefix(block_bytes(block), out->source->format,
+                    out->committed_records - first, SIZE_MAX, &count);
 
             block_skip(block, bytes);
             block->records -= count;
@@ -252,8 +246,7 @@ bool shuffle_outstream_take_back(struct shuffle_streams *st,
     return true;
 }
 
-void shuffle_outstream_free(
-        struct shuffle_streams *st, struct shuffle_outstream *out)
+void shuffle_outstream_free(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     drop_kept(st, out, UINT64_MAX);
     set_link(st, out, 0, SHUFFLE_OUT_DONE);
@@ -277,11 +270,9 @@ struct shuffle_outstream *shuffle_outstream_find(
 
 /* Plain sinks of earlier releases reject records with a hash. A node that has a link to the
  * sink's node knows its release. */
-static void choose_format(
-        const struct shuffle_streams *st, struct shuffle_outstream *out)
+static void choose_format(const struct shuffle_streams *st, struct shuffle_outstream *out)
 {
-    if (!out->is_format_sent && out->format == SHUFFLE_FORMAT_HASHED &&
-            !out->source->commits &&
+    if (!out->is_format_sent && out->format == SHUFFLE_FORMAT_HASHED && !out->source->commits &&
             shuffle_members_is_earlier(&st->members, out->sink.node)) {
         out->format = SHUFFLE_FORMAT_WHOLE;
     }
@@ -314,12 +305,10 @@ static uint32_t link_to(const struct shuffle_streams *st, uint64_t node)
     return entry == NULL ? 0 : entry->link;
 }
 
-void shuffle_outstream_open(
-        struct shuffle_streams *st, struct shuffle_outstream *out)
+void shuffle_outstream_open(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     uint32_t link = link_to(st, out->sink.node);
-    struct shuffle_streams_action want = {
-            .type = SHUFFLE_STREAMS_WANT, .peer = out->sink.node};
+    struct shuffle_streams_action want = {.type = SHUFFLE_STREAMS_WANT, .peer = out->sink.node};
 
     assert(out->state == SHUFFLE_OUT_WANTED);
     if (link == 0) {
@@ -331,8 +320,7 @@ void shuffle_outstream_open(
     send_open(st, out);
 }
 
-void shuffle_outstream_unlink(
-        struct shuffle_streams *st, struct shuffle_outstream *out)
+void shuffle_outstream_unlink(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     assert(out->state != SHUFFLE_OUT_DONE);
     set_link(st, out, 0, SHUFFLE_OUT_WANTED);
@@ -341,15 +329,14 @@ void shuffle_outstream_unlink(
     out->needed_limit = 0;
 }
 
-void shuffle_outstream_finish(
-        struct shuffle_streams *st, struct shuffle_outstream *out)
+void shuffle_outstream_finish(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     drop_kept(st, out, UINT64_MAX);
     set_link(st, out, 0, SHUFFLE_OUT_DONE);
 }
 
-bool shuffle_outstream_acked(struct shuffle_streams *st,
-        struct shuffle_outstream *out, uint64_t records)
+bool shuffle_outstream_acked(
+        struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t records)
 {
     if (records > out->sent_records) {
         return false;
@@ -382,8 +369,7 @@ static size_t kept_max(const struct shuffle_streams *st)
     return most < budget->max_bytes / 2 ? most : budget->max_bytes / 2;
 }
 
-size_t shuffle_outstream_room(
-        const struct shuffle_streams *st, const struct shuffle_stage *stage)
+size_t shuffle_outstream_room(const struct shuffle_streams *st, const struct shuffle_stage *stage)
 {
     size_t most = kept_max(st);
     size_t others = st->kept_bytes - stage->kept_bytes;
@@ -393,8 +379,7 @@ size_t shuffle_outstream_room(
 
 /* Records before a mark, and those of lost sinks, are sent at once: the outcome that frees
  * the others waits for them. */
-static bool may_keep(
-        const struct shuffle_streams *st, const struct shuffle_outstream *out)
+static bool may_keep(const struct shuffle_streams *st, const struct shuffle_outstream *out)
 {
     const struct shuffle_stage *stage = out->source->stage;
 
@@ -405,34 +390,30 @@ static bool may_keep(
 
 /* A correct sink node grants one window beyond what it has acked, and
  * `known_bytes` is less than one window behind that. */
-static bool has_credit(const struct shuffle_streams *st,
-        const struct shuffle_outstream *out, size_t bytes)
+static bool has_credit(
+        const struct shuffle_streams *st, const struct shuffle_outstream *out, size_t bytes)
 {
     size_t counted = bytes > SHUFFLE_RECORD_COMMON_MAX ? 0 : bytes;
 
-    return out->state == SHUFFLE_OUT_OPEN &&
-           bytes <= out->credit_limit - out->sent_bytes &&
-           out->sent_bytes + counted - out->known_bytes <=
-                   2 * st->options.window_bytes;
+    return out->state == SHUFFLE_OUT_OPEN && bytes <= out->credit_limit - out->sent_bytes &&
+           out->sent_bytes + counted - out->known_bytes <= 2 * st->options.window_bytes;
 }
 
 /* Asks for the credit that a large record lacks. */
-static void ask_for_credit(struct shuffle_streams *st,
-        struct shuffle_outstream *out, const struct block *block)
+static void ask_for_credit(
+        struct shuffle_streams *st, struct shuffle_outstream *out, const struct block *block)
 {
-    struct shuffle_wire_need need = {
-            .stream = out->number, .limit = out->sent_bytes + block->size};
+    struct shuffle_wire_need need = {.stream = out->number, .limit = out->sent_bytes + block->size};
 
-    if (block->size > SHUFFLE_RECORD_COMMON_MAX &&
-            out->state == SHUFFLE_OUT_OPEN && need.limit > out->credit_limit &&
-            need.limit != out->needed_limit) {
+    if (block->size > SHUFFLE_RECORD_COMMON_MAX && out->state == SHUFFLE_OUT_OPEN &&
+            need.limit > out->credit_limit && need.limit != out->needed_limit) {
         out->needed_limit = need.limit;
         shuffle_send(st, out->link, SHUFFLE_TAG_NEED, &need);
     }
 }
 
-static bool may_send(const struct shuffle_streams *st,
-        const struct shuffle_outstream *out, size_t bytes)
+static bool may_send(
+        const struct shuffle_streams *st, const struct shuffle_outstream *out, size_t bytes)
 {
     return has_credit(st, out, bytes) && may_keep(st, out);
 }
@@ -445,13 +426,11 @@ bool shuffle_outstream_lacks_memory(
     return has_credit(st, out, bytes) && !may_keep(st, out);
 }
 
-static void send_records(struct shuffle_streams *st,
-        struct shuffle_outstream *out, struct block *block)
+static void send_records(
+        struct shuffle_streams *st, struct shuffle_outstream *out, struct block *block)
 {
-    struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_BLOCK,
-            .link = out->link,
-            .count = out->number,
-            .block = block};
+    struct shuffle_streams_action action = {
+            .type = SHUFFLE_STREAMS_BLOCK, .link = out->link, .count = out->number, .block = block};
     uint8_t head[SHUFFLE_DATA_HEAD_BYTES];
     struct writer w = writer_of(head, sizeof(head));
     uint64_t first = out->sent_records;
@@ -469,8 +448,7 @@ static void send_records(struct shuffle_streams *st,
     shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
 }
 
-void shuffle_outstream_pump(
-        struct shuffle_streams *st, struct shuffle_outstream *out)
+void shuffle_outstream_pump(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     struct block *block = out->full;
     struct shuffle_stage *stage = out->source->stage;
@@ -514,20 +492,18 @@ static bool has_no_block(const struct shuffle_source *source)
 
 /* When the budget is exhausted, perhaps for long, a source still gets one block at a time,
  * and all that it needs for the records of lost sinks. */
-static struct block *new_block(struct shuffle_streams *st,
-        const struct shuffle_source *source, size_t capacity)
+static struct block *new_block(
+        struct shuffle_streams *st, const struct shuffle_source *source, size_t capacity)
 {
     struct block *block = block_new(st->options.blocks, capacity);
 
-    if (block == NULL &&
-            (source->replay.head != NULL || has_no_block(source))) {
+    if (block == NULL && (source->replay.head != NULL || has_no_block(source))) {
         block = block_new(&st->windows, capacity);
     }
     return block;
 }
 
-bool shuffle_outstream_finish_filling(
-        struct shuffle_streams *st, struct shuffle_outstream *out)
+bool shuffle_outstream_finish_filling(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     if (out->filling != NULL && out->full == NULL) {
         out->full = seal_block(out);
@@ -561,8 +537,8 @@ bool shuffle_outstream_make_room(
     return true;
 }
 
-void shuffle_outstream_add_large(struct shuffle_streams *st,
-        struct shuffle_outstream *out, struct block *block)
+void shuffle_outstream_add_large(
+        struct shuffle_streams *st, struct shuffle_outstream *out, struct block *block)
 {
     assert(out->filling == NULL && out->full == NULL);
     block->records = 1;
@@ -573,8 +549,7 @@ void shuffle_outstream_add_large(struct shuffle_streams *st,
     shuffle_outstream_pump(st, out);
 }
 
-void shuffle_outstream_flush(
-        struct shuffle_streams *st, struct shuffle_outstream *out)
+void shuffle_outstream_flush(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     size_t bytes = filling_bytes(out);
 
@@ -583,30 +558,25 @@ void shuffle_outstream_flush(
         return;
     }
     /* A slow source would otherwise hold 64 KiB for each of its frames. */
-    send_records(st, out,
-            block_shrink(st->options.blocks, seal_block(out), COPY_MAX_BYTES));
+    send_records(st, out, block_shrink(st->options.blocks, seal_block(out), COPY_MAX_BYTES));
 }
 
 /* A turn brings each of many sinks only a few KiB. Whole frames save a copy, and most of the
  * work for each frame at both ends. */
-static bool goes_on_filling(
-        const struct shuffle_streams *st, const struct shuffle_outstream *out)
+static bool goes_on_filling(const struct shuffle_streams *st, const struct shuffle_outstream *out)
 {
     const struct shuffle_source *source = out->source;
 
-    return source->has_more && source->is_read &&
-           source->placement.sinks_count > 1 && out->filling != NULL &&
-           !out->has_cut_mark && !out->is_leaving &&
+    return source->has_more && source->is_read && source->placement.sinks_count > 1 &&
+           out->filling != NULL && !out->has_cut_mark && !out->is_leaving &&
            st->now_ms < out->filling_ms + SHUFFLE_FILLING_MS;
 }
 
-void shuffle_outstream_flush_all(
-        struct shuffle_streams *st, struct shuffle_source *source)
+void shuffle_outstream_flush_all(struct shuffle_streams *st, struct shuffle_source *source)
 {
     struct shuffle_outstream *next;
 
-    for (struct shuffle_outstream *out = source->unsent; out != NULL;
-            out = next) {
+    for (struct shuffle_outstream *out = source->unsent; out != NULL; out = next) {
         next = out->next_unsent;
         if (goes_on_filling(st, out)) {
             shuffle_streams_arm(st, out->filling_ms + SHUFFLE_FILLING_MS);
@@ -619,8 +589,7 @@ void shuffle_outstream_flush_all(
     }
 }
 
-void shuffle_outstream_mark_end(
-        struct shuffle_streams *st, struct shuffle_outstream *out)
+void shuffle_outstream_mark_end(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     if (out->state == SHUFFLE_OUT_OPEN && !out->is_end_sent) {
         out->is_end_sent = true;
@@ -632,8 +601,7 @@ void shuffle_outstream_mark_end(
 }
 
 /* Earlier releases would take this mark for that of a cut. */
-void shuffle_outstream_send_header(
-        struct shuffle_streams *st, struct shuffle_outstream *out)
+void shuffle_outstream_send_header(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     const struct shuffle_source *source = out->source;
 
@@ -642,27 +610,22 @@ void shuffle_outstream_send_header(
         shuffle_send(st, out->link, SHUFFLE_TAG_MARK,
                 &(struct shuffle_wire_mark){.stream = out->number,
                         .flags = SHUFFLE_FLAG_COMMIT,
-                        .header = bytes_of(
-                                source->header, source->header_bytes)});
+                        .header = bytes_of(source->header, source->header_bytes)});
     }
 }
 
-void shuffle_outstream_mark_cut(
-        struct shuffle_streams *st, struct shuffle_outstream *out)
+void shuffle_outstream_mark_cut(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     const struct shuffle_source *source = out->source;
-    struct shuffle_wire_mark mark = shuffle_cut_mark(
-            shuffle_cut_of(st, source->commits), out->cut_next);
+    struct shuffle_wire_mark mark =
+            shuffle_cut_mark(shuffle_cut_of(st, source->commits), out->cut_next);
 
     mark.stream = out->number;
     if (source->commits) {
         mark.flags = SHUFFLE_FLAG_COMMIT |
-                     (source->is_cut_final && source->given_up == NULL
-                                     ? SHUFFLE_FLAG_DRAIN
-                                     : 0);
+                     (source->is_cut_final && source->given_up == NULL ? SHUFFLE_FLAG_DRAIN : 0);
     }
-    if (out->state == SHUFFLE_OUT_OPEN && out->has_cut_mark &&
-            !out->is_cut_mark_sent) {
+    if (out->state == SHUFFLE_OUT_OPEN && out->has_cut_mark && !out->is_cut_mark_sent) {
         out->is_cut_mark_sent = true;
         shuffle_send(st, out->link, SHUFFLE_TAG_MARK, &mark);
     }
@@ -670,24 +633,20 @@ void shuffle_outstream_mark_cut(
 
 bool shuffle_outstream_owes_mark(const struct shuffle_outstream *out)
 {
-    bool is_ending =
-            out->is_leaving || out->source->state == SHUFFLE_SOURCE_DRAINING;
+    bool is_ending = out->is_leaving || out->source->state == SHUFFLE_SOURCE_DRAINING;
 
     return out->state != SHUFFLE_OUT_DONE &&
-           ((out->has_cut_mark && !out->is_cut_mark_sent) ||
-                   (is_ending && !out->is_end_sent));
+           ((out->has_cut_mark && !out->is_cut_mark_sent) || (is_ending && !out->is_end_sent));
 }
 
-void shuffle_outstream_fail(struct shuffle_streams *st,
-        struct shuffle_outstream *out, enum shuffle_fail_code code,
-        const char *text)
+void shuffle_outstream_fail(struct shuffle_streams *st, struct shuffle_outstream *out,
+        enum shuffle_fail_code code, const char *text)
 {
     if (out->state == SHUFFLE_OUT_OPEN) {
         shuffle_outstream_flush(st, out);
     }
     if (out->state == SHUFFLE_OUT_OPENING || out->state == SHUFFLE_OUT_OPEN) {
-        shuffle_send_fail(
-                st, out->link, out->number, out->acked_records, code, text);
+        shuffle_send_fail(st, out->link, out->number, out->acked_records, code, text);
     }
 }
 
@@ -706,13 +665,11 @@ void shuffle_outstream_check(const struct shuffle_outstream *out)
     }
     assert(out->acked_records <= out->sent_records);
     assert(out->sent_records + unsent == out->routed_records);
-    assert(out->sent_bytes + shuffle_outstream_waiting_bytes(out) ==
-            out->routed_bytes);
+    assert(out->sent_bytes + shuffle_outstream_waiting_bytes(out) == out->routed_bytes);
     assert(out->sent_bytes <= out->credit_limit || out->sent_bytes == 0);
-    assert((out->link != 0) == (out->state == SHUFFLE_OUT_OPENING ||
-                                       out->state == SHUFFLE_OUT_OPEN));
+    assert((out->link != 0) ==
+            (out->state == SHUFFLE_OUT_OPENING || out->state == SHUFFLE_OUT_OPEN));
     assert(out->at <= out->end);
     assert(!out->is_cut_mark_sent || out->has_cut_mark);
-    assert(out->unsent_at != NULL ||
-            (out->filling == NULL && out->full == NULL));
+    assert(out->unsent_at != NULL || (out->filling == NULL && out->full == NULL));
 }

@@ -99,98 +99,85 @@ struct shuffle_outstream *shuffle_outstream_new(struct shuffle_streams *st,
         struct shuffle_source *source, const struct shuffle_sink_id *sink);
 
 /* Frees the stream and its blocks. Sends nothing. */
-void shuffle_outstream_free(
-        struct shuffle_streams *st, struct shuffle_outstream *out);
+void shuffle_outstream_free(struct shuffle_streams *st, struct shuffle_outstream *out);
 
 struct shuffle_outstream *shuffle_outstream_find(
         const struct shuffle_streams *st, uint32_t link, uint32_t number);
 
 /* Sends OPEN if there is a link, else asks the node for one. */
-void shuffle_outstream_open(
-        struct shuffle_streams *st, struct shuffle_outstream *out);
+void shuffle_outstream_open(struct shuffle_streams *st, struct shuffle_outstream *out);
 
 /* Sends the records from number `next` on again. False: they are not kept, or there
  * is no memory. */
-bool shuffle_outstream_resume(struct shuffle_streams *st,
-        struct shuffle_outstream *out, uint64_t next);
+bool shuffle_outstream_resume(
+        struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t next);
 
 /* A committing sink shows the first `records`: their blocks are dropped. */
-void shuffle_outstream_committed(struct shuffle_streams *st,
-        struct shuffle_outstream *out, uint64_t records);
+void shuffle_outstream_committed(
+        struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t records);
 
 /* Ends the stream, and appends the records that are not committed to `to`. False: there
  * is no memory. */
-bool shuffle_outstream_take_back(struct shuffle_streams *st,
-        struct shuffle_outstream *out, struct block_list *to);
+bool shuffle_outstream_take_back(
+        struct shuffle_streams *st, struct shuffle_outstream *out, struct block_list *to);
 
 /* Back to WANTED. */
-void shuffle_outstream_unlink(
-        struct shuffle_streams *st, struct shuffle_outstream *out);
+void shuffle_outstream_unlink(struct shuffle_streams *st, struct shuffle_outstream *out);
 
 /* Enters DONE. */
-void shuffle_outstream_finish(
-        struct shuffle_streams *st, struct shuffle_outstream *out);
+void shuffle_outstream_finish(struct shuffle_streams *st, struct shuffle_outstream *out);
 
 /* Makes room at `at` for a record of that size. False: no credit, or no
  * memory, or the record is large. */
-bool shuffle_outstream_make_room(struct shuffle_streams *st,
-        struct shuffle_outstream *out, size_t bytes);
+bool shuffle_outstream_make_room(
+        struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes);
 
 /* Finishes the filling block. False: an earlier one waits for credit. */
-bool shuffle_outstream_finish_filling(
-        struct shuffle_streams *st, struct shuffle_outstream *out);
+bool shuffle_outstream_finish_filling(struct shuffle_streams *st, struct shuffle_outstream *out);
 
 /* Adds a large record, after _finish_filling. Takes over its block, which has nothing
  * else. */
-void shuffle_outstream_add_large(struct shuffle_streams *st,
-        struct shuffle_outstream *out, struct block *block);
+void shuffle_outstream_add_large(
+        struct shuffle_streams *st, struct shuffle_outstream *out, struct block *block);
 
 /* The sink node has acked so many records since the start. False: more than
  * were sent. */
-bool shuffle_outstream_acked(struct shuffle_streams *st,
-        struct shuffle_outstream *out, uint64_t records);
+bool shuffle_outstream_acked(
+        struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t records);
 
 /* Sends the full block if there is credit for it. Whatever the sink node
  * grants, at most two of our own windows are in flight: a node that grants
  * everything and reads nothing would otherwise fill our memory. */
-void shuffle_outstream_pump(
-        struct shuffle_streams *st, struct shuffle_outstream *out);
+void shuffle_outstream_pump(struct shuffle_streams *st, struct shuffle_outstream *out);
 
 /* End of a turn: sends the block that is filling, too. */
-void shuffle_outstream_flush(
-        struct shuffle_streams *st, struct shuffle_outstream *out);
+void shuffle_outstream_flush(struct shuffle_streams *st, struct shuffle_outstream *out);
 
 /* The same for all streams of the source that have something to send. While a source with
  * several sinks has more records, each block goes on filling for up to SHUFFLE_FILLING_MS. */
-void shuffle_outstream_flush_all(
-        struct shuffle_streams *st, struct shuffle_source *source);
+void shuffle_outstream_flush_all(struct shuffle_streams *st, struct shuffle_source *source);
 
 /* Sends MARK DRAIN, with the number of all routed records, once on each
  * link. */
-void shuffle_outstream_mark_end(
-        struct shuffle_streams *st, struct shuffle_outstream *out);
+void shuffle_outstream_mark_end(struct shuffle_streams *st, struct shuffle_outstream *out);
 
 /* Sends the CSV header of the source, if it has one, ahead of the next records. */
-void shuffle_outstream_send_header(
-        struct shuffle_streams *st, struct shuffle_outstream *out);
+void shuffle_outstream_send_header(struct shuffle_streams *st, struct shuffle_outstream *out);
 
 /* Sends the announced cut's MARK, with `cut_next`, once on each link. */
-void shuffle_outstream_mark_cut(
-        struct shuffle_streams *st, struct shuffle_outstream *out);
+void shuffle_outstream_mark_cut(struct shuffle_streams *st, struct shuffle_outstream *out);
 
 /* True if a MARK, of the cut or of the end, has not been sent yet. */
 bool shuffle_outstream_owes_mark(const struct shuffle_outstream *out);
 
 /* Sends FAIL if the sink node has got OPEN. */
-void shuffle_outstream_fail(struct shuffle_streams *st,
-        struct shuffle_outstream *out, enum shuffle_fail_code code,
-        const char *text);
+void shuffle_outstream_fail(struct shuffle_streams *st, struct shuffle_outstream *out,
+        enum shuffle_fail_code code, const char *text);
 
 /* Returns the memory that other stages leave for the blocks that this stage has sent, and keeps
  * until their ack or their epoch. The stage uses at most three quarters of it. All stages together
  * have half of the budget, as long as 4 MiB stay free, or two thirds of what is not reserved. */
-size_t shuffle_outstream_room(
-        const struct shuffle_streams *st, const struct shuffle_stage *stage);
+size_t shuffle_outstream_room(const struct shuffle_streams *st, const struct shuffle_stage *stage);
 
 /* True if the sink node gives credit for what is packed, and memory is short. */
 bool shuffle_outstream_lacks_memory(

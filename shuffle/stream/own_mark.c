@@ -5,11 +5,10 @@
 
 /* Its number is that of no cut. After a crash the client asks for its outcome: when the epoch
  * is decided, that is "aborted". */
-bool shuffle_own_mark_send(
-        struct shuffle_streams *st, struct shuffle_sink *sink)
+bool shuffle_own_mark_send(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    const uint64_t parts[] = {st->options.id, st->options.generation,
-            sink->number, sink->delivered_records, st->now_ms};
+    const uint64_t parts[] = {st->options.id, st->options.generation, sink->number,
+            sink->delivered_records, st->now_ms};
     const struct shuffle_wire_mark mark = {.next = sink->delivered_records,
             .checkpoint = hash_words(parts, 5),
             .epoch = st->commit.cut.epoch + 1};
@@ -19,8 +18,7 @@ bool shuffle_own_mark_send(
         return false;
     }
     sink->own_mark = mark.checkpoint;
-    for (struct shuffle_instream *in = sink->streams; in != NULL;
-            in = in->next) {
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         in->is_end_marked = in->state == SHUFFLE_IN_DRAINED;
     }
     shuffle_notify_mark(st, sink->client, mark, &sink->outcomes);
@@ -28,23 +26,20 @@ bool shuffle_own_mark_send(
     return true;
 }
 
-bool shuffle_own_mark_echoed(struct shuffle_streams *st,
-        struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
+bool shuffle_own_mark_echoed(
+        struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
 {
     const struct shuffle_wire_outcome aborted = {.checkpoint = mark->checkpoint,
             .epoch = mark->epoch,
             .code = SHUFFLE_OUTCOME_ABORTED,
-            .text = bytes_text(
-                    "this checkpoint only flushed the sink's records to disk")};
+            .text = bytes_text("this checkpoint only flushed the sink's records to disk")};
 
     if (sink->own_mark == 0 || mark->checkpoint != sink->own_mark) {
         return false;
     }
     sink->own_mark = 0;
-    (void)shuffle_notify_outcome(
-            st, sink->client, &sink->outcomes, &aborted, false);
-    for (struct shuffle_instream *in = sink->streams; in != NULL;
-            in = in->next) {
+    (void)shuffle_notify_outcome(st, sink->client, &sink->outcomes, &aborted, false);
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->is_end_marked) {
             in->is_shown = true;
             shuffle_sink_serve(in);

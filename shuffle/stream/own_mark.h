@@ -9,9 +9,8 @@
 
 /* Sends the mark if that is possible now. Streams that have ended before it are shown when it
  * returns. */
-bool shuffle_own_mark_send(
-        struct shuffle_streams *st, struct shuffle_sink *sink);
+bool shuffle_own_mark_send(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* True if the client has returned it now. */
-bool shuffle_own_mark_echoed(struct shuffle_streams *st,
-        struct shuffle_sink *sink, const struct shuffle_wire_mark *mark);
+bool shuffle_own_mark_echoed(struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_mark *mark);

@@ -10,8 +10,8 @@ enum {
     TURN_SHARE = 4,
 };
 
-static void enter(struct shuffle_streams *st, struct shuffle_sink *sink,
-        enum shuffle_sink_pace pace)
+static void enter(
+        struct shuffle_streams *st, struct shuffle_sink *sink, enum shuffle_sink_pace pace)
 {
     bool was_pausing = shuffle_pace_pauses(sink);
 
@@ -22,8 +22,7 @@ static void enter(struct shuffle_streams *st, struct shuffle_sink *sink,
         return;
     }
     sink->paused_ms = st->now_ms;
-    for (struct shuffle_instream *in = sink->streams; in != NULL;
-            in = in->next) {
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->state == SHUFFLE_IN_OPEN) {
             in->is_grant_due = true; /* GRANT carries the pause */
             shuffle_sink_serve(in);
@@ -34,8 +33,7 @@ static void enter(struct shuffle_streams *st, struct shuffle_sink *sink,
 /* The client has got all records that have arrived, and has written them. */
 static bool is_empty(const struct shuffle_sink *sink)
 {
-    return shuffle_sink_has_delivered_all(sink) &&
-           sink->acked_records == sink->delivered_records &&
+    return shuffle_sink_has_delivered_all(sink) && sink->acked_records == sink->delivered_records &&
            sink->echoes.count == 0;
 }
 
@@ -49,16 +47,14 @@ void shuffle_pace_late(struct shuffle_streams *st, struct shuffle_sink *sink)
     }
 }
 
-bool shuffle_pace_blocks(
-        const struct shuffle_streams *st, const struct shuffle_sink *sink)
+bool shuffle_pace_blocks(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     switch (sink->pace) {
     case SHUFFLE_SINK_PROMPT:
     case SHUFFLE_SINK_READY:
         return false;
     case SHUFFLE_SINK_FILLING:
-        return (sink->pause_cut == 0 ||
-                       sink->pause_cut != st->commit.cut.checkpoint) &&
+        return (sink->pause_cut == 0 || sink->pause_cut != st->commit.cut.checkpoint) &&
                (!shuffle_commit_is_clean(sink) || !is_empty(sink));
     case SHUFFLE_SINK_EMPTYING:
     case SHUFFLE_SINK_SYNCING:
@@ -69,8 +65,7 @@ bool shuffle_pace_blocks(
 
 bool shuffle_pace_pauses(const struct shuffle_sink *sink)
 {
-    return sink->pace == SHUFFLE_SINK_EMPTYING ||
-           sink->pace == SHUFFLE_SINK_SYNCING ||
+    return sink->pace == SHUFFLE_SINK_EMPTYING || sink->pace == SHUFFLE_SINK_SYNCING ||
            sink->pace == SHUFFLE_SINK_READY;
 }
 
@@ -87,8 +82,7 @@ void shuffle_pace_echoed(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     uint64_t took_ms = st->now_ms - st->commit.begun_ms;
 
-    if (sink->pace == SHUFFLE_SINK_FILLING &&
-            sink->pause_cut == st->commit.cut.checkpoint &&
+    if (sink->pace == SHUFFLE_SINK_FILLING && sink->pause_cut == st->commit.cut.checkpoint &&
             took_ms >= QUICK_MS) {
         sink->turn_ms = st->now_ms + TURN_SHARE * took_ms;
     }
@@ -114,8 +108,7 @@ void shuffle_pace_written(struct shuffle_streams *st, struct shuffle_sink *sink)
 
 static void end_filling(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    uint64_t for_ms = sink->wrote_ms > SHUFFLE_COMMIT_MS ? sink->wrote_ms
-                                                         : SHUFFLE_COMMIT_MS;
+    uint64_t for_ms = sink->wrote_ms > SHUFFLE_COMMIT_MS ? sink->wrote_ms : SHUFFLE_COMMIT_MS;
 
     if (st->now_ms < sink->pace_ms + for_ms) {
         shuffle_streams_arm(st, sink->pace_ms + for_ms);
@@ -143,8 +136,7 @@ static void check_time(struct shuffle_streams *st, struct shuffle_sink *sink)
 
     if (st->now_ms >= last_ms) {
         shuffle_sink_leave_out(st, sink,
-                "was detached, because it did not write its records to disk in "
-                "time for a commit");
+                "was detached, because it did not write its records to disk in time for a commit");
     } else {
         shuffle_streams_arm(st, last_ms);
     }
@@ -155,8 +147,7 @@ void shuffle_pace_flush(struct shuffle_streams *st)
     struct shuffle_program *next;
 
     st->commit.has_slow_sink = false;
-    for (struct shuffle_program *p = shuffle_programs_due(st); p != NULL;
-            p = next) {
+    for (struct shuffle_program *p = shuffle_programs_due(st); p != NULL; p = next) {
         struct shuffle_sink *sink = p->sink;
 
         next = p->next_due;
@@ -170,8 +161,7 @@ void shuffle_pace_flush(struct shuffle_streams *st)
         if (sink->pace == SHUFFLE_SINK_EMPTYING) {
             end_emptying(st, sink);
         }
-        if (sink->pace == SHUFFLE_SINK_EMPTYING ||
-                sink->pace == SHUFFLE_SINK_SYNCING) {
+        if (sink->pace == SHUFFLE_SINK_EMPTYING || sink->pace == SHUFFLE_SINK_SYNCING) {
             check_time(st, sink);
         }
     }

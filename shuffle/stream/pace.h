@@ -23,8 +23,7 @@
 void shuffle_pace_late(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* True if a cut would have to wait for the sink. */
-bool shuffle_pace_blocks(
-        const struct shuffle_streams *st, const struct shuffle_sink *sink);
+bool shuffle_pace_blocks(const struct shuffle_streams *st, const struct shuffle_sink *sink);
 
 /* True if the sink's sources should pause. */
 bool shuffle_pace_pauses(const struct shuffle_sink *sink);
@@ -36,8 +35,7 @@ void shuffle_pace_marked(struct shuffle_streams *st, struct shuffle_sink *sink);
 void shuffle_pace_echoed(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* The client has returned the mark of the node. */
-void shuffle_pace_written(
-        struct shuffle_streams *st, struct shuffle_sink *sink);
+void shuffle_pace_written(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* End of a turn. */
 void shuffle_pace_flush(struct shuffle_streams *st);

@@ -7,14 +7,12 @@
 
 /* ---- by number ---- */
 
-static struct shuffle_program **program_bucket(
-        struct shuffle_streams *st, uint32_t client)
+static struct shuffle_program **program_bucket(struct shuffle_streams *st, uint32_t client)
 {
     return &st->programs.buckets[client % SHUFFLE_PROGRAM_BUCKETS];
 }
 
-void shuffle_program_add(
-        struct shuffle_streams *st, struct shuffle_program *program)
+void shuffle_program_add(struct shuffle_streams *st, struct shuffle_program *program)
 {
     struct shuffle_program **first = program_bucket(st, program->client);
 
@@ -25,11 +23,9 @@ void shuffle_program_add(
     }
 }
 
-struct shuffle_program *shuffle_program_find(
-        const struct shuffle_streams *st, uint32_t client)
+struct shuffle_program *shuffle_program_find(const struct shuffle_streams *st, uint32_t client)
 {
-    struct shuffle_program *program =
-            st->programs.buckets[client % SHUFFLE_PROGRAM_BUCKETS];
+    struct shuffle_program *program = st->programs.buckets[client % SHUFFLE_PROGRAM_BUCKETS];
 
     while (program != NULL && program->client != client) {
         program = program->next_in_bucket;
@@ -39,8 +35,7 @@ struct shuffle_program *shuffle_program_find(
 
 /* ---- due ones ---- */
 
-void shuffle_program_make_due(
-        struct shuffle_streams *st, struct shuffle_program *program)
+void shuffle_program_make_due(struct shuffle_streams *st, struct shuffle_program *program)
 {
     struct shuffle_programs *all = &st->programs;
 
@@ -53,8 +48,7 @@ void shuffle_program_make_due(
     all->due_end = &program->next_due;
 }
 
-static void remove_due(
-        struct shuffle_streams *st, struct shuffle_program *program)
+static void remove_due(struct shuffle_streams *st, struct shuffle_program *program)
 {
     if (program->due_at == NULL) {
         return;
@@ -68,8 +62,7 @@ static void remove_due(
     program->due_at = NULL;
 }
 
-void shuffle_program_remove(
-        struct shuffle_streams *st, struct shuffle_program *program)
+void shuffle_program_remove(struct shuffle_streams *st, struct shuffle_program *program)
 {
     struct shuffle_program **at = program_bucket(st, program->client);
 
@@ -102,8 +95,7 @@ struct shuffle_program *shuffle_programs_due(struct shuffle_streams *st)
 /* ---- at rest ---- */
 
 /* True if memory has to become free before the source can go on. */
-static bool lacks_memory(
-        const struct shuffle_streams *st, const struct shuffle_source *source)
+static bool lacks_memory(const struct shuffle_streams *st, const struct shuffle_source *source)
 {
     for (const struct shuffle_outstream *out = source->unsent; out != NULL;
             out = out->next_unsent) {
@@ -112,8 +104,8 @@ static bool lacks_memory(
         }
     }
     return source->replay.head != NULL ||
-           (shuffle_route_is_spilled(source) &&
-                   !shuffle_route_is_stuck(source) && !source->is_paused);
+           (shuffle_route_is_spilled(source) && !shuffle_route_is_stuck(source) &&
+                   !source->is_paused);
 }
 
 /* True if the source has to be looked at until the next epoch has its records. */
@@ -125,8 +117,7 @@ static bool needs_epoch(const struct shuffle_source *source)
     for (size_t i = 0; i < source->streams_count; i++) {
         const struct shuffle_outstream *out = source->streams[i];
 
-        if (out->state == SHUFFLE_OUT_LOST ||
-                out->routed_records > out->committed_records) {
+        if (out->state == SHUFFLE_OUT_LOST || out->routed_records > out->committed_records) {
             return true;
         }
     }
@@ -138,8 +129,7 @@ static bool owes_frame(const struct shuffle_instream *in)
 {
     return in->is_grant_due || in->needed_limit != 0 ||
            (in->state == SHUFFLE_IN_LOST && in->waiting.head == NULL) ||
-           (in->state == SHUFFLE_IN_DRAINED &&
-                   in->acked_records == in->end_next);
+           (in->state == SHUFFLE_IN_DRAINED && in->acked_records == in->end_next);
 }
 
 static bool has_busy_stream(const struct shuffle_sink *sink)
@@ -152,26 +142,23 @@ static bool has_busy_stream(const struct shuffle_sink *sink)
     return in != NULL;
 }
 
-static bool is_sink_at_rest(
-        const struct shuffle_streams *st, const struct shuffle_sink *sink)
+static bool is_sink_at_rest(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     bool is_ending = sink->state == SHUFFLE_SINK_ENDING && !sink->is_end_sent;
 
-    if (st->drain_at_ms != 0 || sink->cut != SHUFFLE_SINK_CUT_NONE ||
-            is_ending || has_busy_stream(sink)) {
+    if (st->drain_at_ms != 0 || sink->cut != SHUFFLE_SINK_CUT_NONE || is_ending ||
+            has_busy_stream(sink)) {
         return false;
     }
-    return !sink->commits ||
-           (sink->due == NULL && sink->pace == SHUFFLE_SINK_PROMPT &&
-                   shuffle_commit_is_clean(sink));
+    return !sink->commits || (sink->due == NULL && sink->pace == SHUFFLE_SINK_PROMPT &&
+                                     shuffle_commit_is_clean(sink));
 }
 
-static bool is_at_rest(
-        const struct shuffle_streams *st, const struct shuffle_program *program)
+static bool is_at_rest(const struct shuffle_streams *st, const struct shuffle_program *program)
 {
-    return program->source != NULL ? !lacks_memory(st, program->source) &&
-                                             !needs_epoch(program->source)
-                                   : is_sink_at_rest(st, program->sink);
+    return program->source != NULL
+                   ? !lacks_memory(st, program->source) && !needs_epoch(program->source)
+                   : is_sink_at_rest(st, program->sink);
 }
 
 void shuffle_programs_settle(struct shuffle_streams *st)
@@ -186,13 +173,11 @@ void shuffle_programs_settle(struct shuffle_streams *st)
     }
 }
 
-static void check_program(
-        const struct shuffle_streams *st, const struct shuffle_program *program)
+static void check_program(const struct shuffle_streams *st, const struct shuffle_program *program)
 {
-    assert(program->client == 0 ||
-            shuffle_program_find(st, program->client) == program);
-    assert(program->due_at != NULL || st->programs.are_all_due ||
-            st->has_facts || is_at_rest(st, program));
+    assert(program->client == 0 || shuffle_program_find(st, program->client) == program);
+    assert(program->due_at != NULL || st->programs.are_all_due || st->has_facts ||
+            is_at_rest(st, program));
 }
 
 void shuffle_programs_check(const struct shuffle_streams *st)

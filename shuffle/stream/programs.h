@@ -38,17 +38,13 @@ struct shuffle_programs {
 };
 
 /* `client`, and one of `source`, `sink` and `worker`, are set. */
-void shuffle_program_add(
-        struct shuffle_streams *st, struct shuffle_program *program);
-void shuffle_program_remove(
-        struct shuffle_streams *st, struct shuffle_program *program);
+void shuffle_program_add(struct shuffle_streams *st, struct shuffle_program *program);
+void shuffle_program_remove(struct shuffle_streams *st, struct shuffle_program *program);
 
 /* NULL when no program has this number. */
-struct shuffle_program *shuffle_program_find(
-        const struct shuffle_streams *st, uint32_t client);
+struct shuffle_program *shuffle_program_find(const struct shuffle_streams *st, uint32_t client);
 
-void shuffle_program_make_due(
-        struct shuffle_streams *st, struct shuffle_program *program);
+void shuffle_program_make_due(struct shuffle_streams *st, struct shuffle_program *program);
 
 /* All programs are due from the next turn, or the next part of this one, on. */
 void shuffle_programs_make_due(struct shuffle_streams *st);

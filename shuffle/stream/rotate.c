@@ -21,17 +21,15 @@ static bool is_at_cut(const struct shuffle_source *source)
     return source->is_held && source->spill_used == shuffle_route_end(source);
 }
 
-static void fail_missed(
-        struct shuffle_streams *st, struct shuffle_source *source)
+static void fail_missed(struct shuffle_streams *st, struct shuffle_source *source)
 {
     shuffle_source_fail(st, source,
-            "a checkpoint moved the stage to other sinks, but this node had "
-            "already sent later records to the old ones");
+            "a checkpoint moved the stage to other sinks, but this node had already sent later "
+            "records to the old ones");
 }
 
-static void move_source(struct shuffle_streams *st,
-        struct shuffle_source *source, const struct shuffle_wire_sinks *sinks,
-        bool is_in_time)
+static void move_source(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_sinks *sinks, bool is_in_time)
 {
     if (!is_in_time && source->placement.epoch >= sinks->epoch) {
         return; /* applied already */
@@ -41,8 +39,7 @@ static void move_source(struct shuffle_streams *st,
     case SHUFFLE_SOURCE_DRAINING: /* all its records are routed */
         break;
     case SHUFFLE_SOURCE_OPENING:
-        shuffle_open_send_withdraw(
-                st, source, "a checkpoint moved the stage to other sinks");
+        shuffle_open_send_withdraw(st, source, "a checkpoint moved the stage to other sinks");
         break;
     case SHUFFLE_SOURCE_RUNNING:
         if (is_in_time && is_at_cut(source)) {
@@ -56,8 +53,8 @@ static void move_source(struct shuffle_streams *st,
 
 /* ---- stages ---- */
 
-void shuffle_rotate_stage(struct shuffle_streams *st,
-        const struct shuffle_cut_placement *placement, bool is_in_time)
+void shuffle_rotate_stage(
+        struct shuffle_streams *st, const struct shuffle_cut_placement *placement, bool is_in_time)
 {
     struct shuffle_stage *stage = shuffle_stage_find(st, placement->stage);
     struct shuffle_source *next;
@@ -79,17 +76,16 @@ void shuffle_rotate_stage(struct shuffle_streams *st,
     }
 }
 
-void shuffle_rotate_decided(struct shuffle_streams *st,
-        const struct shuffle_cut_outcome *outcome, bool is_in_time)
+void shuffle_rotate_decided(
+        struct shuffle_streams *st, const struct shuffle_cut_outcome *outcome, bool is_in_time)
 {
     bool is_final = outcome->code != SHUFFLE_OUTCOME_UNKNOWN;
-    bool is_missed = outcome->code == SHUFFLE_OUTCOME_COMMITTED &&
-                     !is_in_time && outcome->places_count == 0;
+    bool is_missed =
+            outcome->code == SHUFFLE_OUTCOME_COMMITTED && !is_in_time && outcome->places_count == 0;
     struct shuffle_source *next;
 
     for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
-        bool was_held = shuffle_pending_outcomes_match(
-                &s->held_by, outcome->checkpoint, is_final);
+        bool was_held = shuffle_pending_outcomes_match(&s->held_by, outcome->checkpoint, is_final);
 
         next = s->next;
         if (was_held && is_missed && s->state == SHUFFLE_SOURCE_RUNNING &&
@@ -119,8 +115,8 @@ struct search {
     size_t current_count;
 };
 
-static bool is_checked(const struct search *s, struct bytes stage,
-        const struct shuffle_wire_sinks *sinks)
+static bool is_checked(
+        const struct search *s, struct bytes stage, const struct shuffle_wire_sinks *sinks)
 {
     for (size_t i = 0; i < s->count; i++) {
         if (bytes_equal(s->stages[i], stage)) {
@@ -137,8 +133,7 @@ static bool is_checked(const struct search *s, struct bytes stage,
 }
 
 /* True if a sink is present and not placed, and no placed one is on a dead node. */
-static bool is_due(const struct shuffle_streams *st,
-        const struct shuffle_wire_sinks *placed,
+static bool is_due(const struct shuffle_streams *st, const struct shuffle_wire_sinks *placed,
         const struct shuffle_wire_sinks *present)
 {
     bool has_more = false;
@@ -159,8 +154,8 @@ static bool is_due(const struct shuffle_streams *st,
     return has_more;
 }
 
-static void check_placement(struct search *s, struct bytes stage,
-        const struct shuffle_wire_sinks *sinks)
+static void check_placement(
+        struct search *s, struct bytes stage, const struct shuffle_wire_sinks *sinks)
 {
     struct shuffle_wire_sinks present;
 
@@ -174,25 +169,20 @@ static void check_placement(struct search *s, struct bytes stage,
             s->due += hash_xxh3(stage) ^ hash_xxh3(present.packed);
         }
     } else if (s->current_count < CURRENT_MAX) {
-        s->current[s->current_count++] =
-                (struct shuffle_member_placement){stage, *sinks};
+        s->current[s->current_count++] = (struct shuffle_member_placement){stage, *sinks};
     }
 }
 
 size_t shuffle_rotate_stale_stages(const struct shuffle_streams *st,
-        const struct shuffle_excluded *excluded, struct bytes stages[],
-        size_t max, uint64_t *due)
+        const struct shuffle_excluded *excluded, struct bytes stages[], size_t max, uint64_t *due)
 {
-    struct search s = {
-            .st = st, .excluded = excluded, .stages = stages, .max = max};
+    struct search s = {.st = st, .excluded = excluded, .stages = stages, .max = max};
 
     /* A draining source sends no more records, so its placement does not
      * matter. */
-    for (const struct shuffle_source *source = st->sources; source != NULL;
-            source = source->next) {
+    for (const struct shuffle_source *source = st->sources; source != NULL; source = source->next) {
         if (source->state == SHUFFLE_SOURCE_RUNNING && !source->commits) {
-            struct shuffle_wire_sinks sinks =
-                    shuffle_placement_sinks(&source->placement);
+            struct shuffle_wire_sinks sinks = shuffle_placement_sinks(&source->placement);
 
             check_placement(&s, bytes_text(source->stage->name), &sinks);
         }
@@ -204,8 +194,7 @@ size_t shuffle_rotate_stale_stages(const struct shuffle_streams *st,
             continue;
         }
         for (size_t k = 0; k < entry->facts.places_count; k++) {
-            check_placement(&s, entry->facts.places[k].stage,
-                    &entry->facts.places[k].sinks);
+            check_placement(&s, entry->facts.places[k].stage, &entry->facts.places[k].sinks);
         }
     }
     *due = s.due;

@@ -38,16 +38,15 @@ struct shuffle_excluded {
  * A stage with a sink on a dead node does not count: its sources may reach that node
  * again, and a checkpoint without it would fail them. */
 size_t shuffle_rotate_stale_stages(const struct shuffle_streams *st,
-        const struct shuffle_excluded *excluded, struct bytes stages[],
-        size_t max, uint64_t *due);
+        const struct shuffle_excluded *excluded, struct bytes stages[], size_t max, uint64_t *due);
 
 /* Applies the stage's new placement. `is_in_time`: the local sources are held
  * for this very cut. */
-void shuffle_rotate_stage(struct shuffle_streams *st,
-        const struct shuffle_cut_placement *placement, bool is_in_time);
+void shuffle_rotate_stage(
+        struct shuffle_streams *st, const struct shuffle_cut_placement *placement, bool is_in_time);
 
 /* Called for every outcome, behind its placements. If a commit becomes known
  * late and without its placements, the sources that it had held fail: their
  * stages may have moved. */
-void shuffle_rotate_decided(struct shuffle_streams *st,
-        const struct shuffle_cut_outcome *outcome, bool is_in_time);
+void shuffle_rotate_decided(
+        struct shuffle_streams *st, const struct shuffle_cut_outcome *outcome, bool is_in_time);

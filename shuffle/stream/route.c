@@ -19,12 +19,10 @@ enum {
 static inline bool reserve_in_frame(
         struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes)
 {
-    return bytes <= (size_t)(out->end - out->at) ||
-           shuffle_outstream_make_room(st, out, bytes);
+    return bytes <= (size_t)(out->end - out->at) || shuffle_outstream_make_room(st, out, bytes);
 }
 
-static inline void forward(
-        struct shuffle_outstream *out, struct bytes records, uint32_t count)
+static inline void forward(struct shuffle_outstream *out, struct bytes records, uint32_t count)
 {
     memcpy(out->at, records.data, records.size);
     out->at += records.size;
@@ -34,8 +32,8 @@ static inline void forward(
 }
 
 /* A single sink owns all keys: copies as many records at a time as its frame takes. */
-static void route_to_one(struct shuffle_streams *st,
-        struct shuffle_source *source, struct shuffle_records *records)
+static void route_to_one(
+        struct shuffle_streams *st, struct shuffle_source *source, struct shuffle_records *records)
 {
     struct shuffle_outstream *out = source->streams[0];
     struct shuffle_records next = *records;
@@ -44,8 +42,7 @@ static void route_to_one(struct shuffle_streams *st,
     while (shuffle_records_next_keyed(&next, &record) &&
             reserve_in_frame(st, out, record.whole.size)) {
         const uint8_t *start = records->at;
-        uint32_t count = shuffle_records_skip(
-                records, UINT64_MAX, (size_t)(out->end - out->at));
+        uint32_t count = shuffle_records_skip(records, UINT64_MAX, (size_t)(out->end - out->at));
         struct bytes run = bytes_of(start, (size_t)(records->at - start));
 
         forward(out, run, count);
@@ -57,8 +54,7 @@ static void route_to_one(struct shuffle_streams *st,
 }
 
 /* `is_hashed`: the record contains the hash instead of the key. */
-static inline uint64_t key_hash(
-        const struct shuffle_record *record, bool is_hashed)
+static inline uint64_t key_hash(const struct shuffle_record *record, bool is_hashed)
 {
     struct reader key = reader_of(record->key);
 
@@ -68,9 +64,8 @@ static inline uint64_t key_hash(
 /* The hot path: copies each record to its owner's frame, up to the first one without
  * room. Inline, so that it is compiled for records that contain their key's hash and for
  * others. */
-__attribute__((always_inline)) static inline void route_all(
-        struct shuffle_streams *st, struct shuffle_source *source,
-        struct shuffle_records *records, const bool is_hashed)
+__attribute__((always_inline)) static inline void route_all(struct shuffle_streams *st,
+        struct shuffle_source *source, struct shuffle_records *records, const bool is_hashed)
 {
     struct shuffle_record record;
     uint64_t routed = 0;
@@ -98,8 +93,8 @@ __attribute__((always_inline)) static inline void route_all(
     source->stage->bytes_in += bytes;
 }
 
-bool shuffle_route_header(struct shuffle_streams *st,
-        struct shuffle_source *source, struct bytes header)
+bool shuffle_route_header(
+        struct shuffle_streams *st, struct shuffle_source *source, struct bytes header)
 {
     if (source->read_records > 0 || source->header != NULL) {
         return false;
@@ -116,8 +111,8 @@ bool shuffle_route_header(struct shuffle_streams *st,
     return true;
 }
 
-static void route(struct shuffle_streams *st, struct shuffle_source *source,
-        struct shuffle_records *records)
+static void route(
+        struct shuffle_streams *st, struct shuffle_source *source, struct shuffle_records *records)
 {
     if (records->format == SHUFFLE_FORMAT_HASHED) {
         route_all(st, source, records, true);
@@ -128,8 +123,7 @@ static void route(struct shuffle_streams *st, struct shuffle_source *source,
     }
 }
 
-static struct shuffle_records records_of(
-        const struct shuffle_source *source, struct bytes bytes)
+static struct shuffle_records records_of(const struct shuffle_source *source, struct bytes bytes)
 {
     return shuffle_records_of(bytes, source->format, SHUFFLE_RECORD_MAX);
 }
@@ -156,15 +150,12 @@ size_t shuffle_route_end(const struct shuffle_source *source)
 }
 
 /* Those that may be routed now. */
-static struct shuffle_records spilled_records(
-        const struct shuffle_source *source)
+static struct shuffle_records spilled_records(const struct shuffle_source *source)
 {
-    const uint8_t *start =
-            source->spill == NULL ? NULL : block_bytes(source->spill).data;
+    const uint8_t *start = source->spill == NULL ? NULL : block_bytes(source->spill).data;
 
-    return records_of(
-            source, bytes_of(start == NULL ? NULL : start + source->spill_used,
-                            shuffle_route_end(source) - source->spill_used));
+    return records_of(source, bytes_of(start == NULL ? NULL : start + source->spill_used,
+                                      shuffle_route_end(source) - source->spill_used));
 }
 
 /* Adds the spill's records to the counts of their streams. */
@@ -175,8 +166,7 @@ static void count_spill(struct shuffle_source *source)
     struct shuffle_record record;
 
     while (shuffle_records_next(&records, &record)) {
-        size_t owner = shuffle_placement_owner(
-                &source->placement, key_hash(&record, is_hashed));
+        size_t owner = shuffle_placement_owner(&source->placement, key_hash(&record, is_hashed));
 
         source->streams[owner]->cut_next++;
     }
@@ -217,8 +207,7 @@ static bool is_held(const struct shuffle_source *source)
 static bool find_paused(const struct shuffle_source *source)
 {
     for (size_t i = 0; i < source->streams_count; i++) {
-        if (source->streams[i]->is_paused &&
-                source->streams[i]->state == SHUFFLE_OUT_OPEN) {
+        if (source->streams[i]->is_paused && source->streams[i]->state == SHUFFLE_OUT_OPEN) {
             return true;
         }
     }
@@ -228,10 +217,8 @@ static bool find_paused(const struct shuffle_source *source)
 static void set_read(struct shuffle_streams *st, struct shuffle_source *source)
 {
     bool on = source->state == SHUFFLE_SOURCE_RUNNING && !source->is_drained &&
-              source->replay.head == NULL &&
-              !shuffle_route_is_spilled(source) &&
-              !shuffle_route_is_stuck(source) && !is_held(source) &&
-              !source->is_paused;
+              source->replay.head == NULL && !shuffle_route_is_spilled(source) &&
+              !shuffle_route_is_stuck(source) && !is_held(source) && !source->is_paused;
 
     if (on != source->is_read) {
         source->is_read = on;
@@ -243,9 +230,8 @@ static void set_read(struct shuffle_streams *st, struct shuffle_source *source)
  * routed. The marks of a committing source's cuts do that. */
 static void mark_end(struct shuffle_streams *st, struct shuffle_source *source)
 {
-    if (source->state != SHUFFLE_SOURCE_RUNNING || !source->is_drained ||
-            source->commits || shuffle_route_is_spilled(source) ||
-            is_held(source)) {
+    if (source->state != SHUFFLE_SOURCE_RUNNING || !source->is_drained || source->commits ||
+            shuffle_route_is_spilled(source) || is_held(source)) {
         return;
     }
     source->state = SHUFFLE_SOURCE_DRAINING;
@@ -261,8 +247,7 @@ static struct block *new_spill(struct shuffle_streams *st, size_t bytes)
     size_t capacity = bytes + SHUFFLE_CLIENT_READ_MAX;
     struct block *block = block_new(st->options.blocks, capacity);
 
-    return block != NULL ? block
-                         : shuffle_allocated(block_new(&st->windows, capacity));
+    return block != NULL ? block : shuffle_allocated(block_new(&st->windows, capacity));
 }
 
 /* The bytes that its hash adds to a record of this stream. */
@@ -283,8 +268,8 @@ static struct shuffle_outstream *find_large(struct shuffle_streams *st,
     if (!shuffle_records_next(&records, record)) {
         return NULL;
     }
-    out = source->streams[shuffle_placement_owner(&source->placement,
-            key_hash(record, records.format == SHUFFLE_FORMAT_HASHED))];
+    out = source->streams[shuffle_placement_owner(
+            &source->placement, key_hash(record, records.format == SHUFFLE_FORMAT_HASHED))];
     if (record->whole.size + hash_bytes(out) <= SHUFFLE_RECORD_COMMON_MAX) {
         return NULL;
     }
@@ -297,9 +282,8 @@ static struct shuffle_outstream *find_large(struct shuffle_streams *st,
 }
 
 /* A large record is not copied: its stream gets the block, without what lies around it. */
-static void move_large(struct shuffle_streams *st,
-        struct shuffle_source *source, struct shuffle_outstream *out,
-        struct block *block, const struct shuffle_record *record)
+static void move_large(struct shuffle_streams *st, struct shuffle_source *source,
+        struct shuffle_outstream *out, struct block *block, const struct shuffle_record *record)
 {
     const uint8_t *start = block_bytes(block).data;
     const uint8_t *end = record->whole.data + record->whole.size;
@@ -312,14 +296,12 @@ static void move_large(struct shuffle_streams *st,
 }
 
 /* Routes a large record at the head of the spill. False: there is none, or no room. */
-static bool route_large(
-        struct shuffle_streams *st, struct shuffle_source *source)
+static bool route_large(struct shuffle_streams *st, struct shuffle_source *source)
 {
     struct block *block = source->spill;
     struct bytes all = block_bytes(block);
     struct shuffle_record record;
-    struct shuffle_outstream *out =
-            find_large(st, source, spilled_records(source), &record);
+    struct shuffle_outstream *out = find_large(st, source, spilled_records(source), &record);
     size_t end;
 
     if (out == NULL) {
@@ -337,15 +319,13 @@ static bool route_large(
     return true;
 }
 
-static void route_spill(
-        struct shuffle_streams *st, struct shuffle_source *source)
+static void route_spill(struct shuffle_streams *st, struct shuffle_source *source)
 {
     do {
         struct shuffle_records records = spilled_records(source);
 
         route(st, source, &records);
-        source->spill_used =
-                (size_t)(records.at - block_bytes(source->spill).data);
+        source->spill_used = (size_t)(records.at - block_bytes(source->spill).data);
         if (source->spill_used == source->spill->size) {
             block_free(source->spill);
             source->spill = NULL;
@@ -361,8 +341,7 @@ static void route_spill(
 
 /* Sends the records of lost sinks to those that replace them. They were counted when they
  * were routed first. */
-static void route_replay(
-        struct shuffle_streams *st, struct shuffle_source *source)
+static void route_replay(struct shuffle_streams *st, struct shuffle_source *source)
 {
     const struct shuffle_stage before = *source->stage;
 
@@ -375,8 +354,7 @@ static void route_replay(
         route(st, source, &records);
         out = find_large(st, source, records, &record);
         if (out != NULL) {
-            move_large(
-                    st, source, out, block_list_pop(&source->replay), &record);
+            move_large(st, source, out, block_list_pop(&source->replay), &record);
             continue;
         }
         block_skip(block, (size_t)(records.at - block_bytes(block).data));
@@ -393,8 +371,7 @@ static void route_replay(
     source->stage->bytes_in = before.bytes_in;
 }
 
-void shuffle_route_resume(
-        struct shuffle_streams *st, struct shuffle_source *source)
+void shuffle_route_resume(struct shuffle_streams *st, struct shuffle_source *source)
 {
     if (!shuffle_source_is_established(source)) {
         return;
@@ -416,8 +393,8 @@ void shuffle_route_resume(
 
 /* Keeps what could not be routed. `own` is the block that it ends, or NULL: then the spill
  * may take it over. False: malformed. */
-static bool spill(struct shuffle_streams *st, struct shuffle_source *source,
-        struct bytes rest, struct block **own)
+static bool spill(struct shuffle_streams *st, struct shuffle_source *source, struct bytes rest,
+        struct block **own)
 {
     struct block *before = source->spill;
     size_t count;
@@ -425,8 +402,7 @@ static bool spill(struct shuffle_streams *st, struct shuffle_source *source,
     if (rest.size == 0) {
         return true;
     }
-    if (!shuffle_records_count(
-                rest, source->format, SHUFFLE_RECORD_MAX, &count)) {
+    if (!shuffle_records_count(rest, source->format, SHUFFLE_RECORD_MAX, &count)) {
         return false;
     }
     source->read_records += count;
@@ -437,8 +413,7 @@ static bool spill(struct shuffle_streams *st, struct shuffle_source *source,
         return true;
     }
     if (before == NULL || rest.size > block_room(before)) {
-        source->spill =
-                new_spill(st, rest.size + (before == NULL ? 0 : before->size));
+        source->spill = new_spill(st, rest.size + (before == NULL ? 0 : before->size));
         if (before != NULL) {
             block_append(source->spill, block_bytes(before));
             block_free(before);
@@ -449,22 +424,19 @@ static bool spill(struct shuffle_streams *st, struct shuffle_source *source,
 }
 
 /* Routes the records of a frame, or keeps them; counts them as read. */
-static bool accept(struct shuffle_streams *st, struct shuffle_source *source,
-        struct bytes bytes, struct block **own)
+static bool accept(struct shuffle_streams *st, struct shuffle_source *source, struct bytes bytes,
+        struct block **own)
 {
     struct shuffle_records records = records_of(source, bytes);
     uint64_t before = source->stage->records_in;
 
     if (shuffle_source_is_established(source) && source->replay.head == NULL &&
-            !shuffle_route_is_spilled(source) && !is_held(source) &&
-            !source->is_paused) {
+            !shuffle_route_is_spilled(source) && !is_held(source) && !source->is_paused) {
         route(st, source, &records);
         source->read_records += source->stage->records_in - before;
     }
     return !records.failed &&
-           spill(st, source,
-                   bytes_of(records.at, (size_t)(records.end - records.at)),
-                   own);
+           spill(st, source, bytes_of(records.at, (size_t)(records.end - records.at)), own);
 }
 
 /* True if a frame of several records has no room for another one of their mean size. */
@@ -473,30 +445,27 @@ static bool is_full(size_t bytes, uint64_t records)
     return records > 1 && bytes + bytes / records > SHUFFLE_PACK_BYTES;
 }
 
-bool shuffle_route_data(struct shuffle_streams *st,
-        struct shuffle_source *source, const struct shuffle_wire_data *data,
-        struct block **own)
+bool shuffle_route_data(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_data *data, struct block **own)
 {
     uint64_t before = source->read_records;
 
-    if (data->first != before || data->records.size == 0 ||
-            source->is_drained || !accept(st, source, data->records, own)) {
+    if (data->first != before || data->records.size == 0 || source->is_drained ||
+            !accept(st, source, data->records, own)) {
         return false;
     }
-    source->has_more =
-            is_full(data->records.size, source->read_records - before);
+    source->has_more = is_full(data->records.size, source->read_records - before);
     if (data->records.size > SHUFFLE_RECORD_COMMON_MAX) {
         shuffle_route_resume(st, source);
     } else {
         set_read(st, source);
     }
     return source->read_records == before + 1 ||
-           data->records.size + SHUFFLE_DATA_HEAD_BYTES <
-                   SHUFFLE_DATA_FRAME_MAX;
+           data->records.size + SHUFFLE_DATA_HEAD_BYTES < SHUFFLE_DATA_FRAME_MAX;
 }
 
-bool shuffle_route_mark(struct shuffle_streams *st,
-        struct shuffle_source *source, const struct shuffle_wire_mark *mark)
+bool shuffle_route_mark(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_mark *mark)
 {
     if (mark->next != source->read_records || source->is_drained ||
             (mark->flags & SHUFFLE_FLAG_DRAIN) == 0) {

@@ -19,20 +19,18 @@ struct shuffle_streams;
 
 /* DATA and MARK of the client. `own` is the block that DATA lies in, or NULL; it becomes
  * NULL when it is taken over. False: malformed, or not allowed now. */
-bool shuffle_route_data(struct shuffle_streams *st,
-        struct shuffle_source *source, const struct shuffle_wire_data *data,
-        struct block **own);
-bool shuffle_route_mark(struct shuffle_streams *st,
-        struct shuffle_source *source, const struct shuffle_wire_mark *mark);
+bool shuffle_route_data(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_data *data, struct block **own);
+bool shuffle_route_mark(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_mark *mark);
 
 /* HEADER of the client: that of its CSV records, which is no record itself. */
-bool shuffle_route_header(struct shuffle_streams *st,
-        struct shuffle_source *source, struct bytes header);
+bool shuffle_route_header(
+        struct shuffle_streams *st, struct shuffle_source *source, struct bytes header);
 
 /* Routes what is in the spill. When it is empty, marks the end if the client
  * has, or reads the client's socket again. */
-void shuffle_route_resume(
-        struct shuffle_streams *st, struct shuffle_source *source);
+void shuffle_route_resume(struct shuffle_streams *st, struct shuffle_source *source);
 
 /* True while anything is in the spill. */
 bool shuffle_route_is_spilled(const struct shuffle_source *source);

@@ -13,16 +13,16 @@ enum {
 };
 
 /* A source may have lost its program. */
-static void push_to_client(struct shuffle_streams *st,
-        const struct shuffle_streams_action *action, struct bytes copied)
+static void push_to_client(struct shuffle_streams *st, const struct shuffle_streams_action *action,
+        struct bytes copied)
 {
     if (action->client != 0) {
         shuffle_actions_push(&st->actions, action, copied);
     }
 }
 
-static void push_frame(struct shuffle_streams *st,
-        const struct shuffle_streams_action *to, const void *frame)
+static void push_frame(
+        struct shuffle_streams *st, const struct shuffle_streams_action *to, const void *frame)
 {
     struct writer w = writer_of(st->scratch, st->scratch_capacity);
 
@@ -35,8 +35,8 @@ static void push_frame(struct shuffle_streams *st,
     }
 }
 
-void shuffle_send(struct shuffle_streams *st, uint32_t link,
-        enum shuffle_tag tag, const void *frame)
+void shuffle_send(
+        struct shuffle_streams *st, uint32_t link, enum shuffle_tag tag, const void *frame)
 {
     const struct shuffle_streams_action action = {
             .type = SHUFFLE_STREAMS_FRAME, .link = link, .tag = (uint8_t)tag};
@@ -45,23 +45,19 @@ void shuffle_send(struct shuffle_streams *st, uint32_t link,
     push_frame(st, &action, frame);
 }
 
-void shuffle_send_fail(struct shuffle_streams *st, uint32_t link,
-        uint32_t stream, uint64_t acked, enum shuffle_fail_code code,
-        const char *text)
+void shuffle_send_fail(struct shuffle_streams *st, uint32_t link, uint32_t stream, uint64_t acked,
+        enum shuffle_fail_code code, const char *text)
 {
-    const struct shuffle_wire_fail fail = {
-            stream, acked, (uint8_t)code, bytes_text(text)};
+    const struct shuffle_wire_fail fail = {stream, acked, (uint8_t)code, bytes_text(text)};
 
     shuffle_send(st, link, SHUFFLE_TAG_FAIL, &fail);
 }
 
-void shuffle_notify(struct shuffle_streams *st, uint32_t client,
-        enum shuffle_tag tag, const void *frame)
+void shuffle_notify(
+        struct shuffle_streams *st, uint32_t client, enum shuffle_tag tag, const void *frame)
 {
     const struct shuffle_streams_action action = {
-            .type = SHUFFLE_STREAMS_CLIENT_FRAME,
-            .client = client,
-            .tag = (uint8_t)tag};
+            .type = SHUFFLE_STREAMS_CLIENT_FRAME, .client = client, .tag = (uint8_t)tag};
 
     if (client >= SHUFFLE_CLIENT_SHARED) {
         shuffle_workers_notify(st, client, tag, frame);
@@ -70,8 +66,8 @@ void shuffle_notify(struct shuffle_streams *st, uint32_t client,
     push_frame(st, &action, frame);
 }
 
-void shuffle_notify_state(struct shuffle_streams *st, uint32_t client,
-        enum shuffle_state_code code, const char *text)
+void shuffle_notify_state(
+        struct shuffle_streams *st, uint32_t client, enum shuffle_state_code code, const char *text)
 {
     const struct shuffle_wire_state state = {(uint8_t)code, bytes_text(text)};
 
@@ -97,11 +93,9 @@ static void put_vnodes(struct writer *w, const struct shuffle_placement *place)
 
 /* GRANT has the largest record that all its sinks take, and again the number of records that
  * are committed under the source's name. It also shows that this node accepts HEADER. */
-static void notify_record_max(
-        struct shuffle_streams *st, const struct shuffle_source *source)
+static void notify_record_max(struct shuffle_streams *st, const struct shuffle_source *source)
 {
-    struct shuffle_wire_grant grant = {
-            .taken = source->base_records, .record_max = st->record_max};
+    struct shuffle_wire_grant grant = {.taken = source->base_records, .record_max = st->record_max};
 
     for (size_t i = 0; i < source->placement.sinks_count; i++) {
         if (source->streams[i]->record_max < grant.record_max) {
@@ -113,11 +107,9 @@ static void notify_record_max(
     }
 }
 
-void shuffle_notify_attached(
-        struct shuffle_streams *st, const struct shuffle_source *source)
+void shuffle_notify_attached(struct shuffle_streams *st, const struct shuffle_source *source)
 {
-    const struct shuffle_streams_action action = {
-            .type = SHUFFLE_STREAMS_CLIENT_FRAME,
+    const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_CLIENT_FRAME,
             .client = source->client,
             .tag = SHUFFLE_TAG_STATE};
     struct writer w = writer_of(st->scratch, st->scratch_capacity);
@@ -131,20 +123,19 @@ void shuffle_notify_attached(
     push_to_client(st, &action, writer_bytes(&w));
 }
 
-void shuffle_notify_mark(struct shuffle_streams *st, uint32_t client,
-        struct shuffle_wire_mark mark, struct shuffle_pending_outcomes *pending)
+void shuffle_notify_mark(struct shuffle_streams *st, uint32_t client, struct shuffle_wire_mark mark,
+        struct shuffle_pending_outcomes *pending)
 {
     shuffle_notify(st, client, SHUFFLE_TAG_MARK, &mark);
     shuffle_pending_outcomes_add(pending, mark.checkpoint);
 }
 
 bool shuffle_notify_outcome(struct shuffle_streams *st, uint32_t client,
-        struct shuffle_pending_outcomes *pending,
-        const struct shuffle_wire_outcome *outcome, bool is_for_all)
+        struct shuffle_pending_outcomes *pending, const struct shuffle_wire_outcome *outcome,
+        bool is_for_all)
 {
     bool is_final = outcome->code != SHUFFLE_OUTCOME_UNKNOWN;
-    bool has_mark = shuffle_pending_outcomes_match(
-            pending, outcome->checkpoint, is_final);
+    bool has_mark = shuffle_pending_outcomes_match(pending, outcome->checkpoint, is_final);
 
     if (has_mark || is_for_all) {
         shuffle_notify(st, client, SHUFFLE_TAG_OUTCOME, outcome);
@@ -152,8 +143,7 @@ bool shuffle_notify_outcome(struct shuffle_streams *st, uint32_t client,
     return has_mark;
 }
 
-void shuffle_notify_done(
-        struct shuffle_streams *st, uint32_t client, uint64_t acked)
+void shuffle_notify_done(struct shuffle_streams *st, uint32_t client, uint64_t acked)
 {
     const struct shuffle_wire_done done = {0, acked};
 
@@ -161,11 +151,10 @@ void shuffle_notify_done(
     shuffle_notify_close(st, client);
 }
 
-void shuffle_notify_fail(struct shuffle_streams *st, uint32_t client,
-        uint64_t acked, enum shuffle_fail_code code, const char *text)
+void shuffle_notify_fail(struct shuffle_streams *st, uint32_t client, uint64_t acked,
+        enum shuffle_fail_code code, const char *text)
 {
-    const struct shuffle_wire_fail fail = {
-            0, acked, (uint8_t)code, bytes_text(text)};
+    const struct shuffle_wire_fail fail = {0, acked, (uint8_t)code, bytes_text(text)};
 
     shuffle_notify(st, client, SHUFFLE_TAG_FAIL, &fail);
 }
@@ -179,13 +168,12 @@ static struct block *right_size(struct block_pool *pool, struct block *block)
                    : block_shrink(pool, block, block->capacity / 2);
 }
 
-void shuffle_notify_records(struct shuffle_streams *st, uint32_t client,
-        uint64_t first, struct block *block)
+void shuffle_notify_records(
+        struct shuffle_streams *st, uint32_t client, uint64_t first, struct block *block)
 {
     uint8_t head[SHUFFLE_DATA_HEAD_BYTES];
     struct writer w = writer_of(head, sizeof(head));
-    struct shuffle_streams_action action = {
-            .type = SHUFFLE_STREAMS_CLIENT_BLOCK, .client = client};
+    struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_CLIENT_BLOCK, .client = client};
 
     block = right_size(&st->windows, block);
     shuffle_wire_encode_data_head(&w, 0, first);
@@ -205,8 +193,7 @@ void shuffle_notify_read(struct shuffle_streams *st, uint32_t client, bool on)
 
 void shuffle_notify_close(struct shuffle_streams *st, uint32_t client)
 {
-    struct shuffle_streams_action action = {
-            .type = SHUFFLE_STREAMS_CLIENT_CLOSE, .client = client};
+    struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_CLIENT_CLOSE, .client = client};
 
     if (client >= SHUFFLE_CLIENT_SHARED) {
         shuffle_workers_notify_close(st, client);
@@ -215,8 +202,7 @@ void shuffle_notify_close(struct shuffle_streams *st, uint32_t client)
     push_to_client(st, &action, bytes_of(NULL, 0));
 }
 
-void shuffle_notify_refused(
-        struct shuffle_streams *st, uint32_t client, const char *text)
+void shuffle_notify_refused(struct shuffle_streams *st, uint32_t client, const char *text)
 {
     shuffle_notify_state(st, client, SHUFFLE_STATE_REFUSED, text);
     shuffle_notify_close(st, client);
@@ -235,8 +221,7 @@ const char *shuffle_fail_text(enum shuffle_fail_code code)
     return texts[code];
 }
 
-const char *shuffle_count_text(
-        uint64_t count, char text[static SHUFFLE_COUNT_BYTES])
+const char *shuffle_count_text(uint64_t count, char text[static SHUFFLE_COUNT_BYTES])
 {
     char *at = text + SHUFFLE_COUNT_BYTES - 1;
     unsigned digits = 0;
@@ -259,25 +244,21 @@ const char *shuffle_records_word(uint64_t count)
     return count == 1 ? "record" : "records";
 }
 
-const char *shuffle_nodes_text(const struct shuffle_wire_sinks *sinks,
-        char text[static SHUFFLE_MESSAGE_BYTES])
+const char *shuffle_nodes_text(
+        const struct shuffle_wire_sinks *sinks, char text[static SHUFFLE_MESSAGE_BYTES])
 {
     size_t count = shuffle_wire_sinks_count(sinks);
     size_t named = count <= NODES_NAMED_MAX ? count : NODES_NAMED_MAX;
-    size_t at = (size_t)snprintf(
-            text, SHUFFLE_MESSAGE_BYTES, "node%s ", count == 1 ? "" : "s");
+    size_t at = (size_t)snprintf(text, SHUFFLE_MESSAGE_BYTES, "node%s ", count == 1 ? "" : "s");
 
     for (size_t i = 0; i < named; i++) {
-        const char *glue = i == 0                             ? ""
-                           : i + 1 == named && named == count ? " and "
-                                                              : ", ";
+        const char *glue = i == 0 ? "" : i + 1 == named && named == count ? " and " : ", ";
 
-        at += (size_t)snprintf(text + at, SHUFFLE_MESSAGE_BYTES - at, "%s%llu",
-                glue, (unsigned long long)shuffle_wire_sink_at(sinks, i).node);
+        at += (size_t)snprintf(text + at, SHUFFLE_MESSAGE_BYTES - at, "%s%llu", glue,
+                (unsigned long long)shuffle_wire_sink_at(sinks, i).node);
     }
     if (named < count) {
-        (void)snprintf(text + at, SHUFFLE_MESSAGE_BYTES - at, " and %zu more",
-                count - named);
+        (void)snprintf(text + at, SHUFFLE_MESSAGE_BYTES - at, " and %zu more", count - named);
     }
     return text;
 }

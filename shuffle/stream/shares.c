@@ -15,16 +15,14 @@ enum {
 /* ---- acks and credit ---- */
 
 /* The sink's credit_limit if it has delivered so many bytes. */
-static uint64_t credit_limit(
-        const struct shuffle_workers *all, uint64_t delivered_bytes)
+static uint64_t credit_limit(const struct shuffle_workers *all, uint64_t delivered_bytes)
 {
     uint64_t least = UINT64_MAX - delivered_bytes;
 
     for (size_t i = 0; i < all->active_count; i++) {
         const struct shuffle_worker *w = all->active[i];
-        uint64_t credit = w->credit_limit > w->delivered_bytes
-                                  ? w->credit_limit - w->delivered_bytes
-                                  : 0;
+        uint64_t credit =
+                w->credit_limit > w->delivered_bytes ? w->credit_limit - w->delivered_bytes : 0;
 
         least = credit < least ? credit : least;
     }
@@ -42,8 +40,7 @@ static uint32_t record_max(const struct shuffle_sink *sink)
             least = all->active[i]->record_max;
         }
     }
-    return sink->streams != NULL && least < sink->record_max ? sink->record_max
-                                                             : least;
+    return sink->streams != NULL && least < sink->record_max ? sink->record_max : least;
 }
 
 /* Remembers which records each worker has to acknowledge for those up to `end`. */
@@ -53,8 +50,7 @@ static void add_to_span(struct shuffle_workers *all, uint64_t end, size_t bytes)
 
     if (all->spans_count == 0 ||
             (all->spans_count < SHUFFLE_WORKER_SPANS &&
-                    all->spans[at].bytes >=
-                            SHUFFLE_DELIVERY_BYTES * all->active_count)) {
+                    all->spans[at].bytes >= SHUFFLE_DELIVERY_BYTES * all->active_count)) {
         at = (all->spans_head + all->spans_count++) % SHUFFLE_WORKER_SPANS;
         all->spans[at].bytes = 0;
     }
@@ -79,8 +75,7 @@ void shuffle_shares_grant(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     struct shuffle_workers *all = sink->workers;
     struct shuffle_wire_grant grant = {
-            .limit = credit_limit(all, sink->delivered_bytes),
-            .record_max = record_max(sink)};
+            .limit = credit_limit(all, sink->delivered_bytes), .record_max = record_max(sink)};
 
     while (all->spans_count > 0 && is_span_acked(all, all->spans_head)) {
         all->acked_records = all->spans[all->spans_head].end;
@@ -95,19 +90,16 @@ void shuffle_shares_grant(struct shuffle_streams *st, struct shuffle_sink *sink)
 
 bool shuffle_shares_are_at_rest(const struct shuffle_sink *sink)
 {
-    return sink->acked_records == sink->delivered_records &&
-           sink->echoes.count == 0 &&
-           (!sink->commits || (shuffle_commit_is_clean(sink) &&
-                                      sink->outcomes.count == 0));
+    return sink->acked_records == sink->delivered_records && sink->echoes.count == 0 &&
+           (!sink->commits || (shuffle_commit_is_clean(sink) && sink->outcomes.count == 0));
 }
 
-static void send_header(struct shuffle_streams *st,
-        const struct shuffle_workers *all, const struct shuffle_worker *worker)
+static void send_header(struct shuffle_streams *st, const struct shuffle_workers *all,
+        const struct shuffle_worker *worker)
 {
     if (all->header_bytes > 0) {
         shuffle_notify(st, worker->program.client, SHUFFLE_TAG_HEADER,
-                &(struct shuffle_wire_header){
-                        bytes_of(all->header, all->header_bytes)});
+                &(struct shuffle_wire_header){bytes_of(all->header, all->header_bytes)});
     }
 }
 
@@ -123,8 +115,7 @@ static void balance_slots(struct shuffle_workers *all)
 {
     size_t index = 0;
 
-    for (struct shuffle_worker *w = all->first; w != NULL;
-            w = w->next, index++) {
+    for (struct shuffle_worker *w = all->first; w != NULL; w = w->next, index++) {
         size_t most = w->is_active ? quota(all, index) : 0;
 
         for (size_t slot = 0; w->slots_count > most; slot++) {
@@ -146,8 +137,7 @@ static void balance_slots(struct shuffle_workers *all)
     }
 }
 
-void shuffle_shares_assign(
-        struct shuffle_streams *st, struct shuffle_sink *sink, size_t count)
+void shuffle_shares_assign(struct shuffle_streams *st, struct shuffle_sink *sink, size_t count)
 {
     struct shuffle_workers *all = sink->workers;
 
@@ -181,8 +171,7 @@ static bool have_keys(const struct shuffle_sink *sink)
 {
     const struct shuffle_instream *in = sink->streams;
 
-    while (in != NULL && (in->waiting.head == NULL ||
-                                 in->delivered_records >= in->keyed_at)) {
+    while (in != NULL && (in->waiting.head == NULL || in->delivered_records >= in->keyed_at)) {
         in = in->next;
     }
     return in == NULL;
@@ -197,13 +186,11 @@ static size_t shares_due(const struct shuffle_sink *sink)
 /* True if keys move as soon as the sink is at rest. */
 static bool is_move_due(const struct shuffle_sink *sink)
 {
-    return sink->workers != NULL &&
-           sink->workers->active_count != shares_due(sink) &&
+    return sink->workers != NULL && sink->workers->active_count != shares_due(sink) &&
            (shares_due(sink) == 1 || have_keys(sink));
 }
 
-void shuffle_shares_settle(
-        struct shuffle_streams *st, struct shuffle_sink *sink)
+void shuffle_shares_settle(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     if (is_move_due(sink) && shuffle_shares_are_at_rest(sink)) {
         shuffle_shares_assign(st, sink, shares_due(sink));
@@ -231,8 +218,8 @@ static void send_part(struct shuffle_streams *st, struct shuffle_worker *worker)
 }
 
 /* `share_bytes` is the usual size of a part. */
-static void add_record(struct shuffle_streams *st,
-        struct shuffle_worker *worker, struct bytes body, size_t share_bytes)
+static void add_record(struct shuffle_streams *st, struct shuffle_worker *worker, struct bytes body,
+        size_t share_bytes)
 {
     size_t size = SHUFFLE_WHOLE_HEAD_BYTES + body.size;
     struct writer w;
@@ -241,8 +228,8 @@ static void add_record(struct shuffle_streams *st,
         send_part(st, worker);
     }
     if (worker->part == NULL) {
-        worker->part = shuffle_allocated(block_new(
-                &st->windows, size > share_bytes ? size : share_bytes));
+        worker->part =
+                shuffle_allocated(block_new(&st->windows, size > share_bytes ? size : share_bytes));
     }
     w = writer_of(block_end(worker->part), block_room(worker->part));
     shuffle_record_put_whole(&w, body);
@@ -251,17 +238,15 @@ static void add_record(struct shuffle_streams *st,
     worker->part->records++;
 }
 
-static struct shuffle_worker *owner_of(
-        const struct shuffle_workers *all, uint64_t hash)
+static struct shuffle_worker *owner_of(const struct shuffle_workers *all, uint64_t hash)
 {
     return all->slots[hash >> (64 - SHUFFLE_WORKER_SLOT_BITS)];
 }
 
 /* A CSV header has a vnode instead of a hash. Each plain worker gets it. Committing ones have it
  * from HEADER, if the stream has one. */
-static void add_hashed(struct shuffle_streams *st,
-        const struct shuffle_instream *in, const struct shuffle_record *record,
-        size_t share_bytes)
+static void add_hashed(struct shuffle_streams *st, const struct shuffle_instream *in,
+        const struct shuffle_record *record, size_t share_bytes)
 {
     const struct shuffle_workers *all = in->sink->workers;
     struct reader key = reader_of(record->key);
@@ -270,8 +255,7 @@ static void add_hashed(struct shuffle_streams *st,
             hash < st->options.vnodes &&
             (!in->sink->commits ||
                     (in->header != NULL &&
-                            bytes_equal(record->body,
-                                    bytes_of(in->header, in->header_bytes))));
+                            bytes_equal(record->body, bytes_of(in->header, in->header_bytes))));
 
     if (!is_header) {
         add_record(st, owner_of(all, hash), record->body, share_bytes);
@@ -296,23 +280,20 @@ static void divide(struct shuffle_streams *st, struct shuffle_sink *sink,
         if (format == SHUFFLE_FORMAT_HASHED) {
             add_hashed(st, in, &record, share_bytes);
         } else {
-            add_record(st, owner_of(all, hash_xxh3(record.key)), record.body,
-                    share_bytes);
+            add_record(st, owner_of(all, hash_xxh3(record.key)), record.body, share_bytes);
         }
     }
     assert(!records.failed);
 }
 
-size_t shuffle_shares_deliver(struct shuffle_streams *st,
-        struct shuffle_sink *sink, const struct shuffle_instream *in,
-        struct block *block)
+size_t shuffle_shares_deliver(struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_instream *in, struct block *block)
 {
     struct shuffle_workers *all = sink->workers;
     uint64_t end = sink->delivered_records + block->records;
     size_t bytes = 0;
 
-    if (all->active_count == 1 &&
-            shuffle_window_first_format(in) == SHUFFLE_FORMAT_WHOLE) {
+    if (all->active_count == 1 && shuffle_window_first_format(in) == SHUFFLE_FORMAT_WHOLE) {
         all->active[0]->part = block;
     } else {
         divide(st, sink, in, block);

@@ -24,29 +24,24 @@
 #include "shuffle/stream/sink.h"
 
 /* The only worker gets all keys, and owes the acks that the sink waits for. */
-void shuffle_shares_begin(
-        struct shuffle_streams *st, struct shuffle_sink *sink);
+void shuffle_shares_begin(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Divides the keys between the first `count` workers. */
-void shuffle_shares_assign(
-        struct shuffle_streams *st, struct shuffle_sink *sink, size_t count);
+void shuffle_shares_assign(struct shuffle_streams *st, struct shuffle_sink *sink, size_t count);
 
 /* True if no record or mark is in flight. */
 bool shuffle_shares_are_at_rest(const struct shuffle_sink *sink);
 
 /* Begin of the sink's turn: moves keys if that is due and possible. */
-void shuffle_shares_settle(
-        struct shuffle_streams *st, struct shuffle_sink *sink);
+void shuffle_shares_settle(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* True while the sink must deliver nothing, so that keys can move. */
 bool shuffle_shares_hold(const struct shuffle_sink *sink);
 
 /* Divides the block, which it takes over, and returns the bytes that the workers get. Call it
  * before the records are counted as delivered. */
-size_t shuffle_shares_deliver(struct shuffle_streams *st,
-        struct shuffle_sink *sink, const struct shuffle_instream *in,
-        struct block *block);
+size_t shuffle_shares_deliver(struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_instream *in, struct block *block);
 
 /* Reports to the sink what all workers together have acked and granted. */
-void shuffle_shares_grant(
-        struct shuffle_streams *st, struct shuffle_sink *sink);
+void shuffle_shares_grant(struct shuffle_streams *st, struct shuffle_sink *sink);

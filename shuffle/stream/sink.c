@@ -22,11 +22,9 @@ enum {
     BACK_MS = 60000, /* that a sink which was left out has to attach again */
 };
 
-static void publish_sinks(
-        struct shuffle_streams *st, const struct shuffle_sink *sink)
+static void publish_sinks(struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    struct shuffle_streams_action action = {
-            .type = SHUFFLE_STREAMS_PUBLISH_SINKS};
+    struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_PUBLISH_SINKS};
 
     if (sink->format != SHUFFLE_FORMAT_LAMINAR) {
         shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
@@ -38,12 +36,11 @@ static void publish_sinks(
 struct shuffle_sink_id shuffle_sink_id(
         const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    return (struct shuffle_sink_id){
-            st->options.id, st->options.generation, sink->number};
+    return (struct shuffle_sink_id){st->options.id, st->options.generation, sink->number};
 }
 
-bool shuffle_sink_is_in(const struct shuffle_streams *st,
-        const struct shuffle_sink *sink, const struct shuffle_wire_sinks *sinks)
+bool shuffle_sink_is_in(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        const struct shuffle_wire_sinks *sinks)
 {
     struct shuffle_sink_id id = shuffle_sink_id(st, sink);
 
@@ -64,16 +61,13 @@ static bool is_late(const struct shuffle_streams *st, struct shuffle_sink *sink)
         sink->adopted_epoch = 0; /* no source uses that placement any more */
         return false;
     }
-    return latest.epoch >= sink->adopted_epoch &&
-           !shuffle_sink_is_in(st, sink, &latest);
+    return latest.epoch >= sink->adopted_epoch && !shuffle_sink_is_in(st, sink, &latest);
 }
 
 /* The sink takes records when all its workers have attached. */
-static void start_if_gathered(
-        struct shuffle_streams *st, struct shuffle_sink *sink)
+static void start_if_gathered(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    if (sink->state == SHUFFLE_SINK_GATHERING &&
-            shuffle_workers_missing(sink) == 0) {
+    if (sink->state == SHUFFLE_SINK_GATHERING && shuffle_workers_missing(sink) == 0) {
         sink->state = SHUFFLE_SINK_RUNNING;
         publish_sinks(st, sink);
         st->has_facts = true;
@@ -92,12 +86,11 @@ void shuffle_sink_gather(struct shuffle_streams *st, struct shuffle_sink *sink)
 }
 
 /* Another sink of the stage on this node. */
-static void join_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
-        uint32_t client, const struct shuffle_wire_attach *attach)
+static void join_sink(struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t client,
+        const struct shuffle_wire_attach *attach)
 {
     char text[SHUFFLE_MESSAGE_BYTES];
-    const char *why =
-            shuffle_workers_objection(st, sink, attach, text, sizeof(text));
+    const char *why = shuffle_workers_objection(st, sink, attach, text, sizeof(text));
 
     if (why != NULL) {
         shuffle_notify_refused(st, client, why);
@@ -112,22 +105,20 @@ static void join_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
 }
 
 /* The sources that have ended for a sink which was left out, or has detached, and attaches again. */
-static uint64_t ended_before(const struct shuffle_streams *st,
-        struct shuffle_stage *stage, const struct shuffle_wire_attach *attach)
+static uint64_t ended_before(const struct shuffle_streams *st, struct shuffle_stage *stage,
+        const struct shuffle_wire_attach *attach)
 {
     bool is_same = shuffle_role_commits(attach->role) && stage->left_ms != 0 &&
-                   attach->want == stage->left_want &&
-                   st->now_ms < stage->left_ms + BACK_MS;
+                   attach->want == stage->left_want && st->now_ms < stage->left_ms + BACK_MS;
     uint64_t reported = 0;
 
     stage->left_ms = 0;
     (void)bytes_to_u64(shuffle_attach_parts(attach).ended, &reported);
-    return is_same && stage->left_ended > reported ? stage->left_ended
-                                                   : reported;
+    return is_same && stage->left_ended > reported ? stage->left_ended : reported;
 }
 
-void shuffle_sink_attach(struct shuffle_streams *st, uint32_t client,
-        const struct shuffle_wire_attach *attach)
+void shuffle_sink_attach(
+        struct shuffle_streams *st, uint32_t client, const struct shuffle_wire_attach *attach)
 {
     struct shuffle_stage *stage = shuffle_stage_of(st, attach->stage);
     bool commits = shuffle_role_commits(attach->role);
@@ -139,8 +130,8 @@ void shuffle_sink_attach(struct shuffle_streams *st, uint32_t client,
     }
     if (commits && !st->commit.is_possible) {
         shuffle_notify_refused(st, client,
-                "exactly-once delivery needs a data directory, and this node "
-                "has none; set node.data_dir");
+                "exactly-once delivery needs a data directory, and this node has none; set "
+                "node.data_dir");
         return;
     }
     sink = shuffle_allocated(calloc(1, sizeof(*sink)));
@@ -151,12 +142,10 @@ void shuffle_sink_attach(struct shuffle_streams *st, uint32_t client,
     sink->format = attach->format;
     sink->commits = commits;
     sink->ended = ended_before(st, stage, attach);
-    if (attach->role == SHUFFLE_ROLE_WORKER ||
-            shuffle_attach_workers(attach) > 1) {
+    if (attach->role == SHUFFLE_ROLE_WORKER || shuffle_attach_workers(attach) > 1) {
         shuffle_workers_open(sink);
     }
-    sink->program =
-            (struct shuffle_program){.client = sink->client, .sink = sink};
+    sink->program = (struct shuffle_program){.client = sink->client, .sink = sink};
     shuffle_program_add(st, &sink->program);
     sink->next = st->sinks;
     st->sinks = sink;
@@ -170,8 +159,8 @@ void shuffle_sink_attach(struct shuffle_streams *st, uint32_t client,
 }
 
 /* What the sink waits for, or NULL; `text` is memory for it. */
-static const char *why_sink_waits(struct shuffle_streams *st,
-        struct shuffle_sink *sink, char text[static SHUFFLE_MESSAGE_BYTES])
+static const char *why_sink_waits(struct shuffle_streams *st, struct shuffle_sink *sink,
+        char text[static SHUFFLE_MESSAGE_BYTES])
 {
     if (sink->commits) {
         return sink->had_source && !shuffle_stalled_is_long(st, sink->stage)
@@ -188,15 +177,13 @@ static const char *why_sink_waits(struct shuffle_streams *st,
     if (sink->late_ms == 0) {
         sink->late_ms = st->now_ms;
     }
-    if (st->options.asks_for_placement &&
-            st->now_ms < sink->late_ms + LATE_NOTIFY_MS) {
+    if (st->options.asks_for_placement && st->now_ms < sink->late_ms + LATE_NOTIFY_MS) {
         shuffle_streams_arm(st, sink->late_ms + LATE_NOTIFY_MS);
         return NULL;
     }
     (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
-            "waiting for the next checkpoint (weft barrier), or for the "
-            "running sources of stage %s to finish: they started before this "
-            "sink",
+            "waiting for the next checkpoint (weft barrier), or for the running sources of stage "
+            "%s to finish: they started before this sink",
             sink->stage->name);
     return text;
 }
@@ -209,8 +196,7 @@ void shuffle_sink_update(struct shuffle_streams *st, struct shuffle_sink *sink)
     if (why == NULL && sink->is_waiting) {
         shuffle_notify_state(st, sink->client, SHUFFLE_STATE_ATTACHED, "");
     }
-    if (why != NULL &&
-            (!sink->is_waiting || st->now_ms >= sink->next_status_ms)) {
+    if (why != NULL && (!sink->is_waiting || st->now_ms >= sink->next_status_ms)) {
         shuffle_notify_state(st, sink->client, SHUFFLE_STATE_WAITING, why);
         sink->next_status_ms = st->now_ms + SHUFFLE_STATUS_MS;
     }
@@ -220,8 +206,7 @@ void shuffle_sink_update(struct shuffle_streams *st, struct shuffle_sink *sink)
     }
 }
 
-struct shuffle_sink *shuffle_sink_find(
-        const struct shuffle_streams *st, uint32_t client)
+struct shuffle_sink *shuffle_sink_find(const struct shuffle_streams *st, uint32_t client)
 {
     const struct shuffle_program *program = shuffle_program_find(st, client);
 
@@ -238,14 +223,13 @@ struct shuffle_sink *shuffle_sink_from(struct shuffle_sink *first, bool commits)
 
 /* ---- its streams ---- */
 
-void shuffle_sink_add(struct shuffle_streams *st, struct shuffle_sink *sink,
-        struct shuffle_instream *in)
+void shuffle_sink_add(
+        struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_instream *in)
 {
     in->sink = sink;
     in->keyed_at = UINT64_MAX;
-    in->may_lack_keys =
-            !sink->commits && in->format == SHUFFLE_FORMAT_WHOLE &&
-            shuffle_members_is_earlier(&st->members, in->source.node);
+    in->may_lack_keys = !sink->commits && in->format == SHUFFLE_FORMAT_WHOLE &&
+                        shuffle_members_is_earlier(&st->members, in->source.node);
     if (in->may_lack_keys) {
         sink->keyless_count++;
         st->has_facts = true;
@@ -338,8 +322,8 @@ static void end_streams(struct shuffle_streams *st, struct shuffle_sink *sink,
     }
 }
 
-bool shuffle_sink_done(struct shuffle_streams *st, struct shuffle_sink *sink,
-        const struct shuffle_wire_done *done)
+bool shuffle_sink_done(
+        struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_done *done)
 {
     if (!sink->is_end_sent || done->taken != sink->delivered_records) {
         return false;
@@ -378,26 +362,22 @@ static void fail_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
     detach_sink(st, sink);
 }
 
-static void fail_for_leaving(
-        struct shuffle_streams *st, struct shuffle_sink *sink)
+static void fail_for_leaving(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     char text[SHUFFLE_MESSAGE_BYTES];
 
-    (void)snprintf(text, sizeof(text),
-            "node %llu is shutting down, which stops its sink of %s",
+    (void)snprintf(text, sizeof(text), "node %llu is shutting down, which stops its sink of %s",
             (unsigned long long)st->options.id, sink->stage->name);
     fail_sink(st, sink, SHUFFLE_FAIL_DRAINING, text);
 }
 
-void shuffle_sink_leave_out(
-        struct shuffle_streams *st, struct shuffle_sink *sink, const char *why)
+void shuffle_sink_leave_out(struct shuffle_streams *st, struct shuffle_sink *sink, const char *why)
 {
     char text[SHUFFLE_MESSAGE_BYTES];
 
-    (void)snprintf(text, sizeof(text), "the sink of %s on node %llu %s",
-            sink->stage->name, (unsigned long long)st->options.id, why);
-    sink->stage->left_ended =
-            sink->ended - (sink->counts_names ? sink->named_ended : 0);
+    (void)snprintf(text, sizeof(text), "the sink of %s on node %llu %s", sink->stage->name,
+            (unsigned long long)st->options.id, why);
+    sink->stage->left_ended = sink->ended - (sink->counts_names ? sink->named_ended : 0);
     sink->stage->left_want = sink->want;
     sink->stage->left_ms = st->now_ms + 1;
     fail_sink(st, sink, SHUFFLE_FAIL_NODE_LOST, text);
@@ -418,11 +398,9 @@ void shuffle_sink_declared_dead(
     fail_sink(st, sink, SHUFFLE_FAIL_NODE_LOST, text);
 }
 
-void shuffle_sink_drain(
-        struct shuffle_streams *st, struct shuffle_sink *sink, bool is_over)
+void shuffle_sink_drain(struct shuffle_streams *st, struct shuffle_sink *sink, bool is_over)
 {
-    bool is_idle = sink->state != SHUFFLE_SINK_ENDING &&
-                   sink->streams == NULL &&
+    bool is_idle = sink->state != SHUFFLE_SINK_ENDING && sink->streams == NULL &&
                    sink->acked_records == sink->delivered_records &&
                    sink->cut == SHUFFLE_SINK_CUT_NONE &&
                    (!sink->commits || shuffle_commit_is_clean(sink));
@@ -440,28 +418,23 @@ static void notify_lost(struct shuffle_streams *st, struct shuffle_sink *sink,
     char count[SHUFFLE_COUNT_BYTES];
     char text[SHUFFLE_MESSAGE_BYTES];
 
-    (void)snprintf(text, sizeof(text),
-            "source %u of node %llu was lost after %s %s%s", in->source.number,
-            (unsigned long long)in->source.node,
+    (void)snprintf(text, sizeof(text), "source %u of node %llu was lost after %s %s%s",
+            in->source.number, (unsigned long long)in->source.node,
             shuffle_count_text(in->received_records, count),
             shuffle_records_word(in->received_records), why);
-    if (!shuffle_source_has_name(
-                &in->source)) { /* else another one continues */
-        shuffle_notify_fail(st, sink->client, in->received_records,
-                SHUFFLE_FAIL_SOURCE_LOST, text);
+    if (!shuffle_source_has_name(&in->source)) { /* else another one continues */
+        shuffle_notify_fail(st, sink->client, in->received_records, SHUFFLE_FAIL_SOURCE_LOST, text);
     }
 }
 
 void shuffle_sink_go_back(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    for (const struct shuffle_instream *in = sink->streams; in != NULL;
-            in = in->next) {
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->state == SHUFFLE_IN_LOST) {
             notify_lost(st, sink, in, "");
         }
     }
-    shuffle_sink_leave_out(st, sink,
-            "rolled back to the last commit, because a source was lost");
+    shuffle_sink_leave_out(st, sink, "rolled back to the last commit, because a source was lost");
 }
 
 void shuffle_sink_fail_streams(
@@ -470,31 +443,27 @@ void shuffle_sink_fail_streams(
     struct shuffle_instream *next;
 
     for (struct shuffle_instream *in = sink->streams; in != NULL; in = next) {
-        bool has_more =
-                in->state == SHUFFLE_IN_OPEN || in->waiting.head != NULL;
+        bool has_more = in->state == SHUFFLE_IN_OPEN || in->waiting.head != NULL;
 
         next = in->next;
-        if (in->acked_records == in->delivered_records &&
-                !(is_for_open && has_more)) {
+        if (in->acked_records == in->delivered_records && !(is_for_open && has_more)) {
             continue;
         }
         if (in->link != 0) {
-            shuffle_send_fail(st, in->link, in->number, in->acked_records,
-                    SHUFFLE_FAIL_SINK_LEFT,
+            shuffle_send_fail(st, in->link, in->number, in->acked_records, SHUFFLE_FAIL_SINK_LEFT,
                     shuffle_fail_text(SHUFFLE_FAIL_SINK_LEFT));
         }
         shuffle_window_drop(in);
         shuffle_instream_lose(st, in);
-        notify_lost(
-                st, sink, in, ", because another sink on this node has exited");
+        notify_lost(st, sink, in, ", because another sink on this node has exited");
         shuffle_instream_end(st, in, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_SINK_LEFT);
     }
 }
 
 /* The client has all records of the stream, and no more will come. Those of a committing sink
  * must also be shown: the end of the run proves that, or a mark. */
-static void end_stream(struct shuffle_streams *st, struct shuffle_sink *sink,
-        struct shuffle_instream *in)
+static void end_stream(
+        struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_instream *in)
 {
     if (!sink->commits || in->is_shown) {
         shuffle_instream_end(st, in, SHUFFLE_IN_DONE, SHUFFLE_FAIL_NOT_STARTED);
@@ -504,8 +473,7 @@ static void end_stream(struct shuffle_streams *st, struct shuffle_sink *sink,
 }
 
 /* Sends due GRANTs, and ends streams that are lost, or acked. */
-static void settle_streams(
-        struct shuffle_streams *st, struct shuffle_sink *sink)
+static void settle_streams(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     struct shuffle_instream *next;
 
@@ -515,14 +483,11 @@ static void settle_streams(
         if (in->state == SHUFFLE_IN_LOST && in->waiting.head == NULL) {
             if (!sink->commits || shuffle_commit_is_source_settled(in)) {
                 notify_lost(st, sink, in, "");
-                shuffle_instream_end(
-                        st, in, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_NODE_LOST);
+                shuffle_instream_end(st, in, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_NODE_LOST);
             }
-        } else if (in->state == SHUFFLE_IN_DRAINED &&
-                   in->acked_records == in->end_next) {
+        } else if (in->state == SHUFFLE_IN_DRAINED && in->acked_records == in->end_next) {
             end_stream(st, sink, in);
-        } else if (in->waiting.head == NULL && !in->is_grant_due &&
-                   in->needed_limit == 0) {
+        } else if (in->waiting.head == NULL && !in->is_grant_due && in->needed_limit == 0) {
             remove_due(sink, in);
         }
     }
@@ -530,8 +495,7 @@ static void settle_streams(
 
 bool shuffle_sink_has_open_stream(const struct shuffle_sink *sink)
 {
-    for (const struct shuffle_instream *in = sink->streams; in != NULL;
-            in = in->next) {
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->state == SHUFFLE_IN_OPEN) {
             return true;
         }
@@ -541,8 +505,7 @@ bool shuffle_sink_has_open_stream(const struct shuffle_sink *sink)
 
 bool shuffle_sink_has_delivered_all(const struct shuffle_sink *sink)
 {
-    for (const struct shuffle_instream *in = sink->streams; in != NULL;
-            in = in->next) {
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->waiting.head != NULL) {
             return false;
         }
@@ -554,8 +517,7 @@ bool shuffle_sink_is_run_over(const struct shuffle_sink *sink)
 {
     bool is_enough = sink->want > 0 && sink->ended >= sink->want;
 
-    return (is_enough || sink->is_removed) &&
-           !shuffle_sink_has_open_stream(sink);
+    return (is_enough || sink->is_removed) && !shuffle_sink_has_open_stream(sink);
 }
 
 static void end_run(struct shuffle_streams *st, struct shuffle_sink *sink)
@@ -566,12 +528,11 @@ static void end_run(struct shuffle_streams *st, struct shuffle_sink *sink)
         sink->state = SHUFFLE_SINK_ENDING;
     }
     if (sink->state == SHUFFLE_SINK_ENDING && !sink->is_end_sent &&
-            sink->cut != SHUFFLE_SINK_CUT_PENDING &&
-            shuffle_sink_has_delivered_all(sink)) {
+            sink->cut != SHUFFLE_SINK_CUT_PENDING && shuffle_sink_has_delivered_all(sink)) {
         sink->is_end_sent = true;
         shuffle_notify(st, sink->client, SHUFFLE_TAG_MARK,
-                &(struct shuffle_wire_mark){.next = sink->delivered_records,
-                        .flags = SHUFFLE_FLAG_DRAIN});
+                &(struct shuffle_wire_mark){
+                        .next = sink->delivered_records, .flags = SHUFFLE_FLAG_DRAIN});
     }
 }
 
@@ -620,12 +581,10 @@ void shuffle_sink_check(const struct shuffle_sink *sink)
     assert(sink->acked_records + unconfirmed == sink->delivered_records);
     assert(sink->delivered_bytes <= sink->credit_limit ||
             sink->acked_records < sink->delivered_records);
-    for (const struct shuffle_instream *in = sink->streams; in != NULL;
-            in = in->next) {
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         assert(in->sink == sink);
         assert(in->due_at != NULL ||
-                (in->waiting.head == NULL && !in->is_grant_due &&
-                        in->state != SHUFFLE_IN_LOST));
+                (in->waiting.head == NULL && !in->is_grant_due && in->state != SHUFFLE_IN_LOST));
         shuffle_instream_check(in);
     }
     assert(!sink->is_end_sent || sink->state == SHUFFLE_SINK_ENDING);

@@ -115,17 +115,15 @@ struct shuffle_sink {
     struct shuffle_delivery deliveries[SHUFFLE_DELIVERIES_MAX];
 };
 
-void shuffle_sink_attach(struct shuffle_streams *st, uint32_t client,
-        const struct shuffle_wire_attach *attach);
+void shuffle_sink_attach(
+        struct shuffle_streams *st, uint32_t client, const struct shuffle_wire_attach *attach);
 
 /* NULL when the client is no sink. */
-struct shuffle_sink *shuffle_sink_find(
-        const struct shuffle_streams *st, uint32_t client);
+struct shuffle_sink *shuffle_sink_find(const struct shuffle_streams *st, uint32_t client);
 
 /* The first sink from there on that commits, or that does not; NULL if there is
  * none. */
-struct shuffle_sink *shuffle_sink_from(
-        struct shuffle_sink *first, bool commits);
+struct shuffle_sink *shuffle_sink_from(struct shuffle_sink *first, bool commits);
 
 /* Frames of the client: MARK is the echo of a cut's. False: not possible. */
 bool shuffle_sink_granted(struct shuffle_streams *st, struct shuffle_sink *sink,
@@ -137,52 +135,45 @@ bool shuffle_sink_done(struct shuffle_streams *st, struct shuffle_sink *sink,
 
 /* The client has left before the end of its run: sends FAIL 2 to every
  * stream. */
-void shuffle_sink_abandon(
-        struct shuffle_streams *st, struct shuffle_sink *sink);
+void shuffle_sink_abandon(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Adds a stream to the run. The client gets STATE 0 with a text for the first
  * one, which may bring no record at all. */
-void shuffle_sink_add(struct shuffle_streams *st, struct shuffle_sink *sink,
-        struct shuffle_instream *in);
-void shuffle_sink_remove(
-        struct shuffle_sink *sink, struct shuffle_instream *in);
+void shuffle_sink_add(
+        struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_instream *in);
+void shuffle_sink_remove(struct shuffle_sink *sink, struct shuffle_instream *in);
 
 /* The stream has records, acks or an end to pass on when the turn ends: a turn must not
  * cost more because other streams are idle. */
 void shuffle_sink_serve(struct shuffle_instream *in);
 
 /* Puts the placement into force. */
-void shuffle_sink_place(struct shuffle_sink *sink,
-        const struct shuffle_wire_sinks *sinks, uint64_t placement_id);
+void shuffle_sink_place(
+        struct shuffle_sink *sink, const struct shuffle_wire_sinks *sinks, uint64_t placement_id);
 
 /* Ends a committing sink whose records others take over. `why` completes "the sink of words
  * on node 2 …". */
-void shuffle_sink_leave_out(
-        struct shuffle_streams *st, struct shuffle_sink *sink, const char *why);
+void shuffle_sink_leave_out(struct shuffle_streams *st, struct shuffle_sink *sink, const char *why);
 
 /* The same for one that has uncommitted records of a lost source. */
-void shuffle_sink_go_back(
-        struct shuffle_streams *st, struct shuffle_sink *sink);
+void shuffle_sink_go_back(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* A worker of a plain sink has left: fails the streams with unacked records, which may have been
  * its own, and with `is_for_open` all that may bring more. The sink goes on. */
-void shuffle_sink_fail_streams(struct shuffle_streams *st,
-        struct shuffle_sink *sink, bool is_for_open);
+void shuffle_sink_fail_streams(
+        struct shuffle_streams *st, struct shuffle_sink *sink, bool is_for_open);
 
 /* Back to GATHERING, unless the run is over. The sink has no open stream. */
 void shuffle_sink_gather(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Delivers what credit and marks allow, a block of each stream in turn. */
-void shuffle_sink_deliver(
-        struct shuffle_streams *st, struct shuffle_sink *sink);
+void shuffle_sink_deliver(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* The client has written so many records since the start. False: more than it got. */
-bool shuffle_sink_acked(struct shuffle_streams *st, struct shuffle_sink *sink,
-        uint64_t records);
+bool shuffle_sink_acked(struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t records);
 
 /* A delivery that is not acked in full, by its order. */
-struct shuffle_delivery *shuffle_sink_delivery(
-        struct shuffle_sink *sink, size_t index);
+struct shuffle_delivery *shuffle_sink_delivery(struct shuffle_sink *sink, size_t index);
 
 bool shuffle_sink_has_open_stream(const struct shuffle_sink *sink);
 
@@ -197,20 +188,17 @@ struct shuffle_sink_id shuffle_sink_id(
 
 /* True if the placement has this very sink, and not a former one of our
  * node. */
-bool shuffle_sink_is_in(const struct shuffle_streams *st,
-        const struct shuffle_sink *sink,
+bool shuffle_sink_is_in(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         const struct shuffle_wire_sinks *sinks);
 
 /* True if the OPEN names the placement in force, or none is in force, or it is that one
  * without sinks of dead nodes, which moves no other keys: then its own is adopted. */
-bool shuffle_sink_accepts(const struct shuffle_streams *st,
-        struct shuffle_sink *sink, const struct shuffle_wire_open *open);
+bool shuffle_sink_accepts(const struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_open *open);
 
 /* The placement that new streams have to name; empty if it may be any. */
-struct shuffle_wire_sinks shuffle_sink_in_force(
-        const struct shuffle_sink *sink);
-struct shuffle_wire_sinks shuffle_sink_placement(
-        const struct shuffle_sink *sink);
+struct shuffle_wire_sinks shuffle_sink_in_force(const struct shuffle_sink *sink);
+struct shuffle_wire_sinks shuffle_sink_placement(const struct shuffle_sink *sink);
 
 /* A cut brings a new placement, which replaces any that a peer has offered. If
  * the commit became known late (not `is_in_time`), an older placement is
@@ -221,8 +209,8 @@ void shuffle_sink_adopt(struct shuffle_streams *st, struct shuffle_sink *sink,
 
 /* This node was declared dead: fails the sink and all its streams. `fate`
  * completes "node 7 …". */
-void shuffle_sink_declared_dead(struct shuffle_streams *st,
-        struct shuffle_sink *sink, const char *fate);
+void shuffle_sink_declared_dead(
+        struct shuffle_streams *st, struct shuffle_sink *sink, const char *fate);
 
 /* End of a turn: delivers within the credit, sends what is due, ends a finished
  * run. */
@@ -232,8 +220,7 @@ void shuffle_sink_flush(struct shuffle_streams *st, struct shuffle_sink *sink);
 void shuffle_sink_update(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* The node is leaving. `is_over`: the time to finish has passed. */
-void shuffle_sink_drain(
-        struct shuffle_streams *st, struct shuffle_sink *sink, bool is_over);
+void shuffle_sink_drain(struct shuffle_streams *st, struct shuffle_sink *sink, bool is_over);
 
 /* Frees the sink and its streams. Sends nothing. */
 void shuffle_sink_close(struct shuffle_streams *st, struct shuffle_sink *sink);

@@ -14,11 +14,9 @@
 
 /* ---- delivery ---- */
 
-struct shuffle_delivery *shuffle_sink_delivery(
-        struct shuffle_sink *sink, size_t index)
+struct shuffle_delivery *shuffle_sink_delivery(struct shuffle_sink *sink, size_t index)
 {
-    return &sink->deliveries[(sink->deliveries_head + index) %
-                             SHUFFLE_DELIVERIES_MAX];
+    return &sink->deliveries[(sink->deliveries_head + index) % SHUFFLE_DELIVERIES_MAX];
 }
 
 static struct shuffle_delivery *latest_of(struct shuffle_sink *sink)
@@ -32,8 +30,7 @@ static bool joins(struct shuffle_sink *sink, const struct shuffle_instream *in)
            latest_of(sink)->bytes < SHUFFLE_DELIVERY_BYTES;
 }
 
-static void count_delivered(
-        struct shuffle_sink *sink, uint64_t records, size_t bytes)
+static void count_delivered(struct shuffle_sink *sink, uint64_t records, size_t bytes)
 {
     sink->delivered_records += records;
     sink->delivered_bytes += bytes;
@@ -42,9 +39,8 @@ static void count_delivered(
 }
 
 /* `counted` is the size of the records in the stream, `bytes` what the client gets. */
-static void note_delivery(struct shuffle_sink *sink,
-        struct shuffle_instream *in, uint64_t records, size_t counted,
-        size_t bytes)
+static void note_delivery(struct shuffle_sink *sink, struct shuffle_instream *in, uint64_t records,
+        size_t counted, size_t bytes)
 {
     if (!joins(sink, in)) {
         assert(sink->deliveries_count < SHUFFLE_DELIVERIES_MAX);
@@ -59,13 +55,12 @@ static void note_delivery(struct shuffle_sink *sink,
 
 /* Moves the records that credit and marks allow to a new block; NULL when there
  * are none. */
-static struct block *split_block(struct shuffle_streams *st,
-        const struct shuffle_instream *in, struct block *block, uint64_t credit,
-        uint64_t records_max)
+static struct block *split_block(struct shuffle_streams *st, const struct shuffle_instream *in,
+        struct block *block, uint64_t credit, uint64_t records_max)
 {
     uint32_t count;
-    size_t bytes = shuffle_records_prefix(block_bytes(block),
-            shuffle_window_first_format(in), records_max, credit, &count);
+    size_t bytes = shuffle_records_prefix(
+            block_bytes(block), shuffle_window_first_format(in), records_max, credit, &count);
     struct block *front = bytes == 0 ? NULL : block_new(&st->windows, bytes);
 
     if (front == NULL) {
@@ -80,9 +75,8 @@ static struct block *split_block(struct shuffle_streams *st,
 
 static uint64_t credit_of(const struct shuffle_sink *sink)
 {
-    return sink->credit_limit > sink->delivered_bytes
-                   ? sink->credit_limit - sink->delivered_bytes
-                   : 0;
+    return sink->credit_limit > sink->delivered_bytes ? sink->credit_limit - sink->delivered_bytes
+                                                      : 0;
 }
 
 /* A large record is delivered without credit when all before it are acked. */
@@ -101,8 +95,7 @@ static size_t hand_over(struct shuffle_streams *st, struct shuffle_sink *sink,
     if (sink->header_hash != in->header_hash) {
         sink->header_hash = in->header_hash;
         shuffle_notify(st, sink->client, SHUFFLE_TAG_HEADER,
-                &(struct shuffle_wire_header){
-                        bytes_of(in->header, in->header_bytes)});
+                &(struct shuffle_wire_header){bytes_of(in->header, in->header_bytes)});
     }
     if (sink->workers != NULL) {
         return shuffle_shares_deliver(st, sink, in, block);
@@ -113,8 +106,8 @@ static size_t hand_over(struct shuffle_streams *st, struct shuffle_sink *sink,
 
 /* Delivers one block of the stream; false when there is none, or no credit for
  * it. */
-static bool deliver(struct shuffle_streams *st, struct shuffle_sink *sink,
-        struct shuffle_instream *in)
+static bool deliver(
+        struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_instream *in)
 {
     uint64_t credit = credit_of(sink);
     uint64_t unparked = in->park_at - in->delivered_records;
@@ -123,8 +116,7 @@ static bool deliver(struct shuffle_streams *st, struct shuffle_sink *sink,
     size_t handed_bytes;
     uint32_t records;
 
-    if (block == NULL || (sink->deliveries_count == SHUFFLE_DELIVERIES_MAX &&
-                                 !joins(sink, in))) {
+    if (block == NULL || (sink->deliveries_count == SHUFFLE_DELIVERIES_MAX && !joins(sink, in))) {
         return false;
     }
     if (is_large(block) && sink->acked_records == sink->delivered_records) {
@@ -142,11 +134,9 @@ static bool deliver(struct shuffle_streams *st, struct shuffle_sink *sink,
     records = block->records;
     in->waiting_bytes -= bytes;
     handed_bytes = hand_over(st, sink, in, block);
-    note_delivery(sink, in, records,
-            bytes + shuffle_window_extra_bytes(in, records), handed_bytes);
+    note_delivery(sink, in, records, bytes + shuffle_window_extra_bytes(in, records), handed_bytes);
     if (handed_bytes == 0) {
-        shuffle_shares_grant(
-                st, sink); /* a header alone, which no worker acks */
+        shuffle_shares_grant(st, sink); /* a header alone, which no worker acks */
     }
     return true;
 }
@@ -154,8 +144,7 @@ static bool deliver(struct shuffle_streams *st, struct shuffle_sink *sink,
 /* One block of each stream, beginning where the last round ended. */
 static bool deliver_round(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    struct shuffle_instream *first =
-            sink->turn != NULL ? sink->turn : sink->due;
+    struct shuffle_instream *first = sink->turn != NULL ? sink->turn : sink->due;
     struct shuffle_instream *in = first;
     bool is_any = false;
 
@@ -163,8 +152,7 @@ static bool deliver_round(struct shuffle_streams *st, struct shuffle_sink *sink)
         return false;
     }
     do {
-        struct shuffle_instream *next =
-                in->next_due != NULL ? in->next_due : sink->due;
+        struct shuffle_instream *next = in->next_due != NULL ? in->next_due : sink->due;
 
         if (deliver(st, sink, in)) {
             sink->turn = next;
@@ -177,21 +165,19 @@ static bool deliver_round(struct shuffle_streams *st, struct shuffle_sink *sink)
 
 /* Delivers a record of the stage `laminar`, which has no streams. One above any credit
  * is delivered when all before it are acked. */
-static bool deliver_laminar(
-        struct shuffle_streams *st, struct shuffle_sink *sink)
+static bool deliver_laminar(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     struct block *block = st->laminar.waiting.head;
     bool is_all_acked = sink->acked_records == sink->delivered_records;
     size_t bytes;
 
     if (block == NULL || sink->credit_limit == 0 ||
-            (!is_all_acked &&
-                    sink->delivered_bytes + block->size > sink->credit_limit)) {
+            (!is_all_acked && sink->delivered_bytes + block->size > sink->credit_limit)) {
         return false;
     }
     bytes = block->size;
-    shuffle_notify_records(st, sink->client, sink->delivered_records,
-            block_list_pop(&st->laminar.waiting));
+    shuffle_notify_records(
+            st, sink->client, sink->delivered_records, block_list_pop(&st->laminar.waiting));
     st->laminar.waiting_bytes -= bytes;
     count_delivered(sink, 1, bytes);
     return true;
@@ -206,16 +192,14 @@ void shuffle_sink_deliver(struct shuffle_streams *st, struct shuffle_sink *sink)
     }
     do {
         while (!shuffle_shares_hold(sink) &&
-                (is_laminar ? deliver_laminar(st, sink)
-                            : deliver_round(st, sink))) {
+                (is_laminar ? deliver_laminar(st, sink) : deliver_round(st, sink))) {
         }
     } while (shuffle_cut_mark_sink(st, sink));
 }
 
 /* ---- acks ---- */
 
-bool shuffle_sink_acked(
-        struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t records)
+bool shuffle_sink_acked(struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t records)
 {
     uint64_t more = records - sink->acked_records;
 
@@ -238,8 +222,7 @@ bool shuffle_sink_acked(
             shuffle_instream_acked(st, d->in, acked, is_whole ? d->bytes : 0);
         }
         if (is_whole) {
-            sink->deliveries_head =
-                    (sink->deliveries_head + 1) % SHUFFLE_DELIVERIES_MAX;
+            sink->deliveries_head = (sink->deliveries_head + 1) % SHUFFLE_DELIVERIES_MAX;
             sink->deliveries_count--;
         }
     }
@@ -256,8 +239,8 @@ bool shuffle_sink_granted(struct shuffle_streams *st, struct shuffle_sink *sink,
     return shuffle_sink_acked(st, sink, grant->taken);
 }
 
-bool shuffle_sink_echoed(struct shuffle_streams *st, struct shuffle_sink *sink,
-        const struct shuffle_wire_mark *mark)
+bool shuffle_sink_echoed(
+        struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
 {
     if (!shuffle_pending_echoes_match(&sink->echoes, mark)) {
         return false;

@@ -17,8 +17,8 @@ static const struct shuffle_instream *any_open(const struct shuffle_sink *sink)
     return in;
 }
 
-void shuffle_sink_place(struct shuffle_sink *sink,
-        const struct shuffle_wire_sinks *sinks, uint64_t placement_id)
+void shuffle_sink_place(
+        struct shuffle_sink *sink, const struct shuffle_wire_sinks *sinks, uint64_t placement_id)
 {
     uint8_t *packed = shuffle_allocated(malloc(sinks->packed.size));
 
@@ -31,8 +31,8 @@ void shuffle_sink_place(struct shuffle_sink *sink,
 }
 
 /* True if the other placement is that of the sink without sinks of dead nodes. */
-static bool is_rest(const struct shuffle_streams *st,
-        const struct shuffle_sink *sink, const struct shuffle_wire_sinks *other)
+static bool is_rest(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        const struct shuffle_wire_sinks *other)
 {
     const struct shuffle_wire_sinks all = shuffle_sink_placement(sink);
     size_t kept = 0;
@@ -43,24 +43,21 @@ static bool is_rest(const struct shuffle_streams *st,
         if (shuffle_wire_has_sink(other, &id)) {
             kept++;
         } else if (id.node == st->options.id ||
-                   !shuffle_members_is_dead(
-                           &st->members, id.node, id.generation)) {
+                   !shuffle_members_is_dead(&st->members, id.node, id.generation)) {
             return false;
         }
     }
-    return kept == shuffle_wire_sinks_count(other) &&
-           other->epoch == sink->epoch;
+    return kept == shuffle_wire_sinks_count(other) && other->epoch == sink->epoch;
 }
 
 struct shuffle_wire_sinks shuffle_sink_in_force(const struct shuffle_sink *sink)
 {
-    return any_open(sink) != NULL || sink->adopted_epoch != 0
-                   ? shuffle_sink_placement(sink)
-                   : (struct shuffle_wire_sinks){0};
+    return any_open(sink) != NULL || sink->adopted_epoch != 0 ? shuffle_sink_placement(sink)
+                                                              : (struct shuffle_wire_sinks){0};
 }
 
-bool shuffle_sink_accepts(const struct shuffle_streams *st,
-        struct shuffle_sink *sink, const struct shuffle_wire_open *open)
+bool shuffle_sink_accepts(const struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_open *open)
 {
     if (any_open(sink) != NULL) {
         if (sink->placement_id == open->placement_id) {
@@ -79,15 +76,14 @@ bool shuffle_sink_accepts(const struct shuffle_streams *st,
 
 /* True if the placement has a former sink of our node: it was decided before
  * this one attached. */
-static bool names_former(const struct shuffle_streams *st,
-        const struct shuffle_sink *sink, const struct shuffle_wire_sinks *sinks)
+static bool names_former(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        const struct shuffle_wire_sinks *sinks)
 {
     for (size_t i = 0; i < shuffle_wire_sinks_count(sinks); i++) {
         struct shuffle_sink_id id = shuffle_wire_sink_at(sinks, i);
 
         if (id.node == st->options.id) {
-            return id.generation < st->options.generation ||
-                   id.number < sink->number;
+            return id.generation < st->options.generation || id.number < sink->number;
         }
     }
     return false;
@@ -106,16 +102,14 @@ void shuffle_sink_adopt(struct shuffle_streams *st, struct shuffle_sink *sink,
     if (names_former(st, sink, sinks)) {
         return;
     }
-    shuffle_sink_place(
-            sink, sinks, shuffle_placement_id(st->options.vnodes, sinks));
+    shuffle_sink_place(sink, sinks, shuffle_placement_id(st->options.vnodes, sinks));
     sink->is_removed = was_in && !is_in;
     sink->adopted_epoch = is_in ? sinks->epoch : 0;
     st->has_facts = true;
 }
 
-struct shuffle_wire_sinks shuffle_sink_placement(
-        const struct shuffle_sink *sink)
+struct shuffle_wire_sinks shuffle_sink_placement(const struct shuffle_sink *sink)
 {
-    return (struct shuffle_wire_sinks){.epoch = sink->epoch,
-            .packed = bytes_of(sink->packed, sink->packed_bytes)};
+    return (struct shuffle_wire_sinks){
+            .epoch = sink->epoch, .packed = bytes_of(sink->packed, sink->packed_bytes)};
 }

@@ -19,11 +19,10 @@ enum {
 
 /* ---- attaching and detaching ---- */
 
-void shuffle_source_attach(struct shuffle_streams *st, uint32_t client,
-        const struct shuffle_wire_attach *attach)
+void shuffle_source_attach(
+        struct shuffle_streams *st, uint32_t client, const struct shuffle_wire_attach *attach)
 {
-    struct shuffle_source *source =
-            shuffle_allocated(calloc(1, sizeof(*source)));
+    struct shuffle_source *source = shuffle_allocated(calloc(1, sizeof(*source)));
 
     source->stage = shuffle_stage_of(st, attach->stage);
     source->client = client;
@@ -34,8 +33,7 @@ void shuffle_source_attach(struct shuffle_streams *st, uint32_t client,
     }
     source->want = attach->want == 0 ? 1 : attach->want;
     source->format = attach->format;
-    source->program =
-            (struct shuffle_program){.client = client, .source = source};
+    source->program = (struct shuffle_program){.client = client, .source = source};
     shuffle_program_add(st, &source->program);
     source->next = st->sources;
     st->sources = source;
@@ -47,16 +45,14 @@ void shuffle_source_attach(struct shuffle_streams *st, uint32_t client,
     shuffle_open_send_try(st, source);
 }
 
-struct shuffle_source *shuffle_source_find(
-        const struct shuffle_streams *st, uint32_t client)
+struct shuffle_source *shuffle_source_find(const struct shuffle_streams *st, uint32_t client)
 {
     const struct shuffle_program *program = shuffle_program_find(st, client);
 
     return program == NULL ? NULL : program->source;
 }
 
-struct shuffle_source *shuffle_source_from(
-        struct shuffle_source *first, bool commits)
+struct shuffle_source *shuffle_source_from(struct shuffle_source *first, bool commits)
 {
     while (first != NULL && first->commits != commits) {
         first = first->next;
@@ -66,12 +62,10 @@ struct shuffle_source *shuffle_source_from(
 
 bool shuffle_source_is_established(const struct shuffle_source *source)
 {
-    return source->state == SHUFFLE_SOURCE_RUNNING ||
-           source->state == SHUFFLE_SOURCE_DRAINING;
+    return source->state == SHUFFLE_SOURCE_RUNNING || source->state == SHUFFLE_SOURCE_DRAINING;
 }
 
-void shuffle_source_close(
-        struct shuffle_streams *st, struct shuffle_source *source)
+void shuffle_source_close(struct shuffle_streams *st, struct shuffle_source *source)
 {
     struct shuffle_source **at = &st->sources;
     struct shuffle_source **at_stage = &source->stage->sources;
@@ -95,8 +89,7 @@ void shuffle_source_close(
 }
 
 /* Frees the source, and publishes the stage without it. */
-static void detach_source(
-        struct shuffle_streams *st, struct shuffle_source *source)
+static void detach_source(struct shuffle_streams *st, struct shuffle_source *source)
 {
     struct shuffle_stage *stage = source->stage;
     bool was_established = shuffle_source_is_established(source);
@@ -119,8 +112,7 @@ static uint64_t confirmed_records(const struct shuffle_outstream *out)
 
 /* After a rotation a node may have several streams: the summary has one row a
  * node. */
-static void notify_summary(
-        struct shuffle_streams *st, const struct shuffle_source *source)
+static void notify_summary(struct shuffle_streams *st, const struct shuffle_source *source)
 {
     struct shuffle_streams_action action = {
             .type = SHUFFLE_STREAMS_CLIENT_SUMMARY, .client = source->client};
@@ -144,11 +136,9 @@ static void notify_summary(
         rows[at].records += out->routed_records;
         rows[at].confirmed += confirmed_records(out);
         rows[at].bytes +=
-                out->routed_bytes -
-                out->routed_records * shuffle_record_head_bytes(out->format);
+                out->routed_bytes - out->routed_records * shuffle_record_head_bytes(out->format);
     }
-    shuffle_actions_push(&st->actions, &action,
-            bytes_of(rows, action.rows_count * sizeof(*rows)));
+    shuffle_actions_push(&st->actions, &action, bytes_of(rows, action.rows_count * sizeof(*rows)));
 }
 
 static uint64_t acked_records(const struct shuffle_source *source)
@@ -163,14 +153,12 @@ static uint64_t acked_records(const struct shuffle_source *source)
 
 /* Sends FAIL to every stream but `culprit`, and the summary and FAIL to the
  * client. Frees the source. */
-static void end_failed(struct shuffle_streams *st,
-        struct shuffle_source *source, const struct shuffle_outstream *culprit,
-        enum shuffle_fail_code code, const char *text)
+static void end_failed(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_outstream *culprit, enum shuffle_fail_code code, const char *text)
 {
-    enum shuffle_fail_code to_sinks =
-            code == SHUFFLE_FAIL_DRAINING && culprit == NULL
-                    ? SHUFFLE_FAIL_DRAINING
-                    : SHUFFLE_FAIL_SOURCE_LOST;
+    enum shuffle_fail_code to_sinks = code == SHUFFLE_FAIL_DRAINING && culprit == NULL
+                                              ? SHUFFLE_FAIL_DRAINING
+                                              : SHUFFLE_FAIL_SOURCE_LOST;
 
     shuffle_barriers_source_failed(st, source, culprit, text);
     for (size_t i = 0; i < source->streams_count; i++) {
@@ -195,13 +183,12 @@ static void complete(struct shuffle_streams *st, struct shuffle_source *source)
 
 /* Fails the source because of one stream, or of none (NULL). The text has `reason`
  * and how many of `records` are lost. A source without records to lose ends well. */
-static void fail_source(struct shuffle_streams *st,
-        struct shuffle_source *source, const struct shuffle_outstream *culprit,
-        enum shuffle_fail_code code, const char *reason, uint64_t records)
+static void fail_source(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_outstream *culprit, enum shuffle_fail_code code, const char *reason,
+        uint64_t records)
 {
     bool is_all = culprit == NULL;
-    uint64_t acked =
-            is_all ? acked_records(source) : confirmed_records(culprit);
+    uint64_t acked = is_all ? acked_records(source) : confirmed_records(culprit);
     char lost[SHUFFLE_COUNT_BYTES];
     char all[SHUFFLE_COUNT_BYTES];
     char text[2 * SHUFFLE_MESSAGE_BYTES];
@@ -210,22 +197,19 @@ static void fail_source(struct shuffle_streams *st,
         complete(st, source);
         return;
     }
-    (void)snprintf(text, sizeof(text), "%s: %s of %s %s%s%s not confirmed",
-            reason, shuffle_count_text(records - acked, lost),
-            shuffle_count_text(records, all), shuffle_records_word(records),
-            is_all ? " of " : "", is_all ? source->stage->name : "");
+    (void)snprintf(text, sizeof(text), "%s: %s of %s %s%s%s not confirmed", reason,
+            shuffle_count_text(records - acked, lost), shuffle_count_text(records, all),
+            shuffle_records_word(records), is_all ? " of " : "", is_all ? source->stage->name : "");
     end_failed(st, source, culprit, code, text);
 }
 
-void shuffle_source_fail(struct shuffle_streams *st,
-        struct shuffle_source *source, const char *reason)
+void shuffle_source_fail(
+        struct shuffle_streams *st, struct shuffle_source *source, const char *reason)
 {
-    fail_source(st, source, NULL, SHUFFLE_FAIL_NODE_LOST, reason,
-            source->read_records);
+    fail_source(st, source, NULL, SHUFFLE_FAIL_NODE_LOST, reason, source->read_records);
 }
 
-void shuffle_source_fail_excluded(
-        struct shuffle_streams *st, struct shuffle_outstream *out)
+void shuffle_source_fail_excluded(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     char reason[SHUFFLE_MESSAGE_BYTES];
 
@@ -234,12 +218,10 @@ void shuffle_source_fail_excluded(
             (unsigned long long)out->sink.node, out->source->stage->name);
     /* The node may only be paused, and should not wait for more records. */
     shuffle_outstream_fail(st, out, SHUFFLE_FAIL_SOURCE_LOST, reason);
-    fail_source(st, out->source, out, SHUFFLE_FAIL_NODE_LOST, reason,
-            out->cut_next);
+    fail_source(st, out->source, out, SHUFFLE_FAIL_NODE_LOST, reason, out->cut_next);
 }
 
-static void fail_sink_left(
-        struct shuffle_streams *st, struct shuffle_outstream *out)
+static void fail_sink_left(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     char reason[SHUFFLE_MESSAGE_BYTES];
 
@@ -248,8 +230,7 @@ static void fail_sink_left(
     }
     (void)snprintf(reason, sizeof(reason), "the sink of %s on node %llu exited",
             out->source->stage->name, (unsigned long long)out->sink.node);
-    fail_source(st, out->source, out, SHUFFLE_FAIL_SINK_LEFT, reason,
-            out->routed_records);
+    fail_source(st, out->source, out, SHUFFLE_FAIL_SINK_LEFT, reason, out->routed_records);
 }
 
 /* `how` completes "node 2, with a sink of words, …". */
@@ -263,15 +244,13 @@ static void fail_node(struct shuffle_streams *st, struct shuffle_outstream *out,
     } else if (shuffle_commit_lose(st, out)) {
         return;
     }
-    (void)snprintf(reason, sizeof(reason),
-            "node %llu, which has a sink of %s, %s",
+    (void)snprintf(reason, sizeof(reason), "node %llu, which has a sink of %s, %s",
             (unsigned long long)out->sink.node, out->source->stage->name, how);
     fail_source(st, out->source, out, code, reason, out->routed_records);
 }
 
 /* The node commits what it has read, and fails the source then. */
-static void give_up(struct shuffle_streams *st, struct shuffle_source *source,
-        const char *why)
+static void give_up(struct shuffle_streams *st, struct shuffle_source *source, const char *why)
 {
     if (!source->is_drained) {
         source->given_up = why;
@@ -282,8 +261,7 @@ static void give_up(struct shuffle_streams *st, struct shuffle_source *source,
 }
 
 /* From now on the source has no program. */
-static void go_on_alone(
-        struct shuffle_streams *st, struct shuffle_source *source)
+static void go_on_alone(struct shuffle_streams *st, struct shuffle_source *source)
 {
     shuffle_program_remove(st, &source->program);
     source->client = 0;
@@ -291,25 +269,21 @@ static void go_on_alone(
     shuffle_program_add(st, &source->program);
 }
 
-static bool can_go_on_alone(
-        const struct shuffle_streams *st, const struct shuffle_source *source)
+static bool can_go_on_alone(const struct shuffle_streams *st, const struct shuffle_source *source)
 {
     size_t count = 0;
 
     for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         count += s->client == 0 ? 1 : 0;
     }
-    return source->commits && shuffle_source_is_established(source) &&
-           count < ALONE_MAX;
+    return source->commits && shuffle_source_is_established(source) && count < ALONE_MAX;
 }
 
-void shuffle_source_abandon(
-        struct shuffle_streams *st, struct shuffle_source *source)
+void shuffle_source_abandon(struct shuffle_streams *st, struct shuffle_source *source)
 {
     static const char why[] = "its program exited";
-    enum shuffle_fail_code code = shuffle_source_is_established(source)
-                                          ? SHUFFLE_FAIL_SOURCE_LOST
-                                          : SHUFFLE_FAIL_NOT_STARTED;
+    enum shuffle_fail_code code = shuffle_source_is_established(source) ? SHUFFLE_FAIL_SOURCE_LOST
+                                                                        : SHUFFLE_FAIL_NOT_STARTED;
 
     if (can_go_on_alone(st, source)) {
         go_on_alone(st, source);
@@ -323,8 +297,7 @@ void shuffle_source_abandon(
     detach_source(st, source);
 }
 
-void shuffle_source_cancel(
-        struct shuffle_streams *st, struct shuffle_source *source)
+void shuffle_source_cancel(struct shuffle_streams *st, struct shuffle_source *source)
 {
     static const char why[] = "its program reported a failure";
 
@@ -340,8 +313,7 @@ void shuffle_source_cancel(
     shuffle_source_abandon(st, source);
 }
 
-void shuffle_source_drain(
-        struct shuffle_streams *st, struct shuffle_source *source, bool is_over)
+void shuffle_source_drain(struct shuffle_streams *st, struct shuffle_source *source, bool is_over)
 {
     char reason[SHUFFLE_MESSAGE_BYTES];
 
@@ -353,15 +325,13 @@ void shuffle_source_drain(
     if (is_over) {
         (void)snprintf(reason, sizeof(reason), "node %llu is shutting down",
                 (unsigned long long)st->options.id);
-        fail_source(st, source, NULL, SHUFFLE_FAIL_DRAINING, reason,
-                source->read_records);
+        fail_source(st, source, NULL, SHUFFLE_FAIL_DRAINING, reason, source->read_records);
     }
 }
 
 /* ---- links and members ---- */
 
-void shuffle_source_link_up(
-        struct shuffle_streams *st, struct shuffle_outstream *out)
+void shuffle_source_link_up(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     if (out->source->connecting == out->sink.node) {
         out->source->connecting = 0;
@@ -373,33 +343,29 @@ void shuffle_source_link_up(
 }
 
 /* STATE 1 names the connection only if it takes SHUFFLE_CONNECTING_MS. */
-void shuffle_source_connecting(struct shuffle_streams *st,
-        struct shuffle_outstream *out, const char *to)
+void shuffle_source_connecting(
+        struct shuffle_streams *st, struct shuffle_outstream *out, const char *to)
 {
     struct shuffle_source *source = out->source;
     uint64_t at_ms = st->now_ms + SHUFFLE_CONNECTING_MS;
 
-    if (out->state != SHUFFLE_OUT_WANTED ||
-            shuffle_source_is_established(source) ||
+    if (out->state != SHUFFLE_OUT_WANTED || shuffle_source_is_established(source) ||
             source->obstacle[0] != '\0') {
         return;
     }
     source->connecting = out->sink.node;
-    (void)snprintf(source->obstacle, sizeof(source->obstacle),
-            "still connecting to %s", to);
+    (void)snprintf(source->obstacle, sizeof(source->obstacle), "still connecting to %s", to);
     if (at_ms < source->next_status_ms) {
         source->next_status_ms = at_ms;
         shuffle_streams_arm(st, at_ms);
     }
 }
 
-void shuffle_source_link_down(
-        struct shuffle_streams *st, struct shuffle_outstream *out)
+void shuffle_source_link_down(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     shuffle_outstream_unlink(st, out);
     if (!shuffle_source_is_established(out->source)) {
-        shuffle_open_send_withdraw(st, out->source,
-                "the connection to node %llu was lost",
+        shuffle_open_send_withdraw(st, out->source, "the connection to node %llu was lost",
                 (unsigned long long)out->sink.node);
         return;
     }
@@ -407,26 +373,21 @@ void shuffle_source_link_down(
     shuffle_outstream_open(st, out);
 }
 
-void shuffle_source_unreachable(struct shuffle_streams *st,
-        struct shuffle_outstream *out, const char *why)
+void shuffle_source_unreachable(
+        struct shuffle_streams *st, struct shuffle_outstream *out, const char *why)
 {
-    if (out->state == SHUFFLE_OUT_WANTED &&
-            !shuffle_source_is_established(out->source)) {
-        shuffle_open_send_withdraw(st, out->source,
-                "node %llu cannot be reached: %s",
+    if (out->state == SHUFFLE_OUT_WANTED && !shuffle_source_is_established(out->source)) {
+        shuffle_open_send_withdraw(st, out->source, "node %llu cannot be reached: %s",
                 (unsigned long long)out->sink.node, why);
     }
 }
 
-static bool has_restarted(
-        const struct shuffle_streams *st, const struct shuffle_outstream *out)
+static bool has_restarted(const struct shuffle_streams *st, const struct shuffle_outstream *out)
 {
-    return shuffle_members_has_restarted(
-            &st->members, out->sink.node, out->sink.generation);
+    return shuffle_members_has_restarted(&st->members, out->sink.node, out->sink.generation);
 }
 
-static bool has_timed_out(
-        struct shuffle_streams *st, const struct shuffle_outstream *out)
+static bool has_timed_out(struct shuffle_streams *st, const struct shuffle_outstream *out)
 {
     if (out->state != SHUFFLE_OUT_WANTED) {
         return false;
@@ -450,8 +411,7 @@ static bool has_ended(const struct shuffle_source *source)
 
 /* Ends the stream; true if it was the last one, and the source has ended
  * too. */
-static bool finish_stream(
-        struct shuffle_streams *st, struct shuffle_outstream *out)
+static bool finish_stream(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     struct shuffle_source *source = out->source;
 
@@ -463,12 +423,10 @@ static bool finish_stream(
     return true;
 }
 
-void shuffle_source_committed(
-        struct shuffle_streams *st, struct shuffle_source *source)
+void shuffle_source_committed(struct shuffle_streams *st, struct shuffle_source *source)
 {
     if (source->given_up != NULL) {
-        end_failed(
-                st, source, NULL, SHUFFLE_FAIL_SOURCE_LOST, source->given_up);
+        end_failed(st, source, NULL, SHUFFLE_FAIL_SOURCE_LOST, source->given_up);
         return;
     }
     source->state = SHUFFLE_SOURCE_DRAINING;
@@ -495,8 +453,7 @@ static bool is_complete(const struct shuffle_outstream *out)
            out->acked_records == out->routed_records;
 }
 
-static bool is_stream_lost(
-        struct shuffle_streams *st, const struct shuffle_outstream *out)
+static bool is_stream_lost(struct shuffle_streams *st, const struct shuffle_outstream *out)
 {
     return has_timed_out(st, out) || has_restarted(st, out) ||
            shuffle_streams_has_lost_node(st, out->sink.node);
@@ -504,8 +461,7 @@ static bool is_stream_lost(
 
 /* True if the stream's node is lost: the source has failed, ended, or withdrawn
  * its OPENs. */
-static bool check_stream(
-        struct shuffle_streams *st, struct shuffle_outstream *out)
+static bool check_stream(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     bool is_established = shuffle_source_is_established(out->source);
 
@@ -519,20 +475,17 @@ static bool check_stream(
     if (has_timed_out(st, out)) {
         if (is_established) {
             fail_node(st, out, SHUFFLE_FAIL_NODE_LOST,
-                    out->retry_ms == 0 ? "cannot be reached"
-                                       : "has no memory for another source");
+                    out->retry_ms == 0 ? "cannot be reached" : "has no memory for another source");
         } else {
-            shuffle_open_send_withdraw(st, out->source,
-                    "node %llu cannot be reached",
+            shuffle_open_send_withdraw(st, out->source, "node %llu cannot be reached",
                     (unsigned long long)out->sink.node);
         }
         return true;
     }
     if (!is_established && !out->source->commits &&
-            shuffle_members_is_dead(
-                    &st->members, out->sink.node, out->sink.generation)) {
-        shuffle_open_send_withdraw(st, out->source, "node %llu is dead",
-                (unsigned long long)out->sink.node);
+            shuffle_members_is_dead(&st->members, out->sink.node, out->sink.generation)) {
+        shuffle_open_send_withdraw(
+                st, out->source, "node %llu is dead", (unsigned long long)out->sink.node);
         return true;
     }
     if (is_established && has_restarted(st, out)) {
@@ -541,8 +494,8 @@ static bool check_stream(
     }
     if (is_established && shuffle_streams_has_lost_node(st, out->sink.node)) {
         /* The node may only be paused, and should not wait for more records. */
-        shuffle_outstream_fail(st, out, SHUFFLE_FAIL_SOURCE_LOST,
-                "its node declared this node dead");
+        shuffle_outstream_fail(
+                st, out, SHUFFLE_FAIL_SOURCE_LOST, "its node declared this node dead");
         fail_node(st, out, SHUFFLE_FAIL_NODE_LOST, "is dead");
         return true;
     }
@@ -550,23 +503,19 @@ static bool check_stream(
 }
 
 /* Its program knows the limit of the sinks with which it began. */
-static void fail_too_large(
-        struct shuffle_streams *st, struct shuffle_source *source)
+static void fail_too_large(struct shuffle_streams *st, struct shuffle_source *source)
 {
     char reason[SHUFFLE_MESSAGE_BYTES];
 
     (void)snprintf(reason, sizeof(reason),
             "a record is too large for the new sink on node %llu of stage %s",
-            (unsigned long long)source->too_large->sink.node,
-            source->stage->name);
+            (unsigned long long)source->too_large->sink.node, source->stage->name);
     shuffle_source_fail(st, source, reason);
 }
 
-bool shuffle_source_check_nodes(
-        struct shuffle_streams *st, struct shuffle_source *source)
+bool shuffle_source_check_nodes(struct shuffle_streams *st, struct shuffle_source *source)
 {
-    if (source->leaves_ms != 0 &&
-            (has_ended(source) || st->now_ms >= source->leaves_ms)) {
+    if (source->leaves_ms != 0 && (has_ended(source) || st->now_ms >= source->leaves_ms)) {
         complete(st, source);
         return true;
     }
@@ -597,10 +546,8 @@ static void reopened(struct shuffle_streams *st, struct shuffle_outstream *out,
         fail_sink_left(st, out);
         return;
     }
-    if (opened->code != SHUFFLE_OPENED_OK ||
-            !shuffle_outstream_resume(st, out, opened->next)) {
-        shuffle_outstream_fail(st, out, SHUFFLE_FAIL_NODE_LOST,
-                "its records cannot be sent again");
+    if (opened->code != SHUFFLE_OPENED_OK || !shuffle_outstream_resume(st, out, opened->next)) {
+        shuffle_outstream_fail(st, out, SHUFFLE_FAIL_NODE_LOST, "its records cannot be sent again");
         fail_node(st, out, SHUFFLE_FAIL_NODE_LOST, "was disconnected");
         return;
     }
@@ -616,8 +563,8 @@ static void reopened(struct shuffle_streams *st, struct shuffle_outstream *out,
     shuffle_route_resume(st, out->source);
 }
 
-bool shuffle_source_opened(struct shuffle_streams *st,
-        struct shuffle_outstream *out, const struct shuffle_wire_opened *opened)
+bool shuffle_source_opened(struct shuffle_streams *st, struct shuffle_outstream *out,
+        const struct shuffle_wire_opened *opened)
 {
     if (out->state != SHUFFLE_OUT_OPENING) {
         return true; /* repeated */
@@ -629,8 +576,8 @@ bool shuffle_source_opened(struct shuffle_streams *st,
     return shuffle_open_send_answered(st, out, opened);
 }
 
-bool shuffle_source_granted(struct shuffle_streams *st,
-        struct shuffle_outstream *out, const struct shuffle_wire_grant *grant)
+bool shuffle_source_granted(struct shuffle_streams *st, struct shuffle_outstream *out,
+        const struct shuffle_wire_grant *grant)
 {
     if (!shuffle_outstream_acked(st, out, grant->taken)) {
         return false;
@@ -646,21 +593,19 @@ bool shuffle_source_granted(struct shuffle_streams *st,
     return true;
 }
 
-bool shuffle_source_done(struct shuffle_streams *st,
-        struct shuffle_outstream *out, const struct shuffle_wire_done *done)
+bool shuffle_source_done(struct shuffle_streams *st, struct shuffle_outstream *out,
+        const struct shuffle_wire_done *done)
 {
     if (out->source->commits) {
         /* the sink's node may have the outcome before this one */
         out->is_done = true;
         if (out->state == SHUFFLE_OUT_OPEN &&
-                (out->source->leaves_ms != 0 ||
-                        !shuffle_commit_needs_mark(out))) {
+                (out->source->leaves_ms != 0 || !shuffle_commit_needs_mark(out))) {
             (void)finish_stream(st, out);
         }
         return true;
     }
-    if (out->state != SHUFFLE_OUT_OPEN || !out->is_end_sent ||
-            done->taken != out->routed_records ||
+    if (out->state != SHUFFLE_OUT_OPEN || !out->is_end_sent || done->taken != out->routed_records ||
             out->sent_records != out->routed_records) {
         return false;
     }
@@ -669,16 +614,15 @@ bool shuffle_source_done(struct shuffle_streams *st,
     return true;
 }
 
-bool shuffle_source_failed(struct shuffle_streams *st,
-        struct shuffle_outstream *out, const struct shuffle_wire_fail *fail)
+bool shuffle_source_failed(struct shuffle_streams *st, struct shuffle_outstream *out,
+        const struct shuffle_wire_fail *fail)
 {
     if (!shuffle_outstream_acked(st, out, fail->taken)) {
         return false;
     }
     if (!shuffle_source_is_established(out->source)) {
         shuffle_outstream_unlink(st, out);
-        shuffle_open_send_withdraw(st, out->source,
-                "node %llu no longer has a sink for the stage",
+        shuffle_open_send_withdraw(st, out->source, "node %llu no longer has a sink for the stage",
                 (unsigned long long)out->sink.node);
         return true;
     }
@@ -695,30 +639,24 @@ bool shuffle_source_failed(struct shuffle_streams *st,
         break;
     case SHUFFLE_FAIL_NOT_STARTED:
     case SHUFFLE_FAIL_NODE_LOST:
-        fail_node(st, out, SHUFFLE_FAIL_NODE_LOST,
-                "had already declared this source lost");
+        fail_node(st, out, SHUFFLE_FAIL_NODE_LOST, "had already declared this source lost");
         break;
     case SHUFFLE_FAIL_SOURCE_LOST: /* a committing sink that goes on without it */
-        fail_node(st, out, SHUFFLE_FAIL_SOURCE_LOST,
-                "had already declared this source lost");
+        fail_node(st, out, SHUFFLE_FAIL_SOURCE_LOST, "had already declared this source lost");
         break;
     }
     return true;
 }
 
-void shuffle_source_check(
-        const struct shuffle_streams *st, const struct shuffle_source *source)
+void shuffle_source_check(const struct shuffle_streams *st, const struct shuffle_source *source)
 {
     uint64_t routed = 0;
 
-    assert((source->placement.sinks_count > 0) ==
-            (source->state != SHUFFLE_SOURCE_WAITING));
+    assert((source->placement.sinks_count > 0) == (source->state != SHUFFLE_SOURCE_WAITING));
     assert(source->spill_used <= shuffle_route_end(source));
-    assert(source->spill == NULL ||
-            (source->spill->size > source->spill_used &&
-                    shuffle_route_end(source) <= source->spill->size));
-    assert(!source->is_held || source->commits ||
-            st->barriers.cut.phase != SHUFFLE_PHASE_NONE);
+    assert(source->spill == NULL || (source->spill->size > source->spill_used &&
+                                            shuffle_route_end(source) <= source->spill->size));
+    assert(!source->is_held || source->commits || st->barriers.cut.phase != SHUFFLE_PHASE_NONE);
     assert(source->streams_count >= source->placement.sinks_count);
     for (size_t i = 0; i < source->streams_count; i++) {
         const struct shuffle_outstream *out = source->streams[i];
@@ -727,15 +665,13 @@ void shuffle_source_check(
         assert(out->is_leaving == (i >= source->placement.sinks_count));
         assert(!out->has_cut_mark || source->commits ||
                 st->barriers.cut.phase != SHUFFLE_PHASE_NONE);
-        assert(!source->is_held || !out->has_cut_mark ||
-                out->routed_records <= out->cut_next);
+        assert(!source->is_held || !out->has_cut_mark || out->routed_records <= out->cut_next);
         assert(shuffle_outstream_find(st, out->link, out->number) == out);
         routed += out->routed_records;
         shuffle_outstream_check(out);
     }
     assert(routed <= source->read_records);
     assert(shuffle_route_is_spilled(source) || source->replay.head != NULL ||
-            !shuffle_source_is_established(source) ||
-            routed == source->read_records);
+            !shuffle_source_is_established(source) || routed == source->read_records);
     assert(!source->is_read || !shuffle_route_is_stuck(source));
 }

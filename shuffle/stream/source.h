@@ -99,77 +99,64 @@ struct shuffle_source {
     uint64_t connecting; /* the obstacle is the connection to this node; or 0 */
 };
 
-void shuffle_source_attach(struct shuffle_streams *st, uint32_t client,
-        const struct shuffle_wire_attach *attach);
+void shuffle_source_attach(
+        struct shuffle_streams *st, uint32_t client, const struct shuffle_wire_attach *attach);
 
 /* NULL when the client is no source. */
-struct shuffle_source *shuffle_source_find(
-        const struct shuffle_streams *st, uint32_t client);
+struct shuffle_source *shuffle_source_find(const struct shuffle_streams *st, uint32_t client);
 
 /* The first source from there on that commits, or that does not; NULL if there is
  * none. */
-struct shuffle_source *shuffle_source_from(
-        struct shuffle_source *first, bool commits);
+struct shuffle_source *shuffle_source_from(struct shuffle_source *first, bool commits);
 
 /* RUNNING or DRAINING. */
 bool shuffle_source_is_established(const struct shuffle_source *source);
 
 /* The client has gone. */
-void shuffle_source_abandon(
-        struct shuffle_streams *st, struct shuffle_source *source);
+void shuffle_source_abandon(struct shuffle_streams *st, struct shuffle_source *source);
 
 /* The client sent FAIL: it gets a summary of what was acked. */
-void shuffle_source_cancel(
-        struct shuffle_streams *st, struct shuffle_source *source);
+void shuffle_source_cancel(struct shuffle_streams *st, struct shuffle_source *source);
 
 /* Frames of sink nodes. False: not possible. */
-bool shuffle_source_opened(struct shuffle_streams *st,
-        struct shuffle_outstream *out,
+bool shuffle_source_opened(struct shuffle_streams *st, struct shuffle_outstream *out,
         const struct shuffle_wire_opened *opened);
-bool shuffle_source_granted(struct shuffle_streams *st,
-        struct shuffle_outstream *out, const struct shuffle_wire_grant *grant);
-bool shuffle_source_done(struct shuffle_streams *st,
-        struct shuffle_outstream *out, const struct shuffle_wire_done *done);
-bool shuffle_source_failed(struct shuffle_streams *st,
-        struct shuffle_outstream *out, const struct shuffle_wire_fail *fail);
+bool shuffle_source_granted(struct shuffle_streams *st, struct shuffle_outstream *out,
+        const struct shuffle_wire_grant *grant);
+bool shuffle_source_done(struct shuffle_streams *st, struct shuffle_outstream *out,
+        const struct shuffle_wire_done *done);
+bool shuffle_source_failed(struct shuffle_streams *st, struct shuffle_outstream *out,
+        const struct shuffle_wire_fail *fail);
 
 /* Fails the source. The message is `reason`, a colon, and how many of the
  * records that were read are not acked. */
-void shuffle_source_fail(struct shuffle_streams *st,
-        struct shuffle_source *source, const char *reason);
+void shuffle_source_fail(
+        struct shuffle_streams *st, struct shuffle_source *source, const char *reason);
 
 /* Fails the source of a stream whose node takes no part in a cut, and has not
  * acked all of the stream's `cut_next` records. */
-void shuffle_source_fail_excluded(
-        struct shuffle_streams *st, struct shuffle_outstream *out);
+void shuffle_source_fail_excluded(struct shuffle_streams *st, struct shuffle_outstream *out);
 
 /* Changes of the connection to the stream's node. */
-void shuffle_source_link_up(
-        struct shuffle_streams *st, struct shuffle_outstream *out);
-void shuffle_source_link_down(
-        struct shuffle_streams *st, struct shuffle_outstream *out);
-void shuffle_source_connecting(struct shuffle_streams *st,
-        struct shuffle_outstream *out, const char *to);
-void shuffle_source_unreachable(struct shuffle_streams *st,
-        struct shuffle_outstream *out, const char *why);
+void shuffle_source_link_up(struct shuffle_streams *st, struct shuffle_outstream *out);
+void shuffle_source_link_down(struct shuffle_streams *st, struct shuffle_outstream *out);
+void shuffle_source_connecting(
+        struct shuffle_streams *st, struct shuffle_outstream *out, const char *to);
+void shuffle_source_unreachable(
+        struct shuffle_streams *st, struct shuffle_outstream *out, const char *why);
 
 /* True if the node of one of its sinks is lost: the source has failed, ended,
  * or withdrawn its OPENs. */
-bool shuffle_source_check_nodes(
-        struct shuffle_streams *st, struct shuffle_source *source);
+bool shuffle_source_check_nodes(struct shuffle_streams *st, struct shuffle_source *source);
 
 /* All records of a committing source are committed. It ends when its sinks have shown them,
  * or after a while; at once if its program has given it up. */
-void shuffle_source_committed(
-        struct shuffle_streams *st, struct shuffle_source *source);
+void shuffle_source_committed(struct shuffle_streams *st, struct shuffle_source *source);
 
 /* The node is leaving. `is_over`: the time to finish has passed. */
-void shuffle_source_drain(struct shuffle_streams *st,
-        struct shuffle_source *source, bool is_over);
+void shuffle_source_drain(struct shuffle_streams *st, struct shuffle_source *source, bool is_over);
 
 /* Frees the source. Sends nothing. */
-void shuffle_source_close(
-        struct shuffle_streams *st, struct shuffle_source *source);
+void shuffle_source_close(struct shuffle_streams *st, struct shuffle_source *source);
 
-void shuffle_source_check(
-        const struct shuffle_streams *st, const struct shuffle_source *source);
+void shuffle_source_check(const struct shuffle_streams *st, const struct shuffle_source *source);

@@ -14,8 +14,7 @@ static size_t stage_bucket(struct bytes name)
     return (size_t)hash_xxh3(name) % SHUFFLE_STAGE_BUCKETS;
 }
 
-struct shuffle_stage *shuffle_stage_find(
-        const struct shuffle_streams *st, struct bytes name)
+struct shuffle_stage *shuffle_stage_find(const struct shuffle_streams *st, struct bytes name)
 {
     struct shuffle_stage *stage = st->stage_buckets[stage_bucket(name)];
 
@@ -33,11 +32,9 @@ void shuffle_stage_add(struct shuffle_streams *st, struct shuffle_stage *stage)
     st->stage_buckets[at] = stage;
 }
 
-static void remove_idle_stage(
-        struct shuffle_streams *st, const struct shuffle_stage *stage)
+static void remove_idle_stage(struct shuffle_streams *st, const struct shuffle_stage *stage)
 {
-    struct shuffle_stage **at =
-            &st->stage_buckets[stage_bucket(bytes_text(stage->name))];
+    struct shuffle_stage **at = &st->stage_buckets[stage_bucket(bytes_text(stage->name))];
 
     while (*at != stage) {
         at = &(*at)->next_in_bucket;
@@ -58,8 +55,7 @@ static void evict_stage(struct shuffle_streams *st)
 
     /* the last one is the stage laminar, which stays */
     assert(st->stages != NULL);
-    for (struct shuffle_stage **s = &st->stages; (*s)->next != NULL;
-            s = &(*s)->next) {
+    for (struct shuffle_stage **s = &st->stages; (*s)->next != NULL; s = &(*s)->next) {
         count++;
         if (unused == NULL && is_unused(*s)) {
             unused = s;
@@ -74,8 +70,7 @@ static void evict_stage(struct shuffle_streams *st)
     }
 }
 
-struct shuffle_stage *shuffle_stage_of(
-        struct shuffle_streams *st, struct bytes name)
+struct shuffle_stage *shuffle_stage_of(struct shuffle_streams *st, struct bytes name)
 {
     struct shuffle_stage *stage = shuffle_stage_find(st, name);
     struct shuffle_stage **at = &st->stages;
@@ -120,22 +115,19 @@ size_t shuffle_streams_sinks(const struct shuffle_streams *st, bool commits,
 {
     size_t count = 0;
 
-    for (const struct shuffle_sink *s = st->sinks;
-            s != NULL && count < sinks_max; s = s->next) {
+    for (const struct shuffle_sink *s = st->sinks; s != NULL && count < sinks_max; s = s->next) {
         if (s->state == SHUFFLE_SINK_RUNNING && s->commits == commits &&
                 s->stage != &st->laminar.stage) {
             sinks[count++] = (struct shuffle_member_sink){
-                    .stage = bytes_text(s->stage->name),
-                    .number = s->number,
-                    .commits = commits};
+                    .stage = bytes_text(s->stage->name), .number = s->number, .commits = commits};
         }
     }
     qsort(sinks, count, sizeof(sinks[0]), compare_names);
     return count;
 }
 
-struct shuffle_sink_id shuffle_streams_sink(const struct shuffle_streams *st,
-        struct bytes stage, struct shuffle_wire_sinks *in_force)
+struct shuffle_sink_id shuffle_streams_sink(
+        const struct shuffle_streams *st, struct bytes stage, struct shuffle_wire_sinks *in_force)
 {
     const struct shuffle_stage *known = shuffle_stage_find(st, stage);
     const struct shuffle_sink *sink = known == NULL ? NULL : known->sink;
@@ -150,8 +142,8 @@ struct shuffle_sink_id shuffle_streams_sink(const struct shuffle_streams *st,
                    : (struct shuffle_sink_id){.node = st->options.id};
 }
 
-static void add_source(const struct shuffle_streams *st,
-        const struct shuffle_source *source, struct shuffle_stage_info *info)
+static void add_source(const struct shuffle_streams *st, const struct shuffle_source *source,
+        struct shuffle_stage_info *info)
 {
     info->waiting_bytes += shuffle_route_spilled_bytes(source);
     if (shuffle_source_is_established(source)) {
@@ -160,8 +152,7 @@ static void add_source(const struct shuffle_streams *st,
     for (size_t i = 0; i < source->streams_count; i++) {
         const struct shuffle_outstream *out = source->streams[i];
         uint64_t unconfirmed = out->routed_records - out->acked_records;
-        uint64_t waits_ms =
-                out->no_credit_ms == 0 ? 0 : st->now_ms + 1 - out->no_credit_ms;
+        uint64_t waits_ms = out->no_credit_ms == 0 ? 0 : st->now_ms + 1 - out->no_credit_ms;
 
         if (unconfirmed > info->unconfirmed_records) {
             info->unconfirmed_records = unconfirmed;
@@ -175,14 +166,12 @@ static void add_source(const struct shuffle_streams *st,
     }
 }
 
-static void add_sink(
-        const struct shuffle_sink *sink, struct shuffle_stage_info *info)
+static void add_sink(const struct shuffle_sink *sink, struct shuffle_stage_info *info)
 {
     if (sink->streams != NULL) {
         info->placement = shuffle_sink_placement(sink);
     }
-    for (const struct shuffle_instream *in = sink->streams; in != NULL;
-            in = in->next) {
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         info->waiting_bytes += in->waiting_bytes;
     }
 }
@@ -190,26 +179,21 @@ static void add_sink(
 /* The programs that read the stage here. */
 static size_t count_sinks(const struct shuffle_stage *stage)
 {
-    return stage->sink == NULL            ? 0
-           : stage->sink->workers == NULL ? 1
-                                          : stage->sink->workers->count;
+    return stage->sink == NULL ? 0 : stage->sink->workers == NULL ? 1 : stage->sink->workers->count;
 }
 
 /* False if the stage has never been used. */
-static bool add_laminar(
-        const struct shuffle_laminar *l, struct shuffle_stage_info *info)
+static bool add_laminar(const struct shuffle_laminar *l, struct shuffle_stage_info *info)
 {
     info->sources = l->sources_count;
     info->waiting_bytes = l->waiting_bytes;
-    return info->sources > 0 || info->sinks > 0 || info->records_in > 0 ||
-           info->records_out > 0 || info->waiting_bytes > 0;
+    return info->sources > 0 || info->sinks > 0 || info->records_in > 0 || info->records_out > 0 ||
+           info->waiting_bytes > 0;
 }
 
-bool shuffle_streams_next_stage(
-        const struct shuffle_streams *st, struct shuffle_stage_info *info)
+bool shuffle_streams_next_stage(const struct shuffle_streams *st, struct shuffle_stage_info *info)
 {
-    const struct shuffle_stage *stage =
-            info->stage == NULL ? st->stages : info->stage->next;
+    const struct shuffle_stage *stage = info->stage == NULL ? st->stages : info->stage->next;
 
     if (stage == NULL) {
         return false;
@@ -228,15 +212,13 @@ bool shuffle_streams_next_stage(
     if (stage->sink != NULL) {
         add_sink(stage->sink, info);
     }
-    for (const struct shuffle_source *s = stage->sources; s != NULL;
-            s = s->next_of_stage) {
+    for (const struct shuffle_source *s = stage->sources; s != NULL; s = s->next_of_stage) {
         add_source(st, s, info);
     }
     return stage != &st->laminar.stage || add_laminar(&st->laminar, info);
 }
 
-struct shuffle_flow shuffle_streams_flow(
-        const struct shuffle_streams *st, uint64_t peer)
+struct shuffle_flow shuffle_streams_flow(const struct shuffle_streams *st, uint64_t peer)
 {
     struct shuffle_flow flow = {0};
 

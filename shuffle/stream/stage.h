@@ -40,15 +40,13 @@ struct shuffle_stage {
 };
 
 /* NULL when no client has used it here. */
-struct shuffle_stage *shuffle_stage_find(
-        const struct shuffle_streams *st, struct bytes name);
+struct shuffle_stage *shuffle_stage_find(const struct shuffle_streams *st, struct bytes name);
 
 /* Makes a new stage known by its name. */
 void shuffle_stage_add(struct shuffle_streams *st, struct shuffle_stage *stage);
 
 /* Finds or creates the stage. */
-struct shuffle_stage *shuffle_stage_of(
-        struct shuffle_streams *st, struct bytes name);
+struct shuffle_stage *shuffle_stage_of(struct shuffle_streams *st, struct bytes name);
 
 void shuffle_stage_close_all(struct shuffle_streams *st);
 
@@ -77,8 +75,7 @@ struct shuffle_stage_info {
 
 /* Moves on to the next stage, in order of their creation, then `laminar`; from NULL to the
  * first. False beyond the last. */
-bool shuffle_streams_next_stage(
-        const struct shuffle_streams *st, struct shuffle_stage_info *info);
+bool shuffle_streams_next_stage(const struct shuffle_streams *st, struct shuffle_stage_info *info);
 
 /* Records that present local sources have sent to the peer. */
 struct shuffle_flow {
@@ -86,5 +83,4 @@ struct shuffle_flow {
     uint64_t unacked_records;
 };
 
-struct shuffle_flow shuffle_streams_flow(
-        const struct shuffle_streams *st, uint64_t peer);
+struct shuffle_flow shuffle_streams_flow(const struct shuffle_streams *st, uint64_t peer);

@@ -13,14 +13,11 @@ enum {
     END_MS = 3000, /* for which records move before a long wait is over */
 };
 
-bool shuffle_stalled_is_long(
-        const struct shuffle_streams *st, const struct shuffle_stage *stage)
+bool shuffle_stalled_is_long(const struct shuffle_streams *st, const struct shuffle_stage *stage)
 {
-    const struct shuffle_wait *wait =
-            shuffle_waits_find(&st->waits, bytes_text(stage->name));
+    const struct shuffle_wait *wait = shuffle_waits_find(&st->waits, bytes_text(stage->name));
 
-    return wait != NULL &&
-           st->now_ms >= wait->since_ms + SHUFFLE_STALLED_REPORT_MS;
+    return wait != NULL && st->now_ms >= wait->since_ms + SHUFFLE_STALLED_REPORT_MS;
 }
 
 static bool is_still(const struct shuffle_streams *st, uint64_t progress_ms)
@@ -29,12 +26,11 @@ static bool is_still(const struct shuffle_streams *st, uint64_t progress_ms)
 }
 
 /* Names a sink whose program has stopped reading. */
-static void name_sink(const struct shuffle_stage *stage, uint64_t node,
-        char text[static SHUFFLE_WAIT_BYTES])
+static void name_sink(
+        const struct shuffle_stage *stage, uint64_t node, char text[static SHUFFLE_WAIT_BYTES])
 {
     (void)snprintf(text, SHUFFLE_WAIT_BYTES,
-            "waiting for the sink of stage %s on node %llu, which is not "
-            "reading its records",
+            "waiting for the sink of stage %s on node %llu, which is not reading its records",
             stage->name, (unsigned long long)node);
 }
 
@@ -44,8 +40,7 @@ static void name_sink(const struct shuffle_stage *stage, uint64_t node,
 static bool is_awaited(const struct shuffle_outstream *out)
 {
     return out->state != SHUFFLE_OUT_DONE &&
-           (out->full != NULL || out->is_leaving ||
-                   out->source->state == SHUFFLE_SOURCE_DRAINING);
+           (out->full != NULL || out->is_leaving || out->source->state == SHUFFLE_SOURCE_DRAINING);
 }
 
 /* The first stream whose records do not move, or NULL. */
@@ -64,31 +59,27 @@ static const struct shuffle_outstream *find_still(
 }
 
 /* The stage gets another placement. */
-static bool find_rotation(const struct shuffle_source *source,
-        char text[static SHUFFLE_WAIT_BYTES])
+static bool find_rotation(const struct shuffle_source *source, char text[static SHUFFLE_WAIT_BYTES])
 {
     if (source->is_held) {
         (void)snprintf(text, SHUFFLE_WAIT_BYTES,
-                "waiting for a checkpoint that moves stage %s to other sinks",
-                source->stage->name);
+                "waiting for a checkpoint that moves stage %s to other sinks", source->stage->name);
     } else if (source->opening_count > 0) {
-        (void)snprintf(text, SHUFFLE_WAIT_BYTES,
-                "waiting for the new sinks of stage %s to respond",
+        (void)snprintf(text, SHUFFLE_WAIT_BYTES, "waiting for the new sinks of stage %s to respond",
                 source->stage->name);
     }
     return source->is_held || source->opening_count > 0;
 }
 
 /* A stage whose last sink has ended has no cut, which would report that. */
-static bool find_lost_sink(const struct shuffle_source *source,
-        char text[static SHUFFLE_WAIT_BYTES])
+static bool find_lost_sink(
+        const struct shuffle_source *source, char text[static SHUFFLE_WAIT_BYTES])
 {
     for (size_t i = 0; i < source->streams_count; i++) {
         if (source->streams[i]->state == SHUFFLE_OUT_LOST) {
             (void)snprintf(text, SHUFFLE_WAIT_BYTES,
-                    "waiting for a new sink: the sink on node %llu has exited "
-                    "or detached; its own messages, or weft info there, show "
-                    "why",
+                    "waiting for a new sink: the sink on node %llu has exited or detached; its own "
+                    "messages, or weft info there, show why",
                     (unsigned long long)source->streams[i]->sink.node);
             return true;
         }
@@ -97,8 +88,8 @@ static bool find_lost_sink(const struct shuffle_source *source,
 }
 
 /* Why an established source does not go on. */
-static bool find_obstacle(const struct shuffle_streams *st,
-        struct shuffle_source *source, char text[static SHUFFLE_WAIT_BYTES])
+static bool find_obstacle(const struct shuffle_streams *st, struct shuffle_source *source,
+        char text[static SHUFFLE_WAIT_BYTES])
 {
     const struct shuffle_outstream *out = find_still(st, source);
 
@@ -108,8 +99,7 @@ static bool find_obstacle(const struct shuffle_streams *st,
     }
     if (out != NULL && out->state != SHUFFLE_OUT_OPEN) {
         (void)snprintf(text, SHUFFLE_WAIT_BYTES,
-                "waiting for a connection to node %llu, which has a sink of "
-                "stage %s",
+                "waiting for a connection to node %llu, which has a sink of stage %s",
                 (unsigned long long)out->sink.node, source->stage->name);
         return true;
     }
@@ -132,8 +122,8 @@ static void end_wait(struct shuffle_streams *st, struct shuffle_source *source)
     source->still_ms = 0;
 }
 
-static void update_source(struct shuffle_streams *st,
-        struct shuffle_source *source, struct shuffle_waits *found)
+static void update_source(
+        struct shuffle_streams *st, struct shuffle_source *source, struct shuffle_waits *found)
 {
     struct bytes stage = bytes_text(source->stage->name);
     char text[SHUFFLE_WAIT_BYTES];
@@ -170,27 +160,24 @@ static bool has_credit(const struct shuffle_instream *in)
 }
 
 /* True if records, or the end of a source, wait for the program of the sink. */
-static bool is_sink_awaited(
-        const struct shuffle_streams *st, const struct shuffle_sink *sink)
+static bool is_sink_awaited(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
         return st->laminar.waiting.head != NULL;
     }
-    for (const struct shuffle_instream *in = sink->streams; in != NULL;
-            in = in->next) {
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         bool is_unacked = in->acked_records < in->received_records;
 
         if (in->waiting.head != NULL ||
-                (is_unacked &&
-                        (in->state == SHUFFLE_IN_DRAINED || !has_credit(in)))) {
+                (is_unacked && (in->state == SHUFFLE_IN_DRAINED || !has_credit(in)))) {
             return true;
         }
     }
     return false;
 }
 
-static void update_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
-        struct shuffle_waits *found)
+static void update_sink(
+        struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_waits *found)
 {
     char text[SHUFFLE_MESSAGE_BYTES];
 
@@ -207,27 +194,22 @@ static void update_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
 
 /* ---- the stage laminar ---- */
 
-static void update_laminar(
-        struct shuffle_streams *st, struct shuffle_waits *found)
+static void update_laminar(struct shuffle_streams *st, struct shuffle_waits *found)
 {
     const struct shuffle_laminar *l = &st->laminar;
     struct bytes stage = bytes_text(l->stage.name);
 
     if (l->is_paused && l->stage.sink == NULL) {
-        shuffle_waits_add(found, stage,
-                "waiting for a sink on node %llu, whose buffer is full",
+        shuffle_waits_add(found, stage, "waiting for a sink on node %llu, whose buffer is full",
                 (unsigned long long)st->options.id);
     }
     for (size_t i = 0; i < l->sources_count; i++) {
         const struct shuffle_laminar_source *source = &l->sources[i];
         bool is_offering = source->asked_bytes > 0;
 
-        if ((is_offering || source->is_drained) &&
-                is_still(st, source->progress_ms)) {
-            shuffle_waits_add(found, stage,
-                    "waiting for node %llu, which is not accepting records",
-                    (unsigned long long)(is_offering ? source->asked_peer
-                                                     : source->peer));
+        if ((is_offering || source->is_drained) && is_still(st, source->progress_ms)) {
+            shuffle_waits_add(found, stage, "waiting for node %llu, which is not accepting records",
+                    (unsigned long long)(is_offering ? source->asked_peer : source->peer));
         }
     }
 }
@@ -240,8 +222,8 @@ void shuffle_stalled_update(struct shuffle_streams *st, uint64_t now_ms)
     for (size_t i = 0; i < st->commit.waiting.count; i++) {
         const struct shuffle_wait *wait = &st->commit.waiting.items[i];
 
-        shuffle_waits_add(&found, wait->stage, "%.*s", (int)wait->text.size,
-                (const char *)wait->text.data);
+        shuffle_waits_add(
+                &found, wait->stage, "%.*s", (int)wait->text.size, (const char *)wait->text.data);
     }
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         update_source(st, s, &found);
@@ -250,7 +232,6 @@ void shuffle_stalled_update(struct shuffle_streams *st, uint64_t now_ms)
         update_sink(st, s, &found);
     }
     update_laminar(st, &found);
-    shuffle_waits_extend(
-            &st->waits, &found, now_ms, SHUFFLE_STALLED_REPORT_MS, END_MS);
+    shuffle_waits_extend(&st->waits, &found, now_ms, SHUFFLE_STALLED_REPORT_MS, END_MS);
     shuffle_waits_update(&st->waits, &found, now_ms);
 }

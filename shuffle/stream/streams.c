@@ -19,11 +19,9 @@ enum {
     RECORD_SHARE = 8, /* of the budget, that one record may take */
 };
 
-static_assert(SCRATCH_BYTES >= SHUFFLE_SINKS_MAX * SHUFFLE_SINK_BYTES +
-                                       SHUFFLE_OPEN_HEAD_MAX,
+static_assert(SCRATCH_BYTES >= SHUFFLE_SINKS_MAX * SHUFFLE_SINK_BYTES + SHUFFLE_OPEN_HEAD_MAX,
         "OPEN fits the scratch memory");
-static_assert(
-        SCRATCH_BYTES >= SHUFFLE_SINKS_MAX * sizeof(struct shuffle_summary_row),
+static_assert(SCRATCH_BYTES >= SHUFFLE_SINKS_MAX * sizeof(struct shuffle_summary_row),
         "a summary fits the scratch memory");
 
 struct shuffle_streams_options shuffle_streams_defaults(void)
@@ -52,8 +50,8 @@ static uint32_t record_max(const struct shuffle_streams_options *options)
                                               : 0;
 }
 
-void shuffle_streams_init(struct shuffle_streams *st,
-        const struct shuffle_streams_options *options, uint64_t now_ms)
+void shuffle_streams_init(
+        struct shuffle_streams *st, const struct shuffle_streams_options *options, uint64_t now_ms)
 {
     assert(options->id != 0 && options->vnodes > 0);
     assert(options->window_bytes >= SHUFFLE_FIRST_WINDOW_BYTES);
@@ -66,8 +64,7 @@ void shuffle_streams_init(struct shuffle_streams *st,
             .record_budget = {.max_bytes = record_max(options)},
             .record_max = record_max(options),
             .stages = &st->laminar.stage,
-            .commit = {.cut = {.commits = true},
-                    .is_possible = options->can_commit},
+            .commit = {.cut = {.commits = true}, .is_possible = options->can_commit},
             .laminar = {.stage = {.name = "laminar"}}};
     shuffle_stage_add(st, &st->laminar.stage);
     prng_init(&st->prng, options->seed);
@@ -120,8 +117,7 @@ void shuffle_streams_arm(struct shuffle_streams *st, uint64_t at_ms)
     }
 }
 
-void shuffle_streams_use_link(
-        struct shuffle_streams *st, uint32_t link, bool is_used)
+void shuffle_streams_use_link(struct shuffle_streams *st, uint32_t link, bool is_used)
 {
     struct shuffle_streams_action action = {
             .type = SHUFFLE_STREAMS_LINK_USED, .link = link, .on = is_used};
@@ -133,16 +129,13 @@ void shuffle_streams_use_link(
 
 bool shuffle_streams_has_lost_node(struct shuffle_streams *st, uint64_t node)
 {
-    const struct shuffle_member_entry *entry =
-            shuffle_members_find(&st->members, node);
+    const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, node);
     uint64_t at_ms;
 
     if (entry != NULL && entry->is_member && entry->facts.live) {
         return false;
     }
-    at_ms = entry == NULL
-                    ? 0
-                    : entry->received_ms + 3 * st->options.connect_timeout_ms;
+    at_ms = entry == NULL ? 0 : entry->received_ms + 3 * st->options.connect_timeout_ms;
     if (st->now_ms >= at_ms) {
         return true;
     }
@@ -154,8 +147,8 @@ bool shuffle_streams_has_lost_node(struct shuffle_streams *st, uint64_t node)
 
 /* Frames to our sinks. Frames of a stream that has ended are late, and
  * ignored. */
-static bool to_sink(struct shuffle_streams *st, uint32_t link, uint64_t peer,
-        uint8_t tag, struct bytes payload)
+static bool to_sink(
+        struct shuffle_streams *st, uint32_t link, uint64_t peer, uint8_t tag, struct bytes payload)
 {
     union shuffle_wire_frame frame;
     struct shuffle_instream *in;
@@ -171,8 +164,7 @@ static bool to_sink(struct shuffle_streams *st, uint32_t link, uint64_t peer,
     }
     switch (tag) {
     case SHUFFLE_TAG_OPEN:
-        return in == NULL && shuffle_open_accept_receive(
-                                     st, link, peer, &frame.open, payload);
+        return in == NULL && shuffle_open_accept_receive(st, link, peer, &frame.open, payload);
     case SHUFFLE_TAG_DATA:
         return in == NULL || shuffle_instream_data(st, in, &frame.data);
     case SHUFFLE_TAG_NEED:
@@ -195,8 +187,7 @@ static bool to_sink(struct shuffle_streams *st, uint32_t link, uint64_t peer,
 }
 
 /* Frames to our sources. */
-static bool to_source(struct shuffle_streams *st, uint32_t link, uint8_t tag,
-        struct bytes payload)
+static bool to_source(struct shuffle_streams *st, uint32_t link, uint8_t tag, struct bytes payload)
 {
     union shuffle_wire_frame frame;
     struct shuffle_outstream *out;
@@ -222,32 +213,29 @@ static bool to_source(struct shuffle_streams *st, uint32_t link, uint8_t tag,
     }
 }
 
-bool shuffle_streams_receive(struct shuffle_streams *st, uint64_t now_ms,
-        uint32_t link, uint64_t peer, uint8_t tag, struct bytes payload)
+bool shuffle_streams_receive(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
+        uint64_t peer, uint8_t tag, struct bytes payload)
 {
-    struct shuffle_member_entry *entry =
-            shuffle_members_find(&st->members, peer);
+    struct shuffle_member_entry *entry = shuffle_members_find(&st->members, peer);
 
     st->now_ms = now_ms;
     if (entry != NULL) {
         entry->received_ms = now_ms;
     }
-    return entry != NULL && entry->link == link
-                   ? to_source(st, link, tag, payload)
-                   : to_sink(st, link, peer, tag, payload);
+    return entry != NULL && entry->link == link ? to_source(st, link, tag, payload)
+                                                : to_sink(st, link, peer, tag, payload);
 }
 
 /* Handles a frame or block from this node to itself. */
-static void deliver_own(
-        struct shuffle_streams *st, const struct shuffle_streams_action *action)
+static void deliver_own(struct shuffle_streams *st, const struct shuffle_streams_action *action)
 {
     struct bytes payload = bytes_of(st->inner, action->payload.size);
     bool is_fine;
 
     st->is_unsettled = true;
     if (action->type == SHUFFLE_STREAMS_BLOCK) {
-        struct shuffle_instream *in = shuffle_instream_find(
-                st, SHUFFLE_LINK_SELF_BACK, action->count);
+        struct shuffle_instream *in =
+                shuffle_instream_find(st, SHUFFLE_LINK_SELF_BACK, action->count);
 
         if (in == NULL) {
             block_free(action->block);
@@ -260,8 +248,7 @@ static void deliver_own(
     assert(payload.size <= st->scratch_capacity);
     memcpy(st->inner, action->payload.data, action->payload.size);
     if (action->link == SHUFFLE_LINK_SELF) {
-        is_fine = to_sink(st, SHUFFLE_LINK_SELF_BACK, st->options.id,
-                action->tag, payload);
+        is_fine = to_sink(st, SHUFFLE_LINK_SELF_BACK, st->options.id, action->tag, payload);
     } else {
         is_fine = to_source(st, SHUFFLE_LINK_SELF, action->tag, payload);
     }
@@ -273,8 +260,7 @@ static void deliver_own(
 
 static void flush_sources(struct shuffle_streams *st)
 {
-    for (struct shuffle_program *p = shuffle_programs_due(st); p != NULL;
-            p = p->next_due) {
+    for (struct shuffle_program *p = shuffle_programs_due(st); p != NULL; p = p->next_due) {
         if (p->source != NULL) {
             shuffle_route_resume(st, p->source);
             shuffle_outstream_flush_all(st, p->source);
@@ -286,8 +272,7 @@ static void flush_sinks(struct shuffle_streams *st)
 {
     struct shuffle_program *next;
 
-    for (struct shuffle_program *p = shuffle_programs_due(st); p != NULL;
-            p = next) {
+    for (struct shuffle_program *p = shuffle_programs_due(st); p != NULL; p = next) {
         next = p->next_due;
         if (p->sink != NULL) {
             shuffle_sink_flush(st, p->sink);
@@ -327,8 +312,7 @@ static void drain_clients(struct shuffle_streams *st, bool is_over)
     }
 }
 
-void shuffle_streams_drain(
-        struct shuffle_streams *st, uint64_t now_ms, uint64_t until_ms)
+void shuffle_streams_drain(struct shuffle_streams *st, uint64_t now_ms, uint64_t until_ms)
 {
     shuffle_streams_begin(st, now_ms);
     if (st->drain_at_ms != 0) {
@@ -342,23 +326,21 @@ void shuffle_streams_drain(
 
 /* ---- after a pause of the process ---- */
 
-void shuffle_streams_fence(
-        struct shuffle_streams *st, uint64_t now_ms, bool is_fenced)
+void shuffle_streams_fence(struct shuffle_streams *st, uint64_t now_ms, bool is_fenced)
 {
     shuffle_streams_begin(st, now_ms);
     st->is_fenced = is_fenced;
     shuffle_streams_unsettle(st);
 }
 
-void shuffle_streams_declared_dead(
-        struct shuffle_streams *st, uint64_t now_ms, const char *fate)
+void shuffle_streams_declared_dead(struct shuffle_streams *st, uint64_t now_ms, const char *fate)
 {
     char reason[SHUFFLE_MESSAGE_BYTES];
 
     shuffle_streams_begin(st, now_ms);
     st->is_fenced = false;
-    (void)snprintf(reason, sizeof(reason), "node %llu %s",
-            (unsigned long long)st->options.id, fate);
+    (void)snprintf(
+            reason, sizeof(reason), "node %llu %s", (unsigned long long)st->options.id, fate);
     while (st->sources != NULL) {
         shuffle_source_fail(st, st->sources, reason);
     }
@@ -371,8 +353,7 @@ void shuffle_streams_declared_dead(
 
 bool shuffle_streams_is_idle(const struct shuffle_streams *st)
 {
-    return st->sources == NULL && st->sinks == NULL &&
-           st->laminar.sources_count == 0;
+    return st->sources == NULL && st->sinks == NULL && st->laminar.sources_count == 0;
 }
 
 void shuffle_streams_generation(struct shuffle_streams *st, uint64_t generation)
@@ -423,13 +404,11 @@ uint64_t shuffle_streams_deadline_ms(const struct shuffle_streams *st)
 
 static bool is_own(const struct shuffle_streams_action *action)
 {
-    return (action->type == SHUFFLE_STREAMS_FRAME ||
-                   action->type == SHUFFLE_STREAMS_BLOCK) &&
+    return (action->type == SHUFFLE_STREAMS_FRAME || action->type == SHUFFLE_STREAMS_BLOCK) &&
            action->link >= SHUFFLE_LINK_SELF_BACK;
 }
 
-bool shuffle_streams_next(
-        struct shuffle_streams *st, struct shuffle_streams_action *action)
+bool shuffle_streams_next(struct shuffle_streams *st, struct shuffle_streams_action *action)
 {
     for (;;) {
         if (shuffle_actions_pop(&st->actions, action)) {
@@ -456,19 +435,15 @@ void shuffle_streams_check(const struct shuffle_streams *st)
     for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         shuffle_source_check(st, s);
     }
-    for (const struct shuffle_sink *sink = st->sinks; sink != NULL;
-            sink = sink->next) {
+    for (const struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
         shuffle_sink_check(sink);
         assert(sink->cut != SHUFFLE_SINK_CUT_PENDING || !sink->is_end_sent);
-        for (const struct shuffle_instream *in = sink->streams; in != NULL;
-                in = in->next) {
+        for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
             streams++;
-            reserved +=
-                    in->budget == st->options.budget ? in->reserved_bytes : 0;
+            reserved += in->budget == st->options.budget ? in->reserved_bytes : 0;
         }
     }
-    for (const struct shuffle_instream *in = st->ended; in != NULL;
-            in = in->next) {
+    for (const struct shuffle_instream *in = st->ended; in != NULL; in = in->next) {
         assert(in->link == 0 && in->waiting.head == NULL);
         ended++;
     }

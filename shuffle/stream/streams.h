@@ -108,98 +108,91 @@ struct shuffle_streams_options shuffle_streams_defaults(void);
 
 struct shuffle_streams;
 
-void shuffle_streams_init(struct shuffle_streams *st,
-        const struct shuffle_streams_options *options, uint64_t now_ms);
+void shuffle_streams_init(
+        struct shuffle_streams *st, const struct shuffle_streams_options *options, uint64_t now_ms);
 void shuffle_streams_close(struct shuffle_streams *st);
 
 /* Our node continues as a higher generation; lifts the fence. Sources and sinks
  * are identified by the generation, so no client may be attached: asserted. */
-void shuffle_streams_generation(
-        struct shuffle_streams *st, uint64_t generation);
+void shuffle_streams_generation(struct shuffle_streams *st, uint64_t generation);
 
 /* --- members and links --- */
 
 /* Sets all facts about another member, again whenever one changes. Everything
  * is copied. */
-void shuffle_streams_member(struct shuffle_streams *st, uint64_t now_ms,
-        const struct shuffle_member *member);
-void shuffle_streams_member_gone(
-        struct shuffle_streams *st, uint64_t now_ms, uint64_t id);
+void shuffle_streams_member(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_member *member);
+void shuffle_streams_member_gone(struct shuffle_streams *st, uint64_t now_ms, uint64_t id);
 
 /* When any link last brought anything from a member. The node reports this at
  * least once a second for members that are not live. Frames that come to the
  * streams count by themselves. */
-void shuffle_streams_received_at(
-        struct shuffle_streams *st, uint64_t id, uint64_t received_ms);
+void shuffle_streams_received_at(struct shuffle_streams *st, uint64_t id, uint64_t received_ms);
 
 /* A link to a Weft peer is up, or any link has ended. `outgoing`: we connected. */
-void shuffle_streams_link_up(struct shuffle_streams *st, uint64_t now_ms,
-        uint32_t link, uint64_t peer, bool outgoing);
-void shuffle_streams_link_down(
-        struct shuffle_streams *st, uint64_t now_ms, uint32_t link);
+void shuffle_streams_link_up(
+        struct shuffle_streams *st, uint64_t now_ms, uint32_t link, uint64_t peer, bool outgoing);
+void shuffle_streams_link_down(struct shuffle_streams *st, uint64_t now_ms, uint32_t link);
 
 /* A connection to the peer has begun; `to` is its name and address. */
-void shuffle_streams_connecting(struct shuffle_streams *st, uint64_t now_ms,
-        uint64_t peer, const char *to);
+void shuffle_streams_connecting(
+        struct shuffle_streams *st, uint64_t now_ms, uint64_t peer, const char *to);
 
 /* An attempt to connect to the peer has failed; `text` is the reason. */
-void shuffle_streams_unreachable(struct shuffle_streams *st, uint64_t now_ms,
-        uint64_t peer, const char *text);
+void shuffle_streams_unreachable(
+        struct shuffle_streams *st, uint64_t now_ms, uint64_t peer, const char *text);
 
 /* A frame of tag 30 to 37 from a Weft peer, on a link that is up. False:
  * malformed, or not allowed now; close the link with a reason. */
-bool shuffle_streams_receive(struct shuffle_streams *st, uint64_t now_ms,
-        uint32_t link, uint64_t peer, uint8_t tag, struct bytes payload);
+bool shuffle_streams_receive(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
+        uint64_t peer, uint8_t tag, struct bytes payload);
 
 /* VnodeData from a LaminarDB peer, for the sink of the stage `laminar`. `own`
  * is the block that it lies in, which is taken over; NULL: it is copied. False:
  * there is no memory for the copy, and the connection must be closed. */
-bool shuffle_streams_laminar(struct shuffle_streams *st, uint64_t now_ms,
-        uint32_t link, uint64_t peer,
-        const struct shuffle_wire_vnode_data *data, struct block *own);
+bool shuffle_streams_laminar(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
+        uint64_t peer, const struct shuffle_wire_vnode_data *data, struct block *own);
 
 /* The result of this client's LAMINAR or LAMINAR_FLUSH: 0, or a code with a
  * text. ERR_FULL: no room, or not all written; the action is repeated in a
  * later turn. */
-void shuffle_streams_laminar_sent(struct shuffle_streams *st, uint64_t now_ms,
-        uint32_t client, int code, const char *text);
+void shuffle_streams_laminar_sent(
+        struct shuffle_streams *st, uint64_t now_ms, uint32_t client, int code, const char *text);
 
 /* Our link to a LaminarDB peer has ended, or could not be made. */
-void shuffle_streams_laminar_lost(struct shuffle_streams *st, uint64_t now_ms,
-        uint64_t peer, const struct shuffle_laminar_loss *loss,
-        const char *text);
+void shuffle_streams_laminar_lost(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
+        const struct shuffle_laminar_loss *loss, const char *text);
 
 /* The answer to PLACE: one placement for all sources of the stage. Without sinks there are
  * none now, and the sources ask again. NULL: they choose by themselves. */
-void shuffle_streams_placed(struct shuffle_streams *st, uint64_t now_ms,
-        struct bytes stage, const struct shuffle_wire_sinks *sinks);
+void shuffle_streams_placed(struct shuffle_streams *st, uint64_t now_ms, struct bytes stage,
+        const struct shuffle_wire_sinks *sinks);
 
 /* The stage's plain sink here, with number 0 if it takes no new streams; and the placement
  * in force there, or none. */
-struct shuffle_sink_id shuffle_streams_sink(const struct shuffle_streams *st,
-        struct bytes stage, struct shuffle_wire_sinks *in_force);
+struct shuffle_sink_id shuffle_streams_sink(
+        const struct shuffle_streams *st, struct bytes stage, struct shuffle_wire_sinks *in_force);
 
 /* --- checkpoints: shuffle/state/cut.h --- */
 
 /* Prepare: begins the cut, and cancels the one before it. CUT actions report
  * progress. */
-void shuffle_streams_cut(struct shuffle_streams *st, uint64_t now_ms,
-        const struct shuffle_cut_order *order);
+void shuffle_streams_cut(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_order *order);
 
 /* Barrier (02) from a peer, on a link that the peer made. */
-void shuffle_streams_barrier(struct shuffle_streams *st, uint64_t now_ms,
-        uint32_t link, uint64_t peer, bool speaks_weft,
-        const struct shuffle_wire_barrier *barrier);
+void shuffle_streams_barrier(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
+        uint64_t peer, bool speaks_weft, const struct shuffle_wire_barrier *barrier);
 
 /* The pool's result for a Barrier of ours: 0, or why it was not sent. */
-void shuffle_streams_barrier_sent(struct shuffle_streams *st, uint64_t now_ms,
-        uint64_t peer, uint64_t checkpoint, int code, const char *text);
+void shuffle_streams_barrier_sent(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
+        uint64_t checkpoint, int code, const char *text);
 
 /* The outcome: parked records flow on, clients get OUTCOME. May be called twice
  * for one cut: with `unknown`, and later with the real one. An outcome of an
  * unknown cut goes to all clients. */
-void shuffle_streams_outcome(struct shuffle_streams *st, uint64_t now_ms,
-        const struct shuffle_cut_outcome *outcome);
+void shuffle_streams_outcome(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_outcome *outcome);
 
 /* What the announced cut waits for, and the bytes parked behind all cuts. */
 void shuffle_streams_cut_blockers(
@@ -208,50 +201,44 @@ uint64_t shuffle_streams_parked_bytes(const struct shuffle_streams *st);
 
 /* Fencing. After a long pause of the process, other nodes may have declared
  * this node dead. While fenced, sinks get nothing. */
-void shuffle_streams_fence(
-        struct shuffle_streams *st, uint64_t now_ms, bool is_fenced);
+void shuffle_streams_fence(struct shuffle_streams *st, uint64_t now_ms, bool is_fenced);
 
 /* This node was declared dead: fails every source and sink with exact counts.
  * No client may attach afterwards. `fate` completes "node 7 …", as in "was
  * taken for dead". */
-void shuffle_streams_declared_dead(
-        struct shuffle_streams *st, uint64_t now_ms, const char *fate);
+void shuffle_streams_declared_dead(struct shuffle_streams *st, uint64_t now_ms, const char *fate);
 
 /* --- local clients; the node numbers them, never 0 --- */
 
 /* ATTACH of a new client. The answer is STATE; CLIENT_CLOSE follows a refusal.
  * Call it only while the node is active. */
-void shuffle_streams_attach(struct shuffle_streams *st, uint64_t now_ms,
-        uint32_t client, const struct shuffle_wire_attach *attach);
+void shuffle_streams_attach(struct shuffle_streams *st, uint64_t now_ms, uint32_t client,
+        const struct shuffle_wire_attach *attach);
 
 /* The run of this committing sink began behind that epoch: sources with names that have ended
  * since then count, also before it attached, or without a record for it. If several programs share
  * the sink, the first one decides. */
-void shuffle_streams_since(
-        struct shuffle_streams *st, uint32_t client, uint64_t since);
+void shuffle_streams_since(struct shuffle_streams *st, uint32_t client, uint64_t since);
 
 /* So many have ended. */
-void shuffle_streams_ended(
-        struct shuffle_streams *st, uint32_t client, uint64_t sources);
+void shuffle_streams_ended(struct shuffle_streams *st, uint32_t client, uint64_t sources);
 
 /* A frame of tag 32 to 36 from an attached client. `own` is the block that the
  * frame lies in, which is taken over, or NULL. After CLIENT_READ off, the rest
  * of the same read (up to SHUFFLE_CLIENT_READ_MAX) is still accepted. False:
  * malformed, or not allowed now; close the client's socket and call
  * `_client_gone`. */
-bool shuffle_streams_client(struct shuffle_streams *st, uint64_t now_ms,
-        uint32_t client, uint8_t tag, struct bytes payload, struct block *own);
+bool shuffle_streams_client(struct shuffle_streams *st, uint64_t now_ms, uint32_t client,
+        uint8_t tag, struct bytes payload, struct block *own);
 
 /* The client has begun a DATA frame above the maximum. True: it is a source of
  * `laminar`, which has failed and gets the reason. False: close its socket and
  * call `_client_gone`. */
-bool shuffle_streams_client_too_long(
-        struct shuffle_streams *st, uint64_t now_ms, uint32_t client);
+bool shuffle_streams_client_too_long(struct shuffle_streams *st, uint64_t now_ms, uint32_t client);
 
 /* The client's socket has closed. Call it for every client that attached, after
  * CLIENT_CLOSE too; unknown clients are ignored. */
-void shuffle_streams_client_gone(
-        struct shuffle_streams *st, uint64_t now_ms, uint32_t client);
+void shuffle_streams_client_gone(struct shuffle_streams *st, uint64_t now_ms, uint32_t client);
 
 /* --- turns, time, actions --- */
 
@@ -261,16 +248,14 @@ void shuffle_streams_flush(struct shuffle_streams *st, uint64_t now_ms);
 
 /* The node is leaving: refuses new clients, and lets the others finish until
  * `until_ms`, usually SHUFFLE_DRAIN_MS after the signal. */
-void shuffle_streams_drain(
-        struct shuffle_streams *st, uint64_t now_ms, uint64_t until_ms);
+void shuffle_streams_drain(struct shuffle_streams *st, uint64_t now_ms, uint64_t until_ms);
 
 /* True when no client is attached: a draining node may exit. */
 bool shuffle_streams_is_idle(const struct shuffle_streams *st);
 
 void shuffle_streams_tick(struct shuffle_streams *st, uint64_t now_ms);
 uint64_t shuffle_streams_deadline_ms(const struct shuffle_streams *st);
-bool shuffle_streams_next(
-        struct shuffle_streams *st, struct shuffle_streams_action *action);
+bool shuffle_streams_next(struct shuffle_streams *st, struct shuffle_streams_action *action);
 
 /* Asserts the invariants. */
 void shuffle_streams_check(const struct shuffle_streams *st);
@@ -290,8 +275,8 @@ void shuffle_streams_apply_facts(struct shuffle_streams *st);
 void shuffle_streams_arm(struct shuffle_streams *st, uint64_t at_ms);
 
 /* The peer has sent an OPEN of a source of this generation: its older ones are lost. */
-void shuffle_streams_claimed(struct shuffle_streams *st, uint32_t link,
-        uint64_t peer, uint64_t generation);
+void shuffle_streams_claimed(
+        struct shuffle_streams *st, uint32_t link, uint64_t peer, uint64_t generation);
 
 /* True if the node is dead and has sent nothing for three `connect_timeout`, the
  * time to replace a connection. Otherwise arms the tick at which it may be. */
@@ -299,8 +284,7 @@ bool shuffle_streams_has_lost_node(struct shuffle_streams *st, uint64_t node);
 
 /* A stream was attached to the link, or detached from it. Neither 0 nor a pseudo-link
  * is reported. */
-void shuffle_streams_use_link(
-        struct shuffle_streams *st, uint32_t link, bool is_used);
+void shuffle_streams_use_link(struct shuffle_streams *st, uint32_t link, bool is_used);
 
 struct shuffle_streams {
     struct shuffle_streams_options options;

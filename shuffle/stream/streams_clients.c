@@ -14,21 +14,20 @@ static size_t count_committing(const struct shuffle_streams *st)
 {
     size_t count = 0;
 
-    for (const struct shuffle_sink *s = shuffle_sink_from(st->sinks, true);
-            s != NULL; s = shuffle_sink_from(s->next, true)) {
+    for (const struct shuffle_sink *s = shuffle_sink_from(st->sinks, true); s != NULL;
+            s = shuffle_sink_from(s->next, true)) {
         count++;
     }
     return count;
 }
 
 /* True if the program would be a committing sink that other nodes see. */
-static bool adds_committing(const struct shuffle_streams *st,
-        const struct shuffle_wire_attach *attach)
+static bool adds_committing(
+        const struct shuffle_streams *st, const struct shuffle_wire_attach *attach)
 {
     const struct shuffle_stage *stage = shuffle_stage_find(st, attach->stage);
 
-    return shuffle_role_commits(attach->role) &&
-           (stage == NULL || stage->sink == NULL);
+    return shuffle_role_commits(attach->role) && (stage == NULL || stage->sink == NULL);
 }
 
 static bool is_number(struct bytes digits)
@@ -38,17 +37,16 @@ static bool is_number(struct bytes digits)
     return digits.size == 0 || bytes_to_u64(digits, &number);
 }
 
-static const char *object_to_name(const struct shuffle_streams *st,
-        const struct shuffle_wire_attach *attach)
+static const char *object_to_name(
+        const struct shuffle_streams *st, const struct shuffle_wire_attach *attach)
 {
     struct shuffle_attach_parts parts = shuffle_attach_parts(attach);
 
     if (shuffle_role_commits(attach->role)) {
-        return is_number(parts.since) && is_number(parts.number) &&
-                               is_number(parts.ended)
+        return is_number(parts.since) && is_number(parts.number) && is_number(parts.ended)
                        ? NULL
-                       : "the epoch and worker number of an exactly-once sink "
-                         "must be decimal numbers";
+                       : "the epoch and worker number of an exactly-once sink must be decimal "
+                         "numbers";
     }
     if (attach->role == SHUFFLE_ROLE_SINK) {
         uint64_t workers = shuffle_attach_workers(attach);
@@ -58,68 +56,57 @@ static const char *object_to_name(const struct shuffle_streams *st,
                        : "the number of workers must be between 1 and 256";
     }
     if (!shuffle_wire_is_stage(attach->name)) {
-        return "the name of a source must be 1 to 64 letters, digits, dots, "
-               "dashes or underscores";
+        return "the name of a source must be 1 to 64 letters, digits, dots, dashes or underscores";
     }
     return st->commit.is_possible ? NULL
-                                  : "named sources need a data directory, and "
-                                    "this node has none; set node.data_dir";
+                                  : "named sources need a data directory, and this node has none; "
+                                    "set node.data_dir";
 }
 
 /* NULL, or why the client may not attach; `text` is memory for the reason. */
 static const char *objection(const struct shuffle_streams *st,
-        const struct shuffle_wire_attach *attach,
-        char text[static SHUFFLE_MESSAGE_BYTES])
+        const struct shuffle_wire_attach *attach, char text[static SHUFFLE_MESSAGE_BYTES])
 {
     if (st->drain_at_ms != 0) {
         return "the node is shutting down";
     }
     if (!shuffle_wire_is_stage(attach->stage)) {
-        return "the name of a stage must be 1 to 64 letters, digits, dots, "
-               "dashes or underscores";
+        return "the name of a stage must be 1 to 64 letters, digits, dots, dashes or underscores";
     }
     if (!shuffle_record_is_format(attach->format)) {
         (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
-                "there is no record format %u; the formats are 1 to 4",
-                attach->format);
+                "there is no record format %u; the formats are 1 to 4", attach->format);
         return text;
     }
     if (attach->name.size > 0 && object_to_name(st, attach) != NULL) {
         return object_to_name(st, attach);
     }
-    if (attach->role != SHUFFLE_ROLE_SOURCE &&
-            attach->format == SHUFFLE_FORMAT_HASHED) {
+    if (attach->role != SHUFFLE_ROLE_SOURCE && attach->format == SHUFFLE_FORMAT_HASHED) {
         return "record format 4 is only for sources; a sink must use format 1 "
                "or 2";
     }
-    if (shuffle_role_commits(attach->role) &&
-            attach->format == SHUFFLE_FORMAT_LAMINAR) {
+    if (shuffle_role_commits(attach->role) && attach->format == SHUFFLE_FORMAT_LAMINAR) {
         return "LaminarDB records cannot be delivered exactly once";
     }
-    if ((attach->role == SHUFFLE_ROLE_WORKER ||
-                shuffle_attach_workers(attach) > 1) &&
+    if ((attach->role == SHUFFLE_ROLE_WORKER || shuffle_attach_workers(attach) > 1) &&
             attach->format != SHUFFLE_FORMAT_WHOLE) {
-        return "a sink that shares its stage with other workers must use "
-               "record format 1";
+        return "a sink that shares its stage with other workers must use record format 1";
     }
-    if (adds_committing(st, attach) &&
-            count_committing(st) >= SHUFFLE_COMMIT_SINKS_MAX) {
+    if (adds_committing(st, attach) && count_committing(st) >= SHUFFLE_COMMIT_SINKS_MAX) {
         (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
-                "this node is at its limit of %d exactly-once sinks; stop one "
-                "first, or use another node",
+                "this node is at its limit of %d exactly-once sinks; stop one first, or use "
+                "another node",
                 SHUFFLE_COMMIT_SINKS_MAX);
         return text;
     }
-    if ((attach->format == SHUFFLE_FORMAT_LAMINAR) !=
-            bytes_equal_text(attach->stage, "laminar")) {
-        return "the stage laminar requires record format 3, which no other "
-               "stage may use";
+    if ((attach->format == SHUFFLE_FORMAT_LAMINAR) != bytes_equal_text(attach->stage, "laminar")) {
+        return "the stage laminar requires record format 3, which no other stage may use";
     }
     return NULL;
 }
 
-void shuffle_streams_attach(struct shuffle_streams *st, uint64_t now_ms,
-        uint32_t client, const struct shuffle_wire_attach *attach)
+void shuffle_streams_attach(struct shuffle_streams *st, uint64_t now_ms, uint32_t client,
+        const struct shuffle_wire_attach *attach)
 {
     char text[SHUFFLE_MESSAGE_BYTES];
     const char *why = objection(st, attach, text);
@@ -138,16 +125,13 @@ void shuffle_streams_attach(struct shuffle_streams *st, uint64_t now_ms,
     }
 }
 
-void shuffle_streams_since(
-        struct shuffle_streams *st, uint32_t client, uint64_t since)
+void shuffle_streams_since(struct shuffle_streams *st, uint32_t client, uint64_t since)
 {
     const struct shuffle_program *program = shuffle_program_find(st, client);
-    struct shuffle_sink *sink = program == NULL ? NULL
-                                : program->worker != NULL
-                                        ? program->worker->sink
-                                        : program->sink;
-    bool is_first = sink != NULL &&
-                    (sink->workers == NULL || sink->workers->count == 1);
+    struct shuffle_sink *sink = program == NULL           ? NULL
+                                : program->worker != NULL ? program->worker->sink
+                                                          : program->sink;
+    bool is_first = sink != NULL && (sink->workers == NULL || sink->workers->count == 1);
 
     if (is_first && !sink->counts_names) {
         sink->counts_names = true;
@@ -155,8 +139,7 @@ void shuffle_streams_since(
     }
 }
 
-void shuffle_streams_ended(
-        struct shuffle_streams *st, uint32_t client, uint64_t sources)
+void shuffle_streams_ended(struct shuffle_streams *st, uint32_t client, uint64_t sources)
 {
     struct shuffle_sink *sink = shuffle_sink_find(st, client);
 
@@ -167,8 +150,7 @@ void shuffle_streams_ended(
     }
 }
 
-static bool from_source(struct shuffle_streams *st,
-        struct shuffle_source *source, uint8_t tag,
+static bool from_source(struct shuffle_streams *st, struct shuffle_source *source, uint8_t tag,
         const union shuffle_wire_frame *frame, struct block **own)
 {
     switch (tag) {
@@ -184,8 +166,8 @@ static bool from_source(struct shuffle_streams *st,
     }
 }
 
-static bool from_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
-        uint8_t tag, const union shuffle_wire_frame *frame)
+static bool from_sink(struct shuffle_streams *st, struct shuffle_sink *sink, uint8_t tag,
+        const union shuffle_wire_frame *frame)
 {
     uint32_t client = sink->client;
 
@@ -205,41 +187,34 @@ static bool from_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
     }
 }
 
-static bool from_program(struct shuffle_streams *st,
-        const struct shuffle_program *program, uint8_t tag,
-        const union shuffle_wire_frame *frame, struct block **own)
+static bool from_program(struct shuffle_streams *st, const struct shuffle_program *program,
+        uint8_t tag, const union shuffle_wire_frame *frame, struct block **own)
 {
-    return program->source != NULL
-                   ? from_source(st, program->source, tag, frame, own)
-                   : from_sink(st, program->sink, tag, frame);
+    return program->source != NULL ? from_source(st, program->source, tag, frame, own)
+                                   : from_sink(st, program->sink, tag, frame);
 }
 
-bool shuffle_streams_client(struct shuffle_streams *st, uint64_t now_ms,
-        uint32_t client, uint8_t tag, struct bytes payload, struct block *own)
+bool shuffle_streams_client(struct shuffle_streams *st, uint64_t now_ms, uint32_t client,
+        uint8_t tag, struct bytes payload, struct block *own)
 {
     struct shuffle_program *program = shuffle_program_find(st, client);
     struct shuffle_laminar_source *laminar =
             program == NULL ? shuffle_laminar_find(&st->laminar, client) : NULL;
     union shuffle_wire_frame frame;
-    bool is_fine = shuffle_wire_decode_stream(tag, payload, &frame) &&
-                   frame.stream == 0;
+    bool is_fine = shuffle_wire_decode_stream(tag, payload, &frame) && frame.stream == 0;
 
     st->now_ms = now_ms;
     if (program != NULL && program->worker != NULL) {
-        is_fine = is_fine &&
-                  shuffle_worker_receive(st, program->worker, tag, &frame);
-    } else if (program != NULL && program->source != NULL &&
-               tag == SHUFFLE_TAG_HEADER) {
+        is_fine = is_fine && shuffle_worker_receive(st, program->worker, tag, &frame);
+    } else if (program != NULL && program->source != NULL && tag == SHUFFLE_TAG_HEADER) {
         is_fine = shuffle_route_header(st, program->source, payload);
-    } else if (program != NULL && program->source != NULL &&
-               tag == SHUFFLE_TAG_POSITION) {
+    } else if (program != NULL && program->source != NULL && tag == SHUFFLE_TAG_POSITION) {
         is_fine = shuffle_named_position(program->source, payload);
     } else if (program != NULL) {
         shuffle_program_make_due(st, program);
         is_fine = is_fine && from_program(st, program, tag, &frame, &own);
     } else if (laminar != NULL) {
-        is_fine = is_fine &&
-                  shuffle_laminar_client(st, laminar, tag, &frame, &own);
+        is_fine = is_fine && shuffle_laminar_client(st, laminar, tag, &frame, &own);
     } else {
         is_fine = true; /* the client has ended already */
     }
@@ -247,8 +222,7 @@ bool shuffle_streams_client(struct shuffle_streams *st, uint64_t now_ms,
     return is_fine;
 }
 
-void shuffle_streams_client_gone(
-        struct shuffle_streams *st, uint64_t now_ms, uint32_t client)
+void shuffle_streams_client_gone(struct shuffle_streams *st, uint64_t now_ms, uint32_t client)
 {
     struct shuffle_source *source = shuffle_source_find(st, client);
     struct shuffle_sink *sink = shuffle_sink_find(st, client);

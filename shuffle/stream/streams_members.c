@@ -26,8 +26,8 @@ void shuffle_streams_apply_facts(struct shuffle_streams *st)
     }
 }
 
-void shuffle_streams_member(struct shuffle_streams *st, uint64_t now_ms,
-        const struct shuffle_member *member)
+void shuffle_streams_member(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_member *member)
 {
     assert(member->id != st->options.id);
     shuffle_streams_begin(st, now_ms);
@@ -35,16 +35,14 @@ void shuffle_streams_member(struct shuffle_streams *st, uint64_t now_ms,
     st->has_facts = true;
 }
 
-void shuffle_streams_member_gone(
-        struct shuffle_streams *st, uint64_t now_ms, uint64_t id)
+void shuffle_streams_member_gone(struct shuffle_streams *st, uint64_t now_ms, uint64_t id)
 {
     shuffle_streams_begin(st, now_ms);
     shuffle_members_remove(&st->members, id);
     st->has_facts = true;
 }
 
-void shuffle_streams_received_at(
-        struct shuffle_streams *st, uint64_t id, uint64_t received_ms)
+void shuffle_streams_received_at(struct shuffle_streams *st, uint64_t id, uint64_t received_ms)
 {
     struct shuffle_member_entry *entry = shuffle_members_find(&st->members, id);
 
@@ -53,14 +51,14 @@ void shuffle_streams_received_at(
     }
 }
 
-void shuffle_streams_placed(struct shuffle_streams *st, uint64_t now_ms,
-        struct bytes stage, const struct shuffle_wire_sinks *sinks)
+void shuffle_streams_placed(struct shuffle_streams *st, uint64_t now_ms, struct bytes stage,
+        const struct shuffle_wire_sinks *sinks)
 {
     const struct shuffle_stage *known = shuffle_stage_find(st, stage);
 
     shuffle_streams_begin(st, now_ms);
-    for (struct shuffle_source *s = known == NULL ? NULL : known->sources;
-            s != NULL; s = s->next_of_stage) {
+    for (struct shuffle_source *s = known == NULL ? NULL : known->sources; s != NULL;
+            s = s->next_of_stage) {
         shuffle_open_send_placed(st, s, sinks);
     }
 }
@@ -88,8 +86,7 @@ static void streams_down(struct shuffle_streams *st, uint32_t link)
 }
 
 /* Our link to the member has ended, or is replaced. */
-static void lose_link(
-        struct shuffle_streams *st, struct shuffle_member_entry *entry)
+static void lose_link(struct shuffle_streams *st, struct shuffle_member_entry *entry)
 {
     uint32_t link = entry->link;
     uint64_t peer = entry->facts.id;
@@ -99,8 +96,8 @@ static void lose_link(
     shuffle_barriers_link_down(st, peer);
 }
 
-void shuffle_streams_link_up(struct shuffle_streams *st, uint64_t now_ms,
-        uint32_t link, uint64_t peer, bool outgoing)
+void shuffle_streams_link_up(
+        struct shuffle_streams *st, uint64_t now_ms, uint32_t link, uint64_t peer, bool outgoing)
 {
     struct shuffle_member_entry *entry;
 
@@ -120,11 +117,10 @@ void shuffle_streams_link_up(struct shuffle_streams *st, uint64_t now_ms,
     }
 }
 
-void shuffle_streams_claimed(struct shuffle_streams *st, uint32_t link,
-        uint64_t peer, uint64_t generation)
+void shuffle_streams_claimed(
+        struct shuffle_streams *st, uint32_t link, uint64_t peer, uint64_t generation)
 {
-    struct shuffle_member_entry *entry =
-            shuffle_members_find(&st->members, peer);
+    struct shuffle_member_entry *entry = shuffle_members_find(&st->members, peer);
     struct shuffle_instream *in = NULL;
 
     if (entry != NULL && entry->claimed_generation == generation) {
@@ -142,11 +138,9 @@ void shuffle_streams_claimed(struct shuffle_streams *st, uint32_t link,
     }
 }
 
-void shuffle_streams_link_down(
-        struct shuffle_streams *st, uint64_t now_ms, uint32_t link)
+void shuffle_streams_link_down(struct shuffle_streams *st, uint64_t now_ms, uint32_t link)
 {
-    struct shuffle_member_entry *entry =
-            shuffle_members_link_down(&st->members, link);
+    struct shuffle_member_entry *entry = shuffle_members_link_down(&st->members, link);
     struct shuffle_instream *in = NULL;
 
     shuffle_streams_begin(st, now_ms);
@@ -169,16 +163,15 @@ void shuffle_streams_link_down(
 }
 
 /* The source's stream to that node; NULL if it has none. */
-static struct shuffle_outstream *stream_to(
-        const struct shuffle_source *s, uint64_t peer)
+static struct shuffle_outstream *stream_to(const struct shuffle_source *s, uint64_t peer)
 {
     size_t at = shuffle_placement_find(&s->placement, peer);
 
     return at < s->placement.sinks_count ? s->streams[at] : NULL;
 }
 
-void shuffle_streams_connecting(struct shuffle_streams *st, uint64_t now_ms,
-        uint64_t peer, const char *to)
+void shuffle_streams_connecting(
+        struct shuffle_streams *st, uint64_t now_ms, uint64_t peer, const char *to)
 {
     shuffle_streams_begin(st, now_ms);
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
@@ -190,8 +183,8 @@ void shuffle_streams_connecting(struct shuffle_streams *st, uint64_t now_ms,
     }
 }
 
-void shuffle_streams_unreachable(struct shuffle_streams *st, uint64_t now_ms,
-        uint64_t peer, const char *text)
+void shuffle_streams_unreachable(
+        struct shuffle_streams *st, uint64_t now_ms, uint64_t peer, const char *text)
 {
     shuffle_streams_begin(st, now_ms);
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {

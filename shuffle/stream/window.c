@@ -19,8 +19,7 @@ static size_t backing(size_t window)
 }
 
 /* False: the budget has no room. */
-static bool reserve_window(
-        struct shuffle_instream *in, struct budget *budget, size_t window)
+static bool reserve_window(struct shuffle_instream *in, struct budget *budget, size_t window)
 {
     size_t more = backing(window) - in->reserved_bytes;
 
@@ -33,12 +32,10 @@ static bool reserve_window(
     return true;
 }
 
-bool shuffle_window_open(
-        struct shuffle_streams *st, struct shuffle_instream *in, bool is_urgent)
+bool shuffle_window_open(struct shuffle_streams *st, struct shuffle_instream *in, bool is_urgent)
 {
     return reserve_window(in, st->options.budget, SHUFFLE_FIRST_WINDOW_BYTES) ||
-           (is_urgent && reserve_window(in, &st->commit_budget,
-                                 SHUFFLE_FIRST_WINDOW_BYTES));
+           (is_urgent && reserve_window(in, &st->commit_budget, SHUFFLE_FIRST_WINDOW_BYTES));
 }
 
 /* What a credit up to `limit` takes beyond the window. */
@@ -49,8 +46,7 @@ static size_t extra_for(const struct shuffle_instream *in, uint64_t limit)
     return limit > usual ? (size_t)(limit - usual) : 0;
 }
 
-static void return_extra(
-        struct shuffle_streams *st, struct shuffle_instream *in, size_t left)
+static void return_extra(struct shuffle_streams *st, struct shuffle_instream *in, size_t left)
 {
     if (in->extra_bytes > left) {
         budget_give(in->extra_budget, in->extra_bytes - left);
@@ -65,12 +61,10 @@ uint32_t shuffle_window_record_max(
     if (sink == NULL) {
         return 0;
     }
-    return sink->record_max < st->record_max ? sink->record_max
-                                             : st->record_max;
+    return sink->record_max < st->record_max ? sink->record_max : st->record_max;
 }
 
-void shuffle_window_extend(
-        struct shuffle_streams *st, struct shuffle_instream *in)
+void shuffle_window_extend(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     size_t extra = extra_for(in, in->needed_limit);
 
@@ -81,9 +75,8 @@ void shuffle_window_extend(
     if (in->extra_bytes > 0) {
         return; /* until the large record before this one is acked */
     }
-    in->extra_budget = budget_can_spare(st->options.budget, extra)
-                               ? st->options.budget
-                               : &st->record_budget;
+    in->extra_budget =
+            budget_can_spare(st->options.budget, extra) ? st->options.budget : &st->record_budget;
     if (!budget_take(in->extra_budget, extra)) {
         shuffle_streams_arm(st, st->now_ms + EXTEND_RETRY_MS);
         return;
@@ -97,8 +90,7 @@ void shuffle_window_extend(
     }
 }
 
-void shuffle_window_shrink(
-        struct shuffle_streams *st, struct shuffle_instream *in)
+void shuffle_window_shrink(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     return_extra(st, in, extra_for(in, in->credit_limit));
 }
@@ -110,8 +102,7 @@ void shuffle_window_drop(struct shuffle_instream *in)
     in->received_records = in->delivered_records;
 }
 
-void shuffle_window_release(
-        struct shuffle_streams *st, struct shuffle_instream *in)
+void shuffle_window_release(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     return_extra(st, in, 0);
     budget_give(in->budget, in->reserved_bytes);
@@ -120,8 +111,7 @@ void shuffle_window_release(
     in->waiting_bytes = 0;
 }
 
-void shuffle_window_grow(
-        struct shuffle_streams *st, struct shuffle_instream *in)
+void shuffle_window_grow(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     const struct budget *budget = st->options.budget;
     size_t left = budget->max_bytes - budget->used_bytes;
@@ -164,8 +154,7 @@ uint8_t shuffle_window_first_format(const struct shuffle_instream *in)
     return format_at(in, in->delivered_records);
 }
 
-size_t shuffle_window_extra_bytes(
-        const struct shuffle_instream *in, uint64_t records)
+size_t shuffle_window_extra_bytes(const struct shuffle_instream *in, uint64_t records)
 {
     size_t extra = shuffle_record_head_bytes(in->format) -
                    shuffle_record_head_bytes(shuffle_window_first_format(in));
@@ -178,9 +167,7 @@ size_t shuffle_window_extra_bytes(
 static size_t room_in(const struct block *tail)
 {
     size_t room = block_room(tail);
-    size_t left = tail->size < SHUFFLE_PACK_BYTES
-                          ? SHUFFLE_PACK_BYTES - tail->size
-                          : 0;
+    size_t left = tail->size < SHUFFLE_PACK_BYTES ? SHUFFLE_PACK_BYTES - tail->size : 0;
 
     return room < left ? room : left;
 }
@@ -194,8 +181,8 @@ static void add_block(struct shuffle_instream *in, struct block *block)
 /* The block for `bytes` more: the last one, or a new one. The first block of a
  * window is as large as the rest of the frame. A further one is full-sized,
  * since records are piling up. */
-static struct block *tail_with_room(struct shuffle_streams *st,
-        struct shuffle_instream *in, size_t bytes, size_t rest)
+static struct block *tail_with_room(
+        struct shuffle_streams *st, struct shuffle_instream *in, size_t bytes, size_t rest)
 {
     struct block *tail = in->waiting.tail;
     size_t capacity = rest;
@@ -214,8 +201,8 @@ static struct block *tail_with_room(struct shuffle_streams *st,
 }
 
 /* Copies the records unchanged, as many at a time as fit the block. */
-static void copy_as_is(struct shuffle_streams *st, struct shuffle_instream *in,
-        struct shuffle_window_intake *t)
+static void copy_as_is(
+        struct shuffle_streams *st, struct shuffle_instream *in, struct shuffle_window_intake *t)
 {
     struct shuffle_records next = t->records;
     struct shuffle_record record;
@@ -232,8 +219,8 @@ static void copy_as_is(struct shuffle_streams *st, struct shuffle_instream *in,
             t->is_out_of_memory = true;
             return;
         }
-        count = shuffle_records_skip(&t->records, UINT64_MAX,
-                size > room_in(tail) ? size : room_in(tail));
+        count = shuffle_records_skip(
+                &t->records, UINT64_MAX, size > room_in(tail) ? size : room_in(tail));
         run = bytes_of(start, (size_t)(t->records.at - start));
         block_append(tail, run);
         tail->records += count;
@@ -246,8 +233,8 @@ static void copy_as_is(struct shuffle_streams *st, struct shuffle_instream *in,
 }
 
 /* Copies records of format 2 or 4 as records of format 1. */
-static void copy_without_keys(struct shuffle_streams *st,
-        struct shuffle_instream *in, struct shuffle_window_intake *t)
+static void copy_without_keys(
+        struct shuffle_streams *st, struct shuffle_instream *in, struct shuffle_window_intake *t)
 {
     size_t head_bytes = shuffle_record_head_bytes(in->format);
     struct shuffle_record record;
@@ -273,21 +260,18 @@ static void copy_without_keys(struct shuffle_streams *st,
     }
 }
 
-static size_t largest(
-        const struct shuffle_streams *st, const struct shuffle_sink *sink)
+static size_t largest(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     uint32_t large = shuffle_window_record_max(st, sink);
 
     return large == 0 ? SHUFFLE_RECORD_COMMON_MAX : large;
 }
 
-void shuffle_window_copy(struct shuffle_streams *st,
-        struct shuffle_instream *in, struct bytes records,
-        struct shuffle_window_intake *t)
+void shuffle_window_copy(struct shuffle_streams *st, struct shuffle_instream *in,
+        struct bytes records, struct shuffle_window_intake *t)
 {
     *t = (struct shuffle_window_intake){
-            .records = shuffle_records_of(
-                    records, in->format, largest(st, in->sink))};
+            .records = shuffle_records_of(records, in->format, largest(st, in->sink))};
     if (in->format == shuffle_window_format(in)) {
         copy_as_is(st, in, t);
     } else {
@@ -309,19 +293,16 @@ void shuffle_window_push(struct shuffle_instream *in, struct block *block)
     block_free(block);
 }
 
-uint64_t shuffle_window_bytes_before(
-        const struct shuffle_instream *in, uint64_t records)
+uint64_t shuffle_window_bytes_before(const struct shuffle_instream *in, uint64_t records)
 {
     uint64_t first = in->delivered_records;
     uint64_t bytes = 0;
     uint32_t count;
 
-    for (const struct block *b = in->waiting.head; b != NULL && records > 0;
-            b = b->next) {
+    for (const struct block *b = in->waiting.head; b != NULL && records > 0; b = b->next) {
         if (b->records > records) {
-            return bytes + shuffle_records_prefix(block_bytes(b),
-                                   format_at(in, first), records, SIZE_MAX,
-                                   &count);
+            return bytes + shuffle_records_prefix(
+                                   block_bytes(b), format_at(in, first), records, SIZE_MAX, &count);
         }
         first += b->records;
         bytes += b->size;

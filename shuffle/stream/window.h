@@ -30,19 +30,16 @@ struct shuffle_streams;
 
 /* Reserves memory for the first window, beyond the budget if `is_urgent`. False: there is
  * no room. */
-bool shuffle_window_open(struct shuffle_streams *st,
-        struct shuffle_instream *in, bool is_urgent);
+bool shuffle_window_open(struct shuffle_streams *st, struct shuffle_instream *in, bool is_urgent);
 
 /* Returns the reserved memory and frees the waiting records. */
-void shuffle_window_release(
-        struct shuffle_streams *st, struct shuffle_instream *in);
+void shuffle_window_release(struct shuffle_streams *st, struct shuffle_instream *in);
 
 /* Frees the records that the sink has not got, as if they had not arrived. */
 void shuffle_window_drop(struct shuffle_instream *in);
 
 /* Doubles the window, up to `window_bytes`, if the budget has room. */
-void shuffle_window_grow(
-        struct shuffle_streams *st, struct shuffle_instream *in);
+void shuffle_window_grow(struct shuffle_streams *st, struct shuffle_instream *in);
 
 /* The largest record that the sink takes, with its header. 0 = no large one,
  * or the sink is gone. */
@@ -50,12 +47,10 @@ uint32_t shuffle_window_record_max(
         const struct shuffle_streams *st, const struct shuffle_sink *sink);
 
 /* Grants the credit that the source needs for a large record, or tries again later. */
-void shuffle_window_extend(
-        struct shuffle_streams *st, struct shuffle_instream *in);
+void shuffle_window_extend(struct shuffle_streams *st, struct shuffle_instream *in);
 
 /* Returns the memory of large records that are acked. */
-void shuffle_window_shrink(
-        struct shuffle_streams *st, struct shuffle_instream *in);
+void shuffle_window_shrink(struct shuffle_streams *st, struct shuffle_instream *in);
 
 /* What one DATA frame brought. */
 struct shuffle_window_intake {
@@ -66,9 +61,8 @@ struct shuffle_window_intake {
 };
 
 /* Copies the records in front of the first malformed one. */
-void shuffle_window_copy(struct shuffle_streams *st,
-        struct shuffle_instream *in, struct bytes records,
-        struct shuffle_window_intake *t);
+void shuffle_window_copy(struct shuffle_streams *st, struct shuffle_instream *in,
+        struct bytes records, struct shuffle_window_intake *t);
 
 /* From now on the window keeps records as the source has sent them, with their keys. */
 void shuffle_window_keep_keys(struct shuffle_instream *in);
@@ -81,9 +75,7 @@ uint8_t shuffle_window_first_format(const struct shuffle_instream *in);
 void shuffle_window_push(struct shuffle_instream *in, struct block *block);
 
 /* Bytes of the first `records` that wait, or of all if there are fewer. */
-uint64_t shuffle_window_bytes_before(
-        const struct shuffle_instream *in, uint64_t records);
+uint64_t shuffle_window_bytes_before(const struct shuffle_instream *in, uint64_t records);
 
 /* Bytes that the stream's credit counts and the local sink does not get. */
-size_t shuffle_window_extra_bytes(
-        const struct shuffle_instream *in, uint64_t records);
+size_t shuffle_window_extra_bytes(const struct shuffle_instream *in, uint64_t records);

@@ -16,21 +16,18 @@
 void shuffle_workers_open(struct shuffle_sink *sink)
 {
     sink->workers = shuffle_allocated(calloc(1, sizeof(*sink->workers)));
-    sink->client = SHUFFLE_CLIENT_SHARED +
-                   (uint32_t)(sink->number % SHUFFLE_CLIENT_SHARED);
+    sink->client = SHUFFLE_CLIENT_SHARED + (uint32_t)(sink->number % SHUFFLE_CLIENT_SHARED);
 }
 
-static struct shuffle_worker *new_worker(struct shuffle_streams *st,
-        struct shuffle_sink *sink, uint32_t client, uint32_t number)
+static struct shuffle_worker *new_worker(
+        struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t client, uint32_t number)
 {
     struct shuffle_worker **at = &sink->workers->first;
-    struct shuffle_worker *worker =
-            shuffle_allocated(calloc(1, sizeof(*worker)));
+    struct shuffle_worker *worker = shuffle_allocated(calloc(1, sizeof(*worker)));
 
     worker->number = number;
     worker->sink = sink;
-    worker->program =
-            (struct shuffle_program){.client = client, .worker = worker};
+    worker->program = (struct shuffle_program){.client = client, .worker = worker};
     shuffle_program_add(st, &worker->program);
     while (*at != NULL) {
         at = &(*at)->next;
@@ -41,8 +38,7 @@ static struct shuffle_worker *new_worker(struct shuffle_streams *st,
 }
 
 /* The caller divides the keys again if the worker had a share. */
-static void free_worker(
-        struct shuffle_streams *st, struct shuffle_worker *worker)
+static void free_worker(struct shuffle_streams *st, struct shuffle_worker *worker)
 {
     struct shuffle_workers *all = worker->sink->workers;
     struct shuffle_worker **at = &all->first;
@@ -61,8 +57,7 @@ static void free_worker(
     free(worker);
 }
 
-void shuffle_workers_share(
-        struct shuffle_streams *st, struct shuffle_sink *sink)
+void shuffle_workers_share(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     uint32_t client = sink->client;
     struct shuffle_worker *worker;
@@ -81,8 +76,7 @@ void shuffle_workers_share(
     shuffle_shares_begin(st, sink);
 }
 
-void shuffle_workers_close(
-        struct shuffle_streams *st, struct shuffle_sink *sink)
+void shuffle_workers_close(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     if (sink->workers == NULL) {
         return;
@@ -105,50 +99,44 @@ static size_t count_max(const struct shuffle_sink *sink)
     return expected_of(sink) > 1 ? expected_of(sink) : SHUFFLE_WORKERS_MAX;
 }
 
-static bool can_share(const struct shuffle_sink *sink,
-        const struct shuffle_wire_attach *attach)
+static bool can_share(const struct shuffle_sink *sink, const struct shuffle_wire_attach *attach)
 {
     if (sink->commits) {
         return sink->workers != NULL && attach->role == SHUFFLE_ROLE_WORKER;
     }
-    return sink->format == SHUFFLE_FORMAT_WHOLE &&
-           attach->format == SHUFFLE_FORMAT_WHOLE;
+    return sink->format == SHUFFLE_FORMAT_WHOLE && attach->format == SHUFFLE_FORMAT_WHOLE;
 }
 
 const char *shuffle_workers_objection(const struct shuffle_streams *st,
-        const struct shuffle_sink *sink,
-        const struct shuffle_wire_attach *attach, char *text, size_t text_bytes)
+        const struct shuffle_sink *sink, const struct shuffle_wire_attach *attach, char *text,
+        size_t text_bytes)
 {
     unsigned long long node = st->options.id;
     const char *stage = sink->stage->name;
 
     if (sink->commits != shuffle_role_commits(attach->role)) {
         (void)snprintf(text, text_bytes,
-                "node %llu already has a sink of %s, which is %s; the sinks of "
-                "a stage must all use the same delivery mode",
+                "node %llu already has a sink of %s, which is %s; the sinks of a stage must all "
+                "use the same delivery mode",
                 node, stage, sink->commits ? "exactly-once" : "at-most-once");
     } else if (!can_share(sink, attach)) {
-        (void)snprintf(text, text_bytes, "node %llu already has a sink of %s",
-                node, stage);
+        (void)snprintf(text, text_bytes, "node %llu already has a sink of %s", node, stage);
     } else if (!sink->commits && sink->state == SHUFFLE_SINK_ENDING) {
         (void)snprintf(text, text_bytes,
-                "node %llu already has a sink of %s, which is writing its last "
-                "records",
-                node, stage);
+                "node %llu already has a sink of %s, which is writing its last records", node,
+                stage);
     } else if (shuffle_attach_workers(attach) != expected_of(sink)) {
         (void)snprintf(text, text_bytes,
-                "the other sinks of %s on node %llu expect a different number "
-                "of workers; use the same for all",
+                "the other sinks of %s on node %llu expect a different number of workers; use the "
+                "same for all",
                 stage, node);
     } else if (attach->want != sink->want) {
         (void)snprintf(text, text_bytes,
-                "the other sinks of %s on node %llu expect a different number "
-                "of sources; use the same for all",
+                "the other sinks of %s on node %llu expect a different number of sources; use the "
+                "same for all",
                 stage, node);
-    } else if (sink->workers != NULL &&
-               sink->workers->count == count_max(sink)) {
-        (void)snprintf(text, text_bytes,
-                "node %llu is at its limit of %zu sinks of %s", node,
+    } else if (sink->workers != NULL && sink->workers->count == count_max(sink)) {
+        (void)snprintf(text, text_bytes, "node %llu is at its limit of %zu sinks of %s", node,
                 count_max(sink), stage);
     } else {
         return NULL;
@@ -167,8 +155,7 @@ static bool has_number(const struct shuffle_workers *all, uint32_t number)
 }
 
 /* The one that the worker had before, or the least that is free. */
-static uint32_t choose_number(
-        const struct shuffle_workers *all, struct bytes former)
+static uint32_t choose_number(const struct shuffle_workers *all, struct bytes former)
 {
     uint32_t number = 1;
     uint64_t before;
@@ -184,22 +171,21 @@ static uint32_t choose_number(
 }
 
 /* A new worker has missed what the sink has reported before. */
-static void greet(struct shuffle_streams *st, struct shuffle_sink *sink,
-        const struct shuffle_worker *worker)
+static void greet(
+        struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_worker *worker)
 {
     uint32_t client = worker->program.client;
 
     if (sink->commits) {
-        shuffle_notify(st, client, SHUFFLE_TAG_WORKER,
-                &(struct shuffle_wire_worker){worker->number});
+        shuffle_notify(
+                st, client, SHUFFLE_TAG_WORKER, &(struct shuffle_wire_worker){worker->number});
     }
     if (sink->workers->count == 1) {
         return; /* it gets the reports of the new sink */
     }
     shuffle_notify_state(st, client, SHUFFLE_STATE_ATTACHED, "");
     if (sink->had_source) {
-        shuffle_notify_state(st, client, SHUFFLE_STATE_ATTACHED,
-                "the first source has come");
+        shuffle_notify_state(st, client, SHUFFLE_STATE_ATTACHED, "the first source has come");
     }
     if (sink->is_end_sent) {
         shuffle_notify(st, client, SHUFFLE_TAG_MARK,
@@ -211,18 +197,17 @@ static void greet(struct shuffle_streams *st, struct shuffle_sink *sink,
 static void keep_keys(struct shuffle_sink *sink)
 {
     sink->workers->needs_keys = true;
-    for (struct shuffle_instream *in = sink->streams; in != NULL;
-            in = in->next) {
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         shuffle_window_keep_keys(in);
     }
 }
 
-void shuffle_workers_add(struct shuffle_streams *st, struct shuffle_sink *sink,
-        uint32_t client, const struct shuffle_wire_attach *attach)
+void shuffle_workers_add(struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t client,
+        const struct shuffle_wire_attach *attach)
 {
     struct shuffle_workers *all = sink->workers;
-    const struct shuffle_worker *worker = new_worker(st, sink, client,
-            choose_number(all, shuffle_attach_parts(attach).number));
+    const struct shuffle_worker *worker =
+            new_worker(st, sink, client, choose_number(all, shuffle_attach_parts(attach).number));
 
     all->expected = (size_t)shuffle_attach_workers(attach);
     if (all->active_count == 0) {
@@ -238,35 +223,30 @@ size_t shuffle_workers_missing(const struct shuffle_sink *sink)
 {
     const struct shuffle_workers *all = sink->workers;
 
-    return all != NULL && all->count < all->expected
-                   ? all->expected - all->count
-                   : 0;
+    return all != NULL && all->count < all->expected ? all->expected - all->count : 0;
 }
 
-bool shuffle_workers_why_waiting(const struct shuffle_streams *st,
-        const struct shuffle_sink *sink,
+bool shuffle_workers_why_waiting(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         char text[static SHUFFLE_MESSAGE_BYTES])
 {
     const struct shuffle_instream *in = sink->streams;
 
     if (sink->state == SHUFFLE_SINK_GATHERING) {
         (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
-                "waiting for %zu more of the %zu workers of stage %s on node "
-                "%llu",
-                shuffle_workers_missing(sink), sink->workers->expected,
-                sink->stage->name, (unsigned long long)st->options.id);
+                "waiting for %zu more of the %zu workers of stage %s on node %llu",
+                shuffle_workers_missing(sink), sink->workers->expected, sink->stage->name,
+                (unsigned long long)st->options.id);
         return true;
     }
-    if (sink->keyless_count == 0 || sink->workers == NULL ||
-            sink->workers->count == 1) {
+    if (sink->keyless_count == 0 || sink->workers == NULL || sink->workers->count == 1) {
         return false;
     }
     while (!in->may_lack_keys) {
         in = in->next;
     }
     (void)snprintf(text, SHUFFLE_MESSAGE_BYTES,
-            "the first sink of %s on this node receives all records, because "
-            "node %llu sends them with an older version of Weft",
+            "the first sink of %s on this node receives all records, because node %llu sends them "
+            "with an older version of Weft",
             sink->stage->name, (unsigned long long)in->source.node);
     return true;
 }
@@ -284,8 +264,8 @@ static void keep_header(struct shuffle_workers *all, struct bytes text)
 }
 
 /* Each has got another number of records before the mark. */
-static void notify_mark(struct shuffle_streams *st,
-        struct shuffle_worker *worker, const struct shuffle_wire_mark *mark)
+static void notify_mark(struct shuffle_streams *st, struct shuffle_worker *worker,
+        const struct shuffle_wire_mark *mark)
 {
     struct shuffle_wire_mark own = *mark;
 
@@ -296,8 +276,7 @@ static void notify_mark(struct shuffle_streams *st,
     shuffle_notify(st, worker->program.client, SHUFFLE_TAG_MARK, &own);
 }
 
-static void notify_fail(struct shuffle_streams *st,
-        const struct shuffle_worker *worker,
+static void notify_fail(struct shuffle_streams *st, const struct shuffle_worker *worker,
         const struct shuffle_wire_fail *fail)
 {
     struct shuffle_wire_fail own = *fail;
@@ -309,8 +288,7 @@ static void notify_fail(struct shuffle_streams *st,
 }
 
 /* True if the frame is for those with a share only. */
-static bool is_for_active(const struct shuffle_sink *sink, enum shuffle_tag tag,
-        const void *frame)
+static bool is_for_active(const struct shuffle_sink *sink, enum shuffle_tag tag, const void *frame)
 {
     const struct shuffle_wire_mark *mark = frame;
     const struct shuffle_wire_fail *fail = frame;
@@ -329,8 +307,8 @@ static bool is_for_active(const struct shuffle_sink *sink, enum shuffle_tag tag,
     }
 }
 
-void shuffle_workers_notify(struct shuffle_streams *st, uint32_t client,
-        enum shuffle_tag tag, const void *frame)
+void shuffle_workers_notify(
+        struct shuffle_streams *st, uint32_t client, enum shuffle_tag tag, const void *frame)
 {
     const struct shuffle_sink *sink = shuffle_sink_find(st, client);
     struct shuffle_workers *all = sink->workers;
@@ -357,8 +335,7 @@ void shuffle_workers_notify_close(struct shuffle_streams *st, uint32_t client)
 {
     const struct shuffle_sink *sink = shuffle_sink_find(st, client);
 
-    for (const struct shuffle_worker *w = sink->workers->first; w != NULL;
-            w = w->next) {
+    for (const struct shuffle_worker *w = sink->workers->first; w != NULL; w = w->next) {
         shuffle_notify_close(st, w->program.client);
     }
 }
@@ -405,8 +382,7 @@ static bool is_mark_returned(const struct shuffle_sink *sink)
 }
 
 /* Reports to the sink the marks that all workers have returned. */
-static void pass_on_echoes(
-        struct shuffle_streams *st, struct shuffle_sink *sink)
+static void pass_on_echoes(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     while (is_mark_returned(sink)) {
         const struct shuffle_wire_mark first = sink->echoes.marks[0];
@@ -418,8 +394,7 @@ static void pass_on_echoes(
 static bool echoed(struct shuffle_streams *st, struct shuffle_worker *worker,
         const struct shuffle_wire_mark *mark)
 {
-    if (!shuffle_pending_echoes_match(&worker->echoes, mark) ||
-            !acked(worker, mark->next)) {
+    if (!shuffle_pending_echoes_match(&worker->echoes, mark) || !acked(worker, mark->next)) {
         return false;
     }
     shuffle_shares_grant(st, worker->sink);
@@ -438,8 +413,7 @@ static void end_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
 }
 
 /* The others get the worker's keys, and the sink no longer waits for it. */
-static void remove_worker(
-        struct shuffle_streams *st, struct shuffle_worker *worker)
+static void remove_worker(struct shuffle_streams *st, struct shuffle_worker *worker)
 {
     struct shuffle_sink *sink = worker->sink;
     size_t shares = sink->workers->active_count - (worker->is_active ? 1 : 0);
@@ -466,8 +440,7 @@ static void remove_worker(
 static bool done(struct shuffle_streams *st, struct shuffle_worker *worker,
         const struct shuffle_wire_done *frame)
 {
-    if (!worker->sink->is_end_sent ||
-            frame->taken != worker->delivered_records) {
+    if (!worker->sink->is_end_sent || frame->taken != worker->delivered_records) {
         return false;
     }
     shuffle_notify_close(st, worker->program.client);
@@ -477,8 +450,7 @@ static bool done(struct shuffle_streams *st, struct shuffle_worker *worker,
     return true;
 }
 
-bool shuffle_worker_receive(struct shuffle_streams *st,
-        struct shuffle_worker *worker, uint8_t tag,
+bool shuffle_worker_receive(struct shuffle_streams *st, struct shuffle_worker *worker, uint8_t tag,
         const union shuffle_wire_frame *frame)
 {
     uint32_t client = worker->program.client;
@@ -500,21 +472,18 @@ bool shuffle_worker_receive(struct shuffle_streams *st,
     }
 }
 
-void shuffle_worker_gone(
-        struct shuffle_streams *st, struct shuffle_worker *worker)
+void shuffle_worker_gone(struct shuffle_streams *st, struct shuffle_worker *worker)
 {
     struct shuffle_sink *sink = worker->sink;
 
     if (sink->commits && worker->is_active && sink->workers->count > 1 &&
             !shuffle_shares_are_at_rest(sink)) {
         free_worker(st, worker);
-        shuffle_sink_leave_out(
-                st, sink, "was detached, because one of its workers exited");
+        shuffle_sink_leave_out(st, sink, "was detached, because one of its workers exited");
         return;
     }
     if (!sink->commits && worker->echoes.count > 0) {
-        shuffle_barriers_fail(st, 0, "a sink of %s on this node has exited",
-                sink->stage->name);
+        shuffle_barriers_fail(st, 0, "a sink of %s on this node has exited", sink->stage->name);
     }
     remove_worker(st, worker);
 }

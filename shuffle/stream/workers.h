@@ -77,44 +77,38 @@ struct shuffle_workers {
 void shuffle_workers_open(struct shuffle_sink *sink);
 
 /* The same for an attached one: its client becomes the first worker. */
-void shuffle_workers_share(
-        struct shuffle_streams *st, struct shuffle_sink *sink);
+void shuffle_workers_share(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-void shuffle_workers_close(
-        struct shuffle_streams *st, struct shuffle_sink *sink);
+void shuffle_workers_close(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* NULL, or why the client cannot join the present sink of its stage; `text` is memory for the
  * reason. */
 const char *shuffle_workers_objection(const struct shuffle_streams *st,
-        const struct shuffle_sink *sink,
-        const struct shuffle_wire_attach *attach, char *text,
+        const struct shuffle_sink *sink, const struct shuffle_wire_attach *attach, char *text,
         size_t text_bytes);
 
 /* Adds a worker. It gets the number that it had before if that is free. The first one is active
  * at once. */
-void shuffle_workers_add(struct shuffle_streams *st, struct shuffle_sink *sink,
-        uint32_t client, const struct shuffle_wire_attach *attach);
+void shuffle_workers_add(struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t client,
+        const struct shuffle_wire_attach *attach);
 
 /* How many more have to attach before the sink takes records. */
 size_t shuffle_workers_missing(const struct shuffle_sink *sink);
 
 /* True if workers of a plain sink get no records; `text` then has the reason. */
-bool shuffle_workers_why_waiting(const struct shuffle_streams *st,
-        const struct shuffle_sink *sink,
+bool shuffle_workers_why_waiting(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         char text[static SHUFFLE_MESSAGE_BYTES]);
 
 /* GRANT, MARK, DONE or FAIL from its program. False: not possible. */
-bool shuffle_worker_receive(struct shuffle_streams *st,
-        struct shuffle_worker *worker, uint8_t tag,
+bool shuffle_worker_receive(struct shuffle_streams *st, struct shuffle_worker *worker, uint8_t tag,
         const union shuffle_wire_frame *frame);
 
 /* Its program has ended before the end of the input. */
-void shuffle_worker_gone(
-        struct shuffle_streams *st, struct shuffle_worker *worker);
+void shuffle_worker_gone(struct shuffle_streams *st, struct shuffle_worker *worker);
 
 /* A frame to the client number of a sink with workers; the end of its connections. */
-void shuffle_workers_notify(struct shuffle_streams *st, uint32_t client,
-        enum shuffle_tag tag, const void *frame);
+void shuffle_workers_notify(
+        struct shuffle_streams *st, uint32_t client, enum shuffle_tag tag, const void *frame);
 void shuffle_workers_notify_close(struct shuffle_streams *st, uint32_t client);
 
 void shuffle_workers_check(const struct shuffle_sink *sink);

@@ -31,11 +31,9 @@ const char *shuffle_reason_word(enum shuffle_reason reason)
 /* The text up to the first colon, or all of it. */
 static struct bytes first_word(struct bytes text)
 {
-    const uint8_t *colon =
-            text.size == 0 ? NULL : memchr(text.data, ':', text.size);
+    const uint8_t *colon = text.size == 0 ? NULL : memchr(text.data, ':', text.size);
 
-    return colon == NULL ? text
-                         : bytes_of(text.data, (size_t)(colon - text.data));
+    return colon == NULL ? text : bytes_of(text.data, (size_t)(colon - text.data));
 }
 
 enum shuffle_reason shuffle_reason_parse(struct bytes text)

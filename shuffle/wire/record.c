@@ -40,16 +40,14 @@ void shuffle_record_put_laminar_head(
     writer_u32le(w, vnode);
 }
 
-void shuffle_record_put_hashed(
-        struct writer *w, uint64_t hash, struct bytes body)
+void shuffle_record_put_hashed(struct writer *w, uint64_t hash, struct bytes body)
 {
     writer_u64le(w, hash);
     shuffle_record_put_whole(w, body);
 }
 
 /* A hash, then a record of format 1. */
-static bool next_hashed(
-        struct shuffle_records *r, struct shuffle_record *record)
+static bool next_hashed(struct shuffle_records *r, struct shuffle_record *record)
 {
     struct reader in = reader_of(bytes_of(r->at, (size_t)(r->end - r->at)));
     struct bytes hash;
@@ -59,8 +57,7 @@ static bool next_hashed(
         return false;
     }
     hash = reader_take(&in, sizeof(uint64_t));
-    rest = shuffle_records_of(
-            in.rest, SHUFFLE_FORMAT_WHOLE, r->record_max - sizeof(uint64_t));
+    rest = shuffle_records_of(in.rest, SHUFFLE_FORMAT_WHOLE, r->record_max - sizeof(uint64_t));
     if (in.failed || !shuffle_records_next_keyed(&rest, record)) {
         r->failed = true;
         return false;
@@ -70,8 +67,7 @@ static bool next_hashed(
     return true;
 }
 
-static bool next_laminar(
-        struct shuffle_records *r, struct shuffle_record *record)
+static bool next_laminar(struct shuffle_records *r, struct shuffle_record *record)
 {
     struct reader in = reader_of(bytes_of(r->at, (size_t)(r->end - r->at)));
     size_t length;
@@ -93,8 +89,7 @@ static bool next_laminar(
     return true;
 }
 
-bool shuffle_records_next(
-        struct shuffle_records *r, struct shuffle_record *record)
+bool shuffle_records_next(struct shuffle_records *r, struct shuffle_record *record)
 {
     assert(shuffle_record_is_format(r->format));
     if (r->format == SHUFFLE_FORMAT_LAMINAR) {
@@ -102,16 +97,14 @@ bool shuffle_records_next(
     }
     record->peer = 0;
     record->vnode = 0;
-    return r->format == SHUFFLE_FORMAT_HASHED
-                   ? next_hashed(r, record)
-                   : shuffle_records_next_keyed(r, record);
+    return r->format == SHUFFLE_FORMAT_HASHED ? next_hashed(r, record)
+                                              : shuffle_records_next_keyed(r, record);
 }
 
 /* Inline, so that it is compiled once for formats 1 and 2, whose reader is inline too, and
  * once for the others. */
 __attribute__((always_inline)) static inline uint32_t skip(
-        struct shuffle_records *r, uint64_t records_max, uint64_t bytes_max,
-        const bool is_keyed)
+        struct shuffle_records *r, uint64_t records_max, uint64_t bytes_max, const bool is_keyed)
 {
     struct shuffle_records next = *r;
     struct shuffle_record record;
@@ -131,17 +124,15 @@ __attribute__((always_inline)) static inline uint32_t skip(
     return count;
 }
 
-uint32_t shuffle_records_skip(
-        struct shuffle_records *r, uint64_t records_max, uint64_t bytes_max)
+uint32_t shuffle_records_skip(struct shuffle_records *r, uint64_t records_max, uint64_t bytes_max)
 {
-    return r->format == SHUFFLE_FORMAT_WHOLE ||
-                           r->format == SHUFFLE_FORMAT_KEYED
+    return r->format == SHUFFLE_FORMAT_WHOLE || r->format == SHUFFLE_FORMAT_KEYED
                    ? skip(r, records_max, bytes_max, true)
                    : skip(r, records_max, bytes_max, false);
 }
 
-size_t shuffle_records_prefix(struct bytes records, uint8_t format,
-        uint64_t records_max, uint64_t bytes_max, uint32_t *count)
+size_t shuffle_records_prefix(struct bytes records, uint8_t format, uint64_t records_max,
+        uint64_t bytes_max, uint32_t *count)
 {
     struct shuffle_records r = shuffle_records_of(records, format, SIZE_MAX);
 
@@ -149,8 +140,7 @@ size_t shuffle_records_prefix(struct bytes records, uint8_t format,
     return (size_t)(r.at - records.data);
 }
 
-bool shuffle_records_count(
-        struct bytes records, uint8_t format, size_t record_max, size_t *count)
+bool shuffle_records_count(struct bytes records, uint8_t format, size_t record_max, size_t *count)
 {
     struct shuffle_records r = shuffle_records_of(records, format, record_max);
 

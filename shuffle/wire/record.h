@@ -53,8 +53,7 @@ size_t shuffle_record_head_bytes(uint8_t format);
 void shuffle_record_put_whole(struct writer *w, struct bytes body);
 void shuffle_record_put_laminar_head(
         struct writer *w, uint64_t peer, uint32_t vnode, size_t body_bytes);
-void shuffle_record_put_hashed(
-        struct writer *w, uint64_t hash, struct bytes body);
+void shuffle_record_put_hashed(struct writer *w, uint64_t hash, struct bytes body);
 
 struct shuffle_record {
     struct bytes whole; /* with its header, as it is forwarded */
@@ -78,8 +77,7 @@ static inline struct shuffle_records shuffle_records_of(
 {
     return (struct shuffle_records){
             .at = records.data,
-            .end = records.size == 0 ? records.data
-                                     : records.data + records.size,
+            .end = records.size == 0 ? records.data : records.data + records.size,
             .record_max = record_max,
             .format = format,
     };
@@ -87,8 +85,7 @@ static inline struct shuffle_records shuffle_records_of(
 
 static inline uint32_t shuffle_record_u32(const uint8_t *at)
 {
-    return (uint32_t)at[0] | (uint32_t)at[1] << 8 | (uint32_t)at[2] << 16 |
-           (uint32_t)at[3] << 24;
+    return (uint32_t)at[0] | (uint32_t)at[1] << 8 | (uint32_t)at[2] << 16 | (uint32_t)at[3] << 24;
 }
 
 /* The next record of format 1 or 2; false at the end and on failure. */
@@ -96,8 +93,8 @@ __attribute__((always_inline)) static inline bool shuffle_records_next_keyed(
         struct shuffle_records *r, struct shuffle_record *record)
 {
     size_t left = (size_t)(r->end - r->at);
-    size_t head = r->format == SHUFFLE_FORMAT_WHOLE ? SHUFFLE_WHOLE_HEAD_BYTES
-                                                    : SHUFFLE_KEYED_HEAD_BYTES;
+    size_t head =
+            r->format == SHUFFLE_FORMAT_WHOLE ? SHUFFLE_WHOLE_HEAD_BYTES : SHUFFLE_KEYED_HEAD_BYTES;
     size_t length;
 
     if (left == 0) {
@@ -131,19 +128,16 @@ __attribute__((always_inline)) static inline bool shuffle_records_next_keyed(
 }
 
 /* The next record of any format; false at the end and on failure. */
-bool shuffle_records_next(
-        struct shuffle_records *r, struct shuffle_record *record);
+bool shuffle_records_next(struct shuffle_records *r, struct shuffle_record *record);
 
 /* Skips at most `records_max` records that together fit in `bytes_max`, and returns their
  * number. Stops before a malformed one, and sets `failed`. */
-uint32_t shuffle_records_skip(
-        struct shuffle_records *r, uint64_t records_max, uint64_t bytes_max);
+uint32_t shuffle_records_skip(struct shuffle_records *r, uint64_t records_max, uint64_t bytes_max);
 
 /* Size of the first well-formed records: at most `records_max`, and `bytes_max`
  * bytes. Sets `count` to their number. */
-size_t shuffle_records_prefix(struct bytes records, uint8_t format,
-        uint64_t records_max, uint64_t bytes_max, uint32_t *count);
+size_t shuffle_records_prefix(struct bytes records, uint8_t format, uint64_t records_max,
+        uint64_t bytes_max, uint32_t *count);
 
 /* Counts the records; false if one is malformed. */
-bool shuffle_records_count(
-        struct bytes records, uint8_t format, size_t record_max, size_t *count);
+bool shuffle_records_count(struct bytes records, uint8_t format, size_t record_max, size_t *count);

@@ -11,8 +11,7 @@ static bool is_weft(uint8_t tag)
     return (tag >= SHUFFLE_TAG_GREET && tag <= SHUFFLE_TAG_WELCOME) ||
            (tag >= SHUFFLE_TAG_CONTROL && tag <= SHUFFLE_TAG_PONG) ||
            (tag >= SHUFFLE_TAG_OPEN && tag <= SHUFFLE_TAG_NEED) ||
-           (tag >= SHUFFLE_TAG_CALL && tag <= SHUFFLE_TAG_POSITION) ||
-           tag == SHUFFLE_TAG_CLOSE;
+           (tag >= SHUFFLE_TAG_CALL && tag <= SHUFFLE_TAG_POSITION) || tag == SHUFFLE_TAG_CLOSE;
 }
 
 size_t shuffle_wire_payload_max(uint8_t tag, size_t max_frame_bytes)
@@ -27,9 +26,7 @@ size_t shuffle_wire_payload_max(uint8_t tag, size_t max_frame_bytes)
     case SHUFFLE_TAG_DATA:
         return SHUFFLE_DATA_HEAD_BYTES + SHUFFLE_RECORD_MAX;
     default:
-        return is_weft(tag) || shuffle_wire_is_skippable(tag)
-                       ? SHUFFLE_FRAME_MAX - 1
-                       : 0;
+        return is_weft(tag) || shuffle_wire_is_skippable(tag) ? SHUFFLE_FRAME_MAX - 1 : 0;
     }
 }
 
@@ -48,8 +45,8 @@ bool shuffle_wire_is_skippable(uint8_t tag)
 
 static bool is_stage_character(uint8_t c)
 {
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-           (c >= '0' && c <= '9') || c == '.' || c == '_' || c == '-';
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '.' ||
+           c == '_' || c == '-';
 }
 
 bool shuffle_wire_is_stage(struct bytes name)
@@ -65,8 +62,7 @@ bool shuffle_wire_is_stage(struct bytes name)
     return true;
 }
 
-bool shuffle_wire_decode_vnode_data(
-        struct bytes payload, struct shuffle_wire_vnode_data *data)
+bool shuffle_wire_decode_vnode_data(struct bytes payload, struct shuffle_wire_vnode_data *data)
 {
     struct reader r = reader_of(payload);
 
@@ -75,15 +71,13 @@ bool shuffle_wire_decode_vnode_data(
     return !r.failed;
 }
 
-void shuffle_wire_encode_data_head(
-        struct writer *w, uint32_t stream, uint64_t first)
+void shuffle_wire_encode_data_head(struct writer *w, uint32_t stream, uint64_t first)
 {
     writer_u32le(w, stream);
     writer_u64le(w, first);
 }
 
-struct shuffle_attach_parts shuffle_attach_parts(
-        const struct shuffle_wire_attach *attach)
+struct shuffle_attach_parts shuffle_attach_parts(const struct shuffle_wire_attach *attach)
 {
     struct shuffle_attach_parts parts = {.since = attach->name};
     struct bytes rest = attach->name;
@@ -129,8 +123,7 @@ static struct shuffle_sink_id get_sink(struct reader *r)
     return sink;
 }
 
-struct shuffle_sink_id shuffle_wire_sink_at(
-        const struct shuffle_wire_sinks *sinks, size_t index)
+struct shuffle_sink_id shuffle_wire_sink_at(const struct shuffle_wire_sinks *sinks, size_t index)
 {
     struct reader r;
 
@@ -139,15 +132,13 @@ struct shuffle_sink_id shuffle_wire_sink_at(
     return get_sink(&r);
 }
 
-bool shuffle_wire_is_same_sink(
-        const struct shuffle_sink_id *a, const struct shuffle_sink_id *b)
+bool shuffle_wire_is_same_sink(const struct shuffle_sink_id *a, const struct shuffle_sink_id *b)
 {
-    return a->node == b->node && a->generation == b->generation &&
-           a->number == b->number;
+    return a->node == b->node && a->generation == b->generation && a->number == b->number;
 }
 
-bool shuffle_wire_has_sink(const struct shuffle_wire_sinks *sinks,
-        const struct shuffle_sink_id *sink)
+bool shuffle_wire_has_sink(
+        const struct shuffle_wire_sinks *sinks, const struct shuffle_sink_id *sink)
 {
     size_t first = 0;
     size_t end = shuffle_wire_sinks_count(sinks);
@@ -244,83 +235,68 @@ struct item {
     uint8_t max;
 };
 
-#define AT(field, frame, member)                                               \
-    {                                                                          \
-        field, offsetof(struct shuffle_wire_##frame, member), 0, 0             \
+#define AT(field, frame, member)                                                                   \
+    {                                                                                              \
+        field, offsetof(struct shuffle_wire_##frame, member), 0, 0                                 \
     }
-#define CODE_AT(frame, member, min, max)                                       \
-    {                                                                          \
-        CODE, offsetof(struct shuffle_wire_##frame, member), min, max          \
+#define CODE_AT(frame, member, min, max)                                                           \
+    {                                                                                              \
+        CODE, offsetof(struct shuffle_wire_##frame, member), min, max                              \
     }
-#define REST                                                                   \
-    {                                                                          \
-        IGNORED, 0, 0, 0                                                       \
+#define REST                                                                                       \
+    {                                                                                              \
+        IGNORED, 0, 0, 0                                                                           \
     }
 
 /* The fields of each payload, up to END. HELLO and PING are a number. */
 static const struct item layouts[][10] = {
-        [SHUFFLE_TAG_BARRIER] = {AT(U64, barrier, checkpoint),
-                AT(U64, barrier, epoch), AT(U64, barrier, flags)},
+        [SHUFFLE_TAG_BARRIER] = {AT(U64, barrier, checkpoint), AT(U64, barrier, epoch),
+                AT(U64, barrier, flags)},
         [SHUFFLE_TAG_HELLO] = {{U64, 0, 0, 0}},
-        [SHUFFLE_TAG_GREET] = {AT(U16, greet, version),
-                AT(U16, greet, highest_version), AT(U64, greet, own_id),
-                AT(U64, greet, own_generation), AT(U64, greet, peer_id),
-                AT(U64, greet, peer_generation), AT(U16, greet, hash),
-                AT(U32, greet, vnodes), AT(STRING, greet, cluster)},
-        [SHUFFLE_TAG_CONTROL] = {AT(U8, control, kind),
-                AT(BYTES, control, text)},
+        [SHUFFLE_TAG_GREET] = {AT(U16, greet, version), AT(U16, greet, highest_version),
+                AT(U64, greet, own_id), AT(U64, greet, own_generation), AT(U64, greet, peer_id),
+                AT(U64, greet, peer_generation), AT(U16, greet, hash), AT(U32, greet, vnodes),
+                AT(STRING, greet, cluster)},
+        [SHUFFLE_TAG_CONTROL] = {AT(U8, control, kind), AT(BYTES, control, text)},
         [SHUFFLE_TAG_PING] = {{U64, 0, 0, 0}, REST},
         [SHUFFLE_TAG_OPEN] = {AT(U32, open, stream), AT(U64, open, source.node),
                 AT(U64, open, source.generation), AT(U32, open, source.number),
-                AT(U64, open, placement_id), AT(U8, open, format),
-                AT(STRING, open, stage), AT(SINKS, open, sinks)},
+                AT(U64, open, placement_id), AT(U8, open, format), AT(STRING, open, stage),
+                AT(SINKS, open, sinks)},
         [SHUFFLE_TAG_OPENED] = {AT(U32, opened, stream),
                 CODE_AT(opened, code, SHUFFLE_OPENED_OK, SHUFFLE_OPENED_FORMAT),
-                AT(U64, opened, next), AT(U64, opened, limit),
-                AT(SINKS, opened, sinks)},
+                AT(U64, opened, next), AT(U64, opened, limit), AT(SINKS, opened, sinks)},
         [SHUFFLE_TAG_DATA] = {AT(U32, data, stream), AT(U64, data, first),
                 AT(BYTES, data, records)},
-        [SHUFFLE_TAG_GRANT] = {AT(U32, grant, stream), AT(U64, grant, taken),
-                AT(U64, grant, limit), AT(FLAG, grant, is_paused),
-                AT(LATER, grant, record_max), REST},
-        [SHUFFLE_TAG_NEED] = {AT(U32, need, stream), AT(U64, need, limit),
-                REST},
-        [SHUFFLE_TAG_MARK] = {AT(U32, mark, stream), AT(U64, mark, next),
-                AT(U64, mark, checkpoint), AT(U64, mark, epoch),
-                AT(U64, mark, flags), AT(BYTES, mark, header)},
-        [SHUFFLE_TAG_DONE] = {AT(U32, done, stream), AT(U64, done, taken),
-                REST},
+        [SHUFFLE_TAG_GRANT] = {AT(U32, grant, stream), AT(U64, grant, taken), AT(U64, grant, limit),
+                AT(FLAG, grant, is_paused), AT(LATER, grant, record_max), REST},
+        [SHUFFLE_TAG_NEED] = {AT(U32, need, stream), AT(U64, need, limit), REST},
+        [SHUFFLE_TAG_MARK] = {AT(U32, mark, stream), AT(U64, mark, next), AT(U64, mark, checkpoint),
+                AT(U64, mark, epoch), AT(U64, mark, flags), AT(BYTES, mark, header)},
+        [SHUFFLE_TAG_DONE] = {AT(U32, done, stream), AT(U64, done, taken), REST},
         [SHUFFLE_TAG_FAIL] = {AT(U32, fail, stream), AT(U64, fail, taken),
-                CODE_AT(fail, code, SHUFFLE_FAIL_NOT_STARTED,
-                        SHUFFLE_FAIL_SOURCE_LOST),
+                CODE_AT(fail, code, SHUFFLE_FAIL_NOT_STARTED, SHUFFLE_FAIL_SOURCE_LOST),
                 AT(TEXT, fail, text)},
         [SHUFFLE_TAG_CALL] = {AT(U32, call, id), AT(BYTES, call, json)},
         [SHUFFLE_TAG_RESULT] = {AT(U32, result, id), AT(U8, result, exit),
                 CODE_AT(result, last, false, true), AT(BYTES, result, json)},
-        [SHUFFLE_TAG_ATTACH] =
-                {CODE_AT(attach, role, SHUFFLE_ROLE_SOURCE,
-                         SHUFFLE_ROLE_WORKER),
-                        AT(U8, attach, format), AT(U32, attach, want),
-                        AT(STRING, attach, stage), AT(BYTES, attach, name)},
-        [SHUFFLE_TAG_STATE] = {CODE_AT(state, code, SHUFFLE_STATE_ATTACHED,
-                                       SHUFFLE_STATE_REFUSED),
+        [SHUFFLE_TAG_ATTACH] = {CODE_AT(attach, role, SHUFFLE_ROLE_SOURCE, SHUFFLE_ROLE_WORKER),
+                AT(U8, attach, format), AT(U32, attach, want), AT(STRING, attach, stage),
+                AT(BYTES, attach, name)},
+        [SHUFFLE_TAG_STATE] = {CODE_AT(state, code, SHUFFLE_STATE_ATTACHED, SHUFFLE_STATE_REFUSED),
                 AT(TEXT, state, text)},
-        [SHUFFLE_TAG_OUTCOME] = {AT(U64, outcome, checkpoint),
-                AT(U64, outcome, epoch),
-                CODE_AT(outcome, code, SHUFFLE_OUTCOME_COMMITTED,
-                        SHUFFLE_OUTCOME_UNKNOWN),
+        [SHUFFLE_TAG_OUTCOME] = {AT(U64, outcome, checkpoint), AT(U64, outcome, epoch),
+                CODE_AT(outcome, code, SHUFFLE_OUTCOME_COMMITTED, SHUFFLE_OUTCOME_UNKNOWN),
                 AT(TEXT, outcome, text)},
         [SHUFFLE_TAG_HEADER] = {AT(BYTES, header, text)},
         [SHUFFLE_TAG_WORKER] = {AT(U32, worker, number), REST},
-        [SHUFFLE_TAG_POSITION] = {AT(U64, position, records),
-                AT(BYTES, position, position)},
+        [SHUFFLE_TAG_POSITION] = {AT(U64, position, records), AT(BYTES, position, position)},
 };
 
 /* True if the item is a LATER that is not 0. */
 static bool has_later(const struct item *item, const void *frame)
 {
-    return item->field == LATER &&
-           *(const uint32_t *)((const uint8_t *)frame + item->at) != 0;
+    return item->field == LATER && *(const uint32_t *)((const uint8_t *)frame + item->at) != 0;
 }
 
 void shuffle_wire_encode(struct writer *w, uint8_t tag, const void *frame)
@@ -388,8 +364,7 @@ static bool get_item(struct reader *r, const struct item *item, void *value)
         *code = r->rest.size == 0 ? 0 : reader_u8(r);
         break;
     case LATER:
-        *(uint32_t *)value =
-                r->rest.size < sizeof(uint32_t) ? 0 : reader_u32le(r);
+        *(uint32_t *)value = r->rest.size < sizeof(uint32_t) ? 0 : reader_u32le(r);
         break;
     case U16:
         *(uint16_t *)value = reader_u16le(r);
@@ -430,11 +405,9 @@ static bool is_consistent(uint8_t tag, const void *frame)
 
     switch (tag) {
     case SHUFFLE_TAG_OPEN:
-        return open->sinks.packed.size > 0 &&
-               shuffle_wire_is_stage(open->stage);
+        return open->sinks.packed.size > 0 && shuffle_wire_is_stage(open->stage);
     case SHUFFLE_TAG_OPENED:
-        return (opened->code == SHUFFLE_OPENED_OTHER_PLACEMENT) ==
-               (opened->sinks.packed.size > 0);
+        return (opened->code == SHUFFLE_OPENED_OTHER_PLACEMENT) == (opened->sinks.packed.size > 0);
     case SHUFFLE_TAG_POSITION:
         return position->position.size <= SHUFFLE_POSITION_MAX;
     default:
@@ -455,8 +428,7 @@ bool shuffle_wire_decode(uint8_t tag, struct bytes payload, void *frame)
     return !r.failed && r.rest.size == 0 && is_consistent(tag, frame);
 }
 
-bool shuffle_wire_decode_stream(
-        uint8_t tag, struct bytes payload, union shuffle_wire_frame *frame)
+bool shuffle_wire_decode_stream(uint8_t tag, struct bytes payload, union shuffle_wire_frame *frame)
 {
     return tag >= SHUFFLE_TAG_OPEN && tag <= SHUFFLE_TAG_NEED &&
            shuffle_wire_decode(tag, payload, frame);

@@ -122,8 +122,7 @@ struct shuffle_wire_vnode_data {
 };
 
 /* Separate from shuffle_wire_decode, because it runs for every frame of records. */
-bool shuffle_wire_decode_vnode_data(
-        struct bytes payload, struct shuffle_wire_vnode_data *data);
+bool shuffle_wire_decode_vnode_data(struct bytes payload, struct shuffle_wire_vnode_data *data);
 
 /* Payload of GREET and WELCOME. */
 struct shuffle_wire_greet {
@@ -163,8 +162,7 @@ struct shuffle_source_id {
 
 /* True if the source has a name. Its number has the highest bit then, which tells sinks that
  * another source continues after it if it is lost. */
-static inline bool shuffle_source_has_name(
-        const struct shuffle_source_id *source)
+static inline bool shuffle_source_has_name(const struct shuffle_source_id *source)
 {
     return source->number >> 31 != 0;
 }
@@ -183,14 +181,11 @@ struct shuffle_wire_sinks {
 };
 
 size_t shuffle_wire_sinks_count(const struct shuffle_wire_sinks *sinks);
-struct shuffle_sink_id shuffle_wire_sink_at(
-        const struct shuffle_wire_sinks *sinks, size_t index);
-bool shuffle_wire_is_same_sink(
-        const struct shuffle_sink_id *a, const struct shuffle_sink_id *b);
-bool shuffle_wire_has_sink(const struct shuffle_wire_sinks *sinks,
-        const struct shuffle_sink_id *sink);
-void shuffle_wire_put_sink(
-        struct writer *w, const struct shuffle_sink_id *sink);
+struct shuffle_sink_id shuffle_wire_sink_at(const struct shuffle_wire_sinks *sinks, size_t index);
+bool shuffle_wire_is_same_sink(const struct shuffle_sink_id *a, const struct shuffle_sink_id *b);
+bool shuffle_wire_has_sink(
+        const struct shuffle_wire_sinks *sinks, const struct shuffle_sink_id *sink);
+void shuffle_wire_put_sink(struct writer *w, const struct shuffle_sink_id *sink);
 
 struct shuffle_wire_open {
     uint32_t stream;
@@ -223,8 +218,7 @@ struct shuffle_wire_data {
     struct bytes records; /* not checked here: see shuffle/wire/record.h */
 };
 
-void shuffle_wire_encode_data_head(
-        struct writer *w, uint32_t stream, uint64_t first);
+void shuffle_wire_encode_data_head(struct writer *w, uint32_t stream, uint64_t first);
 
 /* Counts and limits are absolute, so a repeated frame changes nothing. */
 struct shuffle_wire_grant {
@@ -284,8 +278,7 @@ union shuffle_wire_frame {
 };
 
 /* False: malformed, or not a frame of a stream. */
-bool shuffle_wire_decode_stream(
-        uint8_t tag, struct bytes payload, union shuffle_wire_frame *frame);
+bool shuffle_wire_decode_stream(uint8_t tag, struct bytes payload, union shuffle_wire_frame *frame);
 
 struct shuffle_wire_call {
     uint32_t id;
@@ -330,13 +323,11 @@ struct shuffle_attach_parts {
     struct bytes ended; /* other sources that had ended when it detached */
 };
 
-struct shuffle_attach_parts shuffle_attach_parts(
-        const struct shuffle_wire_attach *attach);
+struct shuffle_attach_parts shuffle_attach_parts(const struct shuffle_wire_attach *attach);
 
 /* How many plain sinks must share the stage on the node before it takes records. 0 if the
  * name is no number. */
-static inline uint64_t shuffle_attach_workers(
-        const struct shuffle_wire_attach *attach)
+static inline uint64_t shuffle_attach_workers(const struct shuffle_wire_attach *attach)
 {
     uint64_t count;
 

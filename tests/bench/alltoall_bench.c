@@ -86,8 +86,8 @@ static void raw_forget(struct raw *raw, const struct stream *stream)
 static void raw_read(struct raw *raw, struct stream *stream)
 {
     struct bench_counter *counter = &stream->counter;
-    ssize_t n = read(stream->fd, counter->buffer + counter->held,
-            BENCH_BATCH_BYTES - counter->held);
+    ssize_t n =
+            read(stream->fd, counter->buffer + counter->held, BENCH_BATCH_BYTES - counter->held);
 
     if (n > 0) {
         bench_count(counter, (size_t)n);
@@ -108,8 +108,7 @@ static void raw_write(struct raw *raw, struct stream *stream)
             memcpy(stream->batch + i * FRAME_BYTES, raw->frame, FRAME_BYTES);
         }
     }
-    n = write(stream->fd, stream->batch + stream->written,
-            bytes - stream->written);
+    n = write(stream->fd, stream->batch + stream->written, bytes - stream->written);
     if (n > 0) {
         stream->written = (stream->written + (size_t)n) % bytes;
     } else if (errno == EPIPE || errno == ECONNRESET) {
@@ -249,8 +248,7 @@ static double run_ours(struct bench_seat *seat, uint64_t ms)
 static void run(struct bench_seat *seat, const void *context)
 {
     const struct context *what = context;
-    double rate = what->kind == RAW ? run_raw(seat, what->ms)
-                                    : run_ours(seat, what->ms);
+    double rate = what->kind == RAW ? run_raw(seat, what->ms) : run_ours(seat, what->ms);
 
     bench_seat_end(seat, &rate, sizeof(rate));
 }
@@ -280,8 +278,7 @@ static void run_size(const struct bench_settings *settings, int count)
         for (int turn = 0; turn < KINDS; turn++) {
             enum kind kind = (i + turn) % 2 == 0 ? RAW : OURS;
 
-            rates[kind][i] = run_once(
-                    count, (struct context){.kind = kind, .ms = settings->ms});
+            rates[kind][i] = run_once(count, (struct context){.kind = kind, .ms = settings->ms});
         }
         ratios[i] = rates[OURS][i] / rates[RAW][i];
     }
@@ -303,8 +300,7 @@ int main(int argc, char **argv)
         settings.numbers[settings.numbers_count++] = 8;
     }
     for (size_t i = 0; i < settings.numbers_count; i++) {
-        if (settings.numbers[i] >= 2 &&
-                settings.numbers[i] <= BENCH_SEATS_MAX) {
+        if (settings.numbers[i] >= 2 && settings.numbers[i] <= BENCH_SEATS_MAX) {
             run_size(&settings, (int)settings.numbers[i]);
         }
     }

@@ -25,8 +25,7 @@ void bench_parse(struct bench_settings *settings, int argc, char **argv)
         } else if (strcmp(argv[i], "--json") == 0) {
             settings->json = true;
         } else if (settings->numbers_count < BENCH_NUMBERS_MAX) {
-            settings->numbers[settings->numbers_count++] =
-                    (size_t)strtoull(argv[i], NULL, 10);
+            settings->numbers[settings->numbers_count++] = (size_t)strtoull(argv[i], NULL, 10);
         }
     }
     if (settings->rounds < 1) {
@@ -39,11 +38,10 @@ void bench_parse(struct bench_settings *settings, int argc, char **argv)
 
 static void print_json(const struct bench_row *row)
 {
-    printf("{\"name\":\"%s\",\"value\":%.6g,\"unit\":\"%s\"", row->name,
-            row->value, row->unit);
+    printf("{\"name\":\"%s\",\"value\":%.6g,\"unit\":\"%s\"", row->name, row->value, row->unit);
     if (row->beside != NULL) {
-        printf(",\"beside\":\"%s\",\"baseline\":%.6g,\"ratio\":%.4f",
-                row->beside, row->baseline, row->ratio);
+        printf(",\"beside\":\"%s\",\"baseline\":%.6g,\"ratio\":%.4f", row->beside, row->baseline,
+                row->ratio);
     }
     if (row->kernel > 0) {
         printf(",\"kernel\":%.3f", row->kernel);
@@ -63,8 +61,7 @@ static void print_text(const struct bench_row *row)
     printf("\n");
 }
 
-void bench_print(
-        const struct bench_settings *settings, const struct bench_row *row)
+void bench_print(const struct bench_settings *settings, const struct bench_row *row)
 {
     if (settings->json) {
         print_json(row);
@@ -102,8 +99,7 @@ static uint64_t count_calls(void)
     uint64_t calls = 0;
 
     while (file != NULL && fgets(line, sizeof(line), file) != NULL) {
-        if (strncmp(line, "syscr: ", 7) == 0 ||
-                strncmp(line, "syscw: ", 7) == 0) {
+        if (strncmp(line, "syscr: ", 7) == 0 || strncmp(line, "syscw: ", 7) == 0) {
             calls += strtoull(line + 7, NULL, 10);
         }
     }
@@ -202,8 +198,7 @@ int bench_listen(struct addr *bound)
     socklen_t size = addr_posix_to_sockaddr(&at, &address);
     int fd = socket(AF_INET, SOCK_STREAM, 0);
 
-    if (fd < 0 || bind(fd, (struct sockaddr *)&address, size) != 0 ||
-            listen(fd, 64) != 0 ||
+    if (fd < 0 || bind(fd, (struct sockaddr *)&address, size) != 0 || listen(fd, 64) != 0 ||
             getsockname(fd, (struct sockaddr *)&address, &size) != 0 ||
             !addr_posix_from_sockaddr((struct sockaddr *)&address, bound)) {
         bench_die("listen");

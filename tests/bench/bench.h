@@ -47,8 +47,7 @@ struct bench_row {
     bool is_detail; /* run.py shows it only if the next other row is missed */
 };
 
-void bench_print(
-        const struct bench_settings *settings, const struct bench_row *row);
+void bench_print(const struct bench_settings *settings, const struct bench_row *row);
 
 uint64_t bench_now_ns(void);
 uint64_t bench_cpu_ns(void); /* processor time of this process */

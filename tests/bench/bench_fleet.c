@@ -14,8 +14,7 @@ enum {
 void bench_seat_meet(struct bench_seat *seat, const struct addr *bound)
 {
     bench_write(seat->control, bound, sizeof(*bound));
-    bench_read(seat->control, seat->addrs,
-            (size_t)seat->count * sizeof(seat->addrs[0]));
+    bench_read(seat->control, seat->addrs, (size_t)seat->count * sizeof(seat->addrs[0]));
 }
 
 static void wait_for_all(struct bench_seat *seat)
@@ -31,8 +30,7 @@ void bench_seat_begin(struct bench_seat *seat)
     wait_for_all(seat);
 }
 
-_Noreturn void bench_seat_end(
-        struct bench_seat *seat, const void *result, size_t result_bytes)
+_Noreturn void bench_seat_end(struct bench_seat *seat, const void *result, size_t result_bytes)
 {
     bench_write(seat->control, result, result_bytes);
     wait_for_all(seat);
@@ -40,8 +38,7 @@ _Noreturn void bench_seat_end(
 }
 
 /* One process more; returns our end of its control. */
-static int start(struct bench_seat *seat,
-        void (*run)(struct bench_seat *seat, const void *context),
+static int start(struct bench_seat *seat, void (*run)(struct bench_seat *seat, const void *context),
         const void *context)
 {
     int ends[2];
@@ -65,24 +62,21 @@ static int start(struct bench_seat *seat,
     return ends[0];
 }
 
-static void read_from_all(
-        const int controls[], int count, void *into, size_t bytes)
+static void read_from_all(const int controls[], int count, void *into, size_t bytes)
 {
     for (int i = 0; i < count; i++) {
         bench_read(controls[i], (uint8_t *)into + (size_t)i * bytes, bytes);
     }
 }
 
-static void write_to_all(
-        const int controls[], int count, const void *data, size_t bytes)
+static void write_to_all(const int controls[], int count, const void *data, size_t bytes)
 {
     for (int i = 0; i < count; i++) {
         bench_write(controls[i], data, bytes);
     }
 }
 
-void bench_fleet(int count,
-        void (*run)(struct bench_seat *seat, const void *context),
+void bench_fleet(int count, void (*run)(struct bench_seat *seat, const void *context),
         const void *context, void *results, size_t result_bytes)
 {
     struct addr addrs[BENCH_SEATS_MAX];

@@ -30,10 +30,8 @@ struct bench_seat {
 /* Every process calls these three, once and in this order. */
 void bench_seat_meet(struct bench_seat *seat, const struct addr *bound);
 void bench_seat_begin(struct bench_seat *seat);
-_Noreturn void bench_seat_end(
-        struct bench_seat *seat, const void *result, size_t result_bytes);
+_Noreturn void bench_seat_end(struct bench_seat *seat, const void *result, size_t result_bytes);
 
 /* Starts `count` processes and fills `results`, one behind another by number. */
-void bench_fleet(int count,
-        void (*run)(struct bench_seat *seat, const void *context),
+void bench_fleet(int count, void (*run)(struct bench_seat *seat, const void *context),
         const void *context, void *results, size_t result_bytes);

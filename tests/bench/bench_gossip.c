@@ -21,19 +21,16 @@ void bench_teacher_close(struct bench_teacher *t)
 
 struct addr bench_gossip_addr(size_t number)
 {
-    return addr_ipv4(10, (uint8_t)(number >> 16), (uint8_t)(number >> 8),
-            (uint8_t)number, 7946);
+    return addr_ipv4(10, (uint8_t)(number >> 16), (uint8_t)(number >> 8), (uint8_t)number, 7946);
 }
 
 size_t bench_gossip_number(const struct addr *addr)
 {
-    return (size_t)addr->octets[1] << 16 | (size_t)addr->octets[2] << 8 |
-           addr->octets[3];
+    return (size_t)addr->octets[1] << 16 | (size_t)addr->octets[2] << 8 | addr->octets[3];
 }
 
 /* The nodes have started one after another within an hour. */
-static struct gossip_id id_of(
-        size_t number, char name[static BENCH_GOSSIP_NAME_BYTES])
+static struct gossip_id id_of(size_t number, char name[static BENCH_GOSSIP_NAME_BYTES])
 {
     const uint64_t hour_ms = 3600000;
 
@@ -84,15 +81,12 @@ void bench_gossip_deliver(struct bench_teacher *t, struct gossip *g)
 }
 
 /* A Syn introduces the members. */
-static void introduce(
-        struct bench_teacher *t, size_t first, size_t count, uint64_t heartbeat)
+static void introduce(struct bench_teacher *t, size_t first, size_t count, uint64_t heartbeat)
 {
-    gossip_encode_begin(&t->encoder, GOSSIP_V0, GOSSIP_SYN, bytes_text("weft"),
-            t->datagram);
+    gossip_encode_begin(&t->encoder, GOSSIP_V0, GOSSIP_SYN, bytes_text("weft"), t->datagram);
     for (size_t i = first; i < first + count; i++) {
         char name[BENCH_GOSSIP_NAME_BYTES];
-        struct gossip_digest_entry line = {
-                .id = id_of(i, name), .heartbeat = heartbeat};
+        struct gossip_digest_entry line = {.id = id_of(i, name), .heartbeat = heartbeat};
         bool fits = gossip_encode_digest_entry(&t->encoder, &line);
 
         assert(fits);
@@ -100,15 +94,14 @@ static void introduce(
     }
 }
 
-static const char *const KEYS[BENCH_GOSSIP_KEYS] = {
-        "weft:gossip", "shuffle:addr", "weft:protocol"};
+static const char *const KEYS[BENCH_GOSSIP_KEYS] = {"weft:gossip", "shuffle:addr", "weft:protocol"};
 
 /* The value that key `i` of a member gets with this version. */
-static struct bytes value_of(size_t number, uint64_t version,
-        char value[static BENCH_GOSSIP_VALUE_BYTES])
+static struct bytes value_of(
+        size_t number, uint64_t version, char value[static BENCH_GOSSIP_VALUE_BYTES])
 {
-    snprintf(value, BENCH_GOSSIP_VALUE_BYTES, "10.0.%zu.%zu:%d",
-            number >> 8 & 255, number & 255, (int)version - 1);
+    snprintf(value, BENCH_GOSSIP_VALUE_BYTES, "10.0.%zu.%zu:%d", number >> 8 & 255, number & 255,
+            (int)version - 1);
     return bytes_text(value);
 }
 
@@ -118,8 +111,7 @@ void bench_gossip_publish(struct gossip *g)
     char value[BENCH_GOSSIP_VALUE_BYTES];
 
     for (size_t i = 0; i < BENCH_GOSSIP_KEYS; i++) {
-        int code = gossip_kv_set(
-                g, bytes_text(KEYS[i]), value_of(number, i + 1, value), NULL);
+        int code = gossip_kv_set(g, bytes_text(KEYS[i]), value_of(number, i + 1, value), NULL);
 
         assert(code == 0);
         (void)code;
@@ -144,14 +136,13 @@ static void encode_keys(struct bench_teacher *t, size_t number, uint64_t from)
     assert(fits);
 }
 
-void bench_gossip_teach(struct bench_teacher *t, struct gossip *g, size_t first,
-        size_t count, uint64_t heartbeat, uint64_t from)
+void bench_gossip_teach(struct bench_teacher *t, struct gossip *g, size_t first, size_t count,
+        uint64_t heartbeat, uint64_t from)
 {
     assert(count <= BENCH_GOSSIP_LESSON_MAX);
     introduce(t, first, count, heartbeat);
     bench_gossip_deliver(t, g);
-    gossip_encode_begin(
-            &t->encoder, GOSSIP_V0, GOSSIP_ACK, bytes_of(NULL, 0), t->datagram);
+    gossip_encode_begin(&t->encoder, GOSSIP_V0, GOSSIP_ACK, bytes_of(NULL, 0), t->datagram);
     (void)gossip_encode_delta(&t->encoder);
     for (size_t i = first; i < first + count; i++) {
         encode_keys(t, i, from);
@@ -160,16 +151,14 @@ void bench_gossip_teach(struct bench_teacher *t, struct gossip *g, size_t first,
     assert(bench_gossip_knows(g, first, count, from + BENCH_GOSSIP_KEYS));
 }
 
-bool bench_gossip_knows(
-        const struct gossip *g, size_t first, size_t count, uint64_t version)
+bool bench_gossip_knows(const struct gossip *g, size_t first, size_t count, uint64_t version)
 {
     for (size_t i = first; i < first + count; i++) {
         char name[BENCH_GOSSIP_NAME_BYTES];
         struct gossip_id id = id_of(i, name);
         const struct gossip_member *m = gossip_members_find(&g->members, &id);
 
-        if (m == NULL || m->state.max_version < version ||
-                m->state.visible != BENCH_GOSSIP_KEYS) {
+        if (m == NULL || m->state.max_version < version || m->state.visible != BENCH_GOSSIP_KEYS) {
             return false;
         }
     }

@@ -38,12 +38,11 @@ void bench_gossip_drop_actions(struct gossip *g);
 
 /* Members `first` and up, `count` of them, with a heartbeat and their keys, at
  * versions from `from` + 1 on. Asserts that the core knows them then. */
-void bench_gossip_teach(struct bench_teacher *t, struct gossip *g, size_t first,
-        size_t count, uint64_t heartbeat, uint64_t from);
+void bench_gossip_teach(struct bench_teacher *t, struct gossip *g, size_t first, size_t count,
+        uint64_t heartbeat, uint64_t from);
 
 /* Whether the core has all keys of these members, up to this version. */
-bool bench_gossip_knows(
-        const struct gossip *g, size_t first, size_t count, uint64_t version);
+bool bench_gossip_knows(const struct gossip *g, size_t first, size_t count, uint64_t version);
 
 /* Syn, SynAck and Ack between the two; the bytes of all datagrams. */
 size_t bench_gossip_exchange(struct gossip *a, struct gossip *b);

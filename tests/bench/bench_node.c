@@ -13,8 +13,7 @@ enum {
 /* Something like Arrow's beginning, for frames are judged by it. */
 static const uint8_t ARROW[PAYLOAD_MAX_BYTES] = {0xff, 0xff, 0xff, 0xff, 1};
 
-static void act(
-        struct bench_node *node, const struct shuffle_pool_action *action)
+static void act(struct bench_node *node, const struct shuffle_pool_action *action)
 {
     switch (action->type) {
     case SHUFFLE_POOL_LAMINAR:
@@ -133,11 +132,9 @@ void bench_node_close(struct bench_node *node)
     (void)uv_loop_close(&node->loop);
 }
 
-void bench_node_register(
-        struct bench_node *node, uint64_t peer, const struct addr *at)
+void bench_node_register(struct bench_node *node, uint64_t peer, const struct addr *at)
 {
-    int code =
-            shuffle_pool_register(&node->pool, uv_now(&node->loop), peer, at);
+    int code = shuffle_pool_register(&node->pool, uv_now(&node->loop), peer, at);
 
     assert(code == 0);
     (void)code;
@@ -146,9 +143,8 @@ void bench_node_register(
 bool bench_node_send(struct bench_node *node, uint64_t peer, size_t payload)
 {
     assert(payload >= 16 && payload <= PAYLOAD_MAX_BYTES);
-    return shuffle_pool_vnode_data(&node->pool, uv_now(&node->loop), peer,
-                   VNODE, bytes_of(ARROW, payload - VNODE_HEAD_BYTES), NULL,
-                   NULL) == 0;
+    return shuffle_pool_vnode_data(&node->pool, uv_now(&node->loop), peer, VNODE,
+                   bytes_of(ARROW, payload - VNODE_HEAD_BYTES), NULL, NULL) == 0;
 }
 
 bool bench_node_is_idle_to(const struct bench_node *node, uint64_t peer)

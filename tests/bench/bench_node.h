@@ -37,8 +37,7 @@ struct bench_node {
 void bench_node_open(struct bench_node *node, uint64_t id);
 void bench_node_close(struct bench_node *node);
 
-void bench_node_register(
-        struct bench_node *node, uint64_t peer, const struct addr *at);
+void bench_node_register(struct bench_node *node, uint64_t peer, const struct addr *at);
 
 /* One frame of `payload` bytes, at least 16; false: there is no room. */
 bool bench_node_send(struct bench_node *node, uint64_t peer, size_t payload);

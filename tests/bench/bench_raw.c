@@ -13,8 +13,7 @@ static void receive(int listener, struct bench_flow *flow)
     uint64_t start_ns = 0;
     ssize_t n;
 
-    while ((n = read(fd, counter.buffer + counter.held,
-                    BENCH_BATCH_BYTES - counter.held)) > 0) {
+    while ((n = read(fd, counter.buffer + counter.held, BENCH_BATCH_BYTES - counter.held)) > 0) {
         start_ns = start_ns == 0 ? bench_now_ns() : start_ns;
         bench_count(&counter, (size_t)n);
     }
@@ -63,8 +62,7 @@ static void send_frames(int fd, size_t payload_bytes, uint64_t ms)
     (void)close(fd);
 }
 
-void bench_raw(struct bench_seat *seat, size_t payload_bytes, uint64_t ms,
-        struct bench_flow *flow)
+void bench_raw(struct bench_seat *seat, size_t payload_bytes, uint64_t ms, struct bench_flow *flow)
 {
     struct addr bound;
     int listener = bench_listen(&bound);
@@ -72,8 +70,7 @@ void bench_raw(struct bench_seat *seat, size_t payload_bytes, uint64_t ms,
     bench_seat_meet(seat, &bound);
     bench_seat_begin(seat);
     if (seat->number == BENCH_SENDER) {
-        send_frames(
-                bench_connect(&seat->addrs[BENCH_RECEIVER]), payload_bytes, ms);
+        send_frames(bench_connect(&seat->addrs[BENCH_RECEIVER]), payload_bytes, ms);
     } else {
         receive(listener, flow);
     }
@@ -84,12 +81,10 @@ double bench_flow_rate(const struct bench_flow *flow)
     return (double)flow->frames * 1e9 / (double)flow->ns;
 }
 
-const char *bench_name_size(
-        char name[static BENCH_NAME_BYTES], const char *what, size_t bytes)
+const char *bench_name_size(char name[static BENCH_NAME_BYTES], const char *what, size_t bytes)
 {
     if (bytes % 1024 == 0) {
-        (void)snprintf(
-                name, BENCH_NAME_BYTES, "%s of %zu KiB", what, bytes / 1024);
+        (void)snprintf(name, BENCH_NAME_BYTES, "%s of %zu KiB", what, bytes / 1024);
     } else {
         (void)snprintf(name, BENCH_NAME_BYTES, "%s of %zu B", what, bytes);
     }

@@ -23,9 +23,7 @@ double bench_flow_rate(const struct bench_flow *flow);
 
 /* One end's run of frames with so large a payload, for `ms`: meets and begins.
  * The sender finds nothing. */
-void bench_raw(struct bench_seat *seat, size_t payload_bytes, uint64_t ms,
-        struct bench_flow *flow);
+void bench_raw(struct bench_seat *seat, size_t payload_bytes, uint64_t ms, struct bench_flow *flow);
 
 /* "frames of 24 KiB", and returns the name. */
-const char *bench_name_size(
-        char name[static BENCH_NAME_BYTES], const char *what, size_t bytes);
+const char *bench_name_size(char name[static BENCH_NAME_BYTES], const char *what, size_t bytes);

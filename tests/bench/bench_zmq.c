@@ -15,8 +15,7 @@ static void *open_socket(void *context, int type)
     void *socket = zmq_socket(context, type);
     int linger_ms = LINGER_MS;
 
-    if (socket == NULL || zmq_setsockopt(socket, ZMQ_LINGER, &linger_ms,
-                                  sizeof(linger_ms)) != 0) {
+    if (socket == NULL || zmq_setsockopt(socket, ZMQ_LINGER, &linger_ms, sizeof(linger_ms)) != 0) {
         bench_die("zmq");
     }
     return socket;
@@ -28,8 +27,7 @@ static void keep(void *data, void *hint)
     (void)hint;
 }
 
-static void send_frames(
-        void *socket, const struct addr *to, size_t payload_bytes, uint64_t ms)
+static void send_frames(void *socket, const struct addr *to, size_t payload_bytes, uint64_t ms)
 {
     uint8_t *payload = bench_alloc(payload_bytes);
     char endpoint[ADDR_TEXT_BYTES + 8] = "tcp://";
@@ -44,8 +42,7 @@ static void send_frames(
         for (int i = 0; i < 16; i++) {
             zmq_msg_t message;
 
-            (void)zmq_msg_init_data(
-                    &message, payload, payload_bytes, keep, NULL);
+            (void)zmq_msg_init_data(&message, payload, payload_bytes, keep, NULL);
             if (zmq_msg_send(&message, socket, 0) < 0) {
                 bench_die("zmq_msg_send");
             }
@@ -54,8 +51,7 @@ static void send_frames(
     (void)zmq_send(socket, payload, LAST_BYTES, 0);
 }
 
-static void receive_frames(
-        void *socket, size_t payload_bytes, struct bench_flow *flow)
+static void receive_frames(void *socket, size_t payload_bytes, struct bench_flow *flow)
 {
     uint64_t start_ns = 0;
 
@@ -79,8 +75,7 @@ static void receive_frames(
     flow->ns = bench_now_ns() - start_ns;
 }
 
-void bench_zmq(struct bench_seat *seat, size_t payload_bytes, uint64_t ms,
-        struct bench_flow *flow)
+void bench_zmq(struct bench_seat *seat, size_t payload_bytes, uint64_t ms, struct bench_flow *flow)
 {
     bool sends = seat->number == BENCH_SENDER;
     void *context = zmq_ctx_new();
@@ -91,10 +86,8 @@ void bench_zmq(struct bench_seat *seat, size_t payload_bytes, uint64_t ms,
 
     assert(payload_bytes > LAST_BYTES);
     if (!sends && (zmq_bind(socket, "tcp://127.0.0.1:*") != 0 ||
-                          zmq_getsockopt(socket, ZMQ_LAST_ENDPOINT, endpoint,
-                                  &size) != 0 ||
-                          !addr_parse(bytes_text(endpoint + strlen("tcp://")),
-                                  &bound))) {
+                          zmq_getsockopt(socket, ZMQ_LAST_ENDPOINT, endpoint, &size) != 0 ||
+                          !addr_parse(bytes_text(endpoint + strlen("tcp://")), &bound))) {
         bench_die("zmq_bind");
     }
     bench_seat_meet(seat, &bound);

@@ -5,5 +5,4 @@
 #include "bench/bench_raw.h"
 
 /* As bench_raw. */
-void bench_zmq(struct bench_seat *seat, size_t payload_bytes, uint64_t ms,
-        struct bench_flow *flow);
+void bench_zmq(struct bench_seat *seat, size_t payload_bytes, uint64_t ms, struct bench_flow *flow);

@@ -64,8 +64,7 @@ struct cluster {
 
 /* --- nodes -------------------------------------------------------------- */
 
-static struct gossip *make(
-        struct bench_teacher *t, size_t number, const struct cluster *c)
+static struct gossip *make(struct bench_teacher *t, size_t number, const struct cluster *c)
 {
     struct gossip *g = bench_gossip_new(number, c->members);
     size_t first = 1;
@@ -73,9 +72,7 @@ static struct gossip *make(
     bench_gossip_publish(g);
     while (first <= c->members) {
         size_t left = c->members + 1 - first;
-        size_t count = left < BENCH_GOSSIP_LESSON_MAX
-                               ? left
-                               : (size_t)BENCH_GOSSIP_LESSON_MAX;
+        size_t count = left < BENCH_GOSSIP_LESSON_MAX ? left : (size_t)BENCH_GOSSIP_LESSON_MAX;
 
         bench_gossip_teach(t, g, first, count, 1, 0);
         first += count;
@@ -119,8 +116,7 @@ static void end(struct cluster *c)
 
 /* --- datagrams ---------------------------------------------------------- */
 
-static void send_all(
-        struct cluster *c, struct gossip *g, const struct addr *from)
+static void send_all(struct cluster *c, struct gossip *g, const struct addr *from)
 {
     struct gossip_action action;
 
@@ -143,8 +139,7 @@ static void deliver(struct cluster *c, const struct packet *p)
 {
     size_t number = bench_gossip_number(&p->to);
     bool is_whole = number <= c->whole_count;
-    struct gossip *g =
-            is_whole ? c->whole[number - 1] : c->players[number % PLAYERS];
+    struct gossip *g = is_whole ? c->whole[number - 1] : c->players[number % PLAYERS];
     uint64_t start_ns = bench_cpu_ns();
 
     if (g == c->killed) {
@@ -180,8 +175,7 @@ static void play(struct cluster *c)
         struct gossip_member *m = g->members.list[i];
         size_t number = bench_gossip_number(&m->id.addr);
         uint64_t age_ms = prng_below(&c->chance, AGE_MAX_MS);
-        uint64_t beat = 2 + number * 7919 % 1000000 +
-                        (AGE_MAX_MS + c->now_ms - age_ms) / BEAT_MS;
+        uint64_t beat = 2 + number * 7919 % 1000000 + (AGE_MAX_MS + c->now_ms - age_ms) / BEAT_MS;
 
         if (number > c->whole_count && beat > m->heartbeat) {
             m->heartbeat = beat;
@@ -277,8 +271,7 @@ static uint64_t longest_silence_ms(const struct cluster *c)
         for (size_t j = 0; j < g->members.count; j++) {
             uint64_t silence_ms = 0;
 
-            (void)gossip_member_silence_ms(
-                    g->members.list[j], c->now_ms, &silence_ms);
+            (void)gossip_member_silence_ms(g->members.list[j], c->now_ms, &silence_ms);
             longest_ms = silence_ms > longest_ms ? silence_ms : longest_ms;
         }
     }
@@ -290,9 +283,7 @@ static bool is_death_known(const struct cluster *c)
     for (size_t i = 0; i < c->whole_count; i++) {
         const struct gossip *g = c->whole[i];
 
-        if (g != c->killed &&
-                gossip_members_find(&g->members, &c->killed->self->id)
-                        ->is_live) {
+        if (g != c->killed && gossip_members_find(&g->members, &c->killed->self->id)->is_live) {
             return false;
         }
     }
@@ -314,19 +305,17 @@ static uint64_t detection_ms(struct cluster *c)
     return end_ms - start_ms;
 }
 
-static void tell(const struct bench_settings *settings, size_t members,
-        const char *what, double value, const char *unit)
+static void tell(const struct bench_settings *settings, size_t members, const char *what,
+        double value, const char *unit)
 {
     char name[96];
     struct bench_row row = {.name = name, .value = value, .unit = unit};
 
-    (void)snprintf(
-            name, sizeof(name), "gossip of %zu members, %s", members, what);
+    (void)snprintf(name, sizeof(name), "gossip of %zu members, %s", members, what);
     bench_print(settings, &row);
 }
 
-static void bench_cluster(
-        const struct bench_settings *settings, size_t members, size_t whole)
+static void bench_cluster(const struct bench_settings *settings, size_t members, size_t whole)
 {
     const double node_seconds = (double)whole * settings->rounds;
     struct cluster c;
@@ -344,13 +333,11 @@ static void bench_cluster(
         longest_ms = longest_silence_ms(&c);
         silence_ms = longest_ms > silence_ms ? longest_ms : silence_ms;
     }
-    tell(settings, members, "of a core", (double)c.cpu_ns / 1e7 / node_seconds,
-            "%");
+    tell(settings, members, "of a core", (double)c.cpu_ns / 1e7 / node_seconds, "%");
     tell(settings, members, "bytes a second",
             (double)(sent_bytes(&c) - settled_bytes) / node_seconds, "B");
     tell(settings, members, "longest silence", (double)silence_ms, "ms");
-    tell(settings, members, "a death is known after", (double)detection_ms(&c),
-            "ms");
+    tell(settings, members, "a death is known after", (double)detection_ms(&c), "ms");
     end(&c);
 }
 
@@ -361,8 +348,7 @@ int main(int argc, char **argv)
     bench_parse(&settings, argc, argv);
     if (settings.numbers_count > 0) {
         bench_cluster(&settings, settings.numbers[0],
-                settings.numbers_count > 1 ? settings.numbers[1]
-                                           : (size_t)WHOLE);
+                settings.numbers_count > 1 ? settings.numbers[1] : (size_t)WHOLE);
         return 0;
     }
     bench_cluster(&settings, 1000, WHOLE);

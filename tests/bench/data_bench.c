@@ -46,26 +46,24 @@ struct node {
 
 /* --- a node's two cores --- */
 
-static void take_frame(
-        struct node *node, const struct shuffle_pool_action *action)
+static void take_frame(struct node *node, const struct shuffle_pool_action *action)
 {
-    bool is_fine = shuffle_streams_receive(&node->streams, uv_now(&loop),
-            action->link, action->peer, action->tag, action->payload);
+    bool is_fine = shuffle_streams_receive(&node->streams, uv_now(&loop), action->link,
+            action->peer, action->tag, action->payload);
 
     assert(is_fine);
     (void)is_fine;
 }
 
-static void act_pool(
-        struct node *node, const struct shuffle_pool_action *action)
+static void act_pool(struct node *node, const struct shuffle_pool_action *action)
 {
     switch (action->type) {
     case SHUFFLE_POOL_FRAME:
         take_frame(node, action);
         break;
     case SHUFFLE_POOL_UP:
-        shuffle_streams_link_up(&node->streams, uv_now(&loop), action->link,
-                action->peer, action->outgoing);
+        shuffle_streams_link_up(
+                &node->streams, uv_now(&loop), action->link, action->peer, action->outgoing);
         break;
     case SHUFFLE_POOL_DOWN:
         shuffle_streams_link_down(&node->streams, uv_now(&loop), action->link);
@@ -88,8 +86,8 @@ static void client(struct node *node, uint8_t tag, const struct writer *payload)
     bool is_fine;
 
     assert(!payload->failed);
-    is_fine = shuffle_streams_client(&node->streams, uv_now(&loop), CLIENT, tag,
-            writer_bytes(payload), NULL);
+    is_fine = shuffle_streams_client(
+            &node->streams, uv_now(&loop), CLIENT, tag, writer_bytes(payload), NULL);
     assert(is_fine);
     (void)is_fine;
 }
@@ -99,9 +97,9 @@ static void take_records(struct node *node, struct bytes payload)
 {
     struct shuffle_wire_data data;
     size_t count = 0;
-    bool is_fine = shuffle_wire_decode(SHUFFLE_TAG_DATA, payload, &data) &&
-                   shuffle_records_count(data.records, SHUFFLE_FORMAT_KEYED,
-                           SHUFFLE_RECORD_MAX, &count);
+    bool is_fine =
+            shuffle_wire_decode(SHUFFLE_TAG_DATA, payload, &data) &&
+            shuffle_records_count(data.records, SHUFFLE_FORMAT_KEYED, SHUFFLE_RECORD_MAX, &count);
 
     assert(is_fine);
     (void)is_fine;
@@ -123,8 +121,7 @@ static void finish(struct node *node)
     client(node, SHUFFLE_TAG_DONE, &w);
 }
 
-static void take_for_client(
-        struct node *node, uint8_t tag, struct bytes payload)
+static void take_for_client(struct node *node, uint8_t tag, struct bytes payload)
 {
     switch (tag) {
     case SHUFFLE_TAG_DATA:
@@ -148,8 +145,7 @@ static void send_block(struct node *node, uint32_t link, struct block *block)
     }
 }
 
-static void act_streams(
-        struct node *node, const struct shuffle_streams_action *action)
+static void act_streams(struct node *node, const struct shuffle_streams_action *action)
 {
     uint64_t now_ms = uv_now(&loop);
 
@@ -158,8 +154,8 @@ static void act_streams(
         shuffle_pool_want(&node->pool, now_ms, action->peer);
         break;
     case SHUFFLE_STREAMS_FRAME:
-        (void)shuffle_pool_frame(&node->pool, now_ms, action->link, action->tag,
-                action->payload, bytes_of(NULL, 0));
+        (void)shuffle_pool_frame(
+                &node->pool, now_ms, action->link, action->tag, action->payload, bytes_of(NULL, 0));
         break;
     case SHUFFLE_STREAMS_BLOCK:
         send_block(node, action->link, action->block);
@@ -171,8 +167,8 @@ static void act_streams(
         take_for_client(node, action->tag, action->payload);
         break;
     case SHUFFLE_STREAMS_CLIENT_BLOCK:
-        take_for_client(node, SHUFFLE_TAG_DATA,
-                bytes_skip(block_bytes(action->block), FRAME_HEADER_BYTES));
+        take_for_client(
+                node, SHUFFLE_TAG_DATA, bytes_skip(block_bytes(action->block), FRAME_HEADER_BYTES));
         block_free(action->block);
         break;
     case SHUFFLE_STREAMS_CLIENT_READ:
@@ -281,8 +277,8 @@ static void attach(struct node *node, uint8_t role, uint32_t want)
 
 static void confirm(struct node *node)
 {
-    const struct shuffle_wire_grant grant = {.taken = node->flow.frames,
-            .limit = node->received_bytes + LIMIT_BYTES};
+    const struct shuffle_wire_grant grant = {
+            .taken = node->flow.frames, .limit = node->received_bytes + LIMIT_BYTES};
     uint8_t text[32];
     struct writer w = writer_of(text, sizeof(text));
 
@@ -310,8 +306,8 @@ static bool serve(struct node *node)
     return !node->is_down;
 }
 
-static void receive(struct bench_seat *seat, size_t record_bytes,
-        size_t sinks_count, struct bench_flow *flow)
+static void receive(
+        struct bench_seat *seat, size_t record_bytes, size_t sinks_count, struct bench_flow *flow)
 {
     static struct node nodes[SINKS_MAX];
     size_t open_count = sinks_count;
@@ -333,8 +329,7 @@ static void receive(struct bench_seat *seat, size_t record_bytes,
         flow->ns = nodes[i].flow.ns > flow->ns ? nodes[i].flow.ns : flow->ns;
         received_bytes += nodes[i].received_bytes;
     }
-    assert(received_bytes ==
-            flow->frames * (SHUFFLE_KEYED_HEAD_BYTES + record_bytes));
+    assert(received_bytes == flow->frames * (SHUFFLE_KEYED_HEAD_BYTES + record_bytes));
 }
 
 /* --- the source --- */
@@ -343,8 +338,7 @@ static void receive(struct bench_seat *seat, size_t record_bytes,
 static void tell_of_sink(struct node *node, uint64_t id, const struct addr *at)
 {
     uint64_t now_ms = uv_now(&loop);
-    struct shuffle_member_sink sink = {
-            .stage = bytes_text("words"), .number = 1};
+    struct shuffle_member_sink sink = {.stage = bytes_text("words"), .number = 1};
     struct shuffle_peer_facts peer = {
             .id = id, .generation = 1, .speaks_weft = true, .address = *at};
     struct shuffle_member member = {.id = id,
@@ -369,8 +363,7 @@ static uint8_t *pack(size_t record_bytes, size_t *count, size_t *size)
     *size = SHUFFLE_DATA_HEAD_BYTES + *count * whole;
     payload = bench_alloc(*size);
     for (size_t i = 0; i < *count; i++) {
-        struct writer w =
-                writer_of(payload + SHUFFLE_DATA_HEAD_BYTES + i * whole, whole);
+        struct writer w = writer_of(payload + SHUFFLE_DATA_HEAD_BYTES + i * whole, whole);
 
         writer_u32le(&w, (uint32_t)record_bytes);
         writer_u32le(&w, 0);
@@ -381,8 +374,7 @@ static uint8_t *pack(size_t record_bytes, size_t *count, size_t *size)
 }
 
 /* Each record has another key, its number. */
-static void set_keys(
-        uint8_t *payload, size_t record_bytes, size_t count, uint64_t number)
+static void set_keys(uint8_t *payload, size_t record_bytes, size_t count, uint64_t number)
 {
     uint8_t *at = payload + SHUFFLE_DATA_HEAD_BYTES + SHUFFLE_KEYED_HEAD_BYTES;
 
@@ -395,8 +387,7 @@ static void set_keys(
 
 static void say_end(struct node *node, uint64_t sent)
 {
-    const struct shuffle_wire_mark mark = {
-            .next = sent, .flags = SHUFFLE_FLAG_DRAIN};
+    const struct shuffle_wire_mark mark = {.next = sent, .flags = SHUFFLE_FLAG_DRAIN};
     uint8_t text[64];
     struct writer w = writer_of(text, sizeof(text));
 
@@ -413,8 +404,8 @@ static void tell_of_sinks(struct node *node, size_t count, uint16_t port)
     }
 }
 
-static void send_records(struct bench_seat *seat, size_t record_bytes,
-        size_t sinks_count, uint64_t ms, struct bench_flow *flow)
+static void send_records(struct bench_seat *seat, size_t record_bytes, size_t sinks_count,
+        uint64_t ms, struct bench_flow *flow)
 {
     const struct addr at = addr_ipv4(127, 0, 0, 1, 0);
     static struct node node;
@@ -432,8 +423,7 @@ static void send_records(struct bench_seat *seat, size_t record_bytes,
     attach(&node, SHUFFLE_ROLE_SOURCE, (uint32_t)sinks_count);
     while (bench_now_ns() < end_ns) {
         /* As much as one read of its socket brings. */
-        for (size_t given = 0; node.is_read && given < (128 << 10);
-                given += size) {
+        for (size_t given = 0; node.is_read && given < (128 << 10); given += size) {
             struct writer head = writer_of(payload, SHUFFLE_DATA_HEAD_BYTES);
             struct writer whole = {payload, size, size, false};
 
@@ -478,8 +468,7 @@ static void run(struct bench_seat *seat, const void *context)
     if (what->sinks_count == 0) {
         bench_raw(seat, what->record_bytes, what->ms, &flow);
     } else if (seat->number == BENCH_SENDER) {
-        send_records(
-                seat, what->record_bytes, what->sinks_count, what->ms, &flow);
+        send_records(seat, what->record_bytes, what->sinks_count, what->ms, &flow);
     } else {
         receive(seat, what->record_bytes, what->sinks_count, &flow);
     }
@@ -493,13 +482,12 @@ static double rate_of(size_t sinks_count, size_t record_bytes, uint64_t ms)
 
     bench_fleet(BENCH_ENDS, run, &what, flows, sizeof(flows[0]));
     assert(flows[BENCH_RECEIVER].frames > 0);
-    assert(sinks_count == 0 ||
-            flows[BENCH_RECEIVER].frames == flows[BENCH_SENDER].frames);
+    assert(sinks_count == 0 || flows[BENCH_RECEIVER].frames == flows[BENCH_SENDER].frames);
     return bench_flow_rate(&flows[BENCH_RECEIVER]);
 }
 
-static void print_row(const struct bench_settings *settings, const char *name,
-        double ours[], const double raw[])
+static void print_row(
+        const struct bench_settings *settings, const char *name, double ours[], const double raw[])
 {
     double ratios[BENCH_ROUNDS_MAX];
     double baseline[BENCH_ROUNDS_MAX];

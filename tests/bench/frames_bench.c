@@ -72,8 +72,7 @@ static void on_room(void *owner)
 {
     struct ours *ours = owner;
 
-    while (bench_node_send(
-            &ours->node, BENCH_RECEIVER + 1, ours->payload_bytes)) {
+    while (bench_node_send(&ours->node, BENCH_RECEIVER + 1, ours->payload_bytes)) {
         ours->frames++;
     }
 }
@@ -101,8 +100,7 @@ static void our_receive(struct ours *ours, struct result *result)
     result->flow.ns = bench_now_ns() - ours->start_ns;
 }
 
-static void run_ours(struct bench_seat *seat, const struct context *what,
-        struct result *result)
+static void run_ours(struct bench_seat *seat, const struct context *what, struct result *result)
 {
     static struct ours ours;
 
@@ -114,8 +112,7 @@ static void run_ours(struct bench_seat *seat, const struct context *what,
     bench_seat_meet(seat, &ours.node.bound);
     bench_seat_begin(seat);
     if (seat->number == BENCH_SENDER) {
-        bench_node_register(
-                &ours.node, BENCH_RECEIVER + 1, &seat->addrs[BENCH_RECEIVER]);
+        bench_node_register(&ours.node, BENCH_RECEIVER + 1, &seat->addrs[BENCH_RECEIVER]);
         our_send(&ours, what->ms, result);
     } else {
         our_receive(&ours, result);
@@ -151,8 +148,7 @@ struct column {
     double kernel[BENCH_ROUNDS_MAX]; /* share of both ends' time */
 };
 
-static void run_once(
-        struct column *column, int round, const struct context *what)
+static void run_once(struct column *column, int round, const struct context *what)
 {
     struct result results[BENCH_ENDS];
     const struct bench_flow *flow = &results[BENCH_RECEIVER].flow;
@@ -165,16 +161,15 @@ static void run_once(
             flow->frames == results[BENCH_SENDER].flow.frames);
     column->rate[round] = bench_flow_rate(flow);
     column->calls[round] = (double)(a->calls + b->calls) / (double)flow->frames;
-    column->kernel[round] = (double)(a->kernel_ns + b->kernel_ns) /
-                            (double)(a->cpu_ns + b->cpu_ns + 1);
+    column->kernel[round] =
+            (double)(a->kernel_ns + b->kernel_ns) / (double)(a->cpu_ns + b->cpu_ns + 1);
 }
 
 /* The bytes a second that one core encrypts. */
 static double measure_cipher(uint64_t ms)
 {
     static uint8_t plain[CIPHER_BYTES];
-    static uint8_t
-            message[CIPHER_BYTES + crypto_aead_chacha20poly1305_ietf_ABYTES];
+    static uint8_t message[CIPHER_BYTES + crypto_aead_chacha20poly1305_ietf_ABYTES];
     static const uint8_t key[crypto_aead_chacha20poly1305_ietf_KEYBYTES];
     uint8_t nonce[crypto_aead_chacha20poly1305_ietf_NPUBBYTES] = {0};
     uint64_t start_ns = bench_now_ns();
@@ -210,8 +205,7 @@ static void print_encrypted(const struct bench_settings *settings, size_t bytes,
     bench_print(settings, &row);
 }
 
-static void print_calls(const struct bench_settings *settings, size_t bytes,
-        struct column *ours)
+static void print_calls(const struct bench_settings *settings, size_t bytes, struct column *ours)
 {
     char name[BENCH_NAME_BYTES];
     struct bench_row row = {.name = name, .unit = "a frame"};
@@ -259,8 +253,7 @@ static void run_size(const struct bench_settings *settings, size_t bytes)
             run_once(&columns[kind], i, &what);
         }
         ratios[i] = columns[OURS].rate[i] / columns[RAW].rate[i];
-        cipher[i] = measure_cipher(settings->ms / 4 + 1) /
-                    (double)(bytes + FRAME_HEADER_BYTES);
+        cipher[i] = measure_cipher(settings->ms / 4 + 1) / (double)(bytes + FRAME_HEADER_BYTES);
     }
 #ifdef BENCH_ZMQ
     print_zmq(settings, bytes, columns); /* before medians sort the rounds */
@@ -277,8 +270,7 @@ static void run_size(const struct bench_settings *settings, size_t bytes)
 
 int main(int argc, char **argv)
 {
-    static const size_t sizes[] = {
-            64, 256, 1024, 24 * 1024, 64 * 1024, 1024 * 1024};
+    static const size_t sizes[] = {64, 256, 1024, 24 * 1024, 64 * 1024, 1024 * 1024};
     struct bench_settings settings = {.rounds = 9, .ms = 300};
 
     (void)signal(SIGPIPE, SIG_IGN);

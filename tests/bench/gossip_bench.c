@@ -56,8 +56,7 @@ static void teach_all(struct bench *bench, struct gossip *g, size_t members)
 
 /* A digest may not have room for all members, so that news take several
  * exchanges; these are not timed. */
-static void catch_up(
-        struct bench *bench, size_t first, size_t count, uint64_t version)
+static void catch_up(struct bench *bench, size_t first, size_t count, uint64_t version)
 {
     int exchanges = 0;
 
@@ -85,16 +84,14 @@ static void bench_exchange(struct bench *bench, size_t members)
         uint64_t from = BENCH_GOSSIP_KEYS * (1 + round / 100);
         double start_ms;
 
-        bench_gossip_teach(
-                &bench->teacher, bench->a, first, news, round + 2, from);
+        bench_gossip_teach(&bench->teacher, bench->a, first, news, round + 2, from);
         start_ms = cpu_ms();
         (void)bench_gossip_exchange(bench->a, bench->b);
         bench->ms[round] = cpu_ms() - start_ms;
         catch_up(bench, first, news, from + BENCH_GOSSIP_KEYS);
     }
     assert(bench->b->members.count == members + 2);
-    (void)snprintf(
-            name, sizeof(name), "gossip exchange at %zu members", members);
+    (void)snprintf(name, sizeof(name), "gossip exchange at %zu members", members);
     print(bench, name);
     bench_gossip_free(bench->a);
     bench_gossip_free(bench->b);
@@ -110,8 +107,7 @@ static size_t scattered(size_t i)
 
 static struct gossip_id invented(size_t i)
 {
-    return (struct gossip_id){
-            .generation = scattered(i), .addr = addr_ipv4(10, 0, 0, 1, 7946)};
+    return (struct gossip_id){.generation = scattered(i), .addr = addr_ipv4(10, 0, 0, 1, 7946)};
 }
 
 static size_t encode_invented_lines(struct bench *bench)
@@ -120,10 +116,8 @@ static size_t encode_invented_lines(struct bench *bench)
     struct gossip_digest_entry line;
 
     do {
-        line = (struct gossip_digest_entry){
-                .id = invented(count), .heartbeat = 1};
-    } while (gossip_encode_digest_entry(&bench->teacher.encoder, &line) &&
-             ++count < INVENTED);
+        line = (struct gossip_digest_entry){.id = invented(count), .heartbeat = 1};
+    } while (gossip_encode_digest_entry(&bench->teacher.encoder, &line) && ++count < INVENTED);
     return count;
 }
 
@@ -135,13 +129,11 @@ static size_t encode_invented_nodes(struct bench *bench)
     (void)gossip_encode_delta(&bench->teacher.encoder);
     do {
         id = invented(count);
-    } while (gossip_encode_node(&bench->teacher.encoder, &id, 0, 0) &&
-             ++count < INVENTED);
+    } while (gossip_encode_node(&bench->teacher.encoder, &id, 0, 0) && ++count < INVENTED);
     return count;
 }
 
-static size_t encode_invented_keys(
-        struct bench *bench, const struct gossip_id *id)
+static size_t encode_invented_keys(struct bench *bench, const struct gossip_id *id)
 {
     size_t count = 0;
     struct gossip_entry entry = {.status = KV_SET};
@@ -157,8 +149,7 @@ static size_t encode_invented_keys(
         key[2] = (uint8_t)(number >> 14 & 127);
         entry.key = bytes_of(key, sizeof(key));
         entry.version = count + 1;
-    } while (gossip_encode_entry(&bench->teacher.encoder, &entry) &&
-             ++count < INVENTED);
+    } while (gossip_encode_entry(&bench->teacher.encoder, &entry) && ++count < INVENTED);
     return count;
 }
 
@@ -176,17 +167,14 @@ static size_t encode_behind(struct bench *bench, const struct gossip *g)
     size_t count = 0;
 
     for (size_t i = 0; i < g->members.count; i++) {
-        struct gossip_digest_entry line = {
-                .id = g->members.list[i]->id, .max_version = 1};
+        struct gossip_digest_entry line = {.id = g->members.list[i]->id, .max_version = 1};
 
-        count += gossip_encode_digest_entry(&bench->teacher.encoder, &line) ? 1
-                                                                            : 0;
+        count += gossip_encode_digest_entry(&bench->teacher.encoder, &line) ? 1 : 0;
     }
     return count;
 }
 
-static size_t encode_hostile(
-        struct bench *bench, enum hostile kind, struct gossip *g, size_t round)
+static size_t encode_hostile(struct bench *bench, enum hostile kind, struct gossip *g, size_t round)
 {
     struct gossip_encoder *e = &bench->teacher.encoder;
     size_t items = 0;
@@ -207,8 +195,7 @@ static size_t encode_hostile(
         return encode_invented_nodes(bench);
     case HOSTILE_BOTH:
         /* An answer without an entry for its receiver is rejected. */
-        (void)gossip_encode_digest_entry(
-                e, &(struct gossip_digest_entry){.id = g->self->id});
+        (void)gossip_encode_digest_entry(e, &(struct gossip_digest_entry){.id = g->self->id});
         for (size_t i = 0; i < 12000; i++) {
             struct gossip_digest_entry line = {.id = invented(i)};
 
@@ -216,8 +203,7 @@ static size_t encode_hostile(
         }
         return items + encode_invented_nodes(bench);
     case HOSTILE_KEYS:
-        return encode_invented_keys(
-                bench, &g->members.list[round % MEMBERS_MAX]->id);
+        return encode_invented_keys(bench, &g->members.list[round % MEMBERS_MAX]->id);
     case HOSTILES:
         break;
     }
@@ -228,8 +214,8 @@ static size_t encode_hostile(
 static bool has_read_all(const struct gossip *g)
 {
     const struct gossip_counters *c = &g->counters;
-    uint64_t dropped = c->refused[GOSSIP_REFUSED_STRAY] +
-                       c->refused[GOSSIP_REFUSED_FOREIGN_CLUSTER];
+    uint64_t dropped =
+            c->refused[GOSSIP_REFUSED_STRAY] + c->refused[GOSSIP_REFUSED_FOREIGN_CLUSTER];
 
     for (int i = 0; i < GOSSIP_DROP_COUNT; i++) {
         dropped += c->malformed[i];
@@ -240,8 +226,7 @@ static bool has_read_all(const struct gossip *g)
 /* Keys of one stranger after another, until there is no room for more. */
 static void fill_with_keys(struct bench *bench, struct gossip *g)
 {
-    for (size_t i = 0; g->counters.refused[GOSSIP_REFUSED_REMOTE_FULL] == 0;
-            i++) {
+    for (size_t i = 0; g->counters.refused[GOSSIP_REFUSED_REMOTE_FULL] == 0; i++) {
         (void)encode_hostile(bench, HOSTILE_KEYS, g, i);
         bench_gossip_deliver(&bench->teacher, g);
     }
@@ -250,8 +235,8 @@ static void fill_with_keys(struct bench *bench, struct gossip *g)
 static void bench_hostile(struct bench *bench, enum hostile kind)
 {
     static const char *const NAMES[HOSTILES] = {"invented members, digest",
-            "invented members, delta", "invented members, both",
-            "tiny keys of one member", "everything from version 1"};
+            "invented members, delta", "invented members, both", "tiny keys of one member",
+            "everything from version 1"};
     struct gossip *g = bench_gossip_new(900001, MEMBERS_MAX);
     char name[64];
     size_t items = 0;
@@ -275,12 +260,10 @@ static void bench_hostile(struct bench *bench, enum hostile kind)
         gossip_receive(g, 0, &from, datagram);
         bench->ms[round] = cpu_ms() - start_ms;
         bench_gossip_drop_actions(g);
-        assert(kind != HOSTILE_KEYS ||
-                g->members.list[round]->state.entries == items);
+        assert(kind != HOSTILE_KEYS || g->members.list[round]->state.entries == items);
     }
     assert(items > 0 && has_read_all(g));
-    (void)snprintf(name, sizeof(name), "%s, %zu in %zu KiB", NAMES[kind], items,
-            bytes / 1024);
+    (void)snprintf(name, sizeof(name), "%s, %zu in %zu KiB", NAMES[kind], items, bytes / 1024);
     print(bench, name);
     bench_gossip_free(g);
 }

@@ -62,10 +62,8 @@ static void note(struct game *game)
     if (game->count <= WARMUP) {
         game->end_ns = now_ns + game->ms * 1000000;
     } else {
-        game->samples[game->count - WARMUP - 1] =
-                (double)(now_ns - game->sent_ns) / 1e3;
-        game->is_over =
-                now_ns >= game->end_ns || game->count == SAMPLES_MAX + WARMUP;
+        game->samples[game->count - WARMUP - 1] = (double)(now_ns - game->sent_ns) / 1e3;
+        game->is_over = now_ns >= game->end_ns || game->count == SAMPLES_MAX + WARMUP;
     }
     game->sent_ns = now_ns;
 }
@@ -108,8 +106,7 @@ static void raw_answer(int out, int in)
     }
 }
 
-static void run_raw(
-        struct bench_seat *seat, struct game *game, const struct context *what)
+static void run_raw(struct bench_seat *seat, struct game *game, const struct context *what)
 {
     struct addr bound;
     int listener = bench_listen(&bound);
@@ -121,8 +118,7 @@ static void run_raw(
         out = bench_connect(&seat->addrs[1 - seat->number]);
         in = bench_accept(listener);
     } else {
-        out = game->is_server ? bench_connect(&seat->addrs[1])
-                              : bench_accept(listener);
+        out = game->is_server ? bench_connect(&seat->addrs[1]) : bench_accept(listener);
         in = out;
     }
     bench_seat_begin(seat);
@@ -209,8 +205,8 @@ static void run_once(struct column *column, int round, struct context context)
     column->p99[round] = results[0].p99_us;
 }
 
-static void print(const struct bench_settings *settings, const char *name,
-        double raw[], double ours[])
+static void print(
+        const struct bench_settings *settings, const char *name, double raw[], double ours[])
 {
     double ratios[BENCH_ROUNDS_MAX];
     struct bench_row row = {.name = name, .unit = "us", .beside = "raw"};
@@ -235,17 +231,12 @@ int main(int argc, char **argv)
         for (int turn = 0; turn < KINDS; turn++) {
             enum kind kind = (enum kind)((i + turn) % KINDS);
 
-            run_once(&columns[kind], i,
-                    (struct context){.kind = kind, .ms = settings.ms});
+            run_once(&columns[kind], i, (struct context){.kind = kind, .ms = settings.ms});
         }
     }
-    print(&settings, "ping-pong of 64 B, p50", columns[RAW].p50,
-            columns[OURS].p50);
-    print(&settings, "ping-pong of 64 B, p99", columns[RAW].p99,
-            columns[OURS].p99);
-    print(&settings, "the same beside two sockets, p50", columns[RAW_PAIR].p50,
-            columns[OURS].p50);
-    print(&settings, "the same beside two sockets, p99", columns[RAW_PAIR].p99,
-            columns[OURS].p99);
+    print(&settings, "ping-pong of 64 B, p50", columns[RAW].p50, columns[OURS].p50);
+    print(&settings, "ping-pong of 64 B, p99", columns[RAW].p99, columns[OURS].p99);
+    print(&settings, "the same beside two sockets, p50", columns[RAW_PAIR].p50, columns[OURS].p50);
+    print(&settings, "the same beside two sockets, p99", columns[RAW_PAIR].p99, columns[OURS].p99);
     return 0;
 }

@@ -65,28 +65,22 @@ static void start(struct bench_node *node, uint64_t id)
 }
 
 /* Links: node i is reached by link i + 1 from the source, and sees it so. */
-static void carry(
-        struct bench *b, size_t from, const struct shuffle_streams_action *a)
+static void carry(struct bench *b, size_t from, const struct shuffle_streams_action *a)
 {
     size_t to = from == SINKS ? a->link - 1 : SINKS;
     uint8_t tag = a->block != NULL ? SHUFFLE_TAG_DATA : a->tag;
-    struct bytes payload = a->block != NULL
-                                   ? bytes_skip(block_bytes(a->block), 5)
-                                   : a->payload;
-    bool is_fine = shuffle_streams_receive(&b->nodes[to].st, 1, a->link,
-            b->nodes[from].st.options.id, tag, payload);
+    struct bytes payload = a->block != NULL ? bytes_skip(block_bytes(a->block), 5) : a->payload;
+    bool is_fine = shuffle_streams_receive(
+            &b->nodes[to].st, 1, a->link, b->nodes[from].st.options.id, tag, payload);
 
     assert(is_fine);
     (void)is_fine;
     block_free(a->block);
 }
 
-static void client_got(
-        struct bench *b, size_t n, const struct shuffle_streams_action *a)
+static void client_got(struct bench *b, size_t n, const struct shuffle_streams_action *a)
 {
-    struct bytes payload = a->block != NULL
-                                   ? bytes_skip(block_bytes(a->block), 5)
-                                   : a->payload;
+    struct bytes payload = a->block != NULL ? bytes_skip(block_bytes(a->block), 5) : a->payload;
     uint8_t tag = a->block != NULL ? SHUFFLE_TAG_DATA : a->tag;
     struct shuffle_wire_data data;
 
@@ -96,8 +90,8 @@ static void client_got(
     } else if (tag == SHUFFLE_TAG_DATA) {
         size_t count;
         bool is_fine = shuffle_wire_decode(SHUFFLE_TAG_DATA, payload, &data) &&
-                       shuffle_records_count(data.records, SHUFFLE_FORMAT_WHOLE,
-                               SHUFFLE_RECORD_MAX, &count);
+                       shuffle_records_count(
+                               data.records, SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX, &count);
 
         assert(is_fine);
         (void)is_fine;
@@ -109,8 +103,8 @@ static void client_got(
         struct writer w = writer_of(text, sizeof(text));
 
         shuffle_wire_encode(&w, SHUFFLE_TAG_DONE, &done);
-        (void)shuffle_streams_client(&b->nodes[n].st, 1, a->client,
-                SHUFFLE_TAG_DONE, writer_bytes(&w), NULL);
+        (void)shuffle_streams_client(
+                &b->nodes[n].st, 1, a->client, SHUFFLE_TAG_DONE, writer_bytes(&w), NULL);
     }
     block_free(a->block);
 }
@@ -147,8 +141,8 @@ static void confirm(struct bench *b, size_t n)
     struct writer w = writer_of(text, sizeof(text));
 
     shuffle_wire_encode(&w, SHUFFLE_TAG_GRANT, &grant);
-    (void)shuffle_streams_client(&node->st, 1, SINK_CLIENT, SHUFFLE_TAG_GRANT,
-            writer_bytes(&w), NULL);
+    (void)shuffle_streams_client(
+            &node->st, 1, SINK_CLIENT, SHUFFLE_TAG_GRANT, writer_bytes(&w), NULL);
 }
 
 static void turn(struct bench *b)
@@ -167,11 +161,10 @@ static void turn(struct bench *b)
 
 static void attach(struct bench *b)
 {
-    struct shuffle_wire_attach sink = {SHUFFLE_ROLE_SINK, SHUFFLE_FORMAT_WHOLE,
-            1, {(const uint8_t *)"words", 5}, {NULL, 0}};
-    struct shuffle_wire_attach source = {SHUFFLE_ROLE_SOURCE,
-            SHUFFLE_FORMAT_WHOLE, SINKS, {(const uint8_t *)"words", 5},
-            {NULL, 0}};
+    struct shuffle_wire_attach sink = {
+            SHUFFLE_ROLE_SINK, SHUFFLE_FORMAT_WHOLE, 1, {(const uint8_t *)"words", 5}, {NULL, 0}};
+    struct shuffle_wire_attach source = {SHUFFLE_ROLE_SOURCE, SHUFFLE_FORMAT_WHOLE, SINKS,
+            {(const uint8_t *)"words", 5}, {NULL, 0}};
     struct shuffle_member_sink theirs = {.stage = sink.stage, .number = 1};
 
     for (size_t i = 0; i < SINKS; i++) {
@@ -187,10 +180,8 @@ static void attach(struct bench *b)
         confirm(b, i);
         drain(b, i);
         shuffle_streams_member(&b->nodes[SINKS].st, 1, &member);
-        shuffle_streams_link_up(
-                &b->nodes[i].st, 1, (uint32_t)i + 1, SINKS + 1, false);
-        shuffle_streams_link_up(
-                &b->nodes[SINKS].st, 1, (uint32_t)i + 1, i + 1, true);
+        shuffle_streams_link_up(&b->nodes[i].st, 1, (uint32_t)i + 1, SINKS + 1, false);
+        shuffle_streams_link_up(&b->nodes[SINKS].st, 1, (uint32_t)i + 1, i + 1, true);
     }
     shuffle_streams_attach(&b->nodes[SINKS].st, 1, SOURCE_CLIENT, &source);
     turn(b);
@@ -199,8 +190,7 @@ static void attach(struct bench *b)
 }
 
 /* DATA frames as a program would write them, with keys that repeat. */
-static uint8_t *frames(
-        size_t record_bytes, size_t *frame_records, size_t *frame_bytes)
+static uint8_t *frames(size_t record_bytes, size_t *frame_records, size_t *frame_bytes)
 {
     size_t whole = SHUFFLE_WHOLE_HEAD_BYTES + record_bytes;
     size_t count = SHUFFLE_PACK_BYTES / whole;
@@ -255,8 +245,8 @@ static double run(size_t record_bytes, double *routing_rate)
         shuffle_wire_encode_data_head(&w, 0, sent);
         writer_put(&w, bytes_of(all + i % variants * bytes, bytes));
         before = now_s();
-        is_fine = shuffle_streams_client(&b.nodes[SINKS].st, 1, SOURCE_CLIENT,
-                SHUFFLE_TAG_DATA, writer_bytes(&w), NULL);
+        is_fine = shuffle_streams_client(
+                &b.nodes[SINKS].st, 1, SOURCE_CLIENT, SHUFFLE_TAG_DATA, writer_bytes(&w), NULL);
         routing += now_s() - before;
         assert(is_fine);
         (void)is_fine;
@@ -267,20 +257,18 @@ static double run(size_t record_bytes, double *routing_rate)
         }
     }
     {
-        const struct shuffle_wire_mark mark = {
-                .next = sent, .flags = SHUFFLE_FLAG_DRAIN};
+        const struct shuffle_wire_mark mark = {.next = sent, .flags = SHUFFLE_FLAG_DRAIN};
         struct writer w = writer_of(payload, 64);
 
         shuffle_wire_encode(&w, SHUFFLE_TAG_MARK, &mark);
-        (void)shuffle_streams_client(&b.nodes[SINKS].st, 1, SOURCE_CLIENT,
-                SHUFFLE_TAG_MARK, writer_bytes(&w), NULL);
+        (void)shuffle_streams_client(
+                &b.nodes[SINKS].st, 1, SOURCE_CLIENT, SHUFFLE_TAG_MARK, writer_bytes(&w), NULL);
     }
     while (!b.is_done) {
         turn(&b);
     }
     took = now_s() - began;
-    assert(b.nodes[0].received + b.nodes[1].received + b.nodes[2].received ==
-            sent);
+    assert(b.nodes[0].received + b.nodes[1].received + b.nodes[2].received == sent);
     for (size_t i = 0; i <= SINKS; i++) {
         shuffle_streams_close(&b.nodes[i].st);
         block_pool_close(&b.nodes[i].blocks);
@@ -305,15 +293,12 @@ static void run_size(const struct bench_settings *settings, size_t record_bytes)
 
     (void)run(record_bytes, &routing);
     after = bench_counts();
-    (void)snprintf(
-            name, sizeof(name), "copies of a record of %zu B", record_bytes);
+    (void)snprintf(name, sizeof(name), "copies of a record of %zu B", record_bytes);
     row.value = (double)(after.copied_bytes - before.copied_bytes) / bytes;
     row.unit = "times";
     bench_print(settings, &row);
-    (void)snprintf(name, sizeof(name), "allocations for records of %zu B",
-            record_bytes);
-    row.value =
-            (double)(after.allocations - before.allocations) * 1e6 / records;
+    (void)snprintf(name, sizeof(name), "allocations for records of %zu B", record_bytes);
+    row.value = (double)(after.allocations - before.allocations) * 1e6 / records;
     row.unit = "a million";
     bench_print(settings, &row);
 }
@@ -328,12 +313,10 @@ static void run_size(const struct bench_settings *settings, size_t record_bytes)
     for (int i = 0; i < settings->rounds; i++) {
         whole[i] = run(record_bytes, &routing[i]);
     }
-    (void)snprintf(
-            name, sizeof(name), "records of %zu B, routed", record_bytes);
+    (void)snprintf(name, sizeof(name), "records of %zu B, routed", record_bytes);
     row.value = bench_median(routing, settings->rounds) / 1e6;
     bench_print(settings, &row);
-    (void)snprintf(
-            name, sizeof(name), "records of %zu B, confirmed", record_bytes);
+    (void)snprintf(name, sizeof(name), "records of %zu B, confirmed", record_bytes);
     row.value = bench_median(whole, settings->rounds) / 1e6;
     bench_print(settings, &row);
 }

@@ -44,10 +44,8 @@ static int show_event(void *context, const struct weft_event *event)
 
     (void)context;
     if (names[event->type] != NULL) {
-        printf("%s %llu %llu %s\n", names[event->type],
-                (unsigned long long)event->epoch,
-                (unsigned long long)event->records,
-                event->text == NULL ? "" : event->text);
+        printf("%s %llu %llu %s\n", names[event->type], (unsigned long long)event->epoch,
+                (unsigned long long)event->records, event->text == NULL ? "" : event->text);
         (void)fflush(stdout);
     }
     return 0;
@@ -69,8 +67,7 @@ struct input {
 
 static void read_input(struct input *in)
 {
-    ssize_t got = read(
-            STDIN_FILENO, in->text + in->size, sizeof(in->text) - in->size);
+    ssize_t got = read(STDIN_FILENO, in->text + in->size, sizeof(in->text) - in->size);
 
     assert(got >= 0);
     in->size += (size_t)got;
@@ -78,20 +75,17 @@ static void read_input(struct input *in)
 }
 
 /* Sends whole lines until the source would wait. */
-static int send_lines(
-        struct weft_source *source, struct input *in, size_t key_bytes)
+static int send_lines(struct weft_source *source, struct input *in, size_t key_bytes)
 {
     size_t at = 0;
     const char *end;
     int rc = WEFT_OK;
 
-    while (rc == WEFT_OK &&
-            (end = memchr(in->text + at, '\n', in->size - at)) != NULL) {
+    while (rc == WEFT_OK && (end = memchr(in->text + at, '\n', in->size - at)) != NULL) {
         size_t size = (size_t)(end - in->text) - at;
 
         rc = key_bytes == 0 ? weft_source_send(source, in->text + at, size)
-                            : weft_source_send_keyed(source, in->text + at,
-                                      size, 0, key_bytes);
+                            : weft_source_send_keyed(source, in->text + at, size, 0, key_bytes);
         at += rc == WEFT_OK ? size + 1 : 0;
     }
     memmove(in->text, in->text + at, in->size - at);
@@ -102,8 +96,8 @@ static int send_lines(
 static int run_source(char **arguments)
 {
     static struct input in = {.is_open = 1};
-    struct weft_source *source = weft_source_open(
-            arguments[0], arguments[1], (uint32_t)atol(arguments[2]));
+    struct weft_source *source =
+            weft_source_open(arguments[0], arguments[1], (uint32_t)atol(arguments[2]));
     int rc = WEFT_OK;
 
     weft_source_set_timeout(source, 0);
@@ -112,8 +106,7 @@ static int run_source(char **arguments)
         struct weft_poll wanted = weft_source_poll(source);
         struct pollfd fds[] = {
                 {wanted.fd, wanted.events, 0},
-                {in.is_open && in.size < INPUT_BYTES ? STDIN_FILENO : -1,
-                        POLLIN, 0},
+                {in.is_open && in.size < INPUT_BYTES ? STDIN_FILENO : -1, POLLIN, 0},
         };
 
         assert(poll(fds, 2, -1) > 0);
@@ -134,8 +127,7 @@ static int run_source(char **arguments)
     if (rc == WEFT_ERROR) {
         (void)fail(weft_source_error(source));
     }
-    printf("acknowledged %llu\n",
-            (unsigned long long)weft_source_acknowledged(source));
+    printf("acknowledged %llu\n", (unsigned long long)weft_source_acknowledged(source));
     weft_source_close(source);
     return rc == WEFT_ERROR;
 }
@@ -152,8 +144,7 @@ static int finish_and_close(struct weft_source *source, int rc)
 }
 
 /* Uses the simplest function that can express the key, so that all three are tested. */
-static int send_with_key(
-        struct weft_source *source, const char *record, const char *key)
+static int send_with_key(struct weft_source *source, const char *record, const char *key)
 {
     const char *inside = strstr(record, key);
 
@@ -161,18 +152,17 @@ static int send_with_key(
         return weft_source_send(source, record, strlen(record));
     }
     if (inside != NULL) {
-        return weft_source_send_keyed(source, record, strlen(record),
-                (size_t)(inside - record), strlen(key));
+        return weft_source_send_keyed(
+                source, record, strlen(record), (size_t)(inside - record), strlen(key));
     }
-    return weft_source_send_with_key(
-            source, record, strlen(record), key, strlen(key));
+    return weft_source_send_with_key(source, record, strlen(record), key, strlen(key));
 }
 
 static int run_hashed(char **arguments)
 {
     static char line[INPUT_BYTES];
-    struct weft_source *source = weft_source_open_hashed(arguments[0],
-            arguments[1], (uint32_t)atol(arguments[2]), arguments[3]);
+    struct weft_source *source = weft_source_open_hashed(
+            arguments[0], arguments[1], (uint32_t)atol(arguments[2]), arguments[3]);
     int rc = WEFT_OK;
 
     while (rc == WEFT_OK && fgets(line, sizeof(line), stdin) != NULL) {
@@ -196,8 +186,7 @@ static void check_refusals(const char *path, struct weft_source *named)
     weft_source_close(unnamed);
     assert(weft_source_set_position(NULL, "1", 1) == WEFT_ERROR);
     assert(weft_source_set_position(named, "", 0) == WEFT_ERROR);
-    assert(weft_source_set_position(named, too_long, sizeof(too_long)) ==
-            WEFT_ERROR);
+    assert(weft_source_set_position(named, too_long, sizeof(too_long)) == WEFT_ERROR);
     assert(weft_source_send_with_key(named, "a", 1, "b", 1) == WEFT_ERROR);
 }
 
@@ -205,8 +194,7 @@ static void check_refusals(const char *path, struct weft_source *named)
  * it skips, and does not flush. It finishes at the end of its standard input. */
 static int run_positions(char **arguments)
 {
-    struct weft_source *source =
-            weft_source_open_named(arguments[0], arguments[1], 1, "import");
+    struct weft_source *source = weft_source_open_named(arguments[0], arguments[1], 1, "import");
     char text[WEFT_POSITION_MAX + 1] = "";
     struct weft_record position;
     uint64_t skip;
@@ -214,8 +202,7 @@ static int run_positions(char **arguments)
 
     check_refusals(arguments[0], source);
     memcpy(text, position.data, position.size);
-    printf("resumes %s %llu\n",
-            position.size == 0 ? "None" : text + strspn(text, " "),
+    printf("resumes %s %llu\n", position.size == 0 ? "None" : text + strspn(text, " "),
             (unsigned long long)skip);
     (void)fflush(stdout);
     for (long n = atol(text); rc == WEFT_OK && n < atol(arguments[2]); n++) {
@@ -226,8 +213,7 @@ static int run_positions(char **arguments)
             rc = weft_source_send(source, text, strlen(text));
         }
         if (rc == WEFT_OK && (n + 1) % atol(arguments[3]) == 0) {
-            (void)snprintf(
-                    text, sizeof(text), "%*ld", WEFT_POSITION_MAX, n + 1);
+            (void)snprintf(text, sizeof(text), "%*ld", WEFT_POSITION_MAX, n + 1);
             rc = weft_source_set_position(source, text, WEFT_POSITION_MAX);
         }
     }
@@ -245,8 +231,8 @@ static void show_record(const struct weft_record *record)
 
 static int run_sink(char **arguments)
 {
-    struct weft_sink *sink = weft_sink_open(
-            arguments[0], arguments[1], (uint32_t)atol(arguments[2]));
+    struct weft_sink *sink =
+            weft_sink_open(arguments[0], arguments[1], (uint32_t)atol(arguments[2]));
     struct weft_record record;
     int rc;
 
@@ -254,16 +240,14 @@ static int run_sink(char **arguments)
     while ((rc = weft_sink_next(sink, &record)) == WEFT_OK) {
         show_record(&record);
     }
-    rc = rc == WEFT_END ? (int)weft_sink_lost(sink)
-                        : fail(weft_sink_error(sink));
+    rc = rc == WEFT_END ? (int)weft_sink_lost(sink) : fail(weft_sink_error(sink));
     weft_sink_close(sink);
     return rc;
 }
 
 static int run_encoded(char **arguments)
 {
-    struct weft_sink *sink =
-            weft_sink_open_as(arguments[0], arguments[1], 1, WEFT_KEYED, 0);
+    struct weft_sink *sink = weft_sink_open_as(arguments[0], arguments[1], 1, WEFT_KEYED, 0);
     struct weft_record record;
     int rc;
 
@@ -297,8 +281,7 @@ static int run_sinks(char **arguments)
         for (nfds_t i = 0; i < count; i++) {
             int rc = WEFT_AGAIN;
 
-            while (fds[i].revents != 0 &&
-                    (rc = weft_sink_next(sinks[i], &record)) == WEFT_OK) {
+            while (fds[i].revents != 0 && (rc = weft_sink_next(sinks[i], &record)) == WEFT_OK) {
                 show_record(&record);
             }
             assert(rc != WEFT_ERROR);
@@ -315,8 +298,7 @@ static int run_sinks(char **arguments)
 
 static int run_full(char **arguments)
 {
-    struct weft_source *source =
-            weft_source_open(arguments[0], arguments[1], 1);
+    struct weft_source *source = weft_source_open(arguments[0], arguments[1], 1);
     size_t size = (size_t)atol(arguments[2]);
     char *record = calloc(1, size);
     unsigned long sent = 0;
@@ -328,13 +310,11 @@ static int run_full(char **arguments)
         sent++;
     }
     free(record);
-    printf("%s %lu\n%s\n", rc == WEFT_AGAIN ? "full" : "failed", sent,
-            weft_source_error(source));
+    printf("%s %lu\n%s\n", rc == WEFT_AGAIN ? "full" : "failed", sent, weft_source_error(source));
     (void)fflush(stdout);
     weft_source_set_timeout(source, -1);
     rc = weft_source_finish(source);
-    printf("acknowledged %llu\n",
-            (unsigned long long)weft_source_acknowledged(source));
+    printf("acknowledged %llu\n", (unsigned long long)weft_source_acknowledged(source));
     weft_source_close(source);
     return rc;
 }
@@ -359,8 +339,7 @@ static int run_rare(char **arguments)
     }
     assert(waitpid(child, NULL, 0) == child);
     rc = weft_source_finish(source);
-    printf("acknowledged %llu\n",
-            (unsigned long long)weft_source_acknowledged(source));
+    printf("acknowledged %llu\n", (unsigned long long)weft_source_acknowledged(source));
     weft_source_close(source);
     return rc;
 }
@@ -417,8 +396,7 @@ static void commit_results(struct results *r, uint64_t number)
     (void)snprintf(path, sizeof(path), "%s.new", r->path);
     last = fopen(path, "w");
     assert(last != NULL);
-    (void)fprintf(
-            last, "%llu %ld", (unsigned long long)number, ftell(r->records));
+    (void)fprintf(last, "%llu %ld", (unsigned long long)number, ftell(r->records));
     assert(fflush(last) == 0 && fsync(fileno(last)) == 0);
     (void)fclose(last);
     assert(rename(path, r->path) == 0);
@@ -434,8 +412,8 @@ static int run_batches(char **arguments)
     int rc;
 
     open_results(&results, arguments[4]);
-    batches = weft_batches_open(arguments[0], arguments[1],
-            (uint32_t)atoi(arguments[2]), arguments[3], results.number);
+    batches = weft_batches_open(
+            arguments[0], arguments[1], (uint32_t)atoi(arguments[2]), arguments[3], results.number);
     if (max_bytes != NULL) {
         weft_batches_set_max_bytes(batches, strtoull(max_bytes, NULL, 10));
     }

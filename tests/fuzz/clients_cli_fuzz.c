@@ -40,8 +40,7 @@ static void assert_flags(const struct cli *cli)
         if (!value->given || id == CLI_PROGRAM_VERSION) {
             continue; /* every verb accepts --version */
         }
-        assert(!cli->has_verb ||
-                cli_verb_takes(cli->verb, (enum cli_flag_id)id));
+        assert(!cli->has_verb || cli_verb_takes(cli->verb, (enum cli_flag_id)id));
         assert(flag->kind == CLI_NOTHING || value->text != NULL);
         assert(flag->kind != CLI_NUMBER ||
                 (value->number >= flag->min && value->number <= flag->max));
@@ -50,15 +49,13 @@ static void assert_flags(const struct cli *cli)
     }
 }
 
-static void assert_arguments(
-        const struct cli *cli, const char *text, size_t size)
+static void assert_arguments(const struct cli *cli, const char *text, size_t size)
 {
     const struct cli_verb *verb = &cli_verbs[cli->verb];
 
     assert(cli->sets_count <= CLI_SETS_MAX);
     /* with --help or --version, arguments may be missing */
-    assert(!cli->has_verb || cli->flag[CLI_HELP].given ||
-            cli->flag[CLI_PROGRAM_VERSION].given ||
+    assert(!cli->has_verb || cli->flag[CLI_HELP].given || cli->flag[CLI_PROGRAM_VERSION].given ||
             (cli->arguments_count >= verb->arguments_min &&
                     cli->arguments_count <= verb->arguments_max));
     for (size_t i = 0; i < cli->arguments_count; i++) {

@@ -17,8 +17,7 @@ static size_t smaller(size_t a, size_t b)
 }
 
 /* Returns the last status of decompress_run. */
-static int run(
-        struct bytes file, size_t portion, size_t room, struct writer *content)
+static int run(struct bytes file, size_t portion, size_t room, struct writer *content)
 {
     struct bytes input = bytes_of(file.data, 0);
     int rc = DECOMPRESS_NEEDS_INPUT;
@@ -26,8 +25,8 @@ static int run(
 
     decompress_init(&d, decompress_detect(file, true));
     while (rc >= 0 && rc != DECOMPRESS_END && content->size < CONTENT_MAX) {
-        struct writer output = writer_of(content->data + content->size,
-                smaller(room, CONTENT_MAX - content->size));
+        struct writer output = writer_of(
+                content->data + content->size, smaller(room, CONTENT_MAX - content->size));
 
         if (rc == DECOMPRESS_NEEDS_INPUT) {
             size_t size = smaller(portion, file.size);
@@ -57,8 +56,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         int whole_rc = run(r.rest, SIZE_MAX, SIZE_MAX, &whole);
         int parts_rc = run(r.rest, portion, room, &parts);
 
-        assert(memcmp(whole.data, parts.data,
-                       smaller(whole.size, parts.size)) == 0);
+        assert(memcmp(whole.data, parts.data, smaller(whole.size, parts.size)) == 0);
         /* zstd checks the window of an empty frame only if the frame arrives in portions. */
         assert(whole_rc >= 0 || parts_rc != DECOMPRESS_END);
         assert(parts_rc != DECOMPRESS_END || whole.size == parts.size);

@@ -22,8 +22,7 @@ struct result {
 
 static void add_record(struct result *result, const struct input_record *record)
 {
-    struct writer w = writer_of(
-            result->bytes + result->size, sizeof(result->bytes) - result->size);
+    struct writer w = writer_of(result->bytes + result->size, sizeof(result->bytes) - result->size);
 
     writer_u32le(&w, record->vnode);
     writer_u32le(&w, (uint32_t)record->body.size);
@@ -58,8 +57,8 @@ static void take(struct input *in, struct result *result, bool by_line)
 }
 
 /* Reads all of it, at most `cut` bytes at a time, until an error. */
-static void read_all(struct result *result, size_t line_max, bool is_csv,
-        struct bytes bytes, size_t cut, bool by_line)
+static void read_all(struct result *result, size_t line_max, bool is_csv, struct bytes bytes,
+        size_t cut, bool by_line)
 {
     struct input in;
 
@@ -84,14 +83,12 @@ static void read_all(struct result *result, size_t line_max, bool is_csv,
         input_end(&in);
         take(&in, result, by_line);
     }
-    result->line = result->last == INPUT_CUT && is_csv ? input_quote_line(&in)
-                                                       : input_line(&in);
+    result->line = result->last == INPUT_CUT && is_csv ? input_quote_line(&in) : input_line(&in);
     input_close(&in);
 }
 
 /* The records do not depend on where reads are cut, nor on input_next_line. */
-static void compare(
-        size_t line_max, bool is_csv, struct bytes bytes, size_t cut)
+static void compare(size_t line_max, bool is_csv, struct bytes bytes, size_t cut)
 {
     struct result *whole = malloc(sizeof(*whole));
     struct result *parts = malloc(sizeof(*parts));

@@ -23,15 +23,13 @@ struct result {
     enum input_status last;
 };
 
-static void add_record(struct result *result, struct keys *keys,
-        const struct input_record *input)
+static void add_record(struct result *result, struct keys *keys, const struct input_record *input)
 {
     struct bytes record = input->body;
     /* Of its exact size, so that the sanitizer detects a read after it. */
     uint8_t *copy = fuzz_copy(record);
     struct bytes key;
-    enum keys_status status =
-            keys_find(keys, bytes_of(copy, record.size), input->fields, &key);
+    enum keys_status status = keys_find(keys, bytes_of(copy, record.size), input->fields, &key);
 
     writer_u32le(&result->w, (uint32_t)record.size);
     writer_u8(&result->w, (uint8_t)status);
@@ -46,8 +44,7 @@ static void add_record(struct result *result, struct keys *keys,
 
         assert(json_error_explain(line, &err) == ERR_INVALID);
     }
-    (void)quotes_hide_delimiter(
-            bytes_of(copy, record.size), record.size / 2, ',');
+    (void)quotes_hide_delimiter(bytes_of(copy, record.size), record.size / 2, ',');
     assert(!result->w.failed);
     free(copy);
 }
@@ -82,8 +79,8 @@ static void take(struct input *in, struct keys *keys, struct result *result)
 }
 
 /* Reads all of it, at most `cut` bytes at a time, until an error. */
-static void read_all(struct result *result, const struct keys_options *options,
-        struct bytes bytes, size_t cut)
+static void read_all(
+        struct result *result, const struct keys_options *options, struct bytes bytes, size_t cut)
 {
     struct keys keys;
     struct input in;

@@ -12,13 +12,11 @@ static void ask_again(const struct request *r)
 
     assert(request_parse(&again, bytes_text(json), NULL) == 0);
     assert(again.command == r->command && again.node == r->node);
-    assert(bytes_equal(again.key, r->key) &&
-            bytes_equal(again.value, r->value));
+    assert(bytes_equal(again.key, r->key) && bytes_equal(again.value, r->value));
     assert(bytes_equal(again.prefix, r->prefix) && again.wait == r->wait);
     assert(again.ttl == r->ttl && again.all == r->all && again.dead == r->dead);
     assert(r->command != REQUEST_FORGET_SOURCE ||
-            (bytes_equal(again.stage, r->stage) &&
-                    bytes_equal(again.name, r->name)));
+            (bytes_equal(again.stage, r->stage) && bytes_equal(again.name, r->name)));
     request_close(&again);
     free(json);
 }

@@ -36,8 +36,7 @@ static void show(size_t what, struct bytes json, FILE *out)
 static void assert_harmless(struct bytes text)
 {
     for (size_t i = 0; i < text.size; i++) {
-        assert(text.data[i] == '\n' ||
-                (text.data[i] >= 0x20 && text.data[i] != 0x7f));
+        assert(text.data[i] == '\n' || (text.data[i] >= 0x20 && text.data[i] != 0x7f));
     }
 }
 

@@ -21,8 +21,7 @@ static bool names_a_file(const char *variable)
     return file != NULL && file < strchr(variable, '=');
 }
 
-static void take_variable(
-        struct conf *conf, char *variable, struct conf_report *report)
+static void take_variable(struct conf *conf, char *variable, struct conf_report *report)
 {
     char *const variables[] = {variable, NULL};
 
@@ -31,23 +30,19 @@ static void take_variable(
     }
 }
 
-static void take_word(
-        struct conf *conf, struct bytes word, struct conf_report *report)
+static void take_word(struct conf *conf, struct bytes word, struct conf_report *report)
 {
     char text[WORD_BYTES + 8];
     int size = (int)(word.size < WORD_BYTES ? word.size : WORD_BYTES);
 
     if (size > 0 && word.data[0] == '-') {
-        (void)snprintf(text, sizeof(text), "%.*s", size - 1,
-                (const char *)word.data + 1);
+        (void)snprintf(text, sizeof(text), "%.*s", size - 1, (const char *)word.data + 1);
         conf_set(conf, text, report);
     } else if (size > 0 && word.data[0] == '+') {
-        (void)snprintf(text, sizeof(text), "WEFT_%.*s", size - 1,
-                (const char *)word.data + 1);
+        (void)snprintf(text, sizeof(text), "WEFT_%.*s", size - 1, (const char *)word.data + 1);
         take_variable(conf, text, report);
     } else {
-        (void)snprintf(text, sizeof(text), "%.*s", size,
-                size > 0 ? (const char *)word.data : "");
+        (void)snprintf(text, sizeof(text), "%.*s", size, size > 0 ? (const char *)word.data : "");
         take_variable(conf, text, report);
     }
 }

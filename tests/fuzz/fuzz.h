@@ -38,9 +38,9 @@ static inline bool fuzz_is(struct reader *r)
 /* A small number, one at a boundary, or any. */
 static inline uint64_t fuzz_number(struct reader *r)
 {
-    static const uint64_t edges[] = {0, UINT8_MAX, UINT16_MAX, INT32_MAX,
-            UINT32_MAX, UINT64_C(1) << 32, UINT64_C(1) << 53, INT64_MAX,
-            UINT64_C(1) << 63, UINT64_MAX - 1, UINT64_MAX};
+    static const uint64_t edges[] = {0, UINT8_MAX, UINT16_MAX, INT32_MAX, UINT32_MAX,
+            UINT64_C(1) << 32, UINT64_C(1) << 53, INT64_MAX, UINT64_C(1) << 63, UINT64_MAX - 1,
+            UINT64_MAX};
     uint8_t choice = reader_u8(r);
 
     if (choice < 0xe0) {

@@ -39,24 +39,21 @@ static struct fuzz *fuzz_of_process(void)
         assert(fuzz != NULL);
         assert(gossip_blocks_writer_init(&fuzz->writer) == 0);
         for (size_t i = 0; i < BOUNDS; i++) {
-            assert(gossip_blocks_reader_init(&fuzz->readers[i], bounds[i]) ==
-                    0);
+            assert(gossip_blocks_reader_init(&fuzz->readers[i], bounds[i]) == 0);
         }
     }
     return fuzz;
 }
 
 /* Asserts that the stream contains `expected` and ends with its bytes. */
-static void assert_says(
-        struct fuzz *f, struct bytes stream, struct bytes expected)
+static void assert_says(struct fuzz *f, struct bytes stream, struct bytes expected)
 {
     uint8_t *copy = fuzz_copy(stream);
     struct reader r = reader_of(bytes_of(copy, stream.size));
     struct bytes plain;
     bool is_over;
 
-    assert(gossip_blocks_read(&f->readers[BOUNDS - 1], &r, &plain, &is_over) ==
-            GOSSIP_DROP_NONE);
+    assert(gossip_blocks_read(&f->readers[BOUNDS - 1], &r, &plain, &is_over) == GOSSIP_DROP_NONE);
     assert(!is_over && !r.failed && r.rest.size == 0);
     assert(bytes_equal(plain, expected));
     free(copy);
@@ -93,8 +90,7 @@ static void read_any(struct fuzz *f, struct reader *r)
         fuzz_touch(plain);
         memcpy(f->plain, plain.size > 0 ? plain.data : f->stream, plain.size);
         plain.data = f->plain;
-        gossip_blocks_begin(
-                &f->writer, f->stream, sizeof(f->stream), GOSSIP_BLOCK_BYTES);
+        gossip_blocks_begin(&f->writer, f->stream, sizeof(f->stream), GOSSIP_BLOCK_BYTES);
         if (!is_over && write_all(f, plain, 4096)) {
             assert_says(f, gossip_blocks_finish(&f->writer), plain);
         }

@@ -88,8 +88,8 @@ static struct addr addr_of(size_t node)
 
 static struct bytes key_of(unsigned key)
 {
-    static const char *const keys[KEYS] = {"a", "b", "node:state",
-            "shuffle:addr", "longer than the others are", "\xe2\x82\xac"};
+    static const char *const keys[KEYS] = {
+            "a", "b", "node:state", "shuffle:addr", "longer than the others are", "\xe2\x82\xac"};
 
     return bytes_text(keys[key]);
 }
@@ -120,9 +120,8 @@ static void start(struct fuzz *f, size_t node)
     (void)snprintf(name, sizeof(name), "node-%zu", 1 + node);
     core->generation += 10;
     o.cluster = bytes_text("weft");
-    o.self = (struct gossip_id){.node_id = bytes_text(name),
-            .generation = core->generation,
-            .addr = addr_of(node)};
+    o.self = (struct gossip_id){
+            .node_id = bytes_text(name), .generation = core->generation, .addr = addr_of(node)};
     o.protocol = (enum gossip_protocol)fuzz_below(&f->r, 3);
     o.dead_grace_ms = DEAD_GRACE_MS;
     o.tombstone_grace_ms = TOMBSTONE_GRACE_MS;
@@ -150,14 +149,13 @@ static void stop(struct fuzz *f, size_t node)
 
 /* --- invariants --- */
 
-static const struct write *find_write(const struct fuzz *f, size_t node,
-        uint64_t generation, uint64_t version)
+static const struct write *find_write(
+        const struct fuzz *f, size_t node, uint64_t generation, uint64_t version)
 {
     for (size_t i = 0; i < f->writes_count; i++) {
         const struct write *w = &f->writes[i];
 
-        if (w->node == node && w->generation == generation &&
-                w->version == version) {
+        if (w->node == node && w->generation == generation && w->version == version) {
             return w;
         }
     }
@@ -177,29 +175,24 @@ static struct seen *seen_of(struct core *core, size_t node, uint64_t generation)
     return &core->seen[node][0];
 }
 
-static void assert_written(
-        struct fuzz *f, const struct write *w, const struct kv_entry *e)
+static void assert_written(struct fuzz *f, const struct write *w, const struct kv_entry *e)
 {
     assert(w != NULL);
     assert(bytes_equal(e->node.key, key_of(w->key)));
     assert(e->status == w->status);
-    assert(e->status == KV_DELETE ||
-            bytes_equal(e->value, value_of(f, w->value)));
+    assert(e->status == KV_DELETE || bytes_equal(e->value, value_of(f, w->value)));
 }
 
-static void check_known_copy(struct fuzz *f, struct core *core, size_t node,
-        const struct gossip_member *m)
+static void check_known_copy(
+        struct fuzz *f, struct core *core, size_t node, const struct gossip_member *m)
 {
     struct seen *seen = seen_of(core, node, m->id.generation);
 
-    for (const struct kv_entry *e = kv_state_stale(&m->state, 0); e != NULL;
-            e = e->after) {
-        const struct write *w =
-                find_write(f, node, m->id.generation, e->version);
+    for (const struct kv_entry *e = kv_state_stale(&m->state, 0); e != NULL; e = e->after) {
+        const struct write *w = find_write(f, node, m->id.generation, e->version);
 
         assert_written(f, w, e);
-        assert(seen->generation != m->id.generation ||
-                e->version >= seen->versions[w->key]);
+        assert(seen->generation != m->id.generation || e->version >= seen->versions[w->key]);
         seen->versions[w->key] = e->version;
     }
 }
@@ -228,8 +221,8 @@ static void check_core(struct fuzz *f, struct core *core)
 
 /* --- the network --- */
 
-static void send(struct fuzz *f, const struct addr *from, const struct addr *to,
-        struct bytes datagram)
+static void send(
+        struct fuzz *f, const struct addr *from, const struct addr *to, struct bytes datagram)
 {
     struct sent *sent;
 
@@ -261,8 +254,7 @@ static void drain(struct fuzz *f, size_t node)
     check_core(f, core);
 }
 
-static void receive(
-        struct fuzz *f, const struct addr *from, size_t node, struct bytes b)
+static void receive(struct fuzz *f, const struct addr *from, size_t node, struct bytes b)
 {
     uint8_t *copy = fuzz_copy(b);
 
@@ -276,8 +268,7 @@ static void deliver(struct fuzz *f, size_t i, bool stays)
     struct sent *sent = f->queue[i];
 
     if (!stays) {
-        memmove(&f->queue[i], &f->queue[i + 1],
-                (--f->queue_count - i) * sizeof(f->queue[0]));
+        memmove(&f->queue[i], &f->queue[i + 1], (--f->queue_count - i) * sizeof(f->queue[0]));
     }
     for (size_t node = 0; node < NODES; node++) {
         struct addr addr = addr_of(node);
@@ -301,30 +292,25 @@ static void deliver_all(struct fuzz *f)
 /* --- actions of nodes --- */
 
 /* The version of the write, or 0 if it was a no-op. */
-static void note_write(
-        struct fuzz *f, size_t node, unsigned key, unsigned value)
+static void note_write(struct fuzz *f, size_t node, unsigned key, unsigned value)
 {
     const struct kv_state *state = &f->cores[node].g.self->state;
     const struct kv_entry *e = kv_test_entry(state, key_of(key));
 
     if (e != NULL && e->version == state->max_version &&
-            find_write(f, node, f->cores[node].generation, e->version) ==
-                    NULL) {
+            find_write(f, node, f->cores[node].generation, e->version) == NULL) {
         assert(f->writes_count < WRITES_MAX);
-        f->writes[f->writes_count++] = (struct write){node,
-                f->cores[node].generation, e->version, key, value, e->status};
+        f->writes[f->writes_count++] =
+                (struct write){node, f->cores[node].generation, e->version, key, value, e->status};
     }
 }
 
 /* The present value of a key, for a change that keeps it. */
 static unsigned value_now(struct fuzz *f, size_t node, unsigned key)
 {
-    const struct kv_entry *e =
-            kv_test_entry(&f->cores[node].g.self->state, key_of(key));
+    const struct kv_entry *e = kv_test_entry(&f->cores[node].g.self->state, key_of(key));
     const struct write *w =
-            e == NULL ? NULL
-                      : find_write(
-                                f, node, f->cores[node].generation, e->version);
+            e == NULL ? NULL : find_write(f, node, f->cores[node].generation, e->version);
 
     return w == NULL ? 0 : w->value;
 }
@@ -343,8 +329,7 @@ static void change_key(struct fuzz *f, size_t node)
         break;
     case 2:
         value = f->values++;
-        (void)gossip_kv_set_with_ttl(
-                g, f->now_ms, key_of(key), value_of(f, value), NULL);
+        (void)gossip_kv_set_with_ttl(g, f->now_ms, key_of(key), value_of(f, value), NULL);
         break;
     case 3:
         (void)gossip_kv_delete(g, f->now_ms, key_of(key), NULL);
@@ -374,8 +359,7 @@ static void advance_time(struct fuzz *f, uint64_t ms, size_t asleep)
 static struct gossip_id any_id(struct fuzz *f)
 {
     size_t node = fuzz_below(&f->r, NODES + 2);
-    uint64_t generation =
-            node < NODES ? f->cores[node].generation : fuzz_number(&f->r);
+    uint64_t generation = node < NODES ? f->cores[node].generation : fuzz_number(&f->r);
 
     if (node == NODES + 1) {
         node = fuzz_below(&f->r, 256); /* more than members_max */
@@ -386,8 +370,7 @@ static struct gossip_id any_id(struct fuzz *f)
     (void)snprintf(f->name, sizeof(f->name), "node-%zu", 1 + node);
     return (struct gossip_id){.node_id = bytes_text(f->name),
             .generation = generation,
-            .addr = addr_of(
-                    fuzz_below(&f->r, 8) == 0 ? fuzz_below(&f->r, 4) : node)};
+            .addr = addr_of(fuzz_below(&f->r, 8) == 0 ? fuzz_below(&f->r, 4) : node)};
 }
 
 static void make_up_digest(struct fuzz *f)
@@ -405,8 +388,7 @@ static void make_up_digest(struct fuzz *f)
 static void make_up_entries(struct fuzz *f, uint64_t version)
 {
     for (size_t n = fuzz_below(&f->r, 5); n > 0; n--) {
-        struct gossip_entry entry = {
-                .key = key_of((unsigned)fuzz_below(&f->r, KEYS)),
+        struct gossip_entry entry = {.key = key_of((unsigned)fuzz_below(&f->r, KEYS)),
                 .value = value_of(f, reader_u8(&f->r)),
                 .status = (enum kv_status)fuzz_below(&f->r, 3)};
         uint64_t step = fuzz_number(&f->r);
@@ -446,8 +428,7 @@ static void send_invented(struct fuzz *f)
     struct addr from = addr_of(fuzz_below(&f->r, NODES + 2));
 
     gossip_encode_begin(&f->encoder, version, type,
-            bytes_text(fuzz_below(&f->r, 8) == 0 ? "other" : "weft"),
-            f->datagram);
+            bytes_text(fuzz_below(&f->r, 8) == 0 ? "other" : "weft"), f->datagram);
     if (type == GOSSIP_SYN || type == GOSSIP_SYN_ACK) {
         make_up_digest(f);
     }
@@ -519,16 +500,15 @@ static void step(struct fuzz *f)
     }
 }
 
-static bool is_copy_of(
-        const struct gossip_member *owner, const struct gossip_member *copy)
+static bool is_copy_of(const struct gossip_member *owner, const struct gossip_member *copy)
 {
     struct bytes all = bytes_of("", 0);
 
     if (copy->state.max_version != owner->state.max_version) {
         return false;
     }
-    for (const struct kv_entry *e = kv_state_first(&owner->state, all);
-            e != NULL; e = kv_state_next(&owner->state, e, all)) {
+    for (const struct kv_entry *e = kv_state_first(&owner->state, all); e != NULL;
+            e = kv_state_next(&owner->state, e, all)) {
         const struct kv_entry *known = kv_state_get(&copy->state, e->node.key);
 
         if (known == NULL || !bytes_equal(known->value, e->value)) {
@@ -547,8 +527,7 @@ static bool are_all_equal(const struct fuzz *f)
             const struct gossip_member *copy =
                     gossip_members_find(&f->cores[at].g.members, &owner->id);
 
-            if (copy == NULL || (at != of && !copy->is_live) ||
-                    !is_copy_of(owner, copy)) {
+            if (copy == NULL || (at != of && !copy->is_live) || !is_copy_of(owner, copy)) {
                 return false;
             }
         }

@@ -21,8 +21,7 @@ static struct gossip *new_core(const struct addr *seed)
     o.members_max = 64;
     o.remote_max_bytes = 1 << 20;
     if (g == NULL || gossip_init(g, &o, 0, NULL) != 0 ||
-            gossip_kv_set(g, bytes_text("key"), bytes_text("value"), NULL) !=
-                    0) {
+            gossip_kv_set(g, bytes_text("key"), bytes_text("value"), NULL) != 0) {
         abort();
     }
     gossip_seeds(g, seed, 1);

@@ -54,8 +54,7 @@ static bool write_node(struct gossip_encoder *e, const struct gossip_message *m,
             return false;
         }
     }
-    return node->entry_count > 0 ||
-           gossip_encode_max_version(e, node->max_version);
+    return node->entry_count > 0 || gossip_encode_max_version(e, node->max_version);
 }
 
 /* Writes the message; false if not all of it fits. */
@@ -78,8 +77,7 @@ static bool write_message(struct fuzz *f, const struct gossip_message *m)
     return is_whole;
 }
 
-static void assert_same_digest(
-        const struct gossip_message *a, const struct gossip_message *b)
+static void assert_same_digest(const struct gossip_message *a, const struct gossip_message *b)
 {
     assert(a->digest_count == b->digest_count);
     for (size_t i = 0; i < a->digest_count; i++) {
@@ -91,8 +89,7 @@ static void assert_same_digest(
     }
 }
 
-static void assert_same_nodes(
-        const struct gossip_message *a, const struct gossip_message *b)
+static void assert_same_nodes(const struct gossip_message *a, const struct gossip_message *b)
 {
     assert(a->node_count == b->node_count);
     for (size_t i = 0; i < a->node_count; i++) {
@@ -108,8 +105,7 @@ static void assert_same_nodes(
     }
 }
 
-static void assert_same_entries(
-        const struct gossip_message *a, const struct gossip_message *b)
+static void assert_same_entries(const struct gossip_message *a, const struct gossip_message *b)
 {
     assert(a->entry_count == b->entry_count);
     for (size_t i = 0; i < a->entry_count; i++) {
@@ -129,8 +125,7 @@ static void assert_names(const struct gossip_message *m)
 
         if (gossip_node_id_parse(m->digest[i].id.node_id, &id)) {
             assert(id > 0);
-            assert(bytes_equal_text(
-                    m->digest[i].id.node_id, gossip_node_name(id, name)));
+            assert(bytes_equal_text(m->digest[i].id.node_id, gossip_node_name(id, name)));
         }
     }
 }
@@ -186,13 +181,11 @@ static void write_again_and_again(struct fuzz *f, struct reader *r)
 /* An Ack begins with its delta, a V1 Syn with its digest. */
 static void try_inflated(struct fuzz *f, struct reader *r)
 {
-    uint8_t datagram[GOSSIP_DATAGRAM_BYTES] = {
-            0x53, 0xb0, GOSSIP_V1, GOSSIP_ACK};
+    uint8_t datagram[GOSSIP_DATAGRAM_BYTES] = {0x53, 0xb0, GOSSIP_V1, GOSSIP_ACK};
     size_t size;
 
     datagram[3] = fuzz_is(r) ? GOSSIP_SYN : GOSSIP_ACK;
-    gossip_blocks_begin(
-            &f->blocks, datagram + 4, sizeof(datagram) - 6, GOSSIP_BLOCK_BYTES);
+    gossip_blocks_begin(&f->blocks, datagram + 4, sizeof(datagram) - 6, GOSSIP_BLOCK_BYTES);
     while (fuzz_goes_on(r)) {
         write_again_and_again(f, r);
     }

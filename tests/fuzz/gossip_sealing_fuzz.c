@@ -44,8 +44,8 @@ static void keep(struct fuzz *f, int to, struct bytes datagram)
 static size_t deliver(struct fuzz *f, int to, struct bytes datagram)
 {
     uint8_t *copy = fuzz_copy(datagram);
-    struct gossip_opened opened = gossip_open(&f->sides[to], f->now_ms,
-            &f->addrs[1 - to], bytes_of(copy, datagram.size), false);
+    struct gossip_opened opened = gossip_open(
+            &f->sides[to], f->now_ms, &f->addrs[1 - to], bytes_of(copy, datagram.size), false);
     size_t accepted = opened.message.size;
 
     assert(opened.answer.size <= datagram.size);
@@ -96,8 +96,8 @@ static void act(struct fuzz *f, struct reader *r)
     case 2:
     case 3:
         keep(f, 1 - side,
-                gossip_seal(&f->sides[side], &f->ring.keys[0],
-                        &f->addrs[1 - side], fuzz_bytes(r, MESSAGE_MAX)));
+                gossip_seal(&f->sides[side], &f->ring.keys[0], &f->addrs[1 - side],
+                        fuzz_bytes(r, MESSAGE_MAX)));
         break;
     default:
         deliver_one(f, r);

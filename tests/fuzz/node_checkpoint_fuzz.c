@@ -82,18 +82,15 @@ static void some_place(struct fuzz *f, struct control_announcement *a)
     struct shuffle_sink_id sink = {any_id(f), fuzz_number(&f->r), 1};
 
     shuffle_wire_put_sink(&w, &sink);
-    f->place =
-            (struct shuffle_cut_placement){.stage = disturb_stage(f->choices),
-                    .sinks = {near(f, a->epoch), writer_bytes(&w)}};
+    f->place = (struct shuffle_cut_placement){
+            .stage = disturb_stage(f->choices), .sinks = {near(f, a->epoch), writer_bytes(&w)}};
     a->places = &f->place;
     a->places_count = 1;
 }
 
-static struct control_announcement made_up_announcement(
-        struct fuzz *f, const struct checkpoint *to)
+static struct control_announcement made_up_announcement(struct fuzz *f, const struct checkpoint *to)
 {
-    struct control_announcement a = {
-            .phase = (enum control_phase)fuzz_below(&f->r, 3),
+    struct control_announcement a = {.phase = (enum control_phase)fuzz_below(&f->r, 3),
             .epoch = near(f, to->epoch),
             .is_weft = fuzz_below(&f->r, 4) != 0,
             .leader = any_id(f),
@@ -101,8 +98,7 @@ static struct control_announcement made_up_announcement(
 
     a.generation = near(f, generation_of(f, a.leader));
     a.attempt = near(f, to->participant.attempt.attempt);
-    a.checkpoint_id =
-            near(f, checkpoint_attempt_id(a.leader, a.generation, a.epoch));
+    a.checkpoint_id = near(f, checkpoint_attempt_id(a.leader, a.generation, a.epoch));
     a.min_watermark.is_set = fuzz_is(&f->r);
     a.min_watermark.ms = (int64_t)fuzz_number(&f->r);
     a.members = f->ids;
@@ -124,8 +120,7 @@ static struct control_announcement made_up_announcement(
 }
 
 /* Written and read again: only valid records reach the cores. */
-static void announce(
-        struct fuzz *f, struct checkpoint *c, uint64_t at_us, uint64_t from)
+static void announce(struct fuzz *f, struct checkpoint *c, uint64_t at_us, uint64_t from)
 {
     struct control_announcement a = made_up_announcement(f, c);
     uint64_t version = fuzz_is(&f->r) ? fuzz_number(&f->r) : 0;
@@ -136,8 +131,7 @@ static void announce(
     }
 }
 
-static void acknowledge(
-        struct fuzz *f, struct checkpoint *c, uint64_t at_us, uint64_t from)
+static void acknowledge(struct fuzz *f, struct checkpoint *c, uint64_t at_us, uint64_t from)
 {
     const struct control_announcement *attempt = &c->lead.attempt;
     struct control_ack ack = {.epoch = near(f, attempt->epoch),
@@ -154,8 +148,8 @@ static void acknowledge(
     ack.error = bytes_text("no");
     ack.local_watermark.is_set = fuzz_is(&f->r);
     ack.local_watermark.ms = (int64_t)fuzz_number(&f->r);
-    f->sinks[0] = (struct shuffle_member_sink){
-            disturb_stage(f->choices), fuzz_number(&f->r), false};
+    f->sinks[0] =
+            (struct shuffle_member_sink){disturb_stage(f->choices), fuzz_number(&f->r), false};
     ack.sinks_count = fuzz_below(&f->r, 2);
     ack.missing_count = some_members(f);
     if (control_write_ack(&ack, f->text, sizeof(f->text)) == 0 &&
@@ -164,11 +158,9 @@ static void acknowledge(
     }
 }
 
-static void demand(
-        struct fuzz *f, struct checkpoint *c, uint64_t at_us, uint64_t from)
+static void demand(struct fuzz *f, struct checkpoint *c, uint64_t at_us, uint64_t from)
 {
-    struct control_request request = {
-            .why = (enum control_why)fuzz_below(&f->r, 8),
+    struct control_request request = {.why = (enum control_why)fuzz_below(&f->r, 8),
             .asked = fuzz_number(&f->r),
             .leader = any_id(f),
             .epoch = near(f, c->epoch),
@@ -183,8 +175,7 @@ static void demand(
     }
 }
 
-static void tell_of(
-        struct fuzz *f, struct checkpoint *c, uint64_t at_us, uint64_t from)
+static void tell_of(struct fuzz *f, struct checkpoint *c, uint64_t at_us, uint64_t from)
 {
     uint8_t how = reader_u8(&f->r);
     struct checkpoint_member facts = {.id = from,
@@ -206,8 +197,7 @@ static void tell_of(
 
 static void forge(struct fuzz *f)
 {
-    static void (*const fakes[])(
-            struct fuzz *, struct checkpoint *, uint64_t, uint64_t) = {
+    static void (*const fakes[])(struct fuzz *, struct checkpoint *, uint64_t, uint64_t) = {
             announce, announce, acknowledge, acknowledge, demand, tell_of};
     uint64_t to = 1 + fuzz_below(&f->r, f->w->options.nodes);
     uint64_t from = any_id(f);

@@ -18,8 +18,7 @@ struct texts {
     char second[TEXT_BYTES];
 };
 
-static void try_announcement(
-        struct control_memory *m, struct bytes json, struct texts *t)
+static void try_announcement(struct control_memory *m, struct bytes json, struct texts *t)
 {
     struct control_announcement a;
 
@@ -32,8 +31,7 @@ static void try_announcement(
     assert(strcmp(t->first, t->second) == 0);
 }
 
-static void try_ack(
-        struct control_memory *m, struct bytes json, struct texts *t)
+static void try_ack(struct control_memory *m, struct bytes json, struct texts *t)
 {
     struct control_ack ack;
 
@@ -46,8 +44,7 @@ static void try_ack(
     assert(strcmp(t->first, t->second) == 0);
 }
 
-static void try_request(
-        struct control_memory *m, struct bytes json, struct texts *t)
+static void try_request(struct control_memory *m, struct bytes json, struct texts *t)
 {
     struct control_request request;
 
@@ -60,8 +57,7 @@ static void try_request(
     assert(strcmp(t->first, t->second) == 0);
 }
 
-static void try_placing(
-        struct control_memory *m, struct bytes json, struct texts *t)
+static void try_placing(struct control_memory *m, struct bytes json, struct texts *t)
 {
     struct control_placing placing;
 
@@ -74,8 +70,7 @@ static void try_placing(
     assert(strcmp(t->first, t->second) == 0);
 }
 
-static void try_commit(
-        struct control_memory *m, struct bytes json, struct texts *t)
+static void try_commit(struct control_memory *m, struct bytes json, struct texts *t)
 {
     struct control_commit commit;
 
@@ -110,8 +105,7 @@ static void assert_object(struct bytes json)
     struct json_walk walk;
     struct bytes value;
 
-    if (json.size <= JSON_TOKENER_DEFAULT_DEPTH &&
-            json_walk_document(json, &value) &&
+    if (json.size <= JSON_TOKENER_DEFAULT_DEPTH && json_walk_document(json, &value) &&
             json_walk_enter(value, '{', &walk)) {
         struct json_object *object = json_parse(json);
 

@@ -73,8 +73,7 @@ static void say_datagram(struct fuzz *f, struct bytes datagram)
         struct world_node *n = world_node_at(f->w, i);
 
         if (n->is_up) {
-            node_datagram(&n->core, now_ms(f, n), &from,
-                    bytes_of(copy, datagram.size));
+            node_datagram(&n->core, now_ms(f, n), &from, bytes_of(copy, datagram.size));
             world_settle(f->w, n);
         }
     }
@@ -83,12 +82,10 @@ static void say_datagram(struct fuzz *f, struct bytes datagram)
 
 static void beat(struct fuzz *f)
 {
-    struct gossip_digest_entry line = {.id = stranger_id(),
-            .heartbeat = ++f->heartbeat,
-            .max_version = f->version};
+    struct gossip_digest_entry line = {
+            .id = stranger_id(), .heartbeat = ++f->heartbeat, .max_version = f->version};
 
-    gossip_encode_begin(&f->encoder, GOSSIP_V0, GOSSIP_SYN, bytes_text("weft"),
-            f->datagram);
+    gossip_encode_begin(&f->encoder, GOSSIP_V0, GOSSIP_SYN, bytes_text("weft"), f->datagram);
     (void)gossip_encode_digest_entry(&f->encoder, &line);
     say_datagram(f, gossip_encode_finish(&f->encoder));
 }
@@ -106,8 +103,7 @@ static void beat_as_twin(struct fuzz *f)
         line.id.addr = world_gossip_addr(1);
         line.max_version = fuzz_number(&f->r);
     }
-    gossip_encode_begin(&f->encoder, GOSSIP_V1, GOSSIP_SYN, bytes_text("weft"),
-            f->datagram);
+    gossip_encode_begin(&f->encoder, GOSSIP_V1, GOSSIP_SYN, bytes_text("weft"), f->datagram);
     (void)gossip_encode_digest_entry(&f->encoder, &line);
     say_datagram(f, gossip_encode_finish(&f->encoder));
 }
@@ -120,8 +116,7 @@ static void say_key(struct fuzz *f, const char *key, struct bytes value)
             .version = f->version + 1,
             .status = fuzz_below(&f->r, 16) == 15 ? KV_DELETE : KV_SET};
 
-    gossip_encode_begin(
-            &f->encoder, GOSSIP_V0, GOSSIP_ACK, bytes_of(NULL, 0), f->datagram);
+    gossip_encode_begin(&f->encoder, GOSSIP_V0, GOSSIP_ACK, bytes_of(NULL, 0), f->datagram);
     (void)gossip_encode_delta(&f->encoder);
     if (gossip_encode_node(&f->encoder, &id, 0, f->version) &&
             gossip_encode_entry(&f->encoder, &entry)) {
@@ -174,8 +169,7 @@ static const char *announcement(struct fuzz *f)
     struct shuffle_sink_id sink = {STRANGER, GENERATION, 1};
     struct shuffle_cut_placement place = {.stage = words};
     struct control_asked asked = {any_id(f), near(f, 0)};
-    struct control_announcement a = {
-            .phase = (enum control_phase)fuzz_below(&f->r, 3),
+    struct control_announcement a = {.phase = (enum control_phase)fuzz_below(&f->r, 3),
             .epoch = near(f, c->epoch),
             .is_weft = fuzz_below(&f->r, 8) != 7,
             .leader = any_id(f),
@@ -202,18 +196,14 @@ static const char *announcement(struct fuzz *f)
     a.checkpoint_id = checkpoint_attempt_id(a.leader, a.generation, a.epoch);
     shuffle_wire_put_sink(&w, &sink);
     place.sinks = (struct shuffle_wire_sinks){a.epoch, writer_bytes(&w)};
-    return control_write_announcement(&a, f->text, sizeof(f->text)) == 0
-                   ? f->text
-                   : "";
+    return control_write_announcement(&a, f->text, sizeof(f->text)) == 0 ? f->text : "";
 }
 
 static const char *acknowledgement(struct fuzz *f)
 {
-    const struct control_announcement *at =
-            &first(f)->core.checkpoint.lead.attempt;
+    const struct control_announcement *at = &first(f)->core.checkpoint.lead.attempt;
     struct shuffle_member_sink sink = {bytes_text("words"), near(f, 0), false};
-    struct control_ack ack = {
-            .epoch = near(f, at->epoch) - fuzz_below(&f->r, 2),
+    struct control_ack ack = {.epoch = near(f, at->epoch) - fuzz_below(&f->r, 2),
             .ok = fuzz_below(&f->r, 4) != 3,
             .is_weft = fuzz_below(&f->r, 8) != 7,
             .checkpoint_id = at->checkpoint_id,
@@ -224,15 +214,13 @@ static const char *acknowledgement(struct fuzz *f)
 
     ack.has_error = !ack.ok;
     ack.error = bytes_text("no");
-    return control_write_ack(&ack, f->text, sizeof(f->text)) == 0 ? f->text
-                                                                  : "";
+    return control_write_ack(&ack, f->text, sizeof(f->text)) == 0 ? f->text : "";
 }
 
 static const char *request(struct fuzz *f)
 {
     const struct bytes words = bytes_text("words");
-    struct control_request request = {
-            .why = (enum control_why)fuzz_below(&f->r, 8),
+    struct control_request request = {.why = (enum control_why)fuzz_below(&f->r, 8),
             .stages = &words,
             .stages_count = fuzz_below(&f->r, 2),
             .asked = near(f, 0),
@@ -240,9 +228,7 @@ static const char *request(struct fuzz *f)
             .epoch = near(f, first(f)->core.checkpoint.epoch)};
 
     request.generation = generation_of(f, request.leader);
-    return control_write_request(&request, f->text, sizeof(f->text)) == 0
-                   ? f->text
-                   : "";
+    return control_write_request(&request, f->text, sizeof(f->text)) == 0 ? f->text : "";
 }
 
 static void gossip(struct fuzz *f)
@@ -261,8 +247,7 @@ static void gossip(struct fuzz *f)
         say_key(f, "control:barrier-ack", bytes_text(acknowledgement(f)));
         break;
     case 4:
-        say_key(f, "node:state",
-                bytes_text(fuzz_is(&f->r) ? "draining" : "active"));
+        say_key(f, "node:state", bytes_text(fuzz_is(&f->r) ? "draining" : "active"));
         break;
     case 5:
         say_key(f, "weft:place:words",
@@ -297,14 +282,12 @@ static void say_bytes(struct fuzz *f, size_t link, struct bytes bytes)
     struct world_node *n = first(f);
 
     if (f->links[link] != 0 && n->is_up) {
-        shuffle_pool_received(
-                &n->core.pool, now_ms(f, n), f->links[link], bytes);
+        shuffle_pool_received(&n->core.pool, now_ms(f, n), f->links[link], bytes);
         world_settle(f->w, n);
     }
 }
 
-static void say_frame(
-        struct fuzz *f, size_t link, uint8_t tag, struct bytes payload)
+static void say_frame(struct fuzz *f, size_t link, uint8_t tag, struct bytes payload)
 {
     struct writer w = writer_of(f->frame, sizeof(f->frame));
 
@@ -339,9 +322,8 @@ static void connect_to(struct fuzz *f, size_t link, bool greets)
     uint8_t payload[8];
     struct writer w = writer_of(payload, sizeof(payload));
 
-    if (f->links[link] != 0 ||
-            shuffle_pool_accepted(&first(f)->core.pool, now_ms(f, first(f)),
-                    &from, &f->links[link]) != 0) {
+    if (f->links[link] != 0 || shuffle_pool_accepted(&first(f)->core.pool, now_ms(f, first(f)),
+                                       &from, &f->links[link]) != 0) {
         return;
     }
     world_settle(f->w, first(f));
@@ -361,8 +343,8 @@ static void answer_attempts(struct fuzz *f)
     for (size_t link = 0; link < LINKS; link++) {
         struct world_endpoint *end = n->ends;
 
-        while (end != NULL && (end->state != WORLD_END_CALLING ||
-                                      world_other(end)->address != STRANGER)) {
+        while (end != NULL &&
+                (end->state != WORLD_END_CALLING || world_other(end)->address != STRANGER)) {
             end = end->next;
         }
         if (end != NULL && f->links[link] == 0) {
@@ -378,11 +360,9 @@ static struct bytes open_of(struct fuzz *f, struct writer *w)
 {
     uint8_t packed[2 * SHUFFLE_SINK_BYTES];
     struct writer sinks = writer_of(packed, sizeof(packed));
-    struct shuffle_sink_id ours = {
-            1, NODE_GENERATION, 1 + fuzz_below(&f->r, 2)};
+    struct shuffle_sink_id ours = {1, NODE_GENERATION, 1 + fuzz_below(&f->r, 2)};
     struct shuffle_sink_id theirs = {STRANGER, GENERATION, 1};
-    struct shuffle_wire_open open = {
-            .stream = 1 + (uint32_t)fuzz_below(&f->r, 3),
+    struct shuffle_wire_open open = {.stream = 1 + (uint32_t)fuzz_below(&f->r, 3),
             .source = {STRANGER, GENERATION, 1},
             .format = SHUFFLE_FORMAT_WHOLE,
             .stage = bytes_text("words")};
@@ -399,8 +379,7 @@ static struct bytes open_of(struct fuzz *f, struct writer *w)
 
 static struct bytes data_of(struct fuzz *f, struct writer *w)
 {
-    shuffle_wire_encode_data_head(
-            w, 1 + (uint32_t)fuzz_below(&f->r, 3), fuzz_below(&f->r, 8));
+    shuffle_wire_encode_data_head(w, 1 + (uint32_t)fuzz_below(&f->r, 3), fuzz_below(&f->r, 8));
     for (size_t n = fuzz_below(&f->r, 4); n > 0; n--) {
         writer_u32le(w, 3);
         writer_put(w, bytes_text("one"));
@@ -411,8 +390,7 @@ static struct bytes data_of(struct fuzz *f, struct writer *w)
 static struct bytes mark_of(struct fuzz *f, struct writer *w)
 {
     const struct checkpoint *c = &first(f)->core.checkpoint;
-    struct shuffle_wire_mark mark = {
-            .stream = 1 + (uint32_t)fuzz_below(&f->r, 3),
+    struct shuffle_wire_mark mark = {.stream = 1 + (uint32_t)fuzz_below(&f->r, 3),
             .next = fuzz_below(&f->r, 8),
             .checkpoint = fuzz_is(&f->r) ? c->participant.cut : 0,
             .epoch = near(f, c->participant.attempt.epoch),
@@ -446,9 +424,8 @@ static struct bytes numbers_of(struct fuzz *f, uint8_t tag, struct writer *w)
 
         shuffle_wire_encode(w, SHUFFLE_TAG_FAIL, &fail);
     } else if (tag == SHUFFLE_TAG_OPENED) {
-        struct shuffle_wire_opened opened = {.stream = stream,
-                .code = (uint8_t)fuzz_below(&f->r, 2),
-                .limit = 1 << 18};
+        struct shuffle_wire_opened opened = {
+                .stream = stream, .code = (uint8_t)fuzz_below(&f->r, 2), .limit = 1 << 18};
 
         shuffle_wire_encode(w, SHUFFLE_TAG_OPENED, &opened);
     } else {
@@ -463,8 +440,7 @@ static struct bytes numbers_of(struct fuzz *f, uint8_t tag, struct writer *w)
 
 static void say_control(struct fuzz *f, size_t link)
 {
-    struct shuffle_wire_control control = {
-            .kind = (uint8_t)(1 + fuzz_below(&f->r, 3))};
+    struct shuffle_wire_control control = {.kind = (uint8_t)(1 + fuzz_below(&f->r, 3))};
     uint8_t payload[FRAME_BYTES - 16];
     struct writer w = writer_of(payload, sizeof(payload));
 
@@ -487,8 +463,8 @@ static void say_control(struct fuzz *f, size_t link)
 
 static void say(struct fuzz *f, size_t link)
 {
-    static const uint8_t numbers[] = {SHUFFLE_TAG_GRANT, SHUFFLE_TAG_DONE,
-            SHUFFLE_TAG_FAIL, SHUFFLE_TAG_OPENED, SHUFFLE_TAG_BARRIER};
+    static const uint8_t numbers[] = {SHUFFLE_TAG_GRANT, SHUFFLE_TAG_DONE, SHUFFLE_TAG_FAIL,
+            SHUFFLE_TAG_OPENED, SHUFFLE_TAG_BARRIER};
     uint8_t payload[512];
     struct writer w = writer_of(payload, sizeof(payload));
     uint8_t tag;
@@ -529,8 +505,7 @@ static void say(struct fuzz *f, size_t link)
 static void hang_up(struct fuzz *f, size_t link)
 {
     if (f->links[link] != 0) {
-        shuffle_pool_closed(&first(f)->core.pool, now_ms(f, first(f)),
-                f->links[link], NULL);
+        shuffle_pool_closed(&first(f)->core.pool, now_ms(f, first(f)), f->links[link], NULL);
         f->links[link] = 0;
         world_settle(f->w, first(f));
     }
@@ -549,8 +524,7 @@ static void read_links(struct fuzz *f)
             f->links[i] = 0;
         }
         while (f->links[i] != 0 && first(f)->is_up &&
-                (count = shuffle_pool_output(
-                         pool, f->links[i], pieces, 8, 1 << 16)) > 0) {
+                (count = shuffle_pool_output(pool, f->links[i], pieces, 8, 1 << 16)) > 0) {
             size_t bytes = 0;
 
             for (size_t k = 0; k < count; k++) {
@@ -568,8 +542,7 @@ static void read_links(struct fuzz *f)
 /* The simulator only carries its bytes. */
 static struct world_program *add_program(struct fuzz *f, struct world_node *n)
 {
-    struct world_program *c =
-            world_add_program(f->w, WORLD_CALLER, n->number, "");
+    struct world_program *c = world_add_program(f->w, WORLD_CALLER, n->number, "");
 
     c->hangs = true;
     return c;
@@ -577,21 +550,18 @@ static struct world_program *add_program(struct fuzz *f, struct world_node *n)
 
 static void call(struct fuzz *f, struct world_node *n)
 {
-    static const char *const calls[] = {"{\"cmd\":\"members\"}",
-            "{\"cmd\":\"members\",\"wait\":3}", "{\"cmd\":\"info\"}",
-            "{\"cmd\":\"health\"}", "{\"cmd\":\"barrier\"}",
+    static const char *const calls[] = {"{\"cmd\":\"members\"}", "{\"cmd\":\"members\",\"wait\":3}",
+            "{\"cmd\":\"info\"}", "{\"cmd\":\"health\"}", "{\"cmd\":\"barrier\"}",
             "{\"cmd\":\"checkpoints\"}", "{\"cmd\":\"leave\"}",
             "{\"cmd\":\"kv_get\",\"key\":\"node:state\",\"node\":\"3\"}",
             "{\"cmd\":\"kv_set\",\"key\":\"a\",\"value\":\"b\",\"ttl\":true}",
             "{\"cmd\":\"kv_set\",\"key\":\"a\",\"value\":\"c\"}",
-            "{\"cmd\":\"kv_del\",\"key\":\"a\"}",
-            "{\"cmd\":\"kv_ls\",\"all\":true,\"dead\":true}",
+            "{\"cmd\":\"kv_del\",\"key\":\"a\"}", "{\"cmd\":\"kv_ls\",\"all\":true,\"dead\":true}",
             "{\"cmd\":\"kv_watch\",\"prefix\":\"\"}",
             "{\"cmd\":\"forget_source\",\"stage\":\"words\",\"name\":\"a\"}",
             "{\"cmd\":\"forget_node\",\"nodes\":[\"2\",\"3\"],\"force\":true}"};
     const struct shuffle_wire_call call = {.id = 1,
-            .json = bytes_text(calls[fuzz_below(
-                    &f->r, sizeof(calls) / sizeof(calls[0]))])};
+            .json = bytes_text(calls[fuzz_below(&f->r, sizeof(calls) / sizeof(calls[0]))])};
 
     world_put(f->w, add_program(f, n), SHUFFLE_TAG_CALL, &call);
 }
@@ -601,8 +571,7 @@ static void attach(struct fuzz *f, struct world_node *n)
     bool is_laminar = fuzz_below(&f->r, 3) == 2;
     struct shuffle_wire_attach attach = {
             .role = fuzz_is(&f->r) ? SHUFFLE_ROLE_SOURCE : SHUFFLE_ROLE_SINK,
-            .format =
-                    is_laminar ? SHUFFLE_FORMAT_LAMINAR : SHUFFLE_FORMAT_WHOLE,
+            .format = is_laminar ? SHUFFLE_FORMAT_LAMINAR : SHUFFLE_FORMAT_WHOLE,
             .want = 1 + (uint32_t)fuzz_below(&f->r, 2),
             .stage = bytes_text(is_laminar ? "laminar" : "words")};
 
@@ -620,8 +589,7 @@ static void put_record(struct fuzz *f, struct writer *w)
     struct bytes body = bytes_text(fuzz_is(&f->r) ? "one" : "two");
 
     if (fuzz_below(&f->r, 3) == 2) {
-        shuffle_record_put_laminar_head(
-                w, STRANGER, (uint32_t)fuzz_below(&f->r, 256), body.size);
+        shuffle_record_put_laminar_head(w, STRANGER, (uint32_t)fuzz_below(&f->r, 256), body.size);
     } else {
         writer_u32le(w, (uint32_t)body.size);
     }
@@ -632,8 +600,7 @@ static void say_locally(struct fuzz *f, struct world_program *c)
 {
     uint8_t payload[512];
     struct writer w = writer_of(payload, sizeof(payload));
-    static const uint8_t numbers[] = {
-            SHUFFLE_TAG_GRANT, SHUFFLE_TAG_DONE, SHUFFLE_TAG_FAIL};
+    static const uint8_t numbers[] = {SHUFFLE_TAG_GRANT, SHUFFLE_TAG_DONE, SHUFFLE_TAG_FAIL};
     uint8_t tag = numbers[fuzz_below(&f->r, sizeof(numbers))];
 
     switch (fuzz_below(&f->r, 5)) {
@@ -703,8 +670,7 @@ static void read_answers(struct fuzz *f, struct world_program *c)
     struct frame frame;
     size_t size;
 
-    while (frame_peek(world_bytes_view(&c->from_node), &frame, &size) ==
-            FRAME_WHOLE) {
+    while (frame_peek(world_bytes_view(&c->from_node), &frame, &size) == FRAME_WHOLE) {
         if (frame.tag == SHUFFLE_TAG_RESULT) {
             assert(shuffle_wire_decode(frame.tag, frame.payload, &result));
             show(f, result.json);
@@ -802,8 +768,7 @@ static void start(struct fuzz *f)
 
     f->count = 1 + how % 2;
     f->has_disk = (how & 0x40) != 0;
-    f->w = world_open(&(struct world_options){
-            .nodes = STRANGER, .has_disk = f->has_disk});
+    f->w = world_open(&(struct world_options){.nodes = STRANGER, .has_disk = f->has_disk});
     f->w->has_forger = true;
     world_node_at(f->w, STRANGER)->is_lost = (how & 0x80) != 0;
     for (uint64_t i = 1; i <= STRANGER; i++) {
@@ -831,8 +796,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     assert(f->nowhere != NULL);
     f->r = reader_of(bytes_of(data, size));
     start(f);
-    for (size_t i = 0; i < STEPS_MAX && fuzz_goes_on(&f->r) && first(f)->is_up;
-            i++) {
+    for (size_t i = 0; i < STEPS_MAX && fuzz_goes_on(&f->r) && first(f)->is_up; i++) {
         step(f);
     }
     world_free(f->w);

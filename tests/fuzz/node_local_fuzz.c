@@ -29,13 +29,11 @@ static bool may_say(enum local_role role, uint8_t tag)
     case LOCAL_CALLER:
         return tag == SHUFFLE_TAG_CALL;
     case LOCAL_SOURCE:
-        return tag == SHUFFLE_TAG_ATTACH || tag == SHUFFLE_TAG_DATA ||
-               tag == SHUFFLE_TAG_MARK || tag == SHUFFLE_TAG_FAIL ||
-               tag == SHUFFLE_TAG_HEADER || tag == SHUFFLE_TAG_POSITION;
+        return tag == SHUFFLE_TAG_ATTACH || tag == SHUFFLE_TAG_DATA || tag == SHUFFLE_TAG_MARK ||
+               tag == SHUFFLE_TAG_FAIL || tag == SHUFFLE_TAG_HEADER || tag == SHUFFLE_TAG_POSITION;
     case LOCAL_SINK:
-        return tag == SHUFFLE_TAG_ATTACH || tag == SHUFFLE_TAG_GRANT ||
-               tag == SHUFFLE_TAG_MARK || tag == SHUFFLE_TAG_DONE ||
-               tag == SHUFFLE_TAG_FAIL;
+        return tag == SHUFFLE_TAG_ATTACH || tag == SHUFFLE_TAG_GRANT || tag == SHUFFLE_TAG_MARK ||
+               tag == SHUFFLE_TAG_DONE || tag == SHUFFLE_TAG_FAIL;
     case LOCAL_FREE:
     case LOCAL_NEW:
         break;
@@ -51,8 +49,7 @@ static void take_frames(struct fuzz *f, uint32_t client, bool stashes)
     while ((input = local_next(&f->local, client, &frame)) == LOCAL_FRAME) {
         assert(may_say(f->local.clients[client].role, frame.tag));
         assert(frame.tag == SHUFFLE_TAG_DATA ||
-                frame.payload.size <=
-                        shuffle_wire_payload_max(frame.tag, MAX_FRAME));
+                frame.payload.size <= shuffle_wire_payload_max(frame.tag, MAX_FRAME));
         fuzz_touch(frame.payload);
         if (stashes) {
             local_stash(&f->local, client, &frame);

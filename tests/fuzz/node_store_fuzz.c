@@ -14,8 +14,7 @@ enum {
     PATH_BYTES = 512,
 };
 
-static const char *path_of(
-        const char *dir, const char *name, char path[static PATH_BYTES])
+static const char *path_of(const char *dir, const char *name, char path[static PATH_BYTES])
 {
     (void)snprintf(path, PATH_BYTES, "%s/%s", dir, name);
     return path;
@@ -52,11 +51,10 @@ static void remove_all(const char *dir)
     assert(rmdir(dir) == 0);
 }
 
-static bool is_same(const struct checkpoint_decision *a,
-        const struct checkpoint_decision *b)
+static bool is_same(const struct checkpoint_decision *a, const struct checkpoint_decision *b)
 {
-    return a->leader == b->leader && a->generation == b->generation &&
-           a->epoch == b->epoch && a->is_committed == b->is_committed;
+    return a->leader == b->leader && a->generation == b->generation && a->epoch == b->epoch &&
+           a->is_committed == b->is_committed;
 }
 
 /* The same memory again; and its latest decision, which stays as it is. */

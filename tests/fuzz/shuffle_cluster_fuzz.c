@@ -26,11 +26,10 @@ static void pass_time(struct choices c)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static fault *const steps[16] = {add_any_program, add_any_program,
-            add_any_program, end_program, change_pace, disturb_link,
-            disturb_link, disturb_node, pass_time, pass_time, pass_time,
-            request_checkpoint, request_checkpoint, request_checkpoint,
-            give_up_checkpoint, add_any_program};
+    static fault *const steps[16] = {add_any_program, add_any_program, add_any_program, end_program,
+            change_pace, disturb_link, disturb_link, disturb_node, pass_time, pass_time, pass_time,
+            request_checkpoint, request_checkpoint, request_checkpoint, give_up_checkpoint,
+            add_any_program};
     struct reader r = reader_of(bytes_of(data, size));
     const struct choices c = {.input = &r};
     size_t nodes = 2 + fuzz_below(&r, 2);

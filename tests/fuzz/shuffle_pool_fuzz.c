@@ -52,8 +52,7 @@ static void drain(struct fixture *f)
     while (shuffle_pool_next(&f->pool, &action)) {
         if (action.type == SHUFFLE_POOL_CONNECT) {
             f->outgoing = action.link;
-        } else if (action.type == SHUFFLE_POOL_FRAME ||
-                   action.type == SHUFFLE_POOL_LAMINAR) {
+        } else if (action.type == SHUFFLE_POOL_FRAME || action.type == SHUFFLE_POOL_LAMINAR) {
             fuzz_touch(action.payload);
         }
     }
@@ -76,14 +75,12 @@ static void write_out(struct fixture *f, uint32_t link)
     drain(f);
 }
 
-static void receive(
-        struct fixture *f, uint32_t link, struct bytes bytes, size_t cut)
+static void receive(struct fixture *f, uint32_t link, struct bytes bytes, size_t cut)
 {
     while (bytes.size > 0) {
         size_t n = bytes.size < cut ? bytes.size : cut;
 
-        shuffle_pool_received(
-                &f->pool, f->now_ms, link, bytes_of(bytes.data, n));
+        shuffle_pool_received(&f->pool, f->now_ms, link, bytes_of(bytes.data, n));
         drain(f);
         write_out(f, link);
         bytes = bytes_skip(bytes, n);
@@ -101,13 +98,13 @@ static uint32_t accept_one(struct fixture *f)
 
 static const uint8_t hello[] = {0, 0, 0, 9, 4, 7, 0, 0, 0, 0, 0, 0, 0};
 
-static const uint8_t greet[] = {0, 0, 0, 0x30, 0x10, 1, 0, 1, 0, 7, 0, 0, 0, 0,
-        0, 0, 0, 0, 0xa8, 0xda, 0x76, 0x9b, 1, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0, 0,
-        0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 1, 0, 0, 4, 'w', 'e', 'f', 't'};
+static const uint8_t greet[] = {0, 0, 0, 0x30, 0x10, 1, 0, 1, 0, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0xa8,
+        0xda, 0x76, 0x9b, 1, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 1, 0, 0,
+        4, 'w', 'e', 'f', 't'};
 
-static const uint8_t welcome[] = {0, 0, 0, 0x30, 0x11, 1, 0, 1, 0, 7, 0, 0, 0,
-        0, 0, 0, 0, 0, 0xa8, 0xda, 0x76, 0x9b, 1, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0,
-        0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 1, 0, 0, 4, 'w', 'e', 'f', 't'};
+static const uint8_t welcome[] = {0, 0, 0, 0x30, 0x11, 1, 0, 1, 0, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0xa8,
+        0xda, 0x76, 0x9b, 1, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 1, 0, 0,
+        4, 'w', 'e', 'f', 't'};
 
 /* An outgoing link to a Weft peer or a LaminarDB peer. */
 static uint32_t connect_one(struct fixture *f, bool speaks_weft)

@@ -36,8 +36,7 @@ static void open_side(struct fuzz *f, int i)
 {
     struct side *s = &f->sides[i];
 
-    s->secure = i == 0 ? shuffle_secure_connect(
-                                 &f->ring, &f->ring.keys[0], &f->blocks)
+    s->secure = i == 0 ? shuffle_secure_connect(&f->ring, &f->ring.keys[0], &f->blocks)
                        : shuffle_secure_accept(&f->ring);
     assert(s->secure != NULL);
     outbox_init(&s->out, &f->blocks, &f->blocks, 1 << 24);
@@ -67,8 +66,8 @@ static void receive(struct fuzz *f, struct side *s, struct bytes bytes)
 
     shuffle_secure_receive(s->secure, bytes_of(copy, bytes.size));
     for (;;) {
-        enum shuffle_secure_status status = shuffle_secure_next(
-                s->secure, &s->in, f->decrypted, &f->blocks);
+        enum shuffle_secure_status status =
+                shuffle_secure_next(s->secure, &s->in, f->decrypted, &f->blocks);
 
         if (status == SHUFFLE_SECURE_FAILED) {
             f->has_failed = true;
@@ -88,8 +87,7 @@ static void receive(struct fuzz *f, struct side *s, struct bytes bytes)
 static void move(struct fuzz *f, int from, size_t size, size_t change)
 {
     struct side *s = &f->sides[from];
-    struct bytes output =
-            shuffle_secure_output(s->secure, &s->out, &f->blocks, &f->blocks);
+    struct bytes output = shuffle_secure_output(s->secure, &s->out, &f->blocks, &f->blocks);
     uint8_t *copy;
 
     if (output.size == 0) {
@@ -114,8 +112,7 @@ static void send_frame(struct fuzz *f, struct reader *r)
             .body = bytes_of(f->frame, size),
     };
 
-    if (f->sent_count < FRAMES_MAX &&
-            outbox_push(&f->sides[0].out, &frame) == 0) {
+    if (f->sent_count < FRAMES_MAX && outbox_push(&f->sides[0].out, &frame) == 0) {
         f->sent[f->sent_count++] = size;
     }
 }
@@ -132,8 +129,7 @@ static void run(struct fuzz *f, struct reader *r)
             break;
         default:
             move(f, 0, 1 + fuzz_below(r, READ_MAX),
-                    fuzz_below(r, 64) == 63 ? fuzz_below(r, READ_MAX)
-                                            : SIZE_MAX);
+                    fuzz_below(r, 64) == 63 ? fuzz_below(r, READ_MAX) : SIZE_MAX);
             break;
         }
     }

@@ -33,8 +33,7 @@ static void drain(struct fixture *f)
     while (shuffle_streams_next(&f->st, &action)) {
         block_free(action.block);
         if (action.type == SHUFFLE_STREAMS_LAMINAR) {
-            shuffle_streams_laminar_sent(
-                    &f->st, f->now_ms, action.client, 0, "");
+            shuffle_streams_laminar_sent(&f->st, f->now_ms, action.client, 0, "");
         }
     }
     shuffle_streams_check(&f->st);
@@ -42,8 +41,7 @@ static void drain(struct fixture *f)
 
 static void say_member(struct fixture *f, bool live)
 {
-    const struct shuffle_member_sink sink = {
-            .stage = bytes_text("words"), .number = 1};
+    const struct shuffle_member_sink sink = {.stage = bytes_text("words"), .number = 1};
     const struct shuffle_member member = {.id = PEER,
             .generation = 1,
             .live = live,
@@ -57,13 +55,10 @@ static void say_member(struct fixture *f, bool live)
 
 static void attach(struct fixture *f, uint32_t client, uint8_t role)
 {
-    const struct shuffle_wire_attach attach = {.role = role,
-            .format = SHUFFLE_FORMAT_WHOLE,
-            .want = 1,
-            .stage = bytes_text("words")};
+    const struct shuffle_wire_attach attach = {
+            .role = role, .format = SHUFFLE_FORMAT_WHOLE, .want = 1, .stage = bytes_text("words")};
 
-    if (shuffle_source_find(&f->st, client) == NULL &&
-            shuffle_sink_find(&f->st, client) == NULL) {
+    if (shuffle_source_find(&f->st, client) == NULL && shuffle_sink_find(&f->st, client) == NULL) {
         shuffle_streams_attach(&f->st, f->now_ms, client, &attach);
     }
 }
@@ -111,8 +106,7 @@ static bool receive(struct fixture *f, uint32_t link, struct bytes frame)
     if (frame.data[0] == SHUFFLE_TAG_OPEN) {
         payload = with_placement_id(payload, &w);
     }
-    return shuffle_streams_receive(
-            &f->st, f->now_ms, link, PEER, frame.data[0], payload);
+    return shuffle_streams_receive(&f->st, f->now_ms, link, PEER, frame.data[0], payload);
 }
 
 static void from_peer(struct fixture *f, uint32_t link, struct bytes frame)
@@ -122,16 +116,14 @@ static void from_peer(struct fixture *f, uint32_t link, struct bytes frame)
     if (!goes_on) {
         drain(f);
         shuffle_streams_link_down(&f->st, f->now_ms, link);
-        shuffle_streams_link_up(
-                &f->st, f->now_ms, link, PEER, link == LINK_OUT);
+        shuffle_streams_link_up(&f->st, f->now_ms, link, PEER, link == LINK_OUT);
     }
 }
 
 static void from_program(struct fixture *f, uint32_t client, struct bytes frame)
 {
-    bool goes_on = frame.size == 0 ||
-                   shuffle_streams_client(&f->st, f->now_ms, client,
-                           frame.data[0], bytes_skip(frame, 1), NULL);
+    bool goes_on = frame.size == 0 || shuffle_streams_client(&f->st, f->now_ms, client,
+                                              frame.data[0], bytes_skip(frame, 1), NULL);
 
     if (!goes_on) {
         shuffle_streams_client_gone(&f->st, f->now_ms, client);
@@ -142,8 +134,7 @@ static void from_program(struct fixture *f, uint32_t client, struct bytes frame)
 static void begin_cut(struct fixture *f, struct bytes bytes)
 {
     struct reader r = reader_of(bytes);
-    const struct shuffle_cut_member members[] = {
-            {PEER, true}, {LAMINAR, false}};
+    const struct shuffle_cut_member members[] = {{PEER, true}, {LAMINAR, false}};
     const struct bytes words = bytes_text("words");
     struct shuffle_cut_order order = {.members = members, .rotate = &words};
     uint8_t how = reader_u8(&r);
@@ -163,8 +154,7 @@ static void end_cut(struct fixture *f, struct bytes bytes)
     struct reader r = reader_of(bytes);
     uint8_t packed[2 * SHUFFLE_SINK_BYTES];
     struct writer w = writer_of(packed, sizeof(packed));
-    const struct shuffle_sink_id sinks[] = {
-            {PEER, 1, 1}, {US, 1, f->st.sinks_count}};
+    const struct shuffle_sink_id sinks[] = {{PEER, 1, 1}, {US, 1, f->st.sinks_count}};
     struct shuffle_cut_placement place = {.stage = bytes_text("words")};
     struct shuffle_cut_outcome outcome = {.text = "", .places = &place};
     uint8_t how = reader_u8(&r);
@@ -191,11 +181,10 @@ static void barrier(struct fixture *f, struct bytes bytes)
     b.checkpoint = reader_u8(&r);
     b.epoch = b.checkpoint;
     if (how % 4 == 0) {
-        shuffle_streams_barrier_sent(&f->st, f->now_ms,
-                how % 8 == 0 ? PEER : LAMINAR, b.checkpoint, -1, "no");
+        shuffle_streams_barrier_sent(
+                &f->st, f->now_ms, how % 8 == 0 ? PEER : LAMINAR, b.checkpoint, -1, "no");
     } else if (how % 4 == 1) {
-        shuffle_streams_barrier(
-                &f->st, f->now_ms, LINK_LAMINAR, LAMINAR, false, &b);
+        shuffle_streams_barrier(&f->st, f->now_ms, LINK_LAMINAR, LAMINAR, false, &b);
     } else {
         shuffle_streams_barrier(&f->st, f->now_ms, LINK_IN, PEER, true, &b);
     }
@@ -214,8 +203,8 @@ static void from_laminar(struct fixture *f, struct bytes bytes)
 {
     const struct shuffle_wire_vnode_data data = {1, bytes};
 
-    if (bytes.size == 0 || !shuffle_streams_laminar(&f->st, f->now_ms,
-                                   LINK_LAMINAR, LAMINAR, &data, NULL)) {
+    if (bytes.size == 0 ||
+            !shuffle_streams_laminar(&f->st, f->now_ms, LINK_LAMINAR, LAMINAR, &data, NULL)) {
         shuffle_streams_link_down(&f->st, f->now_ms, LINK_LAMINAR);
     }
 }

@@ -39,16 +39,14 @@ static void try_frame(uint8_t tag, struct bytes payload, struct writer *w)
 
 static void walk_records(struct bytes bytes, uint8_t format)
 {
-    struct shuffle_records records =
-            shuffle_records_of(bytes, format, RECORD_MAX);
+    struct shuffle_records records = shuffle_records_of(bytes, format, RECORD_MAX);
     struct shuffle_record record;
     size_t whole = 0;
     size_t count;
     bool is_fine = shuffle_records_count(bytes, format, RECORD_MAX, &count);
 
     while (shuffle_records_next(&records, &record)) {
-        assert(record.body.size + shuffle_record_head_bytes(format) ==
-                record.whole.size);
+        assert(record.body.size + shuffle_record_head_bytes(format) == record.whole.size);
         assert(record.key.size <= record.body.size);
         whole += record.whole.size;
         count--;
@@ -60,16 +58,14 @@ static void walk_records(struct bytes bytes, uint8_t format)
 /* The record without its hash is what is forwarded. */
 static void walk_hashed(struct bytes bytes)
 {
-    struct shuffle_records records =
-            shuffle_records_of(bytes, SHUFFLE_FORMAT_HASHED, RECORD_MAX);
+    struct shuffle_records records = shuffle_records_of(bytes, SHUFFLE_FORMAT_HASHED, RECORD_MAX);
     struct shuffle_record record;
     size_t whole = 0;
 
     while (shuffle_records_next(&records, &record)) {
         assert(record.key.size == sizeof(uint64_t));
         assert(record.key.data + record.key.size == record.whole.data);
-        assert(record.whole.size ==
-                SHUFFLE_WHOLE_HEAD_BYTES + record.body.size);
+        assert(record.whole.size == SHUFFLE_WHOLE_HEAD_BYTES + record.body.size);
         whole += record.key.size + record.whole.size;
     }
     assert(records.failed == (whole != bytes.size));

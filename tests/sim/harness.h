@@ -46,10 +46,8 @@ static inline const bool *harness_only(const char *list)
         char *end;
         unsigned long long node = strtoull(list, &end, 10);
 
-        if (end == list || node > WORLD_NODES_MAX ||
-                (*end != '\0' && *end != ',')) {
-            (void)fprintf(
-                    stderr, "\"%s\" must be node numbers with commas\n", list);
+        if (end == list || node > WORLD_NODES_MAX || (*end != '\0' && *end != ',')) {
+            (void)fprintf(stderr, "\"%s\" must be node numbers with commas\n", list);
             exit(2);
         }
         only[node] = true;
@@ -58,8 +56,7 @@ static inline const bool *harness_only(const char *list)
     return only;
 }
 
-static inline void harness_on_end_of_run(
-        struct world *w, const struct world_event *event)
+static inline void harness_on_end_of_run(struct world *w, const struct world_event *event)
 {
     (void)event;
     world_print_nodes(w);
@@ -91,13 +88,12 @@ static inline const struct node_options *harness_settings(
 {
     static struct node_options settings;
 
-    settings =
-            (struct node_options){.gossip = gossip_options_default(interval_ms),
-                    .pool = shuffle_pool_defaults(),
-                    .streams = shuffle_streams_defaults(),
-                    .checkpoint = checkpoint_defaults(),
-                    .memory_budget_bytes = 128 * 1024 * 1024,
-                    .keys = getenv("WEFT_KEY") != NULL ? harness_keys() : NULL};
+    settings = (struct node_options){.gossip = gossip_options_default(interval_ms),
+            .pool = shuffle_pool_defaults(),
+            .streams = shuffle_streams_defaults(),
+            .checkpoint = checkpoint_defaults(),
+            .memory_budget_bytes = 128 * 1024 * 1024,
+            .keys = getenv("WEFT_KEY") != NULL ? harness_keys() : NULL};
     if (tune != NULL) {
         tune(&settings);
     }
@@ -176,8 +172,7 @@ static inline uint64_t world_committed_epoch(const struct world *w)
 }
 
 /* Of a node, or 0: of all nodes. */
-static inline struct world_traffic world_traffic(
-        const struct world *w, uint64_t node)
+static inline struct world_traffic world_traffic(const struct world *w, uint64_t node)
 {
     struct world_traffic all = {.packets = 0};
 
@@ -200,8 +195,7 @@ static inline void world_run_intervals(struct world *w, uint64_t intervals)
 
 static inline struct harness *harness_of(struct world *w);
 
-static inline uint8_t *harness_awaits(
-        struct world *w, size_t probe, uint64_t node)
+static inline uint8_t *harness_awaits(struct world *w, size_t probe, uint64_t node)
 {
     return &harness_of(w)->awaits[probe * w->options.nodes + node - 1];
 }
@@ -228,22 +222,19 @@ static inline uint64_t harness_process(
     return hash_xxh3(bytes_of(parts, sizeof(parts)));
 }
 
-static inline void harness_on_gossip(
-        void *owner, uint64_t node, const struct gossip_action *event)
+static inline void harness_on_gossip(void *owner, uint64_t node, const struct gossip_action *event)
 {
     static const char prefix[] = "probe-";
     struct world *w = owner;
     struct harness *h = harness_of(w);
-    const struct world_node *other =
-            event->kind == GOSSIP_REMOVED || event->kind == GOSSIP_ADDED
-                    ? world_node_with_id(w, &event->member->id)
-                    : NULL;
+    const struct world_node *other = event->kind == GOSSIP_REMOVED || event->kind == GOSSIP_ADDED
+                                             ? world_node_with_id(w, &event->member->id)
+                                             : NULL;
     uint64_t probe;
 
     if (event->kind == GOSSIP_KEY &&
             bytes_starts_with(event->entry->node.key, bytes_text(prefix)) &&
-            bytes_to_u64(bytes_skip(event->entry->node.key, strlen(prefix)),
-                    &probe) &&
+            bytes_to_u64(bytes_skip(event->entry->node.key, strlen(prefix)), &probe) &&
             probe < h->probes_count) {
         harness_arrived(w, probe, node);
     }
@@ -259,8 +250,7 @@ static inline void harness_on_gossip(
     }
 }
 
-static inline void harness_on_end(
-        void *owner, uint64_t node, enum world_fault why)
+static inline void harness_on_end(void *owner, uint64_t node, enum world_fault why)
 {
     struct world *w = owner;
 
@@ -270,8 +260,8 @@ static inline void harness_on_end(
     }
 }
 
-static inline bool harness_accepts(struct world *w, struct world_node *n,
-        const struct world_packet *packet)
+static inline bool harness_accepts(
+        struct world *w, struct world_node *n, const struct world_packet *packet)
 {
     struct harness *h = harness_of(w);
     const uint64_t parts[] = {h->received[n->number], w->now_us, packet->from,
@@ -295,8 +285,8 @@ static inline struct harness *harness_of(struct world *w)
         return h;
     }
     assert(w->options.owner == NULL); /* the test has callbacks of its own */
-    h = xcalloc(1, sizeof(*h) + 8 * (nodes + 1 + nodes * nodes) +
-                           4 * nodes * nodes + nodes + 1 + PROBES_MAX * nodes);
+    h = xcalloc(1, sizeof(*h) + 8 * (nodes + 1 + nodes * nodes) + 4 * nodes * nodes + nodes + 1 +
+                           PROBES_MAX * nodes);
     h->received = h->memory;
     h->removed = h->received + nodes + 1;
     h->dropped_v1 = (uint32_t *)(h->removed + nodes * nodes);
@@ -329,8 +319,7 @@ static inline uint64_t world_received(struct world *w, uint64_t node)
 }
 
 /* Datagrams that a node has dropped because they were V1. */
-static inline size_t world_dropped_v1(
-        struct world *w, uint64_t from, uint64_t node)
+static inline size_t world_dropped_v1(struct world *w, uint64_t from, uint64_t node)
 {
     return harness_of(w)->dropped_v1[world_pair(w, from, node)];
 }
@@ -349,8 +338,7 @@ static inline void world_reset_false_deaths(struct world *w)
 /* A hash of all datagrams since world_observe; equal in equal runs. */
 static inline uint64_t world_fingerprint(struct world *w)
 {
-    return hash_xxh3(bytes_of(harness_of(w)->received,
-            (w->options.nodes + 1) * sizeof(uint64_t)));
+    return hash_xxh3(bytes_of(harness_of(w)->received, (w->options.nodes + 1) * sizeof(uint64_t)));
 }
 
 static inline size_t world_programs(const struct world *w)
@@ -389,8 +377,7 @@ static inline uint64_t world_probe_took_ms(struct world *w, size_t probe)
 static inline bool world_probe_has_arrived(struct world *w, uint64_t unused)
 {
     (void)unused;
-    return world_probe_took_ms(w, harness_of(w)->probes_count - 1) !=
-           UINT64_MAX;
+    return world_probe_took_ms(w, harness_of(w)->probes_count - 1) != UINT64_MAX;
 }
 
 /* The time within which this share of all probes arrived everywhere. */
@@ -449,8 +436,7 @@ static inline void world_resume_all(struct world *w)
 }
 
 /* Of all pairs. */
-static inline void world_set_links(
-        struct world *w, const struct world_link *link)
+static inline void world_set_links(struct world *w, const struct world_link *link)
 {
     for (uint64_t from = 1; from <= w->options.nodes; from++) {
         for (uint64_t to = 1; to <= w->options.nodes; to++) {
@@ -503,8 +489,7 @@ static inline void world_partition(struct world *w, uint64_t last)
 static inline bool world_is_cut(const struct world *w, uint64_t node)
 {
     for (uint64_t other = 1; other <= w->options.nodes; other++) {
-        if (world_is_tcp_cut_between(w, node, other) ||
-                world_is_tcp_cut_between(w, other, node)) {
+        if (world_is_tcp_cut_between(w, node, other) || world_is_tcp_cut_between(w, other, node)) {
             return true;
         }
     }
@@ -540,8 +525,8 @@ static inline void harness_lose(struct world *w, uint64_t node)
 }
 
 /* Applies the fault after so many more effects of the node, within its turn. */
-static inline void world_strike(struct world *w, uint64_t node,
-        enum world_strike strike, uint64_t effects)
+static inline void world_strike(
+        struct world *w, uint64_t node, enum world_strike strike, uint64_t effects)
 {
     static void (*const strikes[])(struct world *, uint64_t) = {
             [WORLD_STRIKE_NONE] = NULL,
@@ -609,8 +594,7 @@ static inline void world_kill_program(struct world *w, size_t program)
     }
 }
 
-static inline void world_hang_program(
-        struct world *w, size_t program, bool hangs)
+static inline void world_hang_program(struct world *w, size_t program, bool hangs)
 {
     struct world_program *c = w->programs[program];
 
@@ -619,8 +603,7 @@ static inline void world_hang_program(
 }
 
 /* Changes the time that the program takes for a record. */
-static inline void world_set_pace(
-        struct world *w, size_t program, uint64_t pace_us)
+static inline void world_set_pace(struct world *w, size_t program, uint64_t pace_us)
 {
     struct world_program *c = w->programs[program];
 
@@ -643,8 +626,7 @@ static inline void world_set_id(struct world *w, uint64_t node, uint64_t id)
 }
 
 /* Of a node that is down; "weft" by default. Borrowed. */
-static inline void world_set_cluster(
-        struct world *w, uint64_t node, const char *cluster)
+static inline void world_set_cluster(struct world *w, uint64_t node, const char *cluster)
 {
     struct world_node *n = world_node_at(w, node);
 
@@ -666,23 +648,21 @@ static inline void world_set_seed(struct world *w, uint64_t node, uint64_t seed)
 
 /* From its next start. `reads_v1`: false for chitchat before 0.12, which drops V1;
  * effective at once. */
-static inline void world_set_protocol(struct world *w, uint64_t node,
-        enum gossip_protocol protocol, bool reads_v1)
+static inline void world_set_protocol(
+        struct world *w, uint64_t node, enum gossip_protocol protocol, bool reads_v1)
 {
     world_node_at(w, node)->settings.gossip.protocol = protocol;
     harness_of(w)->ignores_v1[node] = !reads_v1;
 }
 
 /* From its next start: the messages of chitchat, without Weft's additions. */
-static inline void world_set_plain(
-        struct world *w, uint64_t node, bool is_plain)
+static inline void world_set_plain(struct world *w, uint64_t node, bool is_plain)
 {
     world_node_at(w, node)->settings.gossip.is_plain = is_plain;
 }
 
 /* A node that is down loses this address. */
-static inline void harness_set_address(
-        struct world *w, struct world_node *n, uint64_t address)
+static inline void harness_set_address(struct world *w, struct world_node *n, uint64_t address)
 {
     uint64_t there = w->at[address];
 
@@ -707,21 +687,18 @@ static inline void world_move(struct world *w, uint64_t node, uint64_t address)
     }
 }
 
-static inline void harness_notice_move(
-        struct world *w, const struct world_event *event);
+static inline void harness_notice_move(struct world *w, const struct world_event *event);
 
-static inline void harness_expect_notice(
-        struct world *w, const struct world_node *n)
+static inline void harness_expect_notice(struct world *w, const struct world_node *n)
 {
-    struct world_event *event = world_at(
-            w, w->now_us + world_random(w, 1000000), harness_notice_move);
+    struct world_event *event =
+            world_at(w, w->now_us + world_random(w, 1000000), harness_notice_move);
 
     event->node = n->number;
     event->life = n->life;
 }
 
-static inline void harness_notice_move(
-        struct world *w, const struct world_event *event)
+static inline void harness_notice_move(struct world *w, const struct world_event *event)
 {
     struct world_node *n = w->nodes[event->node];
     struct addr shuffle_addr = world_shuffle_addr(n->address);
@@ -735,8 +712,7 @@ static inline void harness_notice_move(
     }
     n->settings.gossip_addr = world_gossip_addr(n->address);
     world_set_clock(w, n);
-    node_address_changed(&n->core, world_clock_ms(n), &n->settings.gossip_addr,
-            &shuffle_addr);
+    node_address_changed(&n->core, world_clock_ms(n), &n->settings.gossip_addr, &shuffle_addr);
     world_settle(w, n);
     for (uint64_t i = 1; i <= w->options.nodes; i++) {
         if (w->nodes[i]->is_up) { /* the names of seeds are looked up again */
@@ -746,8 +722,7 @@ static inline void harness_notice_move(
 }
 
 /* The same; the process notices it within a second in which it runs. */
-static inline void world_move_noticed(
-        struct world *w, uint64_t node, uint64_t address)
+static inline void world_move_noticed(struct world *w, uint64_t node, uint64_t address)
 {
     world_move(w, node, address);
     harness_expect_notice(w, w->nodes[node]);
@@ -779,8 +754,7 @@ static inline void world_delete(struct world *w, uint64_t node, const char *key)
 
     assert(n->is_up && !n->is_paused);
     world_set_clock(w, n);
-    if (gossip_kv_delete(&n->core.gossip, world_clock_ms(n), bytes_text(key),
-                &err) != 0) {
+    if (gossip_kv_delete(&n->core.gossip, world_clock_ms(n), bytes_text(key), &err) != 0) {
         world_fail(w, node, "does not delete %s: %s", key, err.text);
     }
     world_settle(w, n);
@@ -788,19 +762,17 @@ static inline void world_delete(struct world *w, uint64_t node, const char *key)
 
 /* The value that `node` has of a key of `owner`, at most 255 bytes, valid until the next
  * call; NULL: none. */
-static inline const char *world_get(
-        struct world *w, uint64_t node, uint64_t owner, const char *key)
+static inline const char *world_get(struct world *w, uint64_t node, uint64_t owner, const char *key)
 {
     const struct world_node *n = world_node_at(w, node);
     struct bytes value;
 
-    if (!n->is_up || !gossip_kv_read(&n->core.gossip,
-                             world_node_at(w, owner)->settings.id,
+    if (!n->is_up || !gossip_kv_read(&n->core.gossip, world_node_at(w, owner)->settings.id,
                              bytes_text(key), &value)) {
         return NULL;
     }
-    (void)snprintf(harness_of(w)->text, sizeof(harness_of(w)->text), "%.*s",
-            (int)value.size, (const char *)value.data);
+    (void)snprintf(harness_of(w)->text, sizeof(harness_of(w)->text), "%.*s", (int)value.size,
+            (const char *)value.data);
     return harness_of(w)->text;
 }
 
@@ -813,8 +785,7 @@ static inline const struct gossip_member *harness_member(
     const struct world_node *n = world_node_at(w, node);
     const struct world_node *o = world_node_at(w, other);
     char name[GOSSIP_NODE_NAME_BYTES];
-    const struct gossip_id id = {
-            .node_id = bytes_text(gossip_node_name(o->settings.id, name)),
+    const struct gossip_id id = {.node_id = bytes_text(gossip_node_name(o->settings.id, name)),
             .generation = world_generation(w, other),
             .addr = o->settings.gossip_addr};
 
@@ -854,8 +825,7 @@ static inline bool world_agrees_down(struct world *w, uint64_t node)
     for (uint64_t i = 1; i <= w->options.nodes; i++) {
         const struct node *n = i == node ? NULL : world_node(w, i);
         const struct gossip_member *m =
-                n == NULL ? NULL
-                          : node_member(n, world_node_at(w, node)->settings.id);
+                n == NULL ? NULL : node_member(n, world_node_at(w, node)->settings.id);
 
         if (m != NULL && gossip_member_is_live(m)) {
             return false;
@@ -887,8 +857,7 @@ static inline bool world_agrees_removed(struct world *w, uint64_t node)
 }
 
 /* Compares the visible keys; a copy need not have all tombstones. */
-static inline bool harness_is_equal(
-        const struct kv_state *a, const struct kv_state *b)
+static inline bool harness_is_equal(const struct kv_state *a, const struct kv_state *b)
 {
     struct bytes all = bytes_of(NULL, 0);
     const struct kv_entry *x = kv_state_first(a, all);
@@ -912,8 +881,7 @@ static inline bool world_converged(struct world *w, uint64_t unused)
 
             if (w->nodes[i]->is_up && w->nodes[k]->is_up &&
                     (m == NULL ||
-                            !harness_is_equal(&m->state,
-                                    &w->nodes[k]->core.gossip.self->state))) {
+                            !harness_is_equal(&m->state, &w->nodes[k]->core.gossip.self->state))) {
                 return false;
             }
         }

@@ -28,8 +28,7 @@ static inline void story_print(int number)
 }
 
 /* Nodes that start at once. `tune` may change their settings, or be NULL. */
-static inline struct world *story_open(
-        size_t nodes, void (*tune)(struct node_options *options))
+static inline struct world *story_open(size_t nodes, void (*tune)(struct node_options *options))
 {
     struct world *w;
 
@@ -58,8 +57,7 @@ static inline void story_start(struct world *w, uint64_t first, uint64_t last)
 }
 
 /* The same, and all of them are active. */
-static inline struct world *story_begin(
-        size_t nodes, void (*tune)(struct node_options *options))
+static inline struct world *story_begin(size_t nodes, void (*tune)(struct node_options *options))
 {
     struct world *w = story_open(nodes, tune);
 
@@ -124,24 +122,19 @@ static inline size_t story_program(struct world *w, size_t program)
     return program;
 }
 
-static inline size_t attach_sink(
-        struct world *w, uint64_t node, const char *stage)
+static inline size_t attach_sink(struct world *w, uint64_t node, const char *stage)
 {
-    return story_program(w,
-            world_sink(w, &(struct world_sink_options){
-                                  .node = node, .stage = stage, .sources = 1}));
+    return story_program(w, world_sink(w, &(struct world_sink_options){
+                                                  .node = node, .stage = stage, .sources = 1}));
 }
 
-static inline size_t attach_source(
-        struct world *w, uint64_t node, const char *stage)
+static inline size_t attach_source(struct world *w, uint64_t node, const char *stage)
 {
-    return story_program(w,
-            world_source(w, &(struct world_source_options){
-                                    .node = node, .stage = stage, .sinks = 1}));
+    return story_program(w, world_source(w, &(struct world_source_options){
+                                                    .node = node, .stage = stage, .sinks = 1}));
 }
 
-static inline void put(
-        struct world *w, size_t program, uint8_t tag, const void *frame)
+static inline void put(struct world *w, size_t program, uint8_t tag, const void *frame)
 {
     world_put(w, world_program(w, program), tag, frame);
 }
@@ -166,8 +159,7 @@ static inline bool take(struct world *w, size_t program, struct frame *frame)
 }
 
 /* Skips what comes before a frame of this tag. */
-static inline bool take_until(
-        struct world *w, size_t program, uint8_t tag, struct frame *frame)
+static inline bool take_until(struct world *w, size_t program, uint8_t tag, struct frame *frame)
 {
     bool is_found;
 
@@ -194,8 +186,7 @@ static inline const char *expect_result(
     return (const char *)result->json.data;
 }
 
-static inline void expect_state(
-        struct world *w, size_t program, uint8_t code, const char *word)
+static inline void expect_state(struct world *w, size_t program, uint8_t code, const char *word)
 {
     struct shuffle_wire_state state;
     struct frame frame;
@@ -213,8 +204,8 @@ static inline size_t call(struct world *w, uint64_t node, const char *json)
 }
 
 /* The whole answer to a call that the node answers at once. */
-static inline const char *ask(struct world *w, uint64_t node, const char *json,
-        struct shuffle_wire_result *result)
+static inline const char *ask(
+        struct world *w, uint64_t node, const char *json, struct shuffle_wire_result *result)
 {
     size_t program = call(w, node, json);
 

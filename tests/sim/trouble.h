@@ -29,10 +29,8 @@ struct trouble {
 static inline struct trouble trouble_of(struct world *w, bool keeps_data)
 {
     assert(w->options.nodes <= WORLD_SMALL_NODES);
-    return (struct trouble){.w = w,
-            .chance = world_rng(w),
-            .nodes = w->options.nodes,
-            .keeps_data = keeps_data};
+    return (struct trouble){
+            .w = w, .chance = world_rng(w), .nodes = w->options.nodes, .keeps_data = keeps_data};
 }
 
 static inline uint64_t trouble_any_node(struct trouble *t)
@@ -65,9 +63,8 @@ static inline uint64_t trouble_some_ms(struct trouble *t)
 /* Within its next actions. */
 static inline void trouble_strike(struct trouble *t, uint64_t id)
 {
-    static const enum world_strike strikes[] = {WORLD_STRIKE_PAUSE,
-            WORLD_STRIKE_PAUSE, WORLD_STRIKE_KILL, WORLD_STRIKE_LOSE,
-            WORLD_STRIKE_CUT};
+    static const enum world_strike strikes[] = {WORLD_STRIKE_PAUSE, WORLD_STRIKE_PAUSE,
+            WORLD_STRIKE_KILL, WORLD_STRIKE_LOSE, WORLD_STRIKE_CUT};
     enum world_strike strike = strikes[prng_below(t->chance, 5)];
 
     world_strike(t->w, id, strike, prng_below(t->chance, 60));
@@ -101,8 +98,8 @@ static inline void trouble_cut(struct trouble *t, uint64_t id)
 static inline struct world_link trouble_any_link(struct trouble *t)
 {
     struct prng *chance = t->chance;
-    struct world_link link = {.delay_us = 50 + prng_below(chance, 500),
-            .jitter_us = prng_below(chance, 1000)};
+    struct world_link link = {
+            .delay_us = 50 + prng_below(chance, 500), .jitter_us = prng_below(chance, 1000)};
 
     if (prng_below(chance, 3) == 0) {
         link.loss = (double)prng_below(chance, 30) / 100.0;
@@ -152,8 +149,7 @@ static inline void trouble_begin(struct trouble *t)
     } else if (world_node(t->w, id) == NULL || world_is_paused(t->w, id)) {
         return;
     } else if (kind == 3) {
-        world_apply(t->w, id,
-                prng_below(t->chance, 3) == 0 ? WORLD_LOSE : WORLD_KILL);
+        world_apply(t->w, id, prng_below(t->chance, 3) == 0 ? WORLD_LOSE : WORLD_KILL);
     } else if (kind == 4) {
         world_apply(t->w, id, WORLD_PAUSE);
     } else if (kind == 5) {
@@ -170,8 +166,7 @@ static inline void trouble_begin(struct trouble *t)
 /* One fault of a node that is well, which is there for some time. */
 static inline void trouble_hurt(struct trouble *t, uint64_t id)
 {
-    static const enum world_fault faults[] = {
-            WORLD_KILL, WORLD_LOSE, WORLD_STOP, WORLD_PAUSE};
+    static const enum world_fault faults[] = {WORLD_KILL, WORLD_LOSE, WORLD_STOP, WORLD_PAUSE};
     uint64_t kind = prng_below(t->chance, 7);
 
     if (kind == 0) {
@@ -206,18 +201,15 @@ static inline void trouble_end_some(struct trouble *t)
     for (uint64_t id = 1; id <= t->nodes; id++) {
         if (world_node(t->w, id) == NULL && !t->is_away[id] &&
                 trouble_is_over(t, &t->restart_ms[id])) {
-            world_restart(
-                    t->w, id, t->keeps_data || prng_below(t->chance, 3) != 0);
+            world_restart(t->w, id, t->keeps_data || prng_below(t->chance, 3) != 0);
         }
-        if (world_is_paused(t->w, id) &&
-                trouble_is_over(t, &t->resume_ms[id])) {
+        if (world_is_paused(t->w, id) && trouble_is_over(t, &t->resume_ms[id])) {
             world_apply(t->w, id, WORLD_RESUME);
         }
         if (world_is_cut(t->w, id) && trouble_is_over(t, &t->rejoin_ms[id])) {
             world_rejoin(t->w, id);
         }
-        if (world_has_bad_disk(t->w, id) &&
-                trouble_is_over(t, &t->mend_ms[id])) {
+        if (world_has_bad_disk(t->w, id) && trouble_is_over(t, &t->mend_ms[id])) {
             world_hang_disk(t->w, id, false);
             world_fail_disk(t->w, id, false);
         }

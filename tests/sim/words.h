@@ -33,15 +33,12 @@ static inline bool says(struct world *w, size_t program, const char *words)
 
 static inline size_t sink_at(struct world *w, uint64_t node)
 {
-    return world_sink(
-            w, &(struct world_sink_options){.node = node, .stage = "words"});
+    return world_sink(w, &(struct world_sink_options){.node = node, .stage = "words"});
 }
 
-static inline size_t source_at(
-        struct world *w, uint64_t node, uint32_t sinks, uint64_t pace_us)
+static inline size_t source_at(struct world *w, uint64_t node, uint32_t sinks, uint64_t pace_us)
 {
-    return world_source(w, &(struct world_source_options){.node = node,
-                                   .stage = "words",
-                                   .sinks = sinks,
-                                   .pace_us = pace_us});
+    return world_source(
+            w, &(struct world_source_options){
+                       .node = node, .stage = "words", .sinks = sinks, .pace_us = pace_us});
 }

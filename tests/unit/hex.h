@@ -17,15 +17,13 @@ static inline uint8_t hex_digit(char c)
 
 static inline void put_hex(struct writer *w, const char *hex)
 {
-    for (hex += strspn(hex, " "); *hex != '\0';
-            hex += 2 + strspn(hex + 2, " ")) {
+    for (hex += strspn(hex, " "); *hex != '\0'; hex += 2 + strspn(hex + 2, " ")) {
         writer_u8(w, (uint8_t)(hex_digit(hex[0]) << 4 | hex_digit(hex[1])));
     }
     assert(!w->failed);
 }
 
-static inline struct bytes hex_decode(
-        const char *hex, uint8_t *memory, size_t capacity)
+static inline struct bytes hex_decode(const char *hex, uint8_t *memory, size_t capacity)
 {
     struct writer w = writer_of(memory, capacity);
 

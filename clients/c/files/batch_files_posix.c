@@ -21,8 +21,7 @@ enum {
 
 static const uint8_t MAGIC[] = {0x89, 'W', 'B', 1};
 
-void batch_files_head(
-        size_t header_bytes, uint8_t head[static BATCH_HEAD_BYTES])
+void batch_files_head(size_t header_bytes, uint8_t head[static BATCH_HEAD_BYTES])
 {
     struct writer w = writer_of(head, BATCH_HEAD_BYTES);
 
@@ -30,15 +29,14 @@ void batch_files_head(
     writer_u32le(&w, (uint32_t)header_bytes);
 }
 
-static int fail_batch_file(const struct batch_files *f, const char *action,
-        const char *name, struct error *err)
+static int fail_batch_file(
+        const struct batch_files *f, const char *action, const char *name, struct error *err)
 {
     return error_set(err, ERR_IO, "cannot %s %.300s%s%s: %s", action, f->path,
             *name == '\0' ? "" : "/", name, strerror(errno));
 }
 
-static struct commit_file file_of_batch(
-        const struct batch_files *f, const struct batch_name *name)
+static struct commit_file file_of_batch(const struct batch_files *f, const struct batch_name *name)
 {
     struct commit_file file = {.epoch = name->epoch, .node = name->node};
 
@@ -46,8 +44,8 @@ static struct commit_file file_of_batch(
     return file;
 }
 
-static void name_batch(const struct batch_files *f,
-        const struct batch_name *name, char text[static COMMIT_NAME_BYTES])
+static void name_batch(const struct batch_files *f, const struct batch_name *name,
+        char text[static COMMIT_NAME_BYTES])
 {
     struct commit_file file = file_of_batch(f, name);
 
@@ -56,8 +54,7 @@ static void name_batch(const struct batch_files *f,
 
 /* --- life cycle --- */
 
-int batch_files_open(struct batch_files *f, const char *path, const char *stage,
-        struct error *err)
+int batch_files_open(struct batch_files *f, const char *path, const char *stage, struct error *err)
 {
     *f = (struct batch_files){.path = path, .stage = stage, .file_fd = -1};
     f->fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -90,9 +87,8 @@ void batch_files_close(struct batch_files *f)
 /* --- the directory --- */
 
 /* Calls `visit` with the name of each entry; it returns 0, or ends the list. */
-static int each_entry(const struct batch_files *f,
-        int (*visit)(void *context, const char *name), void *context,
-        struct error *err)
+static int each_entry(const struct batch_files *f, int (*visit)(void *context, const char *name),
+        void *context, struct error *err)
 {
     DIR *list = entries_open(f->fd);
     const struct dirent *entry;
@@ -126,15 +122,15 @@ static int scan_entry(void *context, const char *name)
 
     if (commit_files_parse_final(&file, scan->stage, name)) {
         scan->highest = file.epoch > scan->highest ? file.epoch : scan->highest;
-    } else if (commit_files_parse(&file, scan->stage, name) &&
-               file.epoch != 0 && file.epoch < scan->lowest) {
+    } else if (commit_files_parse(&file, scan->stage, name) && file.epoch != 0 &&
+               file.epoch < scan->lowest) {
         scan->lowest = file.epoch;
     }
     return 0;
 }
 
-int batch_files_scan(const struct batch_files *f, uint64_t *highest,
-        uint64_t *lowest, struct error *err)
+int batch_files_scan(
+        const struct batch_files *f, uint64_t *highest, uint64_t *lowest, struct error *err)
 {
     struct scan scan = {.stage = bytes_text(f->stage), .lowest = UINT64_MAX};
     int rc = each_entry(f, scan_entry, &scan, err);
@@ -201,8 +197,7 @@ int batch_files_list(struct batch_files *f, struct error *err)
     if (rc != 0) {
         f->names_count = known;
     } else if (f->names_count > known) {
-        qsort(f->names + known, f->names_count - known, sizeof(*f->names),
-                compare_batches);
+        qsort(f->names + known, f->names_count - known, sizeof(*f->names), compare_batches);
     }
     return rc;
 }
@@ -232,14 +227,12 @@ int batch_files_measure(const char *path, const char *stage, uint64_t ready,
     return rc;
 }
 
-int batch_files_check_gap(
-        const struct batch_files *f, uint64_t after, struct error *err)
+int batch_files_check_gap(const struct batch_files *f, uint64_t after, struct error *err)
 {
     char name[EPOCH_MARKER_NAME_BYTES];
     struct commit_file removed;
 
-    if (!epoch_marker_read(
-                f->fd, bytes_text(f->stage), EPOCH_MARKER_REMOVED, &removed)) {
+    if (!epoch_marker_read(f->fd, bytes_text(f->stage), EPOCH_MARKER_REMOVED, &removed)) {
         return fail_batch_file(f, "list", "", err);
     }
     if (after == 0 || after >= removed.epoch) {
@@ -247,10 +240,10 @@ int batch_files_check_gap(
     }
     epoch_marker_name(&removed, EPOCH_MARKER_REMOVED, name);
     return error_set(err, ERR_INVALID,
-            "batches up to %" PRIu64 " were already processed and removed, but "
-            "the program asks for those after %" PRIu64
-            "; if its database was restored, send the missing records again, "
-            "and to continue, delete %.150s/%s",
+            "batches up to %" PRIu64
+            " were already processed and removed, but the program asks for those after %" PRIu64
+            "; if its database was restored, send the missing records again, and to continue, "
+            "delete %.150s/%s",
             removed.epoch, after, f->path, name);
 }
 
@@ -281,9 +274,7 @@ int batch_files_remove(struct batch_files *f, uint64_t epoch, struct error *err)
     f->names_count -= count;
     f->names_first = count < f->names_first ? f->names_first - count : 0;
     memmove(f->names, f->names + count, f->names_count * sizeof(*f->names));
-    return fsync(f->fd) != 0 && errno != EINVAL
-                   ? fail_batch_file(f, "sync", "", err)
-                   : 0;
+    return fsync(f->fd) != 0 && errno != EINVAL ? fail_batch_file(f, "sync", "", err) : 0;
 }
 
 /* --- a file --- */
@@ -309,8 +300,7 @@ static int fill(struct batch_files *f, size_t size, struct error *err)
         f->start = 0;
     }
     while (f->end - f->start < size) {
-        ssize_t got = pread(
-                f->file_fd, f->data + f->end, f->capacity - f->end, f->offset);
+        ssize_t got = pread(f->file_fd, f->data + f->end, f->capacity - f->end, f->offset);
 
         if (got < 0 && errno != EINTR) {
             name_batch(f, &f->names[f->names_first - 1], name);
@@ -331,14 +321,13 @@ static int fail_format(const struct batch_files *f, struct error *err)
 
     name_batch(f, &f->names[f->names_first - 1], name);
     return error_set(err, ERR_INVALID,
-            "%.300s/%s is damaged or is not a batch file; move it away, or "
-            "choose another directory",
+            "%.300s/%s is damaged or is not a batch file; move it away, or choose another "
+            "directory",
             f->path, name);
 }
 
 /* `max` limits what follows the length word: 1, or 0 at the end of the file. */
-static int read_part(struct batch_files *f, size_t max, struct bytes *part,
-        struct error *err)
+static int read_part(struct batch_files *f, size_t max, struct bytes *part, struct error *err)
 {
     size_t size;
     int rc = fill(f, LENGTH_BYTES, err);
@@ -357,8 +346,7 @@ static int read_part(struct batch_files *f, size_t max, struct bytes *part,
     return 1;
 }
 
-int batch_files_record(
-        struct batch_files *f, struct bytes *record, struct error *err)
+int batch_files_record(struct batch_files *f, struct bytes *record, struct error *err)
 {
     return f->file_fd < 0 ? 0 : read_part(f, SHUFFLE_BODY_MAX, record, err);
 }
@@ -407,8 +395,7 @@ int batch_files_next(struct batch_files *f, uint64_t *epoch, struct error *err)
             return rc;
         }
     }
-    if (f->names_first == f->names_count ||
-            f->names[f->names_first].epoch > *epoch) {
+    if (f->names_first == f->names_count || f->names[f->names_first].epoch > *epoch) {
         return 0;
     }
     close_file(f);
@@ -423,8 +410,8 @@ int batch_files_next(struct batch_files *f, uint64_t *epoch, struct error *err)
 }
 
 /* True if a file begins with the same bytes as the open one. */
-static int has_same_header(const struct batch_files *f,
-        const struct batch_name *name, struct error *err)
+static int has_same_header(
+        const struct batch_files *f, const struct batch_name *name, struct error *err)
 {
     size_t size = BATCH_HEAD_BYTES + strlen(f->header);
     uint8_t head[BATCH_HEAD_BYTES];
@@ -453,15 +440,12 @@ static int has_same_header(const struct batch_files *f,
     return is_same ? 1 : 0;
 }
 
-uint64_t batch_files_alike(
-        const struct batch_files *f, uint64_t until, struct error *err)
+uint64_t batch_files_alike(const struct batch_files *f, uint64_t until, struct error *err)
 {
     uint64_t epoch = f->names[f->names_first - 1].epoch;
 
     for (size_t i = f->names_first; i < f->names_count; i++) {
-        int rc = f->names[i].epoch > until
-                         ? 0
-                         : has_same_header(f, &f->names[i], err);
+        int rc = f->names[i].epoch > until ? 0 : has_same_header(f, &f->names[i], err);
 
         if (rc != 1) {
             return rc < 0 ? 0 : epoch;

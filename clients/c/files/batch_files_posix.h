@@ -22,8 +22,7 @@ enum {
 };
 
 /* Writes the first bytes of a file, up to the header. */
-void batch_files_head(
-        size_t header_bytes, uint8_t head[static BATCH_HEAD_BYTES]);
+void batch_files_head(size_t header_bytes, uint8_t head[static BATCH_HEAD_BYTES]);
 
 struct batch_name {
     uint64_t epoch;
@@ -47,14 +46,13 @@ struct batch_files {
 };
 
 /* The directory exists. Opens no file yet. */
-int batch_files_open(struct batch_files *f, const char *path, const char *stage,
-        struct error *err);
+int batch_files_open(struct batch_files *f, const char *path, const char *stage, struct error *err);
 void batch_files_close(struct batch_files *f);
 
 /* The highest epoch of a committed file, or 0, and the lowest of an unfinished one, or
  * UINT64_MAX. */
-int batch_files_scan(const struct batch_files *f, uint64_t *highest,
-        uint64_t *lowest, struct error *err);
+int batch_files_scan(
+        const struct batch_files *f, uint64_t *highest, uint64_t *lowest, struct error *err);
 
 /* Looks for new files. They are behind those that are known. */
 int batch_files_list(struct batch_files *f, struct error *err);
@@ -76,21 +74,17 @@ int batch_files_next(struct batch_files *f, uint64_t *epoch, struct error *err);
 
 /* The highest epoch, at most `until`, whose files have the same header as the open one, and
  * all before them too. 0 after an error. */
-uint64_t batch_files_alike(
-        const struct batch_files *f, uint64_t until, struct error *err);
+uint64_t batch_files_alike(const struct batch_files *f, uint64_t until, struct error *err);
 
 /* The first file that is not removed is the next one again. */
 void batch_files_repeat(struct batch_files *f);
 
 /* The next record of the open file, borrowed until the next call: 1, or 0 at the end. */
-int batch_files_record(
-        struct batch_files *f, struct bytes *record, struct error *err);
+int batch_files_record(struct batch_files *f, struct bytes *record, struct error *err);
 
 /* Fails if a batch later than `after` has been removed, so that the program would miss it. An
  * `after` of 0 always passes, because programs that store no number use it at every start. */
-int batch_files_check_gap(
-        const struct batch_files *f, uint64_t after, struct error *err);
+int batch_files_check_gap(const struct batch_files *f, uint64_t after, struct error *err);
 
 /* Durably removes the known files up to this epoch, and records the last one in a marker. */
-int batch_files_remove(
-        struct batch_files *f, uint64_t epoch, struct error *err);
+int batch_files_remove(struct batch_files *f, uint64_t epoch, struct error *err);

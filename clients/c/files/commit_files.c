@@ -12,38 +12,33 @@ enum {
 };
 
 /* NODE or NODE.NUMBER. */
-static void format_sink(
-        const struct commit_file *file, char text[static SINK_BYTES])
+static void format_sink(const struct commit_file *file, char text[static SINK_BYTES])
 {
     if (file->worker == 0) {
         (void)snprintf(text, SINK_BYTES, "%" PRIu64, file->node);
     } else {
-        (void)snprintf(text, SINK_BYTES, "%" PRIu64 ".%" PRIu64, file->node,
-                file->worker);
+        (void)snprintf(text, SINK_BYTES, "%" PRIu64 ".%" PRIu64, file->node, file->worker);
     }
 }
 
 /* The file and the name may be parts of one struct: the copy has no overlap. */
-void commit_files_final_name(
-        const struct commit_file *file, char name[static COMMIT_NAME_BYTES])
+void commit_files_final_name(const struct commit_file *file, char name[static COMMIT_NAME_BYTES])
 {
     const struct commit_file copy = *file;
     char sink[SINK_BYTES];
 
     format_sink(&copy, sink);
-    (void)snprintf(name, COMMIT_NAME_BYTES, "%s-%012" PRIu64 "-%s", copy.stage,
-            copy.epoch, sink);
+    (void)snprintf(name, COMMIT_NAME_BYTES, "%s-%012" PRIu64 "-%s", copy.stage, copy.epoch, sink);
 }
 
-void commit_files_name(
-        const struct commit_file *file, char name[static COMMIT_NAME_BYTES])
+void commit_files_name(const struct commit_file *file, char name[static COMMIT_NAME_BYTES])
 {
     const struct commit_file copy = *file;
     char sink[SINK_BYTES];
 
     format_sink(&copy, sink);
-    (void)snprintf(name, COMMIT_NAME_BYTES, ".%s-%012" PRIu64 "-%s.%" PRIu64,
-            copy.stage, copy.epoch, sink, copy.checkpoint);
+    (void)snprintf(name, COMMIT_NAME_BYTES, ".%s-%012" PRIu64 "-%s.%" PRIu64, copy.stage,
+            copy.epoch, sink, copy.checkpoint);
 }
 
 static void set_stage(struct commit_file *file, struct bytes stage)
@@ -63,8 +58,8 @@ static struct bytes without_zeros(struct bytes digits)
 }
 
 /* Reads the epoch behind a name's first bytes. `rest` is what follows it. */
-static bool parse_epoch(struct commit_file *file, struct bytes stage,
-        size_t skipped, struct bytes *rest)
+static bool parse_epoch(
+        struct commit_file *file, struct bytes stage, size_t skipped, struct bytes *rest)
 {
     *file = (struct commit_file){0};
     set_stage(file, stage);
@@ -78,8 +73,7 @@ static bool parse_epoch(struct commit_file *file, struct bytes stage,
 /* A name counts only if this program would have written it the same way.
  *
  * NODE.CHECKPOINT or NODE.NUMBER.CHECKPOINT. */
-bool commit_files_parse(
-        struct commit_file *file, struct bytes stage, const char *name)
+bool commit_files_parse(struct commit_file *file, struct bytes stage, const char *name)
 {
     struct bytes rest = bytes_text(name);
     struct bytes worker;
@@ -99,8 +93,7 @@ bool commit_files_parse(
 }
 
 /* NODE or NODE.NUMBER. */
-bool commit_files_parse_final(
-        struct commit_file *file, struct bytes stage, const char *name)
+bool commit_files_parse_final(struct commit_file *file, struct bytes stage, const char *name)
 {
     struct bytes rest = bytes_text(name);
     char written[COMMIT_NAME_BYTES];
@@ -111,8 +104,7 @@ bool commit_files_parse_final(
     }
     node = bytes_cut(&rest, '.');
     if (node.size == 0 ? !bytes_to_u64(rest, &file->node)
-                       : !bytes_to_u64(node, &file->node) ||
-                                 !bytes_to_u64(rest, &file->worker)) {
+                       : !bytes_to_u64(node, &file->node) || !bytes_to_u64(rest, &file->worker)) {
         return false;
     }
     commit_files_final_name(file, written);
@@ -120,8 +112,7 @@ bool commit_files_parse_final(
 }
 
 /* Copies the first `size` bytes of a name. False if they are too many for a valid name. */
-static bool copy_stem(
-        const char *name, size_t size, char stem[static COMMIT_NAME_BYTES])
+static bool copy_stem(const char *name, size_t size, char stem[static COMMIT_NAME_BYTES])
 {
     if (size >= COMMIT_NAME_BYTES) {
         return false;
@@ -133,13 +124,12 @@ static bool copy_stem(
 
 static bool begins_suffix(const char *text)
 {
-    return text[0] == '.' && ((text[1] >= 'a' && text[1] <= 'z') ||
-                                     (text[1] >= 'A' && text[1] <= 'Z'));
+    return text[0] == '.' &&
+           ((text[1] >= 'a' && text[1] <= 'z') || (text[1] >= 'A' && text[1] <= 'Z'));
 }
 
 /* The search for the suffix starts after the stage, which may contain dots and letters. */
-bool commit_files_parse_output(
-        struct commit_file *file, struct bytes stage, const char *name)
+bool commit_files_parse_output(struct commit_file *file, struct bytes stage, const char *name)
 {
     char stem[COMMIT_NAME_BYTES];
     size_t size = stage.size;
@@ -150,31 +140,27 @@ bool commit_files_parse_output(
     while (name[size] != '\0' && !begins_suffix(name + size)) {
         size++;
     }
-    return copy_stem(name, size, stem) &&
-           commit_files_parse_final(file, stage, stem);
+    return copy_stem(name, size, stem) && commit_files_parse_final(file, stage, stem);
 }
 
-bool commit_files_parse_suffixed(struct commit_file *file, struct bytes stage,
-        const char *name, const char *suffix)
+bool commit_files_parse_suffixed(
+        struct commit_file *file, struct bytes stage, const char *name, const char *suffix)
 {
     const char *dot = strrchr(name, '.');
     char stem[COMMIT_NAME_BYTES];
 
-    return dot != NULL && strcmp(dot, suffix) == 0 &&
-           copy_stem(name, (size_t)(dot - name), stem) &&
+    return dot != NULL && strcmp(dot, suffix) == 0 && copy_stem(name, (size_t)(dot - name), stem) &&
            commit_files_parse(file, stage, stem);
 }
 
-bool commit_files_parse_marker(
-        struct commit_file *file, struct bytes stage, const char *name)
+bool commit_files_parse_marker(struct commit_file *file, struct bytes stage, const char *name)
 {
     return commit_files_parse_suffixed(file, stage, name, COMMIT_MARKER_SUFFIX);
 }
 
 /* --- steps --- */
 
-static struct commit_step *add_step(
-        struct commit_files *f, enum commit_step_kind kind)
+static struct commit_step *add_step(struct commit_files *f, enum commit_step_kind kind)
 {
     struct commit_step *step = &f->steps[f->steps_count];
 
@@ -225,8 +211,7 @@ static void begin_event(struct commit_files *f)
 
 /* --- events --- */
 
-void commit_files_init(
-        struct commit_files *f, struct bytes stage, uint64_t node, uint64_t run)
+void commit_files_init(struct commit_files *f, struct bytes stage, uint64_t node, uint64_t run)
 {
     *f = (struct commit_files){
             .current = {.node = node, .checkpoint = run},
@@ -257,14 +242,13 @@ void commit_files_records(struct commit_files *f)
     }
 }
 
-int commit_files_mark(struct commit_files *f, uint64_t checkpoint,
-        uint64_t epoch, struct error *err)
+int commit_files_mark(
+        struct commit_files *f, uint64_t checkpoint, uint64_t epoch, struct error *err)
 {
     begin_event(f);
     if (f->is_marked || epoch == 0) {
         return error_set(err, ERR_INVALID,
-                "the node started epoch %" PRIu64
-                " before reporting the outcome of epoch %" PRIu64
+                "the node started epoch %" PRIu64 " before reporting the outcome of epoch %" PRIu64
                 "; are the node and this program of the same version?",
                 epoch, f->marked.epoch);
     }
@@ -307,12 +291,11 @@ static void leave(struct commit_files *f)
     f->waiting++;
 }
 
-void commit_files_outcome(struct commit_files *f, uint64_t checkpoint,
-        enum shuffle_outcome_code code)
+void commit_files_outcome(
+        struct commit_files *f, uint64_t checkpoint, enum shuffle_outcome_code code)
 {
     begin_event(f);
-    if (!f->is_marked || checkpoint != f->marked.checkpoint ||
-            code == SHUFFLE_OUTCOME_UNKNOWN) {
+    if (!f->is_marked || checkpoint != f->marked.checkpoint || code == SHUFFLE_OUTCOME_UNKNOWN) {
         return;
     }
     if (f->has_marked && code == SHUFFLE_OUTCOME_ABORTED) {
@@ -333,8 +316,7 @@ bool commit_files_is_settled(const struct commit_files *f)
 
 /* --- the files of earlier runs --- */
 
-bool commit_files_precedes(
-        const struct commit_file *a, const struct commit_file *b)
+bool commit_files_precedes(const struct commit_file *a, const struct commit_file *b)
 {
     return a->node != b->node       ? a->node < b->node
            : a->worker != b->worker ? a->worker < b->worker
@@ -342,11 +324,9 @@ bool commit_files_precedes(
                                     : a->checkpoint < b->checkpoint;
 }
 
-bool commit_files_is_earlier(
-        const struct commit_file *a, const struct commit_file *b)
+bool commit_files_is_earlier(const struct commit_file *a, const struct commit_file *b)
 {
-    return a->epoch != b->epoch ? a->epoch < b->epoch
-                                : commit_files_precedes(a, b);
+    return a->epoch != b->epoch ? a->epoch < b->epoch : commit_files_precedes(a, b);
 }
 
 static bool is_same(const struct commit_file *a, const struct commit_file *b)
@@ -354,15 +334,14 @@ static bool is_same(const struct commit_file *a, const struct commit_file *b)
     return !commit_files_precedes(a, b) && !commit_files_precedes(b, a);
 }
 
-bool commit_files_owns(
-        const struct commit_files *f, const struct commit_file *file)
+bool commit_files_owns(const struct commit_files *f, const struct commit_file *file)
 {
     return (f->has_current && is_same(file, &f->current)) ||
            (f->has_marked && is_same(file, &f->marked));
 }
 
-void commit_files_settle(struct commit_files *f, const struct commit_file *file,
-        enum shuffle_outcome_code code)
+void commit_files_settle(
+        struct commit_files *f, const struct commit_file *file, enum shuffle_outcome_code code)
 {
     assert(code != SHUFFLE_OUTCOME_UNKNOWN);
     begin_event(f);

@@ -85,10 +85,8 @@ struct commit_step {
     struct commit_file file; /* The segment of COMMIT_PUBLISH. */
 };
 
-void commit_files_name(
-        const struct commit_file *file, char name[static COMMIT_NAME_BYTES]);
-void commit_files_final_name(
-        const struct commit_file *file, char name[static COMMIT_NAME_BYTES]);
+void commit_files_name(const struct commit_file *file, char name[static COMMIT_NAME_BYTES]);
+void commit_files_final_name(const struct commit_file *file, char name[static COMMIT_NAME_BYTES]);
 
 struct commit_files {
     struct commit_file current;
@@ -106,8 +104,7 @@ struct commit_files {
 };
 
 /* `stage` is valid (asserted). `run` is a random number. */
-void commit_files_init(struct commit_files *f, struct bytes stage,
-        uint64_t node, uint64_t run);
+void commit_files_init(struct commit_files *f, struct bytes stage, uint64_t node, uint64_t run);
 
 /* The node has given this sink a number, before any record. Until the next pass, its segments
  * wait as if there were an earlier one. */
@@ -119,12 +116,12 @@ void commit_files_records(struct commit_files *f);
 /* All records before the MARK are written. ERR_INVALID if the node breaks the protocol:
  * the outcome of the mark before is missing, or the epoch is 0. ERR_FULL if too many
  * segments wait for an earlier one. */
-int commit_files_mark(struct commit_files *f, uint64_t checkpoint,
-        uint64_t epoch, struct error *err);
+int commit_files_mark(
+        struct commit_files *f, uint64_t checkpoint, uint64_t epoch, struct error *err);
 
 /* Ignored unless it is for the latest mark. */
-void commit_files_outcome(struct commit_files *f, uint64_t checkpoint,
-        enum shuffle_outcome_code code);
+void commit_files_outcome(
+        struct commit_files *f, uint64_t checkpoint, enum shuffle_outcome_code code);
 
 /* True if each record is committed. */
 bool commit_files_is_settled(const struct commit_files *f);
@@ -137,42 +134,35 @@ bool commit_files_is_settled(const struct commit_files *f);
 
 /* True if `name` is an unfinished file of the stage; then it is what commit_files_name
  * returns. The outcome of its epoch is needed, unless the epoch is 0. */
-bool commit_files_parse(
-        struct commit_file *file, struct bytes stage, const char *name);
+bool commit_files_parse(struct commit_file *file, struct bytes stage, const char *name);
 
 /* The same for a final name, which has no checkpoint. */
-bool commit_files_parse_final(
-        struct commit_file *file, struct bytes stage, const char *name);
+bool commit_files_parse_final(struct commit_file *file, struct bytes stage, const char *name);
 
 /* Parses a final name that may have a suffix, which begins with a dot and a letter. */
-bool commit_files_parse_output(
-        struct commit_file *file, struct bytes stage, const char *name);
+bool commit_files_parse_output(struct commit_file *file, struct bytes stage, const char *name);
 
 /* Parses an unfinished name that is followed by `suffix`, which is a dot and a word. */
-bool commit_files_parse_suffixed(struct commit_file *file, struct bytes stage,
-        const char *name, const char *suffix);
+bool commit_files_parse_suffixed(
+        struct commit_file *file, struct bytes stage, const char *name, const char *suffix);
 
 /* Parses the name of a run marker: an unfinished name followed by COMMIT_MARKER_SUFFIX. */
-bool commit_files_parse_marker(
-        struct commit_file *file, struct bytes stage, const char *name);
+bool commit_files_parse_marker(struct commit_file *file, struct bytes stage, const char *name);
 
 /* True if a pass visits `a` before `b`. */
-bool commit_files_precedes(
-        const struct commit_file *a, const struct commit_file *b);
+bool commit_files_precedes(const struct commit_file *a, const struct commit_file *b);
 
 /* The order of the files in a directory of batches (batch_files_posix.h): by epoch, whatever
  * their nodes. */
-bool commit_files_is_earlier(
-        const struct commit_file *a, const struct commit_file *b);
+bool commit_files_is_earlier(const struct commit_file *a, const struct commit_file *b);
 
 /* True for the current file of this run, and for its segment without an outcome: a pass
  * skips them. */
-bool commit_files_owns(
-        const struct commit_files *f, const struct commit_file *file);
+bool commit_files_owns(const struct commit_files *f, const struct commit_file *file);
 
 /* Names or removes a file that an earlier run has left. The outcome is known. */
-void commit_files_settle(struct commit_files *f, const struct commit_file *file,
-        enum shuffle_outcome_code code);
+void commit_files_settle(
+        struct commit_files *f, const struct commit_file *file, enum shuffle_outcome_code code);
 
 /* True if two CSV headers name the same columns: programs differ in quotes, space and line
  * ends. */

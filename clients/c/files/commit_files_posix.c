@@ -39,8 +39,7 @@ static int shift(int fd, size_t by)
 
         left -= (off_t)size;
         rc = pread(fd, part, size, left) == (ssize_t)size &&
-                             pwrite(fd, part, size, left + (off_t)by) ==
-                                     (ssize_t)size
+                             pwrite(fd, part, size, left + (off_t)by) == (ssize_t)size
                      ? 0
                      : -1;
     }
@@ -68,16 +67,13 @@ static int put_header(struct commit_directory *d)
 
 /* --- steps --- */
 
-static int create_segment(
-        struct commit_directory *d, const char *name, struct error *err)
+static int create_segment(struct commit_directory *d, const char *name, struct error *err)
 {
     if (sink_dir_create(d->dir, &d->current, name, true, err) != SINK_LOCKED) {
         return ERR_IO;
     }
     d->current_header_bytes = 0;
-    return put_header(d) == 0
-                   ? 0
-                   : sink_dir_fail_file(d->dir, "create", &d->current, err);
+    return put_header(d) == 0 ? 0 : sink_dir_fail_file(d->dir, "create", &d->current, err);
 }
 
 static int append_current(const struct commit_directory *d)
@@ -102,8 +98,7 @@ static int mark(struct commit_directory *d, const char *name, struct error *err)
     return 0;
 }
 
-static int resume_segment(
-        struct commit_directory *d, const char *name, struct error *err)
+static int resume_segment(struct commit_directory *d, const char *name, struct error *err)
 {
     if (sink_dir_rename(d->dir, &d->marked, name, err) != 0) {
         return ERR_IO;
@@ -125,8 +120,8 @@ static int leave_segment(struct commit_directory *d, struct error *err)
 }
 
 /* The directory sync that follows this step also covers the marker. */
-static int publish_segment(struct commit_directory *d,
-        const struct commit_step *step, struct error *err)
+static int publish_segment(
+        struct commit_directory *d, const struct commit_step *step, struct error *err)
 {
     int rc = sink_dir_publish(d->dir, &d->marked, step->to, err);
 
@@ -136,16 +131,15 @@ static int publish_segment(struct commit_directory *d,
     return rc;
 }
 
-static int perform_step(struct commit_directory *d,
-        const struct commit_step *step, struct error *err)
+static int perform_step(
+        struct commit_directory *d, const struct commit_step *step, struct error *err)
 {
     switch (step->kind) {
     case COMMIT_CREATE:
         return create_segment(d, step->name, err);
     case COMMIT_CHECK:
-        return sink_dir_follow(d->dir, err) == 0
-                       ? sink_dir_check_unused(d->dir, step->name, err)
-                       : ERR_IO;
+        return sink_dir_follow(d->dir, err) == 0 ? sink_dir_check_unused(d->dir, step->name, err)
+                                                 : ERR_IO;
     case COMMIT_SYNC:
         return put_header(d) == 0 && fsync(d->current.fd) == 0
                        ? 0
@@ -153,9 +147,7 @@ static int perform_step(struct commit_directory *d,
     case COMMIT_MARK:
         return mark(d, step->to, err);
     case COMMIT_APPEND:
-        return append_current(d) == 0 ? 0
-                                      : sink_dir_fail_file(d->dir, "write to",
-                                                &d->marked, err);
+        return append_current(d) == 0 ? 0 : sink_dir_fail_file(d->dir, "write to", &d->marked, err);
     case COMMIT_RESUME:
         return resume_segment(d, step->to, err);
     case COMMIT_PUBLISH:
@@ -192,8 +184,7 @@ int commit_files_perform(struct commit_directory *d, struct error *err)
     return 0;
 }
 
-int commit_files_write(
-        struct commit_directory *d, struct bytes records, struct error *err)
+int commit_files_write(struct commit_directory *d, struct bytes records, struct error *err)
 {
     int rc;
 
@@ -206,8 +197,7 @@ int commit_files_write(
             records = bytes_skip(records, (size_t)written);
             writeback_add(d->current.fd, &d->pending_bytes, (size_t)written);
         } else if (errno != EINTR) {
-            rc = note_failure(d,
-                    sink_dir_fail_file(d->dir, "write to", &d->current, err));
+            rc = note_failure(d, sink_dir_fail_file(d->dir, "write to", &d->current, err));
         }
     }
     return rc;

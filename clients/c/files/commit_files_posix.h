@@ -13,8 +13,7 @@ struct commit_directory {
     struct commit_files files;
     struct sink_dir *dir; /* borrowed */
     struct sink_file current;
-    struct sink_file
-            marked; /* the marked segment, or the file that is being settled */
+    struct sink_file marked; /* the marked segment, or the file that is being settled */
     struct bytes header; /* the first bytes of each file; borrowed, or empty */
     size_t blank_bytes; /* a header of this size is replaced when a longer one is known */
     size_t current_header_bytes; /* at the begin of the current file */
@@ -33,5 +32,4 @@ void commit_files_release(struct commit_directory *d);
 int commit_files_perform(struct commit_directory *d, struct error *err);
 
 /* Writes whole records to the current file. */
-int commit_files_write(
-        struct commit_directory *d, struct bytes records, struct error *err);
+int commit_files_write(struct commit_directory *d, struct bytes records, struct error *err);

@@ -23,8 +23,8 @@ void epoch_marker_name(const struct commit_file *file, const char *suffix,
 }
 
 /* Returns the name of the next marker in the listing. At its end, returns NULL with errno 0. */
-static const char *next_marker(DIR *list, struct bytes stage,
-        const char *suffix, struct commit_file *marker)
+static const char *next_marker(
+        DIR *list, struct bytes stage, const char *suffix, struct commit_file *marker)
 {
     const struct dirent *entry;
 
@@ -36,8 +36,7 @@ static const char *next_marker(DIR *list, struct bytes stage,
     return NULL;
 }
 
-bool epoch_marker_read(int fd, struct bytes stage, const char *suffix,
-        struct commit_file *marker)
+bool epoch_marker_read(int fd, struct bytes stage, const char *suffix, struct commit_file *marker)
 {
     DIR *list = entries_open(fd);
     struct commit_file found;
@@ -61,8 +60,7 @@ bool epoch_marker_read(int fd, struct bytes stage, const char *suffix,
 
 static void create_empty(int fd, const char *name)
 {
-    int created = openat(
-            fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, FILE_MODE);
+    int created = openat(fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, FILE_MODE);
 
     if (created >= 0) {
         owner_give(fd, created);
@@ -70,8 +68,7 @@ static void create_empty(int fd, const char *name)
     }
 }
 
-void epoch_marker_advance(
-        int fd, const char *suffix, const struct commit_file *file)
+void epoch_marker_advance(int fd, const char *suffix, const struct commit_file *file)
 {
     char name[EPOCH_MARKER_NAME_BYTES];
     DIR *list = entries_open(fd);
@@ -83,10 +80,8 @@ void epoch_marker_advance(
         return;
     }
     epoch_marker_name(file, suffix, name);
-    while ((old_name = next_marker(
-                    list, bytes_text(file->stage), suffix, &found)) != NULL) {
-        is_recorded |= found.epoch >= file->epoch ||
-                       renameat(fd, old_name, fd, name) == 0;
+    while ((old_name = next_marker(list, bytes_text(file->stage), suffix, &found)) != NULL) {
+        is_recorded |= found.epoch >= file->epoch || renameat(fd, old_name, fd, name) == 0;
     }
     (void)closedir(list);
     if (!is_recorded) {

@@ -27,9 +27,7 @@ void epoch_marker_name(const struct commit_file *file, const char *suffix,
 
 /* Finds the stage's marker; its epoch is 0 if there is none. Returns false and sets errno if the
  * directory cannot be listed. */
-bool epoch_marker_read(int fd, struct bytes stage, const char *suffix,
-        struct commit_file *marker);
+bool epoch_marker_read(int fd, struct bytes stage, const char *suffix, struct commit_file *marker);
 
 /* Advances the marker to `file`, unless it is already at that epoch or a later one. */
-void epoch_marker_advance(
-        int fd, const char *suffix, const struct commit_file *file);
+void epoch_marker_advance(int fd, const char *suffix, const struct commit_file *file);

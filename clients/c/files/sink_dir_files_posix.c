@@ -11,8 +11,8 @@
 
 /* Between open and flock, another process may mistake the new file for a leftover and remove it.
  * The name exists already if the directory was replaced by a copy of itself. */
-int sink_dir_create(struct sink_dir *dir, struct sink_file *file,
-        const char *name, bool waits, struct error *err)
+int sink_dir_create(struct sink_dir *dir, struct sink_file *file, const char *name, bool waits,
+        struct error *err)
 {
     int rc = SINK_GONE;
 
@@ -22,16 +22,15 @@ int sink_dir_create(struct sink_dir *dir, struct sink_file *file,
             return ERR_IO;
         }
         rc = sink_dir_open_locked(dir, file, O_CREAT | O_EXCL, waits, err);
-        if (rc < 0 && errno == EEXIST &&
-                unlinkat(parent_of(dir, file), name, 0) == 0) {
+        if (rc < 0 && errno == EEXIST && unlinkat(parent_of(dir, file), name, 0) == 0) {
             rc = SINK_GONE;
         }
     }
     return rc == SINK_GONE ? sink_dir_fail_file(dir, "create", file, err) : rc;
 }
 
-int sink_dir_rename(struct sink_dir *dir, struct sink_file *file,
-        const char *name, struct error *err)
+int sink_dir_rename(
+        struct sink_dir *dir, struct sink_file *file, const char *name, struct error *err)
 {
     for (int i = 0; i < ATTEMPTS_MAX; i++) {
         int parent;
@@ -51,11 +50,9 @@ int sink_dir_rename(struct sink_dir *dir, struct sink_file *file,
     return sink_dir_fail_file(dir, "rename", file, err);
 }
 
-int sink_dir_remove(
-        const struct sink_dir *dir, struct sink_file *file, struct error *err)
+int sink_dir_remove(const struct sink_dir *dir, struct sink_file *file, struct error *err)
 {
-    if (unlinkat(parent_of(dir, file), file->name, 0) != 0 &&
-            !is_missing(errno)) {
+    if (unlinkat(parent_of(dir, file), file->name, 0) != 0 && !is_missing(errno)) {
         return sink_dir_fail_file(dir, "remove", file, err);
     }
     sink_dir_release(file);
@@ -66,21 +63,19 @@ int sink_dir_remove(
 
 /* The existing file belongs to another cluster, or to one that has lost its `data_dir` and
  * numbers its epochs from 1 again. */
-static int fail_exists(
-        const struct sink_dir *dir, const char *name, struct error *err)
+static int fail_exists(const struct sink_dir *dir, const char *name, struct error *err)
 {
     errno = EEXIST;
     return error_set(err, ERR_IO,
-            "refusing to overwrite %.300s/%s, which another cluster may have "
-            "written; choose another directory",
+            "refusing to overwrite %.300s/%s, which another cluster may have written; choose "
+            "another directory",
             dir->path, name);
 }
 
-static void add_suffix(const struct sink_dir *dir, const char *name,
-        char full_name[static SINK_DIR_NAME_BYTES])
+static void add_suffix(
+        const struct sink_dir *dir, const char *name, char full_name[static SINK_DIR_NAME_BYTES])
 {
-    (void)snprintf(full_name, SINK_DIR_NAME_BYTES, "%s%s", name,
-            is_output(dir) ? dir->suffix : "");
+    (void)snprintf(full_name, SINK_DIR_NAME_BYTES, "%s%s", name, is_output(dir) ? dir->suffix : "");
 }
 
 struct duplicate_search {
@@ -100,15 +95,12 @@ static int reject_duplicate(void *context, const char *name, bool is_legacy)
         return 0;
     }
     commit_files_final_name(&file, bare_name);
-    return strcmp(bare_name, search->name) == 0
-                   ? fail_exists(search->dir, name, search->err)
-                   : 0;
+    return strcmp(bare_name, search->name) == 0 ? fail_exists(search->dir, name, search->err) : 0;
 }
 
 /* Only a listing finds a file with another suffix. New epochs are higher than all that were in
  * the directory, so ordinary commits need no listing. */
-int sink_dir_check_unused(
-        const struct sink_dir *dir, const char *name, struct error *err)
+int sink_dir_check_unused(const struct sink_dir *dir, const char *name, struct error *err)
 {
     struct duplicate_search search = {dir, name, err};
     char full_name[SINK_DIR_NAME_BYTES];
@@ -121,10 +113,8 @@ int sink_dir_check_unused(
     if (!is_missing(errno)) {
         return sink_dir_fail(dir, "create", full_name, err);
     }
-    return commit_files_parse_final(&file, dir->stage, name) &&
-                           file.epoch <= dir->highest_epoch
-                   ? sink_dir_list_entries(
-                             dir, dir->fd, reject_duplicate, &search, err)
+    return commit_files_parse_final(&file, dir->stage, name) && file.epoch <= dir->highest_epoch
+                   ? sink_dir_list_entries(dir, dir->fd, reject_duplicate, &search, err)
                    : 0;
 }
 
@@ -140,14 +130,12 @@ static int find_link(void *context, const char *name, bool is_legacy)
 
     (void)is_legacy;
     return commit_files_parse_output(&parsed, search->dir->stage, name) &&
-           refers_to(search->dir->fd, name, AT_SYMLINK_NOFOLLOW,
-                   search->file->fd);
+           refers_to(search->dir->fd, name, AT_SYMLINK_NOFOLLOW, search->file->fd);
 }
 
 /* On a file system without a journal, a power failure between the syncs of the two directories
  * leaves a published file with both of its names. */
-static bool is_published(
-        const struct sink_dir *dir, const struct sink_file *file)
+static bool is_published(const struct sink_dir *dir, const struct sink_file *file)
 {
     struct link_search search = {dir, file};
     struct stat status;
@@ -156,8 +144,8 @@ static bool is_published(
            sink_dir_list_entries(dir, dir->fd, find_link, &search, NULL) == 1;
 }
 
-int sink_dir_publish(struct sink_dir *dir, struct sink_file *file,
-        const char *name, struct error *err)
+int sink_dir_publish(
+        struct sink_dir *dir, struct sink_file *file, const char *name, struct error *err)
 {
     char full_name[SINK_DIR_NAME_BYTES];
 
@@ -173,8 +161,7 @@ int sink_dir_publish(struct sink_dir *dir, struct sink_file *file,
             return ERR_IO;
         }
         /* The name contains stage, epoch and node, so no other process creates it. */
-        if (rename_exclusive(
-                    parent_of(dir, file), file->name, dir->fd, full_name)) {
+        if (rename_exclusive(parent_of(dir, file), file->name, dir->fd, full_name)) {
             dir->needs_sync = true;
             sink_dir_release(file);
             return 0;
@@ -194,8 +181,7 @@ static int marker_directory(const struct sink_dir *dir)
     return is_output(dir) ? dir->hidden_fd : dir->fd;
 }
 
-void sink_dir_note_latest(
-        const struct sink_dir *dir, const struct commit_file *file)
+void sink_dir_note_latest(const struct sink_dir *dir, const struct commit_file *file)
 {
     epoch_marker_advance(marker_directory(dir), EPOCH_MARKER_LATEST, file);
 }
@@ -204,11 +190,10 @@ enum {
     ATTRIBUTE_BYTES = sizeof(SINK_DIR_ATTRIBUTE) + SHUFFLE_STAGE_MAX,
 };
 
-static const char *name_attribute(
-        const struct sink_dir *dir, char name[static ATTRIBUTE_BYTES])
+static const char *name_attribute(const struct sink_dir *dir, char name[static ATTRIBUTE_BYTES])
 {
-    (void)snprintf(name, ATTRIBUTE_BYTES, SINK_DIR_ATTRIBUTE "%.*s",
-            (int)dir->stage.size, (const char *)dir->stage.data);
+    (void)snprintf(name, ATTRIBUTE_BYTES, SINK_DIR_ATTRIBUTE "%.*s", (int)dir->stage.size,
+            (const char *)dir->stage.data);
     return name;
 }
 
@@ -218,20 +203,17 @@ void sink_dir_hide_latest(const struct sink_dir *dir)
     char name[EPOCH_MARKER_NAME_BYTES];
     struct commit_file marker;
 
-    while (epoch_marker_read(
-                   dir->hidden_fd, dir->stage, EPOCH_MARKER_LATEST, &marker) &&
+    while (epoch_marker_read(dir->hidden_fd, dir->stage, EPOCH_MARKER_LATEST, &marker) &&
             marker.epoch != 0) {
         epoch_marker_name(&marker, EPOCH_MARKER_LATEST, name);
-        (void)fsetxattr(
-                dir->fd, name_attribute(dir, attribute), name, strlen(name), 0);
+        (void)fsetxattr(dir->fd, name_attribute(dir, attribute), name, strlen(name), 0);
         if (unlinkat(dir->hidden_fd, name, 0) != 0 && !is_missing(errno)) {
             return;
         }
     }
 }
 
-int sink_dir_read_latest(
-        struct sink_dir *dir, struct commit_file *marker, struct error *err)
+int sink_dir_read_latest(struct sink_dir *dir, struct commit_file *marker, struct error *err)
 {
     char attribute[ATTRIBUTE_BYTES];
     char name[EPOCH_MARKER_NAME_BYTES] = "";
@@ -240,16 +222,12 @@ int sink_dir_read_latest(
     if (sink_dir_follow(dir, err) != 0) {
         return ERR_IO;
     }
-    if (!epoch_marker_read(marker_directory(dir), dir->stage,
-                EPOCH_MARKER_LATEST, marker)) {
-        return sink_dir_fail(
-                dir, "list", is_output(dir) ? SINK_DIR_HIDDEN : "", err);
+    if (!epoch_marker_read(marker_directory(dir), dir->stage, EPOCH_MARKER_LATEST, marker)) {
+        return sink_dir_fail(dir, "list", is_output(dir) ? SINK_DIR_HIDDEN : "", err);
     }
     if (marker->epoch == 0 &&
-            fgetxattr(dir->fd, name_attribute(dir, attribute), name,
-                    sizeof(name) - 1) > 0 &&
-            commit_files_parse_suffixed(
-                    &hidden, dir->stage, name, EPOCH_MARKER_LATEST)) {
+            fgetxattr(dir->fd, name_attribute(dir, attribute), name, sizeof(name) - 1) > 0 &&
+            commit_files_parse_suffixed(&hidden, dir->stage, name, EPOCH_MARKER_LATEST)) {
         *marker = hidden;
     }
     return 0;

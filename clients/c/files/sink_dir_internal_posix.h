@@ -21,8 +21,7 @@ static inline bool is_output(const struct sink_dir *dir)
     return dir->suffix != NULL;
 }
 
-static inline int parent_of(
-        const struct sink_dir *dir, const struct sink_file *file)
+static inline int parent_of(const struct sink_dir *dir, const struct sink_file *file)
 {
     return is_output(dir) && !file->is_legacy ? dir->hidden_fd : dir->fd;
 }
@@ -56,8 +55,8 @@ static inline int sync_directory(int fd)
 
 /* Works like sink_dir_list, but lists only `fd`: the directory or its subdirectory. */
 int sink_dir_list_entries(const struct sink_dir *dir, int fd,
-        int (*visit)(void *context, const char *name, bool is_legacy),
-        void *context, struct error *err);
+        int (*visit)(void *context, const char *name, bool is_legacy), void *context,
+        struct error *err);
 
 /* Opens the subdirectory again, and creates it if it is missing. */
 int sink_dir_open_hidden(struct sink_dir *dir, struct error *err);
@@ -66,13 +65,11 @@ int sink_dir_open_hidden(struct sink_dir *dir, struct error *err);
 void sink_dir_close_directories(struct sink_dir *dir);
 
 /* Sets the name of a closed file. */
-void sink_dir_name_file(
-        struct sink_file *file, const char *name, bool is_legacy);
+void sink_dir_name_file(struct sink_file *file, const char *name, bool is_legacy);
 
 /* Opens and locks a file whose name is set. Returns enum sink_lock, or ERR_IO. */
-int sink_dir_open_locked(const struct sink_dir *dir, struct sink_file *file,
-        int flags, bool waits, struct error *err);
+int sink_dir_open_locked(const struct sink_dir *dir, struct sink_file *file, int flags, bool waits,
+        struct error *err);
 
 /* Follows a rotation, and restores the file if it has been deleted. */
-int sink_dir_refresh(
-        struct sink_dir *dir, struct sink_file *file, struct error *err);
+int sink_dir_refresh(struct sink_dir *dir, struct sink_file *file, struct error *err);

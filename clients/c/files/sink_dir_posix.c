@@ -17,32 +17,30 @@ enum {
 /* --- messages --- */
 
 /* A long path is truncated so that the cause still fits. */
-static int fail_path(const struct sink_dir *dir, const char *action,
-        const char *prefix, const char *name, struct error *err)
+static int fail_path(const struct sink_dir *dir, const char *action, const char *prefix,
+        const char *name, struct error *err)
 {
     int reason = errno;
 
-    (void)error_set(err, ERR_IO, "cannot %s %.300s%s%s%s: %s", action,
-            dir->path, *name == '\0' ? "" : "/", prefix, name,
-            strerror(reason));
+    (void)error_set(err, ERR_IO, "cannot %s %.300s%s%s%s: %s", action, dir->path,
+            *name == '\0' ? "" : "/", prefix, name, strerror(reason));
     errno = reason;
     return ERR_IO;
 }
 
-const char *sink_dir_prefix(
-        const struct sink_dir *dir, const struct sink_file *file)
+const char *sink_dir_prefix(const struct sink_dir *dir, const struct sink_file *file)
 {
     return is_output(dir) && !file->is_legacy ? SINK_DIR_HIDDEN "/" : "";
 }
 
-int sink_dir_fail(const struct sink_dir *dir, const char *action,
-        const char *name, struct error *err)
+int sink_dir_fail(
+        const struct sink_dir *dir, const char *action, const char *name, struct error *err)
 {
     return fail_path(dir, action, "", name, err);
 }
 
-int sink_dir_fail_file(const struct sink_dir *dir, const char *action,
-        const struct sink_file *file, struct error *err)
+int sink_dir_fail_file(const struct sink_dir *dir, const char *action, const struct sink_file *file,
+        struct error *err)
 {
     return fail_path(dir, action, sink_dir_prefix(dir, file), file->name, err);
 }
@@ -50,8 +48,8 @@ int sink_dir_fail_file(const struct sink_dir *dir, const char *action,
 /* --- listing --- */
 
 int sink_dir_list_entries(const struct sink_dir *dir, int fd,
-        int (*visit)(void *context, const char *name, bool is_legacy),
-        void *context, struct error *err)
+        int (*visit)(void *context, const char *name, bool is_legacy), void *context,
+        struct error *err)
 {
     bool is_top = fd == dir->fd;
     const char *name = is_top ? "" : SINK_DIR_HIDDEN;
@@ -60,9 +58,7 @@ int sink_dir_list_entries(const struct sink_dir *dir, int fd,
     int rc = 0;
 
     if (list == NULL) {
-        return is_output(dir) && is_missing(errno)
-                       ? 0
-                       : sink_dir_fail(dir, "list", name, err);
+        return is_output(dir) && is_missing(errno) ? 0 : sink_dir_fail(dir, "list", name, err);
     }
     while (rc == 0 && (errno = 0, entry = readdir(list)) != NULL) {
         rc = visit(context, entry->d_name, is_top && is_output(dir));
@@ -76,28 +72,23 @@ int sink_dir_list_entries(const struct sink_dir *dir, int fd,
 
 /* Unfinished files only move into the subdirectory, so this order misses none that is moving. */
 int sink_dir_list(const struct sink_dir *dir,
-        int (*visit)(void *context, const char *name, bool is_legacy),
-        void *context, struct error *err)
+        int (*visit)(void *context, const char *name, bool is_legacy), void *context,
+        struct error *err)
 {
     int rc = sink_dir_list_entries(dir, dir->fd, visit, context, err);
 
     return rc == 0 && is_output(dir)
-                   ? sink_dir_list_entries(
-                             dir, dir->hidden_fd, visit, context, err)
+                   ? sink_dir_list_entries(dir, dir->hidden_fd, visit, context, err)
                    : rc;
 }
 
 /* --- opening the directory --- */
 
-void sink_dir_init(struct sink_dir *dir, const char *path, struct bytes stage,
-        const char *suffix)
+void sink_dir_init(struct sink_dir *dir, const char *path, struct bytes stage, const char *suffix)
 {
     assert(suffix == NULL || strlen(suffix) <= SINK_DIR_SUFFIX_MAX);
-    *dir = (struct sink_dir){.path = path,
-            .stage = stage,
-            .suffix = suffix,
-            .fd = -1,
-            .hidden_fd = -1};
+    *dir = (struct sink_dir){
+            .path = path, .stage = stage, .suffix = suffix, .fd = -1, .hidden_fd = -1};
 }
 
 void sink_dir_track(struct sink_dir *dir, struct sink_file *file)
@@ -131,8 +122,8 @@ int sink_dir_open_hidden(struct sink_dir *dir, struct error *err)
         if (!is_new && errno != EEXIST) {
             return sink_dir_fail(dir, "create", SINK_DIR_HIDDEN, err);
         }
-        dir->hidden_fd = openat(dir->fd, SINK_DIR_HIDDEN,
-                O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+        dir->hidden_fd =
+                openat(dir->fd, SINK_DIR_HIDDEN, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     }
     if (dir->hidden_fd < 0) {
         return sink_dir_fail(dir, "open the directory", SINK_DIR_HIDDEN, err);
@@ -140,8 +131,7 @@ int sink_dir_open_hidden(struct sink_dir *dir, struct error *err)
     if (is_new) {
         inherit_permissions(dir);
     }
-    return sync_directory(dir->fd) == 0 ? 0
-                                        : sink_dir_fail(dir, "sync", "", err);
+    return sync_directory(dir->fd) == 0 ? 0 : sink_dir_fail(dir, "sync", "", err);
 }
 
 static int note_highest_epoch(void *context, const char *name, bool is_legacy)
@@ -150,8 +140,7 @@ static int note_highest_epoch(void *context, const char *name, bool is_legacy)
     struct commit_file file;
 
     (void)is_legacy;
-    if (commit_files_parse_output(&file, dir->stage, name) &&
-            file.epoch > dir->highest_epoch) {
+    if (commit_files_parse_output(&file, dir->stage, name) && file.epoch > dir->highest_epoch) {
         dir->highest_epoch = file.epoch;
     }
     return 0;
@@ -227,8 +216,7 @@ int sink_dir_sync(struct sink_dir *dir, struct error *err)
         return sink_dir_fail(dir, "sync", "", err);
     }
     dir->needs_sync = false;
-    if (is_output(dir) && sync_directory(dir->hidden_fd) != 0 &&
-            !is_missing(errno)) {
+    if (is_output(dir) && sync_directory(dir->hidden_fd) != 0 && !is_missing(errno)) {
         return sink_dir_fail(dir, "sync", SINK_DIR_HIDDEN, err);
     }
     return 0;
@@ -236,31 +224,27 @@ int sink_dir_sync(struct sink_dir *dir, struct error *err)
 
 /* --- locks --- */
 
-void sink_dir_name_file(
-        struct sink_file *file, const char *name, bool is_legacy)
+void sink_dir_name_file(struct sink_file *file, const char *name, bool is_legacy)
 {
     assert(file->fd < 0);
     file->is_legacy = is_legacy;
     (void)snprintf(file->name, sizeof(file->name), "%s", name);
 }
 
-int sink_dir_open_locked(const struct sink_dir *dir, struct sink_file *file,
-        int flags, bool waits, struct error *err)
+int sink_dir_open_locked(const struct sink_dir *dir, struct sink_file *file, int flags, bool waits,
+        struct error *err)
 {
     int parent = parent_of(dir, file);
     int rc = SINK_LOCKED;
 
-    file->fd = openat(parent, file->name,
-            O_RDWR | O_NOFOLLOW | O_CLOEXEC | flags, FILE_MODE);
+    file->fd = openat(parent, file->name, O_RDWR | O_NOFOLLOW | O_CLOEXEC | flags, FILE_MODE);
     if (file->fd < 0) {
         return is_missing(errno)
                        ? SINK_GONE
-                       : sink_dir_fail_file(dir, flags == 0 ? "open" : "create",
-                                 file, err);
+                       : sink_dir_fail_file(dir, flags == 0 ? "open" : "create", file, err);
     }
     if (flock(file->fd, waits ? LOCK_EX : LOCK_EX | LOCK_NB) != 0) {
-        rc = errno == EWOULDBLOCK ? SINK_HELD
-                                  : sink_dir_fail_file(dir, "lock", file, err);
+        rc = errno == EWOULDBLOCK ? SINK_HELD : sink_dir_fail_file(dir, "lock", file, err);
     } else if (!contains_file(parent, file)) {
         rc = SINK_GONE;
     }
@@ -272,8 +256,8 @@ int sink_dir_open_locked(const struct sink_dir *dir, struct sink_file *file,
     return rc;
 }
 
-int sink_dir_lock(const struct sink_dir *dir, struct sink_file *file,
-        const char *name, struct error *err)
+int sink_dir_lock(
+        const struct sink_dir *dir, struct sink_file *file, const char *name, struct error *err)
 {
     int rc;
 

@@ -66,8 +66,7 @@ struct sink_dir {
 /* --- life cycle --- */
 
 /* `suffix` is NULL for a private directory, and possibly empty for an output directory. */
-void sink_dir_init(struct sink_dir *dir, const char *path, struct bytes stage,
-        const char *suffix);
+void sink_dir_init(struct sink_dir *dir, const char *path, struct bytes stage, const char *suffix);
 
 /* Initializes `file` as closed. It must stay at its address while `dir` is in use. */
 void sink_dir_track(struct sink_dir *dir, struct sink_file *file);
@@ -91,8 +90,8 @@ int sink_dir_sync(struct sink_dir *dir, struct error *err);
 /* Calls `visit` for each entry that may be an unfinished file. Stops at the first result that is
  * not 0, and returns it. */
 int sink_dir_list(const struct sink_dir *dir,
-        int (*visit)(void *context, const char *name, bool is_legacy),
-        void *context, struct error *err);
+        int (*visit)(void *context, const char *name, bool is_legacy), void *context,
+        struct error *err);
 
 /* --- unfinished files --- */
 
@@ -103,26 +102,24 @@ enum sink_lock {
 };
 
 /* Opens and locks an existing file. Returns enum sink_lock, or ERR_IO. */
-int sink_dir_lock(const struct sink_dir *dir, struct sink_file *file,
-        const char *name, struct error *err);
+int sink_dir_lock(
+        const struct sink_dir *dir, struct sink_file *file, const char *name, struct error *err);
 
 /* Creates and locks a file whose name no other process creates. Another process may lock the new
  * file first: the result is then SINK_HELD, unless `waits`. Returns enum sink_lock, or ERR_IO. */
-int sink_dir_create(struct sink_dir *dir, struct sink_file *file,
-        const char *name, bool waits, struct error *err);
+int sink_dir_create(struct sink_dir *dir, struct sink_file *file, const char *name, bool waits,
+        struct error *err);
 
 /* Gives the file another unfinished name, replacing any file with that name. */
-int sink_dir_rename(struct sink_dir *dir, struct sink_file *file,
-        const char *name, struct error *err);
+int sink_dir_rename(
+        struct sink_dir *dir, struct sink_file *file, const char *name, struct error *err);
 
 /* Ensures that the file is stored under its name among the unfinished files of an output
  * directory: moves a legacy file, and restores a deleted one. */
-int sink_dir_keep(
-        struct sink_dir *dir, struct sink_file *file, struct error *err);
+int sink_dir_keep(struct sink_dir *dir, struct sink_file *file, struct error *err);
 
 /* Deletes and closes the file. */
-int sink_dir_remove(
-        const struct sink_dir *dir, struct sink_file *file, struct error *err);
+int sink_dir_remove(const struct sink_dir *dir, struct sink_file *file, struct error *err);
 
 /* Closes the file, if it is open, and thereby unlocks it. */
 void sink_dir_release(struct sink_file *file);
@@ -130,33 +127,29 @@ void sink_dir_release(struct sink_file *file);
 /* --- committed files --- */
 
 /* Fails if a committed file called `name` exists, with any suffix or none. */
-int sink_dir_check_unused(
-        const struct sink_dir *dir, const char *name, struct error *err);
+int sink_dir_check_unused(const struct sink_dir *dir, const char *name, struct error *err);
 
 /* Renames the file to `name` plus the suffix, and closes it. Never replaces a file. */
-int sink_dir_publish(struct sink_dir *dir, struct sink_file *file,
-        const char *name, struct error *err);
+int sink_dir_publish(
+        struct sink_dir *dir, struct sink_file *file, const char *name, struct error *err);
 
 /* Records that `file` has been published, in the marker of the latest commit. */
-void sink_dir_note_latest(
-        const struct sink_dir *dir, const struct commit_file *file);
+void sink_dir_note_latest(const struct sink_dir *dir, const struct commit_file *file);
 
 /* For a clean exit from an output directory, which must then contain only committed files: moves
  * that marker into an extended attribute. A file system without them loses the marker. */
 void sink_dir_hide_latest(const struct sink_dir *dir);
 
 /* Reads that marker, from its file or else its attribute. Its epoch is 0 if there is none. */
-int sink_dir_read_latest(
-        struct sink_dir *dir, struct commit_file *marker, struct error *err);
+int sink_dir_read_latest(struct sink_dir *dir, struct commit_file *marker, struct error *err);
 
 /* --- messages --- */
 
 /* What precedes the name of the file in its path below the directory: ".weft/" or nothing. */
-const char *sink_dir_prefix(
-        const struct sink_dir *dir, const struct sink_file *file);
+const char *sink_dir_prefix(const struct sink_dir *dir, const struct sink_file *file);
 
 /* Report errno, which is preserved, as "cannot ACTION PATH: cause". Both return ERR_IO. */
-int sink_dir_fail(const struct sink_dir *dir, const char *action,
-        const char *name, struct error *err);
-int sink_dir_fail_file(const struct sink_dir *dir, const char *action,
-        const struct sink_file *file, struct error *err);
+int sink_dir_fail(
+        const struct sink_dir *dir, const char *action, const char *name, struct error *err);
+int sink_dir_fail_file(const struct sink_dir *dir, const char *action, const struct sink_file *file,
+        struct error *err);

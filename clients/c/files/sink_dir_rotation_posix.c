@@ -18,8 +18,7 @@ enum {
 /* --- moving files into the subdirectory --- */
 
 /* The copy is named like a file that was never marked, so that it is removed after a crash. */
-static int create_copy(
-        struct sink_dir *dir, struct sink_file *copy, struct error *err)
+static int create_copy(struct sink_dir *dir, struct sink_file *copy, struct error *err)
 {
     struct commit_file unmarked = {.epoch = 0};
     int rc = SINK_GONE;
@@ -39,8 +38,8 @@ static int create_copy(
 }
 
 /* Stores a durable copy of the file in the subdirectory, under the same name. */
-static int store_copy(struct sink_dir *dir, const struct sink_file *file,
-        struct sink_file *copy, struct error *err)
+static int store_copy(struct sink_dir *dir, const struct sink_file *file, struct sink_file *copy,
+        struct error *err)
 {
     off_t offset = 0;
     ssize_t copied;
@@ -52,8 +51,7 @@ static int store_copy(struct sink_dir *dir, const struct sink_file *file,
         copied = sendfile(copy->fd, file->fd, &offset, COPY_BYTES);
     } while (copied > 0);
     if (copied < 0 || fsync(copy->fd) != 0 ||
-            renameat(dir->hidden_fd, copy->name, dir->hidden_fd, file->name) !=
-                    0 ||
+            renameat(dir->hidden_fd, copy->name, dir->hidden_fd, file->name) != 0 ||
             sync_directory(dir->hidden_fd) != 0) {
         return sink_dir_fail_file(dir, "write to", copy, err);
     }
@@ -61,8 +59,8 @@ static int store_copy(struct sink_dir *dir, const struct sink_file *file,
 }
 
 /* Deletes the name that a file still has in `from` after it was copied or linked. */
-static int remove_original(const struct sink_dir *dir, int from,
-        const struct sink_file *file, struct error *err)
+static int remove_original(
+        const struct sink_dir *dir, int from, const struct sink_file *file, struct error *err)
 {
     if (contains_file(from, file) && !refers_to(from, ".", 0, dir->hidden_fd) &&
             (unlinkat(from, file->name, 0) != 0 || sync_directory(from) != 0) &&
@@ -73,13 +71,12 @@ static int remove_original(const struct sink_dir *dir, int from,
 }
 
 /* Replaces the open file by a copy in the subdirectory. */
-static int move_by_copying(struct sink_dir *dir, int from,
-        struct sink_file *file, struct error *err)
+static int move_by_copying(
+        struct sink_dir *dir, int from, struct sink_file *file, struct error *err)
 {
     struct sink_file copy = {.fd = -1};
 
-    if (store_copy(dir, file, &copy, err) != 0 ||
-            remove_original(dir, from, file, err) != 0) {
+    if (store_copy(dir, file, &copy, err) != 0 || remove_original(dir, from, file, err) != 0) {
         sink_dir_release(&copy);
         return ERR_IO;
     }
@@ -90,8 +87,7 @@ static int move_by_copying(struct sink_dir *dir, int from,
 
 /* Durably moves a locked file from the directory `from` into the subdirectory. The file may be
  * there already, if the user has moved or hard-linked it, or may have been deleted. */
-static int move_to_hidden(struct sink_dir *dir, int from,
-        struct sink_file *file, struct error *err)
+static int move_to_hidden(struct sink_dir *dir, int from, struct sink_file *file, struct error *err)
 {
     int rc = 0;
 
@@ -100,9 +96,8 @@ static int move_to_hidden(struct sink_dir *dir, int from,
     } else if (!contains_file(from, file)) {
         rc = move_by_copying(dir, -1, file, err);
     } else if (renameat(from, file->name, dir->hidden_fd, file->name) != 0) {
-        rc = errno == EXDEV || is_missing(errno)
-                     ? move_by_copying(dir, from, file, err)
-                     : sink_dir_fail_file(dir, "move", file, err);
+        rc = errno == EXDEV || is_missing(errno) ? move_by_copying(dir, from, file, err)
+                                                 : sink_dir_fail_file(dir, "move", file, err);
     } else if (sync_directory(dir->hidden_fd) != 0 ||
                (sync_directory(from) != 0 && !is_missing(errno))) {
         rc = sink_dir_fail_file(dir, "sync the move of", file, err);
@@ -142,16 +137,14 @@ static int move_unlocked(void *context, const char *name, bool is_legacy)
     return rc < 0 ? rc : 0;
 }
 
-static int move_unfinished(
-        struct sink_dir *dir, const struct sink_dir *old, struct error *err)
+static int move_unfinished(struct sink_dir *dir, const struct sink_dir *old, struct error *err)
 {
     struct rotation rotation = {dir, old, err};
 
     for (size_t i = 0; i < dir->tracked_count; i++) {
         struct sink_file *file = dir->tracked[i];
 
-        if (file->fd >= 0 &&
-                move_to_hidden(dir, parent_of(old, file), file, err) != 0) {
+        if (file->fd >= 0 && move_to_hidden(dir, parent_of(old, file), file, err) != 0) {
             return ERR_IO;
         }
     }
@@ -181,13 +174,12 @@ static void note_rotation(struct sink_dir *dir, int old_fd)
 
     if (locate_directory(old_fd, old_path)) {
         (void)error_set(&dir->rotation, 0,
-                "%.180s was renamed or replaced; new files go to the directory "
-                "that is now at this path, and earlier files remain in %s",
+                "%.180s was renamed or replaced; new files go to the directory that is now at this "
+                "path, and earlier files remain in %s",
                 dir->path, old_path);
     } else {
         (void)error_set(&dir->rotation, 0,
-                "%.300s was removed; new files go to the directory that is "
-                "now at this path",
+                "%.300s was removed; new files go to the directory that is now at this path",
                 dir->path);
     }
 }
@@ -198,16 +190,14 @@ static int fail_rotation(int old_fd, const char *cause, struct error *err)
 
     if (!locate_directory(old_fd, old_path)) {
         return error_set(err, ERR_IO,
-                "the output directory was removed with all its files, "
-                "including unfinished ones that may have been committed, and "
-                "its path cannot be used: %.340s",
+                "the output directory was removed with all its files, including unfinished ones "
+                "that may have been committed, and its path cannot be used: %.340s",
                 cause);
     }
     return error_set(err, ERR_IO,
-            "the output directory was renamed or replaced, and its path cannot "
-            "be used (%.140s); before restarting, move any hidden files from "
-            "%s/" SINK_DIR_HIDDEN " to " SINK_DIR_HIDDEN
-            " in the new directory",
+            "the output directory was renamed or replaced, and its path cannot be used (%.140s); "
+            "before restarting, move any hidden files from %s/" SINK_DIR_HIDDEN
+            " to " SINK_DIR_HIDDEN " in the new directory",
             cause, old_path);
 }
 
@@ -253,12 +243,10 @@ int sink_dir_follow(struct sink_dir *dir, struct error *err)
         return 0;
     }
     for (int i = 0; i < ATTEMPTS_MAX; i++) {
-        if (!refers_to(AT_FDCWD, dir->path, 0, dir->fd) &&
-                rotate(dir, err) != 0) {
+        if (!refers_to(AT_FDCWD, dir->path, 0, dir->fd) && rotate(dir, err) != 0) {
             return ERR_IO;
         }
-        if (refers_to(dir->fd, SINK_DIR_HIDDEN, AT_SYMLINK_NOFOLLOW,
-                    dir->hidden_fd) ||
+        if (refers_to(dir->fd, SINK_DIR_HIDDEN, AT_SYMLINK_NOFOLLOW, dir->hidden_fd) ||
                 sink_dir_open_hidden(dir, err) == 0) {
             return 0;
         }
@@ -269,23 +257,19 @@ int sink_dir_follow(struct sink_dir *dir, struct error *err)
     return ERR_IO;
 }
 
-int sink_dir_refresh(
-        struct sink_dir *dir, struct sink_file *file, struct error *err)
+int sink_dir_refresh(struct sink_dir *dir, struct sink_file *file, struct error *err)
 {
     int rc = sink_dir_follow(dir, err);
 
-    if (rc != 0 || !is_output(dir) ||
-            contains_file(parent_of(dir, file), file)) {
+    if (rc != 0 || !is_output(dir) || contains_file(parent_of(dir, file), file)) {
         return rc;
     }
     return move_to_hidden(dir, -1, file, err);
 }
 
-int sink_dir_keep(
-        struct sink_dir *dir, struct sink_file *file, struct error *err)
+int sink_dir_keep(struct sink_dir *dir, struct sink_file *file, struct error *err)
 {
     int rc = sink_dir_refresh(dir, file, err);
 
-    return rc == 0 && file->is_legacy ? move_to_hidden(dir, dir->fd, file, err)
-                                      : rc;
+    return rc == 0 && file->is_legacy ? move_to_hidden(dir, dir->fd, file, err) : rc;
 }

@@ -64,8 +64,7 @@ static bool is_descendant(int proc_fd, pid_t process, pid_t self)
 
     for (int search = 0; at < 0 && search < SEARCHES_MAX; search++) {
         at = parent_of(proc_fd, process);
-        for (int depth = 0; at > 0 && at != self && depth < DEPTH_MAX;
-                depth++) {
+        for (int depth = 0; at > 0 && at != self && depth < DEPTH_MAX; depth++) {
             at = parent_of(proc_fd, at);
         }
     }
@@ -76,8 +75,7 @@ static bool shows_own_namespace(int proc_fd, pid_t self)
 {
     char text[TEXT_BYTES] = "";
 
-    return readlinkat(proc_fd, "self", text, sizeof(text) - 1) > 0 &&
-           pid_of(text) == self;
+    return readlinkat(proc_fd, "self", text, sizeof(text) - 1) > 0 && pid_of(text) == self;
 }
 
 static void signal_listed(int proc_fd, pid_t self, int number)
@@ -90,8 +88,7 @@ static void signal_listed(int proc_fd, pid_t self, int number)
         for (const char *at = list; at < list + size; at += entry_bytes) {
             pid_t process = pid_of(at + offsetof(struct entry, name));
 
-            memcpy(&entry_bytes, at + offsetof(struct entry, size),
-                    sizeof(entry_bytes));
+            memcpy(&entry_bytes, at + offsetof(struct entry, size), sizeof(entry_bytes));
             if (process > 0 && is_descendant(proc_fd, process, self)) {
                 (void)kill(process, number);
             }

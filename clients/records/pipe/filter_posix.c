@@ -78,8 +78,7 @@ static int check_in_path(const char *name, const char *directories)
         int size = (int)strcspn(at, ":");
         int found;
 
-        (void)snprintf(path, sizeof(path), "%.*s%s%s", size, at,
-                size == 0 ? "" : "/", name);
+        (void)snprintf(path, sizeof(path), "%.*s%s%s", size, at, size == 0 ? "" : "/", name);
         found = check_file(path);
         reason = found == 0 || found == EACCES ? found : reason;
         at += size;
@@ -98,8 +97,7 @@ int filter_check(const char *name, struct error *err)
                                            : 0;
 
     return reason == 0 ? 0
-                       : error_set(err, ERR_INVALID, "cannot start %s: %s",
-                                 name, strerror(reason));
+                       : error_set(err, ERR_INVALID, "cannot start %s: %s", name, strerror(reason));
 }
 
 static int start_program(struct run *r, struct error *err)
@@ -109,20 +107,17 @@ static int start_program(struct run *r, struct error *err)
     int rc;
 
     if (pipe2(in, O_CLOEXEC) != 0) {
-        return error_set(
-                err, ERR_IO, "cannot create a pipe: %s", strerror(errno));
+        return error_set(err, ERR_IO, "cannot create a pipe: %s", strerror(errno));
     }
     if (pipe2(out, O_CLOEXEC) != 0) {
-        rc = error_set(
-                err, ERR_IO, "cannot create a pipe: %s", strerror(errno));
+        rc = error_set(err, ERR_IO, "cannot create a pipe: %s", strerror(errno));
         (void)close(in[0]);
         (void)close(in[1]);
         return rc;
     }
     rc = supervisor_start(r->filter->supervisor, r->filter->command,
-            &(struct supervisor_files){.in_fd = in[0],
-                    .out_fd = out[1],
-                    .lock_fd = r->filter->out_fd});
+            &(struct supervisor_files){
+                    .in_fd = in[0], .out_fd = out[1], .lock_fd = r->filter->out_fd});
     (void)close(out[1]);
     r->unread_fd = in[0];
     r->to = in[1];
@@ -131,8 +126,8 @@ static int start_program(struct run *r, struct error *err)
     (void)fcntl(r->to, F_SETPIPE_SZ, BUFFER_BYTES);
     (void)fcntl(r->from, F_SETPIPE_SZ, BUFFER_BYTES);
     return rc == 0 ? 0
-                   : error_set(err, FILTER_HINDERED, "cannot start %s: %s",
-                             r->filter->command[0], strerror(rc));
+                   : error_set(err, FILTER_HINDERED, "cannot start %s: %s", r->filter->command[0],
+                             strerror(rc));
 }
 
 /* --- input --- */
@@ -142,8 +137,7 @@ static void add_record(struct run *r, const struct weft_record *record)
     size_t size = record->size + 1;
 
     if (r->input == NULL || r->end + size > r->capacity) {
-        r->capacity = r->end + size > BUFFER_BYTES ? r->end + size
-                                                   : (size_t)BUFFER_BYTES;
+        r->capacity = r->end + size > BUFFER_BYTES ? r->end + size : (size_t)BUFFER_BYTES;
         r->input = xrealloc(r->input, r->capacity);
     }
     memcpy(r->input + r->end, record->data, record->size);
@@ -170,14 +164,12 @@ static int fill(struct run *r, struct error *err)
     r->start = 0;
     r->end = 0;
     while (r->end < BUFFER_BYTES / 2 &&
-            (rc = weft_batches_record(r->filter->batches, &record)) ==
-                    WEFT_OK) {
+            (rc = weft_batches_record(r->filter->batches, &record)) == WEFT_OK) {
         add_record(r, &record);
         r->outcome.records++;
     }
     r->is_over = rc != WEFT_OK;
-    return rc == WEFT_ERROR ? error_set(err, ERR_IO, "%s",
-                                      weft_batches_error(r->filter->batches))
+    return rc == WEFT_ERROR ? error_set(err, ERR_IO, "%s", weft_batches_error(r->filter->batches))
                             : 0;
 }
 
@@ -190,8 +182,7 @@ static int feed(struct run *r, struct error *err)
     if (written < 0) {
         return errno == EAGAIN || errno == EINTR
                        ? 0
-                       : error_set(err, ERR_IO,
-                                 "cannot write the input of %s: %s",
+                       : error_set(err, ERR_IO, "cannot write the input of %s: %s",
                                  r->filter->command[0], strerror(errno));
     }
     r->start += (size_t)written;
@@ -216,8 +207,7 @@ static int measure_input(struct run *r, struct error *err)
         rc = fill(r, err);
     }
     (void)ioctl(r->unread_fd, FIONREAD, &buffered_bytes);
-    r->outcome.unread_bytes =
-            r->outcome.bytes - r->written_bytes + (uint64_t)buffered_bytes;
+    r->outcome.unread_bytes = r->outcome.bytes - r->written_bytes + (uint64_t)buffered_bytes;
     return rc;
 }
 
@@ -240,8 +230,8 @@ int filter_copy_input(const struct filter *filter, struct error *err)
     add_header(&r);
     while (rc == FILTER_DONE) {
         if (!write_all(filter->out_fd, r.input, r.end)) {
-            rc = error_set(err, filter_result_of(errno),
-                    "cannot write a copy of the input: %s", strerror(errno));
+            rc = error_set(err, filter_result_of(errno), "cannot write a copy of the input: %s",
+                    strerror(errno));
         } else if (r.is_over) {
             break;
         } else {
@@ -265,9 +255,7 @@ static ssize_t copy_output(const struct run *r)
     char output[COPY_BYTES];
     ssize_t size = read(r->from, output, sizeof(output));
 
-    return size <= 0 || write_all(r->filter->out_fd, output, (size_t)size)
-                   ? size
-                   : -1;
+    return size <= 0 || write_all(r->filter->out_fd, output, (size_t)size) ? size : -1;
 }
 
 static int take_output(struct run *r, struct error *err)
@@ -279,9 +267,8 @@ static int take_output(struct run *r, struct error *err)
         size = copy_output(r);
     }
     if (size < 0) {
-        return error_set(err, filter_result_of(errno),
-                "cannot write the output of %s: %s", r->filter->command[0],
-                strerror(errno));
+        return error_set(err, filter_result_of(errno), "cannot write the output of %s: %s",
+                r->filter->command[0], strerror(errno));
     }
     if (size == 0) {
         descriptor_close(&r->from);
@@ -299,16 +286,14 @@ static int explain_exit(const struct run *r, struct error *err)
     int code = WEXITSTATUS(status);
 
     if (WIFSIGNALED(status)) {
-        return error_set(err, FILTER_FAILED, "%s was killed by signal %d", name,
-                WTERMSIG(status));
+        return error_set(err, FILTER_FAILED, "%s was killed by signal %d", name, WTERMSIG(status));
     }
     if (cli_is_ok_exit(r->filter->cli, (uint8_t)code)) {
         return FILTER_DONE;
     }
     if (code == EXIT_NOT_EXECUTABLE || code == EXIT_NOT_FOUND) {
         return error_set(err, FILTER_HINDERED,
-                "%s exited with %d, which means that a command is missing or "
-                "cannot be executed",
+                "%s exited with %d, which means that a command is missing or cannot be executed",
                 name, code);
     }
     return error_set(err, FILTER_FAILED, "%s exited with %d", name, code);
@@ -317,24 +302,20 @@ static int explain_exit(const struct run *r, struct error *err)
 /* A run that has failed is over at once, even if a child of the program keeps its output open. */
 static int take_status(struct run *r, struct error *err)
 {
-    r->has_exited =
-            supervisor_read_status(r->filter->supervisor, &r->outcome.status);
-    return r->has_exited
-                   ? explain_exit(r, err)
-                   : error_set(err, ERR_IO,
-                             "the supervisor process of %s was killed; "
-                             "stop what is left of the program, and start "
-                             "the pipe again",
-                             r->filter->command[0]);
+    r->has_exited = supervisor_read_status(r->filter->supervisor, &r->outcome.status);
+    return r->has_exited ? explain_exit(r, err)
+                         : error_set(err, ERR_IO,
+                                   "the supervisor process of %s was killed; stop what is left of "
+                                   "the program, and start the pipe again",
+                                   r->filter->command[0]);
 }
 
 static void report_lingering(struct run *r)
 {
     r->has_reported_lingering = true;
     (void)cmd_fail(0,
-            "%s has exited, but a process that it started still has its output "
-            "open, and the pipe waits for that process; if it is meant to keep "
-            "running, start it with >/dev/null",
+            "%s has exited, but a process that it started still has its output open, and the pipe "
+            "waits for that process; if it is meant to keep running, start it with >/dev/null",
             r->filter->command[0]);
 }
 
@@ -369,8 +350,7 @@ static int exchange(struct run *r, struct error *err)
     return rc;
 }
 
-int filter_run(const struct filter *filter, struct filter_outcome *outcome,
-        struct error *err)
+int filter_run(const struct filter *filter, struct filter_outcome *outcome, struct error *err)
 {
     struct run r = run_of(filter);
     int rc = start_program(&r, err);
@@ -383,8 +363,7 @@ int filter_run(const struct filter *filter, struct filter_outcome *outcome,
     if (rc != FILTER_DONE) {
         supervisor_terminate(filter->supervisor);
     }
-    if ((rc == FILTER_DONE || rc == FILTER_FAILED) &&
-            measure_input(&r, err) != 0) {
+    if ((rc == FILTER_DONE || rc == FILTER_FAILED) && measure_input(&r, err) != 0) {
         rc = ERR_IO;
     }
     *outcome = r.outcome;

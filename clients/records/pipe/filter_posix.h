@@ -46,8 +46,7 @@ int filter_result_of(int reason);
 /* Returns enum filter_result, or a negative code if a retry will not help. FILTER_FAILED,
  * FILTER_HINDERED and negative codes come with a message. The caller then ends the run with
  * supervisor_release or supervisor_stop. */
-int filter_run(const struct filter *filter, struct filter_outcome *outcome,
-        struct error *err);
+int filter_run(const struct filter *filter, struct filter_outcome *outcome, struct error *err);
 
 /* Writes the input to `out_fd`, exactly as the program would read it. Returns FILTER_DONE, or
  * else FILTER_HINDERED or a negative code with a message. */

@@ -57,11 +57,9 @@ struct pipe {
     int exit; /* of the thread */
 };
 
-static int fail_in_directory(
-        const struct pipe *p, const char *action, const char *name)
+static int fail_in_directory(const struct pipe *p, const char *action, const char *name)
 {
-    return cmd_fail(CLI_EXIT_NO, "cannot %s %s/%s: %s", action, p->path, name,
-            strerror(errno));
+    return cmd_fail(CLI_EXIT_NO, "cannot %s %s/%s: %s", action, p->path, name, strerror(errno));
 }
 
 /* --- output --- */
@@ -79,9 +77,9 @@ static int release_output(const struct pipe *p, uint64_t epoch)
 
     name_done(epoch, name);
     if (fstatat(p->fd, name, &file, 0) != 0 ||
-            (file.st_size == 0 ? unlinkat(p->fd, name, 0)
-                               : renameat(p->fd, name, p->spool.fd,
-                                         name + sizeof(DONE) - 1)) != 0 ||
+            (file.st_size == 0
+                            ? unlinkat(p->fd, name, 0)
+                            : renameat(p->fd, name, p->spool.fd, name + sizeof(DONE) - 1)) != 0 ||
             fsync(p->spool.fd) != 0 || fsync(p->fd) != 0) {
         return fail_in_directory(p, "release", name);
     }
@@ -90,8 +88,7 @@ static int release_output(const struct pipe *p, uint64_t epoch)
 }
 
 /* False if no name in the directory matches. */
-static bool find_name(
-        const char *path, const char *pattern, char name[static NAME_BYTES])
+static bool find_name(const char *path, const char *pattern, char name[static NAME_BYTES])
 {
     DIR *list = opendir(path);
     const struct dirent *entry = NULL;
@@ -121,8 +118,7 @@ static int end_input(const struct pipe *p)
 {
     char path[RUN_BYTES];
 
-    return !find_run(p, path) || (renameat(AT_FDCWD, path, p->fd, ENDED) == 0 &&
-                                         fsync(p->fd) == 0)
+    return !find_run(p, path) || (renameat(AT_FDCWD, path, p->fd, ENDED) == 0 && fsync(p->fd) == 0)
                    ? CLI_EXIT_DONE
                    : fail_in_directory(p, "create", ENDED);
 }
@@ -152,8 +148,7 @@ static int complete(const struct pipe *p, const char *name, uint64_t epoch)
     }
     return weft_batches_remove(p->batches, epoch) == WEFT_OK
                    ? CLI_EXIT_DONE
-                   : cmd_fail(
-                             CLI_EXIT_NO, "%s", weft_batches_error(p->batches));
+                   : cmd_fail(CLI_EXIT_NO, "%s", weft_batches_error(p->batches));
 }
 
 /* Processes the current batches, up to `epoch`. Returns false if the thread must exit. */
@@ -183,8 +178,7 @@ static int next_batches(const struct pipe *p, uint64_t *epoch)
 
     while ((rc = weft_batches_next_all(p->batches, epoch)) == WEFT_AGAIN) {
         struct weft_poll batches = weft_batches_poll(p->batches);
-        struct pollfd fds[] = {
-                {batches.fd, batches.events, 0}, {p->stop_fd, POLLIN, 0}};
+        struct pollfd fds[] = {{batches.fd, batches.events, 0}, {p->stop_fd, POLLIN, 0}};
 
         (void)poll(fds, 2, -1);
         if (fds[1].revents != 0) {
@@ -210,8 +204,7 @@ static void *run_batches(void *context)
     }
     runner_report_unread(&p->runner);
     if (!runner_is_interrupted(&p->runner)) {
-        spool_finish(&p->spool,
-                batches_are_over(p->batches) && end_input(p) == CLI_EXIT_DONE);
+        spool_finish(&p->spool, batches_are_over(p->batches) && end_input(p) == CLI_EXIT_DONE);
     }
     return NULL;
 }
@@ -236,23 +229,20 @@ static struct runner runner_of(struct pipe *p)
 static int start_thread(struct pipe *p)
 {
     const struct cli_value *flag = p->cli->flag;
-    uint32_t sources = flag[CLI_FOLLOW].given ? 0
-                       : flag[CLI_SOURCES].given
-                               ? (uint32_t)flag[CLI_SOURCES].number
-                               : 1;
+    uint32_t sources = flag[CLI_FOLLOW].given    ? 0
+                       : flag[CLI_SOURCES].given ? (uint32_t)flag[CLI_SOURCES].number
+                                                 : 1;
 
-    p->batches = weft_batches_open(
-            p->socket, p->cli->arguments[0], sources, p->in, 0);
+    p->batches = weft_batches_open(p->socket, p->cli->arguments[0], sources, p->in, 0);
     batches_keep_run(p->batches);
     weft_batches_set_timeout(p->batches, 0);
     weft_batches_set_max_bytes(p->batches, p->part_bytes);
     p->stop_fd = eventfd(0, EFD_CLOEXEC);
     p->runner = runner_of(p);
-    return p->stop_fd >= 0 &&
-                           pthread_create(&p->thread, NULL, run_batches, p) == 0
+    return p->stop_fd >= 0 && pthread_create(&p->thread, NULL, run_batches, p) == 0
                    ? CLI_EXIT_DONE
-                   : cmd_fail(CLI_EXIT_NO, "cannot start a thread: out of "
-                                           "threads or file descriptors");
+                   : cmd_fail(CLI_EXIT_NO,
+                             "cannot start a thread: out of threads or file descriptors");
 }
 
 static void stop_thread(struct pipe *p)
@@ -270,8 +260,7 @@ static void stop_thread(struct pipe *p)
 /* The next command with this directory begins a new run. */
 static int end_run(const struct pipe *p)
 {
-    return (unlinkat(p->fd, ENDED, 0) == 0 ? fsync(p->fd) == 0
-                                           : errno == ENOENT)
+    return (unlinkat(p->fd, ENDED, 0) == 0 ? fsync(p->fd) == 0 : errno == ENOENT)
                    ? CLI_EXIT_DONE
                    : fail_in_directory(p, "remove", ENDED);
 }
@@ -304,8 +293,7 @@ static int send_output(struct pipe *p)
     }
     spool_end_source(&p->spool);
     p->is_finished = true;
-    return set_aside_report(&p->set_aside) == CLI_EXIT_DONE ? p->exit
-                                                            : CLI_EXIT_NO;
+    return set_aside_report(&p->set_aside) == CLI_EXIT_DONE ? p->exit : CLI_EXIT_NO;
 }
 
 static int open_directory(struct pipe *p)
@@ -321,20 +309,16 @@ static int open_directory(struct pipe *p)
     if (p->fd < 0) {
         return fail_in_directory(p, "open", "");
     }
-    if (access(p->path, W_OK) != 0 ||
-            (mkdir(p->in, DIRECTORY_MODE) != 0 && errno != EEXIST)) {
+    if (access(p->path, W_OK) != 0 || (mkdir(p->in, DIRECTORY_MODE) != 0 && errno != EEXIST)) {
         return fail_in_directory(p, "create files in", "");
     }
     if (flock(p->fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
-        return cmd_fail(CLI_EXIT_NO,
-                "another pipe is using %s; each pipe needs its own --dir",
-                p->path);
+        return cmd_fail(
+                CLI_EXIT_NO, "another pipe is using %s; each pipe needs its own --dir", p->path);
     }
-    p->set_aside = (struct set_aside){
-            .path = p->path, .fd = p->fd, .stage = p->cli->arguments[0]};
-    return spool_open(&p->spool, p->out, NULL, &err) == 0
-                   ? CLI_EXIT_DONE
-                   : cmd_fail(CLI_EXIT_NO, "%s", err.text);
+    p->set_aside = (struct set_aside){.path = p->path, .fd = p->fd, .stage = p->cli->arguments[0]};
+    return spool_open(&p->spool, p->out, NULL, &err) == 0 ? CLI_EXIT_DONE
+                                                          : cmd_fail(CLI_EXIT_NO, "%s", err.text);
 }
 
 static char **command_of(const struct cli *cli)
@@ -363,8 +347,7 @@ static int recover(struct pipe *p)
 
     if (find_name(p->path, SET_ASIDE_PENDING, name)) {
         code = remove_batches(p, set_aside_epoch(name));
-        return code == CLI_EXIT_DONE ? set_aside_publish(&p->set_aside, name)
-                                     : code;
+        return code == CLI_EXIT_DONE ? set_aside_publish(&p->set_aside, name) : code;
     }
     if (!find_name(p->path, "done-[0-9]*", name)) {
         return CLI_EXIT_DONE;
@@ -405,8 +388,7 @@ static int check_stage(const struct pipe *p)
     (void)snprintf(pattern, sizeof(pattern), "%s-[0-9]*", p->cli->arguments[0]);
     return find_name(p->in, "[!.]*", name) && fnmatch(pattern, name, 0) != 0
                    ? cmd_fail(CLI_EXIT_NO,
-                             "%s/%s is a batch of another stage; each pipe "
-                             "needs its own --dir",
+                             "%s/%s is a batch of another stage; each pipe needs its own --dir",
                              p->in, name)
                    : CLI_EXIT_DONE;
 }
@@ -415,8 +397,7 @@ static int prepare_program(struct pipe *p)
 {
     struct error err;
 
-    return filter_check(p->command[0], &err) == 0 &&
-                           supervisor_open(&p->supervisor, &err) == 0
+    return filter_check(p->command[0], &err) == 0 && supervisor_open(&p->supervisor, &err) == 0
                    ? CLI_EXIT_DONE
                    : cmd_fail(CLI_EXIT_NO, "%s", err.text);
 }

@@ -50,25 +50,22 @@ static const char *program_of(const struct runner *r)
 
 static void show_status(struct runner *r, const struct error *status)
 {
-    status_report(
-            &r->status, r->socket, r->filter.cli->arguments[0], status->text);
+    status_report(&r->status, r->socket, r->filter.cli->arguments[0], status->text);
 }
 
 /* --- the output file --- */
 
-static int fail_output(
-        const struct runner *r, const char *action, struct error *err)
+static int fail_output(const struct runner *r, const char *action, struct error *err)
 {
-    return error_set(err, filter_result_of(errno), "cannot %s %s/%s: %s",
-            action, r->path, RUNNER_OUTPUT, strerror(errno));
+    return error_set(err, filter_result_of(errno), "cannot %s %s/%s: %s", action, r->path,
+            RUNNER_OUTPUT, strerror(errno));
 }
 
 /* If an earlier pipe was killed, its supervisor holds the lock on the file until it has stopped
  * the program. Returns as filter_run does. */
 static int open_output(struct runner *r, struct error *err)
 {
-    int fd = openat(r->fd, RUNNER_OUTPUT,
-            O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, FILE_MODE);
+    int fd = openat(r->fd, RUNNER_OUTPUT, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, FILE_MODE);
 
     if (fd < 0) {
         return fail_output(r, "create", err);
@@ -97,8 +94,7 @@ static int close_output(struct runner *r, int rc, struct error *err)
     return rc;
 }
 
-static int read_rows(
-        const struct runner *r, struct rows *rows, struct error *err)
+static int read_rows(const struct runner *r, struct rows *rows, struct error *err)
 {
     off_t offset = 0;
     ssize_t size;
@@ -161,9 +157,7 @@ static int run_once(struct runner *r, struct error *err)
         return rc;
     }
     if (!supervisor_stop(r->filter.supervisor)) {
-        (void)cmd_fail(0,
-                "some processes of %s could not be killed, and are still "
-                "running",
+        (void)cmd_fail(0, "some processes of %s could not be killed, and are still running",
                 program_of(r));
     }
     (void)unlinkat(r->fd, RUNNER_OUTPUT, 0);
@@ -177,14 +171,12 @@ void runner_report_unread(struct runner *r)
 
     if (r->unread.runs > 0) {
         (void)cmd_fail(0,
-                "%s left input unread in %s more run%s, %s in total; those "
-                "records count as processed",
-                program_of(r), format_count(r->unread.runs, runs),
-                r->unread.runs == 1 ? "" : "s",
+                "%s left input unread in %s more run%s, %s in total; those records count as "
+                "processed",
+                program_of(r), format_count(r->unread.runs, runs), r->unread.runs == 1 ? "" : "s",
                 format_bytes(r->unread.bytes, size));
     }
-    r->unread =
-            (struct runner_unread){.due_ms = client_now_ms() + UNREAD_EVERY_MS};
+    r->unread = (struct runner_unread){.due_ms = client_now_ms() + UNREAD_EVERY_MS};
 }
 
 /* Programs such as `head` stop reading on purpose, so this is a warning. The first run is
@@ -196,14 +188,11 @@ static void note_unread(struct runner *r)
 
     if (run->unread_bytes > 0 && r->unread.due_ms == 0) {
         (void)cmd_fail(0,
-                "%s exited with %d without reading the last %s of its input "
-                "(%s record%s, %s); the unread records count as processed, so "
-                "unless that is intended, make the program read to the end of "
-                "its input",
-                program_of(r), WEXITSTATUS(run->status),
-                format_bytes(run->unread_bytes, text[0]),
-                format_count(run->records, text[1]),
-                run->records == 1 ? "" : "s",
+                "%s exited with %d without reading the last %s of its input (%s record%s, %s); the "
+                "unread records count as processed, so unless that is intended, make the program "
+                "read to the end of its input",
+                program_of(r), WEXITSTATUS(run->status), format_bytes(run->unread_bytes, text[0]),
+                format_count(run->records, text[1]), run->records == 1 ? "" : "s",
                 format_bytes(run->bytes, text[2]));
         r->unread.due_ms = client_now_ms() + UNREAD_EVERY_MS;
     } else if (run->unread_bytes > 0) {
@@ -221,8 +210,7 @@ static int rewind_input(const struct runner *r, struct error *err)
 {
     return weft_batches_repeat(r->filter.batches) == WEFT_OK
                    ? FILTER_DONE
-                   : error_set(err, ERR_IO, "%s",
-                             weft_batches_error(r->filter.batches));
+                   : error_set(err, ERR_IO, "%s", weft_batches_error(r->filter.batches));
 }
 
 /* The first file may have any size, so that one bad record never blocks the stage. */
@@ -233,14 +221,13 @@ static int check_room_for_input(const struct runner *r, struct error *err)
 
     if (used_bytes > 0 && used_bytes + r->outcome.bytes > r->part_bytes) {
         return error_set(err, FILTER_HINDERED,
-                "%.300s/" SET_ASIDE_DIRECTORY " would exceed %s, a third of "
-                "--max-bytes; move its files elsewhere, or raise the limit",
+                "%.300s/" SET_ASIDE_DIRECTORY " would exceed %s, a third of --max-bytes; move its "
+                "files elsewhere, or raise the limit",
                 r->path, format_bytes(r->part_bytes, limit));
     }
     if (set_aside_prepare(r->set_aside) != 0) {
         return error_set(err, filter_result_of(errno),
-                "cannot create %.300s/" SET_ASIDE_DIRECTORY ": %s", r->path,
-                strerror(errno));
+                "cannot create %.300s/" SET_ASIDE_DIRECTORY ": %s", r->path, strerror(errno));
     }
     return FILTER_DONE;
 }
@@ -249,8 +236,7 @@ static int check_room_for_input(const struct runner *r, struct error *err)
 static int copy_input(struct runner *r, struct error *err)
 {
     int status = r->outcome.status;
-    bool was_signalled =
-            WIFSIGNALED(status) || WEXITSTATUS(status) > CLI_EXIT_SIGNAL;
+    bool was_signalled = WIFSIGNALED(status) || WEXITSTATUS(status) > CLI_EXIT_SIGNAL;
     int rc;
 
     /* A shutdown may signal the program shortly before it signals the pipe. */
@@ -283,24 +269,20 @@ static bool may_mean_success(const struct runner *r)
 
 /* Prints what has happened, and the flags that may help. `failures` counts the failures of this
  * input, and is 0 if the input is not the cause. */
-static void report_failure(
-        const struct runner *r, const char *what, uint64_t failures)
+static void report_failure(const struct runner *r, const char *what, uint64_t failures)
 {
     const struct cli_value *listed = &r->filter.cli->flag[CLI_OK_EXIT];
     int code = WEXITSTATUS(r->outcome.status);
     struct error ok_exit = {""};
 
     if (failures > 0 && may_mean_success(r)) {
-        (void)error_set(&ok_exit, 0,
-                "; if exit code %d is not an error%s, use --ok-exit %s%s%d",
+        (void)error_set(&ok_exit, 0, "; if exit code %d is not an error%s, use --ok-exit %s%s%d",
                 code, code == 1 ? ", as with grep when nothing matches" : "",
-                listed->given ? listed->text : "", listed->given ? "," : "",
-                code);
+                listed->given ? listed->text : "", listed->given ? "," : "", code);
     }
     (void)cmd_fail(0, "%s%s%s", what, ok_exit.text,
             failures > 1 && !r->filter.cli->flag[CLI_MAX_FAILURES].given
-                    ? "; to set aside input that keeps failing, add "
-                      "--max-failures 3"
+                    ? "; to set aside input that keeps failing, add --max-failures 3"
                     : "");
 }
 
@@ -312,10 +294,8 @@ static int give_up(struct runner *r, uint64_t failures, struct error *err)
     int rc = copy_input(r, &why);
 
     if (rc == FILTER_DONE) {
-        (void)error_set(&why, 0,
-                "%s; giving up on this input after %llu failed run%s",
-                err->text, (unsigned long long)failures,
-                failures == 1 ? "" : "s");
+        (void)error_set(&why, 0, "%s; giving up on this input after %llu failed run%s", err->text,
+                (unsigned long long)failures, failures == 1 ? "" : "s");
         report_failure(r, why.text, failures);
     } else if (rc == FILTER_HINDERED) {
         (void)cmd_fail(0, "cannot set the input aside: %s", why.text);
@@ -327,13 +307,11 @@ static int give_up(struct runner *r, uint64_t failures, struct error *err)
 }
 
 /* Reports a failure, and waits until the next run is due. */
-static int prepare_retry(
-        struct runner *r, uint64_t failures, int pause_ms, struct error *err)
+static int prepare_retry(struct runner *r, uint64_t failures, int pause_ms, struct error *err)
 {
     struct error status;
 
-    (void)error_set(
-            &status, 0, "%s; retrying in %d s", err->text, pause_ms / 1000);
+    (void)error_set(&status, 0, "%s; retrying in %d s", err->text, pause_ms / 1000);
     show_status(r, &status);
     report_failure(r, status.text, failures);
     if (is_stopped(r, pause_ms)) {
@@ -366,8 +344,7 @@ static enum runner_result run_with_retries(struct runner *r)
             return RUNNER_GAVE_UP;
         }
         if (rc == FILTER_FAILED || rc == FILTER_HINDERED) {
-            rc = prepare_retry(
-                    r, rc == FILTER_FAILED ? failures : 0, pause_ms, &err);
+            rc = prepare_retry(r, rc == FILTER_FAILED ? failures : 0, pause_ms, &err);
         }
         pause_ms = 2 * pause_ms < RETRY_MAX_MS ? 2 * pause_ms : RETRY_MAX_MS;
     } while (rc == FILTER_DONE);
@@ -386,8 +363,7 @@ static bool has_room(const struct runner *r)
     uint64_t waiting_bytes = spool_bytes(r->spool);
 
     return waiting_bytes == 0 ||
-           waiting_bytes + set_aside_measure(r->set_aside).bytes <
-                   r->part_bytes;
+           waiting_bytes + set_aside_measure(r->set_aside).bytes < r->part_bytes;
 }
 
 /* Output piles up if the second stage is slow, or has no sink. Returns false if the thread must
@@ -399,8 +375,8 @@ static bool wait_for_room(struct runner *r)
     bool is_ready;
 
     (void)error_set(&status, 0,
-            "%s is paused, because its unsent output for %s%s has reached %s, "
-            "a third of --max-bytes",
+            "%s is paused, because its unsent output for %s%s has reached %s, a third of "
+            "--max-bytes",
             program_of(r), r->filter.cli->arguments[1],
             set_aside_measure(r->set_aside).bytes == 0
                     ? ""

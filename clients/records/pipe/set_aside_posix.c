@@ -19,8 +19,7 @@ enum {
 
 static int open_failed(const struct set_aside *a)
 {
-    return openat(
-            a->fd, SET_ASIDE_DIRECTORY, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    return openat(a->fd, SET_ASIDE_DIRECTORY, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 }
 
 struct set_aside_usage set_aside_measure(const struct set_aside *a)
@@ -32,8 +31,7 @@ struct set_aside_usage set_aside_measure(const struct set_aside *a)
     struct stat file;
 
     while (list != NULL && (entry = readdir(list)) != NULL) {
-        if (entry->d_name[0] != '.' &&
-                fstatat(fd, entry->d_name, &file, 0) == 0 &&
+        if (entry->d_name[0] != '.' && fstatat(fd, entry->d_name, &file, 0) == 0 &&
                 S_ISREG(file.st_mode)) {
             usage.files++;
             usage.bytes += (uint64_t)file.st_size;
@@ -56,11 +54,9 @@ int set_aside_prepare(const struct set_aside *a)
     return errno == EEXIST ? 0 : -1;
 }
 
-void set_aside_name(uint64_t epoch, uint64_t records,
-        char name[static SET_ASIDE_NAME_BYTES])
+void set_aside_name(uint64_t epoch, uint64_t records, char name[static SET_ASIDE_NAME_BYTES])
 {
-    (void)snprintf(name, SET_ASIDE_NAME_BYTES, "failed-%020" PRIu64 "-%" PRIu64,
-            epoch, records);
+    (void)snprintf(name, SET_ASIDE_NAME_BYTES, "failed-%020" PRIu64 "-%" PRIu64, epoch, records);
 }
 
 uint64_t set_aside_epoch(const char *name)
@@ -74,23 +70,20 @@ static uint64_t records_of(const char *name)
 }
 
 /* The name may be in use, because epochs begin at 1 again when a cluster loses its state. */
-static void choose_name(const struct set_aside *a, int failed_fd,
-        uint64_t epoch, char name[static SET_ASIDE_NAME_BYTES])
+static void choose_name(const struct set_aside *a, int failed_fd, uint64_t epoch,
+        char name[static SET_ASIDE_NAME_BYTES])
 {
-    int size = snprintf(
-            name, SET_ASIDE_NAME_BYTES, "%s-%012" PRIu64, a->stage, epoch);
+    int size = snprintf(name, SET_ASIDE_NAME_BYTES, "%s-%012" PRIu64, a->stage, epoch);
     struct stat file;
 
-    for (unsigned copy = 2;
-            fstatat(failed_fd, name, &file, AT_SYMLINK_NOFOLLOW) == 0; copy++) {
-        (void)snprintf(
-                name + size, SET_ASIDE_NAME_BYTES - (size_t)size, ".%u", copy);
+    for (unsigned copy = 2; fstatat(failed_fd, name, &file, AT_SYMLINK_NOFOLLOW) == 0; copy++) {
+        (void)snprintf(name + size, SET_ASIDE_NAME_BYTES - (size_t)size, ".%u", copy);
     }
 }
 
 /* Returns 0 or an errno value. */
-static int move_to_failed(const struct set_aside *a, const char *name,
-        char published[static SET_ASIDE_NAME_BYTES])
+static int move_to_failed(
+        const struct set_aside *a, const char *name, char published[static SET_ASIDE_NAME_BYTES])
 {
     int fd = set_aside_prepare(a) == 0 ? open_failed(a) : -1;
     int reason = 0;
@@ -99,8 +92,7 @@ static int move_to_failed(const struct set_aside *a, const char *name,
         return errno;
     }
     choose_name(a, fd, set_aside_epoch(name), published);
-    if (renameat(a->fd, name, fd, published) != 0 || fsync(fd) != 0 ||
-            fsync(a->fd) != 0) {
+    if (renameat(a->fd, name, fd, published) != 0 || fsync(fd) != 0 || fsync(a->fd) != 0) {
         reason = errno;
     }
     (void)close(fd);
@@ -115,16 +107,14 @@ int set_aside_publish(struct set_aside *a, const char *name)
     int reason = move_to_failed(a, name, published);
 
     if (reason != 0) {
-        return cmd_fail(CLI_EXIT_NO,
-                "cannot move %s/%s into %s/" SET_ASIDE_DIRECTORY ": %s",
+        return cmd_fail(CLI_EXIT_NO, "cannot move %s/%s into %s/" SET_ASIDE_DIRECTORY ": %s",
                 a->path, name, a->path, strerror(reason));
     }
     a->records += records;
     return cmd_fail(CLI_EXIT_DONE,
             "set aside %s unprocessed record%s in %s/" SET_ASIDE_DIRECTORY
             "/%s; continuing with the next records",
-            format_count(records, count), records == 1 ? "" : "s", a->path,
-            published);
+            format_count(records, count), records == 1 ? "" : "s", a->path, published);
 }
 
 int set_aside_report(const struct set_aside *a)
@@ -135,16 +125,14 @@ int set_aside_report(const struct set_aside *a)
     if (files > 0) {
         return cmd_fail(CLI_EXIT_NO,
                 "%s/" SET_ASIDE_DIRECTORY
-                " holds %s file%s of records that were set aside; correct the "
-                "records, send them to %s again, and remove the file%s",
-                a->path, format_count(files, count), files == 1 ? "" : "s",
-                a->stage, files == 1 ? "" : "s");
+                " holds %s file%s of records that were set aside; correct the records, send them "
+                "to %s again, and remove the file%s",
+                a->path, format_count(files, count), files == 1 ? "" : "s", a->stage,
+                files == 1 ? "" : "s");
     }
     if (a->records > 0) {
-        return cmd_fail(CLI_EXIT_NO,
-                "the output is incomplete, because %s record%s set aside",
-                format_count(a->records, count),
-                a->records == 1 ? " was" : "s were");
+        return cmd_fail(CLI_EXIT_NO, "the output is incomplete, because %s record%s set aside",
+                format_count(a->records, count), a->records == 1 ? " was" : "s were");
     }
     return CLI_EXIT_DONE;
 }

@@ -41,8 +41,7 @@ struct set_aside_usage set_aside_measure(const struct set_aside *a);
 int set_aside_prepare(const struct set_aside *a);
 
 /* Write and parse the name of a file that is not published yet. */
-void set_aside_name(uint64_t epoch, uint64_t records,
-        char name[static SET_ASIDE_NAME_BYTES]);
+void set_aside_name(uint64_t epoch, uint64_t records, char name[static SET_ASIDE_NAME_BYTES]);
 uint64_t set_aside_epoch(const char *name);
 
 /* Moves the file into DIR/failed and reports it. Its batches must have been removed. Returns 0, or

@@ -64,15 +64,14 @@ static void send_report(const struct watch *w, enum report_kind kind, int value)
 }
 
 /* The program starts with no signal blocked, and with the default action for SIGPIPE. */
-static int spawn_program(struct watch *w, char *const *command,
-        const struct supervisor_files *files)
+static int spawn_program(
+        struct watch *w, char *const *command, const struct supervisor_files *files)
 {
     posix_spawnattr_t attributes;
     sigset_t signals;
     int rc;
 
-    if (dup2(files->in_fd, STDIN_FILENO) < 0 ||
-            dup2(files->out_fd, STDOUT_FILENO) < 0) {
+    if (dup2(files->in_fd, STDIN_FILENO) < 0 || dup2(files->out_fd, STDOUT_FILENO) < 0) {
         return errno;
     }
     (void)posix_spawnattr_init(&attributes);
@@ -80,10 +79,8 @@ static int spawn_program(struct watch *w, char *const *command,
     (void)posix_spawnattr_setsigmask(&attributes, &signals);
     (void)sigaddset(&signals, SIGPIPE);
     (void)posix_spawnattr_setsigdefault(&attributes, &signals);
-    (void)posix_spawnattr_setflags(
-            &attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF);
-    rc = posix_spawnp(
-            &w->program, command[0], NULL, &attributes, command, environ);
+    (void)posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF);
+    rc = posix_spawnp(&w->program, command[0], NULL, &attributes, command, environ);
     (void)posix_spawnattr_destroy(&attributes);
     return rc;
 }
@@ -198,8 +195,8 @@ static bool says_leave(int fd)
 static bool watch_program(struct watch *w)
 {
     while (reap(w)) {
-        struct pollfd fds[] = {{w->run_fd, POLLIN, 0},
-                {w->lifeline_fd, POLLIN, 0}, {w->exits_fd, POLLIN, 0}};
+        struct pollfd fds[] = {
+                {w->run_fd, POLLIN, 0}, {w->lifeline_fd, POLLIN, 0}, {w->exits_fd, POLLIN, 0}};
 
         (void)poll(fds, 3, w->exits_fd < 0 ? CHECK_MS : -1);
         if (fds[0].revents != 0) {
@@ -215,8 +212,8 @@ static bool watch_program(struct watch *w)
     return false;
 }
 
-static _Noreturn void supervise(struct watch *w, char *const *command,
-        const struct supervisor_files *files)
+static _Noreturn void supervise(
+        struct watch *w, char *const *command, const struct supervisor_files *files)
 {
     int reason;
 
@@ -237,14 +234,12 @@ static _Noreturn void supervise(struct watch *w, char *const *command,
 /* --- the pipe's side --- */
 
 /* Skips other reports. Returns false if the supervisor exits without sending this one. */
-static bool wait_for_report(
-        const struct supervisor *s, enum report_kind kind, int *value)
+static bool wait_for_report(const struct supervisor *s, enum report_kind kind, int *value)
 {
     struct report report;
     ssize_t size;
 
-    while ((size = recv(s->fd, &report, sizeof(report), 0)) > 0 ||
-            (size < 0 && errno == EINTR)) {
+    while ((size = recv(s->fd, &report, sizeof(report), 0)) > 0 || (size < 0 && errno == EINTR)) {
         if (size > 0 && report.kind == kind) {
             *value = report.value;
             return true;
@@ -257,8 +252,7 @@ int supervisor_open(struct supervisor *s, struct error *err)
 {
     *s = SUPERVISOR_CLOSED;
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, s->lifeline) != 0) {
-        return error_set(
-                err, ERR_IO, "cannot create a socket: %s", strerror(errno));
+        return error_set(err, ERR_IO, "cannot create a socket: %s", strerror(errno));
     }
     (void)signal(SIGCHLD, SIG_IGN);
     /* Reap the zombies that were already there. */
@@ -285,8 +279,8 @@ void supervisor_close(struct supervisor *s, bool leaves_processes)
     descriptor_close(&s->lifeline[0]);
 }
 
-int supervisor_start(struct supervisor *s, char *const *command,
-        const struct supervisor_files *files)
+int supervisor_start(
+        struct supervisor *s, char *const *command, const struct supervisor_files *files)
 {
     sigset_t all;
     sigset_t before;

@@ -54,8 +54,8 @@ void supervisor_close(struct supervisor *s, bool leaves_processes);
 
 /* Starts a run. `command` ends with NULL, and its words are part of main's `argv`. Returns 0, or
  * the errno value that says why the program could not be started. */
-int supervisor_start(struct supervisor *s, char *const *command,
-        const struct supervisor_files *files);
+int supervisor_start(
+        struct supervisor *s, char *const *command, const struct supervisor_files *files);
 
 /* Waits for the program's status, as waitpid reports it. Returns false if the supervisor was
  * killed. */

@@ -44,8 +44,7 @@ enum spool_leases spool_directory_leases(int fd)
     }
 }
 
-int spool_directory_fail(const char *path, const char *action, const char *name,
-        struct error *err)
+int spool_directory_fail(const char *path, const char *action, const char *name, struct error *err)
 {
     return error_set(err, ERR_IO, "cannot %s %.300s%s%s: %s", action, path,
             *name == '\0' ? "" : "/", name, strerror(errno));
@@ -58,20 +57,16 @@ static int lock(int fd, const char *path, struct error *err)
     }
     return errno == EWOULDBLOCK
                    ? error_set(err, ERR_DENIED,
-                             "another command is already sending the files of "
-                             "%.300s",
-                             path)
+                             "another command is already sending the files of %.300s", path)
                    : spool_directory_fail(path, "lock", "", err);
 }
 
-int spool_directory_lock(
-        int fd, const char *path, int *lock_fd, struct error *err)
+int spool_directory_lock(int fd, const char *path, int *lock_fd, struct error *err)
 {
     int rc = lock(fd, path, err);
 
     *lock_fd = -1;
-    if (rc == ERR_DENIED ||
-            (rc == 0 && spool_directory_leases(fd) == SPOOL_LEASES_COMPLETE)) {
+    if (rc == ERR_DENIED || (rc == 0 && spool_directory_leases(fd) == SPOOL_LEASES_COMPLETE)) {
         return rc;
     }
     /* NFS grants an exclusive lock only on a file that is open for writing. */
@@ -81,21 +76,17 @@ int spool_directory_lock(
 }
 
 /* The name is written to another file first, so that a crash cannot leave an empty one. */
-int spool_directory_store_source(
-        int fd, const char *path, const char *source, struct error *err)
+int spool_directory_store_source(int fd, const char *path, const char *source, struct error *err)
 {
-    int file = openat(fd, NEW_SOURCE_FILE,
-            O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, FILE_MODE);
-    bool ok = file >= 0 &&
-              write(file, source, strlen(source)) == (ssize_t)strlen(source) &&
-              fsync(file) == 0 &&
-              renameat(fd, NEW_SOURCE_FILE, fd, SPOOL_SOURCE_FILE) == 0 &&
+    int file = openat(fd, NEW_SOURCE_FILE, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, FILE_MODE);
+    bool ok = file >= 0 && write(file, source, strlen(source)) == (ssize_t)strlen(source) &&
+              fsync(file) == 0 && renameat(fd, NEW_SOURCE_FILE, fd, SPOOL_SOURCE_FILE) == 0 &&
               fsync(fd) == 0;
     int rc = ok ? 0
                 : error_set(err, ERR_IO,
                           "cannot write %.300s/" SPOOL_SOURCE_FILE
-                          ": %s; the directory must be writable, because its "
-                          "files are removed after they are sent",
+                          ": %s; the directory must be writable, because its files are removed "
+                          "after they are sent",
                           path, strerror(errno));
 
     if (file >= 0) {
@@ -104,8 +95,7 @@ int spool_directory_store_source(
     return rc;
 }
 
-static int create_source(
-        int fd, const char *path, char *source, struct error *err)
+static int create_source(int fd, const char *path, char *source, struct error *err)
 {
     uint8_t id[SHUFFLE_GENERATED_NAME_BYTES / 2];
 
@@ -116,8 +106,8 @@ static int create_source(
     return spool_directory_store_source(fd, path, source, err);
 }
 
-int spool_directory_load_source(int fd, const char *path,
-        char source[static SHUFFLE_STAGE_MAX + 1], struct error *err)
+int spool_directory_load_source(
+        int fd, const char *path, char source[static SHUFFLE_STAGE_MAX + 1], struct error *err)
 {
     int file = openat(fd, SPOOL_SOURCE_FILE, O_RDONLY | O_CLOEXEC);
     ssize_t size = file < 0 ? -1 : read(file, source, SHUFFLE_STAGE_MAX);
@@ -127,14 +117,12 @@ int spool_directory_load_source(int fd, const char *path,
     }
     if (size < 0) {
         return errno == ENOENT ? create_source(fd, path, source, err)
-                               : spool_directory_fail(
-                                         path, "read", SPOOL_SOURCE_FILE, err);
+                               : spool_directory_fail(path, "read", SPOOL_SOURCE_FILE, err);
     }
     source[size] = '\0';
     return shuffle_wire_is_stage(bytes_text(source))
                    ? 0
                    : error_set(err, ERR_INVALID,
-                             "%.300s/" SPOOL_SOURCE_FILE
-                             " does not contain a valid source name",
+                             "%.300s/" SPOOL_SOURCE_FILE " does not contain a valid source name",
                              path);
 }

@@ -22,20 +22,17 @@ enum spool_leases spool_directory_leases(int fd);
 
 /* Writes "cannot ACTION PATH/NAME: REASON" with the reason in errno, and returns ERR_IO. `name`
  * is "" for the directory itself. */
-int spool_directory_fail(const char *path, const char *action, const char *name,
-        struct error *err);
+int spool_directory_fail(const char *path, const char *action, const char *name, struct error *err);
 
 /* Locks the directory against other commands until `fd` and `*lock_fd` are closed. Where a lock
  * on the directory is unsupported or invisible to other hosts, `*lock_fd` is a lock file;
  * otherwise it is -1. Returns 0, ERR_DENIED if another command holds the lock, or ERR_IO if the
  * file system cannot lock. */
-int spool_directory_lock(
-        int fd, const char *path, int *lock_fd, struct error *err);
+int spool_directory_lock(int fd, const char *path, int *lock_fd, struct error *err);
 
 /* Reads the source's name. If the directory has none, stores a new random name. */
-int spool_directory_load_source(int fd, const char *path,
-        char source[static SHUFFLE_STAGE_MAX + 1], struct error *err);
+int spool_directory_load_source(
+        int fd, const char *path, char source[static SHUFFLE_STAGE_MAX + 1], struct error *err);
 
 /* Stores the source's name durably, replacing any other. */
-int spool_directory_store_source(
-        int fd, const char *path, const char *source, struct error *err);
+int spool_directory_store_source(int fd, const char *path, const char *source, struct error *err);

@@ -25,8 +25,8 @@ enum {
 struct spool_version spool_listing_version(const struct stat *file)
 {
     return (struct spool_version){.size = (uint64_t)file->st_size,
-            .modified_ns = (uint64_t)file->st_mtim.tv_sec * 1000000000 +
-                           (uint64_t)file->st_mtim.tv_nsec};
+            .modified_ns =
+                    (uint64_t)file->st_mtim.tv_sec * 1000000000 + (uint64_t)file->st_mtim.tv_nsec};
 }
 
 bool spool_listing_same_version(struct spool_version a, struct spool_version b)
@@ -36,8 +36,8 @@ bool spool_listing_same_version(struct spool_version a, struct spool_version b)
 
 bool spool_listing_is_blocked(const struct spool_entry *entry)
 {
-    return entry->state == SPOOL_BEING_WRITTEN ||
-           entry->state == SPOOL_UNREADABLE || entry->state == SPOOL_UNMOVABLE;
+    return entry->state == SPOOL_BEING_WRITTEN || entry->state == SPOOL_UNREADABLE ||
+           entry->state == SPOOL_UNMOVABLE;
 }
 
 static void free_entries(struct spool_entry *entries, size_t count)
@@ -66,8 +66,7 @@ static bool is_own_file(const char *name)
 }
 
 /* Needs no system call, so that ignored files cost very little. */
-static enum spool_state classify(
-        const struct spool_listing *l, const struct dirent *found)
+static enum spool_state classify(const struct spool_listing *l, const struct dirent *found)
 {
     const char *name = found->d_name;
 
@@ -89,8 +88,8 @@ static const struct dirent *next_entry(DIR *list)
     return found;
 }
 
-static void append(struct spool_listing *l, size_t *capacity, const char *name,
-        enum spool_state state)
+static void append(
+        struct spool_listing *l, size_t *capacity, const char *name, enum spool_state state)
 {
     size_t size = strlen(name) + 1;
 
@@ -98,8 +97,8 @@ static void append(struct spool_listing *l, size_t *capacity, const char *name,
         *capacity = 2 * *capacity + 16;
         l->entries = xrealloc(l->entries, *capacity * sizeof(*l->entries));
     }
-    l->entries[l->count++] = (struct spool_entry){
-            .name = memcpy(xmalloc(size), name, size), .state = state};
+    l->entries[l->count++] =
+            (struct spool_entry){.name = memcpy(xmalloc(size), name, size), .state = state};
 }
 
 /* readdir may miss a file that arrives while it runs, and yet return one that arrives later. To
@@ -112,8 +111,7 @@ static int read_entries(struct spool_listing *l, DIR *list)
     size_t capacity = 0;
 
     while ((found = next_entry(list)) != NULL) {
-        if (strcmp(found->d_name, last) > 0 &&
-                classify(l, found) == SPOOL_READY) {
+        if (strcmp(found->d_name, last) > 0 && classify(l, found) == SPOOL_READY) {
             (void)snprintf(last, sizeof(last), "%s", found->d_name);
         }
     }
@@ -165,13 +163,11 @@ static void inherit(struct spool_listing *l, const struct spool_listing *old)
 /* --- examining files --- */
 
 /* Updates the entry's version. A `stable_ms` of 0 means that this version is new. */
-static enum spool_state observe(
-        struct spool_entry *entry, const struct stat *file)
+static enum spool_state observe(struct spool_entry *entry, const struct stat *file)
 {
     struct spool_version version = spool_listing_version(file);
 
-    if (entry->stable_ms != 0 &&
-            !spool_listing_same_version(version, entry->version)) {
+    if (entry->stable_ms != 0 && !spool_listing_same_version(version, entry->version)) {
         entry->has_changed = true;
         entry->stable_ms = 0;
     }
@@ -182,19 +178,16 @@ static enum spool_state observe(
 }
 
 /* The state of an entry after stat or open has failed with errno. */
-static enum spool_state explain_failure(
-        int directory, struct spool_entry *entry)
+static enum spool_state explain_failure(int directory, struct spool_entry *entry)
 {
     struct stat link;
 
     entry->error = errno;
-    if (errno != ENOENT && errno != ESTALE && errno != ELOOP &&
-            errno != ENOTDIR) {
+    if (errno != ENOENT && errno != ESTALE && errno != ELOOP && errno != ENOTDIR) {
         /* The holder of a write lease, such as Samba, makes open fail with EWOULDBLOCK. */
         return errno == EWOULDBLOCK ? SPOOL_BEING_WRITTEN : SPOOL_UNREADABLE;
     }
-    return fstatat(directory, entry->name, &link, AT_SYMLINK_NOFOLLOW) == 0 &&
-                           S_ISLNK(link.st_mode)
+    return fstatat(directory, entry->name, &link, AT_SYMLINK_NOFOLLOW) == 0 && S_ISLNK(link.st_mode)
                    ? SPOOL_NOT_REGULAR
                    : SPOOL_GONE;
 }
@@ -216,8 +209,7 @@ static void observe_all(struct spool_listing *l, int directory)
     }
     now_ms = client_now_ms();
     for (size_t i = 0; i < l->count; i++) {
-        if (l->entries[i].state == SPOOL_READY &&
-                l->entries[i].stable_ms == 0) {
+        if (l->entries[i].state == SPOOL_READY && l->entries[i].stable_ms == 0) {
             l->entries[i].stable_ms = now_ms;
         }
     }
@@ -259,8 +251,7 @@ bool spool_listing_refresh(struct spool_listing *l, int directory)
  * writer that arrives during the lease causes a signal; SIGURG is ignored by default. */
 static int try_lease(int fd)
 {
-    if (fcntl(fd, F_SETSIG, SIGURG) != 0 ||
-            fcntl(fd, F_SETLEASE, F_RDLCK) != 0) {
+    if (fcntl(fd, F_SETSIG, SIGURG) != 0 || fcntl(fd, F_SETLEASE, F_RDLCK) != 0) {
         return errno;
     }
     (void)fcntl(fd, F_SETLEASE, F_UNLCK);
@@ -275,15 +266,13 @@ bool spool_listing_has_writer(int directory, const char *name)
     if (fd >= 0) {
         (void)close(fd);
     }
-    return is_refused &&
-           spool_directory_leases(directory) != SPOOL_LEASES_USELESS;
+    return is_refused && spool_directory_leases(directory) != SPOOL_LEASES_USELESS;
 }
 
-static bool is_stable_for(const struct spool_listing *l,
-        const struct spool_entry *entry, uint64_t duration_ms)
+static bool is_stable_for(
+        const struct spool_listing *l, const struct spool_entry *entry, uint64_t duration_ms)
 {
-    return entry->stable_ms != 0 &&
-           l->listed_ms >= entry->stable_ms + duration_ms;
+    return entry->stable_ms != 0 && l->listed_ms >= entry->stable_ms + duration_ms;
 }
 
 static enum spool_state check_complete(
@@ -295,14 +284,12 @@ static enum spool_state check_complete(
         return SPOOL_BEING_WRITTEN;
     }
     if (lease == 0 && l->leases == SPOOL_LEASES_COMPLETE) {
-        return l->is_followed && entry->version.size == 0 &&
-                               !is_stable_for(l, entry, CREATION_MS)
+        return l->is_followed && entry->version.size == 0 && !is_stable_for(l, entry, CREATION_MS)
                        ? SPOOL_JUST_CREATED
                        : SPOOL_READY;
     }
     if (entry->version.size == 0 &&
-            entry->version.modified_ns / 1000000000 + EMPTY_S >
-                    (uint64_t)time(NULL)) {
+            entry->version.modified_ns / 1000000000 + EMPTY_S > (uint64_t)time(NULL)) {
         return SPOOL_EMPTY;
     }
     return is_stable_for(l, entry, SPOOL_SETTLE_MS) ? SPOOL_READY
@@ -310,15 +297,13 @@ static enum spool_state check_complete(
                                                     : SPOOL_SETTLING;
 }
 
-int spool_listing_open(
-        const struct spool_listing *l, int directory, struct spool_entry *entry)
+int spool_listing_open(const struct spool_listing *l, int directory, struct spool_entry *entry)
 {
     int fd = openat(directory, entry->name, OPEN_FLAGS);
     struct stat file;
 
-    entry->state = fd >= 0 && fstat(fd, &file) == 0
-                           ? observe(entry, &file)
-                           : explain_failure(directory, entry);
+    entry->state = fd >= 0 && fstat(fd, &file) == 0 ? observe(entry, &file)
+                                                    : explain_failure(directory, entry);
     if (entry->state == SPOOL_READY && !l->is_trusted) {
         entry->state = check_complete(l, entry, fd);
     }

@@ -81,8 +81,7 @@ bool spool_listing_refresh(struct spool_listing *l, int directory);
 
 /* Checks that a SPOOL_READY entry is readable and complete. Returns the open file, or -1 after
  * changing the entry's state to the obstacle. */
-int spool_listing_open(const struct spool_listing *l, int directory,
-        struct spool_entry *entry);
+int spool_listing_open(const struct spool_listing *l, int directory, struct spool_entry *entry);
 
 /* True if a lease shows that a program has the file open for writing. */
 bool spool_listing_has_writer(int directory, const char *name);

@@ -7,9 +7,9 @@
 #include <strings.h>
 
 static const char OFFICE_PREFIX[] = "~$";
-static const char *const SUFFIXES[] = {"~", ".part", ".filepart", ".partial",
-        ".tmp", ".temp", ".crdownload", ".download", ".opdownload", ".swp",
-        ".swx", ".uploading", ".inprogress", ".incomplete", "._copying_"};
+static const char *const SUFFIXES[] = {"~", ".part", ".filepart", ".partial", ".tmp", ".temp",
+        ".crdownload", ".download", ".opdownload", ".swp", ".swx", ".uploading", ".inprogress",
+        ".incomplete", "._copying_"};
 
 bool spool_names_match(const char *name, const char *include)
 {
@@ -18,8 +18,7 @@ bool spool_names_match(const char *name, const char *include)
 
 /* A pattern spells out a part of a name if changing any one character of that part, other than
  * a dot, makes the match fail. No temporary name contains the replacement characters. */
-static bool is_spelled_out(
-        const char *name, size_t begin, size_t end, const char *include)
+static bool is_spelled_out(const char *name, size_t begin, size_t end, const char *include)
 {
     char changed[SPOOL_NAME_BYTES];
 
@@ -43,8 +42,7 @@ bool spool_names_is_temporary(const char *name, const char *include)
     for (size_t i = 0; i < sizeof(SUFFIXES) / sizeof(SUFFIXES[0]); i++) {
         size_t suffix = strlen(SUFFIXES[i]);
 
-        if (size >= suffix &&
-                strcasecmp(name + size - suffix, SUFFIXES[i]) == 0 &&
+        if (size >= suffix && strcasecmp(name + size - suffix, SUFFIXES[i]) == 0 &&
                 !is_spelled_out(name, size - suffix, size, include)) {
             return true;
         }

@@ -18,12 +18,11 @@ enum {
 
 /* Durably replaces the plan. The first of the files gets the number `serial`. Returns false if
  * the plan cannot be stored. */
-bool spool_plan_store(int directory, uint64_t serial,
-        const struct spool_entry *const *files, size_t count);
+bool spool_plan_store(
+        int directory, uint64_t serial, const struct spool_entry *const *files, size_t count);
 
 /* Finds the file that was planned for `serial`. Returns false if there is none, or if that file
  * is no longer in the directory unchanged. */
-bool spool_plan_find(
-        int directory, uint64_t serial, char name[static SPOOL_NAME_BYTES]);
+bool spool_plan_find(int directory, uint64_t serial, char name[static SPOOL_NAME_BYTES]);
 
 void spool_plan_remove(int directory);

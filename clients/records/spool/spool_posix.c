@@ -24,8 +24,7 @@ enum {
 
 static const char KEPT_PREFIX[] = ".kept-";
 
-static int fail_file(const struct spool *s, const char *action,
-        const char *name, struct error *err)
+static int fail_file(const struct spool *s, const char *action, const char *name, struct error *err)
 {
     return spool_directory_fail(s->path, action, name, err);
 }
@@ -55,15 +54,13 @@ static int open_directory(struct spool *s, struct error *err)
     if (s->fd < 0) {
         return fail_file(s, "open the directory", "", err);
     }
-    if (spool_directory_lock(s->fd, s->path, &s->lock_fd, &s->lock_failure) ==
-            ERR_DENIED) {
+    if (spool_directory_lock(s->fd, s->path, &s->lock_fd, &s->lock_failure) == ERR_DENIED) {
         return error_set(err, ERR_IO, "%s", s->lock_failure.text);
     }
     return 0;
 }
 
-int spool_open(
-        struct spool *s, const char *path, const char *name, struct error *err)
+int spool_open(struct spool *s, const char *path, const char *name, struct error *err)
 {
     int rc;
 
@@ -74,8 +71,7 @@ int spool_open(
         return fail_file(s, "create the directory", "", err);
     }
     s->wake_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
-    rc = s->wake_fd < 0 ? fail_file(s, "create an eventfd for", "", err)
-                        : open_directory(s, err);
+    rc = s->wake_fd < 0 ? fail_file(s, "create an eventfd for", "", err) : open_directory(s, err);
     if (rc == 0 && name != NULL) {
         (void)snprintf(s->source, sizeof(s->source), "%s", name);
     } else if (rc == 0) {
@@ -110,8 +106,7 @@ void spool_end_source(struct spool *s)
 /* The number of records before the file with this index. All earlier files have been read. */
 static uint64_t records_before(const struct spool *s, size_t index)
 {
-    return index == 0 ? s->committed
-                      : spool_taken_at(&s->taken, index - 1)->end;
+    return index == 0 ? s->committed : spool_taken_at(&s->taken, index - 1)->end;
 }
 
 static bool push_file(struct spool *s, const char *name)
@@ -135,9 +130,7 @@ static void plan_files(struct spool *s)
 
     for (size_t i = s->cursor; i < s->listing.count && count < limit; i++) {
         struct spool_entry *entry = &s->listing.entries[i];
-        int fd = entry->state == SPOOL_READY
-                         ? spool_listing_open(&s->listing, s->fd, entry)
-                         : -1;
+        int fd = entry->state == SPOOL_READY ? spool_listing_open(&s->listing, s->fd, entry) : -1;
 
         if (fd >= 0) {
             (void)sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WRITE);
@@ -145,8 +138,7 @@ static void plan_files(struct spool *s)
             files[count++] = entry;
         }
     }
-    if (count >= PLAN_MIN &&
-            spool_plan_store(s->fd, s->taken.serial + 1, files, count)) {
+    if (count >= PLAN_MIN && spool_plan_store(s->fd, s->taken.serial + 1, files, count)) {
         s->planned = count;
     } else {
         spool_plan_remove(s->fd);
@@ -172,8 +164,7 @@ static int secure_rename(struct spool *s, struct error *err)
 /* A producer that reuses a name can open the file just before it is renamed. */
 static bool return_to_writer(struct spool *s)
 {
-    const struct spool_file *file =
-            spool_taken_at(&s->taken, s->taken.count - 1);
+    const struct spool_file *file = spool_taken_at(&s->taken, s->taken.count - 1);
 
     return !s->is_of_pipe && spool_listing_has_writer(s->fd, file->name) &&
            spool_taken_undo(&s->taken, s->fd);
@@ -216,8 +207,7 @@ static int take_listed(struct spool *s, struct error *err)
         if (entry->state == SPOOL_READY) {
             is_claimed = claim(s, entry);
             s->streak++;
-            if (!is_claimed ||
-                    !spool_listing_same_version(expected, entry->version)) {
+            if (!is_claimed || !spool_listing_same_version(expected, entry->version)) {
                 s->planned = 0;
                 s->streak = 0;
             }
@@ -246,13 +236,13 @@ static int adopt(const struct spool *s, struct spool *next, struct error *err)
     }
     if (rc == 0 && next->taken.count > 0) {
         rc = error_set(err, ERR_INVALID,
-                "%.300s was replaced by a directory with partly sent files; "
-                "run the command again to resume them",
+                "%.300s was replaced by a directory with partly sent files; run the command again "
+                "to resume them",
                 s->path);
     }
-    return rc == 0 && s->has_own_name ? spool_directory_store_source(next->fd,
-                                                s->path, s->source, err)
-                                      : rc;
+    return rc == 0 && s->has_own_name
+                   ? spool_directory_store_source(next->fd, s->path, s->source, err)
+                   : rc;
 }
 
 /* The old directory gives up the source's name first, so that no two directories share it. A
@@ -276,8 +266,8 @@ static int move_to_new_directory(struct spool *s, struct error *err)
         s->cursor = 0;
         s->is_detached = false;
         spool_report_line(&s->report, false,
-                "now sending the files of the new directory %s; any files that "
-                "remain in the old one are not sent",
+                "now sending the files of the new directory %s; any files that remain in the old "
+                "one are not sent",
                 s->path);
     } else if (rc == ERR_IO && strcmp(reason.text, s->obstacle.text) != 0) {
         spool_report_line(&s->report, true, "%s; retrying", reason.text);
@@ -291,8 +281,7 @@ static bool is_open_directory(const struct spool *s, const struct stat *found)
 {
     struct stat own;
 
-    return fstat(s->fd, &own) == 0 && own.st_dev == found->st_dev &&
-           own.st_ino == found->st_ino;
+    return fstat(s->fd, &own) == 0 && own.st_dev == found->st_dev && own.st_ino == found->st_ino;
 }
 
 /* Checks what the path leads to. Returns 1 if it is time to list the open directory, else 0. */
@@ -304,13 +293,11 @@ static int check_path(struct spool *s, bool is_followed, struct error *err)
 
     if (exists && is_open_directory(s, &found)) {
         s->is_detached = false;
-        return spool_schedule_is_due(
-                &s->schedule, spool_listing_version(&found), client_now_ms());
+        return spool_schedule_is_due(&s->schedule, spool_listing_version(&found), client_now_ms());
     }
     if (!s->is_detached) {
         s->is_detached = true;
-        spool_report_line(&s->report, true,
-                "the directory %s was removed or renamed%s", s->path,
+        spool_report_line(&s->report, true, "the directory %s was removed or renamed%s", s->path,
                 is_followed ? "; waiting for a new one at that path" : "");
         return 1;
     }
@@ -341,8 +328,7 @@ static bool awaits_initial_file(const struct spool_listing *l)
 static int restore_source(const struct spool *s, struct error *err)
 {
     return s->has_own_name && faccessat(s->fd, SPOOL_SOURCE_FILE, F_OK, 0) != 0
-                   ? spool_directory_store_source(
-                             s->fd, s->path, s->source, err)
+                   ? spool_directory_store_source(s->fd, s->path, s->source, err)
                    : 0;
 }
 
@@ -379,8 +365,7 @@ static int take_unlisted(struct spool *s, struct error *err)
     }
     rc = refresh(s, is_followed, err);
     rc = rc == 0 ? take_listed(s, err) : rc;
-    s->is_exhausted =
-            rc == 0 && !is_followed && !awaits_initial_file(&s->listing);
+    s->is_exhausted = rc == 0 && !is_followed && !awaits_initial_file(&s->listing);
     if (rc == 1) {
         s->schedule = (struct spool_schedule){0};
         return restore_source(s, err) == 0 || is_gone() ? 1 : ERR_IO;
@@ -402,17 +387,13 @@ static bool can_skip_safely(const struct spool *s)
 {
     return s->to_skip == 0 ||
            (s->opened < s->taken.count &&
-                   spool_taken_at(&s->taken, s->opened)->begin ==
-                           s->committed - s->to_skip);
+                   spool_taken_at(&s->taken, s->opened)->begin == s->committed - s->to_skip);
 }
 
-static int renumber(struct spool *s, struct spool_file *file, uint64_t begin,
-        struct error *err)
+static int renumber(struct spool *s, struct spool_file *file, uint64_t begin, struct error *err)
 {
     s->needs_sync = true;
-    return spool_taken_renumber(file, s->fd, begin)
-                   ? 0
-                   : fail_file(s, "rename", file->name, err);
+    return spool_taken_renumber(file, s->fd, begin) ? 0 : fail_file(s, "rename", file->name, err);
 }
 
 static int open_taken(struct spool *s, int *fd, struct error *err)
@@ -427,8 +408,7 @@ static int open_taken(struct spool *s, int *fd, struct error *err)
     }
     s->opened++;
     (void)snprintf(s->file, sizeof(s->file), "%s/%s", s->path, file->name);
-    (void)snprintf(s->shown, sizeof(s->shown), "%s/%s", s->path,
-            spool_taken_former_name(file));
+    (void)snprintf(s->shown, sizeof(s->shown), "%s/%s", s->path, spool_taken_former_name(file));
     *fd = openat(s->fd, file->name, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (*fd < 0 || fstat(*fd, &status) != 0) {
         return fail_file(s, "read", file->name, err);
@@ -456,9 +436,8 @@ int spool_next(struct spool *s, int *fd, struct error *err)
     *fd = -1;
     if (!can_skip_safely(s)) {
         return error_set(err, ERR_INVALID,
-                "a file in %.300s was removed while it was being sent, and "
-                "%" PRIu64 " of its records are committed; run the command "
-                "again to send the remaining files",
+                "a file in %.300s was removed while it was being sent, and %" PRIu64
+                " of its records are committed; run the command again to send the remaining files",
                 s->path, s->to_skip);
     }
     if (s->opened < s->taken.count) {
@@ -471,9 +450,8 @@ int spool_next(struct spool *s, int *fd, struct error *err)
 
 int spool_wait_ms(const struct spool *s, int timeout_ms)
 {
-    return s->is_of_pipe || (timeout_ms >= 0 && timeout_ms < SPOOL_POLL_MS)
-                   ? timeout_ms
-                   : SPOOL_POLL_MS;
+    return s->is_of_pipe || (timeout_ms >= 0 && timeout_ms < SPOOL_POLL_MS) ? timeout_ms
+                                                                            : SPOOL_POLL_MS;
 }
 
 /* A plan is valid only as the continuation of a taken file. */
@@ -510,8 +488,7 @@ static int redo_planned_rename(struct spool *s, struct error *err)
             !spool_plan_find(s->fd, s->taken.serial + 1, name)) {
         return 0;
     }
-    return push_file(s, name) ? sync_directory(s, err)
-                              : fail_file(s, "rename", name, err);
+    return push_file(s, name) ? sync_directory(s, err) : fail_file(s, "rename", name, err);
 }
 
 int spool_end(struct spool *s, uint64_t records, struct error *err)
@@ -528,8 +505,7 @@ int spool_end(struct spool *s, uint64_t records, struct error *err)
 /* --- removing committed files --- */
 
 /* Removing a file that has changed could lose records, and sending it again would repeat some. */
-static int keep_file(
-        struct spool *s, const struct spool_file *file, struct error *err)
+static int keep_file(struct spool *s, const struct spool_file *file, struct error *err)
 {
     char name[SPOOL_NAME_BYTES];
 
@@ -540,10 +516,9 @@ static int keep_file(
     }
     s->kept++;
     spool_report_line(&s->report, true,
-            "%s/%s was modified while it was being sent, and only its first "
-            "%" PRIu64 " records are committed; it is kept as %s/%s",
-            s->path, spool_taken_former_name(file), file->end - file->begin,
-            s->path, name);
+            "%s/%s was modified while it was being sent, and only its first %" PRIu64
+            " records are committed; it is kept as %s/%s",
+            s->path, spool_taken_former_name(file), file->end - file->begin, s->path, name);
     return 0;
 }
 
@@ -552,15 +527,13 @@ static bool is_modified(const struct spool *s, const struct spool_file *file)
 {
     struct stat status;
 
-    return !s->is_of_pipe &&
-           (spool_listing_has_writer(s->fd, file->name) ||
-                   (fstatat(s->fd, file->name, &status, 0) == 0 &&
-                           !spool_listing_same_version(file->version,
-                                   spool_listing_version(&status))));
+    return !s->is_of_pipe && (spool_listing_has_writer(s->fd, file->name) ||
+                                     (fstatat(s->fd, file->name, &status, 0) == 0 &&
+                                             !spool_listing_same_version(file->version,
+                                                     spool_listing_version(&status))));
 }
 
-static int remove_file(
-        struct spool *s, const struct spool_file *file, struct error *err)
+static int remove_file(struct spool *s, const struct spool_file *file, struct error *err)
 {
     return unlinkat(s->fd, file->name, 0) == 0 || is_gone()
                    ? 0
@@ -577,8 +550,7 @@ int spool_committed(struct spool *s, uint64_t records, struct error *err)
         int rc = sync_directory(s, err);
 
         if (rc == 0) {
-            rc = is_modified(s, file) ? keep_file(s, file, err)
-                                      : remove_file(s, file, err);
+            rc = is_modified(s, file) ? keep_file(s, file, err) : remove_file(s, file, err);
         }
         if (rc != 0) {
             return rc;
@@ -599,14 +571,11 @@ int spool_check_all_sent(const struct spool *s, struct error *err)
         count += spool_listing_is_blocked(&s->listing.entries[i]) ? 1 : 0;
     }
     return count == 0 ? 0
-                      : error_set(err, ERR_IO,
-                                "%s file%s in %.300s could not be sent%s",
-                                format_count(count, number),
-                                count == 1 ? "" : "s", s->path,
-                                s->kept > 0
-                                        ? " completely"
-                                        : "; run the command again when the "
-                                          "cause is resolved, or use --follow");
+                      : error_set(err, ERR_IO, "%s file%s in %.300s could not be sent%s",
+                                format_count(count, number), count == 1 ? "" : "s", s->path,
+                                s->kept > 0 ? " completely"
+                                            : "; run the command again when the cause is resolved, "
+                                              "or use --follow");
 }
 
 /* --- resuming --- */
@@ -618,16 +587,15 @@ static bool is_later(struct timespec a, struct timespec b)
 
 /* A file has been read when the next one is renamed, which sets the change time of that next
  * file. A modification time after the file's own change time comes from another clock. */
-static bool was_written_after(const struct spool *s,
-        const struct spool_file *file, const struct spool_file *next)
+static bool was_written_after(
+        const struct spool *s, const struct spool_file *file, const struct spool_file *next)
 {
     struct stat own;
     struct stat renamed;
 
     return !s->is_of_pipe && fstatat(s->fd, file->name, &own, 0) == 0 &&
            fstatat(s->fd, next->name, &renamed, AT_SYMLINK_NOFOLLOW) == 0 &&
-           is_later(own.st_mtim, renamed.st_ctim) &&
-           !is_later(own.st_mtim, own.st_ctim);
+           is_later(own.st_mtim, renamed.st_ctim) && !is_later(own.st_mtim, own.st_ctim);
 }
 
 /* Removes the files that are completely committed. They must not be read again: if such a file
@@ -644,8 +612,7 @@ static int remove_committed(struct spool *s, struct error *err)
             break;
         }
         file->end = next->begin;
-        rc = was_written_after(s, file, next) ? keep_file(s, file, err)
-                                              : remove_file(s, file, err);
+        rc = was_written_after(s, file, next) ? keep_file(s, file, err) : remove_file(s, file, err);
         spool_taken_pop(&s->taken);
     }
     return rc;
@@ -675,8 +642,8 @@ static int resume(struct spool *s, struct error *err)
         return error_set(err, ERR_INVALID,
                 "%.200s/%s follows record %" PRIu64
                 " of the source %s, but the cluster has committed only %" PRIu64
-                "; either the cluster has lost its state, or the file was "
-                "being sent to another stage",
+                "; either the cluster has lost its state, or the file was being sent to another "
+                "stage",
                 s->path, first->name, first->begin, s->source, s->committed);
     }
     /* The previous command may have been killed between a rename and its sync. */
@@ -691,15 +658,13 @@ static int resume(struct spool *s, struct error *err)
     return unnumber_uncommitted(s, err);
 }
 
-int spool_begin(
-        struct spool *s, uint64_t committed, uint64_t *skip, struct error *err)
+int spool_begin(struct spool *s, uint64_t committed, uint64_t *skip, struct error *err)
 {
     int rc = 0;
 
     s->committed = committed;
     if (s->lock_failure.text[0] != '\0') {
-        spool_report_line(&s->report, true,
-                "%s; make sure that no other command sends its files",
+        spool_report_line(&s->report, true, "%s; make sure that no other command sends its files",
                 s->lock_failure.text);
     }
     if (!spool_taken_load(&s->taken, s->fd)) {
@@ -723,10 +688,8 @@ uint64_t spool_bytes(const struct spool *s)
     struct stat file;
 
     while (list != NULL && (entry = readdir(list)) != NULL) {
-        if (!bytes_starts_with(
-                    bytes_text(entry->d_name), bytes_text(SPOOL_SOURCE_FILE)) &&
-                fstatat(s->fd, entry->d_name, &file, 0) == 0 &&
-                S_ISREG(file.st_mode)) {
+        if (!bytes_starts_with(bytes_text(entry->d_name), bytes_text(SPOOL_SOURCE_FILE)) &&
+                fstatat(s->fd, entry->d_name, &file, 0) == 0 && S_ISREG(file.st_mode)) {
             bytes += (uint64_t)file.st_size;
         }
     }

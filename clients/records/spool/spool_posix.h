@@ -78,13 +78,11 @@ struct spool {
 
 /* Creates the directory if it is missing. `name` is the source's name; if it is NULL, the
  * directory stores a random one. */
-int spool_open(
-        struct spool *s, const char *path, const char *name, struct error *err);
+int spool_open(struct spool *s, const char *path, const char *name, struct error *err);
 void spool_close(struct spool *s);
 
 /* Resumes after `committed` records. The caller must skip the first `*skip` records it reads. */
-int spool_begin(
-        struct spool *s, uint64_t committed, uint64_t *skip, struct error *err);
+int spool_begin(struct spool *s, uint64_t committed, uint64_t *skip, struct error *err);
 
 /* Takes the next file. Returns 1 and a descriptor that the caller closes, or 0 if no file is
  * ready. In that case the input has ended if `is_exhausted` is set. Otherwise, call again after

@@ -21,30 +21,26 @@ static const struct {
     const char *plural;
 } TEXTS[SPOOL_STATES] = {
         [SPOOL_SETTLING] = {"",
-                " will be sent once it has not changed for 5 s, because its "
-                "writers cannot be detected here",
+                " will be sent once it has not changed for 5 s, because its writers cannot be "
+                "detected here",
                 "files must stay unchanged for 5 s"},
-        [SPOOL_BEING_WRITTEN] = {"", " is still being written",
-                "files are still being written"},
+        [SPOOL_BEING_WRITTEN] = {"", " is still being written", "files are still being written"},
         [SPOOL_UNREADABLE] = {"cannot read ", ": ", "files cannot be read"},
-        [SPOOL_UNMOVABLE] = {"cannot rename ",
-                " in order to send it: ", "files cannot be renamed"},
+        [SPOOL_UNMOVABLE] = {"cannot rename ", " in order to send it: ", "files cannot be renamed"},
         [SPOOL_EMPTY] = {"ignoring ",
-                " until it has contents or is a day old, because its writers "
-                "cannot be detected here",
+                " until it has contents or is a day old, because its writers cannot be detected "
+                "here",
                 "empty files are ignored"},
         [SPOOL_HIDDEN] = {"ignoring ", ", because its name begins with a dot",
                 "hidden files are ignored"},
         [SPOOL_TEMPORARY] = {"ignoring ",
-                ", because it has a temporary name; to send it, rename it or "
-                "spell out that part of the name in --include",
+                ", because it has a temporary name; to send it, rename it or spell out that part "
+                "of the name in --include",
                 "files with temporary names are ignored"},
-        [SPOOL_NOT_INCLUDED] = {"ignoring ",
-                ", because it does not match --include",
+        [SPOOL_NOT_INCLUDED] = {"ignoring ", ", because it does not match --include",
                 "files do not match --include"},
         [SPOOL_SUBDIRECTORY] = {"ignoring the subdirectory ",
-                "; only files directly in the directory are sent",
-                "subdirectories are ignored"},
+                "; only files directly in the directory are sent", "subdirectories are ignored"},
         [SPOOL_NOT_REGULAR] = {"ignoring ",
                 ", because it is neither a regular file nor a link to one",
                 "entries are not regular files"},
@@ -52,8 +48,7 @@ static const struct {
 
 _Static_assert(SPOOL_SETTLE_MS == 5000, "the messages state this time");
 
-void spool_report_line(
-        const struct spool_report *r, bool is_problem, const char *format, ...)
+void spool_report_line(const struct spool_report *r, bool is_problem, const char *format, ...)
 {
     char text[LINE_BYTES];
     va_list args;
@@ -66,56 +61,45 @@ void spool_report_line(
     }
 }
 
-void spool_report_describe(
-        const struct spool_entry *entry, const char *path, struct error *text)
+void spool_report_describe(const struct spool_entry *entry, const char *path, struct error *text)
 {
-    bool has_error =
-            entry->state == SPOOL_UNREADABLE || entry->state == SPOOL_UNMOVABLE;
+    bool has_error = entry->state == SPOOL_UNREADABLE || entry->state == SPOOL_UNMOVABLE;
 
-    (void)error_set(text, 0, "%s%.200s/%s%s%s", TEXTS[entry->state].before,
-            path, entry->name, TEXTS[entry->state].after,
-            has_error ? strerror(entry->error) : "");
+    (void)error_set(text, 0, "%s%.200s/%s%s%s", TEXTS[entry->state].before, path, entry->name,
+            TEXTS[entry->state].after, has_error ? strerror(entry->error) : "");
 }
 
 /* Where files have to settle, all of them do, so only the first listing mentions that. */
-static bool is_due(
-        const struct spool_listing *l, const struct spool_entry *entry)
+static bool is_due(const struct spool_listing *l, const struct spool_entry *entry)
 {
-    if (TEXTS[entry->state].before == NULL ||
-            (entry->reported & (1U << entry->state)) != 0) {
+    if (TEXTS[entry->state].before == NULL || (entry->reported & (1U << entry->state)) != 0) {
         return false;
     }
     return entry->is_initial || !l->is_followed ||
-           (entry->state != SPOOL_SETTLING &&
-                   l->listed_ms >= entry->appeared_ms + GRACE_MS);
+           (entry->state != SPOOL_SETTLING && l->listed_ms >= entry->appeared_ms + GRACE_MS);
 }
 
-static void report_entry(const struct spool_report *r,
-        const struct spool_listing *l, const struct spool_entry *entry,
-        const char *path)
+static void report_entry(const struct spool_report *r, const struct spool_listing *l,
+        const struct spool_entry *entry, const char *path)
 {
     bool is_blocked = spool_listing_is_blocked(entry);
     struct error text;
 
     spool_report_describe(entry, path, &text);
     spool_report_line(r, is_blocked, "%s%s", text.text,
-            is_blocked && l->is_followed
-                    ? "; it will be sent as soon as possible"
-                    : "");
+            is_blocked && l->is_followed ? "; it will be sent as soon as possible" : "");
 }
 
-static void report_rest(const struct spool_report *r,
-        const struct spool_entry *first, uint64_t count, const char *path)
+static void report_rest(const struct spool_report *r, const struct spool_entry *first,
+        uint64_t count, const char *path)
 {
     char number[FORMAT_TEXT_BYTES];
 
-    spool_report_line(r, spool_listing_is_blocked(first),
-            "%s more %s, beginning with %s/%s", format_count(count, number),
-            TEXTS[first->state].plural, path, first->name);
+    spool_report_line(r, spool_listing_is_blocked(first), "%s more %s, beginning with %s/%s",
+            format_count(count, number), TEXTS[first->state].plural, path, first->name);
 }
 
-void spool_report_listing(
-        struct spool_report *r, struct spool_listing *l, const char *path)
+void spool_report_listing(struct spool_report *r, struct spool_listing *l, const char *path)
 {
     const struct spool_entry *first[SPOOL_STATES] = {0};
     uint64_t rest[SPOOL_STATES] = {0};

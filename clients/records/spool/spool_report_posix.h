@@ -15,13 +15,11 @@ struct spool_report {
     uint8_t lines[SPOOL_STATES]; /* printed in this period */
 };
 
-void spool_report_line(const struct spool_report *r, bool is_problem,
-        const char *format, ...) __attribute__((format(printf, 3, 4)));
+void spool_report_line(const struct spool_report *r, bool is_problem, const char *format, ...)
+        __attribute__((format(printf, 3, 4)));
 
 /* Reports the entries of the directory `path` that have not been reported yet. */
-void spool_report_listing(
-        struct spool_report *r, struct spool_listing *l, const char *path);
+void spool_report_listing(struct spool_report *r, struct spool_listing *l, const char *path);
 
 /* Describes the entry and its obstacle in one sentence. */
-void spool_report_describe(
-        const struct spool_entry *entry, const char *path, struct error *text);
+void spool_report_describe(const struct spool_entry *entry, const char *path, struct error *text);

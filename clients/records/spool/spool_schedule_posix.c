@@ -8,8 +8,7 @@ enum {
     CHANGED_ENTRIES_PER_MS = 50,
 };
 
-bool spool_schedule_is_due(
-        struct spool_schedule *s, struct spool_version version, uint64_t now_ms)
+bool spool_schedule_is_due(struct spool_schedule *s, struct spool_version version, uint64_t now_ms)
 {
     if (now_ms < s->earliest_ms) {
         return false;
@@ -33,13 +32,10 @@ static bool has_waiting_file(const struct spool_listing *l)
     return false;
 }
 
-void spool_schedule_pause(struct spool_schedule *s,
-        const struct spool_listing *l, uint64_t now_ms)
+void spool_schedule_pause(struct spool_schedule *s, const struct spool_listing *l, uint64_t now_ms)
 {
-    uint64_t limit_ms =
-            has_waiting_file(l)
-                    ? WAITING_PAUSE_MS + l->count / WAITING_ENTRIES_PER_MS
-                    : IDLE_PAUSE_MS + l->count;
+    uint64_t limit_ms = has_waiting_file(l) ? WAITING_PAUSE_MS + l->count / WAITING_ENTRIES_PER_MS
+                                            : IDLE_PAUSE_MS + l->count;
     uint64_t doubled_ms = 2 * s->pause_ms + SPOOL_POLL_MS;
 
     s->pause_ms = doubled_ms < limit_ms ? doubled_ms : limit_ms;

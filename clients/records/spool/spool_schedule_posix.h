@@ -22,9 +22,7 @@ struct spool_schedule {
 };
 
 /* True if the directory, which now has this version, should be listed. */
-bool spool_schedule_is_due(struct spool_schedule *s,
-        struct spool_version version, uint64_t now_ms);
+bool spool_schedule_is_due(struct spool_schedule *s, struct spool_version version, uint64_t now_ms);
 
 /* Plans the next listing after `l` has turned out to contain nothing to send. */
-void spool_schedule_pause(struct spool_schedule *s,
-        const struct spool_listing *l, uint64_t now_ms);
+void spool_schedule_pause(struct spool_schedule *s, const struct spool_listing *l, uint64_t now_ms);

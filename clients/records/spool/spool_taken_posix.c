@@ -29,20 +29,17 @@ static bool parse_name(const char *name, uint64_t *begin, uint64_t *serial)
 {
     struct bytes rest = bytes_text(name);
 
-    if (!bytes_starts_with(rest, bytes_text(SPOOL_TAKEN_PREFIX)) ||
-            rest.size < NUMBERS_END) {
+    if (!bytes_starts_with(rest, bytes_text(SPOOL_TAKEN_PREFIX)) || rest.size < NUMBERS_END) {
         return false;
     }
     rest.size = NUMBERS_END;
     rest = bytes_skip(rest, strlen(SPOOL_TAKEN_PREFIX));
-    return read_number(bytes_cut(&rest, '-'), begin) &&
-           read_number(rest, serial);
+    return read_number(bytes_cut(&rest, '-'), begin) && read_number(rest, serial);
 }
 
 const char *spool_taken_former_name(const struct spool_file *file)
 {
-    return file->name[NUMBERS_END] == '-' ? file->name + NUMBERS_END + 1
-                                          : file->name;
+    return file->name[NUMBERS_END] == '-' ? file->name + NUMBERS_END + 1 : file->name;
 }
 
 struct spool_file *spool_taken_at(const struct spool_taken *t, size_t index)
@@ -52,8 +49,7 @@ struct spool_file *spool_taken_at(const struct spool_taken *t, size_t index)
 }
 
 /* When the last slot is used, the files move to the front of an array twice their number. */
-static void append(struct spool_taken *t, const char *name, uint64_t begin,
-        uint64_t serial)
+static void append(struct spool_taken *t, const char *name, uint64_t begin, uint64_t serial)
 {
     struct spool_file *file;
 
@@ -66,8 +62,7 @@ static void append(struct spool_taken *t, const char *name, uint64_t begin,
         t->slots = xrealloc(t->slots, t->capacity * sizeof(*file));
     }
     file = &t->slots[t->first + t->count++];
-    *file = (struct spool_file){
-            .begin = begin, .end = UINT64_MAX, .serial = serial};
+    *file = (struct spool_file){.begin = begin, .end = UINT64_MAX, .serial = serial};
     (void)snprintf(file->name, sizeof(file->name), "%s", name);
 }
 
@@ -112,13 +107,12 @@ void spool_taken_close(struct spool_taken *t)
     *t = (struct spool_taken){0};
 }
 
-bool spool_taken_push(struct spool_taken *t, int directory, const char *name,
-        uint64_t begin, bool keeps_name)
+bool spool_taken_push(
+        struct spool_taken *t, int directory, const char *name, uint64_t begin, bool keeps_name)
 {
     char taken[SPOOL_NAME_BYTES];
 
-    (void)snprintf(taken, sizeof(taken),
-            SPOOL_TAKEN_PREFIX "%020" PRIu64 "-%020" PRIu64, begin,
+    (void)snprintf(taken, sizeof(taken), SPOOL_TAKEN_PREFIX "%020" PRIu64 "-%020" PRIu64, begin,
             t->serial + 1);
     if (keeps_name && NUMBERS_END + 1 + strlen(name) < sizeof(taken)) {
         taken[NUMBERS_END] = '-';
@@ -131,13 +125,12 @@ bool spool_taken_push(struct spool_taken *t, int directory, const char *name,
     return true;
 }
 
-bool spool_taken_renumber(
-        struct spool_file *file, int directory, uint64_t begin)
+bool spool_taken_renumber(struct spool_file *file, int directory, uint64_t begin)
 {
     char name[SPOOL_NAME_BYTES];
 
-    (void)snprintf(name, sizeof(name), SPOOL_TAKEN_PREFIX "%020" PRIu64 "%s",
-            begin, file->name + strlen(SPOOL_TAKEN_PREFIX) + NUMBER_BYTES);
+    (void)snprintf(name, sizeof(name), SPOOL_TAKEN_PREFIX "%020" PRIu64 "%s", begin,
+            file->name + strlen(SPOOL_TAKEN_PREFIX) + NUMBER_BYTES);
     if (renameat(directory, file->name, directory, name) != 0) {
         return false;
     }
@@ -158,8 +151,7 @@ bool spool_taken_undo(struct spool_taken *t, int directory)
     const struct spool_file *file = spool_taken_at(t, t->count - 1);
     const char *name = spool_taken_former_name(file);
 
-    if (name == file->name ||
-            !rename_exclusive(directory, file->name, directory, name)) {
+    if (name == file->name || !rename_exclusive(directory, file->name, directory, name)) {
         return false;
     }
     t->count--;

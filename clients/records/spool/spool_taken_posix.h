@@ -38,13 +38,12 @@ struct spool_file *spool_taken_at(const struct spool_taken *t, size_t index);
 
 /* Renames the file `name` and appends it, without syncing the directory. Returns false and sets
  * errno on failure. */
-bool spool_taken_push(struct spool_taken *t, int directory, const char *name,
-        uint64_t begin, bool keeps_name);
+bool spool_taken_push(
+        struct spool_taken *t, int directory, const char *name, uint64_t begin, bool keeps_name);
 
 /* Changes RECORDS in the name of a file, without syncing the directory. Returns false and sets
  * errno on failure. */
-bool spool_taken_renumber(
-        struct spool_file *file, int directory, uint64_t begin);
+bool spool_taken_renumber(struct spool_file *file, int directory, uint64_t begin);
 
 /* Forgets the oldest file. */
 void spool_taken_pop(struct spool_taken *t);

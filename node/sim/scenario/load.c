@@ -30,8 +30,7 @@ static void write_key(struct run *r, uint64_t node)
 
     w->times_ms = grow(w->times_ms, w->count, sizeof(w->times_ms[0]));
     w->times_ms[w->count++] = run_now_ms(r);
-    (void)snprintf(key, sizeof(key), "%s%" PRIu64, prefix,
-            w->count % r->scenario->keys);
+    (void)snprintf(key, sizeof(key), "%s%" PRIu64, prefix, w->count % r->scenario->keys);
     size = snprintf(k->value, bytes, "%zu ", w->count);
     memset(k->value + size, '.', bytes - (uint64_t)size);
     k->value[bytes] = '\0';
@@ -46,8 +45,7 @@ static void write_due(struct run *r, uint64_t node)
     uint64_t offset_ms = node * s->every_ms / (r->nodes_count + 1);
     uint64_t due = (run_now_ms(r) * s->keys + offset_ms) / s->every_ms;
 
-    while (w->due < due && r->nodes[node].active_ms > 0 &&
-            run_is_running(r, node)) {
+    while (w->due < due && r->nodes[node].active_ms > 0 && run_is_running(r, node)) {
         w->due++;
         write_key(r, node);
     }
@@ -79,23 +77,20 @@ static void measure_stale(struct run *r, uint64_t node, uint64_t owner)
     }
 }
 
-void run_load_on_gossip(
-        struct run *r, uint64_t node, const struct gossip_action *event)
+void run_load_on_gossip(struct run *r, uint64_t node, const struct gossip_action *event)
 {
     uint64_t owner;
     uint64_t number;
 
-    if (r->keys.writes == NULL || event->kind != GOSSIP_KEY ||
-            event->member->is_self || event->entry->value.size == 0 ||
+    if (r->keys.writes == NULL || event->kind != GOSSIP_KEY || event->member->is_self ||
+            event->entry->value.size == 0 ||
             !bytes_starts_with(event->entry->node.key, bytes_text(prefix)) ||
-            !gossip_member_node_id(event->member, &owner) ||
-            owner > r->nodes_count) {
+            !gossip_member_node_id(event->member, &owner) || owner > r->nodes_count) {
         return;
     }
     /* A space follows the number. */
     number = strtoull((const char *)event->entry->value.data, NULL, 10);
-    if (number > *seen_of(r, node, owner) &&
-            number <= r->keys.writes[owner].count) {
+    if (number > *seen_of(r, node, owner) && number <= r->keys.writes[owner].count) {
         measure_stale(r, node, owner);
         *seen_of(r, node, owner) = (uint32_t)number;
     }
@@ -116,8 +111,7 @@ static void end_keys(struct run *r)
 
     for (uint64_t node = 1; node <= r->nodes_count; node++) {
         for (uint64_t owner = 1; owner <= r->nodes_count; owner++) {
-            if (node != owner && r->world->nodes[owner]->is_up &&
-                    run_is_running(r, node) &&
+            if (node != owner && r->world->nodes[owner]->is_up && run_is_running(r, node) &&
                     *seen_of(r, node, owner) < k->writes[owner].count) {
                 measure_stale(r, node, owner);
             }
@@ -134,31 +128,27 @@ static void end_keys(struct run *r)
 
 /* --- sources and sinks ------------------------------------------------------------------ */
 
-static void add_programs(struct run *r, const struct scenario_stage *stage,
-        const struct scenario_nodes *nodes)
+static void add_programs(
+        struct run *r, const struct scenario_stage *stage, const struct scenario_nodes *nodes)
 {
     for (uint64_t i = 1; i <= r->nodes_count; i++) {
         if (nodes->has[i]) {
-            r->records.programs[r->records.programs_count++] =
-                    (struct run_program){.stage = stage,
-                            .node = i,
-                            .is_sink = nodes == &stage->sinks};
+            r->records.programs[r->records.programs_count++] = (struct run_program){
+                    .stage = stage, .node = i, .is_sink = nodes == &stage->sinks};
         }
     }
 }
 
 static void start_load_program(struct run *r, struct run_program *p)
 {
-    const struct world_sink_options sink = {
-            .node = p->node, .stage = p->stage->name};
+    const struct world_sink_options sink = {.node = p->node, .stage = p->stage->name};
     const struct world_source_options source = {.node = p->node,
             .stage = p->stage->name,
             .sinks = 1,
             .pace_us = p->stage->pace_us,
             .record_bytes = (size_t)p->stage->record_bytes};
 
-    p->program = p->is_sink ? world_sink(r->world, &sink)
-                            : world_source(r->world, &source);
+    p->program = p->is_sink ? world_sink(r->world, &sink) : world_source(r->world, &source);
     p->is_running = true;
     p->life = r->world->nodes[p->node]->life;
 }
@@ -168,8 +158,7 @@ static bool may_start(const struct run *r, const struct run_program *p)
     const struct run_node *n = &r->nodes[p->node];
     uint64_t now_ms = run_now_ms(r);
 
-    return n->active_ms > 0 && now_ms >= p->next_ms &&
-           run_is_running(r, p->node) &&
+    return n->active_ms > 0 && now_ms >= p->next_ms && run_is_running(r, p->node) &&
            now_ms >= n->active_ms + (p->is_sink ? 0 : SOURCES_DELAY_MS);
 }
 
@@ -177,14 +166,12 @@ static bool may_start(const struct run *r, const struct run_program *p)
 static void count_source(struct run *r, const struct run_program *p)
 {
     const struct world_program *program = world_program(r->world, p->program);
-    struct run_failures *f =
-            &r->records.failures[p->stage - r->scenario->stages];
+    struct run_failures *f = &r->records.failures[p->stage - r->scenario->stages];
     const struct world_node *node = r->world->nodes[p->node];
     uint64_t lost = program->sent - program->taken;
 
     r->records.confirmed += program->taken;
-    if (program->state != WORLD_FAILED || p->life != node->life ||
-            !node->is_up) {
+    if (program->state != WORLD_FAILED || p->life != node->life || !node->is_up) {
         r->records.unreported += lost;
         return;
     }
@@ -208,10 +195,10 @@ static void report_failures(struct run *r, size_t stage)
         return;
     }
     run_report(r, f->last_ms, "records",
-            "%zu source%s of %s at %s fail%s, %s records reported lost: %s",
-            f->count, f->count == 1 ? "" : "s", r->scenario->stages[stage].name,
-            run_nodes_text(&f->nodes, names), f->count == 1 ? "s" : "",
-            format_count(f->lost, lost), f->text);
+            "%zu source%s of %s at %s fail%s, %s records reported lost: %s", f->count,
+            f->count == 1 ? "" : "s", r->scenario->stages[stage].name,
+            run_nodes_text(&f->nodes, names), f->count == 1 ? "s" : "", format_count(f->lost, lost),
+            f->text);
     *f = (struct run_failures){0};
 }
 
@@ -272,10 +259,9 @@ static void end_records(struct run *r)
     run_add(r, SCENARIO_LOST, records->lost);
     run_add(r, SCENARIO_UNREPORTED, records->unreported);
     run_report(r, run_now_ms(r), "records",
-            "all sources have ended: %s records confirmed, %s reported lost, "
-            "%s of sources whose nodes died",
-            format_count(records->confirmed, texts[0]),
-            format_count(records->lost, texts[1]),
+            "all sources have ended: %s records confirmed, %s reported lost, %s of sources whose "
+            "nodes died",
+            format_count(records->confirmed, texts[0]), format_count(records->lost, texts[1]),
             format_count(records->unreported, texts[2]));
 }
 
@@ -291,8 +277,7 @@ void run_load_open(struct run *r)
         r->keys.seen = xcalloc(nodes * nodes, sizeof(r->keys.seen[0]));
         r->keys.value = xmalloc(s->value_bytes + 1);
     }
-    r->records.programs = xcalloc(
-            2 * s->stages_count * nodes + 1, sizeof(r->records.programs[0]));
+    r->records.programs = xcalloc(2 * s->stages_count * nodes + 1, sizeof(r->records.programs[0]));
     for (size_t i = 0; i < s->stages_count; i++) {
         add_programs(r, &s->stages[i], &s->stages[i].sinks);
         add_programs(r, &s->stages[i], &s->stages[i].sources);

@@ -24,18 +24,15 @@ static void add_declaration(struct run *r, uint64_t node, uint64_t dead)
     m->declared_ms = now.at_ms;
 }
 
-void run_members_on_gossip(
-        struct run *r, uint64_t node, const struct gossip_action *event)
+void run_members_on_gossip(struct run *r, uint64_t node, const struct gossip_action *event)
 {
     uint64_t other;
 
-    if (event->kind == GOSSIP_DEAD || event->kind == GOSSIP_LIVE ||
-            event->kind == GOSSIP_ADDED || event->kind == GOSSIP_BEATING ||
-            event->kind == GOSSIP_REMOVED) {
+    if (event->kind == GOSSIP_DEAD || event->kind == GOSSIP_LIVE || event->kind == GOSSIP_ADDED ||
+            event->kind == GOSSIP_BEATING || event->kind == GOSSIP_REMOVED) {
         r->members.have_changed = true;
     }
-    if (event->kind == GOSSIP_DEAD &&
-            gossip_member_node_id(event->member, &other) &&
+    if (event->kind == GOSSIP_DEAD && gossip_member_node_id(event->member, &other) &&
             other <= r->nodes_count && !r->nodes[other].has_left) {
         add_declaration(r, node, other);
     }
@@ -66,10 +63,9 @@ static void report_alike(struct run *r, uint64_t dead)
         declared[i] = (struct run_declared){0};
     }
     run_report(r, all.last.at_ms, "members",
-            "%s %s declared dead by %s: first by node %" PRIu64
-            " after %s, last by node %" PRIu64 " after %s",
-            run_nodes_text(&alike, names),
-            scenario_count(&alike) == 1 ? "is" : "are",
+            "%s %s declared dead by %s: first by node %" PRIu64 " after %s, last by node %" PRIu64
+            " after %s",
+            run_nodes_text(&alike, names), scenario_count(&alike) == 1 ? "is" : "are",
             run_nodes_text(&all.by, finders), all.first.by,
             format_ms(since(all.first.at_ms, r->event_ms), first), all.last.by,
             format_ms(since(all.last.at_ms, r->event_ms), last));
@@ -87,8 +83,7 @@ static void report_declarations(struct run *r)
     }
     if (false_deaths > 0) {
         run_report(r, m->declared_ms, "members",
-                "%zu of these declarations %s false: the node was running and "
-                "reachable",
+                "%zu of these declarations %s false: the node was running and reachable",
                 false_deaths, false_deaths == 1 ? "is" : "are");
     }
     m->false_deaths += false_deaths;
@@ -101,9 +96,7 @@ static bool is_known_to_be_dead(const struct run *r, uint64_t dead)
 {
     for (uint64_t i = 1; i <= r->nodes_count; i++) {
         const struct gossip_member *m =
-                run_is_running(r, i)
-                        ? node_member(world_node(r->world, i), dead)
-                        : NULL;
+                run_is_running(r, i) ? node_member(world_node(r->world, i), dead) : NULL;
 
         if (m != NULL && gossip_member_is_live(m)) {
             return false;
@@ -147,10 +140,8 @@ static void observe_agreement(struct run *r)
             up += r->world->nodes[i]->is_up ? 1 : 0;
         }
         report_declarations(r);
-        run_report(r, now_ms, "members",
-                "all %zu nodes agree on the members%s, after %s", up,
-                m->have_agreed ? " again" : "",
-                format_ms(since(now_ms, r->event_ms), took));
+        run_report(r, now_ms, "members", "all %zu nodes agree on the members%s, after %s", up,
+                m->have_agreed ? " again" : "", format_ms(since(now_ms, r->event_ms), took));
         m->have_agreed = true;
     }
     m->agree = agree;
@@ -163,8 +154,7 @@ static void observe_agreement(struct run *r)
 /* --- leaders ------------------------------------------------------------------------- */
 
 /* "node 1 leads all nodes", or "node 1 leads nodes 1-6, node 7 leads nodes 7-12". */
-static void leaders_text(
-        const struct run *r, char text[static SCENARIO_TEXT_BYTES])
+static void leaders_text(const struct run *r, char text[static SCENARIO_TEXT_BYTES])
 {
     size_t used = 0;
     size_t running = 0;
@@ -185,8 +175,7 @@ static void leaders_text(
         if (count > 0 && used < SCENARIO_TEXT_BYTES) {
             used += (size_t)snprintf(text + used, SCENARIO_TEXT_BYTES - used,
                     "%snode %" PRIu64 " leads %s", used > 0 ? ", " : "", leader,
-                    count == running ? "all nodes"
-                                     : run_nodes_text(&led, names));
+                    count == running ? "all nodes" : run_nodes_text(&led, names));
         }
     }
 }
@@ -198,8 +187,7 @@ static void observe_leaders(struct run *r)
 
     for (uint64_t i = 1; i <= r->nodes_count; i++) {
         const struct node *core = world_node(r->world, i);
-        uint64_t leader =
-                run_is_running(r, i) ? checkpoint_leader(&core->checkpoint) : 0;
+        uint64_t leader = run_is_running(r, i) ? checkpoint_leader(&core->checkpoint) : 0;
 
         if (r->nodes[i].leader != leader) {
             r->nodes[i].leader = leader;
@@ -250,20 +238,18 @@ void run_members_end(struct run *r)
 /* --- checkpoints --------------------------------------------------------------------------- */
 
 /* Repeated aborts for the same reason are reported once. */
-static void on_abort(
-        struct run *r, uint64_t leader, const struct checkpoint_entry *e)
+static void on_abort(struct run *r, uint64_t leader, const struct checkpoint_entry *e)
 {
     struct run_checkpoints *c = &r->checkpoints;
 
     c->aborted++;
-    if (c->aborted > 1 &&
-            strncmp(c->reason, e->reason, sizeof(c->reason) - 1) == 0) {
+    if (c->aborted > 1 && strncmp(c->reason, e->reason, sizeof(c->reason) - 1) == 0) {
         return;
     }
     (void)snprintf(c->reason, sizeof(c->reason), "%s", e->reason);
     run_report(r, run_now_ms(r), "checkpoint",
-            "node %" PRIu64 " aborts the checkpoint of epoch %" PRIu64 ": %s",
-            leader, e->epoch, e->reason);
+            "node %" PRIu64 " aborts the checkpoint of epoch %" PRIu64 ": %s", leader, e->epoch,
+            e->reason);
 }
 
 /* Finds the checkpoints that this leader has aborted since the latest observation. */
@@ -275,8 +261,7 @@ static void observe_ledger(struct run *r, uint64_t node)
     size_t age = 0;
 
     while (core != NULL && age < l->count &&
-            checkpoint_history_at(l, age)->prepared_us >
-                    r->nodes[node].ledger_us) {
+            checkpoint_history_at(l, age)->prepared_us > r->nodes[node].ledger_us) {
         age++;
     }
     while (age-- > 0) {
@@ -346,8 +331,7 @@ void run_checkpoints_end(struct run *r)
         return; /* checkpoints are made on request only */
     }
     (void)measure_gap(r);
-    run_add(r, SCENARIO_UNCOMMITTED,
-            c->commits == 0 ? SCENARIO_NEVER : c->worst_ms);
+    run_add(r, SCENARIO_UNCOMMITTED, c->commits == 0 ? SCENARIO_NEVER : c->worst_ms);
     run_report(r, run_now_ms(r), "checkpoint",
             "end of the run: %zu checkpoints have been committed", c->commits);
 }

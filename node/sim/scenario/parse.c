@@ -19,8 +19,8 @@ enum {
     DAY_MS = 24 * 60 * 60 * SECOND_MS,
 };
 
-size_t scenario_find(const char *name, const void *rows, size_t row_bytes,
-        size_t count, char hint[static EDIT_HINT_BYTES])
+size_t scenario_find(const char *name, const void *rows, size_t row_bytes, size_t count,
+        char hint[static EDIT_HINT_BYTES])
 {
     const char *names[SCENARIO_GROUPS_MAX] = {NULL};
 
@@ -68,8 +68,8 @@ size_t scenario_count(const struct scenario_nodes *nodes)
     return count;
 }
 
-static int add_range(const struct scenario *s, const char *text,
-        struct scenario_nodes *nodes, struct error *err)
+static int add_range(
+        const struct scenario *s, const char *text, struct scenario_nodes *nodes, struct error *err)
 {
     /* A missing number of nodes has been reported already. */
     uint64_t most = s->nodes == 0 ? SCENARIO_NODES_MAX : s->nodes;
@@ -78,16 +78,12 @@ static int add_range(const struct scenario *s, const char *text,
     uint64_t last;
 
     if (!bytes_to_u64(bytes_of(text, size), &first) ||
-            !bytes_to_u64(
-                    bytes_text(text[size] == '-' ? text + size + 1 : text),
-                    &last)) {
+            !bytes_to_u64(bytes_text(text[size] == '-' ? text + size + 1 : text), &last)) {
         return error_set(err, ERR_INVALID,
-                "\"%s\" is neither a node nor a range of nodes such as 1-6",
-                text);
+                "\"%s\" is neither a node nor a range of nodes such as 1-6", text);
     }
     if (first == 0 || first > last || last > most) {
-        return error_set(err, ERR_INVALID,
-                "\"%s\": the nodes are 1 to %" PRIu64, text, most);
+        return error_set(err, ERR_INVALID, "\"%s\": the nodes are 1 to %" PRIu64, text, most);
     }
     for (uint64_t node = first; node <= last; node++) {
         nodes->has[node] = true;
@@ -96,8 +92,8 @@ static int add_range(const struct scenario *s, const char *text,
 }
 
 /* A group with exactly this name is preferred to one that differs in case. */
-static int add_group(const struct scenario *s, const char *name,
-        struct scenario_nodes *nodes, struct error *err)
+static int add_group(
+        const struct scenario *s, const char *name, struct scenario_nodes *nodes, struct error *err)
 {
     const char *names[SCENARIO_GROUPS_MAX + 1];
     const struct scenario_group *found = NULL;
@@ -105,14 +101,12 @@ static int add_group(const struct scenario *s, const char *name,
 
     for (size_t i = 0; i < s->groups_count; i++) {
         names[i] = s->groups[i].name;
-        if (strcmp(names[i], name) == 0 ||
-                (found == NULL && conf_is_named(name, names[i]))) {
+        if (strcmp(names[i], name) == 0 || (found == NULL && conf_is_named(name, names[i]))) {
             found = &s->groups[i];
         }
     }
     if (found == NULL) {
-        return error_set(err, ERR_INVALID,
-                "there is no group \"%s\" in [groups] above%s", name,
+        return error_set(err, ERR_INVALID, "there is no group \"%s\" in [groups] above%s", name,
                 edit_hint(name, names, s->groups_count, hint));
     }
     for (uint64_t node = 1; node <= s->nodes; node++) {
@@ -121,8 +115,8 @@ static int add_group(const struct scenario *s, const char *name,
     return 0;
 }
 
-int scenario_parse_nodes(const struct scenario *s, const char *text,
-        struct scenario_nodes *nodes, struct error *err)
+int scenario_parse_nodes(
+        const struct scenario *s, const char *text, struct scenario_nodes *nodes, struct error *err)
 {
     const char *at = text;
     char item[CONF_LINE_MAX + 1];
@@ -154,10 +148,8 @@ static bool has_unit(const char *text, const char *unit, double *number)
     size_t size = strlen(text);
     size_t unit_size = strlen(unit);
 
-    return size > unit_size &&
-           conf_text_is_one_of(bytes_text(text + size - unit_size), unit) &&
-           conf_text_to_ratio(
-                   conf_text_trim(bytes_of(text, size - unit_size)), number);
+    return size > unit_size && conf_text_is_one_of(bytes_text(text + size - unit_size), unit) &&
+           conf_text_to_ratio(conf_text_trim(bytes_of(text, size - unit_size)), number);
 }
 
 static int parse_us(const char *text, uint64_t *us, struct error *err)
@@ -166,14 +158,12 @@ static int parse_us(const char *text, uint64_t *us, struct error *err)
     uint64_t ms;
 
     if (!has_unit(text, "us", &number)) {
-        number = conf_text_to_duration(bytes_text(text), &ms)
-                         ? 1000.0 * (double)ms
-                         : LINK_US_MAX + 1.0;
+        number = conf_text_to_duration(bytes_text(text), &ms) ? 1000.0 * (double)ms
+                                                              : LINK_US_MAX + 1.0;
     }
     if (number > LINK_US_MAX) {
-        return error_set(err, ERR_INVALID,
-                "\"%s\" must be a duration like 300us or 2ms, at most 1m",
-                text);
+        return error_set(
+                err, ERR_INVALID, "\"%s\" must be a duration like 300us or 2ms, at most 1m", text);
     }
     *us = (uint64_t)number;
     return 0;
@@ -184,8 +174,7 @@ static int parse_share(const char *text, double *share, struct error *err)
     double percent;
 
     if (!has_unit(text, "%", &percent) || percent > 100.0) {
-        return error_set(err, ERR_INVALID,
-                "\"%s\" must be a share like 0.1%%, 0%% to 100%%", text);
+        return error_set(err, ERR_INVALID, "\"%s\" must be a share like 0.1%%, 0%% to 100%%", text);
     }
     *share = percent / 100.0;
     return 0;
@@ -196,9 +185,8 @@ static int parse_rate(const char *text, uint64_t *pace_us, struct error *err)
     double rate;
 
     if (!has_unit(text, "/s", &rate) || rate < 1.0 || rate > RATE_MAX) {
-        return error_set(err, ERR_INVALID,
-                "\"%s\" must be a rate like 100/s, 1/s to %d/s", text,
-                RATE_MAX);
+        return error_set(
+                err, ERR_INVALID, "\"%s\" must be a rate like 100/s, 1/s to %d/s", text, RATE_MAX);
     }
     *pace_us = (uint64_t)(1000000.0 / rate);
     return 0;
@@ -210,13 +198,11 @@ enum {
     SHARE, /* double */
 };
 
-static int parse(int type, uint64_t min, uint64_t max, const char *text,
-        void *value, struct error *err)
+static int parse(
+        int type, uint64_t min, uint64_t max, const char *text, void *value, struct error *err)
 {
-    const struct conf_setting setting = {.type = (enum conf_type)type,
-            .min = min,
-            .max = max,
-            .initial = "0"};
+    const struct conf_setting setting = {
+            .type = (enum conf_type)type, .min = min, .max = max, .initial = "0"};
 
     if (type == MICROSECONDS) {
         return parse_us(text, value, err);
@@ -238,9 +224,8 @@ struct field {
 };
 
 /* Sets the field that is called `key`. `lines` has the line that set each field. */
-static int set_field(const struct field *fields, size_t count, const char *key,
-        const char *value, unsigned line, unsigned *lines, void *values,
-        struct error *err)
+static int set_field(const struct field *fields, size_t count, const char *key, const char *value,
+        unsigned line, unsigned *lines, void *values, struct error *err)
 {
     char hint[EDIT_HINT_BYTES];
     size_t i = scenario_find(key, fields, sizeof(fields[0]), count, hint);
@@ -249,12 +234,12 @@ static int set_field(const struct field *fields, size_t count, const char *key,
         return error_set(err, ERR_INVALID, "there is no such setting%s", hint);
     }
     if (lines[i] != 0) {
-        return error_set(err, ERR_INVALID,
-                "is already set in line %u: remove one of them", lines[i]);
+        return error_set(
+                err, ERR_INVALID, "is already set in line %u: remove one of them", lines[i]);
     }
     lines[i] = line;
-    return parse(fields[i].type, fields[i].min, fields[i].max, value,
-            (char *)values + fields[i].at, err);
+    return parse(fields[i].type, fields[i].min, fields[i].max, value, (char *)values + fields[i].at,
+            err);
 }
 
 #define AT(field) offsetof(struct scenario, field)
@@ -272,14 +257,13 @@ static const struct field scalars[SCENARIO_SCALARS] = {
 };
 /* clang-format on */
 
-int scenario_parse_scalar(struct scenario *s, bool is_load, const char *key,
-        const char *value, unsigned line, struct error *err)
+int scenario_parse_scalar(struct scenario *s, bool is_load, const char *key, const char *value,
+        unsigned line, struct error *err)
 {
     size_t first = is_load ? SCENARIO_KEYS : 0;
     size_t end = is_load ? SCENARIO_SCALARS : SCENARIO_KEYS;
 
-    return set_field(scalars + first, end - first, key, value, line,
-            s->lines + first, s, err);
+    return set_field(scalars + first, end - first, key, value, line, s->lines + first, s, err);
 }
 
 /* --- links --------------------------------------------------------------------------- */
@@ -305,45 +289,40 @@ static const struct field elements[SCENARIO_ELEMENTS] = { /* of 8 bytes each */
 };
 /* clang-format on */
 
-int scenario_parse_element(struct scenario_event *event, const char *key,
-        const char *value, unsigned line, struct error *err)
+int scenario_parse_element(struct scenario_event *event, const char *key, const char *value,
+        unsigned line, struct error *err)
 {
-    return set_field(elements, SCENARIO_ELEMENTS, key, value, line,
-            event->lines, &event->link, err);
+    return set_field(
+            elements, SCENARIO_ELEMENTS, key, value, line, event->lines, &event->link, err);
 }
 
 void scenario_apply(const struct scenario_event *event, struct world_link *link)
 {
     for (size_t i = 0; i < SCENARIO_ELEMENTS; i++) {
         if (event->lines[i] != 0) {
-            memcpy((char *)link + elements[i].at,
-                    (const char *)&event->link + elements[i].at,
+            memcpy((char *)link + elements[i].at, (const char *)&event->link + elements[i].at,
                     sizeof(uint64_t));
         }
     }
 }
 
-bool scenario_joins(
-        const struct scenario_event *event, uint64_t from, uint64_t to)
+bool scenario_joins(const struct scenario_event *event, uint64_t from, uint64_t to)
 {
     const bool *nodes = event->nodes.has;
     const bool *others = event->others.has;
 
-    return (nodes[from] && others[to]) ||
-           (!event->is_one_way && nodes[to] && others[from]);
+    return (nodes[from] && others[to]) || (!event->is_one_way && nodes[to] && others[from]);
 }
 
 /* A B, A > B, A for its links to all other nodes, or nothing for all links. */
-static int parse_pair(const struct scenario *s, char *const words[],
-        size_t count, struct scenario_event *event, struct error *err)
+static int parse_pair(const struct scenario *s, char *const words[], size_t count,
+        struct scenario_event *event, struct error *err)
 {
     event->is_one_way = count == 3 && strcmp(words[1], ">") == 0;
     if (count > 2 && !event->is_one_way) {
-        return error_set(err, ERR_INVALID,
-                "must be A B for both directions, or A > B for one");
+        return error_set(err, ERR_INVALID, "must be A B for both directions, or A > B for one");
     }
-    if (scenario_parse_nodes(
-                s, count == 0 ? "all" : words[0], &event->nodes, err) != 0) {
+    if (scenario_parse_nodes(s, count == 0 ? "all" : words[0], &event->nodes, err) != 0) {
         return ERR_INVALID;
     }
     if (count > 1) {
@@ -355,8 +334,8 @@ static int parse_pair(const struct scenario *s, char *const words[],
     return 0;
 }
 
-int scenario_parse_link(const struct scenario *s, const char *name,
-        struct scenario_event *event, struct error *err)
+int scenario_parse_link(
+        const struct scenario *s, const char *name, struct scenario_event *event, struct error *err)
 {
     struct words words;
 
@@ -366,8 +345,8 @@ int scenario_parse_link(const struct scenario *s, const char *name,
 
 /* --- stages and events --------------------------------------------------------------- */
 
-int scenario_parse_stage(const struct scenario *s, const char *value,
-        struct scenario_stage *stage, struct error *err)
+int scenario_parse_stage(const struct scenario *s, const char *value, struct scenario_stage *stage,
+        struct error *err)
 {
     struct words words;
     char **word = words.items;
@@ -378,8 +357,7 @@ int scenario_parse_stage(const struct scenario *s, const char *value,
                 "must be NAME SOURCES SINKS RATE BYTES, as in "
                 "words rack-a rack-b 100/s 100");
     }
-    if (!shuffle_wire_is_stage(bytes_text(word[0])) ||
-            strcmp(word[0], "laminar") == 0) {
+    if (!shuffle_wire_is_stage(bytes_text(word[0])) || strcmp(word[0], "laminar") == 0) {
         return error_set(err, ERR_INVALID,
                 "\"%s\" is not a valid stage name: it must be 1 to 64 of A-Z "
                 "a-z 0-9 . _ -, and not laminar",
@@ -461,24 +439,20 @@ static int parse_clock(const char *text, int64_t *step_ms, struct error *err)
     uint64_t ms;
 
     if (text[0] != '+' && text[0] != '-') {
-        return error_set(err, ERR_INVALID,
-                "\"%s\" must be a time with its sign, as in +1h", text);
+        return error_set(err, ERR_INVALID, "\"%s\" must be a time with its sign, as in +1h", text);
     }
-    if (parse(CONF_DURATION, 1, 400 * (uint64_t)DAY_MS, text + 1, &ms, err) !=
-            0) {
+    if (parse(CONF_DURATION, 1, 400 * (uint64_t)DAY_MS, text + 1, &ms, err) != 0) {
         return ERR_INVALID;
     }
     *step_ms = text[0] == '+' ? (int64_t)ms : -(int64_t)ms;
     return 0;
 }
 
-static int parse_arguments(const struct scenario *s, const struct verb *verb,
-        char **words, size_t count, struct scenario_event *event,
-        struct error *err)
+static int parse_arguments(const struct scenario *s, const struct verb *verb, char **words,
+        size_t count, struct scenario_event *event, struct error *err)
 {
     if (count < verb->min || count > verb->max) {
-        return error_set(
-                err, ERR_INVALID, "%s takes %s", verb->name, verb->usage);
+        return error_set(err, ERR_INVALID, "%s takes %s", verb->name, verb->usage);
     }
     if (verb->verb <= SCENARIO_RESET) {
         return parse_links(s, words, count, event, err);
@@ -496,14 +470,13 @@ static int parse_arguments(const struct scenario *s, const struct verb *verb,
         return ERR_INVALID;
     }
     if (event->share <= 0.0) {
-        return error_set(
-                err, ERR_INVALID, "\"%s\" must be a share above 0%%", words[1]);
+        return error_set(err, ERR_INVALID, "\"%s\" must be a share above 0%%", words[1]);
     }
     return parse(CONF_DURATION, 1, DAY_MS, words[2], &event->for_ms, err);
 }
 
-int scenario_parse_event(const struct scenario *s, const char *value,
-        struct scenario_event *event, struct error *err)
+int scenario_parse_event(const struct scenario *s, const char *value, struct scenario_event *event,
+        struct error *err)
 {
     char hint[EDIT_HINT_BYTES];
     struct words words;
@@ -511,22 +484,18 @@ int scenario_parse_event(const struct scenario *s, const char *value,
 
     split(value, &words);
     if (words.count < 2) {
-        return error_set(err, ERR_INVALID,
-                "must be a time and an event, as in 1m cut rack-a rack-b");
+        return error_set(
+                err, ERR_INVALID, "must be a time and an event, as in 1m cut rack-a rack-b");
     }
-    if (parse(CONF_DURATION, 0, 7 * (uint64_t)DAY_MS, words.items[0],
-                &event->at_ms, err) != 0) {
+    if (parse(CONF_DURATION, 0, 7 * (uint64_t)DAY_MS, words.items[0], &event->at_ms, err) != 0) {
         return ERR_INVALID;
     }
     i = scenario_find(words.items[1], verbs, sizeof(verbs[0]), VERBS, hint);
     if (i == VERBS) {
-        return error_set(err, ERR_INVALID, "there is no event \"%s\"%s",
-                words.items[1], hint);
+        return error_set(err, ERR_INVALID, "there is no event \"%s\"%s", words.items[1], hint);
     }
-    (void)snprintf(event->text, sizeof(event->text), "%s",
-            value + (words.items[1] - words.text));
+    (void)snprintf(event->text, sizeof(event->text), "%s", value + (words.items[1] - words.text));
     event->verb = verbs[i].verb;
     event->fault = verbs[i].fault;
-    return parse_arguments(
-            s, &verbs[i], words.items + 2, words.count - 2, event, err);
+    return parse_arguments(s, &verbs[i], words.items + 2, words.count - 2, event, err);
 }

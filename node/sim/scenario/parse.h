@@ -6,18 +6,18 @@
 
 /* Index of a name in a table of `count` rows, each of which begins with a name. If there
  * is none: `count`, and a hint. */
-size_t scenario_find(const char *name, const void *rows, size_t row_bytes,
-        size_t count, char hint[static EDIT_HINT_BYTES]);
+size_t scenario_find(const char *name, const void *rows, size_t row_bytes, size_t count,
+        char hint[static EDIT_HINT_BYTES]);
 
 /* A setting in [scenario], or in [load]. */
-int scenario_parse_scalar(struct scenario *s, bool is_load, const char *key,
-        const char *value, unsigned line, struct error *err);
+int scenario_parse_scalar(struct scenario *s, bool is_load, const char *key, const char *value,
+        unsigned line, struct error *err);
 /* The name of a section: `link`, `link A B` or `link A > B`. */
-int scenario_parse_link(const struct scenario *s, const char *name,
-        struct scenario_event *event, struct error *err);
-int scenario_parse_element(struct scenario_event *event, const char *key,
-        const char *value, unsigned line, struct error *err);
-int scenario_parse_stage(const struct scenario *s, const char *value,
-        struct scenario_stage *stage, struct error *err);
-int scenario_parse_event(const struct scenario *s, const char *value,
-        struct scenario_event *event, struct error *err);
+int scenario_parse_link(const struct scenario *s, const char *name, struct scenario_event *event,
+        struct error *err);
+int scenario_parse_element(struct scenario_event *event, const char *key, const char *value,
+        unsigned line, struct error *err);
+int scenario_parse_stage(const struct scenario *s, const char *value, struct scenario_stage *stage,
+        struct error *err);
+int scenario_parse_event(const struct scenario *s, const char *value, struct scenario_event *event,
+        struct error *err);

@@ -12,8 +12,7 @@ void run_add(struct run *r, enum scenario_measure measure, uint64_t value)
     (void)fwrite(sample, sizeof(sample), 1, r->out);
 }
 
-void run_report(struct run *r, uint64_t at_ms, const char *kind,
-        const char *format, ...)
+void run_report(struct run *r, uint64_t at_ms, const char *kind, const char *format, ...)
 {
     struct scenario_moment m = {.at_ms = at_ms};
     va_list args;
@@ -26,14 +25,13 @@ void run_report(struct run *r, uint64_t at_ms, const char *kind,
     (void)fwrite(&m, sizeof(m), 1, r->out);
 }
 
-const char *run_nodes_text(
-        const struct scenario_nodes *nodes, char text[static RUN_NODES_BYTES])
+const char *run_nodes_text(const struct scenario_nodes *nodes, char text[static RUN_NODES_BYTES])
 {
     enum {
         SPARE_BYTES = 24, /* for a range or three dots */
     };
-    size_t used = (size_t)snprintf(text, RUN_NODES_BYTES, "node%s",
-            scenario_count(nodes) == 1 ? "" : "s");
+    size_t used = (size_t)snprintf(
+            text, RUN_NODES_BYTES, "node%s", scenario_count(nodes) == 1 ? "" : "s");
     char comma = ' ';
     uint64_t last;
 
@@ -50,8 +48,7 @@ const char *run_nodes_text(
             break;
         }
         used += (size_t)snprintf(text + used, RUN_NODES_BYTES - used,
-                last == node ? "%c%" PRIu64 : "%c%" PRIu64 "-%" PRIu64, comma,
-                node, last);
+                last == node ? "%c%" PRIu64 : "%c%" PRIu64 "-%" PRIu64, comma, node, last);
         comma = ',';
     }
     return text;
@@ -60,8 +57,7 @@ const char *run_nodes_text(
 /* --- reading ------------------------------------------------------------------------- */
 
 /* Moments may be reported late, and are kept in the order of their time. */
-static void add_moment(
-        struct scenario_result *all, const struct scenario_moment *m)
+static void add_moment(struct scenario_result *all, const struct scenario_moment *m)
 {
     size_t i = all->moments_count;
 
@@ -90,11 +86,9 @@ bool scenario_result_read(struct scenario_result *all, FILE *in)
         if (sample[0] < SCENARIO_MEASURES) {
             struct scenario_samples *samples = &all->samples[sample[0]];
 
-            samples->values =
-                    grow(samples->values, samples->count, sizeof(sample[0]));
+            samples->values = grow(samples->values, samples->count, sizeof(sample[0]));
             samples->values[samples->count++] = sample[1];
-        } else if (fread(&moment, sizeof(moment), 1, in) == 1 &&
-                   all->runs == 0) {
+        } else if (fread(&moment, sizeof(moment), 1, in) == 1 && all->runs == 0) {
             add_moment(all, &moment);
         }
     }

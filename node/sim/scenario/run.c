@@ -11,8 +11,7 @@ enum {
 
 /* --- events ------------------------------------------------------------------------- */
 
-static void change_link(struct run *r, const struct scenario_event *e,
-        uint64_t from, uint64_t to)
+static void change_link(struct run *r, const struct scenario_event *e, uint64_t from, uint64_t to)
 {
     struct world_link link = *world_link_of(r->world, from, to);
 
@@ -52,8 +51,7 @@ static void restart(struct run *r, uint64_t node, bool with_data)
     run_load_restarted(r, node);
 }
 
-static void change_node(
-        struct run *r, const struct scenario_event *e, uint64_t node)
+static void change_node(struct run *r, const struct scenario_event *e, uint64_t node)
 {
     bool is_down = !r->world->nodes[node]->is_up;
     bool starts = e->verb == SCENARIO_RESTART || e->verb == SCENARIO_REPLACE;
@@ -61,9 +59,8 @@ static void change_node(
     if (e->verb == SCENARIO_CLOCK) {
         world_step_clock(r->world, node, e->clock_ms);
     } else if (is_down != starts) {
-        run_report(r, run_now_ms(r), "event",
-                "%s: skipped, because node %" PRIu64 " is %s", e->text, node,
-                is_down ? "down" : "up");
+        run_report(r, run_now_ms(r), "event", "%s: skipped, because node %" PRIu64 " is %s",
+                e->text, node, is_down ? "down" : "up");
     } else if (starts) {
         restart(r, node, e->verb == SCENARIO_RESTART);
     } else if (e->verb == SCENARIO_BARRIER) {
@@ -76,12 +73,10 @@ static void change_node(
 /* --- churn ---------------------------------------------------------------------------- */
 
 /* Nothing happens after the end of the scenario. */
-static void schedule(
-        struct run *r, uint64_t at_ms, world_handler *handler, size_t about)
+static void schedule(struct run *r, uint64_t at_ms, world_handler *handler, size_t about)
 {
     if (at_ms < r->scenario->duration_ms) {
-        world_at(r->world, WORLD_BEGIN_US + at_ms * 1000, handler)->about =
-                about;
+        world_at(r->world, WORLD_BEGIN_US + at_ms * 1000, handler)->about = about;
     }
 }
 
@@ -103,8 +98,7 @@ static void kill_for_a_while(struct run *r, uint64_t node)
     r->event_ms = run_now_ms(r);
     run_report(r, r->event_ms, "event", "churn: kill %" PRIu64, node);
     world_apply(r->world, node, WORLD_KILL);
-    r->nodes[node].returns_ms =
-            r->event_ms + 1 + prng_below(&r->world->caller_rng, RETURN_MS);
+    r->nodes[node].returns_ms = r->event_ms + 1 + prng_below(&r->world->caller_rng, RETURN_MS);
     schedule(r, r->nodes[node].returns_ms, on_return, node);
 }
 
@@ -178,8 +172,7 @@ static void on_event(struct world *w, const struct world_event *event)
 
 /* --- the run ------------------------------------------------------------------------------ */
 
-static void on_gossip(
-        void *owner, uint64_t node, const struct gossip_action *event)
+static void on_gossip(void *owner, uint64_t node, const struct gossip_action *event)
 {
     run_members_on_gossip(owner, node, event);
     run_load_on_gossip(owner, node, event);
@@ -195,8 +188,7 @@ static void on_end(void *owner, uint64_t node, enum world_fault why)
     r->members.have_changed = true;
     if (why == WORLD_STOP) {
         n->has_left = true;
-        run_report(r, run_now_ms(r), "members",
-                "node %" PRIu64 " has drained and exited", node);
+        run_report(r, run_now_ms(r), "members", "node %" PRIu64 " has drained and exited", node);
     } else {
         n->died_ms = run_now_ms(r);
     }
@@ -216,8 +208,7 @@ static void open(struct run *r)
     o.ended = on_end;
     o.owner = r;
     r->nodes = xcalloc(r->nodes_count + 1, sizeof(r->nodes[0]));
-    r->members.declared =
-            xcalloc(r->nodes_count + 1, sizeof(r->members.declared[0]));
+    r->members.declared = xcalloc(r->nodes_count + 1, sizeof(r->members.declared[0]));
     r->world = world_new(&o);
     run_load_open(r);
     for (size_t i = 0; i < r->scenario->events_count; i++) {
@@ -276,17 +267,13 @@ static void report_traffic(struct run *r)
     }
 }
 
-void scenario_run(const struct scenario *s, const struct world_options *options,
-        FILE *out)
+void scenario_run(const struct scenario *s, const struct world_options *options, FILE *out)
 {
-    struct run r = {.options = options,
-            .scenario = s,
-            .out = out,
-            .nodes_count = s->nodes};
+    struct run r = {.options = options, .scenario = s, .out = out, .nodes_count = s->nodes};
 
     open(&r);
-    run_report(&r, 0, "event", "%" PRIu64 " node%s start%s", s->nodes,
-            s->nodes == 1 ? "" : "s", s->nodes == 1 ? "s" : "");
+    run_report(&r, 0, "event", "%" PRIu64 " node%s start%s", s->nodes, s->nodes == 1 ? "" : "s",
+            s->nodes == 1 ? "s" : "");
     while (run_now_ms(&r) < s->duration_ms) {
         step(&r);
     }

@@ -60,8 +60,7 @@ struct scenario_result {
 
 /* Uses the seed, the settings and the fields for output of `options`. The result goes to
  * `out`, for another process of the same program. */
-void scenario_run(const struct scenario *s, const struct world_options *options,
-        FILE *out);
+void scenario_run(const struct scenario *s, const struct world_options *options, FILE *out);
 
 /* Adds the result of the next run; the moments are those of the first one. False: it is
  * not complete. */
@@ -70,8 +69,7 @@ void scenario_result_close(struct scenario_result *r);
 
 /* Prints percentiles over all runs, and the moments of the first. Percentiles are by
  * nearest rank; SCENARIO_NEVER is greater than all other samples. */
-void scenario_result_print(struct scenario_result *all,
-        const struct scenario *s, const struct columns_style *style, FILE *out);
+void scenario_result_print(struct scenario_result *all, const struct scenario *s,
+        const struct columns_style *style, FILE *out);
 /* As one JSON object. */
-void scenario_result_print_json(
-        struct scenario_result *all, const struct scenario *s, FILE *out);
+void scenario_result_print_json(struct scenario_result *all, const struct scenario *s, FILE *out);

@@ -130,19 +130,17 @@ static inline bool run_is_running(const struct run *r, uint64_t node)
 /* --- result.c --- */
 
 void run_add(struct run *r, enum scenario_measure measure, uint64_t value);
-void run_report(struct run *r, uint64_t at_ms, const char *kind,
-        const char *format, ...) __attribute__((format(printf, 4, 5)));
+void run_report(struct run *r, uint64_t at_ms, const char *kind, const char *format, ...)
+        __attribute__((format(printf, 4, 5)));
 /* "node 3" or "nodes 1-6,9". Returns `text`. */
-const char *run_nodes_text(
-        const struct scenario_nodes *nodes, char text[static RUN_NODES_BYTES]);
+const char *run_nodes_text(const struct scenario_nodes *nodes, char text[static RUN_NODES_BYTES]);
 
 /* Each observer has functions for an event of gossip, for every 20 ms, and for the end of
  * the scenario. */
 
 /* --- members.c: members, leaders and checkpoints --- */
 
-void run_members_on_gossip(
-        struct run *r, uint64_t node, const struct gossip_action *event);
+void run_members_on_gossip(struct run *r, uint64_t node, const struct gossip_action *event);
 void run_members_observe(struct run *r);
 void run_members_end(struct run *r);
 /* Links were cut. */
@@ -154,8 +152,7 @@ void run_checkpoints_end(struct run *r);
 
 void run_load_open(struct run *r);
 void run_load_close(struct run *r);
-void run_load_on_gossip(
-        struct run *r, uint64_t node, const struct gossip_action *event);
+void run_load_on_gossip(struct run *r, uint64_t node, const struct gossip_action *event);
 void run_load_observe(struct run *r);
 /* Ends all sources and counts their records. */
 void run_load_end(struct run *r);

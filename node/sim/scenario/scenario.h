@@ -119,17 +119,14 @@ struct scenario {
 /* `text`: the contents of the file; NULL: reads it. */
 void scenario_read(struct scenario *s, struct conf *conf, const char *file,
         const struct bytes *text, struct conf_report *report);
-void scenario_settle(
-        const struct scenario *s, const char *const sets[], size_t sets_count);
+void scenario_settle(const struct scenario *s, const char *const sets[], size_t sets_count);
 
 /* Parses a list of numbers, ranges and groups, as in 1-6,rack-b. */
-int scenario_parse_nodes(const struct scenario *s, const char *text,
-        struct scenario_nodes *nodes, struct error *err);
+int scenario_parse_nodes(const struct scenario *s, const char *text, struct scenario_nodes *nodes,
+        struct error *err);
 size_t scenario_count(const struct scenario_nodes *nodes);
 
 /* Whether the event applies to the link from one node to the other. */
-bool scenario_joins(
-        const struct scenario_event *event, uint64_t from, uint64_t to);
+bool scenario_joins(const struct scenario_event *event, uint64_t from, uint64_t to);
 /* Copies the elements that were set. */
-void scenario_apply(
-        const struct scenario_event *event, struct world_link *link);
+void scenario_apply(const struct scenario_event *event, struct world_link *link);

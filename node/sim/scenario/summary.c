@@ -19,25 +19,17 @@ static const struct {
     const char *text;
     const char *(*format)(uint64_t value, char text[static FORMAT_TEXT_BYTES]);
 } measures[SCENARIO_MEASURES] = {
-        [SCENARIO_DEAD_KNOWN] = {"dead_known_ms",
-                "until all nodes know of a death", format_ms},
-        [SCENARIO_ONE_AGAIN] = {"one_again_ms",
-                "until all nodes agree after a healing", format_ms},
-        [SCENARIO_FALSE_DEATHS] = {"false_deaths",
-                "false declarations of death", format_count},
-        [SCENARIO_STALE] = {"stale_ms", "longest time with an outdated key",
+        [SCENARIO_DEAD_KNOWN] = {"dead_known_ms", "until all nodes know of a death", format_ms},
+        [SCENARIO_ONE_AGAIN] = {"one_again_ms", "until all nodes agree after a healing", format_ms},
+        [SCENARIO_FALSE_DEATHS] = {"false_deaths", "false declarations of death", format_count},
+        [SCENARIO_STALE] = {"stale_ms", "longest time with an outdated key", format_ms},
+        [SCENARIO_UNCOMMITTED] = {"uncommitted_ms", "longest time without a committed checkpoint",
                 format_ms},
-        [SCENARIO_UNCOMMITTED] = {"uncommitted_ms",
-                "longest time without a committed checkpoint", format_ms},
-        [SCENARIO_CONFIRMED] = {"records_confirmed", "records confirmed",
-                format_count},
-        [SCENARIO_LOST] = {"records_lost", "records reported lost",
-                format_count},
+        [SCENARIO_CONFIRMED] = {"records_confirmed", "records confirmed", format_count},
+        [SCENARIO_LOST] = {"records_lost", "records reported lost", format_count},
         [SCENARIO_UNREPORTED] = {"records_untold",
-                "unconfirmed records of sources whose nodes died",
-                format_count},
-        [SCENARIO_BYTES] = {"sent_bytes_per_s", "gossip per node and second",
-                format_bytes},
+                "unconfirmed records of sources whose nodes died", format_count},
+        [SCENARIO_BYTES] = {"sent_bytes_per_s", "gossip per node and second", format_bytes},
 };
 
 static const struct {
@@ -73,20 +65,19 @@ static struct statistics statistics_of(const struct scenario_samples *samples)
     for (size_t i = 0; i < PERCENTILES; i++) {
         size_t above = found.count * (100 - percentiles[i].percent) / 100;
 
-        found.values[i] = found.count == 0
-                                  ? SCENARIO_NEVER
-                                  : samples->values[found.count - 1 - above];
+        found.values[i] =
+                found.count == 0 ? SCENARIO_NEVER : samples->values[found.count - 1 - above];
     }
     return found;
 }
 
 /* --- text -------------------------------------------------------------------------- */
 
-static void print_table(const struct scenario_result *all,
-        const struct columns_style *style, FILE *out)
+static void print_table(
+        const struct scenario_result *all, const struct columns_style *style, FILE *out)
 {
-    static const struct column heads[] = {{"", false, 0}, {"p50", true, 0},
-            {"p99", true, 0}, {"max", true, 0}, {"of", true, 0}};
+    static const struct column heads[] = {
+            {"", false, 0}, {"p50", true, 0}, {"p99", true, 0}, {"max", true, 0}, {"of", true, 0}};
     char text[FORMAT_TEXT_BYTES];
     struct columns c;
 
@@ -103,9 +94,7 @@ static void print_table(const struct scenario_result *all,
 
             columns_coloured(&c,
                     bytes_text(is_never ? "never"
-                                        : measures[m].format(
-                                                  (uint64_t)found.values[i],
-                                                  text)),
+                                        : measures[m].format((uint64_t)found.values[i], text)),
                     is_never ? COLUMNS_BAD : COLUMNS_PLAIN);
         }
         columns_cell(&c, bytes_text(format_count(found.count, text)));
@@ -119,29 +108,26 @@ static void print_moment(const struct scenario_moment *m, FILE *out)
 {
     uint64_t minutes = m->at_ms / 60000;
     char time[48];
-    int size = minutes < 60
-                       ? snprintf(time, sizeof(time), "%" PRIu64, minutes)
-                       : snprintf(time, sizeof(time), "%" PRIu64 ":%02" PRIu64,
-                                 minutes / 60, minutes % 60);
+    int size = minutes < 60 ? snprintf(time, sizeof(time), "%" PRIu64, minutes)
+                            : snprintf(time, sizeof(time), "%" PRIu64 ":%02" PRIu64, minutes / 60,
+                                      minutes % 60);
 
-    (void)snprintf(time + size, sizeof(time) - (size_t)size,
-            ":%02" PRIu64 ".%03" PRIu64, m->at_ms / 1000 % 60, m->at_ms % 1000);
-    (void)fprintf(
-            out, "%12s  %s", time, strcmp(m->kind, "event") == 0 ? "" : "  ");
+    (void)snprintf(time + size, sizeof(time) - (size_t)size, ":%02" PRIu64 ".%03" PRIu64,
+            m->at_ms / 1000 % 60, m->at_ms % 1000);
+    (void)fprintf(out, "%12s  %s", time, strcmp(m->kind, "event") == 0 ? "" : "  ");
     columns_put_text(bytes_text(m->text), out);
     (void)fputc('\n', out);
 }
 
-void scenario_result_print(struct scenario_result *all,
-        const struct scenario *s, const struct columns_style *style, FILE *out)
+void scenario_result_print(struct scenario_result *all, const struct scenario *s,
+        const struct columns_style *style, FILE *out)
 {
     size_t more = all->moments_left_out;
     char texts[3][FORMAT_TEXT_BYTES];
 
     columns_put_text(bytes_text(s->conf->file), out);
-    (void)fprintf(out, ": %s node%s for %s, gossip every %s; ",
-            format_count(s->nodes, texts[0]), s->nodes == 1 ? "" : "s",
-            format_ms(s->duration_ms, texts[1]),
+    (void)fprintf(out, ": %s node%s for %s, gossip every %s; ", format_count(s->nodes, texts[0]),
+            s->nodes == 1 ? "" : "s", format_ms(s->duration_ms, texts[1]),
             format_ms(s->conf->gossip.interval_ms, texts[2]));
     if (s->runs == 1) {
         (void)fprintf(out, "seed %" PRIu64 "\n\nEvents:\n\n", s->seed);
@@ -162,21 +148,19 @@ void scenario_result_print(struct scenario_result *all,
         (void)fprintf(out, "%12s  and %zu more: -o json has %s\n", "", more,
                 all->moments_left_out > 0 ? "a part of them" : "them");
     }
-    (void)fprintf(
-            out, "\nMeasurements%s:\n\n", s->runs == 1 ? "" : " of all runs");
+    (void)fprintf(out, "\nMeasurements%s:\n\n", s->runs == 1 ? "" : " of all runs");
     print_table(all, style, out);
 }
 
 /* --- JSON ---------------------------------------------------------------------------- */
 
-static void print_measure_json(const struct scenario_result *all,
-        enum scenario_measure measure, FILE *out)
+static void print_measure_json(
+        const struct scenario_result *all, enum scenario_measure measure, FILE *out)
 {
     struct statistics found = statistics_of(&all->samples[measure]);
 
-    (void)fprintf(out, "%s\"%s\":{\"samples\":%zu,\"never\":%zu",
-            measure == 0 ? "" : ",", measures[measure].json, found.count,
-            found.never);
+    (void)fprintf(out, "%s\"%s\":{\"samples\":%zu,\"never\":%zu", measure == 0 ? "" : ",",
+            measures[measure].json, found.count, found.never);
     for (size_t i = 0; i < PERCENTILES; i++) {
         (void)fprintf(out, ",\"%s\":", percentiles[i].name);
         if (found.values[i] == SCENARIO_NEVER) {
@@ -188,18 +172,16 @@ static void print_measure_json(const struct scenario_result *all,
     (void)fputc('}', out);
 }
 
-void scenario_result_print_json(
-        struct scenario_result *all, const struct scenario *s, FILE *out)
+void scenario_result_print_json(struct scenario_result *all, const struct scenario *s, FILE *out)
 {
     char quoted[QUOTED_BYTES];
 
     (void)fprintf(out,
             "{\"file\":%s,\"nodes\":%" PRIu64 ",\"duration_ms\":%" PRIu64
-            ",\"interval_ms\":%" PRIu64 ",\"runs\":%" PRIu64
-            ",\"seed\":\"%" PRIu64 "\",\"measures\":{",
-            json_quote(bytes_text(s->conf->file), quoted, sizeof(quoted)),
-            s->nodes, s->duration_ms, s->conf->gossip.interval_ms, s->runs,
-            s->seed);
+            ",\"interval_ms\":%" PRIu64 ",\"runs\":%" PRIu64 ",\"seed\":\"%" PRIu64
+            "\",\"measures\":{",
+            json_quote(bytes_text(s->conf->file), quoted, sizeof(quoted)), s->nodes, s->duration_ms,
+            s->conf->gossip.interval_ms, s->runs, s->seed);
     for (enum scenario_measure m = 0; m < SCENARIO_MEASURES; m++) {
         print_measure_json(all, m, out);
     }
@@ -207,8 +189,7 @@ void scenario_result_print_json(
     for (size_t i = 0; i < all->moments_count; i++) {
         const struct scenario_moment *m = &all->moments[i];
 
-        (void)fprintf(out,
-                "%s{\"at_ms\":%" PRIu64 ",\"kind\":\"%s\",\"text\":%s}",
+        (void)fprintf(out, "%s{\"at_ms\":%" PRIu64 ",\"kind\":\"%s\",\"text\":%s}",
                 i == 0 ? "" : ",", m->at_ms, m->kind,
                 json_quote(bytes_text(m->text), quoted, sizeof(quoted)));
     }

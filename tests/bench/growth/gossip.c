@@ -68,13 +68,10 @@ static double exchange_bytes(size_t members)
 
 void growth_gossip(const struct bench_settings *settings)
 {
-    growth_print(
-            settings, &(struct growth){"gossip exchange", "members", "us CPU",
-                              {10, 30, 100, 300, 1000}, exchange_us});
-    growth_print(settings,
-            &(struct growth){"gossip exchange", "members", "us CPU",
-                    {10, 30, 100, 300, 1000, 3000, 10000}, exchange_us});
-    growth_print(settings,
-            &(struct growth){"bytes of it", "members", "B",
-                    {10, 30, 100, 300, 1000, 3000, 10000}, exchange_bytes});
+    growth_print(settings, &(struct growth){"gossip exchange", "members", "us CPU",
+                                   {10, 30, 100, 300, 1000}, exchange_us});
+    growth_print(settings, &(struct growth){"gossip exchange", "members", "us CPU",
+                                   {10, 30, 100, 300, 1000, 3000, 10000}, exchange_us});
+    growth_print(settings, &(struct growth){"bytes of it", "members", "B",
+                                   {10, 30, 100, 300, 1000, 3000, 10000}, exchange_bytes});
 }

@@ -18,8 +18,7 @@ double growth_memory_bytes(void)
 }
 
 /* Of the line of least squares through the points, on logarithmic scales. */
-static double exponent(
-        const size_t sizes[], const double values[], size_t count)
+static double exponent(const size_t sizes[], const double values[], size_t count)
 {
     double mean_x = 0;
     double mean_y = 0;
@@ -39,14 +38,12 @@ static double exponent(
     return above / below;
 }
 
-static void print_size(const struct bench_settings *settings,
-        const struct growth *g, size_t size, double value, bool is_detail)
+static void print_size(const struct bench_settings *settings, const struct growth *g, size_t size,
+        double value, bool is_detail)
 {
     char name[96];
-    const struct bench_row row = {.name = name,
-            .value = value,
-            .unit = g->unit,
-            .is_detail = is_detail};
+    const struct bench_row row = {
+            .name = name, .value = value, .unit = g->unit, .is_detail = is_detail};
 
     (void)snprintf(name, sizeof(name), "%s, %zu %s", g->name, size, g->of);
     bench_print(settings, &row);
@@ -76,8 +73,7 @@ void growth_print(const struct bench_settings *settings, const struct growth *g)
         }
     }
     row.value = exponent(g->sizes, values, count);
-    (void)snprintf(name, sizeof(name), "%s, growth to %zu", g->name,
-            g->sizes[count - 1]);
+    (void)snprintf(name, sizeof(name), "%s, growth to %zu", g->name, g->sizes[count - 1]);
     bench_print(settings, &row);
     print_size(settings, g, g->sizes[count - 1], values[count - 1], false);
 }

@@ -19,8 +19,7 @@ struct growth {
 };
 
 /* Measures each size once a round, and prints the medians and the exponent. */
-void growth_print(
-        const struct bench_settings *settings, const struct growth *growth);
+void growth_print(const struct bench_settings *settings, const struct growth *growth);
 
 /* CPU time of this process. */
 double growth_cpu_us(void);

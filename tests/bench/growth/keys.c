@@ -24,10 +24,9 @@ static void set(struct gossip *g, size_t number, uint64_t round)
     char value[32];
     int code;
 
-    (void)snprintf(key, sizeof(key), "%08x",
-            (unsigned)((uint32_t)number * UINT32_C(2654435761)));
-    (void)snprintf(value, sizeof(value), "value %llu of key %zu",
-            (unsigned long long)round, number);
+    (void)snprintf(key, sizeof(key), "%08x", (unsigned)((uint32_t)number * UINT32_C(2654435761)));
+    (void)snprintf(
+            value, sizeof(value), "value %llu of key %zu", (unsigned long long)round, number);
     code = gossip_kv_set(g, bytes_text(key), bytes_text(value), NULL);
     assert(code == 0);
     (void)code;
@@ -137,8 +136,7 @@ static double expiry_us(size_t keys)
 
         (void)snprintf(key, sizeof(key), "brief %zu", i);
         set(g, i, 0);
-        (void)gossip_kv_set_with_ttl(
-                g, 0, bytes_text(key), bytes_text(key), NULL);
+        (void)gossip_kv_set_with_ttl(g, 0, bytes_text(key), bytes_text(key), NULL);
     }
     assert(g->self->state.visible >= 2 * keys);
     start_us = growth_cpu_us();
@@ -210,8 +208,8 @@ static uint32_t ask(struct node *n, const char *json)
     assert(client >= 0);
     frame_put_header(frame, SHUFFLE_TAG_CALL, 4 + strlen(json));
     w.size = FRAME_HEADER_BYTES;
-    shuffle_wire_encode(&w, SHUFFLE_TAG_CALL,
-            &(struct shuffle_wire_call){.id = 1, .json = bytes_text(json)});
+    shuffle_wire_encode(
+            &w, SHUFFLE_TAG_CALL, &(struct shuffle_wire_call){.id = 1, .json = bytes_text(json)});
     assert(!w.failed);
     node_client_received(n, 1, (uint32_t)client, writer_bytes(&w));
     return (uint32_t)client;
@@ -275,22 +273,15 @@ static double watched_us(size_t keys)
 void growth_keys(const struct bench_settings *settings)
 {
     const struct growth rows[] = {
-            {"setting keys", "own", "us CPU", {10, 100, 1000, 10000, 100000},
-                    set_us},
-            {"memory of keys", "own", "B", {10, 100, 1000, 10000, 100000},
-                    set_bytes},
-            {"keys to a new node", "keys", "us CPU",
-                    {10, 100, 1000, 10000, 100000}, copy_us},
-            {"one key to a node", "keys", "us CPU",
-                    {10, 100, 1000, 10000, 100000}, change_us},
-            {"expiry of keys", "of twice as many", "us CPU",
-                    {10, 100, 1000, 10000, 100000}, expiry_us},
-            {"kv ls", "keys", "us CPU", {10, 100, 1000, 10000, 100000},
-                    list_us},
-            {"kv watch", "keys", "us CPU", {10, 100, 1000, 10000, 100000},
-                    watch_us},
-            {"one key to kv watch", "keys", "us CPU",
-                    {10, 100, 1000, 10000, 100000}, watched_us},
+            {"setting keys", "own", "us CPU", {10, 100, 1000, 10000, 100000}, set_us},
+            {"memory of keys", "own", "B", {10, 100, 1000, 10000, 100000}, set_bytes},
+            {"keys to a new node", "keys", "us CPU", {10, 100, 1000, 10000, 100000}, copy_us},
+            {"one key to a node", "keys", "us CPU", {10, 100, 1000, 10000, 100000}, change_us},
+            {"expiry of keys", "of twice as many", "us CPU", {10, 100, 1000, 10000, 100000},
+                    expiry_us},
+            {"kv ls", "keys", "us CPU", {10, 100, 1000, 10000, 100000}, list_us},
+            {"kv watch", "keys", "us CPU", {10, 100, 1000, 10000, 100000}, watch_us},
+            {"one key to kv watch", "keys", "us CPU", {10, 100, 1000, 10000, 100000}, watched_us},
     };
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {

@@ -35,8 +35,7 @@ void growth_node_free(struct growth_node *n)
     free(n);
 }
 
-static void from_client(
-        struct growth_node *n, uint32_t client, uint8_t tag, const void *frame)
+static void from_client(struct growth_node *n, uint32_t client, uint8_t tag, const void *frame)
 {
     uint8_t payload[64];
     struct writer w = writer_of(payload, sizeof(payload));
@@ -44,14 +43,13 @@ static void from_client(
 
     shuffle_wire_encode(&w, tag, frame);
     assert(!w.failed);
-    is_fine = shuffle_streams_client(
-            &n->st, 1, client, tag, writer_bytes(&w), NULL);
+    is_fine = shuffle_streams_client(&n->st, 1, client, tag, writer_bytes(&w), NULL);
     assert(is_fine);
     (void)is_fine;
 }
 
-void growth_node_receive(struct growth_node *n, uint64_t peer, uint32_t link,
-        uint8_t tag, const void *frame)
+void growth_node_receive(
+        struct growth_node *n, uint64_t peer, uint32_t link, uint8_t tag, const void *frame)
 {
     uint8_t payload[512];
     struct writer w = writer_of(payload, sizeof(payload));
@@ -59,37 +57,32 @@ void growth_node_receive(struct growth_node *n, uint64_t peer, uint32_t link,
 
     shuffle_wire_encode(&w, tag, frame);
     assert(!w.failed);
-    is_fine = shuffle_streams_receive(
-            &n->st, 1, link, peer, tag, writer_bytes(&w));
+    is_fine = shuffle_streams_receive(&n->st, 1, link, peer, tag, writer_bytes(&w));
     assert(is_fine);
     (void)is_fine;
 }
 
-void growth_node_ack(struct growth_node *n, uint32_t client, uint64_t records,
-        uint64_t credit_bytes)
+void growth_node_ack(
+        struct growth_node *n, uint32_t client, uint64_t records, uint64_t credit_bytes)
 {
     from_client(n, client, SHUFFLE_TAG_GRANT,
-            &(struct shuffle_wire_grant){.taken = records,
-                    .limit = n->clients[client].bytes + credit_bytes});
+            &(struct shuffle_wire_grant){
+                    .taken = records, .limit = n->clients[client].bytes + credit_bytes});
 }
 
 /* --- what the other side does ------------------------------------------------- */
 
 static struct bytes payload_of(const struct shuffle_streams_action *a)
 {
-    return a->block == NULL
-                   ? a->payload
-                   : bytes_skip(block_bytes(a->block), FRAME_HEAD_BYTES);
+    return a->block == NULL ? a->payload : bytes_skip(block_bytes(a->block), FRAME_HEAD_BYTES);
 }
 
 /* Number of records in a DATA frame. */
-static size_t decode_data(
-        struct bytes payload, uint8_t format, struct shuffle_wire_data *data)
+static size_t decode_data(struct bytes payload, uint8_t format, struct shuffle_wire_data *data)
 {
     size_t count = 0;
-    bool is_fine =
-            shuffle_wire_decode(SHUFFLE_TAG_DATA, payload, data) &&
-            shuffle_records_count(data->records, format, payload.size, &count);
+    bool is_fine = shuffle_wire_decode(SHUFFLE_TAG_DATA, payload, data) &&
+                   shuffle_records_count(data->records, format, payload.size, &count);
 
     assert(is_fine);
     (void)is_fine;
@@ -97,8 +90,7 @@ static size_t decode_data(
 }
 
 /* Links that the node made have the number of their peer. */
-static void play_peer(
-        struct growth_node *n, const struct shuffle_streams_action *a)
+static void play_peer(struct growth_node *n, const struct shuffle_streams_action *a)
 {
     struct bytes payload = payload_of(a);
     struct shuffle_wire_data data;
@@ -118,13 +110,11 @@ static void play_peer(
         struct reader r = reader_of(payload); /* the rest names all sinks */
 
         growth_node_receive(n, a->link, a->link, SHUFFLE_TAG_OPENED,
-                &(struct shuffle_wire_opened){
-                        .stream = reader_u32le(&r), .limit = UINT64_MAX / 2});
+                &(struct shuffle_wire_opened){.stream = reader_u32le(&r), .limit = UINT64_MAX / 2});
     }
 }
 
-static void play_client(
-        struct growth_node *n, const struct shuffle_streams_action *a)
+static void play_client(struct growth_node *n, const struct shuffle_streams_action *a)
 {
     struct growth_client *c = &n->clients[a->client];
     struct shuffle_wire_data data;
@@ -155,8 +145,7 @@ void growth_node_settle(struct growth_node *n)
 
     shuffle_streams_flush(&n->st, 1);
     while (shuffle_streams_next(&n->st, &a)) {
-        if (a.type == SHUFFLE_STREAMS_FRAME ||
-                a.type == SHUFFLE_STREAMS_BLOCK) {
+        if (a.type == SHUFFLE_STREAMS_FRAME || a.type == SHUFFLE_STREAMS_BLOCK) {
             play_peer(n, &a);
         } else if (a.type == SHUFFLE_STREAMS_CLIENT_FRAME ||
                    a.type == SHUFFLE_STREAMS_CLIENT_BLOCK) {
@@ -172,8 +161,7 @@ void growth_node_settle(struct growth_node *n)
 
 void growth_node_meet(struct growth_node *n, uint64_t id, const char *stage)
 {
-    const struct shuffle_member_sink sink = {
-            .stage = bytes_text(stage), .number = 1};
+    const struct shuffle_member_sink sink = {.stage = bytes_text(stage), .number = 1};
     const struct shuffle_member member = {.id = id,
             .generation = 1,
             .live = true,
@@ -188,8 +176,8 @@ void growth_node_meet(struct growth_node *n, uint64_t id, const char *stage)
     }
 }
 
-static void attach(struct growth_node *n, uint32_t client, uint8_t role,
-        const char *stage, uint32_t want)
+static void attach(
+        struct growth_node *n, uint32_t client, uint8_t role, const char *stage, uint32_t want)
 {
     struct growth_client *c = &n->clients[client];
     struct shuffle_wire_attach attach = {
@@ -199,19 +187,17 @@ static void attach(struct growth_node *n, uint32_t client, uint8_t role,
     if (bytes_equal_text(attach.stage, "laminar")) {
         attach.format = SHUFFLE_FORMAT_LAMINAR;
     }
-    *c = (struct growth_client){
-            .is_sink = role == SHUFFLE_ROLE_SINK, .format = attach.format};
+    *c = (struct growth_client){.is_sink = role == SHUFFLE_ROLE_SINK, .format = attach.format};
     shuffle_streams_attach(&n->st, 1, client, &attach);
 }
 
-void growth_node_attach_source(struct growth_node *n, uint32_t client,
-        const char *stage, uint32_t sinks)
+void growth_node_attach_source(
+        struct growth_node *n, uint32_t client, const char *stage, uint32_t sinks)
 {
     attach(n, client, SHUFFLE_ROLE_SOURCE, stage, sinks);
 }
 
-void growth_node_attach_sink(
-        struct growth_node *n, uint32_t client, const char *stage)
+void growth_node_attach_sink(struct growth_node *n, uint32_t client, const char *stage)
 {
     attach(n, client, SHUFFLE_ROLE_SINK, stage, 0);
     growth_node_ack(n, client, 0, n->is_slow ? 0 : CREDIT_BYTES);
@@ -229,8 +215,7 @@ void growth_node_send(struct growth_node *n, uint32_t client, size_t bytes)
     writer_u32le(&w, (uint32_t)(bytes - SHUFFLE_WHOLE_HEAD_BYTES));
     writer_u64le(&w, number);
     w.size += bytes - SHUFFLE_WHOLE_HEAD_BYTES - sizeof(number);
-    is_fine = shuffle_streams_client(
-            &n->st, 1, client, SHUFFLE_TAG_DATA, writer_bytes(&w), NULL);
+    is_fine = shuffle_streams_client(&n->st, 1, client, SHUFFLE_TAG_DATA, writer_bytes(&w), NULL);
     assert(is_fine);
     (void)is_fine;
 }

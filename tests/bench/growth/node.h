@@ -36,18 +36,17 @@ void growth_node_meet(struct growth_node *n, uint64_t id, const char *stage);
 
 /* Programs attach; their numbers are less than GROWTH_CLIENTS_MAX. The stage `laminar`
  * has the format of LaminarDB. */
-void growth_node_attach_source(struct growth_node *n, uint32_t client,
-        const char *stage, uint32_t sinks);
-void growth_node_attach_sink(
-        struct growth_node *n, uint32_t client, const char *stage);
+void growth_node_attach_source(
+        struct growth_node *n, uint32_t client, const char *stage, uint32_t sinks);
+void growth_node_attach_sink(struct growth_node *n, uint32_t client, const char *stage);
 
 /* A frame from a peer, on the link that it made. */
-void growth_node_receive(struct growth_node *n, uint64_t peer, uint32_t link,
-        uint8_t tag, const void *frame);
+void growth_node_receive(
+        struct growth_node *n, uint64_t peer, uint32_t link, uint8_t tag, const void *frame);
 
 /* A source sends one record of this size, header included, with a key of its own. */
 void growth_node_send(struct growth_node *n, uint32_t client, size_t bytes);
 
 /* A sink acks records, and may get so many bytes more. */
-void growth_node_ack(struct growth_node *n, uint32_t client, uint64_t records,
-        uint64_t credit_bytes);
+void growth_node_ack(
+        struct growth_node *n, uint32_t client, uint64_t records, uint64_t credit_bytes);

@@ -21,9 +21,9 @@ static double place(struct shuffle_placement *p, size_t count)
     double start_us;
 
     for (size_t i = 0; i < count; i++) {
-        shuffle_wire_put_sink(&w, &(struct shuffle_sink_id){.node = i + 1,
-                                          .generation = 1767225600000 + i,
-                                          .number = 1});
+        shuffle_wire_put_sink(
+                &w, &(struct shuffle_sink_id){
+                            .node = i + 1, .generation = 1767225600000 + i, .number = 1});
     }
     assert(!w.failed);
     sinks.packed = writer_bytes(&w);
@@ -52,8 +52,7 @@ static double owner_ns(size_t sinks)
     (void)place(&p, sinks);
     start_us = growth_cpu_us();
     for (uint64_t key = 0; key < KEYS; key++) {
-        sum += shuffle_placement_owner(
-                &p, hash_xxh3(bytes_of(&key, sizeof(key))));
+        sum += shuffle_placement_owner(&p, hash_xxh3(bytes_of(&key, sizeof(key))));
     }
     us = growth_cpu_us() - start_us;
     assert(sum < (size_t)KEYS * sinks);
@@ -63,10 +62,8 @@ static double owner_ns(size_t sinks)
 
 void growth_placement(const struct bench_settings *settings)
 {
-    growth_print(
-            settings, &(struct growth){"owner of a key", "sinks", "ns CPU",
-                              {1, 3, 10, 30, 100, 300, SINKS_MAX}, owner_ns});
-    growth_print(settings,
-            &(struct growth){"placement", "sinks", "us CPU",
-                    {1, 3, 10, 30, 100, 300, SINKS_MAX}, placement_us});
+    growth_print(settings, &(struct growth){"owner of a key", "sinks", "ns CPU",
+                                   {1, 3, 10, 30, 100, 300, SINKS_MAX}, owner_ns});
+    growth_print(settings, &(struct growth){"placement", "sinks", "us CPU",
+                                   {1, 3, 10, 30, 100, 300, SINKS_MAX}, placement_us});
 }

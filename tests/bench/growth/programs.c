@@ -59,25 +59,21 @@ static void end_turn(struct programs *p)
     (void)node_deadline_ms(&p->node);
 }
 
-static void send_frame(
-        struct programs *p, uint32_t client, uint8_t tag, const void *frame)
+static void send_frame(struct programs *p, uint32_t client, uint8_t tag, const void *frame)
 {
     uint8_t bytes[FRAME_BYTES];
-    struct writer w = writer_of(
-            bytes + FRAME_HEADER_BYTES, sizeof(bytes) - FRAME_HEADER_BYTES);
+    struct writer w = writer_of(bytes + FRAME_HEADER_BYTES, sizeof(bytes) - FRAME_HEADER_BYTES);
 
     shuffle_wire_encode(&w, tag, frame);
     assert(!w.failed);
     frame_put_header(bytes, tag, w.size);
-    node_client_received(&p->node, p->now_ms, client,
-            bytes_of(bytes, FRAME_HEADER_BYTES + w.size));
+    node_client_received(&p->node, p->now_ms, client, bytes_of(bytes, FRAME_HEADER_BYTES + w.size));
 }
 
 static uint32_t attach(struct programs *p, uint8_t role, const char *stage)
 {
-    const struct shuffle_wire_attach attach = {.role = role,
-            .format = SHUFFLE_FORMAT_WHOLE,
-            .stage = bytes_text(stage)};
+    const struct shuffle_wire_attach attach = {
+            .role = role, .format = SHUFFLE_FORMAT_WHOLE, .stage = bytes_text(stage)};
     int client = node_client_accepted(&p->node, p->now_ms);
 
     assert(client >= 0);
@@ -146,13 +142,13 @@ static void pass_record(struct programs *p)
     uint64_t before = p->written_bytes;
 
     send_frame(p, p->source, SHUFFLE_TAG_DATA,
-            &(struct shuffle_wire_data){.first = p->records++,
-                    .records = bytes_of(record, sizeof(record))});
+            &(struct shuffle_wire_data){
+                    .first = p->records++, .records = bytes_of(record, sizeof(record))});
     end_turn(p);
     assert(p->written_bytes > before);
     send_frame(p, p->sink, SHUFFLE_TAG_GRANT,
-            &(struct shuffle_wire_grant){.taken = p->records,
-                    .limit = CREDIT_BYTES + p->records * sizeof(record)});
+            &(struct shuffle_wire_grant){
+                    .taken = p->records, .limit = CREDIT_BYTES + p->records * sizeof(record)});
     end_turn(p);
 }
 
@@ -176,7 +172,6 @@ static double record_us(size_t others)
 
 void growth_programs(const struct bench_settings *settings)
 {
-    growth_print(settings,
-            &(struct growth){"record beside programs", "attached and idle",
-                    "us CPU", {1, 32, 256, LOCAL_STAYING_MAX - 2}, record_us});
+    growth_print(settings, &(struct growth){"record beside programs", "attached and idle", "us CPU",
+                                   {1, 32, 256, LOCAL_STAYING_MAX - 2}, record_us});
 }

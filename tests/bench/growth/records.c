@@ -53,8 +53,7 @@ static double laminar_ns(size_t bytes)
     struct growth_node *n = growth_node_new();
     size_t times = 1 + WORK_BYTES / bytes;
     uint8_t *body = bench_alloc(bytes);
-    const struct shuffle_wire_vnode_data data = {
-            .vnode = 1, .body = bytes_of(body, bytes)};
+    const struct shuffle_wire_vnode_data data = {.vnode = 1, .body = bytes_of(body, bytes)};
     double start_us;
     double us;
 
@@ -62,8 +61,7 @@ static double laminar_ns(size_t bytes)
     growth_node_settle(n);
     start_us = growth_cpu_us();
     for (size_t i = 0; i < times; i++) {
-        bool is_fine =
-                shuffle_streams_laminar(&n->st, 1, PEER, PEER, &data, NULL);
+        bool is_fine = shuffle_streams_laminar(&n->st, 1, PEER, PEER, &data, NULL);
 
         assert(is_fine);
         (void)is_fine;
@@ -161,19 +159,14 @@ static double resent_us(size_t waiting)
 
 void growth_records(const struct bench_settings *settings)
 {
-    growth_print(settings,
-            &(struct growth){"byte of a long record", "in it", "ns CPU",
-                    {24, 256, 4096, 64 << 10, SHUFFLE_RECORD_MAX}, sent_ns});
-    growth_print(settings,
-            &(struct growth){"byte from LaminarDB", "in the record", "ns CPU",
-                    {1 << 10, 16 << 10, 256 << 10, 4 << 20, 16 << 20},
-                    laminar_ns});
-    growth_print(
-            settings, &(struct growth){"record behind a backlog", "of others",
-                              "us CPU", {10, 100, 1000, 10000}, enqueued_us});
-    growth_print(settings, &(struct growth){"ack before a backlog", "of others",
-                                   "us CPU", {10, 100, 1000, 10000}, acked_us});
-    growth_print(
-            settings, &(struct growth){"repeating a backlog", "records",
-                              "us CPU", {100, 1000, 10000, 100000}, resent_us});
+    growth_print(settings, &(struct growth){"byte of a long record", "in it", "ns CPU",
+                                   {24, 256, 4096, 64 << 10, SHUFFLE_RECORD_MAX}, sent_ns});
+    growth_print(settings, &(struct growth){"byte from LaminarDB", "in the record", "ns CPU",
+                                   {1 << 10, 16 << 10, 256 << 10, 4 << 20, 16 << 20}, laminar_ns});
+    growth_print(settings, &(struct growth){"record behind a backlog", "of others", "us CPU",
+                                   {10, 100, 1000, 10000}, enqueued_us});
+    growth_print(settings, &(struct growth){"ack before a backlog", "of others", "us CPU",
+                                   {10, 100, 1000, 10000}, acked_us});
+    growth_print(settings, &(struct growth){"repeating a backlog", "records", "us CPU",
+                                   {100, 1000, 10000, 100000}, resent_us});
 }

@@ -50,10 +50,8 @@ static double checkpoint_us(size_t stages)
 {
     struct growth_node *n = new_node(stages);
     const struct shuffle_cut_order order = {.checkpoint = 1, .epoch = 1};
-    const struct shuffle_cut_outcome outcome = {.checkpoint = 1,
-            .epoch = 1,
-            .code = SHUFFLE_OUTCOME_COMMITTED,
-            .text = ""};
+    const struct shuffle_cut_outcome outcome = {
+            .checkpoint = 1, .epoch = 1, .code = SHUFFLE_OUTCOME_COMMITTED, .text = ""};
     double start_us = growth_cpu_us();
     double us;
 
@@ -100,14 +98,12 @@ static double sinks_us(size_t stages)
 
 void growth_stages(const struct bench_settings *settings)
 {
-    growth_print(settings, &(struct growth){"record of a stage", "on one node",
-                                   "us CPU", {1, 8, 64, 512}, record_us});
-    growth_print(
-            settings, &(struct growth){"checkpoint of stages", "on one node",
-                              "us CPU", {1, 8, 64, 512}, checkpoint_us});
-    growth_print(settings, &(struct growth){"report of stages", "on one node",
-                                   "us CPU", {1, 10, 64, STAGES_MAX}, info_us});
-    growth_print(
-            settings, &(struct growth){"list of sinks", "on one node", "us CPU",
-                              {1, 10, 64, STAGES_MAX}, sinks_us});
+    growth_print(settings, &(struct growth){"record of a stage", "on one node", "us CPU",
+                                   {1, 8, 64, 512}, record_us});
+    growth_print(settings, &(struct growth){"checkpoint of stages", "on one node", "us CPU",
+                                   {1, 8, 64, 512}, checkpoint_us});
+    growth_print(settings, &(struct growth){"report of stages", "on one node", "us CPU",
+                                   {1, 10, 64, STAGES_MAX}, info_us});
+    growth_print(settings, &(struct growth){"list of sinks", "on one node", "us CPU",
+                                   {1, 10, 64, STAGES_MAX}, sinks_us});
 }

@@ -22,8 +22,7 @@ static void open_streams(struct growth_node *n, size_t count)
 {
     uint8_t packed[SHUFFLE_SINK_BYTES];
     struct writer w = writer_of(packed, sizeof(packed));
-    struct shuffle_wire_open open = {
-            .format = SHUFFLE_FORMAT_WHOLE, .stage = bytes_text("words")};
+    struct shuffle_wire_open open = {.format = SHUFFLE_FORMAT_WHOLE, .stage = bytes_text("words")};
 
     shuffle_wire_put_sink(&w, &(struct shuffle_sink_id){GROWTH_SELF, 1, 1});
     open.sinks.packed = writer_bytes(&w);
@@ -56,8 +55,7 @@ static double opening_us(size_t streams)
     open_streams(n, streams);
     for (uint32_t i = 1; i <= streams; i++) {
         growth_node_receive(n, PEER, LINK, SHUFFLE_TAG_MARK,
-                &(struct shuffle_wire_mark){
-                        .stream = i, .flags = SHUFFLE_FLAG_DRAIN});
+                &(struct shuffle_wire_mark){.stream = i, .flags = SHUFFLE_FLAG_DRAIN});
     }
     growth_node_settle(n);
     us = growth_cpu_us() - start_us;
@@ -80,8 +78,7 @@ static double opening_bytes(size_t streams)
 
 static double receiving_us(size_t streams)
 {
-    static const uint8_t record[RECORD_BYTES] = {
-            RECORD_BYTES - SHUFFLE_WHOLE_HEAD_BYTES};
+    static const uint8_t record[RECORD_BYTES] = {RECORD_BYTES - SHUFFLE_WHOLE_HEAD_BYTES};
     struct growth_node *n = new_sink();
     double start_us;
     double us;
@@ -90,8 +87,7 @@ static double receiving_us(size_t streams)
     start_us = growth_cpu_us();
     for (uint64_t i = 0; i < RECORDS; i++) {
         growth_node_receive(n, PEER, LINK, SHUFFLE_TAG_DATA,
-                &(struct shuffle_wire_data){
-                        .stream = (uint32_t)(1 + i % streams),
+                &(struct shuffle_wire_data){.stream = (uint32_t)(1 + i % streams),
                         .first = i / streams,
                         .records = bytes_of(record, sizeof(record))});
         growth_node_settle(n);
@@ -176,19 +172,16 @@ static double start_us(size_t sinks)
 
 void growth_streams(const struct bench_settings *settings)
 {
-    growth_print(
-            settings, &(struct growth){"opening streams", "at one sink",
-                              "us CPU", {16, 64, 256, 1024, 4096}, opening_us});
-    growth_print(
-            settings, &(struct growth){"memory of streams", "at one sink", "B",
-                              {16, 64, 256, 1024, 4096}, opening_bytes});
+    growth_print(settings, &(struct growth){"opening streams", "at one sink", "us CPU",
+                                   {16, 64, 256, 1024, 4096}, opening_us});
+    growth_print(settings, &(struct growth){"memory of streams", "at one sink", "B",
+                                   {16, 64, 256, 1024, 4096}, opening_bytes});
+    growth_print(settings, &(struct growth){"record of a stream", "at one sink", "us CPU",
+                                   {16, 64, 256, 1024, 4096}, receiving_us});
+    growth_print(settings, &(struct growth){"record of a source", "on one node", "us CPU",
+                                   {1, 8, 64, 1024}, sources_us});
+    growth_print(settings, &(struct growth){"record to a sink", "of one stage", "us CPU",
+                                   {1, 10, 100, 1000}, sinks_us});
     growth_print(settings,
-            &(struct growth){"record of a stream", "at one sink", "us CPU",
-                    {16, 64, 256, 1024, 4096}, receiving_us});
-    growth_print(settings, &(struct growth){"record of a source", "on one node",
-                                   "us CPU", {1, 8, 64, 1024}, sources_us});
-    growth_print(settings, &(struct growth){"record to a sink", "of one stage",
-                                   "us CPU", {1, 10, 100, 1000}, sinks_us});
-    growth_print(settings, &(struct growth){"starting a source", "sinks",
-                                   "us CPU", {1, 10, 100, 1000}, start_us});
+            &(struct growth){"starting a source", "sinks", "us CPU", {1, 10, 100, 1000}, start_us});
 }

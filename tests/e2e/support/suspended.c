@@ -17,9 +17,8 @@ __attribute__((constructor)) static void begin(void)
 {
     const char *path = getenv("SUSPENDED");
     int fd = path == NULL ? -1 : open(path, O_RDONLY | O_CLOEXEC);
-    void *map = fd < 0 ? MAP_FAILED
-                       : mmap(NULL, sizeof(*suspended_ms), PROT_READ,
-                                 MAP_SHARED, fd, 0);
+    void *map =
+            fd < 0 ? MAP_FAILED : mmap(NULL, sizeof(*suspended_ms), PROT_READ, MAP_SHARED, fd, 0);
 
     if (map == MAP_FAILED) {
         abort();
@@ -34,8 +33,7 @@ int clock_gettime(clockid_t clock, struct timespec *t)
 
     if (code == 0 && suspended_ms != NULL &&
             (clock == CLOCK_MONOTONIC || clock == CLOCK_MONOTONIC_COARSE)) {
-        int64_t ns =
-                t->tv_sec * 1000000000 + t->tv_nsec - *suspended_ms * 1000000;
+        int64_t ns = t->tv_sec * 1000000000 + t->tv_nsec - *suspended_ms * 1000000;
 
         t->tv_sec = ns / 1000000000;
         t->tv_nsec = ns % 1000000000;

@@ -69,8 +69,8 @@ static void print(struct model *m, const char *what, const char *unit)
     printf("{\"who\":\"weft\",\"nodes\":%zu,\"loss\":%" PRIu64
            ",\"what\":\"%s\",\"unit\":\"%s\",\"samples\":%zu,\"p50\":%.1f,"
            "\"p99\":%.1f,\"max\":%.1f}\n",
-            m->nodes, m->loss_percent, what, unit, m->sample_count,
-            sample_at(m, 0.5), sample_at(m, 0.99), sample_at(m, 1.0));
+            m->nodes, m->loss_percent, what, unit, m->sample_count, sample_at(m, 0.5),
+            sample_at(m, 0.99), sample_at(m, 1.0));
     m->sample_count = 0;
 }
 
@@ -114,8 +114,7 @@ static void measure_convergence(struct model *m)
 
         snprintf(key, sizeof(key), "key-%zu", probe);
         world_set(m->w, writer, key, "x");
-        while (!all_have(m, writer, key) &&
-                world_now_ms(m->w) - began_ms <= WAIT_MIN_MS) {
+        while (!all_have(m, writer, key) && world_now_ms(m->w) - began_ms <= WAIT_MIN_MS) {
             world_run(m->w, LOOK_MS);
         }
         add(m, (double)(world_now_ms(m->w) - began_ms));
@@ -140,8 +139,7 @@ static void wait_until_all_miss(struct model *m, uint64_t victim)
         uint64_t ms = world_now_ms(m->w) - began_ms;
 
         for (uint64_t node = 1; node <= m->nodes; node++) {
-            if (waits[node] &&
-                    (ms > WAIT_MIN_MS || !world_is_live(m->w, node, victim))) {
+            if (waits[node] && (ms > WAIT_MIN_MS || !world_is_live(m->w, node, victim))) {
                 waits[node] = false;
                 waiting--;
                 add(m, (double)ms);
@@ -191,8 +189,7 @@ static void run(struct model *m, uint64_t seed)
             .link = {.loss = (double)m->loss_percent / 100,
                     .delay_us = DELAY_MIN_MS * 1000,
                     .jitter_us = (DELAY_MAX_MS - DELAY_MIN_MS) * 1000},
-            .like = harness_settings(
-                    INTERVAL_MS, m->version == 1 ? open_in_v1 : open_in_v0)});
+            .like = harness_settings(INTERVAL_MS, m->version == 1 ? open_in_v1 : open_in_v0)});
     world_run(m->w, WARM_UP_MS);
     measure_traffic(m);
     measure_convergence(m);
@@ -202,20 +199,17 @@ static void run(struct model *m, uint64_t seed)
 
 int main(int count, char **words)
 {
-    static const char usage[] =
-            "usage: interop_model NODES LOSS_PERCENT SEED VERSION\n";
+    static const char usage[] = "usage: interop_model NODES LOSS_PERCENT SEED VERSION\n";
     uint64_t numbers[4] = {0};
     struct model *model;
 
     for (int i = 1; i < 5; i++) {
-        if (count != 5 ||
-                !bytes_to_u64(bytes_text(words[i]), &numbers[i - 1])) {
+        if (count != 5 || !bytes_to_u64(bytes_text(words[i]), &numbers[i - 1])) {
             fputs(usage, stderr);
             return 2;
         }
     }
-    if (numbers[0] <= KILLS || numbers[0] > NODES_MAX || numbers[1] > 99 ||
-            numbers[3] > 1) {
+    if (numbers[0] <= KILLS || numbers[0] > NODES_MAX || numbers[1] > 99 || numbers[3] > 1) {
         fputs(usage, stderr);
         return 2;
     }

@@ -73,8 +73,7 @@ static struct words split(char *line)
     struct words words = {.count = 0};
 
     line[strcspn(line, "\n")] = '\0';
-    for (char *word = strtok(line, " "); word != NULL;
-            word = strtok(NULL, " ")) {
+    for (char *word = strtok(line, " "); word != NULL; word = strtok(NULL, " ")) {
         if (words.count == WORDS_MAX) {
             fail("too many words before", word);
         }
@@ -121,8 +120,7 @@ static struct bytes bytes_at(const struct words *words, size_t i)
     size_t size = strlen(word) / 2;
 
     for (size_t at = 0; at < size; at++) {
-        bytes[at] = (uint8_t)(nibble(word, word[2 * at]) << 4 |
-                              nibble(word, word[2 * at + 1]));
+        bytes[at] = (uint8_t)(nibble(word, word[2 * at]) << 4 | nibble(word, word[2 * at + 1]));
     }
     return bytes_of(bytes, size);
 }
@@ -196,9 +194,8 @@ static void start(struct twin *twin, const struct words *w)
     struct error err;
 
     o.cluster = bytes_text("twins");
-    o.self = (struct gossip_id){.node_id = bytes_at(w, 2),
-            .generation = number_at(w, 3),
-            .addr = addr_at(w, 4)};
+    o.self = (struct gossip_id){
+            .node_id = bytes_at(w, 2), .generation = number_at(w, 3), .addr = addr_at(w, 4)};
     o.phi.threshold = 4.7310718;
     o.phi.min_mean_ms = 0;
     o.late_intervals = 0;
@@ -222,8 +219,7 @@ static size_t next_round(const struct twin *twin)
 
     for (size_t i = 0; i < NODES_MAX; i++) {
         if (twin->nodes[i] != NULL &&
-                (next == NODES_MAX ||
-                        twin->round_ms[i] < twin->round_ms[next])) {
+                (next == NODES_MAX || twin->round_ms[i] < twin->round_ms[next])) {
             next = i;
         }
     }
@@ -237,8 +233,7 @@ static void pass(struct twin *twin, const struct words *w)
     uint64_t until_ms = twin->now_ms + number_at(w, 1);
     size_t next;
 
-    while ((next = next_round(twin)) < NODES_MAX &&
-            twin->round_ms[next] <= until_ms) {
+    while ((next = next_round(twin)) < NODES_MAX && twin->round_ms[next] <= until_ms) {
         twin->now_ms = twin->round_ms[next];
         run_round(twin, next);
     }
@@ -298,8 +293,7 @@ static void write_key(struct twin *twin, const struct words *w)
     if (strcmp(w->word[0], "set") == 0) {
         code = gossip_kv_set(g, key, bytes_at(w, 3), &err);
     } else if (strcmp(w->word[0], "ttl") == 0) {
-        code = gossip_kv_set_with_ttl(
-                g, twin->now_ms, key, bytes_at(w, 3), &err);
+        code = gossip_kv_set_with_ttl(g, twin->now_ms, key, bytes_at(w, 3), &err);
     } else if (strcmp(w->word[0], "del") == 0) {
         code = gossip_kv_delete(g, twin->now_ms, key, &err);
     } else {
@@ -314,14 +308,12 @@ static void write_key(struct twin *twin, const struct words *w)
 
 /* ---- datagrams --------------------------------------------------------- */
 
-static void encode_delta(
-        struct gossip_encoder *e, const struct gossip_message *m)
+static void encode_delta(struct gossip_encoder *e, const struct gossip_message *m)
 {
     for (size_t i = 0; i < m->node_count; i++) {
         const struct gossip_node_delta *node = &m->nodes[i];
 
-        if (!gossip_encode_node(
-                    e, &node->id, node->last_gc, node->from_excluded)) {
+        if (!gossip_encode_node(e, &node->id, node->last_gc, node->from_excluded)) {
             fail("a node does not fit", "recode");
         }
         for (size_t k = 0; k < node->entry_count; k++) {
@@ -436,8 +428,7 @@ int main(void)
     size_t capacity = 0;
 
     twin->datagram = must(malloc(GOSSIP_DATAGRAM_BYTES));
-    if (gossip_decoder_init(&twin->decoder) != 0 ||
-            gossip_encoder_init(&twin->encoder) != 0) {
+    if (gossip_decoder_init(&twin->decoder) != 0 || gossip_encoder_init(&twin->encoder) != 0) {
         fail("there is no memory", "");
     }
     while (getline(&line, &capacity, stdin) > 0) {

@@ -23,8 +23,8 @@ static void print_id(const struct gossip_id *id)
     printf(",%" PRIu64 ",\"%s\"", id->generation, addr_format(&id->addr, text));
 }
 
-static void print_entry(struct bytes key, struct bytes value, uint64_t version,
-        enum kv_status status)
+static void print_entry(
+        struct bytes key, struct bytes value, uint64_t version, enum kv_status status)
 {
     putchar('[');
     twin_print_hex(key);
@@ -39,17 +39,17 @@ static void print_digest_line(const struct gossip_digest_entry *line)
 {
     putchar('[');
     print_id(&line->id);
-    printf(",%" PRIu64 ",%" PRIu64 ",%" PRIu64 "]", line->heartbeat,
-            line->last_gc, line->max_version);
+    printf(",%" PRIu64 ",%" PRIu64 ",%" PRIu64 "]", line->heartbeat, line->last_gc,
+            line->max_version);
 }
 
-static void print_node_delta(const struct gossip_node_delta *node,
-        const struct gossip_entry *entries)
+static void print_node_delta(
+        const struct gossip_node_delta *node, const struct gossip_entry *entries)
 {
     putchar('[');
     print_id(&node->id);
-    printf(",%" PRIu64 ",%" PRIu64 ",%" PRIu64 ",[", node->last_gc,
-            node->from_excluded, node->max_version);
+    printf(",%" PRIu64 ",%" PRIu64 ",%" PRIu64 ",[", node->last_gc, node->from_excluded,
+            node->max_version);
     for (size_t i = 0; i < node->entry_count; i++) {
         const struct gossip_entry *e = &entries[node->first_entry + i];
 
@@ -76,8 +76,8 @@ static const char *type_name(enum gossip_type type)
 
 void twin_print_message(const struct gossip_message *m)
 {
-    printf("{\"message\":{\"version\":%d,\"type\":\"%s\",\"cluster\":",
-            (int)m->version, type_name(m->type));
+    printf("{\"message\":{\"version\":%d,\"type\":\"%s\",\"cluster\":", (int)m->version,
+            type_name(m->type));
     twin_print_hex(m->cluster);
     printf(",\"digest\":[");
     for (size_t i = 0; i < m->digest_count; i++) {
@@ -116,17 +116,15 @@ static void print_tree(const struct kv_tree_node *node, const char **comma)
     print_tree(node->right, comma);
 }
 
-static void print_member(
-        const struct gossip_members *t, const struct gossip_member *m)
+static void print_member(const struct gossip_members *t, const struct gossip_member *m)
 {
     const struct kv_state *s = &m->state;
     const char *comma = "";
 
     putchar('[');
     print_id(&m->id);
-    printf(",%" PRIu64 ",%" PRIu64 ",%" PRIu64 ",\"%s\",%s,[", m->heartbeat,
-            s->last_gc_version, s->max_version, liveness_of(m),
-            gossip_member_is_scheduled(t, m) ? "true" : "false");
+    printf(",%" PRIu64 ",%" PRIu64 ",%" PRIu64 ",\"%s\",%s,[", m->heartbeat, s->last_gc_version,
+            s->max_version, liveness_of(m), gossip_member_is_scheduled(t, m) ? "true" : "false");
     print_tree(s->by_key, &comma);
     printf("]]");
 }

@@ -30,8 +30,8 @@ TAP_TEST(a_late_member_names_its_blockers_before_the_abort)
     expect_abort(w, 1, END_MS,
             "node 2 did not finish in time: the sink of words has 41 KiB "
             "unread");
-    assert_in_range((seen(1)->answers[0].at_us - before_us) / 1000,
-            ALIGN_MS * 7 / 8, ALIGN_MS * 7 / 8 + 10 * TAP_HOP_MS);
+    assert_in_range((seen(1)->answers[0].at_us - before_us) / 1000, ALIGN_MS * 7 / 8,
+            ALIGN_MS * 7 / 8 + 10 * TAP_HOP_MS);
     expect_missing(w, 2);
 }
 
@@ -44,12 +44,9 @@ TAP_TEST(late_refusals_are_collected_and_silent_members_fail)
     (void)expect_commit(w, 1, 100);
     world_apply(w, 3, WORLD_PAUSE);
     reason = request(w, 1, END_MS)->reason;
-    assert_contains(
-            reason, "node 1 did not finish in time: no barrier from node 3; ");
-    assert_contains(
-            reason, "node 2 did not finish in time: no barrier from node 3; ");
-    assert_contains(
-            reason, "node 4 did not finish in time: no barrier from node 3; ");
+    assert_contains(reason, "node 1 did not finish in time: no barrier from node 3; ");
+    assert_contains(reason, "node 2 did not finish in time: no barrier from node 3; ");
+    assert_contains(reason, "node 4 did not finish in time: no barrier from node 3; ");
     assert_contains(reason, "; no answer from node 3");
     expect_missing(w, 3);
 }
@@ -189,10 +186,9 @@ static void expect_attempts(struct world *w, const char *expected)
     char outcomes[64] = "";
 
     for (size_t i = 0; expected[i] != '\0'; i++) {
-        outcomes[i] =
-                request(w, 1, END_MS)->outcome == SHUFFLE_OUTCOME_COMMITTED
-                        ? (char)('0' + latest(w, 1)->members_count)
-                        : '-';
+        outcomes[i] = request(w, 1, END_MS)->outcome == SHUFFLE_OUTCOME_COMMITTED
+                              ? (char)('0' + latest(w, 1)->members_count)
+                              : '-';
         world_run(w, 10000);
     }
     assert_string_equal(outcomes, expected);

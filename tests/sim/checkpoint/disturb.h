@@ -20,8 +20,7 @@ static inline bool is_running(struct world *w, uint64_t node)
 }
 
 /* A cluster that makes periodic checkpoints. */
-static inline struct trouble disturb_start(
-        struct choices c, uint64_t seed, size_t nodes)
+static inline struct trouble disturb_start(struct choices c, uint64_t seed, size_t nodes)
 {
     struct world *w = tap_open(nodes, seed, choose(c, 2) == 0);
 
@@ -54,13 +53,12 @@ static inline void disturb_cuts(struct world *w, uint64_t id, struct choices c)
 }
 
 /* The node gets a sink, and gives up to two stages a new placement if it leads. */
-static inline void disturb_stages(
-        struct world *w, uint64_t id, struct choices c)
+static inline void disturb_stages(struct world *w, uint64_t id, struct choices c)
 {
     const struct bytes stages[] = {disturb_stage(c), disturb_stage(c)};
 
-    (void)world_sink(w, &(struct world_sink_options){.node = id,
-                                .stage = (const char *)stages[0].data});
+    (void)world_sink(
+            w, &(struct world_sink_options){.node = id, .stage = (const char *)stages[0].data});
     world_run(w, 1);
     if (is_running(w, id)) {
         checkpoint_rotate(core(w, id), now_us(w, id), stages, choose(c, 3));
@@ -107,8 +105,8 @@ static inline void disturb_end(struct trouble *t)
     expect_leader(w, 1, 1, t->nodes);
     for (uint64_t id = 1; id <= t->nodes; id++) {
         const struct checkpoint *c = core(w, id);
-        const struct checkpoint_entry *ended = checkpoint_history_at(
-                &c->history, latest(w, id)->is_running ? 1 : 0);
+        const struct checkpoint_entry *ended =
+                checkpoint_history_at(&c->history, latest(w, id)->is_running ? 1 : 0);
 
         assert_int_equal(ended->outcome, SHUFFLE_OUTCOME_COMMITTED);
         assert_int_equal(ended->leader, 1);

@@ -14,8 +14,7 @@ struct flow {
     struct world *w;
     size_t source;
     size_t sinks[2];
-    void (*strike)(struct flow *f,
-            uint64_t id); /* called after each event of a node */
+    void (*strike)(struct flow *f, uint64_t id); /* called after each event of a node */
     bool has_struck;
 };
 
@@ -98,8 +97,7 @@ static void leave_when_marked(struct flow *f, uint64_t id)
 
 /* The checkpoint aborts if records before the mark are lost, else it may commit.
  * The next one commits. */
-static void lose_a_stream(
-        uint64_t seed, void (*strike)(struct flow *f, uint64_t id))
+static void lose_a_stream(uint64_t seed, void (*strike)(struct flow *f, uint64_t id))
 {
     struct flow f;
     size_t barrier;
@@ -285,9 +283,7 @@ TEST(a_restarted_member_takes_part_in_the_next_checkpoint)
         world_run(f.w, END_MS);
         (void)call(&f, "\"outcome\":\"committed\"");
         assert_int_equal(
-                checkpoint_history_at(checkpoint_history(core(&f, 1)), 0)
-                        ->members_count,
-                3);
+                checkpoint_history_at(checkpoint_history(core(&f, 1)), 0)->members_count, 3);
         world_check_end(f.w);
         world_free(f.w);
     }
@@ -303,8 +299,7 @@ static void cut_when_decided(struct flow *f, uint64_t id)
 
 static bool knows_a_commit(struct world *w, uint64_t id)
 {
-    const struct checkpoint_history *l =
-            checkpoint_history(&world_node(w, id)->checkpoint);
+    const struct checkpoint_history *l = checkpoint_history(&world_node(w, id)->checkpoint);
 
     return l->count > 0 && !checkpoint_history_at(l, 0)->is_running &&
            checkpoint_history_at(l, 0)->outcome == SHUFFLE_OUTCOME_COMMITTED;
@@ -361,23 +356,19 @@ TEST(an_unreachable_live_member_is_suspended_and_readmitted)
  * wait for the rest, and are not mixed with it. */
 TEST(half_a_record_does_not_block_other_nodes)
 {
-    const struct world_link slow = {
-            .delay_us = 200, .jitter_us = 300, .bytes_per_s = 100000};
+    const struct world_link slow = {.delay_us = 200, .jitter_us = 300, .bytes_per_s = 100000};
     struct flow f;
     size_t other;
     uint64_t taken;
 
     begin(&f, 160, 0.0);
-    (void)world_sink(
-            f.w, &(struct world_sink_options){.node = 3, .stage = "lines"});
+    (void)world_sink(f.w, &(struct world_sink_options){.node = 3, .stage = "lines"});
     world_set_link(f.w, 1, 3, &slow);
-    (void)world_source(f.w, &(struct world_source_options){.node = 1,
-                                    .stage = "lines",
-                                    .sinks = 1,
-                                    .record_bytes = 16000});
-    other = world_source(f.w,
-            &(struct world_source_options){
-                    .node = 2, .stage = "lines", .sinks = 1, .pace_us = 500});
+    (void)world_source(
+            f.w, &(struct world_source_options){
+                         .node = 1, .stage = "lines", .sinks = 1, .record_bytes = 16000});
+    other = world_source(f.w, &(struct world_source_options){
+                                      .node = 2, .stage = "lines", .sinks = 1, .pace_us = 500});
     assert_true(world_within(f.w, world_is_running, other, 5000));
     world_run(f.w, 1250);
     world_set_cut(f.w, 1, 3, true);

@@ -30,8 +30,7 @@ TAP_TEST(three_nodes_commit_in_three_hops)
     world_run(w, 100);
     before_us = w->now_us;
     assert_int_equal(expect_commit(w, 1, 100), 2);
-    assert_int_equal(
-            (seen(1)->answers[1].at_us - before_us) / 1000, 3 * TAP_HOP_MS);
+    assert_int_equal((seen(1)->answers[1].at_us - before_us) / 1000, 3 * TAP_HOP_MS);
     world_run(w, 2 * TAP_HOP_MS);
     for (uint64_t id = 1; id <= 3; id++) {
         assert_int_equal(seen(id)->commits, 2);
@@ -53,18 +52,15 @@ TAP_TEST(every_step_is_timed)
     entry = latest(w, 1);
     for (int step = 0; step < CHECKPOINT_STEPS; step++) {
         assert_true(entry->has_step[step]);
-        assert_true(
-                step == 0 || entry->step_us[step] >= entry->step_us[step - 1]);
+        assert_true(step == 0 || entry->step_us[step] >= entry->step_us[step - 1]);
     }
     assert_int_equal(entry->step_us[CHECKPOINT_WRITTEN] / 1000, 2 * TAP_HOP_MS);
-    assert_int_equal(
-            entry->step_us[CHECKPOINT_DECIDED] / 1000, 5 + 2 * TAP_HOP_MS);
+    assert_int_equal(entry->step_us[CHECKPOINT_DECIDED] / 1000, 5 + 2 * TAP_HOP_MS);
     assert_int_equal(entry->last, 2);
     assert_int_equal(entry->members_count, 2);
     entry = latest(w, 2);
     assert_false(entry->has_step[CHECKPOINT_DECIDED]);
-    assert_int_equal(
-            entry->step_us[CHECKPOINT_KNOWN] / 1000, 5 + 2 * TAP_HOP_MS);
+    assert_int_equal(entry->step_us[CHECKPOINT_KNOWN] / 1000, 5 + 2 * TAP_HOP_MS);
 }
 
 TAP_TEST(an_attempt_commits_by_keys_alone)
@@ -124,9 +120,8 @@ TAP_TEST(each_side_has_its_leader_until_it_heals)
 
 TAP_TEST(with_expect_half_of_the_members_commit_nothing)
 {
-    static const char reason[] =
-            "only 2 of 4 expected nodes are live, and a checkpoint needs a "
-            "majority (checkpoint.expect)";
+    static const char reason[] = "only 2 of 4 expected nodes are live, and a checkpoint needs a "
+                                 "majority (checkpoint.expect)";
     struct world *w = tap_open(4, 1, false);
 
     for (uint64_t id = 1; id <= 4; id++) {
@@ -206,8 +201,7 @@ TAP_TEST(reserved_epochs_are_skipped_or_else_refused)
         (void)converge(w);
         if (!is_known) {
             core(w, 1)->epoch = 0;
-            expect_abort(w, 1, 100,
-                    "node 2 has already reserved epoch 100 on its disk");
+            expect_abort(w, 1, 100, "node 2 has already reserved epoch 100 on its disk");
         }
         assert_int_equal(expect_commit(w, 1, 100), 101);
     }

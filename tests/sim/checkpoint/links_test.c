@@ -32,12 +32,12 @@ static uint64_t any_but_the_leader(struct run *r)
 static void start_source(struct run *r)
 {
     if (r->sources_count < SOURCES_MAX) {
-        r->sources[r->sources_count++] = world_source(r->w,
-                &(struct world_source_options){.node = any_but_the_leader(r),
-                        .stage = "words",
-                        .sinks = 1,
-                        .records = 200 + prng_below(&r->chance, 3000),
-                        .pace_us = 500 + prng_below(&r->chance, 2000)});
+        r->sources[r->sources_count++] =
+                world_source(r->w, &(struct world_source_options){.node = any_but_the_leader(r),
+                                           .stage = "words",
+                                           .sinks = 1,
+                                           .records = 200 + prng_below(&r->chance, 3000),
+                                           .pace_us = 500 + prng_below(&r->chance, 2000)});
     }
 }
 
@@ -52,9 +52,8 @@ static void happen(struct run *r)
         start_source(r);
         break;
     case 3:
-        (void)world_sink(
-                r->w, &(struct world_sink_options){
-                              .node = any_but_the_leader(r), .stage = "words"});
+        (void)world_sink(r->w,
+                &(struct world_sink_options){.node = any_but_the_leader(r), .stage = "words"});
         break;
     default:
         (void)world_barrier(r->w, 1 + prng_below(&r->chance, NODES));
@@ -98,8 +97,8 @@ TEST(lost_connections_of_the_leader_fail_no_stream)
 /* Node 3 works, and its connection from the leader is new. */
 TEST(one_lost_connection_suspends_no_member)
 {
-    struct world *w = agreed(&(struct world_options){
-            .nodes = 3, .seed = 1, .link = {.delay_us = 200}});
+    struct world *w =
+            agreed(&(struct world_options){.nodes = 3, .seed = 1, .link = {.delay_us = 200}});
     size_t source;
 
     (void)sink_at(w, 2);

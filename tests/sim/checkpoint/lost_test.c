@@ -3,8 +3,7 @@
 #include "tests/sim/words.h"
 
 /* Three nodes of which the first leads. The hook is called after each event. */
-static struct world *cluster(
-        uint64_t seed, void (*hook)(void *owner, uint64_t id), void *owner)
+static struct world *cluster(uint64_t seed, void (*hook)(void *owner, uint64_t id), void *owner)
 {
     struct world_options options = with_disks(3, seed);
 
@@ -89,8 +88,7 @@ TEST(a_late_commit_without_placements_fails_sources)
     assert_false(has_heard(w, 3));
     world_apply(w, 1, WORLD_LOSE);
     expect_exit(w, fails, WORLD_FAILED, 20000);
-    assert_true(says(w, fails,
-            "this node had already sent later records to the old ones"));
+    assert_true(says(w, fails, "this node had already sent later records to the old ones"));
     assert_true(world_is_running(w, stays));
     world_free(w);
 }

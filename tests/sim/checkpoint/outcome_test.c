@@ -76,8 +76,8 @@ TAP_TEST(a_hanging_disk_leaves_the_outcome_unknown_until_it_answers)
         assert_string_equal(seen(1)->answers[0].reason,
                 "the leader, node 1, has not stored the decision on its disk "
                 "yet");
-        expect_refusal(w, 1, ALIGN_MS,
-                "node 1 has not stored the outcome of epoch 1 on its disk yet");
+        expect_refusal(
+                w, 1, ALIGN_MS, "node 1 has not stored the outcome of epoch 1 on its disk yet");
         world_run(w, 15000);
         release_disk(w);
         for (uint64_t id = 1; id <= 2; id++) {

@@ -42,18 +42,14 @@ static uint64_t any_node(struct run *r)
 
 /* --- programs --------------------------------------------------------------- */
 
-static size_t count_running(
-        const struct run *r, enum world_role role, const char *stage)
+static size_t count_running(const struct run *r, enum world_role role, const char *stage)
 {
     size_t count = 0;
 
     for (size_t i = 0; i < world_programs(r->w); i++) {
         const struct world_program *p = world_program(r->w, i);
 
-        count += p->role == role && p->state < WORLD_DONE &&
-                                 p->stage[0] == stage[0]
-                         ? 1
-                         : 0;
+        count += p->role == role && p->state < WORLD_DONE && p->stage[0] == stage[0] ? 1 : 0;
     }
     return count;
 }
@@ -62,33 +58,29 @@ static void start_sink(struct run *r, const char *stage)
 {
     uint64_t node = any_node(r);
 
-    if (world_node(r->w, node) == NULL ||
-            count_running(r, WORLD_SINK, stage) >= r->sinks) {
+    if (world_node(r->w, node) == NULL || count_running(r, WORLD_SINK, stage) >= r->sinks) {
         return;
     }
-    (void)world_sink(
-            r->w, &(struct world_sink_options){.node = node,
-                          .stage = stage,
-                          .sources = below(r, 4) == 0 ? 1 : 0,
-                          .pace_us = below(r, 3) * 200,
-                          .window_bytes = (size_t)2048 << below(r, 6)});
+    (void)world_sink(r->w, &(struct world_sink_options){.node = node,
+                                   .stage = stage,
+                                   .sources = below(r, 4) == 0 ? 1 : 0,
+                                   .pace_us = below(r, 3) * 200,
+                                   .window_bytes = (size_t)2048 << below(r, 6)});
 }
 
 static void start_source(struct run *r, const char *stage)
 {
     uint64_t node = any_node(r);
 
-    if (world_node(r->w, node) == NULL ||
-            count_running(r, WORLD_SOURCE, stage) >= r->sources) {
+    if (world_node(r->w, node) == NULL || count_running(r, WORLD_SOURCE, stage) >= r->sources) {
         return;
     }
-    (void)world_source(
-            r->w, &(struct world_source_options){.node = node,
-                          .stage = stage,
-                          .sinks = 1 + (uint32_t)(below(r, 4) == 0),
-                          .records = below(r, 4) == 0 ? 1 + below(r, 4000) : 0,
-                          .pace_us = 500 + below(r, 4000),
-                          .record_bytes = (size_t)(16 << below(r, 6))});
+    (void)world_source(r->w, &(struct world_source_options){.node = node,
+                                     .stage = stage,
+                                     .sinks = 1 + (uint32_t)(below(r, 4) == 0),
+                                     .records = below(r, 4) == 0 ? 1 + below(r, 4000) : 0,
+                                     .pace_us = 500 + below(r, 4000),
+                                     .record_bytes = (size_t)(16 << below(r, 6))});
 }
 
 /* Replaces programs that have ended. */
@@ -195,8 +187,7 @@ static bool knows_commit(const struct node *n, uint64_t epoch)
     for (size_t age = 0; age < l->count; age++) {
         const struct checkpoint_entry *e = checkpoint_history_at(l, age);
 
-        if (e->epoch >= epoch && !e->is_running &&
-                e->outcome == SHUFFLE_OUTCOME_COMMITTED) {
+        if (e->epoch >= epoch && !e->is_running && e->outcome == SHUFFLE_OUTCOME_COMMITTED) {
             return true;
         }
     }
@@ -220,8 +211,7 @@ static uint64_t epoch_of(const struct world_program *call)
     static const char before[] = "\"epoch\":\"";
     const char *at = strstr(call->text, before);
 
-    return at == NULL ? UINT64_MAX
-                      : strtoull(at + sizeof(before) - 1, NULL, 10);
+    return at == NULL ? UINT64_MAX : strtoull(at + sizeof(before) - 1, NULL, 10);
 }
 
 static void commit(struct run *r)
@@ -233,8 +223,7 @@ static void commit(struct run *r)
         size_t call = world_barrier(r->w, any_node(r));
 
         assert_true(world_now_ms(r->w) < end_ms);
-        assert_true(world_within(
-                r->w, world_is_over, call, 2 * r->align_timeout_ms + 5000));
+        assert_true(world_within(r->w, world_is_over, call, 2 * r->align_timeout_ms + 5000));
         world_run(r->w, 1000);
         is_done = world_program(r->w, call)->state == WORLD_DONE &&
                   everybody_knows(r, epoch_of(world_program(r->w, call)));
@@ -276,8 +265,7 @@ static void begin(struct run *r, uint64_t seed)
     r->nodes = 2 + prng_below(&chance, 6);
     r->align_timeout_ms = 1000 + prng_below(&chance, 4000);
     tuned_align_timeout_ms = r->align_timeout_ms;
-    tuned_interval_ms =
-            prng_below(&chance, 2) == 0 ? 0 : 200 + prng_below(&chance, 2000);
+    tuned_interval_ms = prng_below(&chance, 2) == 0 ? 0 : 200 + prng_below(&chance, 2000);
     tuned_expect = prng_below(&chance, 4) == 0 ? (uint32_t)r->nodes : 0;
     r->w = world_open(&(struct world_options){.nodes = r->nodes,
             .seed = seed,

@@ -26,8 +26,7 @@ static bool commits(struct world *w, uint64_t at)
     size_t call = world_barrier(w, at);
 
     (void)world_within(w, world_is_over, call, 15000);
-    return strstr(world_program(w, call)->text, "\"outcome\":\"committed\"") !=
-           NULL;
+    return strstr(world_program(w, call)->text, "\"outcome\":\"committed\"") != NULL;
 }
 
 /* Nodes 2 and 3 commit an epoch. Node 3 restarts on the side of node 1, which leads

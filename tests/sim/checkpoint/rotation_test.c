@@ -3,8 +3,7 @@
 
 static size_t add_sink(struct world *w, uint64_t node, const char *stage)
 {
-    size_t sink = world_sink(
-            w, &(struct world_sink_options){.node = node, .stage = stage});
+    size_t sink = world_sink(w, &(struct world_sink_options){.node = node, .stage = stage});
 
     (void)converge(w);
     return sink;
@@ -13,11 +12,9 @@ static size_t add_sink(struct world *w, uint64_t node, const char *stage)
 /* The leader's next attempt gives "words" a new placement, and `other` unless it is NULL. */
 static void begin_rotation(struct world *w, uint64_t leader, const char *other)
 {
-    const struct bytes stages[] = {
-            bytes_text("words"), bytes_text(other == NULL ? "" : other)};
+    const struct bytes stages[] = {bytes_text("words"), bytes_text(other == NULL ? "" : other)};
 
-    checkpoint_rotate(
-            core(w, leader), now_us(w, leader), stages, other == NULL ? 1 : 2);
+    checkpoint_rotate(core(w, leader), now_us(w, leader), stages, other == NULL ? 1 : 2);
     (void)world_barrier(w, leader);
 }
 

@@ -42,8 +42,7 @@ static bool is_committed(struct world *w, uint64_t call)
 {
     const struct world_program *p = world_program(w, call);
 
-    return p->state == WORLD_DONE &&
-           strstr(p->text, "\"outcome\":\"committed\"") != NULL;
+    return p->state == WORLD_DONE && strstr(p->text, "\"outcome\":\"committed\"") != NULL;
 }
 
 /* Requests checkpoints until one commits, for that long. */
@@ -89,8 +88,8 @@ TEST(a_checkpoint_takes_round_trips)
 
 /* --- a fault at every step --- */
 
-static void strike_at_every_step(enum world_strike strike, uint64_t victim,
-        void (*judge)(struct flow *f, uint64_t victim))
+static void strike_at_every_step(
+        enum world_strike strike, uint64_t victim, void (*judge)(struct flow *f, uint64_t victim))
 {
     uint64_t count = repeated(STEPS / STRIDE);
 
@@ -142,8 +141,7 @@ TEST(checkpoints_continue_after_a_member_is_killed)
 /* After failure detection, or after `patience` failed attempts. */
 static void expect_late_recovery(struct flow *f, uint64_t victim)
 {
-    assert_true(commits_within(
-            f->w, other_than(victim), FAILOVER_MS + 2 * ALIGN_MS));
+    assert_true(commits_within(f->w, other_than(victim), FAILOVER_MS + 2 * ALIGN_MS));
     world_heal(f->w);
     assert_true(world_within(f->w, world_agrees, 0, 30000));
     assert_true(commits_within(f->w, victim, 3 * ALIGN_MS + 10000));
@@ -195,8 +193,7 @@ TEST(a_stopping_member_loses_no_record)
         world_apply(f.w, id, WORLD_STOP);
         assert_true(world_within(f.w, world_is_down, id, 8000));
         assert_true(world_is_running(f.w, f.source));
-        assert_int_equal(
-                world_program(f.w, f.sinks[id - 2])->state, WORLD_DONE);
+        assert_int_equal(world_program(f.w, f.sinks[id - 2])->state, WORLD_DONE);
         world_run(f.w, 300);
         source_ends_well(&f);
         world_free(f.w);
@@ -264,14 +261,12 @@ TEST(a_full_stream_does_not_delay_the_mark)
     struct world *w = cluster(2, 41);
     struct flow f = {.w = w};
 
-    f.sinks[0] = world_sink(w, &(struct world_sink_options){.node = 2,
-                                       .stage = "words",
-                                       .pace_us = 500,
-                                       .window_bytes = 8192});
-    f.source = world_source(w, &(struct world_source_options){.node = 1,
-                                       .stage = "words",
-                                       .sinks = 1,
-                                       .record_bytes = 1000});
+    f.sinks[0] = world_sink(
+            w, &(struct world_sink_options){
+                       .node = 2, .stage = "words", .pace_us = 500, .window_bytes = 8192});
+    f.source =
+            world_source(w, &(struct world_source_options){
+                                    .node = 1, .stage = "words", .sinks = 1, .record_bytes = 1000});
     world_run(w, 5000);
     assert_true(commits_within(w, 1, ALIGN_MS));
     world_set_pace(w, f.sinks[0], 0);

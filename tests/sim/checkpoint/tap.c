@@ -1,15 +1,12 @@
 /* The functions that tests/CMakeLists.txt wraps, and the state of tap.h. */
 #include "tests/sim/checkpoint/tap.h"
 
-bool __real_checkpoint_next(
-        struct checkpoint *c, struct checkpoint_action *action);
-void __real_node_take_control(
-        struct node *n, const struct shuffle_pool_action *action);
+bool __real_checkpoint_next(struct checkpoint *c, struct checkpoint_action *action);
+void __real_node_take_control(struct node *n, const struct shuffle_pool_action *action);
 void __real_checkpoint_cut(struct checkpoint *c, uint64_t at_us, uint64_t cut,
-        enum shuffle_cut_event event, uint64_t peer, const char *text,
-        uint64_t parked_bytes);
-void __real_checkpoint_blockers(struct checkpoint *c, uint64_t at_us,
-        const struct shuffle_cut_blockers *blockers);
+        enum shuffle_cut_event event, uint64_t peer, const char *text, uint64_t parked_bytes);
+void __real_checkpoint_blockers(
+        struct checkpoint *c, uint64_t at_us, const struct shuffle_cut_blockers *blockers);
 __typeof__(__real_checkpoint_next) __wrap_checkpoint_next;
 __typeof__(__real_node_take_control) __wrap_node_take_control;
 __typeof__(__real_checkpoint_cut) __wrap_checkpoint_cut;
@@ -65,8 +62,7 @@ static uint64_t node_of(const struct checkpoint *c)
     return 0;
 }
 
-bool __wrap_checkpoint_next(
-        struct checkpoint *c, struct checkpoint_action *action)
+bool __wrap_checkpoint_next(struct checkpoint *c, struct checkpoint_action *action)
 {
     bool has_action = __real_checkpoint_next(c, action);
 
@@ -81,11 +77,9 @@ bool __wrap_checkpoint_next(
 static void on_due(struct world *w, const struct world_event *event);
 
 /* Passes the node a frame later, which is owned; or without one the end of `cut`. */
-static void delay(
-        uint64_t node, uint64_t ms, struct world_packet *frame, uint64_t cut)
+static void delay(uint64_t node, uint64_t ms, struct world_packet *frame, uint64_t cut)
 {
-    struct world_event *event =
-            world_at(tapped, tapped->now_us + ms * 1000, on_due);
+    struct world_event *event = world_at(tapped, tapped->now_us + ms * 1000, on_due);
 
     event->node = node;
     event->life = tapped->nodes[node]->life;
@@ -109,12 +103,11 @@ static void on_due(struct world *w, const struct world_event *event)
     }
     world_set_clock(w, n);
     if (frame != NULL) {
-        __real_node_take_control(&n->core,
-                &(struct shuffle_pool_action){.peer = frame->from,
-                        .payload = bytes_of(frame->bytes, frame->size)});
+        __real_node_take_control(&n->core, &(struct shuffle_pool_action){.peer = frame->from,
+                                                   .payload = bytes_of(frame->bytes, frame->size)});
     } else {
-        __real_checkpoint_cut(&n->core.checkpoint, n->loop_us,
-                event->write.epoch, SHUFFLE_CUT_WRITTEN, 0, NULL, 0);
+        __real_checkpoint_cut(&n->core.checkpoint, n->loop_us, event->write.epoch,
+                SHUFFLE_CUT_WRITTEN, 0, NULL, 0);
     }
     free(frame);
     world_settle(w, n);
@@ -127,8 +120,7 @@ static bool is_about_checkpoints(struct bytes payload)
     struct shuffle_wire_control control;
 
     return shuffle_wire_decode(SHUFFLE_TAG_CONTROL, payload, &control) &&
-           control.kind >= SHUFFLE_CONTROL_ANNOUNCEMENT &&
-           control.kind <= SHUFFLE_CONTROL_REQUEST;
+           control.kind >= SHUFFLE_CONTROL_ANNOUNCEMENT && control.kind <= SHUFFLE_CONTROL_REQUEST;
 }
 
 static void receive(struct node *n, const struct shuffle_pool_action *action)
@@ -148,11 +140,9 @@ static void receive(struct node *n, const struct shuffle_pool_action *action)
     delay(n->options.id, ms, frame, 0);
 }
 
-void __wrap_node_take_control(
-        struct node *n, const struct shuffle_pool_action *action)
+void __wrap_node_take_control(struct node *n, const struct shuffle_pool_action *action)
 {
-    if (node_of(&n->checkpoint) == 0 ||
-            !is_about_checkpoints(action->payload)) {
+    if (node_of(&n->checkpoint) == 0 || !is_about_checkpoints(action->payload)) {
         __real_node_take_control(n, action);
     } else if (!tap(action->peer)->drops_to[n->options.id] &&
                !world_random_bool(tapped, tap(action->peer)->loss)) {
@@ -166,8 +156,7 @@ void __wrap_node_take_control(
 /* --- cuts --- */
 
 void __wrap_checkpoint_cut(struct checkpoint *c, uint64_t at_us, uint64_t cut,
-        enum shuffle_cut_event event, uint64_t peer, const char *text,
-        uint64_t parked_bytes)
+        enum shuffle_cut_event event, uint64_t peer, const char *text, uint64_t parked_bytes)
 {
     const struct tap *t = &taps[event == SHUFFLE_CUT_WRITTEN ? node_of(c) : 0];
 
@@ -175,8 +164,8 @@ void __wrap_checkpoint_cut(struct checkpoint *c, uint64_t at_us, uint64_t cut,
         return;
     }
     if (t->cut_error != NULL) {
-        __real_checkpoint_cut(c, at_us, cut, SHUFFLE_CUT_FAILED,
-                t->cut_error_peer, t->cut_error, parked_bytes);
+        __real_checkpoint_cut(
+                c, at_us, cut, SHUFFLE_CUT_FAILED, t->cut_error_peer, t->cut_error, parked_bytes);
     } else if (t->cut_ms > 0) {
         delay(node_of(c), t->cut_ms, NULL, cut);
     } else {
@@ -184,11 +173,10 @@ void __wrap_checkpoint_cut(struct checkpoint *c, uint64_t at_us, uint64_t cut,
     }
 }
 
-void __wrap_checkpoint_blockers(struct checkpoint *c, uint64_t at_us,
-        const struct shuffle_cut_blockers *blockers)
+void __wrap_checkpoint_blockers(
+        struct checkpoint *c, uint64_t at_us, const struct shuffle_cut_blockers *blockers)
 {
     const struct shuffle_cut_blockers *chosen = &taps[node_of(c)].blockers;
 
-    __real_checkpoint_blockers(
-            c, at_us, chosen->text[0] != '\0' ? chosen : blockers);
+    __real_checkpoint_blockers(c, at_us, chosen->text[0] != '\0' ? chosen : blockers);
 }

@@ -47,8 +47,7 @@ int tap_close(void **unused);
 /* --- clusters --- */
 
 /* From the node's next start. */
-static inline struct checkpoint_options *settings(
-        struct world *w, uint64_t node)
+static inline struct checkpoint_options *settings(struct world *w, uint64_t node)
 {
     return &world_node_at(w, node)->settings.checkpoint;
 }
@@ -97,14 +96,12 @@ static inline struct world *cluster_with_disks(size_t nodes)
 /* Loses all datagrams, so that keys cannot replace a lost frame. */
 static inline void stop_gossip(struct world *w)
 {
-    world_set_links(w,
-            &(struct world_link){.delay_us = TAP_HOP_MS * 1000, .loss = 1.0});
+    world_set_links(w, &(struct world_link){.delay_us = TAP_HOP_MS * 1000, .loss = 1.0});
 }
 
 /* --- the state of a core --- */
 
-static inline const struct checkpoint_entry *latest(
-        struct world *w, uint64_t node)
+static inline const struct checkpoint_entry *latest(struct world *w, uint64_t node)
 {
     assert_true(core(w, node)->history.count > 0);
     return checkpoint_history_at(&core(w, node)->history, 0);
@@ -117,8 +114,7 @@ static inline void expect_missing(struct world *w, uint64_t member)
     assert_int_equal(latest(w, 1)->missing[0], member);
 }
 
-static inline void expect_leader(
-        struct world *w, uint64_t leader, uint64_t first, uint64_t last)
+static inline void expect_leader(struct world *w, uint64_t leader, uint64_t first, uint64_t last)
 {
     for (uint64_t node = first; node <= last; node++) {
         assert_int_equal(checkpoint_leader(core(w, node)), leader);
@@ -154,8 +150,7 @@ static inline void await(struct world *w, world_condition *holds, uint64_t node)
 /* --- requests --- */
 
 /* A program at the node requests a checkpoint, and the answer arrives within `ms`. */
-static inline const struct seen_answer *request(
-        struct world *w, uint64_t node, uint64_t ms)
+static inline const struct seen_answer *request(struct world *w, uint64_t node, uint64_t ms)
 {
     size_t before = seen(node)->answers_count;
 
@@ -168,8 +163,7 @@ static inline const struct seen_answer *request(
 }
 
 /* As `request`; the checkpoint commits. Returns its epoch. */
-static inline uint64_t expect_commit(
-        struct world *w, uint64_t node, uint64_t ms)
+static inline uint64_t expect_commit(struct world *w, uint64_t node, uint64_t ms)
 {
     const struct seen_answer *answer = request(w, node, ms);
 
@@ -179,8 +173,7 @@ static inline uint64_t expect_commit(
 }
 
 /* As `request`; the checkpoint aborts for this reason. */
-static inline void expect_abort(
-        struct world *w, uint64_t node, uint64_t ms, const char *reason)
+static inline void expect_abort(struct world *w, uint64_t node, uint64_t ms, const char *reason)
 {
     const struct seen_answer *answer = request(w, node, ms);
 
@@ -189,8 +182,7 @@ static inline void expect_abort(
 }
 
 /* As `request`; no attempt begins, for this reason. */
-static inline void expect_refusal(
-        struct world *w, uint64_t node, uint64_t ms, const char *reason)
+static inline void expect_refusal(struct world *w, uint64_t node, uint64_t ms, const char *reason)
 {
     const struct seen_answer *answer = request(w, node, ms);
 
@@ -203,8 +195,7 @@ static inline void expect_recovery(struct world *w)
 {
     world_run(w, 15000);
     (void)expect_commit(w, w->options.nodes, 5000);
-    assert_int_equal(
-            latest(w, w->options.nodes)->members_count, w->options.nodes);
+    assert_int_equal(latest(w, w->options.nodes)->members_count, w->options.nodes);
 }
 
 /* Three nodes. Node 2 leads, since node 1 has returned to joining; it is active again

@@ -22,16 +22,13 @@ static bool is_same_term(struct commit_term a, struct commit_term b)
     return a.round == b.round && a.leader == b.leader;
 }
 
-static bool is_same_roster(
-        const struct commit_roster *a, const struct commit_roster *b)
+static bool is_same_roster(const struct commit_roster *a, const struct commit_roster *b)
 {
-    return a->history == b->history && a->epoch == b->epoch &&
-           commit_roster_has_same_voters(a, b);
+    return a->history == b->history && a->epoch == b->epoch && commit_roster_has_same_voters(a, b);
 }
 
 /* Adds the term if it is new. The result is valid until the next call. */
-static struct agreement_term *term_of(
-        struct agreement *a, struct commit_term id)
+static struct agreement_term *term_of(struct agreement *a, struct commit_term id)
 {
     for (size_t i = a->terms_count; i > 0; i--) {
         if (is_same_term(a->terms[i - 1].id, id)) {
@@ -44,18 +41,17 @@ static struct agreement_term *term_of(
 }
 
 /* Before there is a history, any nodes count, and more than half of `expect` are needed. */
-static bool is_majority(const struct world *w,
-        const struct commit_roster *roster, const struct agreement_votes *votes)
+static bool is_majority(const struct world *w, const struct commit_roster *roster,
+        const struct agreement_votes *votes)
 {
-    size_t needed = roster->history == 0 ? w->options.like->checkpoint.expect
-                                         : roster->voters_count;
+    size_t needed =
+            roster->history == 0 ? w->options.like->checkpoint.expect : roster->voters_count;
     size_t count = 0;
 
     for (uint64_t i = 1; i <= w->options.nodes; i++) {
         if (votes->disks[i] != 0 &&
-                (roster->history == 0 ||
-                        commit_roster_has_voter(roster,
-                                w->nodes[i]->settings.id, votes->disks[i]))) {
+                (roster->history == 0 || commit_roster_has_voter(roster, w->nodes[i]->settings.id,
+                                                 votes->disks[i]))) {
             count++;
         }
     }
@@ -76,33 +72,29 @@ static void check_proposal(struct agreement *a, const struct world *w,
             continue;
         }
         if (other->epoch == p->epoch) {
-            world_fail(w, p->term.leader,
-                    "proposes two values for epoch %" PRIu64 " in one term",
+            world_fail(w, p->term.leader, "proposes two values for epoch %" PRIu64 " in one term",
                     p->epoch);
         }
         if (!is_same_roster(&other->before, &p->before)) {
             world_fail(w, p->term.leader,
-                    "proposes epoch %" PRIu64
-                    " in a term that began with another roster",
+                    "proposes epoch %" PRIu64 " in a term that began with another roster",
                     p->epoch);
         }
     }
     if (!term->is_forced && !is_majority(w, &p->before, &term->promises)) {
         world_fail(w, p->term.leader,
-                "proposes epoch %" PRIu64 " without the promises of a majority",
-                p->epoch);
+                "proposes epoch %" PRIu64 " without the promises of a majority", p->epoch);
     }
     if (has_cut && !is_same_roster(&p->before, &p->after)) {
-        world_fail(w, p->term.leader,
-                "changes the roster with the cut of epoch %" PRIu64, p->epoch);
+        world_fail(
+                w, p->term.leader, "changes the roster with the cut of epoch %" PRIu64, p->epoch);
     }
 }
 
 /* Checks and adds the proposal if it is new. `text` is an ACCEPT record, and `before` is the roster
  * of the node that holds it. The result is valid until the next call. */
-static struct agreement_proposal *note_proposal(struct agreement *a,
-        const struct world *w, struct bytes text,
-        const struct commit_roster *before)
+static struct agreement_proposal *note_proposal(struct agreement *a, const struct world *w,
+        struct bytes text, const struct commit_roster *before)
 {
     struct agreement_proposal p = {.before = *before};
     struct control_commit r;
@@ -127,22 +119,18 @@ static struct agreement_proposal *note_proposal(struct agreement *a,
     return &a->proposals[a->proposals_count++];
 }
 
-static void read_disk(
-        struct agreement *a, const struct world *w, const struct world_node *n)
+static void read_disk(struct agreement *a, const struct world *w, const struct world_node *n)
 {
     struct commit_roster *roster = &a->nodes[n->number].stored_roster;
     struct control_commit state;
 
-    if (!control_read_commit(
-                &a->state_memory, bytes_text(n->store.commits), &state)) {
+    if (!control_read_commit(&a->state_memory, bytes_text(n->store.commits), &state)) {
         world_fail(w, n->number, "has stored a state that cannot be read");
     }
-    term_of(a, (struct commit_term){state.round, state.by})
-            ->promises.disks[n->number] = state.disk;
+    term_of(a, (struct commit_term){state.round, state.by})->promises.disks[n->number] = state.disk;
     commit_roster_read(roster, &state);
     if (state.accepted.size > 0) {
-        note_proposal(a, w, state.accepted, roster)
-                ->acceptances.disks[n->number] = state.disk;
+        note_proposal(a, w, state.accepted, roster)->acceptances.disks[n->number] = state.disk;
     }
 }
 
@@ -159,8 +147,7 @@ static void read_disks(struct agreement *a, const struct world *w)
     }
 }
 
-static void check_leader(
-        struct agreement *a, const struct world *w, const struct world_node *n)
+static void check_leader(struct agreement *a, const struct world *w, const struct world_node *n)
 {
     const struct commit_lead *lead = &n->core.commit.lead;
     struct agreement_node *seen = &a->nodes[n->number];
@@ -172,22 +159,19 @@ static void check_leader(
         term_of(a, lead->term)->is_forced = true;
     }
     if (lead->state == COMMIT_ACCEPTING &&
-            (!is_same_term(seen->term, lead->term) ||
-                    seen->proposed_epoch != lead->value.epoch)) {
+            (!is_same_term(seen->term, lead->term) || seen->proposed_epoch != lead->value.epoch)) {
         seen->term = lead->term;
         seen->proposed_epoch = lead->value.epoch;
-        (void)note_proposal(
-                a, w, bytes_text(lead->value.text), &n->core.commit.roster);
+        (void)note_proposal(a, w, bytes_text(lead->value.text), &n->core.commit.roster);
     }
 }
 
 /* --- decisions --- */
 
-static void check_only_value(struct agreement *a, const struct world *w,
-        uint64_t node, const struct agreement_proposal *p)
+static void check_only_value(struct agreement *a, const struct world *w, uint64_t node,
+        const struct agreement_proposal *p)
 {
-    if (a->allows_histories &&
-            (p->before.history == 0 || term_of(a, p->term)->is_forced)) {
+    if (a->allows_histories && (p->before.history == 0 || term_of(a, p->term)->is_forced)) {
         return;
     }
     for (size_t i = 0; i < a->proposals_count; i++) {
@@ -195,15 +179,14 @@ static void check_only_value(struct agreement *a, const struct world *w,
 
         if (other->is_decided && other->epoch == p->epoch &&
                 other->before.history == p->before.history) {
-            world_fail(w, node, "decides a second value for epoch %" PRIu64,
-                    p->epoch);
+            world_fail(w, node, "decides a second value for epoch %" PRIu64, p->epoch);
         }
     }
 }
 
 /* Returns the proposal that justifies this entry of a node's log. */
-static const struct agreement_proposal *note_decision(struct agreement *a,
-        const struct world *w, uint64_t node, uint64_t epoch, uint64_t cut)
+static const struct agreement_proposal *note_decision(
+        struct agreement *a, const struct world *w, uint64_t node, uint64_t epoch, uint64_t cut)
 {
     struct agreement_proposal *chosen = NULL;
 
@@ -216,15 +199,12 @@ static const struct agreement_proposal *note_decision(struct agreement *a,
         if (p->is_decided) {
             return p;
         }
-        if (is_majority(w, &p->before, &p->acceptances) ||
-                term_of(a, p->term)->is_forced) {
+        if (is_majority(w, &p->before, &p->acceptances) || term_of(a, p->term)->is_forced) {
             chosen = p;
         }
     }
     if (chosen == NULL) {
-        world_fail(w, node,
-                "decides epoch %" PRIu64 ", which no majority has stored",
-                epoch);
+        world_fail(w, node, "decides epoch %" PRIu64 ", which no majority has stored", epoch);
     }
     check_only_value(a, w, node, chosen);
     chosen->is_decided = true;
@@ -237,13 +217,11 @@ static uint64_t latest_cut(const struct commit_log *log)
 {
     const struct commit_range *r = &log->ranges[log->count - 1];
 
-    return commit_cut_number(
-            r->leader, r->generation, r->attempt + (r->last - r->first));
+    return commit_cut_number(r->leader, r->generation, r->attempt + (r->last - r->first));
 }
 
 /* A node may give up its log only together with its disk id. */
-static void check_log(
-        struct agreement *a, const struct world *w, const struct world_node *n)
+static void check_log(struct agreement *a, const struct world *w, const struct world_node *n)
 {
     const struct commit *c = &n->core.commit;
     struct agreement_node *seen = &a->nodes[n->number];
@@ -256,8 +234,7 @@ static void check_log(
     }
     if (is_same_log && seen->epoch > 0 &&
             (head < seen->epoch ||
-                    commit_log_find(&c->log, seen->epoch, seen->cut) ==
-                            SHUFFLE_OUTCOME_ABORTED)) {
+                    commit_log_find(&c->log, seen->epoch, seen->cut) == SHUFFLE_OUTCOME_ABORTED)) {
         world_fail(w, n->number, "has revoked epoch %" PRIu64, seen->epoch);
     }
     seen->life = n->life;
@@ -267,15 +244,12 @@ static void check_log(
         return;
     }
     seen->cut = latest_cut(&c->log);
-    if (!is_same_roster(&c->roster,
-                &note_decision(a, w, n->number, head, seen->cut)->after)) {
-        world_fail(w, n->number,
-                "has another roster than epoch %" PRIu64 " has decided", head);
+    if (!is_same_roster(&c->roster, &note_decision(a, w, n->number, head, seen->cut)->after)) {
+        world_fail(w, n->number, "has another roster than epoch %" PRIu64 " has decided", head);
     }
 }
 
-void agreement_check_node(
-        struct agreement *a, struct world *w, const struct world_node *n)
+void agreement_check_node(struct agreement *a, struct world *w, const struct world_node *n)
 {
     read_disks(a, w);
     check_log(a, w, n);
@@ -293,8 +267,8 @@ void agreement_print(struct world *w)
         (void)fprintf(w->options.out,
                 "node %" PRIu64 " is at epoch %" PRIu64 " of history %" PRIx64
                 ", in leader state %d; voters since epoch %" PRIu64 ":",
-                i, commit_log_head(&c->log), c->roster.history,
-                (int)c->lead.state, c->roster.epoch);
+                i, commit_log_head(&c->log), c->roster.history, (int)c->lead.state,
+                c->roster.epoch);
         for (size_t k = 0; k < c->roster.voters_count; k++) {
             const struct control_node *voter = &c->roster.voters[k];
 
@@ -311,8 +285,7 @@ void agreement_print(struct world *w)
 /* The remaining nodes need a majority of the latest voters, and also of the latest voters that they
  * have stored, because a crash would set them back to those. Draining nodes still vote, and are
  * checked again when they exit. */
-void agreement_check_departure(
-        const struct agreement *a, struct world *w, uint64_t node)
+void agreement_check_departure(const struct agreement *a, struct world *w, uint64_t node)
 {
     struct agreement_votes running = {{0}};
     struct commit_roster stored = {.epoch = 0};
@@ -332,9 +305,7 @@ void agreement_check_departure(
         }
     }
     if (a->checks_departures && has_active &&
-            !(is_majority(w, &a->roster, &running) &&
-                    is_majority(w, &stored, &running))) {
-        world_fail(
-                w, node, "has left, and the voters have lost their majority");
+            !(is_majority(w, &a->roster, &running) && is_majority(w, &stored, &running))) {
+        world_fail(w, node, "has left, and the voters have lost their majority");
     }
 }

@@ -79,12 +79,10 @@ void agreement_init(struct agreement *a);
 void agreement_close(struct agreement *a);
 
 /* Call after each call into the core of a node. */
-void agreement_check_node(
-        struct agreement *a, struct world *w, const struct world_node *n);
+void agreement_check_node(struct agreement *a, struct world *w, const struct world_node *n);
 
 /* Prints the state of each node, with its latest epoch and its roster. */
 void agreement_print(struct world *w);
 
 /* Call when a node has exited after SIGTERM. */
-void agreement_check_departure(
-        const struct agreement *a, struct world *w, uint64_t node);
+void agreement_check_departure(const struct agreement *a, struct world *w, uint64_t node);

@@ -18,8 +18,8 @@ static bool is_committed(const struct world *w, uint64_t epoch, uint64_t cut)
     return false;
 }
 
-void world_check_decision(struct world *w, uint64_t node, uint64_t epoch,
-        uint64_t cut, enum shuffle_outcome_code code)
+void world_check_decision(struct world *w, uint64_t node, uint64_t epoch, uint64_t cut,
+        enum shuffle_outcome_code code)
 {
     struct recvs *all = recvs_of(w);
     bool is_known = false;
@@ -33,38 +33,30 @@ void world_check_decision(struct world *w, uint64_t node, uint64_t epoch,
 
         if ((is_same && f->code != code) ||
                 (!is_same && f->epoch == epoch && f->code == code &&
-                        code == SHUFFLE_OUTCOME_COMMITTED &&
-                        !all->agreement.allows_histories)) {
+                        code == SHUFFLE_OUTCOME_COMMITTED && !all->agreement.allows_histories)) {
             world_fail(w, node,
-                    "has epoch %" PRIu64 " with cut %" PRIx64
-                    " as %s; before, cut %" PRIx64 " was %s",
-                    epoch, cut,
-                    code == SHUFFLE_OUTCOME_COMMITTED ? "committed" : "aborted",
-                    f->cut,
-                    f->code == SHUFFLE_OUTCOME_COMMITTED ? "committed"
-                                                         : "aborted");
+                    "has epoch %" PRIu64 " with cut %" PRIx64 " as %s; before, cut %" PRIx64
+                    " was %s",
+                    epoch, cut, code == SHUFFLE_OUTCOME_COMMITTED ? "committed" : "aborted", f->cut,
+                    f->code == SHUFFLE_OUTCOME_COMMITTED ? "committed" : "aborted");
         }
         is_known = is_known || is_same;
     }
     if (!is_known) {
-        all->decisions = grow(all->decisions, all->decisions_count,
-                sizeof(all->decisions[0]));
-        all->decisions[all->decisions_count++] = (struct world_decision){
-                .epoch = epoch, .cut = cut, .code = code};
+        all->decisions = grow(all->decisions, all->decisions_count, sizeof(all->decisions[0]));
+        all->decisions[all->decisions_count++] =
+                (struct world_decision){.epoch = epoch, .cut = cut, .code = code};
     }
 }
 
-static bool is_same_name(
-        const struct shuffle_name *a, const struct shuffle_name *b)
+static bool is_same_name(const struct shuffle_name *a, const struct shuffle_name *b)
 {
     return bytes_equal(a->stage, b->stage) && bytes_equal(a->name, b->name) &&
-           shuffle_name_has_same_source(a, b) && a->records == b->records &&
-           a->ended == b->ended && a->position_at == b->position_at &&
-           bytes_equal(a->position, b->position);
+           shuffle_name_has_same_source(a, b) && a->records == b->records && a->ended == b->ended &&
+           a->position_at == b->position_at && bytes_equal(a->position, b->position);
 }
 
-static bool are_same_names(
-        const struct shuffle_names *a, const struct shuffle_names *b)
+static bool are_same_names(const struct shuffle_names *a, const struct shuffle_names *b)
 {
     for (size_t i = 0; a->count == b->count && i < a->count; i++) {
         if (!is_same_name(&a->items[i], &b->items[i])) {
@@ -82,15 +74,12 @@ static void check_names(struct world *w, const struct world_node *n)
     for (uint64_t i = 1; i <= w->options.nodes; i++) {
         const struct node *other = world_node(w, i);
 
-        if (other != NULL &&
-                other->commit.roster.history == own->roster.history &&
-                commit_log_head(&other->commit.log) ==
-                        commit_log_head(&own->log) &&
+        if (other != NULL && other->commit.roster.history == own->roster.history &&
+                commit_log_head(&other->commit.log) == commit_log_head(&own->log) &&
                 !are_same_names(&own->names, &other->commit.names)) {
             world_fail(w, n->number,
-                    "has other source names than node %" PRIu64
-                    " at epoch %" PRIu64,
-                    i, commit_log_head(&own->log));
+                    "has other source names than node %" PRIu64 " at epoch %" PRIu64, i,
+                    commit_log_head(&own->log));
         }
     }
 }
@@ -103,8 +92,7 @@ void world_check_log(struct world *w, struct world_node *n)
     uint64_t head = commit_log_head(log);
 
     if (head != *checked) {
-        world_trace(w, n->number,
-                "knows epoch %" PRIu64 " of the commits, keeper %" PRIu64, head,
+        world_trace(w, n->number, "knows epoch %" PRIu64 " of the commits, keeper %" PRIu64, head,
                 n->core.commit.keeper);
         check_names(w, n);
     }
@@ -113,8 +101,7 @@ void world_check_log(struct world *w, struct world_node *n)
 
         for (uint64_t epoch = r->first; epoch <= r->last; epoch++) {
             world_check_decision(w, n->number, epoch,
-                    commit_cut_number(r->leader, r->generation,
-                            r->attempt + (epoch - r->first)),
+                    commit_cut_number(r->leader, r->generation, r->attempt + (epoch - r->first)),
                     SHUFFLE_OUTCOME_COMMITTED);
         }
     }
@@ -132,8 +119,7 @@ struct place {
 };
 
 /* The committed epoch of a file, or 0. */
-static uint64_t epoch_of(
-        const struct world *w, const struct world_recv *r, const char *name)
+static uint64_t epoch_of(const struct world *w, const struct world_recv *r, const char *name)
 {
     struct commit_file file;
 
@@ -146,18 +132,16 @@ static uint64_t epoch_of(
                    : 0;
 }
 
-static void add_place(struct world *w, const struct world_program *source,
-        struct place *places, uint64_t number, const struct place *place)
+static void add_place(struct world *w, const struct world_program *source, struct place *places,
+        uint64_t number, const struct place *place)
 {
     const struct place *other = &places[number];
 
     if (other->epoch != 0) {
         world_fail(w, 0,
                 "record %" PRIu64 " of source %zu is committed twice: in epoch "
-                "%" PRIu64 " at node %" PRIu64 " and in epoch %" PRIu64
-                " at node %" PRIu64,
-                number, source->number, other->epoch, other->node, place->epoch,
-                place->node);
+                "%" PRIu64 " at node %" PRIu64 " and in epoch %" PRIu64 " at node %" PRIu64,
+                number, source->number, other->epoch, other->node, place->epoch, place->node);
     }
     places[number] = *place;
 }
@@ -166,17 +150,14 @@ static void add_place(struct world *w, const struct world_program *source,
 static void add_places(struct world *w, const struct world_program *source,
         const struct world_recv *r, bool on_disk, struct place *places)
 {
-    const struct world_entries *entries =
-            on_disk ? &r->directory.synced : &r->directory.now;
+    const struct world_entries *entries = on_disk ? &r->directory.synced : &r->directory.now;
 
     for (size_t i = 0; i < entries->count; i++) {
         const struct world_file *f = entries->items[i].file;
-        struct place place = {.epoch = epoch_of(w, r, entries->items[i].name),
-                .node = r->node,
-                .recv = r};
+        struct place place = {
+                .epoch = epoch_of(w, r, entries->items[i].name), .node = r->node, .recv = r};
 
-        while (place.epoch != 0 &&
-                place.position < (on_disk ? f->synced : f->count)) {
+        while (place.epoch != 0 && place.position < (on_disk ? f->synced : f->count)) {
             const struct world_record *record = &f->records[place.position];
 
             if (record->source == source->origin) {
@@ -188,34 +169,30 @@ static void add_places(struct world *w, const struct world_program *source,
 }
 
 /* How many records the source has sent, and others of its name. */
-static uint64_t last_of(
-        const struct world *w, const struct world_program *source)
+static uint64_t last_of(const struct world *w, const struct world_program *source)
 {
     return w->programs[source->origin]->last;
 }
 
 /* The records of a key are in order, and in one file of an epoch. */
-static void check_order(struct world *w, const struct world_program *source,
-        const struct place *places)
+static void check_order(
+        struct world *w, const struct world_program *source, const struct place *places)
 {
     for (uint64_t key = 0; key < source->keys; key++) {
         struct place last = {.epoch = 0};
 
         for (uint64_t i = key; i < last_of(w, source); i += source->keys) {
             const struct place *place = &places[i];
-            bool is_later =
-                    place->epoch > last.epoch ||
-                    (place->epoch == last.epoch && place->recv == last.recv &&
-                            place->position > last.position);
+            bool is_later = place->epoch > last.epoch ||
+                            (place->epoch == last.epoch && place->recv == last.recv &&
+                                    place->position > last.position);
 
             if (place->epoch != 0 && !is_later) {
                 world_fail(w, 0,
                         "key %" PRIu64 " of source %zu is out of order: its "
-                        "record %" PRIu64 " is in epoch %" PRIu64
-                        " at node %" PRIu64 ", behind one in epoch %" PRIu64
-                        " at node %" PRIu64,
-                        key, source->number, i, place->epoch, place->node,
-                        last.epoch, last.node);
+                        "record %" PRIu64 " is in epoch %" PRIu64 " at node %" PRIu64
+                        ", behind one in epoch %" PRIu64 " at node %" PRIu64,
+                        key, source->number, i, place->epoch, place->node, last.epoch, last.node);
             }
             last = place->epoch != 0 ? *place : last;
         }
@@ -223,8 +200,7 @@ static void check_order(struct world *w, const struct world_program *source,
 }
 
 /* Freed by the caller. */
-static struct place *find_places(
-        struct world *w, const struct world_program *source, bool on_disk)
+static struct place *find_places(struct world *w, const struct world_program *source, bool on_disk)
 {
     const struct recvs *all = recvs_of(w);
     struct place *places = xcalloc(last_of(w, source) + 1, sizeof(*places));
@@ -243,8 +219,7 @@ void world_check_files(struct world *w, const char *stage)
     for (size_t i = 0; i < w->programs_count; i++) {
         const struct world_program *c = w->programs[i];
 
-        if (c->role == WORLD_SOURCE && c->origin == c->number &&
-                strcmp(c->stage, stage) == 0) {
+        if (c->role == WORLD_SOURCE && c->origin == c->number && strcmp(c->stage, stage) == 0) {
             free(find_places(w, c, false));
         }
     }
@@ -252,8 +227,7 @@ void world_check_files(struct world *w, const char *stage)
 
 /* A program that remembers the last file that it has read misses none. All files of the
  * directory are of one stage and node, so their names are in the order of the epochs. */
-void world_check_name(
-        struct world *w, const struct world_recv *r, const char *name)
+void world_check_name(struct world *w, const struct world_recv *r, const char *name)
 {
     for (size_t i = 0; i < r->directory.now.count; i++) {
         const char *other = r->directory.now.items[i].name;
@@ -277,16 +251,13 @@ static void check_cut(struct world *w, const struct world_program *source,
         if (is_before != is_in) {
             world_fail(w, 0,
                     "epoch %" PRIu64 " is no cut: source %zu has sent %" PRIu64
-                    " records before its mark, and its record %" PRIu64
-                    " is in epoch %" PRIu64,
-                    mark->epoch, source->number, mark->records, i,
-                    places[i].epoch);
+                    " records before its mark, and its record %" PRIu64 " is in epoch %" PRIu64,
+                    mark->epoch, source->number, mark->records, i, places[i].epoch);
         }
     }
 }
 
-static const struct world_mark *mark_of(
-        const struct world_program *source, uint64_t cut)
+static const struct world_mark *mark_of(const struct world_program *source, uint64_t cut)
 {
     for (size_t i = source->marks_count; i > 0; i--) {
         if (source->marks[i - 1].checkpoint == cut) {
@@ -296,8 +267,8 @@ static const struct world_mark *mark_of(
     return NULL;
 }
 
-static void on_outcome(struct world *w, struct world_program *source,
-        const struct shuffle_wire_outcome *outcome)
+static void on_outcome(
+        struct world *w, struct world_program *source, const struct shuffle_wire_outcome *outcome)
 {
     const struct world_mark *mark = mark_of(source, outcome->checkpoint);
     struct place *places;
@@ -315,8 +286,8 @@ static void on_outcome(struct world *w, struct world_program *source,
 }
 
 /* What is committed of a source is its beginning. Returns how many records that are. */
-static uint64_t check_beginning(struct world *w,
-        const struct world_program *source, const struct place *places)
+static uint64_t check_beginning(
+        struct world *w, const struct world_program *source, const struct place *places)
 {
     uint64_t committed = 0;
 
@@ -326,9 +297,8 @@ static uint64_t check_beginning(struct world *w,
     for (uint64_t i = committed; i < last_of(w, source); i++) {
         if (places[i].epoch != 0) {
             world_fail(w, 0,
-                    "record %" PRIu64
-                    " of source %zu is committed, and %" PRIu64 " is not",
-                    i, source->number, committed);
+                    "record %" PRIu64 " of source %zu is committed, and %" PRIu64 " is not", i,
+                    source->number, committed);
         }
     }
     return committed;
@@ -340,14 +310,12 @@ static void on_end(struct world *w, struct world_program *source)
     uint64_t committed = check_beginning(w, source, places);
 
     for (size_t i = 0; i < source->marks_count; i++) {
-        if (is_committed(
-                    w, source->marks[i].epoch, source->marks[i].checkpoint)) {
+        if (is_committed(w, source->marks[i].epoch, source->marks[i].checkpoint)) {
             check_cut(w, source, places, &source->marks[i]);
         }
     }
     free(places);
-    if (committed < source->taken ||
-            (source->state == WORLD_DONE && committed != source->sent)) {
+    if (committed < source->taken || (source->state == WORLD_DONE && committed != source->sent)) {
         world_fail(w, 0,
                 "source %zu has sent %" PRIu64 " records, %" PRIu64
                 " were reported as committed, and %" PRIu64 " are",
@@ -357,8 +325,7 @@ static void on_end(struct world *w, struct world_program *source)
 
 void world_recv_check_source(struct world *w, size_t source)
 {
-    world_program(w, source)->on =
-            (struct world_handlers){.outcome = on_outcome, .ended = on_end};
+    world_program(w, source)->on = (struct world_handlers){.outcome = on_outcome, .ended = on_end};
 }
 
 static void check_settled(struct world *w, const struct world_recv *r)
@@ -367,8 +334,7 @@ static void check_settled(struct world *w, const struct world_recv *r)
         const char *name = r->directory.now.items[i].name;
 
         if (name[0] == '.') {
-            world_fail(
-                    w, r->node, "has the unfinished file %s at the end", name);
+            world_fail(w, r->node, "has the unfinished file %s at the end", name);
         }
     }
 }

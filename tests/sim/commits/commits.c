@@ -53,8 +53,7 @@ struct node_options commits_settings(uint32_t expect, uint64_t align_timeout_ms)
     return settings;
 }
 
-void commits_limit_memory(
-        struct node_options *settings, size_t memory_budget_bytes)
+void commits_limit_memory(struct node_options *settings, size_t memory_budget_bytes)
 {
     settings->memory_budget_bytes = memory_budget_bytes;
     settings->pool.max_frame_bytes = 1 << 20;
@@ -78,30 +77,28 @@ static size_t any_record_bytes(struct commits *c)
 /* --- programs -------------------------------------------------------------------- */
 
 /* The command, running or not; NULL: none was started. */
-static struct world_recv *recv_at(const struct commits *c,
-        const struct commits_stage *stage, uint64_t node, size_t place)
+static struct world_recv *recv_at(
+        const struct commits *c, const struct commits_stage *stage, uint64_t node, size_t place)
 {
     for (size_t i = 0; i < c->all.count; i++) {
         struct world_recv *r = c->all.items[i];
 
-        if (r->node == node && r->place == place &&
-                strcmp(r->stage, stage->name) == 0) {
+        if (r->node == node && r->place == place && strcmp(r->stage, stage->name) == 0) {
             return r;
         }
     }
     return NULL;
 }
 
-static bool is_running(const struct commits *c,
-        const struct commits_stage *stage, uint64_t node, size_t place)
+static bool is_running(
+        const struct commits *c, const struct commits_stage *stage, uint64_t node, size_t place)
 {
     const struct world_recv *r = recv_at(c, stage, node, place);
 
     return r != NULL && r->is_running;
 }
 
-static bool has_recv(const struct commits *c, const struct commits_stage *stage,
-        uint64_t node)
+static bool has_recv(const struct commits *c, const struct commits_stage *stage, uint64_t node)
 {
     size_t place = 0;
 
@@ -124,19 +121,18 @@ static void start_recvs(struct commits *c, const struct commits_stage *stage)
 }
 
 /* At a node that is up. `records` 0: until it is told to end. */
-static size_t start_source(struct commits *c, const struct commits_stage *stage,
-        uint64_t node, uint64_t records)
+static size_t start_source(
+        struct commits *c, const struct commits_stage *stage, uint64_t node, uint64_t records)
 {
     size_t bytes = any_record_bytes(c);
     uint64_t pace_us = bytes < LARGE_BYTES ? 4000 : 200000;
-    size_t source =
-            world_source(c->w, &(struct world_source_options){.node = node,
-                                       .stage = stage->name,
-                                       .sinks = 1,
-                                       .records = records,
-                                       .pace_us = pace_us << below(c, 4),
-                                       .record_bytes = bytes,
-                                       .keys = 1 + below(c, KEYS_MAX)});
+    size_t source = world_source(c->w, &(struct world_source_options){.node = node,
+                                               .stage = stage->name,
+                                               .sinks = 1,
+                                               .records = records,
+                                               .pace_us = pace_us << below(c, 4),
+                                               .record_bytes = bytes,
+                                               .keys = 1 + below(c, KEYS_MAX)});
 
     world_recv_check_source(c->w, source);
     return source;
@@ -160,20 +156,15 @@ static bool is_source(const struct world *w, size_t program)
     return p->role == WORLD_SOURCE && p->state < WORLD_DONE;
 }
 
-static bool is_source_of(const struct world *w, size_t program,
-        const struct commits_stage *stage)
+static bool is_source_of(const struct world *w, size_t program, const struct commits_stage *stage)
 {
-    return is_source(w, program) &&
-           strcmp(world_program(w, program)->stage, stage->name) == 0;
+    return is_source(w, program) && strcmp(world_program(w, program)->stage, stage->name) == 0;
 }
 
-static bool is_import_done(
-        const struct commits *c, const struct commits_stage *stage)
+static bool is_import_done(const struct commits *c, const struct commits_stage *stage)
 {
     return stage->import.records == 0 ||
-           (stage->imports > 0 &&
-                   world_program(c->w, stage->imports - 1)->state ==
-                           WORLD_DONE);
+           (stage->imports > 0 && world_program(c->w, stage->imports - 1)->state == WORLD_DONE);
 }
 
 /* Unless it runs; sometimes although it does: then it waits for its name. */
@@ -199,14 +190,10 @@ static void start_programs(struct commits *c, struct commits_stage *stage)
     start_recvs(c, stage);
     start_import(c, stage);
     for (size_t i = 0; i < world_programs(c->w); i++) {
-        running += is_source_of(c->w, i, stage) &&
-                                   world_program(c->w, i)->name[0] == '\0'
-                           ? 1
-                           : 0;
+        running += is_source_of(c->w, i, stage) && world_program(c->w, i)->name[0] == '\0' ? 1 : 0;
     }
     if (running < stage->sources && operator_may_use(c->w, node)) {
-        (void)start_source(
-                c, stage, node, below(c, 4) == 0 ? 1 + below(c, 4000) : 0);
+        (void)start_source(c, stage, node, below(c, 4) == 0 ? 1 + below(c, 4000) : 0);
     }
 }
 
@@ -225,8 +212,8 @@ bool commits_have_begun(struct world *w, uint64_t unused)
     for (uint64_t i = 1; i <= w->options.nodes; i++) {
         const struct commit *c = &w->nodes[i]->core.commit;
 
-        if (w->nodes[i]->is_up && (commit_log_head(&c->log) == 0 ||
-                                          c->has_changed || c->is_storing)) {
+        if (w->nodes[i]->is_up &&
+                (commit_log_head(&c->log) == 0 || c->has_changed || c->is_storing)) {
             return false;
         }
     }
@@ -245,14 +232,13 @@ static void expect(struct commits *c, world_condition *holds, const char *what)
  * for all its streams and some records. */
 static struct commits_stage any_stage(struct commits *c, const char *name)
 {
-    struct commits_stage stage = {.name = name,
-            .sources = has_little_memory(c) ? 1 : 1 + below(c, SOURCES_MAX)};
+    struct commits_stage stage = {
+            .name = name, .sources = has_little_memory(c) ? 1 : 1 + below(c, SOURCES_MAX)};
     uint64_t share = 2 + below(c, 3);
 
     for (uint64_t node = 1; node <= c->trouble.nodes; node++) {
         stage.has_sink[node] = below(c, share) == 0;
-        stage.places[node] =
-                below(c, 2) == 0 ? 1 : 1 + (size_t)below(c, PLACES_MAX);
+        stage.places[node] = below(c, 2) == 0 ? 1 : 1 + (size_t)below(c, PLACES_MAX);
         stage.has_source[node] = below(c, share) == 0;
     }
     stage.has_sink[trouble_any_node(&c->trouble)] = true;
@@ -270,13 +256,11 @@ static struct commits_stage any_stage(struct commits *c, const char *name)
 
 void commits_begin(struct commits *c, struct world *w)
 {
-    static const char *const names[COMMITS_STAGES_MAX] = {
-            "orders", "events", "users"};
+    static const char *const names[COMMITS_STAGES_MAX] = {"orders", "events", "users"};
 
     *c = (struct commits){.w = w, .trouble = trouble_of(w, true)};
     recvs_open(&c->all, w);
-    c->stages_count =
-            1 + (size_t)below(c, has_little_memory(c) ? 2 : COMMITS_STAGES_MAX);
+    c->stages_count = 1 + (size_t)below(c, has_little_memory(c) ? 2 : COMMITS_STAGES_MAX);
     for (size_t i = 0; i < c->stages_count; i++) {
         c->stages[i] = any_stage(c, names[i]);
     }
@@ -295,8 +279,7 @@ static void disturb_recv(struct commits *c)
 {
     struct commits_stage *stage = &c->stages[below(c, c->stages_count)];
     uint64_t node = trouble_any_node(&c->trouble);
-    struct world_recv *r =
-            recv_at(c, stage, node, (size_t)below(c, stage->places[node]));
+    struct world_recv *r = recv_at(c, stage, node, (size_t)below(c, stage->places[node]));
     uint64_t kind = below(c, 9);
 
     if (kind == 0) { /* the operator starts or removes a sink */
@@ -400,8 +383,7 @@ static void watch(struct commits *c)
         for (size_t i = 0; i < c->stages_count; i++) {
             struct commits_stage *stage = &c->stages[i];
 
-            if (stage->is_watched &&
-                    progress_update(&stage->progress) > c->gap_ms) {
+            if (stage->is_watched && progress_update(&stage->progress) > c->gap_ms) {
                 progress_print(&stage->progress);
                 world_fail(c->w, 0, "stage %s stands still", stage->name);
             }
@@ -409,12 +391,10 @@ static void watch(struct commits *c)
     }
 }
 
-static bool has_part(const struct commits *c, const struct commits_stage *stage,
-        uint64_t node)
+static bool has_part(const struct commits *c, const struct commits_stage *stage, uint64_t node)
 {
     for (size_t i = 0; i < world_programs(c->w); i++) {
-        if (is_source_of(c->w, i, stage) &&
-                world_program(c->w, i)->node == node) {
+        if (is_source_of(c->w, i, stage) && world_program(c->w, i)->node == node) {
             return true;
         }
     }
@@ -458,8 +438,7 @@ static void start_watched(struct commits *c)
     size_t sources[COMMITS_STAGES_MAX];
 
     for (size_t i = 0; i < c->stages_count; i++) {
-        sources[i] = start_source(
-                c, &c->stages[i], any_source_node(c, &c->stages[i]), 0);
+        sources[i] = start_source(c, &c->stages[i], any_source_node(c, &c->stages[i]), 0);
     }
     world_run(c->w, SETTLE_MS);
     for (size_t i = 0; i < c->stages_count; i++) {
@@ -512,8 +491,7 @@ static void finish_input(struct commits *c, size_t source)
 static bool has_any_recv(const struct commits *c, const char *stage)
 {
     for (size_t i = 0; i < c->all.count; i++) {
-        if (c->all.items[i]->is_running &&
-                strcmp(c->all.items[i]->stage, stage) == 0) {
+        if (c->all.items[i]->is_running && strcmp(c->all.items[i]->stage, stage) == 0) {
             return true;
         }
     }
@@ -535,8 +513,7 @@ static size_t count_recvs(const struct commits *c)
 static bool is_excused(const struct world_program *source)
 {
     static const char *const reasons[] = {"committed an epoch without",
-            "had already declared this source lost", "its name was released",
-            "memory"};
+            "had already declared this source lost", "its name was released", "memory"};
 
     for (size_t i = 0; i < sizeof(reasons) / sizeof(reasons[0]); i++) {
         if (strstr(source->text, reasons[i]) != NULL) {
@@ -557,8 +534,7 @@ static void expect_finish(struct commits *c, size_t source)
         world_fail(c->w, p->node, "source %zu does not resume", source);
     }
     if (p->state != WORLD_DONE && !is_excused(p)) {
-        world_fail(c->w, p->node, "source %zu fails after the faults: %s",
-                source, p->text);
+        world_fail(c->w, p->node, "source %zu fails after the faults: %s", source, p->text);
     }
 }
 
@@ -572,8 +548,7 @@ static void expect_resumption(struct commits *c)
     size_t count = 0;
 
     for (size_t i = 0; i < programs; i++) {
-        if (is_source(c->w, i) &&
-                has_any_recv(c, world_program(c->w, i)->stage)) {
+        if (is_source(c->w, i) && has_any_recv(c, world_program(c->w, i)->stage)) {
             finish_input(c, i);
             sources[count++] = i;
         }
@@ -584,8 +559,7 @@ static void expect_resumption(struct commits *c)
     free(sources);
     for (size_t i = 0; i < c->stages_count; i++) {
         if (has_any_recv(c, c->stages[i].name)) {
-            expect_finish(
-                    c, start_source(c, &c->stages[i], any_running_node(c), 3));
+            expect_finish(c, start_source(c, &c->stages[i], any_running_node(c), 3));
         }
     }
     if (count_recvs(c) < recvs) {
@@ -676,8 +650,7 @@ static void leave_some_down(struct commits *c)
         uint64_t node = trouble_any_node(&c->trouble);
         size_t votes = commit_roster_find_voter(&roster, node) != NULL ? 1 : 0;
 
-        if (world_node(c->w, node) != NULL &&
-                commit_roster_is_majority(&roster, voters - votes)) {
+        if (world_node(c->w, node) != NULL && commit_roster_is_majority(&roster, voters - votes)) {
             voters -= votes;
             world_apply(c->w, node, below(c, 2) == 0 ? WORLD_LOSE : WORLD_KILL);
         }
@@ -687,8 +660,7 @@ static void leave_some_down(struct commits *c)
 void commits_end(struct commits *c)
 {
     end_faults(c);
-    world_run(
-            c->w, SETTLE_MS); /* Programs notice that their node has exited. */
+    world_run(c->w, SETTLE_MS); /* Programs notice that their node has exited. */
     expect_resumption(c);
     for (size_t i = 0; i < c->stages_count; i++) {
         for (uint64_t node = 1; node <= c->trouble.nodes; node++) {

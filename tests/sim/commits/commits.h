@@ -51,13 +51,11 @@ struct commits {
 
 /* With a data_dir, and without a limit for the streams that would hide a fault. A
  * connection that is silent for 4 s is lost. */
-struct node_options commits_settings(
-        uint32_t expect, uint64_t align_timeout_ms);
+struct node_options commits_settings(uint32_t expect, uint64_t align_timeout_ms);
 
 /* Sets the least max_frame. The manual allows 17 MiB with that, of which 12 MiB are
  * reserved. */
-void commits_limit_memory(
-        struct node_options *settings, size_t memory_budget_bytes);
+void commits_limit_memory(struct node_options *settings, size_t memory_budget_bytes);
 
 /* A condition for world_within: all running nodes have stored the first epoch. Without `expect`,
  * two nodes that know of no epoch could each found a history. */

@@ -14,8 +14,7 @@ void world_directory_free(struct world_directory *d)
 
 /* --- names --- */
 
-static struct world_entry *find(
-        const struct world_entries *entries, const char *name)
+static struct world_entry *find(const struct world_entries *entries, const char *name)
 {
     for (size_t i = 0; i < entries->count; i++) {
         if (strcmp(entries->items[i].name, name) == 0) {
@@ -47,8 +46,7 @@ static void apply(struct world_entries *entries, const struct world_change *c)
     }
 }
 
-struct world_file *world_directory_find(
-        const struct world_directory *d, const char *name)
+struct world_file *world_directory_find(const struct world_directory *d, const char *name)
 {
     const struct world_entry *entry = find(&d->now, name);
 
@@ -64,12 +62,10 @@ static struct world_file *create(struct world_directory *d)
     return f;
 }
 
-void world_directory_change(
-        struct world_directory *d, const char *name, const char *to)
+void world_directory_change(struct world_directory *d, const char *name, const char *to)
 {
     struct world_change change = {
-            .file = name[0] == '\0' ? create(d)
-                                    : world_directory_find(d, name)};
+            .file = name[0] == '\0' ? create(d) : world_directory_find(d, name)};
 
     assert(change.file != NULL);
     (void)snprintf(change.name, sizeof(change.name), "%s", name);

@@ -42,13 +42,11 @@ struct world_directory {
 void world_directory_free(struct world_directory *d);
 
 /* NULL: there is no such file. */
-struct world_file *world_directory_find(
-        const struct world_directory *d, const char *name);
+struct world_file *world_directory_find(const struct world_directory *d, const char *name);
 
 /* Creates, renames or removes a file, as in struct world_change. A file that has the name
  * `to` is replaced. */
-void world_directory_change(
-        struct world_directory *d, const char *name, const char *to);
+void world_directory_change(struct world_directory *d, const char *name, const char *to);
 void world_directory_sync(struct world_directory *d);
 void world_directory_crash(struct world *w, struct world_directory *d);
 

@@ -44,8 +44,7 @@ static void start_sinks(struct run *r)
     for (uint64_t node = 1; node <= r->w->options.nodes; node++) {
         if (node == sure || below(r, 2) == 0) {
             (void)world_recv(r->w, node, committing);
-            (void)world_sink(r->w,
-                    &(struct world_sink_options){.node = node, .stage = plain});
+            (void)world_sink(r->w, &(struct world_sink_options){.node = node, .stage = plain});
         }
     }
 }
@@ -53,14 +52,13 @@ static void start_sinks(struct run *r)
 /* Its records fill all windows and queues on the way. */
 static void start_stuck_stage(struct run *r)
 {
-    size_t sink = world_sink(r->w,
-            &(struct world_sink_options){.node = any_node(r), .stage = stuck});
+    size_t sink =
+            world_sink(r->w, &(struct world_sink_options){.node = any_node(r), .stage = stuck});
 
-    (void)world_source(
-            r->w, &(struct world_source_options){.node = any_node(r),
-                          .stage = stuck,
-                          .sinks = 1,
-                          .record_bytes = (size_t)16 << below(r, 12)});
+    (void)world_source(r->w, &(struct world_source_options){.node = any_node(r),
+                                     .stage = stuck,
+                                     .sinks = 1,
+                                     .record_bytes = (size_t)16 << below(r, 12)});
     world_run(r->w, below(r, 50));
     world_hang_program(r->w, sink, true);
 }
@@ -89,8 +87,7 @@ static void add_source(struct run *r)
     r->options[r->count] = (struct world_source_options){.node = any_node(r),
             .stage = below(r, 3) == 0 ? plain : committing,
             .sinks = 1,
-            .records =
-                    records < SOURCE_RECORDS_MAX ? records : SOURCE_RECORDS_MAX,
+            .records = records < SOURCE_RECORDS_MAX ? records : SOURCE_RECORDS_MAX,
             .record_bytes = bytes,
             .keys = 1 + below(r, 1000)};
     start_source(r, r->count++);
@@ -140,8 +137,7 @@ static void end(struct run *r)
     while (!are_done(r)) {
         if (world_now_ms(r->w) > end_ms) {
             world_print_nodes(r->w);
-            world_fail(r->w, 0, "a source has not ended within %d s",
-                    ENDING_MS / 1000);
+            world_fail(r->w, 0, "a source has not ended within %d s", ENDING_MS / 1000);
         }
         world_run(r->w, 200);
     }
@@ -167,8 +163,7 @@ static void run_seed(uint64_t seed)
     settings.memory_budget_bytes = BUDGET_BYTES;
     settings.pool.max_frame_bytes = 1 << 20;
     settings.streams.max_frame_bytes = 1 << 20;
-    settings.streams.window_bytes = (size_t)(256 << 10)
-                                    << prng_below(&chance, 5);
+    settings.streams.window_bytes = (size_t)(256 << 10) << prng_below(&chance, 5);
     begin(&r, &(struct world_options){.nodes = 1 + prng_below(&chance, 3),
                       .seed = seed,
                       .link = {.delay_us = 200, .jitter_us = 300},
@@ -213,8 +208,8 @@ TEST(source_that_attaches_during_an_epoch_does_not_delay_it)
     world_run(r.w, 3000);
     r.options[0] = (struct world_source_options){
             .node = 2, .stage = committing, .sinks = 1, .pace_us = 100};
-    r.options[1] = (struct world_source_options){
-            .node = 1, .stage = committing, .sinks = 1, .records = 1};
+    r.options[1] =
+            (struct world_source_options){.node = 1, .stage = committing, .sinks = 1, .records = 1};
     start_source(&r, 0);
     for (size_t i = 0; i < 20; i++) {
         start_source(&r, 1);

@@ -49,50 +49,44 @@ static struct shuffle_names *table_of(const struct cluster *c, uint64_t node)
     return &world_node(c->w, node)->commit.names;
 }
 
-static const struct shuffle_name *find(
-        const struct cluster *c, uint64_t node, const char *name)
+static const struct shuffle_name *find(const struct cluster *c, uint64_t node, const char *name)
 {
-    return shuffle_names_find(
-            table_of(c, node), bytes_text("orders"), bytes_text(name));
+    return shuffle_names_find(table_of(c, node), bytes_text("orders"), bytes_text(name));
 }
 
-static void make_up_name(
-        struct cluster *c, enum kind kind, char name[static WORLD_STAGE_BYTES])
+static void make_up_name(struct cluster *c, enum kind kind, char name[static WORLD_STAGE_BYTES])
 {
-    (void)snprintf(name, WORLD_STAGE_BYTES,
-            kind == GENERATED ? "%032zx" : "job-%zu", c->names_count++);
+    (void)snprintf(
+            name, WORLD_STAGE_BYTES, kind == GENERATED ? "%032zx" : "job-%zu", c->names_count++);
 }
 
 /* Adds entries to the tables of all nodes, as if their sources had run. An entry with `ended`
  * set to 0 belongs to a source that failed and never returned. */
-static void fill(
-        struct cluster *c, enum kind kind, size_t count, uint64_t ended)
+static void fill(struct cluster *c, enum kind kind, size_t count, uint64_t ended)
 {
     char name[WORLD_STAGE_BYTES];
 
     for (size_t i = 0; i < count; i++) {
         make_up_name(c, kind, name);
         for (uint64_t node = 1; node <= 3; node++) {
-            shuffle_names_set(table_of(c, node),
-                    &(struct shuffle_name){.stage = bytes_text("orders"),
-                            .name = bytes_text(name),
-                            .records = 1,
-                            .ended = ended});
+            shuffle_names_set(
+                    table_of(c, node), &(struct shuffle_name){.stage = bytes_text("orders"),
+                                               .name = bytes_text(name),
+                                               .records = 1,
+                                               .ended = ended});
         }
     }
 }
 
 /* With 0 records, the source runs until the test ends it. */
-static size_t start(
-        struct cluster *c, uint64_t node, const char *name, uint64_t records)
+static size_t start(struct cluster *c, uint64_t node, const char *name, uint64_t records)
 {
-    size_t source =
-            world_source(c->w, &(struct world_source_options){.node = node,
-                                       .stage = "orders",
-                                       .name = name,
-                                       .sinks = 1,
-                                       .records = records,
-                                       .pace_us = 100000});
+    size_t source = world_source(c->w, &(struct world_source_options){.node = node,
+                                               .stage = "orders",
+                                               .name = name,
+                                               .sinks = 1,
+                                               .records = records,
+                                               .pace_us = 100000});
 
     world_recv_check_source(c->w, source);
     return source;
@@ -140,15 +134,14 @@ static size_t count_chosen(const struct cluster *c)
 }
 
 /* Returns the node's answer. */
-static const char *forget(struct cluster *c, uint64_t node, const char *name,
-        enum world_program_state expected)
+static const char *forget(
+        struct cluster *c, uint64_t node, const char *name, enum world_program_state expected)
 {
     char json[256];
     size_t call;
 
     (void)snprintf(json, sizeof(json),
-            "{\"cmd\":\"forget_source\",\"stage\":\"orders\",\"name\":\"%s\"}",
-            name);
+            "{\"cmd\":\"forget_source\",\"stage\":\"orders\",\"name\":\"%s\"}", name);
     call = world_call(c->w, node, json);
     expect_exit(c->w, call, expected, DONE_MS);
     return world_program(c->w, call)->text;
@@ -226,8 +219,7 @@ TEST(name_of_a_running_source_is_not_forgotten)
     assert_int_equal(world_program(c.w, source)->state, WORLD_RUNNING);
     world_kill_program(c.w, source);
     (void)forget(&c, 2, "import", WORLD_DONE);
-    assert_non_null(
-            strstr(forget(&c, 2, "import", WORLD_FAILED), "has no source"));
+    assert_non_null(strstr(forget(&c, 2, "import", WORLD_FAILED), "has no source"));
     close_cluster(&c);
 }
 
@@ -280,15 +272,15 @@ TEST(largest_table_reaches_a_new_node)
     for (size_t i = 0; i < CONTROL_NAMES_MAX; i++) {
         (void)snprintf(name, sizeof(name), "%064zu", i);
         for (uint64_t node = 1; node <= 2; node++) {
-            shuffle_names_set(table_of(&c, node),
-                    &(struct shuffle_name){.stage = bytes_text(name),
-                            .name = bytes_text(name),
-                            .generation = UINT64_MAX,
-                            .number = UINT32_MAX,
-                            .records = UINT64_MAX,
-                            .ended = 2,
-                            .position = bytes_of(position, sizeof(position)),
-                            .position_at = UINT64_MAX});
+            shuffle_names_set(
+                    table_of(&c, node), &(struct shuffle_name){.stage = bytes_text(name),
+                                                .name = bytes_text(name),
+                                                .generation = UINT64_MAX,
+                                                .number = UINT32_MAX,
+                                                .records = UINT64_MAX,
+                                                .ended = 2,
+                                                .position = bytes_of(position, sizeof(position)),
+                                                .position_at = UINT64_MAX});
         }
     }
     expect_exit(c.w, start(&c, 1, "first", 3), WORLD_DONE, DONE_MS);

@@ -32,14 +32,13 @@ static void open(struct cluster *c)
 
 static size_t start_source(struct cluster *c, uint64_t node)
 {
-    size_t source =
-            world_source(c->w, &(struct world_source_options){.node = node,
-                                       .stage = "orders",
-                                       .name = "import",
-                                       .sinks = 1,
-                                       .records = RECORDS,
-                                       .pace_us = PACE_US,
-                                       .keys = 10});
+    size_t source = world_source(c->w, &(struct world_source_options){.node = node,
+                                               .stage = "orders",
+                                               .name = "import",
+                                               .sinks = 1,
+                                               .records = RECORDS,
+                                               .pace_us = PACE_US,
+                                               .keys = 10});
 
     world_recv_check_source(c->w, source);
     return source;

@@ -7,8 +7,7 @@ enum {
     STAGGER_MS = 400, /* the longest time between two signals */
 };
 
-static void await(struct world *w, world_condition *holds, uint64_t about,
-        const char *what)
+static void await(struct world *w, world_condition *holds, uint64_t about, const char *what)
 {
     if (!world_within(w, holds, about, PATIENCE_MS)) {
         agreement_print(w);
@@ -25,8 +24,7 @@ bool operator_has_stable_voters(struct world *w, uint64_t unused)
         const struct commit *c = &w->nodes[i]->core.commit;
 
         if (w->nodes[i]->is_up &&
-                (!commit_self(c)->active || c->lead.is_new ||
-                        c->lead.state == COMMIT_ELECTING ||
+                (!commit_self(c)->active || c->lead.is_new || c->lead.state == COMMIT_ELECTING ||
                         c->roster.history != a->roster.history)) {
             return false;
         }
@@ -42,16 +40,14 @@ bool operator_may_use(struct world *w, uint64_t node)
     if (n == NULL) {
         return false;
     }
-    has_heard =
-            recvs_of(w)->agreement.epoch == 0 || n->commit.roster.history != 0;
+    has_heard = recvs_of(w)->agreement.epoch == 0 || n->commit.roster.history != 0;
     for (size_t i = 0; i < n->commit.members->count; i++) {
         has_heard |= n->commit.members->items[i].facts.epochs.history != 0;
     }
     return has_heard;
 }
 
-int operator_forget(struct world *w, uint64_t node, struct commit_forget forget,
-        struct error *err)
+int operator_forget(struct world *w, uint64_t node, struct commit_forget forget, struct error *err)
 {
     struct world_node *n = world_node_at(w, node);
     uint64_t end_ms = world_now_ms(w) + PATIENCE_MS;
@@ -65,8 +61,7 @@ int operator_forget(struct world *w, uint64_t node, struct commit_forget forget,
             world_fail(w, node, "does not finish weft forget node");
         }
         world_set_clock(w, n);
-        code = commit_forget_continue(
-                &n->core.commit, world_clock_ms(n), &forget, &is_done, err);
+        code = commit_forget_continue(&n->core.commit, world_clock_ms(n), &forget, &is_done, err);
         world_settle(w, n);
         world_run(w, REPEAT_MS);
     }
@@ -77,8 +72,7 @@ int operator_forget(struct world *w, uint64_t node, struct commit_forget forget,
 
 /* Returns whether a majority of these voters would still have their disks without that node. A node
  * that is down is assumed to have the disk id with which it last ran. */
-static bool can_spare(
-        struct world *w, const struct commit_roster *roster, uint64_t node)
+static bool can_spare(struct world *w, const struct commit_roster *roster, uint64_t node)
 {
     const struct agreement *a = &recvs_of(w)->agreement;
     size_t intact = 0;
@@ -86,8 +80,7 @@ static bool can_spare(
     for (size_t i = 0; i < roster->voters_count; i++) {
         const struct control_node *voter = &roster->voters[i];
 
-        if (voter->id != node &&
-                a->nodes[voter->id].disk == voter->incarnation) {
+        if (voter->id != node && a->nodes[voter->id].disk == voter->incarnation) {
             intact++;
         }
     }
@@ -116,8 +109,7 @@ static bool is_any_node_joining(struct world *w)
     for (uint64_t i = 1; i <= w->options.nodes; i++) {
         const struct node *n = world_node(w, i);
 
-        if (n != NULL && n->commit.roster.history == 0 &&
-                operator_may_use(w, i)) {
+        if (n != NULL && n->commit.roster.history == 0 && operator_may_use(w, i)) {
             return true;
         }
     }
@@ -127,12 +119,10 @@ static bool is_any_node_joining(struct world *w)
 static void replace_disk(struct trouble *t, uint64_t node)
 {
     if (world_node(t->w, node) != NULL) {
-        world_apply(t->w, node,
-                prng_below(t->chance, 2) == 0 ? WORLD_KILL : WORLD_LOSE);
+        world_apply(t->w, node, prng_below(t->chance, 2) == 0 ? WORLD_KILL : WORLD_LOSE);
         world_run(t->w, 1 + prng_below(t->chance, STAGGER_MS));
     }
-    if (world_node(t->w, node) == NULL && can_lose_disk(t->w, node) &&
-            !is_any_node_joining(t->w)) {
+    if (world_node(t->w, node) == NULL && can_lose_disk(t->w, node) && !is_any_node_joining(t->w)) {
         world_trace(t->w, node, "gets an empty disk");
         t->is_away[node] = false;
         world_restart(t->w, node, false);
@@ -143,8 +133,7 @@ static void replace_disk(struct trouble *t, uint64_t node)
 
 static void stop_all(struct trouble *t)
 {
-    static const enum world_fault faults[] = {
-            WORLD_STOP, WORLD_STOP, WORLD_KILL, WORLD_LOSE};
+    static const enum world_fault faults[] = {WORLD_STOP, WORLD_STOP, WORLD_KILL, WORLD_LOSE};
     enum world_fault fault = faults[prng_below(t->chance, 4)];
 
     for (uint64_t node = 1; node <= t->nodes; node++) {
@@ -156,8 +145,7 @@ static void stop_all(struct trouble *t)
 
 static void begin_outage(struct trouble *t, uint64_t node)
 {
-    uint64_t end_ms =
-            world_now_ms(t->w) + OUTAGE_MS + prng_below(t->chance, OUTAGE_MS);
+    uint64_t end_ms = world_now_ms(t->w) + OUTAGE_MS + prng_below(t->chance, OUTAGE_MS);
 
     if (prng_below(t->chance, 2) == 0) {
         world_isolate(t->w, node);
@@ -236,8 +224,7 @@ void operator_shrink(struct trouble *t)
 static bool knows_latest_epoch(struct world *w, uint64_t node)
 {
     return operator_has_stable_voters(w, 0) &&
-           commit_log_head(&world_node(w, node)->commit.log) ==
-                   recvs_of(w)->agreement.epoch;
+           commit_log_head(&world_node(w, node)->commit.log) == recvs_of(w)->agreement.epoch;
 }
 
 static bool has_lost_majority(struct world *w, uint64_t node)
@@ -245,8 +232,7 @@ static bool has_lost_majority(struct world *w, uint64_t node)
     struct error why;
 
     return world_agrees(w, 0) &&
-           commit_find_trouble(&world_node(w, node)->commit, &why) ==
-                   COMMIT_TROUBLE_MAJORITY;
+           commit_find_trouble(&world_node(w, node)->commit, &why) == COMMIT_TROUBLE_MAJORITY;
 }
 
 static void restart_empty(struct world *w, const struct commit_forget *lost)
@@ -269,8 +255,7 @@ void operator_recover(struct trouble *t)
     await(t->w, knows_latest_epoch, survivor, "a node knows the latest epoch");
     for (size_t i = 0; i < roster->voters_count; i++) {
         if (roster->voters[i].id != survivor &&
-                commit_roster_is_majority(
-                        roster, roster->voters_count - lost.count)) {
+                commit_roster_is_majority(roster, roster->voters_count - lost.count)) {
             lost.ids[lost.count++] = roster->voters[i].id;
             world_apply(t->w, roster->voters[i].id, WORLD_LOSE);
         }

@@ -16,8 +16,7 @@ bool operator_may_use(struct world *w, uint64_t node);
 
 /* Runs `weft forget node` on a node, and returns its result. ERR_INVALID is a refusal. The run
  * fails if the command does not end. */
-int operator_forget(struct world *w, uint64_t node, struct commit_forget forget,
-        struct error *err);
+int operator_forget(struct world *w, uint64_t node, struct commit_forget forget, struct error *err);
 
 /* Makes one random change, which may overlap with any fault: a node leaves, joins or has its disk
  * replaced, all nodes stop at once, or the network is split for more than 9 s. A disk is replaced

@@ -13,12 +13,8 @@ static uint64_t count_records(const struct world *w, const char *stage)
     for (size_t i = 0; i < all->count; i++) {
         const struct world_entries *files = &all->items[i]->directory.now;
 
-        for (size_t k = 0;
-                k < files->count && strcmp(all->items[i]->stage, stage) == 0;
-                k++) {
-            records += is_final(files->items[k].name)
-                               ? files->items[k].file->count
-                               : 0;
+        for (size_t k = 0; k < files->count && strcmp(all->items[i]->stage, stage) == 0; k++) {
+            records += is_final(files->items[k].name) ? files->items[k].file->count : 0;
         }
     }
     return records;
@@ -50,8 +46,7 @@ void progress_print(const struct progress *p)
     (void)fprintf(w->options.out,
             "seed %" PRIu64 ": at %" PRIu64 " ms, stage %s has stood still for "
             "%" PRIu64 " ms or more, with %" PRIu64 " records in files\n",
-            w->options.seed, world_now_ms(w), p->stage,
-            world_now_ms(w) - p->since_ms, p->records);
+            w->options.seed, world_now_ms(w), p->stage, world_now_ms(w) - p->since_ms, p->records);
     for (uint64_t i = 1; i <= w->options.nodes; i++) {
         const struct node *n = world_node(w, i);
 
@@ -62,9 +57,9 @@ void progress_print(const struct progress *p)
         for (size_t k = 0; k < n->commit.waiting.count; k++) {
             const struct shuffle_wait *wait = &n->commit.waiting.items[k];
 
-            (void)fprintf(w->options.out, "  %.*s %.*s\n",
-                    (int)wait->stage.size, (const char *)wait->stage.data,
-                    (int)wait->text.size, (const char *)wait->text.data);
+            (void)fprintf(w->options.out, "  %.*s %.*s\n", (int)wait->stage.size,
+                    (const char *)wait->stage.data, (int)wait->text.size,
+                    (const char *)wait->text.data);
         }
     }
     agreement_print(w);

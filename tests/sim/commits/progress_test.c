@@ -83,16 +83,14 @@ static void join(struct cluster *c)
 }
 
 /* `records` 0: until the end of the test. */
-static size_t start_source(
-        struct cluster *c, uint64_t node, const char *stage, uint64_t records)
+static size_t start_source(struct cluster *c, uint64_t node, const char *stage, uint64_t records)
 {
-    size_t source =
-            world_source(c->w, &(struct world_source_options){.node = node,
-                                       .stage = stage,
-                                       .sinks = 1,
-                                       .records = records,
-                                       .pace_us = PACE_MS * 1000,
-                                       .keys = 20});
+    size_t source = world_source(c->w, &(struct world_source_options){.node = node,
+                                               .stage = stage,
+                                               .sinks = 1,
+                                               .records = records,
+                                               .pace_us = PACE_MS * 1000,
+                                               .keys = 20});
 
     world_recv_check_source(c->w, source);
     return source;
@@ -349,8 +347,7 @@ FIXTURE_TEST(slow_disk_of_another_stage_does_not_delay_commits)
     c->events->write_us = SLOW_MS * 1000;
     settle(c);
     watch(c, 2 * WATCH_MS);
-    assert_true(progress_of(c->w, events).records >
-                before + 2 * WATCH_MS / PACE_MS / 4);
+    assert_true(progress_of(c->w, events).records > before + 2 * WATCH_MS / PACE_MS / 4);
     end(c);
 }
 
@@ -389,13 +386,12 @@ FIXTURE_TEST(lost_source_of_another_stage_does_not_delay_commits)
 static void start_large_source(
         struct cluster *c, uint64_t node, const char *stage, uint64_t pace_us)
 {
-    world_recv_check_source(c->w,
-            world_source(c->w, &(struct world_source_options){.node = node,
-                                       .stage = stage,
-                                       .sinks = 1,
-                                       .pace_us = pace_us,
-                                       .record_bytes = 32 * 1024,
-                                       .keys = 20}));
+    world_recv_check_source(c->w, world_source(c->w, &(struct world_source_options){.node = node,
+                                                             .stage = stage,
+                                                             .sinks = 1,
+                                                             .pace_us = pace_us,
+                                                             .record_bytes = 32 * 1024,
+                                                             .keys = 20}));
 }
 
 /* No epoch is decided for so long that the source's node sends no further records: those
@@ -475,20 +471,18 @@ FIXTURE_TEST(connection_that_dies_in_silence_is_replaced)
 
 /* The only sink of a stage has no uncommitted records when its node becomes unreachable for so
  * long that the source gives it up. The sink itself notices nothing. */
-static void check_outage(
-        struct cluster *c, uint64_t source_node, uint64_t sink_node)
+static void check_outage(struct cluster *c, uint64_t source_node, uint64_t sink_node)
 {
     size_t source;
 
     start_nodes(c);
     join(c);
     (void)world_recv(c->w, sink_node, orders);
-    source = world_source(
-            c->w, &(struct world_source_options){.node = source_node,
-                          .stage = orders,
-                          .sinks = 1,
-                          .records = 2,
-                          .pace_us = 2 * FIRST_MS * 1000});
+    source = world_source(c->w, &(struct world_source_options){.node = source_node,
+                                        .stage = orders,
+                                        .sinks = 1,
+                                        .records = 2,
+                                        .pace_us = 2 * FIRST_MS * 1000});
     world_recv_check_source(c->w, source);
     assert_true(world_within(c->w, have_begun, 1, 3 * FIRST_MS));
     world_set_tcp_cut(c->w, source_node, sink_node, true);
@@ -517,12 +511,11 @@ FIXTURE_TEST(sink_is_used_again_after_the_leader_could_not_reach_it)
 static uint64_t time_to_send(struct cluster *c, uint64_t bytes)
 {
     uint64_t begun_ms = world_now_ms(c->w);
-    size_t source = world_source(
-            c->w, &(struct world_source_options){.node = EVENTS_SOURCE,
-                          .stage = orders,
-                          .sinks = 1,
-                          .records = bytes / 4096,
-                          .record_bytes = 4096});
+    size_t source = world_source(c->w, &(struct world_source_options){.node = EVENTS_SOURCE,
+                                               .stage = orders,
+                                               .sinks = 1,
+                                               .records = bytes / 4096,
+                                               .record_bytes = 4096});
 
     world_recv_check_source(c->w, source);
     assert_true(world_within(c->w, world_is_over, source, ENDING_MS));

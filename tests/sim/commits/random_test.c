@@ -24,20 +24,19 @@ static void run_seed(uint64_t seed, void (*procedure)(struct trouble *t))
 
     prng_init(&chance, seed ^ 0x5eed);
     nodes = 1 + (size_t)prng_below(&chance, NODES_MAX);
-    settings = commits_settings(seed % 2 == 1 ? (uint32_t)nodes : 0,
-            1000 + prng_below(&chance, 4000));
+    settings =
+            commits_settings(seed % 2 == 1 ? (uint32_t)nodes : 0, 1000 + prng_below(&chance, 4000));
     if (prng_below(&chance, 4) == 0) {
         commits_limit_memory(&settings, MEMORY_BYTES);
     }
-    commits_begin(
-            &c, world_open(&(struct world_options){.nodes = nodes,
-                        .seed = seed,
-                        .link = {.delay_us = 200, .jitter_us = 300},
-                        .buffer_bytes = (size_t)4096 << prng_below(&chance, 6),
-                        .has_disk = true,
-                        .store_us = prng_below(&chance, 50000),
-                        .store_fails = prng_below(&chance, 4) == 0 ? 0.05 : 0.0,
-                        .like = &settings}));
+    commits_begin(&c, world_open(&(struct world_options){.nodes = nodes,
+                              .seed = seed,
+                              .link = {.delay_us = 200, .jitter_us = 300},
+                              .buffer_bytes = (size_t)4096 << prng_below(&chance, 6),
+                              .has_disk = true,
+                              .store_us = prng_below(&chance, 50000),
+                              .store_fails = prng_below(&chance, 4) == 0 ? 0.05 : 0.0,
+                              .like = &settings}));
     c.changes_members = procedure != NULL;
     commits_run(&c, TROUBLE_MS);
     if (procedure != NULL) {
@@ -110,9 +109,8 @@ TEST(lost_decision_does_not_hold_up_a_source)
     assert_true(head(w, 2) == before && head(w, 3) == before);
     world_break(w, 1, 2);
     world_break(w, 1, 3);
-    source = world_source(w,
-            &(struct world_source_options){
-                    .node = 1, .stage = "orders", .sinks = 2, .records = 100});
+    source = world_source(w, &(struct world_source_options){
+                                     .node = 1, .stage = "orders", .sinks = 2, .records = 100});
     world_recv_check_source(w, source);
     expect_exit(w, source, WORLD_DONE, 10000);
     world_run(w, 1000); /* in which the sinks name their files */

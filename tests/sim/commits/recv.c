@@ -33,8 +33,7 @@ static void end(struct world *w, struct world_recv *r, const char *why)
 
 /* --- steps --------------------------------------------------------------------- */
 
-static struct world_file *file_at(
-        struct world *w, const struct world_recv *r, const char *name)
+static struct world_file *file_at(struct world *w, const struct world_recv *r, const char *name)
 {
     struct world_file *f = world_directory_find(&r->directory, name);
 
@@ -44,16 +43,14 @@ static struct world_file *file_at(
     return f;
 }
 
-static void check_free(
-        struct world *w, const struct world_recv *r, const char *name)
+static void check_free(struct world *w, const struct world_recv *r, const char *name)
 {
     if (world_directory_find(&r->directory, name) != NULL) {
         world_fail(w, r->node, "recv: the file %s exists already", name);
     }
 }
 
-static void append(
-        struct world *w, struct world_recv *r, const char *from, const char *to)
+static void append(struct world *w, struct world_recv *r, const char *from, const char *to)
 {
     const struct world_file *source = file_at(w, r, from);
     struct world_file *target = file_at(w, r, to);
@@ -63,8 +60,7 @@ static void append(
     }
 }
 
-static void perform(
-        struct world *w, struct world_recv *r, const struct commit_step *s)
+static void perform(struct world *w, struct world_recv *r, const struct commit_step *s)
 {
     struct world_directory *d = &r->directory;
     struct world_file *f;
@@ -108,8 +104,7 @@ static void perform(
     }
 }
 
-static bool step(
-        struct world *w, struct world_recv *r, struct commit_files *files)
+static bool step(struct world *w, struct world_recv *r, struct commit_files *files)
 {
     static const char *const names[] = {[COMMIT_CREATE] = "create",
             [COMMIT_CHECK] = "check",
@@ -127,8 +122,7 @@ static bool step(
     if (!commit_files_next(files, &next)) {
         return false;
     }
-    world_trace(
-            w, r->node, "recv: %s %s %s", names[next.kind], next.name, next.to);
+    world_trace(w, r->node, "recv: %s %s %s", names[next.kind], next.name, next.to);
     perform(w, r, &next);
     return true;
 }
@@ -146,8 +140,7 @@ static bool on_step(struct world *w, struct world_program *c)
     return true;
 }
 
-static void on_record(struct world *w, struct world_program *c,
-        const struct world_record *record)
+static void on_record(struct world *w, struct world_program *c, const struct world_record *record)
 {
     struct world_recv *r = c->owner;
     char name[COMMIT_NAME_BYTES];
@@ -159,8 +152,7 @@ static void on_record(struct world *w, struct world_program *c,
     world_file_append(file_at(w, r, name), record);
 }
 
-static void on_mark(struct world *w, struct world_program *c,
-        const struct shuffle_wire_mark *mark)
+static void on_mark(struct world *w, struct world_program *c, const struct shuffle_wire_mark *mark)
 {
     struct world_recv *r = c->owner;
     struct error err;
@@ -168,14 +160,13 @@ static void on_mark(struct world *w, struct world_program *c,
     r->mark = *mark;
     c->next_us = w->now_us + r->mark_us + (r->has_records ? r->write_us : 0);
     r->has_records = false;
-    if (commit_files_mark(&r->files, mark->checkpoint, mark->epoch, &err) !=
-            0) {
+    if (commit_files_mark(&r->files, mark->checkpoint, mark->epoch, &err) != 0) {
         world_fail(w, r->node, "recv: %s", err.text);
     }
 }
 
-static void on_outcome(struct world *w, struct world_program *c,
-        const struct shuffle_wire_outcome *outcome)
+static void on_outcome(
+        struct world *w, struct world_program *c, const struct shuffle_wire_outcome *outcome)
 {
     struct world_recv *r = c->owner;
     enum shuffle_outcome_code code = (enum shuffle_outcome_code)outcome->code;
@@ -208,11 +199,10 @@ static void on_end(struct world *w, struct world_program *c)
 
 static void attach(struct world *w, struct world_recv *r)
 {
-    r->sink = world_program(
-            w, world_sink(w, &(struct world_sink_options){.node = r->node,
-                                     .stage = r->stage,
-                                     .commits = true,
-                                     .number = r->number}));
+    r->sink = world_program(w, world_sink(w, &(struct world_sink_options){.node = r->node,
+                                                     .stage = r->stage,
+                                                     .commits = true,
+                                                     .number = r->number}));
     r->sink->owner = r;
     r->sink->on = (struct world_handlers){.step = on_step,
             .record = on_record,
@@ -239,8 +229,7 @@ static void request(struct world *w, struct world_recv *r)
     char json[128];
 
     (void)snprintf(json, sizeof(json),
-            "{\"cmd\":\"outcome\",\"epoch\":\"%" PRIu64
-            "\",\"checkpoint\":\"%" PRIu64 "\"}",
+            "{\"cmd\":\"outcome\",\"epoch\":\"%" PRIu64 "\",\"checkpoint\":\"%" PRIu64 "\"}",
             r->file.epoch, r->file.checkpoint);
     r->call = world_program(w, world_call(w, r->node, json));
     r->call->owner = r;
@@ -250,8 +239,8 @@ static void request(struct world *w, struct world_recv *r)
 /* The first request, for epoch 0, is for the id of the node. */
 static void begin(struct world *w, struct world_recv *r)
 {
-    commit_files_init(&r->files, bytes_text(r->stage),
-            w->nodes[r->node]->settings.id, prng_u64(&w->rng));
+    commit_files_init(
+            &r->files, bytes_text(r->stage), w->nodes[r->node]->settings.id, prng_u64(&w->rng));
     r->earlier = r->files;
     r->file = (struct commit_file){.epoch = 0};
     r->name[0] = '\0';
@@ -268,26 +257,22 @@ static bool find_next(struct world_recv *r)
     for (size_t i = 0; i < now->count; i++) {
         const char *name = now->items[i].name;
 
-        if (strcmp(name, r->name) > 0 &&
-                (next[0] == '\0' || strcmp(name, next) < 0) &&
+        if (strcmp(name, r->name) > 0 && (next[0] == '\0' || strcmp(name, next) < 0) &&
                 commit_files_parse(&r->file, bytes_text(r->stage), name) &&
                 !commit_files_owns(&r->files, &r->file)) {
             next = name;
         }
     }
     (void)snprintf(r->name, sizeof(r->name), "%s", next);
-    return next[0] != '\0' &&
-           commit_files_parse(&r->file, bytes_text(r->stage), r->name);
+    return next[0] != '\0' && commit_files_parse(&r->file, bytes_text(r->stage), r->name);
 }
 
-static void settle(
-        struct world *w, struct world_recv *r, enum shuffle_outcome_code code)
+static void settle(struct world *w, struct world_recv *r, enum shuffle_outcome_code code)
 {
     if (code == SHUFFLE_OUTCOME_UNKNOWN) {
         r->is_any_unknown = true;
     } else {
-        world_check_decision(
-                w, r->node, r->file.epoch, r->file.checkpoint, code);
+        world_check_decision(w, r->node, r->file.epoch, r->file.checkpoint, code);
         commit_files_settle(&r->earlier, &r->file, code);
     }
     schedule(w, r, STEP_US);
@@ -434,8 +419,7 @@ void world_recv_hang(struct world *w, struct world_recv *r, bool hangs)
     if (!r->is_running || r->hangs == hangs || world_skips(w, r->node)) {
         return;
     }
-    world_trace(w, r->node, "recv of %s %s", r->stage,
-            hangs ? "is paused" : "continues");
+    world_trace(w, r->node, "recv of %s %s", r->stage, hangs ? "is paused" : "continues");
     r->hangs = hangs;
     if (r->sink != NULL) {
         r->sink->hangs = hangs;

@@ -85,8 +85,7 @@ static inline struct recvs *recvs_of(const struct world *w)
 
 /* Starts the command at a node that is up, with the directory that this node and stage
  * had before. It must have ended there. */
-struct world_recv *world_recv(
-        struct world *w, uint64_t node, const char *stage);
+struct world_recv *world_recv(struct world *w, uint64_t node, const char *stage);
 /* The same for one of several, each with its directory. */
 struct world_recv *world_recv_beside(
         struct world *w, uint64_t node, const char *stage, size_t place);
@@ -101,13 +100,12 @@ bool world_recv_is_settled(const struct world_recv *r);
 /* The log of the node's decided epochs. */
 void world_check_log(struct world *w, struct world_node *n);
 /* A program received this outcome of a cut. */
-void world_check_decision(struct world *w, uint64_t node, uint64_t epoch,
-        uint64_t cut, enum shuffle_outcome_code code);
+void world_check_decision(struct world *w, uint64_t node, uint64_t epoch, uint64_t cut,
+        enum shuffle_outcome_code code);
 /* The files with final names. */
 void world_check_files(struct world *w, const char *stage);
 /* A file gets its final name. */
-void world_check_name(
-        struct world *w, const struct world_recv *r, const char *name);
+void world_check_name(struct world *w, const struct world_recv *r, const char *name);
 /* Checks the outcomes and the end of a source whose sinks are all such commands. */
 void world_recv_check_source(struct world *w, size_t source);
 /* At the end of a run each command has settled its files. */

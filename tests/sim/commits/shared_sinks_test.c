@@ -27,10 +27,8 @@ struct story {
 static void start_all(struct story *s)
 {
     for (size_t i = 0; i < 2 * SINKS; i++) {
-        if (i % SINKS < s->places[i / SINKS] &&
-                (s->sinks[i] == NULL || !s->sinks[i]->is_running)) {
-            s->sinks[i] =
-                    world_recv_beside(s->w, 1 + i / SINKS, stage, i % SINKS);
+        if (i % SINKS < s->places[i / SINKS] && (s->sinks[i] == NULL || !s->sinks[i]->is_running)) {
+            s->sinks[i] = world_recv_beside(s->w, 1 + i / SINKS, stage, i % SINKS);
         }
     }
 }
@@ -90,8 +88,7 @@ static size_t count_writers(const struct story *s)
 
 static void run_seed(uint64_t seed)
 {
-    struct node_options settings =
-            commits_settings(seed % 2 == 1 ? NODES : 0, 2000);
+    struct node_options settings = commits_settings(seed % 2 == 1 ? NODES : 0, 2000);
     struct story s = {.w = world_open(&(struct world_options){.nodes = NODES,
                               .seed = seed,
                               .link = {.delay_us = 200, .jitter_us = 300},
@@ -106,16 +103,14 @@ static void run_seed(uint64_t seed)
     recvs_open(&s.all, s.w);
     assert_true(world_within(s.w, world_agrees, 0, 10000));
     start_all(&s);
-    source = world_source(
-            s.w, &(struct world_source_options){.node = NODES,
-                         .stage = stage,
-                         .sinks = 1,
-                         .pace_us = 500 + prng_below(&s.chance, 5000),
-                         .record_bytes = (size_t)16 << prng_below(&s.chance, 8),
-                         .keys = 100});
+    source = world_source(s.w, &(struct world_source_options){.node = NODES,
+                                       .stage = stage,
+                                       .sinks = 1,
+                                       .pace_us = 500 + prng_below(&s.chance, 5000),
+                                       .record_bytes = (size_t)16 << prng_below(&s.chance, 8),
+                                       .keys = 100});
     world_recv_check_source(s.w, source);
-    for (uint64_t end_ms = world_now_ms(s.w) + TROUBLE_MS;
-            world_now_ms(s.w) < end_ms;) {
+    for (uint64_t end_ms = world_now_ms(s.w) + TROUBLE_MS; world_now_ms(s.w) < end_ms;) {
         world_run(s.w, 1 + prng_below(&s.chance, 1000));
         disturb(&s);
     }

@@ -19,8 +19,7 @@ struct cluster {
 };
 
 /* The nodes have not started yet. */
-static void create(
-        struct cluster *c, size_t nodes, uint32_t expect, uint64_t seed)
+static void create(struct cluster *c, size_t nodes, uint32_t expect, uint64_t seed)
 {
     *c = (struct cluster){.settings = commits_settings(expect, 4000)};
     c->w = world_open(&(struct world_options){.nodes = nodes,
@@ -47,16 +46,14 @@ static void await(struct cluster *c, world_condition *holds, uint64_t about)
 }
 
 /* With 0 records, the source keeps sending until its input is ended. */
-static size_t start_source(
-        struct cluster *c, uint64_t node, const char *stage, uint64_t records)
+static size_t start_source(struct cluster *c, uint64_t node, const char *stage, uint64_t records)
 {
-    size_t source =
-            world_source(c->w, &(struct world_source_options){.node = node,
-                                       .stage = stage,
-                                       .sinks = 1,
-                                       .records = records,
-                                       .pace_us = 20000,
-                                       .keys = 5});
+    size_t source = world_source(c->w, &(struct world_source_options){.node = node,
+                                               .stage = stage,
+                                               .sinks = 1,
+                                               .records = records,
+                                               .pace_us = 20000,
+                                               .keys = 5});
 
     world_recv_check_source(c->w, source);
     return source;
@@ -64,8 +61,7 @@ static size_t start_source(
 
 static void expect_commit(struct cluster *c, uint64_t node, const char *stage)
 {
-    expect_exit(c->w, start_source(c, node, stage, RECORDS), WORLD_DONE,
-            PATIENCE_MS);
+    expect_exit(c->w, start_source(c, node, stage, RECORDS), WORLD_DONE, PATIENCE_MS);
 }
 
 static void expect_finish(struct cluster *c, size_t source)
@@ -120,8 +116,7 @@ static bool has_voters(struct world *w, uint64_t count)
         const struct control_node *voter = &roster->voters[i];
 
         if (world_is_down(w, voter->id) ||
-                commit_self(commit_at(w, voter->id))->epochs.disk !=
-                        voter->incarnation) {
+                commit_self(commit_at(w, voter->id))->epochs.disk != voter->incarnation) {
             return false;
         }
     }
@@ -140,8 +135,8 @@ TEST(commit_follows_within_a_second_of_killing_any_node)
 
         start(&c, 3, 1 + victim % 3, s.seed);
         world_apply(c.w, victim, WORLD_KILL);
-        expect_exit(c.w, start_source(&c, 1 + (victim + 1) % 3, "orders", 1),
-                WORLD_DONE, FAILOVER_MS);
+        expect_exit(
+                c.w, start_source(&c, 1 + (victim + 1) % 3, "orders", 1), WORLD_DONE, FAILOVER_MS);
         destroy(&c);
     }
 }
@@ -203,8 +198,7 @@ TEST(leaving_voters_stay_until_the_new_list_is_stored)
     c.w->options.store_us = 100000;
     world_apply(c.w, 2, WORLD_STOP);
     world_apply(c.w, 3, WORLD_STOP);
-    for (int ms = 0;
-            ms < PATIENCE_MS && c.all.agreement.roster.voters_count > 1; ms++) {
+    for (int ms = 0; ms < PATIENCE_MS && c.all.agreement.roster.voters_count > 1; ms++) {
         world_run(c.w, 1);
     }
     assert_int_equal(c.all.agreement.roster.voters_count, 1);
@@ -220,8 +214,8 @@ TEST(leaving_voters_stay_until_the_new_list_is_stored)
 
 /* --- weft forget node --- */
 
-static void expect_refusal(struct cluster *c, uint64_t node,
-        struct commit_forget forget, const char *reason)
+static void expect_refusal(
+        struct cluster *c, uint64_t node, struct commit_forget forget, const char *reason)
 {
     struct error err;
 
@@ -250,8 +244,7 @@ TEST(forgetting_a_dead_voter_needs_no_force_and_keeps_the_history)
 
 TEST(forced_recovery_resumes_a_waiting_source)
 {
-    const struct commit_forget both = {
-            .ids = {1, 2}, .count = 2, .is_forced = true};
+    const struct commit_forget both = {.ids = {1, 2}, .count = 2, .is_forced = true};
     struct cluster c;
     uint64_t history;
     size_t source;
@@ -263,10 +256,8 @@ TEST(forced_recovery_resumes_a_waiting_source)
     source = start_source(&c, 3, "orders", RECORDS);
     await(&c, world_agrees, 0);
     assert_true(lacks_majority(c.w, 3));
-    expect_refusal(&c, 3, (struct commit_forget){.ids = {1, 2}, .count = 2},
-            "add --force");
-    expect_refusal(&c, 3,
-            (struct commit_forget){.ids = {1}, .count = 1, .is_forced = true},
+    expect_refusal(&c, 3, (struct commit_forget){.ids = {1, 2}, .count = 2}, "add --force");
+    expect_refusal(&c, 3, (struct commit_forget){.ids = {1}, .count = 1, .is_forced = true},
             "node 2 is missing too");
     assert_false(world_is_over(c.w, source));
     assert_int_equal(operator_forget(c.w, 3, both, NULL), 0);
@@ -281,8 +272,7 @@ TEST(forced_recovery_resumes_a_waiting_source)
 /* The survivors learn each other's new history by gossip, which takes longer than an epoch. */
 TEST(forced_recovery_keeps_the_programs_of_all_survivors)
 {
-    const struct commit_forget lost = {
-            .ids = {1, 2, 3}, .count = 3, .is_forced = true};
+    const struct commit_forget lost = {.ids = {1, 2, 3}, .count = 3, .is_forced = true};
 
     for (struct seeds s = seeds_from(1, 2); seeds_next(&s);) {
         struct cluster c;
@@ -308,8 +298,7 @@ TEST(forced_recovery_keeps_the_programs_of_all_survivors)
 /* Node 5 misses the epoch that confirms the recovery, and no records cause another one. */
 TEST(forced_recovery_finishes_on_a_follower_of_an_idle_cluster)
 {
-    const struct commit_forget lost = {
-            .ids = {1, 2, 3}, .count = 3, .is_forced = true};
+    const struct commit_forget lost = {.ids = {1, 2, 3}, .count = 3, .is_forced = true};
     struct cluster c;
 
     start(&c, 5, 4, 1);
@@ -345,8 +334,7 @@ static const char *const stage_of[] = {NULL, "orders", "events"};
 
 /* Two unconnected nodes each found a history. The first `with_cuts` of them, counted from node 2,
  * also commit records. Then the network is repaired. */
-static void found_two_histories(
-        struct cluster *c, uint64_t with_cuts, uint64_t histories[static 3])
+static void found_two_histories(struct cluster *c, uint64_t with_cuts, uint64_t histories[static 3])
 {
     create(c, 2, 0, 1);
     c->all.agreement.allows_histories = true;
@@ -378,8 +366,7 @@ TEST(lower_history_wins_if_neither_has_cuts)
     struct cluster c;
 
     found_two_histories(&c, 0, histories);
-    expect_one_cluster(
-            &c, histories[1] < histories[2] ? histories[1] : histories[2]);
+    expect_one_cluster(&c, histories[1] < histories[2] ? histories[1] : histories[2]);
     destroy(&c);
 }
 

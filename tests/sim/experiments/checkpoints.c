@@ -17,8 +17,7 @@ static const char stage[] = "words";
 /* A local network. */
 static const struct world_link near = {.delay_us = 200, .jitter_us = 300};
 
-static struct world *cluster(
-        struct trial *t, void (*tune)(struct node_options *o))
+static struct world *cluster(struct trial *t, void (*tune)(struct node_options *o))
 {
     struct world_link link = near;
     struct world_options o = {.has_disk = true,
@@ -34,23 +33,19 @@ static struct world *cluster(
 static void let_flow(struct world *w, uint64_t nodes)
 {
     for (uint64_t node = 2; node <= nodes; node += 2) {
-        (void)world_sink(
-                w, &(struct world_sink_options){.node = node, .stage = stage});
+        (void)world_sink(w, &(struct world_sink_options){.node = node, .stage = stage});
     }
     world_run(w, 2000);
     for (uint64_t node = 1; node <= nodes; node += 2) {
-        (void)world_source(w, &(struct world_source_options){.node = node,
-                                      .stage = stage,
-                                      .sinks = 1,
-                                      .pace_us = 1000});
+        (void)world_source(w, &(struct world_source_options){
+                                      .node = node, .stage = stage, .sinks = 1, .pace_us = 1000});
     }
     world_run(w, 1000);
 }
 
 static bool is_committed(const struct world_program *call)
 {
-    return call->state == WORLD_DONE &&
-           strstr(call->text, "\"outcome\":\"committed\"") != NULL;
+    return call->state == WORLD_DONE && strstr(call->text, "\"outcome\":\"committed\"") != NULL;
 }
 
 /* The duration that the node reports. */
@@ -59,9 +54,7 @@ static double duration_ms(const struct world_program *call)
     static const char before[] = "\"duration_us\":";
     const char *at = strstr(call->text, before);
 
-    return at == NULL ? 0.0
-                      : (double)strtoull(at + sizeof(before) - 1, NULL, 10) /
-                                1000.0;
+    return at == NULL ? 0.0 : (double)strtoull(at + sizeof(before) - 1, NULL, 10) / 1000.0;
 }
 
 /* Requests checkpoints until one is committed. */
@@ -91,10 +84,9 @@ static void run_progress(struct trial *t)
     for (size_t i = 0; i < 20; i++) {
         size_t call = world_barrier(w, trial_any_node(t));
 
-        (void)trial_within(t, w, world_is_over, call, ALIGN_MS + 2000,
-                "a checkpoint ends");
-        (void)trial_claim(t, is_committed(world_program(w, call)),
-                "it was not committed: %s", world_program(w, call)->text);
+        (void)trial_within(t, w, world_is_over, call, ALIGN_MS + 2000, "a checkpoint ends");
+        (void)trial_claim(t, is_committed(world_program(w, call)), "it was not committed: %s",
+                world_program(w, call)->text);
         trial_measure(t, duration_ms(world_program(w, call)));
         world_run(w, prng_below(trial_chance(t), 1000));
     }
@@ -122,16 +114,13 @@ static void run_failover(struct trial *t)
     for (uint64_t victim = 1; victim <= nodes && victim <= 4; victim++) {
         uint64_t start_ms = world_now_ms(w);
 
-        world_apply(w, victim,
-                prng_below(trial_chance(t), 2) == 0 ? WORLD_KILL : WORLD_LOSE);
+        world_apply(w, victim, prng_below(trial_chance(t), 2) == 0 ? WORLD_KILL : WORLD_LOSE);
         if (trial_claim(t, commits_within(w, victim % nodes + 1, 60000),
-                    "no checkpoint is committed after the death of node %d",
-                    (int)victim)) {
+                    "no checkpoint is committed after the death of node %d", (int)victim)) {
             trial_measure(t, (double)(world_now_ms(w) - start_ms));
         }
         world_restart(w, victim, true);
-        (void)trial_within(
-                t, w, world_agrees, 0, SETTLING_MS, "the killed node is back");
+        (void)trial_within(t, w, world_agrees, 0, SETTLING_MS, "the killed node is back");
     }
     trial_end(t, w);
 }
@@ -158,8 +147,8 @@ static void run_paused_leader(struct trial *t)
         world_run(w, trial_row(t)->ms);
         world_strike(w, 1, WORLD_STRIKE_NONE, 0);
         world_apply(w, 1, WORLD_RESUME);
-        (void)trial_within(t, w, world_agrees, 0, SETTLING_MS,
-                "the leader that stood still is back");
+        (void)trial_within(
+                t, w, world_agrees, 0, SETTLING_MS, "the leader that stood still is back");
         (void)trial_claim(t, commits_within(w, 2, 2 * ALIGN_MS + 4000),
                 "no checkpoint is committed after the leader stood still");
     }
@@ -186,21 +175,18 @@ static void run_two_sides(struct trial *t)
     size_t before;
 
     let_flow(w, 5);
-    (void)trial_claim(
-            t, commits_within(w, 1, ALIGN_MS), "no checkpoint is committed");
+    (void)trial_claim(t, commits_within(w, 1, ALIGN_MS), "no checkpoint is committed");
     world_partition(w, 2);
     world_run(w, trial_row(t)->ms);
     before = world_commits(w);
-    (void)trial_claim(t, !commits_within(w, 1, 20000),
-            "two of five have committed a checkpoint");
-    (void)trial_claim(t, world_commits(w) == before,
-            "two of five nodes have committed a checkpoint");
-    (void)trial_claim(t, commits_within(w, 4, 20000),
-            "three of five cannot commit a checkpoint");
+    (void)trial_claim(t, !commits_within(w, 1, 20000), "two of five have committed a checkpoint");
+    (void)trial_claim(
+            t, world_commits(w) == before, "two of five nodes have committed a checkpoint");
+    (void)trial_claim(t, commits_within(w, 4, 20000), "three of five cannot commit a checkpoint");
     world_heal(w);
     (void)trial_within(t, w, world_agrees, 0, SETTLING_MS, "one cluster again");
-    (void)trial_claim(t, commits_within(w, 1, 2 * ALIGN_MS),
-            "no checkpoint is committed after the healing");
+    (void)trial_claim(
+            t, commits_within(w, 1, 2 * ALIGN_MS), "no checkpoint is committed after the healing");
     trial_end(t, w);
 }
 

@@ -19,8 +19,8 @@ static void many_lives(struct node_options *o)
 /* One node in five is replaced each minute, while others write keys. */
 static void run_churn(struct trial *t)
 {
-    struct world *w = trial_settled(t,
-            &(struct world_options){.like = harness_settings(500, many_lives)});
+    struct world *w =
+            trial_settled(t, &(struct world_options){.like = harness_settings(500, many_lives)});
     size_t nodes = trial_row(t)->nodes;
     uint64_t gap_ms = MINUTE_MS / (nodes / 5);
     uint64_t end_ms = world_now_ms(w) + trial_row(t)->ms;
@@ -42,8 +42,8 @@ static void run_churn(struct trial *t)
             trial_measure(t, trial_intervals(w, world_probe_took_ms(w, i)));
         }
     }
-    (void)trial_claim(t, world_false_deaths(w) == 0,
-            "%zu were found dead that were alive", world_false_deaths(w));
+    (void)trial_claim(t, world_false_deaths(w) == 0, "%zu were found dead that were alive",
+            world_false_deaths(w));
     trial_end(t, w);
 }
 
@@ -58,8 +58,7 @@ static const struct experiment_row rows_of_churn[] = {
 /* All nodes lose power and restart. */
 static void run_mass_restart(struct trial *t)
 {
-    struct world *w =
-            trial_settled(t, &(struct world_options){.has_disk = true});
+    struct world *w = trial_settled(t, &(struct world_options){.has_disk = true});
     size_t nodes = trial_row(t)->nodes;
     uint64_t start_ms;
 
@@ -91,8 +90,7 @@ static const struct experiment_row rows_of_restarts[] = {
  * newer generation. */
 static void run_clocks(struct trial *t)
 {
-    struct world *w =
-            trial_settled(t, &(struct world_options){.has_disk = true});
+    struct world *w = trial_settled(t, &(struct world_options){.has_disk = true});
     int64_t step_ms = (int64_t)trial_row(t)->ms;
 
     world_step_clock(w, 1, step_ms);
@@ -103,19 +101,18 @@ static void run_clocks(struct trial *t)
     for (uint64_t node = 1; node <= 2; node++) {
         world_apply(w, node, WORLD_KILL);
         world_restart(w, node, true);
-        (void)trial_within(t, w, world_agrees, 0, SETTLING_MS,
-                "the new life under the other clock counts");
+        (void)trial_within(
+                t, w, world_agrees, 0, SETTLING_MS, "the new life under the other clock counts");
         world_set(w, node, "clock", "jumped");
-        (void)trial_within(t, w, world_converged, 0, SETTLING_MS,
-                "what the new life writes arrives");
+        (void)trial_within(
+                t, w, world_converged, 0, SETTLING_MS, "what the new life writes arrives");
     }
     trial_end(t, w);
 }
 
 static const struct experiment_row rows_of_clocks[] = {
         {"an hour, both ways", 5, 0, 60 * MINUTE_MS, 0, 4, false},
-        {"a year, both ways", 5, 0, (uint64_t)365 * 24 * 60 * MINUTE_MS, 0, 4,
-                false},
+        {"a year, both ways", 5, 0, (uint64_t)365 * 24 * 60 * MINUTE_MS, 0, 4, false},
 };
 
 /* --- identities --------------------------------------------------------------- */
@@ -132,10 +129,9 @@ static void run_duplicate_ids(struct trial *t)
     world_run_intervals(w, 1);
     world_set_id(w, last, 1);
     world_restart(w, last, false);
-    if (trial_within(t, w, world_is_down, last, MINUTE_MS,
-                "the node with a duplicate id exits")) {
-        (void)trial_claim(t, world_node(w, 1) != NULL,
-                "the first node with this id has exited, too");
+    if (trial_within(t, w, world_is_down, last, MINUTE_MS, "the node with a duplicate id exits")) {
+        (void)trial_claim(
+                t, world_node(w, 1) != NULL, "the first node with this id has exited, too");
     }
     world_set_id(w, last, last);
     world_restart(w, last, false);
@@ -171,8 +167,7 @@ static void run_reused_addresses(struct trial *t)
     for (uint64_t a = 1; a <= half; a++) {
         for (uint64_t b = half + 1; b <= 2 * half; b++) {
             (void)trial_claim(t, !world_knows(w, a, b) && !world_knows(w, b, a),
-                    "node %d and node %d of two clusters know each other",
-                    (int)a, (int)b);
+                    "node %d and node %d of two clusters know each other", (int)a, (int)b);
         }
     }
     world_check_end(w);
@@ -190,8 +185,8 @@ static const struct experiment_row rows_of_addresses[] = {
  * member is evicted. */
 static void run_many_dead(struct trial *t)
 {
-    struct world *w = trial_settled(t,
-            &(struct world_options){.like = harness_settings(500, many_lives)});
+    struct world *w =
+            trial_settled(t, &(struct world_options){.like = harness_settings(500, many_lives)});
     size_t nodes = trial_row(t)->nodes;
 
     for (size_t life = 0; life < DEAD_PER_NODE; life++) {
@@ -202,8 +197,7 @@ static void run_many_dead(struct trial *t)
         }
         world_run(w, 3 * world_interval_ms(w));
     }
-    (void)trial_within(t, w, world_agrees, 0, SETTLING_MS,
-            "all nodes agree on the live members");
+    (void)trial_within(t, w, world_agrees, 0, SETTLING_MS, "all nodes agree on the live members");
     for (size_t i = 0; i < 20; i++) {
         world_probe(w, trial_any_node(t));
         world_run(w, 300);

@@ -14,19 +14,17 @@ static struct node_options any_settings(struct trial *t, uint64_t initial)
 {
     static const uint32_t limits[] = {1, 3, 5, 5};
     struct prng *chance = trial_chance(t);
-    struct node_options settings = commits_settings(
-            prng_below(chance, 2) == 0 ? (uint32_t)initial : 0, ALIGN_MS);
+    struct node_options settings =
+            commits_settings(prng_below(chance, 2) == 0 ? (uint32_t)initial : 0, ALIGN_MS);
 
     settings.voters_max = limits[prng_below(chance, 4)];
     return settings;
 }
 
-static struct world_options options_of(
-        struct trial *t, const struct node_options *settings)
+static struct world_options options_of(struct trial *t, const struct node_options *settings)
 {
-    return (struct world_options){.link = {.delay_us = 200,
-                                          .jitter_us = 300,
-                                          .loss = trial_row(t)->loss},
+    return (struct world_options){
+            .link = {.delay_us = 200, .jitter_us = 300, .loss = trial_row(t)->loss},
             .has_disk = true,
             .store_us = STORE_US,
             .like = settings};
@@ -63,16 +61,14 @@ static void run_members(struct trial *t)
     struct world *w = trial_world(t, &options);
     struct commits c;
 
-    for (uint64_t i = 0, first = trial_any_node(t); i < row->nodes - initial;
-            i++) {
+    for (uint64_t i = 0, first = trial_any_node(t); i < row->nodes - initial; i++) {
         world_hold(w, 1 + (first + i) % row->nodes);
     }
     commits_begin(&c, w);
     c.changes_members = true;
     commits_run(&c, row->ms / 2);
     if (procedure > 0) {
-        commits_perform(
-                &c, procedure == 1 ? operator_shrink : operator_recover);
+        commits_perform(&c, procedure == 1 ? operator_shrink : operator_recover);
     }
     commits_run(&c, row->ms / 2);
     end(t, &c);

@@ -57,8 +57,7 @@ struct experiment {
 };
 
 /* Both fields of the table. */
-#define EXPERIMENT_ROWS(table)                                                 \
-    .rows = (table), .rows_count = sizeof(table) / sizeof((table)[0])
+#define EXPERIMENT_ROWS(table) .rows = (table), .rows_count = sizeof(table) / sizeof((table)[0])
 
 /* Each list ends with an experiment without a name. */
 extern const struct experiment key_experiments[]; /* P1, P5 */
@@ -87,8 +86,7 @@ void trial_often(struct node_options *o);
 
 /* The same, 20 intervals after all nodes agree on the members. Up to 100 nodes have
  * streams. */
-struct world *trial_settled(
-        struct trial *t, const struct world_options *options);
+struct world *trial_settled(struct trial *t, const struct world_options *options);
 
 /* A random node of the row. */
 uint64_t trial_any_node(struct trial *t);
@@ -107,8 +105,8 @@ bool trial_claim(struct trial *t, bool is_so, const char *format, ...)
         __attribute__((format(printf, 3, 4)));
 
 /* world_within, as a claim. */
-bool trial_within(struct trial *t, struct world *w, world_condition *claim,
-        uint64_t about, uint64_t ms, const char *what);
+bool trial_within(struct trial *t, struct world *w, world_condition *claim, uint64_t about,
+        uint64_t ms, const char *what);
 
 /* Converts milliseconds into gossip intervals of this world. */
 double trial_intervals(const struct world *w, uint64_t ms);

@@ -17,8 +17,8 @@ enum {
 
 static void claim_no_false_deaths(struct trial *t, struct world *w)
 {
-    (void)trial_claim(t, world_false_deaths(w) == 0,
-            "%zu were found dead that were alive", world_false_deaths(w));
+    (void)trial_claim(t, world_false_deaths(w) == 0, "%zu were found dead that were alive",
+            world_false_deaths(w));
 }
 
 /* --- detection ----------------------------------------------------------------- */
@@ -31,14 +31,13 @@ struct strike {
     bool closes_ports; /* its system refuses connections, which proves its death */
 };
 
-static void measure_death(struct trial *t, struct world *w, uint64_t victim,
-        const struct strike *strike)
+static void measure_death(
+        struct trial *t, struct world *w, uint64_t victim, const struct strike *strike)
 {
     uint64_t start_ms = world_now_ms(w);
     double took;
 
-    if (trial_within(t, w, world_agrees_down, victim, MINUTE_MS,
-                "every survivor finds it dead")) {
+    if (trial_within(t, w, world_agrees_down, victim, MINUTE_MS, "every survivor finds it dead")) {
         took = trial_intervals(w, world_now_ms(w) - start_ms);
         trial_measure(t, took);
         (void)trial_claim(t, strike->closes_ports || took > HASTY_INTERVALS,
@@ -67,8 +66,7 @@ static void run_deaths(struct trial *t, const struct strike *strike)
         (void)trial_claim(t, !strike->goes_on || is_alone(w, victim),
                 "the isolated node still has live members");
         strike->mends(w, victim);
-        (void)trial_within(
-                t, w, world_agrees, 0, SETTLING_MS, "the victim is back");
+        (void)trial_within(t, w, world_agrees, 0, SETTLING_MS, "the victim is back");
         world_run_intervals(w, 20 + prng_below(trial_chance(t), 9));
     }
     claim_no_false_deaths(t, w);
@@ -97,8 +95,7 @@ static void run_one_way_loss(struct trial *t)
 
 static void run_stops(struct trial *t)
 {
-    run_deaths(
-            t, &(struct strike){harness_pause, harness_resume, false, false});
+    run_deaths(t, &(struct strike){harness_pause, harness_resume, false, false});
 }
 
 static const struct experiment_row rows_of_deaths[] = {
@@ -157,8 +154,8 @@ static void run_short_pauses(struct trial *t)
 
         world_apply(w, node, WORLD_PAUSE);
         world_run(w, 5 * interval_ms);
-        (void)trial_claim(t, world_agrees_up(w, node),
-                "a pause of five intervals was taken for a death");
+        (void)trial_claim(
+                t, world_agrees_up(w, node), "a pause of five intervals was taken for a death");
         world_apply(w, node, WORLD_RESUME);
         world_run(w, 10 * interval_ms);
     }
@@ -188,8 +185,8 @@ static void run_common_sleep(struct trial *t)
         world_apply(w, node, WORLD_RESUME);
     }
     world_run(w, 30 * world_interval_ms(w));
-    (void)trial_claim(t, world_false_deaths(w) == 0,
-            "%zu were found dead after all had slept", world_false_deaths(w));
+    (void)trial_claim(t, world_false_deaths(w) == 0, "%zu were found dead after all had slept",
+            world_false_deaths(w));
     trial_end(t, w);
 }
 
@@ -206,11 +203,9 @@ static void run_late_observer(struct trial *t)
 
     world_apply(w, 2, WORLD_PAUSE);
     world_run(w, trial_row(t)->ms);
-    (void)trial_claim(t, world_agrees_down(w, 2),
-            "a node that is away for so long counts as live");
+    (void)trial_claim(t, world_agrees_down(w, 2), "a node that is away for so long counts as live");
     world_apply(w, 2, WORLD_RESUME);
-    (void)trial_within(t, w, world_agrees, 0, 10 * world_interval_ms(w),
-            "the paused node is back");
+    (void)trial_within(t, w, world_agrees, 0, 10 * world_interval_ms(w), "the paused node is back");
     claim_no_false_deaths(t, w);
     trial_end(t, w);
 }
@@ -247,11 +242,9 @@ static bool run_absence(struct trial *t, struct world *w, uint64_t node)
     done = world_late_reports(w, node) - before;
     was_declared_dead = was_declared_dead || world_was_declared_dead(w, node);
     (void)trial_claim(t, done <= (away_ms > 5 * interval_ms ? 1 : 0),
-            "away for %d ms, a node was done of it %zu times", (int)away_ms,
-            done);
+            "away for %d ms, a node was done of it %zu times", (int)away_ms, done);
     (void)trial_claim(t, done == 1 || !was_declared_dead,
-            "away for %d ms, a node was found dead and not done of it",
-            (int)away_ms);
+            "away for %d ms, a node was found dead and not done of it", (int)away_ms);
     return was_declared_dead;
 }
 
@@ -259,8 +252,8 @@ static bool run_absence(struct trial *t, struct world *w, uint64_t node)
  * receives a report in time. Up to five intervals it needs none. */
 static void run_absences(struct trial *t)
 {
-    struct world *w = trial_settled(t,
-            &(struct world_options){.like = harness_settings(500, many_lives)});
+    struct world *w =
+            trial_settled(t, &(struct world_options){.like = harness_settings(500, many_lives)});
     size_t convictions = 0;
 
     for (size_t i = 0; i < ABSENCES; i++) {
@@ -269,13 +262,11 @@ static void run_absences(struct trial *t)
         convictions += run_absence(t, w, node) ? 1 : 0;
         world_apply(w, node, WORLD_KILL);
         world_restart(w, node, false);
-        (void)trial_within(t, w, world_agrees, 0, SETTLING_MS,
-                "all nodes agree on the members");
+        (void)trial_within(t, w, world_agrees, 0, SETTLING_MS, "all nodes agree on the members");
         world_run(w, 10000 + prng_below(trial_chance(t), 1000));
     }
     trial_measure(t, (double)convictions);
-    (void)trial_claim(t, convictions > 0,
-            "no node was declared dead, so nothing was tested");
+    (void)trial_claim(t, convictions > 0, "no node was declared dead, so nothing was tested");
     trial_end(t, w);
 }
 
@@ -309,21 +300,19 @@ static void run_low_phi(struct trial *t)
     static void (*const tunes[])(struct node_options * o) = {
             [2] = be_rash, [3] = be_hasty, [4] = be_brisk, [8] = trial_often};
     int phi = atoi(trial_row(t)->what + strlen("phi "));
-    struct world *w = trial_world(t,
-            &(struct world_options){.like = harness_settings(500, tunes[phi])});
+    struct world *w =
+            trial_world(t, &(struct world_options){.like = harness_settings(500, tunes[phi])});
     size_t deaths;
 
     (void)world_within(w, world_agrees, 0, SETTLING_MS);
     world_reset_false_deaths(w);
     world_run(w, trial_row(t)->ms);
     deaths = world_false_deaths(w);
-    trial_measure(
-            t, (double)deaths * (double)HOUR_MS / (double)trial_row(t)->ms);
+    trial_measure(t, (double)deaths * (double)HOUR_MS / (double)trial_row(t)->ms);
     (void)trial_claim(t, phi != 2 || deaths > 0,
             "phi 2 caused no false death under 30 %% loss: is the counter "
             "broken?");
-    (void)trial_claim(t, phi != 8 || deaths == 0,
-            "%zu were found dead that were alive", deaths);
+    (void)trial_claim(t, phi != 8 || deaths == 0, "%zu were found dead that were alive", deaths);
     trial_end(t, w);
 }
 

@@ -188,8 +188,7 @@ static void finish(struct jobs *j, struct job_slot *s)
     (void)wait4(s->pid, &status, 0, &usage);
     s->work_s = seconds(&usage.ru_utime) + seconds(&usage.ru_stime);
     if (WIFSIGNALED(status)) {
-        fail(s, WTERMSIG(status) == SIGABRT ? "an invariant broke"
-                                            : "it ended with a signal");
+        fail(s, WTERMSIG(status) == SIGABRT ? "an invariant broke" : "it ended with a signal");
     } else if (!s->is_done || WEXITSTATUS(status) != 0) {
         fail(s, "it ended before its end");
     }
@@ -223,8 +222,7 @@ static struct job_slot *wait_for_one(struct jobs *j)
         for (size_t i = 0; i < j->size; i++) {
             if (j->slots[i].is_running) {
                 of[count] = &j->slots[i];
-                fds[count++] = (struct pollfd){
-                        .fd = j->slots[i].report, .events = POLLIN};
+                fds[count++] = (struct pollfd){.fd = j->slots[i].report, .events = POLLIN};
             }
         }
         if (poll(fds, count, -1) < 0) {

@@ -20,10 +20,8 @@ static void be_many(struct node_options *o)
 static void run_convergence(struct trial *t)
 {
     struct world *w = trial_settled(
-            t, &(struct world_options){
-                       .like = harness_settings(500, trial_row(t)->nodes > 500
-                                                             ? be_many
-                                                             : trial_often)});
+            t, &(struct world_options){.like = harness_settings(500,
+                                               trial_row(t)->nodes > 500 ? be_many : trial_often)});
     uint64_t interval_ms = world_interval_ms(w);
 
     for (size_t i = 0; i < PROBES; i++) {
@@ -123,9 +121,8 @@ const struct experiment key_experiments[] = {
                 EXPERIMENT_ROWS(rows_of_convergence)},
         {.name = "disorder",
                 .promise = "P5",
-                .claim =
-                        "no key goes back to an older version, and no deletion "
-                        "returns",
+                .claim = "no key goes back to an older version, and no deletion "
+                         "returns",
                 .run = run_disorder,
                 EXPERIMENT_ROWS(rows_of_disorder)},
         {.name = NULL},

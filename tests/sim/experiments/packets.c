@@ -35,13 +35,12 @@ static void write_a_full_state(struct trial *t, struct world *w, uint64_t node)
 static void run(struct trial *t, double refused)
 {
     uint64_t last = trial_row(t)->nodes;
-    struct world *w = trial_world(
-            t, &(struct world_options){
-                       .link = {.delay_us = 1000,
-                               .jitter_us = 29000,
-                               .loss = trial_row(t)->loss,
-                               .refused = refused,
-                               .datagram_max_bytes = PACKET_BYTES}});
+    struct world *w =
+            trial_world(t, &(struct world_options){.link = {.delay_us = 1000,
+                                                           .jitter_us = 29000,
+                                                           .loss = trial_row(t)->loss,
+                                                           .refused = refused,
+                                                           .datagram_max_bytes = PACKET_BYTES}});
     uint64_t start_ms;
 
     (void)trial_within(t, w, world_agrees, 0, SETTLING_MS, "the cluster forms");
@@ -49,10 +48,8 @@ static void run(struct trial *t, double refused)
     write_a_full_state(t, w, 2);
     start_ms = world_now_ms(w);
     world_restart(w, last, false);
-    if (trial_within(t, w, world_agrees, 0, SETTLING_MS,
-                "all nodes know the new one") &&
-            trial_within(t, w, world_converged, 0, SETTLING_MS,
-                    "the new node has all keys")) {
+    if (trial_within(t, w, world_agrees, 0, SETTLING_MS, "all nodes know the new one") &&
+            trial_within(t, w, world_converged, 0, SETTLING_MS, "the new node has all keys")) {
         trial_measure(t, trial_intervals(w, world_now_ms(w) - start_ms));
     }
     trial_end(t, w);

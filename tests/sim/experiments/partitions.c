@@ -20,8 +20,7 @@ static void measure_healing(struct trial *t, struct world *w)
     world_heal(w);
     start_ms = world_now_ms(w);
     if (trial_within(t, w, world_agrees, 0, LEISURE_MS, "one cluster again") &&
-            trial_within(t, w, world_converged, 0, LEISURE_MS,
-                    "the same keys again")) {
+            trial_within(t, w, world_converged, 0, LEISURE_MS, "the same keys again")) {
         trial_measure(t, trial_intervals(w, world_now_ms(w) - start_ms));
     }
     trial_end(t, w);
@@ -81,8 +80,7 @@ static void run_bridge(struct trial *t)
         world_set_cut(w, node, 1, false);
     }
     world_run(w, trial_row(t)->ms);
-    (void)trial_claim(t, world_agrees(w, 0),
-            "a node is missing on the other side of the bridge");
+    (void)trial_claim(t, world_agrees(w, 0), "a node is missing on the other side of the bridge");
     measure_healing(t, w);
 }
 
@@ -96,8 +94,8 @@ static void run_one_way(struct trial *t)
         world_set_cut(w, last, node, true);
     }
     world_run(w, trial_row(t)->ms);
-    (void)trial_claim(t, world_agrees_down(w, last),
-            "a node counts as live that no other receives from");
+    (void)trial_claim(
+            t, world_agrees_down(w, last), "a node counts as live that no other receives from");
     measure_healing(t, w);
 }
 
@@ -149,8 +147,7 @@ static void forget_quickly(struct node_options *o)
 static void run_forgotten(struct trial *t)
 {
     struct world *w = trial_settled(
-            t, &(struct world_options){
-                       .like = harness_settings(500, forget_quickly)});
+            t, &(struct world_options){.like = harness_settings(500, forget_quickly)});
     uint64_t nodes = trial_row(t)->nodes;
 
     for (uint64_t node = 1; node <= nodes; node++) {

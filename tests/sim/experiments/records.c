@@ -22,8 +22,7 @@ struct flow {
 
 static void start_sink(struct flow *f, uint64_t node)
 {
-    (void)world_sink(
-            f->w, &(struct world_sink_options){.node = node, .stage = stage});
+    (void)world_sink(f->w, &(struct world_sink_options){.node = node, .stage = stage});
 }
 
 /* `records`: 0 for a source that end_sources ends. */
@@ -63,8 +62,7 @@ static void end_sources(struct trial *t, struct flow *f)
 
         if (p->role == WORLD_SOURCE && p->state == WORLD_RUNNING) {
             world_end_source(f->w, i);
-            (void)trial_within(
-                    t, f->w, world_is_over, i, ENDING_MS, "a source ends");
+            (void)trial_within(t, f->w, world_is_over, i, ENDING_MS, "a source ends");
         }
     }
 }
@@ -99,9 +97,7 @@ static void claim_all_delivered(struct trial *t, const struct flow *f)
         const struct world_program *p = world_program(f->w, i);
 
         if (p->role == WORLD_SOURCE) {
-            (void)trial_claim(t,
-                    p->state == WORLD_DONE && p->sent > 0 &&
-                            p->taken == p->sent,
+            (void)trial_claim(t, p->state == WORLD_DONE && p->sent > 0 && p->taken == p->sent,
                     "a source failed after %" PRIu64 " records, %" PRIu64
                     " of them acknowledged: %s",
                     p->sent, p->taken, p->text);
@@ -120,8 +116,7 @@ static void run_breaks(struct trial *t)
 
     while (world_now_ms(f.w) < end_ms) {
         uint64_t sink = 1 + prng_below(trial_chance(t), f.sinks);
-        uint64_t source =
-                f.sinks + 1 + prng_below(trial_chance(t), f.nodes - f.sinks);
+        uint64_t source = f.sinks + 1 + prng_below(trial_chance(t), f.nodes - f.sinks);
 
         start_source(&f, source, RECORDS);
         world_run(f.w, prng_below(trial_chance(t), 1500));
@@ -149,8 +144,7 @@ static void run_lost(struct trial *t)
     while (world_now_ms(f.w) < end_ms) {
         uint64_t node = trial_any_node(t);
 
-        world_apply(f.w, node,
-                prng_below(trial_chance(t), 2) == 0 ? WORLD_KILL : WORLD_LOSE);
+        world_apply(f.w, node, prng_below(trial_chance(t), 2) == 0 ? WORLD_KILL : WORLD_LOSE);
         world_run(f.w, prng_below(trial_chance(t), 10000));
         world_restart(f.w, node, false);
         world_run(f.w, 4000 + prng_below(trial_chance(t), 4000));
@@ -182,15 +176,12 @@ static void run_slow(struct trial *t)
     size_t quick;
     uint64_t start_ms;
 
-    (void)world_sink(w, &(struct world_sink_options){
-                                .node = 2, .stage = "slow", .pace_us = 100000});
     (void)world_sink(
-            w, &(struct world_sink_options){.node = 2, .stage = "quick"});
+            w, &(struct world_sink_options){.node = 2, .stage = "slow", .pace_us = 100000});
+    (void)world_sink(w, &(struct world_sink_options){.node = 2, .stage = "quick"});
     world_run(w, 2000);
-    (void)world_source(w, &(struct world_source_options){.node = 1,
-                                  .stage = "slow",
-                                  .sinks = 1,
-                                  .record_bytes = 1024});
+    (void)world_source(w, &(struct world_source_options){
+                                  .node = 1, .stage = "slow", .sinks = 1, .record_bytes = 1024});
     world_run(w, 2000);
     start_ms = world_now_ms(w);
     quick = world_source(w, &(struct world_source_options){.node = 1,
@@ -199,11 +190,10 @@ static void run_slow(struct trial *t)
                                     .records = RECORDS,
                                     .pace_us = LINE_US,
                                     .record_bytes = RECORD_BYTES});
-    if (trial_within(t, w, world_is_over, quick, ENDING_MS,
-                "the source of the other stage is done")) {
+    if (trial_within(
+                t, w, world_is_over, quick, ENDING_MS, "the source of the other stage is done")) {
         (void)trial_claim(t, world_program(w, quick)->state == WORLD_DONE,
-                "the source of the other stage failed: %s",
-                world_program(w, quick)->text);
+                "the source of the other stage failed: %s", world_program(w, quick)->text);
         trial_measure(t, (double)(world_now_ms(w) - start_ms));
     }
     trial_end(t, w);
@@ -225,8 +215,7 @@ static void often(struct node_options *o)
  * acknowledged record is missing. */
 static void run_leaving(struct trial *t)
 {
-    struct flow f = flow_of(
-            t, &(struct world_options){.like = harness_settings(500, often)});
+    struct flow f = flow_of(t, &(struct world_options){.like = harness_settings(500, often)});
     uint64_t leaver = f.sinks;
     uint64_t start_ms = world_now_ms(f.w);
 
@@ -239,8 +228,7 @@ static void run_leaving(struct trial *t)
     for (size_t i = 0; i < world_programs(f.w); i++) {
         const struct world_program *p = world_program(f.w, i);
 
-        (void)trial_claim(t,
-                p->role != WORLD_SOURCE || p->state == WORLD_RUNNING,
+        (void)trial_claim(t, p->role != WORLD_SOURCE || p->state == WORLD_RUNNING,
                 "a source ended with its sink's node: %s", p->text);
     }
     world_restart(f.w, leaver, false);

@@ -20,8 +20,7 @@ static void add_sample(struct tally *t, double sample)
 {
     if (t->samples_count == t->samples_capacity) {
         t->samples_capacity = 2 * t->samples_capacity + 64;
-        t->samples = realloc(
-                t->samples, t->samples_capacity * sizeof(t->samples[0]));
+        t->samples = realloc(t->samples, t->samples_capacity * sizeof(t->samples[0]));
         assert(t->samples != NULL);
     }
     t->samples[t->samples_count++] = sample;
@@ -41,8 +40,7 @@ void tally_add(struct tally *t, const struct job_result *result)
     t->done++;
     t->seconds += result->seconds;
     for (size_t i = 0; i < result->samples_count; i++) {
-        if (t->failed == 0 &&
-                (t->samples_count == 0 || result->samples[i] > t->largest)) {
+        if (t->failed == 0 && (t->samples_count == 0 || result->samples[i] > t->largest)) {
             t->largest = result->samples[i];
             t->worst_seed = result->job.options.seed;
         }
@@ -84,24 +82,23 @@ bool tally_has_held(const struct tally *t)
     bool has_samples = t->samples_count > 0;
 
     return t->failed == 0 &&
-           (!is_bounded || (has_samples && tally_at(t, t->experiment->share) <=
-                                                   t->row->bound));
+           (!is_bounded || (has_samples && tally_at(t, t->experiment->share) <= t->row->bound));
 }
 
 /* --- for people ------------------------------------------------------------ */
 
 void tally_print_head(FILE *to)
 {
-    fprintf(to, "%-5s %-18s %5s %5s %-26s %6s %8s %8s %8s %8s %s\n", "", "",
-            "nodes", "loss", "", "done", "p50", "p99", "max", "promise", "");
+    fprintf(to, "%-5s %-18s %5s %5s %-26s %6s %8s %8s %8s %8s %s\n", "", "", "nodes", "loss", "",
+            "done", "p50", "p99", "max", "promise", "");
 }
 
 /* Empty without samples. */
-static const char *cell(char text[static CELL_BYTES], bool is_known,
-        const char *format, double value) __attribute__((format(printf, 3, 0)));
+static const char *cell(char text[static CELL_BYTES], bool is_known, const char *format,
+        double value) __attribute__((format(printf, 3, 0)));
 
-static const char *cell(char text[static CELL_BYTES], bool is_known,
-        const char *format, double value)
+static const char *cell(
+        char text[static CELL_BYTES], bool is_known, const char *format, double value)
 {
     text[0] = '\0';
     if (is_known) {
@@ -140,9 +137,7 @@ static void print_again(const struct tally *t, FILE *to)
         print_last_lines(t->output, to);
     }
     if (t->worst_seed > 0) {
-        fprintf(to,
-                "      again: ./dev sim --scenario %s --row %zu --seed %" PRIu64
-                " --trace\n",
+        fprintf(to, "      again: ./dev sim --scenario %s --row %zu --seed %" PRIu64 " --trace\n",
                 t->experiment->name, t->row_number, t->worst_seed);
     }
 }
@@ -157,13 +152,11 @@ void tally_print(const struct tally *t, FILE *to)
     char max[CELL_BYTES];
     char bound[CELL_BYTES];
 
-    fprintf(to, "%-5s %-18s %5zu %5s %-26s %6zu %8s %8s %8s %8s ",
-            t->experiment->promise, t->experiment->name, row->nodes,
+    fprintf(to, "%-5s %-18s %5zu %5s %-26s %6zu %8s %8s %8s %8s ", t->experiment->promise,
+            t->experiment->name, row->nodes,
             cell(loss, row->loss > 0.0, "%.0f %%", 100.0 * row->loss),
-            row->what != NULL ? row->what : "", t->done,
-            cell(p50, has, "%.1f", tally_at(t, 0.5)),
-            cell(p99, has, "%.1f", tally_at(t, 0.99)),
-            cell(max, has, "%.1f", tally_at(t, 1.0)),
+            row->what != NULL ? row->what : "", t->done, cell(p50, has, "%.1f", tally_at(t, 0.5)),
+            cell(p99, has, "%.1f", tally_at(t, 0.99)), cell(max, has, "%.1f", tally_at(t, 1.0)),
             cell(bound, row->bound > 0.0, "%.1f", row->bound));
     print_verdict(t, to);
     fputc('\n', to);
@@ -185,9 +178,8 @@ void tally_print_json(const struct tally *t, FILE *to)
             ",\"trials\":%zu,\"failed\":%zu,\"samples\":%zu,"
             "\"p50\":%g,\"p99\":%g,\"max\":%g,\"bound\":%g,\"seconds\":%.1f,"
             "\"held\":%s}\n",
-            t->experiment->name, t->experiment->promise, t->experiment->unit,
-            row->nodes, row->loss, row->what != NULL ? row->what : "", row->ms,
-            t->done, t->failed, t->samples_count, tally_at(t, 0.5),
-            tally_at(t, 0.99), tally_at(t, 1.0), row->bound, t->seconds,
+            t->experiment->name, t->experiment->promise, t->experiment->unit, row->nodes, row->loss,
+            row->what != NULL ? row->what : "", row->ms, t->done, t->failed, t->samples_count,
+            tally_at(t, 0.5), tally_at(t, 0.99), tally_at(t, 1.0), row->bound, t->seconds,
             tally_has_held(t) ? "true" : "false");
 }

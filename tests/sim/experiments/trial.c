@@ -36,15 +36,13 @@ static uint64_t next_seed(struct trial *t)
 {
     uint64_t parts[] = {t->options->seed, t->worlds++};
 
-    return t->worlds == 1 ? t->options->seed
-                          : hash_xxh3(bytes_of(parts, sizeof(parts)));
+    return t->worlds == 1 ? t->options->seed : hash_xxh3(bytes_of(parts, sizeof(parts)));
 }
 
 /* A link without any element gets the default one. */
 static bool is_unset(const struct world_link *link)
 {
-    return link->delay_us == 0 && link->jitter_us == 0 && link->loss == 0.0 &&
-           link->doubled == 0.0;
+    return link->delay_us == 0 && link->jitter_us == 0 && link->loss == 0.0 && link->doubled == 0.0;
 }
 
 void trial_often(struct node_options *o)
@@ -54,8 +52,7 @@ void trial_often(struct node_options *o)
 
 struct world *trial_world(struct trial *t, const struct world_options *options)
 {
-    struct world_options o =
-            options != NULL ? *options : (struct world_options){.nodes = 0};
+    struct world_options o = options != NULL ? *options : (struct world_options){.nodes = 0};
     struct world *w;
 
     if (o.nodes == 0) {
@@ -65,10 +62,8 @@ struct world *trial_world(struct trial *t, const struct world_options *options)
         o.seed = next_seed(t);
     }
     if (is_unset(&o.link)) {
-        o.link = (struct world_link){.loss = t->row->loss,
-                .doubled = 0.02,
-                .delay_us = 1000,
-                .jitter_us = 29000};
+        o.link = (struct world_link){
+                .loss = t->row->loss, .doubled = 0.02, .delay_us = 1000, .jitter_us = 29000};
     }
     if (o.like == NULL) {
         o.like = harness_settings(500, trial_often);
@@ -93,13 +88,10 @@ static void let_flow(struct world *w, uint64_t nodes)
     if (nodes < 2 || nodes > FLOW_NODES_MAX) {
         return;
     }
-    (void)world_sink(
-            w, &(struct world_sink_options){.node = nodes, .stage = stage});
-    (void)world_sink(w, &(struct world_sink_options){
-                                .node = nodes / 2 + 1, .stage = stage});
-    (void)world_source(w,
-            &(struct world_source_options){
-                    .node = 1, .stage = stage, .sinks = 1, .pace_us = 100000});
+    (void)world_sink(w, &(struct world_sink_options){.node = nodes, .stage = stage});
+    (void)world_sink(w, &(struct world_sink_options){.node = nodes / 2 + 1, .stage = stage});
+    (void)world_source(w, &(struct world_source_options){
+                                  .node = 1, .stage = stage, .sinks = 1, .pace_us = 100000});
 }
 
 static uint64_t first_up(struct world *w, uint64_t node, uint64_t last)
@@ -123,8 +115,7 @@ static bool commits(struct trial *t, struct world *w, uint64_t at)
         }
         world_run(w, ASK_AGAIN_MS);
     }
-    return trial_claim(
-            t, false, "no checkpoint is committed after the healing");
+    return trial_claim(t, false, "no checkpoint is committed after the healing");
 }
 
 /* After the healing, a source must succeed and a checkpoint must be committed. */
@@ -138,31 +129,26 @@ static void prove_flow(struct trial *t, struct world *w)
     if (nodes > FLOW_NODES_MAX) {
         return;
     }
-    (void)world_sink(w, &(struct world_sink_options){
-                                .node = to, .stage = "after", .sources = 1});
+    (void)world_sink(w, &(struct world_sink_options){.node = to, .stage = "after", .sources = 1});
     source = world_source(w, &(struct world_source_options){.node = from,
                                      .stage = "after",
                                      .sinks = 1,
                                      .records = PROOF_RECORDS,
                                      .pace_us = 1000});
     (void)commits(t, w, to);
-    if (trial_within(t, w, world_is_over, source, SETTLING_MS,
-                "a source ends after the healing")) {
+    if (trial_within(t, w, world_is_over, source, SETTLING_MS, "a source ends after the healing")) {
         (void)trial_claim(t, world_program(w, source)->state == WORLD_DONE,
-                "a source failed after the healing: %s",
-                world_program(w, source)->text);
+                "a source failed after the healing: %s", world_program(w, source)->text);
     }
 }
 
 /* --- beginnings and ends -------------------------------------------------------- */
 
-struct world *trial_settled(
-        struct trial *t, const struct world_options *options)
+struct world *trial_settled(struct trial *t, const struct world_options *options)
 {
     struct world *w = trial_world(t, options);
 
-    (void)trial_within(t, w, world_agrees, 0, SETTLING_MS,
-            "all nodes agree on the members");
+    (void)trial_within(t, w, world_agrees, 0, SETTLING_MS, "all nodes agree on the members");
     let_flow(w, t->row->nodes);
     world_run_intervals(w, 20);
     return w;
@@ -176,8 +162,8 @@ uint64_t trial_any_node(struct trial *t)
 void trial_heal(struct trial *t, struct world *w)
 {
     world_heal(w);
-    (void)trial_within(t, w, world_agrees, 0, SETTLING_MS,
-            "all nodes agree on the members after the healing");
+    (void)trial_within(
+            t, w, world_agrees, 0, SETTLING_MS, "all nodes agree on the members after the healing");
     (void)trial_within(t, w, world_converged, 0, SETTLING_MS,
             "all nodes have the same keys after the healing");
     prove_flow(t, w);
@@ -229,11 +215,11 @@ bool trial_claim(struct trial *t, bool is_so, const char *format, ...)
     return is_so;
 }
 
-bool trial_within(struct trial *t, struct world *w, world_condition *claim,
-        uint64_t about, uint64_t ms, const char *what)
+bool trial_within(struct trial *t, struct world *w, world_condition *claim, uint64_t about,
+        uint64_t ms, const char *what)
 {
-    return trial_claim(t, world_within(w, claim, about, ms),
-            "not within %.1f s: %s", (double)ms / 1000.0, what);
+    return trial_claim(t, world_within(w, claim, about, ms), "not within %.1f s: %s",
+            (double)ms / 1000.0, what);
 }
 
 double trial_intervals(const struct world *w, uint64_t ms)
@@ -241,14 +227,10 @@ double trial_intervals(const struct world *w, uint64_t ms)
     return (double)ms / (double)world_interval_ms(w);
 }
 
-void trial_run(const struct experiment *experiment,
-        const struct experiment_row *row, const struct trial_options *options,
-        FILE *report)
+void trial_run(const struct experiment *experiment, const struct experiment_row *row,
+        const struct trial_options *options, FILE *report)
 {
-    struct trial t = {.experiment = experiment,
-            .row = row,
-            .options = options,
-            .report = report};
+    struct trial t = {.experiment = experiment, .row = row, .options = options, .report = report};
 
     prng_init(&t.chance, ~options->seed);
     experiment->run(&t);

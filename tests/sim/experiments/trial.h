@@ -16,6 +16,5 @@ struct trial_options {
 /* Runs the experiment and writes its result to `report`, line by line: "= NUMBER" for a
  * sample, "! SENTENCE" for a failure, and "." at the end. A process that ends without
  * the last line has failed. */
-void trial_run(const struct experiment *experiment,
-        const struct experiment_row *row, const struct trial_options *options,
-        FILE *report);
+void trial_run(const struct experiment *experiment, const struct experiment_row *row,
+        const struct trial_options *options, FILE *report);

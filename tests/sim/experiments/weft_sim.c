@@ -115,12 +115,9 @@ static uint64_t number(const char *option, const char *text, uint64_t most)
 
     errno = 0;
     value = strtoull(text, &end, 10);
-    if (errno != 0 || end == text || *end != '\0' || text[0] == '-' ||
-            value == 0 || value > most) {
-        fprintf(stderr,
-                "weft-sim: --%s is \"%s\", and must be between 1 and %" PRIu64
-                "\n",
-                option, text, most);
+    if (errno != 0 || end == text || *end != '\0' || text[0] == '-' || value == 0 || value > most) {
+        fprintf(stderr, "weft-sim: --%s is \"%s\", and must be between 1 and %" PRIu64 "\n", option,
+                text, most);
         exit(2);
     }
     return value;
@@ -206,8 +203,7 @@ static void parse(struct settings *s, int argc, char **argv)
         }
     }
     if (optind < argc) {
-        fprintf(stderr, "weft-sim: there is no argument \"%s\"; see --help\n",
-                argv[optind]);
+        fprintf(stderr, "weft-sim: there is no argument \"%s\"; see --help\n", argv[optind]);
         exit(2);
     }
     if (has_seed && s->seeds == 0 && !s->is_forever) {
@@ -224,8 +220,8 @@ static void add(struct run *r, const struct experiment *experiment,
         fprintf(stderr, "weft-sim: more than %d rows\n", TALLIES_MAX);
         exit(1);
     }
-    r->tallies[r->tallies_count++] = (struct tally){
-            .experiment = experiment, .row = row, .row_number = row_number};
+    r->tallies[r->tallies_count++] =
+            (struct tally){.experiment = experiment, .row = row, .row_number = row_number};
 }
 
 /* A size without a row gets the conditions of the first row. */
@@ -238,8 +234,7 @@ static void add_other_size(struct run *r, const struct experiment *experiment)
     add(r, experiment, row, 1);
 }
 
-static bool is_wanted(
-        const struct settings *s, const struct experiment_row *row)
+static bool is_wanted(const struct settings *s, const struct experiment_row *row)
 {
     if (s->nodes != 0 && s->nodes != row->nodes) {
         return false;
@@ -300,8 +295,8 @@ static size_t wanted(const struct run *r, const struct tally *t)
     if (s->seeds > 0) {
         return s->seeds;
     }
-    return s->is_quick && !s->is_small && t->row_number == 1 &&
-                           t->row->nodes <= QUICK_NODES && t->row->trials > 2
+    return s->is_quick && !s->is_small && t->row_number == 1 && t->row->nodes <= QUICK_NODES &&
+                           t->row->trials > 2
                    ? QUICK_SEEDS
                    : t->row->trials;
 }
@@ -327,9 +322,7 @@ static void start_some(struct run *r)
     struct tally *t;
 
     while (jobs_are_free(&r->jobs) && (t = next_tally(r)) != NULL) {
-        struct job job = {.experiment = t->experiment,
-                .row = t->row,
-                .options = r->settings.trial};
+        struct job job = {.experiment = t->experiment, .row = t->row, .options = r->settings.trial};
 
         job.options.seed = r->settings.seed + t->started++;
         jobs_start(&r->jobs, &job);
@@ -390,8 +383,7 @@ static void print_progress(const struct run *r)
         failed += r->tallies[i].failed;
         seconds += r->tallies[i].seconds;
     }
-    printf("%zu trials in %.1f minutes of work, %zu failed\n", done,
-            seconds / MINUTE_S, failed);
+    printf("%zu trials in %.1f minutes of work, %zu failed\n", done, seconds / MINUTE_S, failed);
     (void)fflush(stdout);
 }
 
@@ -408,8 +400,7 @@ static void write_json(const struct run *r)
         }
     }
     if (to == NULL || fclose(to) != 0) {
-        fprintf(stderr, "weft-sim: %s cannot be written: %s\n",
-                r->settings.json, strerror(errno));
+        fprintf(stderr, "weft-sim: %s cannot be written: %s\n", r->settings.json, strerror(errno));
         exit(1);
     }
 }
@@ -459,8 +450,7 @@ static uint64_t random_seed(void)
     uint32_t number;
 
     if (getrandom(&number, sizeof(number), 0) != sizeof(number)) {
-        fputs("weft-sim: the system has no random numbers: give --seed\n",
-                stderr);
+        fputs("weft-sim: the system has no random numbers: give --seed\n", stderr);
         exit(1);
     }
     return 1 + number % SEED_MAX;

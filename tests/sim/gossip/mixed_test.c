@@ -24,8 +24,7 @@ enum kind {
 /* Takes effect at the next start. */
 static void be(struct world *w, uint64_t node, enum kind kind)
 {
-    static const enum gossip_protocol PROTOCOLS[KINDS] = {
-            [OLD] = GOSSIP_PROTOCOL_V0,
+    static const enum gossip_protocol PROTOCOLS[KINDS] = {[OLD] = GOSSIP_PROTOCOL_V0,
             [NEW] = GOSSIP_PROTOCOL_V0,
             [WEFT_V0] = GOSSIP_PROTOCOL_V0,
             [WEFT_V1] = GOSSIP_PROTOCOL_V1,
@@ -60,16 +59,12 @@ static void with_room(struct node_options *options)
 }
 
 /* `kinds` is indexed by node; the first one is at 0. */
-static struct world *mixed(
-        const enum kind *kinds, size_t nodes, double loss, uint64_t seed)
+static struct world *mixed(const enum kind *kinds, size_t nodes, double loss, uint64_t seed)
 {
     struct world *w = world_open(&(struct world_options){.nodes = nodes,
             .seed = seed,
             .seeds = 1,
-            .link = {.loss = loss,
-                    .doubled = 0.02,
-                    .delay_us = 1000,
-                    .jitter_us = 29000},
+            .link = {.loss = loss, .doubled = 0.02, .delay_us = 1000, .jitter_us = 29000},
             .like = harness_settings(500, with_room)});
 
     for (uint64_t node = 1; node <= nodes; node++) {
@@ -82,8 +77,8 @@ static struct world *mixed(
     return w;
 }
 
-static const enum kind EVERY_KIND[] = {OLD, NEW, WEFT_V0, WEFT_V1, WEFT_AUTO,
-        OLD, NEW, WEFT_V0, WEFT_V1, WEFT_AUTO, WEFT_AUTO};
+static const enum kind EVERY_KIND[] = {
+        OLD, NEW, WEFT_V0, WEFT_V1, WEFT_AUTO, OLD, NEW, WEFT_V0, WEFT_V1, WEFT_AUTO, WEFT_AUTO};
 
 enum {
     EVERY_KIND_COUNT = sizeof(EVERY_KIND) / sizeof(EVERY_KIND[0]),
@@ -92,8 +87,7 @@ enum {
 
 /* Only nodes on `v1` sent V1 to old nodes, and each no more than three times in
  * ten minutes to each address. */
-static void assert_few_unanswered_v1_syns(
-        struct world *w, const enum kind *kinds, size_t nodes)
+static void assert_few_unanswered_v1_syns(struct world *w, const enum kind *kinds, size_t nodes)
 {
     uint64_t holds = 1 + world_now_ms(w) / GOSSIP_REFUSED_MS;
 
@@ -108,8 +102,7 @@ static void assert_few_unanswered_v1_syns(
     }
 }
 
-static uint64_t syns_sent(
-        struct world *w, uint64_t node, enum gossip_version version)
+static uint64_t syns_sent(struct world *w, uint64_t node, enum gossip_version version)
 {
     return world_node(w, node)->gossip.counters.sent_syns[version];
 }
@@ -123,8 +116,7 @@ TEST(nodes_of_every_protocol_see_each_other_live)
     for (uint64_t node = 1; node <= EVERY_KIND_COUNT; node++) {
         enum kind kind = EVERY_KIND[node - 1];
 
-        assert_int_equal(syns_sent(w, node, GOSSIP_V1) > 0,
-                kind == WEFT_V1 || kind == WEFT_AUTO);
+        assert_int_equal(syns_sent(w, node, GOSSIP_V1) > 0, kind == WEFT_V1 || kind == WEFT_AUTO);
     }
     world_free(w);
 }
@@ -134,8 +126,7 @@ TEST(mixed_protocols_stay_live_for_eleven_minutes)
     static const double LOSSES[] = {0.3, 0.1, 0.0};
 
     for (size_t k = 0; k < (repeat_is_long() ? 3 : 1); k++) {
-        struct world *w =
-                mixed(EVERY_KIND, EVERY_KIND_COUNT, LOSSES[k], 1400 + k);
+        struct world *w = mixed(EVERY_KIND, EVERY_KIND_COUNT, LOSSES[k], 1400 + k);
 
         assert_true(world_within(w, world_agrees, 0, MINUTE_MS));
         world_reset_false_deaths(w);
@@ -146,8 +137,7 @@ TEST(mixed_protocols_stay_live_for_eleven_minutes)
         print_message("loss %.1f: a write took p99 %.1f s\n", LOSSES[k],
                 (double)world_probe_ms(w, 0.99) / 1000.0);
         assert_int_equal(world_false_deaths(w), 0);
-        assert_true(world_probe_ms(w, 0.99) <=
-                    (LOSSES[k] > 0.2 ? 8 : 4) * world_interval_ms(w));
+        assert_true(world_probe_ms(w, 0.99) <= (LOSSES[k] > 0.2 ? 8 : 4) * world_interval_ms(w));
         assert_few_unanswered_v1_syns(w, EVERY_KIND, EVERY_KIND_COUNT);
         world_free(w);
     }

@@ -14,14 +14,11 @@ static struct world *open_network(size_t nodes, size_t datagram_max_bytes)
     return world_open(&(struct world_options){.nodes = nodes,
             .seed = nodes,
             .seeds = 1,
-            .link = {.delay_us = 500,
-                    .jitter_us = 500,
-                    .datagram_max_bytes = datagram_max_bytes}});
+            .link = {.delay_us = 500, .jitter_us = 500, .datagram_max_bytes = datagram_max_bytes}});
 }
 
 /* The values do not compress. */
-static void set_values(
-        struct world *w, uint64_t node, size_t count, size_t bytes)
+static void set_values(struct world *w, uint64_t node, size_t count, size_t bytes)
 {
     struct world_node *n = world_node_at(w, node);
     char *value = malloc(bytes);
@@ -33,8 +30,8 @@ static void set_values(
             value[k] = (char)('!' + prng_below(world_rng(w), 90));
         }
         (void)snprintf(key, sizeof(key), "%zu of %zu", i, bytes);
-        assert_int_equal(gossip_kv_publish(&n->core.gossip, bytes_text(key),
-                                 bytes_of(value, bytes), NULL),
+        assert_int_equal(
+                gossip_kv_publish(&n->core.gossip, bytes_text(key), bytes_of(value, bytes), NULL),
                 0);
     }
     world_settle(w, n);

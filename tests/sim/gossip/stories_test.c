@@ -4,8 +4,8 @@
 #include "tests/sim/harness.h"
 #include "tests/unit/gossip/calls.h"
 
-static struct world *cluster(size_t nodes, uint64_t interval_ms, uint64_t seed,
-        void (*tune)(struct node_options *))
+static struct world *cluster(
+        size_t nodes, uint64_t interval_ms, uint64_t seed, void (*tune)(struct node_options *))
 {
     struct world *w = world_open(&(struct world_options){.nodes = nodes,
             .seed = seed,
@@ -17,8 +17,8 @@ static struct world *cluster(size_t nodes, uint64_t interval_ms, uint64_t seed,
     return w;
 }
 
-static struct world *settled(size_t nodes, uint64_t interval_ms, uint64_t seed,
-        void (*tune)(struct node_options *))
+static struct world *settled(
+        size_t nodes, uint64_t interval_ms, uint64_t seed, void (*tune)(struct node_options *))
 {
     struct world *w = cluster(nodes, interval_ms, seed, tune);
 
@@ -28,8 +28,7 @@ static struct world *settled(size_t nodes, uint64_t interval_ms, uint64_t seed,
 
 static void lose(struct world *w, double loss)
 {
-    const struct world_link link = {
-            .delay_us = 1000, .jitter_us = 4000, .loss = loss};
+    const struct world_link link = {.delay_us = 1000, .jitter_us = 4000, .loss = loss};
 
     world_set_links(w, &link);
 }
@@ -45,8 +44,8 @@ static void replace(struct world *w, uint64_t node)
     world_restart(w, node, false);
 }
 
-static void assert_sees(struct world *w, uint64_t node, uint64_t owner,
-        const char *key, const char *value)
+static void assert_sees(
+        struct world *w, uint64_t node, uint64_t owner, const char *key, const char *value)
 {
     const char *seen = world_get(w, node, owner, key);
 
@@ -362,8 +361,7 @@ TEST(new_generation_appears_beside_the_old_one)
             assert_int_equal(gossip_live_count(g), 3);
             assert_int_equal(gossip_test_dead_count(g), 1);
             assert_int_equal(
-                    gossip_members_newest(&g->members, bytes_text("node-3"))
-                            ->id.generation,
+                    gossip_members_newest(&g->members, bytes_text("node-3"))->id.generation,
                     world_generation(w, 3));
         }
     }
@@ -375,8 +373,7 @@ TEST(new_generation_appears_beside_the_old_one)
 }
 
 /* Bytes that each node sends in five seconds without changes. */
-static void assert_bounded_traffic(
-        struct world *w, size_t nodes, double kilobytes_max)
+static void assert_bounded_traffic(struct world *w, size_t nodes, double kilobytes_max)
 {
     struct world_traffic before = world_traffic(w, 0);
     struct world_traffic after;
@@ -388,14 +385,12 @@ static void assert_bounded_traffic(
     after = world_traffic(w, 0);
     kilobytes = (double)(after.bytes - before.bytes) / 1000.0 / seconds;
     packets = (double)(after.packets - before.packets) / seconds;
-    printf("%zu nodes: %.1f kB/s and %.1f messages/s each\n", nodes, kilobytes,
-            packets);
+    printf("%zu nodes: %.1f kB/s and %.1f messages/s each\n", nodes, kilobytes, packets);
     assert_true(kilobytes < kilobytes_max);
     assert_true(packets < 50);
 }
 
-static void assert_stop_is_found(
-        struct world *w, uint64_t node, uint64_t within_ms)
+static void assert_stop_is_found(struct world *w, uint64_t node, uint64_t within_ms)
 {
     uint64_t start_ms = world_now_ms(w);
 

@@ -50,24 +50,21 @@ static void kill_sinks(struct recvs *all, size_t first, size_t count)
 }
 
 /* With `records` 0, the source sends a record every two seconds until it is told to end. */
-static size_t start_source(
-        struct world *w, uint64_t node, const char *stage, uint64_t records)
+static size_t start_source(struct world *w, uint64_t node, const char *stage, uint64_t records)
 {
-    size_t source =
-            world_source(w, &(struct world_source_options){.node = node,
-                                    .stage = stage,
-                                    .sinks = 1,
-                                    .records = records,
-                                    .pace_us = records == 0 ? 2000000 : 0,
-                                    .keys = 2});
+    size_t source = world_source(w, &(struct world_source_options){.node = node,
+                                            .stage = stage,
+                                            .sinks = 1,
+                                            .records = records,
+                                            .pace_us = records == 0 ? 2000000 : 0,
+                                            .keys = 2});
 
     world_recv_check_source(w, source);
     return source;
 }
 
 /* Starts a source on node 1 for each of `count` stages, and returns the first program. */
-static size_t start_sources(
-        struct world *w, size_t first, size_t count, uint64_t records)
+static size_t start_sources(struct world *w, size_t first, size_t count, uint64_t records)
 {
     size_t program = world_programs(w);
 
@@ -119,8 +116,7 @@ TEST(stages_beyond_the_limit_wait_with_a_message_until_there_is_room)
         bool waits = world_program(w, sources + i)->state == WORLD_WAITING;
 
         assert_int_equal(reports_wait(w, 1, long_name(i).text, no_room), waits);
-        assert_int_equal(
-                reports_wait(w, 2 + i % 2, long_name(i).text, no_room), waits);
+        assert_int_equal(reports_wait(w, 2 + i % 2, long_name(i).text, no_room), waits);
     }
     for (size_t i = STAGES - 1; stopped < EXTRA; i--) {
         if (world_program(w, sources + i)->state == WORLD_DONE) {
@@ -180,8 +176,7 @@ TEST(more_hung_sinks_than_a_record_lists_do_not_stop_another_stage)
 TEST(more_sinks_on_failing_disks_than_a_record_lists_do_not_stop_another_stage)
 {
     struct recvs all;
-    struct world *w =
-            begin_with(&all, 5); /* so that a majority of the disks works */
+    struct world *w = begin_with(&all, 5); /* so that a majority of the disks works */
 
     (void)world_recv(w, 1, "orders");
     expect_commit(w, "orders");
@@ -213,14 +208,12 @@ TEST(sources_without_sinks_fail_only_if_their_stage_is_evicted)
     /* The one stage without a source is evicted first, although it is not the oldest. */
     (void)world_recv(w, 2, "orders");
     expect_commit(w, "orders");
-    assert_int_equal(
-            count_in_state(w, sources, waiting, WORLD_RUNNING), waiting);
+    assert_int_equal(count_in_state(w, sources, waiting, WORLD_RUNNING), waiting);
 
     start_sinks(w, COMMIT_STAGES_MAX, EXTRA);
     expect_count(w, sources, waiting, WORLD_FAILED, EXTRA);
     for (size_t i = sources; i < sources + waiting; i++) {
-        assert_true(world_program(w, i)->state == WORLD_RUNNING ||
-                    says(w, i, no_room));
+        assert_true(world_program(w, i)->state == WORLD_RUNNING || says(w, i, no_room));
     }
     expect_commit(w, long_name(STAGES - 1).text);
 
@@ -248,8 +241,8 @@ TEST(committing_sinks_beyond_the_limit_of_a_node_are_refused)
     }
     assert_int_equal(running, SHUFFLE_COMMIT_SINKS_MAX);
     for (size_t i = 0; i < world_programs(w); i++) {
-        assert_true(world_program(w, i)->state != WORLD_FAILED ||
-                    says(w, i, "256 exactly-once sinks"));
+        assert_true(
+                world_program(w, i)->state != WORLD_FAILED || says(w, i, "256 exactly-once sinks"));
     }
     assert_int_equal(world_node(w, 1)->commit.places_count, running);
     end(&all);
@@ -270,8 +263,8 @@ TEST(workers_beyond_the_limit_of_a_stage_are_refused)
     }
     assert_int_equal(running, SHUFFLE_WORKERS_MAX);
     for (size_t i = 0; i < world_programs(w); i++) {
-        assert_true(world_program(w, i)->state != WORLD_FAILED ||
-                    says(w, i, "256 sinks of orders"));
+        assert_true(
+                world_program(w, i)->state != WORLD_FAILED || says(w, i, "256 sinks of orders"));
     }
     end(&all);
 }

@@ -21,8 +21,8 @@ static inline struct stage_name long_name(size_t number)
 }
 
 /* Counts the programs in that state among `count` consecutive ones. */
-static inline size_t count_in_state(struct world *w, size_t first, size_t count,
-        enum world_program_state state)
+static inline size_t count_in_state(
+        struct world *w, size_t first, size_t count, enum world_program_state state)
 {
     size_t found = 0;
 
@@ -36,8 +36,7 @@ static inline size_t count_in_state(struct world *w, size_t first, size_t count,
 static inline void expect_count(struct world *w, size_t first, size_t count,
         enum world_program_state state, size_t expected)
 {
-    for (int i = 0;
-            i < 300 && count_in_state(w, first, count, state) < expected; i++) {
+    for (int i = 0; i < 300 && count_in_state(w, first, count, state) < expected; i++) {
         world_run(w, 100);
     }
     assert_int_equal(count_in_state(w, first, count, state), expected);
@@ -47,14 +46,13 @@ static inline void expect_count(struct world *w, size_t first, size_t count,
 static inline bool reports_wait(
         struct world *w, uint64_t node, const char *stage, const char *words)
 {
-    const struct shuffle_wait *wait = shuffle_waits_find(
-            &world_node(w, node)->streams.waits, bytes_text(stage));
+    const struct shuffle_wait *wait =
+            shuffle_waits_find(&world_node(w, node)->streams.waits, bytes_text(stage));
     char text[SHUFFLE_WAIT_BYTES];
 
     if (wait == NULL) {
         return false;
     }
-    (void)snprintf(text, sizeof(text), "%.*s", (int)wait->text.size,
-            (const char *)wait->text.data);
+    (void)snprintf(text, sizeof(text), "%.*s", (int)wait->text.size, (const char *)wait->text.data);
     return strstr(text, words) != NULL;
 }

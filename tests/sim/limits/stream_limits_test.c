@@ -19,16 +19,14 @@ static size_t start_sinks(struct world *w, uint64_t node, size_t stages)
     size_t first = world_programs(w);
 
     for (size_t i = 0; i < stages; i++) {
-        (void)world_sink(w, &(struct world_sink_options){
-                                    .node = node, .stage = long_name(i).text});
+        (void)world_sink(w, &(struct world_sink_options){.node = node, .stage = long_name(i).text});
     }
     return first;
 }
 
 /* Starts a source for each stage, and returns the first program. With `records` 0, each sends
  * a record every five seconds until it is told to end. */
-static size_t start_sources(
-        struct world *w, uint64_t node, uint32_t sinks, uint64_t records)
+static size_t start_sources(struct world *w, uint64_t node, uint32_t sinks, uint64_t records)
 {
     size_t first = world_programs(w);
 
@@ -129,8 +127,7 @@ TEST(all_sinks_of_a_full_node_are_published_and_further_ones_are_refused)
         assert_true(world_program(w, i)->state != WORLD_FAILED ||
                     says(w, i, "1,024 attached programs"));
     }
-    assert_int_equal(shuffle_members_find(&world_node(w, 1)->streams.members, 2)
-                             ->facts.sinks_count,
+    assert_int_equal(shuffle_members_find(&world_node(w, 1)->streams.members, 2)->facts.sinks_count,
             LOCAL_STAYING_MAX);
     world_free(w);
 }

@@ -64,8 +64,7 @@ TEST(node_that_lacks_the_key_is_unhealthy)
     expect_health(w, 2, true, "active with 2 live members");
     expect_health(w, 3, false, "active alone: other nodes use cluster key ");
     keyring_key_text(rings[0].keys[0].secret, key);
-    (void)snprintf(
-            json, sizeof(json), "{\"cmd\":\"keys_add\",\"key\":\"%s\"}", key);
+    (void)snprintf(json, sizeof(json), "{\"cmd\":\"keys_add\",\"key\":\"%s\"}", key);
     (void)ask(w, 3, json, &result);
     world_run(w, LONG_MS);
     expect_health(w, 3, true, "active with 3 live members");
@@ -77,10 +76,8 @@ TEST(several_nodes_outside_are_all_unhealthy)
     struct world *w = begin(5, 3);
 
     expect_health(w, 1, true, "active with 3 live members");
-    expect_health(
-            w, 4, false, "outside the cluster: other nodes use cluster key ");
-    expect_health(
-            w, 5, false, "outside the cluster: other nodes use cluster key ");
+    expect_health(w, 4, false, "outside the cluster: other nodes use cluster key ");
+    expect_health(w, 5, false, "outside the cluster: other nodes use cluster key ");
     end(w);
 }
 
@@ -119,8 +116,7 @@ TEST(strangers_make_no_node_unhealthy)
         struct addr from = addr_ipv4(10, 9, 9, i, 7741);
 
         answer[3] = i;
-        node_datagram(&n->core, world_clock_ms(n), &from,
-                bytes_of(answer, sizeof(answer)));
+        node_datagram(&n->core, world_clock_ms(n), &from, bytes_of(answer, sizeof(answer)));
         world_settle(w, n);
     }
     expect_health(w, 1, true, "active alone: no other node is live");
@@ -141,13 +137,11 @@ TEST(first_node_that_lacks_the_new_key_is_unhealthy)
         struct world *w = begin(3, 1);
 
         return_alone(w, has_key ? &rings[0] : NULL);
-        expect_health(
-                w, 1, false, "active alone: other nodes use cluster key ");
+        expect_health(w, 1, false, "active alone: other nodes use cluster key ");
         assert_true(logged(1, "other nodes use cluster key ") > 0);
         expect_health(w, 2, true, "active with 2 live members");
         world_run(w, 5 * 60 * 1000);
-        expect_health(
-                w, 1, false, "active alone: other nodes use cluster key ");
+        expect_health(w, 1, false, "active alone: other nodes use cluster key ");
         world_apply(w, 2, WORLD_KILL);
         world_apply(w, 3, WORLD_KILL);
         world_run(w, 2 * LONG_MS);
@@ -180,8 +174,7 @@ TEST(node_that_has_lost_all_others_names_them)
     world_apply(w, 2, WORLD_KILL);
     world_apply(w, 3, WORLD_KILL);
     world_run(w, LONG_MS);
-    expect_health(w, 1, true,
-            "active alone: lost contact with node 2 (loom), node 3 (loom)");
+    expect_health(w, 1, true, "active alone: lost contact with node 2 (loom), node 3 (loom)");
     assert_true(logged(1, "active alone: lost contact with") > 0);
     world_run(w, 20 * 60 * 1000); /* gossip has removed them */
     expect_health(w, 1, true, "node 2 (loom)");
@@ -383,8 +376,7 @@ TEST(latest_dead_members_are_listed_for_a_week)
     n->now_ms = now_ms;
     assert_int_equal(n->gone_count, 1);
     for (uint64_t id = 100; n->gone_count < NODE_GONE_MAX; id++) {
-        n->gone[n->gone_count++] =
-                (struct node_gone){.id = id, .removed_ms = now_ms};
+        n->gone[n->gone_count++] = (struct node_gone){.id = id, .removed_ms = now_ms};
     }
     world_apply(w, 2, WORLD_KILL);
     world_run(w, DETECTION_MS + 2 * GRACE_MS);
@@ -396,8 +388,7 @@ TEST(latest_dead_members_are_listed_for_a_week)
 
 TEST(lost_records_of_a_known_stage_begin_at_0)
 {
-    static const char line[] =
-            "weft_stage_lost_records_total{stage=\"words\"} 0\n";
+    static const char line[] = "weft_stage_lost_records_total{stage=\"words\"} 0\n";
     struct world *w = story_begin(2, NULL);
 
     assert_false(has(w, 1, line));

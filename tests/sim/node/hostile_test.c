@@ -43,8 +43,7 @@ static void receive(struct fixture *f)
 {
     struct world_node *n = world_node_at(f->w, 1);
 
-    node_datagram(&n->core, world_clock_ms(n), &f->line.id.addr,
-            gossip_encode_finish(&f->encoder));
+    node_datagram(&n->core, world_clock_ms(n), &f->line.id.addr, gossip_encode_finish(&f->encoder));
     world_settle(f->w, n);
 }
 
@@ -63,8 +62,7 @@ static void meet(struct fixture *f, size_t generations)
 /* An Ack with as many keys of its newest generation. */
 static void hear_keys(struct fixture *f, const char *prefix, size_t count)
 {
-    gossip_encode_begin(
-            &f->encoder, GOSSIP_V0, GOSSIP_ACK, bytes_of(NULL, 0), f->datagram);
+    gossip_encode_begin(&f->encoder, GOSSIP_V0, GOSSIP_ACK, bytes_of(NULL, 0), f->datagram);
     (void)gossip_encode_delta(&f->encoder);
     assert_true(gossip_encode_node(&f->encoder, &f->line.id, 0, 0));
     for (size_t i = 0; i < count; i++) {

@@ -44,8 +44,8 @@ static void expect_no_deaths(struct world *w)
 }
 
 /* What a firewall lets through between two nodes, in one direction. */
-static void set_firewall(struct world *w, uint64_t from, uint64_t to,
-        bool refuses, bool drops_gossip)
+static void set_firewall(
+        struct world *w, uint64_t from, uint64_t to, bool refuses, bool drops_gossip)
 {
     struct world_link link = *world_link_of(w, from, to);
 
@@ -98,19 +98,15 @@ TEST(nodes_without_a_connection_detect_the_death_as_well)
     struct world *w = settled(8, 1);
     size_t without = 0;
 
-    (void)world_sink(w, &(struct world_sink_options){
-                                .node = 8, .stage = "words", .sources = 1});
-    (void)world_source(w, &(struct world_source_options){
-                                  .node = 1, .stage = "words", .sinks = 1});
+    (void)world_sink(w, &(struct world_sink_options){.node = 8, .stage = "words", .sources = 1});
+    (void)world_source(w, &(struct world_source_options){.node = 1, .stage = "words", .sinks = 1});
     world_run_intervals(w, 10);
     assert_int_not_equal(shuffle_pool_link_to(&world_node(w, 1)->pool, 8), 0);
     for (uint64_t node = 2; node < 8; node++) {
         const struct shuffle_pool *pool = &world_node(w, node)->pool;
 
-        without += shuffle_pool_link_to(pool, 8) == 0 &&
-                                   shuffle_pool_link_from(pool, 8) == 0
-                           ? 1
-                           : 0;
+        without +=
+                shuffle_pool_link_to(pool, 8) == 0 && shuffle_pool_link_from(pool, 8) == 0 ? 1 : 0;
     }
     assert_true(without > 0);
     world_apply(w, 8, WORLD_KILL);
@@ -205,8 +201,7 @@ static void reject_by_proxy(uint64_t seed)
     struct world *w = connected(3, seed);
 
     for (uint64_t other = 1; other <= 3; other += 2) {
-        world_set_link(w, 2, other,
-                &(struct world_link){.delay_us = 500, .jitter_us = 80000});
+        world_set_link(w, 2, other, &(struct world_link){.delay_us = 500, .jitter_us = 80000});
         set_firewall(w, other, 2, true, true);
         world_break(w, other, 2);
     }

@@ -55,8 +55,7 @@ TEST(without_an_answer_a_node_is_active_after_ten_seconds)
     world_run(w, 20);
     assert_int_equal(world_node(w, 2)->state, NODE_ACTIVE);
     expect_health(w, 2, true, "active alone: no seed has answered yet");
-    assert_int_equal(
-            logged(2, "no seed has answered in 10 s; running alone"), 1);
+    assert_int_equal(logged(2, "no seed has answered in 10 s; running alone"), 1);
     story_end(w);
 }
 
@@ -87,9 +86,8 @@ TEST(seed_of_another_cluster_is_logged_once)
     expect_health(w, 2, false,
             "active alone: the seed 10.0.0.1:7741 is not a member of cluster "
             "\"wfet\"");
-    assert_int_equal(
-            logged(1, "refused gossip from 10.0.0.2:7741: it is for another "
-                      "cluster"),
+    assert_int_equal(logged(1, "refused gossip from 10.0.0.2:7741: it is for another "
+                               "cluster"),
             1);
     story_end(w);
 }
@@ -128,8 +126,7 @@ TEST(node_continues_above_its_earlier_generation)
         world_run(w, 12 * INTERVAL_MS);
         assert_int_equal(world_generation(w, 2), before + 1);
         assert_int_equal(world_node(w, 2)->state, NODE_ACTIVE);
-        assert_int_equal(
-                node_member(world_node(w, 1), 2)->id.generation, before + 1);
+        assert_int_equal(node_member(world_node(w, 1), 2)->id.generation, before + 1);
         assert_int_equal(logged(2, "rejoining the cluster"), i == 2);
         story_end(w);
     }
@@ -138,8 +135,7 @@ TEST(node_continues_above_its_earlier_generation)
 /* A key must not disappear after its program got a success. */
 TEST(keys_written_while_joining_survive_a_new_generation)
 {
-    static const char *const calls[] = {
-            "{\"cmd\":\"kv_set\",\"key\":\"a\",\"value\":\"1\"}",
+    static const char *const calls[] = {"{\"cmd\":\"kv_set\",\"key\":\"a\",\"value\":\"1\"}",
             "{\"cmd\":\"kv_set\",\"key\":\"b\",\"value\":\"\"}",
             "{\"cmd\":\"kv_set\",\"key\":\"c\",\"value\":\"3\",\"ttl\":true}",
             "{\"cmd\":\"kv_set\",\"key\":\"d\",\"value\":\"4\"}",
@@ -163,8 +159,7 @@ TEST(keys_written_while_joining_survive_a_new_generation)
     assert_string_equal(world_get(w, 1, 2, "c"), "3");
     assert_null(world_get(w, 1, 2, "d"));
     kept = &node_member(world_node(w, 1), 2)->state;
-    assert_int_equal(
-            kv_state_get(kept, bytes_text("c"))->status, KV_DELETE_AFTER_TTL);
+    assert_int_equal(kv_state_get(kept, bytes_text("c"))->status, KV_DELETE_AFTER_TTL);
     story_end(w);
 }
 
@@ -200,27 +195,23 @@ TEST(merely_mentioned_generation_has_no_effect)
         struct world *w = story_begin(2, NULL);
         struct world_node *n = world_node_at(w, 1);
         uint64_t generation = world_generation(w, 2);
-        const uint64_t named[] = {
-                generation + 1, UINT64_C(1) << 62, UINT64_MAX};
-        struct gossip_digest_entry line = {
-                .id = {.node_id = bytes_text("node-2"),
-                        .generation = named[i],
-                        .addr = addr_ipv4(10, 0, 0, 2, 7741)},
+        const uint64_t named[] = {generation + 1, UINT64_C(1) << 62, UINT64_MAX};
+        struct gossip_digest_entry line = {.id = {.node_id = bytes_text("node-2"),
+                                                   .generation = named[i],
+                                                   .addr = addr_ipv4(10, 0, 0, 2, 7741)},
                 .heartbeat = 5};
         struct gossip_encoder encoder;
 
         assert_int_equal(gossip_encoder_init(&encoder), 0);
-        gossip_encode_begin(&encoder, GOSSIP_V0, GOSSIP_SYN,
-                n->core.gossip.options.cluster, datagram);
+        gossip_encode_begin(
+                &encoder, GOSSIP_V0, GOSSIP_SYN, n->core.gossip.options.cluster, datagram);
         assert_true(gossip_encode_digest_entry(&encoder, &line));
-        node_datagram(&n->core, world_clock_ms(n), &line.id.addr,
-                gossip_encode_finish(&encoder));
+        node_datagram(&n->core, world_clock_ms(n), &line.id.addr, gossip_encode_finish(&encoder));
         world_settle(w, n);
         gossip_encoder_close(&encoder);
         for (int round = 0; round < 20; round++) {
             assert_true(world_agrees(w, 0));
-            assert_int_equal(
-                    node_member(&n->core, 2)->id.generation, generation);
+            assert_int_equal(node_member(&n->core, 2)->id.generation, generation);
             world_run(w, INTERVAL_MS);
         }
         assert_int_equal(world_generation(w, 2), generation);
@@ -287,8 +278,7 @@ TEST(joining_duplicate_exits_and_names_the_address)
         assert_true(logged(4, "10.0.0.2:7741") > 0);
         world_run(w, 20 * INTERVAL_MS);
         assert_int_equal(world_node(w, 2)->state, NODE_ACTIVE);
-        assert_int_equal(
-                world_generation(w, 2) > generation, is_lost && is_higher);
+        assert_int_equal(world_generation(w, 2) > generation, is_lost && is_higher);
         assert_int_equal(node_active_count(world_node(w, 1)), 3);
         story_end(w);
     }
@@ -435,8 +425,7 @@ TEST(unchanged_address_has_no_effect)
     struct addr gossip_addr = world_gossip_addr(2);
     struct addr shuffle_addr = world_shuffle_addr(2);
 
-    node_address_changed(
-            &n->core, world_clock_ms(n), &gossip_addr, &shuffle_addr);
+    node_address_changed(&n->core, world_clock_ms(n), &gossip_addr, &shuffle_addr);
     world_settle(w, n);
     assert_int_equal(n->core.state, NODE_ACTIVE);
     assert_int_equal(world_generation(w, 2), generation);
@@ -509,8 +498,7 @@ TEST(leave_is_answered_when_the_node_has_left)
     world_run(w, 100);
     expect_silence(w, program);
     assert_true(world_within(w, world_is_down, 1, 8000));
-    assert_string_equal(
-            expect_result(w, program, &result), "{\"state\":\"left\"}");
+    assert_string_equal(expect_result(w, program, &result), "{\"state\":\"left\"}");
     assert_int_equal(result.exit, 0);
     assert_true(result.last);
     story_end(w);

@@ -75,8 +75,7 @@ TEST(members_wait_for_the_generation_that_is_listed)
 
         world_run(w, 1);
         if (world_program(w, program)->from_node.size > 0) {
-            assert_int_equal(
-                    listed_as_active(expect_result(w, program, &result)), 2);
+            assert_int_equal(listed_as_active(expect_result(w, program, &result)), 2);
         } else {
             waits++;
         }
@@ -88,8 +87,7 @@ TEST(members_wait_for_the_generation_that_is_listed)
     story_end(w);
 }
 
-static void expect_change(
-        struct world *w, size_t watch, const char *key, const char *value)
+static void expect_change(struct world *w, size_t watch, const char *key, const char *value)
 {
     struct shuffle_wire_result result;
     const char *json = expect_result(w, watch, &result);
@@ -158,8 +156,7 @@ TEST(watch_takes_a_prefix_as_long_as_a_key)
     for (int more = 0; more < 2; more++) {
         size_t watch;
 
-        (void)snprintf(json, sizeof(json),
-                "{\"cmd\":\"kv_watch\",\"prefix\":\"%0*d\"}",
+        (void)snprintf(json, sizeof(json), "{\"cmd\":\"kv_watch\",\"prefix\":\"%0*d\"}",
                 LOCAL_PREFIX_BYTES + more, 0);
         watch = call(w, 1, json);
         world_run(w, 10);
@@ -173,8 +170,7 @@ TEST(watch_takes_a_prefix_as_long_as_a_key)
     story_end(w);
 }
 
-static void call_again(
-        struct world *w, size_t program, uint32_t id, const char *json)
+static void call_again(struct world *w, size_t program, uint32_t id, const char *json)
 {
     put(w, program, SHUFFLE_TAG_CALL,
             &(struct shuffle_wire_call){.id = id, .json = bytes_text(json)});
@@ -184,8 +180,7 @@ static void call_again(
 /* Else the answers of one call would carry the number of another. */
 TEST(program_waits_for_one_thing_at_a_time)
 {
-    static const char *const more[] = {
-            "{\"cmd\":\"kv_watch\",\"prefix\":\"w/\"}",
+    static const char *const more[] = {"{\"cmd\":\"kv_watch\",\"prefix\":\"w/\"}",
             "{\"cmd\":\"members\",\"wait\":9}", "{\"cmd\":\"leave\"}"};
     struct world *w = story_begin(1, NULL);
     size_t program = call(w, 1, "{\"cmd\":\"kv_watch\",\"prefix\":\"w/\"}");
@@ -199,8 +194,7 @@ TEST(program_waits_for_one_thing_at_a_time)
         assert_true(result.last);
         assert_int_equal(world_node(w, 1)->state, NODE_ACTIVE);
     }
-    call_again(w, program, 9,
-            "{\"cmd\":\"kv_set\",\"key\":\"w/x\",\"value\":\"y\"}");
+    call_again(w, program, 9, "{\"cmd\":\"kv_set\",\"key\":\"w/x\",\"value\":\"y\"}");
     (void)expect_result(w, program, &result);
     assert_int_equal(result.id, 9);
     assert_true(result.last);
@@ -225,8 +219,7 @@ TEST(calls_are_answered_with_their_exit_code)
             {"{\"cmd\":\"kv_del\",\"key\":\"k\"}", 0, "null"},
             {"{\"cmd\":\"kv_del\",\"key\":\"k\"}", 1, "k"},
             {"{\"cmd\":\"kv_set\",\"key\":\"\",\"value\":\"v\"}", 1, "empty"},
-            {"{\"cmd\":\"kv_set\",\"key\":\"node:x\",\"value\":\"v\"}", 1,
-                    "node:"},
+            {"{\"cmd\":\"kv_set\",\"key\":\"node:x\",\"value\":\"v\"}", 1, "node:"},
             {"{\"cmd\":\"kv_del\",\"key\":\"weft:protocol\"}", 1, "weft:"},
             {"{\"cmd\":\"health\"}", 0, "active"},
             {"{\"cmd\":\"info\"}", 0, "\"gossip\""},
@@ -259,8 +252,7 @@ TEST(missing_key_names_the_node_that_has_it)
 
     world_set(w, 2, "colour", "madder");
     world_run(w, 4 * INTERVAL_MS);
-    assert_contains(
-            ask(w, 1, "{\"cmd\":\"kv_get\",\"key\":\"colour\"}", &result),
+    assert_contains(ask(w, 1, "{\"cmd\":\"kv_get\",\"key\":\"colour\"}", &result),
             "node 2 does; read it with --node 2");
     assert_int_equal(result.exit, 1);
     story_end(w);
@@ -295,17 +287,14 @@ TEST(node_full_of_programs_still_answers)
 
 TEST(info_reports_errors_of_the_system)
 {
-    static const char *const said[] = {"\"udp_receive\":1", "\"udp_refused\":2",
-            "\"udp_send\":3", "\"udp_full\":4", "\"accept\":5"};
+    static const char *const said[] = {"\"udp_receive\":1", "\"udp_refused\":2", "\"udp_send\":3",
+            "\"udp_full\":4", "\"accept\":5"};
     struct world *w = story_begin(1, NULL);
     struct shuffle_wire_result result;
     const char *json;
 
-    world_node(w, 1)->loop = (struct node_loop_facts){.udp_receive = 1,
-            .udp_refused = 2,
-            .udp_send = 3,
-            .udp_full = 4,
-            .accept = 5};
+    world_node(w, 1)->loop = (struct node_loop_facts){
+            .udp_receive = 1, .udp_refused = 2, .udp_send = 3, .udp_full = 4, .accept = 5};
     json = ask(w, 1, "{\"cmd\":\"info\"}", &result);
     for (size_t i = 0; i < 5; i++) {
         assert_int_equal(times(json, said[i]), 1);
@@ -370,8 +359,7 @@ TEST(checkpoint_can_be_requested_at_any_node)
         assert_contains(json, "\"known_us\"");
         json = ask(w, node, "{\"cmd\":\"info\"}", &result);
         assert_contains(json, "\"last_outcome\":\"committed\"");
-        assert_contains(json,
-                "\"running\":false,\"watermark_ms\":null,\"suspended\":[]");
+        assert_contains(json, "\"running\":false,\"watermark_ms\":null,\"suspended\":[]");
         json = ask(w, node, "{\"cmd\":\"members\"}", &result);
         assert_contains(json, "\"suspended\":false,\"failed_epochs\":[]");
     }
@@ -387,8 +375,7 @@ TEST(outcome_comes_with_the_latest_decided_epoch)
 
     commit_log_add(&world_node(w, 1)->commit.log, 7, 1, 1, 1);
     (void)snprintf(json, sizeof(json),
-            "{\"cmd\":\"outcome\",\"epoch\":\"7\",\"checkpoint\":\"%" PRIu64
-            "\"}",
+            "{\"cmd\":\"outcome\",\"epoch\":\"7\",\"checkpoint\":\"%" PRIu64 "\"}",
             commit_cut_number(1, 1, 1));
     assert_string_equal(ask(w, 1, json, &result),
             "{\"outcome\":\"committed\",\"decided\":\"7\",\"node\":\"1\","
@@ -435,8 +422,7 @@ TEST(closed_request_is_dropped)
     world_run(w, 10);
     world_set_tcp_cut(w, 1, 2, false);
     world_run(w, 5000);
-    assert_int_equal(
-            world_program(w, next)->client, world_program(w, program)->client);
+    assert_int_equal(world_program(w, next)->client, world_program(w, program)->client);
     expect_silence(w, next);
     assert_true(world_commits(w) > 0);
     story_end(w);
@@ -519,11 +505,9 @@ TEST(source_that_gives_up_learns_what_was_acked)
     source = attach_source(w, 1, "words");
     world_run(w, 100);
     put(w, source, SHUFFLE_TAG_DATA,
-            &(struct shuffle_wire_data){
-                    .records = bytes_of(records, sizeof(records))});
+            &(struct shuffle_wire_data){.records = bytes_of(records, sizeof(records))});
     world_run(w, 100);
-    put(w, sink, SHUFFLE_TAG_GRANT,
-            &(struct shuffle_wire_grant){.taken = 1, .limit = 1 << 20});
+    put(w, sink, SHUFFLE_TAG_GRANT, &(struct shuffle_wire_grant){.taken = 1, .limit = 1 << 20});
     world_run(w, 100);
     while (take(w, source, &frame)) { /* that it waits, that it is attached */
     }
@@ -555,11 +539,8 @@ static size_t attach_laminar(struct world *w)
     struct world_node *n = world_node_at(w, 1);
     size_t source = attach_source(w, 1, "laminar");
 
-    assert_int_equal(shuffle_pool_register(
-                             &n->core.pool, world_clock_ms(n), 42, &nowhere),
-            0);
-    world_bytes_drop(&world_program(w, source)->to_node,
-            world_program(w, source)->to_node.size);
+    assert_int_equal(shuffle_pool_register(&n->core.pool, world_clock_ms(n), 42, &nowhere), 0);
+    world_bytes_drop(&world_program(w, source)->to_node, world_program(w, source)->to_node.size);
     put(w, source, SHUFFLE_TAG_ATTACH, &attach);
     return source;
 }
@@ -572,8 +553,7 @@ static void put_laminar(struct world *w, size_t source, size_t bytes)
 
     shuffle_record_put_laminar_head(&writer, 42, 1, bytes);
     writer_put(&writer, bytes_of(body, bytes));
-    put(w, source, SHUFFLE_TAG_DATA,
-            &(struct shuffle_wire_data){.records = writer_bytes(&writer)});
+    put(w, source, SHUFFLE_TAG_DATA, &(struct shuffle_wire_data){.records = writer_bytes(&writer)});
 }
 
 /* A short one, and one that goes out in the memory that it was read into. */
@@ -599,8 +579,7 @@ static void feed(struct world *w, size_t program)
     struct world_node *n = world_node_at(w, 1);
     struct world_program *c = world_program(w, program);
 
-    node_client_received(&n->core, world_clock_ms(n), c->client,
-            world_bytes_view(&c->to_node));
+    node_client_received(&n->core, world_clock_ms(n), c->client, world_bytes_view(&c->to_node));
     world_bytes_drop(&c->to_node, c->to_node.size);
 }
 
@@ -610,8 +589,7 @@ TEST(frame_that_comes_with_a_checkpoint_is_counted)
     struct world *w = story_begin(1, NULL);
     size_t source = attach_laminar(w);
     size_t caller = call(w, 1, "{\"cmd\":\"health\"}");
-    struct shuffle_wire_call barrier = {
-            .id = 2, .json = bytes_text("{\"cmd\":\"barrier\"}")};
+    struct shuffle_wire_call barrier = {.id = 2, .json = bytes_text("{\"cmd\":\"barrier\"}")};
     struct shuffle_wire_mark mark;
     struct frame frame;
 

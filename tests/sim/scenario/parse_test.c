@@ -85,8 +85,7 @@ TEST(events_are_parsed)
 }
 
 /* The elements of all sections for this link. */
-static struct world_link link_of(
-        const struct scenario *s, uint64_t from, uint64_t to)
+static struct world_link link_of(const struct scenario *s, uint64_t from, uint64_t to)
 {
     struct world_link link = {0};
 
@@ -161,28 +160,25 @@ static const struct {
         {"[scenario]\nnodes = 3\nnodes = 4\nduration = 1m\n",
                 "t.ini:3: scenario.nodes: is already set in line 2: remove "
                 "one of them\n"},
-        {"[scenario]\nnods = 3\n",
-                "t.ini:2: scenario.nods: there is no such setting; the "
-                "nearest is nodes\n"
-                "t.ini: scenario.nodes is missing: write the number of "
-                "nodes, as in nodes = 3\n"
-                "t.ini: scenario.duration is missing: write the virtual time "
-                "of a run, as in duration = 10m\n"},
+        {"[scenario]\nnods = 3\n", "t.ini:2: scenario.nods: there is no such setting; the "
+                                   "nearest is nodes\n"
+                                   "t.ini: scenario.nodes is missing: write the number of "
+                                   "nodes, as in nodes = 3\n"
+                                   "t.ini: scenario.duration is missing: write the virtual time "
+                                   "of a run, as in duration = 10m\n"},
         {"[events]\nat = 1s kill 3\n" HEAD,
                 "t.ini:1: [events]: [scenario] with nodes = N must be above "
                 "this section\n"},
-        {"nodes = 3\n" HEAD,
-                "t.ini:1: nodes: appears before the first section; add a "
-                "section header such as [node] above it\n"},
+        {"nodes = 3\n" HEAD, "t.ini:1: nodes: appears before the first section; add a "
+                             "section header such as [node] above it\n"},
         {HEAD "runs = 0\nseed = x\ndata_dir = maybe\n",
                 "t.ini:4: scenario.runs: \"0\" must be a whole number between "
                 "1 and 10000\n"
                 "t.ini:5: scenario.seed: \"x\" must be a whole number between "
                 "0 and 18446744073709551615\n"
                 "t.ini:6: scenario.data_dir: \"maybe\" must be yes or no\n"},
-        {HEAD "[event]\n",
-                "t.ini:4: [event]: there is no such section; the nearest is "
-                "events\n"},
+        {HEAD "[event]\n", "t.ini:4: [event]: there is no such section; the nearest is "
+                           "events\n"},
         {HEAD "[http]\n[groups]\na = 1\n[events]\nat = 1s explode\n"
               "at = 1s kill xyz\n[link]\ncolour = 1\n",
                 "t.ini:4: [http]: there is no such section; there are "
@@ -327,9 +323,8 @@ static const struct {
         {HEAD "[shuffle]\nmemory_budget = 17MiB\n",
                 "t.ini:5: shuffle.memory_budget: 17MiB must be at least "
                 "80MiB, because shuffle.max_frame is 64MiB\n"},
-        {HEAD "[load]\nvalue = 16KiB\nkeys = 1\n",
-                "t.ini:5: load.value: 16384 bytes are more than "
-                "kv.max_value, which is 8192\n"},
+        {HEAD "[load]\nvalue = 16KiB\nkeys = 1\n", "t.ini:5: load.value: 16384 bytes are more than "
+                                                   "kv.max_value, which is 8192\n"},
 };
 
 TEST(every_error_is_reported_with_its_line)
@@ -350,14 +345,13 @@ TEST(keys_beyond_the_state_limit_are_rejected)
 
     fixture_parse(f, HEAD "[load]\nvalue = 8KiB\nkeys = 130\n");
     assert_int_equal(f->report.mistakes, 1);
-    assert_contains(
-            conf_report_text(&f->report), "t.ini:6: load.keys: 130 keys take ");
+    assert_contains(conf_report_text(&f->report), "t.ini:6: load.keys: 130 keys take ");
     fixture_close(f);
 }
 
 /* One item more than the limit. */
-static void expect_bound(const char *head, const char *line, size_t most,
-        bool is_numbered, const char *sentence)
+static void expect_bound(
+        const char *head, const char *line, size_t most, bool is_numbered, const char *sentence)
 {
     struct fixture *f = fixture_open();
     char *text = NULL;
@@ -382,14 +376,14 @@ static void expect_bound(const char *head, const char *line, size_t most,
 
 TEST(lists_beyond_their_limit_are_rejected)
 {
-    expect_bound("[groups]\n", " = 1", SCENARIO_GROUPS_MAX - 1, true,
-            "there may be 65 groups with all");
+    expect_bound(
+            "[groups]\n", " = 1", SCENARIO_GROUPS_MAX - 1, true, "there may be 65 groups with all");
     expect_bound("", "[link 1 2]", SCENARIO_EVENTS_MAX, false,
             "there may be 512 events and sections of links");
     expect_bound("[load]\n", "stage = w 1 2 1/s 16", SCENARIO_STAGES_MAX, false,
             "there may be 16 stages");
-    expect_bound("[events]\n", "at = 1s heal", SCENARIO_EVENTS_MAX, false,
-            "there may be 512 events");
+    expect_bound(
+            "[events]\n", "at = 1s heal", SCENARIO_EVENTS_MAX, false, "there may be 512 events");
 }
 
 /* --- settings of three sources -------------------------------------------------- */
@@ -431,9 +425,8 @@ TEST(flags_without_effect_are_rejected)
 
     fixture_read(f, HEAD);
     scenario_settle(&f->scenario, sets, 2);
-    fixture_expect(f,
-            "flag: gossip.interval: \"0\" must be a duration between 50ms and "
-            "1m\n"
-            "flag: log.level: has no effect in a simulation: remove it\n");
+    fixture_expect(f, "flag: gossip.interval: \"0\" must be a duration between 50ms and "
+                      "1m\n"
+                      "flag: log.level: has no effect in a simulation: remove it\n");
     fixture_close(f);
 }

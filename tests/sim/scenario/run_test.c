@@ -19,8 +19,7 @@ static void run(struct run_fixture *f, const char *text, uint64_t seed)
     char file[2048];
 
     f->base = fixture_open();
-    (void)snprintf(file, sizeof(file),
-            "[scenario]\nnodes = 3\nduration = 2m\n%s", text);
+    (void)snprintf(file, sizeof(file), "[scenario]\nnodes = 3\nduration = 2m\n%s", text);
     fixture_parse(f->base, file);
     fixture_expect(f->base, "");
     f->base->scenario.has_disk = true;
@@ -29,9 +28,7 @@ static void run(struct run_fixture *f, const char *text, uint64_t seed)
     f->file = tmpfile();
     assert_non_null(f->file);
     scenario_run(&f->base->scenario,
-            &(struct world_options){
-                    .like = &f->like, .seed = seed, .out = stderr},
-            f->file);
+            &(struct world_options){.like = &f->like, .seed = seed, .out = stderr}, f->file);
     rewind(f->file);
     assert_true(scenario_result_read(&f->result, f->file));
 }
@@ -49,8 +46,7 @@ static size_t count(const struct run_fixture *f, enum scenario_measure measure)
 }
 
 /* The only sample of the measure. */
-static int64_t sample(
-        const struct run_fixture *f, enum scenario_measure measure)
+static int64_t sample(const struct run_fixture *f, enum scenario_measure measure)
 {
     assert_int_equal(count(f, measure), 1);
     return f->result.samples[measure].values[0];
@@ -58,14 +54,12 @@ static int64_t sample(
 
 static void expect_between(int64_t value, int64_t least, int64_t most)
 {
-    print_message("%lld, of %lld to %lld\n", (long long)value, (long long)least,
-            (long long)most);
+    print_message("%lld, of %lld to %lld\n", (long long)value, (long long)least, (long long)most);
     assert_true(value >= least && value <= most);
 }
 
 /* The first moment that contains the words, or NULL. */
-static const struct scenario_moment *find(
-        const struct run_fixture *f, const char *words)
+static const struct scenario_moment *find(const struct run_fixture *f, const char *words)
 {
     for (size_t i = 0; i < f->result.moments_count; i++) {
         if (strstr(f->result.moments[i].text, words) != NULL) {
@@ -85,8 +79,8 @@ static size_t count_moments(const struct run_fixture *f, const char *words)
     return found;
 }
 
-static void expect_moment(const struct run_fixture *f, const char *words,
-        uint64_t from_ms, uint64_t to_ms)
+static void expect_moment(
+        const struct run_fixture *f, const char *words, uint64_t from_ms, uint64_t to_ms)
 {
     const struct scenario_moment *m = find(f, words);
 
@@ -160,8 +154,7 @@ TEST(a_cluster_is_one_again_after_a_healing)
     expect_between(sample(&f, SCENARIO_ONE_AGAIN), 1, 10000);
     expect_moment(&f, "nodes 2-3 are declared dead by node 1", 33000, 40000);
     expect_moment(&f, "node 1 is declared dead by nodes 2-3", 33000, 40000);
-    expect_moment(
-            &f, "node 1 leads node 1, node 2 leads nodes 2-3", 33000, 40000);
+    expect_moment(&f, "node 1 leads node 1, node 2 leads nodes 2-3", 33000, 40000);
     assert_int_equal(sample(&f, SCENARIO_FALSE_DEATHS), 0);
     end(&f);
 }
@@ -326,8 +319,7 @@ TEST(records_of_a_source_that_dies_are_unreported)
 
 /* --- results --------------------------------------------------------------------------- */
 
-static void expect_same(
-        const struct scenario_result *a, const struct scenario_result *b)
+static void expect_same(const struct scenario_result *a, const struct scenario_result *b)
 {
     assert_int_equal(a->moments_count, b->moments_count);
     for (size_t m = 0; m < SCENARIO_MEASURES; m++) {

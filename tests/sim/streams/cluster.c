@@ -170,12 +170,11 @@ uint32_t cluster_link(uint64_t from, uint64_t to)
     return link;
 }
 
-bool cluster_forge(
-        uint64_t from, uint64_t to, uint8_t tag, struct bytes payload)
+bool cluster_forge(uint64_t from, uint64_t to, uint8_t tag, struct bytes payload)
 {
     world->has_forger = true;
-    return shuffle_streams_receive(cluster_streams(to), cluster_now_ms(to),
-            cluster_link(from, to), from, tag, payload);
+    return shuffle_streams_receive(
+            cluster_streams(to), cluster_now_ms(to), cluster_link(from, to), from, tag, payload);
 }
 
 /* --- checkpoints --- */
@@ -198,16 +197,13 @@ struct tap_attempt *cluster_propose(const char *rotate)
     struct node *n = cluster_core(leader);
 
     if (n->checkpoint.lead.state != LEADER_IDLE) {
-        checkpoint_leader_abort(
-                &n->checkpoint, node_now_us(n), NULL, 0, "the test goes on");
+        checkpoint_leader_abort(&n->checkpoint, node_now_us(n), NULL, 0, "the test goes on");
     }
     streams_tap.rotate = rotate;
     node_update_rotation(n);
     cluster_settle();
     (void)world_barrier(world, leader);
-    for (int ms = 0; streams_tap.attempts == before ||
-                     !is_announced(streams_tap.attempts);
-            ms++) {
+    for (int ms = 0; streams_tap.attempts == before || !is_announced(streams_tap.attempts); ms++) {
         assert_true(ms < 1000);
         cluster_run(1);
     }
@@ -230,8 +226,7 @@ static void prepare_node(const struct tap_attempt *a, uint64_t node)
 
     for (uint64_t id = 1; id <= TAP_NODES_MAX; id++) {
         if (id != node && a->is_listed[id]) {
-            members[order.members_count++] =
-                    (struct shuffle_cut_member){id, true};
+            members[order.members_count++] = (struct shuffle_cut_member){id, true};
         }
     }
     tap_order(node, &order);
@@ -269,12 +264,10 @@ bool cluster_run_cut(const struct tap_attempt *a, uint64_t ms)
     return true;
 }
 
-void cluster_decide(const struct tap_attempt *a, uint64_t node,
-        enum shuffle_outcome_code code)
+void cluster_decide(const struct tap_attempt *a, uint64_t node, enum shuffle_outcome_code code)
 {
     struct shuffle_cut_placement place = {
-            .sinks = {a->epoch,
-                    bytes_of(a->sinks, a->sinks_count * SHUFFLE_SINK_BYTES)}};
+            .sinks = {a->epoch, bytes_of(a->sinks, a->sinks_count * SHUFFLE_SINK_BYTES)}};
     struct shuffle_cut_outcome outcome = {.checkpoint = a->checkpoint,
             .epoch = a->epoch,
             .code = code,
@@ -294,8 +287,7 @@ void cluster_decide(const struct tap_attempt *a, uint64_t node,
     cluster_settle();
 }
 
-const struct world_mark *cluster_mark(
-        const struct script *s, const struct tap_attempt *a)
+const struct world_mark *cluster_mark(const struct script *s, const struct tap_attempt *a)
 {
     for (size_t i = 0; i < s->program->marks_count; i++) {
         if (s->program->marks[i].checkpoint == a->checkpoint) {
@@ -307,21 +299,17 @@ const struct world_mark *cluster_mark(
 
 /* The number of the sink's records that are before the cut. A sink without a MARK has ended
  * before the cut, or attached behind it. */
-static uint64_t records_before(
-        const struct script *sink, const struct tap_attempt *a)
+static uint64_t records_before(const struct script *sink, const struct tap_attempt *a)
 {
     const struct world_mark *mark = cluster_mark(sink, a);
 
     if (mark != NULL) {
         return mark->records;
     }
-    return sink->attached_us <= a->at[sink->program->node].aligned_us
-                   ? sink->received
-                   : 0;
+    return sink->attached_us <= a->at[sink->program->node].aligned_us ? sink->received : 0;
 }
 
-static void check_source(const struct script *source,
-        const struct tap_attempt *a, uint64_t counted)
+static void check_source(const struct script *source, const struct tap_attempt *a, uint64_t counted)
 {
     uint64_t arrived = 0;
 
@@ -335,8 +323,7 @@ static void check_source(const struct script *source,
                 continue;
             }
             arrived += r->number < counted ? 1 : 0;
-            if (a->is_listed[s->program->node] &&
-                    (r->number < counted) != (i < before)) {
+            if (a->is_listed[s->program->node] && (r->number < counted) != (i < before)) {
                 world_fail(world, 0,
                         "epoch %" PRIu64 " is no cut: record %" PRIu64
                         " of source %zu is on the wrong side at sink %zu",
@@ -355,8 +342,7 @@ void cluster_check_cut(struct tap_attempt *a)
         const struct world_mark *mark = cluster_mark(s, a);
         uint64_t node = s->program->node;
 
-        if (!s->is_sink && a->is_listed[node] &&
-                (mark != NULL || script_is_attached(s))) {
+        if (!s->is_sink && a->is_listed[node] && (mark != NULL || script_is_attached(s))) {
             check_source(s, a, mark != NULL ? mark->records : 0);
         }
     }
@@ -364,8 +350,7 @@ void cluster_check_cut(struct tap_attempt *a)
 
 /* --- common steps --- */
 
-static struct script *run_source(
-        uint32_t want, uint64_t records, size_t pace, uint64_t ms)
+static struct script *run_source(uint32_t want, uint64_t records, size_t pace, uint64_t ms)
 {
     struct script *source = script_source(1, "words", want, records);
 
@@ -392,7 +377,6 @@ struct spread cluster_spread(size_t pace)
     for (uint64_t id = 1; id <= world->options.nodes; id++) {
         s.sinks[id] = script_sink(id, "words", 0);
     }
-    s.source = run_source(
-            (uint32_t)world->options.nodes, SCRIPT_ENDLESS, pace, 200);
+    s.source = run_source((uint32_t)world->options.nodes, SCRIPT_ENDLESS, pace, 200);
     return s;
 }

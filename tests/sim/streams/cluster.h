@@ -35,12 +35,12 @@ void cluster_open(size_t nodes, uint64_t seed);
 void cluster_close(void);
 int cluster_tear_down(void **state);
 
-#define CLUSTER_TEST(name, nodes)                                              \
-    static int open_##name(void **state)                                       \
-    {                                                                          \
-        cluster_open(nodes, 1);                                                \
-        return 0;                                                              \
-    }                                                                          \
+#define CLUSTER_TEST(name, nodes)                                                                  \
+    static int open_##name(void **state)                                                           \
+    {                                                                                              \
+        cluster_open(nodes, 1);                                                                    \
+        return 0;                                                                                  \
+    }                                                                                              \
     TEST_WITH(name, open_##name, cluster_tear_down)
 
 void cluster_run(uint64_t ms);
@@ -77,8 +77,7 @@ void cluster_break(uint64_t a, uint64_t b);
 uint32_t cluster_link(uint64_t from, uint64_t to);
 /* Passes a frame to the streams of `to` as if `from` had sent it, and returns whether they
  * accept it. */
-bool cluster_forge(
-        uint64_t from, uint64_t to, uint8_t tag, struct bytes payload);
+bool cluster_forge(uint64_t from, uint64_t to, uint8_t tag, struct bytes payload);
 
 /* --- checkpoints --- */
 
@@ -92,12 +91,10 @@ struct tap_attempt *cluster_cut(const char *rotate);
 /* Runs until all listed nodes have written the cut; false if one fails it, or after `ms`. */
 bool cluster_run_cut(const struct tap_attempt *a, uint64_t ms);
 /* The streams of the node get this outcome. A commit is the leader's, with its placement. */
-void cluster_decide(const struct tap_attempt *a, uint64_t node,
-        enum shuffle_outcome_code code);
+void cluster_decide(const struct tap_attempt *a, uint64_t node, enum shuffle_outcome_code code);
 
 /* The program's MARK of that cut, or NULL. */
-const struct world_mark *cluster_mark(
-        const struct script *s, const struct tap_attempt *a);
+const struct world_mark *cluster_mark(const struct script *s, const struct tap_attempt *a);
 /* Checks that exactly the records that the sources' MARKs count are before the cut at the
  * sinks. All listed nodes have written it. */
 void cluster_check_cut(struct tap_attempt *a);
@@ -116,8 +113,8 @@ static inline void expect_exact_cut(struct tap_attempt *a, uint64_t ms)
     cluster_check_cut(a);
 }
 
-static inline void expect_failed_cut(const struct tap_attempt *a, uint64_t node,
-        uint64_t by, const char *text)
+static inline void expect_failed_cut(
+        const struct tap_attempt *a, uint64_t node, uint64_t by, const char *text)
 {
     assert_true(a->at[node].has_failed);
     assert_int_equal(a->at[node].failed_by, by);
@@ -140,16 +137,12 @@ static inline const struct shuffle_instream *stream_at(uint64_t node)
 }
 
 /* A MARK of that cut from node 1 to node 2, which is accepted. */
-static inline void forge_mark(
-        const struct tap_attempt *a, uint32_t stream, uint64_t next)
+static inline void forge_mark(const struct tap_attempt *a, uint32_t stream, uint64_t next)
 {
-    const struct shuffle_wire_mark mark = {.stream = stream,
-            .next = next,
-            .checkpoint = a->checkpoint,
-            .epoch = a->epoch};
+    const struct shuffle_wire_mark mark = {
+            .stream = stream, .next = next, .checkpoint = a->checkpoint, .epoch = a->epoch};
 
-    assert_true(cluster_forge(
-            1, 2, SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &mark)));
+    assert_true(cluster_forge(1, 2, SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &mark)));
     cluster_settle();
 }
 

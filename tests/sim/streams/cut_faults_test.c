@@ -58,8 +58,7 @@ CLUSTER_TEST(a_mark_of_an_ended_stream_fails_its_cut, 2)
     assert_int_equal(cluster_streams(2)->barriers.early_count, 0);
     forge_mark(a, 777, 5);
     cluster_prepare(a, 2);
-    expect_failed_cut(a, 2, 1,
-            "node 1 sent a barrier for a source that had already ended here");
+    expect_failed_cut(a, 2, 1, "node 1 sent a barrier for a source that had already ended here");
 }
 
 /* Both nodes begin a cut, and what node 1 sends to node 2 stays in flight. */
@@ -128,11 +127,11 @@ CLUSTER_TEST(an_unsent_barrier_is_retried_after_200_ms, 2)
 
     cluster_run(100);
     assert_true(a->at[1].is_written);
-    shuffle_streams_barrier_sent(cluster_streams(1), cluster_now_ms(1), 2,
-            a->checkpoint, ERR_IO, "no way there");
+    shuffle_streams_barrier_sent(
+            cluster_streams(1), cluster_now_ms(1), 2, a->checkpoint, ERR_IO, "no way there");
     cluster_settle();
-    assert_in_range(shuffle_streams_deadline_ms(cluster_streams(1)),
-            cluster_now_ms(1), cluster_now_ms(1) + 200);
+    assert_in_range(shuffle_streams_deadline_ms(cluster_streams(1)), cluster_now_ms(1),
+            cluster_now_ms(1) + 200);
 }
 
 CLUSTER_TEST(a_barrier_waits_for_streams_that_are_down, 2)
@@ -146,16 +145,14 @@ CLUSTER_TEST(a_barrier_waits_for_streams_that_are_down, 2)
     world_set_link(world, 2, 1, &(struct world_link){.delay_us = 30000});
     cluster_break(1, 2);
     cluster_prepare(a, ALL_NODES);
-    for (int ms = 0; shuffle_pool_link_to(&cluster_core(1)->pool, 2) == 0;
-            ms++) {
+    for (int ms = 0; shuffle_pool_link_to(&cluster_core(1)->pool, 2) == 0; ms++) {
         assert_true(ms < 1000);
         cluster_run(1);
     }
     cluster_run(20); /* OPENED is in flight */
     assert_int_equal(streams_tap.nodes[1].barriers, 0);
     assert_false(a->at[1].is_marked);
-    assert_contains(
-            blockers_at(1).text, "records for node 2 are still being sent");
+    assert_contains(blockers_at(1).text, "records for node 2 are still being sent");
     expect_exact_cut(a, 200);
 }
 
@@ -286,10 +283,8 @@ CLUSTER_TEST(the_longest_reason_is_sent_whole, 1)
     struct spread s = cluster_spread(50);
     struct tap_attempt *a = cluster_cut(NULL);
     char reason[SHUFFLE_REASON_BYTES];
-    struct shuffle_cut_outcome outcome = {.checkpoint = a->checkpoint,
-            .epoch = a->epoch,
-            .code = aborted,
-            .text = reason};
+    struct shuffle_cut_outcome outcome = {
+            .checkpoint = a->checkpoint, .epoch = a->epoch, .code = aborted, .text = reason};
 
     memset(reason, 'x', sizeof(reason));
     reason[sizeof(reason) - 1] = '\0';
@@ -303,10 +298,8 @@ CLUSTER_TEST(the_outcome_of_an_unknown_cut_goes_to_all_clients, 1)
 {
     struct spread s = cluster_spread(50);
 
-    tap_outcome(1, &(struct shuffle_cut_outcome){.checkpoint = 9,
-                           .epoch = 9,
-                           .code = committed,
-                           .text = ""});
+    tap_outcome(1, &(struct shuffle_cut_outcome){
+                           .checkpoint = 9, .epoch = 9, .code = committed, .text = ""});
     cluster_settle();
     assert_int_equal(s.source->outcomes[committed], 1);
     assert_int_equal(s.sinks[1]->outcomes[committed], 1);
@@ -436,8 +429,7 @@ CLUSTER_TEST(a_node_declared_dead_fails_its_clients_with_exact_counts, 2)
     cluster_run(200);
     a = cluster_propose(NULL);
     cluster_prepare(a, 1);
-    shuffle_streams_declared_dead(
-            cluster_streams(1), cluster_now_ms(1), "was taken for dead");
+    shuffle_streams_declared_dead(cluster_streams(1), cluster_now_ms(1), "was taken for dead");
     cluster_settle();
     assert_true(a->at[1].has_failed);
     assert_true(shuffle_streams_is_idle(cluster_streams(1)));
@@ -448,8 +440,7 @@ CLUSTER_TEST(a_node_declared_dead_fails_its_clients_with_exact_counts, 2)
     s.sinks[2]->pace = SIZE_MAX;
     cluster_run(100);
     assert_int_equal(s.sinks[2]->lost, 1);
-    shuffle_streams_generation(
-            cluster_streams(1), world_generation(world, 1) + 1);
+    shuffle_streams_generation(cluster_streams(1), world_generation(world, 1) + 1);
 }
 
 /* Its source ends while the node of the sink still waits for the Barrier of node 3. */

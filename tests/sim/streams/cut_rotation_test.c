@@ -33,15 +33,14 @@ static struct bytes published_place(uint64_t node)
 {
     struct bytes value;
 
-    assert_true(gossip_kv_read(&cluster_core(node)->gossip, node,
-            bytes_text("weft:place:words"), &value));
+    assert_true(gossip_kv_read(
+            &cluster_core(node)->gossip, node, bytes_text("weft:place:words"), &value));
     return value;
 }
 
 CLUSTER_TEST(a_late_sink_gets_its_keys_at_the_next_cut, 3)
 {
-    struct script *early[2] = {
-            script_sink(1, "words", 0), script_sink(2, "words", 0)};
+    struct script *early[2] = {script_sink(1, "words", 0), script_sink(2, "words", 0)};
     struct script *source = script_source(1, "words", 2, 30000);
     struct script *late;
     struct shuffle_wire_sinks place;
@@ -60,12 +59,10 @@ CLUSTER_TEST(a_late_sink_gets_its_keys_at_the_next_cut, 3)
     assert_false(source->program->is_read);
     read_more(source);
     cluster_run(100);
-    assert_int_equal(early[0]->received + early[1]->received,
-            cluster_mark(source, a)->records);
+    assert_int_equal(early[0]->received + early[1]->received, cluster_mark(source, a)->records);
     cluster_decide(a, ALL_NODES, committed);
     assert_int_equal(late->state, SHUFFLE_STATE_ATTACHED);
-    assert_true(
-            control_read_place(&world->control, published_place(1), &place));
+    assert_true(control_read_place(&world->control, published_place(1), &place));
     assert_int_equal(place.epoch, a->epoch);
     assert_int_equal(shuffle_wire_sinks_count(&place), 3);
     cluster_run(10);
@@ -235,8 +232,7 @@ CLUSTER_TEST(an_open_of_the_new_placement_is_deferred_until_the_commit, 2)
     assert_false(source->program->is_read);
     read_more(source);
     cluster_run(100);
-    assert_int_equal(
-            stream_at(1)->delivered_records, cluster_mark(source, a)->records);
+    assert_int_equal(stream_at(1)->delivered_records, cluster_mark(source, a)->records);
     cluster_decide(a, 2, committed);
     cluster_run(100);
     assert_true(source->program->is_read);
@@ -390,11 +386,9 @@ CLUSTER_TEST(an_open_with_the_highest_epoch_does_not_block_a_rotation, 2)
     script_sink(2, "words", 0);
     a = cluster_propose("words");
     shuffle_wire_put_sink(&sinks, &sink);
-    open.sinks = (struct shuffle_wire_sinks){
-            .epoch = UINT64_MAX, .packed = writer_bytes(&sinks)};
+    open.sinks = (struct shuffle_wire_sinks){.epoch = UINT64_MAX, .packed = writer_bytes(&sinks)};
     open.placement_id = shuffle_placement_id(256, &open.sinks);
-    assert_true(cluster_forge(
-            1, 2, SHUFFLE_TAG_OPEN, encoded(SHUFFLE_TAG_OPEN, &open)));
+    assert_true(cluster_forge(1, 2, SHUFFLE_TAG_OPEN, encoded(SHUFFLE_TAG_OPEN, &open)));
     forge_mark(a, 77, 0);
     cluster_prepare(a, ALL_NODES);
     assert_true(cluster_run_cut(a, 500));

@@ -88,11 +88,10 @@ CLUSTER_TEST(marks_overtake_records_and_count_the_spill, 2)
     assert_true(full->spill->size > full->spill_used);
     info.stage = NULL;
     assert_true(shuffle_streams_next_stage(cluster_streams(1), &info));
-    assert_int_equal(info.waiting_bytes,
-            full->spill->size - full->spill_used +
-                    shuffle_outstream_waiting_bytes(full->streams[0]) +
-                    shuffle_outstream_waiting_bytes(full->streams[1]) +
-                    cluster_streams(1)->sinks->streams->waiting_bytes);
+    assert_int_equal(info.waiting_bytes, full->spill->size - full->spill_used +
+                                                 shuffle_outstream_waiting_bytes(full->streams[0]) +
+                                                 shuffle_outstream_waiting_bytes(full->streams[1]) +
+                                                 cluster_streams(1)->sinks->streams->waiting_bytes);
     sent = s.source->sent;
     a = cluster_cut(NULL);
     cluster_run(100);
@@ -158,8 +157,7 @@ CLUSTER_TEST(done_of_a_sink_counts_as_its_echo, 2)
 
 CLUSTER_TEST(records_of_a_source_lost_before_the_cut_are_written_before_it, 2)
 {
-    struct script *sink = script_attach(
-            2, SHUFFLE_ROLE_SINK, SHUFFLE_FORMAT_WHOLE, 0, "words");
+    struct script *sink = script_attach(2, SHUFFLE_ROLE_SINK, SHUFFLE_FORMAT_WHOLE, 0, "words");
     struct script *source = script_source(1, "words", 1, SCRIPT_ENDLESS);
     uint64_t received;
     struct tap_attempt *a;
@@ -202,8 +200,7 @@ CLUSTER_TEST(a_source_established_during_a_cut_is_behind_it, 2)
 /* Node 1 has given the cut up, so its new stream gets no MARK. */
 CLUSTER_TEST(a_stream_that_begins_after_alignment_is_behind_the_cut, 2)
 {
-    struct script *sink = script_attach(
-            2, SHUFFLE_ROLE_SINK, SHUFFLE_FORMAT_WHOLE, 0, "words");
+    struct script *sink = script_attach(2, SHUFFLE_ROLE_SINK, SHUFFLE_FORMAT_WHOLE, 0, "words");
     struct tap_attempt *a;
 
     /* the sink has no credit for them yet */
@@ -236,8 +233,7 @@ CLUSTER_TEST(blockers_are_named, 3)
     cluster_prepare(a, 3);
     cluster_run(100);
     blockers = blockers_at(2);
-    assert_contains(blockers.text,
-            "no barrier from node 1; no barrier from node 1 on stage words");
+    assert_contains(blockers.text, "no barrier from node 1; no barrier from node 1 on stage words");
     assert_int_equal(blockers.nodes_count, 1);
     assert_int_equal(blockers.nodes[0], 1);
     s.sinks[2]->pace = 0;
@@ -252,8 +248,7 @@ CLUSTER_TEST(blockers_are_named, 3)
     s.sinks[2]->is_mute = true;
     cluster_run(50);
     blockers = blockers_at(2);
-    assert_string_equal(blockers.text,
-            "the sink of words has not confirmed the checkpoint");
+    assert_string_equal(blockers.text, "the sink of words has not confirmed the checkpoint");
     s.sinks[2]->is_mute = false;
     cluster_run(50);
     assert_true(a->at[2].is_written);
@@ -268,8 +263,7 @@ CLUSTER_TEST(a_few_unread_records_are_counted_in_bytes, 2)
     f.source->pace = 1;
     cluster_run(100);
     cluster_cut(NULL);
-    assert_contains(
-            blockers_at(2).text, "the sink of words has 360 bytes unread");
+    assert_contains(blockers_at(2).text, "the sink of words has 360 bytes unread");
 }
 
 CLUSTER_TEST(bytes_before_a_mark_are_counted_to_the_record, 2)
@@ -307,8 +301,7 @@ CLUSTER_TEST(missing_records_of_an_ending_stream_are_blockers, 2)
     cluster_run(1000);
     in = stream_at(2);
     assert_true(in->has_end && in->end_next == 8000);
-    (void)snprintf(owed, sizeof(owed),
-            "the sink of words has %d records still to arrive",
+    (void)snprintf(owed, sizeof(owed), "the sink of words has %d records still to arrive",
             (int)(in->end_next - in->received_records));
     a = cluster_propose(NULL);
     cluster_prepare(a, 2);
@@ -317,8 +310,7 @@ CLUSTER_TEST(missing_records_of_an_ending_stream_are_blockers, 2)
 
 CLUSTER_TEST(records_behind_the_cut_are_no_blockers, 2)
 {
-    struct script *sink = script_attach(
-            2, SHUFFLE_ROLE_SINK, SHUFFLE_FORMAT_WHOLE, 0, "words");
+    struct script *sink = script_attach(2, SHUFFLE_ROLE_SINK, SHUFFLE_FORMAT_WHOLE, 0, "words");
     struct script *source = script_source(1, "words", 1, SCRIPT_ENDLESS);
     char expected[64];
     uint64_t parked;
@@ -335,19 +327,16 @@ CLUSTER_TEST(records_behind_the_cut_are_no_blockers, 2)
     assert_true(parked > 4096);
     assert_true(stream_at(2)->delivered_records > 0);
     unread = (32 << 10) + stream_at(2)->waiting_bytes - parked;
-    (void)snprintf(expected, sizeof(expected),
-            "the sink of words has %" PRIu64 " KiB unread", unread >> 10);
+    (void)snprintf(expected, sizeof(expected), "the sink of words has %" PRIu64 " KiB unread",
+            unread >> 10);
     assert_contains(blockers_at(2).text, expected);
 }
 
 CLUSTER_TEST(a_long_list_of_blockers_ends_with_a_whole_item, 1)
 {
     struct shuffle_cut_member members[40];
-    const struct shuffle_cut_order order = {.checkpoint = 1,
-            .announced = 1,
-            .epoch = 1,
-            .members = members,
-            .members_count = 40};
+    const struct shuffle_cut_order order = {
+            .checkpoint = 1, .announced = 1, .epoch = 1, .members = members, .members_count = 40};
     struct shuffle_cut_blockers blockers;
 
     for (size_t i = 0; i < order.members_count; i++) {
@@ -356,8 +345,7 @@ CLUSTER_TEST(a_long_list_of_blockers_ends_with_a_whole_item, 1)
     tap_order(1, &order);
     blockers = blockers_at(1);
     assert_int_equal(blockers.nodes_count, 40);
-    assert_string_equal(
-            strrchr(blockers.text, ';'), "; no barrier from node 108");
+    assert_string_equal(strrchr(blockers.text, ';'), "; no barrier from node 108");
 }
 
 /* ---- early and late marks ---- */
@@ -391,8 +379,7 @@ CLUSTER_TEST(an_early_cut_fails_when_its_peer_begins_another, 2)
     cluster_run(50);
     cluster_prepare(a, 2);
     cluster_run(10);
-    expect_failed_cut(a, 2, 0,
-            "arrived before the leader's announcement, and were discarded");
+    expect_failed_cut(a, 2, 0, "arrived before the leader's announcement, and were discarded");
 }
 
 /* Node 2 waits for node 3, and has parked what node 1 sent behind its mark. */
@@ -427,8 +414,7 @@ CLUSTER_TEST(a_peer_that_invents_cuts_displaces_only_its_own, 3)
     for (uint64_t i = 0; i < 8; i++) {
         const struct shuffle_wire_barrier barrier = {.checkpoint = 1000 + i};
 
-        shuffle_streams_barrier(
-                cluster_streams(2), cluster_now_ms(2), 1000, 3, true, &barrier);
+        shuffle_streams_barrier(cluster_streams(2), cluster_now_ms(2), 1000, 3, true, &barrier);
     }
     assert_int_equal(cluster_streams(2)->barriers.early_count, 2);
     cluster_prepare(a, 2);
@@ -486,12 +472,10 @@ CLUSTER_TEST(a_mark_below_the_received_records_fails_its_stream, 2)
     char number[64];
 
     cluster_prepare(a, 2);
-    (void)snprintf(number, sizeof(number),
-            "but %" PRIu64 " have already arrived",
+    (void)snprintf(number, sizeof(number), "but %" PRIu64 " have already arrived",
             stream_at(2)->received_records);
     forge_mark(a, stream_at(2)->number, 1);
-    expect_failed_cut(
-            a, 2, 1, "placed the checkpoint after 1 records of stage words");
+    expect_failed_cut(a, 2, 1, "placed the checkpoint after 1 records of stage words");
     expect_failed_cut(a, 2, 1, number);
     cluster_run(50);
     assert_int_equal(s.source->fail_code, SHUFFLE_FAIL_NODE_LOST);
@@ -500,8 +484,7 @@ CLUSTER_TEST(a_mark_below_the_received_records_fails_its_stream, 2)
 
 CLUSTER_TEST(a_mark_beyond_the_end_fails_its_stream, 2)
 {
-    struct shuffle_wire_mark end = {
-            .next = 900000, .flags = SHUFFLE_FLAG_DRAIN};
+    struct shuffle_wire_mark end = {.next = 900000, .flags = SHUFFLE_FLAG_DRAIN};
     struct tap_attempt *a;
 
     cluster_spread(50);
@@ -510,8 +493,7 @@ CLUSTER_TEST(a_mark_beyond_the_end_fails_its_stream, 2)
     end.stream = stream_at(2)->number;
     forge_mark(a, end.stream, 1000000);
     assert_false(a->at[2].has_failed);
-    assert_true(cluster_forge(
-            1, 2, SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &end)));
+    assert_true(cluster_forge(1, 2, SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &end)));
     cluster_settle();
     expect_failed_cut(a, 2, 1, "the checkpoint after 1,000,000 records");
     expect_failed_cut(a, 2, 1, "but 900,000 were sent in total");

@@ -22,8 +22,7 @@ CLUSTER_TEST(a_source_client_that_dies_is_reported_to_the_sink, 2)
 
     script_leave(f.source);
     cluster_run_until_closed(f.sink, 1000);
-    (void)snprintf(expected, sizeof(expected),
-            "source 1 of node 1 was lost after 1,%03llu records",
+    (void)snprintf(expected, sizeof(expected), "source 1 of node 1 was lost after 1,%03llu records",
             (unsigned long long)f.sink->received - 1000);
     assert_int_equal(f.sink->fail_code, SHUFFLE_FAIL_SOURCE_LOST);
     assert_string_equal(f.sink->fail_text, expected);
@@ -66,8 +65,7 @@ CLUSTER_TEST(a_lost_source_is_not_reported_twice, 2)
     source->pace = 10;
     cluster_run(300);
     world_isolate_tcp(world, 1);
-    shuffle_pool_reject(
-            &cluster_core(2)->pool, cluster_now_ms(2), cluster_link(1, 2));
+    shuffle_pool_reject(&cluster_core(2)->pool, cluster_now_ms(2), cluster_link(1, 2));
     cluster_settle();
     cluster_run(2 * KEEP_MS);
     assert_int_equal(sink->fails, 1);
@@ -167,8 +165,8 @@ CLUSTER_TEST(a_removed_member_stays_known_while_its_link_is_up, 2)
     cluster_hold_gossip(true);
     shuffle_streams_member_gone(cluster_streams(1), cluster_now_ms(1), 2);
     assert_non_null(shuffle_members_find(members, 2));
-    shuffle_streams_link_down(cluster_streams(1), cluster_now_ms(1),
-            shuffle_pool_link_to(&cluster_core(1)->pool, 2));
+    shuffle_streams_link_down(
+            cluster_streams(1), cluster_now_ms(1), shuffle_pool_link_to(&cluster_core(1)->pool, 2));
     assert_null(shuffle_members_find(members, 2));
 }
 
@@ -231,13 +229,11 @@ CLUSTER_TEST(a_reopened_stream_without_its_sink_fails_the_source, 2)
 CLUSTER_TEST(a_sink_that_leaves_between_its_last_ack_and_done_costs_nothing, 2)
 {
     struct flow f = cluster_flow(100, SIZE_MAX, 0);
-    const struct shuffle_wire_grant last = {
-            .taken = 100, .limit = f.sink->limit};
+    const struct shuffle_wire_grant last = {.taken = 100, .limit = f.sink->limit};
 
     f.sink->pace = 0;
     cluster_run(100);
-    assert_true(script_inject(
-            f.sink, SHUFFLE_TAG_GRANT, encoded(SHUFFLE_TAG_GRANT, &last)));
+    assert_true(script_inject(f.sink, SHUFFLE_TAG_GRANT, encoded(SHUFFLE_TAG_GRANT, &last)));
     script_leave(f.sink);
     expect_success(f.source, 100);
 }
@@ -255,9 +251,8 @@ CLUSTER_TEST(the_counts_in_the_message_are_those_of_the_stream, 1)
     cluster_run(50);
     script_leave(sink);
     cluster_run_until_closed(source, 100);
-    assert_string_equal(source->fail_text,
-            "the sink of words on node 1 exited: 1,204 of "
-            "2,000 records not confirmed");
+    assert_string_equal(source->fail_text, "the sink of words on node 1 exited: 1,204 of "
+                                           "2,000 records not confirmed");
 }
 
 CLUSTER_TEST(records_read_before_a_source_cancels_still_arrive, 2)
@@ -358,8 +353,7 @@ CLUSTER_TEST(an_unreachable_node_is_lost_on_both_ends, 2)
     assert_int_equal(f.source->fails, 0);
     cluster_run(100);
     assert_int_equal(f.source->fail_code, SHUFFLE_FAIL_NODE_LOST);
-    assert_contains(f.source->fail_text,
-            "node 2, which has a sink of words, cannot be reached: ");
+    assert_contains(f.source->fail_text, "node 2, which has a sink of words, cannot be reached: ");
     assert_int_equal(f.sink->fails, 0);
     cluster_run_until_closed(f.sink, 1100);
     assert_int_equal(f.sink->fails, 1);
@@ -385,8 +379,7 @@ CLUSTER_TEST(a_stream_withdrawn_while_its_link_is_down_expires, 3)
 }
 
 /* A node is declared dead by mistake. Its streams last until its link is silent. */
-static void expect_loss_after_silence(
-        struct flow *f, uint64_t dead, const struct script *client)
+static void expect_loss_after_silence(struct flow *f, uint64_t dead, const struct script *client)
 {
     set_dead(dead, true);
     cluster_run(8000);
@@ -404,8 +397,7 @@ CLUSTER_TEST(a_dead_node_is_lost_after_nine_silent_seconds, 2)
 
     expect_loss_after_silence(&f, 2, f.source);
     assert_int_equal(f.source->fail_code, SHUFFLE_FAIL_NODE_LOST);
-    assert_contains(f.source->fail_text,
-            "node 2, which has a sink of words, is dead: ");
+    assert_contains(f.source->fail_text, "node 2, which has a sink of words, is dead: ");
 }
 
 CLUSTER_TEST(a_dead_source_node_with_an_open_link_is_lost_after_silence, 2)
@@ -486,11 +478,9 @@ CLUSTER_TEST(sigterm_lets_streams_end_and_refuses_new_ones, 2)
     assert_int_equal(late->state, SHUFFLE_STATE_REFUSED);
     assert_contains(late->state_text, "this node is shutting down");
     /* The streams refuse too, should the node pass ATTACH on. */
-    shuffle_streams_attach(
-            cluster_streams(1), cluster_now_ms(1), 1000, &attach);
+    shuffle_streams_attach(cluster_streams(1), cluster_now_ms(1), 1000, &attach);
     assert_true(shuffle_streams_next(cluster_streams(1), &answer));
-    assert_true(
-            shuffle_wire_decode(SHUFFLE_TAG_STATE, answer.payload, &refusal));
+    assert_true(shuffle_wire_decode(SHUFFLE_TAG_STATE, answer.payload, &refusal));
     assert_true(bytes_equal_text(refusal.text, "the node is shutting down"));
     assert_true(shuffle_streams_next(cluster_streams(1), &answer));
     assert_int_equal(answer.type, SHUFFLE_STREAMS_CLIENT_CLOSE);
@@ -526,8 +516,7 @@ CLUSTER_TEST(sigterm_at_the_sinks_node_counts_after_six_seconds, 2)
     struct flow f = cluster_flow(90000, 10, 500);
 
     expect_end_of_drain(&f, 2);
-    assert_contains(f.source->fail_text,
-            "node 2, which has a sink of words, is shutting down: ");
+    assert_contains(f.source->fail_text, "node 2, which has a sink of words, is shutting down: ");
     assert_int_equal(script_summary(f.source).confirmed, f.sink->confirmed);
     assert_int_equal(f.sink->fail_code, SHUFFLE_FAIL_DRAINING);
     assert_true(f.sink->is_closed);

@@ -37,8 +37,7 @@ static inline void run_and_check(uint64_t ms)
 {
     for (uint64_t i = 0; i < ms; i += SCRIPT_STEP_MS) {
         cluster_run(SCRIPT_STEP_MS);
-        for (struct tap_attempt *a = streams_tap.attempts; a != NULL;
-                a = a->next) {
+        for (struct tap_attempt *a = streams_tap.attempts; a != NULL; a = a->next) {
             if (a->code == SHUFFLE_OUTCOME_COMMITTED && !a->is_checked) {
                 cluster_run(1); /* sources read their MARKs */
                 cluster_check_cut(a);
@@ -84,8 +83,7 @@ static inline bool has_sink(uint64_t node, const char *stage)
 }
 
 /* Attaches a sink that waits for so many `sources`, or a source of so many `records`. */
-static inline void add_program(
-        struct choices c, uint32_t sources, uint64_t records)
+static inline void add_program(struct choices c, uint32_t sources, uint64_t records)
 {
     uint64_t node = any_node(c);
     const char *stage = stage_name(choose(c, FAULTS_STAGES));
@@ -134,8 +132,7 @@ static inline void change_pace(struct choices c)
 static inline void disturb_link(struct choices c)
 {
     uint64_t from = any_node(c);
-    uint64_t to = 1 + (from + choose(c, world->options.nodes - 1)) %
-                              world->options.nodes;
+    uint64_t to = 1 + (from + choose(c, world->options.nodes - 1)) % world->options.nodes;
     struct world_link link = *world_link_of(world, from, to);
 
     switch (choose(c, 4)) {
@@ -145,8 +142,7 @@ static inline void disturb_link(struct choices c)
         cluster_break(from, to);
         break;
     case 1:
-        world_set_tcp_cut(
-                world, from, to, !world_is_tcp_cut_between(world, from, to));
+        world_set_tcp_cut(world, from, to, !world_is_tcp_cut_between(world, from, to));
         break;
     case 2:
         cluster_refuse(from, to, link.refused == 0.0);
@@ -199,12 +195,10 @@ static inline void give_up_checkpoint(struct choices c)
 {
     struct node *n = world_node(world, any_node(c));
 
-    if (n != NULL &&
-            n->checkpoint.participant.attempt.leader != n->options.id) {
+    if (n != NULL && n->checkpoint.participant.attempt.leader != n->options.id) {
         world->was_split = true;
         n = cluster_core(n->options.id);
-        checkpoint_participant_give_up(
-                &n->checkpoint, node_now_us(n), 0, "the test gives up");
+        checkpoint_participant_give_up(&n->checkpoint, node_now_us(n), 0, "the test gives up");
         cluster_settle();
     }
 }
@@ -273,8 +267,7 @@ static inline bool is_idle(struct world *w, uint64_t unused)
         const struct shuffle_streams *st = cluster_streams(id);
 
         if (st->sources != NULL || st->instreams_count > 0 ||
-                shuffle_streams_parked_bytes(st) > 0 ||
-                node_queued_bytes(world_node(w, id)) > 0) {
+                shuffle_streams_parked_bytes(st) > 0 || node_queued_bytes(world_node(w, id)) > 0) {
             return false;
         }
     }
@@ -299,7 +292,7 @@ static inline void expect_recovery(void)
             script_leave(s);
         }
     }
-    assert_true(world_within(world, is_idle, 0,
-            3 * cluster_streams(1)->options.connect_timeout_ms + 1300));
+    assert_true(world_within(
+            world, is_idle, 0, 3 * cluster_streams(1)->options.connect_timeout_ms + 1300));
     run_and_check(SCRIPT_STEP_MS);
 }

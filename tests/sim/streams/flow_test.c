@@ -107,8 +107,7 @@ static size_t filling_after(struct script *source, size_t records, uint64_t ms)
     if (records > 0) {
         shuffle_streams_flush(cluster_streams(1), cluster_now_ms(1));
     }
-    return shuffle_outstream_waiting_bytes(
-            cluster_streams(1)->sources->streams[0]);
+    return shuffle_outstream_waiting_bytes(cluster_streams(1)->sources->streams[0]);
 }
 
 CLUSTER_TEST(frames_to_several_sinks_fill_only_while_more_records_follow, 3)
@@ -186,8 +185,7 @@ CLUSTER_TEST(records_in_a_local_window_count_once, 1)
     cluster_run(1000);
     in = stream_at(1);
     assert_true(in->received_bytes > 3 * SHUFFLE_DATA_FRAME_MAX);
-    assert_in_range(
-            node_queued_bytes(world_node(world, 1)) - in->reserved_bytes, 0,
+    assert_in_range(node_queued_bytes(world_node(world, 1)) - in->reserved_bytes, 0,
             2 * SHUFFLE_DATA_FRAME_MAX);
 }
 
@@ -249,8 +247,7 @@ TEST(memory_for_one_frame_serves_all_streams_in_turn)
 
 /* ---- violations ---- */
 
-static bool give(
-        struct script *c, uint8_t tag, uint64_t first, const char *record)
+static bool give(struct script *c, uint8_t tag, uint64_t first, const char *record)
 {
     uint8_t payload[256];
     struct writer w = writer_of(payload, sizeof(payload));
@@ -302,8 +299,7 @@ CLUSTER_TEST(malformed_client_frames_are_rejected, 1)
     assert_false(give(source, SHUFFLE_TAG_OPEN, 0, "0:0:"));
     assert_false(give(sink, SHUFFLE_TAG_DATA, 0, "0:0:"));
     /* The sink acks a record that it never got. */
-    assert_false(script_inject(
-            sink, SHUFFLE_TAG_GRANT, encoded(SHUFFLE_TAG_GRANT, &grant)));
+    assert_false(script_inject(sink, SHUFFLE_TAG_GRANT, encoded(SHUFFLE_TAG_GRANT, &grant)));
     /* A frame of a client that has ended is late, not an error. */
     script_leave(source);
     assert_true(give(source, SHUFFLE_TAG_DATA, 7, "0:0:"));
@@ -317,8 +313,7 @@ static bool forge_data(uint32_t stream, uint64_t first, uint32_t size)
 
     shuffle_wire_encode_data_head(&w, stream, first);
     writer_u32le(&w, size);
-    return cluster_forge(
-            1, 2, SHUFFLE_TAG_DATA, bytes_of(payload, w.size + size));
+    return cluster_forge(1, 2, SHUFFLE_TAG_DATA, bytes_of(payload, w.size + size));
 }
 
 CLUSTER_TEST(a_peer_that_exceeds_its_credit_is_disconnected, 2)
@@ -332,11 +327,11 @@ CLUSTER_TEST(a_peer_that_exceeds_its_credit_is_disconnected, 2)
     assert_false(forge_data(1, 4, 65000));
     /* A wrong number, and the wrong direction. */
     assert_false(forge_data(1, 99, 65000));
-    assert_false(cluster_forge(1, 2, SHUFFLE_TAG_GRANT,
-            bytes_of(of_stream_1, SHUFFLE_GRANT_BYTES)));
+    assert_false(
+            cluster_forge(1, 2, SHUFFLE_TAG_GRANT, bytes_of(of_stream_1, SHUFFLE_GRANT_BYTES)));
     assert_false(shuffle_streams_receive(cluster_streams(1), cluster_now_ms(1),
-            shuffle_pool_link_to(&cluster_core(1)->pool, 2), 2,
-            SHUFFLE_TAG_DATA, bytes_of(of_stream_1, 16)));
+            shuffle_pool_link_to(&cluster_core(1)->pool, 2), 2, SHUFFLE_TAG_DATA,
+            bytes_of(of_stream_1, 16)));
     /* A frame of an unknown stream is late, not an error. */
     assert_true(forge_data(77, 0, 0));
     shuffle_streams_check(cluster_streams(2));
@@ -358,8 +353,7 @@ CLUSTER_TEST(a_stage_counts_its_records, 2)
     assert_int_equal(info.sinks, 0);
     assert_int_equal(shuffle_wire_sinks_count(&info.placement), 1);
     assert_in_range(info.longest_without_credit_ms, 500, 1000);
-    assert_true(
-            shuffle_streams_flow(cluster_streams(1), 2).unacked_records > 0);
+    assert_true(shuffle_streams_flow(cluster_streams(1), 2).unacked_records > 0);
     f.sink->pace = SIZE_MAX;
     cluster_run_until_closed(f.source, 5000);
     info.stage = NULL;
@@ -371,8 +365,7 @@ CLUSTER_TEST(a_stage_counts_its_records, 2)
     info.stage = NULL;
     assert_true(shuffle_streams_next_stage(cluster_streams(2), &info));
     assert_int_equal(info.records_out, 20000);
-    assert_int_equal(
-            shuffle_streams_flow(cluster_streams(1), 2).unacked_records, 0);
+    assert_int_equal(shuffle_streams_flow(cluster_streams(1), 2).unacked_records, 0);
     assert_false(shuffle_streams_next_stage(cluster_streams(2), &info));
 }
 
@@ -390,13 +383,10 @@ CLUSTER_TEST(unused_stages_are_freed, 1)
 
         (void)snprintf(name, sizeof(name), "s%d", i);
         attach.stage = bytes_text(name);
-        shuffle_streams_attach(
-                cluster_streams(1), cluster_now_ms(1), 1000, &attach);
-        shuffle_streams_client_gone(
-                cluster_streams(1), cluster_now_ms(1), 1000);
+        shuffle_streams_attach(cluster_streams(1), cluster_now_ms(1), 1000, &attach);
+        shuffle_streams_client_gone(cluster_streams(1), cluster_now_ms(1), 1000);
         shuffle_streams_flush(cluster_streams(1), cluster_now_ms(1));
-        while (shuffle_streams_next(
-                cluster_streams(1), &(struct shuffle_streams_action){0})) {
+        while (shuffle_streams_next(cluster_streams(1), &(struct shuffle_streams_action){0})) {
         }
     }
     info.stage = NULL;
@@ -416,8 +406,7 @@ CLUSTER_TEST(published_sinks_are_sorted_and_numbered, 1)
 
     script_sink(1, "words", 1);
     script_sink(1, "lines", 1);
-    assert_int_equal(
-            shuffle_streams_sinks(cluster_streams(1), false, sinks, 3), 2);
+    assert_int_equal(shuffle_streams_sinks(cluster_streams(1), false, sinks, 3), 2);
     assert_true(bytes_equal_text(sinks[0].stage, "lines"));
     assert_int_equal(sinks[0].number, 2);
     assert_true(bytes_equal_text(sinks[1].stage, "words"));

@@ -28,8 +28,7 @@ static uint64_t below(struct world *w, uint64_t bound)
 
 static bool is_active(struct world *w, uint64_t node)
 {
-    return world_node(w, node) != NULL &&
-           world_node(w, node)->state == NODE_ACTIVE;
+    return world_node(w, node) != NULL && world_node(w, node)->state == NODE_ACTIVE;
 }
 
 static size_t count_sources(struct world *w)
@@ -37,10 +36,10 @@ static size_t count_sources(struct world *w)
     size_t count = 0;
 
     for (size_t i = 0; i < world_programs(w); i++) {
-        count += world_program(w, i)->role == WORLD_SOURCE &&
-                                 world_program(w, i)->state < WORLD_DONE
-                         ? 1
-                         : 0;
+        count +=
+                world_program(w, i)->role == WORLD_SOURCE && world_program(w, i)->state < WORLD_DONE
+                        ? 1
+                        : 0;
     }
     return count;
 }
@@ -48,16 +47,15 @@ static size_t count_sources(struct world *w)
 static void start_program(struct world *w, uint64_t node)
 {
     if (below(w, 2) == 0 || count_sources(w) == SOURCES_MAX) {
-        (void)world_sink(w, &(struct world_sink_options){.node = node,
-                                    .stage = "words",
-                                    .sources = below(w, 4) == 0 ? 1 : 0});
+        (void)world_sink(
+                w, &(struct world_sink_options){
+                           .node = node, .stage = "words", .sources = below(w, 4) == 0 ? 1 : 0});
     } else {
-        (void)world_source(
-                w, &(struct world_source_options){.node = node,
-                           .stage = "words",
-                           .sinks = 1,
-                           .records = below(w, 2) == 0 ? 1 + below(w, 50) : 0,
-                           .pace_us = 20000});
+        (void)world_source(w, &(struct world_source_options){.node = node,
+                                      .stage = "words",
+                                      .sinks = 1,
+                                      .records = below(w, 2) == 0 ? 1 + below(w, 50) : 0,
+                                      .pace_us = 20000});
     }
 }
 
@@ -92,8 +90,7 @@ static uint64_t find_victim(struct world *w, uint64_t nodes)
 
 static void trouble_a_node(struct world *w, uint64_t nodes)
 {
-    static const enum world_fault faults[] = {
-            WORLD_KILL, WORLD_LOSE, WORLD_STOP};
+    static const enum world_fault faults[] = {WORLD_KILL, WORLD_LOSE, WORLD_STOP};
     uint64_t node = find_victim(w, nodes);
 
     if (world_node(w, node) == NULL) {
@@ -127,8 +124,8 @@ static void take_turn(struct world *w, uint64_t nodes)
 static bool has_sink(struct world *w, uint64_t node)
 {
     for (size_t i = 0; i < world_programs(w); i++) {
-        if (world_program(w, i)->role == WORLD_SINK &&
-                world_program(w, i)->node == node && world_is_running(w, i)) {
+        if (world_program(w, i)->role == WORLD_SINK && world_program(w, i)->node == node &&
+                world_is_running(w, i)) {
             return true;
         }
     }
@@ -145,13 +142,10 @@ static bool have_all_a_share(struct world *w, uint64_t unused)
     }
     for (uint64_t node = 1; node <= w->options.nodes; node++) {
         const struct shuffle_source *s =
-                world_node(w, node) == NULL
-                        ? NULL
-                        : world_node(w, node)->streams.sources;
+                world_node(w, node) == NULL ? NULL : world_node(w, node)->streams.sources;
 
         for (; s != NULL; s = s->next) {
-            if (s->state == SHUFFLE_SOURCE_RUNNING &&
-                    s->placement.sinks_count != sinks) {
+            if (s->state == SHUFFLE_SOURCE_RUNNING && s->placement.sinks_count != sinks) {
                 return false;
             }
         }
@@ -161,11 +155,10 @@ static bool have_all_a_share(struct world *w, uint64_t unused)
 
 static void a_seed(uint64_t seed)
 {
-    struct world *w = world_open(
-            &(struct world_options){.nodes = 2 + seed % (NODES_MAX - 1),
-                    .seed = seed,
-                    .link = {.delay_us = 200, .jitter_us = 800, .loss = 0.05},
-                    .like = harness_settings(500, settle_soon)});
+    struct world *w = world_open(&(struct world_options){.nodes = 2 + seed % (NODES_MAX - 1),
+            .seed = seed,
+            .link = {.delay_us = 200, .jitter_us = 800, .loss = 0.05},
+            .like = harness_settings(500, settle_soon)});
 
     assert_true(world_within(w, world_agrees, 0, 60000));
     for (int i = 0; i < TURNS; i++) {

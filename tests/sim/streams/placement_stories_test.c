@@ -11,9 +11,8 @@ enum {
 
 static struct world *cluster(uint64_t seed, uint64_t nodes)
 {
-    struct world *w = world_open(&(struct world_options){.nodes = nodes,
-            .seed = seed,
-            .link = {.delay_us = DELAY_MS * 1000}});
+    struct world *w = world_open(&(struct world_options){
+            .nodes = nodes, .seed = seed, .link = {.delay_us = DELAY_MS * 1000}});
 
     assert_true(world_within(w, world_agrees, 0, 60000));
     world_run(w, 5000);
@@ -25,9 +24,7 @@ static size_t count_sinks(struct world *w, uint64_t node)
 {
     const struct shuffle_source *s = world_node(w, node)->streams.sources;
 
-    return s != NULL && s->state == SHUFFLE_SOURCE_RUNNING
-                   ? s->placement.sinks_count
-                   : 0;
+    return s != NULL && s->state == SHUFFLE_SOURCE_RUNNING ? s->placement.sinks_count : 0;
 }
 
 static bool has_two_sinks(struct world *w, uint64_t node)
@@ -177,8 +174,7 @@ TEST(stopped_sink_causes_few_checkpoints)
     attempts = attempts_of(w, 1);
     assert_in_range(attempts, 4, 10);
     assert_true(world_is_running(w, source));
-    assert_false(
-            checkpoint_health(&world_node(w, 1)->checkpoint, 2).is_suspended);
+    assert_false(checkpoint_health(&world_node(w, 1)->checkpoint, 2).is_suspended);
     world_hang_program(w, sink, false);
     assert_true(world_within(w, has_two_sinks, 3, 5 * MINUTE_MS));
     assert_int_equal(attempts_of(w, 1), attempts + 1);

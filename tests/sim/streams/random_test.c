@@ -20,8 +20,8 @@ static struct choices open_run(uint64_t seed)
 
 static void happen(struct choices c, uint32_t sources, uint64_t records)
 {
-    static fault *const faults[] = {end_program, change_pace, change_pace,
-            change_pace, disturb_link, disturb_link, disturb_node};
+    static fault *const faults[] = {end_program, change_pace, change_pace, change_pace,
+            disturb_link, disturb_link, disturb_node};
     uint64_t choice = choose(c, 12);
 
     if (choice < 5) {
@@ -82,15 +82,13 @@ TEST(committed_cuts_are_exact)
         end_faults();
         run_checkpoints(c, 500);
         expect_recovery();
-        for (const struct tap_attempt *a = streams_tap.attempts; a != NULL;
-                a = a->next) {
+        for (const struct tap_attempt *a = streams_tap.attempts; a != NULL; a = a->next) {
             counts[a->code]++;
             rotated += a->sinks_count > 0 ? 1 : 0;
         }
         cluster_close();
     }
     print_message("%u committed, %u aborted, %u changed a placement\n",
-            counts[SHUFFLE_OUTCOME_COMMITTED], counts[SHUFFLE_OUTCOME_ABORTED],
-            rotated);
+            counts[SHUFFLE_OUTCOME_COMMITTED], counts[SHUFFLE_OUTCOME_ABORTED], rotated);
     assert_true(rotated > 0 || s.is_replay);
 }

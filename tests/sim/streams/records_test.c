@@ -125,8 +125,8 @@ CLUSTER_TEST(an_empty_source_ends_well, 2)
 TEST(records_of_every_size_pass)
 {
     static const size_t sizes[] = {16, 2000, 30000, 65000, 66000, 200000,
-            SHUFFLE_RECORD_COMMON_MAX - SHUFFLE_WHOLE_HEAD_BYTES,
-            SHUFFLE_RECORD_COMMON_MAX, 1 << 20, (2 << 20) - 100};
+            SHUFFLE_RECORD_COMMON_MAX - SHUFFLE_WHOLE_HEAD_BYTES, SHUFFLE_RECORD_COMMON_MAX,
+            1 << 20, (2 << 20) - 100};
 
     for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
         struct script *sinks[2];
@@ -166,12 +166,11 @@ CLUSTER_TEST(a_waiting_source_soon_learns_of_a_new_sink, 3)
     struct script *sinks[2];
 
     assert_int_equal(source->state, SHUFFLE_STATE_WAITING);
-    assert_contains(source->state_text,
-            "waiting for 2 sinks of stage words: no node has one");
+    assert_contains(source->state_text, "waiting for 2 sinks of stage words: no node has one");
     sinks[0] = script_sink(2, "words", 1);
     cluster_run(1000);
-    assert_contains(source->state_text,
-            "waiting for 2 sinks of stage words: only 1 is running, on node 2");
+    assert_contains(
+            source->state_text, "waiting for 2 sinks of stage words: only 1 is running, on node 2");
     assert_int_equal(source->sent, 0);
     sinks[1] = script_sink(3, "words", 1);
     expect_success(source, 1000);
@@ -222,8 +221,7 @@ CLUSTER_TEST(a_second_sink_with_keys_is_refused, 1)
     struct script *second;
 
     script_sink(1, "words", 1);
-    second = script_attach(
-            1, SHUFFLE_ROLE_SINK, SHUFFLE_FORMAT_KEYED, 1, "words");
+    second = script_attach(1, SHUFFLE_ROLE_SINK, SHUFFLE_FORMAT_KEYED, 1, "words");
     cluster_run(20);
     assert_int_equal(second->state, SHUFFLE_STATE_REFUSED);
     assert_contains(second->state_text, "node 1 already has a sink of words");
@@ -246,8 +244,7 @@ CLUSTER_TEST(a_refused_client_gets_the_reason, 1)
     };
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        struct script *c = script_attach(
-                1, SHUFFLE_ROLE_SOURCE, rows[i].format, 1, rows[i].stage);
+        struct script *c = script_attach(1, SHUFFLE_ROLE_SOURCE, rows[i].format, 1, rows[i].stage);
 
         assert_int_equal(c->state, SHUFFLE_STATE_REFUSED);
         assert_contains(c->state_text, rows[i].why);
@@ -258,11 +255,9 @@ CLUSTER_TEST(a_refused_client_gets_the_reason, 1)
 /* ---- formats ---- */
 
 /* A source of records of 40 bytes in another format. */
-static struct script *send_in_format(
-        uint8_t format, uint32_t want, uint64_t total)
+static struct script *send_in_format(uint8_t format, uint32_t want, uint64_t total)
 {
-    struct script *source =
-            script_attach(1, SHUFFLE_ROLE_SOURCE, format, want, "words");
+    struct script *source = script_attach(1, SHUFFLE_ROLE_SOURCE, format, want, "words");
 
     source->total = total;
     source->record_bytes = 40;
@@ -271,8 +266,7 @@ static struct script *send_in_format(
 
 CLUSTER_TEST(a_sink_of_whole_records_accepts_keyed_ones, 2)
 {
-    struct script *sinks[2] = {
-            script_sink(1, "words", 1), script_sink(2, "words", 1)};
+    struct script *sinks[2] = {script_sink(1, "words", 1), script_sink(2, "words", 1)};
     struct script *source = send_in_format(SHUFFLE_FORMAT_KEYED, 2, 20000);
 
     expect_success(source, 10000);
@@ -284,8 +278,7 @@ CLUSTER_TEST(a_sink_of_whole_records_accepts_keyed_ones, 2)
 }
 
 /* How many records of one source each of three nodes gets. */
-static void share_out(
-        uint8_t format, bool are_earlier, uint64_t records[static 3])
+static void share_out(uint8_t format, bool are_earlier, uint64_t records[static 3])
 {
     struct script *sinks[3];
     struct script *source;
@@ -331,8 +324,7 @@ CLUSTER_TEST(a_source_of_hashes_gets_a_vnode_of_each_sink, 3)
     for (size_t i = 0; i < 3; i++) {
         script_sink(i + 1, "words", 1);
     }
-    source = script_attach(
-            1, SHUFFLE_ROLE_SOURCE, SHUFFLE_FORMAT_HASHED, 3, "words");
+    source = script_attach(1, SHUFFLE_ROLE_SOURCE, SHUFFLE_FORMAT_HASHED, 3, "words");
     source->total = 1; /* the client sends one record and stays */
     source->pace = 0;
     cluster_run(500);
@@ -348,8 +340,7 @@ CLUSTER_TEST(a_source_of_hashes_gets_a_vnode_of_each_sink, 3)
 
 CLUSTER_TEST(a_sink_cannot_ask_for_hashes, 1)
 {
-    struct script *sink = script_attach(
-            1, SHUFFLE_ROLE_SINK, SHUFFLE_FORMAT_HASHED, 1, "words");
+    struct script *sink = script_attach(1, SHUFFLE_ROLE_SINK, SHUFFLE_FORMAT_HASHED, 1, "words");
 
     assert_int_equal(sink->state, SHUFFLE_STATE_REFUSED);
     assert_contains(sink->state_text, "record format 4 is only for sources");
@@ -363,8 +354,8 @@ CLUSTER_TEST(a_sink_of_another_format_refuses_the_source, 2)
     source = script_source(1, "words", 1, 10);
     cluster_run(500);
     assert_int_equal(source->state, SHUFFLE_STATE_REFUSED);
-    assert_contains(source->state_text,
-            "the sink of words on node 2 takes records of another format");
+    assert_contains(
+            source->state_text, "the sink of words on node 2 takes records of another format");
     assert_true(source->is_closed);
 }
 
@@ -407,8 +398,7 @@ CLUSTER_TEST(a_late_sink_waits_for_the_next_run, 3)
     late = script_sink(3, "words", 1);
     cluster_run(LATE_SINK_MS);
     assert_int_equal(late->state, SHUFFLE_STATE_WAITING);
-    assert_contains(late->state_text,
-            "or for the running sources of stage words to finish");
+    assert_contains(late->state_text, "or for the running sources of stage words to finish");
     cluster_run_until_closed(source, 2000);
     cluster_run(100);
     assert_int_equal(late->state, SHUFFLE_STATE_ATTACHED);

@@ -62,8 +62,7 @@ static void step_source(struct script *s)
     if (s->input != NULL) {
         s->total = s->input->received;
     }
-    if (p->state != WORLD_RUNNING || !p->is_read || p->to_node.size > 0 ||
-            s->has_drained) {
+    if (p->state != WORLD_RUNNING || !p->is_read || p->to_node.size > 0 || s->has_drained) {
         return;
     }
     if (s->sent < s->total && s->pace > 0) {
@@ -72,8 +71,7 @@ static void step_source(struct script *s)
     if (s->sent == s->total && (s->input == NULL || s->input->has_drained)) {
         s->has_drained = true;
         world_put(world, p, SHUFFLE_TAG_MARK,
-                &(struct shuffle_wire_mark){
-                        .next = s->sent, .flags = SHUFFLE_FLAG_DRAIN});
+                &(struct shuffle_wire_mark){.next = s->sent, .flags = SHUFFLE_FLAG_DRAIN});
     }
 }
 
@@ -94,16 +92,14 @@ void script_grant(struct script *sink, uint64_t limit)
 {
     sink->limit = limit;
     world_put(world, sink->program, SHUFFLE_TAG_GRANT,
-            &(struct shuffle_wire_grant){.taken = sink->confirmed,
-                    .limit = limit,
-                    .record_max = SHUFFLE_RECORD_MAX});
+            &(struct shuffle_wire_grant){
+                    .taken = sink->confirmed, .limit = limit, .record_max = SHUFFLE_RECORD_MAX});
 }
 
 static void step_sink(struct script *s)
 {
     struct world_program *p = s->program;
-    uint64_t due =
-            (s->output != NULL ? s->output->sent : s->received) - s->confirmed;
+    uint64_t due = (s->output != NULL ? s->output->sent : s->received) - s->confirmed;
 
     if (due > 0 && s->pace > 0) {
         uint64_t limit;
@@ -124,13 +120,11 @@ static void step_sink(struct script *s)
     if (s->has_drained && !s->is_done && s->confirmed == s->received &&
             s->echoed == p->marks_count) {
         s->is_done = true;
-        world_put(world, p, SHUFFLE_TAG_DONE,
-                &(struct shuffle_wire_done){.taken = s->confirmed});
+        world_put(world, p, SHUFFLE_TAG_DONE, &(struct shuffle_wire_done){.taken = s->confirmed});
     }
 }
 
-uint64_t script_records_from(
-        const struct script *sink, const struct script *source)
+uint64_t script_records_from(const struct script *sink, const struct script *source)
 {
     uint64_t count = 0;
 
@@ -142,8 +136,8 @@ uint64_t script_records_from(
 
 /* --- frames from the node --- */
 
-#define COPY_TEXT(to, text)                                                    \
-    (void)snprintf(to, sizeof(to), "%.*s", (int)(text).size,                   \
+#define COPY_TEXT(to, text)                                                                        \
+    (void)snprintf(to, sizeof(to), "%.*s", (int)(text).size,                                       \
             (text).size == 0 ? "" : (const char *)(text).data)
 
 static void on_data(struct script *s, const struct shuffle_wire_data *data)
@@ -156,23 +150,20 @@ static void on_data(struct script *s, const struct shuffle_wire_data *data)
     assert_int_equal(data->stream, 0);
     assert_int_equal(data->first, s->received);
     s->received_bytes += data->records.size;
-    assert_true(s->received_bytes <= s->limit ||
-                data->records.size > SHUFFLE_RECORD_COMMON_MAX);
+    assert_true(s->received_bytes <= s->limit || data->records.size > SHUFFLE_RECORD_COMMON_MAX);
     while (shuffle_records_next(&records, &record)) {
         uint64_t words[2];
 
         memcpy(words, record.body.data, sizeof(words));
         assert_true(words[1] < world_program(world, words[0])->sent);
         p->records = grow(p->records, p->records_count, sizeof(p->records[0]));
-        p->records[p->records_count++] =
-                (struct world_record){words[0], words[1]};
+        p->records[p->records_count++] = (struct world_record){words[0], words[1]};
         world_check_record(world, p);
     }
     s->received = p->records_count;
     assert_false(records.failed);
     assert_true(s->received == data->first + 1 ||
-                SHUFFLE_DATA_HEAD_BYTES + data->records.size <
-                        SHUFFLE_DATA_FRAME_MAX);
+                SHUFFLE_DATA_HEAD_BYTES + data->records.size < SHUFFLE_DATA_FRAME_MAX);
 }
 
 static void on_state(struct script *s, const struct shuffle_wire_state *state)
@@ -194,12 +185,9 @@ static void check_lost(const struct script *sink)
     uint64_t node;
 
     assert_int_equal(
-            sscanf(sink->fail_text, "source %" SCNu32 " of node %" SCNu64,
-                    &number, &node),
-            2);
-    while (s != NULL &&
-            (s->number != number || s->program->node != node ||
-                    script_records_from(sink, s) != sink->fail_taken)) {
+            sscanf(sink->fail_text, "source %" SCNu32 " of node %" SCNu64, &number, &node), 2);
+    while (s != NULL && (s->number != number || s->program->node != node ||
+                                script_records_from(sink, s) != sink->fail_taken)) {
         s = s->next;
     }
     assert_non_null(s);
@@ -232,8 +220,7 @@ static void on_mark(struct script *s, const struct shuffle_wire_mark *mark)
     assert_int_equal(mark->epoch, tap_attempt(mark->checkpoint)->epoch);
     assert_false(s->is_sink && s->has_drained);
     p->marks = grow(p->marks, p->marks_count, sizeof(p->marks[0]));
-    p->marks[p->marks_count++] =
-            (struct world_mark){mark->checkpoint, mark->epoch, mark->next};
+    p->marks[p->marks_count++] = (struct world_mark){mark->checkpoint, mark->epoch, mark->next};
 }
 
 static void on_frame(struct script *s, const struct frame *frame)
@@ -273,8 +260,7 @@ static void on_frame(struct script *s, const struct frame *frame)
         s->is_done = true;
         break;
     default: /* the size of records, and the rows that the tap has copied */
-        assert_true(frame->tag == SHUFFLE_TAG_GRANT ||
-                    frame->tag == SHUFFLE_TAG_RESULT);
+        assert_true(frame->tag == SHUFFLE_TAG_GRANT || frame->tag == SHUFFLE_TAG_RESULT);
     }
 }
 
@@ -287,8 +273,7 @@ static bool step(struct world *w, struct world_program *p)
     struct frame frame;
     size_t size;
 
-    while (frame_peek(world_bytes_view(&p->from_node), &frame, &size) ==
-            FRAME_WHOLE) {
+    while (frame_peek(world_bytes_view(&p->from_node), &frame, &size) == FRAME_WHOLE) {
         on_frame(s, &frame);
         world_bytes_drop(&p->from_node, size);
         world_wake(w, w->nodes[p->node]);
@@ -296,8 +281,7 @@ static bool step(struct world *w, struct world_program *p)
     if (p->is_cut_off) {
         s->is_closed = true;
         p->taken = s->is_done ? s->total : s->fail_taken;
-        world_exit_program(w, p, s->is_done ? WORLD_DONE : WORLD_FAILED,
-                bytes_text(s->fail_text));
+        world_exit_program(w, p, s->is_done ? WORLD_DONE : WORLD_FAILED, bytes_text(s->fail_text));
     } else if (w->now_us >= s->step_us) {
         s->step_us += SCRIPT_STEP_MS * 1000;
         (s->is_sink ? step_sink : step_source)(s);
@@ -306,12 +290,12 @@ static bool step(struct world *w, struct world_program *p)
     return false;
 }
 
-struct script *script_attach(uint64_t node, uint8_t role, uint8_t format,
-        uint32_t want, const char *stage)
+struct script *script_attach(
+        uint64_t node, uint8_t role, uint8_t format, uint32_t want, const char *stage)
 {
     bool is_sink = role == SHUFFLE_ROLE_SINK;
-    struct world_program *p = world_add_program(
-            world, is_sink ? WORLD_SINK : WORLD_SOURCE, node, stage);
+    struct world_program *p =
+            world_add_program(world, is_sink ? WORLD_SINK : WORLD_SOURCE, node, stage);
     struct script *s = xmalloc(sizeof(*s));
 
     *s = (struct script){.program = p,
@@ -327,28 +311,23 @@ struct script *script_attach(uint64_t node, uint8_t role, uint8_t format,
     p->on.step = step;
     p->has_drained = true; /* the simulator sends no records for it */
     world_put(world, p, SHUFFLE_TAG_ATTACH,
-            &(struct shuffle_wire_attach){.role = role,
-                    .format = format,
-                    .want = want,
-                    .stage = bytes_text(stage)});
+            &(struct shuffle_wire_attach){
+                    .role = role, .format = format, .want = want, .stage = bytes_text(stage)});
     cluster_run(1);
     return s;
 }
 
 struct script *script_sink(uint64_t node, const char *stage, uint32_t want)
 {
-    struct script *s = script_attach(
-            node, SHUFFLE_ROLE_SINK, SHUFFLE_FORMAT_WHOLE, want, stage);
+    struct script *s = script_attach(node, SHUFFLE_ROLE_SINK, SHUFFLE_FORMAT_WHOLE, want, stage);
 
     script_grant(s, CREDIT_BYTES);
     return s;
 }
 
-struct script *script_source(
-        uint64_t node, const char *stage, uint32_t want, uint64_t total)
+struct script *script_source(uint64_t node, const char *stage, uint32_t want, uint64_t total)
 {
-    struct script *s = script_attach(
-            node, SHUFFLE_ROLE_SOURCE, SHUFFLE_FORMAT_WHOLE, want, stage);
+    struct script *s = script_attach(node, SHUFFLE_ROLE_SOURCE, SHUFFLE_FORMAT_WHOLE, want, stage);
 
     s->total = total;
     return s;
@@ -383,9 +362,8 @@ bool script_inject(const struct script *s, uint8_t tag, struct bytes payload)
 {
     const struct world_program *p = s->program;
 
-    return shuffle_streams_client(cluster_streams(p->node),
-            cluster_now_ms(p->node), node_program_of(p->client), tag, payload,
-            NULL);
+    return shuffle_streams_client(cluster_streams(p->node), cluster_now_ms(p->node),
+            node_program_of(p->client), tag, payload, NULL);
 }
 
 void script_inject_records(struct script *source)
@@ -399,7 +377,6 @@ void script_cancel(const struct script *s)
 {
     const struct shuffle_wire_fail fail = {.code = SHUFFLE_FAIL_SOURCE_LOST};
 
-    assert_true(script_inject(
-            s, SHUFFLE_TAG_FAIL, encoded(SHUFFLE_TAG_FAIL, &fail)));
+    assert_true(script_inject(s, SHUFFLE_TAG_FAIL, encoded(SHUFFLE_TAG_FAIL, &fail)));
     cluster_settle();
 }

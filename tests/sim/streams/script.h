@@ -68,11 +68,10 @@ extern struct script *scripts;
 
 /* Each attaches a program, which takes 1 ms. `want` is the number of sources or sinks to
  * wait for. A sink of script_attach has no credit; records have 32 bytes. */
-struct script *script_attach(uint64_t node, uint8_t role, uint8_t format,
-        uint32_t want, const char *stage);
+struct script *script_attach(
+        uint64_t node, uint8_t role, uint8_t format, uint32_t want, const char *stage);
 struct script *script_sink(uint64_t node, const char *stage, uint32_t want);
-struct script *script_source(
-        uint64_t node, const char *stage, uint32_t want, uint64_t total);
+struct script *script_source(uint64_t node, const char *stage, uint32_t want, uint64_t total);
 /* `weft recv | weft send`: the sink acks the records that this source has sent. */
 struct script *script_relay(struct script *sink, const char *stage);
 void script_free_all(void);
@@ -95,8 +94,7 @@ void script_cancel(const struct script *s);
 struct bytes script_body(const struct script *source, uint64_t number);
 
 /* The number of the source's records at this sink. */
-uint64_t script_records_from(
-        const struct script *sink, const struct script *source);
+uint64_t script_records_from(const struct script *sink, const struct script *source);
 /* The sums of a source's rows. */
 struct shuffle_summary_row script_summary(const struct script *source);
 

@@ -25,15 +25,12 @@ static struct load begin(uint64_t seed)
     assert_true(world_within(l.w, world_agrees, 0, 30000));
     for (uint64_t i = 0; i < NODES; i++) {
         l.sinks[i] = world_sink(l.w,
-                &(struct world_sink_options){
-                        .node = i + 1, .stage = "words", .sources = NODES});
+                &(struct world_sink_options){.node = i + 1, .stage = "words", .sources = NODES});
     }
     for (uint64_t i = 0; i < NODES; i++) {
-        l.sources[i] =
-                world_source(l.w, &(struct world_source_options){.node = i + 1,
-                                          .stage = "words",
-                                          .sinks = NODES,
-                                          .pace_us = 5000});
+        l.sources[i] = world_source(
+                l.w, &(struct world_source_options){
+                             .node = i + 1, .stage = "words", .sinks = NODES, .pace_us = 5000});
     }
     world_run(l.w, 1000);
     return l;
@@ -95,8 +92,8 @@ TEST(records_survive_changes_of_address)
 static void move_to(struct world *w, uint64_t node, uint64_t address)
 {
     world_move(w, node, address);
-    harness_notice_move(w, &(struct world_event){.node = node,
-                                   .life = world_node_at(w, node)->life});
+    harness_notice_move(
+            w, &(struct world_event){.node = node, .life = world_node_at(w, node)->life});
 }
 
 TEST(checkpoints_commit_after_changes_of_address)
@@ -111,8 +108,7 @@ TEST(checkpoints_commit_after_changes_of_address)
         assert_true(world_within(l.w, world_agrees, 0, 10000));
         barrier = world_barrier(l.w, 2);
         assert_true(world_within(l.w, world_is_over, barrier, 1000));
-        assert_contains(
-                world_program(l.w, barrier)->text, "\"outcome\":\"committed\"");
+        assert_contains(world_program(l.w, barrier)->text, "\"outcome\":\"committed\"");
     }
     end(&l);
 }
@@ -120,14 +116,11 @@ TEST(checkpoints_commit_after_changes_of_address)
 /* A source on node 1 with a sink on node 2. Node 3 is there, too. */
 static struct world *begin_stream(size_t *source)
 {
-    struct world *w =
-            agreed(&(struct world_options){.nodes = NODES, .seed = 2});
+    struct world *w = agreed(&(struct world_options){.nodes = NODES, .seed = 2});
 
-    (void)world_sink(
-            w, &(struct world_sink_options){.node = 2, .stage = "words"});
-    *source = world_source(w,
-            &(struct world_source_options){
-                    .node = 1, .stage = "words", .sinks = 1, .pace_us = 5000});
+    (void)world_sink(w, &(struct world_sink_options){.node = 2, .stage = "words"});
+    *source = world_source(w, &(struct world_source_options){
+                                      .node = 1, .stage = "words", .sinks = 1, .pace_us = 5000});
     world_run(w, 1000);
     assert_int_equal(world_program(w, *source)->state, WORLD_RUNNING);
     return w;
@@ -137,8 +130,7 @@ static void end_stream(struct world *w, size_t source, uint64_t most_ms)
 {
     expect_exit(w, source, WORLD_FAILED, most_ms);
     assert_true(world_within(w, world_agrees, 0, 15000));
-    assert_int_equal(
-            world_node(w, 2)->session, world_node(w, 2)->options.generation);
+    assert_int_equal(world_node(w, 2)->session, world_node(w, 2)->options.generation);
     world_free(w);
 }
 

@@ -18,9 +18,8 @@ static const char stage[] = "words";
 
 static struct world *open_cluster(uint64_t seed)
 {
-    struct world *w = world_open(&(struct world_options){.nodes = NODES,
-            .seed = seed,
-            .link = {.delay_us = 200, .jitter_us = 300}});
+    struct world *w = world_open(&(struct world_options){
+            .nodes = NODES, .seed = seed, .link = {.delay_us = 200, .jitter_us = 300}});
 
     assert_true(world_within(w, world_agrees, 0, WAIT_MS));
     return w;
@@ -53,16 +52,14 @@ static size_t start_source(struct world *w, uint64_t node, uint64_t records)
                                    .keys = KEYS});
 }
 
-static void finish(
-        struct world *w, size_t program, enum world_program_state state)
+static void finish(struct world *w, size_t program, enum world_program_state state)
 {
     assert_true(world_within(w, world_is_over, program, WAIT_MS));
     assert_int_equal(world_program(w, program)->state, state);
 }
 
 /* Writes the sink of each key of the source, which has only one. Returns how many there are. */
-static size_t find_owners(
-        struct world *w, size_t source, size_t owners[static KEYS])
+static size_t find_owners(struct world *w, size_t source, size_t owners[static KEYS])
 {
     size_t count = 0;
 
@@ -169,8 +166,7 @@ TEST(killed_sink_with_records_fails_the_source_and_others_go_on)
     world_run(w, 100);
     world_kill_program(w, killed);
     finish(w, source, WORLD_FAILED);
-    assert_non_null(strstr(world_program(w, source)->text,
-            "the sink of words on node 1 exited"));
+    assert_non_null(strstr(world_program(w, source)->text, "the sink of words on node 1 exited"));
     assert_int_equal(send_all_keys(w, owners), 1);
     assert_int_equal(world_program(w, other)->lost_sources, 1);
     world_free(w);
@@ -199,8 +195,7 @@ static void check_fixed_owners(struct world *w)
             const struct world_program *sink = world_program(w, number);
 
             for (size_t i = 0; i < sink->records_count; i++) {
-                size_t *owner =
-                        &owners[sink->node - 1][sink->records[i].number % KEYS];
+                size_t *owner = &owners[sink->node - 1][sink->records[i].number % KEYS];
 
                 if (sink->records[i].source == source) {
                     assert_true(*owner == 0 || *owner == number + 1);

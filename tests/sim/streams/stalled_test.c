@@ -11,13 +11,13 @@ enum {
 static const char *why(uint64_t node, const char *stage)
 {
     static char text[SHUFFLE_WAIT_BYTES];
-    const struct shuffle_wait *wait = shuffle_waits_find(
-            &cluster_streams(node)->waits, bytes_text(stage));
+    const struct shuffle_wait *wait =
+            shuffle_waits_find(&cluster_streams(node)->waits, bytes_text(stage));
 
     text[0] = '\0';
     if (wait != NULL) {
-        (void)snprintf(text, sizeof(text), "%.*s", (int)wait->text.size,
-                (const char *)wait->text.data);
+        (void)snprintf(
+                text, sizeof(text), "%.*s", (int)wait->text.size, (const char *)wait->text.data);
     }
     return text;
 }
@@ -93,7 +93,6 @@ CLUSTER_TEST(missing_sink_is_named, 2)
     struct script *source = script_source(1, "none", 1, 10);
 
     cluster_run(TOLD_MS + 1000);
-    assert_string_equal(why(1, "none"),
-            "waiting for a sink of stage none: no node has one");
+    assert_string_equal(why(1, "none"), "waiting for a sink of stage none: no node has one");
     assert_int_equal(source->state, SHUFFLE_STATE_WAITING);
 }

@@ -4,9 +4,9 @@
 #include "shuffle/stream/rotate.h"
 
 /* Declares the product's function as __real_NAME, and begins the one that replaces it. */
-#define WRAP(result, name, ...)                                                \
-    result __real_##name(__VA_ARGS__);                                         \
-    result __wrap_##name(__VA_ARGS__);                                         \
+#define WRAP(result, name, ...)                                                                    \
+    result __real_##name(__VA_ARGS__);                                                             \
+    result __wrap_##name(__VA_ARGS__);                                                             \
     result __wrap_##name(__VA_ARGS__)
 
 struct tap streams_tap;
@@ -37,8 +37,7 @@ void tap_reset(void)
 WRAP(void, shuffle_streams_member, struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_member *member)
 {
-    const struct tap_node *n =
-            &streams_tap.nodes[world != NULL ? member->id : 0];
+    const struct tap_node *n = &streams_tap.nodes[world != NULL ? member->id : 0];
     struct shuffle_member facts = *member;
 
     facts.live = (facts.live || n->seems_live) && !n->seems_dead;
@@ -51,16 +50,13 @@ WRAP(void, shuffle_streams_member, struct shuffle_streams *st, uint64_t now_ms,
 /* --- checkpoints --- */
 
 WRAP(size_t, shuffle_rotate_stale_stages, const struct shuffle_streams *st,
-        const struct shuffle_excluded *excluded, struct bytes stages[],
-        size_t max, uint64_t *due)
+        const struct shuffle_excluded *excluded, struct bytes stages[], size_t max, uint64_t *due)
 {
     if (!streams_tap.holds_checkpoints && streams_tap.rotate == NULL) {
-        return __real_shuffle_rotate_stale_stages(
-                st, excluded, stages, max, due);
+        return __real_shuffle_rotate_stale_stages(st, excluded, stages, max, due);
     }
     *due = 0;
-    stages[0] =
-            bytes_text(streams_tap.rotate != NULL ? streams_tap.rotate : "");
+    stages[0] = bytes_text(streams_tap.rotate != NULL ? streams_tap.rotate : "");
     return streams_tap.rotate != NULL ? 1 : 0;
 }
 
@@ -96,8 +92,7 @@ WRAP(void, shuffle_streams_cut, struct shuffle_streams *st, uint64_t now_ms,
 
 void tap_order(uint64_t node, const struct shuffle_cut_order *order)
 {
-    __real_shuffle_streams_cut(
-            cluster_streams(node), cluster_now_ms(node), order);
+    __real_shuffle_streams_cut(cluster_streams(node), cluster_now_ms(node), order);
 }
 
 WRAP(void, shuffle_streams_outcome, struct shuffle_streams *st, uint64_t now_ms,
@@ -121,8 +116,7 @@ WRAP(void, shuffle_streams_outcome, struct shuffle_streams *st, uint64_t now_ms,
 
 void tap_outcome(uint64_t node, const struct shuffle_cut_outcome *outcome)
 {
-    __real_shuffle_streams_outcome(
-            cluster_streams(node), cluster_now_ms(node), outcome);
+    __real_shuffle_streams_outcome(cluster_streams(node), cluster_now_ms(node), outcome);
 }
 
 static void note_cut(uint64_t node, const struct shuffle_streams_action *action)
@@ -150,8 +144,7 @@ static void note_cut(uint64_t node, const struct shuffle_streams_action *action)
         cut->has_failed = true;
         cut->failed_by = action->peer;
         assert_int_equal(action->text.data[action->text.size], 0);
-        (void)snprintf(cut->text, sizeof(cut->text), "%s",
-                (const char *)action->text.data);
+        (void)snprintf(cut->text, sizeof(cut->text), "%s", (const char *)action->text.data);
         break;
     }
 }
@@ -197,13 +190,12 @@ static void earn(uint64_t node, uint32_t stream, uint64_t limit)
     credit->limit = limit;
 }
 
-WRAP(bool, shuffle_streams_receive, struct shuffle_streams *st, uint64_t now_ms,
-        uint32_t link, uint64_t peer, uint8_t tag, struct bytes payload)
+WRAP(bool, shuffle_streams_receive, struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
+        uint64_t peer, uint8_t tag, struct bytes payload)
 {
     struct shuffle_wire_opened opened;
     struct shuffle_wire_grant grant;
-    bool is_accepted = __real_shuffle_streams_receive(
-            st, now_ms, link, peer, tag, payload);
+    bool is_accepted = __real_shuffle_streams_receive(st, now_ms, link, peer, tag, payload);
 
     if (world == NULL || world->has_forger) {
         return is_accepted;
@@ -211,11 +203,9 @@ WRAP(bool, shuffle_streams_receive, struct shuffle_streams *st, uint64_t now_ms,
     assert_true(is_accepted);
     if (tag == SHUFFLE_TAG_DATA) {
         streams_tap.in_flight_bytes -= payload.size - SHUFFLE_DATA_HEAD_BYTES;
-    } else if (tag == SHUFFLE_TAG_GRANT &&
-               shuffle_wire_decode(tag, payload, &grant)) {
+    } else if (tag == SHUFFLE_TAG_GRANT && shuffle_wire_decode(tag, payload, &grant)) {
         earn(st->options.id, grant.stream, grant.limit);
-    } else if (tag == SHUFFLE_TAG_OPENED &&
-               shuffle_wire_decode(tag, payload, &opened) &&
+    } else if (tag == SHUFFLE_TAG_OPENED && shuffle_wire_decode(tag, payload, &opened) &&
                opened.code == SHUFFLE_OPENED_OK) {
         earn(st->options.id, opened.stream, opened.limit);
     }
@@ -225,19 +215,17 @@ WRAP(bool, shuffle_streams_receive, struct shuffle_streams *st, uint64_t now_ms,
 /* --- programs --- */
 
 /* NULL: the client is no script, or has left. */
-static struct script *script_of(
-        const struct shuffle_streams *st, uint32_t client)
+static struct script *script_of(const struct shuffle_streams *st, uint32_t client)
 {
     const struct world_program *p =
             world == NULL ? NULL
-                          : world_client(world->nodes[st->options.id],
-                                    node_client_of(client));
+                          : world_client(world->nodes[st->options.id], node_client_of(client));
 
     return p != NULL ? p->owner : NULL;
 }
 
-WRAP(bool, shuffle_streams_client, struct shuffle_streams *st, uint64_t now_ms,
-        uint32_t client, uint8_t tag, struct bytes payload, struct block *own)
+WRAP(bool, shuffle_streams_client, struct shuffle_streams *st, uint64_t now_ms, uint32_t client,
+        uint8_t tag, struct bytes payload, struct block *own)
 {
     struct script *s = script_of(st, client);
 
@@ -247,8 +235,8 @@ WRAP(bool, shuffle_streams_client, struct shuffle_streams *st, uint64_t now_ms,
     return __real_shuffle_streams_client(st, now_ms, client, tag, payload, own);
 }
 
-WRAP(void, shuffle_streams_attach, struct shuffle_streams *st, uint64_t now_ms,
-        uint32_t client, const struct shuffle_wire_attach *attach)
+WRAP(void, shuffle_streams_attach, struct shuffle_streams *st, uint64_t now_ms, uint32_t client,
+        const struct shuffle_wire_attach *attach)
 {
     struct script *s = script_of(st, client);
 
@@ -267,8 +255,7 @@ static void note_rows(struct script *s, const struct shuffle_streams_action *a)
     }
 }
 
-static void note_action(const struct shuffle_streams *st,
-        const struct shuffle_streams_action *a)
+static void note_action(const struct shuffle_streams *st, const struct shuffle_streams_action *a)
 {
     uint64_t node = st->options.id;
 
@@ -285,8 +272,7 @@ static void note_action(const struct shuffle_streams *st,
     }
 }
 
-WRAP(bool, shuffle_streams_next, struct shuffle_streams *st,
-        struct shuffle_streams_action *action)
+WRAP(bool, shuffle_streams_next, struct shuffle_streams *st, struct shuffle_streams_action *action)
 {
     bool has_action = __real_shuffle_streams_next(st, action);
 

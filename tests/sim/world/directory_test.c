@@ -11,8 +11,7 @@ enum {
 static void write_records(struct world_directory *d, const char *name)
 {
     for (uint64_t i = 0; i < RECORDS; i++) {
-        world_file_append(world_directory_find(d, name),
-                &(struct world_record){.number = i});
+        world_file_append(world_directory_find(d, name), &(struct world_record){.number = i});
     }
 }
 

@@ -8,24 +8,20 @@ static const struct world_link quick = {.delay_us = 200, .jitter_us = 300};
 
 static struct world *cluster(size_t nodes, uint64_t seed)
 {
-    return agreed(&(struct world_options){
-            .nodes = nodes, .seed = seed, .link = quick});
+    return agreed(&(struct world_options){.nodes = nodes, .seed = seed, .link = quick});
 }
 
 static size_t sink_at(struct world *w, uint64_t node, uint32_t sources)
 {
     return world_sink(
-            w, &(struct world_sink_options){
-                       .node = node, .stage = "words", .sources = sources});
+            w, &(struct world_sink_options){.node = node, .stage = "words", .sources = sources});
 }
 
-static size_t source_at(
-        struct world *w, uint64_t node, uint32_t sinks, uint64_t records)
+static size_t source_at(struct world *w, uint64_t node, uint32_t sinks, uint64_t records)
 {
-    return world_source(w, &(struct world_source_options){.node = node,
-                                   .stage = "words",
-                                   .sinks = sinks,
-                                   .records = records});
+    return world_source(
+            w, &(struct world_source_options){
+                       .node = node, .stage = "words", .sinks = sinks, .records = records});
 }
 
 TEST(every_record_comes_once)
@@ -40,9 +36,7 @@ TEST(every_record_comes_once)
         expect_exit(w, sinks[i], WORLD_DONE, 1000);
         assert_true(world_program(w, sinks[i])->taken > 1000);
     }
-    assert_int_equal(world_program(w, sinks[0])->taken +
-                             world_program(w, sinks[1])->taken,
-            5000);
+    assert_int_equal(world_program(w, sinks[0])->taken + world_program(w, sinks[1])->taken, 5000);
     world_free(w);
 }
 
@@ -54,15 +48,13 @@ TEST(a_slow_sink_slows_its_source)
                                         .sources = 1,
                                         .pace_us = 1000,
                                         .window_bytes = 4096});
-    size_t source = world_source(w, &(struct world_source_options){.node = 1,
-                                            .stage = "words",
-                                            .sinks = 1,
-                                            .record_bytes = 1000});
+    size_t source =
+            world_source(w, &(struct world_source_options){
+                                    .node = 1, .stage = "words", .sinks = 1, .record_bytes = 1000});
 
     world_run(w, 10000);
     assert_in_range(world_program(w, sink)->taken, 7000, 10000);
-    assert_true(world_program(w, source)->sent <
-                world_program(w, sink)->taken + 4000);
+    assert_true(world_program(w, source)->sent < world_program(w, sink)->taken + 4000);
     world_set_pace(w, sink, 0);
     world_end_source(w, source);
     expect_exit(w, source, WORLD_DONE, 5000);
@@ -108,11 +100,9 @@ TEST(a_short_cut_loses_nothing)
 
     (void)sink_at(w, 2, 1);
     (void)sink_at(w, 3, 1);
-    source = world_source(w, &(struct world_source_options){.node = 1,
-                                     .stage = "words",
-                                     .sinks = 2,
-                                     .records = 20000,
-                                     .pace_us = 200});
+    source = world_source(
+            w, &(struct world_source_options){
+                       .node = 1, .stage = "words", .sinks = 2, .records = 20000, .pace_us = 200});
     assert_true(world_within(w, world_is_running, source, 5000));
     world_isolate(w, 3);
     world_run(w, 3000);
@@ -127,11 +117,9 @@ TEST(a_pause_within_a_turn_loses_nothing)
     size_t source;
 
     (void)sink_at(w, 2, 1);
-    source = world_source(w, &(struct world_source_options){.node = 1,
-                                     .stage = "words",
-                                     .sinks = 1,
-                                     .records = 20000,
-                                     .pace_us = 200});
+    source = world_source(
+            w, &(struct world_source_options){
+                       .node = 1, .stage = "words", .sinks = 1, .records = 20000, .pace_us = 200});
     assert_true(world_within(w, world_is_running, source, 5000));
     for (uint64_t i = 0; i < 10; i++) {
         uint64_t id = 1 + i % 2;
@@ -160,10 +148,7 @@ static uint64_t fingerprint_of(uint64_t seed)
 {
     struct world *w = world_open(&(struct world_options){.nodes = 4,
             .seed = seed,
-            .link = {.loss = 0.1,
-                    .doubled = 0.1,
-                    .delay_us = 100,
-                    .jitter_us = 20000}});
+            .link = {.loss = 0.1, .doubled = 0.1, .delay_us = 100, .jitter_us = 20000}});
     uint64_t fingerprint;
 
     world_observe(w);
@@ -184,16 +169,14 @@ static uint64_t fingerprint_of(uint64_t seed)
 TEST(equal_seeds_give_equal_runs)
 {
     assert_true(fingerprint_of(8) == fingerprint_of(8));
-    assert_true(fingerprint_of(8) != fingerprint_of(9) ||
-                getenv("WEFT_SEED") != NULL);
+    assert_true(fingerprint_of(8) != fingerprint_of(9) || getenv("WEFT_SEED") != NULL);
 }
 
 /* --- cutting a run down -------------------------------------------------------- */
 
 /* Returns the output of a world in which nodes 1 and 2 have faults. It runs in a child
  * process, which may exit. */
-static void read_run(
-        const struct world_options *options, char *text, size_t text_size)
+static void read_run(const struct world_options *options, char *text, size_t text_size)
 {
     FILE *out = tmpfile();
     pid_t child;
@@ -235,8 +218,7 @@ TEST(a_run_with_an_end_prints_each_node_there)
     char text[8192];
 
     assert_int_equal(setenv("WEFT_UNTIL", "4000", 1), 0);
-    read_run(&(struct world_options){.nodes = 3, .seed = 10, .link = quick},
-            text, sizeof(text));
+    read_run(&(struct world_options){.nodes = 3, .seed = 10, .link = quick}, text, sizeof(text));
     assert_int_equal(unsetenv("WEFT_UNTIL"), 0);
     assert_true(says(text, "  4000.000 ms  node 1 is active, generation 17"));
     assert_true(says(text, "  4000.000 ms  node 3 is active, generation 17"));
@@ -249,8 +231,7 @@ TEST(without_an_end_a_run_goes_on)
 {
     char text[8192];
 
-    read_run(&(struct world_options){.nodes = 3, .seed = 10, .link = quick},
-            text, sizeof(text));
+    read_run(&(struct world_options){.nodes = 3, .seed = 10, .link = quick}, text, sizeof(text));
     assert_true(says(text, " 20000.000 ms  node 1 is down\n"));
     assert_true(says(text, "node 2 is active and paused"));
     assert_true(says(text, "node 3 is active, "));
@@ -282,11 +263,8 @@ TEST(tracing_does_not_change_the_run)
         struct world *w;
 
         assert_non_null(out);
-        w = world_open(&(struct world_options){.nodes = 3,
-                .seed = 11,
-                .link = quick,
-                .out = out,
-                .traces = i == 1});
+        w = world_open(&(struct world_options){
+                .nodes = 3, .seed = 11, .link = quick, .out = out, .traces = i == 1});
         world_observe(w);
         world_run(w, 5000);
         fingerprints[i] = world_fingerprint(w);

@@ -158,8 +158,7 @@ TEST(equal_runs_deliver_equal_datagrams)
 /* --- what is found out ------------------------------------------------------------- */
 
 /* Returns the output of a world that aborts, in a child process. */
-static void read_end(void (*spoil)(struct world *w), char *text,
-        size_t text_size, int *status)
+static void read_end(void (*spoil)(struct world *w), char *text, size_t text_size, int *status)
 {
     FILE *out = tmpfile();
     pid_t child;
@@ -169,8 +168,8 @@ static void read_end(void (*spoil)(struct world *w), char *text,
     child = fork();
     assert_true(child >= 0);
     if (child == 0) {
-        struct world *w = world_open(&(struct world_options){
-                .nodes = 3, .seed = 8, .link = quick, .out = out});
+        struct world *w = world_open(
+                &(struct world_options){.nodes = 3, .seed = 8, .link = quick, .out = out});
 
         (void)world_within(w, world_agrees, 0, 30000);
         world_set(w, 1, "job", "words");
@@ -187,8 +186,7 @@ static void read_end(void (*spoil)(struct world *w), char *text,
     (void)fclose(out);
 }
 
-static void assert_found_out(
-        void (*spoil)(struct world *w), const char *sentence)
+static void assert_found_out(void (*spoil)(struct world *w), const char *sentence)
 {
     char text[4096];
     int status;

@@ -23,8 +23,7 @@ struct fates {
 /* No node is up, so only the test uses the link. */
 static struct world *two_held(const struct world_link *link)
 {
-    struct world *w = world_open(
-            &(struct world_options){.nodes = 2, .seed = 1, .link = *link});
+    struct world *w = world_open(&(struct world_options){.nodes = 2, .seed = 1, .link = *link});
 
     world_hold(w, 1);
     world_hold(w, 2);
@@ -69,8 +68,7 @@ static struct fates send_many(const struct world_link *link, size_t size)
 
 TEST(a_plain_link_delays_and_does_nothing_else)
 {
-    struct fates f =
-            send_many(&(struct world_link){.delay_us = DELAY_US}, BYTES);
+    struct fates f = send_many(&(struct world_link){.delay_us = DELAY_US}, BYTES);
 
     assert_int_equal(f.lost, 0);
     assert_int_equal(f.doubled, 0);
@@ -81,9 +79,8 @@ TEST(a_plain_link_delays_and_does_nothing_else)
 
 TEST(jitter_is_even_and_reorders)
 {
-    struct fates f = send_many(
-            &(struct world_link){.delay_us = DELAY_US, .jitter_us = 10000},
-            BYTES);
+    struct fates f =
+            send_many(&(struct world_link){.delay_us = DELAY_US, .jitter_us = 10000}, BYTES);
 
     assert_in_range(f.least_us, DELAY_US, DELAY_US + 10);
     assert_in_range(f.most_us, DELAY_US + 9990, DELAY_US + 10000);
@@ -102,8 +99,7 @@ TEST(independent_losses_have_the_given_rate)
 
 TEST(bursts_have_the_given_mean_length)
 {
-    struct fates f =
-            send_many(&(struct world_link){.loss = 0.1, .burst = 20.0}, BYTES);
+    struct fates f = send_many(&(struct world_link){.loss = 0.1, .burst = 20.0}, BYTES);
 
     assert_in_range(f.lost, 8500, 11500);
     assert_in_range(f.lost / f.bursts, 17, 23);
@@ -119,14 +115,12 @@ TEST(the_given_share_is_doubled)
 
 TEST(the_given_share_is_delayed_by_the_given_time)
 {
-    struct fates f = send_many(&(struct world_link){.delay_us = DELAY_US,
-                                       .reordered = 0.25,
-                                       .reorder_us = 5500},
+    struct fates f = send_many(
+            &(struct world_link){.delay_us = DELAY_US, .reordered = 0.25, .reorder_us = 5500},
             BYTES);
 
     assert_int_equal(f.most_us, DELAY_US + 5500);
-    assert_in_range(
-            (f.sum_us - (uint64_t)DATAGRAMS * DELAY_US) / 5500, 24000, 26000);
+    assert_in_range((f.sum_us - (uint64_t)DATAGRAMS * DELAY_US) / 5500, 24000, 26000);
     assert_true(f.overtaken > DATAGRAMS / 2); /* five by each */
 }
 
@@ -141,8 +135,7 @@ TEST(datagrams_above_the_maximum_are_lost)
 TEST(datagrams_queue_for_their_bandwidth)
 {
     /* Half of the 1,000 bytes per millisecond fit. */
-    const struct world_link half = {
-            .datagram_bytes_per_s = 500000, .queue_bytes = 10000};
+    const struct world_link half = {.datagram_bytes_per_s = 500000, .queue_bytes = 10000};
     const struct world_link enough = {.datagram_bytes_per_s = 1000000};
     struct fates f = send_many(&half, BYTES);
 
@@ -157,8 +150,7 @@ TEST(datagrams_queue_for_their_bandwidth)
 
 static struct world *cluster(size_t nodes, uint64_t seed)
 {
-    return agreed(&(struct world_options){
-            .nodes = nodes, .seed = seed, .link = quick});
+    return agreed(&(struct world_options){.nodes = nodes, .seed = seed, .link = quick});
 }
 
 static uint64_t datagrams_in(struct world *w, uint64_t node)
@@ -223,8 +215,7 @@ static void send_whole_messages(struct node_options *options)
 
 TEST(large_datagrams_vanish_and_small_ones_do_not)
 {
-    const struct world_link link = {
-            .delay_us = 200, .jitter_us = 300, .datagram_max_bytes = 1400};
+    const struct world_link link = {.delay_us = 200, .jitter_us = 300, .datagram_max_bytes = 1400};
     char value[8000] = {0};
     struct world *w;
 
@@ -248,8 +239,7 @@ TEST(large_datagrams_vanish_and_small_ones_do_not)
 
 static size_t stream(struct world *w, uint64_t records, size_t record_bytes)
 {
-    (void)world_sink(w, &(struct world_sink_options){
-                                .node = 2, .stage = "words", .sources = 1});
+    (void)world_sink(w, &(struct world_sink_options){.node = 2, .stage = "words", .sources = 1});
     return world_source(w, &(struct world_source_options){.node = 1,
                                    .stage = "words",
                                    .sinks = 1,

@@ -11,8 +11,7 @@ static const struct world_link quick = {.delay_us = 200, .jitter_us = 300};
 
 static struct world *unsettled(size_t nodes, uint64_t seed)
 {
-    return world_open(&(struct world_options){
-            .nodes = nodes, .seed = seed, .link = quick});
+    return world_open(&(struct world_options){.nodes = nodes, .seed = seed, .link = quick});
 }
 
 static struct world *cluster(size_t nodes, uint64_t seed)
@@ -57,13 +56,10 @@ TEST(a_slow_source_fails_at_once_when_its_node_dies)
     struct world *w = cluster(2, 5);
     size_t source;
 
-    (void)world_sink(
-            w, &(struct world_sink_options){.node = 2, .stage = "words"});
+    (void)world_sink(w, &(struct world_sink_options){.node = 2, .stage = "words"});
     world_run(w, 2000);
-    source = world_source(w, &(struct world_source_options){.node = 1,
-                                     .stage = "words",
-                                     .sinks = 1,
-                                     .pace_us = 10000000});
+    source = world_source(w, &(struct world_source_options){
+                                     .node = 1, .stage = "words", .sinks = 1, .pace_us = 10000000});
     world_run(w, 2000);
     assert_true(world_is_running(w, source));
     world_apply(w, 1, WORLD_KILL);
@@ -132,8 +128,7 @@ TEST(the_clock_of_a_paused_node_runs_and_of_a_frozen_node_stops)
     assert_in_range(clock_of(w, 2) - paused_ms, 20500, 22000);
     assert_in_range(clock_of(w, 3) - frozen_ms, 500, 2000);
     assert_int_equal(world_late_reports(w, 2), 1);
-    assert_int_equal(world_late_reports(w, 3),
-            0); /* its clock was stopped, so it cannot know */
+    assert_int_equal(world_late_reports(w, 3), 0); /* its clock was stopped, so it cannot know */
     assert_true(world_within(w, world_agrees, 0, 30000));
     world_free(w);
 }
@@ -143,13 +138,10 @@ TEST(a_frozen_node_receives_nothing_until_it_is_thawed)
     struct world *w = cluster(2, 6);
     size_t source;
 
-    (void)world_sink(w, &(struct world_sink_options){
-                                .node = 2, .stage = "words", .sources = 1});
-    source = world_source(w, &(struct world_source_options){.node = 1,
-                                     .stage = "words",
-                                     .sinks = 1,
-                                     .records = 5000,
-                                     .pace_us = 200});
+    (void)world_sink(w, &(struct world_sink_options){.node = 2, .stage = "words", .sources = 1});
+    source = world_source(
+            w, &(struct world_source_options){
+                       .node = 1, .stage = "words", .sinks = 1, .records = 5000, .pace_us = 200});
     assert_true(world_within(w, world_is_running, source, 5000));
     world_apply(w, 2, WORLD_FREEZE);
     world_run(w, 2000);
@@ -170,8 +162,7 @@ TEST(a_stepped_wall_clock_changes_the_next_generation)
     assert_true(world_agrees(w, 0)); /* nothing else uses the wall clock */
     world_apply(w, 2, WORLD_KILL);
     world_restart(w, 2, false);
-    assert_in_range(
-            world_generation(w, 2) - generation, HOUR_MS, HOUR_MS + 60000);
+    assert_in_range(world_generation(w, 2) - generation, HOUR_MS, HOUR_MS + 60000);
     assert_true(world_within(w, world_agrees, 0, 30000));
     /* The wall clock steps back: the node raises its generation above its previous one. */
     generation = world_generation(w, 2);
@@ -210,8 +201,7 @@ TEST(a_node_can_restart_at_another_address)
     world_move(w, 2, 5);
     world_restart(w, 2, true);
     assert_true(world_within(w, world_agrees, 0, 30000));
-    assert_true(
-            addr_equal(&node_member(world_node(w, 1), 2)->id.addr, &expected));
+    assert_true(addr_equal(&node_member(world_node(w, 1), 2)->id.addr, &expected));
     world_free(w);
 }
 
@@ -241,8 +231,7 @@ TEST(a_noticed_move_raises_the_generation)
     world_run(w, 1500);
     assert_true(world_generation(w, 3) > generation);
     assert_true(world_within(w, world_agrees, 0, 30000));
-    assert_true(
-            addr_equal(&node_member(world_node(w, 1), 3)->id.addr, &expected));
+    assert_true(addr_equal(&node_member(world_node(w, 1), 3)->id.addr, &expected));
     world_free(w);
 }
 
@@ -286,10 +275,7 @@ TEST(clusters_stay_separate_when_an_address_is_reused)
     world_run(w, 60000);
     assert_false(world_knows(w, 1, 4) || world_knows(w, 4, 1));
     assert_true(world_is_live(w, 1, 2) && world_is_live(w, 4, 5));
-    assert_true(
-            world_node(w, 4)
-                    ->gossip.counters.refused[GOSSIP_REFUSED_FOREIGN_CLUSTER] >
-            0);
+    assert_true(world_node(w, 4)->gossip.counters.refused[GOSSIP_REFUSED_FOREIGN_CLUSTER] > 0);
     world_free(w);
 }
 
@@ -324,8 +310,8 @@ TEST(a_node_without_v1_drops_v1_datagrams)
 
 TEST(a_hung_disk_delays_checkpoints_until_it_is_released)
 {
-    struct world *w = agreed(&(struct world_options){
-            .nodes = 2, .seed = 15, .link = quick, .has_disk = true});
+    struct world *w = agreed(
+            &(struct world_options){.nodes = 2, .seed = 15, .link = quick, .has_disk = true});
     size_t call;
 
     world_hang_disk(w, 1, true);
@@ -348,7 +334,6 @@ TEST(node_260_has_address_10_0_1_4)
         world_hold(w, node); /* twenty, and the last */
     }
     assert_true(world_within(w, world_agrees, 0, 30000));
-    assert_true(addr_equal(
-            &node_member(world_node(w, 1), 260)->id.addr, &expected));
+    assert_true(addr_equal(&node_member(world_node(w, 1), 260)->id.addr, &expected));
     world_free(w);
 }

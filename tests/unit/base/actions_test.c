@@ -18,8 +18,7 @@ static void push(struct actions *q, unsigned number)
 {
     const unsigned *kept = actions_copy(q, &number, sizeof(number));
 
-    *(struct item *)actions_push(q) =
-            (struct item){.number = number, .kept = kept};
+    *(struct item *)actions_push(q) = (struct item){.number = number, .kept = kept};
 }
 
 static void assert_pops(struct actions *q, unsigned number)

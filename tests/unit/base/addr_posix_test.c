@@ -20,9 +20,8 @@ static struct addr addr_of(const char *text)
 
 TEST(an_address_round_trips_through_sockaddr)
 {
-    static const char *const texts[] = {"0.0.0.0:0", "127.0.0.1:7741",
-            "255.1.2.3:65535", "[::]:0", "[2001:db8::1]:7742",
-            "[::ffff:10.0.0.1]:1"};
+    static const char *const texts[] = {"0.0.0.0:0", "127.0.0.1:7741", "255.1.2.3:65535", "[::]:0",
+            "[2001:db8::1]:7742", "[::ffff:10.0.0.1]:1"};
 
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         struct addr addr = addr_of(texts[i]);
@@ -31,11 +30,9 @@ TEST(an_address_round_trips_through_sockaddr)
         socklen_t size = addr_posix_to_sockaddr(&addr, &storage);
 
         printf("  %s\n", texts[i]);
-        assert_int_equal(size, addr.family == ADDR_IPV4
-                                       ? sizeof(struct sockaddr_in)
-                                       : sizeof(struct sockaddr_in6));
-        assert_true(
-                addr_posix_from_sockaddr((struct sockaddr *)&storage, &again));
+        assert_int_equal(size, addr.family == ADDR_IPV4 ? sizeof(struct sockaddr_in)
+                                                        : sizeof(struct sockaddr_in6));
+        assert_true(addr_posix_from_sockaddr((struct sockaddr *)&storage, &again));
         assert_true(addr_equal(&addr, &again));
     }
 }
@@ -84,17 +81,14 @@ TEST(mapping_and_unmapping_are_inverse)
 static void remove_ipv6(void)
 {
     struct sock_filter rules[] = {
-            BPF_STMT(BPF_LD | BPF_W | BPF_ABS,
-                    offsetof(struct seccomp_data, nr)),
+            BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
             BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_socket, 0, 3),
-            BPF_STMT(BPF_LD | BPF_W | BPF_ABS,
-                    offsetof(struct seccomp_data, args[0])),
+            BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, args[0])),
             BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, AF_INET6, 0, 1),
             BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | EAFNOSUPPORT),
             BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
     };
-    struct sock_fprog program = {
-            .len = sizeof(rules) / sizeof(rules[0]), .filter = rules};
+    struct sock_fprog program = {.len = sizeof(rules) / sizeof(rules[0]), .filter = rules};
 
     assert_int_equal(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), 0);
     assert_int_equal(prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program), 0);
@@ -106,8 +100,8 @@ static bool listens(const char *at, enum addr_family family)
     struct addr bound[2] = {{.family = ADDR_NONE}};
     int tcp = addr_posix_listen(&addr, &bound[0], NULL);
     int udp = addr_posix_listen_udp(&addr, &bound[1], NULL);
-    bool both = tcp >= 0 && udp >= 0 && bound[0].family == family &&
-                bound[1].family == family && bound[0].port != 0;
+    bool both = tcp >= 0 && udp >= 0 && bound[0].family == family && bound[1].family == family &&
+                bound[0].port != 0;
 
     (void)close(tcp);
     (void)close(udp);
@@ -123,9 +117,7 @@ TEST(a_system_without_ipv6_serves_ipv4_at_the_wildcard)
     child = fork();
     if (child == 0) {
         remove_ipv6();
-        _exit(listens("[::]:0", ADDR_IPV4) && !listens("[::1]:0", ADDR_IPV6)
-                        ? 0
-                        : 1);
+        _exit(listens("[::]:0", ADDR_IPV4) && !listens("[::1]:0", ADDR_IPV6) ? 0 : 1);
     }
     assert_int_equal(waitpid(child, &status, 0), child);
     assert_int_equal(status, 0);

@@ -134,8 +134,8 @@ TEST(formatted_addresses_parse_to_the_same_address)
 
 TEST(a_host_is_parsed_without_port_and_brackets)
 {
-    static const char *const wrong[] = {"", "10.0.0.2:80", "[::1]", "::1%2",
-            "localhost", "10.0.0", "1.2.3.4::"};
+    static const char *const wrong[] = {
+            "", "10.0.0.2:80", "[::1]", "::1%2", "localhost", "10.0.0", "1.2.3.4::"};
     char text[ADDR_TEXT_BYTES];
     struct addr addr;
 
@@ -190,14 +190,13 @@ TEST(address_kinds_are_distinguished)
         assert_int_equal(addr_is_multicast(&addr), kinds[i].is_multicast);
         assert_int_equal(addr_is_target(&addr), kinds[i].is_target);
     }
-    assert_false(
-            addr_is_target(&(struct addr){.family = ADDR_NONE, .port = 1}));
+    assert_false(addr_is_target(&(struct addr){.family = ADDR_NONE, .port = 1}));
 }
 
 TEST(addresses_have_a_total_order)
 {
-    static const char *const sorted[] = {"1.2.3.4:80", "1.2.3.4:81",
-            "1.2.3.5:1", "255.0.0.1:1", "[::1]:1", "[::1]:2", "[2001::]:1"};
+    static const char *const sorted[] = {"1.2.3.4:80", "1.2.3.4:81", "1.2.3.5:1", "255.0.0.1:1",
+            "[::1]:1", "[::1]:2", "[2001::]:1"};
     enum {
         COUNT = sizeof(sorted) / sizeof(sorted[0])
     };

@@ -9,14 +9,10 @@ struct text {
 TEST(well_formed_utf8_is_accepted)
 {
     static const struct text right[] = {{"nothing", ""}, {"ascii", "weft"},
-            {"the first of two bytes", "\xc2\x80"},
-            {"the last of two", "\xdf\xbf"},
-            {"the first of three", "\xe0\xa0\x80"},
-            {"below the surrogates", "\xed\x9f\xbf"},
-            {"above the surrogates", "\xee\x80\x80"},
-            {"the last of three", "\xef\xbf\xbf"},
-            {"the first of four", "\xf0\x90\x80\x80"},
-            {"the last of all", "\xf4\x8f\xbf\xbf"}};
+            {"the first of two bytes", "\xc2\x80"}, {"the last of two", "\xdf\xbf"},
+            {"the first of three", "\xe0\xa0\x80"}, {"below the surrogates", "\xed\x9f\xbf"},
+            {"above the surrogates", "\xee\x80\x80"}, {"the last of three", "\xef\xbf\xbf"},
+            {"the first of four", "\xf0\x90\x80\x80"}, {"the last of all", "\xf4\x8f\xbf\xbf"}};
 
     for (size_t i = 0; i < sizeof(right) / sizeof(right[0]); i++) {
         print_message("%s\n", right[i].name);
@@ -29,17 +25,13 @@ TEST(well_formed_utf8_is_accepted)
 TEST(malformed_utf8_is_rejected)
 {
     static const struct text wrong[] = {{"a lone continuation", "\x80"},
-            {"overlong in two bytes", "\xc1\xbf"},
-            {"overlong in three", "\xe0\x9f\xbf"},
-            {"overlong in four", "\xf0\x8f\xbf\xbf"},
-            {"the first surrogate", "\xed\xa0\x80"},
-            {"the last surrogate", "\xed\xbf\xbf"},
-            {"beyond the last", "\xf4\x90\x80\x80"},
+            {"overlong in two bytes", "\xc1\xbf"}, {"overlong in three", "\xe0\x9f\xbf"},
+            {"overlong in four", "\xf0\x8f\xbf\xbf"}, {"the first surrogate", "\xed\xa0\x80"},
+            {"the last surrogate", "\xed\xbf\xbf"}, {"beyond the last", "\xf4\x90\x80\x80"},
             {"five bytes", "\xf8\x88\x80\x80\x80"}, {"no lead", "\xff"},
-            {"cut after one of two", "\xc2"},
-            {"cut after two of three", "\xe2\x82"},
-            {"cut after three of four", "\xf0\x9f\x92"},
-            {"no continuation", "\xc2x"}, {"one short", "\xe2\x82x"}};
+            {"cut after one of two", "\xc2"}, {"cut after two of three", "\xe2\x82"},
+            {"cut after three of four", "\xf0\x9f\x92"}, {"no continuation", "\xc2x"},
+            {"one short", "\xe2\x82x"}};
 
     for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
         print_message("%s\n", wrong[i].name);
@@ -49,9 +41,8 @@ TEST(malformed_utf8_is_rejected)
 
 TEST(only_canonical_digits_are_a_number)
 {
-    static const char *const wrong[] = {"", "00", "01", "+1", "-1", " 1", "1 ",
-            "1x", "0x1", "18446744073709551616", "28446744073709551615",
-            "100000000000000000000"};
+    static const char *const wrong[] = {"", "00", "01", "+1", "-1", " 1", "1 ", "1x", "0x1",
+            "18446744073709551616", "28446744073709551615", "100000000000000000000"};
     uint64_t value = 7;
 
     assert_true(bytes_to_u64(bytes_text("0"), &value));
@@ -74,13 +65,11 @@ TEST(a_prefix_comes_before_the_longer)
 
     for (size_t i = 0; i < COUNT; i++) {
         for (size_t j = 0; j < COUNT; j++) {
-            int order =
-                    bytes_compare(bytes_text(sorted[i]), bytes_text(sorted[j]));
+            int order = bytes_compare(bytes_text(sorted[i]), bytes_text(sorted[j]));
 
             assert_int_equal(order < 0, i < j);
             assert_int_equal(order > 0, i > j);
-            assert_int_equal(
-                    bytes_equal_text(bytes_text(sorted[i]), sorted[j]), i == j);
+            assert_int_equal(bytes_equal_text(bytes_text(sorted[i]), sorted[j]), i == j);
         }
     }
 }

@@ -9,10 +9,9 @@ struct row {
 
 TEST(distance_is_the_number_of_edits)
 {
-    static const struct row rows[] = {{"", "", 0}, {"", "weft", 4},
-            {"weft", "weft", 0}, {"weft", "left", 1}, {"weft", "wft", 1},
-            {"weft", "wefts", 1}, {"weft", "ewft", 1}, {"ab", "bca", 3},
-            {"kitten", "sitting", 3}, {"flaw", "lawn", 2}, {"abc", "xyz", 3},
+    static const struct row rows[] = {{"", "", 0}, {"", "weft", 4}, {"weft", "weft", 0},
+            {"weft", "left", 1}, {"weft", "wft", 1}, {"weft", "wefts", 1}, {"weft", "ewft", 1},
+            {"ab", "bca", 3}, {"kitten", "sitting", 3}, {"flaw", "lawn", 2}, {"abc", "xyz", 3},
             {"Weft", "weft", 0}, {"max-value", "max_value", 0}};
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
@@ -28,15 +27,13 @@ TEST(the_nearest_name_is_suggested_if_unique)
             "get", "set", "members", "reconnect_min", "reconnect_max", "to"};
     static const struct {
         const char *word, *meant;
-    } rows[] = {{"gte", "get"}, {"et", NULL}, {"put", NULL}, {"SET", "set"},
-            {"memebrs", "members"}, {"mem", "members"}, {"me", NULL},
-            {"membrz", "members"}, {"numbers", "members"}, {"cucumbers", NULL},
-            {"reconnect_man", NULL}, {"reconnect_mn", "reconnect_min"},
+    } rows[] = {{"gte", "get"}, {"et", NULL}, {"put", NULL}, {"SET", "set"}, {"memebrs", "members"},
+            {"mem", "members"}, {"me", NULL}, {"membrz", "members"}, {"numbers", "members"},
+            {"cucumbers", NULL}, {"reconnect_man", NULL}, {"reconnect_mn", "reconnect_min"},
             {"reconnect", NULL}, {"ot", NULL}, {"", NULL}};
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        const char *nearest = edit_nearest(
-                rows[i].word, names, sizeof(names) / sizeof(names[0]));
+        const char *nearest = edit_nearest(rows[i].word, names, sizeof(names) / sizeof(names[0]));
 
         print_message("%s\n", rows[i].word);
         if (rows[i].meant == NULL) {

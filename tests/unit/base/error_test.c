@@ -25,8 +25,7 @@ TEST(prefixes_are_put_in_front)
     struct error err;
 
     (void)refuse(&err, 7);
-    assert_int_equal(
-            error_prefix(&err, ERR_IO, "%s:%d: ", "weft.ini", 12), ERR_IO);
+    assert_int_equal(error_prefix(&err, ERR_IO, "%s:%d: ", "weft.ini", 12), ERR_IO);
     assert_string_equal(err.text, "weft.ini:12: 7 is not allowed");
     (void)error_prefix(&err, ERR_IO, "node: ");
     assert_string_equal(err.text, "node: weft.ini:12: 7 is not allowed");

@@ -20,9 +20,7 @@ TEST(a_whole_frame_is_found_at_the_front)
     struct frame frame;
     size_t frame_bytes;
 
-    assert_int_equal(
-            frame_peek(bytes_of(input, sizeof(input)), &frame, &frame_bytes),
-            FRAME_WHOLE);
+    assert_int_equal(frame_peek(bytes_of(input, sizeof(input)), &frame, &frame_bytes), FRAME_WHOLE);
     assert_int_equal(frame_bytes, 7);
     assert_int_equal(frame.tag, 0x20);
     assert_true(bytes_equal_text(frame.payload, "ab"));
@@ -35,9 +33,7 @@ TEST(a_frame_may_be_empty)
     struct frame frame;
     size_t frame_bytes;
 
-    assert_int_equal(
-            frame_peek(bytes_of(input, sizeof(input)), &frame, &frame_bytes),
-            FRAME_WHOLE);
+    assert_int_equal(frame_peek(bytes_of(input, sizeof(input)), &frame, &frame_bytes), FRAME_WHOLE);
     assert_int_equal(frame_bytes, 5);
     assert_int_equal(frame.tag, 0xff);
     assert_int_equal(frame.payload.size, 0);
@@ -51,9 +47,7 @@ TEST(a_partial_frame_reports_known_fields)
         struct frame frame;
         size_t frame_bytes;
 
-        assert_int_equal(
-                frame_peek(bytes_of(input, size), &frame, &frame_bytes),
-                FRAME_PARTIAL);
+        assert_int_equal(frame_peek(bytes_of(input, size), &frame, &frame_bytes), FRAME_PARTIAL);
         assert_int_equal(frame_bytes, size < 4 ? 0 : sizeof(input));
         if (size >= FRAME_HEADER_BYTES) {
             assert_int_equal(frame.tag, 0x20);
@@ -68,8 +62,7 @@ TEST(the_largest_length_is_reported)
     size_t frame_bytes;
 
     assert_int_equal(
-            frame_peek(bytes_of(input, sizeof(input)), &frame, &frame_bytes),
-            FRAME_PARTIAL);
+            frame_peek(bytes_of(input, sizeof(input)), &frame, &frame_bytes), FRAME_PARTIAL);
     assert_int_equal(frame_bytes, (size_t)UINT32_MAX + 4);
 }
 
@@ -80,8 +73,6 @@ TEST(a_length_of_zero_is_invalid)
     size_t frame_bytes;
 
     for (size_t size = 4; size <= sizeof(input); size++) {
-        assert_int_equal(
-                frame_peek(bytes_of(input, size), &frame, &frame_bytes),
-                FRAME_EMPTY);
+        assert_int_equal(frame_peek(bytes_of(input, size), &frame, &frame_bytes), FRAME_EMPTY);
     }
 }

@@ -26,8 +26,7 @@ TEST(hashes_match_the_published_values)
 TEST(numbers_are_hashed_as_little_endian_words)
 {
     static const uint64_t words[] = {1, UINT64_C(0x0807060504030201)};
-    static const uint8_t bytes[] = {
-            1, 0, 0, 0, 0, 0, 0, 0, 1, 2, 3, 4, 5, 6, 7, 8};
+    static const uint8_t bytes[] = {1, 0, 0, 0, 0, 0, 0, 0, 1, 2, 3, 4, 5, 6, 7, 8};
 
     assert_int_equal(hash_words(words, 2), hash_xxh3(bytes_of(bytes, 16)));
 }

@@ -166,8 +166,7 @@ TEST(exactly_64_mib_is_received)
 
         inbox_feed(&f->in, bytes_of(piece, n));
         left -= n;
-        assert_int_equal(inbox_next(&f->in, &frame),
-                left == 0 ? INBOX_FRAME : INBOX_MORE);
+        assert_int_equal(inbox_next(&f->in, &frame), left == 0 ? INBOX_FRAME : INBOX_MORE);
     }
     assert_int_equal(frame.payload.size, MAX_PAYLOAD);
     assert_int_equal(frame.payload.data[MAX_PAYLOAD - 1], 0x33);

@@ -53,8 +53,7 @@ TEST(a_mistake_is_named_without_the_key)
         char text[256];
 
         (void)snprintf(text, sizeof(text), "%s\n%s\n", KEY_B, lines[i]);
-        assert_int_equal(
-                keyring_parse(&ring, bytes_text(text), &err), ERR_INVALID);
+        assert_int_equal(keyring_parse(&ring, bytes_text(text), &err), ERR_INVALID);
         assert_contains(err.text, "line 2 is not a cluster key");
         assert_null(strstr(err.text, "0011223344"));
         assert_int_equal(ring.count, 0);
@@ -87,12 +86,10 @@ TEST(each_purpose_and_cluster_has_its_own_values)
 
     assert_memory_not_equal(key->gossip, key->shuffle, KEYRING_KEY_BYTES);
     assert_memory_not_equal(key->gossip, key->secret, KEYRING_KEY_BYTES);
-    assert_memory_not_equal(
-            key->gossip, ring.keys[1].gossip, KEYRING_KEY_BYTES);
+    assert_memory_not_equal(key->gossip, ring.keys[1].gossip, KEYRING_KEY_BYTES);
     assert_true(key->id != ring.keys[1].id);
     assert_true(key->id == other.keys[0].id);
-    assert_memory_not_equal(key->cluster_tag, other.keys[0].cluster_tag,
-            KEYRING_CLUSTER_TAG_BYTES);
+    assert_memory_not_equal(key->cluster_tag, other.keys[0].cluster_tag, KEYRING_CLUSTER_TAG_BYTES);
     keyring_close(&ring);
     keyring_close(&other);
 }
@@ -126,8 +123,7 @@ TEST(a_ring_and_a_fingerprint_survive_as_text)
     copy = make_ring("weft", text);
     assert_int_equal(copy.count, 2);
     assert_true(copy.keys[0].id == ring.keys[0].id);
-    assert_true(keyring_id_parse(
-            bytes_text(keyring_id_text(ring.keys[1].id, id_text)), &id));
+    assert_true(keyring_id_parse(bytes_text(keyring_id_text(ring.keys[1].id, id_text)), &id));
     assert_true(id == ring.keys[1].id);
     assert_false(keyring_id_parse(bytes_text("3fa9"), &id));
     assert_false(keyring_id_parse(bytes_text("3fa9c0de3fa9c0dx"), &id));

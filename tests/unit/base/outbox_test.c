@@ -30,8 +30,8 @@ static void end(struct fixture *f)
     assert_int_equal(f->budget.used_bytes, 0);
 }
 
-static int push_to(struct outbox *q, enum outbox_kind kind, uint8_t tag,
-        struct bytes head, struct bytes body)
+static int push_to(
+        struct outbox *q, enum outbox_kind kind, uint8_t tag, struct bytes head, struct bytes body)
 {
     return outbox_push(q, &(struct outbox_frame){kind, tag, head, body, NULL});
 }
@@ -49,8 +49,7 @@ static size_t write_some(struct fixture *f, size_t max)
     size_t written = 0;
 
     for (size_t i = 0; i < count && written < max; i++) {
-        size_t n =
-                pieces[i].size < max - written ? pieces[i].size : max - written;
+        size_t n = pieces[i].size < max - written ? pieces[i].size : max - written;
 
         memcpy(f->wire + f->wire_size, pieces[i].data, n);
         f->wire_size += n;
@@ -99,9 +98,8 @@ TEST(a_frame_is_length_tag_head_body)
 {
     struct fixture *f = begin(1 << 20, 1 << 20);
 
-    assert_int_equal(push_to(&f->q, OUTBOX_BULK, 0x05,
-                             bytes_of("\x2a\0\0\0", 4), bytes_text("xy")),
-            0);
+    assert_int_equal(
+            push_to(&f->q, OUTBOX_BULK, 0x05, bytes_of("\x2a\0\0\0", 4), bytes_text("xy")), 0);
     write_some(f, SIZE_MAX);
     assert_int_equal(f->wire_size, 11);
     assert_memory_equal(f->wire, "\0\0\0\x07\x05\x2a\0\0\0xy", 11);
@@ -113,8 +111,7 @@ static bool append(struct fixture *f, size_t body_bytes)
     static uint8_t body[OUTBOX_COPY_MAX_BYTES];
 
     memset(body, 'b', sizeof(body));
-    return outbox_append(
-            &f->q, 5, bytes_text("head"), bytes_of(body, body_bytes));
+    return outbox_append(&f->q, 5, bytes_text("head"), bytes_of(body, body_bytes));
 }
 
 TEST(appending_equals_pushing)
@@ -167,9 +164,8 @@ TEST(a_large_frame_is_gathered_whole)
 
     memset(body, 'L', sizeof(body));
     push(f, OUTBOX_BULK, "a");
-    assert_int_equal(push_to(&f->q, OUTBOX_BULK, 0x05, bytes_text("head"),
-                             bytes_of(body, sizeof(body))),
-            0);
+    assert_int_equal(
+            push_to(&f->q, OUTBOX_BULK, 0x05, bytes_text("head"), bytes_of(body, sizeof(body))), 0);
     assert_int_equal(f->budget.used_bytes, 128 * 1024);
     push(f, OUTBOX_BULK, "b");
     write_some(f, SIZE_MAX);
@@ -228,8 +224,7 @@ TEST(a_gather_respects_its_byte_limit)
     static uint8_t body[4000];
 
     for (int i = 0; i < 3; i++) {
-        push_to(&f->q, OUTBOX_BULK, 5, bytes_text(""),
-                bytes_of(body, sizeof(body)));
+        push_to(&f->q, OUTBOX_BULK, 5, bytes_text(""), bytes_of(body, sizeof(body)));
     }
     assert_int_equal(outbox_gather(&f->q, pieces, 4, 5000), 2);
     assert_int_equal(pieces[0].size + pieces[1].size, 5000);
@@ -285,9 +280,8 @@ TEST(without_memory_a_frame_is_rejected)
     static uint8_t body[4096];
 
     assert_int_equal(push(f, OUTBOX_BULK, "abc"), 0);
-    assert_int_equal(push_to(&f->q, OUTBOX_BULK, 5, bytes_text(""),
-                             bytes_of(body, sizeof(body))),
-            ERR_FULL);
+    assert_int_equal(
+            push_to(&f->q, OUTBOX_BULK, 5, bytes_text(""), bytes_of(body, sizeof(body))), ERR_FULL);
     assert_int_equal(f->q.queued_frames, 1);
     end(f);
 }
@@ -362,14 +356,12 @@ TEST(bulk_does_not_starve_control)
 
     block_pool_init(&control, &aside, 1 << 20);
     outbox_init(&f->q, &f->pool, &control, 1 << 20);
-    while (push_to(&f->q, OUTBOX_BULK, 5, bytes_text(""),
-                   bytes_of(body, sizeof(body))) == 0) {
+    while (push_to(&f->q, OUTBOX_BULK, 5, bytes_text(""), bytes_of(body, sizeof(body))) == 0) {
     }
     assert_int_equal(aside.used_bytes, 0);
     memset(body, 'c', sizeof(body));
-    assert_int_equal(push_to(&f->q, OUTBOX_CONTROL, 5, bytes_text(""),
-                             bytes_of(body, sizeof(body))),
-            0);
+    assert_int_equal(
+            push_to(&f->q, OUTBOX_CONTROL, 5, bytes_text(""), bytes_of(body, sizeof(body))), 0);
     assert_int_equal(push(f, OUTBOX_URGENT, "u"), 0);
     write_some(f, SIZE_MAX);
     assert_int_equal(f->wire[5], 'u');
@@ -388,13 +380,11 @@ TEST(control_has_room_behind_a_full_queue)
     size_t before;
     int count = 0;
 
-    while (push_to(&f->q, OUTBOX_BULK, 5, bytes_text(""),
-                   bytes_of(body, sizeof(body))) == 0) {
+    while (push_to(&f->q, OUTBOX_BULK, 5, bytes_text(""), bytes_of(body, sizeof(body))) == 0) {
     }
     before = f->q.queued_frames;
     assert_int_equal(before, 5);
-    while (push_to(&f->q, OUTBOX_CONTROL, 5, bytes_text(""),
-                   bytes_of(body, sizeof(body))) == 0) {
+    while (push_to(&f->q, OUTBOX_CONTROL, 5, bytes_text(""), bytes_of(body, sizeof(body))) == 0) {
         count++;
     }
     assert_int_equal(count, 37);
@@ -414,9 +404,8 @@ TEST(control_frames_for_many_peers_take_little_memory)
 
     for (size_t i = 0; i < PEERS; i++) {
         outbox_init(&peers[i], &f->pool, &f->pool, 1 << 20);
-        assert_int_equal(push_to(&peers[i], OUTBOX_URGENT, 0x20, bytes_text(""),
-                                 bytes_text("barrier")),
-                0);
+        assert_int_equal(
+                push_to(&peers[i], OUTBOX_URGENT, 0x20, bytes_text(""), bytes_text("barrier")), 0);
     }
     for (size_t i = 0; i < PEERS; i++) {
         outbox_close(&peers[i]);

@@ -6,10 +6,9 @@
 /* The first published numbers of the generator for the state 1, 2, 3, 4. */
 TEST(the_generator_is_xoshiro256_starstar)
 {
-    static const uint64_t expected[] = {11520, 0, 1509978240,
-            1215971899390074240, 1216172134540287360, 607988272756665600,
-            UINT64_C(16172922978634559625), 8476171486693032832,
-            UINT64_C(10595114339597558777), 2904607092377533576};
+    static const uint64_t expected[] = {11520, 0, 1509978240, 1215971899390074240,
+            1216172134540287360, 607988272756665600, UINT64_C(16172922978634559625),
+            8476171486693032832, UINT64_C(10595114339597558777), 2904607092377533576};
     struct prng p = {.state = {1, 2, 3, 4}};
 
     for (size_t i = 0; i < sizeof(expected) / sizeof(expected[0]); i++) {
@@ -20,9 +19,8 @@ TEST(the_generator_is_xoshiro256_starstar)
 /* The published example of splitmix64 uses seed 1234567. */
 TEST(seeds_are_expanded_by_splitmix64)
 {
-    static const uint64_t expected[] = {6457827717110365317,
-            3203168211198807973, UINT64_C(9817491932198370423),
-            4593380528125082431};
+    static const uint64_t expected[] = {6457827717110365317, 3203168211198807973,
+            UINT64_C(9817491932198370423), 4593380528125082431};
     struct prng p;
 
     prng_init(&p, 1234567);

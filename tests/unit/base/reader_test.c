@@ -5,9 +5,8 @@
 #include "tests/cmocka.h"
 
 /* One field of every kind. */
-static const uint8_t fields[] = {0x01, 0x03, 0x02, 0x07, 0x06, 0x05, 0x04, 0x08,
-        0x09, 0x0a, 0x0b, 0x13, 0x12, 0x11, 0x10, 0x0f, 0x0e, 0x0d, 0x0c, 0x02,
-        0x00, 'a', 'b', 0x01, 'c', 'd', 'e'};
+static const uint8_t fields[] = {0x01, 0x03, 0x02, 0x07, 0x06, 0x05, 0x04, 0x08, 0x09, 0x0a, 0x0b,
+        0x13, 0x12, 0x11, 0x10, 0x0f, 0x0e, 0x0d, 0x0c, 0x02, 0x00, 'a', 'b', 0x01, 'c', 'd', 'e'};
 
 static void expect_fields(struct reader *r)
 {
@@ -99,8 +98,7 @@ TEST(fields_are_written_in_their_order)
 
     write_fields(&w);
     assert_false(w.failed);
-    assert_true(
-            bytes_equal(writer_bytes(&w), bytes_of(fields, sizeof(fields))));
+    assert_true(bytes_equal(writer_bytes(&w), bytes_of(fields, sizeof(fields))));
 }
 
 TEST(fields_that_do_not_fit_are_not_written)

@@ -12,12 +12,8 @@ TEST(position_is_the_first_that_is_not_below_the_key)
     const size_t size = sizeof(items[0]);
 
     for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
-        assert_int_equal(
-                sort_position(&keys[i], items, 4, size, sort_compare_id),
-                positions[i]);
+        assert_int_equal(sort_position(&keys[i], items, 4, size, sort_compare_id), positions[i]);
     }
-    assert_int_equal(
-            sort_position(&keys[4], items, 3, size, sort_compare_id), 3);
-    assert_int_equal(
-            sort_position(&keys[0], NULL, 0, size, sort_compare_id), 0);
+    assert_int_equal(sort_position(&keys[4], items, 3, size, sort_compare_id), 3);
+    assert_int_equal(sort_position(&keys[0], NULL, 0, size, sort_compare_id), 0);
 }

@@ -38,8 +38,7 @@ static inline void listen_here(struct fake_node *f)
 
     f->listener = socket(AF_UNIX, SOCK_STREAM, 0);
     assert_true(f->listener >= 0);
-    assert_int_equal(
-            bind(f->listener, (struct sockaddr *)&address, sizeof(address)), 0);
+    assert_int_equal(bind(f->listener, (struct sockaddr *)&address, sizeof(address)), 0);
     assert_int_equal(listen(f->listener, 4), 0);
 }
 
@@ -89,8 +88,7 @@ static inline int command(const char *line, const char *path)
     struct cli cli;
 
     (void)strcpy(text, line);
-    for (char *word = strtok(text, " "); word != NULL;
-            word = strtok(NULL, " ")) {
+    for (char *word = strtok(text, " "); word != NULL; word = strtok(NULL, " ")) {
         words[count] = word;
         count++;
     }
@@ -124,8 +122,7 @@ static inline void take(struct fake_node *f)
     client_adopt(&f->p.node, accept(f->listener, NULL, NULL));
 }
 
-static inline void start_program(
-        struct fake_node *f, peer_program *run, const char *line)
+static inline void start_program(struct fake_node *f, peer_program *run, const char *line)
 {
     struct ask ask = {line, f->path};
 
@@ -133,8 +130,7 @@ static inline void start_program(
 }
 
 /* `input` is the command's standard input. */
-static inline void start(
-        struct fake_node *f, const char *line, const char *input)
+static inline void start(struct fake_node *f, const char *line, const char *input)
 {
     start_program(f, program, line);
     peer_input(&f->p, input);
@@ -167,12 +163,10 @@ static inline void expect_call(struct fake_node *f, const char *json)
 }
 
 /* A part of the answer to the latest request. */
-static inline void answer_part(
-        struct fake_node *f, uint8_t exit, bool last, const char *json)
+static inline void answer_part(struct fake_node *f, uint8_t exit, bool last, const char *json)
 {
     peer_send(&f->p, SHUFFLE_TAG_RESULT,
-            &(struct shuffle_wire_result){
-                    f->call, exit, last, bytes_text(json)});
+            &(struct shuffle_wire_result){f->call, exit, last, bytes_text(json)});
 }
 
 static inline void answer(struct fake_node *f, uint8_t exit, const char *json)

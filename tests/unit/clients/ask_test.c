@@ -39,13 +39,11 @@ struct question {
 #define ACTIVE "{\"gossip_id\":\"node-1\",\"state\":\"active\",\"live\":true}"
 
 static const struct question questions[] = {
-        {"members -o json", "{\"cmd\":\"members\"}", 0,
-                "[{\"gossip_id\":\"node-1\"}]", 0,
+        {"members -o json", "{\"cmd\":\"members\"}", 0, "[{\"gossip_id\":\"node-1\"}]", 0,
                 "[{\"gossip_id\":\"node-1\"}]\n", ""},
-        {"members -o json --wait 1", "{\"cmd\":\"members\"}", 0, "[" ACTIVE "]",
-                0, "[" ACTIVE "]\n", ""},
-        {"info -o json", "{\"cmd\":\"info\"}", 0, "{\"id\":\"1\"}", 0,
-                "{\"id\":\"1\"}\n", ""},
+        {"members -o json --wait 1", "{\"cmd\":\"members\"}", 0, "[" ACTIVE "]", 0,
+                "[" ACTIVE "]\n", ""},
+        {"info -o json", "{\"cmd\":\"info\"}", 0, "{\"id\":\"1\"}", 0, "{\"id\":\"1\"}\n", ""},
         {"kv get a", "{\"cmd\":\"kv_get\",\"key\":\"a\",\"node\":null}", 0,
                 "{\"node\":\"1\",\"key\":\"a\",\"value\":\"b c\","
                 "\"version\":\"3\"}",
@@ -67,23 +65,22 @@ static const struct question questions[] = {
                 "{\"cmd\":\"kv_set\",\"key\":\"a\",\"value\":\"from\\ninput\","
                 "\"ttl\":false}",
                 0, "{\"key\":\"a\"}", 0, "", ""},
-        {"kv del a", "{\"cmd\":\"kv_del\",\"key\":\"a\"}", 1,
-                "{\"error\":\"no\"}", 1, "", "weft: no\n"},
+        {"kv del a", "{\"cmd\":\"kv_del\",\"key\":\"a\"}", 1, "{\"error\":\"no\"}", 1, "",
+                "weft: no\n"},
         {"kv ls p: --all --dead",
                 "{\"cmd\":\"kv_ls\",\"prefix\":\"p:\",\"node\":null,"
                 "\"all\":true,\"dead\":true}",
                 0,
                 "[{\"node\":\"12\",\"key\":\"p:a\",\"value\":\"x\\u001by\","
                 "\"version\":\"3\"}]",
-                0, "NODE  VERSION  KEY  VALUE\n  12        3  p:a  x\\x1by\n",
-                ""},
+                0, "NODE  VERSION  KEY  VALUE\n  12        3  p:a  x\\x1by\n", ""},
         {"health", "{\"cmd\":\"health\"}", 1,
                 "{\"healthy\":false,\"state\":\"joining\","
                 "\"reason\":\"no seed has answered\"}",
                 1, "unhealthy: no seed has answered\n", ""},
         {"health", "{\"cmd\":\"health\"}", 0,
-                "{\"healthy\":true,\"state\":\"active\",\"reason\":\"\"}", 0,
-                "healthy: active\n", ""},
+                "{\"healthy\":true,\"state\":\"active\",\"reason\":\"\"}", 0, "healthy: active\n",
+                ""},
         {"barrier", "{\"cmd\":\"barrier\"}", 0,
                 "{\"checkpoint_id\":\"21474836522\",\"epoch\":\"5\","
                 "\"outcome\":\"committed\",\"reason\":null,\"missing\":[],"
@@ -108,22 +105,18 @@ static const struct question questions[] = {
                 "epoch 6 aborted by leader 1 on 1 node in 8.0 s: "
                 "no word from node 3\n",
                 ""},
-        {"barrier -o json", "{\"cmd\":\"barrier\"}", 5,
-                "{\"outcome\":\"unknown\"}", 5, "{\"outcome\":\"unknown\"}\n",
-                ""},
-        {"barrier -o json", "{\"cmd\":\"barrier\"}", 5,
-                "{\"error\":\"nobody leads\"}", 5, "", "weft: nobody leads\n"},
-        {"info --checkpoints -o json", "{\"cmd\":\"checkpoints\"}", 0, "[]", 0,
-                "[]\n", ""},
+        {"barrier -o json", "{\"cmd\":\"barrier\"}", 5, "{\"outcome\":\"unknown\"}", 5,
+                "{\"outcome\":\"unknown\"}\n", ""},
+        {"barrier -o json", "{\"cmd\":\"barrier\"}", 5, "{\"error\":\"nobody leads\"}", 5, "",
+                "weft: nobody leads\n"},
+        {"info --checkpoints -o json", "{\"cmd\":\"checkpoints\"}", 0, "[]", 0, "[]\n", ""},
         {"leave", "{\"cmd\":\"leave\"}", 0, "{\"state\":\"left\"}", 0, "", ""},
-        {"info", "{\"cmd\":\"info\"}", 2, "{\"error\":\"unknown\"}", 2, "",
-                "weft: unknown\n"},
+        {"info", "{\"cmd\":\"info\"}", 2, "{\"error\":\"unknown\"}", 2, "", "weft: unknown\n"},
         {"info", "{\"cmd\":\"info\"}", 2, "{\"error\":7}", 3, "",
                 "weft: cannot parse the answer: the program at this socket is "
                 "not a compatible Weft node\n"},
         {"kv get a", "{\"cmd\":\"kv_get\",\"key\":\"a\",\"node\":null}", 0,
-                "{\"value\":\"Z\u00fcrich \U0001f600\"}", 0,
-                "Z\u00fcrich \U0001f600\n", ""},
+                "{\"value\":\"Z\u00fcrich \U0001f600\"}", 0, "Z\u00fcrich \U0001f600\n", ""},
 };
 
 /* Starts a node, and the command with an empty standard input. */
@@ -195,8 +188,7 @@ TEST(an_answer_in_several_frames_is_joined)
     assert_string_equal(f.p.output, "[{\"gossip_id\":\"node-1\"}]\n");
 }
 
-static void expect_unreadable(
-        const char *line, const char *format, const char *json)
+static void expect_unreadable(const char *line, const char *format, const char *json)
 {
     char words[PEER_TEXT_BYTES];
     struct shuffle_wire_call call;
@@ -218,9 +210,8 @@ static void expect_unreadable(
 /* Alternates between text and JSON, so that each command and each answer has both. */
 TEST(an_unreadable_answer_fails_every_command)
 {
-    static const char *const lines[] = {"members", "info", "info --checkpoints",
-            "kv get a", "kv set a b", "kv del a", "kv ls", "kv watch", "health",
-            "barrier", "leave"};
+    static const char *const lines[] = {"members", "info", "info --checkpoints", "kv get a",
+            "kv set a b", "kv del a", "kv ls", "kv watch", "health", "barrier", "leave"};
     static const char *const answers[] = {
             "",
             "rubbish",
@@ -238,16 +229,15 @@ TEST(an_unreadable_answer_fails_every_command)
 
     for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {
         for (size_t j = 0; j < sizeof(answers) / sizeof(answers[0]); j++) {
-            expect_unreadable(
-                    lines[i], (i + j) % 2 == 0 ? "text" : "json", answers[j]);
+            expect_unreadable(lines[i], (i + j) % 2 == 0 ? "text" : "json", answers[j]);
         }
     }
 }
 
 TEST(a_missing_node_gives_exit_code_3_and_the_path)
 {
-    static const char *const lines[] = {"members", "info", "kv get a",
-            "kv watch", "health", "barrier", "leave"};
+    static const char *const lines[] = {
+            "members", "info", "kv get a", "kv watch", "health", "barrier", "leave"};
 
     for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {
         struct fake_node f;
@@ -368,8 +358,7 @@ TEST(a_watch_without_an_answer_reports_that)
 
     watch(&f);
     (void)shutdown(f.p.node.fd, SHUT_RDWR);
-    expect_end(&f, CLI_EXIT_NO,
-            "weft: the node closed the connection before answering\n");
+    expect_end(&f, CLI_EXIT_NO, "weft: the node closed the connection before answering\n");
 }
 
 TEST(a_watch_with_closed_output_ends_with_success)

@@ -189,8 +189,7 @@ TEST_WITH(damaged_file_is_reported, begin, end)
             rc = weft_batches_record(batches, &record);
         }
         assert_int_equal(rc, WEFT_ERROR);
-        assert_non_null(strstr(weft_batches_error(batches),
-                "words-000000000001-1 is damaged"));
+        assert_non_null(strstr(weft_batches_error(batches), "words-000000000001-1 is damaged"));
         weft_batches_close(batches);
     }
 }
@@ -227,8 +226,8 @@ TEST_WITH(child_can_only_close_its_copy, begin, end)
     child = fork();
     if (child == 0) {
         int rc = weft_batches_next(batches, &number);
-        bool is_explained = strstr(weft_batches_error(batches),
-                                    "open another one after the fork") != NULL;
+        bool is_explained =
+                strstr(weft_batches_error(batches), "open another one after the fork") != NULL;
 
         weft_batches_close(batches);
         _exit(rc == WEFT_ERROR && is_explained ? 0 : 1);
@@ -250,8 +249,8 @@ TEST_WITH(wrong_arguments_are_reported, begin, end)
     weft_batches_close(batches);
     batches = weft_batches_open(NULL, "words", 1, "/nonexistent/words", 0);
     assert_int_equal(weft_batches_next(batches, &number), WEFT_ERROR);
-    assert_non_null(strstr(weft_batches_error(batches),
-            "cannot create the directory /nonexistent/words"));
+    assert_non_null(
+            strstr(weft_batches_error(batches), "cannot create the directory /nonexistent/words"));
     weft_batches_close(batches);
     assert_int_equal(weft_batches_next(NULL, &number), WEFT_ERROR);
     weft_batches_close(NULL);

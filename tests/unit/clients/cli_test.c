@@ -23,8 +23,7 @@ static void cut(struct line *line, const char *text)
     assert_true(strlen(text) < sizeof(line->text));
     (void)strcpy(line->text, text);
     line->count = 0;
-    for (char *word = strtok(rest, " "); word != NULL;
-            word = strtok(NULL, " ")) {
+    for (char *word = strtok(rest, " "); word != NULL; word = strtok(NULL, " ")) {
         assert_true(line->count < WORDS_MAX);
         line->words[line->count] = word;
         line->count++;
@@ -51,37 +50,29 @@ static const struct accepted accepted[] = {
         {"weft members --wait 3", CLI_MEMBERS, 0, CLI_WAIT, 3},
         {"weft --wait 3 members", CLI_MEMBERS, 0, CLI_WAIT, 3},
         {"weft --wait=3 members", CLI_MEMBERS, 0, CLI_WAIT, 3},
-        {"weft recv a --commit-to d --suffix .a_-.567890123456789012345678901",
-                CLI_RECV, 1, CLI_SUFFIX, 0},
+        {"weft recv a --commit-to d --suffix .a_-.567890123456789012345678901", CLI_RECV, 1,
+                CLI_SUFFIX, 0},
         {"weft -o json info", CLI_INFO, 0, CLI_OUTPUT, 1},
         {"weft info -ojson", CLI_INFO, 0, CLI_OUTPUT, 1},
         {"weft info -qo json", CLI_INFO, 0, CLI_OUTPUT, 1},
         {"weft info -o JSON", CLI_INFO, 0, CLI_OUTPUT, 1},
         {"weft info -v", CLI_INFO, 0, CLI_PROGRAM_VERSION, 0},
         {"weft info --output text", CLI_INFO, 0, CLI_OUTPUT, 0},
-        {"weft kv get --node 18446744073709551615 k", CLI_KV_GET, 1, CLI_NODE,
-                UINT64_MAX},
+        {"weft kv get --node 18446744073709551615 k", CLI_KV_GET, 1, CLI_NODE, UINT64_MAX},
         {"weft kv --node 1 get k", CLI_KV_GET, 1, CLI_NODE, 1},
         {"weft kv set k -", CLI_KV_SET, 2, CLI_TTL, 0},
         {"weft kv set --ttl -- k -5", CLI_KV_SET, 2, CLI_TTL, 0},
         {"weft kv ls --all --dead", CLI_KV_LS, 0, CLI_DEAD, 0},
         {"weft send words a b - c --sinks 2", CLI_SEND, 5, CLI_SINKS, 2},
-        {"weft send words --key-field 2 --delimiter ,", CLI_SEND, 1,
-                CLI_DELIMITER, ','},
-        {"weft send words --key-field 1 --delimiter \\t", CLI_SEND, 1,
-                CLI_DELIMITER, '\t'},
-        {"weft send words --csv --delimiter ;", CLI_SEND, 1, CLI_DELIMITER,
-                ';'},
+        {"weft send words --key-field 2 --delimiter ,", CLI_SEND, 1, CLI_DELIMITER, ','},
+        {"weft send words --key-field 1 --delimiter \\t", CLI_SEND, 1, CLI_DELIMITER, '\t'},
+        {"weft send words --csv --delimiter ;", CLI_SEND, 1, CLI_DELIMITER, ';'},
         {"weft send words --csv --escape \\", CLI_SEND, 1, CLI_ESCAPE, '\\'},
-        {"weft send words --csv --key-field city", CLI_SEND, 1, CLI_KEY_FIELD,
-                0},
+        {"weft send words --csv --key-field city", CLI_SEND, 1, CLI_KEY_FIELD, 0},
         {"weft send words --csv --key-field 2", CLI_SEND, 1, CLI_KEY_FIELD, 2},
-        {"weft send words --key-field 2,3 --skip-lines 1", CLI_SEND, 1,
-                CLI_KEY_FIELD, 0},
-        {"weft send words --csv --key-field 2 --header", CLI_SEND, 1,
-                CLI_HEADER, 0},
-        {"weft send words --csv --key-field 2 --key-field k", CLI_SEND, 1,
-                CLI_KEY_FIELD, 0},
+        {"weft send words --key-field 2,3 --skip-lines 1", CLI_SEND, 1, CLI_KEY_FIELD, 0},
+        {"weft send words --csv --key-field 2 --header", CLI_SEND, 1, CLI_HEADER, 0},
+        {"weft send words --csv --key-field 2 --key-field k", CLI_SEND, 1, CLI_KEY_FIELD, 0},
         {"weft send words --json city", CLI_SEND, 1, CLI_JSON, 0},
         {"weft send laminar --raw --to 7", CLI_SEND, 1, CLI_TO, 7},
         {"weft recv laminar --raw", CLI_RECV, 1, CLI_RAW, 0},
@@ -163,11 +154,9 @@ static const struct refused refused[] = {
         {"weft recv a --commit-to d --suffix csv", "a dot and a letter"},
         {"weft recv a --commit-to d --suffix .7z", "a dot and a letter"},
         {"weft recv a --commit-to d --suffix .a/b", "A-Z a-z 0-9"},
-        {"weft recv a --commit-to d --suffix .a2345678901234567890123456789012",
-                "at most 32"},
+        {"weft recv a --commit-to d --suffix .a2345678901234567890123456789012", "at most 32"},
         {"weft recv words --commit-to=", "--commit-to needs a path"},
-        {"weft recv laminar --raw --commit-to out",
-                "--raw cannot be used together"},
+        {"weft recv laminar --raw --commit-to out", "--raw cannot be used together"},
         {"weft info -o yaml", "text or json"},
         {"weft info --timeout 5", "duration"},
         {"weft info --timeout 0", "duration"},
@@ -185,17 +174,14 @@ static const struct refused refused[] = {
         {"weft send a/b", "\"a/b\" is not a valid stage name"},
         {"weft send words --delimiter ,", "together with --key-field"},
         {"weft send words --key-field 0", "from 1 to"},
-        {"weft send words --key-field 1 --delimiter ab",
-                "single-byte character"},
+        {"weft send words --key-field 1 --delimiter ab", "single-byte character"},
         {"weft send words --key-field city", "only with --csv"},
         {"weft send words --csv --key-field 0", "from 1 to"},
         {"weft send words --csv --key-field=", "from 1 to"},
         {"weft send words --csv --delimiter \"", "cannot be a quote"},
         {"weft send words --json city --csv", "cannot be used together"},
-        {"weft send words --json city --key-field 1",
-                "cannot be used together"},
-        {"weft send words --json city --delimiter ,",
-                "cannot be used together"},
+        {"weft send words --json city --key-field 1", "cannot be used together"},
+        {"weft send words --json city --delimiter ,", "cannot be used together"},
         {"weft send laminar --raw --to 1 --csv", "cannot be used together"},
         {"weft send words --raw --to 1", "not with \"words\""},
         {"weft send words --to 1", "together with --raw"},
@@ -225,11 +211,9 @@ TEST(zero_and_the_listed_exit_codes_mean_success)
 {
     struct line line;
 
-    assert_int_equal(
-            parse(&line, "weft pipe a b --dir d --ok-exit 1,255 -- cat"), 0);
+    assert_int_equal(parse(&line, "weft pipe a b --dir d --ok-exit 1,255 -- cat"), 0);
     for (int code = 0; code <= UINT8_MAX; code++) {
-        assert_int_equal(cli_is_ok_exit(&line.cli, (uint8_t)code),
-                code <= 1 || code == UINT8_MAX);
+        assert_int_equal(cli_is_ok_exit(&line.cli, (uint8_t)code), code <= 1 || code == UINT8_MAX);
     }
 }
 
@@ -248,8 +232,7 @@ TEST(a_mistyped_command_is_never_hinted_at_another)
             char text[LINE_BYTES];
             struct line line;
 
-            (void)snprintf(
-                    text, sizeof(text), "weft %.*s%s", (int)group, name, typed);
+            (void)snprintf(text, sizeof(text), "weft %.*s%s", (int)group, name, typed);
             /* "del" is more likely "kv del" without its group than "dev". */
             if (strcmp(text, "weft del") != 0 && parse(&line, text) != 0) {
                 hints += typo_expect(line.err.text, text, meant);
@@ -392,8 +375,8 @@ TEST(the_help_fits_80_columns_except_for_examples)
         char help[8192];
         size_t column = 0;
 
-        (void)snprintf(text, sizeof(text), "weft help %s",
-                id < CLI_VERBS ? cli_verbs[id].name : "--help");
+        (void)snprintf(
+                text, sizeof(text), "weft help %s", id < CLI_VERBS ? cli_verbs[id].name : "--help");
         help_of(text, help, sizeof(help));
         assert_non_null(strstr(help, "\nexample: "));
         for (const char *c = help; strncmp(c, "\nexample: ", 10) != 0; c++) {
@@ -430,8 +413,7 @@ TEST(the_help_of_a_group_lists_its_verbs)
 TEST(help_as_a_word_equals_the_flag)
 {
     static const char *const ROWS[][2] = {{"weft help", "weft --help"},
-            {"weft help kv", "weft kv --help"},
-            {"weft help kv ls", "weft kv ls --help"},
+            {"weft help kv", "weft kv --help"}, {"weft help kv ls", "weft kv ls --help"},
             {"weft help send", "weft send -h"}};
     char word_help[8192];
     char help[8192];

@@ -32,16 +32,14 @@ static void begin(struct story *s)
     (void)snprintf(s->files, sizeof(s->files), "%s/files", s->fake.dir);
 }
 
-static void path_of(
-        const struct story *s, const char *name, char path[static 256])
+static void path_of(const struct story *s, const char *name, char path[static 256])
 {
     (void)snprintf(path, 256, "%s/%s", s->files, name);
 }
 
 static int is_file(const struct dirent *entry)
 {
-    return strcmp(entry->d_name, ".") != 0 &&
-           strcmp(entry->d_name, "..") != 0 &&
+    return strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0 &&
            strcmp(entry->d_name, ".weft") != 0;
 }
 
@@ -53,8 +51,7 @@ static int is_run(const struct dirent *entry)
 
 static int has_records(const struct dirent *entry)
 {
-    return is_file(entry) && !is_run(entry) &&
-           strstr(entry->d_name, EPOCH_MARKER_LATEST) == NULL;
+    return is_file(entry) && !is_run(entry) && strstr(entry->d_name, EPOCH_MARKER_LATEST) == NULL;
 }
 
 /* Appends the chosen names in DIRECTORY/PREFIX, each with the prefix and followed by a space. */
@@ -77,8 +74,8 @@ static void append_names(const char *directory, const char *prefix,
 }
 
 /* Lists the subdirectory of unfinished files, and then the directory itself. */
-static void list(const struct story *s, int (*chosen)(const struct dirent *),
-        char names[static NAMES_BYTES])
+static void list(
+        const struct story *s, int (*chosen)(const struct dirent *), char names[static NAMES_BYTES])
 {
     names[0] = '\0';
     append_names(s->files, ".weft/", chosen, names);
@@ -101,8 +98,7 @@ static void expect_runs(const struct story *s, const char *wanted)
     assert_string_equal(names, wanted);
 }
 
-static void expect_file(
-        const struct story *s, const char *name, const char *wanted)
+static void expect_file(const struct story *s, const char *name, const char *wanted)
 {
     char text[PEER_TEXT_BYTES];
     char path[256];
@@ -117,8 +113,7 @@ static void expect_file(
 }
 
 /* A file of an earlier run. Returns it open. */
-static int create_file(
-        const struct story *s, const char *name, const char *text)
+static int create_file(const struct story *s, const char *name, const char *text)
 {
     char path[256];
     int fd;
@@ -155,8 +150,7 @@ static void remove_files(const struct story *s)
     char path[256];
 
     list(s, is_file, names);
-    for (char *name = strtok(names, " "); name != NULL;
-            name = strtok(NULL, " ")) {
+    for (char *name = strtok(names, " "); name != NULL; name = strtok(NULL, " ")) {
         path_of(s, name, path);
         assert_int_equal(unlink(path), 0);
     }
@@ -173,25 +167,23 @@ static void end_story(struct story *s)
 
 /* --- the node's part --- */
 
-static void answer_outcome(struct story *s, uint64_t epoch, uint64_t checkpoint,
-        const char *outcome)
+static void answer_outcome(
+        struct story *s, uint64_t epoch, uint64_t checkpoint, const char *outcome)
 {
     char json[128];
 
     (void)snprintf(json, sizeof(json),
-            "{\"cmd\":\"outcome\",\"epoch\":\"%d\",\"checkpoint\":\"%d\"}",
-            (int)epoch, (int)checkpoint);
+            "{\"cmd\":\"outcome\",\"epoch\":\"%d\",\"checkpoint\":\"%d\"}", (int)epoch,
+            (int)checkpoint);
     expect_call(&s->fake, json);
-    (void)snprintf(json, sizeof(json),
-            "{\"outcome\":\"%s\",\"decided\":\"%d\",\"node\":\"3\"%s}", outcome,
-            (int)s->decided, s->number != NULL ? ",\"sinks\":\"shared\"" : "");
+    (void)snprintf(json, sizeof(json), "{\"outcome\":\"%s\",\"decided\":\"%d\",\"node\":\"3\"%s}",
+            outcome, (int)s->decided, s->number != NULL ? ",\"sinks\":\"shared\"" : "");
     answer(&s->fake, 0, json);
 }
 
 /* Answers a request for an outcome on a connection of its own, while the sink may have
  * another. */
-static void settle(struct story *s, uint64_t epoch, uint64_t checkpoint,
-        const char *outcome)
+static void settle(struct story *s, uint64_t epoch, uint64_t checkpoint, const char *outcome)
 {
     struct client sink = s->p->node;
 
@@ -210,19 +202,15 @@ static struct commit_file find_latest(const struct story *s)
     struct commit_file file;
     char names[NAMES_BYTES] = "";
 
-    if (getxattr(s->files, SINK_DIR_ATTRIBUTE "words", names,
-                sizeof(names) - 1) > 0) {
-        assert_true(commit_files_parse_suffixed(
-                &latest, stage, names, EPOCH_MARKER_LATEST));
+    if (getxattr(s->files, SINK_DIR_ATTRIBUTE "words", names, sizeof(names) - 1) > 0) {
+        assert_true(commit_files_parse_suffixed(&latest, stage, names, EPOCH_MARKER_LATEST));
     }
     list(s, is_file, names);
-    for (char *name = strtok(names, " "); name != NULL;
-            name = strtok(NULL, " ")) {
+    for (char *name = strtok(names, " "); name != NULL; name = strtok(NULL, " ")) {
         if ((commit_files_parse_output(&file, stage, name) ||
                     (strchr(name, '/') != NULL &&
-                            commit_files_parse_suffixed(&file, stage,
-                                    strchr(name, '/') + 1,
-                                    EPOCH_MARKER_LATEST))) &&
+                            commit_files_parse_suffixed(
+                                    &file, stage, strchr(name, '/') + 1, EPOCH_MARKER_LATEST))) &&
                 file.epoch > latest.epoch) {
             latest = file;
         }
@@ -247,8 +235,7 @@ static void start_recv(struct story *s, const char *flags)
 {
     char line[256];
 
-    (void)snprintf(line, sizeof(line), "recv words --commit-to %s %s", s->files,
-            flags);
+    (void)snprintf(line, sizeof(line), "recv words --commit-to %s %s", s->files, flags);
     start(&s->fake, line, "");
     confirm_history(s);
 }
@@ -275,15 +262,13 @@ static void attach(struct story *s)
 
     take(&s->fake);
     peer_expect(s->p, SHUFFLE_TAG_ATTACH, &attach);
-    assert_int_equal(attach.role, s->number != NULL
-                                          ? SHUFFLE_ROLE_WORKER
-                                          : SHUFFLE_ROLE_COMMITTING_SINK);
+    assert_int_equal(
+            attach.role, s->number != NULL ? SHUFFLE_ROLE_WORKER : SHUFFLE_ROLE_COMMITTING_SINK);
     number = shuffle_attach_parts(&attach).number;
     since = shuffle_attach_parts(&attach).since;
     assert_true(bytes_equal_text(number, s->number != NULL ? s->number : ""));
     assert_int_equal(attach.format, SHUFFLE_FORMAT_WHOLE);
-    (void)snprintf(s->since, sizeof(s->since), "%.*s", (int)since.size,
-            (const char *)since.data);
+    (void)snprintf(s->since, sizeof(s->since), "%.*s", (int)since.size, (const char *)since.data);
     peer_expect(s->p, SHUFFLE_TAG_GRANT, &s->p->grant);
     peer_send_state(s->p, SHUFFLE_STATE_ATTACHED, "");
     s->p->sent = 0;
@@ -313,8 +298,7 @@ static void mark(struct story *s, uint64_t epoch)
     assert_true(s->p->grant.taken == s->p->sent);
 }
 
-static void end_epoch(
-        struct story *s, uint64_t epoch, enum shuffle_outcome_code code)
+static void end_epoch(struct story *s, uint64_t epoch, enum shuffle_outcome_code code)
 {
     peer_send_outcome(s->p, 10 * epoch, epoch, code, "");
 }
@@ -375,11 +359,10 @@ TEST(records_of_an_aborted_epoch_are_in_the_next_file)
     end_epoch(&s, 8, SHUFFLE_OUTCOME_ABORTED);
     commit(&s, 9);
     finish(&s);
-    assert_string_equal(s.p->errors,
-            "weft: epoch 7 aborted, 1 record before it\n"
-            "weft: epoch 8 unknown, 3 records before it\n"
-            "weft: epoch 8 aborted, 3 records before it\n"
-            "weft: epoch 9 committed, 3 records before it\n");
+    assert_string_equal(s.p->errors, "weft: epoch 7 aborted, 1 record before it\n"
+                                     "weft: epoch 8 unknown, 3 records before it\n"
+                                     "weft: epoch 8 aborted, 3 records before it\n"
+                                     "weft: epoch 9 committed, 3 records before it\n");
     expect_names(&s, "words-000000000009-3 ");
     expect_file(&s, "words-000000000009-3", "a\nb\nc\n");
     end_story(&s);
@@ -399,9 +382,8 @@ TEST(files_of_earlier_runs_are_settled_first)
     run(&s, "");
     settle(&s, 7, 70, "committed");
     attach(&s);
-    expect_names(&s,
-            ".weft/.lines-000000000007-3.70 .weft/.words-000000000007-4.70 "
-            "words-000000000006-3 words-000000000007-3 ");
+    expect_names(&s, ".weft/.lines-000000000007-3.70 .weft/.words-000000000007-4.70 "
+                     "words-000000000006-3 words-000000000007-3 ");
     finish(&s);
     expect_file(&s, "words-000000000007-3", "kept");
     (void)close(locked);
@@ -459,8 +441,7 @@ TEST(node_of_an_earlier_release_gets_no_epoch)
     begin(&s);
     (void)snprintf(line, sizeof(line), "recv words --commit-to %s", s.files);
     start(&s.fake, line, "");
-    expect_call(&s.fake,
-            "{\"cmd\":\"outcome\",\"epoch\":\"0\",\"checkpoint\":\"0\"}");
+    expect_call(&s.fake, "{\"cmd\":\"outcome\",\"epoch\":\"0\",\"checkpoint\":\"0\"}");
     answer(&s.fake, 0, "{\"outcome\":\"unknown\",\"node\":\"3\"}");
     attach(&s);
     assert_string_equal(s.since, "");
@@ -488,8 +469,7 @@ TEST(a_sink_that_was_left_out_attaches_again)
     commit(&s, 9);
     peer_send_drain(s.p);
     peer_expect_error(s.p, CLI_EXIT_NO, "weft: node 2 is lost\n");
-    assert_non_null(strstr(
-            s.p->errors, "weft: epoch 8 excluded node 3; reattaching\n"));
+    assert_non_null(strstr(s.p->errors, "weft: epoch 8 excluded node 3; reattaching\n"));
     expect_names(&s, "words-000000000007-3 words-000000000009-3 ");
     end_story(&s);
 }
@@ -539,8 +519,7 @@ TEST(uncommitted_files_stay_when_the_node_ends)
     attach(&s);
     send_record(&s, "b");
     peer_send_drain(s.p);
-    peer_expect_error(
-            s.p, CLI_EXIT_NO, "before the last records were committed");
+    peer_expect_error(s.p, CLI_EXIT_NO, "before the last records were committed");
     end_story(&s);
 }
 
@@ -562,9 +541,8 @@ TEST(later_files_wait_for_an_unknown_outcome)
     settle(&s, 7, 70, "unknown");
     send_record(&s, "b");
     mark(&s, 9);
-    expect_names(&s,
-            ".weft/.words-000000000007-3.70 .weft/.words-000000000007-3.71 "
-            ".weft/.words-000000000008-3.80 .weft/.words-000000000009-3.90 ");
+    expect_names(&s, ".weft/.words-000000000007-3.70 .weft/.words-000000000007-3.71 "
+                     ".weft/.words-000000000008-3.80 .weft/.words-000000000009-3.90 ");
     end_epoch(&s, 9, SHUFFLE_OUTCOME_COMMITTED);
     settle(&s, 7, 70, "committed");
     settle(&s, 7, 71, "aborted");
@@ -588,8 +566,7 @@ TEST(later_files_wait_for_one_that_another_recv_has_open)
     send_record(&s, "a");
     commit(&s, 8);
     mark(&s, 9);
-    expect_names(&s,
-            ".weft/.words-000000000007-3.70 .weft/.words-000000000008-3.80 ");
+    expect_names(&s, ".weft/.words-000000000007-3.70 .weft/.words-000000000008-3.80 ");
     (void)close(locked);
     settle(&s, 7, 70, "committed");
     settle(&s, 8, 80, "committed");
@@ -613,16 +590,16 @@ TEST(a_file_of_a_forgotten_epoch_is_reported)
     settle(&s, 8, 80, "committed");
     attach(&s);
     peer_send_drain(s.p);
-    peer_expect_error(s.p, CLI_EXIT_NO,
-            "/files/.weft/.words-000000000007-3.70 is still unfinished: ");
+    peer_expect_error(
+            s.p, CLI_EXIT_NO, "/files/.weft/.words-000000000007-3.70 is still unfinished: ");
     expect_names(&s, ".weft/.words-000000000007-3.70 words-000000000008-3 ");
 
     start_recv(&s, "--follow");
     settle(&s, 7, 70, "unknown");
     attach(&s);
     (void)shutdown(s.p->node.fd, SHUT_RDWR);
-    peer_expect_error(s.p, CLI_EXIT_NO,
-            "/files/.weft/.words-000000000007-3.70 is still unfinished: ");
+    peer_expect_error(
+            s.p, CLI_EXIT_NO, "/files/.weft/.words-000000000007-3.70 is still unfinished: ");
     end_story(&s);
 }
 
@@ -673,8 +650,7 @@ TEST(only_committed_files_have_the_suffix)
     commit(&s, 7);
     send_record(&s, "b");
     mark(&s, 8);
-    expect_names(
-            &s, ".weft/.words-000000000008-3.80 words-000000000007-3.csv ");
+    expect_names(&s, ".weft/.words-000000000008-3.80 words-000000000007-3.csv ");
     (void)shutdown(s.p->node.fd, SHUT_RDWR);
     peer_expect_error(s.p, CLI_EXIT_NO, "the node closed the connection");
 
@@ -919,8 +895,7 @@ TEST(unusable_replacement_is_an_error_with_advice_that_works)
     assert_int_equal(symlink("nowhere", s.files), 0);
     end_epoch(&s, 7, SHUFFLE_OUTCOME_COMMITTED);
     assert_int_equal(kill(s.p->pid, SIGCONT), 0);
-    peer_expect_error(
-            s.p, CLI_EXIT_NO, "/old/.weft to .weft in the new directory");
+    peer_expect_error(s.p, CLI_EXIT_NO, "/old/.weft to .weft in the new directory");
 
     assert_int_equal(unlink(s.files), 0);
     assert_int_equal(mkdir(s.files, 0700), 0);
@@ -972,8 +947,8 @@ TEST(a_final_name_is_never_overwritten)
     attach(&s);
     send_record(&s, "a");
     peer_send_mark(s.p, s.p->sent, 70, 7);
-    peer_expect_error(s.p, CLI_EXIT_NO,
-            "words-000000000007-3, which another cluster may have written");
+    peer_expect_error(
+            s.p, CLI_EXIT_NO, "words-000000000007-3, which another cluster may have written");
     expect_file(&s, "words-000000000007-3", "final");
     end_story(&s);
 }

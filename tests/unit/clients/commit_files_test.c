@@ -13,8 +13,8 @@ static void begin(struct commit_files *f)
 }
 
 /* `to` is NULL if the step has none. */
-static void expect(struct commit_files *f, enum commit_step_kind kind,
-        const char *name, const char *to)
+static void expect(
+        struct commit_files *f, enum commit_step_kind kind, const char *name, const char *to)
 {
     struct commit_step step;
 
@@ -38,8 +38,8 @@ static void add_records(struct commit_files *f)
     expect_end(f);
 }
 
-static void mark(struct commit_files *f, uint64_t checkpoint, uint64_t epoch,
-        const char *name, const char *final_name)
+static void mark(struct commit_files *f, uint64_t checkpoint, uint64_t epoch, const char *name,
+        const char *final_name)
 {
     assert_int_equal(commit_files_mark(f, checkpoint, epoch, NULL), 0);
     expect(f, COMMIT_CHECK, final_name, NULL);
@@ -70,12 +70,10 @@ TEST(final_names_in_an_output_directory_may_have_any_suffix)
     struct commit_file file;
 
     for (size_t i = 0; i < sizeof(CASES) / sizeof(CASES[0]); i++) {
-        assert_int_equal(commit_files_parse_output(
-                                 &file, bytes_text("a.b"), CASES[i].name),
+        assert_int_equal(commit_files_parse_output(&file, bytes_text("a.b"), CASES[i].name),
                 CASES[i].is_final);
-        assert_true(
-                !CASES[i].is_final || (file.epoch == 7 && file.node == 3 &&
-                                              file.worker == CASES[i].worker));
+        assert_true(!CASES[i].is_final ||
+                    (file.epoch == 7 && file.node == 3 && file.worker == CASES[i].worker));
     }
 }
 
@@ -90,8 +88,7 @@ TEST(a_committed_epoch_gets_its_final_name)
     mark(&f, 1234, 7, ".words-000000000007-3.1234", "words-000000000007-3");
     assert_false(commit_files_is_settled(&f));
     commit_files_outcome(&f, 1234, SHUFFLE_OUTCOME_COMMITTED);
-    expect(&f, COMMIT_PUBLISH, ".words-000000000007-3.1234",
-            "words-000000000007-3");
+    expect(&f, COMMIT_PUBLISH, ".words-000000000007-3.1234", "words-000000000007-3");
     expect(&f, COMMIT_SYNC_DIRECTORY, "", NULL);
     expect_end(&f);
     assert_true(commit_files_is_settled(&f));
@@ -145,8 +142,7 @@ TEST(an_unknown_outcome_changes_nothing)
     commit_files_outcome(&f, 1233, SHUFFLE_OUTCOME_COMMITTED);
     expect_end(&f);
     commit_files_outcome(&f, 1234, SHUFFLE_OUTCOME_COMMITTED);
-    expect(&f, COMMIT_PUBLISH, ".words-000000000007-3.1234",
-            "words-000000000007-3");
+    expect(&f, COMMIT_PUBLISH, ".words-000000000007-3.1234", "words-000000000007-3");
     expect(&f, COMMIT_SYNC_DIRECTORY, "", NULL);
     commit_files_outcome(&f, 1234, SHUFFLE_OUTCOME_COMMITTED);
     expect_end(&f);
@@ -162,8 +158,7 @@ TEST(a_mark_before_the_outcome_of_the_last_is_rejected)
     assert_int_equal(commit_files_mark(&f, 1234, 7, &err), 0);
     expect(&f, COMMIT_ECHO, "", NULL);
     assert_int_equal(commit_files_mark(&f, 1235, 8, &err), ERR_INVALID);
-    assert_non_null(strstr(
-            err.text, "epoch 8 before reporting the outcome of epoch 7"));
+    assert_non_null(strstr(err.text, "epoch 8 before reporting the outcome of epoch 7"));
     expect_end(&f);
 }
 
@@ -201,8 +196,7 @@ TEST(only_unfinished_files_of_the_stage_are_found)
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         struct commit_file file;
-        bool is_found = commit_files_parse(
-                &file, bytes_text(rows[i].stage), rows[i].name);
+        bool is_found = commit_files_parse(&file, bytes_text(rows[i].stage), rows[i].name);
 
         print_message("%s: %s\n", rows[i].stage, rows[i].name);
         assert_int_equal(is_found, rows[i].epoch != UINT64_MAX);
@@ -211,8 +205,7 @@ TEST(only_unfinished_files_of_the_stage_are_found)
 }
 
 /* Settles the file `name`, whose epoch ended with `code`. */
-static void settle(struct commit_files *f, const char *name,
-        enum shuffle_outcome_code code)
+static void settle(struct commit_files *f, const char *name, enum shuffle_outcome_code code)
 {
     struct commit_file file;
 
@@ -226,8 +219,7 @@ TEST(files_of_earlier_runs_are_named_or_removed)
 
     begin(&f);
     settle(&f, ".words-000000000007-8.1234", SHUFFLE_OUTCOME_COMMITTED);
-    expect(&f, COMMIT_PUBLISH, ".words-000000000007-8.1234",
-            "words-000000000007-8");
+    expect(&f, COMMIT_PUBLISH, ".words-000000000007-8.1234", "words-000000000007-8");
     expect(&f, COMMIT_SYNC_DIRECTORY, "", NULL);
     settle(&f, ".words-000000000007-8.1234", SHUFFLE_OUTCOME_ABORTED);
     expect(&f, COMMIT_REMOVE, ".words-000000000007-8.1234", NULL);
@@ -276,8 +268,7 @@ TEST(a_committed_epoch_waits_for_an_earlier_file)
     begin(&f);
     commit_files_passed(&f, 7);
     commit(&f, 7); /* the file of epoch 7 is of an aborted attempt */
-    expect(&f, COMMIT_PUBLISH, ".words-000000000007-3.70",
-            "words-000000000007-3");
+    expect(&f, COMMIT_PUBLISH, ".words-000000000007-3.70", "words-000000000007-3");
     expect(&f, COMMIT_SYNC_DIRECTORY, "", NULL);
     commit(&f, 8);
     expect(&f, COMMIT_LEAVE, ".words-000000000008-3.80", NULL);
@@ -286,8 +277,7 @@ TEST(a_committed_epoch_waits_for_an_earlier_file)
 
     commit_files_passed(&f, UINT64_MAX);
     commit(&f, 9);
-    expect(&f, COMMIT_PUBLISH, ".words-000000000009-3.90",
-            "words-000000000009-3");
+    expect(&f, COMMIT_PUBLISH, ".words-000000000009-3.90", "words-000000000009-3");
     expect(&f, COMMIT_SYNC_DIRECTORY, "", NULL);
     expect_end(&f);
 }
@@ -346,8 +336,7 @@ TEST(a_mark_is_rejected_while_too_many_files_wait)
         assert_int_equal(step.kind, COMMIT_LEAVE);
     }
     assert_int_equal(commit_files_mark(&f, 1, last + 1, &err), ERR_FULL);
-    assert_non_null(
-            strstr(err.text, "64 files are waiting for the file of epoch 7"));
+    assert_non_null(strstr(err.text, "64 files are waiting for the file of epoch 7"));
     commit_files_passed(&f, UINT64_MAX);
     assert_int_equal(commit_files_mark(&f, 1, last + 1, &err), 0);
 }
@@ -360,8 +349,7 @@ TEST(a_run_owns_its_unfinished_files)
 
     begin(&f);
     assert_true(commit_files_parse(&current, bytes_text("words"), CURRENT));
-    assert_true(commit_files_parse(
-            &marked, bytes_text("words"), ".words-000000000007-3.1234"));
+    assert_true(commit_files_parse(&marked, bytes_text("words"), ".words-000000000007-3.1234"));
     assert_false(commit_files_owns(&f, &current));
     add_records(&f);
     assert_true(commit_files_owns(&f, &current));
@@ -533,8 +521,7 @@ static void lose_power(struct run *r)
     for (size_t i = 0; i < d->inodes_count; i++) {
         struct inode *file = &d->inodes[i];
 
-        file->count = file->synced +
-                      prng_below(&r->random, file->count - file->synced + 1);
+        file->count = file->synced + prng_below(&r->random, file->count - file->synced + 1);
         file->synced = file->count;
     }
 }
@@ -648,8 +635,7 @@ static void decide(struct run *r)
 static void send_records(struct run *r)
 {
     for (size_t n = 1 + prng_below(&r->random, 4); n > 0; n--) {
-        while (r->send_next < r->source_next &&
-                r->epoch_of[r->send_next] != 0) {
+        while (r->send_next < r->source_next && r->epoch_of[r->send_next] != 0) {
             r->send_next++;
         }
         if (r->send_next == RECORDS) {
@@ -675,16 +661,14 @@ static void send_mark(struct run *r)
         return;
     }
     if (r->attempts_count == 0 || chance(r, 2) ||
-            r->attempts[r->attempts_count - 1].outcome ==
-                    SHUFFLE_OUTCOME_COMMITTED) {
+            r->attempts[r->attempts_count - 1].outcome == SHUFFLE_OUTCOME_COMMITTED) {
         r->epoch++;
     }
     r->attempts[r->attempts_count] = (struct attempt){.epoch = r->epoch};
     r->cut = r->send_next;
     r->is_marked = true;
     r->is_echoed = false;
-    assert_int_equal(
-            commit_files_mark(&r->files, r->attempts_count, r->epoch, NULL), 0);
+    assert_int_equal(commit_files_mark(&r->files, r->attempts_count, r->epoch, NULL), 0);
     r->attempts_count++;
     perform_all(r);
 }
@@ -699,8 +683,7 @@ static void send_outcome(struct run *r)
         return;
     }
     decide(r);
-    commit_files_outcome(
-            &r->files, checkpoint, r->attempts[checkpoint].outcome);
+    commit_files_outcome(&r->files, checkpoint, r->attempts[checkpoint].outcome);
     perform_all(r);
 }
 
@@ -719,8 +702,7 @@ static void check(const struct run *r)
         if (r->epoch_of[record] == 0) {
             continue;
         }
-        (void)snprintf(name, sizeof(name), "words-%012" PRIu64 "-3",
-                r->epoch_of[record]);
+        (void)snprintf(name, sizeof(name), "words-%012" PRIu64 "-3", r->epoch_of[record]);
         i = lookup(dir, name);
         assert_true(i < dir->count);
         file = &r->disk.inodes[dir->entries[i].inode];
@@ -729,8 +711,7 @@ static void check(const struct run *r)
         positions[i]++;
     }
     for (size_t i = 0; i < dir->count; i++) {
-        assert_int_equal(
-                positions[i], r->disk.inodes[dir->entries[i].inode].count);
+        assert_int_equal(positions[i], r->disk.inodes[dir->entries[i].inode].count);
     }
 }
 
@@ -742,10 +723,8 @@ static bool next_file(struct run *r, struct commit_file *file)
     struct commit_file found;
 
     for (size_t i = 0; i < dir->count; i++) {
-        if (commit_files_parse(
-                    &found, bytes_text("words"), dir->entries[i].name) &&
-                !commit_files_owns(&r->files, &found) &&
-                commit_files_precedes(file, &found) &&
+        if (commit_files_parse(&found, bytes_text("words"), dir->entries[i].name) &&
+                !commit_files_owns(&r->files, &found) && commit_files_precedes(file, &found) &&
                 commit_files_precedes(&found, &next)) {
             next = found;
         }
@@ -765,8 +744,7 @@ static void settle_all(struct run *r)
             return;
         }
         commit_files_settle(&r->files, &file,
-                file.epoch == 0 ? SHUFFLE_OUTCOME_ABORTED
-                                : r->attempts[file.checkpoint].outcome);
+                file.epoch == 0 ? SHUFFLE_OUTCOME_ABORTED : r->attempts[file.checkpoint].outcome);
         perform_all(r);
     }
     commit_files_passed(&r->files, UINT64_MAX);
@@ -829,8 +807,8 @@ TEST(each_committed_record_is_in_one_final_file)
         left += r->left;
         free(r);
     }
-    print_message("%zu crashes, %zu epochs committed, %zu aborted, %zu left\n",
-            crashed, committed, aborted, left);
+    print_message("%zu crashes, %zu epochs committed, %zu aborted, %zu left\n", crashed, committed,
+            aborted, left);
     assert_true(crashed > 0 && committed > 0 && aborted > 0);
     assert_true(left > 0 || s.is_replay);
 }

@@ -20,8 +20,7 @@ static void cut(const char *input, size_t first, char *got)
     for (size_t i = 0; i < 2; i++) {
         size_t size;
 
-        while (csv_end_find(
-                &end, bytes_of(input + start, portions[i] - start), &size)) {
+        while (csv_end_find(&end, bytes_of(input + start, portions[i] - start), &size)) {
             (void)strncat(got, input + start, size);
             (void)strcat(got, "|");
             start += size + 1;
@@ -90,8 +89,7 @@ TEST(fields_are_split_outside_quotes_and_unquoted)
     };
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        struct csv_fields fields =
-                csv_fields_of(bytes_text(rows[i].record), COMMA);
+        struct csv_fields fields = csv_fields_of(bytes_text(rows[i].record), COMMA);
         char got[TEXT_BYTES] = "";
         struct bytes field;
         uint64_t count = 0;
@@ -101,16 +99,14 @@ TEST(fields_are_split_outside_quotes_and_unquoted)
             struct bytes value = csv_value(field, COMMA, room);
             struct bytes same;
 
-            assert_true(csv_field(
-                    bytes_text(rows[i].record), ++count, COMMA, &same));
+            assert_true(csv_field(bytes_text(rows[i].record), ++count, COMMA, &same));
             assert_true(same.data == field.data && same.size == field.size);
             (void)strncat(got, (const char *)value.data, value.size);
             (void)strcat(got, "|");
             free(room);
         }
         assert_string_equal(got, rows[i].values);
-        assert_false(csv_field(
-                bytes_text(rows[i].record), count + 1, COMMA, &field));
+        assert_false(csv_field(bytes_text(rows[i].record), count + 1, COMMA, &field));
         assert_int_equal(field.size, 0);
     }
 }
@@ -135,8 +131,7 @@ TEST(a_column_is_found_by_its_name)
                     "city", 1, NULL},
             {"City,CITY,city", "city", 3, NULL},
             {"id,2024", "\"2024\"", 2, NULL},
-            {"id,town", "city", 0,
-                    "has no column \"city\"; its columns are \"id\", \"town\""},
+            {"id,town", "city", 0, "has no column \"city\"; its columns are \"id\", \"town\""},
             {"id;city", "city", 0,
                     "has no column \"city\"; its columns are \"id;city\"; if "
                     "they are separated by another character, set --delimiter"},
@@ -177,9 +172,7 @@ TEST(a_long_header_is_cut_in_the_message)
 
     memset(record + 5, ',', sizeof(record) - 6);
     csv_header_init(&header, bytes_text(record), COMMA);
-    assert_int_equal(
-            csv_header_find(&header, bytes_text("city"), &number, &err),
-            ERR_INVALID);
+    assert_int_equal(csv_header_find(&header, bytes_text("city"), &number, &err), ERR_INVALID);
     assert_non_null(strstr(err.text, "its columns are \"first\", \"\", "));
     assert_string_equal(err.text + strlen(err.text) - strlen(", …"), ", …");
     csv_header_close(&header);

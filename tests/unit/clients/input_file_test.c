@@ -15,7 +15,7 @@
 #define BYTES(text) bytes_of(text, sizeof(text) - 1)
 #define LINES "madder,1\nindigo,2\nindigo,2\nindigo,2\nweld,3\n"
 #define SKIPPABLE "\x53\x2A\x4D\x18\x02\x00\x00\x00xy"
-#define FOR_EACH_FORMAT(c)                                                     \
+#define FOR_EACH_FORMAT(c)                                                                         \
     for (enum compression c = COMPRESSION_GZIP; (c) <= COMPRESSION_ZSTD; (c)++)
 
 enum {
@@ -35,9 +35,8 @@ static void put_frame(struct writer *w, enum compression c, struct bytes text)
                 .next_out = to,
                 .avail_out = (uInt)room};
 
-        assert_int_equal(deflateInit2(&z, 1, Z_DEFLATED, 16 + MAX_WBITS, 8,
-                                 Z_DEFAULT_STRATEGY),
-                Z_OK);
+        assert_int_equal(
+                deflateInit2(&z, 1, Z_DEFLATED, 16 + MAX_WBITS, 8, Z_DEFAULT_STRATEGY), Z_OK);
         assert_int_equal(deflate(&z, Z_FINISH), Z_STREAM_END);
         w->size += z.total_out;
         (void)deflateEnd(&z);
@@ -97,8 +96,8 @@ static struct result read_pipe(
 /* However the reads are split, the file gives `text`, and then ends, or fails with `why`. */
 static void expect(struct bytes file, struct bytes text, const char *why)
 {
-    static const size_t sizes[][2] = {{1, 4}, {1, 999}, {2, 5}, {3, 9}, {7, 43},
-            {PIPE_BYTES, PIPE_BYTES}};
+    static const size_t sizes[][2] = {
+            {1, 4}, {1, 999}, {2, 5}, {3, 9}, {7, 43}, {PIPE_BYTES, PIPE_BYTES}};
 
     for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
         struct result r = read_pipe(file, sizes[i][0], sizes[i][1], true);
@@ -113,8 +112,7 @@ static void expect(struct bytes file, struct bytes text, const char *why)
 
 TEST(uncompressed_bytes_are_unchanged_even_if_they_begin_like_a_magic_number)
 {
-    static const char *const texts[] = {
-            "", "a", "(", "P*M", "P*M\n", "\x1F\x8B", "(\xB5/x", LINES};
+    static const char *const texts[] = {"", "a", "(", "P*M", "P*M\n", "\x1F\x8B", "(\xB5/x", LINES};
 
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         expect(bytes_text(texts[i]), bytes_text(texts[i]), NULL);
@@ -131,12 +129,10 @@ TEST(short_first_line_is_returned_without_waiting_for_more)
     assert_int_equal(pipe(fds), 0);
     assert_int_equal(fcntl(fds[0], F_SETFL, O_NONBLOCK), 0);
     input_file_init(&f, fds[0], "t", true);
-    assert_int_equal(input_file_read(&f, text, sizeof(text), &size, NULL),
-            INPUT_FILE_MORE);
+    assert_int_equal(input_file_read(&f, text, sizeof(text), &size, NULL), INPUT_FILE_MORE);
     assert_int_equal(size, 0);
     assert_int_equal(write(fds[1], "P\n", 2), 2);
-    assert_int_equal(input_file_read(&f, text, sizeof(text), &size, NULL),
-            INPUT_FILE_MORE);
+    assert_int_equal(input_file_read(&f, text, sizeof(text), &size, NULL), INPUT_FILE_MORE);
     assert_true(bytes_equal_text(bytes_of(text, size), "P\n"));
     assert_false(input_file_is_pending(&f));
     input_file_close(&f);
@@ -184,8 +180,7 @@ TEST(every_truncation_inside_a_frame_is_an_error)
         boundary = w.size;
         put_frame(&w, c, BYTES(LINES));
         for (size_t size = DECOMPRESS_MAGIC_BYTES; size < w.size; size++) {
-            struct result r = read_pipe(
-                    bytes_of(file, size), PIPE_BYTES, PIPE_BYTES, true);
+            struct result r = read_pipe(bytes_of(file, size), PIPE_BYTES, PIPE_BYTES, true);
 
             assert_true(bytes_starts_with(BYTES(LINES LINES), r.text));
             assert_true(size < boundary || r.text.size >= strlen(LINES));
@@ -215,14 +210,13 @@ TEST(damage_is_reported_after_the_bytes_before_it)
 TEST(zstd_window_is_accepted_up_to_the_limit)
 {
     /* A frame header with the window's exponent, and a last block of two raw bytes. */
-    uint8_t file[] = {0x28, 0xB5, 0x2F, 0xFD, 0,
-            (DECOMPRESS_WINDOW_LOG - 10) << 3, 0x11, 0, 0, 'a', '\n'};
+    uint8_t file[] = {
+            0x28, 0xB5, 0x2F, 0xFD, 0, (DECOMPRESS_WINDOW_LOG - 10) << 3, 0x11, 0, 0, 'a', '\n'};
 
-    assert_true(bytes_equal_text(
-            read_pipe(bytes_of(file, sizeof(file)), 99, 99, true).text, "a\n"));
+    assert_true(
+            bytes_equal_text(read_pipe(bytes_of(file, sizeof(file)), 99, 99, true).text, "a\n"));
     file[5]++;
-    expect(bytes_of(file, sizeof(file)), BYTES(""),
-            "above the limit of 128 MiB");
+    expect(bytes_of(file, sizeof(file)), BYTES(""), "above the limit of 128 MiB");
 }
 
 /* The first half is hard to compress, and the second half expands a thousandfold. */
@@ -248,10 +242,8 @@ TEST(large_file_is_returned_in_portions_of_the_callers_size)
         struct writer w = writer_of(file, sizeof(file));
 
         put_frame(&w, c, text);
-        for (size_t capacity = PIPE_BYTES; capacity < BIG_BYTES;
-                capacity *= 32) {
-            struct result r =
-                    read_pipe(writer_bytes(&w), PIPE_BYTES, capacity, true);
+        for (size_t capacity = PIPE_BYTES; capacity < BIG_BYTES; capacity *= 32) {
+            struct result r = read_pipe(writer_bytes(&w), PIPE_BYTES, capacity, true);
 
             assert_int_equal(r.rc, INPUT_FILE_END);
             assert_true(bytes_equal(r.text, text));
@@ -282,8 +274,7 @@ TEST(preview_is_complete_only_for_a_whole_intact_file)
         assert_true(p.is_complete && p.compression == COMPRESSION_NONE);
         assert_true(bytes_equal(bytes_of(text, p.size), writer_bytes(&w)));
         assert_int_equal(ftruncate(fd, (off_t)w.size - 1), 0);
-        assert_false(
-                input_file_peek(path, true, text, sizeof(text)).is_complete);
+        assert_false(input_file_peek(path, true, text, sizeof(text)).is_complete);
         (void)close(fd);
         assert_int_equal(unlink(path), 0);
         p = input_file_peek(path, true, text, sizeof(text));

@@ -78,8 +78,7 @@ static size_t drain_lines(struct input *in, char *text)
         if (status == INPUT_TOO_LONG) {
             input_skip(in);
         } else if (status == INPUT_RECORD) {
-            (void)strncat(
-                    text, (const char *)record.body.data, record.body.size);
+            (void)strncat(text, (const char *)record.body.data, record.body.size);
             (void)strcat(text, "|");
         }
     }
@@ -226,8 +225,7 @@ TEST(every_split_of_csv_gives_the_same_records)
         char got[TEXT_BYTES] = "";
         struct input in;
 
-        input_init_csv(
-                &in, LINE_MAX_BYTES, (struct csv_format){.delimiter = ','});
+        input_init_csv(&in, LINE_MAX_BYTES, (struct csv_format){.delimiter = ','});
         feed(&in, text, first);
         assert_int_equal(drain(&in, got), INPUT_MORE);
         feed(&in, text + first, size - first);
@@ -257,8 +255,7 @@ TEST(an_unclosed_quote_is_reported_with_its_line)
         char got[TEXT_BYTES] = "";
         struct input in;
 
-        input_init_csv(
-                &in, LINE_MAX_BYTES, (struct csv_format){.delimiter = ','});
+        input_init_csv(&in, LINE_MAX_BYTES, (struct csv_format){.delimiter = ','});
         feed(&in, rows[i].text, strlen(rows[i].text));
         input_end(&in);
         assert_int_equal(drain(&in, got), rows[i].status);
@@ -270,8 +267,8 @@ TEST(an_unclosed_quote_is_reported_with_its_line)
 
 /* Every record of the text that fits, fed in portions of `portion` bytes; the last
  * status is left in `status`. */
-static void take_short(struct input *in, const char *text, size_t portion,
-        char *got, enum input_status *status)
+static void take_short(
+        struct input *in, const char *text, size_t portion, char *got, enum input_status *status)
 {
     size_t left = strlen(text);
 
@@ -318,8 +315,7 @@ TEST(csv_records_are_skipped_with_their_quoted_line_feeds)
         const char *records;
         uint64_t line; /* of the open quote, or behind the last record */
     } rows[] = {
-            {"a,b\n\"1\n2\"\"\n3\n4\",\"5\n6\"\nc,d\n", INPUT_MORE, "a,b|c,d|",
-                    8},
+            {"a,b\n\"1\n2\"\"\n3\n4\",\"5\n6\"\nc,d\n", INPUT_MORE, "a,b|c,d|", 8},
             {"a,b\n1234567,\"8\"\nc,d\n", INPUT_MORE, "a,b|c,d|", 4},
             {"a,b\n1234567,89\" x\nc,d\n", INPUT_MORE, "a,b|c,d|", 4},
             {"a,b\n\"1\n2\",3,45\n6,\"7\n8\n9\nabcdefgh", INPUT_CUT, "a,b|", 4},
@@ -332,14 +328,12 @@ TEST(csv_records_are_skipped_with_their_quoted_line_feeds)
             char got[TEXT_BYTES];
             struct input in;
 
-            input_init_csv(
-                    &in, LINE_MAX_BYTES, (struct csv_format){.delimiter = ','});
+            input_init_csv(&in, LINE_MAX_BYTES, (struct csv_format){.delimiter = ','});
             take_short(&in, rows[i].text, portion, got, &status);
             assert_int_equal(status, rows[i].status);
             assert_string_equal(got, rows[i].records);
-            assert_true(
-                    rows[i].line == (status == INPUT_CUT ? input_quote_line(&in)
-                                                         : input_line(&in)));
+            assert_true(rows[i].line ==
+                        (status == INPUT_CUT ? input_quote_line(&in) : input_line(&in)));
             input_close(&in);
         }
     }
@@ -355,8 +349,7 @@ TEST(a_skipped_line_needs_no_memory)
     memset(part, 'x', sizeof(part));
     for (int is_csv = 0; is_csv < 2; is_csv++) {
         if (is_csv == 1) {
-            input_init_csv(
-                    &in, LINE_MAX_BYTES, (struct csv_format){.delimiter = ','});
+            input_init_csv(&in, LINE_MAX_BYTES, (struct csv_format){.delimiter = ','});
         } else {
             input_init(&in, LINE_MAX_BYTES);
         }
@@ -414,20 +407,17 @@ TEST(fields_are_found_by_their_number)
         const char *expected = rows[i].field;
         struct bytes field;
 
-        assert_int_equal(input_field(line, rows[i].number, ',', &field),
-                expected != NULL);
+        assert_int_equal(input_field(line, rows[i].number, ',', &field), expected != NULL);
         assert_true(bytes_equal_text(field, expected == NULL ? "" : expected));
-        assert_true(field.data >= line.data &&
-                    field.data + field.size <= line.data + line.size);
+        assert_true(field.data >= line.data && field.data + field.size <= line.data + line.size);
     }
 }
 
 /* docs/wire.md has this frame, with stream 1. */
 TEST(a_packed_frame_has_the_documented_bytes)
 {
-    static const uint8_t expected[] = {0, 0, 0, 0x1c, 0x32, 0, 0, 0, 0, 0, 0, 0,
-            0, 0, 0, 0, 0, 3, 0, 0, 0, 't', 'h', 'e', 4, 0, 0, 0, 'l', 'o', 'o',
-            'm'};
+    static const uint8_t expected[] = {0, 0, 0, 0x1c, 0x32, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 3,
+            0, 0, 0, 't', 'h', 'e', 4, 0, 0, 0, 'l', 'o', 'o', 'm'};
     uint8_t memory[PACKER_ROOM_BYTES];
     struct packer p = {0};
 
@@ -476,8 +466,7 @@ TEST(written_records_are_counted_whole)
             size_t left = output_pending(&o).size;
             size_t size = left < portion ? left : portion;
 
-            assert_memory_equal(
-                    output_pending(&o).data, &"ab\n\ncde\n"[written], size);
+            assert_memory_equal(output_pending(&o).data, &"ab\n\ncde\n"[written], size);
             output_written(&o, size);
             written += size;
             assert_true(o.written_records == taken[written]);
@@ -535,8 +524,7 @@ TEST(truncated_records_are_malformed)
         output_take(&o, bytes_of(cut, size));
         output_fill(&o);
         assert_int_equal(o.is_malformed,
-                size != 0 && size != SHUFFLE_WHOLE_HEAD_BYTES + 3 &&
-                        size != w.size);
+                size != 0 && size != SHUFFLE_WHOLE_HEAD_BYTES + 3 && size != w.size);
         assert_false(output_has_frame(&o));
         output_close(&o);
         free(cut);

@@ -8,8 +8,7 @@ enum {
     RECORD_MAX = 512,
 };
 
-static enum keys_status find(
-        struct keys *keys, const char *record, struct bytes *key)
+static enum keys_status find(struct keys *keys, const char *record, struct bytes *key)
 {
     struct csv_end end = {.format = keys->options.format};
     size_t size;
@@ -28,14 +27,11 @@ TEST(a_text_is_the_same_key_in_every_kind_of_file)
             {{.kind = KEYS_LINE}, "\xEF\xBB\xBFM\xC3\xBCnchen\r"},
             {{.kind = KEYS_FIELD, .field = 1, .format.delimiter = '\t'},
                     "\xEF\xBB\xBFM\xC3\xBCnchen\t1"},
-            {{.kind = KEYS_FIELD, .field = 2, .format.delimiter = ';'},
-                    "1;M\xC3\xBCnchen\r"},
+            {{.kind = KEYS_FIELD, .field = 2, .format.delimiter = ';'}, "1;M\xC3\xBCnchen\r"},
             {{.kind = KEYS_CSV, .field = 1, .format.delimiter = ','},
                     "\xEF\xBB\xBF\"M\xC3\xBCnchen\",1\r"},
-            {{.kind = KEYS_CSV, .field = 2, .format.delimiter = ';'},
-                    "\"1;2\";M\xC3\xBCnchen\r"},
-            {{.kind = KEYS_JSON, .name = "city"},
-                    "\xEF\xBB\xBF{\"city\":\"M\xC3\xBCnchen\"}\r"},
+            {{.kind = KEYS_CSV, .field = 2, .format.delimiter = ';'}, "\"1;2\";M\xC3\xBCnchen\r"},
+            {{.kind = KEYS_JSON, .name = "city"}, "\xEF\xBB\xBF{\"city\":\"M\xC3\xBCnchen\"}\r"},
             {{.kind = KEYS_JSON, .name = "city"},
                     " { \"id\" : 1 , \"c\\u0069ty\" : \"M\\u00fcnchen\" } "},
     };
@@ -70,8 +66,7 @@ TEST(an_empty_field_is_not_missing)
     };
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        struct keys_options options = {
-                .kind = rows[i].kind, .field = 2, .format.delimiter = ','};
+        struct keys_options options = {.kind = rows[i].kind, .field = 2, .format.delimiter = ','};
         struct bytes key;
         struct keys keys;
 
@@ -91,13 +86,11 @@ TEST(a_json_value_is_compared_as_text)
     } rows[] = {
             {"{\"k\":\"a\"}", KEYS_FOUND, "a"},
             {"{\"k\":\"\"}", KEYS_FOUND, ""},
-            {"{\"k\":\"\\\"\\\\\\n\\ud83d\\ude00\"}", KEYS_FOUND,
-                    "\"\\\n\xF0\x9F\x98\x80"},
+            {"{\"k\":\"\\\"\\\\\\n\\ud83d\\ude00\"}", KEYS_FOUND, "\"\\\n\xF0\x9F\x98\x80"},
             {"{\"k\":1}", KEYS_FOUND, "1"},
             {"{\"k\":\"1\"}", KEYS_FOUND, "1"},
             {"{\"k\":1.0}", KEYS_FOUND, "1.0"},
-            {"{\"k\":18446744073709551615}", KEYS_FOUND,
-                    "18446744073709551615"},
+            {"{\"k\":18446744073709551615}", KEYS_FOUND, "18446744073709551615"},
             {"{\"k\":9007199254740993}", KEYS_FOUND, "9007199254740993"},
             {"{\"k\":true}", KEYS_FOUND, "true"},
             {"{\"k\":false}", KEYS_FOUND, "false"},
@@ -139,8 +132,7 @@ TEST(a_json_value_is_compared_as_text)
 
 TEST(files_with_different_columns_are_rejected)
 {
-    struct keys_options options = {
-            .kind = KEYS_CSV, .name = "city", .format.delimiter = ','};
+    struct keys_options options = {.kind = KEYS_CSV, .name = "city", .format.delimiter = ','};
     struct error err;
     struct bytes key;
     struct keys keys;
@@ -148,22 +140,16 @@ TEST(files_with_different_columns_are_rejected)
 
     keys_init(&keys, &options);
     assert_true(keys_has_header(&keys));
-    assert_int_equal(
-            keys_take_header(&keys, bytes_text("id,city"), &is_first, &err), 0);
+    assert_int_equal(keys_take_header(&keys, bytes_text("id,city"), &is_first, &err), 0);
     assert_true(is_first);
-    assert_int_equal(keys_take_header(&keys, bytes_text("\"id\",\"city\"\r"),
-                             &is_first, &err),
-            0);
+    assert_int_equal(keys_take_header(&keys, bytes_text("\"id\",\"city\"\r"), &is_first, &err), 0);
     assert_false(is_first);
     assert_int_equal(find(&keys, "1,a", &key), KEYS_FOUND);
     assert_true(bytes_equal_text(key, "a"));
-    assert_int_equal(
-            keys_take_header(&keys, bytes_text("city,id"), &is_first, &err),
-            ERR_INVALID);
+    assert_int_equal(keys_take_header(&keys, bytes_text("city,id"), &is_first, &err), ERR_INVALID);
     assert_non_null(strstr(err.text, "different columns"));
     assert_int_equal(
-            keys_take_header(&keys, bytes_of("i\0d\0,\0", 6), &is_first, &err),
-            ERR_INVALID);
+            keys_take_header(&keys, bytes_of("i\0d\0,\0", 6), &is_first, &err), ERR_INVALID);
     assert_non_null(strstr(err.text, "UTF-16"));
     keys_close(&keys);
 }

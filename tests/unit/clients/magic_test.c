@@ -27,12 +27,10 @@ TEST(compressed_files_are_recognized)
     const struct magic *magic;
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        assert_int_equal(
-                magic_find(rows[i].begin, false, false, &magic), MAGIC_FOUND);
+        assert_int_equal(magic_find(rows[i].begin, false, false, &magic), MAGIC_FOUND);
         assert_string_equal(magic->command, rows[i].command);
         for (size_t size = 0; size < magic->size; size++) {
-            assert_int_equal(magic_find(bytes_of(rows[i].begin.data, size),
-                                     false, false, &magic),
+            assert_int_equal(magic_find(bytes_of(rows[i].begin.data, size), false, false, &magic),
                     MAGIC_MORE);
         }
     }
@@ -41,14 +39,12 @@ TEST(compressed_files_are_recognized)
 /* The first line may be typed, and must be sent before the next one. */
 TEST(text_is_recognized_at_the_first_different_byte)
 {
-    static const char *const lines[] = {"a", "\n", "PK\n", "BZ\n", "BZh\n",
-            "BZh9\n", "BZh91AY&S\n", "BZhx1AY&SY", "(\n", "\xEF\xBB\xBF",
-            "\xC3\xA4"};
+    static const char *const lines[] = {"a", "\n", "PK\n", "BZ\n", "BZh\n", "BZh9\n", "BZh91AY&S\n",
+            "BZhx1AY&SY", "(\n", "\xEF\xBB\xBF", "\xC3\xA4"};
     const struct magic *magic;
 
     for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {
-        assert_int_equal(magic_find(bytes_text(lines[i]), false, false, &magic),
-                MAGIC_NONE);
+        assert_int_equal(magic_find(bytes_text(lines[i]), false, false, &magic), MAGIC_NONE);
     }
 }
 
@@ -57,15 +53,12 @@ TEST(lines_with_carriage_returns_alone_are_rejected)
     static const struct {
         const char *text;
         enum magic_status status;
-    } rows[] = {{"a\rb\rc", MAGIC_FOUND}, {"a\rb\r", MAGIC_FOUND},
-            {"a\r", MAGIC_NONE}, {"10%\r20%\n", MAGIC_NONE}, {"", MAGIC_NONE},
-            {"PK", MAGIC_NONE}};
+    } rows[] = {{"a\rb\rc", MAGIC_FOUND}, {"a\rb\r", MAGIC_FOUND}, {"a\r", MAGIC_NONE},
+            {"10%\r20%\n", MAGIC_NONE}, {"", MAGIC_NONE}, {"PK", MAGIC_NONE}};
     const struct magic *magic;
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        assert_int_equal(
-                magic_find(bytes_text(rows[i].text), true, false, &magic),
-                rows[i].status);
+        assert_int_equal(magic_find(bytes_text(rows[i].text), true, false, &magic), rows[i].status);
     }
 }
 
@@ -76,12 +69,10 @@ TEST(other_formats_than_lines_are_recognized)
         bool is_json;
         const char *what;
     } rows[] = {
-            {BYTES("PK\x03\x04\x14\x00\x06\x00[Content_Types].xml"), false,
+            {BYTES("PK\x03\x04\x14\x00\x06\x00[Content_Types].xml"), false, "is a spreadsheet"},
+            {BYTES("PK\x03\x04mimetypeapplication/vnd.oasis.opendocument"), true,
                     "is a spreadsheet"},
-            {BYTES("PK\x03\x04mimetypeapplication/vnd.oasis.opendocument"),
-                    true, "is a spreadsheet"},
-            {BYTES("\xD0\xCF\x11\xE0\xA1\xB1\x1A\xE1"), false,
-                    "is a spreadsheet"},
+            {BYTES("\xD0\xCF\x11\xE0\xA1\xB1\x1A\xE1"), false, "is a spreadsheet"},
             {BYTES("PK\x03\x04words.txt"), false, "is a zip file"},
             {BYTES("\xEF\xBB\xBF\r\n [{"), true, "is a JSON array"},
             {BYTES("[{"), false, NULL},
@@ -95,8 +86,7 @@ TEST(other_formats_than_lines_are_recognized)
     const struct magic *magic;
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        bool is_found = magic_find(rows[i].begin, false, rows[i].is_json,
-                                &magic) == MAGIC_FOUND;
+        bool is_found = magic_find(rows[i].begin, false, rows[i].is_json, &magic) == MAGIC_FOUND;
 
         assert_int_equal(is_found, rows[i].what != NULL);
         assert_true(!is_found || strstr(magic->what, rows[i].what) != NULL);
@@ -112,8 +102,7 @@ TEST(tar_archives_are_recognized_but_text_that_mentions_them_is_not)
         char header[512] = "orders.csv";
 
         memcpy(header + 257, magics[i], strlen(magics[i]) + 1);
-        assert_int_equal(magic_find(bytes_of(header, sizeof(header)), false,
-                                 false, &magic),
+        assert_int_equal(magic_find(bytes_of(header, sizeof(header)), false, false, &magic),
                 i < 2 ? MAGIC_FOUND : MAGIC_NONE);
         assert_true(i == 2 || strstr(magic->what, "tar archive") != NULL);
     }

@@ -24,8 +24,8 @@ static int read_manual(void **state)
     return 0;
 }
 
-static void expect(const struct manual *manual, const char *start,
-        const char *name, const char *end)
+static void expect(
+        const struct manual *manual, const char *start, const char *name, const char *end)
 {
     char wanted[128];
 
@@ -52,23 +52,20 @@ TEST(every_flag_is_in_the_manual)
 
 TEST(every_counter_is_in_the_manual)
 {
-    static const char *const others[] = {"truncated", "udp_receive",
-            "udp_refused", "udp_send", "udp_full", "accept"};
+    static const char *const others[] = {
+            "truncated", "udp_receive", "udp_refused", "udp_send", "udp_full", "accept"};
 
     for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++) {
         expect(*state, "\n.It Ic ", others[i], "\n");
     }
     for (int why = GOSSIP_DROP_NONE + 1; why < GOSSIP_DROP_COUNT; why++) {
-        expect(*state, "\n.It Ic ", gossip_drop_name((enum gossip_drop)why),
-                "\n");
+        expect(*state, "\n.It Ic ", gossip_drop_name((enum gossip_drop)why), "\n");
     }
     for (int why = 0; why < GOSSIP_REFUSED_COUNT; why++) {
-        expect(*state, "\n.It Ic ",
-                gossip_refusal_name((enum gossip_refusal)why), "\n");
+        expect(*state, "\n.It Ic ", gossip_refusal_name((enum gossip_refusal)why), "\n");
     }
     for (int why = 0; why < SHUFFLE_DROP_COUNT; why++) {
-        expect(*state, "\n.It Ic ", shuffle_drop_name((enum shuffle_drop)why),
-                "\n");
+        expect(*state, "\n.It Ic ", shuffle_drop_name((enum shuffle_drop)why), "\n");
     }
 }
 

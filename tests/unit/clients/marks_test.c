@@ -4,8 +4,7 @@
 
 static void add(struct marks *marks, uint64_t checkpoint, uint64_t records)
 {
-    marks_add(marks, &(struct shuffle_wire_mark){
-                             .checkpoint = checkpoint, .next = records});
+    marks_add(marks, &(struct shuffle_wire_mark){.checkpoint = checkpoint, .next = records});
 }
 
 TEST(a_mark_is_due_when_its_records_are_written)

@@ -24,9 +24,8 @@ TEST(the_head_is_written_when_the_frame_is_closed)
     assert_true(packer_add_whole(&p, bytes_text("loom")));
     size = packer_close(&p);
     assert_int_equal(size, 32);
-    assert_memory_equal(memory,
-            "\0\0\0\x1c\x32\0\0\0\0\0\0\0\0\0\0\0\0\3\0\0\0the\4\0\0\0loom",
-            32);
+    assert_memory_equal(
+            memory, "\0\0\0\x1c\x32\0\0\0\0\0\0\0\0\0\0\0\0\3\0\0\0the\4\0\0\0loom", 32);
     assert_int_equal(packer_close(&p), 0);
     packer_begin(&p, memory, PACKER_ROOM_BYTES);
     assert_true(packer_add_whole(&p, bytes_text("")));
@@ -42,8 +41,7 @@ TEST(a_key_is_an_offset_in_the_record)
     packer_begin(&p, memory, PACKER_ROOM_BYTES);
     assert_true(packer_add_keyed(&p, line, bytes_of(line.data + 2, 2)));
     assert_int_equal(packer_close(&p), PACKER_HEAD_BYTES + 18);
-    assert_memory_equal(
-            memory + PACKER_HEAD_BYTES, "\6\0\0\0\2\0\0\0\2\0\0\0a\tbc\td", 18);
+    assert_memory_equal(memory + PACKER_HEAD_BYTES, "\6\0\0\0\2\0\0\0\2\0\0\0a\tbc\td", 18);
 }
 
 TEST(the_inlined_hash_equals_the_hash_of_the_node)
@@ -51,8 +49,7 @@ TEST(the_inlined_hash_equals_the_hash_of_the_node)
     uint8_t key[2100] = {0};
 
     for (size_t size = 0; size < sizeof(key); size++) {
-        assert_int_equal(packer_hash(bytes_of(key, size)),
-                hash_xxh3(bytes_of(key, size)));
+        assert_int_equal(packer_hash(bytes_of(key, size)), hash_xxh3(bytes_of(key, size)));
         key[size] = (uint8_t)(size * 131 + 7);
     }
 }
@@ -70,8 +67,7 @@ TEST(records_share_a_frame_up_to_its_bound)
     assert_false(packer_add_whole(&p, body_of(HALF + 2)));
     assert_true(packer_add_whole(&p, body_of(HALF)));
     assert_false(packer_add_whole(&p, body_of(0)));
-    assert_true(
-            packer_close(&p) <= FRAME_HEADER_BYTES + SHUFFLE_DATA_FRAME_MAX);
+    assert_true(packer_close(&p) <= FRAME_HEADER_BYTES + SHUFFLE_DATA_FRAME_MAX);
     assert_int_equal(p.records, 2);
 }
 

@@ -37,8 +37,7 @@ struct peer {
     char errors[PEER_TEXT_BYTES]; /* set by peer_end: standard error */
 };
 
-static inline void peer_start(
-        struct peer *p, peer_program *program, const void *options)
+static inline void peer_start(struct peer *p, peer_program *program, const void *options)
 {
     int pair[2];
     int in[2];
@@ -167,8 +166,7 @@ static inline void peer_expect_end(struct peer *p, int code, const char *errors)
 }
 
 /* The same, and there may be more text before and after. */
-static inline void peer_expect_error(
-        struct peer *p, int code, const char *error)
+static inline void peer_expect_error(struct peer *p, int code, const char *error)
 {
     assert_int_equal(peer_end(p), code);
     assert_non_null(strstr(p->errors, error));
@@ -208,14 +206,12 @@ static inline void peer_expect(struct peer *p, uint8_t tag, void *decoded)
 }
 
 /* The same for the next frame of a sink that is no GRANT. */
-static inline void peer_expect_after_grants(
-        struct peer *p, uint8_t tag, void *decoded)
+static inline void peer_expect_after_grants(struct peer *p, uint8_t tag, void *decoded)
 {
     struct frame frame;
 
     while (peer_frame(p, &frame) && frame.tag == SHUFFLE_TAG_GRANT) {
-        assert_true(shuffle_wire_decode(
-                SHUFFLE_TAG_GRANT, frame.payload, &p->grant));
+        assert_true(shuffle_wire_decode(SHUFFLE_TAG_GRANT, frame.payload, &p->grant));
     }
     assert_int_equal(frame.tag, tag);
     assert_true(shuffle_wire_decode(tag, frame.payload, decoded));
@@ -234,8 +230,7 @@ static inline void peer_flush(struct peer *p)
     }
 }
 
-static inline void peer_send_payload(
-        struct peer *p, uint8_t tag, const struct writer *payload)
+static inline void peer_send_payload(struct peer *p, uint8_t tag, const struct writer *payload)
 {
     client_put_payload(&p->node, tag, payload);
     peer_flush(p);
@@ -250,20 +245,17 @@ static inline void peer_send(struct peer *p, uint8_t tag, const void *frame)
     peer_send_payload(p, tag, &w);
 }
 
-static inline void peer_send_state(
-        struct peer *p, enum shuffle_state_code code, const char *text)
+static inline void peer_send_state(struct peer *p, enum shuffle_state_code code, const char *text)
 {
-    peer_send(p, SHUFFLE_TAG_STATE,
-            &(struct shuffle_wire_state){(uint8_t)code, bytes_text(text)});
+    peer_send(p, SHUFFLE_TAG_STATE, &(struct shuffle_wire_state){(uint8_t)code, bytes_text(text)});
 }
 
-static inline void peer_send_fail(struct peer *p, enum shuffle_fail_code code,
-        uint64_t taken, const char *text)
+static inline void peer_send_fail(
+        struct peer *p, enum shuffle_fail_code code, uint64_t taken, const char *text)
 {
     peer_send(p, SHUFFLE_TAG_FAIL,
-            &(struct shuffle_wire_fail){.taken = taken,
-                    .code = (uint8_t)code,
-                    .text = bytes_text(text)});
+            &(struct shuffle_wire_fail){
+                    .taken = taken, .code = (uint8_t)code, .text = bytes_text(text)});
 }
 
 static inline void peer_send_done(struct peer *p, uint64_t taken)
@@ -275,16 +267,14 @@ static inline void peer_send_mark(
         struct peer *p, uint64_t next, uint64_t checkpoint, uint64_t epoch)
 {
     peer_send(p, SHUFFLE_TAG_MARK,
-            &(struct shuffle_wire_mark){
-                    .next = next, .checkpoint = checkpoint, .epoch = epoch});
+            &(struct shuffle_wire_mark){.next = next, .checkpoint = checkpoint, .epoch = epoch});
 }
 
-static inline void peer_send_outcome(struct peer *p, uint64_t checkpoint,
-        uint64_t epoch, enum shuffle_outcome_code code, const char *text)
+static inline void peer_send_outcome(struct peer *p, uint64_t checkpoint, uint64_t epoch,
+        enum shuffle_outcome_code code, const char *text)
 {
     peer_send(p, SHUFFLE_TAG_OUTCOME,
-            &(struct shuffle_wire_outcome){
-                    checkpoint, epoch, (uint8_t)code, bytes_text(text)});
+            &(struct shuffle_wire_outcome){checkpoint, epoch, (uint8_t)code, bytes_text(text)});
 }
 
 /* One DATA frame for a sink, with the texts up to NULL. */
@@ -301,13 +291,11 @@ static inline void peer_send_texts(struct peer *p, const char *const texts[])
     peer_send_payload(p, SHUFFLE_TAG_DATA, &w);
 }
 
-#define peer_send_records(p, ...)                                              \
-    peer_send_texts((p), (const char *const[]){__VA_ARGS__, NULL})
+#define peer_send_records(p, ...) peer_send_texts((p), (const char *const[]){__VA_ARGS__, NULL})
 
 /* The end of a sink's input. */
 static inline void peer_send_drain(struct peer *p)
 {
     peer_send(p, SHUFFLE_TAG_MARK,
-            &(struct shuffle_wire_mark){
-                    .next = p->sent, .flags = SHUFFLE_FLAG_DRAIN});
+            &(struct shuffle_wire_mark){.next = p->sent, .flags = SHUFFLE_FLAG_DRAIN});
 }

@@ -43,8 +43,8 @@ TEST(a_long_text_is_cut_between_characters)
     static const struct {
         size_t capacity;
         const char *json;
-    } ROWS[] = {{3, "\"\""}, {4, "\"a\""}, {5, "\"a\""}, {6, "\"a\xc3\xa9\""},
-            {7, "\"a\xc3\xa9\""}, {8, "\"a\xc3\xa9\\n\""}};
+    } ROWS[] = {{3, "\"\""}, {4, "\"a\""}, {5, "\"a\""}, {6, "\"a\xc3\xa9\""}, {7, "\"a\xc3\xa9\""},
+            {8, "\"a\xc3\xa9\\n\""}};
 
     for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
         char out[16];

@@ -113,8 +113,7 @@ static bool pump(struct sink *s, int timeout_ms)
     }
     while (client_next(node, &frame, NULL) == 1) {
         assert_int_equal(frame.tag, SHUFFLE_TAG_GRANT);
-        assert_true(shuffle_wire_decode(
-                SHUFFLE_TAG_GRANT, frame.payload, &s->p.grant));
+        assert_true(shuffle_wire_decode(SHUFFLE_TAG_GRANT, frame.payload, &s->p.grant));
         assert_true(s->p.grant.taken <= s->p.sent);
     }
     return true;
@@ -190,10 +189,8 @@ TEST(a_sink_attaches_with_its_stage_and_format)
     assert_int_equal(attach.format, SHUFFLE_FORMAT_WHOLE);
     assert_int_equal(attach.want, 0);
     assert_true(bytes_equal_text(attach.stage, "words"));
-    peer_send_state(&p, SHUFFLE_STATE_REFUSED,
-            "the stage words has a sink on this node already");
-    peer_expect_end(&p, CLI_EXIT_NO,
-            "weft: the stage words has a sink on this node already\n");
+    peer_send_state(&p, SHUFFLE_STATE_REFUSED, "the stage words has a sink on this node already");
+    peer_expect_end(&p, CLI_EXIT_NO, "weft: the stage words has a sink on this node already\n");
 }
 
 TEST(each_record_is_a_line)
@@ -251,8 +248,7 @@ TEST(records_are_written_complete_and_in_order)
         size_t a_frame; /* records */
         size_t frames;
     } flows[] = {
-            {1, 1, 100}, {1, 10000, 20}, {100, 600, 40}, {4095, 15, 40},
-            {4096, 15, 40},
+            {1, 1, 100}, {1, 10000, 20}, {100, 600, 40}, {4095, 15, 40}, {4096, 15, 40},
             {SHUFFLE_RECORD_COMMON_MAX - 4, 1, 9}, /* larger than a batch */
             {3 << 20, 1, 9}, /* larger than the credit */
     };
@@ -269,8 +265,7 @@ TEST(records_are_written_complete_and_in_order)
         while (s.p.sent < count || s.size < s.capacity) {
             if (s.p.sent < count && client_queued(&s.p.node) == 0 &&
                     (s.p.grant.taken == s.p.sent ||
-                            s.sent_bytes + a_frame * (size + 4) <=
-                                    s.p.grant.limit)) {
+                            s.sent_bytes + a_frame * (size + 4) <= s.p.grant.limit)) {
                 put_data(&s, a_frame, size);
             }
             assert_true(pump(&s, PEER_TIMEOUT_MS));
@@ -448,8 +443,8 @@ TEST(output_that_is_open_for_reading_is_an_error)
     struct peer p;
 
     peer_start(&p, program_to_its_input, &USUAL);
-    peer_expect_end(&p, CLI_EXIT_NO,
-            "weft: cannot write to standard output: Bad file descriptor\n");
+    peer_expect_end(
+            &p, CLI_EXIT_NO, "weft: cannot write to standard output: Bad file descriptor\n");
 }
 
 TEST(a_lost_source_is_reported_after_all_output)
@@ -457,12 +452,11 @@ TEST(a_lost_source_is_reported_after_all_output)
     struct sink s;
 
     start(&s, &USUAL);
-    peer_send_fail(&s.p, SHUFFLE_FAIL_SOURCE_LOST, 0,
-            "source 3 of node 7 was lost after 1,041 records");
+    peer_send_fail(
+            &s.p, SHUFFLE_FAIL_SOURCE_LOST, 0, "source 3 of node 7 was lost after 1,041 records");
     peer_send_records(&s.p, "a", "b");
     finish(&s);
-    peer_expect_end(&s.p, CLI_EXIT_NO,
-            "weft: source 3 of node 7 was lost after 1,041 records\n");
+    peer_expect_end(&s.p, CLI_EXIT_NO, "weft: source 3 of node 7 was lost after 1,041 records\n");
     assert_string_equal(s.p.output, "a\nb\n");
 }
 
@@ -476,8 +470,7 @@ TEST(with_follow_a_lost_source_is_reported_at_once)
 
     options.sources = 0;
     start(&s, &options);
-    peer_send_fail(
-            &s.p, SHUFFLE_FAIL_SOURCE_LOST, 0, "source 3 of node 7 was lost");
+    peer_send_fail(&s.p, SHUFFLE_FAIL_SOURCE_LOST, 0, "source 3 of node 7 was lost");
     (void)peer_read(s.p.err, text, strlen(sentence));
     assert_string_equal(text, sentence);
     peer_send_fail(&s.p, SHUFFLE_FAIL_DRAINING, 0, "the node leaves");
@@ -553,8 +546,7 @@ TEST(marks_are_shown_with_their_outcome)
     peer_send_records(&s.p, "a");
     peer_send_mark(&s.p, 1205, 43, UINT64_MAX);
     expect_mark(&s, 43);
-    peer_send_outcome(&s.p, 43, UINT64_MAX, SHUFFLE_OUTCOME_ABORTED,
-            "no word from node 3\x1b[2J");
+    peer_send_outcome(&s.p, 43, UINT64_MAX, SHUFFLE_OUTCOME_ABORTED, "no word from node 3\x1b[2J");
     peer_send_outcome(&s.p, 44, 7, SHUFFLE_OUTCOME_ABORTED, "");
     expect_success(&s);
     assert_string_equal(s.p.errors,
@@ -593,8 +585,7 @@ TEST(the_end_of_the_node_is_reported_after_its_records)
     start(&s, &USUAL);
     peer_send_records(&s.p, "a");
     (void)shutdown(s.p.node.fd, SHUT_RDWR);
-    peer_expect_error(
-            &s.p, CLI_EXIT_NO, "the node closed the connection before");
+    peer_expect_error(&s.p, CLI_EXIT_NO, "the node closed the connection before");
     assert_string_equal(s.p.output, "a\n");
 }
 
@@ -615,8 +606,7 @@ TEST(a_slow_reader_gets_all_records_after_the_node_ends)
     (void)poll(NULL, 0, 100); /* so that it sees the end while it waits */
     read_output(&s, s.p.out);
     check_output(&s, 100);
-    peer_expect_error(
-            &s.p, CLI_EXIT_NO, "the node closed the connection before");
+    peer_expect_error(&s.p, CLI_EXIT_NO, "the node closed the connection before");
 }
 
 TEST(a_failure_other_than_a_lost_source_is_final)
@@ -638,8 +628,7 @@ TEST(the_wait_for_a_source_ends_at_the_deadline)
     /* Long enough to attach on a busy machine: before that the reason is another. */
     options.deadline_ms = client_now_ms() + 1000;
     start(&s, &options);
-    peer_expect_error(&s.p, CLI_EXIT_TIMED_OUT,
-            "timed out before any source of words started");
+    peer_expect_error(&s.p, CLI_EXIT_TIMED_OUT, "timed out before any source of words started");
 }
 
 /* The socket of a stopped node accepts the request, and no answer arrives. */
@@ -650,8 +639,7 @@ TEST(a_node_that_does_not_attach_the_sink_is_reported)
 
     options.deadline_ms = client_now_ms() + 100;
     peer_start(&p, program, &options);
-    peer_expect_error(
-            &p, CLI_EXIT_TIMED_OUT, "did not attach the sink of words");
+    peer_expect_error(&p, CLI_EXIT_TIMED_OUT, "did not attach the sink of words");
     assert_null(strstr(p.errors, "no source"));
 }
 

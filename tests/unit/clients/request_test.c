@@ -78,12 +78,10 @@ TEST(value_that_is_no_string_is_rejected)
     struct error err;
 
     for (size_t i = 0; i < sizeof(values) / sizeof(values[0]); i++) {
-        (void)snprintf(json, sizeof(json),
-                "{\"cmd\":\"kv_set\",\"key\":\"a\",\"value\":%s}", values[i]);
-        assert_int_equal(
-                request_parse(&r, bytes_text(json), &err), ERR_INVALID);
-        assert_string_equal(
-                err.text, "the value of a KV entry must be a JSON string");
+        (void)snprintf(
+                json, sizeof(json), "{\"cmd\":\"kv_set\",\"key\":\"a\",\"value\":%s}", values[i]);
+        assert_int_equal(request_parse(&r, bytes_text(json), &err), ERR_INVALID);
+        assert_string_equal(err.text, "the value of a KV entry must be a JSON string");
     }
 }
 
@@ -95,8 +93,7 @@ TEST(text_of_any_script_is_read)
     } ROWS[] = {
             {"Z\u00fcrich", "Z\u00fcrich"},
             {"Z\\u00fcrich", "Z\u00fcrich"},
-            {"\u0426\u044e\u0440\u0438\u0445",
-                    "\u0426\u044e\u0440\u0438\u0445"},
+            {"\u0426\u044e\u0440\u0438\u0445", "\u0426\u044e\u0440\u0438\u0445"},
             {"\u90fd\u5e02", "\u90fd\u5e02"},
             {"\\u90fd\\u5e02", "\u90fd\u5e02"},
             {"\u0645\u062f", "\u0645\u062f"},
@@ -130,12 +127,9 @@ TEST(a_key_of_the_cluster_is_read_into_the_request)
         const char *key;
     } ROWS[] = {
             {"{\"cmd\":\"keys\"}", REQUEST_KEYS, ""},
-            {"{\"cmd\":\"keys_add\",\"key\":\"00ff # new\"}", REQUEST_KEYS_ADD,
-                    "00ff # new"},
-            {" { \"key\" : \"00ff\\n\" , \"cmd\" : \"keys_add\" } ",
-                    REQUEST_KEYS_ADD, "00ff\n"},
-            {"{\"cmd\":\"keys_use\",\"key\":1,\"key\":\"0a\"}",
-                    REQUEST_KEYS_USE, "0a"},
+            {"{\"cmd\":\"keys_add\",\"key\":\"00ff # new\"}", REQUEST_KEYS_ADD, "00ff # new"},
+            {" { \"key\" : \"00ff\\n\" , \"cmd\" : \"keys_add\" } ", REQUEST_KEYS_ADD, "00ff\n"},
+            {"{\"cmd\":\"keys_use\",\"key\":1,\"key\":\"0a\"}", REQUEST_KEYS_USE, "0a"},
             {"{\"cmd\":\"keys_remove\",\"key\":null}", REQUEST_KEYS_REMOVE, ""},
     };
     static const struct request closed = {.document = NULL};
@@ -158,11 +152,10 @@ TEST(absent_null_and_mistyped_fields_are_ignored)
     struct request r;
     struct error err;
 
-    assert_int_equal(
-            request_parse(&r,
-                    bytes_text("{\"cmd\":\"members\",\"wait\":null,\"key\":7,"
-                               "\"node\":null,\"all\":\"yes\",\"dead\":1}"),
-                    &err),
+    assert_int_equal(request_parse(&r,
+                             bytes_text("{\"cmd\":\"members\",\"wait\":null,\"key\":7,"
+                                        "\"node\":null,\"all\":\"yes\",\"dead\":1}"),
+                             &err),
             0);
     assert_int_equal(r.wait, 0);
     assert_int_equal(r.key.size, 0);
@@ -198,8 +191,7 @@ TEST(invalid_requests_are_rejected_with_a_message)
             {"{\"cmd\":\"info\\u0000\"}", "command"},
             {"{\"cmd\":\"kv_get\",\"node\":\"0\"}", "\"0\""},
             {"{\"cmd\":\"kv_get\",\"node\":\"07\"}", "\"07\""},
-            {"{\"cmd\":\"kv_get\",\"node\":\"18446744073709551616\"}",
-                    "18446744073709551616"},
+            {"{\"cmd\":\"kv_get\",\"node\":\"18446744073709551616\"}", "18446744073709551616"},
             {"{\"cmd\":\"kv_get\",\"node\":\"me\"}", "\"me\""},
             {"{\"cmd\":\"outcome\",\"epoch\":\"-1\"}", "epoch \"-1\""},
             {"{\"cmd\":\"outcome\",\"checkpoint\":\"x\"}", "checkpoint \"x\""},
@@ -213,8 +205,7 @@ TEST(invalid_requests_are_rejected_with_a_message)
         struct error err = {.text = ""};
 
         printf("%s\n", ROWS[i].json);
-        assert_int_equal(
-                request_parse(&r, bytes_text(ROWS[i].json), &err), ERR_INVALID);
+        assert_int_equal(request_parse(&r, bytes_text(ROWS[i].json), &err), ERR_INVALID);
         assert_non_null(strstr(err.text, ROWS[i].word));
         assert_null(r.document);
     }
@@ -225,10 +216,9 @@ TEST(what_a_sentence_repeats_is_never_cut_inside_a_character)
 {
     static const char *const fields[] = {
             "{\"cmd\":\"%.*s%s\"}", "{\"cmd\":\"info\",\"node\":\"%.*s%s\"}"};
-    const char *euros =
-            "\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac"
-            "\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac"
-            "\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac";
+    const char *euros = "\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac"
+                        "\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac"
+                        "\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac\u20ac";
 
     for (int i = 0; i < 6; i++) {
         char json[512];
@@ -236,8 +226,7 @@ TEST(what_a_sentence_repeats_is_never_cut_inside_a_character)
         struct error err;
 
         (void)snprintf(json, sizeof(json), fields[i % 2], i / 2, "xx", euros);
-        assert_int_equal(
-                request_parse(&r, bytes_text(json), &err), ERR_INVALID);
+        assert_int_equal(request_parse(&r, bytes_text(json), &err), ERR_INVALID);
         assert_non_null(strstr(err.text, "\u20ac\""));
         assert_true(bytes_is_utf8(bytes_text(err.text)));
     }
@@ -250,6 +239,5 @@ TEST(unlimited_nesting_is_rejected)
     struct error err;
 
     memset(json, '[', sizeof(json));
-    assert_int_equal(
-            request_parse(&r, bytes_of(json, sizeof(json)), &err), ERR_INVALID);
+    assert_int_equal(request_parse(&r, bytes_of(json, sizeof(json)), &err), ERR_INVALID);
 }

@@ -28,13 +28,11 @@ static void end(struct reading *r)
 }
 
 /* Handles as much of `text` as the verification allows, in reads of `step` bytes. */
-static void feed(
-        struct reading *r, struct bytes text, size_t step, bool is_added)
+static void feed(struct reading *r, struct bytes text, size_t step, bool is_added)
 {
     size_t size;
 
-    while ((size = resume_limit(
-                    &r->resume, text.size < step ? text.size : step)) > 0) {
+    while ((size = resume_limit(&r->resume, text.size < step ? text.size : step)) > 0) {
         struct input_record record;
         size_t room;
 
@@ -52,8 +50,7 @@ static void feed(
 }
 
 /* The position after the complete lines of `text`. It is stored in `r`. */
-static struct bytes position_after(
-        struct reading *r, const char *text, bool adds_end)
+static struct bytes position_after(struct reading *r, const char *text, bool adds_end)
 {
     struct bytes position;
 
@@ -65,8 +62,8 @@ static struct bytes position_after(
     return position;
 }
 
-static enum resume_result verify(struct reading *r, struct bytes position,
-        uint64_t records, const char *text, size_t step)
+static enum resume_result verify(
+        struct reading *r, struct bytes position, uint64_t records, const char *text, size_t step)
 {
     enum resume_result result;
 
@@ -85,8 +82,8 @@ TEST(position_of_an_empty_input_has_the_documented_bytes)
     struct reading r;
 
     assert_true(bytes_equal(position_after(&r, "", false),
-            hex_decode("777301 00 0000000000000000 c294d3380580062d 00001000",
-                    expected, sizeof(expected))));
+            hex_decode("777301 00 0000000000000000 c294d3380580062d 00001000", expected,
+                    sizeof(expected))));
 }
 
 TEST(position_of_another_size_or_program_is_rejected)
@@ -95,12 +92,11 @@ TEST(position_of_another_size_or_program_is_rejected)
     struct reading first;
     struct resume r;
 
-    memcpy(other, position_after(&first, "a\n", false).data,
-            RESUME_POSITION_BYTES);
+    memcpy(other, position_after(&first, "a\n", false).data, RESUME_POSITION_BYTES);
     resume_init(&r);
     for (size_t size = 0; size <= sizeof(other); size++) {
-        assert_int_equal(resume_expect(&r, bytes_of(other, size), 1),
-                size == RESUME_POSITION_BYTES);
+        assert_int_equal(
+                resume_expect(&r, bytes_of(other, size), 1), size == RESUME_POSITION_BYTES);
     }
     other[2] = 2; /* the version */
     assert_false(resume_expect(&r, bytes_of(other, RESUME_POSITION_BYTES), 1));
@@ -114,8 +110,7 @@ TEST(grown_input_matches_however_it_is_read)
     struct bytes position = position_after(&first, "ann\n\nbob\nci", false);
 
     for (size_t step = 1; step <= 16; step++) {
-        assert_int_equal(verify(&r, position, 3, "ann\n\nbob\ncid\n", step),
-                RESUME_MATCHES);
+        assert_int_equal(verify(&r, position, 3, "ann\n\nbob\ncid\n", step), RESUME_MATCHES);
     }
 }
 
@@ -133,8 +128,7 @@ TEST(any_changed_or_missing_byte_is_noticed)
         assert_string_equal(r.err.text, "its first 8 bytes differ");
         text[i] = '\0';
         assert_int_equal(verify(&r, position, 2, text, 5), RESUME_OTHER_BYTES);
-        assert_string_equal(
-                r.err.text, "it is shorter than the 8 committed bytes");
+        assert_string_equal(r.err.text, "it is shorter than the 8 committed bytes");
     }
 }
 
@@ -145,10 +139,8 @@ TEST(unterminated_line_may_gain_its_end_but_not_grow)
     struct bytes position = position_after(&first, "bob,25", true);
 
     assert_int_equal(verify(&r, position, 1, "bob,25\n", 4), RESUME_MATCHES);
-    assert_int_equal(
-            verify(&r, position, 1, "bob,2500\n", 4), RESUME_OTHER_BYTES);
-    assert_non_null(
-            strstr(r.err.text, "its first 6 bytes differ, or the last"));
+    assert_int_equal(verify(&r, position, 1, "bob,2500\n", 4), RESUME_OTHER_BYTES);
+    assert_non_null(strstr(r.err.text, "its first 6 bytes differ, or the last"));
 }
 
 TEST(record_count_may_differ_only_by_long_lines)
@@ -163,7 +155,6 @@ TEST(record_count_may_differ_only_by_long_lines)
     position = position_after(&first, text, false);
     for (uint64_t records = 0; records <= 3; records++) {
         assert_int_equal(verify(&r, position, records, text, 4096),
-                records == 1 || records == 2 ? RESUME_MATCHES
-                                             : RESUME_OTHER_RECORDS);
+                records == 1 || records == 2 ? RESUME_MATCHES : RESUME_OTHER_RECORDS);
     }
 }

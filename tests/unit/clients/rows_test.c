@@ -20,8 +20,8 @@ struct result {
     uint64_t quoted_line; /* with a delimiter in quotes; 0 = none */
 };
 
-static void read_rows(struct result *result, const struct rows_options *options,
-        const char *text, size_t portion)
+static void read_rows(
+        struct result *result, const struct rows_options *options, const char *text, size_t portion)
 {
     size_t left = strlen(text);
     size_t used = 0;
@@ -42,8 +42,7 @@ static void read_rows(struct result *result, const struct rows_options *options,
         if (left == 0) {
             input_end(&rows.input);
         }
-        while ((result->rc = rows_next(&rows, &row, &result->err)) >
-                ROWS_MORE) {
+        while ((result->rc = rows_next(&rows, &row, &result->err)) > ROWS_MORE) {
             if (result->rc == ROWS_RECORD) {
                 if (keys_are_whole(&options->keys)) {
                     row.key = row.record.body;
@@ -62,11 +61,10 @@ static void read_rows(struct result *result, const struct rows_options *options,
 
 static struct rows_options csv(const char *name, char delimiter, char escape)
 {
-    return (struct rows_options){
-            .keys = {.kind = KEYS_CSV,
-                    .name = name,
-                    .field = name == NULL ? 2 : 0,
-                    .format = {(uint8_t)delimiter, (uint8_t)escape}}};
+    return (struct rows_options){.keys = {.kind = KEYS_CSV,
+                                         .name = name,
+                                         .field = name == NULL ? 2 : 0,
+                                         .format = {(uint8_t)delimiter, (uint8_t)escape}}};
 }
 
 TEST(rows_that_do_not_fit_the_header_are_named)
@@ -78,18 +76,16 @@ TEST(rows_that_do_not_fit_the_header_are_named)
         uint64_t doubts;
         const char *why; /* NULL = no error */
     } rows[] = {
-            {"id,city\n1,Ulm\n2,\"Ulm\"\n3, Ulm \n4, \"Ulm\" \n", 0,
-                    "Ulm|Ulm|Ulm|Ulm|", 0, NULL},
+            {"id,city\n1,Ulm\n2,\"Ulm\"\n3, Ulm \n4, \"Ulm\" \n", 0, "Ulm|Ulm|Ulm|Ulm|", 0, NULL},
             {"a,city\n10,5,Ulm\n", 0, "", 0,
                     "line 2 of t.csv has 3 fields, but the header has 2; put "
                     "quotes around a field that contains delimiters"},
-            {"a,city\n\"x\n\",Ulm\n10,5,Ulm\n", 0, "Ulm|", 0,
-                    "line 4 of t.csv has 3 fields"},
+            {"a,city\n\"x\n\",Ulm\n10,5,Ulm\n", 0, "Ulm|", 0, "line 4 of t.csv has 3 fields"},
             {"a,city\n\"12\\\" x, y\",Ulm\n", 0, "", 0,
                     "but the header has 2; if \\ is an escape character in "
                     "this file, add --escape '\\'"},
-            {"a,city\n\"12\\\" x, y\",Ulm\n\"12\\\"\",Bonn\nx\\,y,\"U\\\"\"\n",
-                    '\\', "Ulm|Bonn|U\"|", 0, NULL},
+            {"a,city\n\"12\\\" x, y\",Ulm\n\"12\\\"\",Bonn\nx\\,y,\"U\\\"\"\n", '\\',
+                    "Ulm|Bonn|U\"|", 0, NULL},
             {"a,city\n\"12\\\"\",Ulm\n\"x\",Bonn\n", 0, "", 0,
                     "the quote in line 2 of t.csv is closed on a later line, "
                     "in the middle of a field; if \\ is an escape character in "
@@ -112,8 +108,7 @@ TEST(rows_that_do_not_fit_the_header_are_named)
             assert_string_equal(r->keys, rows[i].keys);
             assert_int_equal(r->doubts, rows[i].doubts);
             assert_int_equal(r->rc < 0, rows[i].why != NULL);
-            if (rows[i].why != NULL &&
-                    strstr(r->err.text, rows[i].why) == NULL) {
+            if (rows[i].why != NULL && strstr(r->err.text, rows[i].why) == NULL) {
                 fail_msg("%s", r->err.text);
             }
             free(r);
@@ -135,40 +130,28 @@ TEST(keys_of_other_shapes_are_found)
                     "1|\x1F"
                     "1|",
                     NULL},
-            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "a,b"}},
-                    "c,\"a,b\"\n1,Ulm\n", "Ulm|", NULL},
+            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "a,b"}}, "c,\"a,b\"\n1,Ulm\n",
+                    "Ulm|", NULL},
             {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "c,d"}},
                     "a,b,c\n1,x,\"Ulm\"\n", "", "no column \"d\""},
-            {{.keys = {.kind = KEYS_FIELD,
-                      .format = {',', 0},
-                      .numbers = "3,1"}},
-                    "1,x,Ulm\n2\n",
+            {{.keys = {.kind = KEYS_FIELD, .format = {',', 0}, .numbers = "3,1"}}, "1,x,Ulm\n2\n",
                     "Ulm\x1F"
                     "1||",
                     NULL},
-            {{.keys = {.kind = KEYS_CSV,
-                      .format = {',', 0},
-                      .field = 2,
-                      .has_header = true}},
+            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .field = 2, .has_header = true}},
                     "a,b\n1,Ulm\n", "Ulm|", NULL},
-            {{.keys = {.kind = KEYS_CSV,
-                      .format = {',', 0},
-                      .field = 3,
-                      .has_header = true}},
+            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .field = 3, .has_header = true}},
                     "a,b\n1,Ulm\n", "", "has only 2 columns in its header"},
-            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "b"},
-                     .titles = 2},
+            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "b"}, .titles = 2},
                     "Sales\n\"\na,b\n1,Ulm\n", "Ulm|", NULL},
             {{.keys = {.kind = KEYS_LINE}, .titles = 1}, "a\nb\n", "b|", NULL},
             {{.keys = {.kind = KEYS_LINE}, .titles = 3}, "a\nb", "", NULL},
-            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "b"}},
-                    "sep=;\na;b\n1;Ulm\n", "",
-                    "; to read this file, add --skip-lines 1 --delimiter ';'"},
+            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "b"}}, "sep=;\na;b\n1;Ulm\n",
+                    "", "; to read this file, add --skip-lines 1 --delimiter ';'"},
             {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .field = 2}},
                     "sep=;\r\n1;Ulm;10,5\r\n", "",
                     "; to read this file, add --skip-lines 1 --delimiter ';'"},
-            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "b,a"},
-                     .titles = 1},
+            {{.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = "b,a"}, .titles = 1},
                     "x\ny\n\na\tb\n1\tUlm\n", "",
                     "; to read this file, add --skip-lines 3 --delimiter "
                     "'\\t'"},
@@ -183,8 +166,8 @@ TEST(keys_of_other_shapes_are_found)
                     "1|true\x1F"
                     "1||",
                     NULL},
-            {{.keys = {.kind = KEYS_JSON, .name = "u.n"}},
-                    "{\"u\":{\"n\":[]}}\n", "", "has an array or an object"},
+            {{.keys = {.kind = KEYS_JSON, .name = "u.n"}}, "{\"u\":{\"n\":[]}}\n", "",
+                    "has an array or an object"},
     };
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
@@ -209,8 +192,7 @@ TEST(key_has_all_of_its_fields_however_many_there_are)
     char key[4 * FIELDS] = "";
     char table[8 * FIELDS + 2];
     const struct rows_options options[] = {
-            {.keys = {.kind = KEYS_FIELD, .format = {',', 0}, .numbers = list},
-                    .titles = 1},
+            {.keys = {.kind = KEYS_FIELD, .format = {',', 0}, .numbers = list}, .titles = 1},
             {.keys = {.kind = KEYS_CSV, .format = {',', 0}, .name = list}},
     };
     struct result *r = malloc(sizeof(*r));
@@ -259,10 +241,9 @@ TEST(delimiter_in_quotes_is_noticed_only_if_it_affects_the_key)
     struct result *r = malloc(sizeof(*r));
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        const struct rows_options options = {
-                .keys = {.kind = KEYS_FIELD,
-                        .format = {(uint8_t)rows[i].delimiter, 0},
-                        .numbers = rows[i].fields}};
+        const struct rows_options options = {.keys = {.kind = KEYS_FIELD,
+                                                     .format = {(uint8_t)rows[i].delimiter, 0},
+                                                     .numbers = rows[i].fields}};
 
         for (size_t portion = 1; portion < 90; portion += 11) {
             read_rows(r, &options, rows[i].text, portion);
@@ -304,8 +285,7 @@ TEST(invalid_json_is_rejected_with_its_cause_and_column)
             {" 12", "line 1 of t.csv has no JSON object at column 2"},
             {"{\"k\":\"\\ud800\"}", "has an unpaired surrogate"},
     };
-    const struct rows_options options = {
-            .keys = {.kind = KEYS_JSON, .name = "k"}};
+    const struct rows_options options = {.keys = {.kind = KEYS_JSON, .name = "k"}};
     struct result *r = malloc(sizeof(*r));
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
@@ -319,8 +299,7 @@ TEST(invalid_json_is_rejected_with_its_cause_and_column)
 
 TEST(json_is_accepted_up_to_the_depth_that_the_message_states)
 {
-    const struct rows_options options = {
-            .keys = {.kind = KEYS_JSON, .name = "k"}};
+    const struct rows_options options = {.keys = {.kind = KEYS_JSON, .name = "k"}};
     struct result *r = malloc(sizeof(*r));
 
     for (size_t depth = 128; depth <= 129; depth++) {
@@ -348,8 +327,7 @@ struct table {
 
 static void put(struct table *t, const char *text)
 {
-    t->size += (size_t)snprintf(
-            t->text + t->size, sizeof(t->text) - t->size, "%s", text);
+    t->size += (size_t)snprintf(t->text + t->size, sizeof(t->text) - t->size, "%s", text);
     assert_true(t->size < sizeof(t->text));
 }
 
@@ -363,12 +341,10 @@ struct writing {
     const char *end;
 };
 
-static void put_value(
-        struct table *t, const struct writing *w, const char *value)
+static void put_value(struct table *t, const struct writing *w, const char *value)
 {
-    bool is_quoted =
-            !w->never_quotes && (strpbrk(value, "\",;\n\r\\ ") != NULL ||
-                                        prng_below(&t->prng, 3) == 0);
+    bool is_quoted = !w->never_quotes &&
+                     (strpbrk(value, "\",;\n\r\\ ") != NULL || prng_below(&t->prng, 3) == 0);
 
     put(t, w->space);
     put(t, is_quoted ? "\"" : "");
@@ -424,15 +400,13 @@ TEST(any_table_gives_its_keys)
     };
 
     for (struct seeds s = seeds_from(1, 400); seeds_next(&s);) {
-        const struct writing *w =
-                &writings[s.seed % (sizeof(writings) / sizeof(writings[0]))];
+        const struct writing *w = &writings[s.seed % (sizeof(writings) / sizeof(writings[0]))];
         struct rows_options options = csv("k", w->delimiter, w->escape);
         struct table *t = calloc(1, sizeof(*t));
         struct result *r = malloc(sizeof(*r));
 
         write_table(t, w, s.seed);
-        for (size_t portion = 1; portion < t->size + 40;
-                portion = portion * 3) {
+        for (size_t portion = 1; portion < t->size + 40; portion = portion * 3) {
             read_rows(r, &options, t->text, portion);
             assert_string_equal(r->keys, t->keys);
             assert_int_equal(r->rc, ROWS_MORE);
@@ -455,8 +429,7 @@ TEST(a_wrong_key_is_never_silent)
     unsigned right = 0;
 
     for (struct seeds s = seeds_from(1, 2000); seeds_next(&s);) {
-        const struct writing *w =
-                &writings[s.seed % (sizeof(writings) / sizeof(writings[0]))];
+        const struct writing *w = &writings[s.seed % (sizeof(writings) / sizeof(writings[0]))];
         struct rows_options options = csv("k", ',', 0);
         struct table *t = calloc(1, sizeof(*t));
         struct result *r = malloc(sizeof(*r));

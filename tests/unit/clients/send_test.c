@@ -59,9 +59,8 @@ static void take(struct received *r, const struct shuffle_record *record)
 {
     size_t size = strlen(r->text);
 
-    (void)snprintf(r->text + size, sizeof(r->text) - size, "%.*s/%.*s;",
-            (int)record->body.size, (const char *)record->body.data,
-            (int)record->key.size, (const char *)record->key.data);
+    (void)snprintf(r->text + size, sizeof(r->text) - size, "%.*s/%.*s;", (int)record->body.size,
+            (const char *)record->body.data, (int)record->key.size, (const char *)record->key.data);
     r->records++;
     r->bytes += record->body.size;
 }
@@ -78,8 +77,7 @@ static struct received collect(struct peer *p, uint8_t format)
         struct shuffle_records left;
         struct shuffle_record record;
 
-        assert_true(
-                shuffle_wire_decode(SHUFFLE_TAG_DATA, frame.payload, &data));
+        assert_true(shuffle_wire_decode(SHUFFLE_TAG_DATA, frame.payload, &data));
         assert_int_equal(data.stream, 0);
         assert_true(data.first == r.records);
         left = shuffle_records_of(data.records, format, SHUFFLE_RECORD_MAX);
@@ -88,8 +86,7 @@ static struct received collect(struct peer *p, uint8_t format)
         }
         assert_false(left.failed);
         assert_true(r.records == data.first + 1 ||
-                    frame.payload.size + FRAME_HEADER_BYTES <=
-                            SHUFFLE_DATA_FRAME_MAX);
+                    frame.payload.size + FRAME_HEADER_BYTES <= SHUFFLE_DATA_FRAME_MAX);
     }
     assert_int_equal(frame.tag, SHUFFLE_TAG_MARK);
     assert_true(shuffle_wire_decode(SHUFFLE_TAG_MARK, frame.payload, &mark));
@@ -116,8 +113,7 @@ TEST(a_source_attaches_with_its_stage_and_format)
     struct shuffle_wire_attach frame;
     struct peer p;
 
-    options.files.rows.keys =
-            (struct keys_options){.kind = KEYS_FIELD, .field = 2};
+    options.files.rows.keys = (struct keys_options){.kind = KEYS_FIELD, .field = 2};
     peer_start(&p, program, &options);
     peer_expect(&p, SHUFFLE_TAG_ATTACH, &frame);
     assert_int_equal(frame.role, SHUFFLE_ROLE_SOURCE);
@@ -180,10 +176,10 @@ TEST(lines_become_records_in_portions_of_any_size)
         struct send_options options = USUAL;
         size_t size = strlen(row->input);
 
-        options.files.rows.keys = (struct keys_options){
-                .kind = row->key_field == 0 ? KEYS_LINE : KEYS_FIELD,
-                .field = row->key_field,
-                .format.delimiter = (uint8_t)row->delimiter};
+        options.files.rows.keys =
+                (struct keys_options){.kind = row->key_field == 0 ? KEYS_LINE : KEYS_FIELD,
+                        .field = row->key_field,
+                        .format.delimiter = (uint8_t)row->delimiter};
         print_message("  %s\n", row->name);
         for (size_t portion = 1; portion <= size + 1; portion += 3) {
             struct received received;
@@ -193,15 +189,14 @@ TEST(lines_become_records_in_portions_of_any_size)
             for (size_t at = 0; at < size; at += portion) {
                 size_t left = size - at;
 
-                peer_write(
-                        &p, row->input + at, left < portion ? left : portion);
+                peer_write(&p, row->input + at, left < portion ? left : portion);
                 if (portion < size) {
                     (void)poll(NULL, 0, 2); /* so that it is read by itself */
                 }
             }
             peer_close_in(&p);
-            received = collect(&p, row->key_field == 0 ? SHUFFLE_FORMAT_WHOLE
-                                                       : SHUFFLE_FORMAT_KEYED);
+            received =
+                    collect(&p, row->key_field == 0 ? SHUFFLE_FORMAT_WHOLE : SHUFFLE_FORMAT_KEYED);
             assert_string_equal(received.text, row->records);
             expect_success(&p, received.records);
             assert_string_equal(p.errors, "");
@@ -210,8 +205,7 @@ TEST(lines_become_records_in_portions_of_any_size)
 }
 
 /* Sends `input` with these keys; returns the exit code. */
-static int send_text(
-        struct peer *p, const struct keys_options *keys, const char *input)
+static int send_text(struct peer *p, const struct keys_options *keys, const char *input)
 {
     struct send_options options = USUAL;
     struct frame frame;
@@ -228,8 +222,7 @@ static int send_text(
         struct shuffle_wire_mark mark;
 
         assert_int_equal(frame.tag, SHUFFLE_TAG_MARK);
-        assert_true(
-                shuffle_wire_decode(SHUFFLE_TAG_MARK, frame.payload, &mark));
+        assert_true(shuffle_wire_decode(SHUFFLE_TAG_MARK, frame.payload, &mark));
         peer_send_done(p, mark.next);
     }
     return peer_end(p);
@@ -252,34 +245,27 @@ TEST(lines_without_a_key_are_counted_and_invalid_ones_rejected)
         const char *messages;
     } rows[] = {
             {&FIELD, "a,b\na,\n", CLI_EXIT_DONE, ""},
-            {&FIELD, "a,b\na\n\n", CLI_EXIT_DONE,
-                    "2 of 3 lines have no field 2"},
-            {&FIELD, "a;b\na;c\n", CLI_EXIT_NO,
-                    "no line contains the key field 2"},
+            {&FIELD, "a,b\na\n\n", CLI_EXIT_DONE, "2 of 3 lines have no field 2"},
+            {&FIELD, "a;b\na;c\n", CLI_EXIT_NO, "no line contains the key field 2"},
             {&FIELD, "", CLI_EXIT_DONE, ""},
             {&FIELD, "a\xFC,Z\xC3\xBCrich\n", CLI_EXIT_DONE, ""},
             {&FIELD, "a,b\nc,Z\xFCrich\nd,\xFC\n", CLI_EXIT_DONE,
                     "line 2 of standard input is not UTF-8"},
             {&LINE, "\xD0\xA6\nZu\xCC\x88rich\n", CLI_EXIT_DONE,
                     "line 2 of standard input contains decomposed accents"},
-            {&LINE, "a\nZ\xFCrich\n\xFC\n", CLI_EXIT_DONE,
-                    "line 2 of standard input is not UTF-8"},
-            {&FIRST, "a,b\na\n\n", CLI_EXIT_DONE,
-                    "2 of 3 lines have no field 1"},
+            {&LINE, "a\nZ\xFCrich\n\xFC\n", CLI_EXIT_DONE, "line 2 of standard input is not UTF-8"},
+            {&FIRST, "a,b\na\n\n", CLI_EXIT_DONE, "2 of 3 lines have no field 1"},
             {&FIRST, "a;b\n", CLI_EXIT_NO, "no line contains the key field 1"},
             {&NAME, "id,city\n1,a\n", CLI_EXIT_DONE, ""},
-            {&NAME, "id,city\n1,a\n2\n", CLI_EXIT_DONE,
-                    "1 of 2 lines have no field \"city\""},
+            {&NAME, "id,city\n1,a\n2\n", CLI_EXIT_DONE, "1 of 2 lines have no field \"city\""},
             {&NAME, "id,city\n", CLI_EXIT_DONE, ""},
-            {&NAME, "id,city\n1\n", CLI_EXIT_NO,
-                    "no line contains the key field \"city\""},
+            {&NAME, "id,city\n1\n", CLI_EXIT_NO, "no line contains the key field \"city\""},
             {&NAME, "id,town\n1,a\n", CLI_EXIT_NO,
                     "standard input has no column \"city\"; its columns are "
                     "\"id\", \"town\""},
             {&NAME, "id,city\n1,a\n2,\"b\n", CLI_EXIT_NO,
                     "the quote in line 3 of standard input is never closed"},
-            {&JSON, "{\"k\":1}\n\n{\"k\":null}", CLI_EXIT_DONE,
-                    "2 of 3 lines have no field \"k\""},
+            {&JSON, "{\"k\":1}\n\n{\"k\":null}", CLI_EXIT_DONE, "2 of 3 lines have no field \"k\""},
             {&JSON, "{\"k\":1}\n{\"k\":1\n", CLI_EXIT_NO,
                     "line 2 of standard input has invalid JSON at column 7"},
             {&JSON, "{\"k\":1}\n\n{\"k\":[]}\n", CLI_EXIT_NO,
@@ -289,8 +275,7 @@ TEST(lines_without_a_key_are_counted_and_invalid_ones_rejected)
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         struct peer p;
 
-        assert_int_equal(
-                send_text(&p, rows[i].keys, rows[i].input), rows[i].exit);
+        assert_int_equal(send_text(&p, rows[i].keys, rows[i].input), rows[i].exit);
         assert_non_null(strstr(p.errors, rows[i].messages));
         assert_int_equal(p.errors[0] == '\0', rows[i].messages[0] == '\0');
     }
@@ -306,14 +291,13 @@ TEST(a_header_goes_to_every_sink_once)
     struct shuffle_wire_mark mark;
     struct peer p;
 
-    options.files.rows.keys = (struct keys_options){
-            .kind = KEYS_CSV, .name = "city", .format.delimiter = ','};
+    options.files.rows.keys =
+            (struct keys_options){.kind = KEYS_CSV, .name = "city", .format.delimiter = ','};
     start(&p, &options);
     peer_send_state(&p, SHUFFLE_STATE_ATTACHED, "0 5 ");
     peer_input(&p, "\xEF\xBB\xBFid,city\r\n1,\"a\nb\"\r\n");
     peer_expect(&p, SHUFFLE_TAG_DATA, &data);
-    left = shuffle_records_of(
-            data.records, SHUFFLE_FORMAT_HASHED, SHUFFLE_RECORD_MAX);
+    left = shuffle_records_of(data.records, SHUFFLE_FORMAT_HASHED, SHUFFLE_RECORD_MAX);
     for (char vnode = 0; vnode <= 5; vnode += 5) {
         const char hash[8] = {vnode};
 
@@ -351,8 +335,7 @@ static void make_file(char *path, size_t lines, size_t bytes)
 }
 
 /* Starts a source of the same file, once or twice. */
-static void start_files(
-        struct peer *p, peer_program *run, char *path, size_t times)
+static void start_files(struct peer *p, peer_program *run, char *path, size_t times)
 {
     char *files[] = {path, path};
     struct send_options options = USUAL;
@@ -390,8 +373,7 @@ static void expect_long_lines(size_t bytes, uint32_t record_max)
     start_files(&p, program, path, 1);
     if (record_max > 0) {
         p.node.frame_max = SHUFFLE_DATA_HEAD_BYTES + SHUFFLE_RECORD_MAX + 1;
-        peer_send(&p, SHUFFLE_TAG_GRANT,
-                &(struct shuffle_wire_grant){.record_max = record_max});
+        peer_send(&p, SHUFFLE_TAG_GRANT, &(struct shuffle_wire_grant){.record_max = record_max});
     }
     attach(&p);
     received = collect(&p, SHUFFLE_FORMAT_WHOLE);
@@ -435,8 +417,8 @@ TEST(no_input_is_read_before_the_source_is_attached)
 
     start(&p, &USUAL);
     peer_input(&p, "a\n");
-    peer_send_state(&p, SHUFFLE_STATE_WAITING,
-            "waiting for a sink of stage words: no node has one");
+    peer_send_state(
+            &p, SHUFFLE_STATE_WAITING, "waiting for a sink of stage words: no node has one");
     peer_expect_silence(p.node.fd, 50);
     attach(&p);
     expect_records(&p, 1);
@@ -463,8 +445,7 @@ TEST(the_wait_for_sinks_ends_at_the_deadline)
 /* The reason comes from another node. */
 TEST(the_reason_for_a_wait_is_printed_with_escapes)
 {
-    expect_timeout("node 2 cannot be reached: \033[2J",
-            "cannot be reached: \\x1b[2J\n");
+    expect_timeout("node 2 cannot be reached: \033[2J", "cannot be reached: \\x1b[2J\n");
 }
 
 static int wait_unseen(struct client *client, const void *options)
@@ -500,8 +481,7 @@ TEST(a_long_wait_without_a_terminal_is_reported_once)
 
 static int wait_for_changing_reasons(struct client *client, const void *options)
 {
-    static const char *const reasons[] = {
-            "no sink", "no sink", "one sink", "one sink"};
+    static const char *const reasons[] = {"no sink", "no sink", "one sink", "one sink"};
     struct progress p;
 
     (void)client;
@@ -543,8 +523,7 @@ static int count_on_terminal(struct client *client, const void *options)
         uint64_t records = ms < 3000 ? ms : 3000; /* 1,000/s, and then none */
         const char *waits;
 
-        if (!progress_is_due(&p, ms, records) ||
-                progress_is_due(&p, ms + 1, records)) {
+        if (!progress_is_due(&p, ms, records) || progress_is_due(&p, ms + 1, records)) {
             return 2;
         }
         waits = progress_is_stalled(&p) ? "waiting for node 2" : "";
@@ -642,8 +621,7 @@ static void start_report(struct peer *p, const char *input)
 
 static void send_sinks(struct peer *p, const char *json)
 {
-    peer_send(p, SHUFFLE_TAG_RESULT,
-            &(struct shuffle_wire_result){.json = bytes_text(json)});
+    peer_send(p, SHUFFLE_TAG_RESULT, &(struct shuffle_wire_result){.json = bytes_text(json)});
 }
 
 TEST(a_report_counts_records_and_names_the_sinks)
@@ -654,8 +632,7 @@ TEST(a_report_counts_records_and_names_the_sinks)
     expect_records(&p, 2);
     send_sinks(&p, "[{\"node\":\"2\"}]");
     expect_success(&p, 2);
-    assert_non_null(
-            strstr(p.output, "{\"records\":2,\"bytes\":5,\"seconds\":0,"));
+    assert_non_null(strstr(p.output, "{\"records\":2,\"bytes\":5,\"seconds\":0,"));
     assert_non_null(strstr(p.output, "\"confirmed\":2,"
                                      "\"committed_records\":null,"
                                      "\"committed_epoch\":null,"
@@ -672,8 +649,7 @@ TEST(an_unreadable_report_of_sinks_is_an_error)
         start_report(&p, "");
         send_sinks(&p, reports[i]);
         peer_send_done(&p, 0);
-        peer_expect_end(&p, CLI_EXIT_NO,
-                "weft: cannot parse the node's report of the sinks\n");
+        peer_expect_end(&p, CLI_EXIT_NO, "weft: cannot parse the node's report of the sinks\n");
         assert_non_null(strstr(p.output, "\"sinks\":[]}"));
     }
 }
@@ -742,8 +718,7 @@ TEST(a_signal_sends_fail_and_sets_the_exit_code)
     }
     assert_int_equal(frame.tag, SHUFFLE_TAG_FAIL);
     peer_send_fail(&p, SHUFFLE_FAIL_SOURCE_LOST, 7, "whatever");
-    peer_expect_error(
-            &p, CLI_EXIT_SIGNAL + SIGINT, " records sent were confirmed\n");
+    peer_expect_error(&p, CLI_EXIT_SIGNAL + SIGINT, " records sent were confirmed\n");
     assert_memory_equal(p.errors, "weft: interrupted; 7 of ", 24);
     assert_null(strstr(p.errors, "whatever"));
     (void)unlink(path);
@@ -818,8 +793,7 @@ static void start_raw(struct peer *p, const void *input, size_t size)
 
 TEST(raw_records_go_to_the_named_node)
 {
-    static const uint8_t input[] = {
-            9, 0, 0, 0, 3, 0, 0, 0, 'a', 'b', 'c', 1, 0, 0, 0, 0, 0, 0, 0};
+    static const uint8_t input[] = {9, 0, 0, 0, 3, 0, 0, 0, 'a', 'b', 'c', 1, 0, 0, 0, 0, 0, 0, 0};
     struct shuffle_records left;
     struct shuffle_record record;
     struct shuffle_wire_data data;
@@ -828,8 +802,7 @@ TEST(raw_records_go_to_the_named_node)
 
     start_raw(&p, input, sizeof(input));
     peer_expect(&p, SHUFFLE_TAG_DATA, &data);
-    left = shuffle_records_of(
-            data.records, SHUFFLE_FORMAT_LAMINAR, SHUFFLE_RECORD_MAX);
+    left = shuffle_records_of(data.records, SHUFFLE_FORMAT_LAMINAR, SHUFFLE_RECORD_MAX);
     assert_true(shuffle_records_next(&left, &record));
     assert_true(record.peer == 42 && record.vnode == 9);
     assert_true(bytes_equal_text(record.body, "abc"));

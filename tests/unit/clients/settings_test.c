@@ -25,8 +25,7 @@ static const struct cli *parse(struct parsed *parsed, const char *line)
     struct error err;
 
     (void)strcpy(parsed->text, line);
-    for (char *word = strtok(parsed->text, " "); word != NULL;
-            word = strtok(NULL, " ")) {
+    for (char *word = strtok(parsed->text, " "); word != NULL; word = strtok(NULL, " ")) {
         parsed->words[count] = word;
         count++;
     }
@@ -60,13 +59,9 @@ TEST(the_socket_flag_overrides_the_variable_and_the_settings)
     assert_int_equal(setenv("WEFT_NODE_SOCKET", "/of/env", 1), 0);
     assert_int_equal(settings_socket(parse(&p, "weft info"), path), 0);
     assert_string_equal(path, "/of/env");
-    assert_int_equal(
-            settings_socket(
-                    parse(&p, "weft info -s node.socket=/of/set"), path),
-            0);
+    assert_int_equal(settings_socket(parse(&p, "weft info -s node.socket=/of/set"), path), 0);
     assert_string_equal(path, "/of/set");
-    (void)snprintf(line, sizeof(line),
-            "weft info -s node.socket=/of/set -S /of/flag -c %s", file);
+    (void)snprintf(line, sizeof(line), "weft info -s node.socket=/of/set -S /of/flag -c %s", file);
     assert_int_equal(settings_socket(parse(&p, line), path), 0);
     assert_string_equal(path, "/of/flag");
 
@@ -91,8 +86,7 @@ TEST(quotes_around_paths_in_variables_are_removed)
     assert_int_equal(settings_socket(parse(&p, "weft info"), path), 0);
     assert_string_equal(path, "/of/env");
     assert_int_equal(setenv("WEFT_NODE_SOCKET", "~/env", 1), 0);
-    assert_int_equal(
-            settings_socket(parse(&p, "weft info"), path), CLI_EXIT_USAGE);
+    assert_int_equal(settings_socket(parse(&p, "weft info"), path), CLI_EXIT_USAGE);
 
     assert_int_equal(unsetenv("WEFT_NODE_SOCKET"), 0);
     assert_int_equal(unsetenv("WEFT_CONFIG"), 0);
@@ -102,8 +96,7 @@ TEST(quotes_around_paths_in_variables_are_removed)
 TEST(a_missing_config_file_is_a_mistake)
 {
     struct parsed p;
-    struct settings *s =
-            settings_open(parse(&p, "weft run -c /nowhere/weft.ini"), NULL);
+    struct settings *s = settings_open(parse(&p, "weft run -c /nowhere/weft.ini"), NULL);
 
     assert_int_equal(s->report.mistakes, 1);
     assert_non_null(strstr(conf_report_text(&s->report), "/nowhere/weft.ini"));
@@ -158,8 +151,7 @@ static int check_user_paths(void)
     struct error err;
 
     (void)setenv("XDG_RUNTIME_DIR", "/run/user/54321", 1);
-    if (socket_path("", path, &err) != 0 ||
-            strcmp(path, "/run/user/54321/weft.sock") != 0) {
+    if (socket_path("", path, &err) != 0 || strcmp(path, "/run/user/54321/weft.sock") != 0) {
         return 1;
     }
     (void)unsetenv("XDG_RUNTIME_DIR");
@@ -173,12 +165,10 @@ static int check_user_paths(void)
             socket_path_check(path, &err) != 0) {
         return 4;
     }
-    if (chmod("/tmp/weft-54321", 0755) != 0 ||
-            socket_path_check(path, &err) != ERR_DENIED) {
+    if (chmod("/tmp/weft-54321", 0755) != 0 || socket_path_check(path, &err) != ERR_DENIED) {
         return 5; /* readable for others */
     }
-    if (rmdir("/tmp/weft-54321") != 0 ||
-            symlink("/tmp", "/tmp/weft-54321") != 0 ||
+    if (rmdir("/tmp/weft-54321") != 0 || symlink("/tmp", "/tmp/weft-54321") != 0 ||
             socket_path_check(path, &err) != ERR_DENIED ||
             socket_path_prepare(path, SOCKET_GROUP_NONE, &err) != ERR_DENIED) {
         return 6; /* a symbolic link */
@@ -203,9 +193,8 @@ TEST(align_timeout_with_a_mistake_is_the_default)
     char file[] = "/tmp/weft-ini-XXXXXX";
     struct parsed p;
 
-    assert_true(
-            settings_align_timeout_ms(parse(&p,
-                    "weft barrier -s checkpoint.align_timeout=3s")) == 3000);
+    assert_true(settings_align_timeout_ms(
+                        parse(&p, "weft barrier -s checkpoint.align_timeout=3s")) == 3000);
     make_file(file, "[checkpoint]\nalign_timeout = soon\n[gossip]\nphi = x\n");
     assert_int_equal(setenv("WEFT_CONFIG", file, 1), 0);
     assert_true(settings_align_timeout_ms(parse(&p, "weft barrier")) == 8000);

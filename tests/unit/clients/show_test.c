@@ -47,8 +47,7 @@ TEST(numbers_are_formatted_for_people)
     for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
         char text[FORMAT_TEXT_BYTES];
 
-        assert_string_equal(
-                numbers[i].format(numbers[i].value, text), numbers[i].text);
+        assert_string_equal(numbers[i].format(numbers[i].value, text), numbers[i].text);
     }
 }
 
@@ -71,8 +70,8 @@ static FILE *open_text(void)
     return out;
 }
 
-static void show(show_view *view, const char *json,
-        const struct columns_style *style, char text[static TEXT_BYTES])
+static void show(show_view *view, const char *json, const struct columns_style *style,
+        char text[static TEXT_BYTES])
 {
     FILE *out = open_text();
 
@@ -128,57 +127,54 @@ TEST(control_characters_are_printed_as_escapes)
     assert_string_equal(text, "a\\x1b[2Jb\\x0a\\x7f\\x9b");
 }
 
-static const char members[] =
-        "[{\"id\":\"1\",\"gossip_id\":\"node-1\",\"generation\":\"5\","
-        "\"gossip_addr\":\"127.0.0.1:7741\",\"protocol\":null,"
-        "\"name\":\"a\",\"state\":"
-        "\"active\",\"version\":\"0.1.0\",\"live\":true,\"self\":true,"
-        "\"shuffle_addr\":\"127.0.0.1:7742\",\"phi\":null,"
-        "\"last_heard_ms\":null,\"keys\":9,\"max_version\":\"12\"},"
-        "{\"id\":null,\"gossip_id\":\"stranger\",\"generation\":\"1\","
-        "\"gossip_addr\":\"127.0.0.1:9000\",\"protocol\":\"v0\","
-        "\"name\":null,\"state\":null,"
-        "\"version\":null,\"live\":false,\"self\":false,"
-        "\"shuffle_addr\":null,\"phi\":12.5,\"last_heard_ms\":6250,"
-        "\"keys\":0,\"max_version\":\"0\"}]";
+static const char members[] = "[{\"id\":\"1\",\"gossip_id\":\"node-1\",\"generation\":\"5\","
+                              "\"gossip_addr\":\"127.0.0.1:7741\",\"protocol\":null,"
+                              "\"name\":\"a\",\"state\":"
+                              "\"active\",\"version\":\"0.1.0\",\"live\":true,\"self\":true,"
+                              "\"shuffle_addr\":\"127.0.0.1:7742\",\"phi\":null,"
+                              "\"last_heard_ms\":null,\"keys\":9,\"max_version\":\"12\"},"
+                              "{\"id\":null,\"gossip_id\":\"stranger\",\"generation\":\"1\","
+                              "\"gossip_addr\":\"127.0.0.1:9000\",\"protocol\":\"v0\","
+                              "\"name\":null,\"state\":null,"
+                              "\"version\":null,\"live\":false,\"self\":false,"
+                              "\"shuffle_addr\":null,\"phi\":12.5,\"last_heard_ms\":6250,"
+                              "\"keys\":0,\"max_version\":\"0\"}]";
 
 TEST(a_member_with_missing_fields_is_a_complete_row)
 {
     char text[TEXT_BYTES];
 
     show(show_members, members, &plain, text);
-    assert_string_equal(text,
-            "ID  NAME      STATE   LIVE  HEARD    PHI  SHUFFLE         GOSSIP  "
-            "        SYN  VERSION  KEYS\n"
-            " 1  a         active  yes    self      -  127.0.0.1:7742  "
-            "127.0.0.1:7741  -    0.1.0       9\n"
-            " -  stranger  dead    no    6.2 s  12.50  -               "
-            "127.0.0.1:9000  v0   -           0\n");
+    assert_string_equal(text, "ID  NAME      STATE   LIVE  HEARD    PHI  SHUFFLE         GOSSIP  "
+                              "        SYN  VERSION  KEYS\n"
+                              " 1  a         active  yes    self      -  127.0.0.1:7742  "
+                              "127.0.0.1:7741  -    0.1.0       9\n"
+                              " -  stranger  dead    no    6.2 s  12.50  -               "
+                              "127.0.0.1:9000  v0   -           0\n");
 }
 
-static const char info[] =
-        "{\"id\":\"1\",\"name\":\"a\",\"cluster\":\"default\","
-        "\"generation\":\"5\",\"version\":\"0.1.0\",\"state\":\"active\","
-        "\"uptime_ms\":61000,\"leader\":\"1\",\"gossip\":{\"addr\":"
-        "\"127.0.0.1:7741\",\"dialect\":\"plain\",\"protocol\":\"auto\","
-        "\"rounds\":122,\"live\":2,\"dead\":0,\"deaths\":0,\"resets\":3,"
-        "\"sent\":{\"packets\":1204,\"bytes\":2048},"
-        "\"received\":{\"packets\":1,\"bytes\":1},"
-        "\"syns_sent\":{\"v0\":12,\"v1\":1190},"
-        "\"syns_received\":{\"v0\":1,\"v1\":0},"
-        "\"dropped\":{\"truncated\":0,\"foreign_cluster\":3,\"junk\":1000}},"
-        "\"shuffle\":{\"addr\":\"127.0.0.1:7742\",\"connections\":0,"
-        "\"sent\":{\"frames\":0,\"bytes\":0},\"received\":{\"frames\":0,"
-        "\"bytes\":0},\"dropped\":{\"hello\":0},\"peers\":[]},\"stages\":[{"
-        "\"name\":\"words\",\"sources\":1,\"sinks\":0,\"placement\":[\"1\","
-        "\"2\"],\"records_in\":1000,\"records_out\":0,\"bytes_in\":1024,"
-        "\"bytes_out\":0,\"waiting_bytes\":0,"
-        "\"longest_without_credit_ms\":250}],\"checkpoint\":{\"epoch\":null,"
-        "\"checkpoint_id\":null,\"last_outcome\":null,"
-        "\"last_duration_us\":null},\"memory\":{\"queued_bytes\":0,"
-        "\"budget_bytes\":134217728,\"remote_bytes\":0,"
-        "\"max_remote_bytes\":67108864},\"loop\":{\"longest_turn_us\":85,"
-        "\"latest_round_ms\":0}}";
+static const char info[] = "{\"id\":\"1\",\"name\":\"a\",\"cluster\":\"default\","
+                           "\"generation\":\"5\",\"version\":\"0.1.0\",\"state\":\"active\","
+                           "\"uptime_ms\":61000,\"leader\":\"1\",\"gossip\":{\"addr\":"
+                           "\"127.0.0.1:7741\",\"dialect\":\"plain\",\"protocol\":\"auto\","
+                           "\"rounds\":122,\"live\":2,\"dead\":0,\"deaths\":0,\"resets\":3,"
+                           "\"sent\":{\"packets\":1204,\"bytes\":2048},"
+                           "\"received\":{\"packets\":1,\"bytes\":1},"
+                           "\"syns_sent\":{\"v0\":12,\"v1\":1190},"
+                           "\"syns_received\":{\"v0\":1,\"v1\":0},"
+                           "\"dropped\":{\"truncated\":0,\"foreign_cluster\":3,\"junk\":1000}},"
+                           "\"shuffle\":{\"addr\":\"127.0.0.1:7742\",\"connections\":0,"
+                           "\"sent\":{\"frames\":0,\"bytes\":0},\"received\":{\"frames\":0,"
+                           "\"bytes\":0},\"dropped\":{\"hello\":0},\"peers\":[]},\"stages\":[{"
+                           "\"name\":\"words\",\"sources\":1,\"sinks\":0,\"placement\":[\"1\","
+                           "\"2\"],\"records_in\":1000,\"records_out\":0,\"bytes_in\":1024,"
+                           "\"bytes_out\":0,\"waiting_bytes\":0,"
+                           "\"longest_without_credit_ms\":250}],\"checkpoint\":{\"epoch\":null,"
+                           "\"checkpoint_id\":null,\"last_outcome\":null,"
+                           "\"last_duration_us\":null},\"memory\":{\"queued_bytes\":0,"
+                           "\"budget_bytes\":134217728,\"remote_bytes\":0,"
+                           "\"max_remote_bytes\":67108864},\"loop\":{\"longest_turn_us\":85,"
+                           "\"latest_round_ms\":0}}";
 
 TEST(info_omits_empty_sections_and_counters)
 {
@@ -212,10 +208,9 @@ TEST(info_shows_what_encryption_has_dropped)
             "\"dropped\":{\"unencrypted\":0,\"unknown_key\":7,"
             "\"forged\":1200}}}}",
             &plain, text);
-    assert_non_null(
-            strstr(text, "           dropped  1 udp_full\n"
-                         "encryption key 916cbd839ebdf384\n"
-                         "           dropped  7 unknown_key, 1,200 forged\n"));
+    assert_non_null(strstr(text, "           dropped  1 udp_full\n"
+                                 "encryption key 916cbd839ebdf384\n"
+                                 "           dropped  7 unknown_key, 1,200 forged\n"));
 }
 
 static void show_checkpoint_of(const char *checkpoint, char text[TEXT_BYTES])
@@ -236,8 +231,7 @@ TEST(a_stage_lists_all_its_sink_nodes)
 
     (void)strcpy(json, first);
     for (int i = 0; i < 20; i++) {
-        size += (size_t)snprintf(
-                json + size, sizeof(json) - size, ",\"%s\"", id);
+        size += (size_t)snprintf(json + size, sizeof(json) - size, ",\"%s\"", id);
     }
     (void)snprintf(json + size, sizeof(json) - size, ",\"2\"]}]}");
     show(show_info, json, &plain, text);
@@ -259,9 +253,8 @@ TEST(info_shows_the_latest_checkpoint)
                        "\"last_reason\":\"node 3 is dead\","
                        "\"suspended\":[\"3\",\"4\"]}",
             text);
-    assert_non_null(strstr(text,
-            "checkpoint epoch 6 aborted in 2.1 ms, the next is running\n"
-            "           node 3 is dead\n"));
+    assert_non_null(strstr(text, "checkpoint epoch 6 aborted in 2.1 ms, the next is running\n"
+                                 "           node 3 is dead\n"));
     assert_non_null(strstr(text, "           left out: nodes 3, 4\n"));
     show_checkpoint_of("{\"last_outcome\":null,\"running\":true}", text);
     assert_non_null(strstr(text, "checkpoint the first one is running\n"));
@@ -296,10 +289,9 @@ TEST(members_drop_columns_to_fit_a_terminal)
             "\"shuffle_addr\":\"192.168.100.117:7742\","
             "\"version\":\"0.2.0\"}]",
             &narrow, text);
-    assert_string_equal(text,
-            "        ID  NAME               STATE   LIVE    HEARD  GOSSIP\n"
-            "4294967295  weaver-17.example  active  yes   12m 34s  "
-            "192.168.100.117:7741\n");
+    assert_string_equal(text, "        ID  NAME               STATE   LIVE    HEARD  GOSSIP\n"
+                              "4294967295  weaver-17.example  active  yes   12m 34s  "
+                              "192.168.100.117:7741\n");
 }
 
 TEST(a_suspended_member_is_shown)
@@ -314,30 +306,28 @@ TEST(a_suspended_member_is_shown)
     assert_non_null(strstr(text, " 3  c     suspended  yes"));
 }
 
-static const char ledger[] =
-        "[{\"epoch\":\"6\",\"leader\":\"1\",\"outcome\":null,"
-        "\"reason\":null,\"participants_count\":3,\"parked_bytes\":0,"
-        "\"last_acked\":null,\"age_ms\":40,\"marked_us\":85,"
-        "\"aligned_us\":null,\"written_us\":null,\"acked_us\":null,"
-        "\"decided_us\":null,\"known_us\":null},"
-        "{\"epoch\":\"5\",\"leader\":\"1\",\"outcome\":\"aborted\","
-        "\"reason\":\"no word from node 3\",\"participants_count\":3,"
-        "\"parked_bytes\":2048,\"last_acked\":\"2\",\"age_ms\":9000,"
-        "\"marked_us\":85,\"aligned_us\":900,\"written_us\":1290,"
-        "\"acked_us\":1300,\"decided_us\":8000000,\"known_us\":8000001}]";
+static const char ledger[] = "[{\"epoch\":\"6\",\"leader\":\"1\",\"outcome\":null,"
+                             "\"reason\":null,\"participants_count\":3,\"parked_bytes\":0,"
+                             "\"last_acked\":null,\"age_ms\":40,\"marked_us\":85,"
+                             "\"aligned_us\":null,\"written_us\":null,\"acked_us\":null,"
+                             "\"decided_us\":null,\"known_us\":null},"
+                             "{\"epoch\":\"5\",\"leader\":\"1\",\"outcome\":\"aborted\","
+                             "\"reason\":\"no word from node 3\",\"participants_count\":3,"
+                             "\"parked_bytes\":2048,\"last_acked\":\"2\",\"age_ms\":9000,"
+                             "\"marked_us\":85,\"aligned_us\":900,\"written_us\":1290,"
+                             "\"acked_us\":1300,\"decided_us\":8000000,\"known_us\":8000001}]";
 
 TEST(checkpoints_are_rows_step_by_step)
 {
     char text[TEXT_BYTES];
 
     show(show_checkpoints, ledger, &plain, text);
-    assert_string_equal(text,
-            "EPOCH  LEADER  OUTCOME    AGE  NODES  MARKED  ALIGNED  WRITTEN   "
-            "ACKED  DECIDED  KNOWN   PARKED  LAST  REASON\n"
-            "    6       1  running  40 ms      3   85 us        -        -    "
-            "   -        -      -      0 B     -  -\n"
-            "    5       1  aborted  9.0 s      3   85 us   900 us   1.2 ms  "
-            "1.3 ms    8.0 s  8.0 s  2.0 KiB     2  no word from node 3\n");
+    assert_string_equal(text, "EPOCH  LEADER  OUTCOME    AGE  NODES  MARKED  ALIGNED  WRITTEN   "
+                              "ACKED  DECIDED  KNOWN   PARKED  LAST  REASON\n"
+                              "    6       1  running  40 ms      3   85 us        -        -    "
+                              "   -        -      -      0 B     -  -\n"
+                              "    5       1  aborted  9.0 s      3   85 us   900 us   1.2 ms  "
+                              "1.3 ms    8.0 s  8.0 s  2.0 KiB     2  no word from node 3\n");
 }
 
 /* A node of another version may send other fields. */
@@ -369,10 +359,9 @@ TEST(an_error_cut_inside_a_character_is_valid_json)
     report_free(report);
 }
 
-#define MEMBER(id, state, live, more)                                          \
-    "{\"id\":\"" id "\",\"gossip_id\":\"node-" id "\",\"name\":\"n" id         \
-    "\",\"gossip_addr\":\"10.0.0." id ":7741\",\"state\":\"" state             \
-    "\",\"live\":" live more "}"
+#define MEMBER(id, state, live, more)                                                              \
+    "{\"id\":\"" id "\",\"gossip_id\":\"node-" id "\",\"name\":\"n" id                             \
+    "\",\"gossip_addr\":\"10.0.0." id ":7741\",\"state\":\"" state "\",\"live\":" live more "}"
 
 TEST(missing_members_are_named_with_the_reason)
 {
@@ -391,9 +380,8 @@ TEST(missing_members_are_named_with_the_reason)
                     "0 of 4 members are active and live; node 2 (n2, "
                     "10.0.0.2:7741) is not live: it has stopped or is still "
                     "starting (last heard 18 ms ago)"},
-            {"[" MEMBER("2", "active", "true",
-                     ",\"suspended\":true") "," MEMBER("3", "joining", "true",
-                     "") "," MEMBER("4", "left", "false", "") "]",
+            {"[" MEMBER("2", "active", "true", ",\"suspended\":true") "," MEMBER(
+                     "3", "joining", "true", "") "," MEMBER("4", "left", "false", "") "]",
                     "0 of 4 members are active and live; node 2 (n2, "
                     "10.0.0.2:7741) is suspended; node 3 (n3, 10.0.0.3:7741) "
                     "is joining"},

@@ -28,9 +28,8 @@ static int growth(uint64_t ms)
     (void)stdout_open(&out);
     (void)dup2(saved, STDOUT_FILENO);
     for (uint64_t i = 0; i < PIECES; i++) {
-        assert_int_equal(stdout_write(&out, bytes_of(piece, PIECE_BYTES),
-                                 ms * i / PIECES),
-                PIECE_BYTES);
+        assert_int_equal(
+                stdout_write(&out, bytes_of(piece, PIECE_BYTES), ms * i / PIECES), PIECE_BYTES);
         assert_int_equal(read(fds[0], piece, PIECE_BYTES), PIECE_BYTES);
     }
     size = fcntl(fds[0], F_GETPIPE_SZ) - size;

@@ -47,13 +47,12 @@ FIXTURE_TEST(a_malformed_flag_is_a_mistake)
     flag(f, "node.name");
     flag(f, "gossip.fanot=3");
     flag(f, "gossip.fanout=0");
-    fixture_expect(f,
-            "flag: \"node.name\" must be section.key=value, as in "
-            "gossip.interval=250ms\n"
-            "flag: gossip.fanot: there is no such setting; the nearest is "
-            "gossip.fanout\n"
-            "flag: gossip.fanout: \"0\" must be a whole number between 1 and "
-            "16\n");
+    fixture_expect(f, "flag: \"node.name\" must be section.key=value, as in "
+                      "gossip.interval=250ms\n"
+                      "flag: gossip.fanot: there is no such setting; the nearest is "
+                      "gossip.fanout\n"
+                      "flag: gossip.fanout: \"0\" must be a whole number between 1 and "
+                      "16\n");
 }
 
 FIXTURE_TEST(an_open_port_is_rejected_unless_allowed)
@@ -87,8 +86,8 @@ FIXTURE_TEST(an_open_port_is_rejected_unless_allowed)
 
 TEST(a_loopback_port_needs_no_permission)
 {
-    static const char *const binds[] = {"gossip.bind=127.0.0.1:0",
-            "gossip.bind=127.3.2.1:7741", "gossip.bind=[::1]:7741"};
+    static const char *const binds[] = {
+            "gossip.bind=127.0.0.1:0", "gossip.bind=127.3.2.1:7741", "gossip.bind=[::1]:7741"};
 
     for (size_t i = 0; i < sizeof(binds) / sizeof(binds[0]); i++) {
         struct fixture *f = fixture_open();
@@ -123,10 +122,9 @@ FIXTURE_TEST(a_loopback_address_with_remote_seeds_is_a_mistake)
     flag(f, "gossip.bind=[::]:7741");
     flag(f, "security.insecure=yes");
     conf_check(&f->conf, &f->report);
-    fixture_expect(f,
-            "default: shuffle.bind: \"127.0.0.1:7742\" is a loopback "
-            "address but gossip.bind is not, so other nodes would find this "
-            "node and be unable to connect; bind to [::]:7742\n");
+    fixture_expect(f, "default: shuffle.bind: \"127.0.0.1:7742\" is a loopback "
+                      "address but gossip.bind is not, so other nodes would find this "
+                      "node and be unable to connect; bind to [::]:7742\n");
     conf_report_close(&f->report);
 
     flag(f, "shuffle.advertise=10.5.0.9:7742"); /* a proxy forwards them */
@@ -184,8 +182,7 @@ TEST(a_conflict_is_reported_at_the_latest_origin)
         fixture_parse(f, ROWS[i].text);
         conf_check(&f->conf, &f->report);
         assert_int_equal(f->report.mistakes, 1);
-        assert_memory_equal(conf_report_text(&f->report), ROWS[i].report,
-                strlen(ROWS[i].report));
+        assert_memory_equal(conf_report_text(&f->report), ROWS[i].report, strlen(ROWS[i].report));
         fixture_close(f);
     }
 }
@@ -194,9 +191,8 @@ FIXTURE_TEST(a_repeated_peer_and_the_own_id_are_mistakes)
 {
     struct fixture *f = *state;
 
-    fixture_parse(f,
-            "[node]\nid = 7\n[shuffle]\npeer = 8@10.0.0.8:1\n"
-            "peer = 9@10.0.0.9:1\npeer = 8@10.0.0.8:2\npeer = 7@10.0.0.7:1\n");
+    fixture_parse(f, "[node]\nid = 7\n[shuffle]\npeer = 8@10.0.0.8:1\n"
+                     "peer = 9@10.0.0.9:1\npeer = 8@10.0.0.8:2\npeer = 7@10.0.0.7:1\n");
     conf_check(&f->conf, &f->report);
     fixture_expect(f, "t.ini:6: shuffle.peer: node 8 is listed twice\n"
                       "t.ini:7: shuffle.peer: node 7 is this node itself\n");

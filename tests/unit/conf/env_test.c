@@ -8,12 +8,10 @@ enum {
     VARIABLES = 4,
 };
 
-static struct fixture *read_env(
-        const char *first, const char *second, const char *third)
+static struct fixture *read_env(const char *first, const char *second, const char *third)
 {
     struct fixture *f = fixture_open();
-    char *variables[VARIABLES] = {
-            (char *)first, (char *)second, (char *)third, NULL};
+    char *variables[VARIABLES] = {(char *)first, (char *)second, (char *)third, NULL};
 
     conf_read_env(&f->conf, variables, &f->report);
     return f;
@@ -32,19 +30,19 @@ TEST(every_setting_has_its_variable)
         (void)conf_variable(setting, name);
         print_message("%s\n", name);
         (void)snprintf(variable, sizeof(variable), "%s=\x01", name);
-        (void)snprintf(expected, sizeof(expected), "env %s: %s.%s: the value ",
-                name, setting->section, setting->key);
+        (void)snprintf(expected, sizeof(expected), "env %s: %s.%s: the value ", name,
+                setting->section, setting->key);
         f = read_env(variable, NULL, NULL);
-        assert_ptr_equal(strstr(conf_report_text(&f->report), expected),
-                conf_report_text(&f->report));
+        assert_ptr_equal(
+                strstr(conf_report_text(&f->report), expected), conf_report_text(&f->report));
         fixture_close(f);
 
         (void)snprintf(variable, sizeof(variable), "%s_FILE=/", name);
-        (void)snprintf(expected, sizeof(expected), "env %s_FILE: %s.%s: \"/\" ",
-                name, setting->section, setting->key);
+        (void)snprintf(expected, sizeof(expected), "env %s_FILE: %s.%s: \"/\" ", name,
+                setting->section, setting->key);
         f = read_env(variable, NULL, NULL);
-        assert_ptr_equal(strstr(conf_report_text(&f->report), expected),
-                conf_report_text(&f->report));
+        assert_ptr_equal(
+                strstr(conf_report_text(&f->report), expected), conf_report_text(&f->report));
         fixture_close(f);
     }
 }
@@ -80,24 +78,20 @@ FIXTURE_TEST(an_empty_variable_empties_a_list)
 
 TEST(an_unknown_variable_is_a_mistake_with_the_nearest)
 {
-    struct fixture *f = read_env(
-            "WEFT_GOSIP_BIND=127.0.0.1:1", "WEFT_CONFG=x", "WEFT_SEED=a:1");
+    struct fixture *f = read_env("WEFT_GOSIP_BIND=127.0.0.1:1", "WEFT_CONFG=x", "WEFT_SEED=a:1");
 
-    fixture_expect(f,
-            "env WEFT_GOSIP_BIND: there is no such setting; the nearest is "
-            "WEFT_GOSSIP_BIND\n"
-            "env WEFT_CONFG: there is no such setting; the nearest is "
-            "WEFT_CONFIG\n"
-            "env WEFT_SEED: there is no such setting; the nearest is "
-            "WEFT_CLUSTER_SEED\n");
+    fixture_expect(f, "env WEFT_GOSIP_BIND: there is no such setting; the nearest is "
+                      "WEFT_GOSSIP_BIND\n"
+                      "env WEFT_CONFG: there is no such setting; the nearest is "
+                      "WEFT_CONFIG\n"
+                      "env WEFT_SEED: there is no such setting; the nearest is "
+                      "WEFT_CLUSTER_SEED\n");
     fixture_close(f);
 
-    f = read_env(
-            "WEFT_BIND=127.0.0.1:1", "WEFT_SHUFFLE_RECONNECT_MIX=1s", NULL);
-    fixture_expect(f,
-            "env WEFT_BIND: there is no such setting; weft(1) lists them all\n"
-            "env WEFT_SHUFFLE_RECONNECT_MIX: there is no such setting; weft(1) "
-            "lists them all\n");
+    f = read_env("WEFT_BIND=127.0.0.1:1", "WEFT_SHUFFLE_RECONNECT_MIX=1s", NULL);
+    fixture_expect(f, "env WEFT_BIND: there is no such setting; weft(1) lists them all\n"
+                      "env WEFT_SHUFFLE_RECONNECT_MIX: there is no such setting; weft(1) "
+                      "lists them all\n");
     fixture_close(f);
 }
 
@@ -119,10 +113,9 @@ static long warning_bytes(const char *variable)
 
 TEST(a_variable_that_resembles_no_setting_gets_only_a_warning)
 {
-    static const char *const unknown[] = {"WEFT_HOME=/opt/weft",
-            "WEFT_=", "WEFT_VERSION=1", "WEFT_GOSSIP_PORT=7741", "WEFT_PORTS=1",
-            "WEFT_SERVICE=1", "WEFT_NODE_ID_PORT_X=1", "WEFT_X=_SERVICE_",
-            "WEFT_Y=_PORT=://"};
+    static const char *const unknown[] = {"WEFT_HOME=/opt/weft", "WEFT_=", "WEFT_VERSION=1",
+            "WEFT_GOSSIP_PORT=7741", "WEFT_PORTS=1", "WEFT_SERVICE=1", "WEFT_NODE_ID_PORT_X=1",
+            "WEFT_X=_SERVICE_", "WEFT_Y=_PORT=://"};
 
     for (size_t i = 0; i < sizeof(unknown) / sizeof(unknown[0]); i++) {
         struct fixture *f = read_env(unknown[i], NULL, NULL);
@@ -139,8 +132,8 @@ TEST(a_variable_that_resembles_no_setting_gets_only_a_warning)
 
 TEST(quotes_and_space_around_a_value_are_removed)
 {
-    struct fixture *f = read_env("WEFT_NODE_NAME=\"alpha\"\r",
-            "WEFT_GOSSIP_INTERVAL= 0.25s ", "WEFT_CLUSTER_SEED='a:1 b:2,c:3'");
+    struct fixture *f = read_env("WEFT_NODE_NAME=\"alpha\"\r", "WEFT_GOSSIP_INTERVAL= 0.25s ",
+            "WEFT_CLUSTER_SEED='a:1 b:2,c:3'");
 
     fixture_expect(f, "");
     assert_string_equal(f->conf.node.name, "alpha");
@@ -151,8 +144,7 @@ TEST(quotes_and_space_around_a_value_are_removed)
 
 TEST(a_wrong_value_names_its_variable)
 {
-    struct fixture *f = read_env(
-            "WEFT_LOG_LEVEL=loud", "WEFT_CLUSTER_SEED=a:1 b", "PATH=/bin");
+    struct fixture *f = read_env("WEFT_LOG_LEVEL=loud", "WEFT_CLUSTER_SEED=a:1 b", "PATH=/bin");
 
     fixture_expect(f, "env WEFT_LOG_LEVEL: log.level: \"loud\" must be debug, "
                       "info, warn or error\n"
@@ -164,14 +156,12 @@ TEST(a_wrong_value_names_its_variable)
 
 TEST(variables_of_kubernetes_are_ignored)
 {
-    static const char *const names[] = {"WEFT_SERVICE_HOST=10.0.0.1",
-            "WEFT_SERVICE_PORT=7741", "WEFT_SERVICE_PORT_GOSSIP=7741",
-            "WEFT_PORT=udp://10.0.0.1:7741",
+    static const char *const names[] = {"WEFT_SERVICE_HOST=10.0.0.1", "WEFT_SERVICE_PORT=7741",
+            "WEFT_SERVICE_PORT_GOSSIP=7741", "WEFT_PORT=udp://10.0.0.1:7741",
             "WEFT_PORT_7741_UDP=udp://10.0.0.1", "WEFT_PORT_7741_UDP_PROTO=udp",
-            "WEFT_GOSSIP_SERVICE_HOST=10.0.0.1",
-            "WEFT_GOSSIP_PORT=tcp://10.0.0.1:7741",
-            "WEFT_GOSSIP_PORT_7741_TCP_ADDR=10.0.0.1", "WEFT_CONFIG=/weft.ini",
-            "WEFTY=1", "WEFT=1", "weft_node_id=1", "WEFT_NOTHING"};
+            "WEFT_GOSSIP_SERVICE_HOST=10.0.0.1", "WEFT_GOSSIP_PORT=tcp://10.0.0.1:7741",
+            "WEFT_GOSSIP_PORT_7741_TCP_ADDR=10.0.0.1", "WEFT_CONFIG=/weft.ini", "WEFTY=1", "WEFT=1",
+            "weft_node_id=1", "WEFT_NOTHING"};
     struct fixture *f;
 
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
@@ -224,8 +214,7 @@ TEST(a_variable_may_name_a_file_with_the_value)
 
     f = read_env_file("WEFT_NODE_NAME_FILE", "\xff\xfe");
     assert_int_equal(f->report.mistakes, 1);
-    assert_contains(conf_report_text(&f->report),
-            "is encoded in UTF-16; save it as UTF-8");
+    assert_contains(conf_report_text(&f->report), "is encoded in UTF-16; save it as UTF-8");
     fixture_close(f);
 
     f = read_env_file("WEFT_CLUSTER_SEED_FILE", "a:1 # one\nb:2 c:3\n");
@@ -241,19 +230,16 @@ TEST(a_variable_may_name_a_file_with_the_value)
 
 TEST(a_missing_file_is_a_mistake)
 {
-    struct fixture *f =
-            read_env("WEFT_NODE_NAME_FILE=/nowhere/name", NULL, NULL);
+    struct fixture *f = read_env("WEFT_NODE_NAME_FILE=/nowhere/name", NULL, NULL);
 
-    fixture_expect(f,
-            "env WEFT_NODE_NAME_FILE: node.name: \"/nowhere/name\" cannot be "
-            "opened: No such file or directory\n");
+    fixture_expect(f, "env WEFT_NODE_NAME_FILE: node.name: \"/nowhere/name\" cannot be "
+                      "opened: No such file or directory\n");
     fixture_close(f);
 }
 
 TEST(a_value_together_with_a_file_is_a_mistake)
 {
-    struct fixture *f = read_env(
-            "WEFT_NODE_NAME_FILE=/nowhere/name", "WEFT_NODE_NAME=alpha", NULL);
+    struct fixture *f = read_env("WEFT_NODE_NAME_FILE=/nowhere/name", "WEFT_NODE_NAME=alpha", NULL);
 
     fixture_expect(f, "env WEFT_NODE_NAME_FILE: node.name: WEFT_NODE_NAME is "
                       "also set; unset one of the two variables\n");

@@ -42,8 +42,7 @@ static inline int fixture_tear_down(void **state)
 #define FIXTURE_TEST(name) TEST_WITH(name, fixture_set_up, fixture_tear_down)
 
 /* Reads `size` bytes as the file `t.ini`. */
-static inline void fixture_parse_bytes(
-        struct fixture *f, const char *text, size_t size)
+static inline void fixture_parse_bytes(struct fixture *f, const char *text, size_t size)
 {
     (void)snprintf(f->conf.file, sizeof(f->conf.file), "t.ini");
     conf_read_text(&f->conf, bytes_of(text, size), &f->report);
@@ -60,8 +59,7 @@ static inline void fixture_expect(const struct fixture *f, const char *report)
 }
 
 /* Asserts that all settings have the same values. */
-static inline void fixture_expect_same(
-        const struct conf *a, const struct conf *b)
+static inline void fixture_expect_same(const struct conf *a, const struct conf *b)
 {
     for (size_t i = 0; i < CONF_SETTINGS; i++) {
         const struct conf_setting *setting = &conf_table[i];

@@ -13,13 +13,11 @@ TEST(a_mistyped_key_is_never_hinted_at_another)
         char typed[TYPO_BYTES];
         char hint[CONF_HINT_BYTES];
 
-        (void)snprintf(
-                meant, sizeof(meant), "%s.%s", setting->section, setting->key);
+        (void)snprintf(meant, sizeof(meant), "%s.%s", setting->section, setting->key);
         for (size_t n = 0; typo_make(setting->key, n, typed); n += 5) {
             if (conf_find(setting->section, typed) == NULL) {
-                hints += typo_expect(
-                        conf_hint_setting(setting->section, typed, hint), typed,
-                        meant);
+                hints +=
+                        typo_expect(conf_hint_setting(setting->section, typed, hint), typed, meant);
                 all++;
             }
         }
@@ -37,15 +35,13 @@ TEST(a_mistyped_section_is_never_hinted_at_another)
         char typed[TYPO_BYTES];
         char hint[CONF_HINT_BYTES];
 
-        if (i > 0 &&
-                strcmp(conf_table[i].section, conf_table[i - 1].section) == 0) {
+        if (i > 0 && strcmp(conf_table[i].section, conf_table[i - 1].section) == 0) {
             continue;
         }
         (void)snprintf(meant, sizeof(meant), "[%s]", conf_table[i].section);
         for (size_t n = 0; typo_make(conf_table[i].section, n, typed); n++) {
             if (conf_find(typed, NULL) == NULL) {
-                hints += typo_expect(
-                        conf_hint_section(typed, hint), typed, meant);
+                hints += typo_expect(conf_hint_section(typed, hint), typed, meant);
             }
         }
     }
@@ -67,8 +63,7 @@ TEST(a_mistyped_variable_is_never_hinted_at_another)
 
             if (typo_make(meant + 5, n, rest) && strcmp(rest, meant + 5) != 0) {
                 (void)snprintf(typed, sizeof(typed), "WEFT_%.70s", rest);
-                hints += typo_expect(
-                        conf_hint_variable(typed, hint), typed, meant);
+                hints += typo_expect(conf_hint_variable(typed, hint), typed, meant);
             }
         }
     }

@@ -63,8 +63,7 @@ struct trap {
 };
 
 static const struct trap traps[] = {
-        {"an indented line would continue the value above",
-                "[cluster]\nname = a\n  b\n",
+        {"an indented line would continue the value above", "[cluster]\nname = a\n  b\n",
                 "t.ini:3: \"b\" must have the form key = value\n"},
         {"a semicolon would end the value", "[node]\nname = a ;b\n",
                 "t.ini:2: node.name: \"a ;b\" seems to end in a comment; put "
@@ -88,19 +87,16 @@ static const struct trap traps[] = {
         {"a doubled scalar", "[node]\nid = 7\nid = 7\n",
                 "t.ini:3: node.id: is already set on line 2; remove one of the "
                 "two lines\n"},
-        {"a doubled scalar in a section that comes back",
-                "[node]\nid = 7\n[log]\n[node]\nid = 8\n",
+        {"a doubled scalar in a section that comes back", "[node]\nid = 7\n[log]\n[node]\nid = 8\n",
                 "t.ini:5: node.id: is already set on line 2; remove one of the "
                 "two lines\n"},
-        {"no equals sign", "[node]\nid\n",
-                "t.ini:2: \"id\" must have the form key = value\n"},
+        {"no equals sign", "[node]\nid\n", "t.ini:2: \"id\" must have the form key = value\n"},
         {"a colon would divide", "[gossip]\nbind 127.0.0.1:7741\n",
                 "t.ini:2: \"bind 127.0.0.1:7741\" must have the form key = "
                 "value\n"},
         {"a colon before the equals sign would divide", "[node]\nid: a=7\n",
                 "t.ini:2: \"id: a=7\" must have the form key = value\n"},
-        {"no key", "[node]\n= 7\n",
-                "t.ini:2: \"= 7\" has no key before the =\n"},
+        {"no key", "[node]\n= 7\n", "t.ini:2: \"= 7\" has no key before the =\n"},
         {"a control character", "[node]\nname = a\x1b[1m\n",
                 "t.ini:2: the line contains the control character 0x1b; remove "
                 "it\n"},
@@ -160,8 +156,7 @@ static const struct trap traps[] = {
                 "t.ini:1: [scenario]: there is no such section; a scenario is "
                 "a "
                 "file for weft sim\n"},
-        {"UTF-16", "\xff\xfe[",
-                "t.ini: is encoded in UTF-16; save it as UTF-8\n"},
+        {"UTF-16", "\xff\xfe[", "t.ini: is encoded in UTF-16; save it as UTF-8\n"},
 };
 
 TEST(a_line_that_inih_would_misread_is_rejected)
@@ -179,12 +174,9 @@ TEST(a_line_that_inih_would_misread_is_rejected)
 /* Each is `id = 7` and `name = alpha` under [node]. */
 TEST(common_variations_of_a_file_are_accepted)
 {
-    static const char *const texts[] = {
-            "\xef\xbb\xbf[node]\nid = 7\nname = alpha\n",
-            "[node]\rid = 7\rname = alpha\r",
-            "[node]\r\r\nid = 7\r\r\nname = alpha",
-            "[ Node ] ; me\nID=7\nName = alpha\n",
-            "[node]\n  id = 7\n\tname = \"alpha\"\n",
+    static const char *const texts[] = {"\xef\xbb\xbf[node]\nid = 7\nname = alpha\n",
+            "[node]\rid = 7\rname = alpha\r", "[node]\r\r\nid = 7\r\r\nname = alpha",
+            "[ Node ] ; me\nID=7\nName = alpha\n", "[node]\n  id = 7\n\tname = \"alpha\"\n",
             "[node] # me\nid = 7 ; mine\nname = alpha\n",
             "[node]\n\xc2\xa0id\xc2\xa0=\xc2\xa0 7\nname = alpha\xc2\xa0\n",
             "# B\xfcro\x01\n[node]\nid = 7\nname = alpha\n"};
@@ -222,11 +214,9 @@ TEST(a_wide_encoding_is_one_mistake)
         const char *text;
         size_t size;
         const char *name;
-    } rows[] = {{"\xff\xfe[\0x\0]\0\n\0", 10, "UTF-16"},
-            {"\xfe\xff\0[\0x\0]\0\n", 10, "UTF-16"},
+    } rows[] = {{"\xff\xfe[\0x\0]\0\n\0", 10, "UTF-16"}, {"\xfe\xff\0[\0x\0]\0\n", 10, "UTF-16"},
             {"[\0x\0]\0\n\0", 8, "UTF-16"}, {"\0[\0x\0]\0\n", 8, "UTF-16"},
-            {"\xff\xfe\0\0[\0\0\0", 8, "UTF-32"},
-            {"\0\0\xfe\xff\0\0\0[", 8, "UTF-32"}};
+            {"\xff\xfe\0\0[\0\0\0", 8, "UTF-32"}, {"\0\0\xfe\xff\0\0\0[", 8, "UTF-32"}};
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         struct fixture *f = fixture_open();
@@ -250,8 +240,7 @@ FIXTURE_TEST(a_nul_byte_is_rejected)
 }
 
 /* "[node]", then a setting of exactly `size` bytes. */
-static void parse_long_line(
-        struct fixture *f, const char *start, size_t size, const char *line_end)
+static void parse_long_line(struct fixture *f, const char *start, size_t size, const char *line_end)
 {
     char text[512] = "[node]\n";
     size_t used = strlen(text);
@@ -276,8 +265,7 @@ TEST(a_line_of_199_bytes_is_the_longest)
 
         f = fixture_open();
         parse_long_line(f, "data_dir =           /", 200, line_ends[i]);
-        fixture_expect(f,
-                "t.ini:2: the line is 200 bytes long, but the limit is 199\n");
+        fixture_expect(f, "t.ini:2: the line is 200 bytes long, but the limit is 199\n");
         assert_string_equal(f->conf.node.data_dir, "");
         fixture_close(f);
     }
@@ -287,10 +275,9 @@ TEST(a_line_of_199_bytes_is_the_longest)
 static void parse_long_lines(struct fixture *f, int size, const char *line_end)
 {
     char text[512];
-    int used = snprintf(text, sizeof(text),
-            "[node]\ndata_dir =%*s%sname =%*s%sid = 7%s",
-            size - (int)strlen("data_dir ="), "/a", line_end,
-            size - (int)strlen("name ="), "b", line_end, line_end);
+    int used = snprintf(text, sizeof(text), "[node]\ndata_dir =%*s%sname =%*s%sid = 7%s",
+            size - (int)strlen("data_dir ="), "/a", line_end, size - (int)strlen("name ="), "b",
+            line_end, line_end);
 
     fixture_parse_bytes(f, text, (size_t)used);
 }
@@ -336,9 +323,8 @@ TEST(a_comment_may_have_any_length)
     for (int length = 190; length < 210; length++) {
         struct fixture *f = fixture_open();
 
-        size = snprintf(text, sizeof(text),
-                "[node]\n#%*sid = 8\n ;%*s\nid = 7\n", length, "", 3 * length,
-                "id = 9");
+        size = snprintf(text, sizeof(text), "[node]\n#%*sid = 8\n ;%*s\nid = 7\n", length, "",
+                3 * length, "id = 9");
         fixture_parse_bytes(f, text, (size_t)size);
         fixture_expect(f, "");
         assert_int_equal(f->conf.node.id, 7);
@@ -355,8 +341,7 @@ TEST(every_legal_text_fits_on_a_line)
         if (conf_is_text(setting)) {
             assert_in_range(key + setting->max, 0, CONF_LINE_MAX);
         } else if (setting->type == CONF_SEEDS) {
-            assert_in_range(key + CONF_HOST_BYTES - 1 + strlen("[]:65535"), 0,
-                    CONF_LINE_MAX);
+            assert_in_range(key + CONF_HOST_BYTES - 1 + strlen("[]:65535"), 0, CONF_LINE_MAX);
         }
     }
 }
@@ -368,13 +353,12 @@ FIXTURE_TEST(every_mistake_is_reported)
     fixture_parse(f, "[node]\nid = 0\nname = a\n  b\n[nod]\nid = x\n"
                      "[kv]\nmax_value = 1\nmax_remote = 1GiB ; much\n");
     assert_int_equal(f->report.mistakes, 4);
-    fixture_expect(f,
-            "t.ini:2: node.id: \"0\" must be a whole number between 1 and "
-            "18446744073709551615, or empty\n"
-            "t.ini:4: \"b\" must have the form key = value\n"
-            "t.ini:5: [nod]: there is no such section; the nearest is [node]\n"
-            "t.ini:8: kv.max_value: \"1\" must be a size between 1KiB and "
-            "32KiB\n");
+    fixture_expect(f, "t.ini:2: node.id: \"0\" must be a whole number between 1 and "
+                      "18446744073709551615, or empty\n"
+                      "t.ini:4: \"b\" must have the form key = value\n"
+                      "t.ini:5: [nod]: there is no such section; the nearest is [node]\n"
+                      "t.ini:8: kv.max_value: \"1\" must be a size between 1KiB and "
+                      "32KiB\n");
 }
 
 FIXTURE_TEST(a_thousand_mistakes_are_all_reported)
@@ -413,8 +397,7 @@ TEST(an_unreadable_file_is_one_mistake)
     struct fixture *f = fixture_open();
 
     conf_read_file(&f->conf, "/nowhere/weft.ini", &f->report);
-    fixture_expect(f,
-            "/nowhere/weft.ini: cannot be opened: No such file or directory\n");
+    fixture_expect(f, "/nowhere/weft.ini: cannot be opened: No such file or directory\n");
     fixture_close(f);
 
     f = fixture_open();

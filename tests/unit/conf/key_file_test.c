@@ -8,8 +8,7 @@
 
 #define KEY "00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff"
 
-static int read_bytes(
-        const char *data, size_t size, mode_t mode, struct error *err)
+static int read_bytes(const char *data, size_t size, mode_t mode, struct error *err)
 {
     char path[] = "/tmp/weft-key-XXXXXX";
     int fd = mkstemp(path);
@@ -33,8 +32,7 @@ static void expect(const char *data, size_t size, mode_t mode, const char *why)
     struct error err = {.text = ""};
     int refusal = (mode & S_IROTH) != 0 ? ERR_DENIED : ERR_INVALID;
 
-    assert_int_equal(
-            read_bytes(data, size, mode, &err), why == NULL ? 0 : refusal);
+    assert_int_equal(read_bytes(data, size, mode, &err), why == NULL ? 0 : refusal);
     if (why != NULL) {
         assert_contains(err.text, why);
     }
@@ -77,7 +75,6 @@ TEST(what_is_no_file_is_named)
     assert_string_equal(err.text, "is not a file");
     assert_int_equal(unlink("pipe"), 0);
     assert_int_equal(rmdir(directory), 0);
-    assert_int_equal(key_file_read(AT_FDCWD, "/nowhere/weft.key", &ring, &err),
-            ERR_NOT_FOUND);
+    assert_int_equal(key_file_read(AT_FDCWD, "/nowhere/weft.key", &ring, &err), ERR_NOT_FOUND);
     keyring_close(&ring);
 }

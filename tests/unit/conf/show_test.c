@@ -39,9 +39,8 @@ static struct fixture *from_every_source(void)
     char peer[] = "WEFT_SHUFFLE_PEER=8@[2001:db8::1]:1 9@10.0.0.9:2";
     char *variables[] = {name, peer, NULL};
 
-    fixture_parse(f,
-            "[node]\nid = 18446744073709551615\n[cluster]\nseed = a:1\n"
-            "seed = [::1]:2\n[gossip]\nadvertise = ::1\ndead_grace = 90s\n");
+    fixture_parse(f, "[node]\nid = 18446744073709551615\n[cluster]\nseed = a:1\n"
+                     "seed = [::1]:2\n[gossip]\nadvertise = ::1\ndead_grace = 90s\n");
     conf_read_env(&f->conf, variables, &f->report);
     conf_set(&f->conf, "gossip.phi=7.25", &f->report);
     conf_set(&f->conf, "kv.max_value=1025", &f->report);
@@ -154,8 +153,7 @@ TEST(the_sample_in_the_repository_is_current)
 
 TEST(the_example_configurations_form_one_cluster)
 {
-    static const char *const paths[] = {
-            "conf/a.ini", "conf/b.ini", "conf/c.ini"};
+    static const char *const paths[] = {"conf/a.ini", "conf/b.ini", "conf/c.ini"};
     struct fixture *f[3];
 
     for (size_t i = 0; i < 3; i++) {
@@ -179,8 +177,7 @@ TEST(the_example_configurations_form_one_cluster)
         assert_string_not_equal(a->node.data_dir, b->node.data_dir);
         assert_false(addr_equal(&a->gossip.bind, &b->gossip.bind));
         assert_false(addr_equal(&a->shuffle.bind, &b->shuffle.bind));
-        assert_int_equal(
-                a->cluster.seed.items[(i + 1) % 3].port, b->gossip.bind.port);
+        assert_int_equal(a->cluster.seed.items[(i + 1) % 3].port, b->gossip.bind.port);
     }
     for (size_t i = 0; i < 3; i++) {
         fixture_close(f[i]);

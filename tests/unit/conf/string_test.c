@@ -30,8 +30,8 @@ static void fill(uint8_t *bytes)
 
 TEST(overlapping_bytes_are_moved)
 {
-    static const size_t sizes[] = {0, 1, 2, 3, 4, 7, 8, 15, 16, 17, 31, 32, 33,
-            63, 64, 65, 100, 2047, 2048, 3000};
+    static const size_t sizes[] = {
+            0, 1, 2, 3, 4, 7, 8, 15, 16, 17, 31, 32, 33, 63, 64, 65, 100, 2047, 2048, 3000};
     uint8_t moved[ALL];
     uint8_t expected[ALL];
 
@@ -41,9 +41,7 @@ TEST(overlapping_bytes_are_moved)
                 fill(moved);
                 fill(expected);
                 memmove(expected + to, expected + from, sizes[i]);
-                assert_ptr_equal(
-                        static_memmove(moved + to, moved + from, sizes[i]),
-                        moved + to);
+                assert_ptr_equal(static_memmove(moved + to, moved + from, sizes[i]), moved + to);
                 assert_memory_equal(moved, expected, ALL);
             }
         }
@@ -67,12 +65,10 @@ TEST(first_difference_and_first_match_are_found)
                 memset(a, 0, sizeof(a));
                 a[start - 1] = 200;
                 a[start + at] = 200; /* behind the end if at == size */
-                assert_ptr_equal(static_memchr(a + start, 200, size),
-                        at < size ? a + start + at : NULL);
-                assert_int_equal(sign(static_memcmp(a + start, b, size)),
-                        at < size ? 1 : 0);
-                assert_int_equal(sign(static_memcmp(b, a + start, size)),
-                        at < size ? -1 : 0);
+                assert_ptr_equal(
+                        static_memchr(a + start, 200, size), at < size ? a + start + at : NULL);
+                assert_int_equal(sign(static_memcmp(a + start, b, size)), at < size ? 1 : 0);
+                assert_int_equal(sign(static_memcmp(b, a + start, size)), at < size ? -1 : 0);
             }
         }
     }

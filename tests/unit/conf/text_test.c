@@ -10,18 +10,15 @@ struct number {
 
 TEST(durations_and_sizes_are_read_in_their_units)
 {
-    static const struct number durations[] = {{"0", 0}, {"0ms", 0},
-            {"250ms", 250}, {"5s", 5000}, {"10m", 600000}, {"1h", 3600000},
-            {"18446744073709551615ms", UINT64_MAX}};
-    static const struct number sizes[] = {{"0", 0}, {"17", 17},
-            {"64KiB", 65536}, {"1MiB", 1048576}, {"3GiB", 3221225472},
-            {"2TiB", 2199023255552}, {"18446744073709551615", UINT64_MAX}};
+    static const struct number durations[] = {{"0", 0}, {"0ms", 0}, {"250ms", 250}, {"5s", 5000},
+            {"10m", 600000}, {"1h", 3600000}, {"18446744073709551615ms", UINT64_MAX}};
+    static const struct number sizes[] = {{"0", 0}, {"17", 17}, {"64KiB", 65536}, {"1MiB", 1048576},
+            {"3GiB", 3221225472}, {"2TiB", 2199023255552}, {"18446744073709551615", UINT64_MAX}};
     uint64_t value;
 
     for (size_t i = 0; i < sizeof(durations) / sizeof(durations[0]); i++) {
         print_message("%s\n", durations[i].text);
-        assert_true(
-                conf_text_to_duration(bytes_text(durations[i].text), &value));
+        assert_true(conf_text_to_duration(bytes_text(durations[i].text), &value));
         assert_int_equal(value, durations[i].value);
     }
     for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
@@ -33,21 +30,18 @@ TEST(durations_and_sizes_are_read_in_their_units)
 
 TEST(usual_spellings_of_units_are_read)
 {
-    static const struct number durations[] = {{"500 ms", 500}, {"500MS", 500},
-            {"0.5s", 500}, {".5s", 500}, {"0.25 sec", 250}, {"1.5min", 90000},
-            {"1m30s", 90000}, {"1h 30m", 5400000}, {"2 hours", 7200000},
-            {"7d", 604800000}, {"1 week", 604800000}, {"5\xc2\xa0s", 5000},
-            {"0.9999999s", 1000}};
-    static const struct number sizes[] = {{"16K", 16384}, {"16 KiB", 16384},
-            {"16kib", 16384}, {"16Ki", 16384}, {"1.5GiB", 1610612736},
-            {"64m", 67108864}, {"2T", 2199023255552}, {"17 bytes", 17},
-            {"17B", 17}};
+    static const struct number durations[] = {{"500 ms", 500}, {"500MS", 500}, {"0.5s", 500},
+            {".5s", 500}, {"0.25 sec", 250}, {"1.5min", 90000}, {"1m30s", 90000},
+            {"1h 30m", 5400000}, {"2 hours", 7200000}, {"7d", 604800000}, {"1 week", 604800000},
+            {"5\xc2\xa0s", 5000}, {"0.9999999s", 1000}};
+    static const struct number sizes[] = {{"16K", 16384}, {"16 KiB", 16384}, {"16kib", 16384},
+            {"16Ki", 16384}, {"1.5GiB", 1610612736}, {"64m", 67108864}, {"2T", 2199023255552},
+            {"17 bytes", 17}, {"17B", 17}};
     uint64_t value;
 
     for (size_t i = 0; i < sizeof(durations) / sizeof(durations[0]); i++) {
         print_message("%s\n", durations[i].text);
-        assert_true(
-                conf_text_to_duration(bytes_text(durations[i].text), &value));
+        assert_true(conf_text_to_duration(bytes_text(durations[i].text), &value));
         assert_int_equal(value, durations[i].value);
     }
     for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
@@ -59,10 +53,9 @@ TEST(usual_spellings_of_units_are_read)
 
 TEST(an_invalid_duration_is_rejected)
 {
-    static const char *const texts[] = {"", "5", "s", "ms", " 5s", "-5s", "+5s",
-            "05s", "0x5s", "5ms5", "5s5s", "30s1m", "1h30", "5.s", ".s", "1,5s",
-            "1e3s", "5 ells", "5s and", "0.0001s", "0.0000000000000000001s",
-            "1.2.3s", "5 m s", "18446744073709551616ms",
+    static const char *const texts[] = {"", "5", "s", "ms", " 5s", "-5s", "+5s", "05s", "0x5s",
+            "5ms5", "5s5s", "30s1m", "1h30", "5.s", ".s", "1,5s", "1e3s", "5 ells", "5s and",
+            "0.0001s", "0.0000000000000000001s", "1.2.3s", "5 m s", "18446744073709551616ms",
             "18446744073709551615s", "5124095576030432h"};
     uint64_t value;
 
@@ -74,9 +67,8 @@ TEST(an_invalid_duration_is_rejected)
 
 TEST(an_invalid_size_is_rejected)
 {
-    static const char *const texts[] = {"", "KiB", "1KB", "64 mb", "-1", "01",
-            "1KiB 1", "1 K iB", "1,5KiB", "0.1", "18446744073709551616",
-            "16777216TiB", "18014398509481984KiB"};
+    static const char *const texts[] = {"", "KiB", "1KB", "64 mb", "-1", "01", "1KiB 1", "1 K iB",
+            "1,5KiB", "0.1", "18446744073709551616", "16777216TiB", "18014398509481984KiB"};
     uint64_t value;
 
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
@@ -87,9 +79,8 @@ TEST(an_invalid_size_is_rejected)
 
 TEST(ratios_are_plain_decimals)
 {
-    static const char *const wrong[] = {"", ".", ".5", "5.", "-1", "+1", "1e3",
-            "0x8", "inf", "nan", "1.2.3", "1,5", " 1", "1 ",
-            "11111111111111111111111111111111"};
+    static const char *const wrong[] = {"", ".", ".5", "5.", "-1", "+1", "1e3", "0x8", "inf", "nan",
+            "1.2.3", "1,5", " 1", "1 ", "11111111111111111111111111111111"};
     double ratio;
 
     assert_true(conf_text_to_ratio(bytes_text("8"), &ratio));
@@ -127,14 +118,11 @@ TEST(a_size_in_kilobytes_has_two_meanings)
     assert_true(conf_text_to_both_sizes(bytes_text("64KB"), &binary, &decimal));
     assert_int_equal(binary, 65536);
     assert_int_equal(decimal, 64000);
-    assert_true(
-            conf_text_to_both_sizes(bytes_text("1.5 gb"), &binary, &decimal));
+    assert_true(conf_text_to_both_sizes(bytes_text("1.5 gb"), &binary, &decimal));
     assert_int_equal(binary, 1610612736);
     assert_int_equal(decimal, 1500000000);
-    assert_false(
-            conf_text_to_both_sizes(bytes_text("64KiB"), &binary, &decimal));
-    assert_false(conf_text_to_both_sizes(
-            bytes_text("18446744073709551615KB"), &binary, &decimal));
+    assert_false(conf_text_to_both_sizes(bytes_text("64KiB"), &binary, &decimal));
+    assert_false(conf_text_to_both_sizes(bytes_text("18446744073709551615KB"), &binary, &decimal));
 }
 
 /* A number of any magnitude, and any number of units of each kind. */

@@ -23,8 +23,7 @@ static int setup(void **state)
     struct fixture *f = malloc(sizeof(*f));
 
     assert_non_null(f);
-    assert_int_equal(
-            gossip_blocks_reader_init(&f->reader, TEST_PLAIN_MAX_BYTES), 0);
+    assert_int_equal(gossip_blocks_reader_init(&f->reader, TEST_PLAIN_MAX_BYTES), 0);
     assert_int_equal(gossip_blocks_writer_init(&f->writer), 0);
     *state = f;
     return 0;
@@ -42,8 +41,7 @@ static int teardown(void **state)
 
 static void begin(struct fixture *f, size_t threshold_bytes)
 {
-    gossip_blocks_begin(
-            &f->writer, f->memory, sizeof(f->memory), threshold_bytes);
+    gossip_blocks_begin(&f->writer, f->memory, sizeof(f->memory), threshold_bytes);
 }
 
 /* Appends a string with its length, and returns the largest possible size of the
@@ -68,16 +66,14 @@ static struct bytes read_back(struct fixture *f, struct bytes stream)
     struct bytes plain;
     bool is_over;
 
-    assert_int_equal(gossip_blocks_read(&f->reader, &r, &plain, &is_over),
-            GOSSIP_DROP_NONE);
+    assert_int_equal(gossip_blocks_read(&f->reader, &r, &plain, &is_over), GOSSIP_DROP_NONE);
     assert_false(is_over);
     assert_int_equal(r.rest.size, 0);
     return plain;
 }
 
 /* The appended strings: few lower-case letters, which zstd cannot compress. */
-static struct bytes random_letters(
-        struct prng *chance, uint8_t *memory, size_t size)
+static struct bytes random_letters(struct prng *chance, uint8_t *memory, size_t size)
 {
     for (size_t i = 0; i < size; i++) {
         memory[i] = (uint8_t)('a' + prng_below(chance, 26));
@@ -133,8 +129,8 @@ TEST(empty_stream_is_its_end_tag)
 
 static size_t sentence(char *text, size_t capacity, int i)
 {
-    int size = snprintf(text, capacity,
-            "sentence %d: the quick brown fox jumps over the lazy dog", i);
+    int size =
+            snprintf(text, capacity, "sentence %d: the quick brown fox jumps over the lazy dog", i);
 
     assert_true(size > 0 && (size_t)size < capacity);
     return (size_t)size;
@@ -190,8 +186,7 @@ TEST(raw_and_compressed_blocks_are_read_together)
     }
     stream = gossip_blocks_finish(&f->writer);
     r = reader_of(stream);
-    for (uint8_t tag = reader_u8(&r); tag != GOSSIP_BLOCK_END;
-            tag = reader_u8(&r)) {
+    for (uint8_t tag = reader_u8(&r); tag != GOSSIP_BLOCK_END; tag = reader_u8(&r)) {
         kinds[tag]++;
         (void)reader_string16(&r);
     }
@@ -259,8 +254,8 @@ static void round_trip(struct fixture *f, struct prng *chance)
 
     begin(f, threshold_bytes);
     for (size_t i = 0; i < strings; i++) {
-        struct bytes text = random_letters(
-                chance, texts, prng_below(chance, 1 + prng_below(chance, 900)));
+        struct bytes text =
+                random_letters(chance, texts, prng_below(chance, 1 + prng_below(chance, 900)));
 
         bound = append_string(f, text);
         writer_string16(&expected, text);
@@ -330,8 +325,7 @@ TEST(stream_is_cut_every_16384_bytes)
         assert_int_equal(stream.size, rows[i].stream_bytes);
         assert_int_equal(read_back(f, stream).size, rows[i].plain_bytes);
         if (rows[i].last_block_bytes > 0) {
-            const uint8_t *last =
-                    stream.data + stream.size - (rows[i].last_block_bytes + 4);
+            const uint8_t *last = stream.data + stream.size - (rows[i].last_block_bytes + 4);
 
             assert_int_equal(last[0], GOSSIP_BLOCK_RAW);
             assert_int_equal(last[1] | last[2] << 8, rows[i].last_block_bytes);
@@ -399,8 +393,7 @@ TEST(stream_is_read_up_to_its_bound)
         put_zeros(&w, 1, rows[i].last_bytes);
         writer_u8(&w, GOSSIP_BLOCK_END);
         r = reader_of(writer_bytes(&w));
-        assert_int_equal(gossip_blocks_read(&f->reader, &r, &plain, &is_over),
-                GOSSIP_DROP_NONE);
+        assert_int_equal(gossip_blocks_read(&f->reader, &r, &plain, &is_over), GOSSIP_DROP_NONE);
         assert_int_equal(is_over, rows[i].is_over);
         assert_int_equal(plain.size, rows[i].plain_bytes);
     }
@@ -420,15 +413,13 @@ TEST(frame_without_content_size_stays_within_the_bound)
         struct writer length;
 
         put_hex(&w, "010000");
-        put_frame(&w, bytes_of(zeros, sizeof(zeros)),
-                (struct frame_options){.has_no_size = true});
+        put_frame(&w, bytes_of(zeros, sizeof(zeros)), (struct frame_options){.has_no_size = true});
         length = writer_of(w.data + at + 1, 2);
         writer_u16le(&length, (uint16_t)(w.size - at - 3));
     }
     writer_u8(&w, GOSSIP_BLOCK_END);
     r = reader_of(writer_bytes(&w));
-    assert_int_equal(gossip_blocks_read(&f->reader, &r, &plain, &is_over),
-            GOSSIP_DROP_NONE);
+    assert_int_equal(gossip_blocks_read(&f->reader, &r, &plain, &is_over), GOSSIP_DROP_NONE);
     assert_true(is_over);
     assert_int_equal(plain.size, 16 * 65535);
 }

@@ -44,19 +44,15 @@ struct frame_options {
 };
 
 /* One zstd frame without a block header. */
-static inline void put_frame(
-        struct writer *w, struct bytes plain, struct frame_options options)
+static inline void put_frame(struct writer *w, struct bytes plain, struct frame_options options)
 {
     ZSTD_CCtx *zstd = ZSTD_createCCtx();
     size_t size;
 
     assert(zstd != NULL);
-    (void)ZSTD_CCtx_setParameter(
-            zstd, ZSTD_c_checksumFlag, options.has_checksum);
-    (void)ZSTD_CCtx_setParameter(
-            zstd, ZSTD_c_contentSizeFlag, !options.has_no_size);
-    size = ZSTD_compress2(zstd, w->data + w->size, w->capacity - w->size,
-            plain.data, plain.size);
+    (void)ZSTD_CCtx_setParameter(zstd, ZSTD_c_checksumFlag, options.has_checksum);
+    (void)ZSTD_CCtx_setParameter(zstd, ZSTD_c_contentSizeFlag, !options.has_no_size);
+    size = ZSTD_compress2(zstd, w->data + w->size, w->capacity - w->size, plain.data, plain.size);
     assert(!ZSTD_isError(size));
     w->size += size;
     (void)ZSTD_freeCCtx(zstd);
@@ -74,8 +70,7 @@ static inline void put_zstd_block(struct writer *w, struct bytes plain)
 }
 
 /* The plain stream in compressed blocks of `block_bytes`, with the end tag. */
-static inline void put_zstd_stream(
-        struct writer *w, struct bytes plain, size_t block_bytes)
+static inline void put_zstd_stream(struct writer *w, struct bytes plain, size_t block_bytes)
 {
     while (plain.size > 0) {
         size_t size = plain.size < block_bytes ? plain.size : block_bytes;
@@ -90,8 +85,7 @@ static inline void put_zstd_stream(
 static inline void put_raw_stream(struct writer *w, struct bytes plain)
 {
     while (plain.size > 0) {
-        size_t size = plain.size < GOSSIP_BLOCK_BYTES ? plain.size
-                                                      : GOSSIP_BLOCK_BYTES;
+        size_t size = plain.size < GOSSIP_BLOCK_BYTES ? plain.size : GOSSIP_BLOCK_BYTES;
 
         put_raw_block(w, bytes_of(plain.data, size));
         plain = bytes_skip(plain, size);

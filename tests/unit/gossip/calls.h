@@ -4,8 +4,7 @@
 #include "gossip/kv.h"
 
 /* Sends a Syn to this address outside the rounds. */
-static inline int gossip_test_send_syn(
-        struct gossip *g, uint64_t now_ms, const struct addr *to)
+static inline int gossip_test_send_syn(struct gossip *g, uint64_t now_ms, const struct addr *to)
 {
     gossip_update_clock(g, now_ms);
     return gossip_send_syn(g, &(struct gossip_pending_syn){.to = *to});
@@ -22,8 +21,7 @@ static inline size_t gossip_test_dead_count(const struct gossip *g)
 }
 
 /* What chitchat's delete_after_ttl does: the key stays visible until it is collected. */
-static inline int kv_test_delete_after_ttl(
-        struct kv_state *s, struct bytes key, uint64_t now_ms)
+static inline int kv_test_delete_after_ttl(struct kv_state *s, struct bytes key, uint64_t now_ms)
 {
     const struct kv_entry *entry = kv_state_get(s, key);
 
@@ -36,8 +34,7 @@ static inline int kv_test_delete_after_ttl(
                                    now_ms);
 }
 
-static inline int gossip_test_delete_after_ttl(
-        struct gossip *g, uint64_t now_ms, struct bytes key)
+static inline int gossip_test_delete_after_ttl(struct gossip *g, uint64_t now_ms, struct bytes key)
 {
     int code = kv_test_delete_after_ttl(&g->self->state, key, now_ms);
 
@@ -46,8 +43,7 @@ static inline int gossip_test_delete_after_ttl(
 }
 
 /* The entry of a key, a tombstone too, or NULL. */
-static inline const struct kv_entry *kv_test_entry(
-        const struct kv_state *s, struct bytes key)
+static inline const struct kv_entry *kv_test_entry(const struct kv_state *s, struct bytes key)
 {
     /* The node is the first field of its entry. */
     return (const struct kv_entry *)(void *)kv_tree_find(s->by_key, key);

@@ -88,15 +88,13 @@ static void check_copy(struct run *r, const struct kv_state *copy)
 
     for (size_t key = 0; key < KEYS; key++) {
         char name[16];
-        const struct kv_entry *e =
-                kv_state_get(copy, bytes_text(name_of(key, name)));
+        const struct kv_entry *e = kv_state_get(copy, bytes_text(name_of(key, name)));
         uint64_t latest = latest_of(&r->past, key);
 
         if (latest > version || (e == NULL && is_below)) {
             continue;
         }
-        assert_int_equal(e != NULL ? e->version : 0,
-                r->past.is_set[latest] ? latest : 0);
+        assert_int_equal(e != NULL ? e->version : 0, r->past.is_set[latest] ? latest : 0);
     }
 }
 
@@ -120,9 +118,7 @@ static void write_key(struct run *r)
 
     (void)name_of(key, name);
     if (r->past.is_set[latest_of(&r->past, key)] && below(r, 2) == 0) {
-        assert_int_equal(
-                gossip_kv_delete(owner, r->w.now_ms, bytes_text(name), NULL),
-                0);
+        assert_int_equal(gossip_kv_delete(owner, r->w.now_ms, bytes_text(name), NULL), 0);
         note(r, key, false);
         return;
     }
@@ -237,8 +233,7 @@ static bool best_version(struct run *r, uint64_t *version)
         const struct kv_state *copy = copy_at(r, i);
 
         *version = copy->max_version > *version ? copy->max_version : *version;
-        last_gc = copy->last_gc_version > last_gc ? copy->last_gc_version
-                                                  : last_gc;
+        last_gc = copy->last_gc_version > last_gc ? copy->last_gc_version : last_gc;
     }
     return *version >= last_gc;
 }
@@ -276,7 +271,6 @@ TEST(random_copies_are_older_states_and_converge)
         world_close(&r->w);
     }
     free(r);
-    print_message("%zu runs ended without the owner too; %zu resets\n",
-            without_owner, resets);
+    print_message("%zu runs ended without the owner too; %zu resets\n", without_owner, resets);
     assert_true(s.is_replay || (without_owner > RUNS / 4 && resets > RUNS));
 }

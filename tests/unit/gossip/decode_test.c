@@ -18,9 +18,9 @@
 #define ENTRY2 ID2 ONE ZERO TWO
 #define NODE1 "00" ID1 ZERO ZERO
 #define NODE2 "00" ID2 ZERO ZERO
-#define KEY_VALUE                                                              \
-    "01"                                                                       \
-    "01006b"                                                                   \
+#define KEY_VALUE                                                                                  \
+    "01"                                                                                           \
+    "01006b"                                                                                       \
     "010076" /* k=v; version and status follow */
 
 enum {
@@ -59,8 +59,7 @@ static enum gossip_drop decode(struct fixture *f, struct bytes datagram)
 {
     uint8_t *copy = exact_copy(datagram);
     enum gossip_drop why;
-    int code = gossip_decode(
-            &f->decoder, bytes_of(copy, datagram.size), &f->m, &why);
+    int code = gossip_decode(&f->decoder, bytes_of(copy, datagram.size), &f->m, &why);
 
     free(copy);
     assert_int_equal(code == 0, why == GOSSIP_DROP_NONE);
@@ -85,8 +84,7 @@ static enum gossip_drop decode_hex(struct fixture *f, const char *hex)
 static void assert_reason(const char *name, enum gossip_drop why, int expected)
 {
     printf("  %s: %s\n", name, gossip_drop_name(why));
-    assert_string_equal(gossip_drop_name(why),
-            gossip_drop_name((enum gossip_drop)expected));
+    assert_string_equal(gossip_drop_name(why), gossip_drop_name((enum gossip_drop)expected));
 }
 
 /* ---- whole datagrams ---- */
@@ -104,8 +102,7 @@ TEST(headers_and_digests_of_every_row)
             {"H4 magic swapped", "b0530003", GOSSIP_DROP_MAGIC},
             {"H4 magic wrong", "53b10003", GOSSIP_DROP_MAGIC},
             {"H5 version 2", "53b00203", GOSSIP_DROP_VERSION},
-            {"H5 version 2 is judged before the type", "53b00204",
-                    GOSSIP_DROP_VERSION},
+            {"H5 version 2 is judged before the type", "53b00204", GOSSIP_DROP_VERSION},
             {"H6 type 4", "53b00004", GOSSIP_DROP_TYPE},
             {"H6 type 255", "53b000ff", GOSSIP_DROP_TYPE},
             {"H7 bytes after BadCluster", "53b000036a756e6b", OK},
@@ -115,8 +112,7 @@ TEST(headers_and_digests_of_every_row)
 
             {"S1 no digest", "53b00000", GOSSIP_DROP_DIGEST},
             {"S2 count cut", "53b0000001", GOSSIP_DROP_DIGEST},
-            {"S3 count above the entries", "53b000000200" ENTRY1 WEFT,
-                    GOSSIP_DROP_DIGEST},
+            {"S3 count above the entries", "53b000000200" ENTRY1 WEFT, GOSSIP_DROP_DIGEST},
             {"S4 name longer than the datagram", "53b0000001000a006e6f64652d31",
                     GOSSIP_DROP_DIGEST},
             {"S5 name not UTF-8",
@@ -137,8 +133,7 @@ TEST(headers_and_digests_of_every_row)
                     GOSSIP_DROP_DIGEST},
             {"S7 heartbeat cut", "53b000000100" ID1 "0100", GOSSIP_DROP_DIGEST},
             {"S7 last_gc cut", "53b000000100" ID1 ONE "00", GOSSIP_DROP_DIGEST},
-            {"S7 max_version cut", "53b000000100" ID1 ONE ZERO "00000000",
-                    GOSSIP_DROP_DIGEST},
+            {"S7 max_version cut", "53b000000100" ID1 ONE ZERO "00000000", GOSSIP_DROP_DIGEST},
             {"S7 IPv6 address cut",
                     "53b000000100"
                     "0000" ONE "0620010db8000000000000000000"
@@ -149,8 +144,7 @@ TEST(headers_and_digests_of_every_row)
                     "53b000000000"
                     "04",
                     GOSSIP_DROP_CLUSTER},
-            {"S9 cluster too long", "53b000000000090077656674",
-                    GOSSIP_DROP_CLUSTER},
+            {"S9 cluster too long", "53b000000000090077656674", GOSSIP_DROP_CLUSTER},
             {"S9 cluster not UTF-8", "53b0000000000200c328", GOSSIP_DROP_TEXT},
             {"S10 bytes after the cluster", "53b000000000" WEFT "000102", OK},
             {"S11 one id twice", "53b000000200" ENTRY1 ENTRY1 WEFT, OK},
@@ -172,10 +166,8 @@ TEST(headers_and_digests_of_every_row)
                     GOSSIP_DROP_BLOCK},
             {"D3 block tag 3", "53b0010003040077656674", GOSSIP_DROP_BLOCK_TAG},
             {"D4 block length cut", "53b00100022f", GOSSIP_DROP_BLOCK},
-            {"D4 block longer than the datagram", "53b0010001320061626300",
-                    GOSSIP_DROP_BLOCK},
-            {"D5 not zstd", "53b00100010800676172626167652100040077656674",
-                    GOSSIP_DROP_BLOCK_ZSTD},
+            {"D4 block longer than the datagram", "53b0010001320061626300", GOSSIP_DROP_BLOCK},
+            {"D5 not zstd", "53b00100010800676172626167652100040077656674", GOSSIP_DROP_BLOCK_ZSTD},
             {"D6 entry cut",
                     "53b00100"
                     "022e00" ID1 ONE ZERO "02000000000000"
@@ -186,12 +178,9 @@ TEST(headers_and_digests_of_every_row)
                     "023000" ENTRY1 "00"
                     "00" WEFT,
                     GOSSIP_DROP_DIGEST},
-            {"D7 V0 digest under V1", "53b001000000040077656674",
-                    GOSSIP_DROP_CLUSTER},
-            {"D7 V0 digest under V1, entries", "53b001000100" ENTRY1 WEFT,
-                    GOSSIP_DROP_BLOCK},
-            {"D8 V1 digest under V0", "53b0000000040077656674",
-                    GOSSIP_DROP_DIGEST},
+            {"D7 V0 digest under V1", "53b001000000040077656674", GOSSIP_DROP_CLUSTER},
+            {"D7 V0 digest under V1, entries", "53b001000100" ENTRY1 WEFT, GOSSIP_DROP_BLOCK},
+            {"D8 V1 digest under V0", "53b0000000040077656674", GOSSIP_DROP_DIGEST},
             {"D9 no cluster",
                     "53b00100"
                     "022f00" ENTRY1 "00",
@@ -248,15 +237,13 @@ TEST(headers_and_digests_of_every_row)
                     GOSSIP_DROP_BLOCK},
 
             {"B1 no delta", "53b00002", GOSSIP_DROP_BLOCK},
-            {"B1 no delta after a V0 digest", "53b000010100" ENTRY1,
-                    GOSSIP_DROP_BLOCK},
+            {"B1 no delta after a V0 digest", "53b000010100" ENTRY1, GOSSIP_DROP_BLOCK},
             {"a broken delta drops the digest too", "53b000010100" ENTRY1 "03",
                     GOSSIP_DROP_BLOCK_TAG},
     };
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        assert_reason(
-                rows[i].name, decode_hex(*state, rows[i].hex), rows[i].why);
+        assert_reason(rows[i].name, decode_hex(*state, rows[i].hex), rows[i].why);
     }
 }
 
@@ -266,8 +253,8 @@ TEST(two_of_256_versions_are_valid)
         char hex[16];
 
         (void)snprintf(hex, sizeof(hex), "53b0%02x03", version);
-        assert_int_equal(decode_hex(*state, hex),
-                version <= 1 ? GOSSIP_DROP_NONE : GOSSIP_DROP_VERSION);
+        assert_int_equal(
+                decode_hex(*state, hex), version <= 1 ? GOSSIP_DROP_NONE : GOSSIP_DROP_VERSION);
     }
 }
 
@@ -522,9 +509,8 @@ static const struct place {
         {"V1 SynAck digest", "53b00101", put_entries, "00"},
 };
 
-static enum gossip_drop decode_stream(struct fixture *f,
-        const struct place *place, stream_writer *put_stream,
-        size_t plain_bytes, bool is_whole)
+static enum gossip_drop decode_stream(struct fixture *f, const struct place *place,
+        stream_writer *put_stream, size_t plain_bytes, bool is_whole)
 {
     struct writer w = build(f, place->before);
     struct writer plain = writer_of(f->plain, sizeof(f->plain));
@@ -546,21 +532,16 @@ TEST(block_streams_of_every_row)
             {"B2 block tag 3", b2_unknown_tag, 300, GOSSIP_DROP_BLOCK_TAG},
             {"B3 block length cut", b3_length_cut, 300, GOSSIP_DROP_BLOCK},
             {"B4 raw block cut", b4_raw_cut, 300, GOSSIP_DROP_BLOCK},
-            {"B5 compressed block cut", b5_compressed_cut, 300,
-                    GOSSIP_DROP_BLOCK},
+            {"B5 compressed block cut", b5_compressed_cut, 300, GOSSIP_DROP_BLOCK},
             {"B6 not zstd", b6_not_zstd, 300, GOSSIP_DROP_BLOCK_ZSTD},
             {"B7 frame cut", b7_frame_cut, 300, GOSSIP_DROP_BLOCK_ZSTD},
-            {"B7 bytes after the frame", b7_stray_bytes, 300,
-                    GOSSIP_DROP_BLOCK_ZSTD},
-            {"B8 checksum wrong", b8_checksum_wrong, 300,
-                    GOSSIP_DROP_BLOCK_ZSTD},
-            {"B9 D15 65,536 plain bytes", one_zstd_block, 65536,
-                    GOSSIP_DROP_BLOCK_LARGE},
+            {"B7 bytes after the frame", b7_stray_bytes, 300, GOSSIP_DROP_BLOCK_ZSTD},
+            {"B8 checksum wrong", b8_checksum_wrong, 300, GOSSIP_DROP_BLOCK_ZSTD},
+            {"B9 D15 65,536 plain bytes", one_zstd_block, 65536, GOSSIP_DROP_BLOCK_LARGE},
             {"B9 65,536 plain bytes, no size", one_frame_without_size, 65536,
                     GOSSIP_DROP_BLOCK_LARGE},
             {"B10 D15 65,535 plain bytes", one_zstd_block, 65535, OK},
-            {"B10 65,535 plain bytes, no size", one_frame_without_size, 65535,
-                    OK},
+            {"B10 65,535 plain bytes, no size", one_frame_without_size, 65535, OK},
             {"B11 no end tag", b11_no_end, 300, GOSSIP_DROP_BLOCK},
             {"B13 empty blocks", b13_empty_blocks, 300, OK},
             {"B14 two frames", b14_two_frames, 300, OK},
@@ -575,8 +556,8 @@ TEST(block_streams_of_every_row)
         for (size_t j = 0; j < sizeof(places) / sizeof(places[0]); j++) {
             printf(" %s:", places[j].name);
             assert_reason(rows[i].name,
-                    decode_stream(f, &places[j], rows[i].put_stream,
-                            rows[i].plain_bytes, rows[i].why == OK),
+                    decode_stream(f, &places[j], rows[i].put_stream, rows[i].plain_bytes,
+                            rows[i].why == OK),
                     rows[i].why);
         }
     }
@@ -652,16 +633,15 @@ TEST(operations_of_every_row)
             {"O3 KeyValue first", KEY_VALUE ONE "00", GOSSIP_DROP_OP_ORPHAN},
             {"O3 SetMaxVersion first", "02" ONE, GOSSIP_DROP_OP_ORPHAN},
             {"O4 one member twice", NODE1 NODE2 NODE1, GOSSIP_DROP_OP_TWICE},
-            {"O4 and with entries between",
-                    NODE1 KEY_VALUE ONE "00" NODE1 KEY_VALUE TWO "00",
+            {"O4 and with entries between", NODE1 KEY_VALUE ONE "00" NODE1 KEY_VALUE TWO "00",
                     GOSSIP_DROP_OP_TWICE},
             {"O5 version 0", NODE1 KEY_VALUE ZERO "00", GOSSIP_DROP_OP_VERSION},
             {"O5 version again", NODE1 KEY_VALUE ONE "00" KEY_VALUE ONE "00",
                     GOSSIP_DROP_OP_VERSION},
             {"O5 version lower", NODE1 KEY_VALUE TWO "00" KEY_VALUE ONE "00",
                     GOSSIP_DROP_OP_VERSION},
-            {"O5 version below SetMaxVersion",
-                    NODE1 "02" TWO KEY_VALUE ONE "00", GOSSIP_DROP_OP_VERSION},
+            {"O5 version below SetMaxVersion", NODE1 "02" TWO KEY_VALUE ONE "00",
+                    GOSSIP_DROP_OP_VERSION},
             {"O6 status 3", NODE1 KEY_VALUE ONE "03", GOSSIP_DROP_OP_STATUS},
             {"O6 status 255", NODE1 KEY_VALUE ONE "ff", GOSSIP_DROP_OP_STATUS},
             {"O7 key not UTF-8",
@@ -675,8 +655,7 @@ TEST(operations_of_every_row)
                           "0200c328" ONE "00",
                     GOSSIP_DROP_TEXT},
             {"O8 a bare Node", NODE1, OK},
-            {"O8 a bare Node before another", NODE1 NODE2 KEY_VALUE ONE "00",
-                    OK},
+            {"O8 a bare Node before another", NODE1 NODE2 KEY_VALUE ONE "00", OK},
             {"O9 SetMaxVersion lower than an entry",
                     NODE1 KEY_VALUE TWO "00"
                                         "02" ONE,
@@ -687,10 +666,8 @@ TEST(operations_of_every_row)
                     NODE1 KEY_VALUE TWO "00"
                                         "02" TWO,
                     OK},
-            {"O10 version below from_excluded",
-                    "00" ID1 ZERO MAX KEY_VALUE ONE "00", OK},
-            {"O11 one key twice", NODE1 KEY_VALUE ONE "00" KEY_VALUE TWO "00",
-                    OK},
+            {"O10 version below from_excluded", "00" ID1 ZERO MAX KEY_VALUE ONE "00", OK},
+            {"O11 one key twice", NODE1 KEY_VALUE ONE "00" KEY_VALUE TWO "00", OK},
             {"O12 tombstone with a value", NODE1 KEY_VALUE ONE "01", OK},
             {"O13 empty key",
                     NODE1 "01"
@@ -715,8 +692,7 @@ TEST(operations_of_every_row)
     };
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        assert_reason(
-                rows[i].name, decode_ops(*state, rows[i].ops), rows[i].why);
+        assert_reason(rows[i].name, decode_ops(*state, rows[i].ops), rows[i].why);
     }
 }
 
@@ -750,8 +726,7 @@ TEST(node_without_operations_has_max_version_0)
 {
     struct fixture *f = *state;
 
-    assert_int_equal(
-            decode_ops(f, NODE1 NODE2 KEY_VALUE TWO "00"), GOSSIP_DROP_NONE);
+    assert_int_equal(decode_ops(f, NODE1 NODE2 KEY_VALUE TWO "00"), GOSSIP_DROP_NONE);
     assert_int_equal(f->m.node_count, 2);
     assert_int_equal(f->m.nodes[0].entry_count, 0);
     assert_int_equal(f->m.nodes[0].max_version, 0);
@@ -820,8 +795,7 @@ TEST(long_delta_is_cut_after_a_complete_operation)
     assert_int_equal(decode_large(f, &plain), GOSSIP_DROP_NONE);
     assert_true(f->m.is_truncated);
     assert_int_equal(f->m.node_count, 1);
-    assert_int_equal(
-            f->m.entry_count, (GOSSIP_PLAIN_MAX_BYTES - 40) / (8192 + 15));
+    assert_int_equal(f->m.entry_count, (GOSSIP_PLAIN_MAX_BYTES - 40) / (8192 + 15));
     for (size_t i = 0; i < f->m.entry_count; i++) {
         assert_int_equal(f->m.entries[i].version, i + 1);
         assert_int_equal(f->m.entries[i].value.size, 8192);
@@ -922,8 +896,7 @@ TEST(digest_is_decompressed_up_to_its_bound)
 
     assert_int_equal(decode_digest_of(f, GOSSIP_PLAIN_MAX_BYTES), OK);
     assert_int_equal(f->m.digest_count, 2);
-    assert_int_equal(decode_digest_of(f, GOSSIP_PLAIN_MAX_BYTES + 1),
-            GOSSIP_DROP_DIGEST_LARGE);
+    assert_int_equal(decode_digest_of(f, GOSSIP_PLAIN_MAX_BYTES + 1), GOSSIP_DROP_DIGEST_LARGE);
 }
 
 /* 25,575 entries in the worst order for the sort. */
@@ -948,8 +921,7 @@ TEST(largest_digest_is_sorted_from_any_order)
     assert_true(f->m.digest_count > GOSSIP_DIGEST_MAX / 2);
     assert_true(f->m.digest_count < GOSSIP_DIGEST_MAX);
     for (size_t i = 1; i < f->m.digest_count; i++) {
-        assert_true(f->m.digest[i - 1].id.generation <
-                    f->m.digest[i].id.generation);
+        assert_true(f->m.digest[i - 1].id.generation < f->m.digest[i].id.generation);
     }
 }
 
@@ -974,8 +946,8 @@ TEST(duplicate_is_found_among_the_most_nodes)
         }
         put_node_of(&plain, twin ? GOSSIP_NODES_MAX / 2 : 0);
         put_zstd_stream(&w, writer_bytes(&plain), GOSSIP_BLOCK_BYTES);
-        assert_int_equal(decode(f, writer_bytes(&w)),
-                twin ? GOSSIP_DROP_OP_TWICE : GOSSIP_DROP_NONE);
+        assert_int_equal(
+                decode(f, writer_bytes(&w)), twin ? GOSSIP_DROP_OP_TWICE : GOSSIP_DROP_NONE);
         assert_int_equal(f->m.node_count, twin ? 0 : GOSSIP_NODES_MAX);
     }
 }
@@ -1052,8 +1024,8 @@ TEST(every_drop_reason_has_a_unique_name)
 {
     for (int i = 0; i < GOSSIP_DROP_COUNT; i++) {
         for (int j = 0; j < i; j++) {
-            assert_string_not_equal(gossip_drop_name((enum gossip_drop)i),
-                    gossip_drop_name((enum gossip_drop)j));
+            assert_string_not_equal(
+                    gossip_drop_name((enum gossip_drop)i), gossip_drop_name((enum gossip_drop)j));
         }
     }
 }

@@ -64,16 +64,12 @@ static struct gossip_member *add(struct table *t, size_t number)
 
 static void put(struct gossip_member *m, const char *key, const char *value)
 {
-    assert_int_equal(kv_state_set(&m->state, bytes_text(key), bytes_text(value),
-                             KV_SET, 0),
-            0);
+    assert_int_equal(kv_state_set(&m->state, bytes_text(key), bytes_text(value), KV_SET, 0), 0);
 }
 
-static void offer(
-        struct table *t, const struct gossip_member *m, uint64_t floor)
+static void offer(struct table *t, const struct gossip_member *m, uint64_t floor)
 {
-    gossip_ranking_offer(
-            &t->ranking, m, floor, m->state.last_gc_version, false, &t->chance);
+    gossip_ranking_offer(&t->ranking, m, floor, m->state.last_gc_version, false, &t->chance);
 }
 
 static bool take(struct gossip_ranking *r, struct gossip_candidate *candidate)
@@ -219,20 +215,17 @@ FIXTURE_TEST(equal_candidates_are_in_random_order)
 }
 
 /* Ranks the table against a digest, writes within a budget, and decodes. */
-static struct gossip_message delta_for(struct table *t,
-        struct gossip_digest_entry *lines, size_t line_count, size_t budget)
+static struct gossip_message delta_for(
+        struct table *t, struct gossip_digest_entry *lines, size_t line_count, size_t budget)
 {
-    struct gossip_message digest = {
-            .digest = lines, .digest_count = line_count};
+    struct gossip_message digest = {.digest = lines, .digest_count = line_count};
     struct gossip_message m;
     enum gossip_drop why;
     struct bytes ack;
 
     t->encoder.limit_bytes = GOSSIP_HEADER_BYTES + budget;
-    gossip_encode_begin(
-            &t->encoder, GOSSIP_V0, GOSSIP_ACK, bytes_text(""), t->bytes);
-    gossip_ranking_compare(
-            &t->ranking, t->type, &t->members, &digest, &t->chance);
+    gossip_encode_begin(&t->encoder, GOSSIP_V0, GOSSIP_ACK, bytes_text(""), t->bytes);
+    gossip_ranking_compare(&t->ranking, t->type, &t->members, &digest, &t->chance);
     gossip_delta_write(&t->ranking, &t->encoder);
     ack = gossip_encode_finish(&t->encoder);
     assert_true(ack.size <= GOSSIP_HEADER_BYTES + budget);
@@ -243,8 +236,7 @@ static struct gossip_message delta_for(struct table *t,
 static struct gossip_digest_entry digest_entry_of(
         const struct gossip_member *m, uint64_t gc, uint64_t max)
 {
-    return (struct gossip_digest_entry){
-            .id = m->id, .last_gc = gc, .max_version = max};
+    return (struct gossip_digest_entry){.id = m->id, .last_gc = gc, .max_version = max};
 }
 
 /* "node-2:c@3 node-2:d@5- ..." */
@@ -258,19 +250,17 @@ static void describe(const struct gossip_message *m, char *text, size_t size)
             const struct gossip_entry *e = &m->entries[node->first_entry + j];
             size_t at = strlen(text);
 
-            snprintf(text + at, size - at, "%.*s:%.*s@%d%s ",
-                    (int)node->id.node_id.size,
+            snprintf(text + at, size - at, "%.*s:%.*s@%d%s ", (int)node->id.node_id.size,
                     (const char *)node->id.node_id.data, (int)e->key.size,
-                    (const char *)e->key.data, (int)e->version,
-                    e->status == KV_DELETE ? "-" : "");
+                    (const char *)e->key.data, (int)e->version, e->status == KV_DELETE ? "-" : "");
         }
     }
 }
 
 /* Every budget gives the beginning of `whole`, a larger budget never less than
  * a smaller one, and the largest budget all of it. */
-static void assert_grows_to(struct table *t, struct gossip_digest_entry *lines,
-        size_t line_count, const char *whole)
+static void assert_grows_to(
+        struct table *t, struct gossip_digest_entry *lines, size_t line_count, const char *whole)
 {
     char text[512];
     size_t length = 0;
@@ -303,8 +293,7 @@ FIXTURE_TEST(syn_ack_sends_most_new_entries_first_in_version_order)
 {
     struct table *t = *state;
     struct gossip_member *n[] = {add(t, 1), add(t, 2)};
-    struct gossip_digest_entry lines[] = {
-            digest_entry_of(n[0], 0, 1), digest_entry_of(n[1], 0, 2)};
+    struct gossip_digest_entry lines[] = {digest_entry_of(n[0], 0, 1), digest_entry_of(n[1], 0, 2)};
 
     fill(t, n);
     assert_grows_to(t, lines, 2, "node-2:c@3 node-2:d@5- node-1:b@2 ");
@@ -326,15 +315,13 @@ FIXTURE_TEST(ack_sends_fewest_new_entries_first)
 {
     struct table *t = *state;
     struct gossip_member *n[] = {add(t, 1), add(t, 2), add(t, 3)};
-    struct gossip_digest_entry lines[] = {
-            digest_entry_of(n[1], 0, 2), digest_entry_of(n[2], 0, 1)};
+    struct gossip_digest_entry lines[] = {digest_entry_of(n[1], 0, 2), digest_entry_of(n[2], 0, 1)};
 
     fill(t, n);
     put(n[2], "x", "1");
     put(n[2], "y", "1");
     t->type = GOSSIP_ACK;
-    assert_grows_to(t, lines, 2,
-            "node-3:y@2 node-2:c@3 node-2:d@5- node-1:a@1 node-1:b@2 ");
+    assert_grows_to(t, lines, 2, "node-3:y@2 node-2:c@3 node-2:d@5- node-1:a@1 node-1:b@2 ");
 }
 
 FIXTURE_TEST(scheduled_member_is_not_offered)
@@ -364,8 +351,8 @@ FIXTURE_TEST(dead_member_unknown_to_the_peer_is_sent_last)
             "node-1:a@1 node-1:b@2 ");
 }
 
-static void assert_node(const struct gossip_node_delta *node,
-        const struct gossip_member *m, uint64_t gc, uint64_t from)
+static void assert_node(const struct gossip_node_delta *node, const struct gossip_member *m,
+        uint64_t gc, uint64_t from)
 {
     assert_true(gossip_id_equal(&node->id, &m->id));
     assert_int_equal(node->last_gc, gc);
@@ -452,8 +439,7 @@ FIXTURE_TEST(reset_peer_gets_its_own_last_gc)
         put(n[0], (char[]){*key, '\0'}, "1");
     }
     for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
-        struct gossip_digest_entry lines[] = {
-                digest_entry_of(n[0], ROWS[i].gc, ROWS[i].max)};
+        struct gossip_digest_entry lines[] = {digest_entry_of(n[0], ROWS[i].gc, ROWS[i].max)};
         struct gossip_message m = delta_for(t, lines, 1, 1000);
 
         print_message("%s\n", ROWS[i].name);
@@ -516,8 +502,7 @@ FIXTURE_TEST(entry_that_fits_an_empty_delta_ends_a_full_one)
 {
     struct table *t = *state;
     struct gossip_member *n[] = {add(t, 1), add(t, 2)};
-    struct gossip_digest_entry lines[] = {
-            digest_entry_of(n[0], 0, 1), digest_entry_of(n[1], 0, 1)};
+    struct gossip_digest_entry lines[] = {digest_entry_of(n[0], 0, 1), digest_entry_of(n[1], 0, 1)};
 
     put(n[0], "a", "1");
     put(n[0], "b", "1");
@@ -532,9 +517,7 @@ static void put_large(struct gossip_member *m, const char *key, size_t size)
     uint8_t *value = calloc(1, size);
 
     assert_non_null(value);
-    assert_int_equal(kv_state_set(&m->state, bytes_text(key),
-                             bytes_of(value, size), KV_SET, 0),
-            0);
+    assert_int_equal(kv_state_set(&m->state, bytes_text(key), bytes_of(value, size), KV_SET, 0), 0);
     free(value);
 }
 
@@ -543,8 +526,8 @@ FIXTURE_TEST(oversized_entry_ends_only_its_own_node_delta)
 {
     struct table *t = *state;
     struct gossip_member *n[] = {add(t, 1), add(t, 2), add(t, 3)};
-    struct gossip_digest_entry lines[] = {digest_entry_of(n[0], 0, 1),
-            digest_entry_of(n[1], 0, 1), digest_entry_of(n[2], 0, 1)};
+    struct gossip_digest_entry lines[] = {
+            digest_entry_of(n[0], 0, 1), digest_entry_of(n[1], 0, 1), digest_entry_of(n[2], 0, 1)};
     char text[128];
     struct gossip_message m;
 

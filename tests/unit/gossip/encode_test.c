@@ -55,8 +55,7 @@ static struct gossip_id id_27(const char *node_id)
     return id;
 }
 
-static struct gossip_entry entry_of(
-        const char *key, const char *value, uint64_t version)
+static struct gossip_entry entry_of(const char *key, const char *value, uint64_t version)
 {
     return (struct gossip_entry){.key = bytes_text(key),
             .value = bytes_text(value),
@@ -79,8 +78,7 @@ static size_t try_ops(struct gossip_encoder *e, const char *ops)
 
     for (; is_taken && ops[taken] != '\0'; version++) {
         struct gossip_entry small = entry_of("key_a", "val_a", version);
-        struct gossip_entry large =
-                entry_of("key_b", "a value of 18 byte", version);
+        struct gossip_entry large = entry_of("key_b", "a value of 18 byte", version);
         struct gossip_entry tombstone = entry_of("key_c", "", version);
 
         tombstone.status = KV_DELETE;
@@ -109,11 +107,10 @@ static size_t try_ops(struct gossip_encoder *e, const char *ops)
     return taken;
 }
 
-static void begin(
-        struct fixture *f, enum gossip_version version, enum gossip_type type)
+static void begin(struct fixture *f, enum gossip_version version, enum gossip_type type)
 {
-    gossip_encode_begin(&f->encoder, version, type,
-            bytes_text(type == GOSSIP_SYN ? "weft" : ""), f->datagram);
+    gossip_encode_begin(
+            &f->encoder, version, type, bytes_text(type == GOSSIP_SYN ? "weft" : ""), f->datagram);
 }
 
 /* An Ack whose delta has this budget. */
@@ -200,16 +197,14 @@ TEST(reset_is_written_only_with_an_entry)
     struct gossip_id id = id_27("node-10001");
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        struct gossip_entry entry = entry_of(
-                "key_a", "this value takes forty-two bytes altogether", 2);
+        struct gossip_entry entry =
+                entry_of("key_a", "this value takes forty-two bytes altogether", 2);
 
         printf("  %s\n", rows[i].name);
         entry.value.size = 42;
         begin_delta(f, rows[i].budget_bytes);
-        assert_true(gossip_encode_node(
-                &f->encoder, &id, rows[i].last_gc, rows[i].from_excluded));
-        assert_int_equal(gossip_encode_entry(&f->encoder, &entry),
-                rows[i].is_entry_taken);
+        assert_true(gossip_encode_node(&f->encoder, &id, rows[i].last_gc, rows[i].from_excluded));
+        assert_int_equal(gossip_encode_entry(&f->encoder, &entry), rows[i].is_entry_taken);
         (void)finish_and_decode(f);
         assert_int_equal(f->m.node_count, rows[i].nodes);
         assert_int_equal(f->m.entry_count, rows[i].is_entry_taken);
@@ -301,14 +296,13 @@ TEST(fullest_messages_fit_a_datagram)
             assert_true(members > 0);
         }
         if (rows[i].type != GOSSIP_SYN) {
-            nodes = gossip_encode_delta(&f->encoder) >=
-                                    GOSSIP_DELTA_MIN_BUDGET_BYTES
+            nodes = gossip_encode_delta(&f->encoder) >= GOSSIP_DELTA_MIN_BUDGET_BYTES
                             ? fill_delta(f, rows[i].value_bytes)
                             : 0;
         }
         datagram = finish_and_decode(f);
-        printf("  %s: %zu bytes, %zu members, %zu nodes\n", rows[i].name,
-                datagram.size, members, nodes);
+        printf("  %s: %zu bytes, %zu members, %zu nodes\n", rows[i].name, datagram.size, members,
+                nodes);
         assert_int_equal(f->m.digest_count, members);
         /* the last Node may be without its entry: from 0, but no reset */
         assert_true(f->m.node_count == nodes || f->m.node_count == nodes + 1);
@@ -327,13 +321,11 @@ TEST(delta_keeps_its_budget_to_the_byte)
     /* 65,503 = 44 (Node) + 15 + value, 4 blocks of 3 and the end tag */
     for (size_t value_bytes = 65431; value_bytes <= 65432; value_bytes++) {
         begin(f, GOSSIP_V0, GOSSIP_ACK);
-        assert_int_equal(
-                gossip_encode_delta(&f->encoder), GOSSIP_DATAGRAM_BYTES - 4);
+        assert_int_equal(gossip_encode_delta(&f->encoder), GOSSIP_DATAGRAM_BYTES - 4);
         assert_true(gossip_encode_node(&f->encoder, &id, 0, 0));
         entry.value = bytes_of(f->values, value_bytes);
         refused += !gossip_encode_entry(&f->encoder, &entry);
-        assert_true(gossip_encode_finish(&f->encoder).size <=
-                    GOSSIP_DATAGRAM_BYTES);
+        assert_true(gossip_encode_finish(&f->encoder).size <= GOSSIP_DATAGRAM_BYTES);
     }
     assert_int_equal(refused, 1);
 }
@@ -341,10 +333,8 @@ TEST(delta_keeps_its_budget_to_the_byte)
 TEST(digest_fills_a_datagram_to_the_last_byte)
 {
     struct fixture *f = *state;
-    struct gossip_digest_entry entry = {
-            .id = {.addr = addr_ipv4(10, 0, 0, 1, 7946)}};
-    size_t name_bytes = GOSSIP_DATAGRAM_BYTES - 4 - 2 - (2 + 4) -
-                        GOSSIP_DIGEST_ENTRY_MIN_BYTES;
+    struct gossip_digest_entry entry = {.id = {.addr = addr_ipv4(10, 0, 0, 1, 7946)}};
+    size_t name_bytes = GOSSIP_DATAGRAM_BYTES - 4 - 2 - (2 + 4) - GOSSIP_DIGEST_ENTRY_MIN_BYTES;
 
     begin(f, GOSSIP_V0, GOSSIP_SYN);
     entry.id.node_id = bytes_of(f->values, name_bytes + 1);
@@ -360,8 +350,7 @@ TEST(digest_is_written_up_to_its_plain_bound)
 {
     struct fixture *f = *state;
     char name[1000];
-    struct gossip_digest_entry entry = {
-            .id = {.addr = addr_ipv4(10, 0, 0, 1, 7946)}};
+    struct gossip_digest_entry entry = {.id = {.addr = addr_ipv4(10, 0, 0, 1, 7946)}};
 
     memset(name, 'n', sizeof(name));
     entry.id.node_id = bytes_of(name, sizeof(name));
@@ -376,8 +365,7 @@ TEST(digest_is_written_up_to_its_plain_bound)
 TEST(delta_gets_the_rest_of_the_datagram)
 {
     struct fixture *f = *state;
-    struct gossip_digest_entry entry = {
-            .id = {.addr = addr_ipv4(10, 0, 0, 1, 7946)}};
+    struct gossip_digest_entry entry = {.id = {.addr = addr_ipv4(10, 0, 0, 1, 7946)}};
 
     for (int version = GOSSIP_V0; version <= GOSSIP_V1; version++) {
         for (size_t name_bytes = 0; name_bytes < 3000; name_bytes += 700) {
@@ -388,8 +376,7 @@ TEST(delta_gets_the_rest_of_the_datagram)
             assert_true(gossip_encode_digest_entry(&f->encoder, &entry));
             budget_bytes = gossip_encode_delta(&f->encoder);
             /* an empty delta is one byte */
-            assert_int_equal(finish_and_decode(f).size - 1,
-                    GOSSIP_DATAGRAM_BYTES - budget_bytes);
+            assert_int_equal(finish_and_decode(f).size - 1, GOSSIP_DATAGRAM_BYTES - budget_bytes);
         }
         begin(f, (enum gossip_version)version, GOSSIP_ACK);
         assert_int_equal(gossip_encode_delta(&f->encoder), 65503);
@@ -399,13 +386,11 @@ TEST(delta_gets_the_rest_of_the_datagram)
 /* A digest that leaves `left_bytes` of a V0 SynAck. */
 static size_t budget_after_digest(struct fixture *f, size_t left_bytes)
 {
-    struct gossip_digest_entry entry = {
-            .id = {.addr = addr_ipv4(10, 0, 0, 1, 7946)}};
+    struct gossip_digest_entry entry = {.id = {.addr = addr_ipv4(10, 0, 0, 1, 7946)}};
 
     begin(f, GOSSIP_V0, GOSSIP_SYN_ACK);
     entry.id.node_id = bytes_of(
-            f->values, GOSSIP_DATAGRAM_BYTES - 4 - 2 -
-                               GOSSIP_DIGEST_ENTRY_MIN_BYTES - left_bytes);
+            f->values, GOSSIP_DATAGRAM_BYTES - 4 - 2 - GOSSIP_DIGEST_ENTRY_MIN_BYTES - left_bytes);
     assert_true(gossip_encode_digest_entry(&f->encoder, &entry));
     return gossip_encode_delta(&f->encoder);
 }

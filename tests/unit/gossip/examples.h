@@ -15,10 +15,10 @@
 #define N2 "node-2/1767225600123/10.0.0.2:7946"
 #define N3 "node-3/1767225601000/[2001:db8::3]:7946"
 #define A50 "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
-#define START_UP                                                               \
-    "node:state=active@1 node:rpc_addr=10.0.0.1:9000@2 "                       \
-    "node:raft_addr=10.0.0.1:9001@3 node:name=alpha@4 load:cores=8@5 "         \
-    "load:memory_bytes=34359738368@6 node:version=0.1.0@7 "                    \
+#define START_UP                                                                                   \
+    "node:state=active@1 node:rpc_addr=10.0.0.1:9000@2 "                                           \
+    "node:raft_addr=10.0.0.1:9001@3 node:name=alpha@4 load:cores=8@5 "                             \
+    "load:memory_bytes=34359738368@6 node:version=0.1.0@7 "                                        \
     "shuffle:addr=10.0.0.1:40123@8"
 
 struct gossip_example {
@@ -30,8 +30,7 @@ struct gossip_example {
 
 static const struct gossip_example gossip_examples[] = {
         {"10.1 BadCluster", "53b00003", "V0 BadCluster", true},
-        {"10.2 Syn, empty digest", "53b000000000040077656674", "V0 Syn weft {}",
-                true},
+        {"10.2 Syn, empty digest", "53b000000000040077656674", "V0 Syn weft {}", true},
         {"10.3 Syn, one node",
                 "53b00000010006006e6f64652d3100a8da769b010000040a0000010a1f2a"
                 "0000000000000000000000000000000800000000000000040077656674",
@@ -54,8 +53,7 @@ static const struct gossip_example gossip_examples[] = {
                 "666c653a616464720e0031302e302e302e323a3430313233020000000000"
                 "0000000103006f6c6400000300000000000000010105006c656173650100"
                 "7804000000000000000200",
-                "V0 SynAck {" N1 " 43 0 8; " N2 " 9 0 4} [" N2
-                " 0 0: node:state=active@1 "
+                "V0 SynAck {" N1 " 43 0 8; " N2 " 9 0 4} [" N2 " 0 0: node:state=active@1 "
                 "shuffle:addr=10.0.0.2:40123@2 old=@3- lease=x@4~ | 4]",
                 true},
         {"10.7 Ack, only SetMaxVersion",
@@ -90,8 +88,7 @@ static const struct gossip_example gossip_examples[] = {
                 "00020a1f00000000000000000400000000000000010c0073687566666c65"
                 "3a616464720e0031302e302e302e323a3430393939050000000000000000"
                 "00",
-                "V0 Ack [" N2 " 0 4: shuffle:addr=10.0.0.2:40999@5 | 5]",
-                false},
+                "V0 Ack [" N2 " 0 4: shuffle:addr=10.0.0.2:40999@5 | 5]", false},
         {"10.10 Ack, a raw and a zstd block",
                 "53b000020228000006006e6f64652d327ba8da769b010000040a0000020a"
                 "1f0000000000000000040000000000000001200028b52ffd20d7bd000080"
@@ -108,9 +105,7 @@ static const struct gossip_example gossip_examples[] = {
                 "0000000006006e6f64652d33e8abda769b0100000620010db80000000000"
                 "000000000000030a1f05000000000000002c010000000000000101006201"
                 "00322d01000000000000000101006300002e010000000000000100",
-                "V0 Ack [" N2 " 0 4: a=1@5 | 5; " N3
-                " 5 300: b=2@301 c=@302- | 302]",
-                true},
+                "V0 Ack [" N2 " 0 4: a=1@5 | 5; " N3 " 5 300: b=2@301 c=@302- | 302]", true},
         {"10.13 an exchange, Syn",
                 "53b00000010006006e6f64652d3100a8da769b010000040a0000010a1f02"
                 "0000000000000000000000000000000200000000000000040077656674",
@@ -123,8 +118,7 @@ static const struct gossip_example gossip_examples[] = {
                 "652d327ba8da769b010000040a0000020a1f00010a3a7374617465060061"
                 "637469766501010c0073687566666c653a616464720e0031302e323a3430"
                 "31323302000000000000000004007281398aea5257ab037800",
-                "V0 SynAck {" N1 " 2 0 0; " N2 " 2 0 2} [" N2
-                " 0 0: node:state=active@1 "
+                "V0 SynAck {" N1 " 2 0 0; " N2 " 2 0 2} [" N2 " 0 0: node:state=active@1 "
                 "shuffle:addr=10.0.0.2:40123@2 | 2]",
                 false},
         {"10.13 an exchange, Ack",
@@ -136,8 +130,7 @@ static const struct gossip_example gossip_examples[] = {
                 "shuffle:addr=10.0.0.1:40123@2 | 2]",
                 false},
         {"14.1 BadCluster", "53b00103", "V1 BadCluster", true},
-        {"14.1 Syn, empty digest", "53b0010000040077656674", "V1 Syn weft {}",
-                true},
+        {"14.1 Syn, empty digest", "53b0010000040077656674", "V1 Syn weft {}", true},
         {"14.1 SynAck, empty", "53b001010000", "V1 SynAck {} []", true},
         {"14.1 Ack, empty", "53b0010200", "V1 Ack []", true},
         {"14.2 Syn, one node",
@@ -152,15 +145,13 @@ static const struct gossip_example gossip_examples[] = {
                 "000000040000000000000006006e6f64652d33e8abda769b010000062001"
                 "0db80000000000000000000000030a1f0700000000000000050000000000"
                 "00002c0100000000000000040077656674",
-                "V1 Syn weft {" N1 " 42 0 8; " N2 " 9 0 4; " N3 " 7 5 300}",
-                true},
+                "V1 Syn weft {" N1 " 42 0 8; " N2 " 9 0 4; " N3 " 7 5 300}", true},
         {"14.3 Syn, three nodes compressed",
                 "53b00100015b0028b52ffd2099950200840306006e6f64652d3100a8da76"
                 "9b010000040a0000010a1f2a000800327b020a1f090433e8ab0620010db8"
                 "030a1f0705002c010000000000000a002a43804c9c321a0c03e40b3a0106"
                 "a5ca010c38198c0100040077656674",
-                "V1 Syn weft {" N1 " 42 0 8; " N2 " 9 0 4; " N3 " 7 5 300}",
-                false},
+                "V1 Syn weft {" N1 " 42 0 8; " N2 " 9 0 4; " N3 " 7 5 300}", false},
         {"14.4 SynAck, raw",
                 "53b00101025e0006006e6f64652d3100a8da769b010000040a0000010a1f"
                 "2b000000000000000000000000000000080000000000000006006e6f6465"
@@ -171,8 +162,7 @@ static const struct gossip_example gossip_examples[] = {
                 "7566666c653a616464720e0031302e302e302e323a343031323302000000"
                 "00000000000103006f6c6400000300000000000000010105006c65617365"
                 "01007804000000000000000200",
-                "V1 SynAck {" N1 " 43 0 8; " N2 " 9 0 4} [" N2
-                " 0 0: node:state=active@1 "
+                "V1 SynAck {" N1 " 43 0 8; " N2 " 9 0 4} [" N2 " 0 0: node:state=active@1 "
                 "shuffle:addr=10.0.0.2:40123@2 old=@3- lease=x@4~ | 4]",
                 true},
         {"14.4 SynAck, compressed",
@@ -183,8 +173,7 @@ static const struct gossip_example gossip_examples[] = {
                 "b2650ae9ff571ae3badcf682c96b834e5261398d812d42e31c58a826dbf6"
                 "3c0c841b80b851e21d72665f3ec7142e50e995f2f8882210c71aac428a99"
                 "03060033095faab85c608ea2bad4d5ea001e00",
-                "V1 SynAck {" N1 " 43 0 8; " N2 " 9 0 4} [" N2
-                " 0 0: node:state=active@1 "
+                "V1 SynAck {" N1 " 43 0 8; " N2 " 9 0 4} [" N2 " 0 0: node:state=active@1 "
                 "shuffle:addr=10.0.0.2:40123@2 old=@3- lease=x@4~ | 4]",
                 false},
         {"14.5 Ack",
@@ -209,8 +198,7 @@ static const struct gossip_example gossip_examples[] = {
                 "2d327ba8da769b010000040a0000020a1f00010a3a737461746506006163"
                 "7469766501010c0073687566666c653a616464720e0031302e323a343031"
                 "323302000000000000000004007281398aea5257ab037800",
-                "V1 SynAck {" N1 " 2 0 0; " N2 " 3 0 2} [" N2
-                " 0 0: node:state=active@1 "
+                "V1 SynAck {" N1 " 2 0 0; " N2 " 3 0 2} [" N2 " 0 0: node:state=active@1 "
                 "shuffle:addr=10.0.0.2:40123@2 | 2]",
                 false},
         {"14.8 an exchange, Ack",
@@ -224,13 +212,12 @@ static const struct gossip_example gossip_examples[] = {
 };
 
 /* 14.7: 17 nodes whose names are 1,000 letters a, compressed by chitchat. */
-static const char gossip_example_long_names[] =
-        "53b00100017d0028b52ffd60003f9d03009402e803610004"
-        "7f0000011027010001110212031304140515061607170818"
-        "09190a1a0b1b0c1c0d1d0e1e2120f0a5dd172be10e809f71"
-        "02c07f1c03e017ee00f8192700fc8f6300fcc21d003fe304"
-        "80ff3806c02fdc01f0b39c00f01fc700f8853b007eb63839"
-        "4f41aa300490e75ef2951f0201340028b52ffd6021045501"
-        "008861610f00047f0000011f270100e8031020080060110a"
-        "3277ffa00a638945712611803c00c3640a60010004007765"
-        "6674";
+static const char gossip_example_long_names[] = "53b00100017d0028b52ffd60003f9d03009402e803610004"
+                                                "7f0000011027010001110212031304140515061607170818"
+                                                "09190a1a0b1b0c1c0d1d0e1e2120f0a5dd172be10e809f71"
+                                                "02c07f1c03e017ee00f8192700fc8f6300fcc21d003fe304"
+                                                "80ff3806c02fdc01f0b39c00f01fc700f8853b007eb63839"
+                                                "4f41aa300490e75ef2951f0201340028b52ffd6021045501"
+                                                "008861610f00047f0000011f270100e8031020080060110a"
+                                                "3277ffa00a638945712611803c00c3640a60010004007765"
+                                                "6674";

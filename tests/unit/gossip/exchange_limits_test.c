@@ -43,9 +43,7 @@ static void run_deleting(struct world *w, struct gossip *owner, uint64_t ms)
 
             (void)snprintf(key, sizeof(key), "job-%d", (int)w->now_ms);
             set(owner, key, "x");
-            assert_int_equal(
-                    gossip_kv_delete(owner, w->now_ms, bytes_text(key), NULL),
-                    0);
+            assert_int_equal(gossip_kv_delete(owner, w->now_ms, bytes_text(key), NULL), 0);
         }
         for (size_t i = 0; i < w->count; i++) {
             w->nodes[i]->log_count = 0;
@@ -79,8 +77,7 @@ TEST(new_node_catches_up_during_constant_deletions)
     late = world_add(&w, 6, o);
     gossip_seeds(late, &seed, 1);
     run_deleting(&w, owner, 30000);
-    assert_int_equal(
-            member_of(late, 1)->state.visible, owner->self->state.visible);
+    assert_int_equal(member_of(late, 1)->state.visible, owner->self->state.visible);
     world_close(&w);
 }
 
@@ -100,9 +97,8 @@ WORLD_TEST(reply_with_a_full_state_fits_a_datagram)
 
         scramble(&chance, name, sizeof(name));
         scramble(&chance, value, sizeof(value));
-        o.self = (struct gossip_id){.node_id = bytes_text(name),
-                .generation = 1,
-                .addr = addr_of_node(i)};
+        o.self = (struct gossip_id){
+                .node_id = bytes_text(name), .generation = 1, .addr = addr_of_node(i)};
         other = world_add(w, i, o);
         set(other, "k", value);
         if (i == 0) {
@@ -273,8 +269,8 @@ TEST(v1_digest_uses_the_room_gained_by_compression)
             size_t v1 = digest_for_newcomer(&w, g, GOSSIP_V1).digest_count;
 
             if (round == 0 || v1 < rows[i].least_v1 || v1 > rows[i].most_v1) {
-                print_message("%zu members: %zu entries in V0, %zu in V1\n",
-                        rows[i].members, v0, v1);
+                print_message(
+                        "%zu members: %zu entries in V0, %zu in V1\n", rows[i].members, v0, v1);
             }
             assert_in_range(v0, rows[i].least_v0, rows[i].most_v0);
             assert_in_range(v1, rows[i].least_v1, rows[i].most_v1);
@@ -285,8 +281,7 @@ TEST(v1_digest_uses_the_room_gained_by_compression)
 
 /* The number of members from 1000 to 4999 that are listed in at least one of
  * six digests. */
-static size_t count_named(
-        struct world *w, struct gossip *g, enum gossip_version version)
+static size_t count_named(struct world *w, struct gossip *g, enum gossip_version version)
 {
     static bool seen[4000];
     size_t count = 0;
@@ -336,8 +331,7 @@ WORLD_TEST(oversized_name_does_not_displace_digest_entries)
         struct script *s = script_begin(GOSSIP_V1, GOSSIP_SYN);
 
         script_id(s,
-                (struct gossip_id){.node_id = bytes_of(name, SIZES[i]),
-                        .addr = addr_of_node(8)},
+                (struct gossip_id){.node_id = bytes_of(name, SIZES[i]), .addr = addr_of_node(8)},
                 1);
         script_deliver(s, w, g, 9);
     }
@@ -441,8 +435,7 @@ WORLD_TEST(remote_keys_end_at_their_budget)
     }
     exchange(w, b, a);
     assert_in_range(member_of(b, 1)->state.entries, 9, 11);
-    assert_int_equal(
-            member_of(b, 1)->state.entries, member_of(b, 1)->state.max_version);
+    assert_int_equal(member_of(b, 1)->state.entries, member_of(b, 1)->state.max_version);
     assert_int_equal(b->counters.refused[GOSSIP_REFUSED_REMOTE_FULL], 1);
 }
 
@@ -503,35 +496,21 @@ WORLD_TEST(own_keys_beyond_a_bound_return_an_error)
     o.node_state_max_bytes = KV_ENTRY_BYTES + 20;
     g = world_add(w, 1, o);
     memset(text, 'k', sizeof(text));
-    assert_int_equal(
-            gossip_kv_set(g, bytes_of(text, 256), bytes_text(""), &err),
-            ERR_INVALID);
-    assert_string_equal(err.text,
-            "the name of the KV entry is 256 bytes long; the limit is 255");
-    assert_int_equal(gossip_kv_set(g, bytes_text(""), bytes_text(""), &err),
-            ERR_INVALID);
+    assert_int_equal(gossip_kv_set(g, bytes_of(text, 256), bytes_text(""), &err), ERR_INVALID);
+    assert_string_equal(err.text, "the name of the KV entry is 256 bytes long; the limit is 255");
+    assert_int_equal(gossip_kv_set(g, bytes_text(""), bytes_text(""), &err), ERR_INVALID);
     assert_string_equal(err.text, "the name of a KV entry cannot be empty");
-    assert_int_equal(gossip_kv_set(g, bytes_text("\xff"), bytes_text(""), &err),
-            ERR_INVALID);
-    assert_string_equal(
-            err.text, "the name of the KV entry is not valid UTF-8");
-    assert_int_equal(
-            gossip_kv_set(g, bytes_text("k"), bytes_of(text, 11), &err),
-            ERR_INVALID);
-    assert_string_equal(err.text,
-            "the value of \"k\" is 11 bytes long; kv.max_value is 10");
-    assert_int_equal(
-            gossip_kv_set(g, bytes_text("k"), bytes_text("\xff"), &err),
-            ERR_INVALID);
+    assert_int_equal(gossip_kv_set(g, bytes_text("\xff"), bytes_text(""), &err), ERR_INVALID);
+    assert_string_equal(err.text, "the name of the KV entry is not valid UTF-8");
+    assert_int_equal(gossip_kv_set(g, bytes_text("k"), bytes_of(text, 11), &err), ERR_INVALID);
+    assert_string_equal(err.text, "the value of \"k\" is 11 bytes long; kv.max_value is 10");
+    assert_int_equal(gossip_kv_set(g, bytes_text("k"), bytes_text("\xff"), &err), ERR_INVALID);
     assert_string_equal(err.text, "the value of \"k\" is not valid UTF-8");
     set(g, "k", "0123456789"); /* the longest value */
-    assert_int_equal(
-            gossip_kv_set(g, bytes_of(text, 255), bytes_text(""), &err),
+    assert_int_equal(gossip_kv_set(g, bytes_of(text, 255), bytes_text(""), &err),
             ERR_FULL); /* the longest key, but no memory is left */
-    assert_int_equal(
-            gossip_kv_set(g, bytes_text("l"), bytes_text("v"), &err), ERR_FULL);
-    assert_int_equal(
-            gossip_kv_delete(g, 0, bytes_text("l"), &err), ERR_NOT_FOUND);
+    assert_int_equal(gossip_kv_set(g, bytes_text("l"), bytes_text("v"), &err), ERR_FULL);
+    assert_int_equal(gossip_kv_delete(g, 0, bytes_text("l"), &err), ERR_NOT_FOUND);
     assert_string_equal(err.text, "this node has no KV entry \"l\"");
 }
 
@@ -550,17 +529,13 @@ WORLD_TEST(published_values_may_exceed_max_value)
     for (size_t i = 0; i < sizeof(value); i++) {
         value[i] = (char)(' ' + prng_below(&chance, 95));
     }
-    assert_int_equal(gossip_kv_set(a, bytes_text("k"),
-                             bytes_of(value, sizeof(value) - 1), &err),
+    assert_int_equal(gossip_kv_set(a, bytes_text("k"), bytes_of(value, sizeof(value) - 1), &err),
             ERR_INVALID);
-    assert_int_equal(gossip_kv_publish(a, bytes_text("k"),
-                             bytes_of(value, sizeof(value)), &err),
+    assert_int_equal(gossip_kv_publish(a, bytes_text("k"), bytes_of(value, sizeof(value)), &err),
             ERR_INVALID);
-    assert_string_equal(err.text,
-            "the value of \"k\" is 61441 bytes long; the limit is 61440");
-    assert_int_equal(gossip_kv_publish(a, bytes_text("k"),
-                             bytes_of(value, sizeof(value) - 1), &err),
-            0);
+    assert_string_equal(err.text, "the value of \"k\" is 61441 bytes long; the limit is 61440");
+    assert_int_equal(
+            gossip_kv_publish(a, bytes_text("k"), bytes_of(value, sizeof(value) - 1), &err), 0);
     exchange(w, b, a);
     assert_int_equal(known(b, 1, "k")->value.size, sizeof(value) - 1);
 }
@@ -576,20 +551,13 @@ WORLD_TEST(programs_cannot_use_the_reserve_for_published_keys)
     memset(value, 'x', sizeof(value));
     o.node_state_max_bytes = 1000;
     g = world_add(w, 1, o);
-    assert_int_equal(
-            gossip_kv_set(g, bytes_text("a"), bytes_of(value, 800), &err), 0);
+    assert_int_equal(gossip_kv_set(g, bytes_text("a"), bytes_of(value, 800), &err), 0);
     for (const char *key = "bcde"; *key != '\0'; key++) {
-        assert_int_equal(gossip_kv_publish(g, bytes_of(key, 1),
-                                 bytes_of(value, sizeof(value)), &err),
-                0);
+        assert_int_equal(
+                gossip_kv_publish(g, bytes_of(key, 1), bytes_of(value, sizeof(value)), &err), 0);
     }
-    assert_int_equal(
-            gossip_kv_set(g, bytes_text("f"), bytes_text("v"), &err), ERR_FULL);
-    memset(value, 'y',
-            sizeof(value)); /* that needs no more memory than before */
-    assert_int_equal(
-            gossip_kv_set(g, bytes_text("a"), bytes_of(value, 800), &err), 0);
-    assert_int_equal(
-            gossip_kv_set(g, bytes_text("a"), bytes_of(value, 801), &err),
-            ERR_FULL);
+    assert_int_equal(gossip_kv_set(g, bytes_text("f"), bytes_text("v"), &err), ERR_FULL);
+    memset(value, 'y', sizeof(value)); /* that needs no more memory than before */
+    assert_int_equal(gossip_kv_set(g, bytes_text("a"), bytes_of(value, 800), &err), 0);
+    assert_int_equal(gossip_kv_set(g, bytes_text("a"), bytes_of(value, 801), &err), ERR_FULL);
 }

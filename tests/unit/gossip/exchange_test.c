@@ -208,8 +208,7 @@ WORLD_TEST(one_exchange_makes_two_nodes_equal)
 
 WORLD_TEST(IPv6_members_exchange_state)
 {
-    static const char *const ADDRS[] = {
-            "[2001:db8::1]:7946", "[2001:db8::2]:7946"};
+    static const char *const ADDRS[] = {"[2001:db8::1]:7946", "[2001:db8::2]:7946"};
     struct world *w = *state;
     struct gossip *g[2];
     struct gossip_id ids[2];
@@ -230,14 +229,12 @@ WORLD_TEST(IPv6_members_exchange_state)
         tick(w, g[1], t * 1000);
     }
     for (size_t i = 0; i < 2; i++) {
-        const struct gossip_member *m =
-                gossip_members_find(&g[i]->members, &ids[1 - i]);
+        const struct gossip_member *m = gossip_members_find(&g[i]->members, &ids[1 - i]);
 
         assert_non_null(m);
         assert_true(gossip_member_is_live(m));
-        assert_true(bytes_equal_text(
-                kv_state_get(&m->state, bytes_text("key"))->value,
-                ADDRS[1 - i]));
+        assert_true(
+                bytes_equal_text(kv_state_get(&m->state, bytes_text("key"))->value, ADDRS[1 - i]));
     }
 }
 
@@ -315,9 +312,8 @@ TEST(syn_ack_to_the_previous_owner_of_our_address_is_dropped)
     struct gossip *g;
     struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN_ACK);
 
-    o.self = (struct gossip_id){.node_id = bytes_text("node-3"),
-            .generation = 7,
-            .addr = addr_of_node(2)};
+    o.self = (struct gossip_id){
+            .node_id = bytes_text("node-3"), .generation = 7, .addr = addr_of_node(2)};
     g = world_add(&w, 3, o);
     script_digest_entry(s, 1, 5, 0, 0);
     script_digest_entry(s, 2, 5, 0, 0);
@@ -351,8 +347,8 @@ TEST(each_message_gets_its_reply)
     static const struct {
         enum gossip_type type;
         int reply; /* -1: no reply */
-    } ROWS[] = {{GOSSIP_SYN, GOSSIP_SYN_ACK}, {GOSSIP_SYN_ACK, GOSSIP_ACK},
-            {GOSSIP_ACK, -1}, {GOSSIP_BAD_CLUSTER, -1}};
+    } ROWS[] = {{GOSSIP_SYN, GOSSIP_SYN_ACK}, {GOSSIP_SYN_ACK, GOSSIP_ACK}, {GOSSIP_ACK, -1},
+            {GOSSIP_BAD_CLUSTER, -1}};
 
     for (size_t i = 0; i < 8; i++) {
         enum gossip_version version = i % 2 == 0 ? GOSSIP_V0 : GOSSIP_V1;
@@ -469,8 +465,7 @@ WORLD_TEST(reply_that_was_not_fetched_is_counted)
     struct world *w = *state;
     struct gossip *g = world_add(w, 1, reference_options());
     struct addr from = addr_of_node(9);
-    static const uint8_t SYN[] = {
-            0x53, 0xb0, 0, 0, 0, 0, 4, 0, 'w', 'e', 'f', 't'};
+    static const uint8_t SYN[] = {0x53, 0xb0, 0, 0, 0, 0, 4, 0, 'w', 'e', 'f', 't'};
     struct gossip_action action;
 
     gossip_receive(g, 0, &from, bytes_of(SYN, sizeof(SYN)));
@@ -520,17 +515,13 @@ TEST(mutated_datagrams_do_not_change_our_state)
         while (gossip_next(from, &action) && action.kind != GOSSIP_SEND) {
             /* only datagrams */
         }
-        size = action.datagram.size < sizeof(bytes) ? action.datagram.size
-                                                    : sizeof(bytes);
+        size = action.datagram.size < sizeof(bytes) ? action.datagram.size : sizeof(bytes);
         memcpy(bytes, action.datagram.data, size);
         for (uint64_t k = prng_below(&chance, 4); k > 0; k--) {
             bytes[prng_below(&chance, size)] = (uint8_t)prng_u64(&chance);
         }
-        size -= (size_t)prng_below(&chance, 8) == 0
-                        ? (size_t)prng_below(&chance, size)
-                        : 0;
-        gossip_receive(i % 2 == 0 ? g : peer, 0, &(struct addr){0},
-                bytes_of(bytes, size));
+        size -= (size_t)prng_below(&chance, 8) == 0 ? (size_t)prng_below(&chance, size) : 0;
+        gossip_receive(i % 2 == 0 ? g : peer, 0, &(struct addr){0}, bytes_of(bytes, size));
     }
     for (size_t i = 0; i < GOSSIP_DROP_COUNT; i++) {
         malformed += g->counters.malformed[i];
@@ -588,8 +579,7 @@ static const struct transcript TRANSCRIPTS[] = {
                 2},
 };
 
-static struct gossip *transcript_node(
-        struct world *w, size_t number, const char *shuffle_addr)
+static struct gossip *transcript_node(struct world *w, size_t number, const char *shuffle_addr)
 {
     struct gossip_options o = reference_options();
     char name[32];
@@ -605,8 +595,7 @@ static struct gossip *transcript_node(
 
 /* Passes golden bytes to the core; its reply, if any, is then in
  * `node->last`. */
-static void feed(
-        struct world *w, struct gossip *g, size_t from, const char *hex)
+static void feed(struct world *w, struct gossip *g, size_t from, const char *hex)
 {
     uint8_t bytes[512];
     struct addr addr = addr_of_node(from);
@@ -615,8 +604,7 @@ static void feed(
     drain(w, g);
 }
 
-static void assert_same_delta(
-        const struct gossip_message *a, const struct gossip_message *b)
+static void assert_same_delta(const struct gossip_message *a, const struct gossip_message *b)
 {
     assert_int_equal(a->node_count, b->node_count);
     assert_int_equal(a->entry_count, b->entry_count);
@@ -634,8 +622,7 @@ static void assert_same_delta(
     }
 }
 
-static void assert_same_digest(
-        const struct gossip_message *a, const struct gossip_message *b)
+static void assert_same_digest(const struct gossip_message *a, const struct gossip_message *b)
 {
     assert_int_equal(a->digest_count, b->digest_count);
     for (size_t i = 0; i < a->digest_count; i++) {
@@ -657,9 +644,7 @@ static void assert_sent(struct node *node, const char *hex)
 
     assert_int_equal(gossip_decoder_init(&decoder), 0);
     assert_int_equal(
-            gossip_decode(&decoder, hex_decode(hex, bytes, sizeof(bytes)),
-                    &golden, &why),
-            0);
+            gossip_decode(&decoder, hex_decode(hex, bytes, sizeof(bytes)), &golden, &why), 0);
     ours = last_sent(node);
     assert_int_equal(ours.type, golden.type);
     assert_int_equal(ours.version, golden.version);
@@ -695,14 +680,12 @@ TEST(recorded_chitchat_exchange_is_reproduced)
         assert_int_equal(b->self->heartbeat, t->heartbeat + 2);
         for (size_t k = 0; k < 2; k++) {
             const struct gossip *g = k == 0 ? a : b;
-            const struct gossip_member *m[] = {
-                    g->members.list[0], g->members.list[1]};
+            const struct gossip_member *m[] = {g->members.list[0], g->members.list[1]};
 
             for (size_t n = 0; n < 2; n++) {
                 assert_int_equal(m[n]->state.max_version, 2);
                 assert_true(bytes_equal_text(
-                        kv_state_get(&m[n]->state, bytes_text("shuffle:addr"))
-                                ->value,
+                        kv_state_get(&m[n]->state, bytes_text("shuffle:addr"))->value,
                         n == 0 ? "10.0.0.1:40123" : "10.0.0.2:40123"));
             }
         }

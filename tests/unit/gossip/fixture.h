@@ -46,9 +46,8 @@ static inline struct addr addr_of_node(size_t number)
 static inline struct gossip_id id_of_node(size_t number, char name[static 32])
 {
     snprintf(name, 32, "node-%zu", number);
-    return (struct gossip_id){.node_id = bytes_text(name),
-            .generation = 1,
-            .addr = addr_of_node(number)};
+    return (struct gossip_id){
+            .node_id = bytes_text(name), .generation = 1, .addr = addr_of_node(number)};
 }
 
 /* chitchat's defaults, for which its own tests are written, without
@@ -59,10 +58,8 @@ static inline struct gossip_options reference_options(void)
 
     o.cluster = bytes_text("weft");
     o.protocol = GOSSIP_PROTOCOL_V0;
-    o.phi = (struct gossip_phi_options){.threshold = 8.0,
-            .window = 1000,
-            .max_interval_ms = 10000,
-            .prior_ms = 5000};
+    o.phi = (struct gossip_phi_options){
+            .threshold = 8.0, .window = 1000, .max_interval_ms = 10000, .prior_ms = 5000};
     o.dead_grace_ms = UINT64_C(24) * 3600 * 1000;
     o.tombstone_grace_ms = UINT64_C(2) * 3600 * 1000;
     o.late_intervals = 0;
@@ -147,8 +144,7 @@ static inline void copy_text(char *to, size_t size, struct bytes from)
     to[n] = '\0';
 }
 
-static inline void log_event(
-        struct node *node, const struct gossip_action *action)
+static inline void log_event(struct node *node, const struct gossip_action *action)
 {
     struct logged *l = &node->log[node->log_count];
 
@@ -183,8 +179,8 @@ static inline void drain(struct world *w, struct gossip *g)
 
             if (addr_equal(&to->self->id.addr, &action.to) &&
                     !(w->nodes[i]->is_old && node->last[2] == GOSSIP_V1)) {
-                gossip_receive(to, w->now_ms, &g->self->id.addr,
-                        bytes_of(node->last, node->last_size));
+                gossip_receive(
+                        to, w->now_ms, &g->self->id.addr, bytes_of(node->last, node->last_size));
                 drain(w, to);
             }
         }
@@ -214,8 +210,7 @@ static inline void set(struct gossip *g, const char *key, const char *value)
     }
 }
 
-static inline const struct gossip_member *member_of(
-        const struct gossip *g, size_t number)
+static inline const struct gossip_member *member_of(const struct gossip *g, size_t number)
 {
     char name[32];
     struct gossip_id id = id_of_node(number, name);
@@ -224,16 +219,15 @@ static inline const struct gossip_member *member_of(
 }
 
 /* The entry that `g` has of a key of node `number`, or NULL. */
-static inline const struct kv_entry *known(
-        const struct gossip *g, size_t number, const char *key)
+static inline const struct kv_entry *known(const struct gossip *g, size_t number, const char *key)
 {
     const struct gossip_member *m = member_of(g, number);
 
     return m != NULL ? kv_state_get(&m->state, bytes_text(key)) : NULL;
 }
 
-static inline void assert_known(const struct gossip *g, size_t number,
-        const char *key, const char *value)
+static inline void assert_known(
+        const struct gossip *g, size_t number, const char *key, const char *value)
 {
     const struct kv_entry *entry = known(g, number, key);
 
@@ -241,8 +235,7 @@ static inline void assert_known(const struct gossip *g, size_t number,
     assert_true(bytes_equal_text(entry->value, value));
 }
 
-static inline size_t logged_count(
-        const struct node *node, enum gossip_event kind)
+static inline size_t logged_count(const struct node *node, enum gossip_event kind)
 {
     size_t count = 0;
 
@@ -259,21 +252,19 @@ struct script {
     uint8_t datagram[GOSSIP_DATAGRAM_BYTES];
 };
 
-static inline struct script *script_begin(
-        enum gossip_version version, enum gossip_type type)
+static inline struct script *script_begin(enum gossip_version version, enum gossip_type type)
 {
     struct script *s = calloc(1, sizeof(*s));
 
     assert_non_null(s);
     assert_int_equal(gossip_encoder_init(&s->encoder), 0);
     gossip_encode_begin(&s->encoder, version, type,
-            type == GOSSIP_SYN ? bytes_text("weft") : bytes_of(NULL, 0),
-            s->datagram);
+            type == GOSSIP_SYN ? bytes_text("weft") : bytes_of(NULL, 0), s->datagram);
     return s;
 }
 
-static inline void script_digest_entry(struct script *s, size_t number,
-        uint64_t heartbeat, uint64_t last_gc, uint64_t max_version)
+static inline void script_digest_entry(
+        struct script *s, size_t number, uint64_t heartbeat, uint64_t last_gc, uint64_t max_version)
 {
     char name[32];
     struct gossip_digest_entry digest_entry = {.id = id_of_node(number, name),
@@ -285,23 +276,22 @@ static inline void script_digest_entry(struct script *s, size_t number,
 }
 
 /* The same for any identity, without keys. */
-static inline void script_id(
-        struct script *s, struct gossip_id id, uint64_t heartbeat)
+static inline void script_id(struct script *s, struct gossip_id id, uint64_t heartbeat)
 {
-    assert_true(gossip_encode_digest_entry(&s->encoder,
-            &(struct gossip_digest_entry){.id = id, .heartbeat = heartbeat}));
+    assert_true(gossip_encode_digest_entry(
+            &s->encoder, &(struct gossip_digest_entry){.id = id, .heartbeat = heartbeat}));
 }
 
-static inline void script_node(struct script *s, size_t number,
-        uint64_t last_gc, uint64_t from_excluded)
+static inline void script_node(
+        struct script *s, size_t number, uint64_t last_gc, uint64_t from_excluded)
 {
     struct gossip_id id = id_of_node(number, s->name);
 
     assert_true(gossip_encode_node(&s->encoder, &id, last_gc, from_excluded));
 }
 
-static inline void script_entry(struct script *s, const char *key,
-        const char *value, uint64_t version, enum kv_status status)
+static inline void script_entry(struct script *s, const char *key, const char *value,
+        uint64_t version, enum kv_status status)
 {
     struct gossip_entry entry = {.key = bytes_text(key),
             .value = bytes_text(value),
@@ -312,8 +302,7 @@ static inline void script_entry(struct script *s, const char *key,
 }
 
 /* Passes the message to `g` as if node `from` had sent it. */
-static inline void script_deliver(
-        struct script *s, struct world *w, struct gossip *g, size_t from)
+static inline void script_deliver(struct script *s, struct world *w, struct gossip *g, size_t from)
 {
     struct addr addr = addr_of_node(from);
 
@@ -340,8 +329,7 @@ static inline struct gossip_message last_sent(struct node *node)
     struct gossip_message m;
     enum gossip_drop why;
 
-    assert_int_equal(gossip_decode(&node->decoder,
-                             bytes_of(node->last, node->last_size), &m, &why),
-            0);
+    assert_int_equal(
+            gossip_decode(&node->decoder, bytes_of(node->last, node->last_size), &m, &why), 0);
     return m;
 }

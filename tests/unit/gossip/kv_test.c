@@ -8,15 +8,13 @@ TEST(node_ids_map_to_names)
     static const struct {
         uint64_t node_id;
         const char *name;
-    } ROWS[] = {{1, "node-1"}, {42, "node-42"},
-            {UINT64_MAX, "node-18446744073709551615"}};
+    } ROWS[] = {{1, "node-1"}, {42, "node-42"}, {UINT64_MAX, "node-18446744073709551615"}};
 
     for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
         char name[GOSSIP_NODE_NAME_BYTES];
         uint64_t node_id;
 
-        assert_string_equal(
-                gossip_node_name(ROWS[i].node_id, name), ROWS[i].name);
+        assert_string_equal(gossip_node_name(ROWS[i].node_id, name), ROWS[i].name);
         assert_true(gossip_node_id_parse(bytes_text(name), &node_id));
         assert_int_equal(node_id, ROWS[i].node_id);
     }
@@ -24,9 +22,8 @@ TEST(node_ids_map_to_names)
 
 TEST(only_canonical_names_have_a_node_id)
 {
-    static const char *const NAMES[] = {"foo", "node-007", "node-+7", "node-",
-            "Node-7", "node-18446744073709551616", "node-0", "node- 7",
-            "node-7 ", "node--7", "", "node-7x"};
+    static const char *const NAMES[] = {"foo", "node-007", "node-+7", "node-", "Node-7",
+            "node-18446744073709551616", "node-0", "node- 7", "node-7 ", "node--7", "", "node-7x"};
     uint64_t node_id;
 
     for (size_t i = 0; i < sizeof(NAMES) / sizeof(NAMES[0]); i++) {
@@ -37,14 +34,13 @@ TEST(only_canonical_names_have_a_node_id)
 
 static struct gossip_id id_with(const char *name, uint64_t generation)
 {
-    return (struct gossip_id){.node_id = bytes_text(name),
-            .generation = generation,
-            .addr = addr_of_node(2)};
+    return (struct gossip_id){
+            .node_id = bytes_text(name), .generation = generation, .addr = addr_of_node(2)};
 }
 
 /* Lists a generation of a node with a key. */
-static void send_key(struct world *w, struct gossip *g, const char *name,
-        uint64_t generation, const char *key, const char *value)
+static void send_key(struct world *w, struct gossip *g, const char *name, uint64_t generation,
+        const char *key, const char *value)
 {
     struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN_ACK);
     struct gossip_id id = id_with(name, generation);
@@ -57,8 +53,8 @@ static void send_key(struct world *w, struct gossip *g, const char *name,
     script_deliver(s, w, g, 9);
 }
 
-static void send_heartbeat(struct world *w, struct gossip *g, const char *name,
-        uint64_t generation, uint64_t heartbeat)
+static void send_heartbeat(struct world *w, struct gossip *g, const char *name, uint64_t generation,
+        uint64_t heartbeat)
 {
     struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN);
 
@@ -67,8 +63,7 @@ static void send_heartbeat(struct world *w, struct gossip *g, const char *name,
 }
 
 /* Raises a member's heartbeat until it is live. */
-static void make_live(struct world *w, struct gossip *g, const char *name,
-        uint64_t generation)
+static void make_live(struct world *w, struct gossip *g, const char *name, uint64_t generation)
 {
     for (uint64_t heartbeat = 2; heartbeat < 6; heartbeat++) {
         send_heartbeat(w, g, name, generation, heartbeat);
@@ -76,8 +71,7 @@ static void make_live(struct world *w, struct gossip *g, const char *name,
     }
 }
 
-static void assert_read(
-        const struct gossip *g, uint64_t node_id, const char *value)
+static void assert_read(const struct gossip *g, uint64_t node_id, const char *value)
 {
     struct bytes read;
 
@@ -161,14 +155,12 @@ WORLD_TEST(scheduled_generation_is_read_until_an_older_one_appears)
 
 static uint64_t newest_of(const struct gossip *g)
 {
-    return gossip_members_newest(&g->members, bytes_text("node-2"))
-            ->id.generation;
+    return gossip_members_newest(&g->members, bytes_text("node-2"))->id.generation;
 }
 
 WORLD_TEST(unconfirmed_generation_does_not_replace_a_live_one)
 {
-    static const uint64_t GENERATIONS[] = {
-            6, UINT64_C(1) << 62, UINT64_MAX - 1, UINT64_MAX};
+    static const uint64_t GENERATIONS[] = {6, UINT64_C(1) << 62, UINT64_MAX - 1, UINT64_MAX};
     struct world *w = *state;
     struct gossip *g = world_add(w, 1, reference_options());
 
@@ -195,8 +187,7 @@ WORLD_TEST(unconfirmed_generation_does_not_hide_keys_of_a_dead_one)
     send_heartbeat(w, g, "node-2", 6, 9);
     tick(w, g, w->now_ms + 1000);
     assert_int_equal(newest_of(g), 5);
-    assert_false(gossip_member_is_live(
-            gossip_members_newest(&g->members, bytes_text("node-2"))));
+    assert_false(gossip_member_is_live(gossip_members_newest(&g->members, bytes_text("node-2"))));
 }
 
 WORLD_TEST(restarted_node_is_read_from_its_first_rising_heartbeat)
@@ -242,8 +233,7 @@ WORLD_TEST(own_write_is_read_and_repeated_write_is_a_no_op)
     struct gossip *g = world_add(w, 1, reference_options());
 
     for (int i = 0; i < 2; i++) {
-        assert_int_equal(
-                gossip_kv_set(g, bytes_text("key"), bytes_text("v"), NULL), 0);
+        assert_int_equal(gossip_kv_set(g, bytes_text("key"), bytes_text("v"), NULL), 0);
         assert_read(g, 1, "v");
         assert_int_equal(g->self->state.max_version, 1);
     }
@@ -303,11 +293,9 @@ static void log_change(struct watcher *l, const struct gossip_action *action)
 
     if (action->kind == GOSSIP_KEY && kv_entry_is_visible(action->entry) &&
             gossip_member_node_id(action->member, &id)) {
-        snprintf(l->reported + at, sizeof(l->reported) - at, "%d:%.*s=%.*s ",
-                (int)id, (int)action->entry->node.key.size,
-                (const char *)action->entry->node.key.data,
-                (int)action->entry->value.size,
-                (const char *)action->entry->value.data);
+        snprintf(l->reported + at, sizeof(l->reported) - at, "%d:%.*s=%.*s ", (int)id,
+                (int)action->entry->node.key.size, (const char *)action->entry->node.key.data,
+                (int)action->entry->value.size, (const char *)action->entry->value.data);
     }
 }
 
@@ -322,8 +310,8 @@ static void assert_reported(struct watcher *l, const char *words)
     l->reported[0] = '\0';
 }
 
-static void receive_key(struct watcher *l, uint64_t from, const char *key,
-        const char *value, uint64_t version, enum kv_status status)
+static void receive_key(struct watcher *l, uint64_t from, const char *key, const char *value,
+        uint64_t version, enum kv_status status)
 {
     struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN_ACK);
     struct addr addr = addr_of_node(2);

@@ -6,8 +6,8 @@ enum {
 };
 
 /* New heartbeats of node `number` every `gap_ms`. */
-static void receive_heartbeats(struct world *w, struct gossip *g, size_t number,
-        uint64_t gap_ms, size_t times)
+static void receive_heartbeats(
+        struct world *w, struct gossip *g, size_t number, uint64_t gap_ms, size_t times)
 {
     for (size_t i = 0; i < times; i++) {
         w->now_ms += gap_ms;
@@ -73,8 +73,7 @@ WORLD_TEST(silent_members_die_and_are_removed)
         size_t member = (size_t)prng_below(&chance, 3);
 
         w->nodes[0]->log_count = 0;
-        receive_heartbeats(
-                w, g, 2 + member, 1000 + 1000 * prng_below(&chance, 2), 1);
+        receive_heartbeats(w, g, 2 + member, 1000 + 1000 * prng_below(&chance, 2), 1);
     }
     run_round(w, g);
     assert_int_equal(gossip_live_count(g), 3);
@@ -118,8 +117,7 @@ WORLD_TEST(member_is_live_at_its_third_heartbeat)
         receive_heartbeat(w, g, 2, heartbeat);
         run_round_after(w, g, 1000);
         assert_int_equal(is_live(g, 2), ALIVE[heartbeat - 1]);
-        assert_int_equal(
-                gossip_test_dead_count(g), ALIVE[heartbeat - 1] ? 0 : 1);
+        assert_int_equal(gossip_test_dead_count(g), ALIVE[heartbeat - 1] ? 0 : 1);
     }
 }
 
@@ -314,8 +312,7 @@ static size_t count_returning(size_t count)
             for (size_t j = i; j < i + 1000 && j < count; j++) {
                 script_digest_entry(s, 10000 + j, 5, 0, 0);
             }
-            gossip_receive(g, w.now_ms, &(struct addr){0},
-                    gossip_encode_finish(&s->encoder));
+            gossip_receive(g, w.now_ms, &(struct addr){0}, gossip_encode_finish(&s->encoder));
             gossip_encoder_close(&s->encoder);
             free(s);
         }
@@ -613,8 +610,7 @@ TEST(delay_of_two_intervals_is_not_a_pause)
         receive_heartbeat(&w, g, 2, 2);
         run_round(&w, g);
         run_round_after(&w, g, 1000 + ROWS[i].late_ms);
-        assert_int_equal(w.now_ms - member_of(g, 2)->phi.last_heartbeat_ms,
-                ROWS[i].silence_ms);
+        assert_int_equal(w.now_ms - member_of(g, 2)->phi.last_heartbeat_ms, ROWS[i].silence_ms);
         world_close(&w);
     }
 }
@@ -635,8 +631,7 @@ WORLD_TEST(deadline_covers_every_death)
     assert_true(is_live(g, 2));
     for (int i = 0; i < 5; i++) {
         receive_heartbeats(w, g, 2, 1, 1);
-        assert_true(gossip_deadline_ms(g) <=
-                    gossip_phi_deadline_ms(&member_of(g, 2)->phi));
+        assert_true(gossip_deadline_ms(g) <= gossip_phi_deadline_ms(&member_of(g, 2)->phi));
     }
 }
 

@@ -51,12 +51,10 @@ static void free_parts(struct parts *p)
     }
 }
 
-static bool take(struct gossip_joins *j, const struct parts *p, size_t i,
-        struct bytes *message)
+static bool take(struct gossip_joins *j, const struct parts *p, size_t i, struct bytes *message)
 {
     enum gossip_drop why;
-    bool is_whole = gossip_joins_take(
-            j, bytes_of(p->bytes[i], p->size[i]), message, &why);
+    bool is_whole = gossip_joins_take(j, bytes_of(p->bytes[i], p->size[i]), message, &why);
 
     assert_int_equal(why, GOSSIP_DROP_NONE);
     return is_whole;
@@ -64,8 +62,8 @@ static bool take(struct gossip_joins *j, const struct parts *p, size_t i,
 
 TEST(parts_join_in_any_order)
 {
-    const size_t sizes[] = {GOSSIP_PART_BYTES + 1, 2 * GOSSIP_PART_BYTES, 10000,
-            GOSSIP_DATAGRAM_BYTES};
+    const size_t sizes[] = {
+            GOSSIP_PART_BYTES + 1, 2 * GOSSIP_PART_BYTES, 10000, GOSSIP_DATAGRAM_BYTES};
     struct gossip_joins joins = {.turns = 0};
     struct prng chance;
 
@@ -142,8 +140,7 @@ static void assert_dropped(const struct parts *p, size_t i, size_t size)
     enum gossip_drop why;
     uint8_t *copy = exact_copy(bytes_of(p->bytes[i], size));
 
-    assert_false(
-            gossip_joins_take(&joins, bytes_of(copy, size), &message, &why));
+    assert_false(gossip_joins_take(&joins, bytes_of(copy, size), &message, &why));
     assert_int_equal(why, GOSSIP_DROP_PART);
     free(copy);
     gossip_joins_close(&joins);
@@ -180,8 +177,7 @@ TEST(message_with_a_wrong_hash_is_dropped)
     p.bytes[0][HASH_AT] ^= 1;
     p.bytes[1][HASH_AT] ^= 1;
     assert_false(take(&joins, &p, 0, &joined));
-    assert_false(gossip_joins_take(
-            &joins, bytes_of(p.bytes[1], p.size[1]), &joined, &why));
+    assert_false(gossip_joins_take(&joins, bytes_of(p.bytes[1], p.size[1]), &joined, &why));
     assert_int_equal(why, GOSSIP_DROP_PART);
     free_parts(&p);
     free((void *)message.data);

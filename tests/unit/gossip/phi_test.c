@@ -18,12 +18,9 @@ struct detector {
 /* chitchat's defaults. */
 static void init(struct detector *d)
 {
-    d->options = (struct gossip_phi_options){.threshold = 8.0,
-            .window = 1000,
-            .max_interval_ms = 10000,
-            .prior_ms = 5000};
-    d->phi = (struct gossip_phi){
-            .options = &d->options, .intervals_ms = d->intervals_ms};
+    d->options = (struct gossip_phi_options){
+            .threshold = 8.0, .window = 1000, .max_interval_ms = 10000, .prior_ms = 5000};
+    d->phi = (struct gossip_phi){.options = &d->options, .intervals_ms = d->intervals_ms};
 }
 
 static void assert_near(double a, double b)
@@ -31,8 +28,7 @@ static void assert_near(double a, double b)
     assert_true(fabs(a - b) < 1e-9);
 }
 
-static uint64_t add_heartbeats(
-        struct detector *d, uint64_t now_ms, uint64_t gap_ms, size_t times)
+static uint64_t add_heartbeats(struct detector *d, uint64_t now_ms, uint64_t gap_ms, size_t times)
 {
     for (size_t i = 0; i < times; i++) {
         now_ms += gap_ms;
@@ -165,8 +161,7 @@ TEST(time_until_death_shrinks_with_more_intervals)
 
         init(&d);
         now_ms = add_heartbeats(&d, 0, 500, ROWS[i].gaps + 1);
-        assert_int_equal(gossip_phi_deadline_ms(&d.phi),
-                now_ms + (uint64_t)ROWS[i].silence_ms + 1);
+        assert_int_equal(gossip_phi_deadline_ms(&d.phi), now_ms + (uint64_t)ROWS[i].silence_ms + 1);
     }
 }
 

@@ -5,8 +5,8 @@
 static const struct addr PEER = {.family = ADDR_IPV4, .port = 1};
 
 /* Rounds of `interval_ms` with an answer; returns the time after them. */
-static uint64_t answer(struct gossip_reach *r, uint64_t now_ms, unsigned rounds,
-        uint64_t interval_ms)
+static uint64_t answer(
+        struct gossip_reach *r, uint64_t now_ms, unsigned rounds, uint64_t interval_ms)
 {
     for (unsigned i = 0; i < rounds; i++) {
         gossip_reach_answer(r, now_ms, &PEER);
@@ -59,8 +59,7 @@ TEST(the_latest_peers_are_kept)
     struct gossip_reach r = {.rounds = 0};
 
     for (uint16_t i = 1; i <= GOSSIP_REACH_PEERS + 1; i++) {
-        gossip_reach_peer(
-                &r, i, &(struct addr){.family = ADDR_IPV4, .port = i});
+        gossip_reach_peer(&r, i, &(struct addr){.family = ADDR_IPV4, .port = i});
     }
     gossip_reach_peer(&r, 100, &(struct addr){.family = ADDR_IPV4, .port = 2});
     assert_int_equal(gossip_reach_peers(&r, 0, addrs), GOSSIP_REACH_PEERS);

@@ -33,16 +33,14 @@ static void put(struct gossip_removed *r, uint64_t generation, uint64_t beat)
     gossip_removed_put(r, &id, beat);
 }
 
-static bool refuses_id(const struct gossip_removed *r,
-        const struct gossip_id *id, uint64_t beat)
+static bool refuses_id(const struct gossip_removed *r, const struct gossip_id *id, uint64_t beat)
 {
     const struct gossip_removed_entry *entry = gossip_removed_find(r, id);
 
     return entry != NULL && beat <= entry->heartbeat;
 }
 
-static bool refuses(
-        const struct gossip_removed *r, uint64_t generation, uint64_t beat)
+static bool refuses(const struct gossip_removed *r, uint64_t generation, uint64_t beat)
 {
     struct gossip_id id = id_of(generation);
 

@@ -15,8 +15,7 @@ struct side {
     struct addr addr;
 };
 
-static void begin(
-        struct side *side, uint8_t host, const char *cluster, const char *keys)
+static void begin(struct side *side, uint8_t host, const char *cluster, const char *keys)
 {
     struct error err;
 
@@ -46,18 +45,15 @@ static struct datagram copy_of(struct bytes bytes)
     return d;
 }
 
-static struct datagram seal(
-        struct side *from, const struct side *to, const char *text)
+static struct datagram seal(struct side *from, const struct side *to, const char *text)
 {
-    return copy_of(gossip_seal(
-            &from->s, &from->ring.keys[0], &to->addr, bytes_text(text)));
+    return copy_of(gossip_seal(&from->s, &from->ring.keys[0], &to->addr, bytes_text(text)));
 }
 
 static struct gossip_opened deliver(
         struct side *to, const struct side *from, const struct datagram *d)
 {
-    return gossip_open(
-            &to->s, 5000, &from->addr, bytes_of(d->data, d->size), false);
+    return gossip_open(&to->s, 5000, &from->addr, bytes_of(d->data, d->size), false);
 }
 
 /* Both know each other's token afterwards. */
@@ -197,12 +193,11 @@ TEST(answers_are_limited_per_second)
     begin(&b, 2, "weft", KEY_A);
     d = seal(&a, &b, "syn");
     for (uint64_t i = 0; i < 3000; i++) { /* in three seconds */
-        answers += gossip_open(&b.s, 5000 + i, &a.addr,
-                           bytes_of(d.data, d.size), false)
-                           .answer.size > 0;
+        answers +=
+                gossip_open(&b.s, 5000 + i, &a.addr, bytes_of(d.data, d.size), false).answer.size >
+                0;
     }
-    assert_in_range(answers, 3 * GOSSIP_SEALING_ANSWERS_MAX,
-            4 * GOSSIP_SEALING_ANSWERS_MAX);
+    assert_in_range(answers, 3 * GOSSIP_SEALING_ANSWERS_MAX, 4 * GOSSIP_SEALING_ANSWERS_MAX);
     end(&a);
     end(&b);
 }

@@ -8,8 +8,7 @@ enum {
 };
 
 /* Heartbeats of nodes 2 to `last`, as another node reports them. */
-static void receive_heartbeats(
-        struct world *w, struct gossip *g, size_t last, uint64_t heartbeat)
+static void receive_heartbeats(struct world *w, struct gossip *g, size_t last, uint64_t heartbeat)
 {
     struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN);
 
@@ -78,8 +77,7 @@ static size_t answer(struct world *w, struct gossip *g, struct gossip *from)
     struct gossip_action action;
     size_t replies = 0;
 
-    assert_int_equal(
-            gossip_test_send_syn(from, w->now_ms, &g->self->id.addr), 0);
+    assert_int_equal(gossip_test_send_syn(from, w->now_ms, &g->self->id.addr), 0);
     assert_true(gossip_next(from, &action));
     assert_int_equal(action.kind, GOSSIP_SEND);
     gossip_receive(g, w->now_ms, &from->self->id.addr, action.datagram);

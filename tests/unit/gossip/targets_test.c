@@ -21,8 +21,7 @@ static void fill(struct gossip_addr_set *set, const char *numbers)
 }
 
 /* The sets are written as digits, one per node. */
-static void draw(
-        struct draw *d, const char *live, const char *dead, const char *seeds)
+static void draw(struct draw *d, const char *live, const char *dead, const char *seeds)
 {
     struct addr seed_addrs[8];
     size_t seed_count = 0;
@@ -31,14 +30,12 @@ static void draw(
     fill(&d->round.dead, dead);
     fill(&d->round.known, live);
     for (const char *c = dead; *c != '\0'; c++) {
-        d->round.known.addrs[d->round.known.count++] =
-                addr_of_node((size_t)(*c - '0'));
+        d->round.known.addrs[d->round.known.count++] = addr_of_node((size_t)(*c - '0'));
     }
     for (; *seeds != '\0'; seeds++) {
         seed_addrs[seed_count++] = addr_of_node((size_t)(*seeds - '0'));
     }
-    d->count = gossip_targets_pick(
-            &d->round, seed_addrs, seed_count, 3, &d->chance, d->targets);
+    d->count = gossip_targets_pick(&d->round, seed_addrs, seed_count, 3, &d->chance, d->targets);
 }
 
 static size_t hits(const struct draw *d, char number)
@@ -203,8 +200,8 @@ TEST(duplicate_and_invalid_seeds_are_ignored)
 {
     struct world w = {.is_cut = true};
     struct gossip *g = world_add(&w, 1, reference_options());
-    struct addr seeds[] = {addr_of_node(2), addr_of_node(3), addr_of_node(2),
-            addr_ipv4(0, 0, 0, 0, 7946)};
+    struct addr seeds[] = {
+            addr_of_node(2), addr_of_node(3), addr_of_node(2), addr_ipv4(0, 0, 0, 0, 7946)};
 
     gossip_seeds(g, seeds, 4);
     assert_int_equal(g->seed_count, 2);
@@ -270,8 +267,8 @@ TEST(missed_rounds_are_skipped)
 /* LaminarDB's servers advertise 0.0.0.0. */
 TEST(invalid_addresses_are_no_targets)
 {
-    static const char *const ADDRS[] = {"0.0.0.0:7946", "10.0.0.9:0",
-            "224.0.0.1:7946", "[::]:7946", "[ff02::1]:7946", "10.0.0.1:7946"};
+    static const char *const ADDRS[] = {"0.0.0.0:7946", "10.0.0.9:0", "224.0.0.1:7946", "[::]:7946",
+            "[ff02::1]:7946", "10.0.0.1:7946"};
     struct world w = {.is_cut = true};
     struct gossip_options o = reference_options();
     struct gossip *g;
@@ -280,8 +277,7 @@ TEST(invalid_addresses_are_no_targets)
     g = world_add(&w, 1, o);
     for (size_t i = 0; i < 6; i++) {
         struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN);
-        struct gossip_id id = {
-                .node_id = bytes_text("node-x"), .generation = i};
+        struct gossip_id id = {.node_id = bytes_text("node-x"), .generation = i};
 
         assert_true(addr_parse(bytes_text(ADDRS[i]), &id.addr));
         script_id(s, id, 3);

@@ -32,8 +32,7 @@ struct fixture {
     struct node b;
 };
 
-static void on_datagram(
-        void *owner, const struct addr *from, struct bytes datagram)
+static void on_datagram(void *owner, const struct addr *from, struct bytes datagram)
 {
     struct node *n = owner;
 
@@ -44,8 +43,7 @@ static void on_datagram(
     if (datagram.size > 0) {
         memcpy(n->last, datagram.data, datagram.size);
     }
-    for (uint64_t began = uv_hrtime();
-            uv_hrtime() - began < n->work_ms * 1000 * 1000;) {
+    for (uint64_t began = uv_hrtime(); uv_hrtime() - began < n->work_ms * 1000 * 1000;) {
     }
     uv_update_time(n->uv.socket.loop); /* as a node does */
     if (n->closes_at_next) {
@@ -133,8 +131,7 @@ static void run_until(struct fixture *f, const size_t *count, size_t wanted)
 
 static void send_text(struct node *from, struct node *to, const char *text)
 {
-    gossip_udp_uv_send(
-            &from->uv, gossip_udp_uv_bound(&to->uv), bytes_text(text));
+    gossip_udp_uv_send(&from->uv, gossip_udp_uv_bound(&to->uv), bytes_text(text));
 }
 
 static void assert_last_is(const struct node *n, const char *text)
@@ -160,8 +157,7 @@ UV_TEST(datagram_is_delivered)
 
 UV_TEST(invalid_datagram_does_not_block_the_next)
 {
-    static const uint8_t syn[] = {
-            0x53, 0xb0, 0, 0, 0, 0, 4, 0, 'w', 'e', 'f', 't'};
+    static const uint8_t syn[] = {0x53, 0xb0, 0, 0, 0, 0, 4, 0, 'w', 'e', 'f', 't'};
     struct fixture *f = *state;
     struct gossip_decoder decoder;
     struct gossip_message m;
@@ -173,15 +169,10 @@ UV_TEST(invalid_datagram_does_not_block_the_next)
     send_text(&f->a, &f->b, "junk");
     run_until(f, &f->b.datagrams, 1);
     assert_int_not_equal(
-            gossip_decode(
-                    &decoder, bytes_of(f->b.last, f->b.last_bytes), &m, &why),
-            0);
-    gossip_udp_uv_send(&f->a.uv, gossip_udp_uv_bound(&f->b.uv),
-            bytes_of(syn, sizeof(syn)));
+            gossip_decode(&decoder, bytes_of(f->b.last, f->b.last_bytes), &m, &why), 0);
+    gossip_udp_uv_send(&f->a.uv, gossip_udp_uv_bound(&f->b.uv), bytes_of(syn, sizeof(syn)));
     run_until(f, &f->b.datagrams, 2);
-    assert_int_equal(gossip_decode(&decoder,
-                             bytes_of(f->b.last, f->b.last_bytes), &m, &why),
-            0);
+    assert_int_equal(gossip_decode(&decoder, bytes_of(f->b.last, f->b.last_bytes), &m, &why), 0);
     assert_true(bytes_equal_text(m.cluster, "weft"));
     assert_true(addr_equal(&f->b.last_from, gossip_udp_uv_bound(&f->a.uv)));
     gossip_decoder_close(&decoder);
@@ -286,8 +277,8 @@ UV_TEST(failed_send_is_counted)
 
     open_node(&f->a, "127.0.0.1:0");
     open_node(&f->b, "127.0.0.1:0");
-    gossip_udp_uv_send(&f->a.uv, gossip_udp_uv_bound(&f->b.uv),
-            bytes_of(too_large, sizeof(too_large)));
+    gossip_udp_uv_send(
+            &f->a.uv, gossip_udp_uv_bound(&f->b.uv), bytes_of(too_large, sizeof(too_large)));
     assert_int_equal(f->a.uv.counters.send_errors, 1);
     assert_int_equal(f->a.uv.counters.sent, 0);
     send_text(&f->a, &f->b, "smaller");
@@ -304,8 +295,7 @@ UV_TEST(largest_datagram_is_delivered_complete)
     }
     open_node(&f->a, "127.0.0.1:0");
     open_node(&f->b, "127.0.0.1:0");
-    gossip_udp_uv_send(&f->a.uv, gossip_udp_uv_bound(&f->b.uv),
-            bytes_of(large, sizeof(large)));
+    gossip_udp_uv_send(&f->a.uv, gossip_udp_uv_bound(&f->b.uv), bytes_of(large, sizeof(large)));
     run_until(f, &f->b.datagrams, 1);
     assert_int_equal(f->b.last_bytes, sizeof(large));
     assert_memory_equal(f->b.last, large, sizeof(large));

@@ -21,12 +21,10 @@ static enum gossip_version last_syn(const struct node *node)
 
 /* The version of a Syn that is sent to this address now, and lost. It must
  * match gossip_versions_peek. */
-static enum gossip_version syn_to(
-        struct world *w, struct gossip *g, const struct addr *to)
+static enum gossip_version syn_to(struct world *w, struct gossip *g, const struct addr *to)
 {
     bool was_cut = w->is_cut;
-    enum gossip_version shown =
-            gossip_versions_peek(&g->versions, to, w->now_ms);
+    enum gossip_version shown = gossip_versions_peek(&g->versions, to, w->now_ms);
 
     w->is_cut = true;
     assert_int_equal(gossip_test_send_syn(g, w->now_ms, to), 0);
@@ -37,8 +35,7 @@ static enum gossip_version syn_to(
     return shown;
 }
 
-static enum gossip_version syn_to_node(
-        struct world *w, struct gossip *g, size_t number)
+static enum gossip_version syn_to_node(struct world *w, struct gossip *g, size_t number)
 {
     struct addr to = addr_of_node(number);
 
@@ -46,8 +43,7 @@ static enum gossip_version syn_to_node(
 }
 
 /* The versions of several Syns in a row, as text: "1110". */
-static const char *syns_to_node(
-        struct world *w, struct gossip *g, size_t number, size_t count)
+static const char *syns_to_node(struct world *w, struct gossip *g, size_t number, size_t count)
 {
     static char text[16];
 
@@ -92,8 +88,7 @@ static void receive_entry_of(struct world *w, struct gossip *g, size_t from,
 }
 
 /* A node that knows node 2 and has received V1 from it. */
-static struct gossip *with_proven(
-        struct world *w, enum gossip_protocol protocol)
+static struct gossip *with_proven(struct world *w, enum gossip_protocol protocol)
 {
     struct gossip *g = world_add(w, 1, options_with(protocol));
 
@@ -115,8 +110,7 @@ static struct gossip *with_refused(struct world *w)
 /* The version that a Syn to this node would have now. */
 static enum gossip_version version_for(const struct gossip *g, size_t number)
 {
-    return gossip_versions_peek(
-            &g->versions, &member_of(g, number)->id.addr, g->members.now_ms);
+    return gossip_versions_peek(&g->versions, &member_of(g, number)->id.addr, g->members.now_ms);
 }
 
 TEST(v0_always_sends_v0_syns)
@@ -212,9 +206,8 @@ WORLD_TEST(auto_sends_v0_to_v0_nodes)
     struct world *w = *state;
 
     for (size_t i = 1; i <= 5; i++) {
-        struct gossip *g = world_add(w, i,
-                options_with(
-                        i <= 2 ? GOSSIP_PROTOCOL_AUTO : GOSSIP_PROTOCOL_V0));
+        struct gossip *g =
+                world_add(w, i, options_with(i <= 2 ? GOSSIP_PROTOCOL_AUTO : GOSSIP_PROTOCOL_V0));
 
         w->nodes[i - 1]->is_old = i > 2;
         gossip_seeds(g, &w->nodes[0]->g.self->id.addr, 1);
@@ -268,8 +261,7 @@ TEST(only_consecutive_misses_count)
 
 TEST(new_member_at_an_address_is_unproven)
 {
-    for (size_t from = 2; from <= 3;
-            from++) { /* its own Syn, or one of another node */
+    for (size_t from = 2; from <= 3; from++) { /* its own Syn, or one of another node */
         struct world w = {.is_cut = true};
         struct gossip *g = with_proven(&w, GOSSIP_PROTOCOL_AUTO);
 
@@ -322,8 +314,7 @@ TEST(late_heartbeats_do_not_keep_an_address)
             }
             tick(&w, g, round * 1000);
         }
-        assert_ptr_equal(
-                gossip_versions_member(&g->versions, &addr), member_of(g, 3));
+        assert_ptr_equal(gossip_versions_member(&g->versions, &addr), member_of(g, 3));
         world_close(&w);
     }
 }
@@ -365,8 +356,7 @@ TEST(unrecorded_address_gets_v0)
 }
 
 /* Ticks until a generation of node 2 is unknown. */
-static void await_removal(
-        struct world *w, struct gossip *g, uint64_t generation)
+static void await_removal(struct world *w, struct gossip *g, uint64_t generation)
 {
     char name[32];
     struct gossip_id id = id_of_node(2, name);
@@ -392,8 +382,8 @@ TEST(record_ends_with_the_last_member_at_its_address)
     receive_entry_of(&w, g, 2, GOSSIP_V1, 2, 2);
     await_removal(&w, g, 1);
     assert_true(gossip_versions_has(&g->versions, &to));
-    assert_int_equal(gossip_versions_peek(&g->versions, &to, w.now_ms),
-            GOSSIP_V0); /* three misses */
+    assert_int_equal(
+            gossip_versions_peek(&g->versions, &to, w.now_ms), GOSSIP_V0); /* three misses */
     await_removal(&w, g, 2);
     assert_false(gossip_versions_has(&g->versions, &to));
     world_close(&w);
@@ -447,8 +437,7 @@ TEST(v0_message_keeps_an_address_proven)
 }
 
 /* Another process at the address of a node, which was `old`. */
-static void replace(struct world *w, struct gossip *g,
-        struct gossip_options options, size_t number)
+static void replace(struct world *w, struct gossip *g, struct gossip_options options, size_t number)
 {
     char name[32];
 
@@ -478,9 +467,7 @@ WORLD_TEST(older_program_gets_v0_in_the_fourth_syn)
         exchange(w, g, peer);
     }
     assert_non_null(gossip_members_find(&g->members, &peer->self->id));
-    assert_int_equal(
-            g->counters.sent_syns[GOSSIP_V0] + g->counters.sent_syns[GOSSIP_V1],
-            syns + 4);
+    assert_int_equal(g->counters.sent_syns[GOSSIP_V0] + g->counters.sent_syns[GOSSIP_V1], syns + 4);
 }
 
 WORLD_TEST(two_nodes_on_auto_change_to_v1)
@@ -489,9 +476,7 @@ WORLD_TEST(two_nodes_on_auto_change_to_v1)
     struct gossip *g[3];
 
     for (size_t i = 0; i < 3; i++) {
-        g[i] = world_add(w, i + 1,
-                options_with(
-                        i < 2 ? GOSSIP_PROTOCOL_AUTO : GOSSIP_PROTOCOL_V0));
+        g[i] = world_add(w, i + 1, options_with(i < 2 ? GOSSIP_PROTOCOL_AUTO : GOSSIP_PROTOCOL_V0));
         set(g[i], "weft:protocol", "1");
     }
     exchange(w, g[0], g[1]);
@@ -562,8 +547,7 @@ TEST(each_refusal_is_reported_once)
             assert_int_equal(gossip_test_send_syn(g, 0, &to[i]), 0);
         }
         drain(&w, g);
-        assert_int_equal(
-                logged_count(w.nodes[0], GOSSIP_UNANSWERED), round < 3 ? 0 : 4);
+        assert_int_equal(logged_count(w.nodes[0], GOSSIP_UNANSWERED), round < 3 ? 0 : 4);
     }
     world_close(&w);
 }
@@ -642,8 +626,7 @@ static enum gossip_version model_begin_syn(
         struct plain *p, enum gossip_protocol protocol, uint64_t now_ms)
 {
     if (protocol == GOSSIP_PROTOCOL_V0 || !is_kept(p) ||
-            (protocol == GOSSIP_PROTOCOL_AUTO && !p->proven) ||
-            now_ms < p->refused_until_ms) {
+            (protocol == GOSSIP_PROTOCOL_AUTO && !p->proven) || now_ms < p->refused_until_ms) {
         return GOSSIP_V0;
     }
     if (p->waiting && ++p->misses == 3) {
@@ -670,8 +653,7 @@ static void add_or_remove(struct both *b, size_t place)
     struct plain *p = &b->plain[place];
 
     if (p->is_known[generation]) {
-        gossip_versions_member_removed(
-                &b->table, &b->members[place][generation]);
+        gossip_versions_member_removed(&b->table, &b->members[place][generation]);
         p->is_known[generation] = false;
         settle(p);
         return;
@@ -711,16 +693,13 @@ static void open_both(struct both *b, size_t place)
 {
     struct plain *p = &b->plain[place];
     bool is_news;
-    enum gossip_version shown =
-            gossip_versions_peek(&b->table, &b->addrs[place], b->now_ms);
+    enum gossip_version shown = gossip_versions_peek(&b->table, &b->addrs[place], b->now_ms);
     uint64_t refused_ms = p->refused_until_ms;
 
-    assert_int_equal(gossip_versions_begin_syn(
-                             &b->table, &b->addrs[place], b->now_ms, &is_news),
-            shown);
+    assert_int_equal(
+            gossip_versions_begin_syn(&b->table, &b->addrs[place], b->now_ms, &is_news), shown);
     assert_int_equal(model_begin_syn(p, b->table.protocol, b->now_ms), shown);
-    assert_int_equal(is_news,
-            p->refused_until_ms != refused_ms && model_reports(p, b->now_ms));
+    assert_int_equal(is_news, p->refused_until_ms != refused_ms && model_reports(p, b->now_ms));
 }
 
 static void step(struct both *b)
@@ -741,8 +720,7 @@ static void step(struct both *b)
         break;
     case 3:
         gossip_versions_message_received(&b->table, &b->addrs[place],
-                &(struct gossip_message){
-                        .version = GOSSIP_V1, .type = GOSSIP_BAD_CLUSTER});
+                &(struct gossip_message){.version = GOSSIP_V1, .type = GOSSIP_BAD_CLUSTER});
         if (is_kept(&b->plain[place])) {
             renew(&b->plain[place]);
             b->plain[place].proven = true;
@@ -752,8 +730,7 @@ static void step(struct both *b)
         open_both(b, place);
         break;
     }
-    assert_int_equal(gossip_versions_has(&b->table, &b->addrs[place]),
-            is_kept(&b->plain[place]));
+    assert_int_equal(gossip_versions_has(&b->table, &b->addrs[place]), is_kept(&b->plain[place]));
 }
 
 static struct both *new_both(enum gossip_protocol protocol, uint64_t seed)
@@ -762,17 +739,14 @@ static struct both *new_both(enum gossip_protocol protocol, uint64_t seed)
 
     assert_non_null(b);
     prng_init(&b->chance, seed);
-    assert_int_equal(
-            gossip_versions_init(&b->table, protocol, PLACES, seed), 0);
+    assert_int_equal(gossip_versions_init(&b->table, protocol, PLACES, seed), 0);
     for (size_t i = 0; i < PLACES; i++) {
         b->addrs[i] = addr_of_node(1 + i / 2);
         b->addrs[i].port = (uint16_t)(7946 + i % 2);
         b->plain[i].last = -1;
         for (size_t j = 0; j < GENERATIONS; j++) {
-            b->members[i][j].id =
-                    (struct gossip_id){.node_id = bytes_text("node"),
-                            .generation = j,
-                            .addr = b->addrs[i]};
+            b->members[i][j].id = (struct gossip_id){
+                    .node_id = bytes_text("node"), .generation = j, .addr = b->addrs[i]};
         }
     }
     return b;
@@ -784,8 +758,7 @@ TEST(version_table_matches_a_model)
     uint64_t seed = text != NULL ? strtoull(text, NULL, 10) : 21;
 
     print_message("WEFT_SEED=%llu\n", (unsigned long long)seed);
-    for (int protocol = GOSSIP_PROTOCOL_V0; protocol <= GOSSIP_PROTOCOL_AUTO;
-            protocol++) {
+    for (int protocol = GOSSIP_PROTOCOL_V0; protocol <= GOSSIP_PROTOCOL_AUTO; protocol++) {
         struct both *b = new_both((enum gossip_protocol)protocol, seed);
 
         for (size_t i = 0; i < STEPS; i++) {

@@ -30,8 +30,7 @@ static int setup(void **state)
     assert_non_null(f);
     assert_int_equal(gossip_decoder_init(&f->decoder), 0);
     assert_int_equal(gossip_encoder_init(&f->encoder), 0);
-    assert_int_equal(
-            gossip_blocks_reader_init(&f->blocks, GOSSIP_PLAIN_MAX_BYTES), 0);
+    assert_int_equal(gossip_blocks_reader_init(&f->blocks, GOSSIP_PLAIN_MAX_BYTES), 0);
     *state = f;
     return 0;
 }
@@ -54,15 +53,13 @@ struct text {
     size_t size;
 };
 
-__attribute__((format(printf, 2, 3))) static void say(
-        struct text *t, const char *format, ...)
+__attribute__((format(printf, 2, 3))) static void say(struct text *t, const char *format, ...)
 {
     va_list arguments;
     int size;
 
     va_start(arguments, format);
-    size = vsnprintf(
-            t->data + t->size, sizeof(t->data) - t->size, format, arguments);
+    size = vsnprintf(t->data + t->size, sizeof(t->data) - t->size, format, arguments);
     va_end(arguments);
     assert_true(size >= 0 && (size_t)size < sizeof(t->data) - t->size);
     t->size += (size_t)size;
@@ -78,8 +75,7 @@ static void print_id(struct text *t, const struct gossip_id *id)
     char addr[ADDR_TEXT_BYTES];
 
     print_bytes(t, id->node_id);
-    say(t, "/%llu/%s", (unsigned long long)id->generation,
-            addr_format(&id->addr, addr));
+    say(t, "/%llu/%s", (unsigned long long)id->generation, addr_format(&id->addr, addr));
 }
 
 static void print_digest(struct text *t, const struct gossip_message *m)
@@ -91,8 +87,7 @@ static void print_digest(struct text *t, const struct gossip_message *m)
         say(t, i > 0 ? "; " : "");
         print_id(t, &entry->id);
         say(t, " %llu %llu %llu", (unsigned long long)entry->heartbeat,
-                (unsigned long long)entry->last_gc,
-                (unsigned long long)entry->max_version);
+                (unsigned long long)entry->last_gc, (unsigned long long)entry->max_version);
     }
     say(t, "}");
 }
@@ -156,15 +151,13 @@ static struct bytes hex_bytes(struct fixture *f, const char *hex)
     return writer_bytes(&w);
 }
 
-static void assert_says(
-        struct fixture *f, struct bytes datagram, const char *meaning)
+static void assert_says(struct fixture *f, struct bytes datagram, const char *meaning)
 {
     struct gossip_message m;
     struct text text;
     enum gossip_drop why;
     uint8_t *copy = exact_copy(datagram);
-    int code =
-            gossip_decode(&f->decoder, bytes_of(copy, datagram.size), &m, &why);
+    int code = gossip_decode(&f->decoder, bytes_of(copy, datagram.size), &m, &why);
 
     assert_string_equal(gossip_drop_name(why), "none");
     assert_int_equal(code, 0);
@@ -175,14 +168,12 @@ static void assert_says(
 
 /* ---- encoding of decoded messages ---- */
 
-static void encode_node(struct fixture *f, const struct gossip_message *m,
-        const struct gossip_node_delta *node)
+static void encode_node(
+        struct fixture *f, const struct gossip_message *m, const struct gossip_node_delta *node)
 {
-    assert_true(gossip_encode_node(
-            &f->encoder, &node->id, node->last_gc, node->from_excluded));
+    assert_true(gossip_encode_node(&f->encoder, &node->id, node->last_gc, node->from_excluded));
     for (size_t i = 0; i < node->entry_count; i++) {
-        assert_true(gossip_encode_entry(
-                &f->encoder, &m->entries[node->first_entry + i]));
+        assert_true(gossip_encode_entry(&f->encoder, &m->entries[node->first_entry + i]));
     }
     if (node->entry_count == 0) {
         assert_true(gossip_encode_max_version(&f->encoder, node->max_version));
@@ -191,8 +182,7 @@ static void encode_node(struct fixture *f, const struct gossip_message *m,
 
 static struct bytes encode(struct fixture *f, const struct gossip_message *m)
 {
-    gossip_encode_begin(
-            &f->encoder, m->version, m->type, m->cluster, f->datagram);
+    gossip_encode_begin(&f->encoder, m->version, m->type, m->cluster, f->datagram);
     for (size_t i = 0; i < m->digest_count; i++) {
         assert_true(gossip_encode_digest_entry(&f->encoder, &m->digest[i]));
     }
@@ -204,21 +194,19 @@ static struct bytes encode(struct fixture *f, const struct gossip_message *m)
 }
 
 /* Copies a block stream with all its blocks stored raw. */
-static void put_stored_raw(
-        struct fixture *f, struct writer *w, struct reader *r)
+static void put_stored_raw(struct fixture *f, struct writer *w, struct reader *r)
 {
     struct bytes plain;
     bool is_over;
 
-    assert_int_equal(gossip_blocks_read(&f->blocks, r, &plain, &is_over),
-            GOSSIP_DROP_NONE);
+    assert_int_equal(gossip_blocks_read(&f->blocks, r, &plain, &is_over), GOSSIP_DROP_NONE);
     assert_false(is_over);
     put_raw_stream(w, plain);
 }
 
 /* The datagram of a writer that never compresses. */
-static void put_raw_form(struct fixture *f, struct writer *w,
-        struct bytes datagram, const struct gossip_message *m)
+static void put_raw_form(
+        struct fixture *f, struct writer *w, struct bytes datagram, const struct gossip_message *m)
 {
     struct reader r = reader_of(datagram);
     bool has_digest = m->type == GOSSIP_SYN || m->type == GOSSIP_SYN_ACK;
@@ -248,8 +236,7 @@ TEST(examples_decode_to_their_values)
 
     for (size_t i = 0; i < EXAMPLES; i++) {
         printf("  %s\n", gossip_examples[i].name);
-        assert_says(f, hex_bytes(f, gossip_examples[i].hex),
-                gossip_examples[i].meaning);
+        assert_says(f, hex_bytes(f, gossip_examples[i].hex), gossip_examples[i].meaning);
     }
 }
 
@@ -287,15 +274,12 @@ TEST(every_example_round_trips)
 
         printf("  %s\n", gossip_examples[i].name);
         assert_int_equal(
-                gossip_decode(&f->decoder, hex_bytes(f, gossip_examples[i].hex),
-                        &m, &why),
-                0);
+                gossip_decode(&f->decoder, hex_bytes(f, gossip_examples[i].hex), &m, &why), 0);
         assert_says(f, encode(f, &m), gossip_examples[i].meaning);
     }
 }
 
-static void assert_prefixes_are_dropped(
-        struct fixture *f, struct bytes datagram)
+static void assert_prefixes_are_dropped(struct fixture *f, struct bytes datagram)
 {
     for (size_t size = 0; size < datagram.size; size++) {
         uint8_t *copy = exact_copy(bytes_of(datagram.data, size));
@@ -324,8 +308,8 @@ TEST(every_prefix_is_dropped)
 /* The two digests of example 14.7, whose plain streams need two blocks. */
 static struct gossip_digest_entry long_entry(size_t i)
 {
-    static const char letters[1001] = A50 A50 A50 A50 A50 A50 A50 A50 A50 A50
-            A50 A50 A50 A50 A50 A50 A50 A50 A50 A50;
+    static const char letters[1001] =
+            A50 A50 A50 A50 A50 A50 A50 A50 A50 A50 A50 A50 A50 A50 A50 A50 A50 A50 A50 A50;
 
     return (struct gossip_digest_entry){
             .id = {.node_id = bytes_text(letters),
@@ -345,8 +329,7 @@ static struct gossip_digest_entry small_entry(size_t i)
     return (struct gossip_digest_entry){
             .id = {.node_id = bytes_text(names[i]),
                     .generation = 1767225600000 + i,
-                    .addr = addr_ipv4(10, 0, (uint8_t)(i / 256),
-                            (uint8_t)(i % 256), 7946)},
+                    .addr = addr_ipv4(10, 0, (uint8_t)(i / 256), (uint8_t)(i % 256), 7946)},
             .heartbeat = 100 + i,
             .last_gc = 0,
             .max_version = i};
@@ -354,11 +337,10 @@ static struct gossip_digest_entry small_entry(size_t i)
 
 typedef struct gossip_digest_entry entry_maker(size_t i);
 
-static struct bytes encode_syn(struct fixture *f, enum gossip_version version,
-        entry_maker *entry_of, size_t count)
+static struct bytes encode_syn(
+        struct fixture *f, enum gossip_version version, entry_maker *entry_of, size_t count)
 {
-    gossip_encode_begin(
-            &f->encoder, version, GOSSIP_SYN, bytes_text("weft"), f->datagram);
+    gossip_encode_begin(&f->encoder, version, GOSSIP_SYN, bytes_text("weft"), f->datagram);
     for (size_t i = 0; i < count; i++) {
         struct gossip_digest_entry entry = entry_of(i);
 
@@ -367,14 +349,12 @@ static struct bytes encode_syn(struct fixture *f, enum gossip_version version,
     return gossip_encode_finish(&f->encoder);
 }
 
-static void assert_digest_is(
-        const struct gossip_message *m, entry_maker *entry_of, size_t count)
+static void assert_digest_is(const struct gossip_message *m, entry_maker *entry_of, size_t count)
 {
     assert_int_equal(m->digest_count, count);
     for (size_t i = 0; i < count; i++) {
         struct gossip_digest_entry expected = entry_of(i);
-        const struct gossip_digest_entry *entry =
-                gossip_digest_find(m, &expected.id);
+        const struct gossip_digest_entry *entry = gossip_digest_find(m, &expected.id);
 
         assert_non_null(entry);
         assert_int_equal(entry->heartbeat, expected.heartbeat);
@@ -418,10 +398,10 @@ static void assert_sha256(struct bytes b, const char *expected)
 
 TEST(sha256_matches_its_test_vectors)
 {
-    assert_sha256(bytes_text("abc"),
-            "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad");
-    assert_sha256(bytes_of(NULL, 0),
-            "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855");
+    assert_sha256(
+            bytes_text("abc"), "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad");
+    assert_sha256(
+            bytes_of(NULL, 0), "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855");
 }
 
 TEST(digests_of_two_blocks_have_their_exact_size)
@@ -443,8 +423,7 @@ TEST(digests_of_two_blocks_have_their_exact_size)
         assert_int_equal(gossip_decode(&f->decoder, syn, &m, &why), 0);
         assert_digest_is(&m, row->entry_of, row->count);
         r = reader_of(bytes_skip(syn, GOSSIP_HEADER_BYTES));
-        assert_int_equal(gossip_blocks_read(&f->blocks, &r, &plain, &is_over),
-                GOSSIP_DROP_NONE);
+        assert_int_equal(gossip_blocks_read(&f->blocks, &r, &plain, &is_over), GOSSIP_DROP_NONE);
         assert_int_equal(plain.size, row->plain_bytes);
         assert_sha256(plain, row->plain_sha256);
         put_raw_form(f, &raw, syn, &m);
@@ -464,20 +443,17 @@ TEST(digests_of_two_blocks_are_cut_at_16384)
 
     for (size_t i = 0; i < 2; i++) {
         const struct two_block_row *row = &two_block_rows[i];
-        struct reader r = reader_of(
-                bytes_skip(encode_syn(f, GOSSIP_V1, row->entry_of, row->count),
-                        GOSSIP_HEADER_BYTES));
+        struct reader r = reader_of(bytes_skip(
+                encode_syn(f, GOSSIP_V1, row->entry_of, row->count), GOSSIP_HEADER_BYTES));
         struct bytes block;
 
         printf("  %s\n", row->name);
         assert_int_equal(reader_u8(&r), GOSSIP_BLOCK_ZSTD);
         block = reader_string16(&r);
-        assert_int_equal(ZSTD_getFrameContentSize(block.data, block.size),
-                GOSSIP_BLOCK_BYTES);
+        assert_int_equal(ZSTD_getFrameContentSize(block.data, block.size), GOSSIP_BLOCK_BYTES);
         assert_int_equal(reader_u8(&r), GOSSIP_BLOCK_ZSTD);
         block = reader_string16(&r);
-        assert_int_equal(ZSTD_getFrameContentSize(block.data, block.size),
-                last_bytes[i]);
+        assert_int_equal(ZSTD_getFrameContentSize(block.data, block.size), last_bytes[i]);
         assert_int_equal(reader_u8(&r), GOSSIP_BLOCK_END);
     }
 }
@@ -488,9 +464,8 @@ TEST(example_written_by_chitchat_is_decoded)
     struct gossip_message m;
     enum gossip_drop why;
 
-    assert_int_equal(gossip_decode(&f->decoder,
-                             hex_bytes(f, gossip_example_long_names), &m, &why),
-            0);
+    assert_int_equal(
+            gossip_decode(&f->decoder, hex_bytes(f, gossip_example_long_names), &m, &why), 0);
     assert_true(bytes_equal_text(m.cluster, "weft"));
     assert_digest_is(&m, long_entry, 17);
 }
@@ -504,11 +479,9 @@ TEST(digests_of_many_sizes_round_trip)
 
     for (size_t i = 0; i < sizeof(counts) / sizeof(counts[0]); i++) {
         for (int version = GOSSIP_V0; version <= GOSSIP_V1; version++) {
-            struct bytes syn = encode_syn(
-                    f, (enum gossip_version)version, small_entry, counts[i]);
+            struct bytes syn = encode_syn(f, (enum gossip_version)version, small_entry, counts[i]);
 
-            printf("  %zu entries in V%d: %zu bytes\n", counts[i], version,
-                    syn.size);
+            printf("  %zu entries in V%d: %zu bytes\n", counts[i], version, syn.size);
             assert_int_equal(gossip_decode(&f->decoder, syn, &m, &why), 0);
             assert_int_equal(m.version, version);
             assert_digest_is(&m, small_entry, counts[i]);
@@ -519,8 +492,7 @@ TEST(digests_of_many_sizes_round_trip)
 /* "node-id", generation 1: as in chitchat's own tests. */
 static struct gossip_id id_of(const char *node_id, struct addr addr)
 {
-    return (struct gossip_id){
-            .node_id = bytes_text(node_id), .generation = 1, .addr = addr};
+    return (struct gossip_id){.node_id = bytes_text(node_id), .generation = 1, .addr = addr};
 }
 
 TEST(id_takes_24_bytes_and_round_trips)
@@ -564,16 +536,14 @@ TEST(name_longer_than_65535_bytes_is_rejected)
 TEST(digest_entry_is_heartbeat_last_gc_max_version)
 {
     struct fixture *f = *state;
-    struct gossip_digest_entry entry = {
-            .id = id_of("node-id", addr_ipv4(127, 0, 0, 1, 7280)),
+    struct gossip_digest_entry entry = {.id = id_of("node-id", addr_ipv4(127, 0, 0, 1, 7280)),
             .heartbeat = 100,
             .last_gc = 2,
             .max_version = 3};
     struct bytes syn;
 
     assert_int_equal(gossip_digest_entry_bytes(&entry.id), 24 + 24);
-    gossip_encode_begin(
-            &f->encoder, GOSSIP_V0, GOSSIP_SYN, bytes_text(""), f->datagram);
+    gossip_encode_begin(&f->encoder, GOSSIP_V0, GOSSIP_SYN, bytes_text(""), f->datagram);
     assert_true(gossip_encode_digest_entry(&f->encoder, &entry));
     syn = gossip_encode_finish(&f->encoder);
     assert_int_equal(syn.size, GOSSIP_HEADER_BYTES + 2 + 24 + 24 + 2);
@@ -591,8 +561,8 @@ static struct gossip_digest_entry entry_27(size_t i)
     return entry;
 }
 
-static struct bytes encode_27(struct fixture *f, enum gossip_type type,
-        size_t digest_count, bool has_delta)
+static struct bytes encode_27(
+        struct fixture *f, enum gossip_type type, size_t digest_count, bool has_delta)
 {
     struct gossip_digest_entry entry = entry_27(1);
     struct gossip_entry tombstone = {.key = bytes_text("some-key"),
@@ -634,8 +604,7 @@ TEST(sizes_of_whole_messages)
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         struct writer raw = writer_of(f->build, sizeof(f->build));
-        struct bytes encoded = encode_27(
-                f, rows[i].type, rows[i].digest_count, rows[i].has_delta);
+        struct bytes encoded = encode_27(f, rows[i].type, rows[i].digest_count, rows[i].has_delta);
         struct gossip_message m;
         enum gossip_drop why;
 
@@ -670,8 +639,8 @@ TEST(members_are_ordered_by_name_generation_address)
     struct gossip_id id;
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        printf("  %s/%llu/%s\n", rows[i].node_id,
-                (unsigned long long)rows[i].generation, rows[i].addr);
+        printf("  %s/%llu/%s\n", rows[i].node_id, (unsigned long long)rows[i].generation,
+                rows[i].addr);
         id.node_id = bytes_text(rows[i].node_id);
         id.generation = rows[i].generation;
         assert_true(addr_parse(bytes_text(rows[i].addr), &id.addr));

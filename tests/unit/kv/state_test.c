@@ -38,8 +38,7 @@ static struct kv_state *state_of(void **context)
 
 static void set(struct kv_state *s, const char *key, const char *value)
 {
-    assert_int_equal(
-            kv_state_set(s, bytes_text(key), bytes_text(value), KV_SET, 0), 0);
+    assert_int_equal(kv_state_set(s, bytes_text(key), bytes_text(value), KV_SET, 0), 0);
 }
 
 static const struct kv_entry *versioned(struct kv_state *s, const char *key)
@@ -47,8 +46,8 @@ static const struct kv_entry *versioned(struct kv_state *s, const char *key)
     return kv_test_entry(s, bytes_text(key));
 }
 
-static void assert_entry(struct kv_state *s, const char *key, const char *value,
-        uint64_t version, enum kv_status status)
+static void assert_entry(struct kv_state *s, const char *key, const char *value, uint64_t version,
+        enum kv_status status)
 {
     const struct kv_entry *entry = versioned(s, key);
 
@@ -90,16 +89,14 @@ static enum kv_decision apply(struct kv_state *s, const struct kv_delta *delta,
     return decision;
 }
 
-static struct kv_update update(const char *key, const char *value,
-        uint64_t version, enum kv_status status)
+static struct kv_update update(
+        const char *key, const char *value, uint64_t version, enum kv_status status)
 {
-    return (struct kv_update){
-            bytes_text(key), bytes_text(value), version, status};
+    return (struct kv_update){bytes_text(key), bytes_text(value), version, status};
 }
 
 /* A copy at (gc, max) that has `key` at version max. */
-static void set_copy_at(
-        struct kv_state *s, uint64_t gc, uint64_t max, const char *key)
+static void set_copy_at(struct kv_state *s, uint64_t gc, uint64_t max, const char *key)
 {
     struct kv_update only = update(key, "old", max, KV_SET);
 
@@ -237,8 +234,8 @@ FIXTURE_TEST(tombstone_is_collected_after_the_grace_period)
 
 FIXTURE_TEST(prefix_lists_its_keys_in_order)
 {
-    static const char *const KEYS[] = {"Europe", "Europe:", "Europe:UK",
-            "Europe:Italy", "Asia:Japan", "Africa:Uganda", "Oceania"};
+    static const char *const KEYS[] = {"Europe", "Europe:", "Europe:UK", "Europe:Italy",
+            "Asia:Japan", "Africa:Uganda", "Oceania"};
     struct kv_state *s = state_of(state);
     struct bytes prefix = bytes_text("Europe:");
     const struct kv_entry *entry;
@@ -319,10 +316,8 @@ FIXTURE_TEST(unchanged_value_does_not_renew_the_ttl)
 {
     struct kv_state *s = state_of(state);
 
-    kv_state_set(
-            s, bytes_text("key"), bytes_text("v"), KV_DELETE_AFTER_TTL, 100);
-    kv_state_set(
-            s, bytes_text("key"), bytes_text("v"), KV_DELETE_AFTER_TTL, 200);
+    kv_state_set(s, bytes_text("key"), bytes_text("v"), KV_DELETE_AFTER_TTL, 100);
+    kv_state_set(s, bytes_text("key"), bytes_text("v"), KV_DELETE_AFTER_TTL, 200);
     assert_entry(s, "key", "v", 1, KV_DELETE_AFTER_TTL);
     assert_int_equal(versioned(s, "key")->status_ms, 100);
 }
@@ -330,8 +325,7 @@ FIXTURE_TEST(unchanged_value_does_not_renew_the_ttl)
 FIXTURE_TEST(entries_are_applied_in_any_order)
 {
     struct kv_state *s = state_of(state);
-    struct kv_update updates[] = {
-            update("c", "c4", 4, KV_SET), update("b", "b3", 3, KV_SET)};
+    struct kv_update updates[] = {update("c", "c4", 4, KV_SET), update("b", "b3", 3, KV_SET)};
     struct kv_delta delta = {.from_version = 2, .max_version = 4};
 
     set(s, "a", "a1");
@@ -346,8 +340,8 @@ FIXTURE_TEST(entries_are_applied_in_any_order)
 FIXTURE_TEST(newer_of_two_entries_of_a_key_stays)
 {
     struct kv_state *s = state_of(state);
-    struct kv_update updates[] = {update("a", "newer", 4, KV_SET),
-            update("a", "older", 3, KV_SET), update("a", "same", 4, KV_SET)};
+    struct kv_update updates[] = {update("a", "newer", 4, KV_SET), update("a", "older", 3, KV_SET),
+            update("a", "same", 4, KV_SET)};
     struct kv_delta delta = {.from_version = 1, .max_version = 4};
 
     set(s, "a", "first");
@@ -386,8 +380,7 @@ FIXTURE_TEST(entries_are_counted_after_any_change)
 
     prng_init(&chance, 41);
     for (int i = 0; i < 2000; i++) {
-        struct kv_update next =
-                update(key, "v", 10 + prng_below(&chance, 1000) * 2, KV_SET);
+        struct kv_update next = update(key, "v", 10 + prng_below(&chance, 1000) * 2, KV_SET);
 
         key[0] = (char)('0' + prng_below(&chance, 75));
         if (prng_below(&chance, 4) != 0) {
@@ -602,9 +595,8 @@ FIXTURE_TEST(collected_tombstone_is_not_stored)
 {
     struct kv_state *s = state_of(state);
     struct kv_update updates[] = {update("gone", "", 90, KV_DELETE),
-            update("ttl", "x", 91, KV_DELETE_AFTER_TTL),
-            update("kept", "x", 92, KV_SET), update("last", "", 120, KV_DELETE),
-            update("later", "", 121, KV_DELETE)};
+            update("ttl", "x", 91, KV_DELETE_AFTER_TTL), update("kept", "x", 92, KV_SET),
+            update("last", "", 120, KV_DELETE), update("later", "", 121, KV_DELETE)};
     struct kv_delta delta = {120, 80, 130};
 
     set_copy_at(s, 120, 80, "key");
@@ -628,20 +620,17 @@ FIXTURE_TEST(last_gc_and_max_version_never_decrease)
         uint64_t max = s->max_version;
         struct kv_update updates[4];
         struct kv_delta delta = {.last_gc_version = prng_below(&chance, 60),
-                .from_version = prng_below(&chance, 3) == 0
-                                        ? 0
-                                        : prng_below(&chance, 60)};
+                .from_version = prng_below(&chance, 3) == 0 ? 0 : prng_below(&chance, 60)};
         size_t count = (size_t)prng_below(&chance, 5);
         static const char *const KEYS[] = {"a", "b", "c", "d", "e"};
 
         for (size_t i = 0; i < count; i++) {
             delta.max_version += 1 + prng_below(&chance, 20);
-            updates[i] = update(KEYS[prng_below(&chance, 5)], "v",
-                    delta.max_version, (enum kv_status)prng_below(&chance, 3));
+            updates[i] = update(KEYS[prng_below(&chance, 5)], "v", delta.max_version,
+                    (enum kv_status)prng_below(&chance, 3));
         }
         apply(s, &delta, updates, count);
-        assert_true(s->last_gc_version > gc ||
-                    (s->last_gc_version == gc && s->max_version >= max));
+        assert_true(s->last_gc_version > gc || (s->last_gc_version == gc && s->max_version >= max));
         kv_state_check(s);
         if (prng_below(&chance, 50) == 0) {
             kv_state_reset(s, 0);
@@ -667,15 +656,11 @@ FIXTURE_TEST(write_beyond_the_budget_changes_nothing)
 
     s->budget->max_bytes = 2 * KV_ENTRY_BYTES + 10;
     set(s, "a", "1234");
-    assert_int_equal(
-            kv_state_set(s, bytes_text("b"), bytes_text("12345"), KV_SET, 0),
-            ERR_FULL);
+    assert_int_equal(kv_state_set(s, bytes_text("b"), bytes_text("12345"), KV_SET, 0), ERR_FULL);
     assert_null(versioned(s, "b"));
     assert_pair(s, 0, 1);
     set(s, "b", "1234");
-    assert_int_equal(
-            kv_state_set(s, bytes_text("b"), bytes_text("12345"), KV_SET, 0),
-            ERR_FULL);
+    assert_int_equal(kv_state_set(s, bytes_text("b"), bytes_text("12345"), KV_SET, 0), ERR_FULL);
     assert_entry(s, "b", "1234", 2, KV_SET);
     set(s, "b", "4321");
     assert_int_equal(kv_state_delete(s, bytes_text("a"), 0), 0);

@@ -45,8 +45,7 @@ TEST(private_and_global_addresses_rank_alike)
     for (size_t i = 0; i < sizeof(hosts) / sizeof(hosts[0]); i++) {
         struct addr host = parse(hosts[i]);
 
-        assert_int_equal(
-                advertise_rank(&host, ADVERTISE_ROUTE), ADVERTISE_ROUTE);
+        assert_int_equal(advertise_rank(&host, ADVERTISE_ROUTE), ADVERTISE_ROUTE);
     }
 }
 
@@ -108,8 +107,7 @@ TEST(only_a_node_that_is_its_own_seed_has_nobody_to_ask)
             {"0.0.0.0", {"127.0.0.1"}, 7743, true},
             {"0.0.0.0", {"127.0.0.1", "192.0.2.1"}, 7741, true},
             {"::", {"127.0.0.1"}, 7741, false},
-            {"0.0.0.0", {"198.51.100.7"}, 7741,
-                    false}, /* the advertised address */
+            {"0.0.0.0", {"198.51.100.7"}, 7741, false}, /* the advertised address */
             {"0.0.0.0", {"198.51.100.7"}, 7743, true},
     };
     struct addr told = parse("198.51.100.7");
@@ -126,8 +124,7 @@ TEST(only_a_node_that_is_its_own_seed_has_nobody_to_ask)
             seeds[j].port = j == 0 ? rows[i].port : 7741;
         }
         print_message("row %zu\n", i);
-        assert_int_equal(advertise_has_others(&bind, &told, seeds, count),
-                rows[i].has_others);
+        assert_int_equal(advertise_has_others(&bind, &told, seeds, count), rows[i].has_others);
     }
 }
 
@@ -144,8 +141,7 @@ TEST(an_address_of_this_machine_is_here)
 TEST(peers_on_this_machine_show_no_address)
 {
     struct addr told = addr_ipv4(10, 0, 0, 1, 7741);
-    struct addr peers[] = {
-            addr_ipv4(127, 0, 0, 1, 7742), addr_ipv4(127, 0, 0, 2, 7742)};
+    struct addr peers[] = {addr_ipv4(127, 0, 0, 1, 7742), addr_ipv4(127, 0, 0, 2, 7742)};
     struct addr best;
 
     assert_false(advertise_towards_peers(&ANY_IPV4, &told, peers, 2, &best));

@@ -29,8 +29,8 @@ static int close_memory(void **context)
 #define FIXTURE_TEST(name) TEST_WITH(name, open_memory, close_memory)
 
 /* Reads from a copy of exactly that size, so that the sanitizer notices overreads. */
-static bool read_announcement(struct control_memory *m, const char *text,
-        size_t size, struct control_announcement *a)
+static bool read_announcement(
+        struct control_memory *m, const char *text, size_t size, struct control_announcement *a)
 {
     char *copy = malloc(size > 0 ? size : 1);
     bool ok;
@@ -42,8 +42,8 @@ static bool read_announcement(struct control_memory *m, const char *text,
     return ok;
 }
 
-static bool read_ack(struct control_memory *m, const char *text, size_t size,
-        struct control_ack *ack)
+static bool read_ack(
+        struct control_memory *m, const char *text, size_t size, struct control_ack *ack)
 {
     char *copy = malloc(size > 0 ? size : 1);
     bool ok;
@@ -57,30 +57,29 @@ static bool read_ack(struct control_memory *m, const char *text, size_t size,
 
 /* --- LaminarDB's records --- */
 
-#define PREPARE                                                                \
-    "{\"epoch\":5,\"checkpoint_id\":42,\"phase\":\"Prepare\",\"flags\":0,"     \
+#define PREPARE                                                                                    \
+    "{\"epoch\":5,\"checkpoint_id\":42,\"phase\":\"Prepare\",\"flags\":0,"                         \
     "\"min_watermark_ms\":null}"
-#define COMMIT                                                                 \
-    "{\"epoch\":5,\"checkpoint_id\":42,\"phase\":\"Commit\",\"flags\":0,"      \
+#define COMMIT                                                                                     \
+    "{\"epoch\":5,\"checkpoint_id\":42,\"phase\":\"Commit\",\"flags\":0,"                          \
     "\"min_watermark_ms\":1700000000000}"
-#define ABORT                                                                  \
-    "{\"epoch\":5,\"checkpoint_id\":42,\"phase\":\"Abort\",\"flags\":0,"       \
+#define ABORT                                                                                      \
+    "{\"epoch\":5,\"checkpoint_id\":42,\"phase\":\"Abort\",\"flags\":0,"                           \
     "\"min_watermark_ms\":null}"
-#define LARGEST                                                                \
-    "{\"epoch\":18446744073709551615,\"checkpoint_id\":18446744073709551615,"  \
-    "\"phase\":\"Commit\",\"flags\":18446744073709551615,"                     \
+#define LARGEST                                                                                    \
+    "{\"epoch\":18446744073709551615,\"checkpoint_id\":18446744073709551615,"                      \
+    "\"phase\":\"Commit\",\"flags\":18446744073709551615,"                                         \
     "\"min_watermark_ms\":9223372036854775807}"
-#define LEAST                                                                  \
-    "{\"epoch\":0,\"checkpoint_id\":0,\"phase\":\"Commit\",\"flags\":0,"       \
+#define LEAST                                                                                      \
+    "{\"epoch\":0,\"checkpoint_id\":0,\"phase\":\"Commit\",\"flags\":0,"                           \
     "\"min_watermark_ms\":-9223372036854775808}"
-#define BEYOND_DOUBLES                                                         \
-    "{\"epoch\":9007199254740993,\"checkpoint_id\":18446744073709551557,"      \
+#define BEYOND_DOUBLES                                                                             \
+    "{\"epoch\":9007199254740993,\"checkpoint_id\":18446744073709551557,"                          \
     "\"phase\":\"Commit\",\"flags\":1,\"min_watermark_ms\":-1}"
 
 FIXTURE_TEST(announcements_have_laminars_bytes)
 {
-    static const char *const ROWS[] = {
-            PREPARE, COMMIT, ABORT, LARGEST, LEAST, BEYOND_DOUBLES};
+    static const char *const ROWS[] = {PREPARE, COMMIT, ABORT, LARGEST, LEAST, BEYOND_DOUBLES};
     struct control_announcement a;
     char text[512];
 
@@ -88,11 +87,9 @@ FIXTURE_TEST(announcements_have_laminars_bytes)
         print_message("%s\n", ROWS[i]);
         assert_true(read_announcement(*state, ROWS[i], strlen(ROWS[i]), &a));
         assert_false(a.is_weft);
-        assert_int_equal(
-                control_write_announcement(&a, text, strlen(ROWS[i]) + 1), 0);
+        assert_int_equal(control_write_announcement(&a, text, strlen(ROWS[i]) + 1), 0);
         assert_string_equal(text, ROWS[i]);
-        assert_int_equal(control_write_announcement(&a, text, strlen(ROWS[i])),
-                ERR_FULL);
+        assert_int_equal(control_write_announcement(&a, text, strlen(ROWS[i])), ERR_FULL);
     }
 }
 
@@ -106,8 +103,7 @@ FIXTURE_TEST(numbers_are_exact_to_64_bits)
     assert_true(a.min_watermark.is_set && a.min_watermark.ms == INT64_MAX);
     assert_true(read_announcement(*state, LEAST, strlen(LEAST), &a));
     assert_true(a.epoch == 0 && a.min_watermark.ms == INT64_MIN);
-    assert_true(read_announcement(
-            *state, BEYOND_DOUBLES, strlen(BEYOND_DOUBLES), &a));
+    assert_true(read_announcement(*state, BEYOND_DOUBLES, strlen(BEYOND_DOUBLES), &a));
     assert_true(a.epoch == UINT64_C(9007199254740993));
 }
 
@@ -134,22 +130,19 @@ FIXTURE_TEST(acks_have_laminars_bytes)
         assert_false(ack.is_weft);
         assert_int_equal(control_write_ack(&ack, text, strlen(ROWS[i]) + 1), 0);
         assert_string_equal(text, ROWS[i]);
-        assert_int_equal(
-                control_write_ack(&ack, text, strlen(ROWS[i])), ERR_FULL);
+        assert_int_equal(control_write_ack(&ack, text, strlen(ROWS[i])), ERR_FULL);
     }
 }
 
 FIXTURE_TEST(invalid_utf8_is_replaced_when_written)
 {
-    const struct control_ack ack = {.epoch = 1,
-            .has_error = true,
-            .error = bytes_text("a\xFF\xC3(\xE2\x82")};
+    const struct control_ack ack = {
+            .epoch = 1, .has_error = true, .error = bytes_text("a\xFF\xC3(\xE2\x82")};
     char text[128];
 
     assert_int_equal(control_write_ack(&ack, text, sizeof(text)), 0);
-    assert_string_equal(text,
-            "{\"epoch\":1,\"ok\":false,\"error\":\"a\xEF\xBF\xBD\xEF\xBF\xBD("
-            "\xEF\xBF\xBD\xEF\xBF\xBD\",\"local_watermark_ms\":null}");
+    assert_string_equal(text, "{\"epoch\":1,\"ok\":false,\"error\":\"a\xEF\xBF\xBD\xEF\xBF\xBD("
+                              "\xEF\xBF\xBD\xEF\xBF\xBD\",\"local_watermark_ms\":null}");
 }
 
 struct form {
@@ -167,26 +160,19 @@ struct form {
 static const struct form ANNOUNCEMENTS[] = {
         {"any order", "{" W "," F "," P "," C "," E "}", true},
         {"space around", " \t\r\n{ " E " , " C ",\n" P "," F " } \n", true},
-        {"an unknown number",
-                "{" E "," C "," P "," F ",\"x\":123456789012345678901.5e-400}",
+        {"an unknown number", "{" E "," C "," P "," F ",\"x\":123456789012345678901.5e-400}", true},
+        {"an unknown object", "{\"x\":{\"epoch\":[null,{\"y\":true}]}," E "," C "," P "," F "}",
                 true},
-        {"an unknown object",
-                "{\"x\":{\"epoch\":[null,{\"y\":true}]}," E "," C "," P "," F
-                "}",
-                true},
-        {"an unknown field twice",
-                "{" E "," C "," P "," F ",\"x\":1,\"x\":\"\\ud800\"}", true},
+        {"an unknown field twice", "{" E "," C "," P "," F ",\"x\":1,\"x\":\"\\ud800\"}", true},
         {"a name with escapes", "{\"\\u0065poch\":5," C "," P "," F "}", true},
-        {"a phase with escapes",
-                "{" E "," C ",\"phase\":\"\\u0050repare\"," F "}", true},
+        {"a phase with escapes", "{" E "," C ",\"phase\":\"\\u0050repare\"," F "}", true},
         {"no watermark", "{" E "," C "," P "," F "}", true},
         {"no epoch", "{" C "," P "," F "," W "}", false},
         {"no checkpoint id", "{" E "," P "," F "," W "}", false},
         {"no phase", "{" E "," C "," F "," W "}", false},
         {"no flags", "{" E "," C "," P "," W "}", false},
         {"epoch twice", "{" E "," E "," C "," P "," F "}", false},
-        {"epoch twice, with escapes",
-                "{" E ",\"e\\u0070och\":5," C "," P "," F "}", false},
+        {"epoch twice, with escapes", "{" E ",\"e\\u0070och\":5," C "," P "," F "}", false},
         {"checkpoint id twice", "{" E "," C "," C "," P "," F "}", false},
         {"phase twice", "{" E "," C "," P "," P "," F "}", false},
         {"flags twice", "{" E "," C "," P "," F "," F "}", false},
@@ -198,29 +184,20 @@ static const struct form ANNOUNCEMENTS[] = {
         {"epoch 05", "{\"epoch\":05," C "," P "," F "}", false},
         {"epoch \"5\"", "{\"epoch\":\"5\"," C "," P "," F "}", false},
         {"epoch null", "{\"epoch\":null," C "," P "," F "}", false},
-        {"epoch 2^64", "{\"epoch\":18446744073709551616," C "," P "," F "}",
-                false},
+        {"epoch 2^64", "{\"epoch\":18446744073709551616," C "," P "," F "}", false},
         {"flags -1", "{" E "," C "," P ",\"flags\":-1}", false},
-        {"watermark 2^63",
-                "{" E "," C "," P "," F
-                ",\"min_watermark_ms\":9223372036854775808}",
+        {"watermark 2^63", "{" E "," C "," P "," F ",\"min_watermark_ms\":9223372036854775808}",
                 false},
-        {"watermark -2^63-1",
-                "{" E "," C "," P "," F
-                ",\"min_watermark_ms\":-9223372036854775809}",
+        {"watermark -2^63-1", "{" E "," C "," P "," F ",\"min_watermark_ms\":-9223372036854775809}",
                 false},
-        {"watermark 1.0", "{" E "," C "," P "," F ",\"min_watermark_ms\":1.0}",
-                false},
-        {"watermark \"1\"",
-                "{" E "," C "," P "," F ",\"min_watermark_ms\":\"1\"}", false},
+        {"watermark 1.0", "{" E "," C "," P "," F ",\"min_watermark_ms\":1.0}", false},
+        {"watermark \"1\"", "{" E "," C "," P "," F ",\"min_watermark_ms\":\"1\"}", false},
         {"phase prepare", "{" E "," C ",\"phase\":\"prepare\"," F "}", false},
         {"phase Aligned", "{" E "," C ",\"phase\":\"Aligned\"," F "}", false},
         {"phase empty", "{" E "," C ",\"phase\":\"\"," F "}", false},
-        {"phase with more", "{" E "," C ",\"phase\":\"Prepares\"," F "}",
-                false},
+        {"phase with more", "{" E "," C ",\"phase\":\"Prepares\"," F "}", false},
         {"phase null", "{" E "," C ",\"phase\":null," F "}", false},
-        {"phase an object", "{" E "," C ",\"phase\":{\"Prepare\":null}," F "}",
-                false},
+        {"phase an object", "{" E "," C ",\"phase\":{\"Prepare\":null}," F "}", false},
         {"an array", "[5,42,\"Prepare\",0,null]", false},
         {"a short array", "[5,42,\"Prepare\",0]", false},
         {"text behind", "{" E "," C "," P "," F "} x", false},
@@ -232,10 +209,8 @@ static const struct form ANNOUNCEMENTS[] = {
         {"apostrophes", "{'epoch':5," C "," P "," F "}", false},
         {"a name without quotes", "{epoch:5," C "," P "," F "}", false},
         {"a comment", "{/* */" E "," C "," P "," F "}", false},
-        {"a line feed in a string", "{" E "," C "," P "," F ",\"x\":\"\n\"}",
-                false},
-        {"an escape there is none of",
-                "{" E "," C "," P "," F ",\"x\":\"\\x41\"}", false},
+        {"a line feed in a string", "{" E "," C "," P "," F ",\"x\":\"\n\"}", false},
+        {"an escape there is none of", "{" E "," C "," P "," F ",\"x\":\"\\x41\"}", false},
         {"NaN", "{" E "," C "," P "," F ",\"x\":NaN}", false},
         {"a plus", "{" E "," C "," P "," F ",\"x\":+1}", false},
         {"a point without digits", "{" E "," C "," P "," F ",\"x\":1.}", false},
@@ -249,15 +224,13 @@ static const struct form ANNOUNCEMENTS[] = {
 
 FIXTURE_TEST(announcements_are_accepted_and_refused_as_laminar_does)
 {
-    for (size_t i = 0; i < sizeof(ANNOUNCEMENTS) / sizeof(ANNOUNCEMENTS[0]);
-            i++) {
+    for (size_t i = 0; i < sizeof(ANNOUNCEMENTS) / sizeof(ANNOUNCEMENTS[0]); i++) {
         const struct form *row = &ANNOUNCEMENTS[i];
         struct control_announcement a;
 
         print_message("%s\n", row->name);
         assert_int_equal(
-                read_announcement(*state, row->text, strlen(row->text), &a),
-                row->is_accepted);
+                read_announcement(*state, row->text, strlen(row->text), &a), row->is_accepted);
         if (row->is_accepted) {
             assert_true(a.epoch == 5 && a.checkpoint_id == 42);
             assert_true(a.phase == CONTROL_PREPARE && a.flags == 0);
@@ -267,10 +240,7 @@ FIXTURE_TEST(announcements_are_accepted_and_refused_as_laminar_does)
 }
 
 static const struct form ACKS[] = {
-        {"any order",
-                "{\"local_watermark_ms\":null,\"error\":null,\"ok\":true," E
-                "}",
-                true},
+        {"any order", "{\"local_watermark_ms\":null,\"error\":null,\"ok\":true," E "}", true},
         {"neither error nor watermark", "{" E ",\"ok\":true}", true},
         {"unknown fields", "{" E ",\"ok\":true,\"x\":[{}],\"x\":{}}", true},
         {"no ok", "{" E ",\"error\":null}", false},
@@ -279,13 +249,10 @@ static const struct form ACKS[] = {
         {"ok \"true\"", "{" E ",\"ok\":\"true\"}", false},
         {"ok null", "{" E ",\"ok\":null}", false},
         {"ok twice", "{" E ",\"ok\":true,\"ok\":true}", false},
-        {"error twice", "{" E ",\"ok\":true,\"error\":null,\"error\":null}",
-                false},
+        {"error twice", "{" E ",\"ok\":true,\"error\":null,\"error\":null}", false},
         {"error a number", "{" E ",\"ok\":true,\"error\":1}", false},
-        {"error half a pair", "{" E ",\"ok\":true,\"error\":\"\\ud83d\"}",
-                false},
-        {"error the other half", "{" E ",\"ok\":true,\"error\":\"\\ude00\"}",
-                false},
+        {"error half a pair", "{" E ",\"ok\":true,\"error\":\"\\ud83d\"}", false},
+        {"error the other half", "{" E ",\"ok\":true,\"error\":\"\\ude00\"}", false},
         {"watermark 2^63",
                 "{" E ",\"ok\":true,\"local_watermark_ms\":"
                 "9223372036854775808}",
@@ -303,8 +270,7 @@ FIXTURE_TEST(acks_are_accepted_and_refused_as_laminar_does)
         struct control_ack ack;
 
         print_message("%s\n", row->name);
-        assert_int_equal(read_ack(*state, row->text, strlen(row->text), &ack),
-                row->is_accepted);
+        assert_int_equal(read_ack(*state, row->text, strlen(row->text), &ack), row->is_accepted);
         if (row->is_accepted) {
             assert_true(ack.epoch == 5 && ack.ok && !ack.has_error);
             assert_false(ack.local_watermark.is_set || ack.is_weft);
@@ -314,14 +280,12 @@ FIXTURE_TEST(acks_are_accepted_and_refused_as_laminar_does)
 
 FIXTURE_TEST(a_surrogate_pair_is_one_character)
 {
-    static const char text[] =
-            "{" E ",\"ok\":false,\"error\":\"\\uD83D\\ude00\\/"
-            "\\u20ac\\u00e9\\u007f\"}";
+    static const char text[] = "{" E ",\"ok\":false,\"error\":\"\\uD83D\\ude00\\/"
+                               "\\u20ac\\u00e9\\u007f\"}";
     struct control_ack ack;
 
     assert_true(read_ack(*state, text, strlen(text), &ack));
-    assert_true(bytes_equal_text(
-            ack.error, "\xF0\x9F\x98\x80/\xE2\x82\xAC\xC3\xA9\x7F"));
+    assert_true(bytes_equal_text(ack.error, "\xF0\x9F\x98\x80/\xE2\x82\xAC\xC3\xA9\x7F"));
 }
 
 /* Unknown fields may be nested, up to a depth that is safe for the stack. */
@@ -330,8 +294,7 @@ FIXTURE_TEST(nesting_has_a_bound)
     static const char head[] = "{" E ",\"ok\":true,\"x\":";
     char text[2048];
 
-    for (int depth = JSON_WALK_DEPTH_MAX - 1; depth <= JSON_WALK_DEPTH_MAX;
-            depth++) {
+    for (int depth = JSON_WALK_DEPTH_MAX - 1; depth <= JSON_WALK_DEPTH_MAX; depth++) {
         size_t size = sizeof(head) - 1;
         struct control_ack ack;
 
@@ -340,59 +303,56 @@ FIXTURE_TEST(nesting_has_a_bound)
         memset(text + size + depth, ']', (size_t)depth);
         size += 2 * (size_t)depth;
         text[size++] = '}';
-        assert_int_equal(read_ack(*state, text, size, &ack),
-                depth < JSON_WALK_DEPTH_MAX);
+        assert_int_equal(read_ack(*state, text, size, &ack), depth < JSON_WALK_DEPTH_MAX);
     }
 }
 
 /* --- Weft's fields --- */
 
-#define OURS                                                                   \
-    "\"leader\":\"1\",\"generation\":\"1767225600000\",\"term\":\"0\","        \
+#define OURS                                                                                       \
+    "\"leader\":\"1\",\"generation\":\"1767225600000\",\"term\":\"0\","                            \
     "\"attempt\":\"7\",\"round\":\"0\""
-#define HEAD(phase, watermark)                                                 \
-    "{\"epoch\":5,\"checkpoint_id\":42,\"phase\":\"" phase "\",\"flags\":0,"   \
+#define HEAD(phase, watermark)                                                                     \
+    "{\"epoch\":5,\"checkpoint_id\":42,\"phase\":\"" phase "\",\"flags\":0,"                       \
     "\"min_watermark_ms\":" watermark "," OURS
-#define OUR_PREPARE                                                            \
-    HEAD("Prepare", "null")                                                    \
-    ",\"members\":[\"1\",\"2\",\"18446744073709551615\"],"                     \
-    "\"generations\":[\"1767225600000\",\"0\",\"18446744073709551615\"],"      \
-    "\"rotate\":[\"words\",\"lines\"],\"left_ms\":7500,"                       \
-    "\"asked\":{\"2\":\"17\",\"18446744073709551615\":\"1\"},"                 \
+#define OUR_PREPARE                                                                                \
+    HEAD("Prepare", "null")                                                                        \
+    ",\"members\":[\"1\",\"2\",\"18446744073709551615\"],"                                         \
+    "\"generations\":[\"1767225600000\",\"0\",\"18446744073709551615\"],"                          \
+    "\"rotate\":[\"words\",\"lines\"],\"left_ms\":7500,"                                           \
+    "\"asked\":{\"2\":\"17\",\"18446744073709551615\":\"1\"},"                                     \
     "\"left_out\":[\"3\",\"9\"]}"
-#define OUR_COMMIT                                                             \
-    HEAD("Commit", "1700000000000")                                            \
-    ",\"place\":{\"words\":{\"epoch\":\"5\",\"sinks\":[[\"1\","                \
-    "\"1767225600000\",\"3\"],[\"2\",\"1767225600001\",\"1\"]]},"              \
-    "\"lines\":{\"epoch\":\"0\",\"sinks\":[[\"2\",\"1767225600001\","          \
+#define OUR_COMMIT                                                                                 \
+    HEAD("Commit", "1700000000000")                                                                \
+    ",\"place\":{\"words\":{\"epoch\":\"5\",\"sinks\":[[\"1\","                                    \
+    "\"1767225600000\",\"3\"],[\"2\",\"1767225600001\",\"1\"]]},"                                  \
+    "\"lines\":{\"epoch\":\"0\",\"sinks\":[[\"2\",\"1767225600001\","                              \
     "\"2\"]]}}}"
-#define OUR_ABORT                                                              \
-    HEAD("Abort", "null")                                                      \
-    ",\"reason\":\"node 2: \\\"no barrier from node "                          \
+#define OUR_ABORT                                                                                  \
+    HEAD("Abort", "null")                                                                          \
+    ",\"reason\":\"node 2: \\\"no barrier from node "                                              \
     "3\\\"\",\"missing\":[\"2\"]}"
-#define OUR_ACK                                                                \
-    "{\"epoch\":5,\"ok\":false,\"error\":\"the sink of words has 41 KiB "      \
-    "unread\",\"local_watermark_ms\":null,\"checkpoint_id\":\"42\","           \
-    "\"leader\":\"1\",\"attempt\":\"7\",\"sinks\":{\"words\":\"3\",\"lines\":" \
+#define OUR_ACK                                                                                    \
+    "{\"epoch\":5,\"ok\":false,\"error\":\"the sink of words has 41 KiB "                          \
+    "unread\",\"local_watermark_ms\":null,\"checkpoint_id\":\"42\","                               \
+    "\"leader\":\"1\",\"attempt\":\"7\",\"sinks\":{\"words\":\"3\",\"lines\":"                     \
     "\"4\"},\"missing\":[\"3\"],\"outcome\":null}"
-#define OUR_REQUEST                                                            \
-    "{\"why\":\"drain\",\"stages\":[\"words\"],\"asked\":\"17\","              \
+#define OUR_REQUEST                                                                                \
+    "{\"why\":\"drain\",\"stages\":[\"words\"],\"asked\":\"17\","                                  \
     "\"leader\":\"0\",\"generation\":\"0\",\"epoch\":\"0\"}"
 
-#define PREPARES(members, generations, rotate, left_ms, asked)                 \
+#define PREPARES(members, generations, rotate, left_ms, asked)                                     \
     PREPARES_LESS(members, generations, rotate, left_ms, asked, "[]")
-#define PREPARES_LESS(members, generations, rotate, left_ms, asked, left_out)  \
-    (HEAD("Prepare",                                                           \
-            "null") ",\"members\":" members ",\"generations\":" generations    \
-                    ",\"rotate\":" rotate ",\"left_ms\":" left_ms              \
-                    ",\"asked\":" asked ",\"left_out\":" left_out "}")
+#define PREPARES_LESS(members, generations, rotate, left_ms, asked, left_out)                      \
+    (HEAD("Prepare", "null") ",\"members\":" members ",\"generations\":" generations               \
+                             ",\"rotate\":" rotate ",\"left_ms\":" left_ms ",\"asked\":" asked     \
+                             ",\"left_out\":" left_out "}")
 
 FIXTURE_TEST(prepare_has_all_fields)
 {
     struct control_announcement a;
 
-    assert_true(
-            read_announcement(*state, OUR_PREPARE, strlen(OUR_PREPARE), &a));
+    assert_true(read_announcement(*state, OUR_PREPARE, strlen(OUR_PREPARE), &a));
     assert_true(a.is_weft);
     assert_int_equal(a.leader, 1);
     assert_int_equal(a.generation, 1767225600000);
@@ -434,8 +394,7 @@ FIXTURE_TEST(abort_has_reason_and_missing_members)
 
     assert_true(read_announcement(*state, OUR_ABORT, strlen(OUR_ABORT), &a));
     assert_true(a.is_weft);
-    assert_true(
-            bytes_equal_text(a.reason, "node 2: \"no barrier from node 3\""));
+    assert_true(bytes_equal_text(a.reason, "node 2: \"no barrier from node 3\""));
     assert_true(a.missing_count == 1 && a.missing[0] == 2);
 }
 
@@ -476,8 +435,8 @@ FIXTURE_TEST(weft_records_are_written_as_they_were_read)
         assert_int_equal(control_write_announcement(&a, text, size), ERR_FULL);
     }
     for (size_t i = 0; i < 3; i++) {
-        (void)snprintf(ours, sizeof(ours), "%.*s%s}",
-                (int)(strlen(OUR_ACK) - strlen("null}")), OUR_ACK, KNOWN[i]);
+        (void)snprintf(ours, sizeof(ours), "%.*s%s}", (int)(strlen(OUR_ACK) - strlen("null}")),
+                OUR_ACK, KNOWN[i]);
         assert_true(read_ack(*state, ours, strlen(ours), &ack));
         assert_true(ack.is_weft);
         assert_int_equal(control_write_ack(&ack, text, sizeof(text)), 0);
@@ -499,10 +458,8 @@ FIXTURE_TEST(an_invalid_weft_field_makes_an_announcement_laminars)
             PREPARES_LESS("[\"1\"]", "[\"9\"]", "[]", "1", "{}", "[\"1\"]"),
             PREPARES_LESS("[\"1\"]", "[\"9\"]", "[]", "1", "{}", "[\"0\"]"),
             PREPARES_LESS("[\"1\"]", "[\"9\"]", "[]", "1", "{}", "[2]"),
-            PREPARES_LESS(
-                    "[\"1\"]", "[\"9\"]", "[]", "1", "{}", "[\"3\",\"2\"]"),
-            PREPARES_LESS(
-                    "[\"1\"]", "[\"9\"]", "[]", "1", "{}", "[\"2\",\"2\"]"),
+            PREPARES_LESS("[\"1\"]", "[\"9\"]", "[]", "1", "{}", "[\"3\",\"2\"]"),
+            PREPARES_LESS("[\"1\"]", "[\"9\"]", "[]", "1", "{}", "[\"2\",\"2\"]"),
             PREPARES("[\"1\"]", "[]", "[]", "1", "{}"),
             PREPARES("[\"1\"]", "[\"9\",\"9\"]", "[]", "1", "{}"),
             PREPARES("[\"1\"]", "[9]", "[]", "1", "{}"),
@@ -511,8 +468,7 @@ FIXTURE_TEST(an_invalid_weft_field_makes_an_announcement_laminars)
             PREPARES("[\"1\"]", "[\"9\"]", "null", "1", "{}"),
             PREPARES("[\"1\"]", "[\"9\"]", "[]", "\"1\"", "{}"),
             PREPARES("[\"1\"]", "[\"9\"]", "[]", "1", "{\"2\":17}"),
-            PREPARES("[\"1\"]", "[\"9\"]", "[]", "1",
-                    "{\"2\":\"1\",\"2\":\"1\"}"),
+            PREPARES("[\"1\"]", "[\"9\"]", "[]", "1", "{\"2\":\"1\",\"2\":\"1\"}"),
             PREPARES("[\"1\"],\"members\":[\"1\"]", "[\"9\"]", "[]", "1", "{}"),
             (HEAD("Commit", "null") "}"), /* no place */
             PREPARES("[\"1\"]", "[\"9\"]", "[]", "0", "[]"),
@@ -560,10 +516,9 @@ FIXTURE_TEST(an_invalid_weft_field_makes_an_announcement_laminars)
 /* Any other form makes the record LaminarDB's. */
 FIXTURE_TEST(weft_numbers_must_be_strings)
 {
-    static const char *const NAMES[] = {
-            "leader", "generation", "term", "attempt", "round"};
-    static const char *const SPELLED[] = {"1", "\"\"", "\"01\"", "\"-1\"",
-            "\"18446744073709551616\"", "null"};
+    static const char *const NAMES[] = {"leader", "generation", "term", "attempt", "round"};
+    static const char *const SPELLED[] = {
+            "1", "\"\"", "\"01\"", "\"-1\"", "\"18446744073709551616\"", "null"};
 
     for (size_t i = 0; i < sizeof(NAMES) / sizeof(NAMES[0]); i++) {
         for (size_t s = 0; s < sizeof(SPELLED) / sizeof(SPELLED[0]); s++) {
@@ -573,8 +528,8 @@ FIXTURE_TEST(weft_numbers_must_be_strings)
 
             for (size_t n = 0; n < sizeof(NAMES) / sizeof(NAMES[0]); n++) {
                 size = strlen(text);
-                (void)snprintf(text + size, sizeof(text) - size, ",\"%s\":%s",
-                        NAMES[n], n == i ? SPELLED[s] : "\"1\"");
+                (void)snprintf(text + size, sizeof(text) - size, ",\"%s\":%s", NAMES[n],
+                        n == i ? SPELLED[s] : "\"1\"");
             }
             strcat(text, ",\"place\":{}}");
             assert_true(read_announcement(*state, text, strlen(text), &a));
@@ -615,21 +570,18 @@ FIXTURE_TEST(a_list_has_at_most_256_stages)
 {
     char text[16 * 1024];
 
-    for (int count = CONTROL_STAGES_MAX; count <= CONTROL_STAGES_MAX + 1;
-            count++) {
+    for (int count = CONTROL_STAGES_MAX; count <= CONTROL_STAGES_MAX + 1; count++) {
         struct control_request request;
         size_t size;
 
         strcpy(text, "{\"why\":\"drain\",\"stages\":[");
         for (int i = 0; i < count; i++) {
             size = strlen(text);
-            (void)snprintf(text + size, sizeof(text) - size, "%s\"s%d\"",
-                    i > 0 ? "," : "", i);
+            (void)snprintf(text + size, sizeof(text) - size, "%s\"s%d\"", i > 0 ? "," : "", i);
         }
         strcat(text, "],\"asked\":\"1\",\"leader\":\"0\","
                      "\"generation\":\"0\",\"epoch\":\"0\"}");
-        assert_int_equal(
-                control_read_request(*state, bytes_text(text), &request),
+        assert_int_equal(control_read_request(*state, bytes_text(text), &request),
                 count <= CONTROL_STAGES_MAX);
     }
 }
@@ -638,8 +590,7 @@ FIXTURE_TEST(a_commit_has_at_most_256_placements)
 {
     char text[32 * 1024];
 
-    for (int count = CONTROL_STAGES_MAX; count <= CONTROL_STAGES_MAX + 1;
-            count++) {
+    for (int count = CONTROL_STAGES_MAX; count <= CONTROL_STAGES_MAX + 1; count++) {
         struct control_announcement a;
 
         strcpy(text, HEAD("Commit", "null") ",\"place\":{");
@@ -678,11 +629,8 @@ FIXTURE_TEST(long_lists_fit_into_memory)
     enum {
         COUNT = 9999,
     };
-    struct control_announcement a = {.checkpoint_id = 1,
-            .is_weft = true,
-            .phase = CONTROL_ABORT,
-            .leader = 1,
-            .attempt = 1};
+    struct control_announcement a = {
+            .checkpoint_id = 1, .is_weft = true, .phase = CONTROL_ABORT, .leader = 1, .attempt = 1};
     struct control_announcement read;
     uint64_t *ids = malloc(COUNT * sizeof(*ids));
     char *text = malloc(2 * TEXT_BYTES);
@@ -706,21 +654,17 @@ FIXTURE_TEST(long_lists_fit_into_memory)
 
 FIXTURE_TEST(requests_are_written_as_they_are_read)
 {
-    static const char *const NAMES[] = {"barrier", "drain", "outcome", "probe",
-            "well", "awake", "alive", "buried"};
+    static const char *const NAMES[] = {
+            "barrier", "drain", "outcome", "probe", "well", "awake", "alive", "buried"};
     struct control_request request;
     char text[512];
 
-    assert_true(
-            control_read_request(*state, bytes_text(OUR_REQUEST), &request));
+    assert_true(control_read_request(*state, bytes_text(OUR_REQUEST), &request));
     assert_int_equal(request.why, CONTROL_WHY_DRAIN);
     assert_true(request.stages_count == 1 && request.asked == 17);
-    assert_int_equal(
-            control_write_request(&request, text, sizeof(OUR_REQUEST)), 0);
+    assert_int_equal(control_write_request(&request, text, sizeof(OUR_REQUEST)), 0);
     assert_string_equal(text, OUR_REQUEST);
-    assert_int_equal(
-            control_write_request(&request, text, sizeof(OUR_REQUEST) - 1),
-            ERR_FULL);
+    assert_int_equal(control_write_request(&request, text, sizeof(OUR_REQUEST) - 1), ERR_FULL);
     for (size_t i = 0; i < sizeof(NAMES) / sizeof(NAMES[0]); i++) {
         struct control_request other = {.why = (enum control_why)i,
                 .leader = UINT64_MAX,
@@ -756,8 +700,7 @@ FIXTURE_TEST(invalid_requests_are_rejected)
 
     for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
         print_message("%s\n", ROWS[i]);
-        assert_false(
-                control_read_request(*state, bytes_text(ROWS[i]), &request));
+        assert_false(control_read_request(*state, bytes_text(ROWS[i]), &request));
     }
 }
 
@@ -773,8 +716,7 @@ FIXTURE_TEST(every_truncation_is_rejected)
         for (size_t size = 0; size < strlen(ROWS[i]); size++) {
             assert_false(read_announcement(*state, ROWS[i], size, &a));
             assert_false(read_ack(*state, ROWS[i], size, &ack));
-            assert_false(control_read_request(
-                    *state, bytes_of(ROWS[i], size), &request));
+            assert_false(control_read_request(*state, bytes_of(ROWS[i], size), &request));
         }
     }
 }
@@ -820,16 +762,13 @@ static size_t fill_ids(struct chance *c, uint64_t *ids)
     for (size_t i = 0; i < count; i++) {
         uint64_t step = number(c) / RANDOM_ITEMS + 1;
 
-        ids[i] = last += step < UINT64_MAX / RANDOM_ITEMS
-                                 ? step
-                                 : UINT64_MAX / RANDOM_ITEMS;
+        ids[i] = last += step < UINT64_MAX / RANDOM_ITEMS ? step : UINT64_MAX / RANDOM_ITEMS;
     }
     return count;
 }
 
 /* Ids that are not members. */
-static size_t fill_left_out(
-        struct chance *c, const struct control_announcement *a)
+static size_t fill_left_out(struct chance *c, const struct control_announcement *a)
 {
     size_t drawn = fill_ids(c, c->left_out);
     size_t count = 0;
@@ -867,14 +806,13 @@ static size_t fill_stages(struct chance *c)
 
 static struct bytes fill_sentence(struct chance *c)
 {
-    static const char *const PARTS[] = {"a", "\"", "\\", "\n", "\x01", "\x1F",
-            "\x7F", "/", "\xC3\xA9", "\xE2\x82\xAC", "\xF0\x9F\x98\x80"};
+    static const char *const PARTS[] = {"a", "\"", "\\", "\n", "\x01", "\x1F", "\x7F", "/",
+            "\xC3\xA9", "\xE2\x82\xAC", "\xF0\x9F\x98\x80"};
     size_t parts = (size_t)prng_below(&c->prng, 50);
 
     c->sentence[0] = '\0';
     for (size_t i = 0; i < parts; i++) {
-        strcat(c->sentence,
-                PARTS[prng_below(&c->prng, sizeof(PARTS) / sizeof(PARTS[0]))]);
+        strcat(c->sentence, PARTS[prng_below(&c->prng, sizeof(PARTS) / sizeof(PARTS[0]))]);
     }
     return bytes_text(c->sentence);
 }
@@ -901,8 +839,7 @@ static size_t fill_places(struct chance *c)
             sinks = 1;
         }
         for (size_t k = 0; k < sinks; k++) {
-            const struct shuffle_sink_id sink = {
-                    c->ids[k], number(c), number(c)};
+            const struct shuffle_sink_id sink = {c->ids[k], number(c), number(c)};
 
             shuffle_wire_put_sink(&w, &sink);
         }
@@ -965,8 +902,8 @@ static struct control_announcement random_announcement(struct chance *c)
     return a;
 }
 
-static void assert_same_lists(const struct control_announcement *a,
-        const struct control_announcement *b)
+static void assert_same_lists(
+        const struct control_announcement *a, const struct control_announcement *b)
 {
     assert_int_equal(a->members_count, b->members_count);
     for (size_t i = 0; i < a->members_count; i++) {
@@ -990,8 +927,7 @@ static void assert_same_lists(const struct control_announcement *a,
     for (size_t i = 0; i < a->places_count; i++) {
         assert_true(bytes_equal(a->places[i].stage, b->places[i].stage));
         assert_true(a->places[i].sinks.epoch == b->places[i].sinks.epoch);
-        assert_true(bytes_equal(
-                a->places[i].sinks.packed, b->places[i].sinks.packed));
+        assert_true(bytes_equal(a->places[i].sinks.packed, b->places[i].sinks.packed));
     }
     assert_true(bytes_equal(a->reason, b->reason));
     assert_int_equal(a->missing_count, b->missing_count);
@@ -1000,8 +936,7 @@ static void assert_same_lists(const struct control_announcement *a,
     }
 }
 
-static void assert_same(const struct control_announcement *a,
-        const struct control_announcement *b)
+static void assert_same(const struct control_announcement *a, const struct control_announcement *b)
 {
     assert_true(a->epoch == b->epoch && a->checkpoint_id == b->checkpoint_id);
     assert_true(a->phase == b->phase && a->flags == b->flags);
@@ -1031,8 +966,7 @@ static void try_ack(struct control_memory *m, struct chance *c, char *text)
 
     ack.error = ack.has_error ? fill_sentence(c) : bytes_of(NULL, 0);
     for (size_t i = 0; i < ack.sinks_count; i++) {
-        c->sinks[i] = (struct shuffle_member_sink){
-                c->stages[i], number(c) / 2 + 1, false};
+        c->sinks[i] = (struct shuffle_member_sink){c->stages[i], number(c) / 2 + 1, false};
     }
     assert_int_equal(control_write_ack(&ack, text, TEXT_BYTES), 0);
     assert_true(control_read_ack(m, bytes_text(text), &read));
@@ -1063,8 +997,7 @@ FIXTURE_TEST(random_records_are_read_back_unchanged)
 
     assert_non_null(c);
     assert_non_null(text);
-    print_message("WEFT_SEED=%llu, %d rounds\n", (unsigned long long)seed,
-            RANDOM_ROUNDS);
+    print_message("WEFT_SEED=%llu, %d rounds\n", (unsigned long long)seed, RANDOM_ROUNDS);
     prng_init(&c->prng, seed);
     for (int round = 0; round < RANDOM_ROUNDS; round++) {
         struct control_announcement a = random_announcement(c);
@@ -1081,29 +1014,27 @@ FIXTURE_TEST(random_records_are_read_back_unchanged)
 
 /* --- names of sources --- */
 
-#define WANT_WITH(fields)                                                      \
-    "{\"step\":\"want\",\"round\":\"0\",\"by\":\"0\",\"epoch\":\"0\","         \
-    "\"place\":{},\"names\":[{\"stage\":\"words\",\"name\":\"import\","        \
-    "\"node\":\"1\",\"generation\":\"9\",\"number\":\"3\",\"records\":\"7\","  \
+#define WANT_WITH(fields)                                                                          \
+    "{\"step\":\"want\",\"round\":\"0\",\"by\":\"0\",\"epoch\":\"0\","                             \
+    "\"place\":{},\"names\":[{\"stage\":\"words\",\"name\":\"import\","                            \
+    "\"node\":\"1\",\"generation\":\"9\",\"number\":\"3\",\"records\":\"7\","                      \
     "\"ended\":\"0\"" fields "}]}"
 
-#define STATE_WITH(fields)                                                     \
-    "{\"step\":\"state\",\"round\":\"0\",\"by\":\"0\",\"epoch\":\"8\","        \
-    "\"keeper\":\"1\",\"place\":{},\"cut_epoch\":\"0\"" fields                 \
-    ",\"log\":\"\",\"accepted\":\"\"}"
+#define STATE_WITH(fields)                                                                         \
+    "{\"step\":\"state\",\"round\":\"0\",\"by\":\"0\",\"epoch\":\"8\","                            \
+    "\"keeper\":\"1\",\"place\":{},\"cut_epoch\":\"0\"" fields ",\"log\":\"\",\"accepted\":\"\"}"
 
-#define EPOCHS_WITH(fields)                                                    \
-    "{\"keeper\":\"1\",\"epoch\":\"8\",\"can_lead\":true,"                     \
+#define EPOCHS_WITH(fields)                                                                        \
+    "{\"keeper\":\"1\",\"epoch\":\"8\",\"can_lead\":true,"                                         \
     "\"is_waiting\":false" fields "}"
 
 /* The base64 of 63 zero bytes. */
-#define ZEROS_63                                                               \
-    "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"                               \
+#define ZEROS_63                                                                                   \
+    "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"                                                   \
     "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
 
 /* Also checks that the record is written as `golden`, and that no truncation of it is read. */
-static struct control_commit read_golden_commit(
-        struct control_memory *m, const char *golden)
+static struct control_commit read_golden_commit(struct control_memory *m, const char *golden)
 {
     struct control_commit r;
     char text[1024];
@@ -1119,9 +1050,9 @@ static struct control_commit read_golden_commit(
 
 FIXTURE_TEST(position_and_removal_of_a_name_are_optional)
 {
-    struct control_commit r = read_golden_commit(
-            *state, WANT_WITH(",\"position\":\"AP8=\",\"position_at\":\"7\","
-                              "\"removed\":true"));
+    struct control_commit r =
+            read_golden_commit(*state, WANT_WITH(",\"position\":\"AP8=\",\"position_at\":\"7\","
+                                                 "\"removed\":true"));
 
     assert_int_equal(r.names_count, 1);
     assert_true(bytes_equal(r.names[0].position, bytes_of("\0\xFF", 2)));
@@ -1133,23 +1064,22 @@ FIXTURE_TEST(position_and_removal_of_a_name_are_optional)
     assert_int_equal(r.names[0].position_at, 0);
     assert_false(r.names[0].is_removed);
 
-    r = read_golden_commit(
-            *state, WANT_WITH(",\"position\":\"" ZEROS_63 "AA==\""));
+    r = read_golden_commit(*state, WANT_WITH(",\"position\":\"" ZEROS_63 "AA==\""));
     assert_int_equal(r.names[0].position.size, SHUFFLE_POSITION_MAX);
 }
 
-#define STATE_AND(fields)                                                      \
-    "{\"step\":\"state\",\"round\":\"0\",\"by\":\"0\",\"epoch\":\"8\","        \
-    "\"keeper\":\"1\",\"place\":{},\"cut_epoch\":\"0\",\"log\":\"\","          \
+#define STATE_AND(fields)                                                                          \
+    "{\"step\":\"state\",\"round\":\"0\",\"by\":\"0\",\"epoch\":\"8\","                            \
+    "\"keeper\":\"1\",\"place\":{},\"cut_epoch\":\"0\",\"log\":\"\","                              \
     "\"accepted\":\"\"," fields "}"
 
 FIXTURE_TEST(state_carries_its_roster_and_disk_id)
 {
-    struct control_commit r = read_golden_commit(
-            *state, STATE_AND("\"history\":\"9021\",\"former\":\"17\","
-                              "\"roster_epoch\":\"6\","
-                              "\"voters\":{\"1\":\"5843\",\"3\":\"77\"},"
-                              "\"leaving\":{\"4\":\"12\"},\"disk\":\"5843\""));
+    struct control_commit r =
+            read_golden_commit(*state, STATE_AND("\"history\":\"9021\",\"former\":\"17\","
+                                                 "\"roster_epoch\":\"6\","
+                                                 "\"voters\":{\"1\":\"5843\",\"3\":\"77\"},"
+                                                 "\"leaving\":{\"4\":\"12\"},\"disk\":\"5843\""));
 
     assert_int_equal(r.history, 9021);
     assert_int_equal(r.former, 17);
@@ -1182,11 +1112,8 @@ FIXTURE_TEST(invalid_roster_is_rejected)
 FIXTURE_TEST(removal_epoch_of_a_state_is_optional)
 {
     assert_int_equal(
-            read_golden_commit(*state, STATE_WITH(",\"removal_epoch\":\"5\""))
-                    .removal_epoch,
-            5);
-    assert_int_equal(
-            read_golden_commit(*state, STATE_WITH("")).removal_epoch, 0);
+            read_golden_commit(*state, STATE_WITH(",\"removal_epoch\":\"5\"")).removal_epoch, 5);
+    assert_int_equal(read_golden_commit(*state, STATE_WITH("")).removal_epoch, 0);
 }
 
 FIXTURE_TEST(invalid_positions_and_removals_are_rejected)
@@ -1215,18 +1142,16 @@ FIXTURE_TEST(invalid_positions_and_removals_are_rejected)
 
 FIXTURE_TEST(node_can_forget_only_if_it_says_so)
 {
-    static const char *const goldens[] = {
-            EPOCHS_WITH(",\"can_forget\":true"), EPOCHS_WITH("")};
+    static const char *const goldens[] = {EPOCHS_WITH(",\"can_forget\":true"), EPOCHS_WITH("")};
     struct shuffle_member_epochs epochs;
     char text[256];
 
     for (size_t i = 0; i < 2; i++) {
-        assert_true(
-                control_read_epochs(*state, bytes_text(goldens[i]), &epochs));
+        assert_true(control_read_epochs(*state, bytes_text(goldens[i]), &epochs));
         assert_int_equal(epochs.can_forget, i == 0);
         assert_int_equal(control_write_epochs(&epochs, text, sizeof(text)), 0);
         assert_string_equal(text, goldens[i]);
     }
-    assert_false(control_read_epochs(
-            *state, bytes_text(EPOCHS_WITH(",\"can_forget\":1")), &epochs));
+    assert_false(
+            control_read_epochs(*state, bytes_text(EPOCHS_WITH(",\"can_forget\":1")), &epochs));
 }

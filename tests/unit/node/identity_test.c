@@ -11,12 +11,10 @@ TEST(the_id_comes_from_the_first_source_available)
         struct identity_facts facts;
         uint64_t id;
     } ROWS[] = {
-            {"configured",
-                    {.configured_id = 7, .stored_id = 8, .remembers = true}, 7},
+            {"configured", {.configured_id = 7, .stored_id = 8, .remembers = true}, 7},
             {"kept", {.stored_id = 8, .remembers = true, .chance = 99}, 8},
             {"drawn, lowest", {.remembers = true, .chance = 0}, 1},
-            {"drawn, highest", {.remembers = true, .chance = UINT32_MAX - 1},
-                    UINT32_MAX},
+            {"drawn, highest", {.remembers = true, .chance = UINT32_MAX - 1}, UINT32_MAX},
             {"drawn, wraps", {.remembers = true, .chance = UINT32_MAX}, 1},
             {"by name", {.chance = 99, .name = bytes_text("loom")}, of_name},
     };
@@ -34,11 +32,10 @@ TEST(the_generation_rises_regardless_of_the_clock)
         uint64_t clock;
         uint64_t kept;
         uint64_t generation;
-    } ROWS[] = {{1000, 0, 1000}, {1000, 999, 1000}, {1000, 1000, 1001},
-            {1000, 5000, 5001}, {0, 0, 1}, {1000, UINT64_MAX, UINT64_MAX}};
+    } ROWS[] = {{1000, 0, 1000}, {1000, 999, 1000}, {1000, 1000, 1001}, {1000, 5000, 5001},
+            {0, 0, 1}, {1000, UINT64_MAX, UINT64_MAX}};
 
     for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
-        assert_int_equal(identity_generation(ROWS[i].clock, ROWS[i].kept),
-                ROWS[i].generation);
+        assert_int_equal(identity_generation(ROWS[i].clock, ROWS[i].kept), ROWS[i].generation);
     }
 }

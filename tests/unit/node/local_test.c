@@ -51,8 +51,7 @@ static uint32_t connect_at(struct fixture *f, uint64_t now_ms)
 }
 
 /* A frame of `payload_bytes` bytes behind `head`; returns its size. */
-static size_t frame_into(
-        uint8_t *out, uint8_t tag, struct bytes head, size_t payload_bytes)
+static size_t frame_into(uint8_t *out, uint8_t tag, struct bytes head, size_t payload_bytes)
 {
     frame_put_header(out, tag, payload_bytes);
     memset(out + FRAME_HEADER_BYTES, 0, payload_bytes);
@@ -70,13 +69,11 @@ static size_t attach_into(uint8_t *out, uint8_t role)
     struct writer w = writer_of(payload, sizeof(payload));
 
     shuffle_wire_encode(&w, SHUFFLE_TAG_ATTACH, &attach);
-    return frame_into(
-            out, SHUFFLE_TAG_ATTACH, writer_bytes(&w), writer_bytes(&w).size);
+    return frame_into(out, SHUFFLE_TAG_ATTACH, writer_bytes(&w), writer_bytes(&w).size);
 }
 
 /* Feeds the bytes, counts the frames and returns the last status. */
-static enum local_input feed(
-        struct fixture *f, uint32_t client, struct bytes bytes, size_t *frames)
+static enum local_input feed(struct fixture *f, uint32_t client, struct bytes bytes, size_t *frames)
 {
     struct frame frame;
     enum local_input input;
@@ -89,19 +86,16 @@ static enum local_input feed(
     return input;
 }
 
-static void feed_whole(
-        struct fixture *f, uint32_t client, const uint8_t *data, size_t size)
+static void feed_whole(struct fixture *f, uint32_t client, const uint8_t *data, size_t size)
 {
     size_t frames;
 
-    assert_int_equal(
-            feed(f, client, bytes_of(data, size), &frames), LOCAL_MORE);
+    assert_int_equal(feed(f, client, bytes_of(data, size), &frames), LOCAL_MORE);
     assert_int_equal(frames, 1);
 }
 
 /* The next action is of this type, for this client. */
-static struct local_action expect(
-        struct fixture *f, enum local_action_type type, uint32_t client)
+static struct local_action expect(struct fixture *f, enum local_action_type type, uint32_t client)
 {
     struct local_action action = {.client = UINT32_MAX};
 
@@ -127,14 +121,11 @@ FIXTURE_TEST(the_first_frame_decides_the_role)
         enum local_role taken; /* LOCAL_FREE: ended */
     } ROWS[] = {
             {"call", SHUFFLE_TAG_CALL, 0, LOCAL_CALLER},
-            {"attach as source", SHUFFLE_TAG_ATTACH, SHUFFLE_ROLE_SOURCE,
-                    LOCAL_SOURCE},
-            {"attach as sink", SHUFFLE_TAG_ATTACH, SHUFFLE_ROLE_SINK,
+            {"attach as source", SHUFFLE_TAG_ATTACH, SHUFFLE_ROLE_SOURCE, LOCAL_SOURCE},
+            {"attach as sink", SHUFFLE_TAG_ATTACH, SHUFFLE_ROLE_SINK, LOCAL_SINK},
+            {"attach as committing sink", SHUFFLE_TAG_ATTACH, SHUFFLE_ROLE_COMMITTING_SINK,
                     LOCAL_SINK},
-            {"attach as committing sink", SHUFFLE_TAG_ATTACH,
-                    SHUFFLE_ROLE_COMMITTING_SINK, LOCAL_SINK},
-            {"attach as worker", SHUFFLE_TAG_ATTACH, SHUFFLE_ROLE_WORKER,
-                    LOCAL_SINK},
+            {"attach as worker", SHUFFLE_TAG_ATTACH, SHUFFLE_ROLE_WORKER, LOCAL_SINK},
             {"attach as nothing", SHUFFLE_TAG_ATTACH, 5, LOCAL_FREE},
             {"data", SHUFFLE_TAG_DATA, 0, LOCAL_FREE},
             {"grant", SHUFFLE_TAG_GRANT, 0, LOCAL_FREE},
@@ -148,15 +139,13 @@ FIXTURE_TEST(the_first_frame_decides_the_role)
     for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
         uint32_t client = connect_at(f, 0);
         size_t frames;
-        size_t size =
-                ROWS[i].tag == SHUFFLE_TAG_ATTACH
-                        ? attach_into(bytes, ROWS[i].role)
-                        : frame_into(bytes, ROWS[i].tag, bytes_of(NULL, 0), 8);
+        size_t size = ROWS[i].tag == SHUFFLE_TAG_ATTACH
+                              ? attach_into(bytes, ROWS[i].role)
+                              : frame_into(bytes, ROWS[i].tag, bytes_of(NULL, 0), 8);
 
         printf("%s\n", ROWS[i].name);
         if (ROWS[i].taken == LOCAL_FREE) {
-            assert_int_equal(feed(f, client, bytes_of(bytes, size), &frames),
-                    LOCAL_BROKEN);
+            assert_int_equal(feed(f, client, bytes_of(bytes, size), &frames), LOCAL_BROKEN);
             expect(f, LOCAL_CLOSE, client);
         } else {
             feed_whole(f, client, bytes, size);
@@ -169,10 +158,9 @@ FIXTURE_TEST(the_first_frame_decides_the_role)
 
 FIXTURE_TEST(a_role_may_send_only_its_own_frames)
 {
-    static const uint8_t TAGS[] = {SHUFFLE_TAG_CALL, SHUFFLE_TAG_ATTACH,
-            SHUFFLE_TAG_DATA, SHUFFLE_TAG_MARK, SHUFFLE_TAG_FAIL,
-            SHUFFLE_TAG_GRANT, SHUFFLE_TAG_DONE, SHUFFLE_TAG_RESULT,
-            SHUFFLE_TAG_STATE, SHUFFLE_TAG_OPEN, SHUFFLE_TAG_CLOSE, 0x00, 0x90};
+    static const uint8_t TAGS[] = {SHUFFLE_TAG_CALL, SHUFFLE_TAG_ATTACH, SHUFFLE_TAG_DATA,
+            SHUFFLE_TAG_MARK, SHUFFLE_TAG_FAIL, SHUFFLE_TAG_GRANT, SHUFFLE_TAG_DONE,
+            SHUFFLE_TAG_RESULT, SHUFFLE_TAG_STATE, SHUFFLE_TAG_OPEN, SHUFFLE_TAG_CLOSE, 0x00, 0x90};
     static const char *const ALLOWED[] = {
             [LOCAL_CALLER] = "\x40",
             [LOCAL_SOURCE] = "\x32\x34\x36",
@@ -184,16 +172,12 @@ FIXTURE_TEST(a_role_may_send_only_its_own_frames)
     for (int role = LOCAL_CALLER; role <= LOCAL_SINK; role++) {
         for (size_t i = 0; i < sizeof(TAGS); i++) {
             uint32_t client = connect_at(f, 0);
-            bool allowed =
-                    TAGS[i] != 0 && strchr(ALLOWED[role], TAGS[i]) != NULL;
+            bool allowed = TAGS[i] != 0 && strchr(ALLOWED[role], TAGS[i]) != NULL;
             size_t frames;
-            size_t size =
-                    role == LOCAL_CALLER
-                            ? frame_into(bytes, SHUFFLE_TAG_CALL,
-                                      bytes_text("idid{}"), 6)
-                            : attach_into(bytes, role == LOCAL_SOURCE
-                                                         ? SHUFFLE_ROLE_SOURCE
-                                                         : SHUFFLE_ROLE_SINK);
+            size_t size = role == LOCAL_CALLER
+                                  ? frame_into(bytes, SHUFFLE_TAG_CALL, bytes_text("idid{}"), 6)
+                                  : attach_into(bytes, role == LOCAL_SOURCE ? SHUFFLE_ROLE_SOURCE
+                                                                            : SHUFFLE_ROLE_SINK);
 
             printf("role %d, tag %02x\n", role, TAGS[i]);
             feed_whole(f, client, bytes, size);
@@ -224,8 +208,7 @@ FIXTURE_TEST(frames_are_reassembled_from_any_reads)
     for (size_t i = 0; i < size; i++) {
         size_t frames;
 
-        assert_int_equal(
-                feed(f, client, bytes_of(bytes + i, 1), &frames), LOCAL_MORE);
+        assert_int_equal(feed(f, client, bytes_of(bytes + i, 1), &frames), LOCAL_MORE);
         total += frames;
     }
     assert_int_equal(total, 4);
@@ -236,22 +219,18 @@ FIXTURE_TEST(a_frame_beyond_its_bound_ends_the_client)
     static const struct {
         const char *name;
         uint32_t length;
-    } ROWS[] = {{"none", 0}, {"above max_frame", MAX_FRAME_BYTES + 66},
-            {"all ones", UINT32_MAX}};
+    } ROWS[] = {{"none", 0}, {"above max_frame", MAX_FRAME_BYTES + 66}, {"all ones", UINT32_MAX}};
     struct fixture *f = *state;
 
     for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
         uint32_t client = connect_at(f, 0);
         uint32_t length = ROWS[i].length;
-        const uint8_t bytes[] = {(uint8_t)(length >> 24),
-                (uint8_t)(length >> 16), (uint8_t)(length >> 8),
-                (uint8_t)length, SHUFFLE_TAG_CALL};
+        const uint8_t bytes[] = {(uint8_t)(length >> 24), (uint8_t)(length >> 16),
+                (uint8_t)(length >> 8), (uint8_t)length, SHUFFLE_TAG_CALL};
         size_t frames;
 
         printf("%s\n", ROWS[i].name);
-        assert_int_equal(
-                feed(f, client, bytes_of(bytes, sizeof(bytes)), &frames),
-                LOCAL_BROKEN);
+        assert_int_equal(feed(f, client, bytes_of(bytes, sizeof(bytes)), &frames), LOCAL_BROKEN);
         expect(f, LOCAL_CLOSE, client);
     }
 }
@@ -266,10 +245,8 @@ FIXTURE_TEST(a_sources_frame_beyond_its_bound_is_reported)
     size_t frames;
 
     feed_whole(f, client, attach, attach_into(attach, SHUFFLE_ROLE_SOURCE));
-    assert_int_equal(feed(f, client, bytes_of(BYTES, sizeof(BYTES)), &frames),
-            LOCAL_TOO_LONG);
-    assert_int_equal(feed(f, client, bytes_of(BYTES, sizeof(BYTES)), &frames),
-            LOCAL_MORE);
+    assert_int_equal(feed(f, client, bytes_of(BYTES, sizeof(BYTES)), &frames), LOCAL_TOO_LONG);
+    assert_int_equal(feed(f, client, bytes_of(BYTES, sizeof(BYTES)), &frames), LOCAL_MORE);
     expect(f, LOCAL_READ, client);
     local_end(&f->local, client);
     expect(f, LOCAL_CLOSE, client);
@@ -299,8 +276,7 @@ FIXTURE_TEST(a_long_frame_waits_for_memory)
     }
     assert_true(budget_take(&f->budget, taken_bytes));
     memcpy(buffer, bytes, READ);
-    assert_int_equal(
-            feed(f, client, bytes_of(buffer, READ), &frames), LOCAL_MORE);
+    assert_int_equal(feed(f, client, bytes_of(buffer, READ), &frames), LOCAL_MORE);
     assert_false(expect(f, LOCAL_READ, client).on);
     assert_false(local_retry(&f->local, client));
     expect_nothing(f);
@@ -313,22 +289,20 @@ FIXTURE_TEST(a_long_frame_waits_for_memory)
     local_feed(&f->local, client, bytes_of(bytes + READ, size - READ));
     assert_int_equal(local_next(&f->local, client, &frame), LOCAL_FRAME);
     assert_int_equal(frame.payload.size, PAYLOAD);
-    assert_memory_equal(
-            frame.payload.data, bytes + FRAME_HEADER_BYTES, PAYLOAD);
+    assert_memory_equal(frame.payload.data, bytes + FRAME_HEADER_BYTES, PAYLOAD);
     assert_int_equal(local_next(&f->local, client, &frame), LOCAL_MORE);
     free(bytes);
 }
 
 FIXTURE_TEST(record_of_a_stream_does_not_wait_for_memory)
 {
-    static uint8_t bytes[FRAME_HEADER_BYTES + SHUFFLE_DATA_HEAD_BYTES +
-                         SHUFFLE_RECORD_COMMON_MAX];
+    static uint8_t bytes[FRAME_HEADER_BYTES + SHUFFLE_DATA_HEAD_BYTES + SHUFFLE_RECORD_COMMON_MAX];
     struct fixture *f = *state;
     uint32_t client = connect_at(f, 0);
     size_t taken_bytes = f->budget.max_bytes - f->budget.used_bytes;
     uint8_t attach[64];
-    size_t size = frame_into(bytes, SHUFFLE_TAG_DATA, bytes_of(NULL, 0),
-            sizeof(bytes) - FRAME_HEADER_BYTES);
+    size_t size = frame_into(
+            bytes, SHUFFLE_TAG_DATA, bytes_of(NULL, 0), sizeof(bytes) - FRAME_HEADER_BYTES);
 
     feed_whole(f, client, attach, attach_into(attach, SHUFFLE_ROLE_SOURCE));
     assert_true(budget_take(&f->budget, taken_bytes));
@@ -397,8 +371,7 @@ static void call(struct fixture *f, uint32_t client)
 {
     uint8_t bytes[64];
 
-    feed_whole(f, client, bytes,
-            frame_into(bytes, SHUFFLE_TAG_CALL, bytes_text("idid{}"), 6));
+    feed_whole(f, client, bytes, frame_into(bytes, SHUFFLE_TAG_CALL, bytes_text("idid{}"), 6));
 }
 
 FIXTURE_TEST(an_idle_caller_is_closed_for_a_new_client)
@@ -410,8 +383,7 @@ FIXTURE_TEST(an_idle_caller_is_closed_for_a_new_client)
     }
     call(f, 0);
     f->local.clients[1].wait = LOCAL_WAIT_CHECKPOINT;
-    local_push(&f->local, 2, SHUFFLE_TAG_RESULT, bytes_text("......"),
-            bytes_text("{}"));
+    local_push(&f->local, 2, SHUFFLE_TAG_RESULT, bytes_text("......"), bytes_text("{}"));
     expect(f, LOCAL_WRITE, 2);
     expect_nothing(f);
 
@@ -426,8 +398,7 @@ FIXTURE_TEST(idle_programs_are_on_no_list)
     struct fixture *f = *state;
     uint8_t bytes[64];
 
-    feed_whole(
-            f, connect_at(f, 0), bytes, attach_into(bytes, SHUFFLE_ROLE_SINK));
+    feed_whole(f, connect_at(f, 0), bytes, attach_into(bytes, SHUFFLE_ROLE_SINK));
     call(f, connect_at(f, 0));
     expect_nothing(f);
     assert_int_equal(f->local.lists[LOCAL_CHANGED].first, LOCAL_NOBODY);
@@ -471,8 +442,7 @@ static size_t write_all(struct fixture *f, uint32_t client)
 /* An answer that its client has not taken. */
 static void push_answer(struct fixture *f, uint32_t client)
 {
-    local_push(&f->local, client, SHUFFLE_TAG_RESULT, bytes_text("......"),
-            bytes_text("{}"));
+    local_push(&f->local, client, SHUFFLE_TAG_RESULT, bytes_text("......"), bytes_text("{}"));
     expect(f, LOCAL_WRITE, client);
 }
 
@@ -506,8 +476,7 @@ FIXTURE_TEST(slow_clients_end_earlier_while_all_slots_are_taken)
     struct fixture *f = *state;
     uint8_t bytes[64];
 
-    feed_whole(f, connect_at(f, 0), bytes,
-            attach_into(bytes, SHUFFLE_ROLE_SOURCE));
+    feed_whole(f, connect_at(f, 0), bytes, attach_into(bytes, SHUFFLE_ROLE_SOURCE));
     call(f, connect_at(f, 0));
     push_answer(f, 1);
     local_tick(&f->local, 0);
@@ -532,11 +501,9 @@ FIXTURE_TEST(unread_answers_end_earlier_while_memory_is_short)
     call(f, connect_at(f, 0));
     call(f, connect_at(f, 0));
     for (uint32_t i = 0; i < 6; i++) {
-        local_push_long(&f->local, i / 3, SHUFFLE_TAG_RESULT, bytes_text(""),
-                bytes_of(part, size));
+        local_push_long(&f->local, i / 3, SHUFFLE_TAG_RESULT, bytes_text(""), bytes_of(part, size));
         local_tick(&f->local, 0);
-        assert_int_equal(local_deadline_ms(&f->local),
-                i < 4 ? LOCAL_ANSWER_MS : LOCAL_CROWDED_MS);
+        assert_int_equal(local_deadline_ms(&f->local), i < 4 ? LOCAL_ANSWER_MS : LOCAL_CROWDED_MS);
     }
     free(part);
 }
@@ -547,14 +514,12 @@ FIXTURE_TEST(a_client_ends_after_its_output)
     uint32_t client = connect_at(f, 0);
     size_t frames;
 
-    local_push(&f->local, client, SHUFFLE_TAG_STATE, bytes_text("ab"),
-            bytes_text("cde"));
+    local_push(&f->local, client, SHUFFLE_TAG_STATE, bytes_text("ab"), bytes_text("cde"));
     local_end(&f->local, client);
     expect(f, LOCAL_WRITE, client);
     assert_false(expect(f, LOCAL_READ, client).on);
     expect_nothing(f);
-    assert_int_equal(
-            feed(f, client, bytes_text("\0\0\0\0\0"), &frames), LOCAL_MORE);
+    assert_int_equal(feed(f, client, bytes_text("\0\0\0\0\0"), &frames), LOCAL_MORE);
     assert_int_equal(frames, 0);
     assert_int_equal(write_all(f, client), FRAME_HEADER_BYTES + 5);
     expect(f, LOCAL_CLOSE, client);
@@ -591,8 +556,7 @@ FIXTURE_TEST(early_frames_are_stored_in_order)
     stash = local_unstash(&f->local, client);
     assert_non_null(stash);
     assert_int_equal(block_bytes(stash).size, 13);
-    assert_memory_equal(
-            block_bytes(stash).data, "\0\0\0\4\x42one\0\0\0\1\x32", 13);
+    assert_memory_equal(block_bytes(stash).data, "\0\0\0\4\x42one\0\0\0\1\x32", 13);
     assert_null(local_unstash(&f->local, client));
     block_free(stash);
 }
@@ -602,8 +566,7 @@ FIXTURE_TEST(too_many_early_frames_end_the_client)
     struct fixture *f = *state;
     uint32_t client = connect_at(f, 0);
     static const uint8_t zeros[64 * 1024];
-    struct frame frame = {
-            .tag = 0x32, .payload = bytes_of(zeros, sizeof(zeros))};
+    struct frame frame = {.tag = 0x32, .payload = bytes_of(zeros, sizeof(zeros))};
 
     for (int i = 0; i < LOCAL_STASH_BYTES / (int)sizeof(zeros) - 1; i++) {
         local_stash(&f->local, client, &frame);
@@ -615,8 +578,7 @@ FIXTURE_TEST(too_many_early_frames_end_the_client)
 
 /* Pushes answers of a MiB until the client is ended; returns how many went. */
 static int push_until_ended(struct fixture *f, uint32_t client,
-        void (*push)(
-                struct local *, uint32_t, uint8_t, struct bytes, struct bytes))
+        void (*push)(struct local *, uint32_t, uint8_t, struct bytes, struct bytes))
 {
     static const uint8_t zeros[MIB];
     struct local_action action;
@@ -637,8 +599,7 @@ FIXTURE_TEST(an_answer_that_finds_no_memory_ends_the_client)
     struct fixture *f = *state;
     int most = LOCAL_QUEUE_BYTES / MIB;
 
-    assert_in_range(
-            push_until_ended(f, connect_at(f, 0), local_push), most, most + 1);
+    assert_in_range(push_until_ended(f, connect_at(f, 0), local_push), most, most + 1);
     assert_int_equal(f->blocks.out_count, 0);
 }
 
@@ -654,8 +615,7 @@ FIXTURE_TEST(a_caller_that_does_not_read_is_paused)
         local_push(&f->local, deaf, SHUFFLE_TAG_RESULT, bytes_text("......"),
                 bytes_of(zeros, sizeof(zeros)));
     }
-    assert_in_range(f->local.reserve.used_bytes, 1,
-            LOCAL_UNREAD_BYTES + 2 * LOCAL_SHORT_BYTES);
+    assert_in_range(f->local.reserve.used_bytes, 1, LOCAL_UNREAD_BYTES + 2 * LOCAL_SHORT_BYTES);
     expect(f, LOCAL_WRITE, deaf);
     assert_false(expect(f, LOCAL_READ, deaf).on);
     assert_true(write_all(f, deaf) > 1000 * sizeof(zeros));
@@ -672,11 +632,9 @@ FIXTURE_TEST(unread_long_answers_do_not_delay_other_clients)
     struct local_action action;
     int pushed = push_until_ended(f, deaf, local_push_long);
 
-    assert_in_range(
-            pushed, LOCAL_QUEUE_BYTES / MIB - 1, LOCAL_QUEUE_BYTES / MIB + 1);
+    assert_in_range(pushed, LOCAL_QUEUE_BYTES / MIB - 1, LOCAL_QUEUE_BYTES / MIB + 1);
     assert_int_equal(f->budget.used_bytes, used_bytes);
-    local_push(&f->local, other, SHUFFLE_TAG_RESULT, bytes_text("......"),
-            bytes_text("{}"));
+    local_push(&f->local, other, SHUFFLE_TAG_RESULT, bytes_text("......"), bytes_text("{}"));
     assert_true(local_next_action(&f->local, &action));
     assert_int_equal(action.type, LOCAL_WRITE);
 }

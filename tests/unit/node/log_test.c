@@ -48,8 +48,7 @@ static const char *said(struct fixture *f)
     size_t size = 0;
     ssize_t got;
 
-    while ((got = read(f->reader, f->said + size, sizeof(f->said) - size - 1)) >
-            0) {
+    while ((got = read(f->reader, f->said + size, sizeof(f->said) - size - 1)) > 0) {
         size += (size_t)got;
     }
     f->said[size] = '\0';
@@ -73,8 +72,7 @@ FIXTURE_TEST(a_line_has_its_time_level_and_text)
 
     log_line(&f->log, LOG_WARN, "node %d", 7);
     line = said(f);
-    assert_int_equal(strlen(line),
-            strlen("2026-01-01T00:00:00.000Z") + strlen(" warn  node 7\n"));
+    assert_int_equal(strlen(line), strlen("2026-01-01T00:00:00.000Z") + strlen(" warn  node 7\n"));
     assert_string_equal(line + 24, " warn  node 7\n");
     assert_int_equal(line[10], 'T');
     assert_int_equal(line[19], '.');
@@ -180,8 +178,7 @@ FIXTURE_TEST(another_epoch_is_no_other_message)
     log_line(&f->log, LOG_WARN, "epoch 12 aborted: node 4, epoch 12");
     assert_int_equal(lines_of(said(f)), 2);
     log_end(&f->log);
-    assert_contains(said(f),
-            "warn  epoch 11 aborted: node 3, epoch 11 (repeated: 3)\n");
+    assert_contains(said(f), "warn  epoch 11 aborted: node 3, epoch 11 (repeated: 3)\n");
     assert_int_equal(lines_of(f->said), 1);
 }
 

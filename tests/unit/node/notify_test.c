@@ -19,10 +19,8 @@ static int open_manager(void)
     (void)snprintf(name, sizeof(name), "@weft-notify-%ld", (long)getpid());
     assert_int_equal(setenv("NOTIFY_SOCKET", name, 1), 0);
     memcpy(address.sun_path + 1, name + 1, strlen(name) - 1);
-    assert_int_equal(
-            bind(fd, (struct sockaddr *)&address,
-                    (socklen_t)(offsetof(struct sockaddr_un, sun_path) +
-                                strlen(name))),
+    assert_int_equal(bind(fd, (struct sockaddr *)&address,
+                             (socklen_t)(offsetof(struct sockaddr_un, sun_path) + strlen(name))),
             0);
     return fd;
 }
@@ -34,10 +32,8 @@ static void fill(int manager)
     socklen_t size = sizeof(address);
     int fd = socket(AF_UNIX, SOCK_DGRAM, 0);
 
-    assert_int_equal(
-            getsockname(manager, (struct sockaddr *)&address, &size), 0);
-    while (sendto(fd, "WATCHDOG=1", 10, MSG_DONTWAIT,
-                   (struct sockaddr *)&address, size) > 0) {
+    assert_int_equal(getsockname(manager, (struct sockaddr *)&address, &size), 0);
+    while (sendto(fd, "WATCHDOG=1", 10, MSG_DONTWAIT, (struct sockaddr *)&address, size) > 0) {
     }
     assert_int_equal(errno, EAGAIN);
     (void)close(fd);

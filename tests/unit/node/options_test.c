@@ -24,22 +24,17 @@ static struct node_options options_after(
 
 TEST(settings_reach_their_core)
 {
-    static const char *const SETTINGS[] = {"cluster.name=loom",
-            "cluster.seed=127.0.0.2:7741", "gossip.interval=211ms",
-            "gossip.protocol=v1", "gossip.fanout=4", "gossip.phi=9.5",
-            "gossip.min_mean=212ms", "gossip.dead_grace=213s",
-            "gossip.tombstone_grace=214s", "gossip.members_max=215",
-            "kv.max_value=3KiB", "kv.max_node_state=200KiB",
-            "kv.max_remote=5MiB", "shuffle.vnodes=128",
-            "shuffle.max_frame=7MiB", "shuffle.window=1MiB",
-            "shuffle.memory_budget=99MiB", "shuffle.connect_timeout=216ms",
+    static const char *const SETTINGS[] = {"cluster.name=loom", "cluster.seed=127.0.0.2:7741",
+            "gossip.interval=211ms", "gossip.protocol=v1", "gossip.fanout=4", "gossip.phi=9.5",
+            "gossip.min_mean=212ms", "gossip.dead_grace=213s", "gossip.tombstone_grace=214s",
+            "gossip.members_max=215", "kv.max_value=3KiB", "kv.max_node_state=200KiB",
+            "kv.max_remote=5MiB", "shuffle.vnodes=128", "shuffle.max_frame=7MiB",
+            "shuffle.window=1MiB", "shuffle.memory_budget=99MiB", "shuffle.connect_timeout=216ms",
             "shuffle.peer_timeout=217s", "shuffle.reconnect_min=21ms",
             "shuffle.reconnect_max=219ms", "checkpoint.interval=220s",
-            "checkpoint.align_timeout=221ms", "checkpoint.patience=3",
-            "checkpoint.expect=5"};
+            "checkpoint.align_timeout=221ms", "checkpoint.patience=3", "checkpoint.expect=5"};
     static struct conf conf;
-    struct node_options o = options_after(
-            &conf, SETTINGS, sizeof(SETTINGS) / sizeof(SETTINGS[0]));
+    struct node_options o = options_after(&conf, SETTINGS, sizeof(SETTINGS) / sizeof(SETTINGS[0]));
 
     assert_string_equal(o.cluster, "loom");
     assert_true(o.has_seeds);
@@ -109,8 +104,7 @@ static void expect_start(struct node_options o)
 /* The least budget that passes as a setting is one that a node starts with. */
 TEST(the_smallest_budget_starts_a_node)
 {
-    static const char *const SETTINGS[] = {
-            "shuffle.max_frame=1MiB", "shuffle.memory_budget=17MiB"};
+    static const char *const SETTINGS[] = {"shuffle.max_frame=1MiB", "shuffle.memory_budget=17MiB"};
     static struct conf conf;
 
     expect_start(options_after(&conf, SETTINGS, 2));
@@ -137,8 +131,8 @@ TEST(every_allowed_value_starts_a_node)
         } else {
             continue;
         }
-        (void)snprintf(assignment, sizeof(assignment), "%s.%s=%s",
-                setting->section, setting->key, text);
+        (void)snprintf(
+                assignment, sizeof(assignment), "%s.%s=%s", setting->section, setting->key, text);
         print_message("%s\n", assignment);
         conf_init(&conf);
         report = (struct conf_report){0};

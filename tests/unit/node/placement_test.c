@@ -61,8 +61,7 @@ static int start(void **context)
     f->now_ms = 1000;
     control_memory_init(&f->memory);
     for (uint64_t id = 1; id <= NODES; id++) {
-        const struct placement_options options = {
-                .id = id, .interval_ms = INTERVAL_MS, .seed = id};
+        const struct placement_options options = {.id = id, .interval_ms = INTERVAL_MS, .seed = id};
         struct node_double *n = node_of(f, id);
 
         placement_init(&n->core, &options, &n->members);
@@ -70,10 +69,8 @@ static int start(void **context)
         for (uint64_t other = 1; other <= NODES; other++) {
             if (other != id) {
                 know(f, id,
-                        (struct shuffle_member){.id = other,
-                                .live = true,
-                                .active = true,
-                                .can_place = true});
+                        (struct shuffle_member){
+                                .id = other, .live = true, .active = true, .can_place = true});
             }
         }
     }
@@ -103,15 +100,13 @@ static struct shuffle_wire_sinks pack(
 {
     for (uint64_t id = 1; id <= NODES; id++) {
         if (numbers[id - 1] != 0) {
-            shuffle_wire_put_sink(
-                    w, &(struct shuffle_sink_id){id, 1000, numbers[id - 1]});
+            shuffle_wire_put_sink(w, &(struct shuffle_sink_id){id, 1000, numbers[id - 1]});
         }
     }
     return (struct shuffle_wire_sinks){epoch, writer_bytes(w)};
 }
 
-static void report(
-        struct fixture *f, uint64_t id, const struct placement_action *action)
+static void report(struct fixture *f, uint64_t id, const struct placement_action *action)
 {
     struct node_double *n = node_of(f, id);
     uint8_t packed[NODES * SHUFFLE_SINK_BYTES];
@@ -119,12 +114,10 @@ static void report(
     struct shuffle_wire_sinks in_force = pack(n->in_force, n->force_epoch, &w);
     const struct shuffle_sink_id sink = {id, 1000, n->is_leaving ? 0 : n->sink};
 
-    placement_report(
-            &n->core, action->peer, &action->message, &sink, &in_force);
+    placement_report(&n->core, action->peer, &action->message, &sink, &in_force);
 }
 
-static void note_placed(
-        struct node_double *n, const struct placement_action *action)
+static void note_placed(struct node_double *n, const struct placement_action *action)
 {
     const struct shuffle_wire_sinks *sinks = &action->place.sinks;
 
@@ -139,8 +132,7 @@ static void note_placed(
     }
 }
 
-static void send(
-        struct fixture *f, uint64_t from, const struct placement_action *action)
+static void send(struct fixture *f, uint64_t from, const struct placement_action *action)
 {
     struct mail *mail = &f->mail[f->last++ % MAIL_MAX];
 
@@ -148,8 +140,7 @@ static void send(
     mail->from = from;
     mail->to = action->peer;
     f->lists += action->message.step == CONTROL_LIST ? 1 : 0;
-    assert_int_equal(
-            control_write_placing(&action->message, mail->text, TEXT_BYTES), 0);
+    assert_int_equal(control_write_placing(&action->message, mail->text, TEXT_BYTES), 0);
 }
 
 static void perform(struct fixture *f, uint64_t id)
@@ -185,8 +176,7 @@ static void settle(struct fixture *f)
         struct control_placing message;
 
         if (!n->is_silent) {
-            assert_true(control_read_placing(
-                    &f->memory, bytes_text(mail.text), &message));
+            assert_true(control_read_placing(&f->memory, bytes_text(mail.text), &message));
             placement_receive(&n->core, f->now_ms, mail.from, &message);
             perform(f, mail.to);
         }
@@ -195,8 +185,7 @@ static void settle(struct fixture *f)
 
 static void run(struct fixture *f, uint64_t ms)
 {
-    for (uint64_t end_ms = f->now_ms + ms; f->now_ms < end_ms;
-            f->now_ms += 10) {
+    for (uint64_t end_ms = f->now_ms + ms; f->now_ms < end_ms; f->now_ms += 10) {
         for (uint64_t id = 1; id <= NODES; id++) {
             placement_tick(&node_of(f, id)->core, f->now_ms);
         }
@@ -209,8 +198,7 @@ static void ask(struct fixture *f, uint64_t id)
     placement_request(&node_of(f, id)->core, f->now_ms, bytes_text("words"), 1);
 }
 
-static void expect_place(
-        struct fixture *f, uint64_t id, const uint64_t place[NODES])
+static void expect_place(struct fixture *f, uint64_t id, const uint64_t place[NODES])
 {
     struct node_double *n = node_of(f, id);
 
@@ -222,8 +210,7 @@ static void expect_place(
 }
 
 /* A source of the node asks. */
-static void expect_answer(
-        struct fixture *f, uint64_t id, const uint64_t place[NODES])
+static void expect_answer(struct fixture *f, uint64_t id, const uint64_t place[NODES])
 {
     ask(f, id);
     settle(f);
@@ -406,9 +393,7 @@ FIXTURE_TEST(unknown_node_gets_no_answer)
     ask(f, 5);
     run(f, INTERVAL_MS / 2);
     assert_int_equal(node_of(f, 5)->placed, 0);
-    know(f, 1,
-            (struct shuffle_member){
-                    .id = 5, .live = true, .active = true, .can_place = true});
+    know(f, 1, (struct shuffle_member){.id = 5, .live = true, .active = true, .can_place = true});
     run(f, PLACEMENT_REPEAT_MS + 10);
     expect_place(f, 5, (uint64_t[NODES]){0});
 }
@@ -417,14 +402,12 @@ FIXTURE_TEST(unknown_node_gets_no_answer)
 
 static struct control_placing list_of(uint64_t ballot)
 {
-    return (struct control_placing){.step = CONTROL_LIST,
-            .stage = bytes_text("words"),
-            .ballot = ballot};
+    return (struct control_placing){
+            .step = CONTROL_LIST, .stage = bytes_text("words"), .ballot = ballot};
 }
 
 /* The step of the answer to a list. */
-static enum control_placing_step answer_to(
-        struct fixture *f, uint64_t from, uint64_t ballot)
+static enum control_placing_step answer_to(struct fixture *f, uint64_t from, uint64_t ballot)
 {
     const struct control_placing list = list_of(ballot);
     struct placement *core = &node_of(f, 3)->core;
@@ -466,9 +449,9 @@ FIXTURE_TEST(rejected_list_is_repeated_with_a_higher_ballot)
 
 /* --- messages --- */
 
-#define SINK_TEXT                                                              \
-    "{\"step\":\"sink\",\"stage\":\"words\",\"ballot\":\"7\","                 \
-    "\"generation\":\"1767225600000\",\"number\":\"3\",\"place\":{\"words\":"  \
+#define SINK_TEXT                                                                                  \
+    "{\"step\":\"sink\",\"stage\":\"words\",\"ballot\":\"7\","                                     \
+    "\"generation\":\"1767225600000\",\"number\":\"3\",\"place\":{\"words\":"                      \
     "{\"epoch\":\"5\",\"sinks\":[[\"1\",\"1767225600000\",\"3\"]]}}}"
 
 FIXTURE_TEST(messages_are_written_as_they_are_read)
@@ -483,8 +466,7 @@ FIXTURE_TEST(messages_are_written_as_they_are_read)
     assert_int_equal(read.places[0].sinks.epoch, 5);
     assert_int_equal(control_write_placing(&read, text, sizeof(text)), 0);
     assert_string_equal(text, SINK_TEXT);
-    assert_int_equal(
-            control_write_placing(&read, text, sizeof(text) - 1), ERR_FULL);
+    assert_int_equal(control_write_placing(&read, text, sizeof(text) - 1), ERR_FULL);
 }
 
 FIXTURE_TEST(invalid_messages_are_rejected)

@@ -45,8 +45,8 @@ static int make_directory(void **context)
 
 static int remove_directory(void **context)
 {
-    static const char *const NAMES[] = {"identity", "identity.new", "decisions",
-            "decisions.new", "promise", "promise.new", "lock"};
+    static const char *const NAMES[] = {"identity", "identity.new", "decisions", "decisions.new",
+            "promise", "promise.new", "lock"};
     struct fixture *f = *context;
     char path[96];
 
@@ -63,8 +63,7 @@ static int remove_directory(void **context)
 
 #define FIXTURE_TEST(name) TEST_WITH(name, make_directory, remove_directory)
 
-static void write_file(
-        const struct fixture *f, const char *name, struct bytes text)
+static void write_file(const struct fixture *f, const char *name, struct bytes text)
 {
     char path[96];
     FILE *file;
@@ -210,8 +209,7 @@ FIXTURE_TEST(a_second_node_finds_the_directory_locked)
         struct store second;
         int code = store_open(&second, f->dir, &f->err);
 
-        _exit(code == ERR_IO && strstr(f->err.text, "data_dir") != NULL ? 0
-                                                                        : 1);
+        _exit(code == ERR_IO && strstr(f->err.text, "data_dir") != NULL ? 0 : 1);
     }
     assert_int_equal(waitpid(child, &status, 0), child);
     assert_true(WIFEXITED(status));
@@ -250,10 +248,8 @@ FIXTURE_TEST(system_errors_are_reported)
 
 static struct checkpoint_decision decision_of(uint64_t epoch, bool is_committed)
 {
-    return (struct checkpoint_decision){.leader = 1,
-            .generation = 1000,
-            .epoch = epoch,
-            .is_committed = is_committed};
+    return (struct checkpoint_decision){
+            .leader = 1, .generation = 1000, .epoch = epoch, .is_committed = is_committed};
 }
 
 static void keep_decision(struct fixture *f, uint64_t epoch, bool is_committed)
@@ -265,8 +261,7 @@ static void keep_decision(struct fixture *f, uint64_t epoch, bool is_committed)
     }
 }
 
-static void assert_decision(
-        const struct store *s, size_t i, uint64_t epoch, bool is_committed)
+static void assert_decision(const struct store *s, size_t i, uint64_t epoch, bool is_committed)
 {
     assert_true(i < s->decisions_count);
     assert_int_equal(s->decisions[i].leader, 1);
@@ -277,14 +272,12 @@ static void assert_decision(
 
 FIXTURE_TEST(decisions_are_read_again_in_their_order)
 {
-    static const char TEXT[] =
-            "1 1000 1 committed\n"
-            "1 1000 2 aborted\n"
-            "18446744073709551615 18446744073709551615 18446744073709551615 "
-            "committed\n";
+    static const char TEXT[] = "1 1000 1 committed\n"
+                               "1 1000 2 aborted\n"
+                               "18446744073709551615 18446744073709551615 18446744073709551615 "
+                               "committed\n";
     struct fixture *f = *state;
-    struct checkpoint_decision largest = {
-            UINT64_MAX, UINT64_MAX, UINT64_MAX, true};
+    struct checkpoint_decision largest = {UINT64_MAX, UINT64_MAX, UINT64_MAX, true};
     char path[96];
     char text[256] = "";
     FILE *file;
@@ -397,11 +390,10 @@ FIXTURE_TEST(too_many_decisions_are_rejected)
     size_t size = 0;
 
     for (int epoch = 1; epoch <= STORE_DECISIONS_MAX + 1; epoch++) {
-        size += (size_t)snprintf(
-                &text[size], sizeof(text) - size, "1 1 %d aborted\n", epoch);
+        size += (size_t)snprintf(&text[size], sizeof(text) - size, "1 1 %d aborted\n", epoch);
         write_file(f, "decisions", bytes_of(text, size));
-        assert_int_equal(store_open(&f->s, f->dir, &f->err),
-                epoch <= STORE_DECISIONS_MAX ? 0 : ERR_INVALID);
+        assert_int_equal(
+                store_open(&f->s, f->dir, &f->err), epoch <= STORE_DECISIONS_MAX ? 0 : ERR_INVALID);
         store_close(&f->s);
     }
 }
@@ -449,8 +441,7 @@ FIXTURE_TEST(a_failed_decision_is_not_written_later)
         snprintf(path, sizeof(path), "%s/%s", f->dir, IN_THE_WAY[i]);
         (void)unlink(path);
         assert_int_equal(mkdir(path, 0700), 0);
-        assert_int_equal(
-                store_write_decision(&f->s, &refused, &f->err), ERR_IO);
+        assert_int_equal(store_write_decision(&f->s, &refused, &f->err), ERR_IO);
         assert_contains(f->err.text, "epoch 7");
         assert_contains(f->err.text, "data_dir");
         assert_false(f->s.in_doubt);
@@ -508,8 +499,7 @@ FIXTURE_TEST(a_reservation_is_read_again_and_rises)
     open_store(f);
     assert_int_equal(f->s.reserved_epoch, 0);
     for (size_t i = 0; i < 3; i++) {
-        assert_int_equal(
-                store_write_reservation(&f->s, PROMISES[i], &f->err), 0);
+        assert_int_equal(store_write_reservation(&f->s, PROMISES[i], &f->err), 0);
         assert_true(f->s.reserved_epoch == PROMISES[i]);
         open_store(f);
         assert_true(f->s.reserved_epoch == PROMISES[i]);
@@ -518,8 +508,8 @@ FIXTURE_TEST(a_reservation_is_read_again_and_rises)
 
 FIXTURE_TEST(an_invalid_reservation_is_rejected_by_name)
 {
-    static const char *const TEXTS[] = {"", "0\n", "1024", "01024\n", "-1\n",
-            "1024\n\n", "1024 1\n", "18446744073709551616\n", "a\n"};
+    static const char *const TEXTS[] = {"", "0\n", "1024", "01024\n", "-1\n", "1024\n\n",
+            "1024 1\n", "18446744073709551616\n", "a\n"};
     struct fixture *f = *state;
 
     for (size_t i = 0; i < sizeof(TEXTS) / sizeof(TEXTS[0]); i++) {

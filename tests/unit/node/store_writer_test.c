@@ -32,10 +32,8 @@ struct fixture {
 
 static void keep(struct fixture *f, uint64_t epoch)
 {
-    const struct checkpoint_decision decision = {.leader = 1,
-            .generation = 1000,
-            .epoch = epoch,
-            .is_committed = true};
+    const struct checkpoint_decision decision = {
+            .leader = 1, .generation = 1000, .epoch = epoch, .is_committed = true};
 
     store_writer_decision(&f->keeper, &decision);
 }

@@ -7,14 +7,12 @@
 static struct net fixture;
 
 /* Node 3 of cluster "weft" greets node 1, of any generation. */
-static const char greet_3[] =
-        "00000030 10 0100 0100 0300000000000000 2c01000000000000"
-        "0100000000000000 0000000000000000 0100 00010000 0477656674";
+static const char greet_3[] = "00000030 10 0100 0100 0300000000000000 2c01000000000000"
+                              "0100000000000000 0000000000000000 0100 00010000 0477656674";
 
 /* Node 3 welcomes node 1 of generation 100. */
-static const char welcome_3[] =
-        "00000030 11 0100 0100 0300000000000000 2c01000000000000"
-        "0100000000000000 6400000000000000 0100 00010000 0477656674";
+static const char welcome_3[] = "00000030 11 0100 0100 0300000000000000 2c01000000000000"
+                                "0100000000000000 6400000000000000 0100 00010000 0477656674";
 
 /* Node 1, which knows node 3. The test writes the frames of node 3. */
 static struct net *begin(bool speaks_weft)
@@ -67,8 +65,7 @@ static struct wire *welcomed(struct net *net)
 /* A LaminarDB peer's connection, up, from an address of its own. */
 static struct wire *laminar_from(struct net *net, uint8_t host)
 {
-    struct wire *wire =
-            peer_connects_from(net, 0, addr_ipv4(10, 6, 6, host, 6));
+    struct wire *wire = peer_connects_from(net, 0, addr_ipv4(10, 6, 6, host, 6));
 
     peer_writes(net, wire, HELLO_3);
     peer_writes(net, wire, BARRIER_HEX);
@@ -93,13 +90,10 @@ static const struct misplaced to_acceptor[] = {
         {"GREET again", greet_3, SHUFFLE_DROP_PLACE},
         {"WELCOME", welcome_3, SHUFFLE_DROP_PLACE},
         {"PONG", "00000009 22 0000000000000000", SHUFFLE_DROP_PLACE},
-        {"OPENED", "00000016 31 01000000 00 0000000000000000 0000040000000000",
-                SHUFFLE_DROP_PLACE},
-        {"GRANT", "00000015 33 01000000 0200000000000000 0f00040000000000",
-                SHUFFLE_DROP_PLACE},
+        {"OPENED", "00000016 31 01000000 00 0000000000000000 0000040000000000", SHUFFLE_DROP_PLACE},
+        {"GRANT", "00000015 33 01000000 0200000000000000 0f00040000000000", SHUFFLE_DROP_PLACE},
         {"DONE", "0000000d 35 01000000 0200000000000000", SHUFFLE_DROP_PLACE},
-        {"CALL of the local socket", "00000005 40 01000000",
-                SHUFFLE_DROP_PLACE},
+        {"CALL of the local socket", "00000005 40 01000000", SHUFFLE_DROP_PLACE},
         {"an unknown tag", "00000001 7f", SHUFFLE_DROP_TAG},
         {"a PING cut short", "00000005 21 00000000", SHUFFLE_DROP_MALFORMED},
         {"nothing at all", "00000000", SHUFFLE_DROP_EMPTY},
@@ -121,8 +115,7 @@ static const struct misplaced to_connector[] = {
                 SHUFFLE_DROP_PLACE},
 };
 
-static void expect_refused(
-        struct net *net, struct wire *wire, const struct misplaced *row)
+static void expect_refused(struct net *net, struct wire *wire, const struct misplaced *row)
 {
     print_message("  %s\n", row->name);
     peer_writes(net, wire, row->hex);
@@ -143,8 +136,7 @@ TEST(a_forbidden_frame_from_a_greeted_peer_ends_its_link)
 
 TEST(a_forbidden_answer_ends_our_link)
 {
-    for (size_t i = 0; i < sizeof(to_connector) / sizeof(to_connector[0]);
-            i++) {
+    for (size_t i = 0; i < sizeof(to_connector) / sizeof(to_connector[0]); i++) {
         struct net *net = begin(true);
 
         expect_refused(net, welcomed(net), &to_connector[i]);
@@ -174,8 +166,7 @@ static const struct {
         {"before Hello", false, true, {NULL}},
         {"inside Hello", false, true, {"000000"}},
         {"behind Hello", false, true, {HELLO_3}},
-        {"behind Hello and a part of GREET", false, true,
-                {HELLO_3, "00000030 10 01"}},
+        {"behind Hello and a part of GREET", false, true, {HELLO_3, "00000030 10 01"}},
         {"greeted", false, true, {HELLO_3, greet_3}},
         {"greeted, inside a frame", false, true, {HELLO_3, greet_3, "0000"}},
         {"a LaminarDB peer's", false, true, {HELLO_3, BARRIER_HEX}},
@@ -204,8 +195,8 @@ TEST(a_reset_at_any_moment_leaves_nothing_behind)
         }
         /* no further attempt */
         net->fake_peer_address = addr_ipv4(10, 1, 1, 1, 1);
-        shuffle_pool_closed(pool_of(net), net->now_ms, wire->link[side],
-                "connection reset by peer");
+        shuffle_pool_closed(
+                pool_of(net), net->now_ms, wire->link[side], "connection reset by peer");
         net_run(net);
         assert_true(peer_is_closed(wire));
         end(net);
@@ -291,8 +282,7 @@ TEST(short_links_are_reconnected_after_a_backoff)
     net_run(net);
     net_advance(net, 4000);
     stranger_ends(net, peer_accepts(net));
-    assert_int_equal(net_hello(pool_of(net), net->now_ms, 3, 9, &err),
-            0); /* the link had lasted */
+    assert_int_equal(net_hello(pool_of(net), net->now_ms, 3, 9, &err), 0); /* the link had lasted */
     net_close(net);
 }
 
@@ -456,14 +446,12 @@ TEST(a_long_frame_can_be_taken_with_its_memory)
     assert_non_null(rest);
     assert_null(shuffle_pool_take(pool));
     peer_writes(net, wire, "00000009 04 01");
-    shuffle_pool_received(
-            pool, net->now_ms, wire->link[1], bytes_of("\0\0\0\0\0\0\0", 7));
+    shuffle_pool_received(pool, net->now_ms, wire->link[1], bytes_of("\0\0\0\0\0\0\0", 7));
     assert_true(shuffle_pool_next(pool, &action)); /* short, in two pieces */
     assert_null(shuffle_pool_take(pool));
     assert_false(shuffle_pool_next(pool, &action));
     begin_vnode_data(net, wire, PAYLOAD);
-    shuffle_pool_received(
-            pool, net->now_ms, wire->link[1], bytes_of(rest, PAYLOAD - 12));
+    shuffle_pool_received(pool, net->now_ms, wire->link[1], bytes_of(rest, PAYLOAD - 12));
     assert_true(shuffle_pool_next(pool, &action));
     assert_int_equal(action.payload.size, PAYLOAD);
     taken = shuffle_pool_take(pool);
@@ -471,8 +459,7 @@ TEST(a_long_frame_can_be_taken_with_its_memory)
     assert_null(shuffle_pool_take(pool));
     assert_false(shuffle_pool_next(pool, &action));
     assert_int_equal(block_bytes(taken).size, FRAME_HEADER_BYTES + PAYLOAD);
-    assert_in_range(
-            net->nodes[0].budget.used_bytes, before + PAYLOAD, SIZE_MAX);
+    assert_in_range(net->nodes[0].budget.used_bytes, before + PAYLOAD, SIZE_MAX);
     block_free(taken);
     assert_int_equal(net->nodes[0].budget.used_bytes, before);
     free(rest);
@@ -492,8 +479,7 @@ TEST(an_accept_storm_leaves_no_trace)
     for (int i = 0; i < 70000; i++) {
         uint32_t link;
 
-        assert_int_equal(
-                shuffle_pool_accepted(pool, net->now_ms, &from, &link), 0);
+        assert_int_equal(shuffle_pool_accepted(pool, net->now_ms, &from, &link), 0);
         assert_int_not_equal(link, 0);
         assert_int_not_equal(link, last);
         last = link;

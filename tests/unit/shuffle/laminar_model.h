@@ -51,8 +51,7 @@ struct shuffle_tracker {
     struct shuffle_tracker_entry entries[SHUFFLE_TRACKER_MAX]; /* ascending */
 };
 
-static inline void shuffle_tracker_init(
-        struct shuffle_tracker *tracker, uint32_t inputs)
+static inline void shuffle_tracker_init(struct shuffle_tracker *tracker, uint32_t inputs)
 {
     assert(inputs > 0 && inputs <= SHUFFLE_TRACKER_INPUTS_MAX);
     memset(tracker, 0, sizeof(*tracker));
@@ -65,8 +64,7 @@ static inline size_t shuffle_tracker_position(
 {
     size_t i = 0;
 
-    while (i < tracker->entries_count &&
-            tracker->entries[i].barrier.checkpoint < checkpoint) {
+    while (i < tracker->entries_count && tracker->entries[i].barrier.checkpoint < checkpoint) {
         i++;
     }
     return i;
@@ -77,14 +75,12 @@ static inline struct shuffle_tracker_entry *shuffle_tracker_find(
 {
     size_t at = shuffle_tracker_position(tracker, checkpoint);
 
-    return at < tracker->entries_count &&
-                           tracker->entries[at].barrier.checkpoint == checkpoint
+    return at < tracker->entries_count && tracker->entries[at].barrier.checkpoint == checkpoint
                    ? &tracker->entries[at]
                    : NULL;
 }
 
-static inline void shuffle_tracker_drop_first(
-        struct shuffle_tracker *tracker, size_t count)
+static inline void shuffle_tracker_drop_first(struct shuffle_tracker *tracker, size_t count)
 {
     tracker->entries_count -= count;
     memmove(tracker->entries, tracker->entries + count,
@@ -92,13 +88,11 @@ static inline void shuffle_tracker_drop_first(
 }
 
 /* The checkpoint will not be completed, or just was: drops all up to it. */
-static inline void shuffle_tracker_cancel(
-        struct shuffle_tracker *tracker, uint64_t checkpoint)
+static inline void shuffle_tracker_cancel(struct shuffle_tracker *tracker, uint64_t checkpoint)
 {
     bool is_pending = shuffle_tracker_find(tracker, checkpoint) != NULL;
 
-    shuffle_tracker_drop_first(tracker,
-            shuffle_tracker_position(tracker, checkpoint) + is_pending);
+    shuffle_tracker_drop_first(tracker, shuffle_tracker_position(tracker, checkpoint) + is_pending);
     if (!tracker->has_done || checkpoint > tracker->done) {
         tracker->done = checkpoint;
     }
@@ -107,8 +101,7 @@ static inline void shuffle_tracker_cancel(
 
 /* Adds an entry; NULL when the table is full of higher checkpoints. */
 static inline struct shuffle_tracker_entry *shuffle_tracker_add(
-        struct shuffle_tracker *tracker,
-        const struct shuffle_wire_barrier *barrier)
+        struct shuffle_tracker *tracker, const struct shuffle_wire_barrier *barrier)
 {
     size_t at = shuffle_tracker_position(tracker, barrier->checkpoint);
     struct shuffle_tracker_entry *entry;
@@ -129,13 +122,11 @@ static inline struct shuffle_tracker_entry *shuffle_tracker_add(
     return entry;
 }
 
-static inline enum shuffle_tracker_result shuffle_tracker_observe(
-        struct shuffle_tracker *tracker, uint32_t input,
-        const struct shuffle_wire_barrier *barrier,
+static inline enum shuffle_tracker_result shuffle_tracker_observe(struct shuffle_tracker *tracker,
+        uint32_t input, const struct shuffle_wire_barrier *barrier,
         struct shuffle_wire_barrier *aligned)
 {
-    struct shuffle_tracker_entry *entry =
-            shuffle_tracker_find(tracker, barrier->checkpoint);
+    struct shuffle_tracker_entry *entry = shuffle_tracker_find(tracker, barrier->checkpoint);
 
     assert(input < tracker->inputs);
     if (tracker->has_done && barrier->checkpoint <= tracker->done) {
@@ -159,27 +150,22 @@ static inline enum shuffle_tracker_result shuffle_tracker_observe(
     return SHUFFLE_TRACKER_ALIGNED;
 }
 
-static inline struct shuffle_wire_barrier shuffle_barrier(
-        uint64_t checkpoint, uint64_t epoch)
+static inline struct shuffle_wire_barrier shuffle_barrier(uint64_t checkpoint, uint64_t epoch)
 {
-    return (struct shuffle_wire_barrier){
-            .checkpoint = checkpoint, .epoch = epoch};
+    return (struct shuffle_wire_barrier){.checkpoint = checkpoint, .epoch = epoch};
 }
 
 static inline struct shuffle_wire_barrier shuffle_barrier_full_snapshot(
         uint64_t checkpoint, uint64_t epoch)
 {
-    return (struct shuffle_wire_barrier){.checkpoint = checkpoint,
-            .epoch = epoch,
-            .flags = SHUFFLE_FLAG_FULL_SNAPSHOT};
+    return (struct shuffle_wire_barrier){
+            .checkpoint = checkpoint, .epoch = epoch, .flags = SHUFFLE_FLAG_FULL_SNAPSHOT};
 }
 
-static inline struct shuffle_wire_barrier shuffle_barrier_drain(
-        uint64_t checkpoint, uint64_t epoch)
+static inline struct shuffle_wire_barrier shuffle_barrier_drain(uint64_t checkpoint, uint64_t epoch)
 {
-    return (struct shuffle_wire_barrier){.checkpoint = checkpoint,
-            .epoch = epoch,
-            .flags = SHUFFLE_FLAG_DRAIN};
+    return (struct shuffle_wire_barrier){
+            .checkpoint = checkpoint, .epoch = epoch, .flags = SHUFFLE_FLAG_DRAIN};
 }
 
 struct shuffle_vnodes {
@@ -193,8 +179,7 @@ static inline void shuffle_vnodes_init(
         struct shuffle_vnodes *vnodes, uint32_t count, uint64_t owner)
 {
     assert(count > 0);
-    *vnodes = (struct shuffle_vnodes){
-            malloc(count * sizeof(vnodes->owners[0])), count, 1};
+    *vnodes = (struct shuffle_vnodes){malloc(count * sizeof(vnodes->owners[0])), count, 1};
     assert(vnodes->owners != NULL);
     for (uint32_t v = 0; v < count; v++) {
         vnodes->owners[v] = owner;
@@ -215,29 +200,26 @@ static inline void shuffle_vnodes_assign_version(struct shuffle_vnodes *vnodes,
     vnodes->version = version;
 }
 
-static inline void shuffle_vnodes_assign(struct shuffle_vnodes *vnodes,
-        const uint64_t owners[], size_t owners_count)
+static inline void shuffle_vnodes_assign(
+        struct shuffle_vnodes *vnodes, const uint64_t owners[], size_t owners_count)
 {
-    shuffle_vnodes_assign_version(
-            vnodes, owners, owners_count, vnodes->version + 1);
+    shuffle_vnodes_assign_version(vnodes, owners, owners_count, vnodes->version + 1);
 }
 
-static inline uint64_t shuffle_vnodes_owner(
-        const struct shuffle_vnodes *vnodes, uint32_t vnode)
+static inline uint64_t shuffle_vnodes_owner(const struct shuffle_vnodes *vnodes, uint32_t vnode)
 {
     return vnode < vnodes->count ? vnodes->owners[vnode] : SHUFFLE_UNASSIGNED;
 }
 
-static inline uint32_t shuffle_vnodes_of_key(
-        const struct shuffle_vnodes *vnodes, struct bytes key)
+static inline uint32_t shuffle_vnodes_of_key(const struct shuffle_vnodes *vnodes, struct bytes key)
 {
     return (uint32_t)(hash_xxh3(key) % vnodes->count);
 }
 
 /* Writes up to `max` vnodes of the owner, ascending; returns how many there
  * are. */
-static inline size_t shuffle_vnodes_owned(const struct shuffle_vnodes *vnodes,
-        uint64_t owner, uint32_t owned[], size_t max)
+static inline size_t shuffle_vnodes_owned(
+        const struct shuffle_vnodes *vnodes, uint64_t owner, uint32_t owned[], size_t max)
 {
     size_t count = 0;
 
@@ -261,8 +243,8 @@ static inline int shuffle_vnodes_compare(const void *a, const void *b)
 }
 
 /* Fills `owners` with the sorted ids, over and over. */
-static inline void shuffle_vnodes_round_robin(uint64_t owners[],
-        size_t owners_count, const uint64_t ids[], size_t ids_count)
+static inline void shuffle_vnodes_round_robin(
+        uint64_t owners[], size_t owners_count, const uint64_t ids[], size_t ids_count)
 {
     uint64_t sorted[16];
 

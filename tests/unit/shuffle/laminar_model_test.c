@@ -5,11 +5,9 @@
 
 /* ---- barrier tracker ---- */
 
-static bool has_seen(
-        struct shuffle_tracker *tracker, uint64_t checkpoint, uint32_t input)
+static bool has_seen(struct shuffle_tracker *tracker, uint64_t checkpoint, uint32_t input)
 {
-    const struct shuffle_tracker_entry *entry =
-            shuffle_tracker_find(tracker, checkpoint);
+    const struct shuffle_tracker_entry *entry = shuffle_tracker_find(tracker, checkpoint);
 
     return entry != NULL && entry->seen[input];
 }
@@ -105,8 +103,8 @@ TEST(the_first_barrier_seen_is_handed_out)
 
     shuffle_tracker_init(&tracker, 2);
     shuffle_tracker_observe(&tracker, 1, &first, &aligned);
-    assert_int_equal(shuffle_tracker_observe(&tracker, 0, &second, &aligned),
-            SHUFFLE_TRACKER_ALIGNED);
+    assert_int_equal(
+            shuffle_tracker_observe(&tracker, 0, &second, &aligned), SHUFFLE_TRACKER_ALIGNED);
     assert_int_equal(aligned.epoch, 1);
     assert_int_equal(aligned.flags, SHUFFLE_FLAG_FULL_SNAPSHOT);
 }
@@ -270,8 +268,7 @@ TEST(a_vnode_out_of_range_is_unassigned)
 
     shuffle_vnodes_init(&vnodes, 4, 77);
     assert_int_equal(shuffle_vnodes_owner(&vnodes, 4), SHUFFLE_UNASSIGNED);
-    assert_int_equal(
-            shuffle_vnodes_owner(&vnodes, UINT32_MAX), SHUFFLE_UNASSIGNED);
+    assert_int_equal(shuffle_vnodes_owner(&vnodes, UINT32_MAX), SHUFFLE_UNASSIGNED);
     shuffle_vnodes_close(&vnodes);
 }
 
@@ -302,8 +299,7 @@ TEST(owned_vnodes_are_listed_in_order)
 TEST(round_robin_does_not_depend_on_the_order_of_peers)
 {
     static const uint64_t expected[] = {3, 5, 7, 3, 5, 7, 3, 5};
-    static const uint64_t orders[][3] = {
-            {7, 3, 5}, {3, 5, 7}, {5, 7, 3}, {7, 5, 3}};
+    static const uint64_t orders[][3] = {{7, 3, 5}, {3, 5, 7}, {5, 7, 3}, {7, 5, 3}};
     uint64_t owners[8];
 
     for (size_t i = 0; i < 4; i++) {

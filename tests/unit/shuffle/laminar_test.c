@@ -94,26 +94,23 @@ static void take_data(struct fixture *f, struct bytes payload)
     f->last_copy = malloc(data.records.size);
     assert_non_null(f->last_copy);
     memcpy(f->last_copy, data.records.data, data.records.size);
-    records = shuffle_records_of(bytes_of(f->last_copy, data.records.size),
-            SHUFFLE_FORMAT_LAMINAR, SIZE_MAX);
+    records = shuffle_records_of(
+            bytes_of(f->last_copy, data.records.size), SHUFFLE_FORMAT_LAMINAR, SIZE_MAX);
     assert_true(shuffle_records_next(&records, &f->last));
     assert_true(records.at == records.end);
     f->frames++;
     f->bytes += data.records.size;
 }
 
-static void take_client_frame(
-        struct fixture *f, const struct shuffle_streams_action *a)
+static void take_client_frame(struct fixture *f, const struct shuffle_streams_action *a)
 {
     struct shuffle_wire_state state;
     struct shuffle_wire_fail fail;
 
     if (a->tag == SHUFFLE_TAG_MARK && a->client == SOURCE) {
-        assert_true(shuffle_wire_decode(
-                SHUFFLE_TAG_MARK, a->payload, &f->source_mark));
+        assert_true(shuffle_wire_decode(SHUFFLE_TAG_MARK, a->payload, &f->source_mark));
     } else if (a->tag == SHUFFLE_TAG_MARK) {
-        assert_true(
-                shuffle_wire_decode(SHUFFLE_TAG_MARK, a->payload, &f->mark));
+        assert_true(shuffle_wire_decode(SHUFFLE_TAG_MARK, a->payload, &f->mark));
         assert_int_equal(f->mark.next, f->frames);
         f->marks++;
     } else if (a->tag == SHUFFLE_TAG_STATE) {
@@ -122,8 +119,8 @@ static void take_client_frame(
     } else if (a->tag == SHUFFLE_TAG_FAIL) {
         assert_true(shuffle_wire_decode(SHUFFLE_TAG_FAIL, a->payload, &fail));
         f->fail_code = fail.code;
-        (void)snprintf(f->fail_text, sizeof(f->fail_text), "%.*s",
-                (int)fail.text.size, (const char *)fail.text.data);
+        (void)snprintf(f->fail_text, sizeof(f->fail_text), "%.*s", (int)fail.text.size,
+                (const char *)fail.text.data);
     } else {
         assert_int_equal(a->tag, SHUFFLE_TAG_DONE);
         f->done = true;
@@ -140,14 +137,12 @@ static void hand_on(struct fixture *f, const struct shuffle_streams_action *a)
     f->to_peer = a->peer;
     f->to_vnode = a->vnode;
     f->sent_bytes = body.size;
-    (void)snprintf(f->sent, sizeof(f->sent), "%.*s", (int)body.size,
-            (const char *)body.data);
+    (void)snprintf(f->sent, sizeof(f->sent), "%.*s", (int)body.size, (const char *)body.data);
     if (answer == 0) {
         f->given++;
         block_free(a->block);
     }
-    shuffle_streams_laminar_sent(
-            &f->st, f->now_ms, a->client, answer, "no such peer");
+    shuffle_streams_laminar_sent(&f->st, f->now_ms, a->client, answer, "no such peer");
 }
 
 static void drain(struct fixture *f)
@@ -173,8 +168,7 @@ static void drain(struct fixture *f)
             hand_on(f, &a);
             break;
         case SHUFFLE_STREAMS_LAMINAR_FLUSH:
-            shuffle_streams_laminar_sent(
-                    &f->st, f->now_ms, a.client, f->written, "");
+            shuffle_streams_laminar_sent(&f->st, f->now_ms, a.client, f->written, "");
             break;
         case SHUFFLE_STREAMS_LAMINAR_PAUSE:
             f->pauses += a.on ? 1 : -1;
@@ -205,9 +199,8 @@ static void turn(struct fixture *f)
 
 static void attach(struct fixture *f, uint32_t client, uint8_t role)
 {
-    const struct shuffle_wire_attach attach = {.role = role,
-            .format = SHUFFLE_FORMAT_LAMINAR,
-            .stage = bytes_text("laminar")};
+    const struct shuffle_wire_attach attach = {
+            .role = role, .format = SHUFFLE_FORMAT_LAMINAR, .stage = bytes_text("laminar")};
 
     shuffle_streams_attach(&f->st, f->now_ms, client, &attach);
     drain(f);
@@ -216,33 +209,28 @@ static void attach(struct fixture *f, uint32_t client, uint8_t role)
 static void grant(struct fixture *f, uint64_t taken, uint64_t limit)
 {
     const struct shuffle_wire_grant grant = {.taken = taken, .limit = limit};
-    assert_true(shuffle_streams_client(&f->st, f->now_ms, SINK,
-            SHUFFLE_TAG_GRANT, encoded(SHUFFLE_TAG_GRANT, &grant), NULL));
+    assert_true(shuffle_streams_client(
+            &f->st, f->now_ms, SINK, SHUFFLE_TAG_GRANT, encoded(SHUFFLE_TAG_GRANT, &grant), NULL));
     turn(f);
 }
 
-static void arrive_on(
-        struct fixture *f, uint32_t link, uint64_t peer, const char *body)
+static void arrive_on(struct fixture *f, uint32_t link, uint64_t peer, const char *body)
 {
     const struct shuffle_wire_vnode_data data = {7, bytes_text(body)};
 
-    assert_true(shuffle_streams_laminar(
-            &f->st, f->now_ms, link, peer, &data, NULL));
+    assert_true(shuffle_streams_laminar(&f->st, f->now_ms, link, peer, &data, NULL));
     turn(f);
 }
 
-static void arrive(struct fixture *f, uint64_t peer, uint32_t vnode,
-        const void *body, size_t size)
+static void arrive(struct fixture *f, uint64_t peer, uint32_t vnode, const void *body, size_t size)
 {
     const struct shuffle_wire_vnode_data data = {vnode, bytes_of(body, size)};
 
-    assert_true(
-            shuffle_streams_laminar(&f->st, f->now_ms, 1, peer, &data, NULL));
+    assert_true(shuffle_streams_laminar(&f->st, f->now_ms, 1, peer, &data, NULL));
     drain(f);
 }
 
-static bool give(struct fixture *f, uint64_t first, uint64_t peer,
-        uint32_t vnode, const char *body)
+static bool give(struct fixture *f, uint64_t first, uint64_t peer, uint32_t vnode, const char *body)
 {
     uint8_t payload[128];
     struct writer w = writer_of(payload, sizeof(payload));
@@ -251,18 +239,17 @@ static bool give(struct fixture *f, uint64_t first, uint64_t peer,
     shuffle_wire_encode_data_head(&w, 0, first);
     shuffle_record_put_laminar_head(&w, peer, vnode, strlen(body));
     writer_put(&w, bytes_text(body));
-    is_fine = shuffle_streams_client(&f->st, f->now_ms, SOURCE,
-            SHUFFLE_TAG_DATA, writer_bytes(&w), NULL);
+    is_fine = shuffle_streams_client(
+            &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, writer_bytes(&w), NULL);
     drain(f);
     return is_fine;
 }
 
 static void mark(struct fixture *f, uint64_t next)
 {
-    const struct shuffle_wire_mark mark = {
-            .next = next, .flags = SHUFFLE_FLAG_DRAIN};
-    assert_true(shuffle_streams_client(&f->st, f->now_ms, SOURCE,
-            SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &mark), NULL));
+    const struct shuffle_wire_mark mark = {.next = next, .flags = SHUFFLE_FLAG_DRAIN};
+    assert_true(shuffle_streams_client(
+            &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &mark), NULL));
     drain(f);
 }
 
@@ -367,8 +354,7 @@ FIXTURE_TEST(without_memory_the_connection_ends_and_no_other_is_read)
     const struct shuffle_wire_vnode_data data = {7, bytes_text("arrow")};
 
     f->budget.max_bytes = 0;
-    assert_false(
-            shuffle_streams_laminar(&f->st, f->now_ms, 1, 42, &data, NULL));
+    assert_false(shuffle_streams_laminar(&f->st, f->now_ms, 1, 42, &data, NULL));
     turn(f);
     turn(f);
     assert_int_equal(f->pauses, 1);
@@ -386,8 +372,8 @@ FIXTURE_TEST(an_ack_above_the_delivered_records_is_rejected)
     const struct shuffle_wire_grant early = {.taken = 1, .limit = 1000};
 
     attach(f, SINK, SHUFFLE_ROLE_SINK);
-    assert_false(shuffle_streams_client(&f->st, f->now_ms, SINK,
-            SHUFFLE_TAG_GRANT, encoded(SHUFFLE_TAG_GRANT, &early), NULL));
+    assert_false(shuffle_streams_client(
+            &f->st, f->now_ms, SINK, SHUFFLE_TAG_GRANT, encoded(SHUFFLE_TAG_GRANT, &early), NULL));
 }
 
 FIXTURE_TEST(records_beyond_the_credit_are_not_delivered)
@@ -476,8 +462,7 @@ FIXTURE_TEST(a_large_record_is_sent_without_a_copy)
 
     attach(f, SOURCE, SHUFFLE_ROLE_SOURCE);
     f->room_bytes = 3; /* the pool has no room for the second yet */
-    assert_true(shuffle_streams_client(
-            &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, payload, own));
+    assert_true(shuffle_streams_client(&f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, payload, own));
     drain(f);
     assert_int_equal(f->given, 1);
     turn(f);
@@ -496,9 +481,8 @@ FIXTURE_TEST(a_large_record_is_sent_without_a_copy)
 
 FIXTURE_TEST(a_record_above_max_frame_is_refused_with_its_number)
 {
-    static const char SENTENCE[] =
-            "record 1 is longer than the 4,194,300 bytes that "
-            "shuffle.max_frame allows on this node";
+    static const char SENTENCE[] = "record 1 is longer than the 4,194,300 bytes that "
+                                   "shuffle.max_frame allows on this node";
     struct fixture *f = *state;
     uint8_t *bytes = calloc(1, MAX_FRAME + 64);
     struct writer w = writer_of(bytes, 64);
@@ -507,15 +491,13 @@ FIXTURE_TEST(a_record_above_max_frame_is_refused_with_its_number)
     attach(f, SOURCE, SHUFFLE_ROLE_SOURCE);
     shuffle_wire_encode_data_head(&w, 0, 0);
     shuffle_record_put_laminar_head(&w, 42, 7, MAX_FRAME - 3);
-    assert_true(shuffle_streams_client(&f->st, f->now_ms, SOURCE,
-            SHUFFLE_TAG_DATA,
+    assert_true(shuffle_streams_client(&f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA,
             bytes_of(bytes, writer_bytes(&w).size + MAX_FRAME - 3), NULL));
     drain(f);
     assert_string_equal(f->fail_text, SENTENCE);
     assert_true(f->closed);
 
-    attach(f, SOURCE,
-            SHUFFLE_ROLE_SOURCE); /* its frame may not arrive either */
+    attach(f, SOURCE, SHUFFLE_ROLE_SOURCE); /* its frame may not arrive either */
     f->fail_text[0] = '\0';
     assert_true(shuffle_streams_client_too_long(&f->st, f->now_ms, SOURCE));
     drain(f);
@@ -547,8 +529,7 @@ FIXTURE_TEST(a_large_record_is_freed_with_its_source)
 
     attach(f, SOURCE, SHUFFLE_ROLE_SOURCE);
     f->room_bytes = 3;
-    assert_true(shuffle_streams_client(
-            &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, payload, own));
+    assert_true(shuffle_streams_client(&f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, payload, own));
     drain(f);
     shuffle_streams_client_gone(&f->st, f->now_ms, SOURCE);
     drain(f);
@@ -563,8 +544,7 @@ FIXTURE_TEST(a_record_of_a_source_that_has_left_is_not_sent)
     struct bytes payload = bytes_skip(block_bytes(own), FRAME_HEADER_BYTES);
 
     attach(f, SOURCE, SHUFFLE_ROLE_SOURCE);
-    assert_true(shuffle_streams_client(
-            &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, payload, own));
+    assert_true(shuffle_streams_client(&f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, payload, own));
     shuffle_streams_client_gone(&f->st, f->now_ms, SOURCE);
     drain(f);
     assert_int_equal(f->asked, 0);
@@ -587,8 +567,7 @@ FIXTURE_TEST(a_source_is_done_when_all_is_written)
 }
 
 /* Ends the link to the peer. */
-static void lose(
-        struct fixture *f, uint64_t peer, uint64_t unsent, uint64_t unacked)
+static void lose(struct fixture *f, uint64_t peer, uint64_t unsent, uint64_t unacked)
 {
     const struct shuffle_laminar_loss loss = {unsent, unacked};
 
@@ -649,8 +628,7 @@ FIXTURE_TEST(the_range_of_lost_frames_uses_the_systems_acks)
             assert_true(give(f, first, 42, 7, "one"));
         }
         lose(f, 42, ranges[i].unsent, ranges[i].unacked);
-        assert_string_equal(
-                f->fail_text + strlen("node 42: reset: "), ranges[i].range);
+        assert_string_equal(f->fail_text + strlen("node 42: reset: "), ranges[i].range);
     }
 }
 
@@ -663,8 +641,7 @@ FIXTURE_TEST(frames_of_other_sources_lower_the_certain_loss)
     assert_true(give(f, 1, 42, 7, "two"));
     f->st.laminar.stage.records_in += 3; /* of another source, to any peer */
     lose(f, 42, 4, UINT64_MAX);
-    assert_string_equal(
-            f->fail_text, "node 42: reset: between 1 and 2 frames may be lost");
+    assert_string_equal(f->fail_text, "node 42: reset: between 1 and 2 frames may be lost");
 }
 
 FIXTURE_TEST(a_broken_link_fails_the_source_with_a_range)
@@ -679,8 +656,7 @@ FIXTURE_TEST(a_broken_link_fails_the_source_with_a_range)
     assert_int_equal(f->fail_code, 0);
     lose(f, 42, 0, UINT64_MAX);
     assert_int_equal(f->fail_code, SHUFFLE_FAIL_NODE_LOST);
-    assert_string_equal(
-            f->fail_text, "node 42: reset: between 0 and 2 frames may be lost");
+    assert_string_equal(f->fail_text, "node 42: reset: between 0 and 2 frames may be lost");
     assert_true(f->closed);
 }
 
@@ -702,8 +678,8 @@ FIXTURE_TEST(malformed_frames_of_a_source_are_rejected)
 
     attach(f, SOURCE, SHUFFLE_ROLE_SOURCE);
     assert_false(give(f, 5, 42, 7, "gap"));
-    assert_false(shuffle_streams_client(&f->st, f->now_ms, SOURCE,
-            SHUFFLE_TAG_GRANT, bytes_of(f, SHUFFLE_GRANT_BYTES), NULL));
+    assert_false(shuffle_streams_client(
+            &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_GRANT, bytes_of(f, SHUFFLE_GRANT_BYTES), NULL));
     assert_false(shuffle_streams_client(
             &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, bytes_of(f, 3), NULL));
 }
@@ -796,8 +772,7 @@ static void end_cut(struct fixture *f, enum shuffle_outcome_code code)
     }
 }
 
-static void barrier_of(
-        struct fixture *f, uint32_t link, uint64_t peer, uint64_t announced)
+static void barrier_of(struct fixture *f, uint32_t link, uint64_t peer, uint64_t announced)
 {
     const struct shuffle_wire_barrier barrier = {announced, EPOCH, 0};
 
@@ -807,8 +782,8 @@ static void barrier_of(
 
 static void echo(struct fixture *f)
 {
-    assert_true(shuffle_streams_client(&f->st, f->now_ms, SINK,
-            SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &f->mark), NULL));
+    assert_true(shuffle_streams_client(
+            &f->st, f->now_ms, SINK, SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &f->mark), NULL));
     turn(f);
 }
 

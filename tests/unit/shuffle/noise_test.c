@@ -28,10 +28,8 @@ static const struct {
                                            "38e7ccb39ec5be34069f144808843"
                                            "d6062704d5a9c422a8e834423f8c1feada7"
                                            "e8d0d910a1a2cd030fb584221e3"},
-        {"462e20412e20486179656b",
-                "e632c3763d7669067383433197a3baddf146e9e70ad4b4e9e59e0f"},
-        {"4361726c204d656e676572",
-                "64c6bee32ea91c8474bb4c21d7a700109ad45af77b29764ba5eb1e"},
+        {"462e20412e20486179656b", "e632c3763d7669067383433197a3baddf146e9e70ad4b4e9e59e0f"},
+        {"4361726c204d656e676572", "64c6bee32ea91c8474bb4c21d7a700109ad45af77b29764ba5eb1e"},
         {"4a65616e2d426170746973746520536179",
                 "e2fa0bed0603b62d3ccac2ecabbf3fe33f3e86514909b323361626266cb247"
                 "1cc8"},
@@ -46,16 +44,13 @@ static void begin(struct shuffle_noise *n, const char *ephemeral_hex)
     uint8_t ephemeral[SHUFFLE_NOISE_KEY_BYTES];
 
     (void)from_hex(ephemeral_hex, ephemeral);
-    shuffle_noise_begin(
-            n, (const uint8_t *)psk, bytes_text(prologue), ephemeral);
+    shuffle_noise_begin(n, (const uint8_t *)psk, bytes_text(prologue), ephemeral);
 }
 
 static void begin_both(struct shuffle_noise *a, struct shuffle_noise *b)
 {
-    begin(a,
-            "893e28b9dc6ca8d611ab664754b8ceb7bac5117349a4439a6b0569da977c464a");
-    begin(b,
-            "bbdb4cdbd309f1a1f2e1456967fe288cadd6f712d65dc7b7793d5e63da6b375b");
+    begin(a, "893e28b9dc6ca8d611ab664754b8ceb7bac5117349a4439a6b0569da977c464a");
+    begin(b, "bbdb4cdbd309f1a1f2e1456967fe288cadd6f712d65dc7b7793d5e63da6b375b");
 }
 
 static void expect(size_t row, const uint8_t *message, const uint8_t *payload)
@@ -79,13 +74,13 @@ TEST(the_published_vector_is_reproduced)
     begin_both(&a, &b);
     size = from_hex(vector[0].payload, plain);
     assert_true(shuffle_noise_write(&a, bytes_of(plain, size), message));
-    assert_true(shuffle_noise_read(
-            &b, bytes_of(message, size + SHUFFLE_NOISE_HANDSHAKE_BYTES), read));
+    assert_true(
+            shuffle_noise_read(&b, bytes_of(message, size + SHUFFLE_NOISE_HANDSHAKE_BYTES), read));
     expect(0, message, read);
     size = from_hex(vector[1].payload, plain);
     assert_true(shuffle_noise_write(&b, bytes_of(plain, size), message));
-    assert_true(shuffle_noise_read(
-            &a, bytes_of(message, size + SHUFFLE_NOISE_HANDSHAKE_BYTES), read));
+    assert_true(
+            shuffle_noise_read(&a, bytes_of(message, size + SHUFFLE_NOISE_HANDSHAKE_BYTES), read));
     expect(1, message, read);
     shuffle_noise_split(&a, &ciphers[0][0], &ciphers[0][1]);
     shuffle_noise_split(&b, &ciphers[1][0], &ciphers[1][1]);
@@ -93,8 +88,7 @@ TEST(the_published_vector_is_reproduced)
         size_t sender = i % 2;
 
         size = from_hex(vector[i].payload, plain);
-        shuffle_noise_encrypt(
-                &ciphers[sender][sender], bytes_of(plain, size), message);
+        shuffle_noise_encrypt(&ciphers[sender][sender], bytes_of(plain, size), message);
         assert_true(shuffle_noise_decrypt(&ciphers[1 - sender][sender],
                 bytes_of(message, size + SHUFFLE_NOISE_TAG_BYTES), read));
         expect(i, message, read);
@@ -113,8 +107,7 @@ TEST(every_changed_bit_of_a_handshake_is_noticed)
         begin_both(&a, &b);
         assert_true(shuffle_noise_write(&a, bytes_of(NULL, 0), message));
         message[bit / 8] ^= (uint8_t)(1 << bit % 8);
-        assert_false(shuffle_noise_read(
-                &b, bytes_of(message, sizeof(message)), &none));
+        assert_false(shuffle_noise_read(&b, bytes_of(message, sizeof(message)), &none));
     }
 }
 
@@ -130,12 +123,10 @@ TEST(another_key_or_prologue_is_refused)
     assert_true(shuffle_noise_write(&a, bytes_of(NULL, 0), message));
     memcpy(key, psk, sizeof(key));
     shuffle_noise_begin(&b, key, bytes_text("John Gald"), key);
-    assert_false(
-            shuffle_noise_read(&b, bytes_of(message, sizeof(message)), &none));
+    assert_false(shuffle_noise_read(&b, bytes_of(message, sizeof(message)), &none));
     key[31]++;
     shuffle_noise_begin(&b, key, bytes_text(prologue), key);
-    assert_false(
-            shuffle_noise_read(&b, bytes_of(message, sizeof(message)), &none));
+    assert_false(shuffle_noise_read(&b, bytes_of(message, sizeof(message)), &none));
 }
 
 TEST(a_cipher_changes_its_key_after_its_volume)
@@ -149,12 +140,10 @@ TEST(a_cipher_changes_its_key_after_its_volume)
         uint8_t byte = (uint8_t)i;
 
         shuffle_noise_encrypt(&out, bytes_of(&byte, 1), message);
-        assert_true(shuffle_noise_decrypt(
-                &in, bytes_of(message, sizeof(message)), &read));
+        assert_true(shuffle_noise_decrypt(&in, bytes_of(message, sizeof(message)), &read));
         assert_int_equal(read, byte);
         assert_int_equal(out.key[0] == 1, i < SHUFFLE_NOISE_REKEY_MESSAGES);
     }
     /* the same message again is out of order */
-    assert_false(shuffle_noise_decrypt(
-            &in, bytes_of(message, sizeof(message)), &read));
+    assert_false(shuffle_noise_decrypt(&in, bytes_of(message, sizeof(message)), &read));
 }

@@ -75,37 +75,32 @@ static void note_sent(struct fixture *f, const struct shuffle_streams_action *a)
     f->sent[a->tag]++;
     switch (a->tag) {
     case SHUFFLE_TAG_OPEN:
-        assert_true(
-                shuffle_wire_decode(SHUFFLE_TAG_OPEN, a->payload, &f->open));
+        assert_true(shuffle_wire_decode(SHUFFLE_TAG_OPEN, a->payload, &f->open));
         f->open_sinks = shuffle_wire_sinks_count(&f->open.sinks);
         break;
     case SHUFFLE_TAG_OPENED:
-        assert_true(shuffle_wire_decode(
-                SHUFFLE_TAG_OPENED, a->payload, &f->opened));
+        assert_true(shuffle_wire_decode(SHUFFLE_TAG_OPENED, a->payload, &f->opened));
         break;
     case SHUFFLE_TAG_GRANT:
-        assert_true(
-                shuffle_wire_decode(SHUFFLE_TAG_GRANT, a->payload, &f->grant));
+        assert_true(shuffle_wire_decode(SHUFFLE_TAG_GRANT, a->payload, &f->grant));
         break;
     case SHUFFLE_TAG_FAIL:
-        assert_true(
-                shuffle_wire_decode(SHUFFLE_TAG_FAIL, a->payload, &f->fail));
+        assert_true(shuffle_wire_decode(SHUFFLE_TAG_FAIL, a->payload, &f->fail));
         break;
     default:
         break;
     }
 }
 
-static void note_notified(
-        struct fixture *f, const struct shuffle_streams_action *a)
+static void note_notified(struct fixture *f, const struct shuffle_streams_action *a)
 {
     struct shuffle_wire_fail fail;
 
     f->notified[a->tag]++;
     if (a->tag == SHUFFLE_TAG_FAIL) {
         assert_true(shuffle_wire_decode(SHUFFLE_TAG_FAIL, a->payload, &fail));
-        (void)snprintf(f->notified_text, sizeof(f->notified_text), "%.*s",
-                (int)fail.text.size, (const char *)fail.text.data);
+        (void)snprintf(f->notified_text, sizeof(f->notified_text), "%.*s", (int)fail.text.size,
+                (const char *)fail.text.data);
     }
 }
 
@@ -150,10 +145,8 @@ static void reset_counts(struct fixture *f)
 
 static void attach(struct fixture *f, uint32_t client, uint8_t role)
 {
-    const struct shuffle_wire_attach attach = {.role = role,
-            .format = SHUFFLE_FORMAT_WHOLE,
-            .want = 1,
-            .stage = bytes_text("words")};
+    const struct shuffle_wire_attach attach = {
+            .role = role, .format = SHUFFLE_FORMAT_WHOLE, .want = 1, .stage = bytes_text("words")};
 
     shuffle_streams_attach(&f->st, f->now_ms, client, &attach);
     turn(f);
@@ -161,11 +154,9 @@ static void attach(struct fixture *f, uint32_t client, uint8_t role)
 
 /* Returns what `receive` returned. A rejected frame must leave the invariants
  * intact. */
-static bool receive(
-        struct fixture *f, uint32_t link, uint8_t tag, struct bytes payload)
+static bool receive(struct fixture *f, uint32_t link, uint8_t tag, struct bytes payload)
 {
-    bool is_allowed = shuffle_streams_receive(
-            &f->st, f->now_ms, link, PEER, tag, payload);
+    bool is_allowed = shuffle_streams_receive(&f->st, f->now_ms, link, PEER, tag, payload);
 
     turn(f);
     return is_allowed;
@@ -221,8 +212,8 @@ static void begin_in(struct fixture *f)
 }
 
 /* Records of `size` bytes each. */
-static bool send_data(struct fixture *f, uint32_t link, uint32_t stream,
-        uint64_t first, size_t count, size_t size)
+static bool send_data(struct fixture *f, uint32_t link, uint32_t stream, uint64_t first,
+        size_t count, size_t size)
 {
     size_t room = SHUFFLE_DATA_HEAD_BYTES + count * (4 + size);
     uint8_t *payload = calloc(1, room + 1);
@@ -242,8 +233,7 @@ static bool send_data(struct fixture *f, uint32_t link, uint32_t stream,
 
 static bool send_mark(struct fixture *f, uint64_t next)
 {
-    const struct shuffle_wire_mark mark = {
-            .stream = 1, .next = next, .flags = SHUFFLE_FLAG_DRAIN};
+    const struct shuffle_wire_mark mark = {.stream = 1, .next = next, .flags = SHUFFLE_FLAG_DRAIN};
     return receive(f, IN, SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &mark));
 }
 
@@ -333,10 +323,9 @@ static const struct {
 } opens[] = {
         {"a sink of an earlier life", {2, PEER, 2, OUR_GENERATION - 1, 1, 0, 0},
                 SHUFFLE_OPENED_NO_SINK},
-        {"yesterday's sink", {2, PEER, 2, OUR_GENERATION, 7, 0, 0},
+        {"yesterday's sink", {2, PEER, 2, OUR_GENERATION, 7, 0, 0}, SHUFFLE_OPENED_NO_SINK},
+        {"a number that is not the placement's", {2, PEER, 2, OUR_GENERATION, 1, 0, 1},
                 SHUFFLE_OPENED_NO_SINK},
-        {"a number that is not the placement's",
-                {2, PEER, 2, OUR_GENERATION, 1, 0, 1}, SHUFFLE_OPENED_NO_SINK},
         {"another placement", {2, PEER, 2, OUR_GENERATION, 1, 11, 0},
                 SHUFFLE_OPENED_OTHER_PLACEMENT},
         {"the same", {2, PEER, 2, OUR_GENERATION, 1, 0, 0}, SHUFFLE_OPENED_OK},
@@ -378,16 +367,14 @@ FIXTURE_TEST(the_number_of_streams_is_bounded)
         struct peer_open peer_open = open_of(i, i);
 
         assert_true(send_open(f, &peer_open));
-        assert_int_equal(f->opened.code,
-                i <= 4 ? SHUFFLE_OPENED_OK : SHUFFLE_OPENED_FULL);
+        assert_int_equal(f->opened.code, i <= 4 ? SHUFFLE_OPENED_OK : SHUFFLE_OPENED_FULL);
     }
 }
 
 /* Frames of our sink, which wants one source. */
 static bool sink_sends(struct fixture *f, uint8_t tag, struct bytes payload)
 {
-    bool is_allowed =
-            shuffle_streams_client(&f->st, f->now_ms, SINK, tag, payload, NULL);
+    bool is_allowed = shuffle_streams_client(&f->st, f->now_ms, SINK, tag, payload, NULL);
 
     turn(f);
     return is_allowed;
@@ -396,8 +383,7 @@ static bool sink_sends(struct fixture *f, uint8_t tag, struct bytes payload)
 static void sink_grants(struct fixture *f, uint64_t taken, uint64_t limit)
 {
     const struct shuffle_wire_grant grant = {.taken = taken, .limit = limit};
-    assert_true(sink_sends(
-            f, SHUFFLE_TAG_GRANT, encoded(SHUFFLE_TAG_GRANT, &grant)));
+    assert_true(sink_sends(f, SHUFFLE_TAG_GRANT, encoded(SHUFFLE_TAG_GRANT, &grant)));
 }
 
 static bool sink_is_done(struct fixture *f, uint64_t taken)
@@ -411,15 +397,13 @@ FIXTURE_TEST(an_open_stream_keeps_the_run_open)
 {
     struct fixture *f = *state;
     struct peer_open peer_open = open_of(2, 2);
-    const struct shuffle_wire_mark mark = {
-            .stream = 2, .flags = SHUFFLE_FLAG_DRAIN};
+    const struct shuffle_wire_mark mark = {.stream = 2, .flags = SHUFFLE_FLAG_DRAIN};
 
     begin_in(f);
     assert_true(send_open(f, &peer_open));
     assert_true(send_mark(f, 0));
     assert_int_equal(f->notified[SHUFFLE_TAG_MARK], 0);
-    assert_true(
-            receive(f, IN, SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &mark)));
+    assert_true(receive(f, IN, SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &mark)));
     assert_int_equal(f->notified[SHUFFLE_TAG_MARK], 1);
 }
 
@@ -474,8 +458,8 @@ static void ack_while_data_arrives(struct fixture *f, uint64_t taken)
     const struct shuffle_wire_grant grant = {.taken = taken, .limit = 10 << 20};
 
     reset_counts(f);
-    assert_true(shuffle_streams_client(&f->st, f->now_ms, SINK,
-            SHUFFLE_TAG_GRANT, encoded(SHUFFLE_TAG_GRANT, &grant), NULL));
+    assert_true(shuffle_streams_client(
+            &f->st, f->now_ms, SINK, SHUFFLE_TAG_GRANT, encoded(SHUFFLE_TAG_GRANT, &grant), NULL));
     assert_true(send_data(f, IN, 1, taken, 1, 100));
 }
 
@@ -517,16 +501,14 @@ FIXTURE_TEST(only_a_newer_open_loses_older_sources)
     shuffle_streams_claimed(&f->st, IN + 11, PEER, PEER_GENERATION + 1);
     turn(f);
     assert_int_equal(f->notified[SHUFFLE_TAG_FAIL], 1);
-    assert_string_equal(
-            f->notified_text, "source 1 of node 7 was lost after 0 records");
+    assert_string_equal(f->notified_text, "source 1 of node 7 was lost after 0 records");
 }
 
 static void grant_records(struct fixture *f, uint64_t records)
 {
-    const struct shuffle_wire_grant grant = {
-            .taken = 0, .limit = records * (4 + 3)};
-    assert_true(shuffle_streams_client(&f->st, f->now_ms, SINK,
-            SHUFFLE_TAG_GRANT, encoded(SHUFFLE_TAG_GRANT, &grant), NULL));
+    const struct shuffle_wire_grant grant = {.taken = 0, .limit = records * (4 + 3)};
+    assert_true(shuffle_streams_client(
+            &f->st, f->now_ms, SINK, SHUFFLE_TAG_GRANT, encoded(SHUFFLE_TAG_GRANT, &grant), NULL));
     turn(f);
 }
 
@@ -564,8 +546,7 @@ static size_t count_remembered(const struct fixture *f)
 {
     size_t count = 0;
 
-    for (const struct shuffle_instream *in = f->st.ended; in != NULL;
-            in = in->next) {
+    for (const struct shuffle_instream *in = f->st.ended; in != NULL; in = in->next) {
         count++;
     }
     return count;
@@ -602,16 +583,14 @@ static bool send_opened(struct fixture *f, uint64_t next, uint64_t limit)
 {
     const struct shuffle_wire_opened opened = {
             .stream = f->open.stream, .next = next, .limit = limit};
-    return receive(
-            f, OUT, SHUFFLE_TAG_OPENED, encoded(SHUFFLE_TAG_OPENED, &opened));
+    return receive(f, OUT, SHUFFLE_TAG_OPENED, encoded(SHUFFLE_TAG_OPENED, &opened));
 }
 
 static bool send_grant(struct fixture *f, uint64_t taken, uint64_t limit)
 {
     const struct shuffle_wire_grant grant = {
             .stream = f->open.stream, .taken = taken, .limit = limit};
-    return receive(
-            f, OUT, SHUFFLE_TAG_GRANT, encoded(SHUFFLE_TAG_GRANT, &grant));
+    return receive(f, OUT, SHUFFLE_TAG_GRANT, encoded(SHUFFLE_TAG_GRANT, &grant));
 }
 
 static bool send_done(struct fixture *f, uint64_t taken)
@@ -658,8 +637,8 @@ static void begin_out(struct fixture *f)
 
     open_source(f);
     assert_true(send_opened(f, 0, 1000));
-    assert_true(shuffle_streams_client(&f->st, f->now_ms, SOURCE,
-            SHUFFLE_TAG_DATA, bytes_of(payload, sizeof(payload)), NULL));
+    assert_true(shuffle_streams_client(
+            &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, bytes_of(payload, sizeof(payload)), NULL));
     turn(f);
     assert_int_equal(f->blocks_sent, 1);
     reset_counts(f);
@@ -697,8 +676,8 @@ static bool give(struct fixture *f, uint64_t first, size_t count, size_t size)
         writer_u32le(&w, (uint32_t)size);
         w.size += size;
     }
-    is_allowed = shuffle_streams_client(&f->st, f->now_ms, SOURCE,
-            SHUFFLE_TAG_DATA, writer_bytes(&w), NULL);
+    is_allowed = shuffle_streams_client(
+            &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, writer_bytes(&w), NULL);
     free(payload);
     return is_allowed;
 }
@@ -774,8 +753,7 @@ FIXTURE_TEST(the_placement_from_a_refusal_is_opened_next)
             .speaks_weft = true,
             .sinks = &sink,
             .sinks_count = 1};
-    struct shuffle_wire_opened opened = {
-            .code = SHUFFLE_OPENED_OTHER_PLACEMENT};
+    struct shuffle_wire_opened opened = {.code = SHUFFLE_OPENED_OTHER_PLACEMENT};
     uint8_t sinks[SHUFFLE_SINK_BYTES];
     struct writer s = writer_of(sinks, sizeof(sinks));
 
@@ -785,8 +763,7 @@ FIXTURE_TEST(the_placement_from_a_refusal_is_opened_next)
     shuffle_wire_put_sink(&s, &theirs);
     opened.stream = f->open.stream;
     opened.sinks.packed = writer_bytes(&s);
-    assert_true(receive(
-            f, OUT, SHUFFLE_TAG_OPENED, encoded(SHUFFLE_TAG_OPENED, &opened)));
+    assert_true(receive(f, OUT, SHUFFLE_TAG_OPENED, encoded(SHUFFLE_TAG_OPENED, &opened)));
     f->now_ms += 200;
     shuffle_streams_tick(&f->st, f->now_ms);
     turn(f);
@@ -817,12 +794,11 @@ FIXTURE_TEST(done_before_the_end_mark_is_rejected)
 FIXTURE_TEST(done_must_ack_all_records)
 {
     struct fixture *f = *state;
-    const struct shuffle_wire_mark mark = {
-            .next = 2, .flags = SHUFFLE_FLAG_DRAIN};
+    const struct shuffle_wire_mark mark = {.next = 2, .flags = SHUFFLE_FLAG_DRAIN};
 
     begin_out(f);
-    assert_true(shuffle_streams_client(&f->st, f->now_ms, SOURCE,
-            SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &mark), NULL));
+    assert_true(shuffle_streams_client(
+            &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &mark), NULL));
     turn(f);
     assert_int_equal(f->sent[SHUFFLE_TAG_MARK], 1);
     assert_false(send_done(f, 1));
@@ -833,12 +809,11 @@ FIXTURE_TEST(done_must_ack_all_records)
 FIXTURE_TEST(a_client_mark_must_count_all_its_records)
 {
     struct fixture *f = *state;
-    const struct shuffle_wire_mark mark = {
-            .next = 3, .flags = SHUFFLE_FLAG_DRAIN};
+    const struct shuffle_wire_mark mark = {.next = 3, .flags = SHUFFLE_FLAG_DRAIN};
 
     begin_out(f);
-    assert_false(shuffle_streams_client(&f->st, f->now_ms, SOURCE,
-            SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &mark), NULL));
+    assert_false(shuffle_streams_client(
+            &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_MARK, encoded(SHUFFLE_TAG_MARK, &mark), NULL));
 }
 
 /* The connection breaks; the peer reports another number of records than were
@@ -867,9 +842,8 @@ FIXTURE_TEST(a_sink_node_that_restarts_fails_its_sources)
     begin_out(f);
     know_peer(f, PEER_GENERATION + 1, true);
     assert_true(f->closed);
-    assert_string_equal(f->notified_text,
-            "node 7, which has a sink of words, has "
-            "restarted: 2 of 2 records not confirmed");
+    assert_string_equal(f->notified_text, "node 7, which has a sink of words, has "
+                                          "restarted: 2 of 2 records not confirmed");
 }
 
 FIXTURE_TEST(a_silent_dead_node_gets_fail)
@@ -911,19 +885,17 @@ static uint64_t draw(uint64_t *state, uint64_t below)
 
 static void send_random(struct fixture *f, uint64_t *seed)
 {
-    static const uint8_t tags[] = {SHUFFLE_TAG_OPEN, SHUFFLE_TAG_OPENED,
-            SHUFFLE_TAG_DATA, SHUFFLE_TAG_GRANT, SHUFFLE_TAG_MARK,
-            SHUFFLE_TAG_DONE, SHUFFLE_TAG_FAIL, SHUFFLE_TAG_PING};
+    static const uint8_t tags[] = {SHUFFLE_TAG_OPEN, SHUFFLE_TAG_OPENED, SHUFFLE_TAG_DATA,
+            SHUFFLE_TAG_GRANT, SHUFFLE_TAG_MARK, SHUFFLE_TAG_DONE, SHUFFLE_TAG_FAIL,
+            SHUFFLE_TAG_PING};
     uint8_t payload[64];
     size_t size = draw(seed, sizeof(payload));
 
     for (size_t i = 0; i < size; i++) {
-        payload[i] =
-                (uint8_t)(draw(seed, 4) == 0 ? draw(seed, 256) : draw(seed, 3));
+        payload[i] = (uint8_t)(draw(seed, 4) == 0 ? draw(seed, 256) : draw(seed, 3));
     }
-    (void)shuffle_streams_receive(&f->st, f->now_ms,
-            draw(seed, 2) == 0 ? IN : OUT, PEER, tags[draw(seed, sizeof(tags))],
-            bytes_of(payload, size));
+    (void)shuffle_streams_receive(&f->st, f->now_ms, draw(seed, 2) == 0 ? IN : OUT, PEER,
+            tags[draw(seed, sizeof(tags))], bytes_of(payload, size));
 }
 
 /* Small numbers, so that most frames concern an existing stream. */
@@ -936,16 +908,16 @@ FIXTURE_TEST(random_frames_keep_the_invariants)
     begin_in(f);
     open_source(f);
     for (int i = 0; i < 20000; i++) {
-        struct peer_open peer_open = open_of(
-                (uint32_t)draw(&seed, 3) + 1, (uint32_t)draw(&seed, 6) + 1);
+        struct peer_open peer_open =
+                open_of((uint32_t)draw(&seed, 3) + 1, (uint32_t)draw(&seed, 6) + 1);
 
         send_random(f, &seed);
         if (draw(&seed, 8) == 0) {
             (void)send_open(f, &peer_open);
         }
         if (draw(&seed, 4) == 0) {
-            (void)send_data(f, IN, peer_open.stream, draw(&seed, 4),
-                    draw(&seed, 3), draw(&seed, 9));
+            (void)send_data(
+                    f, IN, peer_open.stream, draw(&seed, 4), draw(&seed, 3), draw(&seed, 9));
         }
         if (draw(&seed, 64) == 0) {
             f->now_ms += draw(&seed, 3000);

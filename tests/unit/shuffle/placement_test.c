@@ -78,10 +78,8 @@ TEST(keys_hash_as_laminardb_hashes_them)
             {"02610000000000000001", UINT64_C(0x5ded834e1a728bf1), 1, 1, 241},
             {"02757365722d34320007", UINT64_C(0x28bc4105978b517a), 2, 10, 122},
             {"02313233343536373808", UINT64_C(0x5aa9d6478f4fd94e), 2, 14, 78},
-            {"023132333435363738ff390000000000000001",
-                    UINT64_C(0x778b7084b0b45056), 2, 6, 86},
-            {"01800000000000000702757365722d34320007",
-                    UINT64_C(0x46f7d76948223543), 3, 3, 67},
+            {"023132333435363738ff390000000000000001", UINT64_C(0x778b7084b0b45056), 2, 6, 86},
+            {"01800000000000000702757365722d34320007", UINT64_C(0x46f7d76948223543), 3, 3, 67},
     };
     struct fixture f;
     const uint64_t node = 1;
@@ -96,8 +94,7 @@ TEST(keys_hash_as_laminardb_hashes_them)
         assert_true(hash == rows[i].hash);
         assert_int_equal(hash % 4, rows[i].of_4);
         assert_int_equal(hash % 16, rows[i].of_16);
-        assert_int_equal(
-                shuffle_placement_vnode(&f.place, hash), rows[i].of_256);
+        assert_int_equal(shuffle_placement_vnode(&f.place, hash), rows[i].of_256);
     }
     shuffle_placement_close(&f.place);
 }
@@ -114,16 +111,14 @@ TEST(vnodes_need_not_be_a_power_of_two)
         for (uint64_t k = 0; k < 1000; k++) {
             uint64_t hash = hash_xxh3(bytes_of(&k, sizeof(k)));
 
-            assert_int_equal(
-                    shuffle_placement_vnode(&f.place, hash), hash % vnodes[i]);
+            assert_int_equal(shuffle_placement_vnode(&f.place, hash), hash % vnodes[i]);
         }
         shuffle_placement_close(&f.place);
     }
 }
 
 /* The same computation from the document alone, without the core's helpers. */
-static uint64_t rendezvous_again(
-        uint64_t vnode, const uint64_t *nodes, size_t count)
+static uint64_t rendezvous_again(uint64_t vnode, const uint64_t *nodes, size_t count)
 {
     uint64_t best_score = 0;
     uint64_t best_node = 0;
@@ -137,8 +132,7 @@ static uint64_t rendezvous_again(
             text[8 + b] = (uint8_t)(nodes[i] >> (8 * b));
         }
         score = hash_xxh3(bytes_of(text, sizeof(text)));
-        if (score > best_score ||
-                (score == best_score && nodes[i] > best_node)) {
+        if (score > best_score || (score == best_score && nodes[i] > best_node)) {
             best_score = score;
             best_node = nodes[i];
         }
@@ -148,8 +142,7 @@ static uint64_t rendezvous_again(
 
 TEST(each_vnode_belongs_to_the_largest_score)
 {
-    static const uint64_t nodes[] = {
-            3, 9, 77, UINT64_C(0xbe6903b5f625ab5a), UINT64_MAX};
+    static const uint64_t nodes[] = {3, 9, 77, UINT64_C(0xbe6903b5f625ab5a), UINT64_MAX};
     struct fixture f;
 
     place(&f, nodes, 5);

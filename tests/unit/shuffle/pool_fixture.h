@@ -59,19 +59,15 @@ static inline struct shuffle_pool *pool_of(struct net *net, int index)
     return &net->nodes[index].pool;
 }
 
-static inline int send_batch(
-        struct net *net, int from, uint64_t to, uint32_t vnode)
+static inline int send_batch(struct net *net, int from, uint64_t to, uint32_t vnode)
 {
-    return shuffle_pool_vnode_data(
-            pool_of(net, from), net->now_ms, to, vnode, batch(), NULL, NULL);
+    return shuffle_pool_vnode_data(pool_of(net, from), net->now_ms, to, vnode, batch(), NULL, NULL);
 }
 
 /* The body of VnodeData, from node 1. */
-static inline int send_body(
-        struct net *net, uint64_t to, struct bytes body, struct error *err)
+static inline int send_body(struct net *net, uint64_t to, struct bytes body, struct error *err)
 {
-    return shuffle_pool_vnode_data(
-            pool_of(net, 0), net->now_ms, to, 1, body, NULL, err);
+    return shuffle_pool_vnode_data(pool_of(net, 0), net->now_ms, to, 1, body, NULL, err);
 }
 
 static inline void send_barrier(struct net *net, int from, uint64_t to)
@@ -103,8 +99,7 @@ static inline uint32_t link_to_2(struct net *net)
 }
 
 /* The first node takes these actions after exactly that time, and none before. */
-static inline void expect_after(
-        struct net *net, uint64_t ms, const char *expected)
+static inline void expect_after(struct net *net, uint64_t ms, const char *expected)
 {
     net_advance(net, ms - 1);
     net_expect_log(net, 0, "");
@@ -112,8 +107,7 @@ static inline void expect_after(
     net_expect_log(net, 0, expected);
 }
 
-static inline void expect_closed_after(
-        struct net *net, const struct wire *wire, uint64_t ms)
+static inline void expect_closed_after(struct net *net, const struct wire *wire, uint64_t ms)
 {
     net_advance(net, ms - 1);
     assert_false(peer_is_closed(wire));
@@ -123,9 +117,8 @@ static inline void expect_closed_after(
 
 /* Hello 7 and a GREET from 7 to 9 as in docs/wire.md. */
 static const char hello_7[] = "00000009 04 0700000000000000";
-static const char greet_7_9[] =
-        "00000030 10 0100 0100 0700000000000000 00a8da769b010000 "
-        "0900000000000000 0000000000000000 0100 00010000 0477656674";
+static const char greet_7_9[] = "00000030 10 0100 0100 0700000000000000 00a8da769b010000 "
+                                "0900000000000000 0000000000000000 0100 00010000 0477656674";
 
 /* Node 7 connects, and is greeted. */
 static inline struct wire *weft_connects(struct net *net)
@@ -153,9 +146,7 @@ static inline void queue_block(struct net *net, int index, uint32_t link)
     block_grow(block, 64 * 1024);
     memset(block->memory + BLOCK_HEAD_BYTES, 0, 64 * 1024);
     block_frame(block, SHUFFLE_TAG_DATA);
-    assert_int_equal(
-            shuffle_pool_block(pool_of(net, index), net->now_ms, link, block),
-            0);
+    assert_int_equal(shuffle_pool_block(pool_of(net, index), net->now_ms, link, block), 0);
 }
 
 #define POOL_TEST(name) TEST_WITH(name, NULL, end)

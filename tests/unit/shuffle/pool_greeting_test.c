@@ -1,11 +1,10 @@
 /* Links between Weft nodes: docs/wire.md, "Greeting between Weft nodes", and keepalive. */
 #include "tests/unit/shuffle/pool_fixture.h"
 
-static void send_frame(
-        struct net *net, uint32_t link, uint8_t tag, const char *payload)
+static void send_frame(struct net *net, uint32_t link, uint8_t tag, const char *payload)
 {
-    assert_int_equal(shuffle_pool_frame(pool_of(net, 0), net->now_ms, link, tag,
-                             bytes_text(""), bytes_text(payload)),
+    assert_int_equal(shuffle_pool_frame(pool_of(net, 0), net->now_ms, link, tag, bytes_text(""),
+                             bytes_text(payload)),
             0);
 }
 
@@ -32,8 +31,7 @@ POOL_TEST(greet_is_answered_with_welcome)
 POOL_TEST(a_weft_connector_waits_for_welcome)
 {
     struct net *net = begin(1, false);
-    struct shuffle_peer_facts facts = {
-            .id = 3, .generation = 300, .speaks_weft = true};
+    struct shuffle_peer_facts facts = {.id = 3, .generation = 300, .speaks_weft = true};
     struct wire *wire;
 
     facts.address = net->fake_peer_address;
@@ -108,8 +106,7 @@ POOL_TEST(an_incompatible_greeting_is_closed_with_its_reason)
         peer_writes(net, wire, greetings[i].hex);
         assert_true(heard->size > FRAME_HEADER_BYTES);
         assert_int_equal(heard->bytes[4], SHUFFLE_TAG_CLOSE);
-        assert_int_equal(shuffle_reason_parse(
-                                 bytes_of(heard->bytes + 5, heard->size - 5)),
+        assert_int_equal(shuffle_reason_parse(bytes_of(heard->bytes + 5, heard->size - 5)),
                 greetings[i].reason);
         assert_true(heard->ended);
         stranger_ends(net, wire);
@@ -124,14 +121,12 @@ POOL_TEST(two_weft_nodes_greet_and_exchange_both_ways)
     uint32_t link = link_to_2(net);
 
     assert_int_not_equal(link, 0);
-    assert_int_equal(
-            shuffle_pool_frame(pool_of(net, 0), net->now_ms, link,
-                    SHUFFLE_TAG_OPEN, bytes_text("head"), bytes_text("body")),
+    assert_int_equal(shuffle_pool_frame(pool_of(net, 0), net->now_ms, link, SHUFFLE_TAG_OPEN,
+                             bytes_text("head"), bytes_text("body")),
             0);
     net_expect_log(net, 1, "up:1<weft 30:1:8");
-    assert_int_equal(shuffle_pool_frame(pool_of(net, 1), net->now_ms,
-                             net->nodes[1].last.link, SHUFFLE_TAG_GRANT,
-                             bytes_text(""), bytes_text("g")),
+    assert_int_equal(shuffle_pool_frame(pool_of(net, 1), net->now_ms, net->nodes[1].last.link,
+                             SHUFFLE_TAG_GRANT, bytes_text(""), bytes_text("g")),
             0);
     net_expect_log(net, 0, "up:2>weft 33:2:1");
 }
@@ -154,8 +149,8 @@ static void say_control(struct net *net, int index, uint64_t peer)
 {
     struct error err;
 
-    assert_int_equal(shuffle_pool_control(pool_of(net, index), net->now_ms,
-                             peer, SHUFFLE_CONTROL_ACK, bytes_text("{}"), &err),
+    assert_int_equal(shuffle_pool_control(pool_of(net, index), net->now_ms, peer,
+                             SHUFFLE_CONTROL_ACK, bytes_text("{}"), &err),
             0);
 }
 
@@ -190,13 +185,13 @@ POOL_TEST(control_for_an_unknown_peer_fails_at_once)
     struct net *net = begin(2, false);
     struct error err;
 
-    assert_int_equal(shuffle_pool_control(pool_of(net, 0), net->now_ms, 99,
-                             SHUFFLE_CONTROL_ACK, bytes_text("{}"), &err),
+    assert_int_equal(shuffle_pool_control(pool_of(net, 0), net->now_ms, 99, SHUFFLE_CONTROL_ACK,
+                             bytes_text("{}"), &err),
             ERR_NOT_FOUND);
     assert_string_equal(err.text, "node 99 is unknown, or is not a Weft node");
     /* Node 2 is LaminarDB's here. */
-    assert_int_equal(shuffle_pool_control(pool_of(net, 0), net->now_ms, 2,
-                             SHUFFLE_CONTROL_ACK, bytes_text("{}"), &err),
+    assert_int_equal(shuffle_pool_control(pool_of(net, 0), net->now_ms, 2, SHUFFLE_CONTROL_ACK,
+                             bytes_text("{}"), &err),
             ERR_NOT_FOUND);
 }
 
@@ -248,8 +243,7 @@ POOL_TEST(a_block_for_an_ended_link_stays_with_the_caller)
     struct block *block = block_new(&net->nodes[0].blocks, 10);
 
     assert_int_equal(
-            shuffle_pool_block(pool_of(net, 0), net->now_ms, 0x10000, block),
-            ERR_NOT_FOUND);
+            shuffle_pool_block(pool_of(net, 0), net->now_ms, 0x10000, block), ERR_NOT_FOUND);
     block_free(block);
 }
 
@@ -263,12 +257,12 @@ POOL_TEST(control_that_finds_no_room_ends_its_link)
 
     net_take_log(net, 0);
     for (int i = 0; i < 100 && code == 0; i++) {
-        code = shuffle_pool_frame(pool, net->now_ms, link, SHUFFLE_TAG_FAIL,
-                bytes_text(""), bytes_of(text, sizeof(text) - 1));
+        code = shuffle_pool_frame(pool, net->now_ms, link, SHUFFLE_TAG_FAIL, bytes_text(""),
+                bytes_of(text, sizeof(text) - 1));
     }
     assert_int_equal(code, ERR_FULL);
-    assert_int_equal(shuffle_pool_frame(pool, net->now_ms, link,
-                             SHUFFLE_TAG_FAIL, bytes_text(""), bytes_text("")),
+    assert_int_equal(shuffle_pool_frame(pool, net->now_ms, link, SHUFFLE_TAG_FAIL, bytes_text(""),
+                             bytes_text("")),
             ERR_NOT_FOUND);
     net_expect_log(net, 0, "down:2>busy");
 }
@@ -324,8 +318,7 @@ POOL_TEST(a_busy_older_link_delays_the_newer_for_a_limited_time)
 /* Node 1 with an outgoing Weft link to a simulated peer with id 3. */
 static struct wire *greet_stranger(struct net *net)
 {
-    struct shuffle_peer_facts facts = {
-            .id = 3, .generation = 300, .speaks_weft = true};
+    struct shuffle_peer_facts facts = {.id = 3, .generation = 300, .speaks_weft = true};
     struct wire *wire;
 
     facts.address = net->fake_peer_address;
@@ -376,8 +369,8 @@ POOL_TEST(ping_after_a_long_silence_has_its_full_time)
     struct wire *wire = greet_stranger(net);
 
     net_advance(net, 40000);
-    assert_int_equal(shuffle_pool_control(pool_of(net, 0), net->now_ms, 3,
-                             SHUFFLE_CONTROL_ASK_INFO, bytes_text("0"), NULL),
+    assert_int_equal(shuffle_pool_control(pool_of(net, 0), net->now_ms, 3, SHUFFLE_CONTROL_ASK_INFO,
+                             bytes_text("0"), NULL),
             0);
     net_advance(net, 27000);
     net_expect_log(net, 0, "");
@@ -463,8 +456,7 @@ POOL_TEST(output_without_progress_loses_the_link)
     static uint8_t body[300 * 1024];
 
     memcpy(body, "\xff\xff\xff\xff\x01\0\0\0", 8);
-    shuffle_pool_register(
-            pool_of(net, 0), net->now_ms, 3, &net->fake_peer_address);
+    shuffle_pool_register(pool_of(net, 0), net->now_ms, 3, &net->fake_peer_address);
     send_body(net, 3, bytes_of(body, sizeof(body)), NULL);
     net_advance(net, 20000);
     wire = peer_accepts(net);

@@ -88,8 +88,8 @@ static inline struct shuffle_pool_options net_options(uint64_t id)
     return options;
 }
 
-static inline struct shuffle_pool *net_add_with(struct net *net, int index,
-        struct shuffle_pool_options options, size_t budget_bytes)
+static inline struct shuffle_pool *net_add_with(
+        struct net *net, int index, struct shuffle_pool_options options, size_t budget_bytes)
 {
     struct net_node *node = &net->nodes[index];
 
@@ -114,13 +114,12 @@ static inline struct shuffle_pool *net_add_with(struct net *net, int index,
 /* Node `index` gets the id index + 1. */
 static inline struct shuffle_pool *net_add(struct net *net, int index)
 {
-    return net_add_with(net, index, net_options((uint64_t)index + 1),
-            (size_t)128 * 1024 * 1024);
+    return net_add_with(net, index, net_options((uint64_t)index + 1), (size_t)128 * 1024 * 1024);
 }
 
 /* A Hello in the middle of a connection, as LaminarDB may send it. */
-static inline int net_hello(struct shuffle_pool *pool, uint64_t now_ms,
-        uint64_t peer, uint64_t id, struct error *err)
+static inline int net_hello(
+        struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer, uint64_t id, struct error *err)
 {
     uint8_t payload[SHUFFLE_HELLO_BYTES];
     struct writer w = writer_of(payload, sizeof(payload));
@@ -131,9 +130,8 @@ static inline int net_hello(struct shuffle_pool *pool, uint64_t now_ms,
     return shuffle_pool_send(pool, now_ms, peer, &frame, err);
 }
 
-static inline void net_barrier(struct shuffle_pool *pool, uint64_t now_ms,
-        const uint64_t peers[], size_t peers_count,
-        const struct shuffle_wire_barrier *barrier)
+static inline void net_barrier(struct shuffle_pool *pool, uint64_t now_ms, const uint64_t peers[],
+        size_t peers_count, const struct shuffle_wire_barrier *barrier)
 {
     for (size_t i = 0; i < peers_count; i++) {
         shuffle_pool_barrier(pool, now_ms, peers[i], barrier);
@@ -169,13 +167,12 @@ static inline const char *net_take_log(struct net *net, int index)
 }
 
 /* The wire of a node's link, and the side; NULL after it has closed. */
-static inline struct wire *net_wire(
-        struct net *net, int index, uint32_t link, int *side)
+static inline struct wire *net_wire(struct net *net, int index, uint32_t link, int *side)
 {
     for (int i = 0; i < net->wires_count; i++) {
         for (*side = 0; *side < 2; (*side)++) {
-            if (net->wires[i].node[*side] == index &&
-                    net->wires[i].link[*side] == link && link != 0) {
+            if (net->wires[i].node[*side] == index && net->wires[i].link[*side] == link &&
+                    link != 0) {
                 return &net->wires[i];
             }
         }
@@ -183,8 +180,7 @@ static inline struct wire *net_wire(
     return NULL;
 }
 
-static inline struct wire *net_new_wire(
-        struct net *net, int from, uint32_t link, int to)
+static inline struct wire *net_new_wire(struct net *net, int from, uint32_t link, int to)
 {
     struct wire *wire = &net->wires[net->wires_count++];
 
@@ -209,8 +205,7 @@ static inline int net_listener(const struct net *net, const struct addr *at)
     return NO_LISTENER;
 }
 
-static inline void net_connect(
-        struct net *net, int index, const struct shuffle_pool_action *action)
+static inline void net_connect(struct net *net, int index, const struct shuffle_pool_action *action)
 {
     int to = net_listener(net, &action->address);
     struct wire *wire = net_new_wire(net, index, action->link, to);
@@ -220,18 +215,15 @@ static inline void net_connect(
         return;
     }
     if (to == NO_LISTENER ||
-            (to >= 0 &&
-                    shuffle_pool_accepted(&net->nodes[to].pool, net->now_ms,
-                            &net->nodes[index].address, &wire->link[1]) != 0)) {
-        shuffle_pool_connect_failed(
-                pool, net->now_ms, action->link, true, "connection refused");
+            (to >= 0 && shuffle_pool_accepted(&net->nodes[to].pool, net->now_ms,
+                                &net->nodes[index].address, &wire->link[1]) != 0)) {
+        shuffle_pool_connect_failed(pool, net->now_ms, action->link, true, "connection refused");
         return;
     }
     shuffle_pool_connected(pool, net->now_ms, action->link);
 }
 
-static inline void net_perform(
-        struct net *net, int index, const struct shuffle_pool_action *action)
+static inline void net_perform(struct net *net, int index, const struct shuffle_pool_action *action)
 {
     struct net_node *node = &net->nodes[index];
     int side;
@@ -259,23 +251,19 @@ static inline void net_perform(
     case SHUFFLE_POOL_RESOLVE:
         node->resolves++;
         if (!net->ignores_resolve) {
-            (void)shuffle_pool_peer(
-                    &node->pool, net->now_ms, &net->kv[action->peer]);
+            (void)shuffle_pool_peer(&node->pool, net->now_ms, &net->kv[action->peer]);
         }
         break;
     case SHUFFLE_POOL_UP:
-        net_log(net, index, "up:%" PRIu64 "%s%s", action->peer,
-                action->outgoing ? ">" : "<",
+        net_log(net, index, "up:%" PRIu64 "%s%s", action->peer, action->outgoing ? ">" : "<",
                 action->dialect == SHUFFLE_WEFT_DIALECT ? "weft" : "laminar");
         break;
     case SHUFFLE_POOL_DOWN:
-        net_log(net, index, "down:%" PRIu64 "%s%s", action->peer,
-                action->outgoing ? ">" : "<",
+        net_log(net, index, "down:%" PRIu64 "%s%s", action->peer, action->outgoing ? ">" : "<",
                 shuffle_reason_word(action->reason));
         break;
     case SHUFFLE_POOL_UNREACHABLE:
-        net_log(net, index, "unreachable:%" PRIu64 ":%d", action->peer,
-                action->code);
+        net_log(net, index, "unreachable:%" PRIu64 ":%d", action->peer, action->code);
         break;
     case SHUFFLE_POOL_FRAME:
     case SHUFFLE_POOL_LAMINAR:
@@ -283,18 +271,16 @@ static inline void net_perform(
         node->payload_bytes += action->payload.size;
         node->last = *action;
         if (node->frames < 200) {
-            net_log(net, index, "%02x:%" PRIu64 ":%zu", action->tag,
-                    action->peer, action->payload.size);
+            net_log(net, index, "%02x:%" PRIu64 ":%zu", action->tag, action->peer,
+                    action->payload.size);
         }
         break;
     case SHUFFLE_POOL_BARRIER_SENT:
-        net_log(net, index, "barrier:%" PRIu64 ":%d", action->peer,
-                action->code);
+        net_log(net, index, "barrier:%" PRIu64 ":%d", action->peer, action->code);
         break;
     case SHUFFLE_POOL_REFUSED:
         net_log(net, index, "refused:%s:%" PRIx64,
-                shuffle_drop_name((enum shuffle_drop)action->code),
-                action->key);
+                shuffle_drop_name((enum shuffle_drop)action->code), action->key);
         break;
     }
 }
@@ -336,8 +322,7 @@ static inline bool net_write(struct net *net, struct wire *wire, int side)
     struct pipe *pipe = &wire->pipe[side];
     size_t room = net->pipe_max - (pipe->size - pipe->taken);
     struct bytes pieces[16];
-    size_t count = shuffle_pool_output(
-            &node->pool, wire->link[side], pieces, 16, room);
+    size_t count = shuffle_pool_output(&node->pool, wire->link[side], pieces, 16, room);
     size_t bytes = 0;
 
     for (size_t i = 0; i < count; i++) {
@@ -369,8 +354,7 @@ static inline bool net_read(struct net *net, struct wire *wire, int side)
         assert_non_null(read);
         memcpy(read, pipe->bytes + pipe->taken, size);
         pipe->taken += size;
-        shuffle_pool_received(&node->pool, net->now_ms, wire->link[side],
-                bytes_of(read, size));
+        shuffle_pool_received(&node->pool, net->now_ms, wire->link[side], bytes_of(read, size));
         net_drain(net, wire->node[side]);
         free(read);
         return true;
@@ -512,8 +496,7 @@ static inline void net_close(struct net *net)
 }
 
 /* Runs until nothing moves, and expects these actions since the last call. */
-static inline void net_expect_log(
-        struct net *net, int index, const char *expected)
+static inline void net_expect_log(struct net *net, int index, const char *expected)
 {
     net_run(net);
     assert_string_equal(net_take_log(net, index), expected);
@@ -530,17 +513,14 @@ static inline void net_want(struct net *net, int index, uint64_t peer)
 
 /* Hello of node 3, and a Barrier as a LaminarDB peer would send it. */
 #define HELLO_3 "00000009 04 0300000000000000"
-#define BARRIER_HEX                                                            \
-    "00000019 02 1100000000000000 2a00000000000000 0100000000000000"
+#define BARRIER_HEX "00000019 02 1100000000000000 2a00000000000000 0100000000000000"
 
 /* A simulated peer connects to a node from that address. */
-static inline struct wire *peer_connects_from(
-        struct net *net, int index, struct addr from)
+static inline struct wire *peer_connects_from(struct net *net, int index, struct addr from)
 {
     struct wire *wire = net_new_wire(net, FAKE_PEER, 1, index);
 
-    if (shuffle_pool_accepted(&net->nodes[index].pool, net->now_ms, &from,
-                &wire->link[1]) != 0) {
+    if (shuffle_pool_accepted(&net->nodes[index].pool, net->now_ms, &from, &wire->link[1]) != 0) {
         wire->pipe[1].ended = true;
     }
     return wire;
@@ -567,16 +547,14 @@ static inline int stranger_side(const struct wire *wire)
     return wire->node[0] == FAKE_PEER ? 0 : 1;
 }
 
-static inline void stranger_says_bytes(
-        struct net *net, struct wire *wire, struct bytes bytes)
+static inline void stranger_says_bytes(struct net *net, struct wire *wire, struct bytes bytes)
 {
     pipe_write(&wire->pipe[stranger_side(wire)], bytes);
     net_run(net);
 }
 
 /* In hexadecimal digits; spaces are skipped. */
-static inline void peer_writes(
-        struct net *net, struct wire *wire, const char *hex)
+static inline void peer_writes(struct net *net, struct wire *wire, const char *hex)
 {
     uint8_t bytes[512];
 

@@ -19,8 +19,7 @@ POOL_TEST(an_unanswered_connect_ends_at_its_deadline)
 {
     struct net *net = begin(1, false);
 
-    shuffle_pool_register(
-            pool_of(net, 0), net->now_ms, 3, &net->silent_address);
+    shuffle_pool_register(pool_of(net, 0), net->now_ms, 3, &net->silent_address);
     send_barrier(net, 0, 3);
     expect_after(net, 3000, "unreachable:3:-3 barrier:3:-3");
     assert_int_equal(drops(net, 0, SHUFFLE_DROP_CONNECT), 1);
@@ -31,10 +30,8 @@ POOL_TEST(no_welcome_in_time_fails_the_attempt)
 {
     struct net *net = begin(1, false);
 
-    net->kv[3] = (struct shuffle_peer_facts){.id = 3,
-            .generation = 300,
-            .speaks_weft = true,
-            .address = net->fake_peer_address};
+    net->kv[3] = (struct shuffle_peer_facts){
+            .id = 3, .generation = 300, .speaks_weft = true, .address = net->fake_peer_address};
     net_report(net, 0, 3);
     shuffle_pool_want(pool_of(net, 0), net->now_ms, 3);
     expect_after(net, 3000, "unreachable:3:-3");
@@ -50,8 +47,7 @@ POOL_TEST(a_registered_address_is_tried_first_and_never_forgotten)
     send_batch(net, 0, 2, 1);
     net_expect_log(net, 1, "up:1<laminar 05:1:316");
     assert_int_equal(drops(net, 0, SHUFFLE_DROP_CONNECT), 1);
-    assert_true(addr_equal(
-            &pool_of(net, 0)->peers.items[0]->registered_addr, &elsewhere));
+    assert_true(addr_equal(&pool_of(net, 0)->peers.items[0]->registered_addr, &elsewhere));
 }
 
 POOL_TEST(while_wanted_a_peer_is_tried_again_with_growing_gaps)
@@ -70,8 +66,7 @@ POOL_TEST(while_wanted_a_peer_is_tried_again_with_growing_gaps)
     /* 100, 200, 400 … 6400 ms, each a quarter more or less. */
     assert_in_range(attempts, 6, 8);
     net_advance(net, 100000);
-    assert_in_range(
-            drops(net, 0, SHUFFLE_DROP_CONNECT), attempts, attempts + 1);
+    assert_in_range(drops(net, 0, SHUFFLE_DROP_CONNECT), attempts, attempts + 1);
 }
 
 POOL_TEST(in_back_off_a_message_fails_at_once_with_the_reason)
@@ -83,8 +78,7 @@ POOL_TEST(in_back_off_a_message_fails_at_once_with_the_reason)
     send_batch(net, 0, 2, 1);
     net_run(net);
     assert_int_equal(send_body(net, 2, batch(), &err), ERR_IO);
-    assert_string_equal(
-            err.text, "node 2 at 10.0.0.2:7742: connection refused");
+    assert_string_equal(err.text, "node 2 at 10.0.0.2:7742: connection refused");
     net->nodes[1].is_listening = true;
     net_advance(net, 200);
     assert_int_equal(send_batch(net, 0, 2, 1), 0);
@@ -175,12 +169,9 @@ POOL_TEST(wildcards_and_our_own_address_are_no_targets)
     struct addr own = net->nodes[0].address;
     struct addr wildcard = addr_ipv4(0, 0, 0, 0, 4000);
 
+    assert_int_equal(shuffle_pool_register(pool_of(net, 0), net->now_ms, 2, &own), ERR_INVALID);
     assert_int_equal(
-            shuffle_pool_register(pool_of(net, 0), net->now_ms, 2, &own),
-            ERR_INVALID);
-    assert_int_equal(
-            shuffle_pool_register(pool_of(net, 0), net->now_ms, 2, &wildcard),
-            ERR_INVALID);
+            shuffle_pool_register(pool_of(net, 0), net->now_ms, 2, &wildcard), ERR_INVALID);
     net->kv[2].address = wildcard;
     net_report(net, 0, 2);
     shuffle_pool_want(pool_of(net, 0), net->now_ms, 2);
@@ -226,8 +217,7 @@ static struct net *begin_limited(uint32_t links_max, uint32_t per_host_max)
 /* The peer's link is up, and from LaminarDB: it may be idle for any time. */
 static struct wire *laminar_connects(struct net *net, uint8_t host)
 {
-    struct wire *wire =
-            peer_connects_from(net, 0, addr_ipv4(10, 1, 1, host, 777));
+    struct wire *wire = peer_connects_from(net, 0, addr_ipv4(10, 1, 1, host, 777));
 
     if (!peer_is_closed(wire)) {
         peer_writes(net, wire, HELLO_3 BARRIER_HEX);
@@ -260,8 +250,7 @@ POOL_TEST(an_unfinished_handshake_gives_way_to_a_new_connection)
             struct net *net = begin_limited(8, 3);
 
             for (uint8_t i = 0; i < 8; i++) {
-                wires[i] = peer_connects_from(
-                        net, 0, addr_ipv4(10, 1, 1, i % hosts, 777));
+                wires[i] = peer_connects_from(net, 0, addr_ipv4(10, 1, 1, i % hosts, 777));
                 if (has_hello != 0) {
                     peer_writes(net, wires[i], hello_7);
                 }
@@ -308,8 +297,7 @@ POOL_TEST(long_frames_wait_for_memory_first_come_first_served)
         wires[i] = peer_connects(net, 0);
         peer_writes(net, wires[i], hello);
         /* 40 MiB of VnodeData: two of them fit into what 128 MiB leave. */
-        peer_writes(
-                net, wires[i], "02800005 05 2a000000 ffffffff 01000000 00 00");
+        peer_writes(net, wires[i], "02800005 05 2a000000 ffffffff 01000000 00 00");
     }
     assert_false(wires[1]->unread[1]);
     assert_true(wires[2]->unread[1]);
@@ -349,8 +337,7 @@ POOL_TEST(a_long_frame_that_cannot_even_wait_ends_its_connection)
 {
     struct net *net = begin_empty();
     struct shuffle_pool_options options = net_options(1);
-    static uint8_t read[128 << 10] = {
-            0x00, 0x80, 0x00, 0x05, SHUFFLE_TAG_VNODE_DATA};
+    static uint8_t read[128 << 10] = {0x00, 0x80, 0x00, 0x05, SHUFFLE_TAG_VNODE_DATA};
     struct wire *wires[4];
 
     options.reserve_bytes = 512 << 10;
@@ -367,8 +354,7 @@ POOL_TEST(a_long_frame_that_cannot_even_wait_ends_its_connection)
 POOL_TEST(unfinished_frames_take_no_memory_from_control)
 {
     struct net *net = begin_9();
-    static uint8_t read[40000] = {
-            0x00, 0x00, 0xff, 0x00, SHUFFLE_TAG_VNODE_DATA};
+    static uint8_t read[40000] = {0x00, 0x00, 0xff, 0x00, SHUFFLE_TAG_VNODE_DATA};
     struct wire *wire;
 
     for (int i = 0; i < 200; i++) {
@@ -489,8 +475,7 @@ POOL_TEST(every_reason_has_a_name_from_the_start)
 
         assert_non_null(name);
         for (int j = 0; j < i; j++) {
-            assert_string_not_equal(
-                    name, shuffle_drop_name((enum shuffle_drop)j));
+            assert_string_not_equal(name, shuffle_drop_name((enum shuffle_drop)j));
         }
     }
     for (int i = 0; i < SHUFFLE_REASON_OTHER; i++) {
@@ -505,8 +490,7 @@ POOL_TEST(every_reason_has_a_name_from_the_start)
 POOL_TEST(a_frame_can_be_rejected_by_its_reader)
 {
     static const struct {
-        void (*judge)(
-                struct shuffle_pool *pool, uint64_t now_ms, uint32_t number);
+        void (*judge)(struct shuffle_pool *pool, uint64_t now_ms, uint32_t number);
         enum shuffle_drop drop;
     } ROWS[] = {{shuffle_pool_reject, SHUFFLE_DROP_PLACE},
             {shuffle_pool_no_memory, SHUFFLE_DROP_MEMORY}};

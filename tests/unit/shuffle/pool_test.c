@@ -10,8 +10,7 @@ POOL_TEST(frames_cross_bit_for_bit_and_in_order)
 
     assert_int_equal(send_batch(net, 0, 2, 42), 0);
     send_barrier(net, 0, 2);
-    assert_int_equal(
-            net_hello(pool_of(net, 0), net->now_ms, 2, 0xDEADBEEF, NULL), 0);
+    assert_int_equal(net_hello(pool_of(net, 0), net->now_ms, 2, 0xDEADBEEF, NULL), 0);
     net_expect_log(net, 1, "up:1<laminar 05:1:316 02:1:24 04:1:8");
     pipe = &net->wires[0].pipe[0];
     assert_memory_equal(pipe->bytes,
@@ -46,8 +45,8 @@ POOL_TEST(the_text_of_close_comes_with_down)
     struct shuffle_pool_action action;
     bool was_told = false;
 
-    shuffle_pool_received(pool, net->now_ms, wire->link[1],
-            bytes_of("\0\0\0\x0d\xffleaving: bye", 17));
+    shuffle_pool_received(
+            pool, net->now_ms, wire->link[1], bytes_of("\0\0\0\x0d\xffleaving: bye", 17));
     while (shuffle_pool_next(pool, &action)) {
         if (action.type == SHUFFLE_POOL_DOWN) {
             assert_int_equal(action.reason, SHUFFLE_REASON_LEAVING);
@@ -69,34 +68,25 @@ struct malformed {
 
 static const struct malformed malformed_table[] = {
         {"zero length", "00000000", SHUFFLE_DROP_EMPTY, "invalid data"},
-        {"64 MiB and 1 announced", "04000002", SHUFFLE_DROP_TOO_LONG,
-                "invalid input"},
-        {"barrier of 23",
-                "00000018 02 1100000000000000 2a00000000000000 01000000000000",
+        {"64 MiB and 1 announced", "04000002", SHUFFLE_DROP_TOO_LONG, "invalid input"},
+        {"barrier of 23", "00000018 02 1100000000000000 2a00000000000000 01000000000000",
                 SHUFFLE_DROP_BARRIER, "invalid data"},
         {"barrier of 25",
                 "0000001a 02 1100000000000000 2a00000000000000 "
                 "010000000000000000",
                 SHUFFLE_DROP_BARRIER, "invalid data"},
-        {"barrier of 100000", "000186a1 02", SHUFFLE_DROP_BARRIER,
+        {"barrier of 100000", "000186a1 02", SHUFFLE_DROP_BARRIER, "invalid data"},
+        {"hello of 7", "00000008 04 01000000000000", SHUFFLE_DROP_HELLO, "invalid data"},
+        {"vnode data of 3", "00000004 05 000000", SHUFFLE_DROP_VNODE_DATA, "invalid data"},
+        {"vnode data without Arrow", "00000005 05 2a000000", SHUFFLE_DROP_ARROW, "invalid data"},
+        {"vnode data of junk", "0000000d 05 2a000000 ffffffff ffffff00", SHUFFLE_DROP_ARROW,
                 "invalid data"},
-        {"hello of 7", "00000008 04 01000000000000", SHUFFLE_DROP_HELLO,
+        {"Arrow that ends at once", "0000000d 05 2a000000 ffffffff 00000000", SHUFFLE_DROP_ARROW,
                 "invalid data"},
-        {"vnode data of 3", "00000004 05 000000", SHUFFLE_DROP_VNODE_DATA,
-                "invalid data"},
-        {"vnode data without Arrow", "00000005 05 2a000000", SHUFFLE_DROP_ARROW,
-                "invalid data"},
-        {"vnode data of junk", "0000000d 05 2a000000 ffffffff ffffff00",
-                SHUFFLE_DROP_ARROW, "invalid data"},
-        {"Arrow that ends at once", "0000000d 05 2a000000 ffffffff 00000000",
-                SHUFFLE_DROP_ARROW, "invalid data"},
-        {"close with broken UTF-8", "00000003 ff c328", SHUFFLE_DROP_CLOSE,
-                "invalid data"},
+        {"close with broken UTF-8", "00000003 ff c328", SHUFFLE_DROP_CLOSE, "invalid data"},
         {"unknown tag", "00000001 7f", SHUFFLE_DROP_TAG, "invalid data"},
-        {"the reserved tag 01", "00000001 01", SHUFFLE_DROP_TAG,
-                "invalid data"},
-        {"the reserved tag 03", "00000009 03 0000000000000000",
-                SHUFFLE_DROP_TAG, "invalid data"},
+        {"the reserved tag 01", "00000001 01", SHUFFLE_DROP_TAG, "invalid data"},
+        {"the reserved tag 03", "00000009 03 0000000000000000", SHUFFLE_DROP_TAG, "invalid data"},
         {"a Weft frame without greeting",
                 "0000000d 35 0100000002000000000000"
                 "00",
@@ -125,8 +115,7 @@ static void expect_malformed(const struct malformed *row, bool is_behind_data)
 
 POOL_TEST(malformed_frames_end_the_link_with_their_class)
 {
-    for (size_t i = 0; i < sizeof(malformed_table) / sizeof(malformed_table[0]);
-            i++) {
+    for (size_t i = 0; i < sizeof(malformed_table) / sizeof(malformed_table[0]); i++) {
         expect_malformed(&malformed_table[i], false);
         expect_malformed(&malformed_table[i], true);
     }
@@ -140,17 +129,15 @@ struct collected {
 
 static void collect(struct collected *c, const struct frame *frame)
 {
-    assert_true(c->size + FRAME_HEADER_BYTES + frame->payload.size <=
-                sizeof(c->bytes));
+    assert_true(c->size + FRAME_HEADER_BYTES + frame->payload.size <= sizeof(c->bytes));
     frame_put_header(c->bytes + c->size, frame->tag, frame->payload.size);
-    memcpy(c->bytes + c->size + FRAME_HEADER_BYTES, frame->payload.data,
-            frame->payload.size);
+    memcpy(c->bytes + c->size + FRAME_HEADER_BYTES, frame->payload.data, frame->payload.size);
     c->size += FRAME_HEADER_BYTES + frame->payload.size;
 }
 
 /* One read, in memory of its exact size. */
-static void read_and_collect(struct net *net, const struct wire *wire,
-        struct bytes bytes, struct collected *c)
+static void read_and_collect(
+        struct net *net, const struct wire *wire, struct bytes bytes, struct collected *c)
 {
     struct shuffle_pool *pool = pool_of(net, 0);
     uint8_t *read = malloc(bytes.size + 1);
@@ -158,8 +145,7 @@ static void read_and_collect(struct net *net, const struct wire *wire,
 
     assert_non_null(read);
     memcpy(read + 1, bytes.data, bytes.size);
-    shuffle_pool_received(
-            pool, net->now_ms, wire->link[1], bytes_of(read + 1, bytes.size));
+    shuffle_pool_received(pool, net->now_ms, wire->link[1], bytes_of(read + 1, bytes.size));
     while (shuffle_pool_next(pool, &action)) {
         if (action.type == SHUFFLE_POOL_LAMINAR) {
             assert_int_equal(action.peer, 3);
@@ -185,8 +171,8 @@ static struct bytes write_small_frames(struct net *net)
         uint8_t body[8 + 312] = "\xff\xff\xff\xff\x01";
 
         memset(body + 8, (int)i, sizes[i]);
-        assert_int_equal(shuffle_pool_vnode_data(pool, net->now_ms, 2, i,
-                                 bytes_of(body, 8 + sizes[i]), NULL, NULL),
+        assert_int_equal(shuffle_pool_vnode_data(
+                                 pool, net->now_ms, 2, i, bytes_of(body, 8 + sizes[i]), NULL, NULL),
                 0);
         if (i == 3) {
             send_barrier(net, 0, 2);
@@ -212,8 +198,7 @@ POOL_TEST(small_frames_cut_at_every_byte_arrive_as_they_were)
 
         net = begin(1, false);
         wire = peer_connects(net, 0);
-        peer_writes(
-                net, wire, HELLO_3 "0000000e 05 2a000000 ffffffff 01000000 00");
+        peer_writes(net, wire, HELLO_3 "0000000e 05 2a000000 ffffffff 01000000 00");
         read_and_collect(net, wire, bytes_of(sent, cut), &got);
         read_and_collect(net, wire, bytes_of(sent + cut, size - cut), &got);
         assert_int_equal(got.size, size);
@@ -223,11 +208,10 @@ POOL_TEST(small_frames_cut_at_every_byte_arrive_as_they_were)
 
 POOL_TEST(a_frame_cut_at_every_byte_is_an_unexpected_end)
 {
-    static const char session[] =
-            "\0\0\0\x09\x04\x03\0\0\0\0\0\0\0"
-            "\0\0\0\x19\x02\x11\0\0\0\0\0\0\0\x2a\0\0\0\0\0\0\0\x01\0\0\0\0\0"
-            "\0\0"
-            "\0\0\0\x09\xffgraceful";
+    static const char session[] = "\0\0\0\x09\x04\x03\0\0\0\0\0\0\0"
+                                  "\0\0\0\x19\x02\x11\0\0\0\0\0\0\0\x2a\0\0\0\0\0\0\0\x01\0\0\0\0\0"
+                                  "\0\0"
+                                  "\0\0\0\x09\xffgraceful";
 
     assert_int_equal(sizeof(session) - 1, 55);
     for (size_t cut = 0; cut < 55; cut++) {
@@ -257,8 +241,7 @@ POOL_TEST(exactly_64_mib_is_sent_and_taken_and_one_more_is_not)
 
     assert_non_null(body);
     memcpy(body, "\xff\xff\xff\xff\x01\0\0\0", 8);
-    assert_int_equal(
-            send_body(net, 2, bytes_of(body, size + 1), &err), ERR_INVALID);
+    assert_int_equal(send_body(net, 2, bytes_of(body, size + 1), &err), ERR_INVALID);
     net_run(net);
     assert_int_equal(net->wires_count, 0);
     assert_int_equal(send_body(net, 2, bytes_of(body, size), &err), 0);
@@ -280,12 +263,12 @@ POOL_TEST(a_block_is_sent_without_a_copy_or_left_unchanged)
     memset(block_end(own), 0, size);
     memcpy(block_end(own), "\xff\xff\xff\xff\x01\0\0\0", 8);
     block_grow(own, size);
-    assert_int_equal(shuffle_pool_vnode_data(pool_of(net, 0), net->now_ms, 99,
-                             1, block_bytes(own), own, &err),
+    assert_int_equal(shuffle_pool_vnode_data(
+                             pool_of(net, 0), net->now_ms, 99, 1, block_bytes(own), own, &err),
             ERR_NOT_FOUND);
     assert_int_equal(own->size, size);
-    assert_int_equal(shuffle_pool_vnode_data(pool_of(net, 0), net->now_ms, 2, 1,
-                             block_bytes(own), own, &err),
+    assert_int_equal(shuffle_pool_vnode_data(
+                             pool_of(net, 0), net->now_ms, 2, 1, block_bytes(own), own, &err),
             0);
     net_expect_log(net, 1, "up:1<laminar 05:1:3145732");
     assert_int_equal(node->budget.used_bytes, 16 << 20);
@@ -348,8 +331,7 @@ POOL_TEST(next_is_receive_and_drain_available_in_one)
         memcpy(read + 13 * i, "\0\0\0\x09\x04\0\0\0\0\0\0\0\0", 13);
         read[13 * i + 5] = i;
     }
-    shuffle_pool_received(
-            pool, net->now_ms, wire->link[1], bytes_of(read, sizeof(read)));
+    shuffle_pool_received(pool, net->now_ms, wire->link[1], bytes_of(read, sizeof(read)));
     for (uint8_t i = 0; i < 3; i++) {
         assert_true(shuffle_pool_next(pool, &action));
         assert_int_equal(action.type, SHUFFLE_POOL_LAMINAR);
@@ -418,9 +400,7 @@ POOL_TEST(a_peer_that_went_away_is_reached_again_at_its_new_address)
     net_add(net, 1);
     net->nodes[1].address = address;
     net->kv[2].address = (struct addr){.family = ADDR_NONE};
-    assert_int_equal(
-            shuffle_pool_register(pool_of(net, 0), net->now_ms, 2, &address),
-            0);
+    assert_int_equal(shuffle_pool_register(pool_of(net, 0), net->now_ms, 2, &address), 0);
     assert_int_equal(send_batch(net, 0, 2, 7), 0);
     net_expect_log(net, 1, "up:1<laminar 05:1:316");
     assert_int_equal(pool_of(net, 0)->links_count, 1);
@@ -436,8 +416,7 @@ POOL_TEST(both_directions_use_two_connections)
     send_batch(net, 0, 2, 2);
     net_hello(pool_of(net, 1), net->now_ms, 1, 2, NULL);
     send_batch(net, 0, 2, 3);
-    net_expect_log(
-            net, 1, "up:1>laminar up:1<laminar 05:1:316 05:1:316 05:1:316");
+    net_expect_log(net, 1, "up:1>laminar up:1<laminar 05:1:316 05:1:316 05:1:316");
     net_expect_log(net, 0, "up:2>laminar up:2<laminar 04:2:8");
 }
 
@@ -455,11 +434,9 @@ POOL_TEST(a_barrier_fans_out_and_a_tracker_fires)
         net_expect_log(net, i, "up:1<laminar 02:1:24");
         shuffle_tracker_init(&tracker, 2);
         assert_int_equal(
-                shuffle_tracker_observe(&tracker, 0, &barrier, &aligned),
-                SHUFFLE_TRACKER_WAITING);
+                shuffle_tracker_observe(&tracker, 0, &barrier, &aligned), SHUFFLE_TRACKER_WAITING);
         assert_int_equal(
-                shuffle_tracker_observe(&tracker, 1, &barrier, &aligned),
-                SHUFFLE_TRACKER_ALIGNED);
+                shuffle_tracker_observe(&tracker, 1, &barrier, &aligned), SHUFFLE_TRACKER_ALIGNED);
     }
 }
 
@@ -494,8 +471,7 @@ POOL_TEST(a_stuck_consumer_bounds_memory_and_harms_nobody_else)
     memcpy(body, "\xff\xff\xff\xff\x01\0\0\0", 8);
     shuffle_pool_pause_laminar(pool_of(net, 1), net->now_ms, true);
     for (int i = 0; i < 1000; i++) {
-        refused += send_body(net, 2, bytes_of(body, sizeof(body)), NULL) ==
-                   ERR_FULL;
+        refused += send_body(net, 2, bytes_of(body, sizeof(body)), NULL) == ERR_FULL;
         net_run(net);
     }
     assert_true(refused > 0);
@@ -518,8 +494,7 @@ POOL_TEST(a_queue_holds_512_kib)
 
     for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
         struct net *net = begin(2, false);
-        size_t frame_bytes =
-                FRAME_HEADER_BYTES + SHUFFLE_VNODE_HEAD_BYTES + sizes[i];
+        size_t frame_bytes = FRAME_HEADER_BYTES + SHUFFLE_VNODE_HEAD_BYTES + sizes[i];
         uint64_t sent = 0;
 
         for (uint64_t full = 1; full <= 2; full++) {
@@ -545,9 +520,8 @@ POOL_TEST(many_sources_open_streams_behind_a_full_queue)
     while (send_body(net, 2, bytes_of(body, sizeof(body)), NULL) == 0) {
     }
     for (int i = 0; i < 36; i++) {
-        assert_int_equal(
-                shuffle_pool_frame(pool, net->now_ms, link, SHUFFLE_TAG_OPEN,
-                        bytes_text(""), bytes_of(body, sizeof(body))),
+        assert_int_equal(shuffle_pool_frame(pool, net->now_ms, link, SHUFFLE_TAG_OPEN,
+                                 bytes_text(""), bytes_of(body, sizeof(body))),
                 0);
     }
 }
@@ -634,9 +608,8 @@ POOL_TEST(two_first_sends_share_one_connection)
         send_batch(net, 0, 2, 2);
         net_want(net, 0, 2);
         assert_int_equal(net->wires_count, 1);
-        net_expect_log(net, 1,
-                weft ? "up:1<weft 05:1:316 05:1:316"
-                     : "up:1<laminar 05:1:316 05:1:316");
+        net_expect_log(
+                net, 1, weft ? "up:1<weft 05:1:316 05:1:316" : "up:1<laminar 05:1:316 05:1:316");
     }
 }
 
@@ -658,15 +631,13 @@ POOL_TEST(a_laminar_acceptor_gets_its_frames_and_nothing_else)
     struct net *net = begin(1, false);
     struct wire *wire;
 
-    shuffle_pool_register(
-            pool_of(net, 0), net->now_ms, 3, &net->fake_peer_address);
+    shuffle_pool_register(pool_of(net, 0), net->now_ms, 3, &net->fake_peer_address);
     send_barrier(net, 0, 3);
     net_run(net);
     net_advance(net, 100000);
     wire = peer_accepts(net);
-    assert_int_equal(
-            shuffle_pool_frame(pool_of(net, 0), net->now_ms, wire->link[0],
-                    SHUFFLE_TAG_CONTROL, bytes_text("\x01"), bytes_text("{}")),
+    assert_int_equal(shuffle_pool_frame(pool_of(net, 0), net->now_ms, wire->link[0],
+                             SHUFFLE_TAG_CONTROL, bytes_text("\x01"), bytes_text("{}")),
             ERR_NOT_FOUND);
     shuffle_pool_stream_open(pool_of(net, 0), net->now_ms, wire->link[0], true);
     net_advance(net, 100000);

@@ -2,19 +2,15 @@
 #include "shuffle/state/positions.h"
 #include "tests/cmocka.h"
 
-static bool add(
-        struct shuffle_positions *positions, uint64_t records, uint64_t routed)
+static bool add(struct shuffle_positions *positions, uint64_t records, uint64_t routed)
 {
     return shuffle_positions_add(positions,
-            &(struct shuffle_wire_position){
-                    records, bytes_of(&records, sizeof(records))},
-            routed);
+            &(struct shuffle_wire_position){records, bytes_of(&records, sizeof(records))}, routed);
 }
 
 static uint64_t found(const struct shuffle_positions *positions, uint64_t cut)
 {
-    const struct shuffle_position *position =
-            shuffle_positions_find(positions, cut);
+    const struct shuffle_position *position = shuffle_positions_find(positions, cut);
 
     assert_non_null(position);
     assert_memory_equal(position->data, &position->records, position->size);
@@ -60,8 +56,8 @@ TEST(empty_or_receding_position_is_rejected)
 {
     struct shuffle_positions positions = {.count = 0};
 
-    assert_false(shuffle_positions_add(
-            &positions, &(struct shuffle_wire_position){.records = 1}, 0));
+    assert_false(
+            shuffle_positions_add(&positions, &(struct shuffle_wire_position){.records = 1}, 0));
     assert_true(add(&positions, 10, 0));
     assert_false(add(&positions, 9, 0));
 }

@@ -29,22 +29,18 @@ static void turn(struct fixture *f, uint64_t now_ms)
     shuffle_streams_check(&f->st);
 }
 
-static void attach(
-        struct fixture *f, uint32_t client, uint8_t role, const char *stage)
+static void attach(struct fixture *f, uint32_t client, uint8_t role, const char *stage)
 {
-    const struct shuffle_wire_attach attach = {.role = role,
-            .format = SHUFFLE_FORMAT_WHOLE,
-            .stage = bytes_text(stage)};
+    const struct shuffle_wire_attach attach = {
+            .role = role, .format = SHUFFLE_FORMAT_WHOLE, .stage = bytes_text(stage)};
 
     shuffle_streams_attach(&f->st, 0, client, &attach);
 }
 
-static void put(struct fixture *f, uint32_t client, uint8_t tag,
-        const struct writer *payload)
+static void put(struct fixture *f, uint32_t client, uint8_t tag, const struct writer *payload)
 {
     assert_false(payload->failed);
-    assert_true(shuffle_streams_client(
-            &f->st, 0, client, tag, writer_bytes(payload), NULL));
+    assert_true(shuffle_streams_client(&f->st, 0, client, tag, writer_bytes(payload), NULL));
 }
 
 static void grant(struct fixture *f, uint64_t taken)
@@ -52,8 +48,8 @@ static void grant(struct fixture *f, uint64_t taken)
     uint8_t bytes[64];
     struct writer w = writer_of(bytes, sizeof(bytes));
 
-    shuffle_wire_encode(&w, SHUFFLE_TAG_GRANT,
-            &(struct shuffle_wire_grant){.taken = taken, .limit = 1 << 20});
+    shuffle_wire_encode(
+            &w, SHUFFLE_TAG_GRANT, &(struct shuffle_wire_grant){.taken = taken, .limit = 1 << 20});
     put(f, SINK, SHUFFLE_TAG_GRANT, &w);
 }
 

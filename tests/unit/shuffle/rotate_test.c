@@ -23,8 +23,8 @@ struct fixture {
 static void set_member(struct fixture *f, uint64_t id)
 {
     const struct shuffle_member_sink sink = {bytes_text("words"), 1, false};
-    const struct shuffle_member_placement place = {bytes_text("words"),
-            {.epoch = 5, .packed = bytes_of(f->sinks, sizeof(f->sinks))}};
+    const struct shuffle_member_placement place = {
+            bytes_text("words"), {.epoch = 5, .packed = bytes_of(f->sinks, sizeof(f->sinks))}};
     const struct shuffle_member member = {.id = id,
             .generation = 1000,
             .live = true,
@@ -73,13 +73,11 @@ static int end(void **context)
     return 0;
 }
 
-static size_t look_for(
-        const struct fixture *f, uint64_t left_out, uint64_t *due)
+static size_t look_for(const struct fixture *f, uint64_t left_out, uint64_t *due)
 {
     const struct shuffle_excluded without = {&left_out, 1, false};
     struct bytes stages[2];
-    size_t count =
-            shuffle_rotate_stale_stages(&f->st, &without, stages, 2, due);
+    size_t count = shuffle_rotate_stale_stages(&f->st, &without, stages, 2, due);
 
     assert_true(count == 0 || bytes_equal_text(stages[0], "words"));
     return count;

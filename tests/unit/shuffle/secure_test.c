@@ -23,8 +23,7 @@ static void add(int index, const char *cluster, const char *keys, bool insecure)
     options.keys = &rings[index];
     options.is_insecure = insecure;
     (void)net_add_with(&fixture, index, options, (size_t)128 << 20);
-    fixture.kv[index + 1].key =
-            rings[index].count > 0 ? rings[index].keys[0].id : 0;
+    fixture.kv[index + 1].key = rings[index].count > 0 ? rings[index].keys[0].id : 0;
 }
 
 static struct net *begin(const char *keys_1, const char *keys_2)
@@ -65,9 +64,8 @@ TEST(two_nodes_with_a_key_greet_and_exchange_frames)
     shuffle_pool_want(&net->nodes[0].pool, net->now_ms, 2);
     net_expect_log(net, 0, "up:2>weft");
     net_expect_log(net, 1, "up:1<weft");
-    assert_int_equal(
-            shuffle_pool_control(&net->nodes[0].pool, net->now_ms, 2,
-                    SHUFFLE_CONTROL_REQUEST, bytes_text("secret"), NULL),
+    assert_int_equal(shuffle_pool_control(&net->nodes[0].pool, net->now_ms, 2,
+                             SHUFFLE_CONTROL_REQUEST, bytes_text("secret"), NULL),
             0);
     net_expect_log(net, 1, "20:1:7");
     assert_false(contains(&net->wires[0].pipe[0], bytes_text("secret")));
@@ -78,8 +76,8 @@ TEST(two_nodes_with_a_key_greet_and_exchange_frames)
 /* Frames of all sizes, in reads and writes of all sizes. */
 TEST(frames_of_every_size_arrive_whole)
 {
-    static const size_t sizes[] = {9, 10, 64, 2000, 2049, 32768, 65000, 65535,
-            65536, 70000, 262144, 1000000, 30000000};
+    static const size_t sizes[] = {
+            9, 10, 64, 2000, 2049, 32768, 65000, 65535, 65536, 70000, 262144, 1000000, 30000000};
     struct net *net = begin(KEY_A, KEY_A);
     uint8_t *data = calloc(1, sizes[12]);
     struct prng chance;
@@ -93,9 +91,8 @@ TEST(frames_of_every_size_arrive_whole)
 
         net->pipe_max = 1 + prng_below(&chance, 300000);
         net->pipe_max = net->pipe_max < 50 ? 5000 : net->pipe_max;
-        assert_int_equal(
-                shuffle_pool_vnode_data(&net->nodes[0].pool, net->now_ms, 2, 7,
-                        bytes_of(data, size), NULL, NULL),
+        assert_int_equal(shuffle_pool_vnode_data(&net->nodes[0].pool, net->now_ms, 2, 7,
+                                 bytes_of(data, size), NULL, NULL),
                 0);
         net_run(net);
         assert_int_equal(net->nodes[1].payload_bytes - before, size + 4);
@@ -105,8 +102,7 @@ TEST(frames_of_every_size_arrive_whole)
 }
 
 /* The node reports each refused connection, with the fingerprint of its key. */
-static void expect_refused(
-        int index, const char *why, const struct keyring *ring)
+static void expect_refused(int index, const char *why, const struct keyring *ring)
 {
     char expected[80];
     const char *log = net_take_log(&fixture, index);
@@ -163,8 +159,8 @@ TEST(a_plain_connection_is_refused_unless_insecure)
         }
         shuffle_pool_want(&fixture.nodes[0].pool, fixture.now_ms, 2);
         net_run(&fixture);
-        assert_string_equal(net_take_log(&fixture, 0),
-                insecure != 0 ? "up:2>weft" : "unreachable:2:-3");
+        assert_string_equal(
+                net_take_log(&fixture, 0), insecure != 0 ? "up:2>weft" : "unreachable:2:-3");
         end();
     }
 }
@@ -178,17 +174,15 @@ TEST(a_changed_byte_ends_the_connection)
 
         shuffle_pool_want(&net->nodes[0].pool, net->now_ms, 2);
         net_run(net);
-        assert_int_equal(
-                shuffle_pool_vnode_data(&net->nodes[0].pool, net->now_ms, 2, 7,
-                        bytes_of("0123456789", 10), NULL, NULL),
+        assert_int_equal(shuffle_pool_vnode_data(&net->nodes[0].pool, net->now_ms, 2, 7,
+                                 bytes_of("0123456789", 10), NULL, NULL),
                 0);
         net_drain(net, 0);
         assert_true(net_write(net, &net->wires[0], 0));
         pipe = &net->wires[0].pipe[0];
         pipe->bytes[pipe->taken + at % (pipe->size - pipe->taken)] ^= 0x10;
         net_advance(net, 15000);
-        failures = dropped(1, SHUFFLE_DROP_FORGED) +
-                   dropped(1, SHUFFLE_DROP_UNFINISHED);
+        failures = dropped(1, SHUFFLE_DROP_FORGED) + dropped(1, SHUFFLE_DROP_UNFINISHED);
         assert_int_equal(failures, 1);
         assert_int_equal(net->nodes[1].frames, 0);
         end();

@@ -3,8 +3,8 @@
 
 /* An outbox with only the fields that are read: frames queued, and those of the
  * block being written. */
-static void note(struct shuffle_sent *sent, uint64_t bytes, uint64_t frames,
-        uint64_t queued, uint32_t in_front)
+static void note(struct shuffle_sent *sent, uint64_t bytes, uint64_t frames, uint64_t queued,
+        uint32_t in_front)
 {
     struct block *front = calloc(1, sizeof(*front));
     struct outbox out = {.queued_frames = queued};

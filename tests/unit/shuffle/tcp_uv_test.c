@@ -49,14 +49,12 @@ static void arm(struct end *end);
 
 static void resolve(struct end *end, uint64_t peer)
 {
-    struct shuffle_peer_facts facts = {
-            .id = peer, .generation = 1, .address = end->known};
+    struct shuffle_peer_facts facts = {.id = peer, .generation = 1, .address = end->known};
 
     (void)shuffle_pool_peer(&end->pool, uv_now(end->loop), &facts);
 }
 
-static void take_payload(
-        struct end *end, const struct shuffle_pool_action *action)
+static void take_payload(struct end *end, const struct shuffle_pool_action *action)
 {
     end->frames++;
     end->payload_bytes += action->payload.size;
@@ -139,10 +137,8 @@ static void arm(struct end *end)
     uint64_t deadline_ms = end->pool.deadline_ms;
     uint64_t now = uv_now(end->loop);
 
-    if (deadline_ms != UINT64_MAX &&
-            !uv_is_closing((uv_handle_t *)&end->timer)) {
-        (void)uv_timer_start(&end->timer, on_timer,
-                deadline_ms > now ? deadline_ms - now : 0, 0);
+    if (deadline_ms != UINT64_MAX && !uv_is_closing((uv_handle_t *)&end->timer)) {
+        (void)uv_timer_start(&end->timer, on_timer, deadline_ms > now ? deadline_ms - now : 0, 0);
     }
 }
 
@@ -233,8 +229,8 @@ static void run_until(const uint64_t *counter, uint64_t value)
 
 static void register_with(int from, int to)
 {
-    assert_int_equal(shuffle_pool_register(&ends[from].pool, uv_now(&loop),
-                             (uint64_t)to + 1, &ends[to].bound),
+    assert_int_equal(shuffle_pool_register(
+                             &ends[from].pool, uv_now(&loop), (uint64_t)to + 1, &ends[to].bound),
             0);
 }
 
@@ -247,8 +243,8 @@ static int send_data(int from, int to, size_t size, uint8_t mark)
     memcpy(body, "\xff\xff\xff\xff\x01\0\0\0", 8);
     body[8] = mark;
     body[size - 1] = mark;
-    code = shuffle_pool_vnode_data(&ends[from].pool, uv_now(&loop),
-            (uint64_t)to + 1, 1, bytes_of(body, size), NULL, NULL);
+    code = shuffle_pool_vnode_data(
+            &ends[from].pool, uv_now(&loop), (uint64_t)to + 1, 1, bytes_of(body, size), NULL, NULL);
     drain(&ends[from]);
     return code;
 }
@@ -408,9 +404,7 @@ TEST(an_accepted_connection_delays_its_acks)
     register_with(0, 1);
     send_data(0, 1, 100, 7);
     run_until(&ends[1].frames, 1);
-    assert_int_equal(getsockopt(accepted_by(1), IPPROTO_TCP, TCP_QUICKACK,
-                             &is_quick, &size),
-            0);
+    assert_int_equal(getsockopt(accepted_by(1), IPPROTO_TCP, TCP_QUICKACK, &is_quick, &size), 0);
     assert_int_equal(is_quick, 0);
     close_end(0);
     close_end(1);
@@ -471,11 +465,9 @@ static int listen_as_peer(void)
     assert_int_equal(bind(listener, (struct sockaddr *)&address, size), 0);
     assert_int_equal(listen(listener, 1), 0);
     size = sizeof(address);
-    assert_int_equal(
-            getsockname(listener, (struct sockaddr *)&address, &size), 0);
+    assert_int_equal(getsockname(listener, (struct sockaddr *)&address, &size), 0);
     assert_true(addr_posix_from_sockaddr((struct sockaddr *)&address, &at));
-    assert_int_equal(
-            shuffle_pool_register(&ends[0].pool, uv_now(&loop), 2, &at), 0);
+    assert_int_equal(shuffle_pool_register(&ends[0].pool, uv_now(&loop), 2, &at), 0);
     return listener;
 }
 
@@ -618,8 +610,7 @@ TEST(a_port_in_use_gives_a_clear_error)
 
     open_end(0);
     shuffle_tcp_init(&other, &loop, &ends[0].pool);
-    assert_int_equal(
-            shuffle_tcp_listen(&other, &ends[0].bound, &bound, &err), ERR_IO);
+    assert_int_equal(shuffle_tcp_listen(&other, &ends[0].bound, &bound, &err), ERR_IO);
     (void)snprintf(expected, sizeof(expected),
             "cannot listen on TCP 127.0.0.1:%u: Address already in use; stop "
             "the program that uses this port, or set another port",

@@ -18,14 +18,14 @@ static size_t from_hex(const char *hex, uint8_t out[static BUFFER_BYTES])
 }
 
 #define GENERATION UINT64_C(1767225600000)
-#define TEXT(text)                                                             \
-    {                                                                          \
-        (const uint8_t *)(text), sizeof(text) - 1                              \
+#define TEXT(text)                                                                                 \
+    {                                                                                              \
+        (const uint8_t *)(text), sizeof(text) - 1                                                  \
     }
 /* Sink 1 of node 9. */
-#define SINK_9                                                                 \
-    TEXT("\x09\0\0\0\0\0\0\0"                                                  \
-         "\0\xa8\xda\x76\x9b\x01\0\0"                                          \
+#define SINK_9                                                                                     \
+    TEXT("\x09\0\0\0\0\0\0\0"                                                                      \
+         "\0\xa8\xda\x76\x9b\x01\0\0"                                                              \
          "\x01\0\0\0\0\0\0\0")
 
 enum tail {
@@ -49,40 +49,34 @@ static const struct golden goldens[] = {
                 "00000030 10 0100 0100 0700000000000000 00a8da769b010000 "
                 "0900000000000000 0000000000000000 0100 00010000 0477656674",
                 FRAME(greet, .version = 1, .highest_version = 1, .own_id = 7,
-                        .own_generation = GENERATION, .peer_id = 9,
-                        .hash = SHUFFLE_HASH_XXH3, .vnodes = 256,
-                        .cluster = TEXT("weft")),
+                        .own_generation = GENERATION, .peer_id = 9, .hash = SHUFFLE_HASH_XXH3,
+                        .vnodes = 256, .cluster = TEXT("weft")),
                 47, TAIL_EXACT},
         {"OPEN",
                 "0000004a 30 01000000 0700000000000000 00a8da769b010000 "
                 "01000000 0900000000000000 01 05776f726473 0000000000000000 "
                 "0100 0900000000000000 00a8da769b010000 0100000000000000",
-                FRAME(open, .stream = 1, .source = {7, GENERATION, 1},
-                        .placement_id = 9, .format = SHUFFLE_FORMAT_WHOLE,
-                        .stage = TEXT("words"), .sinks = {0, SINK_9}),
+                FRAME(open, .stream = 1, .source = {7, GENERATION, 1}, .placement_id = 9,
+                        .format = SHUFFLE_FORMAT_WHOLE, .stage = TEXT("words"),
+                        .sinks = {0, SINK_9}),
                 73, TAIL_EXACT},
         {"OPENED", "00000016 31 01000000 00 0000000000000000 0000040000000000",
-                FRAME(opened, .stream = 1, .code = SHUFFLE_OPENED_OK,
-                        .limit = 256 << 10),
-                21, TAIL_EXACT},
+                FRAME(opened, .stream = 1, .code = SHUFFLE_OPENED_OK, .limit = 256 << 10), 21,
+                TAIL_EXACT},
         {"OPENED with the placement in force",
                 "00000038 31 01000000 02 0000000000000000 0000000000000000 "
                 "0500000000000000 0100 0900000000000000 00a8da769b010000 "
                 "0100000000000000",
-                FRAME(opened, .stream = 1,
-                        .code = SHUFFLE_OPENED_OTHER_PLACEMENT,
+                FRAME(opened, .stream = 1, .code = SHUFFLE_OPENED_OTHER_PLACEMENT,
                         .sinks = {5, SINK_9}),
                 55, TAIL_EXACT},
         {"DATA",
                 "0000001c 32 01000000 0000000000000000 03000000 746865 "
                 "04000000 6c6f6f6d",
-                FRAME(data, .stream = 1,
-                        .records = TEXT("\x03\0\0\0the\x04\0\0\0loom")),
-                12, TAIL_FREE},
+                FRAME(data, .stream = 1, .records = TEXT("\x03\0\0\0the\x04\0\0\0loom")), 12,
+                TAIL_FREE},
         {"GRANT", "00000015 33 01000000 0200000000000000 0f00040000000000",
-                FRAME(grant, .stream = 1, .taken = 2,
-                        .limit = (256 << 10) + 15),
-                20, TAIL_GROWS},
+                FRAME(grant, .stream = 1, .taken = 2, .limit = (256 << 10) + 15), 20, TAIL_GROWS},
         {"GRANT for large records",
                 "0000001a 33 01000000 0200000000000000 0f00040000000000 00 "
                 "0c000001",
@@ -91,84 +85,69 @@ static const struct golden goldens[] = {
                 20, TAIL_GROWS},
         {"NEED", "0000000d 37 01000000 0000300000000000",
                 FRAME(need, .stream = 1, .limit = 3 << 20), 12, TAIL_GROWS},
-        {"GRANT that pauses",
-                "00000016 33 01000000 0200000000000000 0f00040000000000 01",
-                FRAME(grant, .stream = 1, .taken = 2, .limit = (256 << 10) + 15,
-                        .is_paused = true),
+        {"GRANT that pauses", "00000016 33 01000000 0200000000000000 0f00040000000000 01",
+                FRAME(grant, .stream = 1, .taken = 2, .limit = (256 << 10) + 15, .is_paused = true),
                 20, TAIL_GROWS},
         {"MARK",
                 "00000025 34 01000000 0200000000000000 0000000000000000 "
                 "0000000000000000 0200000000000000",
-                FRAME(mark, .stream = 1, .next = 2,
-                        .flags = SHUFFLE_FLAG_DRAIN),
-                36, TAIL_GROWS},
-        {"DONE", "0000000d 35 01000000 0200000000000000",
-                FRAME(done, .stream = 1, .taken = 2), 12, TAIL_GROWS},
-        {"FAIL", "00000012 36 01000000 1104000000000000 05 676f6e65",
-                FRAME(fail, .stream = 1, .taken = 1041,
-                        .code = SHUFFLE_FAIL_SOURCE_LOST, .text = TEXT("gone")),
-                13, TAIL_FREE},
-        {"PING", "00000009 21 0102000000000000", &(const uint64_t){513}, 8,
+                FRAME(mark, .stream = 1, .next = 2, .flags = SHUFFLE_FLAG_DRAIN), 36, TAIL_GROWS},
+        {"DONE", "0000000d 35 01000000 0200000000000000", FRAME(done, .stream = 1, .taken = 2), 12,
                 TAIL_GROWS},
-        {"CONTROL", "00000004 20 02 7b7d",
-                FRAME(control, SHUFFLE_CONTROL_ACK, TEXT("{}")), 1, TAIL_FREE},
+        {"FAIL", "00000012 36 01000000 1104000000000000 05 676f6e65",
+                FRAME(fail, .stream = 1, .taken = 1041, .code = SHUFFLE_FAIL_SOURCE_LOST,
+                        .text = TEXT("gone")),
+                13, TAIL_FREE},
+        {"PING", "00000009 21 0102000000000000", &(const uint64_t){513}, 8, TAIL_GROWS},
+        {"CONTROL", "00000004 20 02 7b7d", FRAME(control, SHUFFLE_CONTROL_ACK, TEXT("{}")), 1,
+                TAIL_FREE},
         {"Hello of star-1", "00000009 04 6e2815bface7a6c3",
-                &(const uint64_t){UINT64_C(14098210412656142446)}, 8,
+                &(const uint64_t){UINT64_C(14098210412656142446)}, 8, TAIL_EXACT},
+        {"Hello of 0xDEADBEEF", "00000009 04 efbeadde00000000", &(const uint64_t){0xDEADBEEF}, 8,
                 TAIL_EXACT},
-        {"Hello of 0xDEADBEEF", "00000009 04 efbeadde00000000",
-                &(const uint64_t){0xDEADBEEF}, 8, TAIL_EXACT},
         {"Barrier, full snapshot",
                 "00000019 02 1100000000000000 2a00000000000000 "
                 "0100000000000000",
-                FRAME(barrier, 17, 42, SHUFFLE_FLAG_FULL_SNAPSHOT), 24,
-                TAIL_EXACT},
+                FRAME(barrier, 17, 42, SHUFFLE_FLAG_FULL_SNAPSHOT), 24, TAIL_EXACT},
         {"Barrier, drain",
                 "00000019 02 0700000000000000 0700000000000000 "
                 "0200000000000000",
                 FRAME(barrier, 7, 7, SHUFFLE_FLAG_DRAIN), 24, TAIL_EXACT},
         {"VnodeData", "0000000a 05 2a000000 6172726f77",
                 &(const struct bytes)TEXT("\x2a\0\0\0arrow"), 4, TAIL_FREE},
-        {"Close", "00000009 ff 677261636566756c",
-                &(const struct bytes)TEXT("graceful"), 0, TAIL_FREE},
-        {"Close without a reason", "00000001 ff", &(const struct bytes)TEXT(""),
-                0, TAIL_FREE},
-        {"CALL", "00000007 40 03000000 7b7d", FRAME(call, 3, TEXT("{}")), 4,
+        {"Close", "00000009 ff 677261636566756c", &(const struct bytes)TEXT("graceful"), 0,
                 TAIL_FREE},
-        {"RESULT", "00000009 41 03000000 01 01 7b7d",
-                FRAME(result, 3, 1, true, TEXT("{}")), 6, TAIL_FREE},
+        {"Close without a reason", "00000001 ff", &(const struct bytes)TEXT(""), 0, TAIL_FREE},
+        {"CALL", "00000007 40 03000000 7b7d", FRAME(call, 3, TEXT("{}")), 4, TAIL_FREE},
+        {"RESULT", "00000009 41 03000000 01 01 7b7d", FRAME(result, 3, 1, true, TEXT("{}")), 6,
+                TAIL_FREE},
         {"ATTACH", "0000000d 42 02 01 02000000 05776f726473",
-                FRAME(attach, SHUFFLE_ROLE_SINK, SHUFFLE_FORMAT_WHOLE, 2,
-                        TEXT("words"), TEXT("")),
+                FRAME(attach, SHUFFLE_ROLE_SINK, SHUFFLE_FORMAT_WHOLE, 2, TEXT("words"), TEXT("")),
                 12, TAIL_FREE},
-        {"ATTACH with a name",
-                "00000013 42 01 01 01000000 05776f726473 696d706f7274",
-                FRAME(attach, SHUFFLE_ROLE_SOURCE, SHUFFLE_FORMAT_WHOLE, 1,
-                        TEXT("words"), TEXT("import")),
+        {"ATTACH with a name", "00000013 42 01 01 01000000 05776f726473 696d706f7274",
+                FRAME(attach, SHUFFLE_ROLE_SOURCE, SHUFFLE_FORMAT_WHOLE, 1, TEXT("words"),
+                        TEXT("import")),
                 12, TAIL_FREE},
         {"ATTACH of a worker", "0000000e 42 04 01 02000000 05776f726473 33",
-                FRAME(attach, SHUFFLE_ROLE_WORKER, SHUFFLE_FORMAT_WHOLE, 2,
-                        TEXT("words"), TEXT("3")),
+                FRAME(attach, SHUFFLE_ROLE_WORKER, SHUFFLE_FORMAT_WHOLE, 2, TEXT("words"),
+                        TEXT("3")),
                 12, TAIL_FREE},
-        {"STATE", "00000007 43 01 7761697473",
-                FRAME(state, SHUFFLE_STATE_WAITING, TEXT("waits")), 1,
-                TAIL_FREE},
+        {"STATE", "00000007 43 01 7761697473", FRAME(state, SHUFFLE_STATE_WAITING, TEXT("waits")),
+                1, TAIL_FREE},
         {"OUTCOME", "00000016 44 1100000000000000 2a00000000000000 02 6c617465",
-                FRAME(outcome, 17, 42, SHUFFLE_OUTCOME_ABORTED, TEXT("late")),
-                17, TAIL_FREE},
+                FRAME(outcome, 17, 42, SHUFFLE_OUTCOME_ABORTED, TEXT("late")), 17, TAIL_FREE},
         {"MARK with a header",
                 "0000002c 34 01000000 0200000000000000 1100000000000000 "
                 "2a00000000000000 0800000000000000 69642c63697479",
-                FRAME(mark, .stream = 1, .next = 2, .checkpoint = 17,
-                        .epoch = 42, .flags = SHUFFLE_FLAG_COMMIT,
-                        .header = TEXT("id,city")),
+                FRAME(mark, .stream = 1, .next = 2, .checkpoint = 17, .epoch = 42,
+                        .flags = SHUFFLE_FLAG_COMMIT, .header = TEXT("id,city")),
                 36, TAIL_FREE},
-        {"HEADER", "00000008 45 69642c63697479", FRAME(header, TEXT("id,city")),
-                0, TAIL_FREE},
+        {"HEADER", "00000008 45 69642c63697479", FRAME(header, TEXT("id,city")), 0, TAIL_FREE},
         {"WORKER", "00000005 46 03000000", FRAME(worker, 3), 4, TAIL_GROWS},
         {"POSITION", "0000000c 47 1104000000000000 00ff37",
                 FRAME(position, 1041, TEXT("\x00\xff\x37")), 8, TAIL_FREE},
-        {"POSITION that is empty", "00000009 47 0000000000000000",
-                FRAME(position, 0, TEXT("")), 8, TAIL_FREE},
+        {"POSITION that is empty", "00000009 47 0000000000000000", FRAME(position, 0, TEXT("")), 8,
+                TAIL_FREE},
 };
 
 static const size_t goldens_count = sizeof(goldens) / sizeof(goldens[0]);
@@ -212,8 +191,8 @@ static int decode(uint8_t tag, struct bytes payload)
     memset(frame, 0xA5, BUFFER_BYTES);
     payload.data = copy + 1;
     if (tag == SHUFFLE_TAG_VNODE_DATA || tag == SHUFFLE_TAG_CLOSE) {
-        is_well_formed = tag == SHUFFLE_TAG_CLOSE ? bytes_is_utf8(payload)
-                                                  : decode_vnode_data(payload);
+        is_well_formed =
+                tag == SHUFFLE_TAG_CLOSE ? bytes_is_utf8(payload) : decode_vnode_data(payload);
         writer_put(&w, payload);
     } else {
         is_well_formed = shuffle_wire_decode(tag, payload, frame);
@@ -250,16 +229,14 @@ TEST(every_frame_is_read_and_each_truncation_refused)
 {
     for (size_t i = 0; i < goldens_count; i++) {
         uint8_t frame[BUFFER_BYTES];
-        size_t payload_bytes =
-                from_hex(goldens[i].hex, frame) - FRAME_HEADER_BYTES;
+        size_t payload_bytes = from_hex(goldens[i].hex, frame) - FRAME_HEADER_BYTES;
         const uint8_t *payload = frame + FRAME_HEADER_BYTES;
 
         print_message("  %s\n", goldens[i].name);
-        assert_int_equal(decode(frame[4], bytes_of(payload, payload_bytes)),
-                payload_bytes);
+        assert_int_equal(decode(frame[4], bytes_of(payload, payload_bytes)), payload_bytes);
         for (size_t size = 0; size < payload_bytes; size++) {
-            assert_int_equal(decode(frame[4], bytes_of(payload, size)) >= 0,
-                    size >= goldens[i].least_bytes);
+            assert_int_equal(
+                    decode(frame[4], bytes_of(payload, size)) >= 0, size >= goldens[i].least_bytes);
         }
     }
 }
@@ -296,8 +273,7 @@ TEST(records_are_written_behind_their_head)
     shuffle_record_put_whole(&w, bytes_text("loom"));
     assert_true(bytes_equal(writer_bytes(&w), expected));
     assert_true(shuffle_wire_decode(SHUFFLE_TAG_DATA, expected, &data));
-    records = shuffle_records_of(
-            data.records, SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX);
+    records = shuffle_records_of(data.records, SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX);
     assert_true(shuffle_records_next(&records, &record));
     assert_true(bytes_equal_text(record.key, "the"));
     assert_true(shuffle_records_next(&records, &record));
@@ -305,20 +281,18 @@ TEST(records_are_written_behind_their_head)
     assert_false(shuffle_records_next(&records, &record));
     assert_false(records.failed);
     for (size_t size = 0; size < data.records.size; size++) {
-        records = shuffle_records_of(bytes_of(data.records.data, size),
-                SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX);
+        records = shuffle_records_of(
+                bytes_of(data.records.data, size), SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX);
         while (shuffle_records_next(&records, &record)) {
         }
-        assert_int_equal(
-                records.failed, size != 0 && size != 4 + strlen("the"));
+        assert_int_equal(records.failed, size != 0 && size != 4 + strlen("the"));
     }
 }
 
 /* A decoder rejects a frame whose text is not UTF-8. */
 TEST(a_message_cut_inside_a_character_is_valid)
 {
-    const struct shuffle_wire_fail cut = {
-            1, 1041, SHUFFLE_FAIL_NODE_LOST, bytes_text("caf\xC3")};
+    const struct shuffle_wire_fail cut = {1, 1041, SHUFFLE_FAIL_NODE_LOST, bytes_text("caf\xC3")};
     struct shuffle_wire_fail fail;
     uint8_t payload[64];
     struct writer w = writer_of(payload, sizeof(payload));
@@ -332,15 +306,12 @@ TEST(fixed_frames_may_grow_and_others_may_not)
 {
     for (size_t i = 0; i < goldens_count; i++) {
         uint8_t frame[BUFFER_BYTES] = {0};
-        size_t payload_bytes =
-                from_hex(goldens[i].hex, frame) - FRAME_HEADER_BYTES;
-        struct bytes longer =
-                bytes_of(frame + FRAME_HEADER_BYTES, payload_bytes + 1);
+        size_t payload_bytes = from_hex(goldens[i].hex, frame) - FRAME_HEADER_BYTES;
+        struct bytes longer = bytes_of(frame + FRAME_HEADER_BYTES, payload_bytes + 1);
 
         frame[FRAME_HEADER_BYTES + payload_bytes] = 'x';
         print_message("  %s\n", goldens[i].name);
-        assert_int_equal(
-                decode(frame[4], longer) >= 0, goldens[i].tail != TAIL_EXACT);
+        assert_int_equal(decode(frame[4], longer) >= 0, goldens[i].tail != TAIL_EXACT);
     }
 }
 
@@ -351,15 +322,11 @@ TEST(impossible_values_are_rejected)
         const char *payload;
         uint8_t tag;
     } rows[] = {
-            {"FAIL with code 0", "01000000 0000000000000000 00",
-                    SHUFFLE_TAG_FAIL},
-            {"FAIL with code 6", "01000000 0000000000000000 06",
-                    SHUFFLE_TAG_FAIL},
-            {"FAIL with broken text", "01000000 0000000000000000 05 c328",
-                    SHUFFLE_TAG_FAIL},
+            {"FAIL with code 0", "01000000 0000000000000000 00", SHUFFLE_TAG_FAIL},
+            {"FAIL with code 6", "01000000 0000000000000000 06", SHUFFLE_TAG_FAIL},
+            {"FAIL with broken text", "01000000 0000000000000000 05 c328", SHUFFLE_TAG_FAIL},
             {"Close with broken text", "c328", SHUFFLE_TAG_CLOSE},
-            {"OPENED with code 5",
-                    "01000000 05 0000000000000000 0000000000000000",
+            {"OPENED with code 5", "01000000 05 0000000000000000 0000000000000000",
                     SHUFFLE_TAG_OPENED},
             {"OPENED with an empty placement",
                     "01000000 02 0000000000000000 0000000000000000 "
@@ -381,12 +348,10 @@ TEST(impossible_values_are_rejected)
                     "01000000 0900000000000000 01 01 20 0000000000000000 "
                     "0100 0900000000000000 00a8da769b010000 0100000000000000",
                     SHUFFLE_TAG_OPEN},
-            {"ATTACH in a fifth role", "05 01 00000000 0161",
-                    SHUFFLE_TAG_ATTACH},
+            {"ATTACH in a fifth role", "05 01 00000000 0161", SHUFFLE_TAG_ATTACH},
             {"STATE with code 3", "03", SHUFFLE_TAG_STATE},
             {"RESULT that is last twice", "03000000 00 02", SHUFFLE_TAG_RESULT},
-            {"OUTCOME with code 4", "1100000000000000 2a00000000000000 04",
-                    SHUFFLE_TAG_OUTCOME},
+            {"OUTCOME with code 4", "1100000000000000 2a00000000000000 04", SHUFFLE_TAG_OUTCOME},
     };
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
@@ -415,8 +380,7 @@ static bool opens_with_sinks(size_t count)
         shuffle_wire_put_sink(&w, &(struct shuffle_sink_id){i, 1, 1});
     }
     assert_false(w.failed);
-    is_well_formed =
-            shuffle_wire_decode(SHUFFLE_TAG_OPEN, writer_bytes(&w), &open);
+    is_well_formed = shuffle_wire_decode(SHUFFLE_TAG_OPEN, writer_bytes(&w), &open);
     free(payload);
     return is_well_formed;
 }
@@ -432,18 +396,15 @@ TEST(a_position_has_at_most_64_bytes)
 {
     const uint8_t payload[8 + 65] = {0};
 
-    assert_int_equal(
-            decode(SHUFFLE_TAG_POSITION, bytes_of(payload, 8 + 64)), 8 + 64);
-    assert_int_equal(
-            decode(SHUFFLE_TAG_POSITION, bytes_of(payload, 8 + 65)), -1);
+    assert_int_equal(decode(SHUFFLE_TAG_POSITION, bytes_of(payload, 8 + 64)), 8 + 64);
+    assert_int_equal(decode(SHUFFLE_TAG_POSITION, bytes_of(payload, 8 + 65)), -1);
 }
 
 TEST(a_full_writer_reports_failure)
 {
     for (size_t i = 0; i < goldens_count; i++) {
         uint8_t written[BUFFER_BYTES];
-        size_t payload_bytes =
-                from_hex(goldens[i].hex, written) - FRAME_HEADER_BYTES;
+        size_t payload_bytes = from_hex(goldens[i].hex, written) - FRAME_HEADER_BYTES;
         struct writer w = writer_of(written, payload_bytes - 1);
 
         if (payload_bytes > 0) {
@@ -462,10 +423,8 @@ TEST(each_tag_has_its_limit)
     assert_int_equal(shuffle_wire_payload_max(0x32, MAX_FRAME),
             SHUFFLE_DATA_HEAD_BYTES + SHUFFLE_RECORD_MAX);
     assert_int_equal(shuffle_wire_payload_max(0x33, MAX_FRAME), (1 << 20) - 1);
-    assert_int_equal(
-            shuffle_wire_local_payload_max(0x32, MAX_FRAME), MAX_FRAME + 63);
-    assert_int_equal(
-            shuffle_wire_local_payload_max(0x40, MAX_FRAME), (1 << 20) - 1);
+    assert_int_equal(shuffle_wire_local_payload_max(0x32, MAX_FRAME), MAX_FRAME + 63);
+    assert_int_equal(shuffle_wire_local_payload_max(0x40, MAX_FRAME), (1 << 20) - 1);
 }
 
 TEST(unknown_tags_are_skipped_from_80_to_bf_alone)
@@ -489,16 +448,14 @@ TEST(stage_names_are_restricted)
     memset(longest, 'a', sizeof(longest));
     assert_true(shuffle_wire_is_stage(bytes_text("words.v2_x-Y")));
     assert_true(shuffle_wire_is_stage(bytes_of(longest, SHUFFLE_STAGE_MAX)));
-    assert_false(
-            shuffle_wire_is_stage(bytes_of(longest, SHUFFLE_STAGE_MAX + 1)));
+    assert_false(shuffle_wire_is_stage(bytes_of(longest, SHUFFLE_STAGE_MAX + 1)));
     assert_false(shuffle_wire_is_stage(bytes_text("")));
     assert_false(shuffle_wire_is_stage(bytes_text("a b")));
     assert_false(shuffle_wire_is_stage(bytes_text("a:b")));
     assert_false(shuffle_wire_is_stage(bytes_text("\xc3\xa9")));
 }
 
-static void put_keyed(
-        struct writer *w, struct bytes body, uint32_t key_at, uint32_t key_size)
+static void put_keyed(struct writer *w, struct bytes body, uint32_t key_at, uint32_t key_size)
 {
     writer_u32le(w, (uint32_t)body.size);
     writer_u32le(w, key_at);
@@ -516,11 +473,10 @@ TEST(every_record_format_round_trips)
 
     put_keyed(&w, bytes_text("a\tkey\tz"), 2, 3);
     put_keyed(&w, bytes_text(""), 0, 0);
-    assert_true(shuffle_records_count(writer_bytes(&w), SHUFFLE_FORMAT_KEYED,
-            SHUFFLE_RECORD_MAX, &count));
+    assert_true(shuffle_records_count(
+            writer_bytes(&w), SHUFFLE_FORMAT_KEYED, SHUFFLE_RECORD_MAX, &count));
     assert_int_equal(count, 2);
-    records = shuffle_records_of(
-            writer_bytes(&w), SHUFFLE_FORMAT_KEYED, SHUFFLE_RECORD_MAX);
+    records = shuffle_records_of(writer_bytes(&w), SHUFFLE_FORMAT_KEYED, SHUFFLE_RECORD_MAX);
     assert_true(shuffle_records_next(&records, &record));
     assert_true(bytes_equal_text(record.key, "key"));
     assert_true(bytes_equal_text(record.body, "a\tkey\tz"));
@@ -531,8 +487,7 @@ TEST(every_record_format_round_trips)
     w = writer_of(data, sizeof(data));
     shuffle_record_put_laminar_head(&w, 42, 7, 5);
     writer_put(&w, bytes_text("arrow"));
-    records = shuffle_records_of(
-            writer_bytes(&w), SHUFFLE_FORMAT_LAMINAR, MAX_FRAME);
+    records = shuffle_records_of(writer_bytes(&w), SHUFFLE_FORMAT_LAMINAR, MAX_FRAME);
     assert_true(shuffle_records_next(&records, &record));
     assert_int_equal(record.peer, 42);
     assert_int_equal(record.vnode, 7);
@@ -542,8 +497,7 @@ TEST(every_record_format_round_trips)
 
     w = writer_of(data, sizeof(data));
     shuffle_record_put_hashed(&w, 0x0807060504030201, bytes_text("line"));
-    records = shuffle_records_of(
-            writer_bytes(&w), SHUFFLE_FORMAT_HASHED, SHUFFLE_RECORD_MAX);
+    records = shuffle_records_of(writer_bytes(&w), SHUFFLE_FORMAT_HASHED, SHUFFLE_RECORD_MAX);
     assert_true(shuffle_records_next(&records, &record));
     assert_true(bytes_equal_text(record.key, "\1\2\3\4\5\6\7\10"));
     assert_true(bytes_equal_text(record.body, "line"));
@@ -558,8 +512,7 @@ TEST(line_ends_and_byte_order_marks_are_not_part_of_a_key)
     static const struct {
         const char *line;
         const char *key;
-    } rows[] = {{"a", "a"}, {"a\r", "a"}, {"\r", ""}, {"", ""},
-            {"a\r\r", "a\r"},
+    } rows[] = {{"a", "a"}, {"a\r", "a"}, {"\r", ""}, {"", ""}, {"a\r\r", "a\r"},
             {"\xEF\xBB\xBF"
              "a\r",
                     "a"},
@@ -572,8 +525,7 @@ TEST(line_ends_and_byte_order_marks_are_not_part_of_a_key)
         struct shuffle_record record;
 
         shuffle_record_put_whole(&w, bytes_text(rows[i].line));
-        records = shuffle_records_of(
-                writer_bytes(&w), SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX);
+        records = shuffle_records_of(writer_bytes(&w), SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX);
         assert_true(shuffle_records_next(&records, &record));
         assert_true(bytes_equal_text(record.key, rows[i].key));
         assert_true(bytes_equal_text(record.body, rows[i].line));
@@ -587,9 +539,8 @@ static size_t length_at(uint8_t format)
 
 TEST(truncated_records_are_rejected)
 {
-    static const uint8_t formats[] = {SHUFFLE_FORMAT_WHOLE,
-            SHUFFLE_FORMAT_KEYED, SHUFFLE_FORMAT_LAMINAR,
-            SHUFFLE_FORMAT_HASHED};
+    static const uint8_t formats[] = {SHUFFLE_FORMAT_WHOLE, SHUFFLE_FORMAT_KEYED,
+            SHUFFLE_FORMAT_LAMINAR, SHUFFLE_FORMAT_HASHED};
 
     for (size_t i = 0; i < sizeof(formats); i++) {
         size_t size = shuffle_record_head_bytes(formats[i]) + 3;
@@ -602,8 +553,8 @@ TEST(truncated_records_are_rejected)
             if (cut > length_at(formats[i])) {
                 data[length_at(formats[i])] = 3;
             }
-            assert_int_equal(shuffle_records_count(bytes_of(data, cut),
-                                     formats[i], SHUFFLE_RECORD_MAX, &count),
+            assert_int_equal(shuffle_records_count(
+                                     bytes_of(data, cut), formats[i], SHUFFLE_RECORD_MAX, &count),
                     cut == size);
             free(data);
         }
@@ -616,17 +567,16 @@ TEST(a_key_outside_its_record_is_rejected)
         uint8_t key_at;
         uint8_t key_size;
         bool is_fine;
-    } rows[] = {{0, 3, true}, {3, 0, true}, {1, 3, false}, {4, 0, false},
-            {0, 255, false}, {255, 255, false}};
+    } rows[] = {{0, 3, true}, {3, 0, true}, {1, 3, false}, {4, 0, false}, {0, 255, false},
+            {255, 255, false}};
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        uint8_t data[15] = {3, 0, 0, 0, rows[i].key_at, 0, 0, 0,
-                rows[i].key_size, 0, 0, 0, 'a', 'b', 'c'};
+        uint8_t data[15] = {
+                3, 0, 0, 0, rows[i].key_at, 0, 0, 0, rows[i].key_size, 0, 0, 0, 'a', 'b', 'c'};
         size_t count;
 
-        assert_int_equal(
-                shuffle_records_count(bytes_of(data, sizeof(data)),
-                        SHUFFLE_FORMAT_KEYED, SHUFFLE_RECORD_MAX, &count),
+        assert_int_equal(shuffle_records_count(bytes_of(data, sizeof(data)), SHUFFLE_FORMAT_KEYED,
+                                 SHUFFLE_RECORD_MAX, &count),
                 rows[i].is_fine);
     }
 }
@@ -644,9 +594,8 @@ TEST(a_record_above_its_bound_is_rejected)
             SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_COMMON_MAX, &count));
     assert_int_equal(count, 1);
     data[0] = 0xfd;
-    assert_false(
-            shuffle_records_count(bytes_of(data, SHUFFLE_RECORD_COMMON_MAX + 1),
-                    SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_COMMON_MAX, &count));
+    assert_false(shuffle_records_count(bytes_of(data, SHUFFLE_RECORD_COMMON_MAX + 1),
+            SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_COMMON_MAX, &count));
     free(data);
 }
 
@@ -659,17 +608,15 @@ TEST(whole_records_are_skipped_up_to_a_size)
         uint32_t count;
         size_t bytes;
         bool failed; /* the last record is cut off */
-    } rows[] = {{4, 0, 0, false}, {5, 1, 5, false}, {10, 1, 5, false},
-            {14, 2, 11, false}, {15, 3, 15, true}, {SIZE_MAX, 3, 15, true}};
+    } rows[] = {{4, 0, 0, false}, {5, 1, 5, false}, {10, 1, 5, false}, {14, 2, 11, false},
+            {15, 3, 15, true}, {SIZE_MAX, 3, 15, true}};
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        struct shuffle_records records =
-                shuffle_records_of(bytes_of(data, sizeof(data)),
-                        SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX);
+        struct shuffle_records records = shuffle_records_of(
+                bytes_of(data, sizeof(data)), SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX);
 
         assert_int_equal(
-                shuffle_records_skip(&records, UINT64_MAX, rows[i].bytes_max),
-                rows[i].count);
+                shuffle_records_skip(&records, UINT64_MAX, rows[i].bytes_max), rows[i].count);
         assert_ptr_equal(records.at, data + rows[i].bytes);
         assert_int_equal(records.failed, rows[i].failed);
     }

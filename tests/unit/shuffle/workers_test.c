@@ -50,8 +50,7 @@ struct fixture {
 
 /* ---- frames ---- */
 
-static void take_records(
-        struct fixture *f, uint32_t client, struct bytes payload)
+static void take_records(struct fixture *f, uint32_t client, struct bytes payload)
 {
     struct worker *worker = &f->workers[client];
     struct shuffle_wire_data data;
@@ -60,8 +59,7 @@ static void take_records(
 
     assert_true(shuffle_wire_decode(SHUFFLE_TAG_DATA, payload, &data));
     assert_int_equal(data.first, worker->taken);
-    records = shuffle_records_of(
-            data.records, SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX);
+    records = shuffle_records_of(data.records, SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX);
     while (shuffle_records_next(&records, &record)) {
         uint32_t number;
 
@@ -79,8 +77,7 @@ static void take_records(
     assert_false(records.failed);
 }
 
-static void take_frame(
-        struct fixture *f, uint32_t client, uint8_t tag, struct bytes payload)
+static void take_frame(struct fixture *f, uint32_t client, uint8_t tag, struct bytes payload)
 {
     struct worker *worker = &f->workers[client];
     struct shuffle_wire_worker number;
@@ -102,16 +99,14 @@ static void take_frame(
     worker->announced += tag == SHUFFLE_TAG_HEADER ? 1 : 0;
 }
 
-static void perform(
-        struct fixture *f, const struct shuffle_streams_action *action)
+static void perform(struct fixture *f, const struct shuffle_streams_action *action)
 {
     bool is_worker = action->client > 0 && action->client <= WORKERS;
 
     switch (action->type) {
     case SHUFFLE_STREAMS_CLIENT_BLOCK:
         assert_true(is_worker);
-        take_records(f, action->client,
-                bytes_skip(block_bytes(action->block), FRAME_HEADER_BYTES));
+        take_records(f, action->client, bytes_skip(block_bytes(action->block), FRAME_HEADER_BYTES));
         block_free(action->block);
         break;
     case SHUFFLE_STREAMS_CLIENT_FRAME:
@@ -143,8 +138,7 @@ static void turn(struct fixture *f)
     shuffle_streams_check(&f->st);
 }
 
-static bool put(
-        struct fixture *f, uint32_t client, uint8_t tag, const void *frame)
+static bool put(struct fixture *f, uint32_t client, uint8_t tag, const void *frame)
 {
     uint8_t bytes[64];
     struct writer w = writer_of(bytes, sizeof(bytes));
@@ -152,8 +146,7 @@ static bool put(
 
     shuffle_wire_encode(&w, tag, frame);
     assert_false(w.failed);
-    is_fine = shuffle_streams_client(
-            &f->st, f->now_ms, client, tag, writer_bytes(&w), NULL);
+    is_fine = shuffle_streams_client(&f->st, f->now_ms, client, tag, writer_bytes(&w), NULL);
     turn(f);
     return is_fine;
 }
@@ -175,8 +168,7 @@ static void echo(struct fixture *f, uint32_t client)
 
 /* ---- programs ---- */
 
-static void attach_as(struct fixture *f, uint32_t client,
-        const struct shuffle_wire_attach *attach)
+static void attach_as(struct fixture *f, uint32_t client, const struct shuffle_wire_attach *attach)
 {
     shuffle_streams_attach(&f->st, f->now_ms, client, attach);
     turn(f);
@@ -201,24 +193,22 @@ static void send_records(struct fixture *f, uint32_t count)
     static uint8_t bytes[RECORDS_MAX * 16];
     struct writer w = writer_of(bytes, sizeof(bytes));
 
-    shuffle_wire_encode_data_head(
-            &w, 0, f->sent + (f->sent > 0 && f->has_header ? 1 : 0));
+    shuffle_wire_encode_data_head(&w, 0, f->sent + (f->sent > 0 && f->has_header ? 1 : 0));
     if (f->sent == 0 && f->has_header) {
-        assert_true(shuffle_streams_client(&f->st, f->now_ms, SOURCE,
-                SHUFFLE_TAG_HEADER, bytes_text(HEADER), NULL));
+        assert_true(shuffle_streams_client(
+                &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_HEADER, bytes_text(HEADER), NULL));
         shuffle_record_put_hashed(&w, VNODE, bytes_text(HEADER));
     }
     for (uint32_t i = 0; i < count; i++) {
         uint32_t number = (uint32_t)f->sent++;
         uint32_t key = number % KEYS;
 
-        shuffle_record_put_hashed(&w,
-                hash_xxh3(bytes_of(&key, sizeof(key))) | 1 << 10,
+        shuffle_record_put_hashed(&w, hash_xxh3(bytes_of(&key, sizeof(key))) | 1 << 10,
                 bytes_of(&number, sizeof(number)));
     }
     assert_false(w.failed);
-    assert_true(shuffle_streams_client(&f->st, f->now_ms, SOURCE,
-            SHUFFLE_TAG_DATA, writer_bytes(&w), NULL));
+    assert_true(shuffle_streams_client(
+            &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, writer_bytes(&w), NULL));
     turn(f);
 }
 
@@ -232,10 +222,9 @@ static void send_long_record(struct fixture *f)
 
     memcpy(body, &number, sizeof(number));
     shuffle_wire_encode_data_head(&w, 0, number);
-    shuffle_record_put_hashed(
-            &w, UINT64_MAX / (1 + number % KEYS), bytes_of(body, BODY_BYTES));
-    assert_true(shuffle_streams_client(&f->st, f->now_ms, SOURCE,
-            SHUFFLE_TAG_DATA, writer_bytes(&w), NULL));
+    shuffle_record_put_hashed(&w, UINT64_MAX / (1 + number % KEYS), bytes_of(body, BODY_BYTES));
+    assert_true(shuffle_streams_client(
+            &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, writer_bytes(&w), NULL));
     turn(f);
 }
 
@@ -259,10 +248,8 @@ static void begin_cut(struct fixture *f)
 static void decide(struct fixture *f, enum shuffle_outcome_code code)
 {
     shuffle_streams_commit_outcome(&f->st, f->now_ms,
-            &(struct shuffle_cut_outcome){.checkpoint = f->cut,
-                    .epoch = f->cut,
-                    .code = code,
-                    .text = ""});
+            &(struct shuffle_cut_outcome){
+                    .checkpoint = f->cut, .epoch = f->cut, .code = code, .text = ""});
     turn(f);
 }
 
@@ -281,18 +268,15 @@ static void write_cut(struct fixture *f)
 /* Puts the present sink into force. */
 static void place(struct fixture *f)
 {
-    const struct shuffle_stage *stage =
-            shuffle_stage_find(&f->st, bytes_text("words"));
+    const struct shuffle_stage *stage = shuffle_stage_find(&f->st, bytes_text("words"));
     uint8_t packed[SHUFFLE_SINK_BYTES];
     struct writer w = writer_of(packed, sizeof(packed));
     struct shuffle_cut_placement placement = {.stage = bytes_text("words")};
 
-    shuffle_wire_put_sink(
-            &w, &(struct shuffle_sink_id){NODE, 1, stage->sink->number});
+    shuffle_wire_put_sink(&w, &(struct shuffle_sink_id){NODE, 1, stage->sink->number});
     placement.sinks = (struct shuffle_wire_sinks){++f->cut, writer_bytes(&w)};
     shuffle_streams_commit_outcome(&f->st, f->now_ms,
-            &(struct shuffle_cut_outcome){
-                    .places = &placement, .places_count = 1, .text = ""});
+            &(struct shuffle_cut_outcome){.places = &placement, .places_count = 1, .text = ""});
     turn(f);
 }
 
@@ -519,8 +503,7 @@ FIXTURE_TEST(slow_worker_holds_back_acknowledgements)
 FIXTURE_TEST(more_records_than_the_spans_hold_are_acknowledged)
 {
     struct fixture *f = *state;
-    const struct shuffle_sink *sink =
-            shuffle_stage_find(&f->st, bytes_text("words"))->sink;
+    const struct shuffle_sink *sink = shuffle_stage_find(&f->st, bytes_text("words"))->sink;
     uint64_t before;
 
     f->credit = 64 << 20;
@@ -562,8 +545,7 @@ FIXTURE_TEST(worker_without_credit_stops_the_sink)
 FIXTURE_TEST(all_workers_end_with_the_input)
 {
     struct fixture *f = *state;
-    const struct shuffle_wire_mark end = {
-            .next = 500, .flags = SHUFFLE_FLAG_DRAIN};
+    const struct shuffle_wire_mark end = {.next = 500, .flags = SHUFFLE_FLAG_DRAIN};
 
     send_records(f, 500);
     assert_true(put(f, SOURCE, SHUFFLE_TAG_MARK, &end));
@@ -575,8 +557,8 @@ FIXTURE_TEST(all_workers_end_with_the_input)
 
         assert_int_equal(worker->mark.flags, SHUFFLE_FLAG_DRAIN);
         assert_false(worker->is_closed);
-        assert_true(put(f, client, SHUFFLE_TAG_DONE,
-                &(struct shuffle_wire_done){.taken = worker->taken}));
+        assert_true(put(
+                f, client, SHUFFLE_TAG_DONE, &(struct shuffle_wire_done){.taken = worker->taken}));
         assert_true(worker->is_closed);
     }
     assert_null(shuffle_stage_find(&f->st, bytes_text("words"))->sink);
@@ -592,10 +574,8 @@ FIXTURE_TEST(impossible_frames_are_refused)
     mark = f->workers[1].mark;
     mark.next++;
     assert_false(put(f, 1, SHUFFLE_TAG_MARK, &mark));
-    assert_false(put(f, 1, SHUFFLE_TAG_GRANT,
-            &(struct shuffle_wire_grant){.taken = mark.next}));
-    assert_false(put(f, 1, SHUFFLE_TAG_DONE,
-            &(struct shuffle_wire_done){.taken = mark.next - 1}));
+    assert_false(put(f, 1, SHUFFLE_TAG_GRANT, &(struct shuffle_wire_grant){.taken = mark.next}));
+    assert_false(put(f, 1, SHUFFLE_TAG_DONE, &(struct shuffle_wire_done){.taken = mark.next - 1}));
 }
 
 FIXTURE_TEST(only_workers_share_a_sink)
@@ -643,9 +623,8 @@ static void send_any(struct fixture *f, uint32_t client, struct prng *chance)
     const struct worker *worker = &f->workers[client];
     uint64_t taken = prng_below(chance, worker->taken + 2);
     struct shuffle_wire_mark mark = worker->mark;
-    const struct shuffle_wire_grant grant = {.taken = taken,
-            .limit = prng_below(chance, CREDIT),
-            .record_max = SHUFFLE_RECORD_MAX};
+    const struct shuffle_wire_grant grant = {
+            .taken = taken, .limit = prng_below(chance, CREDIT), .record_max = SHUFFLE_RECORD_MAX};
     const struct shuffle_wire_done done = {.taken = taken};
     uint64_t kind = prng_below(chance, 8);
     bool is_fine = true;
@@ -679,8 +658,7 @@ static void step_worker(struct fixture *f, uint32_t client, struct prng *chance)
 /* An epoch commits if it is written; the next one may have a new sink. */
 static void step_epoch(struct fixture *f, struct prng *chance)
 {
-    const struct shuffle_stage *stage =
-            shuffle_stage_find(&f->st, bytes_text("words"));
+    const struct shuffle_stage *stage = shuffle_stage_find(&f->st, bytes_text("words"));
 
     if (!has_cut(f)) {
         if (stage->sink != NULL && stage->sink->packed == NULL) {
@@ -690,15 +668,13 @@ static void step_epoch(struct fixture *f, struct prng *chance)
         return;
     }
     for (uint32_t client = 1; client <= WORKERS; client++) {
-        if (!f->workers[client].is_closed &&
-                f->workers[client].mark.checkpoint == f->cut &&
+        if (!f->workers[client].is_closed && f->workers[client].mark.checkpoint == f->cut &&
                 !put(f, client, SHUFFLE_TAG_MARK, &f->workers[client].mark)) {
             leave(f, client); /* it had returned the mark already */
         }
     }
-    decide(f, f->is_written && prng_below(chance, 4) > 0
-                      ? SHUFFLE_OUTCOME_COMMITTED
-                      : SHUFFLE_OUTCOME_ABORTED);
+    decide(f, f->is_written && prng_below(chance, 4) > 0 ? SHUFFLE_OUTCOME_COMMITTED
+                                                         : SHUFFLE_OUTCOME_ABORTED);
 }
 
 /* turn() checks the invariants. */
@@ -719,8 +695,7 @@ TEST(random_programs_break_no_invariant)
             if (kind < 3 && f->sent + 20 < RECORDS_MAX) {
                 send_records(f, 1 + (uint32_t)prng_below(&chance, 20));
             } else if (kind < 8) {
-                step_worker(
-                        f, 1 + (uint32_t)prng_below(&chance, WORKERS), &chance);
+                step_worker(f, 1 + (uint32_t)prng_below(&chance, WORKERS), &chance);
             } else {
                 step_epoch(f, &chance);
             }

@@ -46,8 +46,7 @@ struct fixture {
 
 /* --- actions --- */
 
-static inline void f_check_outcome(
-        struct fixture *f, const struct shuffle_cut_outcome *outcome)
+static inline void f_check_outcome(struct fixture *f, const struct shuffle_cut_outcome *outcome)
 {
     if (outcome->code == SHUFFLE_OUTCOME_UNKNOWN || f->has_invalid_records) {
         return;
@@ -66,20 +65,17 @@ static inline void f_rejoin(struct fixture *f)
     checkpoint_generation(&f->cp, f->now_us, ++f->options.generation);
 }
 
-static inline void f_perform(
-        struct fixture *f, const struct checkpoint_action *action)
+static inline void f_perform(struct fixture *f, const struct checkpoint_action *action)
 {
     struct control_announcement a;
     struct control_ack ack;
 
     if (action->type == CHECKPOINT_PUBLISH) {
-        assert_true(control_read_announcement(
-                &f->memory, bytes_text(action->text), &a));
+        assert_true(control_read_announcement(&f->memory, bytes_text(action->text), &a));
         assert_true(a.is_weft);
     } else if (action->type == CHECKPOINT_PUBLISH_ACK) {
-        assert_true(
-                action->text[0] == '\0' ||
-                control_read_ack(&f->memory, bytes_text(action->text), &ack));
+        assert_true(action->text[0] == '\0' ||
+                    control_read_ack(&f->memory, bytes_text(action->text), &ack));
     } else if (action->type == CHECKPOINT_CUT) {
         f->cut_due_us = f->is_stuck ? UINT64_MAX : f->now_us + f->cut_us;
     } else if (action->type == CHECKPOINT_OUTCOME) {
@@ -130,8 +126,7 @@ static inline void f_drain(struct fixture *f)
 
 static inline uint64_t f_next_us(const struct fixture *f)
 {
-    const uint64_t due_us[] = {
-            f->cut_due_us, f->store_due_us, f->reserve_due_us};
+    const uint64_t due_us[] = {f->cut_due_us, f->store_due_us, f->reserve_due_us};
     uint64_t next_us = checkpoint_deadline_us(&f->cp);
 
     for (size_t i = 0; i < 3; i++) {
@@ -143,14 +138,12 @@ static inline uint64_t f_next_us(const struct fixture *f)
 static inline void f_end_cut(struct fixture *f)
 {
     const uint64_t cut = f->seen.order.checkpoint;
-    const enum shuffle_cut_event events[] = {SHUFFLE_CUT_MARKED,
-            SHUFFLE_CUT_ALIGNED,
+    const enum shuffle_cut_event events[] = {SHUFFLE_CUT_MARKED, SHUFFLE_CUT_ALIGNED,
             f->cut_error == NULL ? SHUFFLE_CUT_WRITTEN : SHUFFLE_CUT_FAILED};
 
     f->cut_due_us = UINT64_MAX;
     for (size_t i = 0; i < 3; i++) {
-        checkpoint_cut(
-                &f->cp, f->now_us, cut, events[i], 0, f->cut_error, 4096);
+        checkpoint_cut(&f->cp, f->now_us, cut, events[i], 0, f->cut_error, 4096);
         f_drain(f);
     }
 }
@@ -189,11 +182,8 @@ static inline void f_run(struct fixture *f, uint64_t ms)
 
 static inline struct checkpoint_member f_member(uint64_t id)
 {
-    return (struct checkpoint_member){.id = id,
-            .generation = 1000 + id,
-            .live = true,
-            .active = true,
-            .speaks_weft = true};
+    return (struct checkpoint_member){
+            .id = id, .generation = 1000 + id, .live = true, .active = true, .speaks_weft = true};
 }
 
 /* A LaminarDB node. */
@@ -205,8 +195,7 @@ static inline struct checkpoint_member f_laminar(uint64_t id)
     return facts;
 }
 
-static inline void f_member_changed(
-        struct fixture *f, struct checkpoint_member facts)
+static inline void f_member_changed(struct fixture *f, struct checkpoint_member facts)
 {
     checkpoint_member_changed(&f->cp, f->now_us, &facts);
     f_drain(f);
@@ -219,15 +208,14 @@ static inline bool f_is_suspended(const struct fixture *f, uint64_t id)
 
 /* --- records --- */
 
-static inline void f_announce(struct fixture *f, uint64_t from,
-        uint64_t version, struct control_announcement a)
+static inline void f_announce(
+        struct fixture *f, uint64_t from, uint64_t version, struct control_announcement a)
 {
     checkpoint_announced(&f->cp, f->now_us, from, version, &a);
     f_drain(f);
 }
 
-static inline void f_ack(struct fixture *f, uint64_t from, uint64_t version,
-        struct control_ack ack)
+static inline void f_ack(struct fixture *f, uint64_t from, uint64_t version, struct control_ack ack)
 {
     checkpoint_acked(&f->cp, f->now_us, from, version, &ack);
     f_drain(f);
@@ -260,8 +248,8 @@ struct f_made_prepare {
     uint64_t generations[2];
 };
 
-static inline void f_make_prepare(const struct fixture *f, uint64_t leader,
-        uint64_t epoch, struct f_made_prepare *prepare)
+static inline void f_make_prepare(
+        const struct fixture *f, uint64_t leader, uint64_t epoch, struct f_made_prepare *prepare)
 {
     size_t ours = leader < f->options.id ? 1 : 0;
 
@@ -270,8 +258,7 @@ static inline void f_make_prepare(const struct fixture *f, uint64_t leader,
     prepare->members[1 - ours] = leader;
     prepare->generations[1 - ours] = 1000 + leader;
     prepare->a = (struct control_announcement){.epoch = epoch,
-            .checkpoint_id =
-                    checkpoint_attempt_id(leader, 1000 + leader, epoch),
+            .checkpoint_id = checkpoint_attempt_id(leader, 1000 + leader, epoch),
             .phase = CONTROL_PREPARE,
             .is_weft = true,
             .leader = leader,
@@ -295,16 +282,16 @@ static inline struct control_announcement f_outcome_of(
 }
 
 /* The core receives this Prepare from its leader. */
-static inline void f_prepare(struct fixture *f, uint64_t leader, uint64_t epoch,
-        struct f_made_prepare *prepare)
+static inline void f_prepare(
+        struct fixture *f, uint64_t leader, uint64_t epoch, struct f_made_prepare *prepare)
 {
     f_make_prepare(f, leader, epoch, prepare);
     f_announce(f, leader, 0, prepare->a);
 }
 
 /* The outcome follows, from the same leader. */
-static inline void f_decide(struct fixture *f,
-        const struct f_made_prepare *prepare, enum control_phase phase)
+static inline void f_decide(
+        struct fixture *f, const struct f_made_prepare *prepare, enum control_phase phase)
 {
     f_announce(f, prepare->a.leader, 0, f_outcome_of(prepare, phase));
 }
@@ -319,8 +306,7 @@ static inline void f_begin(struct fixture *f)
 }
 
 /* The same, and the answer arrives within `ms`. */
-static inline const struct seen_answer *f_request(
-        struct fixture *f, uint64_t ms)
+static inline const struct seen_answer *f_request(struct fixture *f, uint64_t ms)
 {
     size_t before = f->seen.answers_count;
 
@@ -391,8 +377,7 @@ static inline void f_start(struct fixture *f, uint64_t id)
     f_boot(f);
 }
 
-static inline void f_start_beside(
-        struct fixture *f, uint64_t id, struct checkpoint_member member)
+static inline void f_start_beside(struct fixture *f, uint64_t id, struct checkpoint_member member)
 {
     f_start(f, id);
     f_member_changed(f, member);

@@ -15,8 +15,7 @@ F_TEST(an_epoch_is_never_acked_for_two_leaders)
     f_decide(f, &first, CONTROL_COMMIT);
     f_prepare(f, 9, 7, &second);
     assert_int_equal(f->seen.cuts, 1);
-    assert_contains(f->seen.last_sent,
-            "node 1 has already acknowledged epoch 7 of leader 8");
+    assert_contains(f->seen.last_sent, "node 1 has already acknowledged epoch 7 of leader 8");
     assert_contains(f->seen.ack, "\"leader\":\"8\"");
     f_make_prepare(f, 9, 6, &second); /* a lower one neither */
     f_announce(f, 9, 0, second.a);
@@ -161,8 +160,8 @@ F_TEST(other_nodes_may_report_outcomes_of_our_earlier_generations)
     f_make_prepare(f, 1, 7, &prepare);
     f_rejoin(f);
     f_announce(f, 2, 0, f_outcome_of(&prepare, CONTROL_COMMIT));
-    assert_true(checkpoint_entry_is_decided(
-            checkpoint_history_find(&f->cp.history, 1, 1001, 7, 0)));
+    assert_true(
+            checkpoint_entry_is_decided(checkpoint_history_find(&f->cp.history, 1, 1001, 7, 0)));
 }
 
 F_TEST(an_unlisted_node_ignores_prepare)
@@ -243,8 +242,7 @@ static uint64_t commit_next_epoch(struct fixture *f)
 F_TEST(an_invalid_epoch_is_ignored)
 {
     struct fixture *f = *state;
-    static const uint64_t NUMBERS[] = {
-            UINT64_MAX, (UINT64_C(1) << 62) + (UINT64_C(1) << 32) + 1};
+    static const uint64_t NUMBERS[] = {UINT64_MAX, (UINT64_C(1) << 62) + (UINT64_C(1) << 32) + 1};
     struct f_made_prepare prepare;
 
     f_start_beside(f, 1, f_member(2));
@@ -252,8 +250,7 @@ F_TEST(an_invalid_epoch_is_ignored)
         f_make_prepare(f, 2, NUMBERS[i], &prepare);
         f_announce(f, 2, 0, prepare.a);
         f_decide(f, &prepare, CONTROL_COMMIT);
-        f_ack(f, 2, 0,
-                (struct control_ack){.epoch = NUMBERS[i], .has_error = true});
+        f_ack(f, 2, 0, (struct control_ack){.epoch = NUMBERS[i], .has_error = true});
         checkpoint_epoch_floor(&f->cp, f->now_us, 2, NUMBERS[i]);
     }
     checkpoint_epoch_floor(&f->cp, f->now_us, 77, UINT64_MAX); /* no member */

@@ -3,8 +3,7 @@
 
 #include "node/checkpoint/internal.h"
 
-static struct checkpoint_entry *add(
-        struct checkpoint_history *h, uint64_t leader, uint64_t epoch)
+static struct checkpoint_entry *add(struct checkpoint_history *h, uint64_t leader, uint64_t epoch)
 {
     struct checkpoint_entry *entry = checkpoint_history_add(h, true);
 
@@ -65,8 +64,7 @@ TEST(outcomes_of_other_attempts_are_found_and_not_listed)
     assert_int_equal(c.history.count, 2);
     assert_int_equal(checkpoint_history_at(&c.history, 0)->epoch, 6);
     assert_int_equal(checkpoint_history_at(&c.history, 1)->epoch, 5);
-    assert_true(checkpoint_entry_is_decided(
-            checkpoint_history_find(&c.history, 2, 20, 7, 0)));
+    assert_true(checkpoint_entry_is_decided(checkpoint_history_find(&c.history, 2, 20, 7, 0)));
     assert_null(checkpoint_history_find(&c.history, 2, 21, 7, 0));
 }
 
@@ -77,8 +75,7 @@ TEST(an_older_unknown_outcome_is_found)
     add(&c.history, 1, 1)->outcome = SHUFFLE_OUTCOME_UNKNOWN;
     add(&c.history, 1, 2)->outcome = SHUFFLE_OUTCOME_COMMITTED;
     assert_true(checkpoint_has_unknown(&c));
-    checkpoint_history_find(&c.history, 1, 0, 1, 0)->outcome =
-            SHUFFLE_OUTCOME_ABORTED;
+    checkpoint_history_find(&c.history, 1, 0, 1, 0)->outcome = SHUFFLE_OUTCOME_ABORTED;
     assert_false(checkpoint_has_unknown(&c));
 }
 
@@ -107,8 +104,7 @@ TEST(every_step_has_a_name)
             "marked", "aligned", "written", "acked", "decided", "known"};
 
     for (int step = 0; step < CHECKPOINT_STEPS; step++) {
-        assert_string_equal(
-                checkpoint_step_name((enum checkpoint_step)step), names[step]);
+        assert_string_equal(checkpoint_step_name((enum checkpoint_step)step), names[step]);
     }
 }
 
@@ -124,8 +120,7 @@ TEST(clauses_are_joined_and_a_long_reason_ends_in_dots)
                                 "node 3; no answer from nodes 3, 4 and 5");
     reason[0] = '\0';
     checkpoint_reason_add_nodes(reason, "no answer from", ids, 9);
-    assert_string_equal(
-            reason, "no answer from nodes 3, 4, 5, 6, 7, 8, 9 and 2 more");
+    assert_string_equal(reason, "no answer from nodes 3, 4, 5, 6, 7, 8, 9 and 2 more");
     for (int i = 0; i < 200; i++) {
         checkpoint_reason_add(reason, "gr\xC3\xBC\xC3\x9F"
                                       "e");
@@ -159,8 +154,8 @@ TEST(control_characters_are_removed_from_a_reason)
 TEST(stages_are_unique_and_sorted)
 {
     static struct checkpoint_stages s;
-    const struct bytes names[] = {bytes_text("words"), bytes_text("a"),
-            bytes_text("words"), bytes_text(""), bytes_text("lines")};
+    const struct bytes names[] = {bytes_text("words"), bytes_text("a"), bytes_text("words"),
+            bytes_text(""), bytes_text("lines")};
 
     s.count = 0;
     checkpoint_stages_add(&s, names, 5);
@@ -172,8 +167,7 @@ TEST(stages_are_unique_and_sorted)
         char name[16];
 
         (void)snprintf(name, sizeof(name), "s%d", i);
-        checkpoint_stages_add(
-                &s, &(struct bytes){bytes_text(name).data, strlen(name)}, 1);
+        checkpoint_stages_add(&s, &(struct bytes){bytes_text(name).data, strlen(name)}, 1);
     }
     assert_int_equal(s.count, CHECKPOINT_STAGES_MAX);
 }
@@ -185,10 +179,8 @@ TEST(attempts_of_two_leaders_have_different_ids)
     assert_int_equal(id >> 32, 5);
     assert_int_not_equal(id, checkpoint_attempt_id(2, 1767225600000, 5));
     assert_int_not_equal(id, checkpoint_attempt_id(1, 1767225600001, 5));
-    assert_int_equal(
-            checkpoint_attempt_id(1, 2, (UINT64_C(7) << 32) + 3) >> 32, 3);
-    assert_int_not_equal(checkpoint_attempt_cut(1, 2, 3, 4),
-            checkpoint_attempt_cut(1, 2, 3, 5));
+    assert_int_equal(checkpoint_attempt_id(1, 2, (UINT64_C(7) << 32) + 3) >> 32, 3);
+    assert_int_not_equal(checkpoint_attempt_cut(1, 2, 3, 4), checkpoint_attempt_cut(1, 2, 3, 5));
 }
 
 F_TEST(the_latest_unknown_outcome_is_requested_each_time)
@@ -231,14 +223,11 @@ F_TEST(nothing_is_presumed_of_epochs_before_a_full_history)
     c->options.has_disk = true;
     c->options.first_generation = 1;
     for (uint64_t i = 0; i < CHECKPOINT_HISTORY_MAX; i++) {
-        checkpoint_restore(
-                c, &(struct checkpoint_decision){1, 1, 100 + i, true});
+        checkpoint_restore(c, &(struct checkpoint_decision){1, 1, 100 + i, true});
     }
     for (uint64_t epoch = 50; epoch <= 2000; epoch += 1950) {
-        const struct control_request request = {.why = CONTROL_WHY_OUTCOME,
-                .leader = 1,
-                .generation = 2,
-                .epoch = epoch};
+        const struct control_request request = {
+                .why = CONTROL_WHY_OUTCOME, .leader = 1, .generation = 2, .epoch = epoch};
 
         checkpoint_outcome_answer(c, 2, &request);
         assert_int_equal(checkpoint_next(c, &action), epoch == 2000);

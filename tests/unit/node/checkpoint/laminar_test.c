@@ -1,16 +1,14 @@
 /* LaminarDB nodes as leaders and members. Such a leader reuses epochs and reads acks by epoch alone. */
 #include "tests/unit/node/checkpoint/fixture.h"
 
-static void receive_from(struct fixture *f, uint64_t from, uint64_t epoch,
-        uint64_t version, enum control_phase phase)
+static void receive_from(struct fixture *f, uint64_t from, uint64_t epoch, uint64_t version,
+        enum control_phase phase)
 {
     f_announce(f, from, version,
-            (struct control_announcement){
-                    .epoch = epoch, .checkpoint_id = 42, .phase = phase});
+            (struct control_announcement){.epoch = epoch, .checkpoint_id = 42, .phase = phase});
 }
 
-static void receive(
-        struct fixture *f, uint64_t version, enum control_phase phase)
+static void receive(struct fixture *f, uint64_t version, enum control_phase phase)
 {
     receive_from(f, 1, 5, version, phase);
     f_run(f, 1);

@@ -45,8 +45,7 @@ F_TEST(older_unknown_outcomes_are_requested_in_turn)
     f_member_changed(f, f_member(9));
     for (int i = 0; i < 4; i++) {
         assert_contains(f->seen.last_sent, "\"outcome\"");
-        is_asked = is_asked ||
-                   strstr(f->seen.last_sent, "\"epoch\":\"5\"") != NULL;
+        is_asked = is_asked || strstr(f->seen.last_sent, "\"epoch\":\"5\"") != NULL;
         f_run(f, CHECKPOINT_PROBE_MS);
     }
     assert_true(is_asked);
@@ -69,8 +68,7 @@ F_TEST(a_commit_without_placements_waits_for_the_leader)
     commit = f_outcome_of(&prepare, CONTROL_COMMIT);
     f_announce(f, 8, 0, commit);
     assert_int_equal(f->seen.commits, 0);
-    f_run(f,
-            4000); /* without the leader's record the outcome is unknown first */
+    f_run(f, 4000); /* without the leader's record the outcome is unknown first */
     assert_int_equal(f->seen.unknowns, 1);
     f_announce(f, 8, 0, commit);
     assert_int_equal(f->seen.commits, 1);
@@ -91,8 +89,7 @@ F_TEST(a_member_refuses_its_unacked_attempt_when_another_begins)
     assert_int_equal(f->seen.aborts, 1);
     assert_int_equal(f->seen.sent, 1);
     assert_contains(f->seen.last_sent, "\"epoch\":7,\"ok\":false");
-    assert_contains(
-            f->seen.last_sent, "node 1 has moved on to epoch 9 of leader 8");
+    assert_contains(f->seen.last_sent, "node 1 has moved on to epoch 9 of leader 8");
 }
 
 F_TEST(a_leader_aborts_for_one_with_a_lower_id)
@@ -129,10 +126,8 @@ F_TEST(a_leader_refuses_one_with_a_higher_id)
 F_TEST(a_decision_being_stored_is_not_presumed_aborted)
 {
     struct fixture *f = *state;
-    struct control_request ask = {.why = CONTROL_WHY_OUTCOME,
-            .leader = 1,
-            .generation = 1001,
-            .epoch = 1};
+    struct control_request ask = {
+            .why = CONTROL_WHY_OUTCOME, .leader = 1, .generation = 1001, .epoch = 1};
     unsigned sent;
 
     f_create(f, 1);

@@ -2,12 +2,10 @@
 #include "tests/unit/node/checkpoint/fixture.h"
 
 /* The answer of node 1 when member 2, of that generation, asks after such a pause. */
-static const char *answer_after(
-        struct fixture *f, uint64_t generation, uint64_t pause_ms)
+static const char *answer_after(struct fixture *f, uint64_t generation, uint64_t pause_ms)
 {
-    const struct control_request awake = {.why = CONTROL_WHY_AWAKE,
-            .asked = pause_ms,
-            .generation = generation};
+    const struct control_request awake = {
+            .why = CONTROL_WHY_AWAKE, .asked = pause_ms, .generation = generation};
 
     f->seen.last_sent[0] = '\0';
     f_requested(f, 2, &awake);
@@ -83,8 +81,7 @@ F_TEST(a_fenced_node_confirms_no_member)
 F_TEST(a_node_that_was_paused_meanwhile_cannot_confirm)
 {
     struct fixture *f = *state;
-    const struct control_request alive = {
-            .why = CONTROL_WHY_ALIVE, .generation = 1001};
+    const struct control_request alive = {.why = CONTROL_WHY_ALIVE, .generation = 1001};
 
     f_start_beside(f, 1, f_member(2));
     f_run(f, 1000);
@@ -100,8 +97,7 @@ F_TEST(a_node_that_was_paused_meanwhile_cannot_confirm)
 F_TEST(two_answers_start_one_new_generation)
 {
     struct fixture *f = *state;
-    const struct control_request word = {
-            .why = CONTROL_WHY_DECLARED_DEAD, .generation = 1002};
+    const struct control_request word = {.why = CONTROL_WHY_DECLARED_DEAD, .generation = 1002};
 
     f_start_beside(f, 2, f_member(1));
     f_member_changed(f, f_member(3));
@@ -126,8 +122,7 @@ F_TEST(a_paused_leader_aborts_and_does_not_lead)
     f_run(f, 3000);
     assert_int_equal(f->seen.cuts, 1); /* a fenced node does not lead */
     assert_contains(f->seen.last_sent, "\"awake\"");
-    f_member_changed(
-            f, (struct checkpoint_member){.id = 2, .generation = 1002});
+    f_member_changed(f, (struct checkpoint_member){.id = 2, .generation = 1002});
     assert_int_equal(f->seen.unfenced, 1); /* no witness is left */
     assert_int_equal(f->seen.cuts, 2);
 }

@@ -50,8 +50,7 @@ F_TEST(the_history_names_the_first_excluded_members)
     f_announce(f, 9, 0, prepare.a);
     assert_int_equal(f->seen.cuts, 1);
     assert_int_equal(f_latest(f)->excluded_count, CHECKPOINT_NAMED_MAX);
-    assert_int_equal(f_latest(f)->excluded[CHECKPOINT_NAMED_MAX - 1],
-            99 + CHECKPOINT_NAMED_MAX);
+    assert_int_equal(f_latest(f)->excluded[CHECKPOINT_NAMED_MAX - 1], 99 + CHECKPOINT_NAMED_MAX);
 }
 
 F_TEST(the_leaders_next_attempt_ends_the_previous_one)
@@ -80,8 +79,7 @@ F_TEST(a_lone_node_announces_and_commits)
     f_start(f, 1);
     assert_int_equal(f_request(f, 100)->epoch, 1);
     assert_int_equal(f->seen.answers[0].outcome, SHUFFLE_OUTCOME_COMMITTED);
-    assert_true(control_read_announcement(
-            &f->memory, bytes_text(f->seen.barrier), &a));
+    assert_true(control_read_announcement(&f->memory, bytes_text(f->seen.barrier), &a));
     assert_int_equal(a.phase, CONTROL_COMMIT);
     assert_int_equal(a.epoch, 1);
     assert_int_equal(f_latest(f)->step_us[CHECKPOINT_WRITTEN], f->cut_us);
@@ -190,8 +188,7 @@ F_TEST(the_lowest_watermark_counts_and_none_is_ignored)
     f_ack(f, 2, 0, with_watermark(f, 100));
     f_ack(f, 3, 0, f_make_ack(f));
     f_ack(f, 4, 0, with_watermark(f, 50));
-    assert_true(control_read_announcement(
-            &f->memory, bytes_text(f->seen.barrier), &a));
+    assert_true(control_read_announcement(&f->memory, bytes_text(f->seen.barrier), &a));
     assert_int_equal(a.phase, CONTROL_COMMIT);
     assert_true(a.min_watermark.is_set);
     assert_int_equal(a.min_watermark.ms, 50);
@@ -226,8 +223,7 @@ F_TEST(every_row_of_the_quorum_ends_as_it_says)
         f_member_changed(f, f_member(8)); /* after Prepare: not listed */
         for (size_t k = 0; k < 6 && rows[r].words[k] != 0; k++) {
             int word = rows[r].words[k];
-            struct control_ack ack =
-                    word > 0 ? f_make_ack(f) : refusal(f, "no");
+            struct control_ack ack = word > 0 ? f_make_ack(f) : refusal(f, "no");
 
             f_ack(f, (uint64_t)abs(word), 0, ack);
         }
@@ -320,8 +316,7 @@ F_TEST(the_clusters_watermark_only_grows)
     for (size_t r = 0; r < sizeof(rows) / sizeof(rows[0]); r++) {
         struct control_watermark now;
 
-        f_announce(
-                f, 1, 0, announcement_with(rows[r].phase, r + 1, rows[r].ms));
+        f_announce(f, 1, 0, announcement_with(rows[r].phase, r + 1, rows[r].ms));
         now = checkpoint_cluster_watermark(&f->cp);
         assert_int_equal(now.is_set, rows[r].is_set);
         assert_int_equal(now.ms, rows[r].then);
@@ -340,8 +335,7 @@ F_TEST(a_leader_raises_the_watermark_that_its_members_ack)
         f->cp.watermark = (struct control_watermark){true, 100};
         f_ack(f, 2, 0, with_watermark(f, acked[i]));
         assert_int_equal(f->seen.commits, 1);
-        assert_int_equal(
-                checkpoint_cluster_watermark(&f->cp).ms, i == 0 ? 12345 : 100);
+        assert_int_equal(checkpoint_cluster_watermark(&f->cp).ms, i == 0 ? 12345 : 100);
     }
 }
 
@@ -370,8 +364,7 @@ F_TEST(a_member_that_leaves_or_restarts_aborts_at_once)
     } rows[] = {
             {"node 3 was removed", {.id = 0}},
             {"node 3 is dead", {.id = 3, .generation = 1003, .active = true}},
-            {"node 3 has restarted",
-                    {.id = 3, .generation = 1004, .live = true}},
+            {"node 3 has restarted", {.id = 3, .generation = 1004, .live = true}},
             {"node 3 has left", {.id = 3, .generation = 1003, .live = true}},
     };
 

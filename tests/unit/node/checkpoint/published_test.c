@@ -41,20 +41,17 @@ FIXTURE_TEST(sinks_are_read_with_their_numbers)
 
 FIXTURE_TEST(invalid_sinks_are_ignored)
 {
-    static const char *const ROWS[] = {"", "null", "[]", "7", "{",
-            "{\"words\":3}", "{\"words\":\"03\"}", "{\"words\":\"-3\"}",
-            "{\"words\":\"18446744073709551616\"}", "{\"words\":null}",
-            "{\"words\":\"3\"} x", "{\"\":\"3\"}", "{\"a b\":\"3\"}",
-            "{\"words\":\"3\",\"lines\":4}", "{'words':'3'}",
-            "{\"words\":\"3\",\"words\":\"3\"}", "{\"words\":\"0\"}",
-            ("{\"" S16 S16 S16 S16 "x\":\"3\"}")};
+    static const char *const ROWS[] = {"", "null", "[]", "7", "{", "{\"words\":3}",
+            "{\"words\":\"03\"}", "{\"words\":\"-3\"}", "{\"words\":\"18446744073709551616\"}",
+            "{\"words\":null}", "{\"words\":\"3\"} x", "{\"\":\"3\"}", "{\"a b\":\"3\"}",
+            "{\"words\":\"3\",\"lines\":4}", "{'words':'3'}", "{\"words\":\"3\",\"words\":\"3\"}",
+            "{\"words\":\"0\"}", ("{\"" S16 S16 S16 S16 "x\":\"3\"}")};
     const struct shuffle_member_sink *sinks;
     size_t count;
 
     for (size_t i = 0; i < sizeof(ROWS) / sizeof(ROWS[0]); i++) {
         printf("%s\n", ROWS[i]);
-        assert_false(control_read_sinks(
-                *state, bytes_text(ROWS[i]), &sinks, &count));
+        assert_false(control_read_sinks(*state, bytes_text(ROWS[i]), &sinks, &count));
         assert_int_equal(count, 0);
     }
 }
@@ -68,8 +65,7 @@ FIXTURE_TEST(sinks_beyond_the_bound_are_ignored)
     for (int i = 0; i <= CONTROL_STAGES_MAX; i++) {
         size_t used = strlen(json);
 
-        (void)snprintf(json + used, sizeof(json) - used, "%s\"s%d\":\"1\"",
-                i > 0 ? "," : "", i);
+        (void)snprintf(json + used, sizeof(json) - used, "%s\"s%d\":\"1\"", i > 0 ? "," : "", i);
     }
     strcat(json, "}");
     assert_false(control_read_sinks(*state, bytes_text(json), &sinks, &count));
@@ -95,15 +91,13 @@ FIXTURE_TEST(a_placement_is_converted_to_the_wire_format)
 
 FIXTURE_TEST(invalid_placements_are_ignored)
 {
-    static const char *const ROWS[] = {"", "{}", "[]", "null",
-            "{\"epoch\":\"0\"}", "{\"sinks\":[[\"1\",\"1\",\"1\"]]}",
-            "{\"epoch\":0,\"sinks\":[[\"1\",\"1\",\"1\"]]}",
+    static const char *const ROWS[] = {"", "{}", "[]", "null", "{\"epoch\":\"0\"}",
+            "{\"sinks\":[[\"1\",\"1\",\"1\"]]}", "{\"epoch\":0,\"sinks\":[[\"1\",\"1\",\"1\"]]}",
             "{\"epoch\":\"0\",\"sinks\":[]}", "{\"epoch\":\"0\",\"sinks\":{}}",
             "{\"epoch\":\"0\",\"sinks\":[[]]}",
             ("{\"epoch\":\"0\",\"epoch\":\"0\","
              "\"sinks\":[[\"1\",\"1\",\"1\"]]}"),
-            "{\"epoch\":\"0\",\"sinks\":[[\"1\",\"1\"]]}",
-            "{\"epoch\":\"0\",\"sinks\":[[1,1,1]]}",
+            "{\"epoch\":\"0\",\"sinks\":[[\"1\",\"1\"]]}", "{\"epoch\":\"0\",\"sinks\":[[1,1,1]]}",
             "{\"epoch\":\"0\",\"sinks\":[[\"1\",\"1\",\"1\",\"1\"]]}",
             "{\"epoch\":\"0\",\"sinks\":[[\"0\",\"1\",\"1\"]]}",
             ("{\"epoch\":\"0\",\"sinks\":[[\"2\",\"1\",\"1\"],"
@@ -120,18 +114,16 @@ FIXTURE_TEST(invalid_placements_are_ignored)
 
 FIXTURE_TEST(a_placement_round_trips)
 {
-    static const char text[] =
-            "{\"epoch\":\"5\",\"sinks\":[[\"1\",\"1767225600000\",\"3\"],"
-            "[\"18446744073709551615\",\"18446744073709551615\","
-            "\"18446744073709551615\"]]}";
+    static const char text[] = "{\"epoch\":\"5\",\"sinks\":[[\"1\",\"1767225600000\",\"3\"],"
+                               "[\"18446744073709551615\",\"18446744073709551615\","
+                               "\"18446744073709551615\"]]}";
     struct shuffle_wire_sinks place;
     char written[sizeof(text)];
 
     assert_true(control_read_place(*state, bytes_text(text), &place));
     assert_int_equal(control_write_place(&place, written, sizeof(written)), 0);
     assert_string_equal(written, text);
-    assert_int_equal(control_write_place(&place, written, sizeof(written) - 1),
-            ERR_FULL);
+    assert_int_equal(control_write_place(&place, written, sizeof(written) - 1), ERR_FULL);
 }
 
 FIXTURE_TEST(sinks_are_written)

@@ -60,8 +60,7 @@ F_TEST(a_repeated_request_starts_one_attempt)
 
     f_start(f, 1);
     f->cut_us = 10 * F_MS;
-    f_member_changed(
-            f, (struct checkpoint_member){.id = 2, .generation = 1002});
+    f_member_changed(f, (struct checkpoint_member){.id = 2, .generation = 1002});
     for (int i = 0; i < 3; i++) {
         f_requested(f, 2, &ask);
         f_run(f, 2);
@@ -101,8 +100,7 @@ F_TEST(a_request_without_a_leader_is_refused_after_ten_seconds)
     assert_int_equal(f->seen.answers_count, 0);
     f_run(f, 1);
     assert_true(f->seen.answers[0].is_refused);
-    assert_string_equal(f->seen.answers[0].reason,
-            "the cluster has had no leader for 10 s");
+    assert_string_equal(f->seen.answers[0].reason, "the cluster has had no leader for 10 s");
 }
 
 F_TEST(a_request_is_refused_when_the_leader_begins_nothing)

@@ -2,8 +2,7 @@
 #include "tests/unit/node/checkpoint/fixture.h"
 
 /* Node 1 alone gets a Prepare with a much higher epoch. */
-static void prepare_with_high_epoch(
-        struct fixture *f, struct f_made_prepare *prepare)
+static void prepare_with_high_epoch(struct fixture *f, struct f_made_prepare *prepare)
 {
     f_create(f, 1);
     f->options.has_disk = true;
@@ -38,9 +37,8 @@ F_TEST(a_failed_reservation_is_a_refusal_with_the_error)
     f_announce(f, 9, 0, prepare.a);
     f_run(f, 2);
     assert_contains(f->seen.last_sent, "\"ok\":false");
-    assert_contains(f->seen.last_sent,
-            "node 1 has not reserved epoch 100000 on its disk yet: no "
-            "space left on device");
+    assert_contains(f->seen.last_sent, "node 1 has not reserved epoch 100000 on its disk yet: no "
+                                       "space left on device");
     f->reserve_error = NULL;
     f_run(f, 2000); /* the write is repeated */
     assert_true(f->reserved >= 100000);
@@ -57,8 +55,7 @@ F_TEST(a_hanging_reservation_is_a_refusal_at_the_deadline)
     f_run(f, prepare.a.left_ms - 1);
     assert_int_equal(f->seen.sent, 0);
     f_run(f, 2);
-    assert_contains(f->seen.last_sent,
-            "node 1 has not reserved epoch 100000 on its disk yet\"");
+    assert_contains(f->seen.last_sent, "node 1 has not reserved epoch 100000 on its disk yet\"");
 }
 
 F_TEST(a_leader_without_a_reservation_refuses_requests)
@@ -69,6 +66,5 @@ F_TEST(a_leader_without_a_reservation_refuses_requests)
     f->options.has_disk = true;
     f->reserve_us = UINT32_MAX;
     f_boot(f);
-    f_refuse(f, F_ALIGN_MS + 100,
-            "node 1 has not reserved epoch 1 on its disk yet");
+    f_refuse(f, F_ALIGN_MS + 100, "node 1 has not reserved epoch 1 on its disk yet");
 }

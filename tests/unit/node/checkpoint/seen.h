@@ -54,8 +54,7 @@ struct seen {
 
 #define SEEN_COPY(to, text) (void)snprintf(to, sizeof(to), "%s", text)
 
-static inline void seen_cut(
-        struct seen *s, const struct shuffle_cut_order *order)
+static inline void seen_cut(struct seen *s, const struct shuffle_cut_order *order)
 {
     s->cuts++;
     s->order = *order;
@@ -67,14 +66,12 @@ static inline void seen_cut(
     for (size_t i = 0; i < order->rotate_count; i++) {
         size_t used = strlen(s->order_rotate);
 
-        (void)snprintf(s->order_rotate + used, sizeof(s->order_rotate) - used,
-                "%.*s ", (int)order->rotate[i].size,
-                (const char *)order->rotate[i].data);
+        (void)snprintf(s->order_rotate + used, sizeof(s->order_rotate) - used, "%.*s ",
+                (int)order->rotate[i].size, (const char *)order->rotate[i].data);
     }
 }
 
-static inline void seen_outcome(
-        struct seen *s, const struct shuffle_cut_outcome *outcome)
+static inline void seen_outcome(struct seen *s, const struct shuffle_cut_outcome *outcome)
 {
     const struct shuffle_cut_placement *first = outcome->places;
 
@@ -87,8 +84,8 @@ static inline void seen_outcome(
     if (outcome->places_count == 0) {
         return;
     }
-    (void)snprintf(s->placed_stage, sizeof(s->placed_stage), "%.*s",
-            (int)first->stage.size, (const char *)first->stage.data);
+    (void)snprintf(s->placed_stage, sizeof(s->placed_stage), "%.*s", (int)first->stage.size,
+            (const char *)first->stage.data);
     s->placed_count = shuffle_wire_sinks_count(&first->sinks);
     for (size_t i = 0; i < s->placed_count && i < SEEN_PLACED_MAX; i++) {
         s->placed_nodes[i] = shuffle_wire_sink_at(&first->sinks, i).node;
@@ -102,9 +99,8 @@ static inline void seen_answer(
     struct seen_answer *answer = &s->answers[s->answers_count++];
 
     assert_true(s->answers_count <= SEEN_ANSWERS_MAX);
-    *answer = (struct seen_answer){.client = action->client,
-            .is_refused = entry == NULL,
-            .at_us = now_us};
+    *answer = (struct seen_answer){
+            .client = action->client, .is_refused = entry == NULL, .at_us = now_us};
     SEEN_COPY(answer->reason, entry == NULL ? action->text : entry->reason);
     if (entry != NULL) {
         answer->outcome = entry->outcome;
@@ -112,8 +108,7 @@ static inline void seen_answer(
     }
 }
 
-static inline void seen_add(
-        struct seen *s, const struct checkpoint_action *action, uint64_t now_us)
+static inline void seen_add(struct seen *s, const struct checkpoint_action *action, uint64_t now_us)
 {
     switch (action->type) {
     case CHECKPOINT_PUBLISH:

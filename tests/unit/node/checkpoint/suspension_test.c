@@ -54,8 +54,7 @@ F_TEST(the_next_attempt_after_a_minute_lists_a_laminar_member)
     struct fixture *f = *state;
 
     start(f, f_laminar(2));
-    for (int i = 0; i < 29;
-            i++) { /* each attempt probes, which LaminarDB members do not answer */
+    for (int i = 0; i < 29; i++) { /* each attempt probes, which LaminarDB members do not answer */
         attempt(f);
         assert_int_equal(f_latest(f)->members_count, 1);
     }
@@ -112,8 +111,8 @@ static void attempt_with_unlisted_peer(struct fixture *f)
 {
     f_begin(f);
     assert_true(f->seen.order.is_exact);
-    checkpoint_cut(&f->cp, f->now_us, f->seen.order.checkpoint,
-            SHUFFLE_CUT_FAILED, 77, "node 77 is not listed yet", 0);
+    checkpoint_cut(&f->cp, f->now_us, f->seen.order.checkpoint, SHUFFLE_CUT_FAILED, 77,
+            "node 77 is not listed yet", 0);
     f_drain(f);
     assert_int_equal(f_latest(f)->outcome, SHUFFLE_OUTCOME_ABORTED);
 }
@@ -184,6 +183,5 @@ F_TEST(with_patience_0_no_member_is_suspended)
         attempt(f);
     }
     assert_false(f_is_suspended(f, 2));
-    assert_int_equal(
-            checkpoint_health(&f->cp, 2).epochs_count, CHECKPOINT_FAILED_MAX);
+    assert_int_equal(checkpoint_health(&f->cp, 2).epochs_count, CHECKPOINT_FAILED_MAX);
 }

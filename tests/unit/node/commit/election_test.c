@@ -71,17 +71,14 @@ static void promise(struct leader *l, uint64_t from, uint64_t by)
             .leader = by,
             .generation = 1,
             .attempt = by};
-    struct control_commit r = {
-            .step = CONTROL_PROMISE, .round = l->round, .by = 1};
+    struct control_commit r = {.step = CONTROL_PROMISE, .round = l->round, .by = 1};
 
     if (by != 0) {
-        assert_int_equal(
-                control_write_commit(&value, accepted, sizeof(accepted)), 0);
+        assert_int_equal(control_write_commit(&value, accepted, sizeof(accepted)), 0);
         r.accepted = bytes_text(accepted);
     }
     assert_int_equal(control_write_commit(&r, text, sizeof(text)), 0);
-    assert_true(
-            commit_receive(&l->commit, 0, from, &l->memory, bytes_text(text)));
+    assert_true(commit_receive(&l->commit, 0, from, &l->memory, bytes_text(text)));
     take_actions(l);
 }
 

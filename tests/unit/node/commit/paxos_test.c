@@ -122,8 +122,7 @@ static void break_link(struct cluster *c, size_t a, size_t b)
 {
     struct message *m;
 
-    while ((m = pop(&c->links[a][b])) != NULL ||
-            (m = pop(&c->links[b][a])) != NULL) {
+    while ((m = pop(&c->links[a][b])) != NULL || (m = pop(&c->links[b][a])) != NULL) {
         free(m);
     }
 }
@@ -138,16 +137,13 @@ static struct cut *cut_of(struct cluster *c, uint64_t number)
         }
     }
     assert_true(c->cuts_count < CUTS_MAX);
-    c->cuts[c->cuts_count] =
-            (struct cut){.number = number, .outcome = SHUFFLE_OUTCOME_UNKNOWN};
+    c->cuts[c->cuts_count] = (struct cut){.number = number, .outcome = SHUFFLE_OUTCOME_UNKNOWN};
     return &c->cuts[c->cuts_count++];
 }
 
-static void begin_cut(
-        struct cluster *c, struct node *n, const struct control_commit *r)
+static void begin_cut(struct cluster *c, struct node *n, const struct control_commit *r)
 {
-    struct cut *cut =
-            cut_of(c, commit_cut_number(r->leader, r->generation, r->attempt));
+    struct cut *cut = cut_of(c, commit_cut_number(r->leader, r->generation, r->attempt));
 
     cut->members = 0;
     for (size_t i = 0; i < r->members_count; i++) {
@@ -184,12 +180,10 @@ static void end_cut(struct cluster *c, size_t at)
         return;
     }
     cut_of(c, number)->written |= 1U << (at + 1);
-    commit_written(&n->commit, c->now_ms, number, 0,
-            &(struct shuffle_names){.items = NULL});
+    commit_written(&n->commit, c->now_ms, number, 0, &(struct shuffle_names){.items = NULL});
 }
 
-static void check_outcome(
-        struct cluster *c, uint64_t number, enum shuffle_outcome_code outcome)
+static void check_outcome(struct cluster *c, uint64_t number, enum shuffle_outcome_code outcome)
 {
     struct cut *cut = cut_of(c, number);
 
@@ -293,17 +287,16 @@ static void set_view(struct cluster *c, size_t at, size_t other, bool is_live)
     set_sinks(sinks);
     n->sees_live[other] = is_live;
     if (at != other && n->is_up) {
-        shuffle_members_set(
-                &n->members, &(struct shuffle_member){.id = other + 1,
-                                     .generation = c->nodes[other].generation,
-                                     .live = is_live,
-                                     .active = !c->nodes[other].is_draining,
-                                     .draining = c->nodes[other].is_draining,
-                                     .speaks_weft = true,
-                                     .can_commit = true,
-                                     .epochs = c->epochs[other],
-                                     .sinks = sinks,
-                                     .sinks_count = STAGES});
+        shuffle_members_set(&n->members, &(struct shuffle_member){.id = other + 1,
+                                                 .generation = c->nodes[other].generation,
+                                                 .live = is_live,
+                                                 .active = !c->nodes[other].is_draining,
+                                                 .draining = c->nodes[other].is_draining,
+                                                 .speaks_weft = true,
+                                                 .can_commit = true,
+                                                 .epochs = c->epochs[other],
+                                                 .sinks = sinks,
+                                                 .sinks_count = STAGES});
         commit_member_changed(&n->commit, c->now_ms, other + 1);
         settle(c, at);
     }
@@ -327,8 +320,8 @@ static void start(struct cluster *c, size_t at)
     assert_int_equal(commit_init(&n->commit, &options, &n->members, NULL), 0);
     c->epochs[at] = commit_self(&n->commit)->epochs;
     if (c->has_old_node) {
-        shuffle_members_set(&n->members,
-                &(struct shuffle_member){.id = OLD_NODE, .can_commit = true});
+        shuffle_members_set(
+                &n->members, &(struct shuffle_member){.id = OLD_NODE, .can_commit = true});
     }
     for (size_t i = 0; i < c->count; i++) {
         set_view(c, at, i, c->nodes[i].is_up);
@@ -424,8 +417,8 @@ static void deliver(struct cluster *c, size_t from, size_t to)
     struct message *m = pop(&c->links[from][to]);
 
     if (m != NULL && c->nodes[to].is_up) {
-        assert_true(commit_receive(&c->nodes[to].commit, c->now_ms, from + 1,
-                &c->memory, bytes_text(m->text)));
+        assert_true(commit_receive(
+                &c->nodes[to].commit, c->now_ms, from + 1, &c->memory, bytes_text(m->text)));
     }
     free(m);
 }
@@ -439,8 +432,7 @@ static uint64_t cut_at(const struct commit_log *log, uint64_t epoch)
         const struct commit_range *r = &log->ranges[i];
 
         if (epoch >= r->first && epoch <= r->last) {
-            return commit_cut_number(
-                    r->leader, r->generation, r->attempt + epoch - r->first);
+            return commit_cut_number(r->leader, r->generation, r->attempt + epoch - r->first);
         }
     }
     return 0;
@@ -453,9 +445,8 @@ static void compare_logs(const struct cluster *c)
             const struct commit_log *x = &c->nodes[a].commit.log;
             const struct commit_log *y = &c->nodes[b].commit.log;
 
-            for (uint64_t epoch = 1;
-                    c->nodes[a].is_up && c->nodes[b].is_up && !c->was_forced &&
-                    epoch <= commit_log_head(x) && epoch <= commit_log_head(y);
+            for (uint64_t epoch = 1; c->nodes[a].is_up && c->nodes[b].is_up && !c->was_forced &&
+                                     epoch <= commit_log_head(x) && epoch <= commit_log_head(y);
                     epoch++) {
                 assert_int_equal(cut_at(x, epoch), cut_at(y, epoch));
             }
@@ -585,8 +576,7 @@ static bool have_all(const struct cluster *c, uint64_t epoch)
     for (size_t i = 0; i < c->count; i++) {
         const struct commit *commit = &c->nodes[i].commit;
 
-        if (commit_log_head(&commit->log) < epoch || commit->has_changed ||
-                commit->is_storing) {
+        if (commit_log_head(&commit->log) < epoch || commit->has_changed || commit->is_storing) {
             return false;
         }
     }
@@ -600,10 +590,10 @@ static void fail_as_stuck(const struct cluster *c)
         const struct commit *n = &c->nodes[i].commit;
 
         if (c->nodes[i].is_up) {
-            printf("node %zu: epoch %" PRIu64 ", history %" PRIx64
-                   ", %zu voters, keeper %" PRId64 ", leader state %d\n",
-                    i + 1, commit_log_head(&n->log), n->roster.history,
-                    n->roster.voters_count, (int64_t)n->keeper, n->lead.state);
+            printf("node %zu: epoch %" PRIu64 ", history %" PRIx64 ", %zu voters, keeper %" PRId64
+                   ", leader state %d\n",
+                    i + 1, commit_log_head(&n->log), n->roster.history, n->roster.voters_count,
+                    (int64_t)n->keeper, n->lead.state);
         }
     }
     fail_msg("commits do not resume by %" PRIu64 " ms", c->now_ms);
@@ -628,9 +618,7 @@ static void recover(struct cluster *c, size_t at)
     }
     c->was_forced = true;
     assert_int_equal(commit_forget_begin(commit, &forget, NULL), 0);
-    assert_int_equal(
-            commit_forget_continue(commit, c->now_ms, &forget, &is_done, NULL),
-            0);
+    assert_int_equal(commit_forget_continue(commit, c->now_ms, &forget, &is_done, NULL), 0);
     settle(c, at);
 }
 
@@ -676,8 +664,7 @@ static void resume(struct cluster *c, uint64_t more)
     compare_logs(c);
 }
 
-static struct cluster *open_cluster(
-        uint64_t seed, size_t count, bool has_old_node)
+static struct cluster *open_cluster(uint64_t seed, size_t count, bool has_old_node)
 {
     struct cluster *c = calloc(1, sizeof(*c));
 
@@ -741,8 +728,7 @@ enum rule {
 
 static void run(uint64_t seed, enum rule rule)
 {
-    struct cluster *c =
-            open_cluster(seed, 2 + seed % (NODES_MAX - 1), rule != VOTERS);
+    struct cluster *c = open_cluster(seed, 2 + seed % (NODES_MAX - 1), rule != VOTERS);
     uint64_t end_ms;
 
     c->expect = prng_below(&c->prng, 2) == 0 ? 0 : (uint32_t)c->count;
@@ -958,7 +944,6 @@ TEST(histories_that_share_all_their_cuts_become_one)
     }
     assert_int_not_equal(histories[0], histories[1]);
     resume(c, 3);
-    assert_int_equal(c->nodes[0].commit.roster.history,
-            c->nodes[1].commit.roster.history);
+    assert_int_equal(c->nodes[0].commit.roster.history, c->nodes[1].commit.roster.history);
     close_cluster(c);
 }

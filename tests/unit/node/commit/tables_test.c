@@ -70,8 +70,7 @@ static void settle(struct commit *c)
     assert_int_equal(changes, 0);
 }
 
-TEST_WITH(stages_are_placed_until_the_cluster_has_too_many_sinks, set_up,
-        tear_down)
+TEST_WITH(stages_are_placed_until_the_cluster_has_too_many_sinks, set_up, tear_down)
 {
     const size_t nodes = 40;
     const size_t admitted = COMMIT_ADMITTED_SINKS_MAX / nodes;
@@ -87,13 +86,12 @@ TEST_WITH(stages_are_placed_until_the_cluster_has_too_many_sinks, set_up,
     commit_waiting_update(&l->commit, 1);
     assert_int_equal(l->commit.waiting.count, COMMIT_STAGES_MAX - admitted);
     wait = &l->commit.waiting.items[0];
-    assert_true(bytes_equal_text(wait->text,
-            "waiting because the cluster is at its limit of 8192 "
-            "exactly-once sinks; stop the sinks of another stage"));
+    assert_true(
+            bytes_equal_text(wait->text, "waiting because the cluster is at its limit of 8192 "
+                                         "exactly-once sinks; stop the sinks of another stage"));
 }
 
-TEST_WITH(
-        state_that_is_too_long_is_reported_and_retried_later, set_up, tear_down)
+TEST_WITH(state_that_is_too_long_is_reported_and_retried_later, set_up, tear_down)
 {
     static uint8_t packed[200 * SHUFFLE_SINK_BYTES];
     struct writer w = writer_of(packed, sizeof(packed));
@@ -101,14 +99,11 @@ TEST_WITH(
     struct commit_action action;
 
     for (uint64_t id = 1; id <= 200; id++) {
-        shuffle_wire_put_sink(
-                &w, &(struct shuffle_sink_id){id, 1767225600000, 1});
+        shuffle_wire_put_sink(&w, &(struct shuffle_sink_id){id, 1767225600000, 1});
     }
     for (size_t i = 0; i < COMMIT_STAGES_MAX; i++) {
         commit_set_places(&l->commit,
-                &(struct shuffle_cut_placement){
-                        l->sinks[i].stage, {1, writer_bytes(&w)}},
-                1);
+                &(struct shuffle_cut_placement){l->sinks[i].stage, {1, writer_bytes(&w)}}, 1);
     }
     l->commit.has_changed = true;
     commit_tick(&l->commit, 5000);
@@ -120,8 +115,8 @@ TEST_WITH(
     /* A smaller state is stored at the next attempt. */
     for (size_t i = 0; i < COMMIT_STAGES_MAX; i++) {
         commit_set_places(&l->commit,
-                &(struct shuffle_cut_placement){l->sinks[i].stage,
-                        {2, bytes_of(packed, SHUFFLE_SINK_BYTES)}},
+                &(struct shuffle_cut_placement){
+                        l->sinks[i].stage, {2, bytes_of(packed, SHUFFLE_SINK_BYTES)}},
                 1);
     }
     commit_store_state(&l->commit, l->commit.store_ms);
@@ -144,15 +139,14 @@ TEST(full_log_forgets_its_oldest_range_and_can_be_read_back)
     assert_false(w.failed);
     assert_true(commit_log_merge(&copy, writer_bytes(&w)));
     for (uint64_t i = 0; i <= COMMIT_RANGES_MAX; i++) {
-        assert_int_equal(commit_log_find(&copy, base + i,
-                                 commit_cut_number(base, base, base + 2 * i)),
+        assert_int_equal(
+                commit_log_find(&copy, base + i, commit_cut_number(base, base, base + 2 * i)),
                 i == 0 ? SHUFFLE_OUTCOME_UNKNOWN : SHUFFLE_OUTCOME_COMMITTED);
     }
 }
 
 /* Lost sinks of stages that never got new ones stay placed, and so stay in the table. */
-TEST_WITH(sink_is_replaced_although_former_sinks_fill_the_table_of_lost_ones,
-        set_up, tear_down)
+TEST_WITH(sink_is_replaced_although_former_sinks_fill_the_table_of_lost_ones, set_up, tear_down)
 {
     struct leader *l = *state;
     struct commit *c = &l->commit;
@@ -168,7 +162,5 @@ TEST_WITH(sink_is_replaced_although_former_sinks_fill_the_table_of_lost_ones,
     settle(c);
     commit_add_lost(c, 1, l->sinks[0].stage, &sink);
     settle(c);
-    assert_int_equal(shuffle_wire_sinks_count(
-                             &commit_find_place(c, l->sinks[0].stage)->sinks),
-            1);
+    assert_int_equal(shuffle_wire_sinks_count(&commit_find_place(c, l->sinks[0].stage)->sinks), 1);
 }

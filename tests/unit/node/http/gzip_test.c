@@ -14,8 +14,8 @@ TEST(only_clients_that_name_gzip_get_it)
 {
     static const char *const yes[] = {"gzip", "deflate, GZIP", "br;q=1,gzip",
             "gzip, deflate, br, zstd", " gzip ; q=0.05", "identity,gzip;q=1"};
-    static const char *const no[] = {"", ",", "*", "br", "gzip;q=0", "gzipped",
-            "gzip; q=0.000, br", "deflate, x-gzip", "gz", "br;gzip"};
+    static const char *const no[] = {"", ",", "*", "br", "gzip;q=0", "gzipped", "gzip; q=0.000, br",
+            "deflate, x-gzip", "gz", "br;gzip"};
 
     for (size_t i = 0; i < sizeof(yes) / sizeof(yes[0]); i++) {
         assert_true(admin_gzip_is_accepted(yes[i]));
@@ -48,8 +48,7 @@ static size_t compress_text(const char *text, char *packed, size_t size)
             gzip->left = bytes_of(text + given, PIECE_BYTES);
             given += PIECE_BYTES;
         }
-        taken += admin_gzip_read(
-                gzip, given == TEXT_BYTES, packed + taken, size);
+        taken += admin_gzip_read(gzip, given == TEXT_BYTES, packed + taken, size);
         assert_in_range(taken, 0, TEXT_BYTES - size);
     }
     assert_int_equal(admin_gzip_read(gzip, true, packed, size), 0);

@@ -4,18 +4,14 @@
 
 TEST(path_and_method_select_the_route)
 {
-    const struct admin_resource *resource =
-            admin_resource_find("PUT", "/v1/kv/a/b");
+    const struct admin_resource *resource = admin_resource_find("PUT", "/v1/kv/a/b");
 
     assert_non_null(resource);
     assert_int_equal(resource->command, REQUEST_KV_SET);
     assert_int_equal(resource->access, ADMIN_WRITE);
-    assert_true(bytes_equal_text(
-            admin_resource_key(resource, "/v1/kv/a/b"), "a/b"));
-    assert_int_equal(
-            admin_resource_find("GET", "/v1/kv")->command, REQUEST_KV_LS);
-    assert_ptr_equal(admin_resource_find("HEAD", "/livez"),
-            admin_resource_find("GET", "/livez"));
+    assert_true(bytes_equal_text(admin_resource_key(resource, "/v1/kv/a/b"), "a/b"));
+    assert_int_equal(admin_resource_find("GET", "/v1/kv")->command, REQUEST_KV_LS);
+    assert_ptr_equal(admin_resource_find("HEAD", "/livez"), admin_resource_find("GET", "/livez"));
 }
 
 TEST(unknown_path_differs_from_unknown_method)
@@ -37,8 +33,8 @@ TEST(unknown_path_differs_from_unknown_method)
 
 TEST(only_addresses_and_localhost_are_safe_hosts)
 {
-    static const char *const safe[] = {"127.0.0.1:7743", "127.0.0.1",
-            "[::1]:7743", "localhost", "localhost:7743", "10.0.0.2:80"};
+    static const char *const safe[] = {"127.0.0.1:7743", "127.0.0.1", "[::1]:7743", "localhost",
+            "localhost:7743", "10.0.0.2:80"};
     static const char *const unsafe[] = {"", "evil.example", "localhost.evil",
             "127.0.0.1.evil.example", "127.0.0.1:7743:1", " localhost"};
 
