@@ -1,7 +1,7 @@
 /* An attempt at a checkpoint is a copy of its Prepare. Also here: sets of stage names. */
 #pragma once
 
-#include "node/checkpoint/control_json.h"
+#include "node/control/control_json.h"
 
 enum {
     CHECKPOINT_STAGES_MAX = CONTROL_STAGES_MAX,

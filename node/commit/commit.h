@@ -58,7 +58,7 @@
 
 #include "base/actions.h"
 #include "base/error.h"
-#include "node/checkpoint/control_json.h"
+#include "node/control/control_json.h"
 #include "node/commit/log.h"
 #include "node/commit/roster.h"
 #include "shuffle/state/members.h"

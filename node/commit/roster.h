@@ -8,7 +8,7 @@
  * `history` is 0, and node/commit/keeper.c has the rule for it. */
 #pragma once
 
-#include "node/checkpoint/control_json.h"
+#include "node/control/control_json.h"
 
 struct commit_roster {
     /* The id of the history, or 0 if there is none yet. */

@@ -37,7 +37,7 @@
 
 #include "base/actions.h"
 #include "base/prng.h"
-#include "node/checkpoint/control_json.h"
+#include "node/control/control_json.h"
 
 enum {
     PLACEMENT_STAGES_MAX = 256,

@@ -6,7 +6,7 @@
 
 #include "base/text/json_walk.h"
 #include "base/text/read_json.h"
-#include "node/checkpoint/control_json.h"
+#include "node/control/control_json.h"
 #include "tests/fuzz/fuzz.h"
 
 enum {

@@ -2,7 +2,7 @@
  * forms (docs/wire.md, "Control records"), then Weft's fields. */
 #include "base/prng.h"
 #include "base/text/json_walk.h"
-#include "node/checkpoint/control_json.h"
+#include "node/control/control_json.h"
 #include "tests/cmocka.h"
 
 enum {

@@ -1,5 +1,5 @@
 /* What nodes publish of their stages: read strictly, written canonically. */
-#include "node/checkpoint/control_json.h"
+#include "node/control/control_json.h"
 #include "tests/cmocka.h"
 
 static int open_memory(void **context)

@@ -1,4 +1,4 @@
-#include "node/checkpoint/control_json.h"
+#include "node/control/control_json.h"
 
 #include <stddef.h>
 #include <stdlib.h>
