@@ -1,8 +1,8 @@
-/* Counters of connections: traffic, and dropped frames and connections by reason.
+/* Connection statistics: traffic counters, and the reasons for dropping a frame or a connection.
  *
- * Input of a remote peer that is malformed costs a counter, not a log line. F1 to
- * F9 are the rows of malformed frames in docs/wire.md, "Frames". All reasons are
- * reported, also those at zero. */
+ * Malformed input from a peer increments a counter and is not logged. F1 to F9 refer to the
+ * table of malformed frames in docs/wire.md, "Frames". Every reason is reported, even if its
+ * counter is zero. */
 #pragma once
 
 #include <stdint.h>
@@ -54,6 +54,6 @@ struct shuffle_count {
 /* A stable name in snake_case, for `weft info`. */
 const char *shuffle_drop_name(enum shuffle_drop drop);
 
-/* The error class of F1 to F9 in LaminarDB: "unexpected EOF", "invalid data" or
- * "invalid input"; for the others "protocol" or "limit". */
+/* Returns LaminarDB's error class for F1 to F9: "unexpected EOF", "invalid data" or "invalid
+ * input". The class of every other reason is "protocol" or "limit". */
 const char *shuffle_drop_class(enum shuffle_drop drop);

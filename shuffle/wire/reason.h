@@ -31,7 +31,8 @@ enum shuffle_advice {
     SHUFFLE_ADVICE_STOP, /* do not retry until the facts about the peer change */
 };
 
-/* The stable word; for NONE, OTHER and LOST a local name. */
+/* Returns the stable word for a reason. NONE, OTHER and LOST have names that are only used
+ * locally. */
 const char *shuffle_reason_word(enum shuffle_reason reason);
 
 /* Parses the text of a Close; the colon may be missing. */

@@ -1,14 +1,16 @@
-/* Records inside a DATA frame: four formats, and a reader for them.
+/* Record framing: the four length-prefixed formats of records inside a DATA frame, and a reader
+ * for them.
  *
  *   1  length u32, bytes                               the key is the line
  *   2  length u32, key_at u32, key_length u32, bytes   the key is a part of it
  *   3  length u32, peer u64, vnode u32, bytes          from LaminarDB, no key
  *   4  hash u64, length u32, bytes                     XXH3-64 of the key
  *
- * `length` counts only `bytes`; all integers are little-endian (docs/wire.md,
- * "Streams"). A record of format 1, 2 or 4 has at most 16 MiB. A *large* one, above
- * 256 KiB with its header, gets a frame and a block of its own, and memory before it is
- * sent. One of format 3 is bounded by `max_frame`, like the frame 05 that carries it.
+ * `length` counts only `bytes`, and all integers are little-endian (docs/wire.md, "Streams"). A
+ * record of format 1, 2 or 4 holds at most 16 MiB. A record is called *large* if it exceeds 256
+ * KiB with its header. A large record gets its own frame and block, and the receiver reserves
+ * memory for it before it is sent. A record of format 3 is limited by `max_frame`, like the
+ * VNODE_DATA frame that carries it.
  *
  * In format 1 the key excludes a trailing carriage return and a leading byte-order
  * mark. Format 4 is for keys whose normalised text is not part of the record. Local
@@ -24,7 +26,7 @@
 #include "base/writer.h"
 
 enum {
-    /* Of formats 1, 2 and 4. */
+    /* The largest body of a record in format 1, 2 or 4. */
     SHUFFLE_BODY_MAX = 16 << 20,
     SHUFFLE_RECORD_MAX = SHUFFLE_BODY_MAX + 12, /* with the longest header */
     SHUFFLE_RECORD_COMMON_MAX = 256 << 10, /* above it, a record is large */
@@ -49,7 +51,7 @@ bool shuffle_record_is_format(uint8_t format);
 /* Size of the header of a record in this format. */
 size_t shuffle_record_head_bytes(uint8_t format);
 
-/* These write one record each, header first. */
+/* These functions write one record each. For format 3, the caller appends the body. */
 void shuffle_record_put_whole(struct writer *w, struct bytes body);
 void shuffle_record_put_laminar_head(
         struct writer *w, uint64_t peer, uint32_t vnode, size_t body_bytes);
@@ -88,7 +90,7 @@ static inline uint32_t shuffle_record_u32(const uint8_t *at)
     return (uint32_t)at[0] | (uint32_t)at[1] << 8 | (uint32_t)at[2] << 16 | (uint32_t)at[3] << 24;
 }
 
-/* The next record of format 1 or 2; false at the end and on failure. */
+/* Reads the next record of format 1 or 2. Returns false at the end or at a malformed record. */
 __attribute__((always_inline)) static inline bool shuffle_records_next_keyed(
         struct shuffle_records *r, struct shuffle_record *record)
 {
@@ -127,15 +129,15 @@ __attribute__((always_inline)) static inline bool shuffle_records_next_keyed(
     return true;
 }
 
-/* The next record of any format; false at the end and on failure. */
+/* Reads the next record of any format. Returns false at the end or at a malformed record. */
 bool shuffle_records_next(struct shuffle_records *r, struct shuffle_record *record);
 
 /* Skips at most `records_max` records that together fit in `bytes_max`, and returns their
  * number. Stops before a malformed one, and sets `failed`. */
 uint32_t shuffle_records_skip(struct shuffle_records *r, uint64_t records_max, uint64_t bytes_max);
 
-/* Size of the first well-formed records: at most `records_max`, and `bytes_max`
- * bytes. Sets `count` to their number. */
+/* Returns the size of the longest prefix of well-formed records that stays within `records_max`
+ * and `bytes_max`. Sets `count` to the number of records in that prefix. */
 size_t shuffle_records_prefix(struct bytes records, uint8_t format, uint64_t records_max,
         uint64_t bytes_max, uint32_t *count);
 

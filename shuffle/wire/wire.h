@@ -1,5 +1,5 @@
-/* Codec for the frames of TCP connections and of the local socket: tags, payloads,
- * limits.
+/* Wire codec: the tags, payloads and size limits of the frames on TCP connections and on the
+ * local socket.
  *
  * The frames 02, 04, 05 and FF are those of LaminarDB, byte for byte. 10 to 3F are
  * used between Weft nodes after the greeting. 40 to 4F, and 30 to 36 with stream 0,
@@ -13,7 +13,7 @@
  * CLOSE has a reason in UTF-8, which may be empty. Whether a
  * frame is allowed in this state and direction is checked elsewhere.
  *
- * No allocation, no state. */
+ * The codec is stateless and does not allocate. */
 #pragma once
 
 #include "base/bytes.h"
@@ -49,20 +49,22 @@ enum shuffle_tag {
 };
 
 enum {
-    /* length field of all frames but 05 and DATA */
+    /* The largest length field of any frame except VNODE_DATA and DATA. */
     SHUFFLE_FRAME_MAX = 1 << 20,
-    SHUFFLE_DATA_FRAME_MAX = 64 << 10, /* of DATA with several records */
+    SHUFFLE_DATA_FRAME_MAX = 64 << 10, /* limit for a DATA frame with several records */
     SHUFFLE_CLIENT_READ_MAX = 256 << 10, /* read at once from a local program */
-    SHUFFLE_MAX_FRAME_EXTRA = 64, /* by which a 05 may exceed `max_frame` */
+    /* Allowance above `max_frame` for the headers around a VNODE_DATA body. */
+    SHUFFLE_MAX_FRAME_EXTRA = 64,
     SHUFFLE_SINKS_MAX = 4096, /* in one placement */
     SHUFFLE_STAGE_MAX = 64, /* bytes of a stage name */
     /* Hexadecimal digits of the source names that pipes and `send --from` generate. */
     SHUFFLE_GENERATED_NAME_BYTES = 32,
     SHUFFLE_POSITION_MAX = 64, /* bytes of a source's position */
-    SHUFFLE_VERSION = 1, /* of the protocol, in GREET */
+    SHUFFLE_VERSION = 1, /* the protocol version that GREET announces */
     SHUFFLE_HASH_XXH3 = 1,
 
-    /* Sizes of payloads, or of the part before their variable part. */
+    /* Payload sizes. For a payload of variable length, the size of its fixed part or its
+     * maximum. */
     SHUFFLE_BARRIER_BYTES = 24,
     SHUFFLE_HELLO_BYTES = 8,
     SHUFFLE_VNODE_HEAD_BYTES = 4,
@@ -72,8 +74,9 @@ enum {
     SHUFFLE_OPENED_BYTES = 21,
     SHUFFLE_DATA_HEAD_BYTES = 12,
     SHUFFLE_GRANT_BYTES = 25,
-    SHUFFLE_MARK_BYTES = 36, /* without a header */
-    SHUFFLE_HEADER_MAX = 64 << 10, /* a longer one is a record like others */
+    SHUFFLE_MARK_BYTES = 36, /* excluding the CSV header */
+    /* The longest CSV header. A longer first row is treated as an ordinary record. */
+    SHUFFLE_HEADER_MAX = 64 << 10,
     SHUFFLE_DONE_BYTES = 12,
     SHUFFLE_FAIL_HEAD_BYTES = 13,
     SHUFFLE_RESULT_HEAD_BYTES = 6,
@@ -81,12 +84,12 @@ enum {
     SHUFFLE_ATTACH_MAX = 6 + 1 + 255 + SHUFFLE_STAGE_MAX,
 };
 
-/* The largest payload allowed for a tag; `max_frame_bytes` is the setting. 0 for an
- * unknown tag that must not be skipped. */
+/* Returns the largest payload allowed for a tag, or 0 for an unknown tag that must not be
+ * skipped. `max_frame_bytes` is the setting shuffle.max_frame. */
 size_t shuffle_wire_payload_max(uint8_t tag, size_t max_frame_bytes);
 
-/* The same for the local socket, where a DATA frame may hold one record of format 3
- * with the body of a whole frame 05. */
+/* Like shuffle_wire_payload_max, but for the local socket. There, a DATA frame may hold one
+ * record of format 3 with the body of an entire VNODE_DATA frame. */
 size_t shuffle_wire_local_payload_max(uint8_t tag, size_t max_frame_bytes);
 
 /* True for 80 to BF: unknown tags in this range are skipped and counted. */
@@ -98,16 +101,16 @@ bool shuffle_wire_is_stage(struct bytes name);
 /* Writes a payload without its header; if it did not fit, the writer's `failed` is set. */
 void shuffle_wire_encode(struct writer *w, uint8_t tag, const void *frame);
 
-/* False for a malformed payload: missing fields, extra bytes, or impossible values.
- * The result borrows from the payload. PING, GRANT, MARK, DONE and ATTACH may be longer than
- * known here, so that fields can be added; the rest is ignored. */
+/* Decodes a payload into `frame`, which then borrows from the payload. Returns false if fields
+ * are missing, values are impossible, or extra bytes follow. PING, GRANT, NEED, DONE and WORKER
+ * may have extra bytes, which are ignored so that later releases can add fields. */
 bool shuffle_wire_decode(uint8_t tag, struct bytes payload, void *frame);
 
 /* Flags of a barrier and of a MARK. Unknown flags are forwarded unchanged. */
 enum {
     SHUFFLE_FLAG_FULL_SNAPSHOT = 1,
     SHUFFLE_FLAG_DRAIN = 2,
-    SHUFFLE_FLAG_COMMIT = 8, /* of a committing source */
+    SHUFFLE_FLAG_COMMIT = 8, /* the mark comes from an exactly-once source */
 };
 
 struct shuffle_wire_barrier {
@@ -145,7 +148,7 @@ enum shuffle_control_kind {
     SHUFFLE_CONTROL_COMMIT = 5, /* between nodes with committing stages */
     SHUFFLE_CONTROL_ASK_INFO = 6,
     SHUFFLE_CONTROL_INFO = 7,
-    SHUFFLE_CONTROL_PLACING = 8, /* placement of plain stages */
+    SHUFFLE_CONTROL_PLACING = 8, /* placement of at-most-once stages */
 };
 
 struct shuffle_wire_control {
@@ -160,8 +163,8 @@ struct shuffle_source_id {
     uint32_t number; /* counts the sources of this node since its start */
 };
 
-/* True if the source has a name. Its number has the highest bit then, which tells sinks that
- * another source continues after it if it is lost. */
+/* Returns true for a named source, which has the highest bit of its number set. The bit tells
+ * sinks that another source can resume the input if this source is lost. */
 static inline bool shuffle_source_has_name(const struct shuffle_source_id *source)
 {
     return source->number >> 31 != 0;
@@ -209,7 +212,7 @@ struct shuffle_wire_opened {
     uint8_t code; /* enum shuffle_opened_code, checked by decode */
     uint64_t next;
     uint64_t limit;
-    struct shuffle_wire_sinks sinks; /* of code OTHER_PLACEMENT only */
+    struct shuffle_wire_sinks sinks; /* present only if the code is OTHER_PLACEMENT */
 };
 
 struct shuffle_wire_data {
@@ -220,16 +223,20 @@ struct shuffle_wire_data {
 
 void shuffle_wire_encode_data_head(struct writer *w, uint32_t stream, uint64_t first);
 
-/* Counts and limits are absolute, so a repeated frame changes nothing. */
+/* GRANT acknowledges records and extends the flow-control credit of a stream. Its counts and
+ * limits are absolute, so a repeated frame has no effect. */
 struct shuffle_wire_grant {
     uint32_t stream;
     uint64_t taken; /* records that the sink has acknowledged */
     uint64_t limit; /* record bytes allowed since the start of the stream */
-    uint8_t is_paused; /* records that the source reads from now on should wait */
-    uint32_t record_max; /* with its header; 0 = SHUFFLE_RECORD_COMMON_MAX */
+    /* Nonzero if the source should hold back the records that it reads from now on. */
+    uint8_t is_paused;
+    /* The largest record allowed, with its header. 0 means SHUFFLE_RECORD_COMMON_MAX. */
+    uint32_t record_max;
 };
 
-/* The next record is above the limit: the stream needs this one to send it. */
+/* NEED asks for more credit: the next record can only be sent once the stream's limit reaches
+ * `limit`. */
 struct shuffle_wire_need {
     uint32_t stream;
     uint64_t limit;
@@ -241,7 +248,7 @@ struct shuffle_wire_mark {
     uint64_t checkpoint;
     uint64_t epoch;
     uint64_t flags;
-    struct bytes header; /* of a committing source's CSV records */
+    struct bytes header; /* the CSV header of an exactly-once source, or empty */
 };
 
 struct shuffle_wire_done {
@@ -277,7 +284,8 @@ union shuffle_wire_frame {
     struct shuffle_wire_fail fail;
 };
 
-/* False: malformed, or not a frame of a stream. */
+/* Decodes any frame of a stream. Returns false if the payload is malformed or the tag does not
+ * belong to streams. */
 bool shuffle_wire_decode_stream(uint8_t tag, struct bytes payload, union shuffle_wire_frame *frame);
 
 struct shuffle_wire_call {
@@ -295,8 +303,8 @@ struct shuffle_wire_result {
 enum shuffle_role {
     SHUFFLE_ROLE_SOURCE = 1,
     SHUFFLE_ROLE_SINK = 2,
-    SHUFFLE_ROLE_COMMITTING_SINK = 3, /* its records count once committed */
-    SHUFFLE_ROLE_WORKER = 4, /* the same, and may be one of several */
+    SHUFFLE_ROLE_COMMITTING_SINK = 3, /* an exactly-once sink */
+    SHUFFLE_ROLE_WORKER = 4, /* an exactly-once sink that may share its stage on the node */
 };
 
 static inline bool shuffle_role_commits(uint8_t role)
@@ -307,26 +315,29 @@ static inline bool shuffle_role_commits(uint8_t role)
 struct shuffle_wire_attach {
     uint8_t role; /* enum shuffle_role, checked by decode */
     uint8_t format;
-    uint32_t want; /* sinks or sources to wait for; 0 for a sink: no end */
+    /* The number of sinks that a source waits for, or of sources that a sink waits for. A sink
+     * that passes 0 never reaches the end of its input. */
+    uint32_t want;
     struct bytes stage; /* not checked: the error message quotes it */
-    /* A source continues under it. For a plain sink it is the number of workers, for a
-     * committing one see shuffle_attach_parts. Or empty. */
+    /* The meaning depends on the role, and the field may be empty. A source passes the name
+     * under which it resumes. An at-most-once sink passes the number of workers. For an
+     * exactly-once sink, see struct shuffle_attach_parts. */
     struct bytes name;
 };
 
-/* The parts of a committing sink's name, in digits: [SINCE.][NUMBER][+ENDED] of a worker, and
- * [SINCE] of another one. */
+/* The decimal numbers that an exactly-once sink encodes in the name field of ATTACH. The syntax
+ * is [SINCE.][NUMBER][+ENDED] for SHUFFLE_ROLE_WORKER, and [SINCE] otherwise. */
 struct shuffle_attach_parts {
-    /* sources with names that have ended behind this epoch count */
+    /* Named sources that ended after this epoch count towards the end of the sink's input. */
     struct bytes since;
-    struct bytes number; /* that the worker had before */
-    struct bytes ended; /* other sources that had ended when it detached */
+    struct bytes number; /* the worker's previous number */
+    struct bytes ended; /* How many other sources had ended when the worker detached. */
 };
 
 struct shuffle_attach_parts shuffle_attach_parts(const struct shuffle_wire_attach *attach);
 
-/* How many plain sinks must share the stage on the node before it takes records. 0 if the
- * name is no number. */
+/* Returns how many at-most-once sinks must attach to the stage on this node before the node
+ * accepts records for it, or 0 if the name field is not a number. */
 static inline uint64_t shuffle_attach_workers(const struct shuffle_wire_attach *attach)
 {
     uint64_t count;
