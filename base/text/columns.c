@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/text/format.h"
-#include "base/text/xmalloc.h"
+#include "base/xmalloc.h"
 
 enum {
     GAP = 2, /* spaces between two columns */

@@ -1,4 +1,4 @@
-#include "base/text/xmalloc.h"
+#include "base/xmalloc.h"
 
 #include <stdio.h>
 #include <stdlib.h>
