@@ -1,5 +1,6 @@
 #include "base/xmalloc.h"
 
+#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -12,17 +13,31 @@ static void *check(void *memory)
     return memory;
 }
 
+/* The C library may return NULL for a size of zero, which would look like a failure. */
+static size_t at_least_one(size_t size)
+{
+    return size > 0 ? size : 1;
+}
+
 void *xmalloc(size_t size)
 {
-    return check(malloc(size));
+    return check(malloc(at_least_one(size)));
 }
 
 void *xcalloc(size_t count, size_t size)
 {
-    return check(calloc(count, size));
+    return check(calloc(at_least_one(count), at_least_one(size)));
 }
 
 void *xrealloc(void *memory, size_t size)
 {
-    return check(realloc(memory, size));
+    return check(realloc(memory, at_least_one(size)));
+}
+
+void *xreallocarray(void *memory, size_t count, size_t size)
+{
+    if (size > 0 && count > SIZE_MAX / size) {
+        return check(NULL);
+    }
+    return xrealloc(memory, count * size);
 }

@@ -1,5 +1,10 @@
-/* malloc, calloc and realloc for short-lived commands and the simulator. If there is no
- * memory, they print a message and exit. The node itself never calls them. */
+/* Memory allocation that never returns NULL.
+ *
+ * These functions are for callers that cannot recover from a failed allocation. When memory runs
+ * out, they print "weft: out of memory" and exit with status 1. The client library must not end
+ * its host program, so it calls malloc and reports the failure instead.
+ *
+ * A size of zero is allowed. Release the memory with free(). */
 #pragma once
 
 #include <stddef.h>
@@ -7,3 +12,6 @@
 void *xmalloc(size_t size);
 void *xcalloc(size_t count, size_t size);
 void *xrealloc(void *memory, size_t size);
+
+/* Like xrealloc for `count` items. A total size that overflows is treated as lack of memory. */
+void *xreallocarray(void *memory, size_t count, size_t size);

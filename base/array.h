@@ -1,0 +1,24 @@
+/* Growing arrays, with amortized constant time per appended item.
+ *
+ * An array is an ordinary typed pointer and a count, both of which the caller keeps. An empty
+ * array is NULL with a count of 0, and free() releases an array. Growing may move the items, and
+ * leaves the new ones uninitialized. If memory runs out, the process exits (see xmalloc.h).
+ *
+ *     c->peers = array_grow(c->peers, c->peers_count, sizeof(*c->peers));
+ *     c->peers[c->peers_count++] = peer;
+ */
+#pragma once
+
+#include <stddef.h>
+
+/* Returns the array with room for `count` + 1 items.
+ *
+ * The capacity is not stored: it is at least `count` rounded up to a power of two. The array must
+ * therefore be allocated by this function alone, with a call before every append. The caller may
+ * reduce the count at any time. */
+void *array_grow(void *items, size_t count, size_t item_bytes);
+
+/* Returns the array with room for at least `needed` items, and updates `*capacity`. The capacity
+ * at least doubles when it changes, and never shrinks. Use this function to append several items
+ * at once, or for an array that is emptied and refilled often. */
+void *array_reserve(void *items, size_t *capacity, size_t needed, size_t item_bytes);

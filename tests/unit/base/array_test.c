@@ -1,0 +1,44 @@
+#include "base/array.h"
+
+#include <stdlib.h>
+
+#include "base/macros.h"
+#include "tests/cmocka.h"
+
+TEST(array_keeps_its_items_while_it_grows_and_shrinks)
+{
+    static const size_t lengths[] = {100, 5, 64, 0, 3, 1000};
+    size_t *items = NULL;
+    size_t count = 0;
+
+    for (size_t step = 0; step < COUNT_OF(lengths); step++) {
+        for (; count < lengths[step]; count++) {
+            items = array_grow(items, count, sizeof(*items));
+            items[count] = count;
+        }
+        count = lengths[step];
+        for (size_t i = 0; i < count; i++) {
+            assert_int_equal(items[i], i);
+        }
+    }
+    free(items);
+}
+
+TEST(array_reserve_doubles_the_capacity_unless_more_is_needed)
+{
+    size_t capacity = 0;
+    int *items = array_reserve(NULL, &capacity, 3, sizeof(*items));
+
+    assert_int_equal(capacity, 3);
+    items[2] = 7;
+    items = array_reserve(items, &capacity, 3, sizeof(*items));
+    assert_int_equal(capacity, 3);
+    items = array_reserve(items, &capacity, 4, sizeof(*items));
+    assert_int_equal(capacity, 6);
+    items = array_reserve(items, &capacity, 100, sizeof(*items));
+    assert_int_equal(capacity, 100);
+    items = array_reserve(items, &capacity, 0, sizeof(*items));
+    assert_int_equal(capacity, 100);
+    assert_int_equal(items[2], 7);
+    free(items);
+}
