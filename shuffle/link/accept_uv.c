@@ -15,20 +15,21 @@ static void on_pause_over(uv_timer_t *timer)
     (void)uv_poll_start(&self->poll, UV_READABLE, on_readable);
 }
 
-/* A waiting connection would wake the loop again at once. */
+/* Stops polling for a while. Otherwise the pending connection would wake the loop again
+ * immediately. */
 static void pause_listening(struct shuffle_accept *self)
 {
     (void)uv_poll_stop(&self->poll);
     (void)uv_timer_start(&self->pause, on_pause_over, SHUFFLE_ACCEPT_PAUSE_MS, 0);
 }
 
-/* No connection is waiting, or only this one has failed. */
+/* Returns true if the error means that no connection is pending, or affects only one connection. */
 static bool is_harmless(int error)
 {
     return error == EAGAIN || error == EWOULDBLOCK || error == EINTR || error == ECONNABORTED;
 }
 
-/* Accepts one connection a time, so that the owner can make room in between. */
+/* Accepts one connection at a time, so that the owner can make room in between. */
 static void on_readable(uv_poll_t *poll, int status, int events)
 {
     struct shuffle_accept *self = poll->data;

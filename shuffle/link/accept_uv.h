@@ -1,8 +1,8 @@
-/* Accepts connections on a listening socket, and survives errors.
+/* TCP acceptor that recovers from errors of accept().
  *
- * After an error of accept, such as too few file descriptors, listening pauses for
- * 100 ms and the error is counted. (LaminarDB stops listening for good.) The socket
- * is polled here because libuv cannot pause its own listeners. */
+ * After an error, such as running out of file descriptors, the acceptor counts the error and
+ * pauses for 100 ms. (LaminarDB stops listening permanently.) It polls the socket itself,
+ * because libuv cannot pause its own listeners. */
 #pragma once
 
 #include <stdbool.h>
@@ -18,7 +18,7 @@ enum {
 struct shuffle_accept {
     void *owner; /* passed to the callbacks; set it before init */
 
-    /* A new non-blocking connection. The callee owns `fd`. */
+    /* Called with each new non-blocking connection. The callee owns `fd`. */
     void (*on_accepted)(void *owner, int fd, const struct sockaddr *from);
 
     /* While it returns false, new connections wait in the listen backlog; may be NULL. */
@@ -31,11 +31,11 @@ struct shuffle_accept {
     int fd;
 };
 
-/* Accepts on `fd`, which is non-blocking and listens. Returns libuv's error code; after 0
- * the socket is closed with the adaptor. */
+/* Starts accepting on `fd`, a non-blocking listening socket. Returns 0 or a libuv error code. On
+ * success, the acceptor owns the socket. */
 int shuffle_accept_init(struct shuffle_accept *self, uv_loop_t *loop, int fd);
 
-/* Continues with another socket. */
+/* Replaces the listening socket with `fd`, and takes ownership of `fd`. */
 void shuffle_accept_replace(struct shuffle_accept *self, int fd);
 
 void shuffle_accept_close(struct shuffle_accept *self);

@@ -37,7 +37,8 @@ static void end_backoff(struct shuffle_pool *pool, struct shuffle_peer *peer)
     }
 }
 
-/* New facts: an attempt that has failed before may succeed now. */
+/* Resets the back-off after the peer's generation or address has changed, because an attempt
+ * that failed before may succeed now. */
 static void facts_changed(struct shuffle_pool *pool, struct shuffle_peer *peer)
 {
     peer->backoff_ms = pool->options.reconnect_min_ms;
@@ -131,7 +132,7 @@ void shuffle_pool_peer_gone(struct shuffle_pool *pool, uint64_t now_ms, uint64_t
     if (peer == NULL) {
         return;
     }
-    pool->latest = 0; /* it may belong to this peer */
+    pool->latest = 0; /* the cached link may belong to this peer */
     peer->is_member = false;
     peer->generation = 0;
     peer->speaks_weft = false;
@@ -194,7 +195,7 @@ static bool has_keys(const struct shuffle_pool *pool)
     return pool->options.keys != NULL && pool->options.keys->count > 0;
 }
 
-/* A peer that is known by its address alone is expected to have the primary key. */
+/* A peer that is known only by its registered address is assumed to have the primary key. */
 const struct keyring_key *shuffle_connect_key(
         const struct shuffle_pool *pool, const struct shuffle_peer *peer)
 {
@@ -309,8 +310,8 @@ static void attempt_failed(struct shuffle_pool *pool, struct shuffle_peer *peer,
     set_deadline(pool, peer, pool->now_ms + next_backoff_ms(pool, peer));
 }
 
-/* The address leads nowhere, or to another node: removes it if it was discovered,
- * and looks for another. */
+/* Handles an address that is unreachable or belongs to another node. Forgets the address if it
+ * was discovered, and tries the next one. */
 static void address_failed(struct shuffle_pool *pool, struct shuffle_peer *peer)
 {
     if (peer->is_registered && !peer->registered_failed) {
@@ -368,7 +369,7 @@ static void lost_while_linked(
         peer->discovered = (struct addr){.family = ADDR_NONE};
     }
     if (ending->reason == SHUFFLE_REASON_LOST) {
-        /* a bad network, which more patience does not mend */
+        /* The network failed, not the peer, so a longer back-off would not help. */
         peer->backoff_ms = pool->options.reconnect_min_ms;
     }
     if (is_repeated) {

@@ -118,8 +118,8 @@ static size_t count_from_host(const struct shuffle_pool *pool, const struct addr
     return count;
 }
 
-/* The limit that forbids another connection from there; SHUFFLE_DROP_COUNT if none
- * does. */
+/* Returns the reason for refusing another connection from this address, or SHUFFLE_DROP_COUNT if
+ * the connection is allowed. */
 static enum shuffle_drop refusal(const struct shuffle_pool *pool, const struct addr *from)
 {
     if (pool->leaving) {
@@ -139,8 +139,8 @@ static bool is_unfinished(const struct shuffle_link *link)
     return link->state == SHUFFLE_LINK_HELLO || link->state == SHUFFLE_LINK_NAMED;
 }
 
-/* True for an accepted link that can give its place to another: its handshake is
- * unfinished, or it is idle. A Weft peer connects again when it has something to send. */
+/* Returns true if an accepted link may be evicted, because its handshake is unfinished or it is
+ * idle. A Weft peer reconnects when it has something to send. */
 static bool is_expendable(const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
     return !link->outgoing &&
@@ -150,15 +150,16 @@ static bool is_expendable(const struct shuffle_pool *pool, const struct shuffle_
                            pool->now_ms - link->received_ms >= pool->options.connect_timeout_ms));
 }
 
-/* Unfinished links go first, then those that have been silent longest. */
+/* Defines the eviction order: links with an unfinished handshake first, then the links that have
+ * been silent longest. */
 static bool goes_before(const struct shuffle_link *link, const struct shuffle_link *other)
 {
     return is_unfinished(link) != is_unfinished(other) ? is_unfinished(link)
                                                        : link->received_ms < other->received_ms;
 }
 
-/* At a limit, ends a link other than the newest, so that the next peer finds a place.
- * `from` is the address of that peer. */
+/* If a connection limit is reached, evicts a link other than `newest` to make room for the next
+ * connection from `from`. */
 static void evict_link(
         struct shuffle_pool *pool, const struct addr *from, const struct shuffle_link *newest)
 {
@@ -229,8 +230,8 @@ void shuffle_handshake_hello(
     shuffle_connect_peer_alive(pool, peer);
 }
 
-/* Ends the peer's other accepted Weft links: one in state HELD at once, one that is
- * UP after it has been read to its end. Returns true if there is one of the latter. */
+/* Supersedes the peer's other accepted Weft links. A link in state HELD is closed immediately,
+ * whereas an established link is drained first. Returns true if a link remains to be drained. */
 static bool supersede(struct shuffle_pool *pool, struct shuffle_link *newer)
 {
     bool is_left = false;
@@ -335,11 +336,11 @@ static int check_identity(const struct shuffle_wire_greet *ours,
     return SHUFFLE_REASON_NONE;
 }
 
-/* Checks a peer's greeting against `ours`, which this node sends to the peer. The id in
- * ours is that of the expected node: the one in Hello on an accepted connection, the
- * wanted peer on an outgoing one. A generation older than the one in ours is rejected, a
- * newer one accepted. Returns SHUFFLE_REASON_NONE if the peer is compatible; otherwise
- * `err` has a message that begins with the reason's word. */
+/* Checks a peer's greeting against `ours`, the greeting that this node sends to the peer.
+ * `ours->peer_id` is the expected node: the id from Hello on an accepted connection, or the
+ * wanted peer on an outgoing one. The peer's generation may be newer than expected, but not
+ * older. Returns SHUFFLE_REASON_NONE if the peer is compatible. Otherwise the message in `err`
+ * begins with the reason's word. */
 static enum shuffle_reason check_compatible(const struct shuffle_wire_greet *ours,
         const struct shuffle_wire_greet *theirs, struct error *err)
 {

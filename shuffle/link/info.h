@@ -1,4 +1,4 @@
-/* The pool's peers as rows for `weft info`.
+/* Connection status: the pool's peers and links as rows for `weft info`.
  *
  * There is an outgoing row for each peer that this node has sent to or tried to
  * reach, and an incoming row for each accepted connection whose peer has identified
@@ -21,10 +21,9 @@ struct shuffle_info {
     const char *last_error; /* a message, or ""; borrowed from the pool */
 };
 
-/* The row at `index`: outgoing ones by ascending id, then incoming ones. False
- * after the last. */
+/* Fills in the row at `index`, or returns false if there is no such row. Outgoing rows come
+ * first, by ascending id, followed by the incoming rows. */
 bool shuffle_info_at(const struct shuffle_pool *pool, size_t index, struct shuffle_info *row);
 
-/* When the latest bytes came from the peer on any of its connections; 0 if there is
- * none. */
+/* Returns when data last arrived from the peer on any connection, or 0 if it has no connection. */
 uint64_t shuffle_info_received_ms(const struct shuffle_pool *pool, uint64_t peer);

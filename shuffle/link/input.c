@@ -71,8 +71,8 @@ static inline bool is_arrow(struct bytes body)
            metadata_bytes <= r.rest.size;
 }
 
-/* Why the payload of a frame of LaminarDB is malformed; SHUFFLE_DROP_COUNT if it is
- * not. Others are decoded where they are handled. */
+/* Validates the payload of a LaminarDB frame. Returns the reason for dropping it, or
+ * SHUFFLE_DROP_COUNT if it is valid. Other frames are validated where they are handled. */
 static enum shuffle_drop check_payload(const struct frame *frame)
 {
     struct shuffle_wire_barrier barrier;
@@ -179,8 +179,8 @@ static const struct rule *find_rule(enum phase phase, uint8_t tag)
     return NULL;
 }
 
-/* Why a frame without a rule is dropped. SHUFFLE_DROP_COUNT: the peer should not write
- * on this link at all, and is ignored. */
+/* Returns the reason for dropping a frame that matches no rule. SHUFFLE_DROP_COUNT means that
+ * the frame is ignored, because the peer should not write on this link at all. */
 static enum shuffle_drop unexpected(enum phase phase, uint8_t tag)
 {
     if (phase == PHASE_FIRST) {
@@ -288,15 +288,16 @@ static bool reserve_at_once(struct shuffle_pool *pool, struct shuffle_link *link
                    inbox_reserve(&link->in, granted));
 }
 
-/* For a frame that may have to wait for its sink. */
+/* Reserves memory for a frame that may have to wait for its sink, but only if the budget can
+ * spare it. */
 static bool reserve_for_frame(const struct shuffle_pool *pool, struct shuffle_link *link)
 {
     return budget_can_spare(pool->options.blocks->budget, link->in.long_bytes) &&
            inbox_reserve(&link->in, pool->options.blocks);
 }
 
-/* Why a frame is dropped of which only tag and size are known; else
- * SHUFFLE_DROP_COUNT. */
+/* Checks a long frame of which only the tag and size are known yet. Returns the reason for
+ * dropping it, or SHUFFLE_DROP_COUNT if it is acceptable. */
 static enum shuffle_drop check_long(
         enum phase phase, uint8_t tag, size_t payload, size_t max_frame_bytes)
 {
@@ -390,7 +391,8 @@ static bool decrypt_more(struct shuffle_pool *pool, struct shuffle_link *link)
     switch (shuffle_secure_next(link->secure, &link->in, pool->decrypted, &pool->pieces)) {
     case SHUFFLE_SECURE_MORE:
         return false;
-    case SHUFFLE_SECURE_READY: /* what was queued meanwhile can be written */
+    /* The frames that were queued during the handshake can now be written. */
+    case SHUFFLE_SECURE_READY:
         shuffle_link_request_write(pool, link);
         break;
     case SHUFFLE_SECURE_FED:

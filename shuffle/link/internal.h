@@ -1,25 +1,25 @@
 /* Internal interface of the files in shuffle/link; not for other folders.
  *
- * pool.c has the public functions, the queue of actions and the timers; link.c the
- * state and output of one connection; handshake.c its start; input.c its frames;
- * timeouts.c its deadlines; connect.c addresses, attempts and back-off. */
+ * pool.c contains the public functions, the action queue and the timers. link.c manages the
+ * state and output of one connection, handshake.c establishes it, input.c handles its frames,
+ * and timeouts.c checks its deadlines. connect.c chooses addresses and retries with back-off. */
 #pragma once
 
 #include "shuffle/link/pool.h"
 
 enum {
-    /* Time to write Close, then to wait for the peer's end. */
+    /* The time allowed for writing Close, and again for the peer to close its side. */
     SHUFFLE_CLOSE_MS = 1000,
-    SHUFFLE_PING_AFTER_MS = 2000, /* without data, while a stream is open */
+    SHUFFLE_PING_AFTER_MS = 2000, /* idle time before a keepalive PING */
     /* An incomplete frame must make progress in each period of this length: at
      * least 16 KiB, and at least a 64th of a longer frame. */
     SHUFFLE_UNFINISHED_MAX_MS = 10000,
     SHUFFLE_UNFINISHED_MIN_BYTES = 16 * 1024,
     SHUFFLE_UNFINISHED_TURNS = 64,
-    SHUFFLE_RETRY_MS = 100, /* while there is no memory */
-    /* A peer that leaves more unread is not read either. */
+    SHUFFLE_RETRY_MS = 100, /* retry interval after an allocation has failed */
+    /* Backpressure: stop reading from a peer once this much output for it is queued. */
     SHUFFLE_UNREAD_OUTPUT_BYTES = 64 * 1024,
-    /* After this silence an older link counts as read to its end. */
+    /* A superseded link is considered drained after it has been silent for this long. */
     SHUFFLE_SUPERSEDED_QUIET_MS = 20,
 };
 
@@ -28,7 +28,7 @@ struct shuffle_pool_event {
     char text[SHUFFLE_TEXT_BYTES];
 };
 
-/* Why a link ends: for the counters, the DOWN action and the peer. */
+/* Why a link is closed. This feeds the drop counters, the DOWN action and the Close frame. */
 struct shuffle_ending {
     enum shuffle_reason reason;
     enum shuffle_drop drop; /* SHUFFLE_DROP_COUNT: nothing to count */
@@ -41,7 +41,7 @@ struct shuffle_ending {
 struct shuffle_pool_event *shuffle_pool_emit(
         struct shuffle_pool *pool, enum shuffle_pool_action_type type);
 
-/* The same for BARRIER_SENT and UNREACHABLE; `why` is copied. */
+/* Queues a BARRIER_SENT or UNREACHABLE action and returns it. `why` is copied. */
 struct shuffle_pool_event *shuffle_pool_emit_result(struct shuffle_pool *pool,
         enum shuffle_pool_action_type type, uint64_t peer, int code, const char *why);
 
@@ -54,8 +54,8 @@ void shuffle_pool_arm(struct shuffle_pool *pool, uint64_t deadline_ms);
 struct shuffle_link *shuffle_link_open(
         struct shuffle_pool *pool, bool outgoing, const struct addr *address);
 
-/* NULL if there is no such link any more. Inline, like the next function: both run
- * for every frame. */
+/* Returns the link with this number, or NULL if it no longer exists. Inline because it runs for
+ * every frame. */
 static inline struct shuffle_link *shuffle_link_find(
         const struct shuffle_pool *pool, uint32_t number)
 {
@@ -73,7 +73,7 @@ struct shuffle_peer *shuffle_link_peer(
 void shuffle_link_emit(struct shuffle_pool *pool, struct shuffle_link *link,
         enum shuffle_pool_action_type type, const struct shuffle_ending *ending);
 
-/* Removes the link from the queue for memory. */
+/* Removes the link from the queue of links that wait for memory. */
 void shuffle_link_stop_waiting(struct shuffle_pool *pool, struct shuffle_link *link);
 
 /* Requests a write, after a frame was queued in an empty outbox. */
@@ -102,7 +102,7 @@ static inline int shuffle_link_push(
 int shuffle_link_push_urgent(struct shuffle_pool *pool, struct shuffle_link *link, uint8_t tag,
         const struct writer *payload);
 
-/* The same for Hello, PING and PONG. */
+/* Queues an urgent frame whose payload is one number: Hello, PING or PONG. */
 int shuffle_link_push_number(
         struct shuffle_pool *pool, struct shuffle_link *link, uint8_t tag, uint64_t number);
 
@@ -110,7 +110,7 @@ int shuffle_link_push_number(
 void shuffle_link_end(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct shuffle_ending *ending);
 
-/* Sends Close first, if the link's state and dialect allow it. */
+/* Closes the link gracefully, sending Close first if its state and dialect allow that. */
 void shuffle_link_close(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct shuffle_ending *ending);
 
@@ -118,7 +118,7 @@ void shuffle_link_close(
 void shuffle_link_reject(struct shuffle_pool *pool, struct shuffle_link *link,
         enum shuffle_drop drop, const char *text);
 
-/* The same, with tag and size of the rejected frame. */
+/* Like shuffle_link_reject, with a message that reports the frame's tag and size. */
 void shuffle_link_reject_frame(struct shuffle_pool *pool, struct shuffle_link *link,
         enum shuffle_drop drop, uint8_t tag, size_t payload_bytes);
 
@@ -144,23 +144,24 @@ void shuffle_handshake_greet(
 void shuffle_handshake_welcome(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame);
 
-/* The dialect is known: reports the link as UP. */
+/* Completes the handshake once the dialect is known, and reports the link as UP. */
 void shuffle_handshake_up(struct shuffle_pool *pool, struct shuffle_link *link);
 
-/* An older link of the peer has ended: welcomes the newer one that waited for it. */
+/* Called when an older link of the peer has ended. Sends WELCOME on the link in state HELD,
+ * unless another older link is still being drained. */
 void shuffle_handshake_welcome_held(struct shuffle_pool *pool, uint64_t peer);
 
 /* --- shuffle/link/input.c --- */
 
-/* The next frame of the link that is being read. False if there is none, or if it
- * was handled here. */
+/* Processes the next frame of the link that is being read. Returns true if the frame is passed
+ * on in `action`, and false if there is none or it was handled internally. */
 bool shuffle_input_next(struct shuffle_pool *pool, struct shuffle_pool_action *action);
 
 /* Bytes of an incomplete frame, or of an encrypted message that is incomplete. */
 size_t shuffle_input_held_bytes(const struct shuffle_link *link);
 
-/* Gives free memory to the first link in the queue for it; true if that queued an
- * action. */
+/* Retries the allocation for the first link that waits for memory. Returns true if that queued
+ * an action. */
 bool shuffle_input_retry(struct shuffle_pool *pool);
 
 /* --- shuffle/link/timeouts.c --- */
@@ -173,14 +174,14 @@ void shuffle_link_check_timeouts(struct shuffle_pool *pool, struct shuffle_link 
 /* Finds or adds the peer; NULL at `peers_max`. */
 struct shuffle_peer *shuffle_connect_add_peer(struct shuffle_pool *pool, uint64_t id);
 
-/* The key to encrypt a connection to the peer with; NULL: none. */
+/* Returns the cluster key for a connection to the peer, or NULL if there is none. */
 const struct keyring_key *shuffle_connect_key(
         const struct shuffle_pool *pool, const struct shuffle_peer *peer);
 
-/* Starts to connect. The peer is IDLE. */
+/* Starts connecting to the peer's next address, resolving the address first if necessary. */
 void shuffle_connect_start(struct shuffle_pool *pool, struct shuffle_peer *peer);
 
-/* The peer has connected to this node: ends a back-off. */
+/* Cancels the back-off for a peer that has just connected to this node. */
 void shuffle_connect_peer_alive(struct shuffle_pool *pool, struct shuffle_peer *peer);
 
 /* The outgoing link is up. */
@@ -191,7 +192,7 @@ void shuffle_connect_up(
 void shuffle_connect_lost(
         struct shuffle_pool *pool, struct shuffle_peer *peer, const struct shuffle_ending *ending);
 
-/* This node is leaving: ends a wait for the peer's address. */
+/* Stops waiting for the peer's address, because this node is leaving. */
 void shuffle_connect_leave(struct shuffle_pool *pool, struct shuffle_peer *peer);
 
 /* Drops the frames queued for the peer and reports each barrier among them as

@@ -17,7 +17,7 @@ bool shuffle_link_is_over(const struct shuffle_link *link)
     return link->state == SHUFFLE_LINK_CLOSING || link->state == SHUFFLE_LINK_FINISHING;
 }
 
-/* The arrows of the drawing: a bit for each state that may follow. */
+/* The transitions of the diagram in link.h, with one bit for each state that may follow. */
 static const uint8_t next_states[] = {
         [SHUFFLE_LINK_CONNECTING] = 1 << SHUFFLE_LINK_GREETING | 1 << SHUFFLE_LINK_UP,
         [SHUFFLE_LINK_GREETING] = 1 << SHUFFLE_LINK_UP | 1 << SHUFFLE_LINK_CLOSING,
@@ -150,8 +150,8 @@ void shuffle_link_emit(struct shuffle_pool *pool, struct shuffle_link *link,
     }
 }
 
-/* Reports the link as DOWN and detaches it from its peer, whose newer link may have
- * waited for that. */
+/* Reports the link as DOWN and detaches it from its peer. A newer link that was waiting for this
+ * link to end is then welcomed. */
 static void detach_link(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct shuffle_ending *ending)
 {
@@ -204,7 +204,8 @@ void shuffle_link_end(
     free_link(pool, link);
 }
 
-/* A node never writes to a connection that a LaminarDB peer has opened. */
+/* Returns true if frames can be written to the link. In particular, a node never writes to a
+ * connection that a LaminarDB peer has opened. */
 static bool may_write(const struct shuffle_link *link)
 {
     if (link->secure != NULL && !link->secure->is_ready) {
@@ -250,9 +251,9 @@ void shuffle_link_close(
     shuffle_link_update_reading(pool, link);
 }
 
-/* A peer that sends requests without reading the answers would use up the memory
- * for the answers to all peers. Only the accepting side stops reading, since both
- * could otherwise wait for each other. */
+/* Returns true if the peer has left too many replies unread. A peer that keeps sending requests
+ * without reading would otherwise exhaust the memory that the replies to all peers share. Only
+ * the accepting side stops reading, because the two sides could otherwise deadlock. */
 static bool is_behind(const struct shuffle_link *link)
 {
     return !link->outgoing && link->out.copied_bytes > SHUFFLE_UNREAD_OUTPUT_BYTES;
@@ -271,7 +272,7 @@ void shuffle_link_update_reading(struct shuffle_pool *pool, struct shuffle_link 
         return;
     }
     link->unread = unread;
-    if (!unread) { /* the silence was caused by this node */
+    if (!unread) { /* Restart the timeouts, because this node caused the silence. */
         link->received_ms = pool->now_ms;
         link->look.frames_in = UINT64_MAX;
         shuffle_pool_arm(pool, pool->now_ms + SHUFFLE_UNFINISHED_MAX_MS);
@@ -314,7 +315,7 @@ void shuffle_link_end_insecure(
     shuffle_link_end(pool, link, &ending);
 }
 
-/* Names the frame in Close and in DOWN. */
+/* The frame's tag and size appear in both the Close frame and the DOWN action. */
 void shuffle_link_reject_frame(struct shuffle_pool *pool, struct shuffle_link *link,
         enum shuffle_drop drop, uint8_t tag, size_t payload_bytes)
 {

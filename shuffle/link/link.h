@@ -1,4 +1,4 @@
-/* One connection, its state and its buffers.
+/* Connection state machine: one link of the pool, with its buffers.
  *
  *   outgoing   CONNECTING ─► GREETING ─► UP        accepted   HELLO ─► NAMED ─► UP
  *                   └───────── laminar ──┘                       GREET ─► HELD ─┘
@@ -40,10 +40,10 @@ enum shuffle_link_state {
     SHUFFLE_LINK_FINISHING,
 };
 
-/* An earlier look at the link's incomplete frame, to measure its progress. */
+/* A sample of how much of an incomplete frame has arrived, used to measure its progress. */
 struct shuffle_link_look {
     uint64_t at_ms;
-    uint64_t frames_in; /* before that frame; UINT64_MAX: no earlier look */
+    uint64_t frames_in; /* frames received before the incomplete one; UINT64_MAX = no sample */
     size_t held_bytes;
 };
 
@@ -51,19 +51,20 @@ struct shuffle_link {
     uint32_t number;
     enum shuffle_link_state state;
     bool outgoing;
-    bool is_superseded; /* a newer link exists: read to the end, then closed */
-    bool announced; /* UP was reported, so DOWN will be */
+    /* A newer link from the same peer exists, so this link is drained and then closed. */
+    bool is_superseded;
+    bool announced; /* UP was reported, so DOWN must be reported too */
     bool is_paused; /* the pool's owner has paused reading */
-    bool unread; /* READ off was reported */
+    bool unread; /* the adaptor was told to stop reading */
     enum shuffle_dialect dialect;
     uint64_t peer; /* 0 before Hello */
-    uint64_t generation; /* as greeted; 0 = LaminarDB peer, or unknown */
+    uint64_t generation; /* from the greeting; 0 for a LaminarDB peer, or if unknown */
     struct addr address; /* of the peer */
 
     struct inbox in;
     struct outbox out;
     struct shuffle_secure *secure; /* NULL if the link is not encrypted */
-    struct shuffle_sent sent; /* only of outgoing links to LaminarDB peers */
+    struct shuffle_sent sent; /* used only on outgoing links to LaminarDB peers */
 
     bool has_vnode_data; /* has carried VnodeData, which may have to wait for its sink */
     uint32_t streams_open;
@@ -72,7 +73,7 @@ struct shuffle_link {
     struct shuffle_link_look look;
     uint64_t progress_ms; /* when output was last written or queued */
     uint64_t ping_ms; /* when the unanswered PING was sent; 0 = none */
-    struct shuffle_link *next_waiting; /* in the queue for memory */
+    struct shuffle_link *next_waiting; /* the next link that waits for memory */
     bool waits_for_memory;
 
     struct shuffle_count count;
@@ -81,8 +82,8 @@ struct shuffle_link {
 /* The slot in a link number. */
 uint32_t shuffle_link_slot(uint32_t number);
 
-/* CLOSING or FINISHING: input is discarded. */
+/* Returns true in the states CLOSING and FINISHING, in which input is discarded. */
 bool shuffle_link_is_over(const struct shuffle_link *link);
 
-/* Asserts that the drawing above has this transition. */
+/* Changes the state, and asserts that the diagram at the top of this file allows the transition. */
 void shuffle_link_set_state(struct shuffle_link *link, enum shuffle_link_state state);

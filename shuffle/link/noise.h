@@ -23,8 +23,8 @@ enum {
     SHUFFLE_NOISE_KEY_BYTES = 32,
     SHUFFLE_NOISE_HASH_BYTES = 32,
     SHUFFLE_NOISE_TAG_BYTES = 16,
-    SHUFFLE_NOISE_HANDSHAKE_BYTES = 48, /* of each message without a payload */
-    SHUFFLE_NOISE_MESSAGE_BYTES = 65535, /* the longest */
+    SHUFFLE_NOISE_HANDSHAKE_BYTES = 48, /* size of a handshake message without payload */
+    SHUFFLE_NOISE_MESSAGE_BYTES = 65535, /* size of the longest message */
     SHUFFLE_NOISE_REKEY_MESSAGES = 65536,
 };
 
@@ -42,20 +42,19 @@ struct shuffle_noise {
     bool is_second; /* the next message is the second one */
 };
 
-/* `ephemeral` is random, and used for this handshake only. */
+/* Starts a handshake. `ephemeral` must be random, and used for this handshake only. */
 void shuffle_noise_begin(struct shuffle_noise *n, const uint8_t psk[static SHUFFLE_NOISE_KEY_BYTES],
         struct bytes prologue, const uint8_t ephemeral[static SHUFFLE_NOISE_KEY_BYTES]);
 
-/* Writes a handshake message of SHUFFLE_NOISE_HANDSHAKE_BYTES and the payload. False,
- * for the second one only: the other side's public key is invalid. */
+/* Writes a handshake message, which takes SHUFFLE_NOISE_HANDSHAKE_BYTES plus the payload. Only
+ * the second message can fail: the result is false if the other side's public key is invalid. */
 bool shuffle_noise_write(struct shuffle_noise *n, struct bytes payload, uint8_t *message);
 
-/* Reads a handshake message and its payload, which has
- * SHUFFLE_NOISE_HANDSHAKE_BYTES less. False: the other side has another key, or
- * another prologue. */
+/* Reads a handshake message and extracts its payload, which is SHUFFLE_NOISE_HANDSHAKE_BYTES
+ * shorter. Returns false if the other side uses a different key or prologue. */
 bool shuffle_noise_read(struct shuffle_noise *n, struct bytes message, uint8_t *payload);
 
-/* The handshake is complete: sets the ciphers and wipes `n`. */
+/* Derives the two transport ciphers from a completed handshake, and wipes `n`. */
 void shuffle_noise_split(struct shuffle_noise *n, struct shuffle_noise_cipher *of_initiator,
         struct shuffle_noise_cipher *of_responder);
 

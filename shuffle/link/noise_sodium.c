@@ -159,8 +159,8 @@ static void mix_public(struct shuffle_noise *n, const uint8_t *key)
     mix_key(n, public);
 }
 
-/* The second message mixes both keys. False for the few public keys whose result does
- * not depend on the secret one. */
+/* Mixes the Diffie-Hellman result into the key, which happens in the second message only.
+ * Returns false for a low-order public key, whose result does not depend on our secret key. */
 static bool mix_shared(struct shuffle_noise *n)
 {
     uint8_t shared[crypto_scalarmult_BYTES];

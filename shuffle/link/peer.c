@@ -89,7 +89,7 @@ const struct addr *shuffle_peer_candidate(const struct shuffle_peer *peer)
     return peer->discovered.family == ADDR_NONE ? NULL : &peer->discovered;
 }
 
-/* The arrows of the drawing: a bit for each state that may follow. */
+/* The transitions of the diagram in peer.h, with one bit for each state that may follow. */
 static const uint8_t next_states[] = {
         [SHUFFLE_PEER_IDLE] = 1 << SHUFFLE_PEER_RESOLVING | 1 << SHUFFLE_PEER_CONNECTING |
                               1 << SHUFFLE_PEER_BACKOFF,

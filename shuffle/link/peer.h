@@ -1,5 +1,5 @@
-/* A peer: its identity, its addresses, and the frames that wait for a connection to
- * it.
+/* Peer table: the identity, addresses and reconnect state of each peer, and the frames that wait
+ * for a connection to it.
  *
  * There are two addresses. A registered one is tried first and never removed. The
  * discovered one is published by the peer and is removed when a connection to it
@@ -17,10 +17,9 @@
  *   BACKOFF ─► IDLE                                  timeout, or new facts
  *   STOPPED ─► IDLE                                  new facts
  *
- * New facts are another generation or another address.
+ * "New facts" means that the peer has a new generation or a new address.
  *
- * The table sorts peers by id. The address of a struct shuffle_peer does not
- * change. */
+ * The table is sorted by id. A pointer to a peer stays valid until the peer is removed. */
 #pragma once
 
 #include "base/addr.h"
@@ -32,7 +31,7 @@ struct shuffle_peer_facts {
     uint64_t generation;
     bool speaks_weft; /* its newest generation publishes weft:protocol 1 */
     struct addr address; /* its shuffle:addr; ADDR_NONE if not published */
-    uint64_t key; /* the one to encrypt with, which both nodes have; 0 = none */
+    uint64_t key; /* fingerprint of a cluster key that both nodes have; 0 = none */
 };
 
 enum shuffle_peer_state {
@@ -45,7 +44,7 @@ enum shuffle_peer_state {
 };
 
 enum {
-    SHUFFLE_PEER_BARRIERS_MAX = 8, /* that wait for a connection to one peer */
+    SHUFFLE_PEER_BARRIERS_MAX = 8, /* barriers that may wait for a connection to one peer */
 };
 
 struct shuffle_peer {
@@ -53,7 +52,7 @@ struct shuffle_peer {
     uint64_t generation; /* 0 = unknown */
     bool is_member; /* known from gossip */
     bool speaks_weft;
-    uint64_t key; /* as in the facts */
+    uint64_t key; /* see struct shuffle_peer_facts */
     bool is_registered; /* registered by the operator or a program */
     struct addr registered_addr;
     struct addr discovered; /* ADDR_NONE after a failed connection to it */
@@ -62,23 +61,23 @@ struct shuffle_peer {
     uint32_t link; /* the outgoing one, in CONNECTING and LINKED */
     struct addr tried; /* the address of the latest attempt */
     struct addr failed; /* the address that made RESOLVE necessary */
-    bool registered_failed; /* in the current round of attempts */
+    bool registered_failed; /* the registered address has failed in this round of attempts */
     bool is_port_closed; /* the system at `tried` has refused the connection */
-    uint64_t up_ms; /* since when it is LINKED */
+    uint64_t up_ms; /* when the peer entered LINKED */
     bool was_short; /* the latest link was lost within `connect_timeout` */
-    uint64_t wanted_until_ms; /* 0 = not wanted */
+    uint64_t wanted_until_ms; /* keep trying to connect until then; 0 = no link is wanted */
     uint64_t deadline_ms; /* of RESOLVING or BACKOFF */
     uint64_t backoff_ms; /* the next back-off, before jitter */
     uint64_t ups; /* how often the outgoing link came up */
 
-    struct outbox pending; /* until the link is up */
+    struct outbox pending; /* frames that wait until the link is up */
     /* The checkpoints of the barriers in `pending`. */
     uint64_t barriers[SHUFFLE_PEER_BARRIERS_MAX];
     size_t barriers_count;
     uint32_t accepted_count; /* links that the peer has opened */
     char why[128]; /* why the latest attempt failed */
 
-    struct shuffle_count count; /* sent on links that have ended */
+    struct shuffle_count count; /* traffic sent on links that have ended */
 };
 
 struct shuffle_peers {
@@ -92,8 +91,8 @@ void shuffle_peers_close(struct shuffle_peers *peers);
 
 struct shuffle_peer *shuffle_peers_find(const struct shuffle_peers *peers, uint64_t id);
 
-/* Adds a peer whose id is new: asserted. The caller initialises `pending`. NULL at
- * the bound. */
+/* Adds a peer, whose id must not be in the table yet. The caller initialises `pending`. Returns
+ * NULL if the table is full. */
 struct shuffle_peer *shuffle_peers_add(struct shuffle_peers *peers, uint64_t id);
 
 void shuffle_peers_remove(struct shuffle_peers *peers, struct shuffle_peer *peer);
@@ -105,5 +104,5 @@ bool shuffle_peer_is_known(const struct shuffle_peer *peer);
 /* The address to try next: registered, then discovered; NULL if there is none. */
 const struct addr *shuffle_peer_candidate(const struct shuffle_peer *peer);
 
-/* Asserts that the drawing above has this transition. */
+/* Changes the state, and asserts that the diagram at the top of this file allows the transition. */
 void shuffle_peer_set_state(struct shuffle_peer *peer, enum shuffle_peer_state state);

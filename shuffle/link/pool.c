@@ -9,7 +9,7 @@
 #include <string.h>
 
 enum {
-    KEPT_BYTES = 1024 * 1024, /* free blocks kept of the reserved memory */
+    KEPT_BYTES = 1024 * 1024, /* free blocks that each reserved pool caches */
 };
 
 /* --- init and close --- */
@@ -113,7 +113,7 @@ static void take_event(struct shuffle_pool *pool, struct shuffle_pool_action *ac
     action->text = pool->text;
 }
 
-/* No frame is being read. */
+/* Wipes the decrypted input if it contained a secret. No frame may be in use. */
 static void wipe_input(struct shuffle_pool *pool)
 {
     if (pool->has_secret && pool->decrypted != NULL) {
@@ -152,8 +152,8 @@ static struct shuffle_link *weft_link(const struct shuffle_pool *pool, uint32_t 
     return link;
 }
 
-/* Frames that refer to a stream's records stay in order behind them; all others are
- * independent. */
+/* DATA, OPEN and FAIL must stay in order with a stream's records. All other frames may overtake
+ * them. */
 static enum outbox_kind kind_of(uint8_t tag)
 {
     switch (tag) {
@@ -230,7 +230,7 @@ void shuffle_pool_stream_open(
 
 /* --- frames for a peer --- */
 
-/* 0 if frames for the peer can be sent or queued. */
+/* Returns 0 if frames for the peer can be sent or queued, and an error otherwise. */
 static int check_peer_state(const struct shuffle_pool *pool, const struct shuffle_peer *peer,
         uint64_t id, struct error *err)
 {
@@ -348,7 +348,8 @@ int shuffle_pool_vnode_data(struct shuffle_pool *pool, uint64_t now_ms, uint64_t
     return code;
 }
 
-/* 1 if the barrier waits for a link and is reported later. */
+/* Returns 0 if the barrier was queued on an established link, 1 if it waits for a link and will
+ * be reported later, or a negative error code. */
 static int send_barrier(struct shuffle_pool *pool, uint64_t id, struct bytes payload,
         uint64_t checkpoint, struct error *err)
 {

@@ -29,14 +29,15 @@
  * stale addresses for ever, has no deadlines, and sends barriers one by one until
  * the first failure; this one differs on purpose.
  *
- * A core: calls in, actions out, no system calls. The bytes given to
- * `shuffle_pool_received` are borrowed until `shuffle_pool_next` returns false;
- * until then only functions that queue frames may be called. Memory: the queue for
- * each peer is bounded by `queue_max_bytes`. Blocks, long frames and copies come
- * from `blocks`, whose budget is shared. `reserve_bytes` of the budget are reserved
- * at init, half for control frames to send and half for incomplete frames, so that
- * neither waits for memory. A peer that leaves 64 KiB of answers unread is not read
- * either. */
+ * The pool is a core: it takes calls, returns actions and makes no system calls. The bytes
+ * passed to `shuffle_pool_received` are borrowed until `shuffle_pool_next` returns false. Until
+ * then, only functions that queue frames may be called.
+ *
+ * The queue for each peer is bounded by `queue_max_bytes`. Blocks, long frames and copies are
+ * allocated from `blocks`, whose budget is shared. The pool reserves `reserve_bytes` of that
+ * budget at init, half for outgoing control frames and half for incomplete incoming frames, so
+ * that neither has to wait for memory. The pool stops reading from a peer that leaves 64 KiB of
+ * replies unread. */
 #pragma once
 
 #include "base/actions.h"
@@ -56,13 +57,16 @@ enum {
 
 struct shuffle_pool_options {
     uint64_t id; /* of this node, not 0 */
-    uint64_t generation; /* may rise; links that are up keep the old one */
+    uint64_t generation; /* may increase; established links keep the old value */
     const char *cluster; /* outlives the pool */
     uint32_t vnodes;
     size_t max_frame_bytes; /* the largest payload, in and out */
-    size_t queue_max_bytes; /* of VnodeData queued for one peer; small enough for the processor's cache */
-    size_t reserve_bytes; /* of the budget, for control frames and incomplete frames */
-    /* In both directions; at most three quarters are accepted ones. */
+    /* The most VnodeData queued for one peer. It should fit in the CPU cache. */
+    size_t queue_max_bytes;
+    /* The part of the budget that is reserved for control frames and incomplete frames. */
+    size_t reserve_bytes;
+    /* The limit for outgoing and accepted links together. Accepted links may use three quarters
+     * of it. */
     uint32_t links_max;
     uint32_t links_per_host_max; /* accepted from one address */
     uint32_t peers_max;
@@ -71,12 +75,12 @@ struct shuffle_pool_options {
     uint64_t reconnect_min_ms;
     uint64_t reconnect_max_ms;
     struct block_pool *blocks; /* outlives the pool */
-    /* For DATA when `blocks` is exhausted: memory that the streams have granted for large
-     * records. May be NULL; outlives the links. */
+    /* Memory that the streams have granted for large records, used for DATA frames when `blocks`
+     * is exhausted. May be NULL. It must outlive the links. */
     struct block_pool *granted;
-    /* Outlives the pool. Without keys, or NULL, nothing is encrypted. */
+    /* The cluster keys, which must outlive the pool. If NULL or empty, nothing is encrypted. */
     const struct keyring *keys;
-    bool is_insecure; /* also speaks to peers without a key */
+    bool is_insecure; /* also allow unencrypted connections */
     uint64_t seed;
 };
 
@@ -100,8 +104,8 @@ enum shuffle_pool_action_type {
     SHUFFLE_POOL_REFUSED, /* address, key, code: a connection without the right key */
 };
 
-/* Fields that the comment on the type does not name are not set. `text` is a
- * message; like `payload` it is borrowed until the next call. */
+/* An action for the adaptor or the owner. Only the fields listed next to its type are set.
+ * `text` and `payload` are valid until the next call on the pool. */
 struct shuffle_pool_action {
     enum shuffle_pool_action_type type;
     uint32_t link;
@@ -110,7 +114,7 @@ struct shuffle_pool_action {
     uint8_t tag;
     bool on;
     bool outgoing;
-    bool is_port_closed; /* the system there has refused the connection */
+    bool is_port_closed; /* the peer's host refused the connection */
     enum shuffle_dialect dialect;
     enum shuffle_reason reason;
     int code; /* 0, ERR_NOT_FOUND, ERR_IO, ERR_FULL or ERR_INVALID; REFUSED: an enum shuffle_drop */
@@ -125,7 +129,8 @@ struct shuffle_pool_action {
 
 struct shuffle_pool;
 
-/* Takes `reserve_bytes` from the budget of `blocks`, which has them: asserted. */
+/* Initialises the pool and takes `reserve_bytes` from the budget of `blocks`. The budget must
+ * have that much available. */
 void shuffle_pool_init(
         struct shuffle_pool *pool, const struct shuffle_pool_options *options, uint64_t now_ms);
 void shuffle_pool_close(struct shuffle_pool *pool);
@@ -139,12 +144,11 @@ void shuffle_pool_close(struct shuffle_pool *pool);
 int shuffle_pool_peer(
         struct shuffle_pool *pool, uint64_t now_ms, const struct shuffle_peer_facts *facts);
 
-/* The member was removed. A registered peer stays, and so do links that are up. */
+/* Reports that a member was removed. A registered peer and established links are kept. */
 void shuffle_pool_peer_gone(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer);
 
-/* Registers a peer with a fixed address, or replaces it; a link to the old one
- * stays in use. ERR_INVALID: the id is 0 or this node's own, or the address is
- * invalid. */
+/* Registers a fixed address for a peer, or replaces it. A link to the old address stays in use.
+ * Returns ERR_INVALID if the address is invalid, or if the id is 0 or this node's own. */
 int shuffle_pool_register(
         struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer, const struct addr *address);
 
@@ -161,11 +165,12 @@ uint32_t shuffle_pool_link_to(const struct shuffle_pool *pool, uint64_t peer);
 /* A link by which the Weft peer has connected to this node, or 0. */
 uint32_t shuffle_pool_link_from(const struct shuffle_pool *pool, uint64_t peer);
 
-/* Queues a frame of tag 20 or 30 to 36 on a Weft link that is up, copying head and
- * body. OPEN, DATA and FAIL keep their order. All others overtake queued frames, so
- * no MARK may be sent before the stream's OPENED has arrived. ERR_NOT_FOUND: the
- * link has ended. ERR_FULL: no room; the link is closed, since both ends would
- * disagree from now on. */
+/* Queues a CONTROL frame or a frame of a stream on an established Weft link, copying head and
+ * body. OPEN, DATA and FAIL keep their order. All other frames overtake queued ones, so MARK
+ * must not be sent before the stream's OPENED has arrived.
+ *
+ * Returns ERR_NOT_FOUND if the link has ended. Returns ERR_FULL if there is no room, and closes
+ * the link, because the two ends would disagree after a lost frame. */
 int shuffle_pool_frame(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, uint8_t tag,
         struct bytes head, struct bytes body);
 
@@ -175,28 +180,28 @@ int shuffle_pool_frame(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link
 int shuffle_pool_block(
         struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, struct block *block);
 
-/* A stream was opened on the link, or has ended. While there are any, the connecting
- * node sends PING, and the accepting node treats silence as a failure. */
+/* Reports that a stream was opened or closed on the link. While a link has open streams, the
+ * connecting node sends PING, and the accepting node treats silence as a failure. */
 void shuffle_pool_stream_open(
         struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, bool is_open);
 
-/* Sends a frame to the peer. If no link is up, one is made and the frame is queued.
- * ERR_NOT_FOUND: unknown peer. ERR_IO: not reachable now, in back-off; `err` says
- * why. ERR_FULL. 0 does not mean delivered. */
+/* Sends a frame to the peer. If no link is up, queues the frame and connects. Returns 0 if the
+ * frame was queued, which does not guarantee delivery. Otherwise returns ERR_NOT_FOUND for an
+ * unknown peer, ERR_IO while the peer is unreachable, or ERR_FULL if its queue is full. */
 int shuffle_pool_send(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
         const struct outbox_frame *frame, struct error *err);
 
-/* Sends VnodeData in the same way. `own` is NULL, or a block that holds only the Arrow
- * bytes: then they are not copied unless they are few. After 0 it belongs to the pool;
- * otherwise it is unchanged and the caller's. ERR_INVALID: larger than
+/* Sends VnodeData, like shuffle_pool_send. `own` is NULL or a block that holds exactly the Arrow
+ * bytes, which avoids copying a large body. The pool takes ownership of the block on success,
+ * and leaves it unchanged otherwise. Returns ERR_INVALID if the payload exceeds
  * `max_frame_bytes`. */
 int shuffle_pool_vnode_data(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
         uint32_t vnode, struct bytes arrow, struct block *own, struct error *err);
 
-/* Sends a barrier. BARRIER_SENT is reported once: 0 when it is queued on a link that is
- * up, otherwise an error as soon as the first attempt to reach the peer has failed. To a
- * LaminarDB peer it stays in order behind queued VnodeData; between Weft nodes it
- * overtakes. */
+/* Sends a barrier. BARRIER_SENT is reported exactly once: with 0 when the barrier is queued on
+ * an established link, or with an error as soon as the first attempt to reach the peer fails.
+ * For a LaminarDB peer, the barrier follows the VnodeData that is already queued. For a Weft
+ * peer, it overtakes that data. */
 void shuffle_pool_barrier(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
         const struct shuffle_wire_barrier *barrier);
 
@@ -219,23 +224,24 @@ void shuffle_pool_pause(struct shuffle_pool *pool, uint64_t now_ms, uint32_t lin
  * read still follows. */
 void shuffle_pool_pause_laminar(struct shuffle_pool *pool, uint64_t now_ms, bool paused);
 
-/* Takes over the block of the latest FRAME or LAMINAR action, with the whole frame.
- * NULL if the frame is in shared memory and must be copied; long frames never are. */
+/* Takes ownership of the block that holds the whole frame of the latest FRAME or LAMINAR action.
+ * Returns NULL if the frame is in a shared buffer and must be copied, which never applies to a
+ * long frame. */
 struct block *shuffle_pool_take(struct shuffle_pool *pool);
 
-/* The frame that was returned last had a secret: the buffer of decrypted input is wiped as
- * soon as it is free. */
+/* Reports that the latest frame contained a secret. The buffer of decrypted input is wiped as
+ * soon as it is no longer in use. */
 void shuffle_pool_wipe(struct shuffle_pool *pool);
 
 /* Counts a frame of this link that no component used. */
 void shuffle_pool_count_unused(struct shuffle_pool *pool, uint32_t link);
 
-/* There was no memory for a frame of this link: closes the link, so that the loss
- * is reported. */
+/* Closes the link because there was no memory for one of its frames, so that the loss is
+ * reported. */
 void shuffle_pool_no_memory(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link);
 
-/* The streams do not allow a frame of this link: closes it as a protocol error. May
- * be called while the link's frames are being returned. */
+/* Closes the link with a protocol error, because it carried a frame that its stream does not
+ * allow. May be called while the link's frames are being returned. */
 void shuffle_pool_reject(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link);
 
 /* This host's address has changed: ends all connections, since their packets would
@@ -248,8 +254,8 @@ void shuffle_pool_leave(struct shuffle_pool *pool, uint64_t now_ms);
 
 /* --- events of connections, from the adaptor --- */
 
-/* A connection from `from` was accepted: sets its link. ERR_FULL at a limit or when
- * leaving: close it. */
+/* Reports a connection accepted from `from`, and sets `link` to its number. Returns ERR_FULL if
+ * a limit is reached or the node is leaving. The adaptor must then close the connection. */
 int shuffle_pool_accepted(
         struct shuffle_pool *pool, uint64_t now_ms, const struct addr *from, uint32_t *link);
 
@@ -260,15 +266,15 @@ void shuffle_pool_connected(struct shuffle_pool *pool, uint64_t now_ms, uint32_t
 void shuffle_pool_connect_failed(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link,
         bool is_port_closed, const char *why);
 
-/* Where the next bytes of the link can be read without a copy (see base/inbox.h);
- * NULL: use any buffer, of at most SHUFFLE_SECURE_INPUT_BYTES. */
+/* Returns the memory into which the link's next bytes can be read without a copy (see
+ * base/inbox.h). If the result is NULL, use any buffer of at most SHUFFLE_SECURE_INPUT_BYTES. */
 uint8_t *shuffle_pool_room(const struct shuffle_pool *pool, uint32_t link, size_t *size);
 
 void shuffle_pool_received(
         struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, struct bytes bytes);
 
-/* Call it right before `_closed`: how many written bytes the system has not sent,
- * and how many the peer's system has not acknowledged, unsent ones included. */
+/* Reports how many written bytes the kernel has not sent, and how many the peer has not
+ * acknowledged, including the unsent ones. Call it right before shuffle_pool_closed. */
 void shuffle_pool_unsent(
         struct shuffle_pool *pool, uint32_t link, uint64_t unsent_bytes, uint64_t unacked_bytes);
 
@@ -277,9 +283,9 @@ void shuffle_pool_unsent(
 void shuffle_pool_closed(
         struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, const char *why);
 
-/* What to write next (see `outbox_gather`), and how much of it was written. The
- * pieces are valid until then. WRITE is reported when an empty queue gets output;
- * after that the adaptor continues until it is empty. */
+/* shuffle_pool_output returns the next pieces to write (see `outbox_gather`). They stay valid
+ * until shuffle_pool_written reports how many bytes were written. WRITE is only reported when an
+ * empty queue gets output, so the adaptor must keep writing until the queue is empty. */
 size_t shuffle_pool_output(struct shuffle_pool *pool, uint32_t link, struct bytes pieces[],
         size_t pieces_max, size_t bytes_max);
 void shuffle_pool_written(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, size_t bytes);
@@ -312,12 +318,12 @@ struct shuffle_pool {
     struct shuffle_peers peers;
     struct shuffle_link **links; /* by slot; NULL = free */
     uint16_t *serials; /* by slot: serial number of the latest link there */
-    uint32_t latest; /* link of the latest frame to a named peer, or 0 */
+    uint32_t latest; /* cache: the link that shuffle_pool_send used last, or 0 */
     uint32_t links_count; /* accepted ones included */
     uint32_t accepted_count;
-    struct shuffle_link *waiting; /* first in the queue for memory */
+    struct shuffle_link *waiting; /* the first link that waits for memory */
     uint32_t reading; /* the link whose input is being returned, or 0 */
-    struct frame deferred; /* of that link: to be handled after UP */
+    struct frame deferred; /* a frame of the link `reading`, to be handled after UP is reported */
     bool has_deferred;
     bool laminar_paused;
     bool leaving;
@@ -326,5 +332,5 @@ struct shuffle_pool {
     struct shuffle_count count; /* totals */
     uint64_t drops[SHUFFLE_DROP_COUNT];
     struct actions events; /* struct shuffle_pool_event: actions to return */
-    char text[SHUFFLE_TEXT_BYTES]; /* of the latest action */
+    char text[SHUFFLE_TEXT_BYTES]; /* the text of the latest action */
 };

@@ -10,7 +10,7 @@ enum {
     CLUSTER_MAX_BYTES = 255,
     SECOND_BYTES = SHUFFLE_SECURE_LENGTH_BYTES + SHUFFLE_NOISE_HANDSHAKE_BYTES,
     PIECES_MAX = 64,
-    SMALL_OUTPUT_BYTES = 4096, /* when memory is short */
+    SMALL_OUTPUT_BYTES = 4096, /* size of the output block when memory is short */
 };
 
 static const char magic[] = "WEFT";
@@ -102,7 +102,8 @@ static enum shuffle_secure_status fail_session(struct shuffle_secure *s, enum sh
     return SHUFFLE_SECURE_FAILED;
 }
 
-/* The key that the preamble names; NULL after setting `drop`. */
+/* Returns the cluster key that the preamble identifies. On failure, sets `drop` and returns
+ * NULL. */
 static const struct keyring_key *read_preamble(struct shuffle_secure *s, struct reader *r)
 {
     struct bytes start = reader_take(r, sizeof(magic) - 1);
@@ -128,7 +129,7 @@ static const struct keyring_key *read_preamble(struct shuffle_secure *s, struct 
     return key;
 }
 
-/* The accepting node has the whole first message: answers it. */
+/* Verifies the complete first handshake message at the accepting node, and queues the reply. */
 static enum shuffle_secure_status answer_first(struct shuffle_secure *s, struct block_pool *blocks)
 {
     struct reader r = reader_of(bytes_of(s->greeting, s->greeting_bytes));
@@ -156,7 +157,7 @@ static enum shuffle_secure_status answer_first(struct shuffle_secure *s, struct 
     return SHUFFLE_SECURE_READY;
 }
 
-/* The connecting node has the whole second message. */
+/* Verifies the complete second handshake message at the connecting node. */
 static enum shuffle_secure_status read_second(struct shuffle_secure *s)
 {
     struct bytes message =
@@ -170,7 +171,8 @@ static enum shuffle_secure_status read_second(struct shuffle_secure *s)
     return SHUFFLE_SECURE_READY;
 }
 
-/* Both messages have a fixed size, so their lengths need no look. */
+/* Collects and processes the peer's handshake message. Both messages have a fixed size, so their
+ * length fields are ignored. */
 static enum shuffle_secure_status shake_hands(struct shuffle_secure *s, struct block_pool *blocks)
 {
     size_t wanted = s->is_initiator ? SECOND_BYTES : SHUFFLE_SECURE_FIRST_BYTES;
@@ -199,7 +201,7 @@ void shuffle_secure_receive(struct shuffle_secure *s, struct bytes bytes)
     s->rest = bytes;
 }
 
-/* The size of the message at the front, with its length field; 0 if even that is
+/* Returns the size of the first message including its length field, or 0 if the length field is
  * incomplete. */
 static size_t message_bytes(struct bytes input)
 {
@@ -208,7 +210,7 @@ static size_t message_bytes(struct bytes input)
                    : SHUFFLE_SECURE_LENGTH_BYTES + ((size_t)input.data[0] << 8 | input.data[1]);
 }
 
-/* Moves up to `bytes` of the input behind the incomplete message. */
+/* Appends up to `bytes` of the input to the incomplete message. */
 static void add_to_partial(struct shuffle_secure *s, size_t bytes)
 {
     bytes = bytes < s->rest.size ? bytes : s->rest.size;
@@ -247,7 +249,7 @@ static struct bytes next_message(struct shuffle_secure *s)
     return bytes_skip(bytes_of(message.data, bytes), SHUFFLE_SECURE_LENGTH_BYTES);
 }
 
-/* The message has been decrypted. */
+/* Discards a message that has been decrypted. */
 static void drop_message(struct shuffle_secure *s, struct bytes message)
 {
     if (s->partial != NULL) {

@@ -1,4 +1,4 @@
-/* Encrypted connections between the nodes of a cluster that has a key.
+/* Transport encryption for the connections between nodes that share a cluster key.
  *
  *   connecting node                            accepting node
  *     preamble, first message  ──►
@@ -11,10 +11,10 @@
  * the Noise handshake (shuffle/link/noise.h). A message is preceded by its length,
  * u16 BE.
  *
- * Frames and messages do not end together. A message encrypts up to
- * SHUFFLE_SECURE_PLAIN_BYTES of the outbox, directly from its blocks. Received
- * messages are decrypted into one buffer that all connections share, or into the
- * block of a long frame, so a record is copied as often as without encryption. */
+ * Message boundaries are independent of frame boundaries. A message encrypts up to
+ * SHUFFLE_SECURE_PLAIN_BYTES directly from the blocks of the outbox. Received messages are
+ * decrypted into one buffer that all connections share, or into the block of a long frame, so
+ * encryption adds no copy of a record. */
 #pragma once
 
 #include "base/block.h"
@@ -32,7 +32,7 @@ enum {
     SHUFFLE_SECURE_PLAIN_BYTES = 32 * 1024, /* in one message */
     SHUFFLE_SECURE_OUTPUT_BYTES = 256 * 1024, /* encrypted at a time */
     SHUFFLE_SECURE_INPUT_BYTES = 256 * 1024, /* the most received at a time */
-    /* What one input can contain, with an incomplete message from before. */
+    /* Room for the plaintext of one input, plus a message left incomplete by the previous input. */
     SHUFFLE_SECURE_BUFFER_BYTES = SHUFFLE_SECURE_INPUT_BYTES + SHUFFLE_NOISE_MESSAGE_BYTES,
 };
 
@@ -46,7 +46,7 @@ enum shuffle_secure_status {
 
 struct shuffle_secure {
     const struct keyring *ring;
-    uint64_t key; /* its fingerprint; 0 before the preamble */
+    uint64_t key; /* fingerprint of the cluster key; 0 before the preamble */
     bool is_initiator;
     bool is_ready; /* the handshake is complete */
     bool is_starved; /* there was no memory to encrypt */
@@ -54,7 +54,7 @@ struct shuffle_secure {
     struct shuffle_noise noise; /* during the handshake */
     struct shuffle_noise_cipher in;
     struct shuffle_noise_cipher out;
-    /* the peer's, until it is whole */
+    /* Collects the peer's handshake message until it is complete. */
     uint8_t greeting[SHUFFLE_SECURE_FIRST_BYTES];
     size_t greeting_bytes;
     struct bytes rest; /* received, and not decrypted yet */
@@ -70,18 +70,18 @@ bool shuffle_secure_is_preamble(uint8_t first);
 struct shuffle_secure *shuffle_secure_connect(
         const struct keyring *ring, const struct keyring_key *key, struct block_pool *blocks);
 
-/* The same as the accepting node. */
+/* Starts a handshake as the accepting node. */
 struct shuffle_secure *shuffle_secure_accept(const struct keyring *ring);
 
 /* Wipes the keys. `s` may be NULL. */
 void shuffle_secure_close(struct shuffle_secure *s);
 
-/* Borrows received bytes until `shuffle_secure_next` returns SHUFFLE_SECURE_MORE;
- * at most SHUFFLE_SECURE_INPUT_BYTES: asserted. */
+/* Passes in at most SHUFFLE_SECURE_INPUT_BYTES of received data. The data is borrowed until
+ * `shuffle_secure_next` returns SHUFFLE_SECURE_MORE. */
 void shuffle_secure_receive(struct shuffle_secure *s, struct bytes bytes);
 
-/* Handles the next part of the input. `buffer` has SHUFFLE_SECURE_BUFFER_BYTES and
- * is borrowed by the inbox, which is empty. */
+/* Processes the next part of the input. The inbox must be empty. It borrows `buffer`, whose size
+ * is SHUFFLE_SECURE_BUFFER_BYTES. */
 enum shuffle_secure_status shuffle_secure_next(
         struct shuffle_secure *s, struct inbox *in, uint8_t *buffer, struct block_pool *blocks);
 
@@ -90,7 +90,7 @@ enum shuffle_secure_status shuffle_secure_next(
 struct bytes shuffle_secure_output(struct shuffle_secure *s, struct outbox *out,
         struct block_pool *blocks, struct block_pool *reserved);
 
-/* Removes the first `bytes` of it, after they were written. */
+/* Discards the first `bytes` of the output after they have been written. */
 void shuffle_secure_advance(struct shuffle_secure *s, size_t bytes);
 
 /* True if `shuffle_secure_output` would return something. */

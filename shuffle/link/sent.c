@@ -5,8 +5,8 @@ static const struct shuffle_sent_mark *mark_of(const struct shuffle_sent *sent, 
     return &sent->marks[(sent->first + i) % SHUFFLE_SENT_MARKS];
 }
 
-/* The latest mark is always exact; it is overwritten while it is close to the one
- * before. */
+/* Returns the index at which to store a new mark. The latest mark is overwritten while it is
+ * close to its predecessor, so that it always reflects the last write. */
 static size_t next_mark(struct shuffle_sent *sent, uint64_t bytes)
 {
     if (sent->count >= 2 &&
@@ -25,7 +25,7 @@ void shuffle_sent_note(
 {
     uint64_t ended = frames - out->queued_frames;
     uint64_t begun = out->flight.head == NULL ? 0 : out->flight.head->frames;
-    /* the last of them is not complete */
+    /* The last frame of a partly written block is certainly incomplete. */
     uint64_t doubtful = begun == 0 ? 0 : begun - 1;
     size_t i = next_mark(sent, bytes);
 
@@ -41,7 +41,7 @@ static uint64_t written_bytes(const struct shuffle_sent *sent)
     return sent->count == 0 ? 0 : mark_of(sent, sent->count - 1)->bytes;
 }
 
-/* The position in the stream without its last `bytes`. */
+/* Returns the offset that lies `bytes` before the end of the written data. */
 static uint64_t without(const struct shuffle_sent *sent, uint64_t bytes)
 {
     uint64_t written = written_bytes(sent);

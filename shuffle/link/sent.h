@@ -1,5 +1,5 @@
-/* Estimates how many frames were lost when a connection without acknowledgements
- * breaks.
+/* Loss estimation: how many frames were lost when a connection without application-level
+ * acknowledgements broke.
  *
  * A LaminarDB peer acknowledges nothing. When its connection breaks, the system
  * still knows how many written bytes were not sent and how many the peer's system
@@ -19,8 +19,8 @@ enum {
 
 struct shuffle_sent_mark {
     uint64_t bytes; /* written since the connection started */
-    uint64_t frames_min; /* that end there or before, lower bound */
-    uint64_t frames_max; /* upper bound */
+    uint64_t frames_min; /* lower bound on the frames that end within `bytes` */
+    uint64_t frames_max; /* upper bound on the frames that end within `bytes` */
 };
 
 struct shuffle_sent {
@@ -36,9 +36,9 @@ struct shuffle_sent {
 void shuffle_sent_note(
         struct shuffle_sent *sent, uint64_t bytes, uint64_t frames, const struct outbox *out);
 
-/* Of `frames` in all, at least this many were not sent completely. */
+/* Returns a lower bound on how many of the link's `frames` were not sent completely. */
 uint64_t shuffle_sent_unsent(const struct shuffle_sent *sent, uint64_t frames);
 
-/* Of `frames` in all, at most this many were not acknowledged; UINT64_MAX =
- * unknown. */
+/* Returns an upper bound on how many of the link's `frames` were not acknowledged, or UINT64_MAX
+ * if that is unknown. */
 uint64_t shuffle_sent_unacked(const struct shuffle_sent *sent, uint64_t frames);

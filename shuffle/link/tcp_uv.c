@@ -16,7 +16,7 @@ enum {
     PIECES_MAX = 64, /* in one write */
     HELD_MIN_BYTES = 4 << 10, /* of output that may be held back */
     HELD_MAX_BYTES = 512 << 10,
-    /* of all connections: it should stay in the cache */
+    /* The limit on held-back output over all connections, chosen to fit in the CPU cache. */
     HELD_ALL_BYTES = 1536 << 10,
 };
 
@@ -28,14 +28,14 @@ struct shuffle_tcp_conn {
     uv_connect_t connecting;
     uv_write_t writing;
     uv_shutdown_t finishing;
-    size_t writing_bytes; /* of the write that waits for room; 0 = none */
+    size_t writing_bytes; /* size of the write that waits for room; 0 = none */
     bool is_connected;
     bool is_unread; /* paused by the pool */
     bool is_dirty; /* has output to write */
     size_t held_bytes; /* of output that is held back; 0 = none */
-    uint64_t held_ms; /* since when */
-    uint32_t held_turn; /* the latest that added some */
-    bool is_resting; /* is not read until the next turn */
+    uint64_t held_ms; /* when holding back began */
+    uint32_t held_turn; /* the latest turn in which the held-back output grew */
+    bool is_resting; /* has used up its share of this turn, and is not read until the next */
     uint32_t turn; /* the loop turn of `turn_bytes` */
     size_t turn_bytes;
     bool is_pending; /* in the list of the adaptor */
@@ -162,7 +162,7 @@ static void report_unsent(const struct shuffle_tcp_conn *conn)
     }
 }
 
-/* `why` is libuv's code. */
+/* Reports the end of the connection to the pool. `why` is a libuv error code. */
 static void report_end(struct shuffle_tcp_conn *conn, int why)
 {
     struct shuffle_tcp *self = conn->self;
@@ -201,8 +201,8 @@ static void add_pending(struct shuffle_tcp_conn *conn)
     }
 }
 
-/* Pauses reading until the next turn if this connection, or all together, have
- * brought enough. */
+/* Pauses reading until the next turn once this connection, or all connections together, have
+ * reached their limit for one turn. */
 static void pause_if_enough(struct shuffle_tcp_conn *conn, size_t bytes)
 {
     struct shuffle_tcp *self = conn->self;
@@ -325,16 +325,17 @@ static void wait_for_room(struct shuffle_tcp_conn *conn)
     }
 }
 
-/* A write fails as soon as the peer has closed. Its last frames, such as
- * acknowledgements, may still be unread; the end of the input follows them. */
+/* Returns true if a write error should be left for the reading side to report. A write fails as
+ * soon as the peer has closed, but the peer's last frames, such as acknowledgements, may still
+ * be unread. */
 static bool is_read_to_its_end(const struct shuffle_tcp_conn *conn, int why)
 {
     return !conn->is_unread && (why == UV_EPIPE || why == UV_ECONNRESET);
 }
 
-/* Records for several sinks add a little to many connections in each turn. Output that still
- * grows is held back until it is worth a write, for a millisecond at most. A turn that adds
- * nothing ends that. */
+/* Coalesces small writes, and returns true if the output is held back. Records for several sinks
+ * add a little output to many connections in each turn. Such output is held until it is worth a
+ * write, until a turn adds nothing to it, or for one millisecond at most. */
 static bool hold_back(struct shuffle_tcp_conn *conn, size_t bytes)
 {
     struct shuffle_tcp *self = conn->self;
@@ -561,7 +562,7 @@ static void connect_to(struct shuffle_tcp *self, uint32_t link, const struct add
 static void on_finished(uv_shutdown_t *request, int status)
 {
     (void)request;
-    (void)status; /* the peer's end or the pool's deadline follows */
+    (void)status; /* The link ends when the peer closes or the pool's deadline passes. */
 }
 
 void shuffle_tcp_perform(struct shuffle_tcp *self, const struct shuffle_pool_action *action)

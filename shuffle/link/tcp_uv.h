@@ -1,4 +1,4 @@
-/* TCP connections of the shuffle, over libuv.
+/* TCP transport: the libuv adaptor of the connection pool.
  *
  * Events are reported to the pool as they happen: accepted, connected, received,
  * closed. After each, `on_turn` is called, and the owner fetches the pool's
@@ -6,12 +6,13 @@
  * `shuffle_tcp_perform`, the others are for the owner. All connections share one
  * read buffer, which is free again when `on_turn` returns.
  *
- * Output: WRITE marks a connection; at the end of the loop turn each marked
- * connection writes up to 1 MiB with one `uv_try_write`. Output below 512 KiB that grows
- * with each turn waits for more, up to a millisecond. If the socket buffer is full, a
- * small `uv_write` reports when there is room. Input: a connection that has brought 1 MiB
- * in a turn, or any one after 8 MiB in all, is paused until the next turn, so that timers
- * and gossip are served.
+ * WRITE marks a connection as having output. At the end of the loop turn, each marked connection
+ * writes up to 1 MiB with one `uv_try_write`. To coalesce writes, output below 512 KiB is held
+ * back for up to a millisecond while it keeps growing. If the socket buffer is full, a small
+ * `uv_write` reports when there is room again.
+ *
+ * A connection is not read again until the next turn once it has delivered 1 MiB, or once all
+ * connections together have delivered 8 MiB. This keeps timers and gossip from starving.
  *
  * The owner arms the timer for the pool's deadlines. Both ends set TCP_NODELAY. The
  * process must ignore SIGPIPE. */
@@ -26,7 +27,7 @@
 enum {
     SHUFFLE_TCP_READ_BYTES = 256 * 1024,
     SHUFFLE_TCP_WRITE_BYTES = 1024 * 1024,
-    SHUFFLE_TCP_WAIT_BYTES = 16 * 1024, /* of the write that waits for room */
+    SHUFFLE_TCP_WAIT_BYTES = 16 * 1024, /* size of the write that waits for room */
     SHUFFLE_TCP_TURN_LINK_BYTES = 1024 * 1024,
     SHUFFLE_TCP_TURN_BYTES = 8 * 1024 * 1024,
 };
@@ -34,10 +35,10 @@ enum {
 struct shuffle_tcp_conn;
 
 struct shuffle_tcp {
-    /* Set these two before init. Everything else is zero. */
+    /* Set `owner` and `on_turn` before init, and zero all other fields. */
     void *owner; /* passed to the callback */
 
-    /* The pool has new actions. */
+    /* Called whenever the pool may have new actions. */
     void (*on_turn)(void *owner);
 
     uv_loop_t *loop;
@@ -50,9 +51,10 @@ struct shuffle_tcp {
     bool closing;
     uint32_t turn; /* counts loop turns */
     size_t turn_bytes; /* received in this turn */
-    size_t held_bytes; /* of output that waits for more */
+    size_t held_bytes; /* output that is being held back, over all connections */
     struct shuffle_tcp_conn *conns[SHUFFLE_LINKS_MAX]; /* by link slot */
-    struct shuffle_tcp_conn *pending; /* to write, or to read again */
+    /* connections with output to write, or with reading to resume */
+    struct shuffle_tcp_conn *pending;
     uint8_t read_buffer[SHUFFLE_TCP_READ_BYTES];
 };
 

@@ -37,7 +37,8 @@ static void state_timed_out(struct shuffle_pool *pool, struct shuffle_link *link
             shuffle_link_is_over(link) ? SHUFFLE_CLOSE_MS : pool->options.connect_timeout_ms;
 
     if (link->state == SHUFFLE_LINK_CONNECTING) {
-        /* The timeout was a wait already, and the network may be back at any time. */
+        /* The timeout has already delayed the next attempt, and the network may recover at any
+         * time, so reset the back-off. */
         shuffle_link_peer(pool, link)->backoff_ms = pool->options.reconnect_min_ms;
     }
     if (late[link->state].what != NULL) {
@@ -78,7 +79,7 @@ static bool tick_superseded(struct shuffle_pool *pool, struct shuffle_link *link
     return false;
 }
 
-/* Output without progress. */
+/* Ends a link whose output has made no progress for `peer_timeout`. Returns true if it did. */
 static bool tick_stalled(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     uint64_t timeout_ms = pool->options.peer_timeout_ms;
@@ -94,8 +95,8 @@ static bool tick_stalled(struct shuffle_pool *pool, struct shuffle_link *link)
     return false;
 }
 
-/* True if an incomplete frame grows too slowly: it occupies the memory of the whole
- * frame. */
+/* Returns true if an incomplete frame arrives too slowly. This matters because it already
+ * occupies the memory of the whole frame. */
 static bool grows_too_slowly(const struct shuffle_pool *pool, struct shuffle_link *link)
 {
     size_t held = shuffle_input_held_bytes(link);
@@ -117,7 +118,7 @@ static bool grows_too_slowly(const struct shuffle_pool *pool, struct shuffle_lin
     return false;
 }
 
-/* An incomplete frame without progress. */
+/* Ends a link whose incomplete frame makes too little progress. Returns true if it did. */
 static bool tick_unfinished(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     if (shuffle_input_held_bytes(link) == 0 || link->unread) {
@@ -134,8 +135,8 @@ static bool tick_unfinished(struct shuffle_pool *pool, struct shuffle_link *link
     return false;
 }
 
-/* Nothing follows Hello. A LaminarDB peer connects when it has a message, and so sends it
- * at once. */
+/* Ends a link on which nothing follows Hello, and returns true if it did. A LaminarDB peer only
+ * connects when it has a message, so the message should follow immediately. */
 static bool tick_named(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     uint64_t timeout_ms = pool->options.peer_timeout_ms;
@@ -152,14 +153,16 @@ static bool tick_named(struct shuffle_pool *pool, struct shuffle_link *link)
     return false;
 }
 
-/* True if the peer should answer: streams are open, or it has sent nothing since we wrote.
- * Control frames are answered on another connection, so this one may be dead. */
+/* Returns true if the link needs keepalives, because it has open streams or the peer has sent
+ * nothing since our last write. Control frames are answered on another connection, so their
+ * replies do not prove that this connection is alive. */
 static bool is_in_use(const struct shuffle_link *link)
 {
     return link->streams_open > 0 || (link->outgoing && link->progress_ms > link->received_ms);
 }
 
-/* Since when the peer owes an answer. A connection that was idle gets its time from the PING on. */
+/* Returns the time from which the peer's silence is measured. On a connection that was idle, the
+ * silence is measured relative to the PING instead of the last input. */
 static uint64_t silent_since_ms(const struct shuffle_link *link)
 {
     return link->ping_ms > link->received_ms + SHUFFLE_PING_AFTER_MS
@@ -195,7 +198,7 @@ static void tick_silent(struct shuffle_pool *pool, struct shuffle_link *link)
                                   : quiet_ms + earlier(SHUFFLE_PING_AFTER_MS, timeout_ms));
 }
 
-/* There was no memory to encrypt output. */
+/* Requests another write if the last one found no memory for encrypting the output. */
 static void retry_output(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     if (link->secure != NULL && link->secure->is_starved) {

@@ -5,7 +5,8 @@
 #include <assert.h>
 
 enum {
-    AHEAD_BYTES = 256, /* fetched early: each header leads to the next */
+    /* Prefetch distance. The records form a chain, because each header locates the next record. */
+    AHEAD_BYTES = 256,
 };
 
 bool shuffle_record_is_format(uint8_t format)
@@ -101,8 +102,8 @@ bool shuffle_records_next(struct shuffle_records *r, struct shuffle_record *reco
                                               : shuffle_records_next_keyed(r, record);
 }
 
-/* Inline, so that it is compiled once for formats 1 and 2, whose reader is inline too, and
- * once for the others. */
+/* Always inlined, so that the compiler produces one loop for formats 1 and 2, whose reader is
+ * inline too, and another loop for the remaining formats. */
 __attribute__((always_inline)) static inline uint32_t skip(
         struct shuffle_records *r, uint64_t records_max, uint64_t bytes_max, const bool is_keyed)
 {

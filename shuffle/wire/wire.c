@@ -219,8 +219,8 @@ enum field {
     U32,
     U64,
     CODE, /* a U8 within bounds */
-    FLAG, /* a U8 that is missing if it, and all behind it, is 0 */
-    LATER, /* a U32, the same */
+    FLAG, /* a U8 that is omitted if it and the following field are both 0 */
+    LATER, /* a U32 that is omitted if it is 0 */
     STRING, /* a length in one byte, and that many bytes */
     BYTES, /* the rest of the payload */
     TEXT, /* the rest of the payload, in UTF-8 */
@@ -230,8 +230,8 @@ enum field {
 
 struct item {
     enum field field;
-    size_t at; /* in the frame's struct */
-    uint8_t min; /* of a CODE */
+    size_t at; /* offset of the member in the frame's struct */
+    uint8_t min; /* the lowest valid value of a CODE */
     uint8_t max;
 };
 
@@ -248,7 +248,8 @@ struct item {
         IGNORED, 0, 0, 0                                                                           \
     }
 
-/* The fields of each payload, up to END. HELLO and PING are a number. */
+/* The fields of each payload in wire order, terminated by END. The payload of HELLO and PING is
+ * a single uint64_t. */
 static const struct item layouts[][10] = {
         [SHUFFLE_TAG_BARRIER] = {AT(U64, barrier, checkpoint), AT(U64, barrier, epoch),
                 AT(U64, barrier, flags)},
@@ -293,7 +294,7 @@ static const struct item layouts[][10] = {
         [SHUFFLE_TAG_POSITION] = {AT(U64, position, records), AT(BYTES, position, position)},
 };
 
-/* True if the item is a LATER that is not 0. */
+/* Returns true if the item is an LATER that must be written because it is not 0. */
 static bool has_later(const struct item *item, const void *frame)
 {
     return item->field == LATER && *(const uint32_t *)((const uint8_t *)frame + item->at) != 0;
@@ -396,7 +397,7 @@ static bool get_item(struct reader *r, const struct item *item, void *value)
     return true;
 }
 
-/* Checks of several fields together. */
+/* Checks the constraints that the layout table cannot express. */
 static bool is_consistent(uint8_t tag, const void *frame)
 {
     const struct shuffle_wire_open *open = frame;
