@@ -1,5 +1,5 @@
-/* Compares 16 bytes at once. With vectors of GCC and clang, `b == c` sets each byte of the
- * result that is equal. */
+/* SIMD byte search, 16 bytes at a time, with the vector extensions of GCC and clang. The
+ * comparison `b == c` sets all bits of each byte in which the operands are equal. */
 #pragma once
 
 #include <stddef.h>
@@ -20,7 +20,7 @@ static inline block block_load(const uint8_t *at)
     return b;
 }
 
-/* Bit n is set if byte n of a comparison is. */
+/* Converts the result of a comparison to a mask, in which bit n is set if byte n was equal. */
 static inline uint32_t block_bits(block equal)
 {
 #ifdef __SSE2__
@@ -37,8 +37,8 @@ static inline uint32_t block_bits(block equal)
 #endif
 }
 
-/* The first `c` before `end`, or `end`. If it is near, as in a short field, this is faster
- * than memchr alone. */
+/* Returns the first occurrence of `c` before `end`, or `end` if there is none. This is faster
+ * than memchr alone if the match is close, as in a short field. */
 static inline const uint8_t *block_search(const uint8_t *at, const uint8_t *end, uint8_t c)
 {
     const uint8_t *found;

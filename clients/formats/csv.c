@@ -9,7 +9,7 @@
 #include "clients/formats/block.h"
 
 enum {
-    LIST_BYTES = 300, /* of names in a message */
+    LIST_BYTES = 300, /* room for the list of column names in a message */
 };
 
 static bool is_blank(uint8_t c, struct csv_format format)
@@ -35,14 +35,14 @@ static const uint8_t *search_unescaped(
     return at;
 }
 
-/* The same as `search`, without escaped characters. */
+/* Like block_search, but skips escaped characters. */
 static inline const uint8_t *search_text(
         const uint8_t *at, const uint8_t *end, uint8_t c, uint8_t escape)
 {
     return escape == 0 ? block_search(at, end, c) : search_unescaped(at, end, c, escape);
 }
 
-/* The end of a quoted field; `at` is after its opening quote. */
+/* Returns the end of a quoted field. `at` points just after the opening quote. */
 static const uint8_t *skip_quoted(const uint8_t *at, const uint8_t *end, uint8_t escape)
 {
     at = search_text(at, end, '"', escape);
@@ -52,7 +52,8 @@ static const uint8_t *skip_quoted(const uint8_t *at, const uint8_t *end, uint8_t
     return at == end ? end : at + 1;
 }
 
-/* Inline, as it runs for most fields of a file. */
+/* Returns the end of the field that begins at `at`. Inline because it runs for most fields of a
+ * file. */
 static inline const uint8_t *end_of_field(
         const uint8_t *at, const uint8_t *end, struct csv_format format)
 {
@@ -110,7 +111,8 @@ static struct bytes trim(struct bytes text, struct csv_format format)
     return text;
 }
 
-/* Two quotes become one, up to the single one. What follows is plain text. */
+/* Writes a field's text to `room` without quotes and escapes. Inside quotes, two quotes stand
+ * for one and a single quote ends the quoted part. Any text after it is copied literally. */
 static struct bytes decode(struct bytes field, uint8_t escape, uint8_t *room)
 {
     bool is_quoted = field.data[0] == '"';
@@ -181,7 +183,7 @@ bool csv_header_equals(const struct csv_header *a, const struct csv_header *b)
     return bytes_equal(bytes_of(a->names, a->size), bytes_of(b->names, b->size));
 }
 
-/* The first name in `names`, which is shortened by it. */
+/* Removes the first name from `names` and returns it. */
 static struct bytes take_name(struct bytes *names)
 {
     const uint8_t *end = memchr(names->data, '\0', names->size);
@@ -191,7 +193,7 @@ static struct bytes take_name(struct bytes *names)
     return name;
 }
 
-/* Without space and quotes around it. */
+/* Strips the spaces and quotes around a name. */
 static struct bytes bare(struct bytes name)
 {
     while (name.size > 0 && strchr(" \t\"", name.data[0]) != NULL) {
@@ -208,7 +210,7 @@ static bool is_alike(struct bytes a, struct bytes b)
     return edit_is_same(bare(a), bare(b));
 }
 
-/* The number of columns with this name; `number` is the first of them. */
+/* Returns how many columns have this name, and sets `number` to the first such column. */
 static uint64_t count(const struct csv_header *h, struct bytes name,
         bool (*is_same)(struct bytes a, struct bytes b), uint64_t *number)
 {
@@ -223,7 +225,7 @@ static uint64_t count(const struct csv_header *h, struct bytes name,
     return found;
 }
 
-/* "id", "city", as many as fit. */
+/* Formats as many column names as fit, as in "id", "city". */
 static const char *list(const struct csv_header *h, char text[static LIST_BYTES])
 {
     struct bytes names = bytes_of(h->names, h->size);

@@ -1,4 +1,4 @@
-/* CSV (RFC 4180): the fields of a record, and the columns of a file.
+/* CSV parser (RFC 4180): the fields of a record, and the columns of a file.
  *
  * A field that begins with a quote extends to the next single quote: delimiters and
  * line feeds in it are text, and two quotes stand for one. A quote elsewhere is text,
@@ -6,8 +6,8 @@
  * field and a carriage return at the end of the record are not part of a field. Space
  * around a field, or around its quotes, is not part of its value.
  *
- * MySQL and Hive write an escape character before a quote, a delimiter or a line feed
- * that is text. With `escape` the character after it is text, in quotes and outside. */
+ * MySQL and Hive write an escape character before a literal quote, delimiter or line feed. If
+ * `escape` is set, the character after it is literal, both inside and outside quotes. */
 #pragma once
 
 #include "base/bytes.h"
@@ -29,10 +29,11 @@ struct csv_fields {
 /* An empty record has one empty field. */
 struct csv_fields csv_fields_of(struct bytes record, struct csv_format format);
 
-/* The next field with its quotes; false after the last. */
+/* Reads the next field, including its quotes. Returns false after the last field. */
 bool csv_next_field(struct csv_fields *f, struct bytes *field);
 
-/* Field `number`, from 1; false and empty if the record has fewer. */
+/* Finds field `number`, counting from 1. If the record has fewer fields, sets `field` to empty
+ * and returns false. */
 bool csv_field(struct bytes record, uint64_t number, struct csv_format format, struct bytes *field);
 
 /* A field's text without quotes and escapes. Borrowed from the field, or written to
@@ -41,7 +42,7 @@ struct bytes csv_value(struct bytes field, struct csv_format format, uint8_t *ro
 
 /* The columns of a file, from its first record. */
 struct csv_header {
-    uint8_t *names; /* each followed by a NUL */
+    uint8_t *names; /* the column names, each followed by a NUL */
     size_t size;
     uint64_t count;
 };
@@ -50,8 +51,9 @@ void csv_header_init(struct csv_header *h, struct bytes record, struct csv_forma
 void csv_header_close(struct csv_header *h);
 bool csv_header_equals(const struct csv_header *a, const struct csv_header *b);
 
-/* The column's number, from 1. If no name is equal, names are compared without regard to
- * ASCII case, to `-` and `_`, and to space or quotes around them. ERR_INVALID, with the
- * existing names, for none or several. */
+/* Finds a column by name and sets its number, counting from 1. If no name matches exactly, the
+ * comparison ignores ASCII case, the difference between `-` and `_`, and surrounding space or
+ * quotes. Unless exactly one column matches, returns ERR_INVALID with a message that lists the
+ * columns. */
 int csv_header_find(
         const struct csv_header *h, struct bytes name, uint64_t *number, struct error *err);

@@ -11,8 +11,9 @@ static bool is_blank(const struct csv_end *e, uint8_t c)
     return (c == ' ' || c == '\t') && c != e->format.delimiter;
 }
 
-/* The state after the byte behind a quoted field. If text follows, a field with line
- * feeds was never meant: its quote is text, or a quote in it was not doubled. */
+/* Returns the state after a byte that follows a closing quote. If that byte is text and the
+ * field spans lines, the field is misquoted: either its opening quote was meant literally, or a
+ * quote inside it was not doubled. */
 static enum csv_state leave_quotes(struct csv_end *e, uint8_t c)
 {
     if (is_blank(e, c) || c == '\r') {
@@ -67,7 +68,7 @@ static bool parse_byte(struct csv_end *e, uint8_t c)
 /* --- a block at a time --- */
 
 enum {
-    PLAIN_MAX = 255 * BLOCK_BYTES, /* each byte of a block can count to 255 */
+    PLAIN_MAX = 255 * BLOCK_BYTES, /* Keeps the byte-wide delimiter counters from overflowing. */
 };
 
 static inline uint32_t bits_of_byte(block b, uint8_t c)
@@ -87,13 +88,13 @@ static inline uint64_t sum(block counts)
            48;
 }
 
-/* The bits below the lowest one; all if there is none. */
+/* Returns a mask of the bits below the lowest set bit, or all bits if none is set. */
 static inline uint32_t below(uint32_t bits)
 {
     return (bits & (0 - bits)) - 1;
 }
 
-/* The number of bits among the lowest 16. */
+/* Returns the number of set bits in a 16-bit mask. */
 static inline uint32_t count_bits(uint32_t bits)
 {
     bits -= bits >> 1 & 0x5555;
@@ -102,17 +103,18 @@ static inline uint32_t count_bits(uint32_t bits)
     return (bits + (bits >> 8)) & 0x1F;
 }
 
-/* What a block leaves to the next one: each is 0 or 1. */
+/* The state that one block passes on to the next. Each field is 0 or 1. */
 struct carry {
-    uint32_t inside; /* a quoted field */
-    uint32_t opens; /* a quote here opens a field */
-    uint32_t closed; /* the byte before was a closing quote */
-    uint32_t returned; /* it was a carriage return behind one */
+    uint32_t inside; /* the block ended inside a quoted field */
+    uint32_t opens; /* a quote in the next byte would open a field */
+    uint32_t closed; /* the last byte was a closing quote */
+    uint32_t returned; /* the last byte was a carriage return after a closing quote */
 };
 
-/* Returns the bytes inside of quoted fields, from the opening quote to the one before the
- * closing quote: the parity of the quotes so far. Two quotes in a field close and open it.
- * `odd` gets the quotes that open no whole field, and what should not follow one. */
+/* Returns a mask of the bytes inside quoted fields, from the opening quote up to but excluding
+ * the closing quote. The mask is the running parity of the quotes, so a doubled quote closes the
+ * field and reopens it. `odd` receives the bytes that violate RFC 4180: quotes that open in the
+ * middle of a field, and text after a closing quote. */
 static uint32_t find_inside(struct carry *carry, block b, uint32_t quotes, uint32_t delimiters,
         uint32_t feeds, uint32_t *odd)
 {
@@ -140,8 +142,8 @@ static uint32_t find_inside(struct carry *carry, block b, uint32_t quotes, uint3
     return inside;
 }
 
-/* Continues at the first block with a quote. False if the end has not arrived, or if the
- * record must be parsed byte by byte. */
+/* Continues the search from the first block that contains a quote. Returns false if the record's
+ * end has not arrived, or if the record must be parsed byte by byte. */
 static bool find_quoted_end(struct csv_end *e, struct bytes text, size_t at, size_t *size)
 {
     struct carry carry = {.opens = at == 0 || text.data[at - 1] == e->format.delimiter};
@@ -194,7 +196,7 @@ static bool find_fast(struct csv_end *e, struct bytes text, size_t *size)
     return false;
 }
 
-/* Passes a byte-order mark; false if only a part of one has arrived. */
+/* Skips a byte-order mark. Returns false if only part of a mark has arrived. */
 static bool skip_mark(struct csv_end *e, struct bytes text)
 {
     static const uint8_t mark[BYTES_MARK_SIZE] = {0xEF, 0xBB, 0xBF};
@@ -235,7 +237,7 @@ bool csv_end_is_odd(const struct csv_end *e)
 void csv_end_drop(struct csv_end *e)
 {
     if (e->at == 0 && !e->is_cut) {
-        e->state = CSV_PLAIN; /* it had the begin of a byte-order mark */
+        e->state = CSV_PLAIN; /* The dropped text was the beginning of a byte-order mark. */
     }
     e->is_cut = true;
     e->at = 0;
@@ -243,7 +245,7 @@ void csv_end_drop(struct csv_end *e)
 
 void csv_end_next(struct csv_end *e)
 {
-    if (e->at > 0 || e->is_cut) { /* not after the fast path */
+    if (e->at > 0 || e->is_cut) { /* The fast path leaves no state to reset. */
         *e = (struct csv_end){.format = e->format};
     }
 }

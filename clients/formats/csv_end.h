@@ -1,13 +1,14 @@
-/* Finds the end of each CSV record, and counts its fields (clients/formats/csv.h).
+/* CSV record scanner: finds the end of each record and counts its fields
+ * (clients/formats/csv.h).
  *
- * Usually all of a record has arrived, and its quotes are where RFC 4180 has them: it is
- * searched 64 bytes at a time. Any other one is parsed byte by byte, in portions as it
- * arrives:
+ * The fast path searches 64 bytes at a time. It handles a record that has arrived completely and
+ * whose quotes follow RFC 4180. Any other record is parsed incrementally, byte by byte, by this
+ * state machine:
  *
  *   FIELD ──"──► QUOTED ──"──► QUOTE ──"──► QUOTED
  *     │                          ├── space ──► CLOSED
  *     └── other ──► PLAIN ◄── other ──────────────┘     a delimiter leads to FIELD
- */
+ * */
 #pragma once
 
 #include "clients/formats/csv.h"
@@ -24,25 +25,27 @@ struct csv_end {
     struct csv_format format;
     enum csv_state state;
     bool is_escaped; /* the next byte is text */
-    bool is_cut; /* the text has lost the begin of the record */
-    bool has_quoted; /* a quoted field */
-    bool has_stray; /* a quote in a field that is not quoted, as in 5" */
-    bool has_behind; /* text behind a quoted field */
-    bool is_misquoted; /* and the field has line feeds */
+    bool is_cut; /* the beginning of the record has been dropped from the text */
+    bool has_quoted; /* the record contains a quoted field */
+    bool has_stray; /* an unquoted field contains a quote, as in 5" */
+    bool has_behind; /* text follows the closing quote of a field */
+    bool is_misquoted; /* text follows the closing quote of a field that contains line feeds */
     size_t at; /* bytes of `text` that have been parsed */
     uint64_t feeds; /* line feeds in quoted fields of this record */
-    uint64_t opened; /* those before the latest quoted field */
-    uint64_t delimiters; /* between its fields */
+    uint64_t opened; /* the value of `feeds` when the latest quoted field began */
+    uint64_t delimiters; /* delimiters between the fields of this record */
 };
 
-/* True: the record has `size` bytes, and its line feed follows. False: `text`, which is
- * all that has arrived, contains no end; call again with more. */
+/* Searches `text`, which is all of the record that has arrived so far. If the record is
+ * complete, sets `size` to its length without the line feed and returns true. Otherwise, call
+ * again when more has arrived. */
 bool csv_end_find(struct csv_end *e, struct bytes text, size_t *size);
 
-/* True if no program writes CSV like this record: quotes are probably escaped otherwise. */
+/* Returns true if the record's quoting is unlike that of any CSV writer, which suggests that the
+ * file escapes quotes in another way. */
 bool csv_end_is_odd(const struct csv_end *e);
 
-/* The caller has dropped all text, which has no end. */
+/* Reports that the caller has discarded the text so far, which did not contain the record's end. */
 void csv_end_drop(struct csv_end *e);
 
 /* Begins the next record. */

@@ -37,7 +37,8 @@ void input_close(struct input *in)
 
 uint8_t *input_room(struct input *in, size_t *size)
 {
-    if (in->start > 0) { /* a small buffer in use stays in the cache */
+    /* Reuse the front of the buffer, which is likely to be in the CPU cache. */
+    if (in->start > 0) {
         memmove(in->data, in->data + in->start, in->end - in->start);
         in->end -= in->start;
         in->start = 0;
@@ -113,7 +114,8 @@ static enum input_status give(
     return INPUT_RECORD;
 }
 
-/* Sets `size` to the record's end, or to all that has arrived. */
+/* Returns true if the next record is complete. Sets `size` to its length, or else to the number
+ * of bytes that have arrived. */
 static bool find_end(struct input *in, size_t *size)
 {
     struct bytes text = input_unread(in);
@@ -128,8 +130,8 @@ static bool find_end(struct input *in, size_t *size)
     return found != NULL;
 }
 
-/* Handles a record without an end, one that is too long, and one that is skipped: it is
- * dropped as it arrives. */
+/* Handles the uncommon cases: a record that is incomplete, too long, or being skipped. A skipped
+ * record is discarded as it arrives. */
 static enum input_status check(struct input *in, bool has_end, size_t *size)
 {
     if (*size > in->line_max && !in->is_skipping) {
@@ -149,7 +151,7 @@ static enum input_status check(struct input *in, bool has_end, size_t *size)
     return in->csv.state == CSV_QUOTED ? INPUT_CUT : INPUT_RECORD;
 }
 
-/* A line or a CSV record. */
+/* Reads the next line or CSV record. */
 static enum input_status next_text(struct input *in, struct input_record *record)
 {
     size_t size;

@@ -1,4 +1,4 @@
-/* Cuts the input of `weft send` into records, in place.
+/* Record splitter: divides the input of `weft send` into records without copying them.
  *
  * The caller reads into one buffer, in portions of any size. A record is borrowed from
  * the buffer, so its only copy is the one into its frame. A line ends with a line feed,
@@ -12,9 +12,9 @@
  *     input_filled(&in, n);            or input_end(&in) at the end of a file
  *     while (input_next(&in, &record) == INPUT_RECORD) …
  *
- * The buffer grows with the largest record, up to `line_max`, or INPUT_RAW_MAX for raw
- * ones; a larger length usually means that the input is not raw records at all. A line that is too long can be skipped: it is
- * dropped as it arrives. */
+ * The buffer grows to fit the largest record, up to `line_max`, or INPUT_RAW_MAX for raw
+ * records. A larger length field usually means that the input does not consist of raw records at
+ * all. A line that is too long can be skipped, in which case it is discarded as it arrives. */
 #pragma once
 
 #include <string.h>
@@ -24,7 +24,7 @@
 
 enum {
     INPUT_READ_BYTES = 128 << 10, /* minimum room for a read */
-    INPUT_FIRST_BYTES = 4 * INPUT_READ_BYTES, /* of the buffer */
+    INPUT_FIRST_BYTES = 4 * INPUT_READ_BYTES, /* initial size of the buffer */
     INPUT_RAW_HEAD_BYTES = 8,
     INPUT_RAW_MAX = 1 << 30, /* the largest shuffle.max_frame */
 };
@@ -40,39 +40,40 @@ enum input_status {
     INPUT_MORE, /* needs more input; after input_end: no record is left */
     INPUT_TOO_LONG, /* above `line_max` or INPUT_RAW_MAX */
     INPUT_CUT, /* the file ends inside a raw record or a quoted field */
-    INPUT_MISQUOTED, /* a quoted field with line feeds has text behind it */
+    INPUT_MISQUOTED, /* text follows the closing quote of a field with line feeds */
 };
 
 struct input {
     uint8_t *data;
     size_t capacity;
-    size_t start; /* of the next record */
+    size_t start; /* offset of the next record */
     size_t end;
-    size_t line_max; /* bytes of a record; 0 = raw records */
+    size_t line_max; /* size of the longest record; 0 = raw records */
     bool ended;
     enum input_kind kind;
-    uint8_t terminator; /* of a line */
+    uint8_t terminator; /* the byte that ends a line */
     bool is_skipping; /* inside a record that is dropped */
-    struct csv_end csv; /* of the next record; for lines only `at` counts */
+    struct csv_end csv; /* scanner for the next record; lines use only its `at` */
     uint64_t count; /* records of this file so far */
-    uint64_t feeds; /* line feeds in them */
-    uint64_t last_feeds; /* in the latest one */
+    uint64_t feeds; /* line feeds inside those records */
+    uint64_t last_feeds; /* line feeds inside the latest record */
 };
 
 struct input_record {
     struct bytes body; /* borrowed until the next input_room */
-    uint32_t vnode; /* of a raw record */
-    uint64_t fields; /* of a CSV record */
-    bool is_odd; /* of a CSV record: see csv_end_is_odd */
+    uint32_t vnode; /* raw records only */
+    uint64_t fields; /* number of fields; CSV records only */
+    bool is_odd; /* CSV records only: see csv_end_is_odd */
 };
 
-/* `line_max` 0 = raw records. Lines end with a line feed, unless the caller then sets
- * `terminator`. */
+/* A `line_max` of 0 selects raw records. Lines end with a line feed, unless the caller changes
+ * `terminator` after this call. */
 void input_init(struct input *in, size_t line_max);
 void input_init_csv(struct input *in, size_t record_max, struct csv_format format);
 void input_close(struct input *in);
 
-/* Room for a read of `size` bytes, at least INPUT_READ_BYTES. */
+/* Returns the memory for the next read, and sets `size` to its size, which is at least
+ * INPUT_READ_BYTES. */
 uint8_t *input_room(struct input *in, size_t *size);
 void input_filled(struct input *in, size_t size);
 
@@ -84,8 +85,8 @@ void input_begin(struct input *in);
 
 enum input_status input_next(struct input *in, struct input_record *record);
 
-/* The next line if all of it has arrived, as most have, and it is not too long. If it
- * returns false, use input_next. Inline, because it runs for every line. */
+/* Fast path for the common case: reads the next line if it has arrived completely and is not too
+ * long. If this returns false, use input_next. Inline because it runs for every line. */
 static inline bool input_next_line(struct input *in, struct bytes *line)
 {
     const uint8_t *start = in->data + in->start;
@@ -104,7 +105,7 @@ static inline bool input_next_line(struct input *in, struct bytes *line)
     return true;
 }
 
-/* Gives back the line of `size` bytes that input_next_line has returned last. */
+/* Pushes back the line of `size` bytes that input_next_line has just returned. */
 static inline void input_return_line(struct input *in, size_t size)
 {
     in->start -= size + 1;
@@ -115,18 +116,19 @@ static inline void input_return_line(struct input *in, size_t size)
  * of the file. */
 void input_skip(struct input *in);
 
-/* Drops a line that is no record. False if its end has not arrived. */
+/* Discards a line without counting it as a record. Returns false if its end has not arrived yet. */
 bool input_drop_line(struct input *in);
 
 /* The bytes after the last record. */
 struct bytes input_unread(const struct input *in);
 
-/* The line number in the file where the latest record began, where the next one begins,
- * and where its latest quoted field does. */
+/* Line numbers for messages. input_last_line is where the latest record began, input_line is
+ * where the next record begins, and input_quote_line is where that record's latest quoted field
+ * begins. */
 uint64_t input_last_line(const struct input *in);
 uint64_t input_line(const struct input *in);
 uint64_t input_quote_line(const struct input *in);
 
-/* Field `number`, from 1, of a line that is split at each `delimiter`; borrowed. False
- * and empty if the line has fewer. */
+/* Splits a line at every `delimiter` and finds field `number`, counting from 1. The field is
+ * borrowed from the line. If the line has fewer fields, sets `field` to empty and returns false. */
 bool input_field(struct bytes line, uint64_t number, uint8_t delimiter, struct bytes *field);

@@ -1,5 +1,5 @@
-/* Explains why a line of JSON Lines input was rejected: where the first error is, which common
- * mistake it looks like, and what to do about it. */
+/* JSON diagnostics: explains why a line of JSON Lines input was rejected, with the position of
+ * the first error, the common mistake that it resembles, and what to do about it. */
 #pragma once
 
 #include "base/bytes.h"

@@ -20,7 +20,7 @@ static void add_field(struct keys *k, uint64_t number)
     k->last = number > k->last ? number : k->last;
 }
 
-/* The part of a list up to its next comma, which is removed from it. */
+/* Removes the first item from a comma-separated list and returns it. */
 static struct bytes take_part(struct bytes *list)
 {
     struct bytes all = *list;
@@ -79,7 +79,8 @@ bool keys_are_parts(const struct keys_options *options)
 
 /* --- headers --- */
 
-/* A name with a comma is a column, or else a list of them. */
+/* Looks up the key's columns. A name with commas is tried as a single column first, and then as
+ * a list. */
 static int find_columns(struct keys *k, struct error *err)
 {
     const struct csv_header *header = &k->header;
@@ -140,8 +141,8 @@ int keys_take_header(struct keys *k, struct bytes record, bool *is_first, struct
 
 /* --- one key --- */
 
-/* The text of field `number`; false if the record lacks it. Inline, as it runs for every
- * record. */
+/* Finds the text of field `number`. Returns false if the record lacks that field. Inline because
+ * it runs for every record. */
 static inline bool find_field(
         struct keys *k, struct bytes record, uint64_t number, struct bytes *text)
 {
@@ -157,7 +158,7 @@ static inline bool find_field(
     record = bytes_line(record);
     is_found = input_field(record, number, format.delimiter, &field);
     *text = field;
-    return is_found && field.size < record.size; /* else nothing was split */
+    return is_found && field.size < record.size; /* A line without any delimiter has no fields. */
 }
 
 static void append_key_part(struct keys *k, struct bytes text)
@@ -172,7 +173,7 @@ static void append_key_part(struct keys *k, struct bytes text)
     writer_u8(w, KEYS_SEPARATOR);
 }
 
-/* The parts without the last separator. */
+/* Returns the composite key without its trailing separator. */
 static struct bytes joined(const struct keys *k)
 {
     return bytes_of(k->joined.data, k->joined.size - 1);
@@ -233,7 +234,7 @@ static enum keys_status find_csv(
     return fields == k->columns ? KEYS_FOUND : KEYS_UNEVEN;
 }
 
-/* A name with a comma is a member, or else a list of them. */
+/* Finds a JSON key. A name with commas is tried as a single member first, and then as a list. */
 static enum keys_status find_json(struct keys *k, struct bytes record, struct bytes *key)
 {
     struct bytes list = bytes_text(k->options.name);

@@ -4,7 +4,7 @@
 
 #include "base/text/json_walk.h"
 
-/* The text of a JSON string. False if it has half a surrogate pair. */
+/* Decodes a JSON string. Returns false if it contains an unpaired surrogate. */
 static bool decode(struct bytes string, uint8_t *room, size_t capacity, struct bytes *text)
 {
     struct writer w = writer_of(room, capacity);
@@ -20,7 +20,8 @@ static bool decode(struct bytes string, uint8_t *room, size_t capacity, struct b
     return true;
 }
 
-/* The last member with this name, or no bytes. False if the text is no object. */
+/* Finds the last member with this name, and leaves `value` empty if there is none. Returns false
+ * if the text is not an object. */
 static bool find_member(
         struct bytes object, struct bytes wanted, uint8_t *room, struct bytes *value)
 {
@@ -40,7 +41,7 @@ static bool find_member(
     return json_walk_is_complete(&walk);
 }
 
-/* Goes from object to object until the rest of the path is a member. */
+/* Descends into nested objects until the rest of the path is the name of a member. */
 static bool find_value(struct bytes object, struct bytes path, uint8_t *room, struct bytes *value)
 {
     bool is_object = find_member(object, path, room, value);

@@ -1,6 +1,7 @@
-/* The text of one member of a JSON object, for a key.
+/* JSON key extraction: finds the text of one member of an object.
  *
- * `name` is a member of the object, or else a path: in a.b it is the member b of a. */
+ * `name` is looked up as a member of the object first, and then as a path, in which a.b means
+ * the member b of a. */
 #pragma once
 
 #include "clients/formats/keys.h"

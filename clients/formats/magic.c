@@ -3,7 +3,7 @@
 #include <string.h>
 
 enum {
-    /* of a zip file, where a spreadsheet has its first names */
+    /* How much of a zip file is searched for the names that identify a spreadsheet. */
     PARTS_BYTES = 1024,
     TAR_MAGIC_OFFSET = 257,
 };
@@ -34,7 +34,7 @@ static const struct magic magics[] = {
         ROW("\xD0\xCF\x11\xE0\xA1\xB1\x1A\xE1", SPREADSHEET, NULL, NULL),
 };
 
-/* A spreadsheet is a zip file with a name or a type like these near its begin. */
+/* A spreadsheet is a zip file with one of the strings in `parts` near its beginning. */
 static const struct magic spreadsheet = ROW("", SPREADSHEET, NULL, NULL);
 static const char *const parts[] = {
         "[Content_Types].xml", "_rels/", "docProps/", "xl/", "opendocument"};
@@ -95,7 +95,7 @@ static bool is_tar(struct bytes begin)
     "python3 -c 'import json, sys; [print(json.dumps(r)) for r in "                                \
     "json.loads(sys.stdin.buffer.read())]'"
 
-/* UTF-16 without a byte-order mark: ASCII letters have a NUL behind or before them. */
+/* UTF-16 without a byte-order mark is recognized by the NUL before or after each ASCII letter. */
 static const struct magic wide[] = {
         ROW("", "is UTF-16", "iconv -f UTF-16BE -t UTF-8", "iconv -f UTF-16BE -t UTF-8"),
         ROW("", "is UTF-16", "iconv -f UTF-16LE -t UTF-8", "iconv -f UTF-16LE -t UTF-8"),

@@ -1,5 +1,6 @@
-/* Recognizes input that does not consist of lines: compressed files, archives, spreadsheets,
- * UTF-16, JSON arrays, and text whose lines end with a carriage return alone.
+/* File type detection: recognizes input that does not consist of lines, namely compressed files,
+ * archives, spreadsheets, UTF-16, JSON arrays, and text whose lines end with a carriage return
+ * alone.
  *
  * A gzip or zstd file is decompressed before it gets here (clients/formats/decompress.h), so
  * these two formats are found only in a file that was compressed twice. */
@@ -11,7 +12,7 @@
 struct magic {
     const char *bytes;
     size_t size;
-    const char *what; /* continues the file's name */
+    const char *what; /* a description that follows the file's name in a message */
     const char *command; /* converts a named file to lines; NULL = none */
     const char *filter; /* converts standard input */
 };
@@ -22,7 +23,7 @@ enum magic_status {
     MAGIC_MORE, /* not certain before more bytes arrive */
 };
 
-/* `begin` is the part of a file that has arrived; `is_all`: it is the whole file.
- * `is_json`: it should have JSON objects. */
+/* Examines `begin`, the part of a file that has arrived so far. `is_all` means that this is the
+ * whole file, and `is_json` that the file should contain JSON objects. */
 enum magic_status magic_find(
         struct bytes begin, bool is_all, bool is_json, const struct magic **found);

@@ -35,7 +35,7 @@ bool output_has_frame(const struct output *o)
     return o->records.at != o->records.end;
 }
 
-/* Any record fits into an empty batch, which grows for it. */
+/* Returns true if `size` more bytes fit into the batch. An empty batch grows to fit any record. */
 static bool reserve_output(struct output *o, size_t size)
 {
     if (size > o->capacity - o->end) {
@@ -62,7 +62,8 @@ static uint8_t *place(struct output *o, size_t size)
     return at;
 }
 
-/* The hot path: local copies of `o` stay in registers. */
+/* This is the hot path, so it works on local copies of the fields of `o`, which can stay in
+ * registers. */
 static void copy_lines(struct output *o)
 {
     uint8_t separator = o->mode == OUTPUT_LINES ? '\n' : '\0';
@@ -75,7 +76,7 @@ static void copy_lines(struct output *o)
         if (record.body.size >= o->capacity - end) {
             o->end = end;
             if (!reserve_output(o, record.body.size + 1)) {
-                records.at = record.whole.data; /* it is read again */
+                records.at = record.whole.data; /* Leave the record for the next batch. */
                 break;
             }
         }
@@ -155,12 +156,14 @@ static void begin_batch(struct output *o)
 
 void output_written(struct output *o, size_t size)
 {
-    /* Credit counts a length word where the output has a separator. */
+    /* Credit counts each record with its length field, whereas the output has a one-byte
+     * separator. */
     size_t head = o->mode == OUTPUT_RAW ? 0 : (size_t)SHUFFLE_WHOLE_HEAD_BYTES - 1;
 
     assert(size <= o->end - o->start);
     o->start += size;
-    if (o->start == o->end) { /* the usual case needs no look at each record */
+    /* Usually the whole batch was written, so the records need not be visited one by one. */
+    if (o->start == o->end) {
         size_t records = o->ends_count - o->ends_first;
 
         o->written_records += records;

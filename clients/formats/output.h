@@ -1,9 +1,8 @@
-/* Turns the records of DATA frames into the output of `weft recv`.
+/* Output buffer: converts the records of DATA frames into the output of `weft recv`.
  *
- * Records are copied from their frame into a buffer, which the caller writes in portions
- * of any size. The count of records whose last byte is written is what the command
- * acknowledges. The buffer grows for a record that is larger. Raw records have
- * LaminarDB's format:
+ * Records are copied from their frame into a buffer, which the caller writes in portions of any
+ * size. The command acknowledges a record once its last byte has been written. The buffer grows
+ * if a single record does not fit. Raw records have LaminarDB's format:
  *
  *   peer u64 LE, vnode u32 LE, length u32 LE, bytes
  *
@@ -31,18 +30,18 @@ struct output {
     enum output_mode mode;
     uint8_t *batch;
     size_t capacity;
-    size_t start; /* of the bytes not yet written */
+    size_t start; /* offset of the first byte not yet written */
     size_t end;
     size_t *ends; /* positions of the record ends in the batch */
-    size_t ends_first; /* first end not yet written */
-    size_t written_end; /* the one before it, or 0 */
+    size_t ends_first; /* index in `ends` of the first record not yet written */
+    size_t written_end; /* end of the last completely written record, or 0 */
     size_t ends_count;
 
     struct shuffle_records records; /* rest of the frame */
     bool is_malformed; /* the frame is invalid */
 
-    uint64_t written_records; /* whole records */
-    uint64_t written_bytes; /* of them, as credit: with length words */
+    uint64_t written_records; /* records that have been written completely */
+    uint64_t written_bytes; /* their size including the record headers, as credit is counted */
 };
 
 void output_init(struct output *o, enum output_mode mode);
@@ -52,13 +51,13 @@ void output_close(struct output *o);
 void output_take(struct output *o, struct bytes records);
 bool output_has_frame(const struct output *o);
 
-/* The number of records that are copied whole, written or not. */
+/* Returns the number of records copied so far, whether or not they have been written. */
 uint64_t output_records(const struct output *o);
 
 /* Copies as many records as fit. */
 void output_fill(struct output *o);
 
-/* True if records are copied and not yet written; they may have no bytes. */
+/* Returns true if records have been copied but not yet written, even if they have no bytes. */
 bool output_has_records(const struct output *o);
 
 /* The bytes to write next; empty if there are none. */

@@ -49,8 +49,8 @@ struct resume_position {
 
 struct resume {
     struct hash_stream *hash;
-    uint64_t read_bytes; /* put into the buffer */
-    uint64_t hashed_bytes; /* of them */
+    uint64_t read_bytes; /* bytes put into the buffer */
+    uint64_t hashed_bytes; /* bytes that have been hashed */
     /* The value of `read_bytes` after the latest line feed that was added, or 0. */
     uint64_t added_end;
     /* The position that the input has to match. */

@@ -42,12 +42,12 @@ void rows_begin(struct rows *r, const char *name)
 }
 
 enum {
-    HEADER_LINES_MAX = 30, /* in which a header is searched for advice */
+    HEADER_LINES_MAX = 30, /* lines searched for a header, to suggest --skip-lines */
 };
 
-/* --- sentences --- */
+/* --- error messages --- */
 
-/* What helps if a quote or a delimiter is not what it seems to be. */
+/* Returns advice for a record in which a quote or a delimiter was probably meant literally. */
 static const char *advice(const struct rows *r, struct bytes record)
 {
     const uint8_t *at = record.data;
@@ -78,7 +78,7 @@ static int refuse_quote(const struct rows *r, enum input_status status, struct e
             advice(r, input_unread(&r->input)));
 }
 
-/* No record could be cut from the input. */
+/* Explains why no record could be split from the input. */
 __attribute__((noinline)) static int refuse_input(
         const struct rows *r, enum input_status status, struct error *err)
 {
@@ -104,7 +104,7 @@ __attribute__((noinline)) static int refuse_input(
             line, r->name, format_count(in->line_max, most));
 }
 
-/* The record has no key, or one that cannot be trusted. */
+/* Explains why the record has no usable key. */
 __attribute__((noinline)) static int refuse_key(const struct rows *r, enum keys_status status,
         const struct input_record *record, struct error *err)
 {
@@ -174,7 +174,7 @@ static enum input_status next_record(struct rows *r, struct input_record *record
 
 /* --- headers --- */
 
-/* True if the line has the columns of the key. */
+/* Returns true if the line would be a valid header, because it contains the key's columns. */
 static bool is_header(const struct rows *r, struct bytes line, struct csv_format format)
 {
     struct keys_options options = r->keys.options;
@@ -205,8 +205,9 @@ static void write_flags(
     }
 }
 
-/* Writes the flags with which a table can be read that does not begin with its header, or
- * that has another delimiter. `text` begins with the supposed header. */
+/* Searches for the real header of a table that begins with other lines or uses another
+ * delimiter, and writes the flags that would read it. `text` begins with the line that was
+ * rejected as the header. */
 static void find_flags(const struct rows *r, struct bytes text, char *flags, size_t capacity)
 {
     static const char delimiters[] = ",;\t|";
@@ -240,7 +241,7 @@ static int refuse_header(
             flags[0] == '\0' ? "" : "; to read this file, add", flags);
 }
 
-/* The first line `sep=;` tells Excel the delimiter, and is no record. */
+/* Rejects a first line such as `sep=;`, which tells Excel the delimiter and is not a record. */
 static int check_first(const struct rows *r, struct bytes record, struct error *err)
 {
     struct bytes line = bytes_line(record);
@@ -290,14 +291,14 @@ static bool is_ascii(struct bytes text)
     return rest < 0x80 && block_bits((block)(all >= 0x80)) == 0;
 }
 
-/* Accents that follow their letter begin with one of these bytes, U+0300 to U+036F. */
+/* In UTF-8, the combining accents U+0300 to U+036F begin with one of these bytes. */
 static bool begins_accent(uint8_t c)
 {
     return c == 0xCC || c == 0xCD;
 }
 
-/* True if the byte at `i` continues a character of UTF-8 just when the ones before it
- * demand that, and begins no separate accent. */
+/* Returns true if the byte at `i` fits ordinary UTF-8: it is a continuation byte exactly if the
+ * preceding bytes require one, and it does not begin a combining accent. */
 static bool is_usual_at(const uint8_t *text, size_t i)
 {
     bool is_demanded = (i > 0 && text[i - 1] >= 0xC0) || (i > 1 && text[i - 2] >= 0xE0) ||
@@ -306,8 +307,8 @@ static bool is_usual_at(const uint8_t *text, size_t i)
     return ((text[i] & 0xC0) == 0x80) == is_demanded && !begins_accent(text[i]);
 }
 
-/* The same for all bytes from `at` on, many at a time. Text in another encoding does not
- * pass. */
+/* Applies is_plain_utf8_at to the bytes from `at` to `end`, a block at a time. Text in other
+ * encodings fails this test. */
 static bool is_usual(const uint8_t *text, size_t at, size_t end)
 {
     bool is_right = true;
@@ -364,7 +365,7 @@ static bool has_accent(struct bytes text)
     return text.size > 0;
 }
 
-/* Files with NUL or of LaminarDB are not text. */
+/* Raw and NUL-terminated records need not be text, so their encoding is not reported. */
 void rows_note_foreign(struct rows *r, struct bytes key)
 {
     bool is_utf8 = bytes_is_utf8(key);
@@ -375,8 +376,8 @@ void rows_note_foreign(struct rows *r, struct bytes key)
     }
 }
 
-/* Without a header, files with other columns are noticed if they begin with the same names
- * in another order. */
+/* Without a header, detects a file whose columns are in another order: its first line has the
+ * same fields as that of the first file, but is not equal to it. */
 static void compare_first(struct rows *r, struct bytes record)
 {
     struct csv_fields fields = csv_fields_of(record, r->keys.options.format);
@@ -413,7 +414,7 @@ __attribute__((noinline)) static void check_quotes(struct rows *r, const struct 
 }
 
 enum {
-    /* equal to that of the first file: not sent */
+    /* A header that repeats the first file's header, and is not sent. */
     LATER_HEADER = ROWS_HEADER + 1,
 };
 

@@ -1,12 +1,12 @@
-/* The rows of the files that `weft send` reads: records with their keys, and the sentence
- * for one that cannot be read.
+/* Row reader for `weft send`: returns the records of a file with their keys, and explains why a
+ * record cannot be read.
  *
  *     rows_begin(&rows, "a.csv");
  *     read into rows.input …  rows_filled(&rows, n);
  *     while (rows_next(&rows, &row, &err) == ROWS_RECORD) …
  *
- * Joins the cutter (clients/formats/input.h) and the finder of keys (clients/formats/keys.h).
- * No I/O. */
+ * It combines the record splitter (clients/formats/input.h) with key extraction
+ * (clients/formats/keys.h), and performs no I/O. */
 #pragma once
 
 #include "base/error.h"
@@ -22,15 +22,16 @@ struct rows_options {
     struct keys_options keys;
     bool is_raw; /* LaminarDB's records instead of lines */
     bool ends_with_nul; /* lines end with NUL instead of a line feed */
-    bool is_unchecked; /* the first bytes of a file may look like another format */
+    bool is_unchecked; /* do not reject a file whose first bytes look like another format */
     bool skips_long; /* skip lines that are too long */
-    uint64_t titles; /* lines at the begin of each file that are left out */
+    uint64_t titles; /* lines to skip at the beginning of each file */
 };
 
-/* Rows that are sent, but whose keys may be wrong. */
+/* Counts rows that are sent although their keys may be wrong, so that the command can warn about
+ * them. */
 struct rows_doubt {
     uint64_t count;
-    uint64_t line; /* of the first one */
+    uint64_t line; /* line of the first such row */
     char file[ROWS_NAME_BYTES];
 };
 
@@ -38,22 +39,26 @@ struct rows {
     const struct rows_options *options;
     struct input input;
     struct keys keys;
-    const char *name; /* of the file, in messages; borrowed */
-    uint64_t titles; /* of this file that are still to come */
+    const char *name; /* the file's name for messages; borrowed */
+    uint64_t titles; /* lines that remain to be skipped in this file */
     struct rows_doubt keyless; /* records without the key's field */
     uint64_t skipped; /* lines that were too long */
-    bool has_other; /* text in `input` may be written otherwise than most is: */
-    bool is_decomposed; /* the first such key has separate accents, else it is not UTF-8 */
-    struct rows_doubt foreign; /* its row */
-    uint64_t first_line; /* of the first file without a header: its hash */
-    uint64_t first_fields; /* and the sum of those of its fields */
-    /* the same fields begin another file in another order */
+    /* The text in `input` may be invalid UTF-8 or contain combining accents, so its keys need
+     * checking. */
+    bool has_other;
+    /* True if the key in `foreign` has combining accents, and false if it is not UTF-8. */
+    bool is_decomposed;
+    struct rows_doubt foreign; /* the first row whose key has an unusual encoding */
+    uint64_t first_line; /* Without a header: the hash of the first line of the first file. */
+    /* The sum of the hashes of that line's fields, which does not depend on their order. */
+    uint64_t first_fields;
+    /* Files that begin with the same fields as the first file, but in another order. */
     struct rows_doubt mixed;
-    struct rows_doubt odd; /* fields are missing, or quotes misplaced */
+    struct rows_doubt odd; /* rows with missing fields or misplaced quotes */
     /* Without --csv, the first line in which quotes seem to hide a delimiter before or inside
      * the key (clients/formats/quotes.h). Later lines are not checked, so the count is 0 or 1. */
     struct rows_doubt quoted;
-    /* No such line has been found yet, and the unread input may contain a quote. */
+    /* True while `quoted` is empty and the unread input may contain a quote. */
     bool checks_quotes;
 };
 
@@ -72,15 +77,16 @@ struct row {
 void rows_init(struct rows *r, const struct rows_options *options, size_t record_max);
 void rows_close(struct rows *r);
 
-/* Begins another file. What is left of the one before is dropped. */
+/* Begins another file, and discards whatever is left of the previous file. */
 void rows_begin(struct rows *r, const char *name);
 
-/* Bytes were read into rows.input, or the file has ended; instead of input_filled and
- * input_end. */
+/* Report that bytes were read into rows.input, or that the file has ended. Call these instead of
+ * input_filled and input_end. */
 void rows_filled(struct rows *r, size_t size);
 void rows_end(struct rows *r);
 
-/* Looks at the key of the latest record. Inline, as most text is UTF-8. */
+/* rows_check_key records the first key that is not UTF-8 or has combining accents. It is inline
+ * because most input needs no check, and calls rows_note_foreign otherwise. */
 void rows_note_foreign(struct rows *r, struct bytes key);
 static inline void rows_check_key(struct rows *r, struct bytes key)
 {
@@ -92,8 +98,8 @@ static inline void rows_check_key(struct rows *r, struct bytes key)
 /* Returns enum rows_status, or ERR_INVALID with a sentence. */
 int rows_next(struct rows *r, struct row *row, struct error *err);
 
-/* Fails if none of the `records` of all files has the key: the field or the delimiter is
- * wrong. */
+/* Fails if none of the `records` read from all files contained the key, which means that the
+ * field or the delimiter is wrong. */
 int rows_check_end(const struct rows *r, uint64_t records, struct error *err);
 
 /* The key's field for a message: `2` or `"city"`. Returns `text`. */
