@@ -1,4 +1,5 @@
-/* Sends a signal to all descendants of this process, which it finds in /proc.
+/* Process tree signalling: sends a signal to all descendants of this process, which it finds in
+ * /proc.
  *
  * Unlike a signal to a process group, this reaches processes that have created a group or a
  * session of their own. A process that is forked during the search may be missed, so a caller that

@@ -20,9 +20,9 @@
 #include "clients/commands/cmd.h"
 
 enum {
-    BUFFER_BYTES = 256 << 10, /* also of each pipe, if the system allows it */
+    BUFFER_BYTES = 256 << 10, /* also the size of each pipe, if the system allows it */
     COPY_BYTES = 32 << 10,
-    /* Silence for this long after the program's exit is reported. */
+    /* If the program has exited and its output stays open but idle for this long, report that. */
     LINGER_MS = 2000,
     EXIT_NOT_EXECUTABLE = 126, /* as shells, env and timeout report it */
     EXIT_NOT_FOUND = 127,
@@ -36,13 +36,13 @@ struct run {
     int to; /* the program's standard input; -1 = closed */
     int unread_fd; /* the program's end of that pipe, which shows what it has not read */
     int from; /* the program's standard output; -1 = closed */
-    char terminator; /* of each record */
+    char terminator; /* the byte that ends each record */
     char *input; /* the bytes from `start` to `end` have yet to be written */
     size_t start;
     size_t end;
     size_t capacity;
-    uint64_t written_bytes; /* of the input */
-    size_t pending_bytes; /* of the output, for base/files/writeback_posix.h */
+    uint64_t written_bytes; /* input written to the program so far */
+    size_t pending_bytes; /* output not yet written back (base/files/writeback_posix.h) */
     bool is_over; /* the last record has been buffered */
 };
 
@@ -57,7 +57,7 @@ static struct run run_of(const struct filter *filter)
 
 /* --- starting --- */
 
-/* 0, or the errno of starting it. */
+/* Returns 0 if the file can be executed, and otherwise the errno that starting it would give. */
 static int check_file(const char *path)
 {
     struct stat file;
@@ -249,7 +249,7 @@ int filter_result_of(int reason)
     return reason == ENOSPC || reason == EDQUOT ? FILTER_HINDERED : ERR_IO;
 }
 
-/* For file systems without splice; returns the same. */
+/* Replaces splice on file systems that lack it, and returns what splice would. */
 static ssize_t copy_output(const struct run *r)
 {
     char output[COPY_BYTES];

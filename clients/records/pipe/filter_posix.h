@@ -1,5 +1,5 @@
-/* One run of a pipe's program: its standard input is the current batch of records, and its output
- * is written to a file.
+/* Subprocess execution: one run of a pipe's program, with the current batch of records as its
+ * standard input and a file as its output.
  *
  * Weft reads the output through a pipe, because a program may not notice that it cannot write to
  * a full disk. */
@@ -30,7 +30,7 @@ struct filter {
 /* Valid after FILTER_DONE and FILTER_FAILED. */
 struct filter_outcome {
     int status; /* as waitpid reports it */
-    uint64_t records; /* in the input */
+    uint64_t records; /* number of records in the input */
     /* The size of the input, including the CSV header and the terminators. */
     uint64_t bytes;
     /* The bytes at the end of the input that the program did not read. */

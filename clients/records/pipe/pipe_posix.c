@@ -37,24 +37,24 @@ static const char ENDED[] = "ended";
 
 struct pipe {
     const struct cli *cli;
-    const char *path; /* of the directory */
-    int fd; /* the same */
+    const char *path; /* the pipe's directory */
+    int fd; /* the pipe's directory, opened */
     char socket[CONF_SOCKET_BYTES];
-    char in[PATH_BYTES]; /* the batches */
-    char out[PATH_BYTES]; /* the spool */
-    uint64_t part_bytes; /* limit of each of these two */
+    char in[PATH_BYTES]; /* directory of the input batches */
+    char out[PATH_BYTES]; /* directory of the output spool */
+    uint64_t part_bytes; /* size limit for each of `in` and `out` */
     struct spool spool;
     char **command; /* the program, with its arguments and NULL */
     struct weft_batches *batches;
     struct supervisor supervisor;
     struct set_aside set_aside;
     struct runner runner;
-    bool has_ended; /* the input, in an earlier run */
+    bool has_ended; /* the input ended during an earlier invocation */
     bool is_finished; /* the input has ended, and all output is committed */
-    int signal_fd; /* which the main thread reads */
-    int stop_fd; /* an eventfd: the thread must end */
+    int signal_fd; /* a signalfd, which only the main thread reads */
+    int stop_fd; /* an eventfd that tells the runner's thread to exit */
     pthread_t thread;
-    int exit; /* of the thread */
+    int exit; /* the exit code that the runner's thread reports */
 };
 
 static int fail_in_directory(const struct pipe *p, const char *action, const char *name)
@@ -69,7 +69,8 @@ static void name_done(uint64_t epoch, char name[static NAME_BYTES])
     (void)snprintf(name, NAME_BYTES, "%s%020" PRIu64, DONE, epoch);
 }
 
-/* The batches of this output are removed. */
+/* Moves completed output into the spool, or deletes it if it is empty. Its input batches must
+ * have been removed. */
 static int release_output(const struct pipe *p, uint64_t epoch)
 {
     char name[NAME_BYTES];
@@ -87,7 +88,7 @@ static int release_output(const struct pipe *p, uint64_t epoch)
     return CLI_EXIT_DONE;
 }
 
-/* False if no name in the directory matches. */
+/* Finds a name in the directory that matches `pattern`. Returns false if there is none. */
 static bool find_name(const char *path, const char *pattern, char name[static NAME_BYTES])
 {
     DIR *list = opendir(path);
@@ -103,7 +104,7 @@ static bool find_name(const char *path, const char *pattern, char name[static NA
     return *name != '\0';
 }
 
-/* The path of the file with which the batches continue their run. */
+/* Finds the path of the batches' run file (run_file_posix.h). Returns false if there is none. */
 static bool find_run(const struct pipe *p, char path[static RUN_BYTES])
 {
     char name[NAME_BYTES];
@@ -113,7 +114,7 @@ static bool find_run(const struct pipe *p, char path[static RUN_BYTES])
     return is_found;
 }
 
-/* All output is released. */
+/* Records the end of the input by renaming the run file. All output must have been released. */
 static int end_input(const struct pipe *p)
 {
     char path[RUN_BYTES];
@@ -171,7 +172,7 @@ static bool filter_batches(struct pipe *p, uint64_t epoch)
     return false;
 }
 
-/* WEFT_AGAIN: the thread must end. */
+/* Waits for the next batches. Returns WEFT_AGAIN if the thread must exit. */
 static int next_batches(const struct pipe *p, uint64_t *epoch)
 {
     int rc;
@@ -257,7 +258,7 @@ static void stop_thread(struct pipe *p)
 
 /* --- the command --- */
 
-/* The next command with this directory begins a new run. */
+/* Removes DIR/ended, so that the next command with this directory starts a new job. */
 static int end_run(const struct pipe *p)
 {
     return (unlinkat(p->fd, ENDED, 0) == 0 ? fsync(p->fd) == 0 : errno == ENOENT)
@@ -357,7 +358,8 @@ static int recover(struct pipe *p)
     return code == CLI_EXIT_DONE ? release_output(p, epoch) : code;
 }
 
-/* With --follow there is no run that could be continued. */
+/* Resumes the unfinished job of an earlier pipe, if there is one. With --follow, there is no job
+ * to resume. */
 static int continue_run(struct pipe *p)
 {
     char path[RUN_BYTES];
@@ -379,7 +381,7 @@ static int continue_run(struct pipe *p)
     return CLI_EXIT_DONE;
 }
 
-/* Batches of another stage would stay for ever. */
+/* Rejects a directory with batches of another stage, because they would never be processed. */
 static int check_stage(const struct pipe *p)
 {
     char pattern[NAME_BYTES];

@@ -213,7 +213,8 @@ static int rewind_input(const struct runner *r, struct error *err)
                    : error_set(err, ERR_IO, "%s", weft_batches_error(r->filter.batches));
 }
 
-/* The first file may have any size, so that one bad record never blocks the stage. */
+/* Checks that DIR/failed has room for the input. Its first file may have any size, so that one
+ * bad record never blocks the stage. */
 static int check_room_for_input(const struct runner *r, struct error *err)
 {
     uint64_t used_bytes = set_aside_measure(r->set_aside).bytes;
@@ -256,8 +257,9 @@ static int copy_input(struct runner *r, struct error *err)
     return rc;
 }
 
-/* grep, diff and similar programs use small exit codes for results. A program that exits before
- * the end of its input is less likely to have one. */
+/* Returns true if the exit code may be a result instead of an error. grep, diff and similar
+ * programs use small exit codes for results. That is less likely if the program exited before
+ * the end of its input. */
 static bool may_mean_success(const struct runner *r)
 {
     int code = WEXITSTATUS(r->outcome.status);

@@ -31,16 +31,16 @@ struct runner_unread {
 
 /* The caller sets the fields up to `signal_fd`; all pointers and descriptors are borrowed. */
 struct runner {
-    struct filter filter; /* without `out_fd` */
-    const char *path; /* of the pipe's directory */
-    int fd; /* of the pipe's directory */
-    const char *socket; /* of the node */
+    struct filter filter; /* the runner sets its `out_fd` */
+    const char *path; /* the pipe's directory */
+    int fd; /* the pipe's directory, opened */
+    const char *socket; /* path of the node's socket */
     const struct spool *spool;
     const struct set_aside *set_aside;
     uint64_t part_bytes; /* a third of --max-bytes */
-    int signal_fd; /* which the main thread reads */
+    int signal_fd; /* a signalfd, which only the main thread reads */
     struct client status; /* tells `weft info` what the program is doing */
-    struct filter_outcome outcome; /* of the latest run */
+    struct filter_outcome outcome; /* the outcome of the latest run */
     struct runner_unread unread;
 };
 

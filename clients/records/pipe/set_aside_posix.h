@@ -24,10 +24,10 @@ enum {
 };
 
 struct set_aside {
-    const char *path; /* of the pipe's directory; borrowed */
-    int fd; /* of the pipe's directory; borrowed */
+    const char *path; /* the pipe's directory; borrowed */
+    int fd; /* the pipe's directory, opened; borrowed */
     const char *stage; /* borrowed */
-    uint64_t records; /* that this process has published */
+    uint64_t records; /* records that this process has set aside */
 };
 
 struct set_aside_usage {

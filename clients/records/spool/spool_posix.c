@@ -454,7 +454,8 @@ int spool_wait_ms(const struct spool *s, int timeout_ms)
                                                                             : SPOOL_POLL_MS;
 }
 
-/* A plan is valid only as the continuation of a taken file. */
+/* Removes the plan when no taken file is left, because a plan is valid only as the continuation
+ * of a taken file. */
 static void drop_plan_if_unanchored(struct spool *s)
 {
     if (s->taken.count == 0) {

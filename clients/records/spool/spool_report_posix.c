@@ -69,7 +69,8 @@ void spool_report_describe(const struct spool_entry *entry, const char *path, st
             TEXTS[entry->state].after, has_error ? strerror(entry->error) : "");
 }
 
-/* Where files have to settle, all of them do, so only the first listing mentions that. */
+/* Returns true if the entry should be reported now. On a file system where files have to settle,
+ * all of them do, so a follower mentions settling only for the first listing. */
 static bool is_due(const struct spool_listing *l, const struct spool_entry *entry)
 {
     if (TEXTS[entry->state].before == NULL || (entry->reported & (1U << entry->state)) != 0) {

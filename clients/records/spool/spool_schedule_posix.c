@@ -1,8 +1,9 @@
 #include "clients/records/spool/spool_schedule_posix.h"
 
 enum {
-    IDLE_PAUSE_MS = 2000, /* the limit, plus 1 ms for each entry */
-    WAITING_PAUSE_MS = 200, /* the limit while a file waits, plus: */
+    IDLE_PAUSE_MS = 2000, /* The longest pause when idle. Each entry adds 1 ms. */
+    /* The longest pause while a file is waiting. Every WAITING_ENTRIES_PER_MS entries add 1 ms. */
+    WAITING_PAUSE_MS = 200,
     WAITING_ENTRIES_PER_MS = 10,
     /* Bounds the cost of a large directory that changes all the time. */
     CHANGED_ENTRIES_PER_MS = 50,

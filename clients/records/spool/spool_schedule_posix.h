@@ -14,7 +14,7 @@ enum {
 
 /* A zeroed schedule is due at once. Times are monotonic. */
 struct spool_schedule {
-    struct spool_version version; /* of the directory at the latest listing */
+    struct spool_version version; /* the directory's version at the latest listing */
     uint64_t earliest_ms; /* no listing is due before this time */
     /* A listing is due at this time, even without a change. */
     uint64_t latest_ms;

@@ -25,7 +25,7 @@ struct spool_taken {
     size_t capacity;
     size_t first; /* slot of the oldest file */
     size_t count;
-    uint64_t serial; /* of the newest file */
+    uint64_t serial; /* serial number of the newest file */
 };
 
 /* Fills an empty queue with the taken files of a directory. Returns false and sets errno on
