@@ -15,10 +15,10 @@ enum {
 
 struct parse {
     struct cli *cli;
-    char **argv; /* arguments move to its front, flags to `cli` */
+    char **argv; /* the arguments are moved to its front */
     int argc;
-    int at; /* the next one to read */
-    size_t words; /* at the front of argv */
+    int at; /* index of the next word to read */
+    size_t words; /* arguments collected at the front of argv */
     struct error *err;
 };
 
@@ -47,8 +47,9 @@ static const char *last_word(const char *name)
     return space == NULL ? name : space + 1;
 }
 
-/* Two words may stand for a command of the same group. One word may stand for any
- * command without a group, or for a command whose group is missing: "get". */
+/* Returns true if the unknown `name` could be a misspelling of `verb`. A name of two words can
+ * match the commands of the same group. A single word can match any command without a group, or
+ * a command whose group was left out, such as "get". */
 static bool is_candidate(const char *name, const char *verb)
 {
     size_t group = (size_t)(last_word(name) - name);
@@ -115,7 +116,7 @@ static int refuse_flag(const char *name, int size, struct error *err)
 
 /* --- flags --- */
 
-/* Reads `value->text` as the kind of the flag. */
+/* Parses `value->text` according to the flag's kind. */
 static int read_value(const struct cli_flag *flag, struct cli_value *value, struct error *err)
 {
     struct bytes text = bytes_text(value->text);
@@ -169,7 +170,8 @@ static int take_flag(struct parse *p, enum cli_flag_id id, const char *attached)
     const struct cli_flag *flag = &cli_flags[id];
     struct cli *cli = p->cli;
 
-    cli->flag[id] = (struct cli_value){.given = true}; /* the last one counts */
+    /* a repeated flag replaces the earlier one */
+    cli->flag[id] = (struct cli_value){.given = true};
     if (flag->kind == CLI_NOTHING) {
         return attached == NULL ? 0
                                 : error_set(p->err, ERR_INVALID,
@@ -254,7 +256,7 @@ static int read_all(struct parse *p)
 
 /* --- the command --- */
 
-/* "kv" is the first word of several commands. */
+/* Returns true if the word names a group of commands, such as "kv". */
 static bool is_group(const char *word)
 {
     size_t size = strlen(word);
@@ -344,7 +346,7 @@ static int check_arguments(const struct cli *cli, struct error *err)
 static const struct rule {
     enum cli_flag_id flag;
     enum cli_flag_id other;
-    bool together; /* `flag` needs the other; else it excludes it */
+    bool together; /* true: `flag` requires `other`; false: it excludes `other` */
 } rules[] = {
         {CLI_NODE, CLI_ALL, false},
         {CLI_DEAD, CLI_ALL, true},
@@ -570,7 +572,7 @@ int cli_parse(struct cli *cli, int argc, char **argv, struct error *err)
     rc = read_all(&p);
     if (rc == 0) {
         if (p.words > 0 && strcmp(p.argv[0], "help") == 0) {
-            cli->flag[CLI_HELP].given = true; /* `help recv`: `recv --help` */
+            cli->flag[CLI_HELP].given = true; /* `help recv` means `recv --help` */
             p.argv++;
             p.words--;
         }

@@ -1,8 +1,9 @@
-/* The command line: the verb, its flags and its arguments.
+/* Command-line parser: the verb, its flags and its arguments.
  *
- * Two tables (clients/commands/table.c) hold every verb and every flag. Parsing, error messages
- * and help use them. Flags may stand before or after the verb and its arguments, and
- * `--` ends them. A mistake is one sentence, with the nearest valid name.
+ * Two tables (clients/commands/table.c) describe every verb and every flag, and drive the
+ * parser, the error messages and the help. Flags may appear before or after the verb and its
+ * arguments, and `--` ends them. A usage error is reported in one sentence that suggests the
+ * nearest valid name.
  *
  * No allocation: texts are borrowed from argv, whose pointers are reordered so that the
  * arguments are consecutive. */
@@ -16,7 +17,7 @@
 #include "base/error.h"
 
 enum cli_exit {
-    CLI_EXIT_DONE = 0, /* or "yes" */
+    CLI_EXIT_DONE = 0, /* success, or the answer is "yes" */
     CLI_EXIT_NO = 1, /* the node answered with "no", or with an error */
     CLI_EXIT_USAGE = 2,
     CLI_EXIT_NO_NODE = 3,
@@ -56,7 +57,7 @@ enum cli_verb_id {
 };
 
 enum cli_flag_id {
-    CLI_CONFIG, /* up to CLI_HELP: flags of every verb */
+    CLI_CONFIG, /* Every verb accepts the flags from CLI_CONFIG to CLI_HELP. */
     CLI_SET,
     CLI_SOCKET,
     CLI_OUTPUT,
@@ -111,7 +112,7 @@ enum cli_flag_id {
 };
 
 enum {
-    CLI_SETS_MAX = 64, /* of -s, --set */
+    CLI_SETS_MAX = 64, /* how often --set may be given */
     CLI_DEV_NODES_MAX = 16,
     CLI_FOR_EVER = 0, /* no timeout */
 };
@@ -121,19 +122,19 @@ enum cli_kind {
     CLI_NOTHING, /* the flag has no value */
     CLI_TEXT,
     CLI_NUMBER, /* decimal, between the bounds */
-    CLI_FIELD, /* a number; a name, or a list of either, has the number 0 */
+    CLI_FIELD, /* a field number; for a name or a list, the parsed number is 0 */
     CLI_DURATION, /* `250ms`, `5s`; the number is in ms */
     CLI_SIZE, /* `64MiB`, `2G`; the number is in bytes */
-    CLI_BYTE, /* one character of one byte, or `\t` */
+    CLI_BYTE, /* a single-byte character, or `\t` */
     CLI_FORMAT, /* `text` or `json`; the number is 1 for json */
 };
 
 struct cli_flag {
     char letter; /* 0 = none */
     const char *name; /* without its dashes */
-    const char *value; /* its name in the help; NULL = none */
+    const char *value; /* placeholder for the value in the help; NULL = none */
     enum cli_kind kind;
-    uint64_t min; /* of CLI_NUMBER and CLI_FIELD */
+    uint64_t min; /* bounds for CLI_NUMBER and CLI_FIELD */
     uint64_t max;
     const char *help;
 };
@@ -144,7 +145,7 @@ struct cli_verb {
     size_t arguments_min;
     size_t arguments_max;
     uint64_t timeout_ms; /* default, or CLI_FOR_EVER */
-    uint64_t flags; /* its own: bit n is enum cli_flag_id n */
+    uint64_t flags; /* flags specific to this verb: bit n is enum cli_flag_id n */
     const char *summary; /* one line, in the list of verbs */
     const char *detail; /* paragraphs, which the help wraps, or "" */
     const char *example; /* a command that works */
@@ -152,14 +153,14 @@ struct cli_verb {
 
 struct cli_value {
     bool given;
-    uint64_t number; /* of every kind but CLI_NOTHING and CLI_TEXT */
+    uint64_t number; /* the parsed value, unless the kind is CLI_NOTHING or CLI_TEXT */
     const char *text; /* as it was written */
 };
 
 struct cli {
     bool has_verb; /* false: only --help or --version */
     enum cli_verb_id verb;
-    const char *group; /* of --help without a verb: "kv", or NULL */
+    const char *group; /* the group of verbs that --help asks about, such as "kv", or NULL */
     struct cli_value flag[CLI_FLAGS];
     const char *sets[CLI_SETS_MAX];
     size_t sets_count;
@@ -167,8 +168,8 @@ struct cli {
     size_t arguments_count;
 };
 
-/* Parses main's `argv`. ERR_INVALID with a sentence for wrong usage. With --help,
- * arguments may be missing. */
+/* Parses main's `argv`. Returns ERR_INVALID with a message for a usage error. With --help,
+ * required arguments may be missing. */
 int cli_parse(struct cli *cli, int argc, char **argv, struct error *err);
 
 /* True if the value of a CLI_FIELD is a list of numbers. */
@@ -177,7 +178,7 @@ bool cli_is_numbers(const struct cli_value *value);
 /* True if this exit code of a pipe's program means success: it is 0, or listed in --ok-exit. */
 bool cli_is_ok_exit(const struct cli *cli, uint8_t code);
 
-/* --timeout, or the default of the verb. */
+/* Returns the value of --timeout, or the verb's default. */
 uint64_t cli_timeout_ms(const struct cli *cli);
 
 bool cli_is_json(const struct cli *cli);
@@ -185,7 +186,8 @@ bool cli_is_json(const struct cli *cli);
 /* Prints the help for the program, a group of verbs, or one verb. */
 void cli_help(const struct cli *cli, FILE *out);
 
-/* Print a space and a word for a shell; and all flags as they were given. */
+/* cli_print_word prints a space and then `text`, quoted for a shell if necessary.
+ * cli_print_flags prints the flags that were given in the same way. */
 void cli_print_word(const char *text, FILE *out);
 void cli_print_flags(const struct cli *cli, FILE *out);
 

@@ -1,4 +1,5 @@
-/* The commands: each function takes the parsed command line and returns the exit code.
+/* Command entry points, and the helpers that they share. Each command takes the parsed command
+ * line and returns the exit code.
  *
  * Data goes to standard output. Messages go to standard error, each as `weft: ` and one
  * sentence. Most commands send one request to the node's local socket; run, sim,
@@ -16,35 +17,35 @@ struct progress;
 struct request;
 
 enum {
-    CMD_GRACE_MS = 2000, /* for a starting node to open its socket */
+    CMD_GRACE_MS = 2000, /* time allowed for a starting node to open its socket */
     CMD_RETRY_MS = 50,
-    CMD_REPORT_MS = 10000, /* of waiting for the node, until a message */
+    CMD_REPORT_MS = 10000, /* a wait for the node is reported after this time */
 };
 
-int cmd_request(const struct cli *cli); /* the commands with one answer */
+int cmd_request(const struct cli *cli); /* handles the commands that get a single answer */
 int cmd_members(const struct cli *cli);
 int cmd_kv_set(const struct cli *cli);
 int cmd_kv_watch(const struct cli *cli);
 int cmd_keys_gen(const struct cli *cli);
 int cmd_keys_change(const struct cli *cli); /* add, use, remove, rotate */
 
-/* Opens /dev/null for each standard file that is closed, in the wrong direction, so
- * that using it still fails. Otherwise the next file to be opened, such as the node's
- * socket, would get its number. */
+/* Opens /dev/null in place of each closed standard stream. Otherwise the next file to be opened,
+ * such as the node's socket, would get that descriptor. The access mode is the opposite of the
+ * stream's, so that using the stream still fails. */
 void cmd_hold_closed_files(void);
 
-/* Signals have no default action in the first process of a container. This gives them
- * one: exit with CLI_EXIT_SIGNAL and the signal's number. */
+/* Installs handlers that exit with CLI_EXIT_SIGNAL plus the signal's number. The first process
+ * of a container needs them, because signals have no default action there. */
 void cmd_end_by_signals(void);
 
-/* Returns a signalfd for SIGINT and SIGTERM, which no longer end the process; -1 if the
- * system does not allow it. After cmd_release_signals they end it at once, and so does
- * one that is pending. */
+/* Blocks SIGINT and SIGTERM and returns a signalfd for them, or -1 if the system does not allow
+ * that. After cmd_release_signals, these signals terminate the process again, including a signal
+ * that is already pending. */
 int cmd_catch_signals(void);
 void cmd_release_signals(void);
 
-/* Ends the program. For CLI_EXIT_SIGNAL and a number the process kills itself with that
- * signal, because only then does a shell end its loop. */
+/* Finishes the program. If `exit` is CLI_EXIT_SIGNAL plus a signal number, the process kills
+ * itself with that signal, because only then does a calling shell abort its loop. */
 int cmd_end(int exit);
 
 /* Prints one message on standard error and returns `exit`. */
@@ -54,14 +55,14 @@ int cmd_fail(int exit, const char *format, ...) __attribute__((format(printf, 2,
  * code. */
 int cmd_fail_answer(const struct client_answer *answer);
 
-/* Sends a request on a new connection, and waits for its answer, which fits `field`
- * (answer_fits). After 0 the caller closes the client. Otherwise returns the exit code
- * after a message. */
+/* Sends a request on a new connection, waits for the answer, and checks it with answer_fits for
+ * `field`. On success, returns 0 and the caller closes the client. Otherwise prints a message
+ * and returns the exit code. */
 int cmd_ask(const struct cli *cli, const struct request *request, const char *field,
         uint64_t deadline_ms, struct client *client, struct client_answer *answer);
 
-/* Shows for what a command waits, for a short time after which it repeats its request.
- * False when the time is over. */
+/* Shows what a command is waiting for, and pauses briefly before the command repeats its
+ * request. Returns false once the deadline has passed. */
 bool cmd_wait(
         struct progress *progress, uint64_t began_ms, uint64_t deadline_ms, const char *sentence);
 
@@ -81,11 +82,11 @@ uint64_t cmd_deadline_ms(const struct cli *cli);
 /* True for a terminal that understands escape sequences. */
 bool cmd_has_escapes(FILE *out);
 
-/* In characters; $COLUMNS or 80 if the terminal does not report its width. */
+/* Returns the terminal's width in characters, or $COLUMNS or 80 if it does not report one. */
 size_t cmd_terminal_width(FILE *out);
 
-/* Colours and a limited width for a terminal that understands escape sequences; no
- * colours if NO_COLOR is set. */
+/* Returns the style for tables. A terminal that understands escape sequences gets a limited
+ * width, and colours unless NO_COLOR is set. */
 struct columns_style cmd_style(FILE *out);
 
 /* Flushes standard output and returns `exit`. If the output could not be written,

@@ -1,7 +1,7 @@
-/* The commands that make the cluster's key, and change it while the cluster runs.
+/* The `weft keys` commands, which generate a cluster key and replace it while the cluster runs.
  *
- * A change is requested again and again until every node has made it, so a node that is
- * busy or has just started gets it too. */
+ * A change is requested repeatedly until every node has applied it, so that it also reaches
+ * nodes that are busy or have just started. */
 #include "clients/commands/cmd.h"
 
 #include <fcntl.h>
@@ -21,7 +21,9 @@ struct change {
     struct progress progress;
 };
 
-/* A file that is closed to others already may be open to the group of a service. */
+/* Prints a new cluster key, and makes the output file private if other users can access it. A
+ * file that is already closed to them keeps its mode, because it may be shared with a service's
+ * group on purpose. */
 int cmd_keys_gen(const struct cli *cli)
 {
     char key[KEYRING_KEY_TEXT_BYTES + 1];
@@ -29,7 +31,7 @@ int cmd_keys_gen(const struct cli *cli)
 
     (void)cli;
     (void)prctl(PR_SET_DUMPABLE, 0);
-    (void)setvbuf(stdout, NULL, _IONBF, 0); /* which would keep the key */
+    (void)setvbuf(stdout, NULL, _IONBF, 0); /* a buffer would keep a copy of the key */
     (void)keyring_generate(key);
     key[KEYRING_KEY_TEXT_BYTES - 1] = '\n';
     key[KEYRING_KEY_TEXT_BYTES] = '\0';
@@ -42,7 +44,8 @@ int cmd_keys_gen(const struct cli *cli)
     return cmd_finish(CLI_EXIT_DONE);
 }
 
-/* `key` is the new key, or a fingerprint. `done` begins the sentence about it. */
+/* Repeats a request until every node has applied it. `key` is the new cluster key or a
+ * fingerprint, and `done` is the beginning of the success message. */
 static int change(struct change *c, enum request_command command, const char *key, const char *done)
 {
     const struct request request = {.command = command, .key = bytes_text(key)};
@@ -103,8 +106,8 @@ static int add_key_file(struct change *c, const char *path)
     return code;
 }
 
-/* Adds a new key, uses it, and removes all others that a node had before. One that has missed a
- * rotation has others than this node. */
+/* Adds a new cluster key, switches to it, and removes every key that any node had before. A node
+ * that missed an earlier rotation may have keys that this node lacks. */
 static int rotate(struct change *c)
 {
     char old[REQUEST_KEYS_MAX][ANSWER_TEXT_BYTES];

@@ -19,10 +19,10 @@
 
 enum {
     SENTENCE_BYTES = 8 << 10, /* room for the longest path, and more */
-    USUAL_WIDTH = 80, /* of a terminal, in characters */
+    USUAL_WIDTH = 80, /* default terminal width, in characters */
 };
 
-/* open returns the lowest free number. */
+/* This relies on open returning the lowest free descriptor. */
 void cmd_hold_closed_files(void)
 {
     for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++) {
@@ -100,7 +100,8 @@ int cmd_fail(int exit, const char *format, ...)
     return exit;
 }
 
-/* The event that a command waits for; NULL for a plain request. */
+/* Describes the event that a command was waiting for, or returns NULL if it only waits for an
+ * answer. */
 static const char *missing_event(const struct cli *cli)
 {
     switch (cli->verb) {

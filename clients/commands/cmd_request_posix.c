@@ -15,7 +15,7 @@
 #include "clients/protocol/client_posix.h"
 
 enum {
-    VALUE_MAX = 64 << 10, /* above the largest value of any node */
+    VALUE_MAX = 64 << 10, /* larger than any value that a node accepts */
     BARRIER_GRACE_MS = 4000,
     REPEAT_MS = 200, /* between two requests of a command that waits */
     MISSING_BYTES = 1024,
@@ -24,7 +24,7 @@ enum {
 /* What a command requests, the expected answer, and how to print it as text. */
 struct kind {
     enum request_command command;
-    const char *field; /* of the answer, or of each of its items */
+    const char *field; /* a field that the answer, or each of its items, must have */
     show_view *view; /* NULL = nothing to print */
 };
 
@@ -168,8 +168,8 @@ static int print_answer(const struct cli *cli, const struct client_answer *answe
 
 /* --- one answer --- */
 
-/* The node ends a checkpoint by itself after align_timeout, and reports the reason. So
- * the command waits a little longer. */
+/* Returns the command's deadline. The node aborts a checkpoint after align_timeout and reports
+ * the reason, so `weft barrier` waits a little longer than that. */
 static uint64_t deadline_of(const struct cli *cli)
 {
     return cli->verb == CLI_BARRIER && !cli->flag[CLI_TIMEOUT].given
@@ -177,7 +177,7 @@ static uint64_t deadline_of(const struct cli *cli)
                    : cmd_deadline_ms(cli);
 }
 
-/* A node that has left closes the connection when it ends. */
+/* Waits for a leaving node to exit, which closes the connection. */
 static int wait_for_end(struct client *client, uint64_t deadline_ms)
 {
     struct client_answer more;
@@ -229,7 +229,8 @@ bool cmd_wait(
     return client_now_ms() < deadline_ms;
 }
 
-/* False if as many members are live and active as --wait says. */
+/* Returns true if fewer members are live and active than --wait requires, and describes them in
+ * `text`. */
 static bool are_missing(
         const struct cli *cli, const struct client_answer *answer, char text[MISSING_BYTES])
 {
@@ -243,7 +244,7 @@ static bool are_missing(
     return are_missing;
 }
 
-/* After a timeout the known members show which one is missing. */
+/* After a timeout, the known members are printed so that the user can see which one is missing. */
 int cmd_members(const struct cli *cli)
 {
     const struct request request = {.command = REQUEST_MEMBERS};

@@ -16,8 +16,9 @@ void progress_init(struct progress *p, bool is_wanted, bool is_typed)
             .is_typed = is_typed};
 }
 
-/* A background command shares the line with the shell's prompt. If the terminal
- * delivers single keys, a pager or an editor has the screen. */
+/* Returns true if the status line may be drawn. It may not in a background command, which shares
+ * the line with the shell's prompt, or while the terminal delivers single keys, which means that
+ * a pager or an editor owns the screen. */
 static bool is_shown(const struct progress *p)
 {
     struct termios mode;
@@ -30,7 +31,7 @@ static bool is_shown(const struct progress *p)
     return group < 0 || group == getpgrp();
 }
 
-/* Cuts the text before the last column, because a second row could not be removed. */
+/* Truncates the text before the last column, because a line that wraps could not be erased. */
 static void fit(char *text, size_t width)
 {
     for (size_t used = 0; *text != '\0'; text++) {

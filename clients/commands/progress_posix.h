@@ -1,4 +1,4 @@
-/* A progress line on standard error.
+/* Progress indicator: a status line on standard error.
  *
  * On a terminal the line is rewritten in place when it changes, at most every
  * PROGRESS_MS, and removed before any other output. There is no line where it would
@@ -11,11 +11,11 @@
 #include "base/error.h"
 
 enum {
-    PROGRESS_MS = 200, /* between two lines */
-    PROGRESS_LONG_MS = 3000, /* of waiting, before it is reported */
-    PROGRESS_TYPED_MS = 500, /* the same if records are typed */
+    PROGRESS_MS = 200, /* minimum time between two updates of the line */
+    PROGRESS_LONG_MS = 3000, /* a wait is reported after this time */
+    PROGRESS_TYPED_MS = 500, /* replaces PROGRESS_LONG_MS if the user is typing the records */
     PROGRESS_LINE_BYTES = 512,
-    PROGRESS_SAMPLES = 6, /* their rate is that of the last second */
+    PROGRESS_SAMPLES = 6, /* enough samples to compute the rate over the last second */
 };
 
 struct progress_sample {
@@ -28,7 +28,7 @@ struct progress {
     bool has_line; /* standard error is a terminal with escape sequences */
     bool is_typed; /* records are typed on the terminal */
     bool is_reported; /* a wait was reported as a message */
-    char line[PROGRESS_LINE_BYTES]; /* on the terminal; "" = none */
+    char line[PROGRESS_LINE_BYTES]; /* the text now on the terminal; "" = none */
     struct progress_sample samples[PROGRESS_SAMPLES]; /* newest first */
     size_t samples_count;
     /* When the reason in `waiting` became due for a report; 0 if there is nothing to report. */
@@ -48,22 +48,23 @@ void progress_show(struct progress *p, struct bytes sentence);
 void progress_wait(struct progress *p, uint64_t now_ms, struct bytes sentence);
 void progress_tick(struct progress *p, uint64_t now_ms);
 
-/* Reports a running stage that is stalled, once for each reason, if there is no line. */
+/* Reports why a running stage is stalled, once for each reason. Does nothing if the status line
+ * is in use. */
 void progress_stall(struct progress *p, const char *sentence);
 
 /* Reports the end of a wait that was reported as a message. */
 void progress_go_on(struct progress *p, const char *stage);
 
-/* True if it is time to call progress_count. Takes a sample then. */
+/* Returns true, and takes a sample of `records`, if it is time to call progress_count. */
 bool progress_is_due(struct progress *p, uint64_t now_ms, uint64_t records);
 
-/* No record was counted for a second. */
+/* Returns true if the number of records has not changed for a second. */
 bool progress_is_stalled(const struct progress *p);
 
 /* Shows records, bytes, the rate of the last second, and `waits` unless it is "". */
 void progress_count(struct progress *p, uint64_t bytes, const char *waits);
 
-/* The time until the next call, at most `left_ms`; -1 = no limit. */
+/* Shortens the poll timeout `left_ms` (-1 = none) to the time until the next update is due. */
 int progress_left_ms(const struct progress *p, int left_ms);
 
 void progress_clear(struct progress *p);

@@ -29,7 +29,7 @@ static const char *choose_file(const struct cli *cli, char path[static PATH_MAX]
     if (cli->flag[CLI_CONFIG].given) {
         return cli->flag[CLI_CONFIG].text;
     }
-    (void)conf_text_unquote(&text, NULL); /* else quotes belong to the path */
+    (void)conf_text_unquote(&text, NULL); /* If unquoting fails, the quotes are part of the path. */
     if (text.size > 0) {
         (void)snprintf(path, PATH_MAX, "%.*s", (int)text.size, (const char *)text.data);
         return path;
@@ -146,9 +146,10 @@ void settings_await_node(const struct cli *cli)
     settings_close(s);
 }
 
-/* If the flag or the variable names the socket, mistakes in the settings matter to the
- * node only; so do settings that contradict each other, or need a key that only the
- * service can read. The name has the same spellings as in the file. */
+/* If --socket or $WEFT_NODE_SOCKET specifies the socket, errors in the other settings are
+ * ignored, because they only matter to the node. A client never checks for contradictory
+ * settings, or for a key file that only the service can read. The flag and the variable accept
+ * the same syntax as the settings file. */
 int settings_socket(const struct cli *cli, char path[static CONF_SOCKET_BYTES])
 {
     const char *named = cli->flag[CLI_SOCKET].given ? cli->flag[CLI_SOCKET].text

@@ -1,5 +1,5 @@
-/* The settings of this process: defaults, file, environment and flags, in this order.
- */
+/* Configuration loading: merges the defaults, the settings file, the environment and the flags.
+ * Later sources override earlier ones. */
 #pragma once
 
 #include "clients/commands/cli.h"
@@ -7,7 +7,7 @@
 
 struct settings {
     struct conf conf;
-    struct conf_report report; /* every mistake */
+    struct conf_report report; /* all errors that were found */
 };
 
 /* Reads all sources. `file` is the settings file; if it is NULL, the file is that of
@@ -16,20 +16,20 @@ struct settings {
 struct settings *settings_open(const struct cli *cli, const char *file);
 void settings_close(struct settings *settings);
 
-/* Adds a mistake to the report if the key file cannot be used. Only the node's own user
- * may read it. */
+/* Adds an error to the report if the cluster key file cannot be used. The file must be readable
+ * only by the node's own user. */
 void settings_check_key_file(struct settings *settings);
 
-/* Prints the mistakes on standard error; CLI_EXIT_CONFIG if there are any. */
+/* Prints the errors on standard error. Returns CLI_EXIT_CONFIG if there are any. */
 int settings_check(const struct settings *settings);
 
-/* The value of checkpoint.align_timeout; the default if it has a mistake. */
+/* Returns checkpoint.align_timeout, or its default if the setting is invalid. */
 uint64_t settings_align_timeout_ms(const struct cli *cli);
 
 /* If the command would connect to a node of `weft dev`, waits until that cluster has
  * started (see socket_path_await). */
 void settings_await_node(const struct cli *cli);
 
-/* The path of the node's local socket: --socket, $WEFT_NODE_SOCKET, or the settings'.
- * 0, or the exit code after an error message. */
+/* Determines the path of the node's local socket from --socket, $WEFT_NODE_SOCKET or the
+ * settings. Returns 0, or the exit code after an error message. */
 int settings_socket(const struct cli *cli, char path[static CONF_SOCKET_BYTES]);

@@ -1,4 +1,4 @@
-/* Checks a node's answers, and prints them as text for people.
+/* Text output: validates a node's JSON answers and renders them for people.
  *
  * The caller has checked the whole answer with answer_fits. */
 #pragma once
@@ -10,20 +10,19 @@
 
 struct json_object;
 
-/* False unless the answer is an object with a string in this field, or an array of such
- * objects. */
+/* Returns true if the answer is an object with a string in `field`, or an array of such objects. */
 bool answer_fits(struct bytes json, const char *field);
 
 enum {
     ANSWER_TEXT_BYTES = 512,
 };
 
-/* Copies a string, or the first string of an array, from one object of an answer.
- * False, and "", if there is none. */
+/* Copies the string in `field`, or the first string of an array there, from object `index` of an
+ * answer. If there is no such string, stores "" and returns false. */
 bool answer_text(
         struct bytes json, size_t index, const char *field, char text[static ANSWER_TEXT_BYTES]);
 
-/* Prints an answer in one of the ways below. */
+/* A view prints one kind of answer. */
 typedef void show_view(struct json_object *answer, const struct columns_style *style, FILE *out);
 void show_answer(show_view *view, struct bytes json, const struct columns_style *style, FILE *out);
 
@@ -31,13 +30,12 @@ show_view show_members;
 show_view show_info;
 show_view show_health;
 show_view show_keys;
-show_view show_value; /* alone, for kv get */
+show_view show_value; /* only the value, for `kv get` */
 show_view show_forgotten; /* what `forget node` has done */
-show_view show_keyring; /* the keys of the cluster */
+show_view show_keyring; /* the cluster keys */
 show_view show_barrier; /* the outcome of one checkpoint in a line */
-show_view show_checkpoints; /* the steps of the latest ones */
+show_view show_checkpoints; /* the steps of the latest checkpoints */
 
-/* One sentence from the list of members, for a command that waits until `wanted` of
- * them are live and active: how many are, and the state of the others. False if they are
- * enough. */
+/* For a command that waits until `wanted` members are live and active, prints a sentence with
+ * their current number and the state of the other members. Returns false if there are enough. */
 bool show_missing(struct bytes json, uint64_t wanted, FILE *out);

@@ -1,6 +1,7 @@
-/* Values are formatted by their JSON type, and numbers also by their field's name:
- * `_ms` and `_us` are times, and `bytes` is a size. So a line is a template, and a
- * table is a list of column heads and field names. */
+/* Template-driven rendering of JSON answers. Values are formatted according to their JSON type,
+ * and numbers also according to their field's name: `_ms` and `_us` are times, and `bytes` is a
+ * size. A line of output is therefore just a template, and a table is a list of headings and
+ * field names. */
 #include "clients/commands/show.h"
 
 #include <inttypes.h>
@@ -19,7 +20,7 @@
 enum {
     HEARD_RECENTLY_MS = 2000,
     NAME_BYTES = 64, /* path of a field */
-    MISSING_MAX = 3, /* members that show_missing names */
+    MISSING_MAX = 3, /* the most members that show_missing lists */
 };
 
 static bool has_string(struct json_object *object, const char *field)
@@ -122,7 +123,7 @@ static void put(FILE *out, struct json_object *object, const char *template)
     }
 }
 
-/* "node 3" or "nodes 3, 4" between two texts; nothing for an empty array. */
+/* Prints "node 3" or "nodes 3, 4" between two texts, or nothing if the array is empty. */
 static void put_nodes(FILE *out, const char *before, struct json_object *ids, const char *behind)
 {
     size_t count = json_count(ids);
@@ -177,7 +178,7 @@ void show_answer(show_view *view, struct bytes json, const struct columns_style 
     json_close(answer);
 }
 
-/* --- keys of the cluster --- */
+/* --- cluster keys --- */
 
 /* The number of nodes in an array. */
 static void cell_count(struct columns *c, struct json_object *row, const char *field)
@@ -201,7 +202,7 @@ void show_keyring(struct json_object *answer, const struct columns_style *style,
 
 /* --- members --- */
 
-/* A member that is not Weft has a gossip id only. */
+/* A member that is not a Weft node has no name, so its gossip id is shown instead. */
 static void cell_name(struct columns *c, struct json_object *member, const char *field)
 {
     char text[FORMAT_TEXT_BYTES];
@@ -282,7 +283,7 @@ static const char *explain_not_live(struct json_object *member)
     return "dead (last heard {last_heard_ms} ago)";
 }
 
-/* "; node 3 (loom, 10.0.0.3:7741) is dead, last heard 12.0 s ago" */
+/* Prints, for example, "; node 3 (loom, 10.0.0.3:7741) is dead (last heard 12.0 s ago)". */
 static void put_missing(struct json_object *member, FILE *out)
 {
     put(out, member, "; node {id} ([{name}, ]{gossip_addr}) is ");
@@ -408,7 +409,7 @@ static void put_commits(struct json_object *commits, FILE *out)
     put(out, commits, "[           voters   none yet: {voters_obstacle}\n]");
 }
 
-/* The strings of an array. */
+/* Adds a cell with the strings of an array, separated by spaces. */
 static void cell_ids(struct columns *c, struct json_object *stage, const char *field)
 {
     struct json_object *ids = json_field(stage, field);
@@ -577,7 +578,7 @@ void show_checkpoints(struct json_object *answer, const struct columns_style *st
     put_table(out, answer, shown, COUNT(shown), style);
 }
 
-/* --- keys and health --- */
+/* --- KV entries and health --- */
 
 /* An empty value is an empty cell. */
 static void cell_text(struct columns *c, struct json_object *row, const char *field)

@@ -30,7 +30,8 @@ bool start_hint_has_service(void)
     return i < sizeof(units) / sizeof(units[0]) && exists("/run/systemd/system");
 }
 
-/* The flags of this command that name its node, for a node that it would find. */
+/* Appends a flag to the suggested `weft run`, so that the node starts where this command looks
+ * for it. */
 static void add_flag(char hint[static START_HINT_BYTES], const char *flag, const char *value)
 {
     size_t size = strlen(hint);

@@ -1,4 +1,4 @@
-/* How to get a node that answers, for a command that finds none. */
+/* Troubleshooting hint: tells the user how to start a node when a command cannot find one. */
 #pragma once
 
 #include "clients/commands/cli.h"
@@ -10,5 +10,5 @@ enum {
 /* True if systemd runs this machine, and has a unit for the node. */
 bool start_hint_has_service(void);
 
-/* Continues the message that no node answers at `path`. Returns `hint`. */
+/* Writes the text that follows the message that no node answers at `path`. Returns `hint`. */
 const char *start_hint(const struct cli *cli, const char *path, char hint[static START_HINT_BYTES]);

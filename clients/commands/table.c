@@ -11,7 +11,7 @@
 #include "shuffle/wire/wire.h"
 
 enum {
-    MANY = 1 << 20, /* no limit but the system's */
+    MANY = 1 << 20, /* no limit other than the system's */
     /* The highest value of gossip.members_max, plus the node itself. */
     MEMBERS_MAX = 65535 + 1,
     LINE_COLUMNS = 80, /* width of the help */
@@ -334,7 +334,8 @@ static const struct {
 };
 /* clang-format on */
 
-/* `run` has nothing to time out, and `dev` writes its own settings. */
+/* Returns the common flags that a verb accepts. `run` has nothing that could time out, and `dev`
+ * writes its own settings. */
 static uint64_t common_flags(enum cli_verb_id verb)
 {
     const uint64_t all = BIT(CLI_HELP + 1) - 1;

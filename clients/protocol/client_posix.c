@@ -87,7 +87,7 @@ int client_connect(struct client *c, const char *path, struct error *err)
     if (fd < 0) {
         return explain_no_connection(path, errno, err);
     }
-    client_adopt(c, fd); /* before connect, which must not block either */
+    client_adopt(c, fd); /* This also makes the connect below non-blocking. */
     if (connect(fd, (struct sockaddr *)&address, sizeof(address)) != 0) {
         int reason = errno;
 
@@ -103,7 +103,7 @@ void client_close(struct client *c)
         (void)close(c->fd);
     }
     if (c->calls > 0 && c->out.data != NULL) {
-        /* a request may have had a key of the cluster */
+        /* A request may have contained a cluster key. */
         explicit_bzero(c->out.data, c->out.capacity);
     }
     free(c->in.data);

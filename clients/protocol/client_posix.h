@@ -43,10 +43,10 @@ struct client_buffer {
 
 struct client {
     int fd;
-    int out_fd; /* watched while waiting; -1 = none */
+    int out_fd; /* an output that is watched for closure while waiting; -1 = none */
     bool ended; /* the node has closed the connection; received data is still valid */
     bool is_cut_off; /* the node has closed its receiving end */
-    bool lacks_memory; /* a frame is missing for that reason */
+    bool lacks_memory; /* a frame was lost because an allocation failed */
     size_t frame_max; /* the largest length field that the node may send */
     struct client_buffer in; /* received data */
     struct client_buffer out; /* queued output */
@@ -61,7 +61,7 @@ int client_connect(struct client *c, const char *path, struct error *err);
 /* Uses a connected socket, which client_close closes. */
 void client_adopt(struct client *c, int fd);
 
-/* Returns the socket, which then belongs to the caller. Nothing was sent or received. */
+/* Hands the socket over to the caller. Nothing may have been sent or received on it. */
 int client_release(struct client *c);
 
 /* Enlarges the socket's send buffer. */
@@ -72,12 +72,12 @@ void client_close(struct client *c);
 /* Queues a frame whose payload is `head` followed by `body`. */
 void client_put(struct client *c, uint8_t tag, struct bytes head, struct bytes body);
 
-/* The same for a payload that an encoder has written; it was large enough (asserted). */
+/* Queues a frame whose payload is in a writer, which must not have failed. */
 void client_put_payload(struct client *c, uint8_t tag, const struct writer *payload);
 
-/* Room for `size` bytes at the end of the send queue, for callers that build frames
- * themselves; NULL if there is no memory. Valid until the next call; client_packed adds
- * the bytes written there. */
+/* Returns room for `size` bytes at the end of the send queue, for callers that build frames
+ * themselves, or NULL if there is no memory. The room is valid until the next call.
+ * client_packed adds the bytes written there to the queue. */
 uint8_t *client_room(struct client *c, size_t size);
 void client_packed(struct client *c, size_t size);
 
@@ -90,8 +90,9 @@ void client_flush(struct client *c);
 /* Receives once, without waiting. */
 int client_fill(struct client *c, struct error *err);
 
-/* The next frame: 1, or 0 if there is none yet. It is borrowed until the next
- * client_fill, with one byte of memory behind it. ERR_INVALID if the data is no frame. */
+/* Parses the next frame. Returns 1, 0 if no complete frame has arrived, or ERR_INVALID if the
+ * data is not a frame. The frame is borrowed until the next client_fill, and at least one byte
+ * of the buffer follows it. */
 int client_next(struct client *c, struct frame *frame, struct error *err);
 
 /* Monotonic time in milliseconds. */
@@ -101,7 +102,7 @@ uint64_t client_now_ms(void);
  * deadline. */
 int client_left_ms(uint64_t deadline_ms);
 
-/* An answer to a CALL; `json` is borrowed until the next one. */
+/* An answer to a CALL. `json` is borrowed until the next answer. */
 struct client_answer {
     uint8_t exit;
     bool last; /* no more answers follow */

@@ -1,9 +1,9 @@
-/* Fields of the objects that a node answers with. */
+/* JSON field lookup in the objects that a node returns. */
 #pragma once
 
 #include "base/bytes.h"
 
-/* The value of a field, as its piece of the JSON; empty if there is none. */
+/* Returns the JSON text of a field's value, which is empty if there is no such field. */
 struct bytes fields_find(struct bytes object, const char *name);
 
 /* Reads a string of digits, as ids and epochs are written. False if it is anything else. */

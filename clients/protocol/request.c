@@ -7,8 +7,8 @@
 #include "base/text/write_json.h"
 
 enum {
-    ESCAPE_MAX = 6, /* bytes for one byte of a text: \u0000 */
-    FIELDS_BYTES = 512, /* names and numbers */
+    ESCAPE_MAX = 6, /* the longest escape for one byte: \u0000 */
+    FIELDS_BYTES = 512, /* room for the field names and numbers */
     QUOTED_BYTES = 64, /* the most that an error message quotes */
 };
 
@@ -74,7 +74,7 @@ int request_add_node(struct request *r, struct bytes text, struct error *err)
     return 0;
 }
 
-/* A text that is not UTF-8 stays invalid, so that the node rejects the request. */
+/* Text that is not UTF-8 is replaced by an invalid string, so that the node rejects the request. */
 static void add_text(struct writer *w, const char *name, struct bytes text)
 {
     text = bytes_whole(text);

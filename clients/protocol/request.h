@@ -16,27 +16,28 @@ enum request_command {
     REQUEST_HEALTH,
     REQUEST_STAGES,
     REQUEST_METRICS, /* the answer is Prometheus text */
-    REQUEST_EVENTS, /* an answer for each, without end */
+    REQUEST_EVENTS, /* one answer per event, indefinitely */
     REQUEST_LEAVE,
     REQUEST_BARRIER,
     REQUEST_CHECKPOINTS,
-    REQUEST_OUTCOME, /* of `epoch` and `checkpoint`; epoch 0 = only the node's id */
+    /* Asks for the outcome of `epoch` and `checkpoint`. Epoch 0 asks only for the node's id. */
+    REQUEST_OUTCOME,
     REQUEST_KV_GET,
     REQUEST_KV_SET,
     REQUEST_KV_DEL,
     REQUEST_KV_LS,
     REQUEST_KV_WATCH,
     REQUEST_KEYS,
-    REQUEST_KEYS_ADD, /* `key` is the key of the cluster, below a fingerprint */
+    REQUEST_KEYS_ADD, /* `key` is a cluster key; for USE and REMOVE it is a fingerprint */
     REQUEST_KEYS_USE,
     REQUEST_KEYS_REMOVE,
-    REQUEST_STATUS, /* `value` says what a program of the stage `key` does */
+    REQUEST_STATUS, /* `value` describes what a program of the stage `key` is doing */
     REQUEST_FORGET_SOURCE, /* removes the source `name` of `stage` */
     REQUEST_FORGET_NODE, /* removes `nodes` from the voters */
 };
 
 enum {
-    REQUEST_SECRET_BYTES = 256, /* a key of the cluster, and a comment */
+    REQUEST_SECRET_BYTES = 256, /* room for a cluster key and a comment */
 };
 
 struct request {
@@ -59,7 +60,7 @@ struct request {
     bool force;
 
     void *document; /* parsed by json-c; the texts above borrow from it */
-    uint8_t secret[REQUEST_SECRET_BYTES]; /* has `key` if that is a secret */
+    uint8_t secret[REQUEST_SECRET_BYTES]; /* holds the bytes of `key` if it is a cluster key */
 };
 
 /* The command's name in JSON; NULL after the last command. */

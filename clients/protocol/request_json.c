@@ -42,7 +42,7 @@ static int read_digits(
     return 0;
 }
 
-/* Any other value would read as an empty text, and be stored so. */
+/* Rejects a KV value that is not a string, because it would be stored as an empty text. */
 static int check_value(const struct request *r, struct json_object *object, struct error *err)
 {
     struct json_object *value;
@@ -101,7 +101,7 @@ static int read_fields(struct request *r, struct json_object *object, struct err
                                              : check_value(r, object, err);
 }
 
-/* The last field with this name, as with json-c; `name` has its quotes. */
+/* Returns the last field with this name, as json-c would. `name` includes its quotes. */
 static struct bytes find_field(struct bytes object, const char *name)
 {
     struct bytes last = bytes_of("", 0);
@@ -117,8 +117,8 @@ static struct bytes find_field(struct bytes object, const char *name)
     return last;
 }
 
-/* json-c leaves copies of every text in memory that it has freed. A request about the
- * cluster's keys, which may have one, is therefore read without it. */
+/* Parses a request about cluster keys without json-c. Such a request may contain a cluster key,
+ * and json-c leaves copies of every string in freed memory. */
 static int parse_keys_request(struct request *r, struct bytes object, struct error *err)
 {
     struct bytes command = find_field(object, "\"cmd\"");
@@ -126,7 +126,7 @@ static int parse_keys_request(struct request *r, struct bytes object, struct err
 
     *r = (struct request){.document = NULL};
     if (!json_walk_text(find_field(object, "\"key\""), &w)) {
-        w.size = 0; /* what is missing or too long is no key */
+        w.size = 0; /* Treat a missing or overlong cluster key as empty. */
     }
     r->key = writer_bytes(&w);
     return find_command(bytes_of(command.data + 1, command.size - 2), &r->command, err);

@@ -1,10 +1,10 @@
-/* Parses the requests of local programs. */
+/* Request parser: the node's side of clients/protocol/request.h. */
 #pragma once
 
 #include "base/error.h"
 #include "clients/protocol/request.h"
 
-/* ERR_INVALID if the text is no valid request; then there is nothing to close. */
+/* Returns ERR_INVALID if the text is not a valid request. In that case, `r` need not be closed. */
 int request_parse(struct request *r, struct bytes json, struct error *err);
 
 void request_close(struct request *r);

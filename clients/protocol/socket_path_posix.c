@@ -147,7 +147,7 @@ static bool is_starting(const char *first)
 void socket_path_await(const char *first, const char *path)
 {
     for (int waited_ms = 0; waited_ms < SOCKET_PATH_START_MS; waited_ms += POLL_MS) {
-        /* In this order, because the lock is taken before a node listens. */
+        /* Check the socket before the lock, because the lock is taken before any node listens. */
         bool may_proceed = waited_ms >= LOCK_GRACE_MS || socket_path_is_listening(path);
 
         if (may_proceed && !is_starting(first)) {
@@ -243,8 +243,8 @@ bool socket_path_is_open(const char *path, gid_t group)
     return stat(end == NULL ? "." : directory, &st) != 0 || may_search(&st, group);
 }
 
-/* Permission to search the directory is enough: the group cannot create a socket
- * there. */
+/* Lets the group search the directory. That is enough to connect, and does not allow the group
+ * to create a socket there. */
 static int let_through(const char *directory, gid_t group, struct error *err)
 {
     struct stat st;

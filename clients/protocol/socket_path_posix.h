@@ -14,7 +14,7 @@
 
 enum {
     SOCKET_PATH_BYTES = CONF_SOCKET_BYTES,
-    SOCKET_PATH_START_MS = 30000, /* the longest start of `weft dev` */
+    SOCKET_PATH_START_MS = 30000, /* the longest that `weft dev` may take to start */
 };
 
 #define SOCKET_GROUP_NONE ((gid_t)-1)
