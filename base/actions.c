@@ -9,7 +9,7 @@ enum {
     ALIGN_BYTES = 8,
 };
 
-/* The bytes follow it. */
+/* The header of a block of copied bytes. The bytes follow the header in the same allocation. */
 struct actions_block {
     struct actions_block *older;
     size_t used;
@@ -48,7 +48,7 @@ static void *grown(void *memory, size_t bytes)
     return more;
 }
 
-/* Begins a larger block, after the one in use. */
+/* Starts a new block that is larger than the current one and has room for `size` bytes. */
 static void add_block(struct actions *q, size_t size)
 {
     size_t capacity = q->kept == NULL ? KEPT_MIN_BYTES : 2 * q->kept->capacity;
@@ -85,7 +85,7 @@ static void grow_queue(struct actions *q)
     size_t capacity = q->capacity == 0 ? ITEMS_MIN : q->capacity * 2;
 
     q->items = grown(q->items, capacity * q->item_bytes);
-    /* The ring was full: its wrapped part moves behind the rest. */
+    /* The ring was full. Move the items that had wrapped around so that they follow the others. */
     memcpy(q->items + q->capacity * q->item_bytes, q->items, q->head * q->item_bytes);
     q->capacity = capacity;
 }

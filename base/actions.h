@@ -1,12 +1,11 @@
-/* Action queue: what a core has decided, as data, until its driver fetches it.
+/* Action queue: a FIFO that holds the decisions of a core until its driver performs them.
  *
- * Actions leave in the order in which they were pushed. The bytes that an action
- * points at are copied when it is queued. Copies do not move, and their memory is reused
- * whenever the queue runs empty, so a steady flow allocates nothing.
+ * Actions are popped in the order in which they were pushed. The bytes that an action points to are
+ * stored with actions_copy. Copies never move, and their memory is reused whenever the queue runs
+ * empty, so a steady flow of actions allocates nothing.
  *
- * The queue is unbounded: the driver of a core empties it after each call. It
- * aborts if memory runs out, since a decision that has been taken cannot be
- * dropped. */
+ * The queue is unbounded, because the driver empties it after each call to the core. If memory runs
+ * out, the process exits (see xmalloc.h): a decision that has been made cannot be dropped. */
 #pragma once
 
 #include <stdbool.h>
@@ -17,25 +16,27 @@ struct actions_block;
 
 struct actions {
     size_t item_bytes;
-    uint8_t *items; /* a ring */
+    uint8_t *items; /* A ring buffer with room for `capacity` items. */
     size_t head;
     size_t count;
     size_t capacity;
-    struct actions_block *kept; /* the latest block; older ones are smaller */
-    bool has_run_empty; /* only the popped item still refers to `kept` */
+    /* The copied bytes, as a list that starts with the newest and largest block. */
+    struct actions_block *kept;
+    /* The last item has been popped, so the next copy may reuse the memory of `kept`. */
+    bool has_run_empty;
 };
 
-/* Items have `item_bytes` each. Allocates nothing yet. */
+/* Initializes an empty queue for items of `item_bytes` bytes. Does not allocate. */
 void actions_init(struct actions *q, size_t item_bytes);
 void actions_close(struct actions *q);
 
-/* Copies bytes that the next actions refer to, aligned for any type. The copy is valid
- * until the queue has run empty and more is copied. */
+/* Copies bytes that an action is about to refer to, and returns the copy, aligned to 8 bytes. The
+ * copy is valid until the first actions_copy after the queue has run empty. */
 void *actions_copy(struct actions *q, const void *data, size_t size);
 
-/* Appends an item. Fill it in before the next call on the queue. */
+/* Appends an uninitialized item. The caller must fill it in before the next call on the queue. */
 void *actions_push(struct actions *q);
 
-/* Removes the oldest item, valid until the next push; NULL if there is none. The
- * bytes that it refers to are valid until the next actions_copy. */
+/* Removes and returns the oldest item, or returns NULL if the queue is empty. The item is valid
+ * until the next push, and the bytes that it refers to until the next actions_copy. */
 void *actions_pop(struct actions *q);

@@ -98,7 +98,7 @@ const char *addr_format(const struct addr *addr, char text[static ADDR_TEXT_BYTE
     return text;
 }
 
-/* Without the padding at the end of the struct. */
+/* Excludes the padding at the end of the struct, whose content is unspecified. */
 struct bytes addr_bytes(const struct addr *addr)
 {
     return bytes_of(addr, offsetof(struct addr, octets) + sizeof(addr->octets));

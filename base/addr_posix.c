@@ -49,7 +49,7 @@ bool addr_posix_from_sockaddr(const struct sockaddr *from, struct addr *addr)
     }
 }
 
-/* Some systems have no IPv6: there the wildcard for both families is 0.0.0.0. */
+/* Opens a socket for `at`. On a system without IPv6, falls back from [::] to 0.0.0.0. */
 static int open_socket(const struct addr *at, int type, struct addr *usable)
 {
     int flags = SOCK_NONBLOCK | SOCK_CLOEXEC;
@@ -63,7 +63,8 @@ static int open_socket(const struct addr *at, int type, struct addr *usable)
     return fd;
 }
 
-/* UDP sockets that share a port would take each other's datagrams. */
+/* Only TCP sockets reuse addresses. UDP sockets that shared a port would receive each other's
+ * datagrams. */
 static bool bind_socket(int fd, const struct addr *at, int type)
 {
     struct sockaddr_storage address;

@@ -32,7 +32,7 @@ void block_pool_close(struct block_pool *pool)
     pool->kept_bytes = 0;
 }
 
-/* The smallest class with that capacity; BLOCK_CLASSES if there is none. */
+/* Returns the smallest size class that holds `bytes`, or BLOCK_CLASSES if none does. */
 static size_t class_of(size_t bytes)
 {
     size_t i = 0;

@@ -7,12 +7,12 @@
  *   | free head room | head | body ........ | free |
  *                    ^start                 ^start + size
  *
- * The holder of the pointer owns the block and may use `next` for a list. A stream also
- * keeps its blocks until the receiver has acknowledged them, to send them again after a
- * broken connection: then a block has two owners, and the last one frees it.
+ * Whoever holds the pointer owns the block, and may use `next` to link it into a list. Blocks are
+ * reference-counted, because a stream also retains each block until the receiver acknowledges it,
+ * in order to retransmit it after a broken connection.
  *
- * What a block of the smallest class contained is wiped when the block is freed: control
- * frames are that short, and one may have a key of the cluster.
+ * Blocks of the smallest size class are wiped when they are freed, because they hold control
+ * frames, and a control frame may contain a cluster key.
  *
  * A pool keeps freed blocks by size class (powers of two, 4 KiB to 1 MiB), at most
  * `kept_max_bytes` of them. Larger blocks are allocated and freed each time; their
@@ -27,7 +27,7 @@
 #include "base/bytes.h"
 
 enum {
-    BLOCK_HEAD_BYTES = 64, /* room in front of the body */
+    BLOCK_HEAD_BYTES = 64, /* Space reserved for headers in front of the body. */
     BLOCK_CLASSES = 9, /* 4 KiB … 1 MiB */
     BLOCK_CLASS_MIN_BYTES = 4096,
     BLOCK_CLASS_MAX_BYTES = 1024 * 1024,
@@ -36,19 +36,21 @@ enum {
 struct block_pool;
 
 struct block {
-    struct block *next; /* for the owner's list */
+    struct block *next; /* Links the block into its owner's list. */
     struct block_pool *pool;
-    struct budget *budget; /* against which it counts */
-    size_t capacity; /* of the body, in bytes */
-    size_t start; /* offset of head and body in `memory` */
-    size_t size; /* of head and body together */
-    size_t copied_bytes; /* for the outbox: what counts against its bound */
-    uint32_t frames; /* whole frames in it, set by the writer */
-    uint32_t records; /* records in these frames, set by the owner */
-    uint32_t owners;
-    struct block *next_kept; /* of a stream's unacknowledged blocks */
-    uint64_t first_record; /* with `next_kept`: its number in the stream */
-    size_t frame_start; /* and the frame as it was sent */
+    struct budget *budget; /* The budget that `capacity` is charged to. */
+    size_t capacity; /* The maximum size of the body, in bytes. */
+    size_t start; /* The offset in `memory` at which the head starts. */
+    size_t size; /* The size of the head and the body together. */
+    size_t copied_bytes; /* The bytes that count toward the outbox's `max_bytes`. */
+    uint32_t frames; /* The number of frames in the block. Set by whoever writes them. */
+    uint32_t records; /* The number of records in the block. Set by the owner. */
+    uint32_t owners; /* The reference count. */
+    struct block *next_kept; /* Links the blocks that a stream retains for retransmission. */
+    /* In a retained block, the position of its first record in the stream. */
+    uint64_t first_record;
+    /* In a retained block, `start` and `size` as they were before sending changed them. */
+    size_t frame_start;
     size_t frame_size;
     uint8_t memory[]; /* BLOCK_HEAD_BYTES + capacity */
 };
@@ -57,38 +59,38 @@ struct block_pool {
     struct budget *budget;
     size_t kept_max_bytes;
     size_t kept_bytes;
-    size_t out_count; /* blocks in use */
+    size_t out_count; /* The number of blocks that are in use. */
     struct block *kept[BLOCK_CLASSES];
 };
 
-/* `budget` outlives the pool and may be shared. */
+/* `budget` must outlive the pool. Several pools may share it. */
 void block_pool_init(struct block_pool *pool, struct budget *budget, size_t kept_max_bytes);
 
-/* All blocks have been freed: asserted. */
+/* Releases the cached blocks. Every block must have been freed. */
 void block_pool_close(struct block_pool *pool);
 
-/* An empty block with room for `body_bytes` behind the head room; NULL if the
- * budget or the system has no memory. */
+/* Returns an empty block with room for a body of at least `body_bytes`, or NULL if the budget is
+ * exhausted or malloc fails. */
 struct block *block_new(struct block_pool *pool, size_t body_bytes);
 
-/* Returns it to its pool, unless it has another owner. `b` may be NULL. */
+/* Drops one reference, and returns the block to its pool if that was the last. `b` may be NULL. */
 void block_free(struct block *b);
 
-/* Counts the block against another budget, which has room for it: asserted. */
+/* Transfers the block's charge to another budget, which must have room for it. */
 void block_charge(struct block *b, struct budget *budget);
 
-/* Copies a block of up to `max_bytes` into a smaller one of that pool and frees it, if
- * there is memory; returns the copy or the block. */
+/* If `b` holds at most `max_bytes`, copies it into the smallest block of `pool` that fits, frees
+ * `b`, and returns the copy. Returns `b` itself if it holds more, or if the pool has no memory. */
 struct block *block_shrink(struct block_pool *pool, struct block *b, size_t max_bytes);
 
-/* Free room behind the body. This and the next functions are inline because they
+/* Returns the free space after the body. This function and the next three are inline because they
  * run for every frame and every record. */
 static inline size_t block_room(const struct block *b)
 {
     return BLOCK_HEAD_BYTES + b->capacity - b->start - b->size;
 }
 
-/* The end of the body. Write there, then call `block_grow`. */
+/* Returns the end of the body. After writing there, call block_grow. */
 static inline uint8_t *block_end(struct block *b)
 {
     return b->memory + b->start + b->size;
@@ -100,7 +102,7 @@ static inline void block_grow(struct block *b, size_t bytes)
     b->size += bytes;
 }
 
-/* Copies behind the body. It must fit: asserted. */
+/* Appends bytes to the body. They must fit. */
 static inline void block_append(struct block *b, struct bytes bytes)
 {
     uint8_t *end = block_end(b);
@@ -111,19 +113,19 @@ static inline void block_append(struct block *b, struct bytes bytes)
     }
 }
 
-/* Copies in front of the head. The head room must suffice: asserted. */
+/* Inserts bytes in front of the head. They must fit into the remaining head room. */
 void block_prepend(struct block *b, struct bytes bytes);
 
-/* Makes one frame of head and body: writes length and tag in front. */
+/* Turns the contents of the block into one frame by prepending a frame header. */
 void block_frame(struct block *b, uint8_t tag);
 
-/* Head and body, valid as long as the block. */
+/* Returns the head and the body. The result points into the block. */
 struct bytes block_bytes(const struct block *b);
 
-/* Drops the first `bytes`, which have been written. */
+/* Discards the first `bytes` of the block after they have been sent. */
 void block_skip(struct block *b, size_t bytes);
 
-/* A FIFO queue of blocks. Zero-initialised, it is empty. */
+/* A FIFO queue of blocks. A zeroed struct is an empty queue. */
 struct block_list {
     struct block *head;
     struct block *tail;
@@ -135,5 +137,5 @@ struct block *block_list_pop(struct block_list *list); /* NULL if empty */
 /* Frees all blocks. */
 void block_list_free(struct block_list *list);
 
-/* Moves all blocks of `from` behind those of `to`. */
+/* Moves all blocks of `from` to the end of `to`. */
 void block_list_move(struct block_list *to, struct block_list *from);

@@ -1,4 +1,5 @@
-/* A byte budget that several owners share. `max_bytes` may be lowered below what is used. */
+/* Memory accounting: a limit in bytes that several owners share. `max_bytes` may be lowered below
+ * `used_bytes`, in which case budget_take fails until enough has been released. */
 #pragma once
 
 #include <stdbool.h>
@@ -9,12 +10,12 @@ struct budget {
     size_t used_bytes;
 };
 
-/* Takes all of `bytes`, or nothing and returns false. */
+/* Charges `bytes` to the budget. If they do not fit, charges nothing and returns false. */
 bool budget_take(struct budget *b, size_t bytes);
 
 /* True if `bytes` fit and leave a reserve of min(max_bytes / 32, 2 MiB). Check this
  * before long-lived allocations, so that short-lived ones still find memory. */
 bool budget_can_spare(const struct budget *b, size_t bytes);
 
-/* Returns `bytes` that were taken. */
+/* Releases `bytes` that budget_take has charged. */
 void budget_give(struct budget *b, size_t bytes);

@@ -55,7 +55,8 @@ static int continuation_bytes(uint8_t lead, uint32_t *point, uint32_t *least)
     return -1;
 }
 
-/* The end of the ASCII text that begins at `at`, or up to seven bytes before it. */
+/* Skips ASCII text from `at`, eight bytes at a time. The returned offset may therefore be up to
+ * seven bytes before the end of the ASCII text. */
 static size_t skip_ascii(struct bytes b, size_t at)
 {
     uint64_t word = 0;

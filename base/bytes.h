@@ -14,24 +14,24 @@ struct bytes {
     size_t size;
 };
 
-/* Inline, like bytes_skip: both run for every field of every frame. */
+/* This function and bytes_skip are inline because they run for every field of every frame. */
 static inline struct bytes bytes_of(const void *data, size_t size)
 {
     return (struct bytes){.data = (const uint8_t *)data, .size = size};
 }
 
-/* A C string without its NUL. */
+/* Returns the bytes of a C string, excluding its NUL. */
 struct bytes bytes_text(const char *text);
 
 bool bytes_equal(struct bytes a, struct bytes b);
 bool bytes_equal_text(struct bytes a, const char *text);
 
-/* Bytewise like memcmp; a prefix sorts before the longer text. */
+/* Compares lexicographically, like memcmp. A prefix sorts before the longer text. */
 int bytes_compare(struct bytes a, struct bytes b);
 
 bool bytes_starts_with(struct bytes whole, struct bytes prefix);
 
-/* The bytes from offset `from` on; `from` is at most the size: asserted. */
+/* Returns `b` without its first `from` bytes. `from` must not exceed the size. */
 static inline struct bytes bytes_skip(struct bytes b, size_t from)
 {
     assert(from <= b.size);
@@ -49,8 +49,8 @@ static inline bool bytes_has_mark(struct bytes text)
            text.data[2] == 0xBF;
 }
 
-/* The line without a leading byte-order mark and a trailing carriage return.
- * Inline: it runs for every record. */
+/* Strips a leading byte-order mark and a trailing carriage return from a line. Inline because it
+ * runs for every record. */
 static inline struct bytes bytes_line(struct bytes line)
 {
     if (line.size == 0) {
@@ -65,16 +65,15 @@ static inline struct bytes bytes_line(struct bytes line)
     return line;
 }
 
-/* Well-formed UTF-8 as in RFC 3629: no surrogates, no overlong forms, nothing above
- * U+10FFFF. NUL is allowed. */
+/* True if `b` is well-formed UTF-8 (RFC 3629): it has no surrogates, no overlong forms and nothing
+ * above U+10FFFF. NUL is allowed. */
 bool bytes_is_utf8(struct bytes b);
 
-/* The text without an incomplete last character, which a cut to a fixed size may
- * leave. */
+/* Strips an incomplete UTF-8 character from the end of a text that has been truncated. */
 struct bytes bytes_whole(struct bytes text);
 
-/* Takes the text before the first `end` and drops that `end`. Without one, it returns
- * no bytes and leaves the text as it is. */
+/* Returns the text before the first `end` byte, and advances `*text` past that byte. If there is no
+ * such byte, returns an empty result and leaves `*text` unchanged. */
 struct bytes bytes_cut(struct bytes *text, uint8_t end);
 
 /* Parses canonical decimal digits, 0 to 2^64-1: no sign, no leading zero, no

@@ -33,8 +33,9 @@ bool edit_is_same(struct bytes a, struct bytes b)
     return true;
 }
 
-/* Three rows of the distance table: row[j] is the cost of turning the part of `a`
- * that was read into the first j bytes of `b`; `before` is the row above it. */
+/* Dynamic programming that keeps only the last three rows of the table. row[j] is the cost of
+ * turning the first i bytes of `a` into the first j bytes of `b`. `above` is the row for i - 1, and
+ * `second` is the row for i - 2. */
 size_t edit_distance(const char *a, const char *b)
 {
     size_t rows[3][EDIT_WORD_BYTES + 1];
@@ -86,7 +87,7 @@ const char *edit_nearest(const char *word, const char *const names[], size_t cou
             nearest = is_near ? names[i] : NULL;
             nearest_cost = cost;
         } else if (cost == nearest_cost) {
-            nearest = NULL; /* not the only one */
+            nearest = NULL; /* A tie yields no suggestion. */
         }
     }
     return nearest;

@@ -1,8 +1,8 @@
-/* Suggestions for mistyped names.
+/* Edit distance, used to suggest corrections for mistyped names.
  *
- * Names are equal regardless of case, and `-` equals `_`. The distance is the
- * optimal string alignment: bytes inserted, removed or replaced, and neighbours
- * exchanged (Damerau, 1964). */
+ * Comparisons ignore case and treat `-` and `_` as equal. The metric is the optimal string
+ * alignment distance (Damerau, 1964): the number of insertions, deletions, substitutions and
+ * transpositions of adjacent bytes. */
 #pragma once
 
 #include <stdbool.h>
@@ -11,7 +11,7 @@
 #include "base/bytes.h"
 
 enum {
-    EDIT_WORD_BYTES = 64, /* longer names are compared by their first part */
+    EDIT_WORD_BYTES = 64, /* Only this many bytes of a name count toward the distance. */
     EDIT_HINT_BYTES = 4 * EDIT_WORD_BYTES,
 };
 
@@ -19,12 +19,14 @@ bool edit_is_same(struct bytes a, struct bytes b);
 
 size_t edit_distance(const char *a, const char *b);
 
-/* The only name with the lowest cost, or NULL. The cost is the distance, but at most 1
- * if `word` is a prefix of the name of three bytes or more. It may be at most 2, and at
- * most one in three bytes unless `word` is a prefix. */
+/* Returns the name that is closest to `word`, or NULL if there is a tie or the closest name is too
+ * different. A name is close enough if it needs at most two edits, and at most one per three bytes.
+ * A name that starts with `word` is always close enough, and counts as one edit, provided that
+ * `word` has at least three bytes. */
 const char *edit_nearest(const char *word, const char *const names[], size_t count);
 
-/* The end of an error message about an unknown word: "; the nearest is NAME", or ";
- * there are NAME, NAME" with as many names as fit. Returns `hint`. */
+/* Formats the end of an error message about an unknown word, and returns `hint`. The text is "; the
+ * nearest is NAME" if there is a suggestion, and otherwise "; there are NAME, NAME" with as many
+ * names as fit. */
 const char *edit_hint(const char *word, const char *const names[], size_t count,
         char hint[static EDIT_HINT_BYTES]);

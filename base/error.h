@@ -1,8 +1,8 @@
 /* Errors: a negative code for the caller, and a message for the operator.
  *
- * Functions that can fail return 0 or one of the codes below. The message names the
- * subject, quotes the value, states the bound and says what to change; lower case,
- * no full stop. `struct error *err` is the last parameter and may be NULL. */
+ * Functions that can fail return 0 or one of the codes below. The message names the subject, quotes
+ * the value, states the limit and says what to change. It starts in lower case and has no full
+ * stop. `struct error *err` is the last parameter and may be NULL. */
 #pragma once
 
 #include <stdarg.h>
@@ -16,7 +16,7 @@ enum {
 };
 
 struct error {
-    char text[512]; /* NUL-terminated; longer messages are cut */
+    char text[512]; /* NUL-terminated. A longer message is truncated. */
 };
 
 /* Writes the message into `err` unless it is NULL, and returns `code`, so that

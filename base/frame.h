@@ -17,7 +17,7 @@ struct frame {
     struct bytes payload; /* borrowed from the input */
 };
 
-/* Inline, like frame_peek: both run for every frame. */
+/* This function and frame_peek are inline because they run for every frame. */
 static inline void frame_put_header(
         uint8_t header[static FRAME_HEADER_BYTES], uint8_t tag, size_t payload_bytes)
 {
@@ -43,9 +43,11 @@ static inline size_t frame_length(const uint8_t header[static FRAME_LENGTH_BYTES
            (size_t)header[3];
 }
 
-/* Looks at the front of `input`. From the fourth byte on `frame_bytes` is the
- * size of the whole frame, header included, even when it is not all here; 0
- * before. From the fifth byte on `frame->tag` is set. */
+/* Parses the frame at the start of `input` without consuming it.
+ *
+ * Some results are available even for a partial frame. Once four bytes have arrived, `*frame_bytes`
+ * is the size of the whole frame, including its header; until then it is 0. Once five bytes have
+ * arrived, `frame->tag` is valid. */
 static inline enum frame_status frame_peek(
         struct bytes input, struct frame *frame, size_t *frame_bytes)
 {

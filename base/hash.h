@@ -12,7 +12,7 @@ enum {
     HASH_WORDS_MAX = 8,
 };
 
-/* The hash of up to HASH_WORDS_MAX numbers, each as a little-endian u64. */
+/* Hashes up to HASH_WORDS_MAX numbers, each encoded as a little-endian u64. */
 uint64_t hash_words(const uint64_t *words, size_t count);
 
 /* Computes the same hash as hash_xxh3 for bytes that arrive in pieces. */
@@ -23,5 +23,5 @@ struct hash_stream *hash_stream_open(void);
 void hash_stream_close(struct hash_stream *stream);
 void hash_stream_add(struct hash_stream *stream, struct bytes b);
 
-/* The hash of all bytes so far. More can be added afterwards. */
+/* Returns the hash of all bytes added so far. More bytes may be added afterwards. */
 uint64_t hash_stream_value(const struct hash_stream *stream);

@@ -3,7 +3,7 @@
 #include <assert.h>
 
 enum {
-    ROOM_MIN_BYTES = 64 * 1024, /* smaller reads do not pay */
+    ROOM_MIN_BYTES = 64 * 1024, /* A smaller direct read is not worth a system call. */
 };
 
 void inbox_init(
@@ -47,7 +47,8 @@ static void give_back(struct inbox *in)
     }
 }
 
-/* Gives the partial frame a block of at least `bytes`, from `pool`. */
+/* Ensures that the partial frame's block holds `bytes`, moving it to a block of `pool` if
+ * necessary. */
 static bool grow_partial(struct inbox *in, struct block_pool *pool, size_t bytes)
 {
     struct block *b = in->partial;
@@ -74,8 +75,8 @@ static bool make_short_room(struct inbox *in, size_t bytes)
            (in->shared != NULL && grow_partial(in, in->shared, bytes));
 }
 
-/* Moves `bytes` from the read buffer into the partial frame, which has room. They
- * may lie there already. */
+/* Moves `bytes` from the read buffer into the partial frame, which must have room. No copy is
+ * needed if the caller read them into the space from inbox_room. */
 static void keep(struct inbox *in, size_t bytes)
 {
     if (in->rest.data == block_end(in->partial)) {
@@ -117,7 +118,7 @@ static enum inbox_status check_size(struct inbox *in, size_t frame_bytes, size_t
     return INBOX_MORE;
 }
 
-/* No partial frame: hands out frames in the read buffer. */
+/* Returns the next frame directly from the read buffer. There must be no partial frame. */
 static enum inbox_status next_in_place(struct inbox *in, struct frame *frame)
 {
     size_t frame_bytes;
@@ -150,7 +151,8 @@ static void complete_header(struct inbox *in)
     }
 }
 
-/* Continues the partial frame. */
+/* Adds bytes from the read buffer to the partial frame, and returns the frame once it is
+ * complete. */
 static enum inbox_status next_partial(struct inbox *in, struct frame *frame)
 {
     size_t frame_bytes;
@@ -207,7 +209,7 @@ bool inbox_reserve(struct inbox *in, struct block_pool *pool)
     return in->reserved;
 }
 
-/* Not from the shared pool, whose memory the frame is waiting for. */
+/* Uses only `shorts`, because the frame is waiting for memory in the shared pool. */
 bool inbox_hold(struct inbox *in)
 {
     assert(in->long_bytes > 0 && !in->reserved);

@@ -1,13 +1,12 @@
-/* The keys of an encrypted cluster.
+/* Keyring: the cluster keys with which a node encrypts and decrypts its traffic.
  *
- * A key is 32 random bytes, written as 64 hexadecimal digits. It is never used
- * itself: libsodium's crypto_kdf derives one key for gossip, one for connections,
- * and the fingerprint that names the key in messages, logs and commands. The first
- * key of a ring is the primary one, with which this node encrypts; all of them
- * decrypt.
+ * A cluster key is 32 random bytes, written as 64 hexadecimal digits. It is never used directly.
+ * libsodium's crypto_kdf derives from it one key for gossip, one key for shuffle connections, and
+ * the fingerprint that identifies the key in messages, logs and commands. The first key in the ring
+ * is the primary key, with which this node encrypts. Every key in the ring can decrypt.
  *
- * The keys lie in locked memory, which core files do not contain, and are wiped
- * when they are removed. The functions below leave no copy on the stack. */
+ * The keys are stored in locked memory that is excluded from core dumps, and are wiped when they
+ * are removed. The functions below leave no copy on the stack. */
 #pragma once
 
 #include "base/bytes.h"
@@ -27,44 +26,43 @@ struct keyring_key {
     uint8_t secret[KEYRING_KEY_BYTES];
     uint8_t gossip[KEYRING_KEY_BYTES];
     uint8_t shuffle[KEYRING_KEY_BYTES];
-    /* A keyed hash of the cluster's name, sent in the clear: it tells a message of
-     * another cluster from a forged one. */
+    /* A keyed hash of the cluster's name, which is sent unencrypted. It distinguishes a message of
+     * another cluster from a forged message. */
     uint8_t cluster_tag[KEYRING_CLUSTER_TAG_BYTES];
 };
 
 struct keyring {
-    struct keyring_key *keys; /* KEYRING_MAX; locked memory */
-    size_t count; /* 0: the node has no key, and does not encrypt */
-    bool is_locked; /* the system does not write the keys to its swap space */
-    struct bytes cluster; /* its name; borrowed */
+    struct keyring_key *keys; /* Room for KEYRING_MAX keys, in locked memory. */
+    size_t count; /* 0 if the node has no key and does not encrypt. */
+    bool is_locked; /* True if mlock succeeded, so that the keys cannot be swapped out. */
+    struct bytes cluster; /* The name of the cluster. Borrowed. */
 };
 
-/* Returns ERR_FULL without memory. */
+/* Initializes an empty ring. Returns ERR_FULL if its memory cannot be allocated. */
 int keyring_init(struct keyring *ring, struct bytes cluster, struct error *err);
 
 /* May be called twice, and after a failed init. */
 void keyring_close(struct keyring *ring);
 
-/* Adds the keys of a key file: one on each line, which may end in a comment that
- * begins with `#`. Nothing is added if there is a mistake. A key that the ring has
- * already is skipped. */
+/* Adds the keys in the text of a key file, which has one key per line and comments that start with
+ * `#`. If any line is invalid, no key is added. Keys that are already in the ring are skipped. */
 int keyring_parse(struct keyring *ring, struct bytes text, struct error *err);
 
-/* Writes the ring as a key file and returns its size. `text` has room for
- * KEYRING_MAX keys of KEYRING_KEY_TEXT_BYTES; the caller wipes it. */
+/* Formats the ring as a key file and returns its size. `text` must have room for KEYRING_MAX *
+ * KEYRING_KEY_TEXT_BYTES bytes, and the caller must wipe it after use. */
 size_t keyring_format(const struct keyring *ring, char *text);
 
-/* Adds a key at the end. ERR_FULL at KEYRING_MAX. */
+/* Appends a key. Returns ERR_FULL if the ring already holds KEYRING_MAX keys. */
 int keyring_add(
         struct keyring *ring, const uint8_t secret[static KEYRING_KEY_BYTES], struct error *err);
 
-/* Makes this key the primary one. It is in the ring: asserted. */
+/* Makes the key with this fingerprint the primary key. The key must be in the ring. */
 void keyring_use(struct keyring *ring, uint64_t id);
 
-/* Wipes this key. It is in the ring: asserted. */
+/* Removes and wipes the key with this fingerprint. The key must be in the ring. */
 void keyring_remove(struct keyring *ring, uint64_t id);
 
-/* NULL if the ring has no such key. */
+/* Returns the key with this fingerprint, or NULL. */
 const struct keyring_key *keyring_find(const struct keyring *ring, uint64_t id);
 
 /* Writes a key as text. */
@@ -77,10 +75,10 @@ uint64_t keyring_generate(char text[static KEYRING_KEY_TEXT_BYTES]);
 /* Writes a fingerprint as 16 digits and returns `text`. */
 const char *keyring_id_text(uint64_t id, char text[static KEYRING_ID_TEXT_BYTES]);
 
-/* Reads 16 hexadecimal digits. */
+/* Parses a fingerprint of 16 hexadecimal digits. */
 bool keyring_id_parse(struct bytes text, uint64_t *id);
 
-/* Bytes of the system's random generator, fit for keys. */
+/* Fills `data` with cryptographically secure random bytes. */
 void keyring_random(void *data, size_t size);
 
 /* Overwrites memory that held a secret. */

@@ -8,14 +8,14 @@
 #include "base/reader.h"
 
 enum {
-    GOSSIP_KEY = 1, /* the numbers of the derived keys */
+    GOSSIP_KEY = 1, /* The subkey ids for crypto_kdf. */
     SHUFFLE_KEY = 2,
     FINGERPRINT = 3,
     ID_BYTES = 8,
     STACK_BYTES = 8 * 1024, /* more than a function of libsodium uses */
 };
 
-static const char context[] = "weft-key"; /* of crypto_kdf, 8 bytes */
+static const char context[] = "weft-key"; /* The context for crypto_kdf, which must have 8 bytes. */
 
 static_assert(KEYRING_KEY_BYTES == crypto_kdf_KEYBYTES, "as libsodium has it");
 
@@ -28,14 +28,15 @@ int keyring_init(struct keyring *ring, struct bytes cluster, struct error *err)
     if (ring->keys == NULL) {
         return error_set(err, ERR_FULL, "not enough memory for the cluster keys");
     }
-    /* libsodium has tried already, and does not report a failure. */
+    /* libsodium has already tried to lock the memory, but does not report a failure. Lock it again
+     * to learn the result. */
     ring->is_locked = sodium_mlock(ring->keys, KEYRING_MAX * sizeof(ring->keys[0])) == 0;
     return 0;
 }
 
 void keyring_close(struct keyring *ring)
 {
-    sodium_free(ring->keys); /* wipes it */
+    sodium_free(ring->keys); /* This also wipes the keys. */
     *ring = (struct keyring){.keys = NULL};
 }
 
@@ -86,7 +87,7 @@ int keyring_add(
 {
     int code = add_secret(ring, secret, err);
 
-    sodium_stackzero(STACK_BYTES); /* the hash functions leave parts of it */
+    sodium_stackzero(STACK_BYTES); /* The hash functions leave key material on the stack. */
     return code;
 }
 
@@ -123,7 +124,7 @@ void keyring_use(struct keyring *ring, uint64_t id)
         assert(keyring_find(ring, id) != NULL);
         memcpy(secret, ring->keys[0].secret, sizeof(secret));
         keyring_remove(ring, ring->keys[0].id);
-        (void)keyring_add(ring, secret, NULL); /* it had room before */
+        (void)keyring_add(ring, secret, NULL); /* Cannot fail, because a key was just removed. */
         sodium_memzero(secret, sizeof(secret));
     }
 }

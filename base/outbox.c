@@ -117,7 +117,7 @@ int outbox_push(struct outbox *q, const struct outbox_frame *frame)
     if (!has_room(q, frame->kind, bytes)) {
         return ERR_FULL;
     }
-    if (frame->own != NULL) { /* the body is in its place already */
+    if (frame->own != NULL) { /* The block already contains the body. */
         assert(frame->own->size == frame->body.size);
         block_prepend(frame->own, frame->head);
         push_large(q, frame, frame->own);

@@ -1,23 +1,21 @@
 /* The send queue of a connection.
  *
- * The node writes once per connection and loop turn: frames wait here, and the end
- * of the turn gathers up to 1 MiB of them into one write. Small frames are copied
- * together into chunks of 64 KiB (4 KiB for control frames, which are few); large
- * frames and blocks are queued as they are.
+ * The node writes to a connection once per iteration of the event loop. Frames accumulate here, and
+ * at the end of the iteration up to 1 MiB of them are gathered into one write. Small frames are
+ * coalesced into chunks of 64 KiB (4 KiB for control frames, which are rare). Large frames and
+ * blocks are queued individually.
  *
- * There are two lanes, each first in, first out. Urgent frames overtake those in
- * order, but not what `outbox_gather` has returned already, so a frame is never
- * split.
+ * There are two FIFO lanes. Urgent frames overtake the in-order lane, but never bytes that
+ * outbox_gather has already returned, so one frame cannot interrupt another.
  *
  *   push ─► urgent   ─┐
  *   push ─► in order ─┴─ gather ─► flight ─ advance ─► (gone)
  *
- * Bounds. A frame that would exceed `max_bytes` of copied data is refused with
- * ERR_FULL and nothing is queued, but an empty queue accepts any frame. Control
- * frames may exceed the bound by 3.5 MiB, since many streams may open or end behind
- * a full queue and an OPEN can name 4,096 sinks; they use a memory pool of their
- * own. Blocks of whole frames do not count: their memory was bounded where they
- * were made. Queued frames are never dropped. */
+ * A frame that would raise the copied data above `max_bytes` is rejected with ERR_FULL, except that
+ * an empty queue accepts any frame. Control frames have a memory pool of their own and may exceed
+ * the limit by 3.5 MiB, because many streams may open or end while the queue is full, and one OPEN
+ * can list 4,096 sinks. Blocks passed to outbox_push_block do not count toward the limit, because
+ * their producer has already bounded their memory. A queued frame is never dropped. */
 #pragma once
 
 #include "base/block.h"
@@ -26,14 +24,14 @@
 enum {
     OUTBOX_CHUNK_BYTES = 64 * 1024,
     OUTBOX_CONTROL_CHUNK_BYTES = 4 * 1024,
-    OUTBOX_COPY_MAX_BYTES = 2048, /* longer frames are not copied together */
+    OUTBOX_COPY_MAX_BYTES = 2048, /* Longer frames get a block of their own. */
     OUTBOX_CONTROL_EXTRA_BYTES = 3584 * 1024,
 };
 
 enum outbox_kind {
-    OUTBOX_BULK, /* in order; its memory may run out */
-    OUTBOX_CONTROL, /* in order; its memory is reserved */
-    OUTBOX_URGENT, /* overtakes; its memory is reserved */
+    OUTBOX_BULK, /* Sent in order. Uses the bulk pool, which may be exhausted. */
+    OUTBOX_CONTROL, /* Sent in order. Uses the control pool. */
+    OUTBOX_URGENT, /* Overtakes the other kinds. Uses the control pool. */
 };
 
 enum outbox_lane {
@@ -46,15 +44,16 @@ struct outbox {
     struct block_pool *bulk;
     struct block_pool *control;
     size_t max_bytes;
-    size_t copied_bytes; /* of copies in blocks that are not fully written */
-    size_t queued_bytes; /* in lanes and in flight, blocks included */
-    uint64_t queued_frames; /* not yet written completely */
+    size_t copied_bytes; /* The queued bytes that count toward `max_bytes`. */
+    size_t queued_bytes; /* All unwritten bytes, in the lanes and in flight. */
+    uint64_t queued_frames; /* The frames in blocks that have not been written completely. */
     struct block_list lanes[OUTBOX_LANES];
-    struct block *open[OUTBOX_LANES]; /* the last chunk while it has room */
+    /* For each lane, the chunk to which small frames are appended, or NULL. */
+    struct block *open[OUTBOX_LANES];
     struct block_list flight;
 };
 
-/* The memory pools for bulk and control frames; both outlive the outbox. */
+/* `bulk` and `control` are the pools for the two kinds of frames. Both must outlive the outbox. */
 void outbox_init(
         struct outbox *q, struct block_pool *bulk, struct block_pool *control, size_t max_bytes);
 
@@ -69,7 +68,7 @@ struct outbox_frame {
     uint8_t tag;
     struct bytes head;
     struct bytes body;
-    struct block *own; /* the block that the body fills, or NULL */
+    struct block *own; /* A block that already contains exactly the body, or NULL. */
 };
 
 /* Copies the frame into a chunk that has room. Used by outbox_push and
@@ -95,9 +94,9 @@ static inline void outbox_copy(
     }
 }
 
-/* Appends a small bulk frame to the current chunk, the usual case. If it returns
- * false, nothing was done; call outbox_push. Inline and with plain arguments, a
- * frame of 64 bytes costs half as much as through struct outbox_frame. */
+/* The fast path of outbox_push: appends a small bulk frame to the current chunk. If it returns
+ * false, nothing was queued and the caller must use outbox_push. Because it is inline and takes
+ * plain arguments, it halves the cost of a 64-byte frame. */
 static inline bool outbox_append(
         struct outbox *q, uint8_t tag, struct bytes head, struct bytes body)
 {
@@ -112,22 +111,21 @@ static inline bool outbox_append(
     return true;
 }
 
-/* Queues a copy of the frame, or the block `own` itself, which then belongs to the
- * outbox. ERR_FULL if the bound is reached or the pool has no memory; `own` then is
- * unchanged and still belongs to the caller. */
+/* Queues a copy of the frame or, if `frame->own` is set, takes ownership of that block and queues
+ * it. Returns ERR_FULL if the limit is reached or the pool is exhausted. In that case `frame->own`
+ * is unchanged and still belongs to the caller. */
 int outbox_push(struct outbox *q, const struct outbox_frame *frame);
 
 /* Queues a block of whole frames, in order, and takes ownership. */
 void outbox_push_block(struct outbox *q, struct block *b);
 
-/* Appends all frames that wait in `from`, regardless of the bound, since they were
- * counted there. `from` has nothing in flight. */
+/* Moves all frames from `from` to the end of `q`. The limit is not checked, because `from` has
+ * already admitted them. `from` must have nothing in flight. */
 void outbox_take(struct outbox *q, struct outbox *from);
 
-/* Fills `pieces` with the next bytes to write, at most `pieces_max` pieces and
- * `bytes_max` bytes, and returns their number. They stay valid until
- * `outbox_advance`, even if more is pushed; a second call returns the unwritten
- * ones again, and more. */
+/* Fills `pieces` with the next bytes to write, up to `pieces_max` pieces and `bytes_max` bytes, and
+ * returns the number of pieces. The pieces stay valid until outbox_advance, even if more frames are
+ * pushed. Each call starts at the first byte that outbox_advance has not removed. */
 size_t outbox_gather(struct outbox *q, struct bytes pieces[], size_t pieces_max, size_t bytes_max);
 
 /* Removes the first `bytes` of what was gathered, after they were written. */

@@ -14,8 +14,8 @@ void prng_init(struct prng *p, uint64_t seed);
 
 uint64_t prng_u64(struct prng *p);
 
-/* Uniform in 0 to bound-1, without bias; `bound` is at least 1. */
+/* Returns an unbiased number from 0 to `bound` - 1. `bound` must be at least 1. */
 uint64_t prng_below(struct prng *p, uint64_t bound);
 
-/* Uniform in [0, 1), with 53 random bits. */
+/* Returns a uniformly distributed number in [0, 1), with 53 random bits. */
 double prng_unit(struct prng *p);

@@ -16,8 +16,8 @@ static inline struct reader reader_of(struct bytes input)
     return (struct reader){.rest = input, .failed = false};
 }
 
-/* The next `size` bytes, borrowed from the input. Inline, like the functions below:
- * they run for every field of every frame. */
+/* Consumes the next `size` bytes and returns them, borrowed from the input. The functions in this
+ * file are inline because they run for every field of every frame. */
 static inline struct bytes reader_take(struct reader *r, size_t size)
 {
     struct bytes taken = bytes_of(r->rest.data, size);
@@ -75,7 +75,7 @@ static inline uint64_t reader_u64le(struct reader *r)
     return value;
 }
 
-/* A length (u16 LE or u8) and that many bytes, borrowed from the input. */
+/* Read a length (u16 LE or u8) followed by that many bytes, which are borrowed from the input. */
 static inline struct bytes reader_string16(struct reader *r)
 {
     return reader_take(r, reader_u16le(r));

@@ -1,4 +1,4 @@
-/* Writes fields into memory of the caller.
+/* Writes fields into a buffer that the caller provides.
  *
  * A field that does not fit is not written, `failed` is set, and all later fields
  * are skipped. Write all fields, then check `failed` once. */
@@ -20,7 +20,7 @@ static inline struct writer writer_of(void *data, size_t capacity)
     return (struct writer){.data = (uint8_t *)data, .capacity = capacity};
 }
 
-/* Inline, like the functions below: they run for every field of every frame. */
+/* The functions in this file are inline because they run for every field of every frame. */
 static inline void writer_put(struct writer *w, struct bytes b)
 {
     if (w->failed || b.size > w->capacity - w->size) {
@@ -76,7 +76,8 @@ static inline void writer_u64le(struct writer *w, uint64_t value)
     writer_put(w, bytes_of(field, sizeof(field)));
 }
 
-/* Length and bytes; fails if they do not fit, or the length does not fit its field. */
+/* Write a length (u16 LE or u8) followed by the bytes. The writer fails if they do not fit, or if
+ * the length is too large for its field. */
 static inline void writer_string16(struct writer *w, struct bytes b)
 {
     w->failed |= b.size > UINT16_MAX || b.size + 2 > w->capacity - w->size;

@@ -6,7 +6,7 @@
 
 DIR *entries_open(int directory)
 {
-    /* Unlike dup(), this has a position of its own. */
+    /* Unlike dup(), reopening yields a descriptor with its own read position. */
     int fd = openat(directory, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     DIR *list = fd < 0 ? NULL : fdopendir(fd);
     int reason = errno;

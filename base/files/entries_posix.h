@@ -1,8 +1,8 @@
-/* The entries of an open directory. */
+/* Listing a directory that is open as a file descriptor. */
 #pragma once
 
 #include <dirent.h>
 
-/* Lists `directory` from the first entry on, and leaves it open. Close the list with
- * closedir. NULL: errno says why. */
+/* Opens a directory stream that starts at the first entry. The caller closes it with closedir,
+ * which leaves `directory` open. Returns NULL and sets errno on failure. */
 DIR *entries_open(int directory);

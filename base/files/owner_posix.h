@@ -1,9 +1,8 @@
-/* Files that root makes in a directory of another user.
+/* Ownership of the files that root creates in another user's directory.
  *
- * A program that root has run once must not leave files behind that lock that user's
- * programs out. */
+ * Running a program once as root must not leave files that the directory's owner cannot open. */
 #pragma once
 
-/* Gives the open file to the owner of the directory, if this process is root. A container
- * may not allow that, and the file stays root's. */
+/* If the process runs as root, changes the owner of `fd` to the owner of the directory. A failure
+ * is ignored, because a container may forbid the change. */
 void owner_give(int dir_fd, int fd);

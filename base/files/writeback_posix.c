@@ -4,7 +4,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-/* Leaves out the end, whose pages the next write would change again. */
+/* The end of the file is excluded, because the next write would dirty its pages again. */
 void writeback_add(int fd, size_t *pending, size_t size)
 {
     off_t end;

@@ -1,8 +1,8 @@
 /* Early writeback of a file that will be synced.
  *
- * The system keeps written bytes in memory until fsync, so the disk and the program would work in
- * turns. Starting the disk meanwhile leaves little for fsync. That is only a hint: it makes
- * nothing durable, and fsync reports the errors. */
+ * The kernel buffers written data until fsync, so the program and the disk would otherwise take
+ * turns. Starting writeback early lets them work in parallel and leaves little for fsync to do. It
+ * is only a hint: it makes nothing durable, and errors are reported by fsync. */
 #pragma once
 
 #include <stddef.h>
@@ -11,6 +11,6 @@ enum {
     WRITEBACK_BYTES = 2 << 20,
 };
 
-/* `size` bytes were appended at the file's position. `*pending` counts the bytes since the disk
- * was started last, and is 0 at first. */
+/* Call this after appending `size` bytes to the file. `*pending` counts the bytes since writeback
+ * was last started, and must initially be 0. */
 void writeback_add(int fd, size_t *pending, size_t size);

@@ -13,10 +13,10 @@ void json_add_bytes(struct json_object *object, const char *name, struct bytes t
 void json_add_number(struct json_object *object, const char *name, uint64_t number);
 void json_add_flag(struct json_object *object, const char *name, bool flag);
 
-/* A string of digits, for numbers that may use all 64 bits. */
+/* Adds a number as a decimal string, because many JSON readers cannot represent all 64 bits. */
 void json_add_digits(struct json_object *object, const char *name, uint64_t number);
 
-/* The same, but null for an empty text, for 0, and for ADDR_NONE. */
+/* These add null in place of an empty text, the number 0 and ADDR_NONE, respectively. */
 void json_add_text_or_null(struct json_object *object, const char *name, const char *text);
 void json_add_digits_or_null(struct json_object *object, const char *name, uint64_t number);
 void json_add_addr(struct json_object *object, const char *name, const struct addr *addr);
@@ -26,7 +26,7 @@ struct json_object *json_add_object(struct json_object *object, const char *name
 struct json_object *json_add_array(struct json_object *object, const char *name);
 struct json_object *json_append_object(struct json_object *array);
 
-/* Ids are strings of digits. */
+/* Ids are written as decimal strings. */
 void json_append_id(struct json_object *array, uint64_t id);
 void json_add_ids(struct json_object *object, const char *name, const uint64_t *ids, size_t count);
 

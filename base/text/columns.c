@@ -28,7 +28,7 @@ static char *escaped(struct bytes text)
     return copy;
 }
 
-/* Characters, not bytes: continuation bytes take no room. */
+/* Returns the width in characters. UTF-8 continuation bytes are not counted. */
 static size_t width_of(const char *text)
 {
     size_t width = 0;
@@ -77,7 +77,7 @@ void columns_init(struct columns *c, const struct column *columns, size_t column
 struct layout {
     size_t widths[COLUMNS_MAX];
     bool is_dropped[COLUMNS_MAX];
-    size_t last; /* column that is printed */
+    size_t last; /* The index of the last column that is printed. */
 };
 
 static void measure(const struct columns *c, size_t widths[COLUMNS_MAX])
@@ -132,7 +132,7 @@ static const char *const colour_codes[] = {
         [COLUMNS_FAINT] = "\033[2m",
 };
 
-/* One cell of a row, padded unless it is the row's last. */
+/* Prints one cell, padded unless it is the last in its row. */
 static void put_cell(const struct columns *c, const struct layout *layout, size_t column,
         const struct columns_cell *cell, FILE *out)
 {

@@ -1,4 +1,4 @@
-/* A table of text: columns as wide as their widest cell.
+/* Text tables for a terminal, in which each column is as wide as its widest cell.
  *
  * Cells are added row by row; the last column is not padded. Width is counted in UTF-8
  * characters. Control characters are printed as escapes, so that text from another node
@@ -16,10 +16,11 @@ enum {
 struct column {
     const char *head;
     bool is_number; /* aligned to the right */
-    unsigned drop_rank; /* 1 = first to drop from a wide table; 0 = never */
+    /* If the table is too wide, the column of rank 1 is dropped first. Rank 0 is never dropped. */
+    unsigned drop_rank;
 };
 
-/* The abilities of the output. */
+/* What the output device supports. */
 struct columns_style {
     bool is_coloured;
     size_t width; /* in characters; 0 = no limit, for a file or a pipe */

@@ -27,7 +27,7 @@ const char *format_count(uint64_t count, char text[static FORMAT_TEXT_BYTES])
     return text;
 }
 
-/* With one decimal, rounded down, so that 1023.99 KiB does not become 1024.0. */
+/* Formats a value with one decimal, rounding down so that 1023.99 KiB does not become 1024.0. */
 static const char *with_unit(
         uint64_t value, uint64_t one, const char *unit, char text[static FORMAT_TEXT_BYTES])
 {
@@ -89,8 +89,8 @@ const char *format_us(uint64_t us, char text[static FORMAT_TEXT_BYTES])
     return format_ms(us / 1000, text);
 }
 
-/* Size of a control character at the front, or 0: C0, DEL, and C1, which is C2 80 to
- * C2 9F in UTF-8. */
+/* Returns the size of the control character at the start of the text, or 0 if there is none.
+ * Control characters are C0, DEL and C1 (C2 80 to C2 9F in UTF-8). */
 static size_t control_size(struct bytes text)
 {
     uint8_t first = text.data[0];
@@ -121,7 +121,7 @@ const char *format_printable(struct bytes text, char *out, size_t capacity)
     return out;
 }
 
-/* $'…', where control characters are written as escapes. */
+/* Quotes a word in the shell's $'…' syntax, in which control characters can be escaped. */
 static const char *escaped_word(const char *word, char *out, size_t capacity)
 {
     struct bytes text = bytes_text(word);

@@ -5,8 +5,8 @@
 #include "base/bytes.h"
 
 enum {
-    FORMAT_TEXT_BYTES = 48, /* the longest number, and its NUL */
-    FORMAT_ESCAPE_BYTES = 4, /* of one control character: \x1b */
+    FORMAT_TEXT_BYTES = 48, /* The size of the longest formatted number, including its NUL. */
+    FORMAT_ESCAPE_BYTES = 4, /* The size of one escaped byte, such as \x1b. */
 };
 
 /* Each function writes a number and returns `text`. */
@@ -15,7 +15,7 @@ const char *format_bytes(uint64_t size_bytes, char text[static FORMAT_TEXT_BYTES
 const char *format_ms(uint64_t ms, char text[static FORMAT_TEXT_BYTES]); /* 250 ms, 4.2 s, 3m 05s */
 const char *format_us(uint64_t us, char text[static FORMAT_TEXT_BYTES]); /* 85 us, 1.2 ms */
 
-/* Each function below writes `text` and its NUL into `out`, cuts what does not fit, and
+/* Each function below writes a NUL-terminated string to `out`, truncates it if necessary, and
  * returns `out`. */
 
 /* Writes control characters as escapes, so that text from another node can neither

@@ -1,6 +1,6 @@
 #include "base/text/json_walk.h"
 
-/* Every function below stops at an error, which `failed` keeps. */
+/* Errors are sticky: once `failed` is set, every function below stops consuming text. */
 
 /* Records an error in the token that begins at `from`. Any error at the end of the text means
  * that the text is truncated. */
@@ -101,7 +101,8 @@ static uint32_t take_hex4(struct json_walk *s)
     return code;
 }
 
-/* The character after a backslash; `u` for \u0041, whose digits follow. */
+/* Consumes the character after a backslash and returns its value. For a \uXXXX escape it returns
+ * `u`, and leaves the digits to the caller. */
 static int take_escape(struct json_walk *s)
 {
     static const char names[] = "\"\\/bfnrtu";
@@ -146,7 +147,7 @@ static struct bytes passed(const struct json_walk *s, struct bytes from)
     return bytes_of(from.data, from.size - s->rest.size);
 }
 
-/* Moves to the value of a field. */
+/* Consumes a field's name and the colon after it, and returns the name. */
 static struct bytes take_name(struct json_walk *s)
 {
     struct bytes from = s->rest;
@@ -160,8 +161,7 @@ static struct bytes take_name(struct json_walk *s)
     return name;
 }
 
-/* Moves to the next item; false at the end of the array or object, which stays unread.
- */
+/* Moves to the next item. Returns false at the closing bracket or brace, which is not consumed. */
 static bool skip_comma(struct json_walk *s, int end)
 {
     skip_space(s);

@@ -1,12 +1,11 @@
 /* A JSON reader (RFC 8259) that works in place.
  *
- * A value is its piece of the text, borrowed and without the space around it. Nothing
- * is decoded before it is needed, so numbers of any size stay exact, and a caller sees
- * every field of an object with a repeated name. json-c does neither: it limits a
- * number to 64 bits, and keeps the last of several fields. Each step checks the text
- * that it passes.
+ * A value is represented by its slice of the input, without surrounding whitespace. Nothing is
+ * decoded until it is needed, so numbers of any size stay exact, and the caller sees every field
+ * even if names are repeated. json-c offers neither: it limits numbers to 64 bits, and keeps only
+ * the last field of each name. Each step validates the text that it consumes.
  *
- * No allocation; the walk holds all state. */
+ * The reader never allocates memory; struct json_walk holds all of its state. */
 #pragma once
 
 #include "base/bytes.h"
@@ -45,30 +44,32 @@ struct json_walk {
 
 struct json_walk_error {
     enum json_walk_fault fault;
-    /* Where the error is. Before the end of the text, unless the text is truncated or blank. */
+    /* The offset of the error. It equals the size of the text only if the text is truncated or
+     * blank. */
     size_t offset;
 };
 
 /* Finds the first error that a walk over this object would meet. */
 struct json_walk_error json_walk_check_object(struct bytes text);
 
-/* `begin` is `{` for an object, and `[` for an array. False for any other value. */
+/* Starts a walk over an object if `begin` is `{`, or over an array if it is `[`. Returns false if
+ * `value` is of another type. */
 bool json_walk_enter(struct bytes value, char begin, struct json_walk *walk);
 
-/* False after the last item, and for invalid JSON. `name` is NULL in an array; a field's
- * name is a string with its quotes and escapes. */
+/* Reads the next item. Returns false after the last item, or if the JSON is invalid. Pass NULL for
+ * `name` when walking an array. A field's name is returned with its quotes and escapes. */
 bool json_walk_next(struct json_walk *walk, struct bytes *name, struct bytes *value);
 
-/* True if the walk has reached the end of its array or object, and nothing follows. For
- * text that was not checked by json_walk_document. */
+/* True if the walk has reached the end of its array or object, and nothing follows. Use this for
+ * text that json_walk_document has not validated. */
 bool json_walk_is_complete(const struct json_walk *walk);
 
 bool json_walk_bool(struct bytes value, bool *is_true);
 
-/* Digits with an optional minus. 5.0, 5e0 and -0 are rejected, and so is a number that
- * does not fit. For a number without a sign, see bytes_to_u64. */
+/* Parses a signed integer. Rejects 5.0, 5e0, -0 and numbers that are out of range. For an unsigned
+ * integer, use bytes_to_u64. */
 bool json_walk_i64(struct bytes value, int64_t *number);
 
-/* Writes a string without its quotes and escapes. False for any other kind of value,
- * for half a surrogate pair, and if `w` is full. */
+/* Decodes a JSON string into `w`. Returns false if the value is not a string, if it contains an
+ * unpaired surrogate, or if `w` is full. */
 bool json_walk_text(struct bytes value, struct writer *w);

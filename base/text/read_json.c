@@ -9,7 +9,7 @@
 #include "base/text/json_walk.h"
 
 enum {
-    NAME_BYTES = 64, /* of a field */
+    NAME_BYTES = 64, /* The size of the buffer for a field's name. */
 };
 
 /* json_walk_document checks the grammar, because no mode of json-c does: strict mode

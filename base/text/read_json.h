@@ -8,21 +8,21 @@
 
 struct json_object;
 
-/* The document, which the caller releases with json_close. NULL unless all of the text
- * is one JSON value (RFC 8259), and for one nested deeper than json-c allows. */
+/* Parses a document, which the caller releases with json_close. Returns NULL if the text is not
+ * exactly one JSON value (RFC 8259), or is nested more deeply than json-c allows. */
 struct json_object *json_parse(struct bytes text);
 void json_close(struct json_object *document);
 
-/* The value of a field, or NULL. `name` may be a path: `gossip.sent.bytes`. */
+/* Returns the value of a field, or NULL. `name` may be a path such as `gossip.sent.bytes`. */
 struct json_object *json_field(struct json_object *object, const char *name);
 
-/* A string's text, borrowed until json_close. */
+/* Returns the text of a string, which is valid until json_close. */
 struct bytes json_string(struct json_object *value);
 
 struct bytes json_text(struct json_object *object, const char *name);
 uint64_t json_number(struct json_object *object, const char *name);
 bool json_flag(struct json_object *object, const char *name);
 
-/* The items of an array; 0 and NULL for any other value. */
+/* Return the length of an array and its item at index `i`, or 0 and NULL for any other value. */
 size_t json_count(struct json_object *array);
 struct json_object *json_item(struct json_object *array, size_t i);

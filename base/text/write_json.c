@@ -9,7 +9,7 @@ void json_write(struct writer *w, const char *text)
     writer_put(w, bytes_text(text));
 }
 
-/* snprintf would take a third of the time of a long list of keys. */
+/* Avoids snprintf, which would account for a third of the time to list many KV entries. */
 void json_write_number(struct writer *w, uint64_t number)
 {
     char digits[20];
@@ -29,7 +29,7 @@ void json_write_digits(struct writer *w, uint64_t number)
     json_write(w, "\"");
 }
 
-/* Size of the first character; 0 if it is not UTF-8. */
+/* Returns the size of the first character, or 0 if it is not valid UTF-8. */
 static size_t character_bytes(struct bytes text)
 {
     for (size_t size = 1; size <= 4 && size <= text.size; size++) {
@@ -86,7 +86,7 @@ static size_t write_first(struct writer *w, struct bytes text)
     return size;
 }
 
-/* If `w` is full, the last character written is whole. */
+/* Writes the escaped text. If `w` fills up, the output still ends with a complete character. */
 static void write_characters(struct writer *w, struct bytes text)
 {
     while (text.size > 0 && !w->failed) {

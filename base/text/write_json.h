@@ -4,19 +4,19 @@
 #include "base/error.h"
 #include "base/writer.h"
 
-/* Punctuation, names and words, as they are. */
+/* Writes the text verbatim, without quotes or escapes. Use it for punctuation and fixed names. */
 void json_write(struct writer *w, const char *text);
 
 void json_write_number(struct writer *w, uint64_t number);
-void json_write_digits(struct writer *w, uint64_t number); /* "5" */
+void json_write_digits(struct writer *w, uint64_t number); /* As a string: "5". */
 
-/* A string with its quotes. Bytes that are not UTF-8 become U+FFFD, and exactly the
- * characters that serde_json escapes are escaped. */
+/* Writes a quoted string. Invalid UTF-8 is replaced with U+FFFD. Exactly the characters that
+ * serde_json escapes are escaped. */
 void json_write_text(struct writer *w, struct bytes text);
 
-/* Adds the NUL that ends a document. ERR_FULL if the text did not fit. */
+/* Terminates the document with a NUL. Returns ERR_FULL if the document did not fit. */
 int json_write_end(struct writer *w);
 
-/* As json_write_text, for a buffer of at least three bytes: adds a NUL, cuts what does not fit, and
- * returns `out`. */
+/* Like json_write_text, but writes a NUL-terminated string to `out`, truncates it if necessary, and
+ * returns `out`. `capacity` must be at least 3. */
 const char *json_quote(struct bytes text, char *out, size_t capacity);
