@@ -9,7 +9,7 @@ void shuffle_handshake_up(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     shuffle_link_set_state(link, SHUFFLE_LINK_UP);
     link->deadline_ms = UINT64_MAX;
-    link->announced = true;
+    link->is_up_reported = true;
     shuffle_link_emit(pool, link, SHUFFLE_POOL_UP, NULL);
     if (link->outgoing) {
         shuffle_connect_up(pool, shuffle_link_peer(pool, link), link);
@@ -120,7 +120,7 @@ static size_t count_from_host(const struct shuffle_pool *pool, const struct addr
 
 /* Returns the reason for refusing another connection from this address, or SHUFFLE_DROP_COUNT if
  * the connection is allowed. */
-static enum shuffle_drop refusal(const struct shuffle_pool *pool, const struct addr *from)
+static enum shuffle_drop refusal_reason(const struct shuffle_pool *pool, const struct addr *from)
 {
     if (pool->leaving) {
         return SHUFFLE_DROP_LEAVING;
@@ -141,18 +141,18 @@ static bool is_unfinished(const struct shuffle_link *link)
 
 /* Returns true if an accepted link may be evicted, because its handshake is unfinished or it is
  * idle. A Weft peer reconnects when it has something to send. */
-static bool is_expendable(const struct shuffle_pool *pool, const struct shuffle_link *link)
+static bool is_evictable(const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
     return !link->outgoing &&
            (is_unfinished(link) ||
                    (link->state == SHUFFLE_LINK_UP && link->dialect == SHUFFLE_WEFT_DIALECT &&
-                           link->streams_open == 0 && !link->unread &&
+                           link->streams_open == 0 && !link->is_read_stopped &&
                            pool->now_ms - link->received_ms >= pool->options.connect_timeout_ms));
 }
 
 /* Defines the eviction order: links with an unfinished handshake first, then the links that have
  * been silent longest. */
-static bool goes_before(const struct shuffle_link *link, const struct shuffle_link *other)
+static bool is_evicted_before(const struct shuffle_link *link, const struct shuffle_link *other)
 {
     return is_unfinished(link) != is_unfinished(other) ? is_unfinished(link)
                                                        : link->received_ms < other->received_ms;
@@ -163,7 +163,7 @@ static bool goes_before(const struct shuffle_link *link, const struct shuffle_li
 static void evict_link(
         struct shuffle_pool *pool, const struct addr *from, const struct shuffle_link *newest)
 {
-    struct shuffle_ending ending = {SHUFFLE_REASON_BUSY, refusal(pool, from),
+    struct shuffle_ending ending = {SHUFFLE_REASON_BUSY, refusal_reason(pool, from),
             "busy: closed to make room for another connection"};
     struct shuffle_link *first = NULL;
 
@@ -173,9 +173,9 @@ static void evict_link(
     for (uint32_t slot = 0; slot < pool->options.links_max; slot++) {
         struct shuffle_link *link = pool->links[slot];
 
-        if (link != NULL && link != newest && is_expendable(pool, link) &&
+        if (link != NULL && link != newest && is_evictable(pool, link) &&
                 (ending.drop == SHUFFLE_DROP_LINKS || addr_same_host(&link->address, from)) &&
-                (first == NULL || goes_before(link, first))) {
+                (first == NULL || is_evicted_before(link, first))) {
             first = link;
         }
     }
@@ -187,7 +187,7 @@ static void evict_link(
 int shuffle_pool_accepted(
         struct shuffle_pool *pool, uint64_t now_ms, const struct addr *from, uint32_t *number)
 {
-    enum shuffle_drop drop = refusal(pool, from);
+    enum shuffle_drop drop = refusal_reason(pool, from);
     struct shuffle_link *link = NULL;
 
     pool->now_ms = now_ms;
@@ -234,13 +234,13 @@ void shuffle_handshake_hello(
  * whereas an established link is drained first. Returns true if a link remains to be drained. */
 static bool supersede(struct shuffle_pool *pool, struct shuffle_link *newer)
 {
-    bool is_left = false;
+    bool must_drain = false;
 
     for (uint32_t slot = 0; slot < pool->options.links_max; slot++) {
         struct shuffle_link *link = pool->links[slot];
 
         if (link == NULL || link == newer || link->outgoing || link->peer != newer->peer ||
-                link->dialect != SHUFFLE_WEFT_DIALECT || shuffle_link_is_over(link)) {
+                link->dialect != SHUFFLE_WEFT_DIALECT || shuffle_link_is_closing(link)) {
             continue;
         }
         if (link->state == SHUFFLE_LINK_HELD) {
@@ -248,9 +248,9 @@ static bool supersede(struct shuffle_pool *pool, struct shuffle_link *newer)
             continue;
         }
         link->is_superseded = true;
-        is_left = true;
+        must_drain = true;
     }
-    return is_left;
+    return must_drain;
 }
 
 static void welcome(struct shuffle_pool *pool, struct shuffle_link *link)

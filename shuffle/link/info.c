@@ -54,7 +54,7 @@ static void describe_peer(
 
 static void describe_link(const struct shuffle_link *link, struct shuffle_info *row)
 {
-    bool is_unread = link->unread && link->state == SHUFFLE_LINK_UP;
+    bool is_unread = link->is_read_stopped && link->state == SHUFFLE_LINK_UP;
 
     *row = (struct shuffle_info){
             .id = link->peer,

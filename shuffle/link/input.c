@@ -487,7 +487,7 @@ void shuffle_pool_received(
 
     assert(pool->reading == 0);
     pool->now_ms = now_ms;
-    if (link == NULL || shuffle_link_is_over(link) || link->waits_for_memory ||
+    if (link == NULL || shuffle_link_is_closing(link) || link->waits_for_memory ||
             !detect_encryption(pool, link, bytes)) {
         return;
     }

@@ -12,7 +12,7 @@ uint32_t shuffle_link_slot(uint32_t number)
     return number & 0xffff;
 }
 
-bool shuffle_link_is_over(const struct shuffle_link *link)
+bool shuffle_link_is_closing(const struct shuffle_link *link)
 {
     return link->state == SHUFFLE_LINK_CLOSING || link->state == SHUFFLE_LINK_FINISHING;
 }
@@ -74,7 +74,7 @@ struct shuffle_link *shuffle_link_open(
     link->address = *address;
     link->received_ms = pool->now_ms;
     link->progress_ms = pool->now_ms;
-    link->look.frames_in = UINT64_MAX;
+    link->sample.frames_in = UINT64_MAX;
     link->deadline_ms = pool->now_ms + pool->options.connect_timeout_ms;
     inbox_init(&link->in, &pool->pieces, pool->options.blocks, pool->options.max_frame_bytes);
     outbox_init(&link->out, pool->options.blocks, &pool->control, pool->options.queue_max_bytes);
@@ -161,9 +161,9 @@ static void detach_link(
         pool->drops[ending->drop]++;
     }
     stop_input(pool, link);
-    if (link->announced) {
+    if (link->is_up_reported) {
         shuffle_link_emit(pool, link, SHUFFLE_POOL_DOWN, ending);
-        link->announced = false;
+        link->is_up_reported = false;
     }
     if (peer != NULL && link->outgoing) {
         shuffle_connect_lost(pool, peer, ending);
@@ -197,7 +197,7 @@ static void free_link(struct shuffle_pool *pool, struct shuffle_link *link)
 void shuffle_link_end(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct shuffle_ending *ending)
 {
-    if (!shuffle_link_is_over(link)) {
+    if (!shuffle_link_is_closing(link)) {
         detach_link(pool, link, ending);
     }
     shuffle_pool_emit(pool, SHUFFLE_POOL_CLOSE)->action.link = link->number;
@@ -237,7 +237,7 @@ void shuffle_link_close(
             .tag = SHUFFLE_TAG_CLOSE,
     };
 
-    assert(!shuffle_link_is_over(link));
+    assert(!shuffle_link_is_closing(link));
     close_text(ending, text, sizeof(text));
     frame.body = bytes_text(text);
     if (!may_write(link) || shuffle_link_push(pool, link, &frame) != 0) {
@@ -254,7 +254,7 @@ void shuffle_link_close(
 /* Returns true if the peer has left too many replies unread. A peer that keeps sending requests
  * without reading would otherwise exhaust the memory that the replies to all peers share. Only
  * the accepting side stops reading, because the two sides could otherwise deadlock. */
-static bool is_behind(const struct shuffle_link *link)
+static bool has_reply_backlog(const struct shuffle_link *link)
 {
     return !link->outgoing && link->out.copied_bytes > SHUFFLE_UNREAD_OUTPUT_BYTES;
 }
@@ -264,22 +264,22 @@ void shuffle_link_update_reading(struct shuffle_pool *pool, struct shuffle_link 
     bool is_laminar_source = !link->outgoing &&
                              (link->dialect == SHUFFLE_LAMINAR_DIALECT || link->has_vnode_data) &&
                              link->state == SHUFFLE_LINK_UP;
-    bool unread = link->waits_for_memory || link->is_paused || is_behind(link) ||
-                  (pool->laminar_paused && is_laminar_source);
+    bool is_read_stopped = link->waits_for_memory || link->is_paused || has_reply_backlog(link) ||
+                           (pool->laminar_paused && is_laminar_source);
     struct shuffle_pool_event *event;
 
-    if (unread == link->unread) {
+    if (is_read_stopped == link->is_read_stopped) {
         return;
     }
-    link->unread = unread;
-    if (!unread) { /* Restart the timeouts, because this node caused the silence. */
+    link->is_read_stopped = is_read_stopped;
+    if (!is_read_stopped) { /* Restart the timeouts, because this node caused the silence. */
         link->received_ms = pool->now_ms;
-        link->look.frames_in = UINT64_MAX;
+        link->sample.frames_in = UINT64_MAX;
         shuffle_pool_arm(pool, pool->now_ms + SHUFFLE_UNFINISHED_MAX_MS);
     }
     event = shuffle_pool_emit(pool, SHUFFLE_POOL_READ);
     event->action.link = link->number;
-    event->action.on = !unread;
+    event->action.on = !is_read_stopped;
 }
 
 /* --- endings with a reason --- */
@@ -409,7 +409,7 @@ void shuffle_pool_written(struct shuffle_pool *pool, uint64_t now_ms, uint32_t n
         shuffle_secure_advance(link->secure, bytes);
     }
     link->progress_ms = now_ms;
-    if (link->unread) {
+    if (link->is_read_stopped) {
         shuffle_link_update_reading(pool, link);
     }
     link->count.bytes_out += bytes;

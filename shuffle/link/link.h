@@ -41,7 +41,7 @@ enum shuffle_link_state {
 };
 
 /* A sample of how much of an incomplete frame has arrived, used to measure its progress. */
-struct shuffle_link_look {
+struct shuffle_link_sample {
     uint64_t at_ms;
     uint64_t frames_in; /* frames received before the incomplete one; UINT64_MAX = no sample */
     size_t held_bytes;
@@ -53,9 +53,9 @@ struct shuffle_link {
     bool outgoing;
     /* A newer link from the same peer exists, so this link is drained and then closed. */
     bool is_superseded;
-    bool announced; /* UP was reported, so DOWN must be reported too */
+    bool is_up_reported; /* UP was reported, so DOWN must be reported too */
     bool is_paused; /* the pool's owner has paused reading */
-    bool unread; /* the adaptor was told to stop reading */
+    bool is_read_stopped; /* the adaptor was told to stop reading */
     enum shuffle_dialect dialect;
     uint64_t peer; /* 0 before Hello */
     uint64_t generation; /* from the greeting; 0 for a LaminarDB peer, or if unknown */
@@ -70,7 +70,7 @@ struct shuffle_link {
     uint32_t streams_open;
     uint64_t deadline_ms; /* of the current state; UINT64_MAX = none */
     uint64_t received_ms; /* when the latest byte was received */
-    struct shuffle_link_look look;
+    struct shuffle_link_sample sample;
     uint64_t progress_ms; /* when output was last written or queued */
     uint64_t ping_ms; /* when the unanswered PING was sent; 0 = none */
     struct shuffle_link *next_waiting; /* the next link that waits for memory */
@@ -83,7 +83,7 @@ struct shuffle_link {
 uint32_t shuffle_link_slot(uint32_t number);
 
 /* Returns true in the states CLOSING and FINISHING, in which input is discarded. */
-bool shuffle_link_is_over(const struct shuffle_link *link);
+bool shuffle_link_is_closing(const struct shuffle_link *link);
 
 /* Changes the state, and asserts that the diagram at the top of this file allows the transition. */
 void shuffle_link_set_state(struct shuffle_link *link, enum shuffle_link_state state);

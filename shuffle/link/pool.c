@@ -269,7 +269,7 @@ static int send_to(struct shuffle_pool *pool, struct shuffle_peer *peer,
 }
 
 /* The link of the latest frame, if it is still up and leads to this peer. */
-static struct shuffle_link *same_link(const struct shuffle_pool *pool, uint64_t peer)
+static struct shuffle_link *cached_link(const struct shuffle_pool *pool, uint64_t peer)
 {
     struct shuffle_link *link = shuffle_link_find(pool, pool->latest);
     bool is_same =
@@ -281,7 +281,7 @@ static struct shuffle_link *same_link(const struct shuffle_pool *pool, uint64_t 
 int shuffle_pool_send(struct shuffle_pool *pool, uint64_t now_ms, uint64_t id,
         const struct outbox_frame *frame, struct error *err)
 {
-    struct shuffle_link *link = same_link(pool, id);
+    struct shuffle_link *link = cached_link(pool, id);
     struct shuffle_peer *peer;
     int code;
 
@@ -305,7 +305,7 @@ int shuffle_pool_send(struct shuffle_pool *pool, uint64_t now_ms, uint64_t id,
 static inline bool append_vnode_data(
         struct shuffle_pool *pool, uint64_t peer, struct bytes head, struct bytes arrow)
 {
-    struct shuffle_link *link = same_link(pool, peer);
+    struct shuffle_link *link = cached_link(pool, peer);
 
     if (link == NULL || !outbox_append(&link->out, SHUFFLE_TAG_VNODE_DATA, head, arrow)) {
         return false;
@@ -410,7 +410,7 @@ bool shuffle_pool_is_encrypted(const struct shuffle_pool *pool, uint32_t number)
 }
 
 /* True if frames for the peer are encrypted: on its link, or on the next one. */
-static bool is_private(const struct shuffle_pool *pool, const struct shuffle_peer *peer)
+static bool will_encrypt(const struct shuffle_pool *pool, const struct shuffle_peer *peer)
 {
     return peer->state == SHUFFLE_PEER_LINKED ? shuffle_pool_is_encrypted(pool, peer->link)
                                               : shuffle_connect_key(pool, peer) != NULL;
@@ -433,7 +433,7 @@ int shuffle_pool_control(struct shuffle_pool *pool, uint64_t now_ms, uint64_t pe
         return error_set(
                 err, ERR_NOT_FOUND, "node %" PRIu64 " is unknown, or is not a Weft node", peer);
     }
-    if (kind == SHUFFLE_CONTROL_KEYS && !is_private(pool, weft_peer(pool, peer))) {
+    if (kind == SHUFFLE_CONTROL_KEYS && !will_encrypt(pool, weft_peer(pool, peer))) {
         return error_set(
                 err, ERR_DENIED, "the connection to node %" PRIu64 " is not encrypted", peer);
     }
@@ -483,7 +483,7 @@ void shuffle_pool_count_unused(struct shuffle_pool *pool, uint32_t number)
     }
 }
 
-static void close_up(struct shuffle_pool *pool, uint64_t now_ms, uint32_t number,
+static void close_if_up(struct shuffle_pool *pool, uint64_t now_ms, uint32_t number,
         const struct shuffle_ending *ending)
 {
     struct shuffle_link *link = shuffle_link_find(pool, number);
@@ -496,7 +496,7 @@ static void close_up(struct shuffle_pool *pool, uint64_t now_ms, uint32_t number
 
 void shuffle_pool_no_memory(struct shuffle_pool *pool, uint64_t now_ms, uint32_t number)
 {
-    close_up(pool, now_ms, number, &shuffle_link_no_memory);
+    close_if_up(pool, now_ms, number, &shuffle_link_no_memory);
 }
 
 void shuffle_pool_reject(struct shuffle_pool *pool, uint64_t now_ms, uint32_t number)
@@ -504,7 +504,7 @@ void shuffle_pool_reject(struct shuffle_pool *pool, uint64_t now_ms, uint32_t nu
     static const struct shuffle_ending ending = {SHUFFLE_REASON_PROTOCOL, SHUFFLE_DROP_PLACE,
             "protocol: a frame that its stream does not allow"};
 
-    close_up(pool, now_ms, number, &ending);
+    close_if_up(pool, now_ms, number, &ending);
 }
 
 void shuffle_pool_address_changed(struct shuffle_pool *pool, uint64_t now_ms)
@@ -528,7 +528,7 @@ void shuffle_pool_leave(struct shuffle_pool *pool, uint64_t now_ms)
     for (uint32_t slot = 0; slot < pool->options.links_max; slot++) {
         struct shuffle_link *link = pool->links[slot];
 
-        if (link != NULL && !shuffle_link_is_over(link)) {
+        if (link != NULL && !shuffle_link_is_closing(link)) {
             shuffle_link_close(pool, link, &ending);
         }
     }
@@ -602,7 +602,7 @@ static void check_link(const struct shuffle_pool *pool, const struct shuffle_lin
 
     assert(may_write || outbox_is_empty(&link->out));
     assert(link->outgoing || link->peer == 0 || peer != NULL);
-    assert(!link->announced || link->state == SHUFFLE_LINK_UP);
+    assert(!link->is_up_reported || link->state == SHUFFLE_LINK_UP);
 }
 
 static void check_peer(const struct shuffle_pool *pool, const struct shuffle_peer *peer)

@@ -173,7 +173,8 @@ static enum shuffle_secure_status read_second(struct shuffle_secure *s)
 
 /* Collects and processes the peer's handshake message. Both messages have a fixed size, so their
  * length fields are ignored. */
-static enum shuffle_secure_status shake_hands(struct shuffle_secure *s, struct block_pool *blocks)
+static enum shuffle_secure_status continue_handshake(
+        struct shuffle_secure *s, struct block_pool *blocks)
 {
     size_t wanted = s->is_initiator ? SECOND_BYTES : SHUFFLE_SECURE_FIRST_BYTES;
     size_t missing = wanted - s->greeting_bytes;
@@ -305,7 +306,7 @@ enum shuffle_secure_status shuffle_secure_next(
     size_t size = 0;
 
     if (!s->is_ready) {
-        return shake_hands(s, blocks);
+        return continue_handshake(s, blocks);
     }
     at = inbox_room(in, &room);
     if (at != NULL) {

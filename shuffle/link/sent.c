@@ -42,7 +42,7 @@ static uint64_t written_bytes(const struct shuffle_sent *sent)
 }
 
 /* Returns the offset that lies `bytes` before the end of the written data. */
-static uint64_t without(const struct shuffle_sent *sent, uint64_t bytes)
+static uint64_t offset_before_end(const struct shuffle_sent *sent, uint64_t bytes)
 {
     uint64_t written = written_bytes(sent);
 
@@ -51,7 +51,7 @@ static uint64_t without(const struct shuffle_sent *sent, uint64_t bytes)
 
 uint64_t shuffle_sent_unsent(const struct shuffle_sent *sent, uint64_t frames)
 {
-    uint64_t left_bytes = without(sent, sent->unsent_bytes);
+    uint64_t left_bytes = offset_before_end(sent, sent->unsent_bytes);
     size_t i = 0;
 
     if (left_bytes == 0) {
@@ -65,7 +65,7 @@ uint64_t shuffle_sent_unsent(const struct shuffle_sent *sent, uint64_t frames)
 
 uint64_t shuffle_sent_unacked(const struct shuffle_sent *sent, uint64_t frames)
 {
-    uint64_t acked_bytes = without(sent, sent->unacked_bytes);
+    uint64_t acked_bytes = offset_before_end(sent, sent->unacked_bytes);
     uint64_t acked_frames = 0;
 
     if (!sent->is_told) {

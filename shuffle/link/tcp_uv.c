@@ -30,12 +30,12 @@ struct shuffle_tcp_conn {
     uv_shutdown_t finishing;
     size_t writing_bytes; /* size of the write that waits for room; 0 = none */
     bool is_connected;
-    bool is_unread; /* paused by the pool */
+    bool is_read_stopped; /* paused by the pool */
     bool is_dirty; /* has output to write */
     size_t held_bytes; /* of output that is held back; 0 = none */
     uint64_t held_ms; /* when holding back began */
     uint32_t held_turn; /* the latest turn in which the held-back output grew */
-    bool is_resting; /* has used up its share of this turn, and is not read until the next */
+    bool is_throttled; /* has used up its share of this turn, and is not read until the next */
     uint32_t turn; /* the loop turn of `turn_bytes` */
     size_t turn_bytes;
     bool is_pending; /* in the list of the adaptor */
@@ -139,7 +139,7 @@ static void ask_for_more(struct shuffle_tcp *self)
 /* --- the end of a connection --- */
 
 /* Subtracts the bytes of a write that was not reported to the pool yet. */
-static uint64_t without(int bytes, size_t unreported_bytes)
+static uint64_t subtract_unreported(int bytes, size_t unreported_bytes)
 {
     size_t all = bytes < 0 ? 0 : (size_t)bytes;
 
@@ -157,8 +157,8 @@ static void report_unsent(const struct shuffle_tcp_conn *conn)
 
     if (uv_fileno((const uv_handle_t *)&conn->tcp, &fd) == 0 &&
             ioctl(fd, SIOCOUTQNSD, &unsent) == 0 && ioctl(fd, SIOCOUTQ, &unacked) == 0) {
-        shuffle_pool_unsent(conn->self->pool, conn->link, without(unsent, unreported),
-                without(unacked, unreported));
+        shuffle_pool_unsent(conn->self->pool, conn->link, subtract_unreported(unsent, unreported),
+                subtract_unreported(unacked, unreported));
     }
 }
 
@@ -203,7 +203,7 @@ static void add_pending(struct shuffle_tcp_conn *conn)
 
 /* Pauses reading until the next turn once this connection, or all connections together, have
  * reached their limit for one turn. */
-static void pause_if_enough(struct shuffle_tcp_conn *conn, size_t bytes)
+static void throttle_if_needed(struct shuffle_tcp_conn *conn, size_t bytes)
 {
     struct shuffle_tcp *self = conn->self;
 
@@ -216,7 +216,7 @@ static void pause_if_enough(struct shuffle_tcp_conn *conn, size_t bytes)
     if (conn->turn_bytes >= SHUFFLE_TCP_TURN_LINK_BYTES ||
             self->turn_bytes >= SHUFFLE_TCP_TURN_BYTES) {
         (void)uv_read_stop((uv_stream_t *)&conn->tcp);
-        conn->is_resting = true;
+        conn->is_throttled = true;
         add_pending(conn);
         ask_for_more(self);
     }
@@ -231,7 +231,7 @@ static void on_read(uv_stream_t *stream, ssize_t size, const uv_buf_t *buffer)
         return;
     }
     if (size > 0) {
-        pause_if_enough(conn, (size_t)size);
+        throttle_if_needed(conn, (size_t)size);
         shuffle_pool_received(
                 self->pool, now_ms(self), conn->link, bytes_of(buffer->base, (size_t)size));
     } else {
@@ -248,7 +248,7 @@ static void update_reading(struct shuffle_tcp_conn *conn)
     if (!conn->is_connected) {
         return;
     }
-    if (conn->is_unread || conn->is_resting) {
+    if (conn->is_read_stopped || conn->is_throttled) {
         (void)uv_read_stop(stream);
     } else {
         (void)uv_read_start(stream, on_alloc, on_read);
@@ -328,9 +328,9 @@ static void wait_for_room(struct shuffle_tcp_conn *conn)
 /* Returns true if a write error should be left for the reading side to report. A write fails as
  * soon as the peer has closed, but the peer's last frames, such as acknowledgements, may still
  * be unread. */
-static bool is_read_to_its_end(const struct shuffle_tcp_conn *conn, int why)
+static bool can_defer_write_error(const struct shuffle_tcp_conn *conn, int why)
 {
-    return !conn->is_unread && (why == UV_EPIPE || why == UV_ECONNRESET);
+    return !conn->is_read_stopped && (why == UV_EPIPE || why == UV_ECONNRESET);
 }
 
 /* Coalesces small writes, and returns true if the output is held back. Records for several sinks
@@ -374,7 +374,7 @@ static void write_some(struct shuffle_tcp_conn *conn)
     }
     written = uv_try_write((uv_stream_t *)&conn->tcp, buffers, count);
     if (written < 0 && written != UV_EAGAIN) {
-        if (!is_read_to_its_end(conn, written)) {
+        if (!can_defer_write_error(conn, written)) {
             report_end(conn, written);
         }
         return;
@@ -404,15 +404,15 @@ static void serve_pending(struct shuffle_tcp *self, bool is_new_turn)
         struct shuffle_tcp_conn *next = conn->next_pending;
 
         conn->is_pending = false;
-        if (conn->is_resting && is_new_turn) {
-            conn->is_resting = false;
+        if (conn->is_throttled && is_new_turn) {
+            conn->is_throttled = false;
             update_reading(conn);
         }
         if (conn->is_dirty) {
             conn->is_dirty = false;
             write_some(conn);
         }
-        if (conn->is_resting) {
+        if (conn->is_throttled) {
             add_pending(conn);
         }
         conn = next;
@@ -591,9 +591,9 @@ void shuffle_tcp_perform(struct shuffle_tcp *self, const struct shuffle_pool_act
         mark_dirty(conn);
         break;
     case SHUFFLE_POOL_READ:
-        conn->is_unread = !action->on;
+        conn->is_read_stopped = !action->on;
         update_reading(conn);
-        if (conn->is_unread && conn->is_connected) {
+        if (conn->is_read_stopped && conn->is_connected) {
             /* a write detects the peer's end while reading is paused */
             mark_dirty(conn);
         }

@@ -34,7 +34,7 @@ static const struct {
 static void state_timed_out(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     uint64_t timeout_ms =
-            shuffle_link_is_over(link) ? SHUFFLE_CLOSE_MS : pool->options.connect_timeout_ms;
+            shuffle_link_is_closing(link) ? SHUFFLE_CLOSE_MS : pool->options.connect_timeout_ms;
 
     if (link->state == SHUFFLE_LINK_CONNECTING) {
         /* The timeout has already delayed the next attempt, and the network may recover at any
@@ -101,19 +101,19 @@ static bool grows_too_slowly(const struct shuffle_pool *pool, struct shuffle_lin
 {
     size_t held = shuffle_input_held_bytes(link);
     size_t least = link->in.long_bytes / SHUFFLE_UNFINISHED_TURNS;
-    struct shuffle_link_look *look = &link->look;
+    struct shuffle_link_sample *sample = &link->sample;
 
-    if (look->frames_in == link->count.frames_in &&
-            pool->now_ms - look->at_ms < SHUFFLE_UNFINISHED_MAX_MS) {
+    if (sample->frames_in == link->count.frames_in &&
+            pool->now_ms - sample->at_ms < SHUFFLE_UNFINISHED_MAX_MS) {
         return false;
     }
     if (least < SHUFFLE_UNFINISHED_MIN_BYTES) {
         least = SHUFFLE_UNFINISHED_MIN_BYTES;
     }
-    if (look->frames_in == link->count.frames_in && held - look->held_bytes < least) {
+    if (sample->frames_in == link->count.frames_in && held - sample->held_bytes < least) {
         return true;
     }
-    *look = (struct shuffle_link_look){
+    *sample = (struct shuffle_link_sample){
             .at_ms = pool->now_ms, .frames_in = link->count.frames_in, .held_bytes = held};
     return false;
 }
@@ -121,7 +121,7 @@ static bool grows_too_slowly(const struct shuffle_pool *pool, struct shuffle_lin
 /* Ends a link whose incomplete frame makes too little progress. Returns true if it did. */
 static bool tick_unfinished(struct shuffle_pool *pool, struct shuffle_link *link)
 {
-    if (shuffle_input_held_bytes(link) == 0 || link->unread) {
+    if (shuffle_input_held_bytes(link) == 0 || link->is_read_stopped) {
         return false;
     }
     if (pool->now_ms - link->received_ms >= SHUFFLE_UNFINISHED_MAX_MS ||
@@ -131,17 +131,18 @@ static bool tick_unfinished(struct shuffle_pool *pool, struct shuffle_link *link
         return true;
     }
     shuffle_pool_arm(
-            pool, earlier(link->received_ms, link->look.at_ms) + SHUFFLE_UNFINISHED_MAX_MS);
+            pool, earlier(link->received_ms, link->sample.at_ms) + SHUFFLE_UNFINISHED_MAX_MS);
     return false;
 }
 
 /* Ends a link on which nothing follows Hello, and returns true if it did. A LaminarDB peer only
  * connects when it has a message, so the message should follow immediately. */
-static bool tick_named(struct shuffle_pool *pool, struct shuffle_link *link)
+static bool tick_after_hello(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     uint64_t timeout_ms = pool->options.peer_timeout_ms;
 
-    if (link->state != SHUFFLE_LINK_NAMED || link->unread || shuffle_input_held_bytes(link) > 0) {
+    if (link->state != SHUFFLE_LINK_NAMED || link->is_read_stopped ||
+            shuffle_input_held_bytes(link) > 0) {
         return false;
     }
     if (pool->now_ms - link->received_ms >= timeout_ms) {
@@ -174,14 +175,14 @@ static uint64_t silent_since_ms(const struct shuffle_link *link)
  * in either direction, since a source that has sent everything may wait for a slow
  * sink. The accepting node only checks that data arrives, unless it has paused
  * reading itself. */
-static void tick_silent(struct shuffle_pool *pool, struct shuffle_link *link)
+static void tick_keepalive(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     uint64_t timeout_ms = pool->options.peer_timeout_ms;
     uint64_t quiet_ms = earlier(link->received_ms, link->progress_ms);
     bool awaits = !link->outgoing || link->ping_ms != 0;
 
     if (link->state != SHUFFLE_LINK_UP || !is_in_use(link) ||
-            link->dialect != SHUFFLE_WEFT_DIALECT || (!link->outgoing && link->unread)) {
+            link->dialect != SHUFFLE_WEFT_DIALECT || (!link->outgoing && link->is_read_stopped)) {
         return;
     }
     if (awaits && pool->now_ms - silent_since_ms(link) >= timeout_ms) {
@@ -215,9 +216,9 @@ void shuffle_link_check_timeouts(struct shuffle_pool *pool, struct shuffle_link 
         return;
     }
     shuffle_pool_arm(pool, link->deadline_ms);
-    if (shuffle_link_is_over(link) || tick_superseded(pool, link) || tick_stalled(pool, link) ||
-            tick_unfinished(pool, link) || tick_named(pool, link)) {
+    if (shuffle_link_is_closing(link) || tick_superseded(pool, link) || tick_stalled(pool, link) ||
+            tick_unfinished(pool, link) || tick_after_hello(pool, link)) {
         return;
     }
-    tick_silent(pool, link);
+    tick_keepalive(pool, link);
 }

@@ -6,7 +6,7 @@
 
 enum {
     /* Prefetch distance. The records form a chain, because each header locates the next record. */
-    AHEAD_BYTES = 256,
+    PREFETCH_BYTES = 256,
 };
 
 bool shuffle_record_is_format(uint8_t format)
@@ -116,7 +116,7 @@ __attribute__((always_inline)) static inline uint32_t skip(
             (is_keyed ? shuffle_records_next_keyed(&next, &record)
                       : shuffle_records_next(&next, &record)) &&
             (size_t)(next.at - r->at) <= bytes_max) {
-        __builtin_prefetch(next.at + AHEAD_BYTES);
+        __builtin_prefetch(next.at + PREFETCH_BYTES);
         at = next.at;
         count++;
     }

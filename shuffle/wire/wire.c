@@ -219,8 +219,8 @@ enum field {
     U32,
     U64,
     CODE, /* a U8 within bounds */
-    FLAG, /* a U8 that is omitted if it and the following field are both 0 */
-    LATER, /* a U32 that is omitted if it is 0 */
+    OPTIONAL_U8, /* a U8 that is omitted if it and the following field are both 0 */
+    OPTIONAL_U32, /* a U32 that is omitted if it is 0 */
     STRING, /* a length in one byte, and that many bytes */
     BYTES, /* the rest of the payload */
     TEXT, /* the rest of the payload, in UTF-8 */
@@ -270,7 +270,7 @@ static const struct item layouts[][10] = {
         [SHUFFLE_TAG_DATA] = {AT(U32, data, stream), AT(U64, data, first),
                 AT(BYTES, data, records)},
         [SHUFFLE_TAG_GRANT] = {AT(U32, grant, stream), AT(U64, grant, taken), AT(U64, grant, limit),
-                AT(FLAG, grant, is_paused), AT(LATER, grant, record_max), REST},
+                AT(OPTIONAL_U8, grant, is_paused), AT(OPTIONAL_U32, grant, record_max), REST},
         [SHUFFLE_TAG_NEED] = {AT(U32, need, stream), AT(U64, need, limit), REST},
         [SHUFFLE_TAG_MARK] = {AT(U32, mark, stream), AT(U64, mark, next), AT(U64, mark, checkpoint),
                 AT(U64, mark, epoch), AT(U64, mark, flags), AT(BYTES, mark, header)},
@@ -294,10 +294,11 @@ static const struct item layouts[][10] = {
         [SHUFFLE_TAG_POSITION] = {AT(U64, position, records), AT(BYTES, position, position)},
 };
 
-/* Returns true if the item is an LATER that must be written because it is not 0. */
-static bool has_later(const struct item *item, const void *frame)
+/* Returns true if the item is an OPTIONAL_U32 that must be written because it is not 0. */
+static bool has_optional_u32(const struct item *item, const void *frame)
 {
-    return item->field == LATER && *(const uint32_t *)((const uint8_t *)frame + item->at) != 0;
+    return item->field == OPTIONAL_U32 &&
+           *(const uint32_t *)((const uint8_t *)frame + item->at) != 0;
 }
 
 void shuffle_wire_encode(struct writer *w, uint8_t tag, const void *frame)
@@ -314,13 +315,13 @@ void shuffle_wire_encode(struct writer *w, uint8_t tag, const void *frame)
         case CODE:
             writer_u8(w, *(const uint8_t *)value);
             break;
-        case FLAG:
-            if (*(const uint8_t *)value != 0 || has_later(i + 1, frame)) {
+        case OPTIONAL_U8:
+            if (*(const uint8_t *)value != 0 || has_optional_u32(i + 1, frame)) {
                 writer_u8(w, *(const uint8_t *)value);
             }
             break;
-        case LATER:
-            if (has_later(i, frame)) {
+        case OPTIONAL_U32:
+            if (has_optional_u32(i, frame)) {
                 writer_u32le(w, *(const uint32_t *)value);
             }
             break;
@@ -361,10 +362,10 @@ static bool get_item(struct reader *r, const struct item *item, void *value)
     case U8:
         *code = reader_u8(r);
         break;
-    case FLAG:
+    case OPTIONAL_U8:
         *code = r->rest.size == 0 ? 0 : reader_u8(r);
         break;
-    case LATER:
+    case OPTIONAL_U32:
         *(uint32_t *)value = r->rest.size < sizeof(uint32_t) ? 0 : reader_u32le(r);
         break;
     case U16:
