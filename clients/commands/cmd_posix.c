@@ -19,7 +19,7 @@
 
 enum {
     SENTENCE_BYTES = 8 << 10, /* room for the longest path, and more */
-    USUAL_WIDTH = 80, /* default terminal width, in characters */
+    DEFAULT_WIDTH = 80, /* default terminal width, in characters */
 };
 
 /* This relies on open returning the lowest free descriptor. */
@@ -233,7 +233,7 @@ size_t cmd_terminal_width(FILE *out)
     if (width == 0 && columns != NULL) {
         width = strtol(columns, NULL, 10);
     }
-    return width > 0 ? (size_t)width : USUAL_WIDTH;
+    return width > 0 ? (size_t)width : DEFAULT_WIDTH;
 }
 
 struct columns_style cmd_style(FILE *out)

@@ -32,7 +32,7 @@ static bool is_shown(const struct progress *p)
 }
 
 /* Truncates the text before the last column, because a line that wraps could not be erased. */
-static void fit(char *text, size_t width)
+static void truncate_to_width(char *text, size_t width)
 {
     for (size_t used = 0; *text != '\0'; text++) {
         bool is_start = ((unsigned char)*text & 0xC0) != 0x80;
@@ -49,7 +49,7 @@ void progress_show(struct progress *p, struct bytes sentence)
     char text[PROGRESS_LINE_BYTES];
 
     (void)format_printable(sentence, text, sizeof(text));
-    fit(text, cmd_terminal_width(stderr));
+    truncate_to_width(text, cmd_terminal_width(stderr));
     if (!is_shown(p) || strcmp(text, p->line) == 0) {
         return;
     }

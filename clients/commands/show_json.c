@@ -124,7 +124,7 @@ static void put(FILE *out, struct json_object *object, const char *template)
 }
 
 /* Prints "node 3" or "nodes 3, 4" between two texts, or nothing if the array is empty. */
-static void put_nodes(FILE *out, const char *before, struct json_object *ids, const char *behind)
+static void put_nodes(FILE *out, const char *before, struct json_object *ids, const char *after)
 {
     size_t count = json_count(ids);
 
@@ -133,7 +133,7 @@ static void put_nodes(FILE *out, const char *before, struct json_object *ids, co
         (void)fputs(i > 0 ? "" : count == 1 ? "node " : "nodes ", out);
         columns_put_text(json_string(json_item(ids, i)), out);
     }
-    (void)fputs(count > 0 ? behind : "", out);
+    (void)fputs(count > 0 ? after : "", out);
 }
 
 /* --- tables --- */

@@ -194,7 +194,7 @@ static struct bytes take_name(struct bytes *names)
 }
 
 /* Strips the spaces and quotes around a name. */
-static struct bytes bare(struct bytes name)
+static struct bytes strip_name(struct bytes name)
 {
     while (name.size > 0 && strchr(" \t\"", name.data[0]) != NULL) {
         name = bytes_skip(name, 1);
@@ -207,11 +207,11 @@ static struct bytes bare(struct bytes name)
 
 static bool is_alike(struct bytes a, struct bytes b)
 {
-    return edit_is_same(bare(a), bare(b));
+    return edit_is_same(strip_name(a), strip_name(b));
 }
 
 /* Returns how many columns have this name, and sets `number` to the first such column. */
-static uint64_t count(const struct csv_header *h, struct bytes name,
+static uint64_t count_columns(const struct csv_header *h, struct bytes name,
         bool (*is_same)(struct bytes a, struct bytes b), uint64_t *number)
 {
     struct bytes names = bytes_of(h->names, h->size);
@@ -226,7 +226,7 @@ static uint64_t count(const struct csv_header *h, struct bytes name,
 }
 
 /* Formats as many column names as fit, as in "id", "city". */
-static const char *list(const struct csv_header *h, char text[static LIST_BYTES])
+static const char *format_columns(const struct csv_header *h, char text[static LIST_BYTES])
 {
     struct bytes names = bytes_of(h->names, h->size);
     size_t used = 0;
@@ -248,18 +248,20 @@ static const char *list(const struct csv_header *h, char text[static LIST_BYTES]
 int csv_header_find(
         const struct csv_header *h, struct bytes name, uint64_t *number, struct error *err)
 {
-    uint64_t found = count(h, name, bytes_equal, number);
-    bool is_alone = h->size == strlen((const char *)h->names) + 1;
+    uint64_t found = count_columns(h, name, bytes_equal, number);
+    bool is_single_column = h->size == strlen((const char *)h->names) + 1;
     char names[LIST_BYTES];
 
     if (found == 0) {
-        found = count(h, name, is_alike, number);
+        found = count_columns(h, name, is_alike, number);
     }
     if (found == 1) {
         return 0;
     }
     return error_set(err, ERR_INVALID, "has %s \"%.*s\"; its columns are %s%s",
             found == 0 ? "no column" : "more than one column",
-            (int)(name.size < 64 ? name.size : 64), (const char *)name.data, list(h, names),
-            is_alone ? "; if they are separated by another character, set --delimiter" : "");
+            (int)(name.size < 64 ? name.size : 64), (const char *)name.data,
+            format_columns(h, names),
+            is_single_column ? "; if they are separated by another character, set --delimiter"
+                             : "");
 }

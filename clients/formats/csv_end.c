@@ -19,7 +19,7 @@ static enum csv_state leave_quotes(struct csv_end *e, uint8_t c)
     if (is_blank(e, c) || c == '\r') {
         return CSV_CLOSED;
     }
-    e->has_behind = true;
+    e->has_trailing_text = true;
     e->is_misquoted |= e->feeds > e->opened;
     return CSV_PLAIN;
 }
@@ -45,7 +45,7 @@ static enum csv_state next_state(struct csv_end *e, uint8_t c)
     if (e->state == CSV_QUOTE || e->state == CSV_CLOSED) {
         return leave_quotes(e, c);
     }
-    e->has_stray |= c == '"';
+    e->has_stray_quote |= c == '"';
     return e->state == CSV_FIELD && is_blank(e, c) ? CSV_FIELD : CSV_PLAIN;
 }
 
@@ -89,7 +89,7 @@ static inline uint64_t sum(block counts)
 }
 
 /* Returns a mask of the bits below the lowest set bit, or all bits if none is set. */
-static inline uint32_t below(uint32_t bits)
+static inline uint32_t mask_below_lowest(uint32_t bits)
 {
     return (bits & (0 - bits)) - 1;
 }
@@ -121,7 +121,7 @@ static uint32_t find_inside(struct carry *carry, block b, uint32_t quotes, uint3
     uint32_t inside = quotes ^ carry->inside;
     uint32_t closing;
     uint32_t borders;
-    uint32_t behind;
+    uint32_t after_closing;
     uint32_t returns;
 
     for (unsigned i = 1; i < BLOCK_BYTES; i *= 2) {
@@ -130,10 +130,10 @@ static uint32_t find_inside(struct carry *carry, block b, uint32_t quotes, uint3
     inside &= 0xFFFF;
     closing = quotes & ~inside;
     borders = quotes | (delimiters & ~inside);
-    behind = closing << 1 | carry->closed;
-    returns = behind & bits_of_byte(b, '\r');
+    after_closing = closing << 1 | carry->closed;
+    returns = after_closing & bits_of_byte(b, '\r');
     *odd = (quotes & inside & ~(borders << 1 | carry->opens)) |
-           (behind & ~(borders | feeds | returns) & 0xFFFF) |
+           (after_closing & ~(borders | feeds | returns) & 0xFFFF) |
            ((returns << 1 | carry->returned) & ~feeds & 0xFFFF);
     carry->returned = returns >> 15;
     carry->inside = inside >> 15;
@@ -154,7 +154,7 @@ static bool find_quoted_end(struct csv_end *e, struct bytes text, size_t at, siz
         uint32_t delimiters = bits_of_byte(b, e->format.delimiter);
         uint32_t odd;
         uint32_t inside = find_inside(&carry, b, bits_of_byte(b, '"'), delimiters, feeds, &odd);
-        uint32_t before = below(feeds & ~inside);
+        uint32_t before = mask_below_lowest(feeds & ~inside);
 
         if ((odd & before) != 0) {
             return false;
@@ -190,7 +190,7 @@ static bool find_fast(struct csv_end *e, struct bytes text, size_t *size)
         if (text.data[*size] == '"') {
             return find_quoted_end(e, text, at, size);
         }
-        e->delimiters += count_bits(block_bits(found) & below(ends));
+        e->delimiters += count_bits(block_bits(found) & mask_below_lowest(ends));
         return true;
     }
     return false;
@@ -210,7 +210,7 @@ bool csv_end_find(struct csv_end *e, struct bytes text, size_t *size)
 {
     bool has_end = false;
 
-    if (e->at == 0 && !e->is_cut) {
+    if (e->at == 0 && !e->is_start_dropped) {
         if (e->format.escape == 0 && find_fast(e, text, size)) {
             return true;
         }
@@ -231,21 +231,21 @@ bool csv_end_find(struct csv_end *e, struct bytes text, size_t *size)
 
 bool csv_end_is_odd(const struct csv_end *e)
 {
-    return e->has_behind || (e->has_quoted && e->has_stray);
+    return e->has_trailing_text || (e->has_quoted && e->has_stray_quote);
 }
 
 void csv_end_drop(struct csv_end *e)
 {
-    if (e->at == 0 && !e->is_cut) {
+    if (e->at == 0 && !e->is_start_dropped) {
         e->state = CSV_PLAIN; /* The dropped text was the beginning of a byte-order mark. */
     }
-    e->is_cut = true;
+    e->is_start_dropped = true;
     e->at = 0;
 }
 
 void csv_end_next(struct csv_end *e)
 {
-    if (e->at > 0 || e->is_cut) { /* The fast path leaves no state to reset. */
+    if (e->at > 0 || e->is_start_dropped) { /* The fast path leaves no state to reset. */
         *e = (struct csv_end){.format = e->format};
     }
 }

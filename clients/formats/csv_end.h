@@ -25,10 +25,10 @@ struct csv_end {
     struct csv_format format;
     enum csv_state state;
     bool is_escaped; /* the next byte is text */
-    bool is_cut; /* the beginning of the record has been dropped from the text */
+    bool is_start_dropped; /* the beginning of the record has been dropped from the text */
     bool has_quoted; /* the record contains a quoted field */
-    bool has_stray; /* an unquoted field contains a quote, as in 5" */
-    bool has_behind; /* text follows the closing quote of a field */
+    bool has_stray_quote; /* an unquoted field contains a quote, as in 5" */
+    bool has_trailing_text; /* text follows the closing quote of a field */
     bool is_misquoted; /* text follows the closing quote of a field that contains line feeds */
     size_t at; /* bytes of `text` that have been parsed */
     uint64_t feeds; /* line feeds in quoted fields of this record */

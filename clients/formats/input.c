@@ -105,7 +105,7 @@ uint64_t input_quote_line(const struct input *in)
     return input_line(in) + in->csv.opened;
 }
 
-static enum input_status give(
+static enum input_status emit_record(
         struct input *in, struct input_record *record, size_t head, size_t size, size_t tail)
 {
     record->body = (struct bytes){in->data + in->start + head, size};
@@ -132,7 +132,7 @@ static bool find_end(struct input *in, size_t *size)
 
 /* Handles the uncommon cases: a record that is incomplete, too long, or being skipped. A skipped
  * record is discarded as it arrives. */
-static enum input_status check(struct input *in, bool has_end, size_t *size)
+static enum input_status check_unfinished(struct input *in, bool has_end, size_t *size)
 {
     if (*size > in->line_max && !in->is_skipping) {
         return INPUT_TOO_LONG;
@@ -158,7 +158,7 @@ static enum input_status next_text(struct input *in, struct input_record *record
     bool has_end = find_end(in, &size);
 
     if (!has_end || size > in->line_max) {
-        enum input_status status = check(in, has_end, &size);
+        enum input_status status = check_unfinished(in, has_end, &size);
 
         if (status != INPUT_RECORD) {
             return status;
@@ -175,7 +175,7 @@ static enum input_status next_text(struct input *in, struct input_record *record
         csv_end_next(&in->csv);
     }
     in->csv.at = 0;
-    return give(in, record, 0, size, has_end);
+    return emit_record(in, record, 0, size, has_end);
 }
 
 static enum input_status next_raw(struct input *in, struct input_record *record)
@@ -191,7 +191,7 @@ static enum input_status next_raw(struct input *in, struct input_record *record)
         return in->ended && in->start < in->end ? INPUT_CUT : INPUT_MORE;
     }
     record->vnode = vnode;
-    return give(in, record, INPUT_RAW_HEAD_BYTES, size, 0);
+    return emit_record(in, record, INPUT_RAW_HEAD_BYTES, size, 0);
 }
 
 void input_skip(struct input *in)

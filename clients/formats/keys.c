@@ -103,7 +103,7 @@ static int find_columns(struct keys *k, struct error *err)
     return rc;
 }
 
-static int take_first(struct keys *k, struct error *err)
+static int take_first_header(struct keys *k, struct error *err)
 {
     k->columns = k->header.count;
     if (k->options.name != NULL) {
@@ -129,7 +129,7 @@ int keys_take_header(struct keys *k, struct bytes record, bool *is_first, struct
     *is_first = k->header.names == NULL;
     if (*is_first) {
         k->header = header;
-        return take_first(k, err);
+        return take_first_header(k, err);
     }
     is_same = csv_header_equals(&header, &k->header);
     csv_header_close(&header);

@@ -4,7 +4,7 @@
 
 enum {
     /* How much of a zip file is searched for the names that identify a spreadsheet. */
-    PARTS_BYTES = 1024,
+    SPREADSHEET_SEARCH_BYTES = 1024,
     TAR_MAGIC_OFFSET = 257,
 };
 
@@ -34,9 +34,9 @@ static const struct magic magics[] = {
         ROW("\xD0\xCF\x11\xE0\xA1\xB1\x1A\xE1", SPREADSHEET, NULL, NULL),
 };
 
-/* A spreadsheet is a zip file with one of the strings in `parts` near its beginning. */
+/* A spreadsheet is a zip file with one of the strings in `spreadsheet_markers` near its beginning. */
 static const struct magic spreadsheet = ROW("", SPREADSHEET, NULL, NULL);
-static const char *const parts[] = {
+static const char *const spreadsheet_markers[] = {
         "[Content_Types].xml", "_rels/", "docProps/", "xl/", "opendocument"};
 
 static enum magic_status compare(struct bytes begin, const struct magic *magic)
@@ -65,13 +65,14 @@ static bool is_spreadsheet(struct bytes begin)
 {
     size_t i = 0;
 
-    if (begin.size > PARTS_BYTES) {
-        begin.size = PARTS_BYTES;
+    if (begin.size > SPREADSHEET_SEARCH_BYTES) {
+        begin.size = SPREADSHEET_SEARCH_BYTES;
     }
-    while (i < sizeof(parts) / sizeof(parts[0]) && !contains(begin, bytes_text(parts[i]))) {
+    while (i < sizeof(spreadsheet_markers) / sizeof(spreadsheet_markers[0]) &&
+            !contains(begin, bytes_text(spreadsheet_markers[i]))) {
         i++;
     }
-    return begin.data[0] == 'P' && i < sizeof(parts) / sizeof(parts[0]);
+    return begin.data[0] == 'P' && i < sizeof(spreadsheet_markers) / sizeof(spreadsheet_markers[0]);
 }
 
 static const struct magic tar = ROW("",
@@ -96,17 +97,17 @@ static bool is_tar(struct bytes begin)
     "json.loads(sys.stdin.buffer.read())]'"
 
 /* UTF-16 without a byte-order mark is recognized by the NUL before or after each ASCII letter. */
-static const struct magic wide[] = {
+static const struct magic utf16_unmarked[] = {
         ROW("", "is UTF-16", "iconv -f UTF-16BE -t UTF-8", "iconv -f UTF-16BE -t UTF-8"),
         ROW("", "is UTF-16", "iconv -f UTF-16LE -t UTF-8", "iconv -f UTF-16LE -t UTF-8"),
 };
 
-static const struct magic *find_wide(struct bytes begin)
+static const struct magic *find_unmarked_utf16(struct bytes begin)
 {
     for (size_t nul = 0; nul < 2 && begin.size >= 4; nul++) {
         if (begin.data[nul] == 0 && begin.data[nul + 2] == 0 && begin.data[1 - nul] != 0 &&
                 begin.data[3 - nul] != 0) {
-            return &wide[nul];
+            return &utf16_unmarked[nul];
         }
     }
     return NULL;
@@ -147,8 +148,8 @@ enum magic_status magic_find(
     } else if (status == MAGIC_NONE && is_tar(begin)) {
         *found = &tar;
         status = MAGIC_FOUND;
-    } else if (status == MAGIC_NONE && find_wide(begin) != NULL) {
-        *found = find_wide(begin);
+    } else if (status == MAGIC_NONE && find_unmarked_utf16(begin) != NULL) {
+        *found = find_unmarked_utf16(begin);
         status = MAGIC_FOUND;
     } else if (status == MAGIC_NONE && is_json && is_array(begin)) {
         *found = &array;

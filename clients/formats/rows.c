@@ -242,7 +242,7 @@ static int refuse_header(
 }
 
 /* Rejects a first line such as `sep=;`, which tells Excel the delimiter and is not a record. */
-static int check_first(const struct rows *r, struct bytes record, struct error *err)
+static int reject_excel_sep_line(const struct rows *r, struct bytes record, struct error *err)
 {
     struct bytes line = bytes_line(record);
     char flags[64];
@@ -266,7 +266,7 @@ static int take_header(struct rows *r, const struct row *row, bool *is_first, st
     return 0;
 }
 
-static void doubt(const struct rows *r, struct rows_doubt *d)
+static void note_doubt(const struct rows *r, struct rows_doubt *d)
 {
     if (d->count++ == 0) {
         d->line = input_last_line(&r->input);
@@ -299,23 +299,23 @@ static bool begins_accent(uint8_t c)
 
 /* Returns true if the byte at `i` fits ordinary UTF-8: it is a continuation byte exactly if the
  * preceding bytes require one, and it does not begin a combining accent. */
-static bool is_usual_at(const uint8_t *text, size_t i)
+static bool is_plain_utf8_at(const uint8_t *text, size_t i)
 {
-    bool is_demanded = (i > 0 && text[i - 1] >= 0xC0) || (i > 1 && text[i - 2] >= 0xE0) ||
-                       (i > 2 && text[i - 3] >= 0xF0);
+    bool expects_continuation = (i > 0 && text[i - 1] >= 0xC0) || (i > 1 && text[i - 2] >= 0xE0) ||
+                                (i > 2 && text[i - 3] >= 0xF0);
 
-    return ((text[i] & 0xC0) == 0x80) == is_demanded && !begins_accent(text[i]);
+    return ((text[i] & 0xC0) == 0x80) == expects_continuation && !begins_accent(text[i]);
 }
 
 /* Applies is_plain_utf8_at to the bytes from `at` to `end`, a block at a time. Text in other
  * encodings fails this test. */
-static bool is_usual(const uint8_t *text, size_t at, size_t end)
+static bool is_plain_utf8(const uint8_t *text, size_t at, size_t end)
 {
     bool is_right = true;
     block wrong = {0};
 
     for (; at < end && at < 3; at++) {
-        is_right &= is_usual_at(text, at);
+        is_right &= is_plain_utf8_at(text, at);
     }
     for (; end - at >= BLOCK_BYTES; at += BLOCK_BYTES) {
         const uint8_t *now = text + at;
@@ -327,7 +327,7 @@ static bool is_usual(const uint8_t *text, size_t at, size_t end)
                                                         (block)(block_load(now - 3) >= 0xF0)));
     }
     for (; at < end; at++) {
-        is_right &= is_usual_at(text, at);
+        is_right &= is_plain_utf8_at(text, at);
     }
     return is_right && block_bits(wrong) == 0;
 }
@@ -342,8 +342,8 @@ void rows_filled(struct rows *r, size_t size)
     struct input *in = &r->input;
     struct bytes text = bytes_of(in->data + in->end, size);
 
-    r->has_other = (r->has_other && in->start < in->end) ||
-                   (!is_ascii(text) && !is_usual(in->data, in->end, in->end + size));
+    r->checks_encoding = (r->checks_encoding && in->start < in->end) ||
+                         (!is_ascii(text) && !is_plain_utf8(in->data, in->end, in->end + size));
     r->checks_quotes = r->keys.options.kind == KEYS_FIELD && r->quoted.count == 0 &&
                        ((r->checks_quotes && has_quote(input_unread(in))) || has_quote(text));
     input_filled(in, size);
@@ -353,7 +353,7 @@ void rows_end(struct rows *r)
 {
     struct bytes left = input_unread(&r->input);
 
-    r->has_other |= left.size > 0 && left.data[left.size - 1] >= 0x80;
+    r->checks_encoding |= left.size > 0 && left.data[left.size - 1] >= 0x80;
     input_end(&r->input);
 }
 
@@ -372,13 +372,13 @@ void rows_note_foreign(struct rows *r, struct bytes key)
 
     if (!r->options->is_raw && !r->options->ends_with_nul && (!is_utf8 || has_accent(key))) {
         r->is_decomposed = is_utf8;
-        doubt(r, &r->foreign);
+        note_doubt(r, &r->foreign);
     }
 }
 
 /* Without a header, detects a file whose columns are in another order: its first line has the
  * same fields as that of the first file, but is not equal to it. */
-static void compare_first(struct rows *r, struct bytes record)
+static void check_column_order(struct rows *r, struct bytes record)
 {
     struct csv_fields fields = csv_fields_of(record, r->keys.options.format);
     uint64_t line = hash_xxh3(bytes_line(record));
@@ -388,11 +388,11 @@ static void compare_first(struct rows *r, struct bytes record)
     while (csv_next_field(&fields, &field)) {
         sum += hash_xxh3(field);
     }
-    if (r->first_line == 0) {
-        r->first_line = line;
-        r->first_fields = sum;
-    } else if (sum == r->first_fields && line != r->first_line) {
-        doubt(r, &r->mixed);
+    if (r->first_line_hash == 0) {
+        r->first_line_hash = line;
+        r->first_fields_hash = sum;
+    } else if (sum == r->first_fields_hash && line != r->first_line_hash) {
+        note_doubt(r, &r->mixed);
     }
 }
 
@@ -408,14 +408,14 @@ __attribute__((noinline)) static void check_quotes(struct rows *r, const struct 
         (void)input_field(line, r->keys.last, delimiter, &last);
     }
     if (quotes_hide_delimiter(line, (size_t)(last.data - line.data) + last.size, delimiter)) {
-        doubt(r, &r->quoted);
+        note_doubt(r, &r->quoted);
         r->checks_quotes = false;
     }
 }
 
 enum {
     /* A header that repeats the first file's header, and is not sent. */
-    LATER_HEADER = ROWS_HEADER + 1,
+    REPEATED_HEADER = ROWS_HEADER + 1,
 };
 
 /* The first record of a file may be a header. Not inline, so that the hot path stays
@@ -428,20 +428,20 @@ __attribute__((noinline)) static int take_first(
     if (r->input.kind != INPUT_CSV) {
         return ROWS_RECORD;
     }
-    if (check_first(r, row->record.body, err) != 0) {
+    if (reject_excel_sep_line(r, row->record.body, err) != 0) {
         return ERR_INVALID;
     }
     if (!keys_has_header(&r->keys)) {
-        compare_first(r, row->record.body);
+        check_column_order(r, row->record.body);
         return ROWS_RECORD;
     }
     if (take_header(r, row, &is_first, err) != 0) {
         return ERR_INVALID;
     }
-    return is_first ? ROWS_HEADER : LATER_HEADER;
+    return is_first ? ROWS_HEADER : REPEATED_HEADER;
 }
 
-static bool has_titles(struct rows *r)
+static bool skip_leading_lines(struct rows *r)
 {
     while (r->titles > 0 && input_drop_line(&r->input)) {
         r->titles--;
@@ -454,7 +454,7 @@ int rows_next(struct rows *r, struct row *row, struct error *err)
     enum input_status status;
     enum keys_status found;
 
-    if (r->titles > 0 && has_titles(r)) {
+    if (r->titles > 0 && skip_leading_lines(r)) {
         return ROWS_MORE;
     }
     status = next_record(r, &row->record);
@@ -465,7 +465,7 @@ int rows_next(struct rows *r, struct row *row, struct error *err)
         int rc = take_first(r, row, err);
 
         if (rc != ROWS_RECORD) {
-            return rc == LATER_HEADER ? rows_next(r, row, err) : rc;
+            return rc == REPEATED_HEADER ? rows_next(r, row, err) : rc;
         }
     }
     if (keys_are_whole(&r->keys.options)) {
@@ -478,12 +478,12 @@ int rows_next(struct rows *r, struct row *row, struct error *err)
     }
     rows_check_key(r, row->key);
     if (found == KEYS_MISSING) {
-        doubt(r, &r->keyless);
+        note_doubt(r, &r->keyless);
     } else if (r->checks_quotes) {
         check_quotes(r, row);
     }
     if (found == KEYS_UNEVEN || (r->input.kind == INPUT_CSV && row->record.is_odd)) {
-        doubt(r, &r->odd);
+        note_doubt(r, &r->odd);
     }
     return ROWS_RECORD;
 }

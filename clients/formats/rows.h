@@ -45,13 +45,13 @@ struct rows {
     uint64_t skipped; /* lines that were too long */
     /* The text in `input` may be invalid UTF-8 or contain combining accents, so its keys need
      * checking. */
-    bool has_other;
+    bool checks_encoding;
     /* True if the key in `foreign` has combining accents, and false if it is not UTF-8. */
     bool is_decomposed;
     struct rows_doubt foreign; /* the first row whose key has an unusual encoding */
-    uint64_t first_line; /* Without a header: the hash of the first line of the first file. */
+    uint64_t first_line_hash; /* Without a header: the hash of the first line of the first file. */
     /* The sum of the hashes of that line's fields, which does not depend on their order. */
-    uint64_t first_fields;
+    uint64_t first_fields_hash;
     /* Files that begin with the same fields as the first file, but in another order. */
     struct rows_doubt mixed;
     struct rows_doubt odd; /* rows with missing fields or misplaced quotes */
@@ -90,7 +90,7 @@ void rows_end(struct rows *r);
 void rows_note_foreign(struct rows *r, struct bytes key);
 static inline void rows_check_key(struct rows *r, struct bytes key)
 {
-    if (r->has_other && r->foreign.count == 0) {
+    if (r->checks_encoding && r->foreign.count == 0) {
         rows_note_foreign(r, key);
     }
 }

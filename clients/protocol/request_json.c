@@ -7,7 +7,7 @@
 #include "base/text/read_json.h"
 
 /* The part of the input that an error message quotes. */
-static struct bytes repeated(struct bytes text)
+static struct bytes excerpt(struct bytes text)
 {
     return bytes_whole(bytes_of(text.data, text.size < 64 ? text.size : 64));
 }
@@ -23,7 +23,7 @@ static int find_command(struct bytes name, enum request_command *command, struct
         }
         (*command)++;
     }
-    name = repeated(name);
+    name = excerpt(name);
     return error_set(err, ERR_INVALID, "there is no command \"%.*s\"", (int)name.size,
             (const char *)name.data);
 }
@@ -35,7 +35,7 @@ static int read_digits(
     struct bytes digits = json_text(object, name);
 
     if (digits.size > 0 && !bytes_to_u64(digits, number)) {
-        digits = repeated(digits);
+        digits = excerpt(digits);
         return error_set(err, ERR_INVALID, "the %s \"%.*s\" is not a number from 0 to 2^64-1", name,
                 (int)digits.size, (const char *)digits.data);
     }
@@ -132,7 +132,7 @@ static int parse_keys_request(struct request *r, struct bytes object, struct err
     return find_command(bytes_of(command.data + 1, command.size - 2), &r->command, err);
 }
 
-static bool is_about_keys(struct bytes json, struct bytes *object)
+static bool is_cluster_keys_request(struct bytes json, struct bytes *object)
 {
     return json_walk_document(json, object) &&
            bytes_starts_with(find_field(*object, "\"cmd\""), bytes_text("\"keys"));
@@ -143,7 +143,7 @@ int request_parse(struct request *r, struct bytes json, struct error *err)
     struct bytes object;
     int code;
 
-    if (is_about_keys(json, &object)) {
+    if (is_cluster_keys_request(json, &object)) {
         code = parse_keys_request(r, object, err);
     } else {
         *r = (struct request){.document = json_parse(json)};

@@ -160,7 +160,7 @@ void socket_path_await(const char *first, const char *path)
 /* --- permissions --- */
 
 /* True if the path is directly inside this directory. */
-static bool lies_in(const char *path, const char *directory)
+static bool is_directly_in(const char *path, const char *directory)
 {
     size_t size = strlen(directory);
 
@@ -174,7 +174,7 @@ int socket_path_check(const char *path, struct error *err)
     struct stat st;
 
     tmp_directory(directory);
-    if (!lies_in(path, directory) || lstat(directory, &st) != 0) {
+    if (!is_directly_in(path, directory) || lstat(directory, &st) != 0) {
         return 0;
     }
     if (!S_ISDIR(st.st_mode) || st.st_uid != geteuid() ||
@@ -245,7 +245,7 @@ bool socket_path_is_open(const char *path, gid_t group)
 
 /* Lets the group search the directory. That is enough to connect, and does not allow the group
  * to create a socket there. */
-static int let_through(const char *directory, gid_t group, struct error *err)
+static int allow_group_search(const char *directory, gid_t group, struct error *err)
 {
     struct stat st;
     int code;
@@ -269,11 +269,11 @@ int socket_path_prepare(const char *path, gid_t group, struct error *err)
     int code;
 
     tmp_directory(directory);
-    if (lies_in(path, root_directory)) {
+    if (is_directly_in(path, root_directory)) {
         (void)snprintf(directory, sizeof(directory), "%s", root_directory);
         mode = 0755;
     }
-    if (!lies_in(path, directory)) {
+    if (!is_directly_in(path, directory)) {
         return 0;
     }
     if (mkdir(directory, mode) != 0 && errno != EEXIST) {
@@ -283,5 +283,5 @@ int socket_path_prepare(const char *path, gid_t group, struct error *err)
                 directory, strerror(errno));
     }
     code = socket_path_check(path, err);
-    return code == 0 ? let_through(directory, group, err) : code;
+    return code == 0 ? allow_group_search(directory, group, err) : code;
 }

@@ -43,7 +43,7 @@ struct run {
     size_t capacity;
     uint64_t written_bytes; /* input written to the program so far */
     size_t pending_bytes; /* output not yet written back (base/files/writeback_posix.h) */
-    bool is_over; /* the last record has been buffered */
+    bool is_input_buffered; /* the last record has been buffered */
 };
 
 static struct run run_of(const struct filter *filter)
@@ -168,7 +168,7 @@ static int fill(struct run *r, struct error *err)
         add_record(r, &record);
         r->outcome.records++;
     }
-    r->is_over = rc != WEFT_OK;
+    r->is_input_buffered = rc != WEFT_OK;
     return rc == WEFT_ERROR ? error_set(err, ERR_IO, "%s", weft_batches_error(r->filter->batches))
                             : 0;
 }
@@ -190,7 +190,7 @@ static int feed(struct run *r, struct error *err)
     if (r->start < r->end) {
         return 0;
     }
-    if (r->is_over) {
+    if (r->is_input_buffered) {
         descriptor_close(&r->to);
         return 0;
     }
@@ -203,7 +203,7 @@ static int measure_input(struct run *r, struct error *err)
     int buffered_bytes = 0;
     int rc = 0;
 
-    while (rc == 0 && !r->is_over) {
+    while (rc == 0 && !r->is_input_buffered) {
         rc = fill(r, err);
     }
     (void)ioctl(r->unread_fd, FIONREAD, &buffered_bytes);
@@ -232,7 +232,7 @@ int filter_copy_input(const struct filter *filter, struct error *err)
         if (!write_all(filter->out_fd, r.input, r.end)) {
             rc = error_set(err, filter_result_of(errno), "cannot write a copy of the input: %s",
                     strerror(errno));
-        } else if (r.is_over) {
+        } else if (r.is_input_buffered) {
             break;
         } else {
             rc = fill(&r, err);

@@ -153,7 +153,7 @@ static int complete(const struct pipe *p, const char *name, uint64_t epoch)
 }
 
 /* Processes the current batches, up to `epoch`. Returns false if the thread must exit. */
-static bool filter_batches(struct pipe *p, uint64_t epoch)
+static bool process_batches(struct pipe *p, uint64_t epoch)
 {
     char name[NAME_BYTES];
 
@@ -198,7 +198,7 @@ static void *run_batches(void *context)
     int rc = WEFT_OK;
 
     while (rc == WEFT_OK && (rc = next_batches(p, &epoch)) == WEFT_OK) {
-        rc = filter_batches(p, epoch) ? WEFT_OK : WEFT_AGAIN;
+        rc = process_batches(p, epoch) ? WEFT_OK : WEFT_AGAIN;
     }
     if (rc == WEFT_ERROR) {
         p->exit = cmd_fail(CLI_EXIT_NO, "%s", weft_batches_error(p->batches));
@@ -259,7 +259,7 @@ static void stop_thread(struct pipe *p)
 /* --- the command --- */
 
 /* Removes DIR/ended, so that the next command with this directory starts a new job. */
-static int end_run(const struct pipe *p)
+static int finish_job(const struct pipe *p)
 {
     return (unlinkat(p->fd, ENDED, 0) == 0 ? fsync(p->fd) == 0 : errno == ENOENT)
                    ? CLI_EXIT_DONE
@@ -288,7 +288,7 @@ static int send_output(struct pipe *p)
         stop_thread(p);
     }
     weft_batches_close(p->batches);
-    code = code == CLI_EXIT_DONE ? end_run(p) : code;
+    code = code == CLI_EXIT_DONE ? finish_job(p) : code;
     if (code != CLI_EXIT_DONE) {
         return code;
     }
@@ -360,7 +360,7 @@ static int recover(struct pipe *p)
 
 /* Resumes the unfinished job of an earlier pipe, if there is one. With --follow, there is no job
  * to resume. */
-static int continue_run(struct pipe *p)
+static int resume_job(struct pipe *p)
 {
     char path[RUN_BYTES];
     struct stat ended;
@@ -368,7 +368,7 @@ static int continue_run(struct pipe *p)
     if (p->cli->flag[CLI_FOLLOW].given) {
         /* This pipe never reaches the end of its input, so it reports earlier files now. */
         (void)set_aside_report(&p->set_aside);
-        return end_run(p);
+        return finish_job(p);
     }
     (void)snprintf(path, sizeof(path), "%s/%s", p->path, ENDED);
     p->has_ended = stat(path, &ended) == 0;
@@ -426,7 +426,7 @@ int cmd_pipe(const struct cli *cli)
         code = check_stage(&p);
     }
     if (code == CLI_EXIT_DONE) {
-        code = continue_run(&p);
+        code = resume_job(&p);
     }
     if (code == CLI_EXIT_DONE) {
         p.spool.is_of_pipe = true;
