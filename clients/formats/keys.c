@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/text/xmalloc.h"
 #include "clients/formats/input.h"
 #include "clients/formats/keys_json.h"
@@ -15,7 +16,7 @@ enum {
 
 static void add_field(struct keys *k, uint64_t number)
 {
-    k->fields = xrealloc(k->fields, (k->fields_count + 1) * sizeof(*k->fields));
+    k->fields = array_grow(k->fields, k->fields_count, sizeof(*k->fields));
     k->fields[k->fields_count++] = number;
     k->last = number > k->last ? number : k->last;
 }

@@ -5,10 +5,12 @@
 #include <assert.h>
 #include <inttypes.h>
 
+#include "base/deadline.h"
+
 void shuffle_handshake_up(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     shuffle_link_set_state(link, SHUFFLE_LINK_UP);
-    link->deadline_ms = UINT64_MAX;
+    link->deadline_ms = DEADLINE_NEVER;
     link->is_up_reported = true;
     shuffle_link_emit(pool, link, SHUFFLE_POOL_UP, NULL);
     if (link->outgoing) {
@@ -225,7 +227,7 @@ void shuffle_handshake_hello(
     link->peer = id;
     peer->accepted_count++;
     shuffle_link_set_state(link, SHUFFLE_LINK_NAMED);
-    link->deadline_ms = UINT64_MAX;
+    link->deadline_ms = DEADLINE_NEVER;
     shuffle_pool_arm(pool, pool->now_ms + pool->options.peer_timeout_ms);
     shuffle_connect_peer_alive(pool, peer);
 }

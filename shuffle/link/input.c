@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/list.h"
 #include "base/reader.h"
 
 /* ---- what is allowed ---- */
@@ -259,12 +260,7 @@ static bool handle_frame(struct shuffle_pool *pool, struct shuffle_link *link,
 
 static void start_waiting(struct shuffle_pool *pool, struct shuffle_link *link)
 {
-    struct shuffle_link **at = &pool->waiting;
-
-    while (*at != NULL) {
-        at = &(*at)->next_waiting;
-    }
-    *at = link;
+    LIST_APPEND(shuffle_link, &pool->waiting, link, next_waiting);
     link->waits_for_memory = true;
     shuffle_pool_arm(pool, pool->now_ms);
     pool->reading = 0;

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/list.h"
 #include "shuffle/link/internal.h"
 
 uint32_t shuffle_link_slot(uint32_t number)
@@ -93,15 +94,10 @@ struct shuffle_peer *shuffle_link_peer(
 
 void shuffle_link_stop_waiting(struct shuffle_pool *pool, struct shuffle_link *link)
 {
-    struct shuffle_link **at = &pool->waiting;
-
     if (!link->waits_for_memory) {
         return;
     }
-    while (*at != link) {
-        at = &(*at)->next_waiting;
-    }
-    *at = link->next_waiting;
+    LIST_REMOVE(shuffle_link, &pool->waiting, link, next_waiting);
     link->next_waiting = NULL;
     link->waits_for_memory = false;
 }

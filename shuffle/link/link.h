@@ -68,7 +68,7 @@ struct shuffle_link {
 
     bool has_vnode_data; /* has carried VnodeData, which may have to wait for its sink */
     uint32_t streams_open;
-    uint64_t deadline_ms; /* of the current state; UINT64_MAX = none */
+    uint64_t deadline_ms; /* when the current state times out, or DEADLINE_NEVER */
     uint64_t received_ms; /* when the latest byte was received */
     struct shuffle_link_sample sample;
     uint64_t progress_ms; /* when output was last written or queued */

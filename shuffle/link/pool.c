@@ -1,12 +1,13 @@
 #include "shuffle/link/pool.h"
 
-#include "shuffle/link/internal.h"
-
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "base/deadline.h"
+#include "shuffle/link/internal.h"
 
 enum {
     KEPT_BYTES = 1024 * 1024, /* free blocks that each reserved pool caches */
@@ -43,7 +44,7 @@ void shuffle_pool_init(
             .control_reserve = {.max_bytes = options->reserve_bytes / 2},
             .pieces_reserve = {.max_bytes = options->reserve_bytes / 2},
             .now_ms = now_ms,
-            .deadline_ms = UINT64_MAX,
+            .deadline_ms = DEADLINE_NEVER,
     };
     is_reserved = budget_take(options->blocks->budget, options->reserve_bytes);
     assert(is_reserved);
@@ -552,7 +553,7 @@ void shuffle_pool_tick(struct shuffle_pool *pool, uint64_t now_ms)
     if (now_ms < pool->deadline_ms) {
         return;
     }
-    pool->deadline_ms = UINT64_MAX;
+    pool->deadline_ms = DEADLINE_NEVER;
     for (size_t i = pool->peers.count; i > 0; i--) {
         shuffle_connect_tick(pool, pool->peers.items[i - 1]);
     }

@@ -328,7 +328,7 @@ struct shuffle_pool {
     bool laminar_paused;
     bool leaving;
     uint64_t now_ms; /* of the latest call */
-    uint64_t deadline_ms; /* of the next tick; UINT64_MAX = none */
+    uint64_t deadline_ms; /* when the next tick is due, or DEADLINE_NEVER */
     struct shuffle_count count; /* totals */
     uint64_t drops[SHUFFLE_DROP_COUNT];
     struct actions events; /* struct shuffle_pool_event: actions to return */

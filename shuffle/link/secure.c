@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "base/macros.h"
 #include "base/reader.h"
 #include "base/writer.h"
 
@@ -333,11 +334,6 @@ size_t shuffle_secure_held_bytes(const struct shuffle_secure *s)
 
 /* --- output --- */
 
-static size_t smaller(size_t a, size_t b)
-{
-    return a < b ? a : b;
-}
-
 /* Encrypts one piece, and returns how much of it fitted. */
 static size_t encrypt_piece(struct shuffle_secure *s, struct block *b, struct bytes piece)
 {
@@ -345,8 +341,8 @@ static size_t encrypt_piece(struct shuffle_secure *s, struct block *b, struct by
     size_t done = 0;
 
     while (done < piece.size && block_room(b) > extra) {
-        size_t plain = smaller(
-                smaller(piece.size - done, block_room(b) - extra), SHUFFLE_SECURE_PLAIN_BYTES);
+        size_t plain =
+                MIN(MIN(piece.size - done, block_room(b) - extra), SHUFFLE_SECURE_PLAIN_BYTES);
         uint8_t *at = block_end(b);
         struct writer w = writer_of(at, SHUFFLE_SECURE_LENGTH_BYTES);
 
@@ -381,7 +377,7 @@ struct bytes shuffle_secure_output(struct shuffle_secure *s, struct outbox *out,
 {
     if (s->written == NULL && s->is_ready && !outbox_is_empty(out)) {
         size_t wanted =
-                smaller(out->queued_bytes + SMALL_OUTPUT_BYTES / 2, SHUFFLE_SECURE_OUTPUT_BYTES);
+                MIN(out->queued_bytes + SMALL_OUTPUT_BYTES / 2, SHUFFLE_SECURE_OUTPUT_BYTES);
 
         s->written = wanted <= SMALL_OUTPUT_BYTES ? NULL : block_new(blocks, wanted);
         if (s->written == NULL) {

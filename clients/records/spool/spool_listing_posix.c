@@ -10,6 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/files/entries_posix.h"
 #include "base/text/xmalloc.h"
 #include "clients/protocol/client_posix.h"
@@ -88,15 +89,11 @@ static const struct dirent *next_entry(DIR *list)
     return found;
 }
 
-static void append(
-        struct spool_listing *l, size_t *capacity, const char *name, enum spool_state state)
+static void append(struct spool_listing *l, const char *name, enum spool_state state)
 {
     size_t size = strlen(name) + 1;
 
-    if (l->count == *capacity) {
-        *capacity = 2 * *capacity + 16;
-        l->entries = xrealloc(l->entries, *capacity * sizeof(*l->entries));
-    }
+    l->entries = array_grow(l->entries, l->count, sizeof(*l->entries));
     l->entries[l->count++] =
             (struct spool_entry){.name = memcpy(xmalloc(size), name, size), .state = state};
 }
@@ -108,7 +105,6 @@ static int read_entries(struct spool_listing *l, DIR *list)
 {
     char last[SPOOL_NAME_BYTES] = "";
     const struct dirent *found;
-    size_t capacity = 0;
 
     while ((found = next_entry(list)) != NULL) {
         if (strcmp(found->d_name, last) > 0 && classify(l, found) == SPOOL_READY) {
@@ -123,7 +119,7 @@ static int read_entries(struct spool_listing *l, DIR *list)
         enum spool_state state = classify(l, found);
 
         if (state != SPOOL_READY || strcmp(found->d_name, last) <= 0) {
-            append(l, &capacity, found->d_name, state);
+            append(l, found->d_name, state);
         }
     }
     return errno;
