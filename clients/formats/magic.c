@@ -34,7 +34,7 @@ static const struct magic magics[] = {
         ROW("\xD0\xCF\x11\xE0\xA1\xB1\x1A\xE1", SPREADSHEET, NULL, NULL),
 };
 
-/* A spreadsheet is a zip file with one of the strings in `spreadsheet_markers` near its beginning. */
+/* A spreadsheet is a zip file with one of the `spreadsheet_markers` near its beginning. */
 static const struct magic spreadsheet = ROW("", SPREADSHEET, NULL, NULL);
 static const char *const spreadsheet_markers[] = {
         "[Content_Types].xml", "_rels/", "docProps/", "xl/", "opendocument"};

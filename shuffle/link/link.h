@@ -59,7 +59,7 @@ struct shuffle_link {
     enum shuffle_dialect dialect;
     uint64_t peer; /* 0 before Hello */
     uint64_t generation; /* from the greeting; 0 for a LaminarDB peer, or if unknown */
-    struct addr address; /* of the peer */
+    struct addr address; /* the peer's address */
 
     struct inbox in;
     struct outbox out;

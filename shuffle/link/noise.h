@@ -30,7 +30,7 @@ enum {
 
 struct shuffle_noise_cipher {
     uint8_t key[SHUFFLE_NOISE_KEY_BYTES];
-    uint64_t nonce; /* of the next message */
+    uint64_t nonce; /* the nonce for the next message */
 };
 
 struct shuffle_noise {

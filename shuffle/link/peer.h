@@ -66,7 +66,7 @@ struct shuffle_peer {
     uint64_t up_ms; /* when the peer entered LINKED */
     bool was_short; /* the latest link was lost within `connect_timeout` */
     uint64_t wanted_until_ms; /* keep trying to connect until then; 0 = no link is wanted */
-    uint64_t deadline_ms; /* of RESOLVING or BACKOFF */
+    uint64_t deadline_ms; /* when RESOLVING or BACKOFF ends */
     uint64_t backoff_ms; /* the next back-off, before jitter */
     uint64_t ups; /* how often the outgoing link came up */
 

@@ -56,7 +56,7 @@ enum {
 };
 
 struct shuffle_pool_options {
-    uint64_t id; /* of this node, not 0 */
+    uint64_t id; /* this node's id, which is not 0 */
     uint64_t generation; /* may increase; established links keep the old value */
     const char *cluster; /* outlives the pool */
     uint32_t vnodes;
@@ -327,7 +327,7 @@ struct shuffle_pool {
     bool has_deferred;
     bool laminar_paused;
     bool leaving;
-    uint64_t now_ms; /* of the latest call */
+    uint64_t now_ms; /* the time passed to the latest call */
     uint64_t deadline_ms; /* when the next tick is due, or DEADLINE_NEVER */
     struct shuffle_count count; /* totals */
     uint64_t drops[SHUFFLE_DROP_COUNT];

@@ -14,7 +14,7 @@
 
 enum {
     PIECES_MAX = 64, /* in one write */
-    HELD_MIN_BYTES = 4 << 10, /* of output that may be held back */
+    HELD_MIN_BYTES = 4 << 10, /* smaller output is never held back */
     HELD_MAX_BYTES = 512 << 10,
     /* The limit on held-back output over all connections, chosen to fit in the CPU cache. */
     HELD_ALL_BYTES = 1536 << 10,
@@ -32,7 +32,7 @@ struct shuffle_tcp_conn {
     bool is_connected;
     bool is_read_stopped; /* paused by the pool */
     bool is_dirty; /* has output to write */
-    size_t held_bytes; /* of output that is held back; 0 = none */
+    size_t held_bytes; /* output that is being held back; 0 = none */
     uint64_t held_ms; /* when holding back began */
     uint32_t held_turn; /* the latest turn in which the held-back output grew */
     bool is_throttled; /* has used up its share of this turn, and is not read until the next */

@@ -14,7 +14,7 @@
 enum {
     TEXT_BYTES = 256, /* enough for the first fields of /proc/PID/stat */
     LIST_BYTES = 8 << 10,
-    DEPTH_MAX = 1024, /* of the process tree */
+    DEPTH_MAX = 1024, /* the deepest process tree that is searched */
     SEARCHES_MAX = 3,
 };
 

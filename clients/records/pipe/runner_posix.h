@@ -25,7 +25,7 @@ enum runner_result {
 /* Successful runs that did not read all of their input. */
 struct runner_unread {
     uint64_t runs; /* since the last report */
-    uint64_t bytes; /* that these runs left unread */
+    uint64_t bytes; /* input that these runs left unread */
     uint64_t due_ms; /* earliest time of the next report */
 };
 
