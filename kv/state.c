@@ -25,15 +25,16 @@ bool kv_entry_is_visible(const struct kv_entry *entry)
 
 /* --- order by version --------------------------------------------------
  *
- * A list, and a treap like kv/tree.h that counts: a peer that copies a large state asks
- * for what is above its version once a datagram. */
+ * The entries are linked in version order, and also form a treap like that of kv/tree.h in which
+ * each node stores the size of its subtree. The treap is needed because a peer that is copying a
+ * large state asks for the entries above its version once per datagram. */
 
 static uint32_t count_of(const struct kv_entry *root)
 {
     return root == NULL ? 0 : root->count;
 }
 
-/* The first entry above the version; `count` is the number of them. */
+/* Returns the first entry above `version`, and stores the number of such entries in `*count`. */
 static struct kv_entry *first_above(struct kv_entry *root, uint64_t version, uint32_t *count)
 {
     struct kv_entry *first = NULL;
@@ -66,7 +67,7 @@ static struct kv_entry *last_below(struct kv_entry *root, uint64_t version)
     return last;
 }
 
-/* Splits a part of the tree into the children of `entry`. */
+/* Splits a subtree by the version of `entry`, and makes the two halves its children. */
 static void split(struct kv_entry *root, struct kv_entry *entry)
 {
     struct kv_entry **lower = &entry->lower;
@@ -152,7 +153,7 @@ static void unlink_entry(struct kv_state *s, struct kv_entry *entry)
     remove_version(&s->by_version, entry);
 }
 
-/* The first entry from `entry` on that will be collected. */
+/* Returns the first tombstone or entry with a TTL, starting the search at `entry`. */
 static struct kv_entry *timed_from(struct kv_entry *entry)
 {
     while (entry != NULL && entry->status == KV_SET) {
@@ -208,7 +209,7 @@ static struct kv_entry *find_entry(const struct kv_state *s, struct bytes key)
     return entry_of(kv_tree_find(s->by_key, key));
 }
 
-/* An entry with a copy of the update, not yet attached. */
+/* Initializes an entry in `memory` with a copy of the update. The entry is not attached yet. */
 static struct kv_entry *create_entry(void *memory, const struct kv_update *update, uint64_t now_ms)
 {
     struct kv_entry *entry = memory;
@@ -224,7 +225,7 @@ static struct kv_entry *create_entry(void *memory, const struct kv_update *updat
     return entry;
 }
 
-/* Replaces `old`, the key's present entry, unless it is NULL. */
+/* Stores an update. `old` is the entry that it replaces, or NULL. */
 static int store(
         struct kv_state *s, struct kv_entry *old, const struct kv_update *update, uint64_t now_ms)
 {

@@ -1,34 +1,34 @@
-/* Versioned keys of one node: the state that scuttlebutt reconciliation
- * replicates (van Renesse et al., 2008).
+/* The versioned KV entries of one node: the state that scuttlebutt reconciliation replicates (van
+ * Renesse et al., 2008).
  *
- * The owner numbers its writes; all its keys share one version counter, and
- * only the latest version of a key is kept. A copy that is complete up to
- * version v is brought up to date by the entries above v in ascending version
- * order. The sender may stop after any entry: the copy is then an older,
- * correct state.
+ * Only the owning node writes its state; every other node holds a replica, called a *copy*. Each
+ * write takes the next value of a single version counter, and only the latest version of each entry
+ * is kept. A copy that is complete up to version v is brought up to date by applying the entries
+ * above v in ascending order. The sender may stop after any entry, which leaves the copy in an
+ * older but consistent state.
  *
- * Tombstones. A deletion is an entry too; otherwise a copy that missed it would
- * restore the key. Tombstones and keys with a TTL are garbage-collected a grace
- * period after *this* copy learned of them. `last_gc_version` is the highest
- * version that was collected. A copy that had not reached it may hold deleted
- * keys and must be reset (`kv_state_decide`).
+ * A deletion is stored as an entry too, a *tombstone*, because a copy that missed the deletion
+ * would otherwise bring the entry back. Tombstones and entries with a TTL are garbage-collected one
+ * grace period after *this* copy learned of them. `last_gc_version` is the highest version that has
+ * been collected. A copy that has not reached that version may hold deleted entries, and must be
+ * reset (see kv_state_decide).
  *
- * The owner changes its state by the `set` and `delete` functions. A copy is
- * changed by `decide`, `reset`, `receive` and `raise_max_version`. `collect` is
- * for both. Keys and values are copied in. Returned entries, and the bytes in
- * them, are valid until the state changes.
+ * The owner changes its state with kv_state_set and kv_state_delete. A copy is changed with
+ * kv_state_reset, kv_state_receive and kv_state_raise_max_version, as kv_state_decide directs. Both
+ * call kv_state_collect. Keys and values are copied into the state. A returned entry is valid until
+ * the state changes.
  *
- * Memory: an entry takes KV_ENTRY_BYTES, about its real overhead, plus its key and
- * value from a budget that several states may share. A write that exceeds the budget
- * returns ERR_FULL and changes nothing. Access to a key is O(log n), and so is finding
- * or counting the entries above a version. */
+ * Each entry charges KV_ENTRY_BYTES plus the size of its key and value to a budget, which several
+ * states may share. A write that would exceed the budget returns ERR_FULL and changes nothing.
+ * Looking up an entry takes O(log n) time, as does finding or counting the entries above a
+ * version. */
 #pragma once
 
 #include "base/budget.h"
 #include "base/prng.h"
 #include "kv/tree.h"
 
-/* The numbers are those of the gossip wire. */
+/* These values are part of gossip's wire format. */
 enum kv_status {
     KV_SET = 0, /* visible */
     KV_DELETE = 1, /* a tombstone: invisible, kept until it is collected */
@@ -37,32 +37,35 @@ enum kv_status {
 
 struct kv_entry {
     struct kv_tree_node node; /* holds the key */
-    struct kv_entry *after; /* by version */
-    struct kv_entry *lower; /* the tree of versions, with the node's priority */
+    struct kv_entry *after; /* The entry with the next higher version, or NULL. */
+    /* The children in the treap ordered by version, which shares `node.priority`. */
+    struct kv_entry *lower;
     struct kv_entry *higher;
-    struct bytes value; /* empty in our own tombstones */
+    struct bytes value; /* Empty in a tombstone that this node wrote. */
     uint64_t version;
     uint64_t status_ms; /* when this copy learned of the deletion or TTL */
     enum kv_status status;
-    uint32_t count; /* of entries in its part of that tree */
+    uint32_t count; /* The number of entries in this subtree of the treap ordered by version. */
 };
 
 enum {
-    KV_ENTRY_BYTES = 96, /* fixed: a state that has fitted a limit still does */
+    /* The overhead charged for each entry. It is a constant rather than a sizeof, so that a state
+     * that fits a limit today still fits after the struct changes. */
+    KV_ENTRY_BYTES = 96,
 };
 
 struct kv_state {
     struct kv_tree_node *by_key;
     struct kv_entry *by_version;
-    struct kv_entry *first; /* by version */
-    /* the next one to collect: the first that is not KV_SET. A copy learns of higher versions
-     * later. */
+    struct kv_entry *first; /* The entry with the lowest version. */
+    /* The next entry to be garbage-collected: the lowest version whose status is not KV_SET. It
+     * expires first, because a copy learns of entries in version order. */
     struct kv_entry *timed;
     struct kv_entry *unreported; /* the next result of kv_state_next_change */
     uint64_t max_version;
     uint64_t last_gc_version;
-    size_t entries; /* with tombstones */
-    size_t visible; /* without tombstones */
+    size_t entries; /* The number of entries, including tombstones. */
+    size_t visible; /* The number of entries, excluding tombstones. */
     struct budget *budget;
     struct prng chance;
 };
@@ -82,37 +85,36 @@ struct kv_update {
     enum kv_status status;
 };
 
-/* Starts empty. `budget` is borrowed until `close`; the seed shapes the
- * tree. */
+/* Initializes an empty state. `budget` is borrowed until kv_state_close. `seed` determines the
+ * random priorities in the treaps. */
 void kv_state_init(struct kv_state *s, struct budget *budget, uint64_t seed);
 
 /* Frees the entries and returns their bytes to the budget. */
 void kv_state_close(struct kv_state *s);
 
-/* The owner's writes. Each takes the next version and returns 0. Without
- * effect, and without a new `max_version`, they return 0 for a no-op and
- * ERR_FULL at the end of the budget.
+/* Writes by the owner. Each write takes the next version and returns 0. If the budget is exhausted,
+ * it changes nothing and returns ERR_FULL.
  *
- * set, with KV_SET or KV_DELETE_AFTER_TTL: a no-op if the key has this value and
- * status; a TTL is not renewed. delete: a no-op if the key
- * is absent; a tombstone gets a new version. */
+ * kv_state_set accepts KV_SET or KV_DELETE_AFTER_TTL. It does nothing, and does not renew a TTL, if
+ * the entry already has this value and status. kv_state_delete does nothing if there is no such
+ * entry. Deleting a tombstone gives it a new version. */
 int kv_state_set(struct kv_state *s, struct bytes key, struct bytes value, enum kv_status status,
         uint64_t now_ms);
 int kv_state_delete(struct kv_state *s, struct bytes key, uint64_t now_ms);
-/* The visible entry of a key, or NULL. */
+/* Returns the entry with this key, or NULL if it is absent or deleted. */
 const struct kv_entry *kv_state_get(const struct kv_state *s, struct bytes key);
 
-/* Visible keys that start with `prefix`, in byte order: the first one, and the
- * one after `entry`; NULL at the end. */
+/* Iterate over the visible entries whose keys start with `prefix`, in byte order. Both functions
+ * return NULL at the end. */
 const struct kv_entry *kv_state_first(const struct kv_state *s, struct bytes prefix);
 const struct kv_entry *kv_state_next(
         const struct kv_state *s, const struct kv_entry *entry, struct bytes prefix);
 
-/* The first entry above a version, tombstones included; NULL if there is none. Those
- * above it follow by `after`. */
+/* Returns the entry with the lowest version above `floor`, which may be a tombstone, or NULL.
+ * Follow `after` to reach the newer entries. */
 const struct kv_entry *kv_state_stale(const struct kv_state *s, uint64_t floor);
 
-/* The number of entries above a version. */
+/* Returns the number of entries whose version is above `floor`. */
 size_t kv_state_stale_count(const struct kv_state *s, uint64_t floor);
 
 /* Returns each written or received entry once, tombstones included, in version
@@ -124,7 +126,7 @@ const struct kv_entry *kv_state_next_change(struct kv_state *s);
 /* True if kv_state_next_change has returned this version of the entry. */
 bool kv_state_is_reported(const struct kv_state *s, const struct kv_entry *entry);
 
-/* True for all but tombstones. */
+/* True unless the entry is a tombstone. */
 bool kv_entry_is_visible(const struct kv_entry *entry);
 
 /* How a copy treats a node delta (docs/wire.md, "Applying"):
@@ -148,20 +150,19 @@ enum kv_decision kv_state_decide(const struct kv_state *s, const struct kv_delta
 /* Removes all entries; max_version becomes 0. */
 void kv_state_reset(struct kv_state *s, uint64_t last_gc_version);
 
-/* Stores one entry of a delta. `known` is the max_version before the delta's
- * first entry. Skips entries at or below `known`, collected deletions, and
- * entries older than the key's. Raises max_version with each entry, so a delta
- * that ends with ERR_FULL leaves a correct older state. */
+/* Stores one entry of a delta. `known` is the copy's max_version before the delta was applied. The
+ * entry is skipped if its version is at most `known`, if it has already been garbage-collected, or
+ * if the copy has a newer version of it. Each stored entry raises max_version, so a delta that
+ * stops with ERR_FULL leaves an older but consistent state. */
 int kv_state_receive(
         struct kv_state *s, uint64_t known, const struct kv_update *update, uint64_t now_ms);
 
-/* After the last entry of a delta: the copy is complete up to `max_version`.
- * Never lowers it. */
+/* Records that the copy is complete up to `max_version`. Call this after the last entry of a delta.
+ * It never lowers the version. */
 void kv_state_raise_max_version(struct kv_state *s, uint64_t max_version);
 
-/* Removes entries that have been deleted or had a TTL for at least `grace_ms`,
- * and raises last_gc_version. True if any were removed. Linear in their
- * number. */
+/* Garbage-collects the entries that were deleted or given a TTL at least `grace_ms` ago, and raises
+ * last_gc_version. Returns true if any were removed. */
 bool kv_state_collect(struct kv_state *s, uint64_t now_ms, uint64_t grace_ms);
 
 /* Asserts that tree, lists and counts agree. */

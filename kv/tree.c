@@ -2,7 +2,7 @@
 
 #include <assert.h>
 
-/* The smallest key that compares to `key` with at least `order`. */
+/* Returns the node with the smallest key >= `key` if `order` is 0, or > `key` if `order` is 1. */
 static struct kv_tree_node *first_from(struct kv_tree_node *root, struct bytes key, int order)
 {
     struct kv_tree_node *best = NULL;

@@ -11,20 +11,21 @@
 struct kv_tree_node {
     struct kv_tree_node *left;
     struct kv_tree_node *right;
-    uint64_t priority; /* random, set by the owner */
-    struct bytes key; /* the owner's memory, unchanged while in the tree */
+    uint64_t priority; /* A random number that the owner sets before insertion. */
+    /* Points to the owner's memory, which must not change while the node is in the tree. */
+    struct bytes key;
 };
 
 struct kv_tree_node *kv_tree_find(struct kv_tree_node *root, struct bytes key);
 
-/* The smallest key >= `key`, or NULL. */
+/* Returns the node with the smallest key >= `key`, or NULL. */
 struct kv_tree_node *kv_tree_at(struct kv_tree_node *root, struct bytes key);
 
-/* The smallest key > `key`, or NULL. */
+/* Returns the node with the smallest key > `key`, or NULL. */
 struct kv_tree_node *kv_tree_above(struct kv_tree_node *root, struct bytes key);
 
-/* Asserts that the key is not in the tree. */
+/* Inserts a node. Its key must not be in the tree yet. */
 void kv_tree_insert(struct kv_tree_node **root, struct kv_tree_node *node);
 
-/* Asserts that the node is in the tree. */
+/* Removes a node, which must be in the tree. */
 void kv_tree_remove(struct kv_tree_node **root, struct kv_tree_node *node);
