@@ -6,7 +6,7 @@
 #include "base/error.h"
 #include "base/sort.h"
 
-/* In the order of sending. */
+/* The classes of candidates, in the order in which they are sent. */
 enum {
     CLASS_SMALL, /* known, in an Ack: the fewest new entries first */
     CLASS_UNKNOWN, /* the smallest max_version first */
@@ -27,7 +27,7 @@ void gossip_ranking_close(struct gossip_ranking *r)
     *r = (struct gossip_ranking){0};
 }
 
-/* The first candidate comes last. */
+/* Sorts in reverse order of sending, so that candidates can be popped from the end. */
 static int compare_candidates(const void *a, const void *b)
 {
     const struct gossip_candidate *x = a;
@@ -83,7 +83,7 @@ void gossip_ranking_offer(struct gossip_ranking *r, const struct gossip_member *
     r->is_sorted = false;
 }
 
-/* True if the peer missed tombstones that are collected here. */
+/* True if the peer has missed tombstones that this node has already collected. */
 static bool needs_reset(const struct gossip_digest_entry *entry, const struct kv_state *state)
 {
     return entry->last_gc < state->last_gc_version && entry->max_version < state->last_gc_version;
@@ -96,8 +96,9 @@ static bool may_hold_deleted(const struct gossip_digest_entry *entry, const stru
     return entry->last_gc > state->last_gc_version && entry->last_gc > state->max_version;
 }
 
-/* The last_gc to state. A peer that is catching up after a reset gets its own,
- * which is true of our copy too: it is complete up to that version. */
+/* Returns the last_gc_version to state in the delta. A peer that is catching up after a reset gets
+ * its own value back. That is valid for this node's copy too, because the copy is complete up to
+ * that version. */
 static uint64_t last_gc_for(const struct gossip_digest_entry *entry, const struct kv_state *state)
 {
     bool is_catching_up = entry->max_version < entry->last_gc;
@@ -119,7 +120,7 @@ static void compare_one(struct gossip_ranking *r, const struct gossip_member *me
     }
 }
 
-/* The members that a message covers: all, or those of its span. */
+/* Finds the range of members that a message covers: its span, or all members if it has none. */
 static void find_range(struct gossip_ranking *r, const struct gossip_members *members,
         const struct gossip_message *m)
 {
@@ -211,7 +212,8 @@ static bool begins_beyond_ascii(struct bytes key)
     return key.size > 0 && key.data[0] >= 0x80;
 }
 
-/* False if it is unknown whether the peer can read this key. */
+/* Adds the prefix that chitchat needs on a non-ASCII key. Returns false if the entry must be
+ * withheld because the peer's implementation is unknown. */
 static bool prefix_for_reader(const struct gossip_ranking *r, struct gossip_entry *entry)
 {
     if (!begins_beyond_ascii(entry->key) || r->reader == GOSSIP_READER_WEFT) {
@@ -233,7 +235,7 @@ struct bytes gossip_delta_original_key(struct bytes key)
 enum outcome {
     OUTCOME_SENT, /* all entries, or all that the peer can read */
     OUTCOME_FULL, /* the next entry does not fit */
-    OUTCOME_TOO_LARGE, /* nor would it fit into an empty delta */
+    OUTCOME_TOO_LARGE, /* The next entry would not fit even into an empty delta. */
 };
 
 static enum outcome outcome_of_refusal(const struct gossip_encoder *e, const struct gossip_id *id,
@@ -278,8 +280,8 @@ static enum outcome write_candidate(const struct gossip_ranking *r, struct gossi
     return OUTCOME_SENT;
 }
 
-/* An entry that is too large for any datagram ends its member, not the
- * delta. */
+/* An entry that is too large for any datagram ends its member's entries, and the delta continues
+ * with the next member. */
 bool gossip_delta_write(struct gossip_ranking *r, struct gossip_encoder *e)
 {
     enum outcome outcome = OUTCOME_SENT;

@@ -1,9 +1,10 @@
-/* Deltas of scuttlebutt reconciliation: which entries a peer gets, and in which
+/* Delta computation for scuttlebutt reconciliation: which entries to send to a peer, and in which
  * order.
  *
- * Ranking. Each member of which this node knows more than the peer's digest
- * shows is a candidate. Its entries are sent from the peer's max_version on,
- * or, if the peer missed tombstones that are collected here, from 0 as a reset.
+ * Ranking. A member is a *candidate* if this node has newer entries for it than the peer's digest
+ * shows. The entries are sent starting after the peer's max_version. If the peer has missed
+ * tombstones that this node has already collected, they are sent from version 0, which resets the
+ * peer's copy.
  *
  * - A SynAck sends members that the peer does not know first, the smallest
  *   max_version first; then those with the most new entries, as chitchat does.
@@ -15,26 +16,24 @@
  *   peer is probably about to remove them. Equal candidates are in random
  *   order.
  *
- * A member's entries are sent in version order, and completely before the next
- * member starts. So a full datagram leaves a correct older state, and the next
- * exchange continues from there. If an entry does not fit into any datagram,
- * the delta skips it and all later entries of its member.
+ * A member's entries are sent in version order, and all of them are sent before the next member's.
+ * A datagram that fills up therefore leaves the peer with an older but consistent state, from which
+ * the next exchange resumes. If an entry is too large for any datagram, the delta omits it and all
+ * later entries of the same member.
  *
- * Resets. A peer whose max_version is below its last_gc_version was reset and
- * is catching up. This node sends it entries only if its own copy is complete
- * up to that version; an older copy could restore deleted keys. (chitchat would
- * apply them.) If our own last_gc_version is lower, the delta states the peer's
- * instead. With ours, the peer would reject each delta that does not fit into one
- * datagram, and never catch up.
+ * Resets. A peer whose max_version is below its last_gc_version has been reset and is catching up.
+ * This node sends it entries only if its own copy is complete up to that last_gc_version, because
+ * an older copy could bring deleted entries back (chitchat would apply them). If this node's
+ * last_gc_version is the lower of the two, the delta states the peer's value. Otherwise the peer
+ * would reject every delta that needs more than one datagram, and would never catch up.
  *
- * Spans. A message with a trailer covers a part of the members, and only those
- * are compared. What does not fit into a datagram stays for the next one of the
- * same reply (gossip/send.h).
+ * Spans. A message with a trailer covers only a range of the members, and only that range is
+ * compared. Candidates that do not fit into one datagram are kept for the next datagram of the same
+ * reply (gossip/send.h).
  *
- * Keys for chitchat. chitchat's gossip ends at a key that starts with a
- * character of several bytes. Therefore chitchat gets such a key with the
- * prefix "weft:key:", which Weft removes on receipt, also from copies that
- * chitchat has passed on. */
+ * Non-ASCII keys. chitchat stops gossiping when it receives an entry whose key starts with a
+ * multibyte character. Such keys are therefore sent to chitchat with the prefix "weft:key:". Weft
+ * strips the prefix on receipt, including from entries that chitchat has relayed. */
 #pragma once
 
 #include "gossip/members/members.h"
@@ -43,30 +42,29 @@
 struct gossip_candidate {
     const struct gossip_member *member;
     uint64_t floor; /* the peer has all entries up to this version */
-    uint64_t last_gc; /* the last_gc that the delta states */
+    uint64_t last_gc; /* The last_gc_version to state in the delta. */
     uint64_t class; /* smaller is sent first */
     uint64_t rank; /* within the class; smaller is sent first */
-    uint64_t tie; /* random */
+    uint64_t tie; /* A random number that breaks ties. */
 };
 
-/* The program that reads a delta; it decides about keys beyond ASCII. */
+/* The implementation that will receive a delta, which determines how non-ASCII keys are sent. */
 enum gossip_reader {
     GOSSIP_READER_WEFT,
     GOSSIP_READER_CHITCHAT,
-    GOSSIP_READER_UNKNOWN, /* gets a member's entries up to the first such
-            key */
+    GOSSIP_READER_UNKNOWN, /* Receives each member's entries only up to the first non-ASCII key. */
 };
 
 struct gossip_ranking {
-    struct gossip_candidate *list; /* the first one last, once it is sorted */
+    /* Sorted in reverse order, so that the next candidate to send is at the end. */
+    struct gossip_candidate *list;
     bool is_sorted;
     size_t count;
     size_t capacity;
-    enum gossip_reader reader; /* set before writing */
-    bool is_continued; /* candidates that do not fit stay for the next
-            datagram */
+    enum gossip_reader reader; /* The caller sets this before writing the delta. */
+    bool is_continued; /* Keep the candidates that do not fit for the next datagram. */
     size_t first; /* index of the first member that was compared */
-    size_t end; /* index after the last one */
+    size_t end; /* The index after the last member that was compared. */
     bool is_small_first;
 };
 
@@ -77,28 +75,25 @@ void gossip_ranking_close(struct gossip_ranking *r);
 /* Clears the ranking for a message of this type. */
 void gossip_ranking_begin(struct gossip_ranking *r, enum gossip_type type);
 
-/* Adds a member if it has entries above `floor`. `is_last`: after all
- * others. */
+/* Adds a member as a candidate if it has entries above `floor`. If `floor` is 0, `is_last` ranks it
+ * after all other candidates. */
 void gossip_ranking_offer(struct gossip_ranking *r, const struct gossip_member *member,
         uint64_t floor, uint64_t last_gc, bool is_last, struct prng *chance);
 
-/* The first candidate, or NULL. It is the last one in the list, and goes when the caller
- * lowers `count`. */
+/* Returns the next candidate to send, or NULL. To remove it, decrement `count`. */
 struct gossip_candidate *gossip_ranking_first(struct gossip_ranking *r);
 
-/* Ranks the advertised members that the message covers against its digest.
- * Sets `is_selected` for those that differ from the sender's digest. */
+/* Compares the message's digest with the advertised members that it covers, and ranks the
+ * candidates. Sets `is_selected` on each member that differs from the digest. */
 void gossip_ranking_compare(struct gossip_ranking *r, enum gossip_type type,
         const struct gossip_members *members, const struct gossip_message *m, struct prng *chance);
 
-/* Writes candidates as far as the delta's budget allows. True if any was
- * written. */
+/* Writes as many candidates as fit into the delta. Returns true if it wrote anything. */
 bool gossip_delta_write(struct gossip_ranking *r, struct gossip_encoder *e);
 
-/* Writes only the next entry of a continued ranking, one that is too large for
- * a small datagram. If it is too large for this delta as well, its candidate is
- * dropped. */
+/* Writes a single entry, which was too large for a small datagram. If the entry does not fit into
+ * this delta either, its candidate is dropped. */
 void gossip_delta_write_one(struct gossip_ranking *r, struct gossip_encoder *e);
 
-/* The key without the prefix for chitchat. */
+/* Strips the prefix that was added to a non-ASCII key for chitchat, if there is one. */
 struct bytes gossip_delta_original_key(struct bytes key);

@@ -119,9 +119,8 @@ uint64_t gossip_deadline_ms(const struct gossip *g)
     return g->suspects.next_step_ms < due_ms ? g->suspects.next_step_ms : due_ms;
 }
 
-/* For the others, the silence of this node started with its last round, an
- * interval before the late one, and ends when its next heartbeat has reached
- * them. */
+/* As other nodes see it, this node fell silent at its last round, one interval before the round
+ * that was late, and stays silent until its next heartbeat has reached them. */
 void gossip_paused(struct gossip *g, uint64_t pause_ms)
 {
     const struct gossip_phi_options *phi = &g->options.phi;
@@ -166,7 +165,8 @@ static void remove_member(struct gossip *g, struct gossip_member *m)
     gossip_members_remove(&g->members, m);
 }
 
-/* In a full table, members without a heartbeat are removed early. */
+/* Removes the members whose grace period has ended. If the table is full, also removes dead members
+ * whose heartbeat has never risen. */
 static void remove_expired(struct gossip *g)
 {
     uint64_t unconfirmed_ms = GOSSIP_UNCONFIRMED_INTERVALS * g->options.interval_ms;
@@ -194,8 +194,8 @@ static void send_syn(struct gossip *g, const struct addr *to)
     (void)gossip_send_syn(g, &(struct gossip_pending_syn){.to = *to});
 }
 
-/* Each address once, live or dead like the member that runs there. Without one, only
- * members that no longer run are left. */
+/* Sorts each known address into the live or the dead set, according to the member that runs there.
+ * An address without such a member has only former members left, and counts as dead. */
 static void gather_candidates(struct gossip *g)
 {
     struct gossip_targets *t = &g->targets;
@@ -239,7 +239,8 @@ static void pick_targets(struct gossip *g)
     }
 }
 
-/* Not if the member runs there again, perhaps as a newer generation. */
+/* Periodically sends a Syn to the address of a removed member, so that a long partition can heal.
+ * An address that belongs to a seed or a known member is skipped. */
 static void try_removed_addr(struct gossip *g)
 {
     size_t first;
@@ -261,9 +262,9 @@ static void try_removed_addr(struct gossip *g)
     }
 }
 
-/* A collection resets every copy that has not reached the collected version. If
- * keys are deleted all the time, there must be time between two collections.
- * Otherwise a new node would never finish copying a large state. */
+/* Garbage-collects tombstones. A collection forces a reset of every copy that has not reached the
+ * collected version, so collections are spaced out. Otherwise, if entries were deleted
+ * continuously, a new node would never finish copying a large state. */
 static void collect(struct gossip *g)
 {
     uint64_t grace_ms = g->options.tombstone_grace_ms;
@@ -284,13 +285,13 @@ static void run_round(struct gossip *g)
 {
     uint64_t next_ms = g->next_round_ms + g->options.interval_ms;
 
-    /* missed rounds are skipped */
+    /* Rounds that were missed are skipped, not made up for. */
     g->next_round_ms =
             next_ms > g->members.now_ms ? next_ms : g->members.now_ms + g->options.interval_ms;
     g->counters.rounds++;
     gossip_reach_round(&g->reach);
     gossip_versions_reassign(&g->versions, &g->members);
-    gossip_members_clear_cache(&g->members); /* they change below */
+    gossip_members_clear_cache(&g->members); /* The steps below change the members. */
     pick_targets(g);
     try_removed_addr(g);
     g->self->heartbeat++;
@@ -303,7 +304,7 @@ void gossip_tick(struct gossip *g, uint64_t now_ms)
 {
     gossip_update_clock(g, now_ms);
     if (now_ms >= g->next_round_ms) {
-        /* it may refer to members that are removed now */
+        /* A pending reply may refer to members that this round removes. */
         gossip_send_discard(g);
         run_round(g);
     } else {
@@ -378,7 +379,7 @@ bool gossip_change_identity(struct gossip *g, uint64_t generation, const struct 
     gossip_send_discard(g);
     gossip_members_clear_cache(&g->members);
     gossip_members_rename(&g->members, g->self, generation, addr);
-    /* no peer has a copy of this generation that could lack collected tombstones */
+    /* No peer has a copy of the new identity's state, so none can have missed a tombstone. */
     g->self->state.last_gc_version = 0;
     g->options.self = g->self->id;
     g->counters.exchanges = 0;

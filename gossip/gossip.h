@@ -1,15 +1,14 @@
 /* Gossip core: cluster membership, failure detection and replicated key-value
  * state.
  *
- * Each node owns a small state of versioned keys, and all nodes hold copies of
- * all states. Once per interval a node sends a Syn with its digest to a few
- * random members (gossip/targets.h). The SynAck returns a digest and the
- * entries that the first node lacks; the Ack returns the entries that the
- * second one lacks. This is scuttlebutt reconciliation (van Renesse et al.,
- * 2008) over UDP, compatible with chitchat 0.10 to 0.13 (docs/wire.md, "Gossip:
- * what the messages mean"). Weft nodes send each other the same in small
- * datagrams (gossip/send.h). Digests carry heartbeats, from which the accrual
- * failure detector derives which members are live (gossip/members/phi.h).
+ * Each node owns a small set of versioned KV entries, and replicates those of every other node.
+ * Once per interval, a node sends a Syn with its digest to a few random members (gossip/targets.h).
+ * The receiver replies with a SynAck, which contains its own digest and the entries that the
+ * initiator lacks. The initiator's Ack contains the entries that the receiver lacks. This is
+ * scuttlebutt reconciliation (van Renesse et al., 2008) over UDP, compatible with chitchat 0.10 to
+ * 0.13 (docs/wire.md, "Gossip: what the messages mean"). Between Weft nodes, the same exchange is
+ * divided into small datagrams (gossip/send.h). Digests also carry heartbeats, from which an
+ * accrual failure detector decides which members are live (gossip/members/phi.h).
  *
  * Life cycle:
  *
@@ -22,43 +21,40 @@
  *   gossip_tick at gossip_deadline_ms(&g)
  *   gossip_close(&g)                            sends nothing; peers detect it
  *
- * Fetch all actions after each call. A reply that was not fetched before the
- * next datagram or round is discarded and counted; the protocol tolerates lost
- * datagrams. Events are never lost. They are stored in the members, the latest
- * of each kind: a key that changed twice before it was fetched is reported
- * once.
+ * Fetch all actions after each call. A reply that has not been fetched by the next datagram or
+ * round is discarded and counted, which is safe because the protocol tolerates lost datagrams.
+ * Events are never lost, but they are coalesced: each member stores only its latest event of each
+ * kind, so an entry that changes twice before it is fetched is reported once.
  *
- * Failure detection. Each round checks all members; between rounds each live
- * member is checked at its own deadline. If a call comes more than
- * `late_intervals` after gossip_deadline_ms, this node was paused. The pause is
- * then taken off the silence of all members, and none is checked for one more
- * interval. PAUSED reports a pause after which other nodes may have declared
- * this node dead, once and before all other actions. That is so if the pause,
- * one interval before it, and GOSSIP_SPREAD_INTERVALS exceed the detector's
- * threshold. Members remember whether this node ever declared them dead
- * (`was_declared_dead`), so that it can answer a member that was
- * paused.
+ * Failure detection. Each round checks all members, and between rounds each live member is checked
+ * at its own deadline.
  *
- * Killed processes. The owner reports with gossip_port_closed that a member's system
- * refuses connections. If no node receives a heartbeat from the member either, it is
- * declared dead after one interval (gossip/suspects.h).
+ * Pauses. If a call arrives more than `late_intervals` after gossip_deadline_ms, this node assumes
+ * that it was paused. It subtracts the pause from every member's silence, and checks no member for
+ * one more interval. Other nodes may have declared this node dead if the pause, plus the interval
+ * before it, plus GOSSIP_SPREAD_INTERVALS, exceeds the detector's threshold. GOSSIP_PAUSED reports
+ * such a pause once, before all other actions. Conversely, `was_declared_dead` records whether this
+ * node ever declared a member dead, so that it can tell a member that asks after a pause.
  *
- * Removal. A member is removed after `dead_grace_ms` dead. Every
- * GOSSIP_REMOVED_TRY_MS the address of one of the latest removed members is
- * tried. So two partitions that have removed each other reunite without
- * seeds.
+ * Killed processes. The owner calls gossip_port_closed when a member's host refuses a connection.
+ * If no node receives a heartbeat from that member either, it is declared dead after about one
+ * interval (gossip/suspects.h).
+ *
+ * Removal. A member is removed once it has been dead for `dead_grace_ms`. Every
+ * GOSSIP_REMOVED_TRY_MS, this node sends a Syn to the address of a recently removed member, so that
+ * two sides of a partition that have removed each other can reunite without seeds.
  *
  * Passive mode. Until gossip_announce, outgoing Syns carry no entry about this
  * node; they request all members with its name. A joining node uses this to
  * find a duplicate id before other nodes know of it.
  *
- * Identity. Only this node writes its state, so deltas about it are ignored.
- * IDENTITY_CLONED reports that a peer knows versions that we never wrote: another
- * node has exactly our identity. gossip_change_identity gives this node another
- * one; for its peers it is then a new member with the same keys.
+ * Identity. Only this node writes its own state, so deltas about it are ignored. If a peer knows
+ * versions that this node never wrote, another node has exactly the same identity, and
+ * GOSSIP_IDENTITY_CLONED is reported. After gossip_change_identity, peers see this node as a new
+ * member with the same entries.
  *
- * Seeds. A seed in another cluster is reported by FOREIGN, once. Otherwise a
- * mistyped cluster name would look like a seed that is down.
+ * Seeds. GOSSIP_FOREIGN reports, once, that a seed belongs to another cluster. Otherwise a mistyped
+ * cluster name would look like a seed that is down.
  *
  * Protocol versions. Syns are sent in V0 or V1 (gossip/versions.h). UNANSWERED
  * reports an address that does not answer V1.
@@ -73,10 +69,10 @@
  * - `remote_max_bytes`: names and keys of all other members. Of a delta that
  *   exceeds it the first entries are applied; the rest is counted.
  *
- * A member takes about 4.5 KiB more, mostly for its heartbeat intervals, and
- * its address 0.2 KiB. The decoder reserves 11 MiB and touches little of it.
- * Per datagram, only new members and entries are allocated, and what the C library
- * needs for sorting.
+ * In addition, each member takes about 4.5 KiB, mostly for its heartbeat intervals, and each
+ * address takes 0.2 KiB. The decoder reserves 11 MiB but touches little of it. Handling a datagram
+ * allocates memory only for new members and entries, for a deferred or fragmented message, and
+ * inside qsort.
  *
  * Not thread-safe. Times are monotonic milliseconds. */
 #pragma once
@@ -98,14 +94,17 @@
 
 enum {
     GOSSIP_OWN_ROOM_BYTES = 256 << 10, /* reserved for gossip_kv_publish */
-    GOSSIP_SEEDS_MAX = 64, /* further ones are ignored */
-    GOSSIP_REMOVED_MAX = 5000, /* removed members remembered */
-    GOSSIP_REMOVED_TRIED = 64, /* the latest ones, whose addresses are tried */
-    GOSSIP_REMOVED_TRY_MS = 30000, /* between two attempts */
-    /* garbage collections per tombstone_grace, at most */
+    GOSSIP_SEEDS_MAX = 64, /* Additional seeds are ignored. */
+    GOSSIP_REMOVED_MAX = 5000, /* How many removed members are remembered. */
+    GOSSIP_REMOVED_TRIED = 64, /* How many of the most recently removed members are retried. */
+    GOSSIP_REMOVED_TRY_MS = 30000, /* The time between two such retries. */
+    /* The maximum number of garbage collections per `tombstone_grace_ms`. */
     GOSSIP_COLLECTIONS = 16,
-    GOSSIP_UNCONFIRMED_INTERVALS = 8, /* in a full table, without a heartbeat */
-    GOSSIP_SPREAD_INTERVALS = 2, /* until all nodes have a new heartbeat */
+    /* When the table is full, a member that shows no heartbeat for this many intervals is
+     * removed. */
+    GOSSIP_UNCONFIRMED_INTERVALS = 8,
+    /* The number of intervals that a new heartbeat needs to reach every node. */
+    GOSSIP_SPREAD_INTERVALS = 2,
 };
 
 struct gossip_options {
@@ -117,32 +116,33 @@ struct gossip_options {
     struct gossip_phi_options phi;
     uint64_t dead_grace_ms;
     uint64_t tombstone_grace_ms;
-    uint64_t late_intervals; /* 0: never detect a pause */
-    size_t members_max; /* without this node */
-    size_t value_max_bytes; /* of this node's keys; at most 65,000 */
+    /* A call this many intervals late indicates a pause. 0 disables the detection. */
+    uint64_t late_intervals;
+    size_t members_max; /* The maximum number of members, excluding this node. */
+    size_t value_max_bytes; /* The largest value that this node may write. At most 65,000. */
     size_t node_state_max_bytes;
     size_t remote_max_bytes;
-    bool is_passive; /* until gossip_announce */
-    bool is_plain; /* chitchat's messages only: no trailers, no spans */
-    uint64_t seed; /* of all random choices */
+    bool is_passive; /* Start in passive mode, which lasts until gossip_announce. */
+    bool is_plain; /* Use only chitchat's message format, without trailers or spans. */
+    uint64_t seed; /* The seed for all random choices. */
 };
 
 struct gossip {
     struct gossip_options options;
     uint8_t cluster[GOSSIP_CLUSTER_MAX_BYTES];
     uint64_t cluster_hash;
-    struct gossip_members members; /* with this node */
+    struct gossip_members members; /* Includes this node. */
     struct gossip_member *self;
     struct budget own_budget;
-    struct budget remote_budget; /* `remote_max_bytes` */
+    struct budget remote_budget; /* Limited to `remote_max_bytes`. */
     struct gossip_removed removed;
     struct gossip_versions versions;
     struct gossip_decoder decoder;
     struct gossip_encoder encoder;
     struct gossip_ranking ranking;
     struct gossip_targets targets;
-    size_t digest_rotation; /* index of the member with which the next digest that has
-            no room for all begins */
+    /* The index of the member at which the next digest starts if it cannot list all members. */
+    size_t digest_rotation;
     struct gossip_receiving receiving;
     struct gossip_sending sending;
     struct gossip_reach reach;
@@ -153,25 +153,25 @@ struct gossip {
     struct addr seeds[GOSSIP_SEEDS_MAX];
     size_t seed_count;
 
-    /* Pending reports; 0 or ADDR_NONE: nothing. */
+    /* Events that have not been fetched yet. 0 or ADDR_NONE means that there is none. */
     uint64_t pause_ms;
     struct addr unanswered;
     struct addr foreign;
     struct addr too_large;
 
-    uint64_t started_ms; /* with this identity */
+    uint64_t started_ms; /* When this node started to use its current identity. */
     uint64_t next_round_ms;
     uint64_t next_removed_addr_ms;
     uint64_t next_collection_ms;
 };
 
-/* The defaults of the settings for this interval. The caller sets `cluster`,
- * `self` and `seed`. */
+/* Returns the default options for a gossip interval. The caller must still set `cluster`, `self`
+ * and `seed`. */
 struct gossip_options gossip_options_default(uint64_t interval_ms);
 
-/* Returns 0, ERR_FULL without memory, or ERR_INVALID if no peer can send to our
- * own address. Asserts the options' bounds. The first round is due at once. The
- * struct must not move until close. */
+/* Returns 0, ERR_FULL if memory runs out, or ERR_INVALID if peers could not send to this node's
+ * address. The options must be within their bounds. The first round is due immediately. The struct
+ * must not be moved until gossip_close. */
 int gossip_init(
         struct gossip *g, const struct gossip_options *options, uint64_t now_ms, struct error *err);
 
@@ -181,41 +181,41 @@ void gossip_close(struct gossip *g);
 void gossip_receive(
         struct gossip *g, uint64_t now_ms, const struct addr *from, struct bytes datagram);
 
-/* Does what is due at `now_ms`. */
+/* Runs the round, the failure checks and the probes of suspects that are due at `now_ms`. */
 void gossip_tick(struct gossip *g, uint64_t now_ms);
 
-/* Only detects a pause, so that PAUSED can be fetched before other events of
- * the same moment are handled. Takes two comparisons. */
+/* Advances the clock and detects a pause, without doing other work. This lets the caller fetch
+ * GOSSIP_PAUSED before it handles any other input. It is cheap enough to call often. */
 void gossip_update_clock(struct gossip *g, uint64_t now_ms);
 
-/* This node was paused while its monotonic clock stood still. */
+/* Reports a pause that gossip cannot detect itself, because the monotonic clock stood still. */
 void gossip_paused(struct gossip *g, uint64_t pause_ms);
 
-/* The time of the next gossip_tick. */
+/* Returns the time at which gossip_tick must next be called. */
 uint64_t gossip_deadline_ms(const struct gossip *g);
 
-/* The next action; false when there is none. */
+/* Fetches the next action. Returns false if there is none. */
 bool gossip_next(struct gossip *g, struct gossip_action *action);
 
-/* The member's system refuses connections to a port that is open as long as the process
- * runs. */
+/* Reports that the member's host refused a connection to a port that stays open for as long as the
+ * member's process runs. */
 void gossip_port_closed(struct gossip *g, uint64_t now_ms, const struct gossip_id *id);
 
 /* Ends passive mode; a round is due at once. */
 void gossip_announce(struct gossip *g, uint64_t now_ms);
 
-/* Gives this node another generation or address; the keys stay. False, without
- * effect, if a member has that identity. A round is due at once. */
+/* Changes this node's generation or address, keeps its KV entries, and makes a round due
+ * immediately. Returns false and changes nothing if a member already has that identity. */
 bool gossip_change_identity(struct gossip *g, uint64_t generation, const struct addr *addr);
 
-/* Replaces the seeds. Our own address among them has no effect. */
+/* Replaces the list of seeds. This node's own address is ignored if it is in the list. */
 void gossip_seeds(struct gossip *g, const struct addr *addrs, size_t count);
 
-/* Live members without this node. */
+/* Returns the number of live members, excluding this node. */
 size_t gossip_live_count(const struct gossip *g);
 
-/* True if live members answer this node, but do not reach it at the address that it
- * advertises (gossip/reach.h). */
+/* True if live members reply to this node, but cannot reach it at the address that it advertises
+ * (gossip/reach.h). */
 bool gossip_is_unreached(const struct gossip *g);
 
 /* Asserts the invariants. */

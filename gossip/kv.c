@@ -37,7 +37,7 @@ static int check_pair(struct bytes key, struct bytes value, size_t max_bytes, st
     return 0;
 }
 
-/* `code` is the result of the write. */
+/* Turns the result of a write into an error message, or into a GOSSIP_KEY event. */
 static int finish_write(struct gossip *g, int code, struct error *err)
 {
     if (code != 0) {
@@ -49,8 +49,8 @@ static int finish_write(struct gossip *g, int code, struct error *err)
     return 0;
 }
 
-/* Takes the unused part of the reserve during the write, so that programs
- * cannot use it. */
+/* Writes a user's entry. The space reserved for internal entries is charged to the budget for the
+ * duration of the write, so that the user's entries cannot consume it. */
 static int set(struct gossip *g, struct bytes key, struct bytes value, enum kv_status status,
         uint64_t now_ms, struct error *err)
 {
@@ -119,8 +119,8 @@ bool gossip_kv_read(const struct gossip *g, uint64_t node_id, struct bytes key, 
     return entry != NULL;
 }
 
-/* The member that represents the node at `*index`, or NULL if it is not live.
- * Moves `*index` to the next name. */
+/* Returns the generation that represents the node at `*index`, or NULL if it is not live. Advances
+ * `*index` past all generations of that node. */
 static const struct gossip_member *next_node(const struct gossip *g, size_t *index)
 {
     struct bytes name = g->members.list[*index]->id.node_id;

@@ -1,43 +1,41 @@
-/* Key-value state over gossip: this node's writes, and the keys of all nodes by
- * node id.
+/* The KV store on top of gossip: writing this node's entries, and reading those of any node.
  *
- * A node is read through the generation that represents it (gossip_members_newest). If
- * that generation lacks a key, there is no value: an older generation's value
- * is out of date. Members that are not named `node-<id>` have no node id and
- * are not read.
+ * Reads use the generation that currently represents the node (gossip_members_newest). They never
+ * fall back to an older generation, whose values are out of date. Members that are not named
+ * `node-<id>` have no node id and cannot be read.
  *
- * Values and changes are borrowed until the next call on the core that changes
- * it. */
+ * A returned value is valid until the next call that modifies the gossip core. */
 #pragma once
 
 #include "gossip/gossip.h"
 
 enum {
     GOSSIP_KEY_MAX_BYTES = 255,
-    GOSSIP_PUBLISHED_MAX_BYTES = 60 << 10, /* a value of gossip_kv_publish */
+    GOSSIP_PUBLISHED_MAX_BYTES = 60 << 10, /* The largest value for gossip_kv_publish. */
 };
 
-/* Writes a key of this node; see kv/state.h for no-ops. A key is UTF-8 of 1 to
- * GOSSIP_KEY_MAX_BYTES bytes, a value UTF-8 of up to `value_max_bytes`: else
- * ERR_INVALID. ERR_FULL beyond `node_state_max_bytes`. */
+/* Write an entry of this node; kv/state.h says when a write has no effect. Both return ERR_INVALID
+ * unless the key is 1 to GOSSIP_KEY_MAX_BYTES bytes of UTF-8 and the value is at most
+ * `value_max_bytes` of UTF-8. They return ERR_FULL if the entries would exceed
+ * `node_state_max_bytes`. */
 int gossip_kv_set(struct gossip *g, struct bytes key, struct bytes value, struct error *err);
 int gossip_kv_set_with_ttl(
         struct gossip *g, uint64_t now_ms, struct bytes key, struct bytes value, struct error *err);
 
-/* For the node's own records, such as a checkpoint's list of members. Values
- * have up to GOSSIP_PUBLISHED_MAX_BYTES, and GOSSIP_OWN_ROOM_BYTES are reserved
- * for them. */
+/* Writes one of Weft's internal entries, such as a checkpoint's list of members. The value may have
+ * up to GOSSIP_PUBLISHED_MAX_BYTES, and may use the GOSSIP_OWN_ROOM_BYTES that are reserved for
+ * such entries. */
 int gossip_kv_publish(struct gossip *g, struct bytes key, struct bytes value, struct error *err);
 
-/* ERR_NOT_FOUND if this node has no such key. */
+/* Deletes an entry of this node. Returns ERR_NOT_FOUND if there is no such entry. */
 int gossip_kv_delete(struct gossip *g, uint64_t now_ms, struct bytes key, struct error *err);
 
-/* Reads a key of a node, live or dead. False if there is no value. */
+/* Reads an entry of a node, whether that node is live or dead. Returns false if there is none. */
 bool gossip_kv_read(
         const struct gossip *g, uint64_t node_id, struct bytes key, struct bytes *value);
 
 struct gossip_kv_cursor {
-    size_t index; /* of a member; starts at 0 */
+    size_t index; /* The index of the next member to examine. Start at 0. */
 };
 
 struct gossip_kv_found {
@@ -45,7 +43,7 @@ struct gossip_kv_found {
     struct bytes value;
 };
 
-/* The next live node that has the key, this node included, in the order of the
- * names; false at the end. */
+/* Finds the next live node, including this node, that has an entry with this key. Nodes are visited
+ * in the order of their names. Returns false at the end. */
 bool gossip_kv_scan(const struct gossip *g, struct bytes key, struct gossip_kv_cursor *cursor,
         struct gossip_kv_found *found);

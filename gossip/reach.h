@@ -1,20 +1,19 @@
-/* Reachability: whether other nodes reach this one at the address that it advertises.
+/* Reachability check: detects that other nodes cannot reach this node at its advertised address.
  *
- * Each node sends Syns to live members, and the fanout is the same everywhere, so a
- * node receives about as many Syns as it gets answers to its own. One that gets
- * answers, but no Syn, is live for the others at an address where it cannot be reached.
- * Syns to other addresses, such as that of a seed, do not count; the sender marks them
- * (gossip/wire/message.h).
+ * Every node sends Syns to live members with the same fanout, so a node normally receives about as
+ * many Syns as replies. If a node receives replies but no Syns, its peers consider it live but are
+ * sending to an address that does not reach it. Syns sent to any other address, such as a seed's,
+ * do not count; the sender marks them as misaddressed (gossip/wire/message.h).
  *
- * The verdict needs GOSSIP_UNREACHED_ROUNDS rounds with an answer since the latest Syn.
- * With two nodes and a loss of 30 %, no Syn arrives in so many of them once in 10^15
- * cases. It also needs GOSSIP_UNREACHED_MS, since others may have longer intervals.
+ * This node is considered unreachable after GOSSIP_UNREACHED_ROUNDS rounds that brought a reply but
+ * no Syn. With two nodes and 30% packet loss, the chance of a false alarm is about one in 10^15. At
+ * least GOSSIP_UNREACHED_MS must also have passed, because peers may use longer intervals.
  *
- * The sources of the latest answers are kept. They are where the peers really are, while
- * those that are told may be wrong too, and they show which address of this node works.
+ * The source addresses of recent replies are recorded. Unlike the addresses that peers advertise,
+ * they are known to work, so they help to find a usable address for this node.
  *
- * The share of Syns that are answered shows how much the network loses. In a quiet cluster
- * each has one answer, whatever the number of members.
+ * The fraction of Syns that get a reply estimates packet loss. In a quiet cluster each Syn gets
+ * exactly one reply, regardless of the number of members.
  *
  * Pure arithmetic. Times are monotonic milliseconds. */
 #pragma once
@@ -24,45 +23,46 @@
 enum {
     GOSSIP_UNREACHED_ROUNDS = 20,
     GOSSIP_UNREACHED_MS = 10000,
-    GOSSIP_REACH_PEERS = 16, /* then the oldest is replaced */
-    GOSSIP_REACH_SYNS = 64, /* the latest, by which a loss is judged */
+    GOSSIP_REACH_PEERS = 16, /* How many peers are recorded. A new peer replaces the oldest. */
+    GOSSIP_REACH_SYNS = 64, /* Packet loss is estimated from about this many recent Syns. */
 };
 
 struct gossip_reach_peer {
     struct addr addr;
-    uint64_t answered_ms; /* latest answer; 0 = an unused row */
+    uint64_t answered_ms; /* The time of the peer's latest reply, or 0 if this slot is unused. */
 };
 
 struct gossip_reach {
-    uint64_t since_ms; /* the latest Syn, or the start */
-    unsigned rounds; /* with an answer, since then */
-    bool is_answered; /* in the present round */
-    unsigned sent; /* Syns to live members; halved at 2 * GOSSIP_REACH_SYNS */
-    unsigned answered; /* of these */
+    uint64_t since_ms; /* When the latest Syn arrived, or when the check was started. */
+    unsigned rounds; /* The number of rounds since `since_ms` in which a reply arrived. */
+    bool is_answered; /* True if a reply has arrived in the current round. */
+    /* Syns sent to live members. Both counts are halved when this reaches 2 * GOSSIP_REACH_SYNS. */
+    unsigned sent;
+    unsigned answered; /* How many of the Syns in `sent` got a reply. */
     struct gossip_reach_peer peers[GOSSIP_REACH_PEERS];
 };
 
-/* This node is advertised, or has another address. */
+/* Restarts the check. Call this when the node announces itself or changes its address. */
 void gossip_reach_start(struct gossip_reach *r, uint64_t now_ms);
 
-/* A Syn has arrived at the advertised address. */
+/* Records that a Syn has arrived at the advertised address. */
 void gossip_reach_syn(struct gossip_reach *r, uint64_t now_ms);
 
-/* A Syn is sent to a live member. */
+/* Records that a Syn was sent to a live member. */
 void gossip_reach_sent(struct gossip_reach *r);
 
-/* A peer has answered a Syn of this node. */
+/* Records that a peer has replied to one of this node's Syns. */
 void gossip_reach_answer(struct gossip_reach *r, uint64_t now_ms, const struct addr *from);
 
-/* A peer has got a datagram of this node. */
+/* Records the address of a peer that has evidently received a datagram from this node. */
 void gossip_reach_peer(struct gossip_reach *r, uint64_t now_ms, const struct addr *from);
 
-/* A round begins. */
+/* Call this at the start of each round. */
 void gossip_reach_round(struct gossip_reach *r);
 
 bool gossip_reach_is_lost(const struct gossip_reach *r, uint64_t now_ms);
 
-/* True if a tenth of the latest Syns have no answer. */
+/* True if more than a tenth of the recent Syns got no reply. */
 bool gossip_reach_is_lossy(const struct gossip_reach *r);
 
 /* Writes the addresses of peers that have answered since `since_ms`, and returns their

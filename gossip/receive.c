@@ -25,7 +25,7 @@ void gossip_receiving_close(struct gossip_receiving *r)
     gossip_joins_close(&r->joins);
 }
 
-/* Without memory the message is dropped. */
+/* Stores a message to retry later. If memory runs out, the message is dropped. */
 static void defer(struct gossip_receiving *r, const struct addr *from, struct bytes message)
 {
     struct gossip_deferred *kept = malloc(sizeof(*kept) + message.size);
@@ -90,7 +90,8 @@ static struct gossip_member *add_member(struct gossip *g, const struct gossip_di
     return m;
 }
 
-/* The first heartbeat is only stored, because its age is unknown. */
+/* The first heartbeat seen for a member is stored but is no sign of life, because its age is
+ * unknown. */
 static void apply_heartbeat(struct gossip *g, struct gossip_member *m, uint64_t heartbeat)
 {
     if (heartbeat <= m->heartbeat) {
@@ -131,14 +132,14 @@ static void apply_digest(struct gossip *g, const struct gossip_message *m, const
 
 /* --- deltas ------------------------------------------------------------- */
 
-/* The next heartbeat counts as the first one again. */
+/* Clears the copy of a member's state. Its next heartbeat is treated as the first one again. */
 static void reset_copy(struct gossip_member *member, uint64_t last_gc)
 {
     kv_state_reset(&member->state, last_gc);
     member->heartbeat = 0;
 }
 
-/* False if the memory budget ended before the last entry. */
+/* Returns false if the memory budget ran out before the last entry was stored. */
 static bool receive_entries(struct gossip *g, struct kv_state *state,
         const struct gossip_message *m, const struct gossip_node_delta *delta)
 {
@@ -160,8 +161,8 @@ static bool receive_entries(struct gossip *g, struct kv_state *state,
     return true;
 }
 
-/* A node delta that starts beyond our copy, or whose member is unknown, leaves a gap:
- * then the message is deferred. */
+/* Applies the delta for one member. If the member is unknown, or the delta starts beyond this
+ * node's copy, sets `has_gap` so that the message is deferred. */
 static void apply_node(struct gossip *g, const struct gossip_message *m,
         const struct gossip_node_delta *delta, const struct addr *from)
 {
@@ -225,8 +226,9 @@ static void apply_delta(struct gossip *g, const struct gossip_message *m, const 
 
 /* --- messages ----------------------------------------------------------- */
 
-/* Only a SynAck shows whether another member has this node's name: an Ack ends a peer's
- * exchange, which may cover other members only.
+/* Only a SynAck counts as a completed exchange, because only a SynAck reveals whether another
+ * member has this node's name. An Ack ends a peer's exchange, which may cover other members
+ * only.
  *
  * The digest has added the sender. If no other member is known, the message is our own
  * reply: a seed address leads back to this node. */
@@ -238,10 +240,10 @@ static void count_reply(struct gossip *g, const struct gossip_message *m)
     g->counters.truncated += m->is_truncated ? 1 : 0;
 }
 
-/* A SynAck without a trailer names no cluster. It may answer a node of another
- * cluster that had our address before. A peer that answers us has read our
- * digest entry and therefore lists us; if its digest had no room for us, its
- * address is known. */
+/* Checks that a SynAck was meant for this node. Without a trailer it does not identify its cluster,
+ * and could be a late reply to a node of another cluster that used this address before. A genuine
+ * reply lists this node, because the peer has read this node's digest. If the peer's digest had no
+ * room for that entry, it is enough that the peer's address is known. */
 static bool is_for_this_node(
         const struct gossip *g, const struct gossip_message *m, const struct addr *from)
 {
@@ -313,7 +315,8 @@ static void receive_message(struct gossip *g, const struct addr *from, struct by
     gossip_versions_message_received(&g->versions, from, &message);
 }
 
-/* Each message that is applied may close the gap of another one. */
+/* Retries the deferred messages until none makes progress. Applying one message may close the gap
+ * before another. */
 static void apply_deferred(struct gossip *g)
 {
     struct gossip_receiving *r = &g->receiving;

@@ -1,5 +1,5 @@
-/* Handling of received datagrams: joins parts, applies digests and deltas, and
- * prepares the reply.
+/* Handling of received datagrams: reassembles fragments, applies digests and deltas, and prepares
+ * the reply.
  *
  *   Syn      apply the digest; reply with a SynAck
  *   SynAck   apply the digest, then the delta; reply with an Ack
@@ -10,12 +10,12 @@
  * The digest comes first because it adds unknown members. Node deltas about unknown
  * members and about this node are skipped; for the others see kv_state_decide.
  *
- * Deferred messages. A reply may take many datagrams (gossip/send.h), each of
- * which continues the one before. If the network changes their order, or loses
- * the digest that adds a member, a delta finds a gap before it. Such a message
- * is kept and applied again after any progress. At most GOSSIP_DEFERRED_MAX
- * messages and GOSSIP_DEFERRED_BYTES are kept. Beyond that the oldest is
- * dropped; a later exchange sends its entries again. */
+ * Deferred messages. A reply may consist of many datagrams (gossip/send.h), each of which continues
+ * the previous one. If the network reorders them, or loses the digest that introduces a member, a
+ * delta cannot be applied yet because there is a gap before it. Such a message is stored, and
+ * retried whenever another message makes progress. At most GOSSIP_DEFERRED_MAX messages and
+ * GOSSIP_DEFERRED_BYTES are stored. Beyond that the oldest message is dropped, and a later exchange
+ * sends its entries again. */
 #pragma once
 
 #include "gossip/wire/parts.h"
@@ -25,7 +25,7 @@ enum {
     GOSSIP_DEFERRED_BYTES = 128 * 1024,
 };
 
-/* One allocation, with the bytes after the struct. */
+/* A deferred message. Its bytes follow the struct in the same allocation. */
 struct gossip_deferred {
     struct addr from;
     struct bytes bytes;
@@ -37,7 +37,8 @@ struct gossip_receiving {
     size_t deferred_count;
     size_t deferred_bytes;
     bool has_gap; /* the latest delta must be deferred */
-    bool has_progress; /* since deferred messages were last applied */
+    /* A member or an entry was added since the deferred messages were last retried. */
+    bool has_progress;
     struct addr progress_from; /* the peer that caused the latest progress */
 };
 

@@ -9,7 +9,7 @@
 enum {
     SECOND_MS = 1000,
     SLOT_BYTES = sizeof(struct gossip_sealing_slot),
-    FULL = GOSSIP_SEALING_SLOTS / 4 * 3, /* leaves short ways to a free slot */
+    FULL = GOSSIP_SEALING_SLOTS / 4 * 3, /* This load factor keeps probe sequences short. */
 };
 
 static uint64_t draw_token(void)
@@ -51,7 +51,7 @@ void gossip_sealing_close(struct gossip_sealing *s)
 
 /* --- what is known of others --- */
 
-/* The slot of this key, or the free one where it would be. */
+/* Returns the slot that holds `key`, or the free slot in which it belongs. */
 static struct gossip_sealing_slot *find_slot(const struct gossip_sealing_table *t, uint64_t key)
 {
     size_t at = key % GOSSIP_SEALING_SLOTS;
@@ -62,8 +62,8 @@ static struct gossip_sealing_slot *find_slot(const struct gossip_sealing_table *
     return &t->slots[at];
 }
 
-/* The slot of this key, which is added if it is new. NULL if the table was full, and is
- * empty now. */
+/* Returns the slot for `key`, adding it if necessary. If the table is full, clears it and returns
+ * NULL. */
 static struct gossip_sealing_slot *find_or_add(struct gossip_sealing_table *t, uint64_t key)
 {
     struct gossip_sealing_slot *slot = find_slot(t, key);
@@ -83,7 +83,7 @@ static uint64_t key_of(const struct addr *addr)
     return hash_xxh3(addr_bytes(addr)) | 1;
 }
 
-/* Marks the counter as seen; false if it was, or is too old to tell. */
+/* Marks a counter as seen. Returns false if it was already seen, or is too old for the window. */
 static bool mark_seen(struct gossip_sealing_slot *window, uint64_t counter)
 {
     uint64_t behind = window->value - counter;
@@ -114,8 +114,9 @@ static bool is_new(struct gossip_sealing *s, const struct gossip_envelope *envel
     return mark_seen(window, envelope->counter);
 }
 
-/* True for a datagram that this node has sent. One with its token and a higher counter
- * comes from a copy of this node, as of a cloned machine: this one takes another token. */
+/* True if this node sent the datagram itself. A datagram with this node's token but a counter that
+ * it has not used yet comes from a clone, such as a copied virtual machine. In that case this node
+ * chooses a new token. */
 static bool is_reflected(struct gossip_sealing *s, const struct gossip_envelope *envelope)
 {
     if (envelope->from_token != s->token) {
@@ -170,15 +171,17 @@ static bool may_answer(struct gossip_sealing *s, uint64_t now_ms)
     return s->answers++ < GOSSIP_SEALING_ANSWERS_MAX;
 }
 
-/* The current token, in an empty message: no datagram is shorter. */
+/* Replies with the current token. The message is empty, so the reply is no larger than any valid
+ * datagram. */
 static struct bytes answer_token(
         struct gossip_sealing *s, uint64_t now_ms, const struct keyring_key *key, uint64_t to_token)
 {
     return may_answer(s, now_ms) ? seal(s, key, to_token, bytes_of(NULL, 0)) : bytes_of(NULL, 0);
 }
 
-/* An empty message is an answer itself. Of plain text only a Syn is answered, since
- * other programs could answer the answer. */
+/* Decides whether a rejected datagram gets a reply. An empty message is itself a token reply, and
+ * gets none. Among unencrypted datagrams only a Syn gets one, because another program might respond
+ * to the reply and start a loop. */
 static bool may_be_refused(enum gossip_envelope_drop why, struct bytes datagram)
 {
     struct reader r = reader_of(datagram);

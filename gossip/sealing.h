@@ -1,86 +1,92 @@
 /* Replay protection for encrypted gossip.
  *
- * No clock is needed. Each run of a node draws a random token. A datagram carries
- * the token of the receiver, that of the sender, and a counter of the sender:
+ * The scheme needs no clock. Each run of a node chooses a random token. Every datagram carries the
+ * receiver's token, the sender's token and the sender's sequence counter:
  *
  *   A                                          B
  *   Syn, to token 0          ──►               not accepted: answers with its token
  *                            ◄──               empty, to A's token
  *   Syn, to B's token        ──►               accepted
  *
- * A datagram counts only if it has the receiver's current token and a counter that
- * was not seen before. For each sender a window of 64 counters is kept, as in
- * RFC 4303. When no room is left for a new window, all are dropped, and the token
- * changes with them, so nothing seen before counts again.
+ * A datagram is accepted only if it carries the receiver's current token and a counter that has not
+ * been seen before. The receiver keeps a sliding window of 64 counters per sender, as in RFC 4303.
+ * When the table of windows is full, the receiver clears it and chooses a new token, so that no
+ * earlier datagram can be replayed.
  *
- * A datagram that comes back to its sender is dropped without an answer.
+ * A datagram that is reflected back to its sender is dropped without a reply.
  *
- * A datagram with another token changes nothing. It is answered with the current
- * one, at most GOSSIP_SEALING_ANSWERS_MAX times a second, and never with more bytes
- * than it has, so the answers cannot be used against others (as the cookies of
- * RFC 6347). A Syn with an unknown key, of another cluster or in plain text is answered
- * in the same way, with the primary key, so that its sender learns why it is refused. */
+ * A datagram with the wrong token is not applied. The receiver replies with its current token, like
+ * the cookie exchange of RFC 6347. To prevent amplification attacks, it sends at most
+ * GOSSIP_SEALING_ANSWERS_MAX such replies per second, and a reply is never larger than the request.
+ * A Syn that uses an unknown key, belongs to another cluster or is unencrypted gets the same reply
+ * under the primary key, so that its sender can tell why it was rejected. */
 #pragma once
 
 #include "base/addr.h"
 #include "gossip/wire/envelope.h"
 
 enum {
-    /* of windows, and of receivers; a power of 2 */
+    /* The size of each hash table. Must be a power of two. */
     GOSSIP_SEALING_SLOTS = 8192,
-    GOSSIP_SEALING_ANSWERS_MAX = 100, /* each second */
-    GOSSIP_SEALING_WINDOW = 64, /* counters */
+    GOSSIP_SEALING_ANSWERS_MAX = 100, /* The limit on token replies per second. */
+    GOSSIP_SEALING_WINDOW = 64, /* The size of the replay window, in counters. */
 };
 
-/* A hash table with open addressing. When three quarters are in use, it is emptied. */
+/* A slot of a hash table with open addressing. The table is cleared when it is three quarters
+ * full. */
 struct gossip_sealing_slot {
     uint64_t key; /* 0: a free slot */
     uint64_t value; /* 0 in a free slot */
-    uint64_t seen; /* of a window: a bit for each counter up to the highest */
+    /* In a replay window, a bitmap of the counters seen. Bit 0 stands for the highest counter. */
+    uint64_t seen;
 };
 
 struct gossip_sealing_table {
     struct gossip_sealing_slot *slots;
-    size_t count; /* in use */
+    size_t count; /* The number of slots in use. */
 };
 
 struct gossip_sealing {
     const struct keyring *ring;
-    uint64_t token; /* of this node; never 0 */
-    uint64_t counter; /* of the latest datagram sent */
-    struct gossip_sealing_table windows; /* the highest counter of each token */
-    struct gossip_sealing_table receivers; /* the token at each address */
+    uint64_t token; /* This node's current token. Never 0. */
+    uint64_t counter; /* The counter of the last datagram sent. */
+    /* Maps each sender's token to the highest counter received from it. */
+    struct gossip_sealing_table windows;
+    struct gossip_sealing_table receivers; /* Maps each peer's address to that peer's token. */
     uint64_t second_ms; /* when the current second of answers began */
-    uint32_t answers; /* in this second */
+    uint32_t answers; /* The number of token replies sent since `second_ms`. */
     uint64_t drops[GOSSIP_ENVELOPE_DROPS];
     uint64_t unknown_key; /* fingerprint of the latest unknown key; 0 = none */
-    uint8_t *datagram; /* GOSSIP_DATAGRAM_BYTES each */
+    uint8_t *datagram; /* This buffer and the next hold GOSSIP_DATAGRAM_BYTES each. */
     uint8_t *plain;
 };
 
-/* `ring` outlives it. ERR_FULL without memory. */
+/* `ring` is borrowed until gossip_sealing_close. Returns ERR_FULL if memory runs out. */
 int gossip_sealing_init(struct gossip_sealing *s, const struct keyring *ring, struct error *err);
 void gossip_sealing_close(struct gossip_sealing *s);
 
-/* The encrypted datagram, borrowed until the next call; empty if the message is
- * longer than any that Weft sends to a node with a key. */
+/* Encrypts a message, and returns a datagram that is valid until the next call. The result is empty
+ * if the encrypted message would not fit into a datagram. */
 struct bytes gossip_seal(struct gossip_sealing *s, const struct keyring_key *key,
         const struct addr *to, struct bytes message);
 
 struct gossip_opened {
-    struct bytes message; /* borrowed until the next call; empty: dropped */
+    struct bytes message; /* Valid until the next call. Empty if the datagram was dropped. */
     struct bytes answer; /* a datagram to send back, or empty */
-    const struct keyring_key *key; /* NULL if it is unknown or not encrypted */
-    /* the fingerprint in the datagram, also of an unknown key */
+    /* NULL if the key is unknown or the datagram was not encrypted. */
+    const struct keyring_key *key;
+    /* The key fingerprint in the datagram, even if the key is unknown. */
     uint64_t key_id;
     enum gossip_envelope_drop why; /* GOSSIP_ENVELOPE_OPENED: not dropped */
-    bool must_repeat; /* the sender did not accept a message of this node, but will
-            accept the next one */
+    /* The peer rejected this node's last message because of its token. Sending again will
+     * succeed. */
+    bool must_repeat;
 };
 
-/* With `takes_plain`, a datagram that is not encrypted is the message itself. */
+/* Decrypts a datagram and checks that it is not a replay. If `takes_plain` is set, an unencrypted
+ * datagram is accepted as it is. */
 struct gossip_opened gossip_open(struct gossip_sealing *s, uint64_t now_ms, const struct addr *from,
         struct bytes datagram, bool takes_plain);
 
-/* The name of a reason in `weft info`; static. */
+/* Returns the static name under which `weft info` reports a reason. */
 const char *gossip_sealing_drop_name(enum gossip_envelope_drop drop);

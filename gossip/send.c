@@ -7,8 +7,8 @@
 #include "gossip/gossip.h"
 
 enum {
-    ENTRIES_MIN = 16, /* of a digest, in the fullest datagram */
-    WANTED_MAX = 8, /* the newest generations of a name */
+    ENTRIES_MIN = 16, /* A datagram must have room for at least this many digest entries. */
+    WANTED_MAX = 8, /* How many generations of a requested name a reply lists. */
     LARGE_BYTES = 1400, /* a larger datagram may be fragmented */
 };
 
@@ -113,8 +113,8 @@ static enum priority priority_of(const struct gossip_member *m, const struct add
     return addr_equal(&m->id.addr, to) ? PRIORITY_RECEIVER : PRIORITY_LIVE;
 }
 
-/* Selects members of one priority, starting at the rotation, until one does not
- * fit. Returns the number of members it passed. */
+/* Selects members of one priority, starting at `digest_rotation`, until one does not fit. Returns
+ * the number of members before the one that did not fit, or the total if all did. */
 static size_t select_priority(struct gossip *g, const struct addr *to, enum priority priority,
         size_t room_bytes, size_t *bytes)
 {
@@ -135,7 +135,8 @@ static size_t select_priority(struct gossip *g, const struct addr *to, enum prio
     return count;
 }
 
-/* The next digest starts where this one stopped. */
+/* Selects the members for a digest, and arranges for the next digest to start where this one
+ * stopped. */
 static void select_members(struct gossip *g, const struct addr *to, size_t room_bytes)
 {
     size_t count = g->members.count;
@@ -249,9 +250,10 @@ static struct bytes write_whole_syn(
 
 /* --- room in a small datagram -------------------------------------------- */
 
-/* How well entries compress is known only after writing. The estimate is the plain
- * size that would have filled the last full datagram, less a 32nd. If entries turn
- * out too large, they are written again with the new estimate. */
+/* Updates the estimate of how many uncompressed bytes fit into a small datagram. The compression
+ * ratio is known only after encoding, so the estimate is scaled from the last full datagram, with a
+ * margin of 1/32. If a datagram turns out too large, the caller encodes it again with the new
+ * estimate. */
 static void estimate_room(struct gossip *g, enum gossip_version version, size_t message_bytes)
 {
     const size_t full_bytes = GOSSIP_SMALL_BYTES - GOSSIP_SMALL_BYTES / 32;
@@ -262,7 +264,8 @@ static void estimate_room(struct gossip *g, enum gossip_version version, size_t 
 
 /* --- replies in spans --------------------------------------------------- */
 
-/* Moves to the next member that differs at the peer; false if there is none. */
+/* Advances to the next member that differs from the peer's digest. Returns false if there is
+ * none. */
 static bool has_entry(const struct gossip *g, struct gossip_reply *r)
 {
     while (r->next < r->end &&
@@ -289,8 +292,8 @@ static bool write_wanted(struct gossip *g, struct gossip_reply *r)
     return any;
 }
 
-/* Writes entries up to `room_bytes` of plain size, but at least one if it fits, and
- * returns their number. */
+/* Writes digest entries up to an uncompressed size of `room_bytes`, and returns their number. The
+ * first entry may exceed `room_bytes`. */
 static size_t write_entries(struct gossip *g, struct gossip_reply *r, size_t room_bytes)
 {
     size_t count = 0;
@@ -309,8 +312,8 @@ static size_t write_entries(struct gossip *g, struct gossip_reply *r, size_t roo
     return count;
 }
 
-/* The reply to a Syn starts with a SynAck. Datagrams without digest entries are
- * Acks. Returns true if this one has a digest. */
+/* Begins the next datagram of a reply, and returns true if it has a digest. A reply to a Syn starts
+ * with a SynAck. Later datagrams are Acks once no digest entries remain. */
 static bool begin_reply(struct gossip *g, struct gossip_reply *r, size_t limit_bytes)
 {
     bool has_digest = r->type == GOSSIP_SYN_ACK && (!r->is_begun || has_entry(g, r));
@@ -319,8 +322,8 @@ static bool begin_reply(struct gossip *g, struct gossip_reply *r, size_t limit_b
     return has_digest;
 }
 
-/* Fills a small datagram with entries that only fit compressed. A single entry may
- * exceed it. */
+/* Fills a small datagram with as many digest entries as fit after compression. A single large entry
+ * may exceed the size of a small datagram. */
 static void write_full_digest(struct gossip *g, struct gossip_reply *r)
 {
     const struct gossip_reply start = *r;
@@ -339,7 +342,7 @@ static void write_full_digest(struct gossip *g, struct gossip_reply *r)
     } while (count > 1 && bytes > GOSSIP_SMALL_BYTES);
 }
 
-/* Fills a small datagram. False if the next key is too large for it. */
+/* Fills a small datagram. Returns false if the next KV entry is too large for it. */
 static bool write_some(struct gossip *g, struct gossip_reply *r)
 {
     const struct gossip_reply start = *r;
@@ -358,7 +361,7 @@ static bool write_some(struct gossip *g, struct gossip_reply *r)
     return any || g->ranking.count == 0;
 }
 
-/* Writes a single key of any size. */
+/* Writes a message that holds a single KV entry of any size. */
 static void write_one(struct gossip *g, struct gossip_reply *r)
 {
     (void)begin_reply(g, r, GOSSIP_DATAGRAM_BYTES);
@@ -389,8 +392,8 @@ static struct bytes write_reply(struct gossip *g)
 
 /* --- Syns --------------------------------------------------------------- */
 
-/* Writes the entries of a span: up to `room_bytes` of plain size, but at least
- * `count_min`. Moves the Syn's index to the last one, and returns their
+/* Writes the digest entries of a span, up to an uncompressed size of `room_bytes` but at least
+ * `count_min` of them. Advances `syn->index` to the last entry written, and returns their
  * number. */
 static size_t write_span_entries(struct gossip *g, struct gossip_pending_syn *syn,
         size_t room_bytes, size_t count_min, struct gossip_trailer *trailer)
@@ -436,7 +439,8 @@ static struct bytes write_fitting_span(
     return message;
 }
 
-/* The first entry repeats the last one of the span before. */
+/* Writes the next span. Its first entry repeats the last entry of the previous span, to mark the
+ * boundary. */
 static struct bytes write_span(struct gossip *g, struct gossip_pending_syn *syn)
 {
     struct gossip_trailer trailer = {.place = syn->index,
@@ -488,7 +492,7 @@ static struct bytes next_span(struct gossip *g, struct gossip_pending_syn *syn)
     return split_if_large(g, s->span, &syn->to);
 }
 
-/* An address of unknown form gets a single span, the one with our own entry. */
+/* A peer that may not support spans gets only the span that starts with this node's own entry. */
 static void choose_first_span(
         const struct gossip *g, struct gossip_pending_syn *syn, enum gossip_form form)
 {
@@ -503,8 +507,8 @@ static void choose_first_span(
     }
 }
 
-/* Questions about a suspect may be unanswered because it is dead, which says nothing
- * about the version that it reads. */
+/* Chooses the protocol version of a Syn. A probe about a suspect does not count toward the fallback
+ * to V0, because it may go unanswered simply because the suspect is dead. */
 static enum gossip_version choose_version(struct gossip *g, const struct gossip_pending_syn *syn)
 {
     enum gossip_version version;
@@ -550,7 +554,7 @@ int gossip_send_syn(struct gossip *g, const struct gossip_pending_syn *syn)
     return 0;
 }
 
-/* Finds the members of the name that a joining node requests. */
+/* Finds the generations of the name that a joining node or a probe asks about. */
 static void find_wanted(
         const struct gossip *g, struct gossip_reply *r, const struct gossip_message *m)
 {

@@ -1,4 +1,4 @@
-/* Sending of Syns and replies, whole or in spans.
+/* Sending Syns and replies, either as whole messages or divided into small datagrams.
  *
  * chitchat and older Weft nodes get each message as one datagram of up to
  * 65,507 bytes. Networks that drop IP fragments lose every datagram above about
@@ -11,43 +11,42 @@
  *     Ack(delta), unless empty --->
  *     Syn(members 40 to 79)    --->    ... each span is an exchange of its own
  *
- * A Syn covers a *span* of the sorted members (gossip/wire/message.h), and only
- * these are compared. A reply takes as many datagrams as it needs, up to
- * GOSSIP_BURST_BYTES. If there is more, its last datagram says so, and a
- * receiver that has made progress sends another Syn for the same span at once.
- * So a large state is transferred at the speed of the network, one burst at a
- * time, and no peer gets more than it can take. Messages that cannot be made
- * small are sent in parts (gossip/wire/parts.h).
+ * A Syn covers a *span*, a contiguous range of the sorted members (gossip/wire/message.h), and only
+ * those members are compared. A reply uses as many datagrams as it needs, up to GOSSIP_BURST_BYTES.
+ * If more remains, its last datagram sets `has_more`, and a receiver that has made progress
+ * immediately sends another Syn for the same span. A large state is thus transferred at network
+ * speed, one burst at a time, without overrunning the receiver. A message that cannot be made small
+ * is fragmented (gossip/wire/parts.h).
  *
- * The exchanges of a round take turns, span by span, so that each span is written
- * once and sent to all of their peers.
+ * The exchanges of a round are interleaved span by span, so that each span is encoded once and sent
+ * to all of the round's peers.
  *
- * The reply to a message with a trailer has spans. A Syn has spans if the
- * address reads them (gossip/versions.h). If that is unknown, the first Syn is
- * a single span: every node answers it, and the reply shows what the node
- * reads. */
+ * A reply uses spans if the request had a trailer. A Syn uses spans if its destination is known to
+ * support them (gossip/versions.h). If that is not known yet, the first Syn is a single span. Every
+ * implementation replies to it, and the reply shows whether spans are supported. */
 #pragma once
 
 #include "gossip/wire/parts.h"
 
 enum {
-    GOSSIP_BURST_BYTES = 32 * 1024, /* of one reply; a socket's receive buffer
-            holds several */
-    GOSSIP_EXCHANGE_BYTES = 64 * 1024, /* of the Syns of one exchange */
+    /* The limit on one reply. A socket's receive buffer holds several bursts. */
+    GOSSIP_BURST_BYTES = 32 * 1024,
+    GOSSIP_EXCHANGE_BYTES = 64 * 1024, /* The limit on the Syns of one exchange. */
     GOSSIP_PENDING_MAX = 64, /* Syns waiting to be sent */
 };
 
 struct gossip;
 
-/* An exchange that begins with a Syn, or several, span after span. The caller sets the
+/* An exchange that this node initiates, with one Syn or with one Syn per span. The caller sets the
  * first four fields. */
 struct gossip_pending_syn {
     struct addr to;
-    uint32_t index; /* of the first member of the next span */
-    bool is_single; /* no further spans follow */
-    /* the name of a suspect (gossip/suspects.h), or nothing; in its member's memory */
+    uint32_t index; /* The index of the first member of the next span. */
+    bool is_single; /* Send only one span. */
+    /* The name of the suspect to ask about (gossip/suspects.h), or empty. Borrowed from the
+     * member. */
     struct bytes wanted;
-    bool is_open; /* the first span was sent */
+    bool is_open; /* The first span has been sent, and more are to follow. */
     bool is_misaddressed; /* no member advertises `to` */
     enum gossip_version version;
     size_t left_bytes;
@@ -57,30 +56,33 @@ struct gossip_pending_syn {
  * `g->ranking`. */
 struct gossip_reply {
     bool is_due;
-    bool is_small; /* in spans */
+    bool is_small; /* The reply is divided into small datagrams. */
     bool is_begun; /* its first datagram was sent */
     enum gossip_type type;
     enum gossip_version version;
     struct addr to;
     size_t next; /* index of the next member that may go into the digest */
-    size_t end; /* index after the last one */
+    size_t end; /* The end of the range that starts at `next`. */
     size_t wanted; /* index of the first member of the requested name */
-    size_t wanted_end; /* index after the last one */
+    size_t wanted_end; /* The end of the range that starts at `wanted`. */
     size_t left_bytes;
     struct gossip_trailer trailer;
 };
 
 struct gossip_sending {
-    /* those with further spans take turns */
+    /* A FIFO queue. An exchange that has more spans to send goes back to the end. */
     struct gossip_pending_syn pending[GOSSIP_PENDING_MAX];
     size_t pending_count;
-    struct bytes span; /* the latest span of a Syn, while `datagram` holds it */
-    struct gossip_pending_syn span_start; /* its Syn before and after it */
+    /* The most recently encoded span, cached for the next peer until `datagram` is overwritten. */
+    struct bytes span;
+    /* The state of the exchange before and after the cached span was encoded. */
+    struct gossip_pending_syn span_start;
     struct gossip_pending_syn span_end;
     struct gossip_reply reply;
-    struct gossip_split split; /* of `datagram`, if that is too large */
+    struct gossip_split split; /* The fragments of `datagram`, if it is too large to send whole. */
     struct addr split_to;
-    /* estimated plain size of the entries that fit into a Syn */
+    /* For each version, an estimate of the uncompressed digest bytes that fit into a small
+     * datagram. */
     size_t span_bytes[GOSSIP_VERSIONS];
     size_t rotation; /* index of the member with which the next exchange
             starts */
@@ -94,13 +96,13 @@ void gossip_sending_close(struct gossip_sending *s);
 /* Queues a Syn. Returns 0, or ERR_FULL beyond GOSSIP_PENDING_MAX. */
 int gossip_send_syn(struct gossip *g, const struct gossip_pending_syn *syn);
 
-/* Prepares the reply of this type to a message, which need not stay valid. */
+/* Prepares a reply of the given type to `m`. The message is not needed after the call. */
 void gossip_send_reply(struct gossip *g, const struct gossip_message *m, enum gossip_type type,
         const struct addr *to);
 
 /* Discards and counts a reply that was not fetched. */
 void gossip_send_discard(struct gossip *g);
 
-/* The next datagram; false when there is none. It is written now, with the
- * present state, and borrowed until the next call. */
+/* Encodes the next datagram from the current state. Returns false if there is none. The datagram is
+ * valid until the next call. */
 bool gossip_send_next(struct gossip *g, struct addr *to, struct bytes *datagram);

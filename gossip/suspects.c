@@ -45,8 +45,8 @@ void gossip_suspects_remove(struct gossip *g, const struct gossip_member *member
     }
 }
 
-/* The detector alone decides about older generations, and about members that are not
- * live. */
+/* Only the newest generation of a live member can become a suspect. All other members are left to
+ * the failure detector. */
 static bool is_eligible(const struct gossip *g, const struct gossip_member *m)
 {
     return m != NULL && m->is_live && addr_is_target(&m->id.addr) &&
@@ -75,7 +75,7 @@ static bool is_witness(
            !addr_equal(&m->id.addr, &suspect->member->id.addr) && find_suspect(g, m) == NULL;
 }
 
-/* Random ones, by reservoir sampling. */
+/* Asks a few members about the suspect, chosen at random by reservoir sampling. */
 static void ask_witnesses(struct gossip *g, const struct gossip_suspect *suspect)
 {
     const struct gossip_member *picked[GOSSIP_SUSPECT_WITNESSES];
@@ -108,7 +108,7 @@ static void ask_about_suspect(struct gossip *g, const struct gossip_suspect *sus
 
 /* --- new suspects --------------------------------------------------------- */
 
-/* NULL if there is no room. */
+/* Returns the new suspect, or NULL if the list is full. */
 static struct gossip_suspect *add_suspect(struct gossip *g, struct gossip_member *m)
 {
     struct gossip_suspects *s = &g->suspects;
@@ -170,7 +170,8 @@ void gossip_suspects_asked(struct gossip *g, struct bytes name, const struct add
 
 /* --- evidence ------------------------------------------------------------- */
 
-/* A heartbeat in the first step may have been sent before the process was killed. */
+/* True if the suspect itself has replied. The first step does not count, because a heartbeat that
+ * arrives then may have been sent before the process was killed. */
 static bool has_answered(const struct gossip_suspect *suspect, const struct addr *from)
 {
     return suspect->has_risen && suspect->steps > 0 && addr_equal(&suspect->member->id.addr, from);

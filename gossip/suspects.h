@@ -1,10 +1,10 @@
 /* Fast detection of killed processes.
  *
- * When a process is killed, its system closes its connections and refuses new ones at
- * once, long before its silence exceeds the threshold of the failure detector. A closed
- * port alone proves nothing: a firewall or a proxy may have refused the connection, or the
- * node has closed only that port. Therefore the member becomes a *suspect*, and is declared
- * dead only if no node receives a heartbeat from it either:
+ * When a process is killed, its kernel closes its connections and refuses new ones immediately,
+ * long before the failure detector's threshold is reached. A refused connection alone proves
+ * nothing: a firewall or proxy may have refused it, or the node may have closed only that port. The
+ * member therefore becomes a *suspect*. It is probed both directly and through other members, and
+ * is declared dead only if no node receives a heartbeat from it:
  *
  *   node 1                      node 2                    suspect 3
  *   connection refused
@@ -14,22 +14,23 @@
  *   … every GOSSIP_SUSPECT_STEPS-th part of an interval
  *   no new heartbeat for an interval and a step: dead
  *
- * A Syn raises the heartbeat of a node that runs, and it answers at once, so each step is a
- * test of its own. A step counts only if this node was not late itself. While other
- * members are live, one of them must have answered in the last two steps. So a node that
- * has lost its own network declares no other node dead. A suspect that receives nothing
- * sends only one Syn in each interval; the extra step allows for its jitter.
+ * A running node raises its heartbeat and replies as soon as it receives a Syn, so each step is an
+ * independent probe. A step counts only if this node ran it on time. If other members are live, one
+ * of them must have replied within the last two steps, so that a node that has lost its own network
+ * does not declare others dead. A suspect that can send but not receive sends only one Syn per
+ * interval; the extra step allows for jitter in that Syn.
  *
- * The port must have been closed since the latest heartbeat. Otherwise a node that is
- * paused after a firewall has let it through again would be declared dead.
+ * The connection must have been refused after the suspect's latest heartbeat. Otherwise a node that
+ * was once blocked by a firewall would be declared dead when it later pauses.
  *
- * A node that is asked about a member sends it a Syn. If there is no answer for
- * GOSSIP_SUSPECT_ASK_STEPS, it reports SUSPECTED, and the owner tries to connect. If that
- * is refused too, this node asks others in turn. So nodes without a connection to the
- * killed process detect its death as fast, each with its own evidence.
+ * A node that is asked about a member probes that member too. If no reply arrives within
+ * GOSSIP_SUSPECT_ASK_STEPS, it reports GOSSIP_SUSPECTED, and its owner tries to connect. If that
+ * connection is also refused, the node asks other members in turn. Nodes that had no connection to
+ * the killed process thus detect its death just as quickly, each from its own evidence.
  *
- * A suspect that answers this node is no longer one. If a newer generation of it is known,
- * or nothing is decided in GOSSIP_SUSPECT_STEPS_MAX, it is left to the failure detector.
+ * A suspect that replies to this node is cleared. A suspect is left to the ordinary failure
+ * detector if a newer generation of it appears, or if there is no verdict after
+ * GOSSIP_SUSPECT_STEPS_MAX steps.
  *
  * At most GOSSIP_SUSPECTS_MAX members are suspects; others are left to the failure
  * detector. */
@@ -40,8 +41,8 @@
 
 enum {
     GOSSIP_SUSPECTS_MAX = 8,
-    GOSSIP_SUSPECT_STEPS = 5, /* per interval */
-    /* with a short interval: answers take time */
+    GOSSIP_SUSPECT_STEPS = 5, /* The number of probe steps per gossip interval. */
+    /* The shortest step, which leaves time for replies when the interval is short. */
     GOSSIP_SUSPECT_STEP_MIN_MS = 50,
     GOSSIP_SUSPECT_ASK_STEPS = 2,
     GOSSIP_SUSPECT_STEPS_MAX = 40,
@@ -52,39 +53,41 @@ struct gossip_suspect {
     struct gossip_member *member;
     uint64_t heartbeat; /* the highest one that this node has received */
     bool is_port_closed; /* a connection was refused since that heartbeat arrived */
-    bool was_port_closed; /* at any time; otherwise another node has asked about it */
+    /* A connection was refused at some point. If false, the member is a suspect only because
+     * another node asked about it. */
+    bool was_port_closed;
     bool has_risen; /* a new heartbeat arrived in this step */
     bool has_answer; /* another member listed it in this step */
     unsigned steps;
-    unsigned silent_steps; /* the latest ones, without a new heartbeat */
-    /* the latest ones, without an answer of another member */
+    unsigned silent_steps; /* The number of consecutive steps without a new heartbeat. */
+    /* The number of consecutive steps in which no other member replied. */
     unsigned unanswered_steps;
 };
 
 struct gossip_suspects {
     struct gossip_suspect list[GOSSIP_SUSPECTS_MAX];
     size_t count;
-    uint64_t next_step_ms; /* UINT64_MAX without a suspect */
+    uint64_t next_step_ms; /* DEADLINE_NEVER if there are no suspects. */
 };
 
 struct gossip;
 
 void gossip_suspects_init(struct gossip_suspects *s);
 
-/* Another node asks for the members of this name. */
+/* Handles another node's question about the member with this name, by starting to probe it. */
 void gossip_suspects_asked(struct gossip *g, struct bytes name, const struct addr *from);
 
-/* The digest of this message was applied. */
+/* Updates the evidence about each suspect. Call this after applying a message's digest. */
 void gossip_suspects_message(
         struct gossip *g, const struct gossip_message *m, const struct addr *from);
 
-/* This node was paused: all steps begin again. */
+/* Restarts the count of silent steps after this node was paused. */
 void gossip_suspects_restart(struct gossip *g);
 
-/* Does what is due. */
+/* Runs the next probe step if it is due. */
 void gossip_suspects_tick(struct gossip *g);
 
-/* The member is removed from the table. */
+/* Forgets a member. Call this before removing it from the member table. */
 void gossip_suspects_remove(struct gossip *g, const struct gossip_member *member);
 
 /* Asserts the invariants. */

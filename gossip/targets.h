@@ -15,11 +15,11 @@
 
 enum {
     GOSSIP_FANOUT_MAX = 16,
-    GOSSIP_TARGETS_MAX = GOSSIP_FANOUT_MAX + 2, /* and one dead, one seed */
+    GOSSIP_TARGETS_MAX = GOSSIP_FANOUT_MAX + 2, /* The fanout, plus one dead member and one seed. */
 };
 
 struct gossip_addr_set {
-    struct addr *addrs; /* distinct; picking changes their order */
+    struct addr *addrs; /* No duplicates. gossip_targets_pick reorders them. */
     size_t count;
 };
 
@@ -30,14 +30,14 @@ struct gossip_targets {
     struct gossip_addr_set known; /* live, dead, and not checked yet */
 };
 
-/* Room for `members_max` addresses in each set. Returns 0, or ERR_FULL without
- * memory. */
+/* Allocates room for `members_max` addresses in each set. Returns 0, or ERR_FULL if memory runs
+ * out. */
 int gossip_targets_init(struct gossip_targets *t, size_t members_max);
 void gossip_targets_close(struct gossip_targets *t);
 
 bool gossip_addrs_contain(const struct addr *addrs, size_t count, const struct addr *addr);
 
-/* Writes up to `fanout` + 2 targets, in the order of sending, and returns their
- * number. An address may be there twice, as a dead member and as a seed. */
+/* Chooses up to `fanout` + 2 targets, in the order of sending, and returns their number. An address
+ * may appear twice, once as a dead member and once as a seed. */
 size_t gossip_targets_pick(struct gossip_targets *t, const struct addr *seeds, size_t seed_count,
         size_t fanout, struct prng *chance, struct addr targets[static GOSSIP_TARGETS_MAX]);

@@ -5,7 +5,7 @@
 #include "base/addr_posix.h"
 
 enum {
-    SOCKET_BUFFER_BYTES = 4 * 1024 * 1024, /* requested; the system decides */
+    SOCKET_BUFFER_BYTES = 4 * 1024 * 1024, /* The size to request. The kernel may grant less. */
     TURN_NS = GOSSIP_UDP_UV_TURN_MS * 1000 * 1000,
 };
 
@@ -13,7 +13,7 @@ void gossip_udp_uv_init(struct gossip_udp_uv *self, uv_loop_t *loop)
 {
     int code = uv_udp_init(loop, &self->socket);
 
-    assert(code == 0); /* without a family, no socket is made yet */
+    assert(code == 0); /* Cannot fail, because no socket is created yet. */
     assert(self->on_datagram != NULL && self->on_closed != NULL);
     self->socket.data = self;
     self->counters = (struct gossip_udp_uv_counters){.sent = 0};
@@ -50,7 +50,7 @@ static void receive_datagram(struct gossip_udp_uv *self, struct bytes datagram,
     self->on_datagram(self->owner, &addr, datagram);
 }
 
-/* Without an address, there was nothing to read, or on_alloc gave no buffer. */
+/* `from` is NULL if there was nothing to read, or if on_alloc provided no buffer. */
 static void on_received(uv_udp_t *socket, ssize_t size, const uv_buf_t *buffer,
         const struct sockaddr *from, unsigned flags)
 {
@@ -64,7 +64,8 @@ static void on_received(uv_udp_t *socket, ssize_t size, const uv_buf_t *buffer,
     self->counters.receive_errors += size < 0 && buffer->base != NULL ? 1 : 0;
 }
 
-/* libuv lets sockets that it did not open share their port. */
+/* uv_udp_open enables SO_REUSEADDR, which would let another socket share the port. Disable it
+ * again. */
 static int use_socket(struct gossip_udp_uv *self, int fd)
 {
     int code = uv_udp_open(&self->socket, fd);
@@ -89,7 +90,7 @@ int gossip_udp_uv_open(struct gossip_udp_uv *self, const struct addr *at, struct
         return error_set(err, ERR_IO, "cannot listen on UDP %s: %s", addr_format(at, text),
                 uv_strerror(code));
     }
-    /* For bursts of large datagrams. */
+    /* Enlarge the receive buffer to absorb bursts of large datagrams. */
     (void)uv_recv_buffer_size((uv_handle_t *)&self->socket, &buffer_bytes);
     return 0;
 }

@@ -1,12 +1,12 @@
 /* UDP socket for gossip, over libuv.
  *
- * Fairness. libuv reads at most 32 datagrams in one iteration of the event loop. None
- * is read after GOSSIP_UDP_UV_TURN_MS, so that timers and the shuffle connections are
- * served. Other datagrams wait in the system's buffer.
+ * Fairness. libuv reads at most 32 datagrams per iteration of the event loop. This adaptor also
+ * stops reading after GOSSIP_UDP_UV_TURN_MS, so that timers and shuffle connections are not
+ * starved. The remaining datagrams wait in the kernel's buffer.
  *
- * Errors. A failed receive is counted, and reading goes on. A datagram that
- * cannot be sent is counted and dropped, because gossip repeats itself. Sending
- * to an address without a listener is no error.
+ * Errors. A failed receive is counted, and reading continues. A datagram that cannot be sent is
+ * counted and dropped, because the next round repeats its content. Sending to an address where
+ * nothing listens is not an error.
  *
  * A socket bound to [::] also receives IPv4. Its addresses are then shown and accepted
  * as IPv4, not as mapped IPv6. */
@@ -33,11 +33,11 @@ struct gossip_udp_uv_counters {
 struct gossip_udp_uv {
     void *owner; /* the first argument of the callbacks; set before init */
 
-    /* `from` and `datagram` are borrowed for the call. It may send, and may
-     * close the socket. */
+    /* Called for each datagram. `from` and `datagram` are valid only during the call. The callback
+     * may send, and may close the socket. */
     void (*on_datagram)(void *owner, const struct addr *from, struct bytes datagram);
 
-    /* The handle is closed; the caller may free the memory. */
+    /* Called once the handle is closed. The owner may then free this struct. */
     void (*on_closed)(void *owner);
 
     struct gossip_udp_uv_counters counters;
@@ -51,8 +51,8 @@ struct gossip_udp_uv {
 /* Initializes the handle. The caller sets `owner` and the callbacks before. */
 void gossip_udp_uv_init(struct gossip_udp_uv *self, uv_loop_t *loop);
 
-/* Binds to this address and starts receiving; port 0 takes a free port. Once.
- * Returns 0 or ERR_IO, for example if the port is in use. */
+/* Binds to `at` and starts receiving. Port 0 selects a free port. Call this only once. Returns 0,
+ * or ERR_IO if, for example, the port is in use. */
 int gossip_udp_uv_open(struct gossip_udp_uv *self, const struct addr *at, struct error *err);
 
 /* The bound address with its actual port. Asserts that the socket is open. */
@@ -61,5 +61,5 @@ const struct addr *gossip_udp_uv_bound(const struct gossip_udp_uv *self);
 /* Sends at once, or drops the datagram. Asserts that the socket is open. */
 void gossip_udp_uv_send(struct gossip_udp_uv *self, const struct addr *to, struct bytes datagram);
 
-/* Stops, and calls `on_closed` from the loop. May be called twice. */
+/* Closes the socket. `on_closed` is called later, from the event loop. May be called twice. */
 void gossip_udp_uv_close(struct gossip_udp_uv *self);

@@ -150,7 +150,8 @@ static bool is_running(const struct gossip_members *members, const struct gossip
     return m != NULL && m->is_beating && gossip_members_newest(members, m->id.node_id) == m;
 }
 
-/* The member of the record does not run, and the address has others. */
+/* True if the record's current member is not running, and another member at the same address could
+ * take over. */
 static bool is_vacant(
         const struct gossip_version_record *record, const struct gossip_members *members)
 {

@@ -1,35 +1,35 @@
-/* Protocol versions: the version and form of the Syns to each address.
+/* Version negotiation: chooses the protocol version and the form of the Syns sent to each
+ * address.
  *
- * Both versions are always decoded, and a reply has the version of the message
- * it answers; only a Syn is a choice. Every node reads V0. A node that reads
- * only V0 drops a V1 Syn without a reply, and its V0 messages do not show
- * whether it reads V1. Therefore:
+ * This node always decodes both versions, and replies in the version of the request, so only a Syn
+ * involves a choice. Every implementation supports V0. One that supports only V0 silently drops a
+ * V1 Syn, and receiving V0 from a peer does not reveal whether it also supports V1. The setting
+ * therefore offers three policies:
  *
  *   PROTOCOL_V0    V0 only
  *   PROTOCOL_V1    V1; V0 for a while after three V1 Syns without a reply
  *   PROTOCOL_AUTO  as PROTOCOL_V1 if the address is known to read V1, else V0
  *
- * An address is known to read V1 if it has sent V1 (it is *proven*), or if the
- * member that runs there is a Weft node: it has published the key
- * weft:protocol. The member that runs at an address is the latest one added,
- * unless an earlier one is still beating. Then the later one takes over when
- * its own heartbeat rises. If that one stops, or has a newer generation, a member
- * there that is still beating takes over in the next round.
+ * An address is known to support V1 if it has sent a V1 message (it is *proven*), or if the member
+ * that runs there has published the entry weft:protocol, which marks a Weft node.
  *
- * The next Syn after GOSSIP_MISSES_MAX V1 Syns without a V1 message from there is V0,
- * and V1 is refused for GOSSIP_REFUSED_MS.
+ * Several members can share an address. The one that *runs* there is the one added last, unless an
+ * earlier member is still beating; in that case the new member takes over once its own heartbeat
+ * rises. If the running member stops beating or is superseded by a newer generation, another
+ * beating member at that address takes over in the next round.
  *
- * Form. Weft nodes send each other small datagrams (gossip/send.h), which
- * chitchat and older Weft nodes would misread. An address reads them if its
- * latest message had a trailer, or if the member there has published the key
- * weft:gossip. A Weft node writes this key first, so a copy that has keys, but
- * not this one, belongs to a node that does not read them.
+ * After GOSSIP_MISSES_MAX V1 Syns without a V1 message in return, this node falls back to V0 for
+ * that address for GOSSIP_REFUSED_MS.
  *
- * Records are kept by address, because a datagram identifies its sender only by
- * address. Each seed and each address of a known member has one. Other
- * addresses get V0, because misses could not be counted. When another member
- * takes over an address, its record is reset: an older program may have
- * replaced a newer one.
+ * Form. Weft nodes send each other small datagrams (gossip/send.h), which chitchat and older Weft
+ * nodes would misinterpret. An address supports them if its latest message had a trailer, or if the
+ * member that runs there has published the entry weft:gossip. A Weft node writes that entry first,
+ * so a member that has other entries but not this one does not support them.
+ *
+ * The records are indexed by address, because a datagram identifies its sender in no other way.
+ * There is one record for each seed and for each address of a known member. Any other address gets
+ * V0, because there is nowhere to count its missing replies. When another member takes over an
+ * address, the record is reset, since an older program may have replaced a newer one.
  *
  * Memory: a fixed table, allocated at init. Lookups are logarithmic. */
 #pragma once
@@ -40,11 +40,11 @@
 #include "kv/tree.h"
 
 enum {
-    GOSSIP_MISSES_MAX = 3, /* V1 Syns in a row without a reply */
-    GOSSIP_REFUSED_MS = 10 * 60 * 1000, /* then V0 for this time */
+    GOSSIP_MISSES_MAX = 3, /* Consecutive unanswered V1 Syns that trigger the fallback. */
+    GOSSIP_REFUSED_MS = 10 * 60 * 1000, /* How long the fallback to V0 lasts. */
 };
 
-/* The datagrams that an address reads; see gossip/send.h. */
+/* The form of messages that an address supports; see gossip/send.h. */
 enum gossip_form {
     GOSSIP_FORM_UNKNOWN,
     GOSSIP_FORM_WHOLE, /* one datagram per message */
@@ -58,19 +58,22 @@ enum gossip_protocol {
 };
 
 struct gossip_version_record {
-    struct kv_tree_node node; /* by address */
+    struct kv_tree_node node; /* In the tree `by_addr`. */
     struct addr addr;
     bool is_seed;
     bool is_foreign; /* the seed has reported that it is in another cluster */
     size_t member_count; /* known members at this address */
-    uint64_t member_hash; /* of the latest member that ran there; 0: none yet */
-    const struct gossip_member *latest; /* that member, while it is known */
+    /* The identity hash of the member that last ran at this address, or 0 if none has. */
+    uint64_t member_hash;
+    /* The member that `member_hash` identifies, or NULL once it has been removed. */
+    const struct gossip_member *latest;
 
     bool is_proven;
     unsigned unanswered; /* V1 Syns since its latest V1 message */
-    uint64_t refused_until_ms; /* 0: not refused */
-    uint64_t reported_until_ms; /* no other event about a refusal before */
-    enum gossip_form form; /* of its latest message */
+    /* Until this time, V0 is used instead of V1. 0 if there is no fallback. */
+    uint64_t refused_until_ms;
+    uint64_t reported_until_ms; /* Until this time, another fallback is not reported. */
+    enum gossip_form form; /* The form of the latest message from this address. */
     unsigned large_misses; /* large Syns since its latest SynAck */
     struct gossip_version_record *next_free;
 };
@@ -79,10 +82,11 @@ struct gossip_versions {
     enum gossip_protocol protocol;
     struct gossip_version_record *records;
     size_t capacity;
-    size_t made; /* records that were ever used, from the first */
-    struct gossip_version_record *free; /* of those, the unused ones */
+    size_t made; /* How many records, from the start of the array, have ever been used. */
+    /* A free list of records that were used and then released. */
+    struct gossip_version_record *free;
     struct kv_tree_node *by_addr;
-    struct prng chance; /* shapes the tree */
+    struct prng chance; /* Generates the treap's priorities. */
 };
 
 /* `capacity` is at least 1. Returns 0, or ERR_FULL without memory. */
@@ -92,31 +96,32 @@ int gossip_versions_init(
 /* May be called twice. */
 void gossip_versions_close(struct gossip_versions *v);
 
-/* Replaces the seeds, which are distinct. */
+/* Replaces the seeds. `addrs` must contain no duplicates. */
 void gossip_versions_seeds(struct gossip_versions *v, const struct addr *addrs, size_t count);
 
-/* A member with a valid target address was added; borrowed until it is removed.
- * Asserts that there is room. */
+/* Registers a new member, whose address must be a valid target. The member is borrowed until it is
+ * removed. The table must have room. */
 void gossip_versions_member_added(struct gossip_versions *v, const struct gossip_member *member);
 
-/* Its heartbeat has started to rise: it is the member that runs at its
- * address. */
+/* Records that the member's heartbeat has started to rise, which makes it the member that runs at
+ * its address. */
 void gossip_versions_member_beating(struct gossip_versions *v, const struct gossip_member *member);
 void gossip_versions_member_removed(struct gossip_versions *v, const struct gossip_member *member);
 
-/* Call once a round. The last heartbeats of an address's former member may arrive after
- * the first ones of its present member, which then has to take over again. */
+/* Corrects which member runs at each address. Call this once per round. It is needed because the
+ * last heartbeats of an address's former member may arrive after the first ones of its
+ * successor. */
 void gossip_versions_reassign(struct gossip_versions *v, const struct gossip_members *members);
 
-/* A message came from this address. To be called after its
- * members were added. */
+/* Learns the version and form that an address supports from one of its messages. Call this after
+ * the members in the message have been added. */
 void gossip_versions_message_received(
         struct gossip_versions *v, const struct addr *from, const struct gossip_message *m);
 
-/* The version of a Syn that is now sent to this address. `*is_new_refusal` is
- * true if V1 is given up with this Syn, at most once in GOSSIP_REFUSED_MS. (In
- * a network that loses much, a late V1 message may end a refusal, and three
- * misses start the next one.) */
+/* Returns the version for a Syn that is about to be sent to this address, and counts that Syn. Sets
+ * `*is_new_refusal` if this Syn starts a fallback to V0, but at most once per GOSSIP_REFUSED_MS.
+ * Without that limit a lossy network would cause repeated reports, because a late V1 message ends a
+ * fallback and three more losses start the next. */
 enum gossip_version gossip_versions_begin_syn(
         struct gossip_versions *v, const struct addr *to, uint64_t now_ms, bool *is_new_refusal);
 
@@ -124,20 +129,20 @@ enum gossip_version gossip_versions_begin_syn(
 enum gossip_version gossip_versions_peek(
         const struct gossip_versions *v, const struct addr *to, uint64_t now_ms);
 
-/* The form of a Syn to this address. */
+/* Returns the form in which to send a Syn to this address. */
 enum gossip_form gossip_versions_form(const struct gossip_versions *v, const struct addr *to);
 
-/* A large Syn is sent to this address. True if the GOSSIP_MISSES_MAX before it
- * had no reply although the member there is live according to others; once,
- * until it replies. */
+/* Counts a large Syn to this address. Returns true if the previous GOSSIP_MISSES_MAX large Syns got
+ * no reply even though the member there is live, which suggests that the network drops IP
+ * fragments. It returns true only once, until the address replies again. */
 bool gossip_versions_large_syn(struct gossip_versions *v, const struct addr *to);
 
-/* The program that reads the reply to this message. */
+/* Determines which implementation sent this message, and will therefore read the reply. */
 enum gossip_reader gossip_versions_reader(
         const struct gossip_versions *v, const struct addr *from, const struct gossip_message *m);
 
-/* A BadCluster came from this address. True for the first one of a seed; from other
- * addresses it has no meaning. */
+/* Records a BadCluster message from this address. Returns true the first time that a seed sends
+ * one. BadCluster from any other address is ignored. */
 bool gossip_versions_foreign_seed(struct gossip_versions *v, const struct addr *from);
 
 bool gossip_versions_is_seed(const struct gossip_versions *v, const struct addr *addr);
@@ -149,7 +154,7 @@ const struct gossip_member *gossip_versions_member(
 /* True if there is a record of this address. */
 bool gossip_versions_has(const struct gossip_versions *v, const struct addr *addr);
 
-/* The setting's value: "v0", "v1" or "auto"; static. */
+/* Returns the static name of the policy: "v0", "v1" or "auto". */
 const char *gossip_protocol_name(enum gossip_protocol protocol);
 
 /* Asserts the invariants of the records. */

@@ -10,27 +10,27 @@
  * declared dead or silent for the threshold. This distinguishes a running
  * generation from one that is only listed in digests, before phi is defined.
  *
- * After a pause of this node, the pause is taken off every silence, and no
- * member is checked until the node has received for some time. */
+ * After this node has been paused, the length of the pause is subtracted from every member's
+ * silence, and checks are suspended until the node has had time to receive heartbeats. */
 #pragma once
 
 #include "gossip/members/members.h"
 
-/* The time of the next check that may find a dead member; UINT64_MAX if none is
- * live. */
+/* Returns the earliest time at which a check could find a member dead, or DEADLINE_NEVER if no
+ * member is live. */
 uint64_t gossip_failure_detector_deadline_ms(const struct gossip_members *t);
 
-/* The member's heartbeat has risen. */
+/* Records that the member's heartbeat has risen. */
 void gossip_failure_detector_heartbeat(struct gossip_members *t, struct gossip_member *m);
 
-/* Checks all members but this node; with `only_live` only live ones, and only if a
- * deadline has passed. */
+/* Checks every member except this node. With `only_live`, checks only the live members, and only if
+ * a deadline has passed. */
 void gossip_failure_detector_check(struct gossip_members *t, bool only_live);
 
-/* There is other evidence that the member is dead. Two new heartbeats revive it. */
+/* Declares a member dead regardless of its phi. Two new heartbeats revive it. */
 void gossip_failure_detector_declare_dead(struct gossip_members *t, struct gossip_member *m);
 
-/* This node did not receive for the last `pause_ms`. Checks resume after
+/* Compensates for a pause of `pause_ms` in which this node could not receive. Checks resume after
  * `listen_ms`. */
 void gossip_failure_detector_discount_pause(
         struct gossip_members *t, uint64_t pause_ms, uint64_t listen_ms);

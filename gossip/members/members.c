@@ -8,8 +8,8 @@
 #include "base/sort.h"
 
 enum {
-    UNSEEN_INTERVALS = 3, /* in max_interval_ms */
-    PREFETCH_AHEAD = 4, /* members */
+    UNSEEN_INTERVALS = 3, /* In multiples of `max_interval_ms`. */
+    PREFETCH_AHEAD = 4, /* How many members ahead to prefetch. */
 };
 
 bool gossip_member_is_live(const struct gossip_member *m)
@@ -23,9 +23,9 @@ bool gossip_member_is_scheduled(const struct gossip_members *t, const struct gos
     return m->is_dead && t->now_ms - m->dead_since_ms > t->dead_grace_ms / 2;
 }
 
-/* This node knows such a member only from others, and dates its death from the
- * first digest that listed it. If nodes advertised it for the usual time, each
- * new node would restart that time, and the member would never disappear. */
+/* True for a member that this node has never seen alive, and that has been dead for a while. Its
+ * death is dated from the first digest that listed it. If it were advertised for the usual time,
+ * every node that joins would restart that time, and the member would never disappear. */
 static bool is_unseen_and_dead(const struct gossip_members *t, const struct gossip_member *m)
 {
     return m->is_dead && !m->was_declared_dead &&
@@ -233,7 +233,7 @@ void gossip_members_clear_cache(struct gossip_members *t)
     *t->newest = NULL;
 }
 
-/* One allocation: the member, its name, its ring of intervals. */
+/* Allocates a member together with its name and its ring of heartbeat intervals. */
 static struct gossip_member *create(const struct gossip_members *t, const struct gossip_id *id,
         struct budget *budget, uint64_t seed)
 {

@@ -1,4 +1,4 @@
-/* Members: what this node knows of each node of the cluster, itself included.
+/* The member table: what this node knows about each node of the cluster, including itself.
  *
  *            first digest entry            phi within the threshold
  *   unknown ───────────────────► known ───────────────────────────► live
@@ -31,8 +31,8 @@
 #include "gossip/wire/id.h"
 #include "kv/state.h"
 
-/* What the core reports (struct gossip_action). The first ones are events of a member,
- * in the order in which they are reported. */
+/* The kinds of struct gossip_action. Those up to GOSSIP_REMOVED concern one member, and are
+ * reported in this order. */
 enum gossip_event {
     GOSSIP_ADDED, /* `member` is known, but not live yet */
     GOSSIP_BEATING, /* the heartbeat of `member` starts or stops rising:
@@ -40,19 +40,18 @@ enum gossip_event {
     GOSSIP_LIVE,
     GOSSIP_DEAD,
     GOSSIP_KEY, /* `entry` of `member` has a new version; also for this node */
-    GOSSIP_IDENTITY_CLONED, /* a peer knows more of our state than we wrote */
+    GOSSIP_IDENTITY_CLONED, /* A peer knows versions of this node's state that it never wrote. */
     GOSSIP_SUSPECTED, /* others ask about `member`, which does not answer: try to connect
             to it, and call gossip_port_closed if that is refused */
     GOSSIP_REMOVED, /* the last event of `member` */
 
-    GOSSIP_PAUSED, /* for `pause_ms`; `member` is this node */
-    GOSSIP_SEND, /* `datagram` to `to` */
-    GOSSIP_UNANSWERED, /* `to` does not answer V1 and gets V0 for
-            GOSSIP_REFUSED_MS; reported once in that time. `member` is this
-            node */
-    GOSSIP_FOREIGN, /* the seed `to` is in another cluster; likewise */
-    GOSSIP_TOO_LARGE, /* `to` is live, but answers no large datagram;
-            likewise */
+    GOSSIP_PAUSED, /* This node, which is `member`, was paused for `pause_ms`. */
+    GOSSIP_SEND, /* Send `datagram` to the address `to`. */
+    /* `to` does not reply to V1, so it gets V0 for GOSSIP_REFUSED_MS. Reported once in that time.
+     * In this event and the next two, `member` is this node. */
+    GOSSIP_UNANSWERED,
+    GOSSIP_FOREIGN, /* The seed `to` belongs to another cluster. */
+    GOSSIP_TOO_LARGE, /* `to` is live, but does not reply to large datagrams. */
 };
 
 struct gossip_member;
@@ -68,32 +67,32 @@ struct gossip_action {
     uint64_t pause_ms;
 };
 
-/* The fields that a digest needs come first: an exchange reads those of all members, and
- * mostly waits for memory. */
+/* The fields that a digest needs come first, so that they share cache lines. An exchange reads them
+ * for every member, and its speed is limited by cache misses. */
 struct gossip_member {
-    struct gossip_id id; /* the name is in this member's memory */
+    struct gossip_id id; /* The name is stored in the same allocation as the member. */
     uint64_t heartbeat; /* 0: none known */
     bool is_self;
     bool is_hidden; /* this node in passive mode, before gossip_announce */
     bool is_beating; /* the heartbeat has risen within the threshold */
     bool is_live; /* implies is_beating */
     bool is_dead; /* checked, and not live */
-    bool was_declared_dead; /* by this process, after it had been live */
-    bool is_selected; /* for the digest that is being written */
-    bool is_queued; /* for events */
+    bool was_declared_dead; /* This process has declared the member dead after it had been live. */
+    bool is_selected; /* The member belongs in the digest that is being written. */
+    bool is_queued; /* The member is in the event queue. */
     struct gossip_phi phi;
     struct kv_state state;
     uint64_t added_ms;
-    uint64_t dead_since_ms; /* while it is dead */
+    uint64_t dead_since_ms; /* Valid only while the member is dead. */
 
     unsigned events; /* a bit for each pending enum gossip_event */
     struct gossip_member *next_event; /* the next member in the event queue */
 };
 
-/* Live according to the failure detector; true for this node. */
+/* True if the failure detector considers the member live. Always true for this node. */
 bool gossip_member_is_live(const struct gossip_member *m);
 
-/* Dead for more than half of the grace period. */
+/* True if the member is scheduled for removal: it has been dead for over half the grace period. */
 bool gossip_member_is_scheduled(const struct gossip_members *t, const struct gossip_member *m);
 
 /* True if our digests and deltas include this member. Not included: members
@@ -105,36 +104,37 @@ bool gossip_member_is_advertised(const struct gossip_members *t, const struct go
  * risen. Any datagram can name such a member. */
 bool gossip_member_is_unconfirmed(const struct gossip_member *m);
 
-/* Time since the heartbeat last rose; false if it never did. */
+/* Stores the time since the member's heartbeat last rose. Returns false if it never has. */
 bool gossip_member_silence_ms(const struct gossip_member *m, uint64_t now_ms, uint64_t *silence_ms);
 
-/* The node id of a member named `node-<id>`; false for any other name. */
+/* Extracts the node id from a member named `node-<id>`. Returns false for any other name. */
 bool gossip_member_node_id(const struct gossip_member *m, uint64_t *node_id);
 
 struct gossip_members {
-    uint64_t now_ms; /* of the latest call */
+    uint64_t now_ms; /* The time passed to the latest call on the core. */
     uint64_t dead_grace_ms;
     struct gossip_counters *counters;
-    struct gossip_member **list; /* ascending identities */
-    size_t count; /* with this node */
+    struct gossip_member **list; /* Sorted by identity. */
+    size_t count; /* Includes this node. */
     size_t capacity;
-    struct gossip_member **newest; /* the cached result of
-            gossip_members_newest, or NULL; allocated, so that a const table can
-            change it */
+    /* The cached result of gossip_members_newest, or NULL. It is allocated separately so that it
+     * can be updated through a const table. */
+    struct gossip_member **newest;
     const struct gossip_phi_options *phi_options;
-    struct prng chance; /* seeds of the states */
-    uint64_t next_check_ms; /* of the failure detector: at or before the first
-            deadline of a live member */
+    struct prng chance; /* Generates the seed of each member's kv_state. */
+    /* When the failure detector must next run. No later than the earliest deadline of a live
+     * member. */
+    uint64_t next_check_ms;
     uint64_t no_check_until_ms;
     struct gossip_member *first_event;
     struct gossip_member *last_event;
-    struct gossip_member *removed; /* reported as removed; freed at the next
-            gossip_members_next_event */
+    /* The member whose removal was reported last. The next gossip_members_next_event frees it. */
+    struct gossip_member *removed;
 };
 
-/* Room for this node and `members_max` others. The struct is zero except for its first
- * three fields, which the caller sets. Borrows the options until close.
- * Returns 0, or ERR_FULL without memory. */
+/* Allocates room for this node and `members_max` others. The caller must first zero the struct and
+ * set `now_ms`, `dead_grace_ms` and `counters`. `phi_options` is borrowed until the table is
+ * closed. Returns 0, or ERR_FULL if memory runs out. */
 int gossip_members_init(struct gossip_members *t, size_t members_max,
         const struct gossip_phi_options *phi_options, uint64_t seed);
 void gossip_members_close(struct gossip_members *t);
@@ -142,45 +142,43 @@ void gossip_members_close(struct gossip_members *t);
 struct gossip_member *gossip_members_find(
         const struct gossip_members *t, const struct gossip_id *id);
 
-/* The same for one of several ascending identities: all members before `*index` are
- * below it. Moves the index to the first member at or above the identity, in
- * logarithmic time of the distance. */
+/* Like gossip_members_find, but faster for a series of identities in ascending order. All members
+ * before `*index` must be less than `id`. Advances `*index` to the first member that is not less
+ * than `id`, in time logarithmic in the distance moved. */
 struct gossip_member *gossip_members_find_next(
         const struct gossip_members *t, const struct gossip_id *id, size_t *index);
 
-/* The index of the first member at or above the identity; the count if none
- * is. */
+/* Returns the index of the first member that is not less than `id`, or `count` if there is none. */
 size_t gossip_members_index(const struct gossip_members *t, const struct gossip_id *id);
 
-/* The index of the first member above the identity. */
+/* Returns the index of the first member that is greater than `id`, or `count` if there is none. */
 size_t gossip_members_index_after(const struct gossip_members *t, const struct gossip_id *id);
 
-/* The generation of a name that represents its node, or NULL if the name is
- * unknown: the newest one that is beating. (A higher number alone proves
- * nothing, because any datagram can name one.) If none is beating, it is the
- * newest one that has keys. One that is scheduled for removal comes last,
- * because its clock may have been ahead.
+/* Returns the generation that represents the node with this name, or NULL if the name is unknown.
+ * That is the newest generation that is beating; a high generation number alone proves nothing,
+ * because any datagram can claim one. If none is beating, it is the newest confirmed generation.
+ * Generations scheduled for removal rank below other confirmed ones, because their clock may have
+ * been ahead.
  *
  * The latest result is cached until gossip_members_clear_cache. */
 const struct gossip_member *gossip_members_newest(
         const struct gossip_members *t, struct bytes name);
 
-/* To be called when time has passed, and before members change. */
+/* Call this whenever time has passed, and before changing any member. */
 void gossip_members_clear_cache(struct gossip_members *t);
 
 bool gossip_members_is_full(const struct gossip_members *t);
 
-/* Adds a member that is not in the table, and copies its name. Name and keys
- * are taken from `budget`, which is borrowed until the member is freed. NULL at
- * a bound. */
+/* Adds a member that is not yet in the table, and copies its name. The name and the member's KV
+ * entries are charged to `budget`, which is borrowed until the member is freed. Returns NULL if the
+ * table is full or memory runs out. */
 struct gossip_member *gossip_members_add(
         struct gossip_members *t, const struct gossip_id *id, struct budget *budget);
 
-/* Takes a member out of the table. It is freed after its removal was
- * reported. */
+/* Removes a member from the table. It is freed after GOSSIP_REMOVED has been reported. */
 void gossip_members_remove(struct gossip_members *t, struct gossip_member *member);
 
-/* Changes the member's identity, which no other member has. */
+/* Changes a member's generation and address. No other member may have the new identity. */
 void gossip_members_rename(struct gossip_members *t, struct gossip_member *member,
         uint64_t generation, const struct addr *addr);
 
@@ -188,7 +186,7 @@ void gossip_members_rename(struct gossip_members *t, struct gossip_member *membe
 void gossip_members_add_event(
         struct gossip_members *t, struct gossip_member *member, enum gossip_event event);
 
-/* Takes the next event. False when the queue is empty. */
+/* Fetches the next event. Returns false if the queue is empty. */
 bool gossip_members_next_event(struct gossip_members *t, struct gossip_action *action);
 
 /* Asserts order and counts. */

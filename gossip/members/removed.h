@@ -1,4 +1,4 @@
-/* Removed members: their heartbeats and addresses.
+/* A record of recently removed members, with their last heartbeats and addresses.
  *
  * Peers remove a dead member at different times, so a digest may still list one
  * that was removed here. Its entry must not bring the member back. Therefore
@@ -18,7 +18,7 @@
 #include "kv/tree.h"
 
 struct gossip_removed_entry {
-    struct kv_tree_node node; /* by the hash's bytes */
+    struct kv_tree_node node; /* In the tree `by_hash`, keyed by the bytes of `id_hash`. */
     uint64_t id_hash;
     uint64_t heartbeat;
     struct addr addr;
@@ -31,7 +31,7 @@ struct gossip_removed {
     size_t next; /* index of the oldest entry, which is replaced next */
     size_t count; /* entries in use */
     struct kv_tree_node *by_hash;
-    struct prng chance; /* shapes the tree */
+    struct prng chance; /* Generates the treap's priorities. */
 };
 
 /* Returns 0, or ERR_FULL without memory. `capacity` is at least 1. */
@@ -40,15 +40,15 @@ void gossip_removed_close(struct gossip_removed *r);
 
 void gossip_removed_put(struct gossip_removed *r, const struct gossip_id *id, uint64_t heartbeat);
 
-/* The entry of this identity, or NULL. The member was removed with the entry's heartbeat,
- * and is accepted with a higher one. */
+/* Returns the entry for this identity, or NULL. The member may be added again only with a heartbeat
+ * higher than the entry's. */
 struct gossip_removed_entry *gossip_removed_find(
         const struct gossip_removed *r, const struct gossip_id *id);
 
-/* The member was added again. `entry` may be NULL. */
+/* Forgets an entry because its member has been added again. `entry` may be NULL. */
 void gossip_removed_drop(struct gossip_removed *r, struct gossip_removed_entry *entry);
 
-/* The entry of the member that was removed `age` removals before the latest one; it may
- * be unused. */
+/* Returns the entry of a recent removal, where an `age` of 0 is the latest. The entry may be
+ * unused. */
 const struct gossip_removed_entry *gossip_removed_latest(
         const struct gossip_removed *r, size_t age);

@@ -76,7 +76,7 @@ enum gossip_drop gossip_blocks_read(
             return GOSSIP_DROP_BLOCK;
         }
         if (tag == GOSSIP_BLOCK_RAW) {
-            /* copied, because items may cross block boundaries */
+            /* A raw block is copied too, because an item may span blocks. */
             memcpy(b->plain + size, block.data, block.size);
             added = block.size;
         } else {
@@ -118,7 +118,7 @@ int gossip_blocks_writer_init(struct gossip_blocks_writer *b)
 
 void gossip_blocks_writer_close(struct gossip_blocks_writer *b)
 {
-    free(b->zstd_memory); /* with the context */
+    free(b->zstd_memory); /* The context lives in this memory. */
     free(b->pending);
     *b = (struct gossip_blocks_writer){.zstd = NULL};
 }
@@ -135,8 +135,8 @@ void gossip_blocks_begin(
     b->out = writer_of(memory, budget_bytes);
 }
 
-/* The plain bytes that fit into `bytes` of the stream, with the end tag, if they do not
- * compress. */
+/* Returns how much incompressible data fits into `bytes` of the stream, allowing for block headers
+ * and the end tag. */
 static size_t room_in(const struct gossip_blocks_writer *b, size_t bytes)
 {
     size_t block_bytes = TAG_AND_LENGTH_BYTES + b->threshold_bytes;
@@ -158,7 +158,8 @@ struct writer gossip_blocks_item(struct gossip_blocks_writer *b)
     return writer_of(b->pending + b->pending_size, room - b->pending_size);
 }
 
-/* Writes the first pending bytes as a block. It fits, because each item did. */
+/* Writes one block from the pending bytes. It always fits, because each item was checked when it
+ * was appended. */
 static void flush(struct gossip_blocks_writer *b)
 {
     size_t size = b->pending_size < b->threshold_bytes ? b->pending_size : b->threshold_bytes;

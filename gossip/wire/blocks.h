@@ -9,11 +9,10 @@
  * A delta is a stream of operations, a V1 digest a stream of entries. See
  * docs/wire.md, "Gossip: blocks".
  *
- * Bounds. For the reader, a block decompresses to at most 65,535 bytes and a
- * stream to `plain_max_bytes`. The writer never exceeds its budget: it takes an
- * item only if the stream would fit even if the pending bytes did not compress.
- * (chitchat's estimate is too low for an item longer than a block; ours counts
- * every block that such an item needs.)
+ * When reading, a block may decompress to at most 65,535 bytes, and a stream to at most
+ * `plain_max_bytes`. The writer never exceeds its budget, because it accepts an item only if the
+ * stream would fit even if the pending bytes did not compress at all. Unlike chitchat, it counts
+ * the header of every block that a long item needs.
  *
  * All memory is allocated at init. */
 #pragma once
@@ -24,9 +23,10 @@
 #include "gossip/wire/counters.h"
 
 enum {
-    GOSSIP_BLOCK_BYTES = 16384, /* where a writer cuts, except in tests */
-    GOSSIP_BLOCK_PLAIN_MAX_BYTES = 65535, /* of one block, decompressed */
-    GOSSIP_BLOCKS_MAX_BYTES = 65507, /* of a stream: that of a datagram */
+    GOSSIP_BLOCK_BYTES = 16384, /* The uncompressed size of the blocks that this node writes. */
+    GOSSIP_BLOCK_PLAIN_MAX_BYTES = 65535, /* The limit on one decompressed block. */
+    /* The limit on an encoded stream, which is the size of a datagram. */
+    GOSSIP_BLOCKS_MAX_BYTES = 65507,
 };
 
 enum gossip_block_tag {
@@ -52,9 +52,9 @@ int gossip_blocks_reader_init(struct gossip_blocks_reader *b, size_t plain_max_b
 
 void gossip_blocks_reader_close(struct gossip_blocks_reader *b);
 
-/* Reads a stream with its end tag. The plain bytes are borrowed until the next
- * call. At a block that exceeds `plain_max_bytes` reading stops and `*is_over` is
- * true; the position of `r` is undefined then. */
+/* Reads a stream up to and including its end tag. The decompressed bytes are valid until the next
+ * call. If a block would exceed `plain_max_bytes`, reading stops before it, `*is_over` is set, and
+ * the position of `r` is undefined. */
 enum gossip_drop gossip_blocks_read(
         struct gossip_blocks_reader *b, struct reader *r, struct bytes *plain, bool *is_over);
 
@@ -66,8 +66,9 @@ struct gossip_blocks_writer {
     uint8_t *pending; /* plain bytes that are not in a block yet */
     size_t pending_size;
     size_t threshold_bytes;
-    bool is_fast; /* half the time for 6 % more bytes of a digest, but three times
-            the bytes of many keys; set after begin */
+    /* Use faster compression. This halves the time and makes a digest 6% larger, but triples the
+     * size of a delta with many entries. Set it after gossip_blocks_begin. */
+    bool is_fast;
     struct writer out; /* finished blocks; its capacity is the budget */
 };
 
@@ -83,12 +84,12 @@ void gossip_blocks_writer_close(struct gossip_blocks_writer *b);
 void gossip_blocks_begin(
         struct gossip_blocks_writer *b, void *memory, size_t budget_bytes, size_t threshold_bytes);
 
-/* The plain bytes that fit into an empty stream without compression. */
+/* Returns how many bytes fit into an empty stream if they do not compress. */
 size_t gossip_blocks_room(const struct gossip_blocks_writer *b);
 
-/* Returns the writer for an item, which fails if the item does not fit. The item is in
- * the stream only after it was written completely and appended; append returns false
- * for one that failed. */
+/* To add an item, write it to the writer from gossip_blocks_item, and pass that writer to
+ * gossip_blocks_append. If the item does not fit, the writer fails, gossip_blocks_append returns
+ * false, and the stream is unchanged. */
 struct writer gossip_blocks_item(struct gossip_blocks_writer *b);
 bool gossip_blocks_append(struct gossip_blocks_writer *b, const struct writer *item);
 

@@ -1,5 +1,4 @@
-/* Counters of gossip traffic, with the reasons for which messages are dropped
- * or not applied. They only rise.
+/* Counters of gossip traffic, including the reasons why messages were dropped or not applied.
  *
  * A malformed datagram gets no reply; it is counted under the first of the
  * reasons below that applies (docs/wire.md, "Gossip: what is malformed"). */
@@ -13,7 +12,7 @@ enum {
 
 /* Why a datagram is malformed. */
 enum gossip_drop {
-    GOSSIP_DROP_NONE = 0, /* it is not */
+    GOSSIP_DROP_NONE = 0, /* The datagram is well-formed. */
     GOSSIP_DROP_HEADER, /* shorter than the four bytes of a header */
     GOSSIP_DROP_MAGIC, /* not chitchat's magic number */
     GOSSIP_DROP_VERSION, /* neither V0 nor V1 */
@@ -54,7 +53,7 @@ enum gossip_refusal {
 
 struct gossip_counters {
     uint64_t rounds;
-    uint64_t latest_round_ms; /* the longest delay of a round */
+    uint64_t latest_round_ms; /* The longest time by which a round has been late. */
     uint64_t exchanges; /* SynAcks received with this identity */
     uint64_t sent_packets;
     uint64_t sent_bytes;
@@ -62,9 +61,9 @@ struct gossip_counters {
     uint64_t received_bytes;
     uint64_t sent_syns[GOSSIP_VERSIONS];
     uint64_t received_syns[GOSSIP_VERSIONS]; /* of any cluster */
-    uint64_t truncated; /* deltas cut at our bound */
+    uint64_t truncated; /* Received deltas that were truncated at GOSSIP_PLAIN_MAX_BYTES. */
     uint64_t resets; /* copies that were cleared and filled again */
-    uint64_t deaths; /* live members declared dead, each time */
+    uint64_t deaths; /* How often a live member was declared dead. */
     uint64_t malformed[GOSSIP_DROP_COUNT]; /* datagrams */
     uint64_t refused[GOSSIP_REFUSED_COUNT];
 };

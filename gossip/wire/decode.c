@@ -45,7 +45,7 @@ void gossip_decoder_close(struct gossip_decoder *d)
 
 /* ---- digest ---- */
 
-/* Later errors may only follow from the first one. */
+/* Records the first error only, because later errors may be its consequences. */
 static void drop(struct gossip_decoder *d, enum gossip_drop why)
 {
     if (d->why == GOSSIP_DROP_NONE) {
@@ -269,8 +269,8 @@ static void decode_ops(struct gossip_decoder *d, struct bytes plain, struct goss
     }
 }
 
-/* Compares hashes. A peer that constructs a collision only gets its own message
- * dropped. */
+/* Detects two node deltas for the same member by comparing hashes. A peer that constructs a
+ * collision only gets its own message dropped. */
 static bool has_duplicate(struct gossip_decoder *d, size_t node_count)
 {
     for (size_t i = 0; i < node_count; i++) {
@@ -299,7 +299,7 @@ static void decode_delta(struct gossip_decoder *d, struct reader *r, struct goss
     }
     last = current_node(d, m);
     if (m->is_truncated && last != NULL && last->max_version == 0) {
-        m->node_count--; /* without operations after it */
+        m->node_count--; /* Drop a Node operation whose entries were truncated. */
     }
 }
 

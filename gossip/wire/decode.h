@@ -26,8 +26,8 @@ enum {
     GOSSIP_NODE_OP_MIN_BYTES = 1 + GOSSIP_ID_MIN_BYTES + 16,
     GOSSIP_KEY_VALUE_OP_MIN_BYTES = 14,
 
-    /* The most items within GOSSIP_PLAIN_MAX_BYTES. The arrays below have room
-     * for one more, which is cut. */
+    /* The largest numbers of items that fit into GOSSIP_PLAIN_MAX_BYTES. The arrays below have room
+     * for one more item, because a truncated item is written before it is detected. */
     GOSSIP_DIGEST_MAX = GOSSIP_PLAIN_MAX_BYTES / GOSSIP_DIGEST_ENTRY_MIN_BYTES,
     GOSSIP_NODES_MAX = GOSSIP_PLAIN_MAX_BYTES / GOSSIP_NODE_OP_MIN_BYTES,
     GOSSIP_ENTRIES_MAX = GOSSIP_PLAIN_MAX_BYTES / GOSSIP_KEY_VALUE_OP_MIN_BYTES,
@@ -49,8 +49,8 @@ int gossip_decoder_init(struct gossip_decoder *d);
 /* May be called twice. */
 void gossip_decoder_close(struct gossip_decoder *d);
 
-/* Returns 0, or ERR_INVALID with the reason in `*why`, which is otherwise
- * GOSSIP_DROP_NONE. The message borrows from the datagram and from the decoder,
- * until the next call. After an error it is empty. */
+/* Decodes a datagram. Returns 0, or ERR_INVALID with the reason in `*why` and an empty message. On
+ * success `*why` is GOSSIP_DROP_NONE, and the message points into the datagram and the decoder, so
+ * it is valid until the next call. */
 int gossip_decode(struct gossip_decoder *d, struct bytes datagram, struct gossip_message *m,
         enum gossip_drop *why);

@@ -36,56 +36,57 @@ enum gossip_encoder_state {
 };
 
 struct gossip_encoder {
-    size_t limit_bytes; /* of the next messages; set by the caller, and initially
-            GOSSIP_DATAGRAM_BYTES */
+    /* The size limit for the following messages. Initially GOSSIP_DATAGRAM_BYTES; the caller may
+     * lower it. */
+    size_t limit_bytes;
     struct gossip_blocks_writer blocks; /* a V1 digest, and then the delta */
     enum gossip_encoder_state state;
     enum gossip_version version;
     enum gossip_type type;
     struct bytes cluster;
     struct writer out; /* the finished part of the datagram */
-    size_t entry_count; /* of the digest */
-    size_t plain_bytes; /* of the digest */
-    struct gossip_node_delta node; /* the current one */
-    bool is_node_held; /* its Node operation is not written yet */
+    size_t entry_count; /* The number of entries in the digest. */
+    size_t plain_bytes; /* The uncompressed size of the digest. */
+    struct gossip_node_delta node; /* The node delta that is being written. */
+    bool is_node_held; /* The Node operation of `node` has not been written yet. */
 };
 
-/* Memory: that of one blocks writer. Returns 0 or ERR_FULL. */
+/* Allocates one block writer. Returns 0, or ERR_FULL if memory runs out. */
 int gossip_encoder_init(struct gossip_encoder *e);
 void gossip_encoder_close(struct gossip_encoder *e);
 
-/* Begins a message; an unfinished one is discarded. `cluster` is for a Syn, at
- * most GOSSIP_CLUSTER_MAX_BYTES. It is borrowed until finish, as is the memory
- * to which the message is written. */
+/* Begins a message, discarding any unfinished one. `cluster` is used only in a Syn, and has at most
+ * GOSSIP_CLUSTER_MAX_BYTES. `cluster` and `datagram` are borrowed until gossip_encode_finish. */
 void gossip_encode_begin(struct gossip_encoder *e, enum gossip_version version,
         enum gossip_type type, struct bytes cluster,
         uint8_t datagram[static GOSSIP_DATAGRAM_BYTES]);
 
-/* For a Syn or SynAck. False, without effect, if the entry exceeds the limit or
- * GOSSIP_PLAIN_MAX_BYTES. Entries are added in ascending order. */
+/* Adds an entry to the digest of a Syn or SynAck. Entries must be added in ascending order. Returns
+ * false and changes nothing if the entry would exceed the limit or GOSSIP_PLAIN_MAX_BYTES. */
 bool gossip_encode_digest_entry(struct gossip_encoder *e, const struct gossip_digest_entry *entry);
 
 /* The uncompressed size of this member's digest entry. */
 size_t gossip_digest_entry_bytes(const struct gossip_id *id);
 
-/* The plain bytes of entries that fit without compression. The digest is empty. */
+/* Returns how many bytes of digest entries fit without compression. The digest must still be
+ * empty. */
 size_t gossip_encode_digest_room(const struct gossip_encoder *e);
 
-/* For a SynAck or Ack: finishes the digest, begins the delta, and returns its budget,
- * the rest of the message. With less than GOSSIP_DELTA_MIN_BUDGET_BYTES the delta must
- * stay empty. */
+/* Finishes the digest of a SynAck, if any, and begins the delta. Returns the delta's budget, which
+ * is the space left in the message. If that is less than GOSSIP_DELTA_MIN_BUDGET_BYTES, the delta
+ * must stay empty. */
 size_t gossip_encode_delta(struct gossip_encoder *e);
 
-/* Each adds its operation to the delta, or returns false without effect. The id is
- * borrowed until the node's first entry, the next node or finish. Versions rise from
- * entry to entry. SetMaxVersion is for a node without entries. */
+/* Each of these functions adds one operation to the delta, or returns false and changes nothing.
+ * `id` is borrowed until the node's first entry, the next node or the end of the message. Entries
+ * must have ascending versions. Use SetMaxVersion only for a node without entries. */
 bool gossip_encode_node(struct gossip_encoder *e, const struct gossip_id *id, uint64_t last_gc,
         uint64_t from_excluded);
 bool gossip_encode_entry(struct gossip_encoder *e, const struct gossip_entry *entry);
 bool gossip_encode_max_version(struct gossip_encoder *e, uint64_t max_version);
 
-/* True if the Node operation, with this entry unless NULL, does not even fit
- * into an empty delta of this budget. */
+/* True if the Node operation and `entry`, which may be NULL, would not fit even if the delta were
+ * empty. */
 bool gossip_encode_is_too_large(const struct gossip_encoder *e, const struct gossip_id *id,
         const struct gossip_entry *entry);
 

@@ -6,10 +6,10 @@
  *                  counter (8), message
  *   in the clear   authentication tag (16)
  *
- * The cipher is XChaCha20-Poly1305 with a random nonce. Its associated data is what
- * stands in the clear before the nonce, followed by the cluster's name. Numbers are
- * little-endian, the fingerprint is in the order of its digits. Tokens and counter
- * protect against replays (gossip/sealing.h). */
+ * The cipher is XChaCha20-Poly1305 with a random nonce. The associated data is the unencrypted
+ * header before the nonce, followed by the cluster's name. Numbers are little-endian, except for
+ * the fingerprint, which is big-endian. The tokens and the counter protect against replays
+ * (gossip/sealing.h). */
 #pragma once
 
 #include "base/keyring.h"
@@ -20,7 +20,7 @@ enum {
 };
 
 struct gossip_envelope {
-    uint64_t to_token; /* 0: unknown to the sender */
+    uint64_t to_token; /* 0 if the sender does not know the receiver's token yet. */
     uint64_t from_token;
     uint64_t counter;
     struct bytes message; /* may be empty */
@@ -31,27 +31,28 @@ struct gossip_envelope {
  * gossip/sealing.h. */
 enum gossip_envelope_drop {
     GOSSIP_ENVELOPE_PLAIN, /* it is not encrypted */
-    GOSSIP_ENVELOPE_SHORT, /* its end is missing */
+    GOSSIP_ENVELOPE_SHORT, /* The datagram is truncated. */
     GOSSIP_ENVELOPE_UNKNOWN_KEY,
     GOSSIP_ENVELOPE_OTHER_CLUSTER,
-    GOSSIP_ENVELOPE_FORGED, /* or damaged on the way */
+    GOSSIP_ENVELOPE_FORGED, /* Authentication failed: the datagram is forged or corrupt. */
     GOSSIP_ENVELOPE_TOKEN, /* an old token, or none: a first contact */
     GOSSIP_ENVELOPE_REPLAYED,
     GOSSIP_ENVELOPE_REFLECTED, /* this node has sent it */
-    GOSSIP_ENVELOPE_TOO_LARGE, /* to be sent */
+    GOSSIP_ENVELOPE_TOO_LARGE, /* An outgoing message is too large to encrypt. */
     GOSSIP_ENVELOPE_DROPS, /* the number of reasons */
     GOSSIP_ENVELOPE_OPENED = GOSSIP_ENVELOPE_DROPS, /* it is not dropped */
 };
 
-/* Encrypts the envelope into `datagram`, which has GOSSIP_DATAGRAM_BYTES. Returns
- * nothing if the message is too long for that. */
+/* Encrypts the envelope into `datagram`, a buffer of GOSSIP_DATAGRAM_BYTES. Returns an empty result
+ * if the message does not fit. */
 struct bytes gossip_envelope_seal(const struct keyring *ring, const struct keyring_key *key,
         const struct gossip_envelope *envelope, uint8_t *datagram);
 
 /* The fingerprint of the key with which a datagram is encrypted; 0 if it is not. */
 uint64_t gossip_envelope_key(struct bytes datagram);
 
-/* Decrypts a datagram into `plain`, which has GOSSIP_DATAGRAM_BYTES and keeps the
- * message. `*key` is the key in use if the ring has it, else NULL. */
+/* Decrypts a datagram into `plain`, a buffer of GOSSIP_DATAGRAM_BYTES into which
+ * `envelope->message` then points. Sets `*key` to the datagram's key, or to NULL if the ring does
+ * not contain that key. */
 enum gossip_envelope_drop gossip_envelope_open(const struct keyring *ring, struct bytes datagram,
         uint8_t *plain, struct gossip_envelope *envelope, const struct keyring_key **key);

@@ -15,7 +15,7 @@ enum {
 static_assert(GOSSIP_ID_MIN_BYTES == 2 + 8 + 1 + OCTETS_IPV4 + 2,
         "the smallest id: empty name, generation, family, octets, port");
 
-/* 0 for an unknown family. */
+/* Returns the size of an address of this family, or 0 if the family is unknown. */
 static size_t octets_of(uint8_t family)
 {
     return family == ADDR_IPV4 ? OCTETS_IPV4 : family == ADDR_IPV6 ? OCTETS_IPV6 : (size_t)0;

@@ -30,8 +30,8 @@ struct gossip_id {
     struct addr addr; /* IPv4 or IPv6; no other can be encoded */
 };
 
-/* The order of members and digests: name bytewise (node-10 before node-2),
- * generation, address. */
+/* Defines the order of the member table and of digests: by name, compared bytewise (so node-10
+ * precedes node-2), then by generation, then by address. */
 int gossip_id_compare(const struct gossip_id *a, const struct gossip_id *b);
 
 bool gossip_id_equal(const struct gossip_id *a, const struct gossip_id *b);
@@ -46,13 +46,12 @@ size_t gossip_id_bytes(const struct gossip_id *id);
  * family. */
 void gossip_id_encode(struct writer *w, const struct gossip_id *id);
 
-/* The name is borrowed from the reader's input. A truncated id fails the
- * reader; in a complete one the result may be GOSSIP_DROP_TEXT or
- * GOSSIP_DROP_FAMILY. */
+/* Decodes an identity, whose name points into the reader's input. Truncated input fails the reader.
+ * Otherwise returns GOSSIP_DROP_TEXT, GOSSIP_DROP_FAMILY or, on success, GOSSIP_DROP_NONE. */
 enum gossip_drop gossip_id_decode(struct reader *r, struct gossip_id *id);
 
 /* Writes `node-<id>` and its NUL, and returns `name`. The id is at least 1. */
 const char *gossip_node_name(uint64_t node_id, char name[static GOSSIP_NODE_NAME_BYTES]);
 
-/* False for any name that gossip_node_name does not write. */
+/* The inverse of gossip_node_name. Returns false for any other name. */
 bool gossip_node_id_parse(struct bytes name, uint64_t *node_id);

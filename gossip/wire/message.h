@@ -14,12 +14,11 @@
  * gossip/wire/decode.h and gossip/wire/encode.h convert between these values
  * and bytes.
  *
- * Weft nodes append a trailer after the last field, where chitchat and older
- * Weft nodes ignore it. It shows that the sender reads *spans* (gossip/send.h),
- * and which part of the sorted members the digest covers: the members after its
- * first entry, up to and with its last one. The first entry only marks the
- * boundary, unless the span starts with the first member. See docs/wire.md,
- * "Gossip: spans". */
+ * Weft nodes append a trailer after the last field, where chitchat and older Weft nodes ignore it.
+ * The trailer shows that the sender supports *spans* (gossip/send.h), and says which range of the
+ * sorted members the digest covers. The range starts after the digest's first entry and includes
+ * its last entry. The first entry only marks the boundary, unless the span starts at the first
+ * member. See docs/wire.md, "Gossip: spans". */
 #pragma once
 
 #include "gossip/wire/id.h"
@@ -30,7 +29,7 @@ enum {
     GOSSIP_HEADER_BYTES = 4, /* magic u16 LE, version, type */
     GOSSIP_MAGIC = 0xB053,
     GOSSIP_PLAIN_MAX_BYTES = 1048576, /* of one digest or delta, uncompressed */
-    GOSSIP_DELTA_MIN_BUDGET_BYTES = 100, /* with less, a delta stays empty */
+    GOSSIP_DELTA_MIN_BUDGET_BYTES = 100, /* A delta with a smaller budget is left empty. */
 };
 
 /* A reply has the version of the message that it answers. */
@@ -74,7 +73,7 @@ struct gossip_entry {
     struct bytes value; /* UTF-8 */
     uint64_t version; /* at least 1 */
     enum kv_status status;
-    struct bytes key_prefix; /* written before it; empty if decoded */
+    struct bytes key_prefix; /* A prefix to write before the key. Empty in a decoded entry. */
 };
 
 /* All entries of a member above `from_excluded`, up to `max_version`. With
@@ -93,8 +92,8 @@ struct gossip_trailer {
     uint64_t cluster_hash; /* XXH3-64 of the cluster's name */
     bool is_from_first; /* the span includes all members before the first
             entry */
-    bool is_to_last; /* and all after the last entry */
-    uint32_t place; /* index of the span's first member at the sender */
+    bool is_to_last; /* The span includes all members after the last entry. */
+    uint32_t place; /* The index of the span's first member in the sender's table. */
     uint32_t back_place; /* in a reply: `place` of the message it answers */
     bool back_is_to_last; /* in a reply: `is_to_last` of that message */
     bool has_more; /* the reply ended before everything was sent */
@@ -111,18 +110,19 @@ enum {
 struct gossip_message {
     enum gossip_version version;
     enum gossip_type type;
-    struct bytes cluster; /* of a Syn */
-    const struct gossip_digest_entry *digest; /* of a Syn or SynAck: ascending,
-            each member once */
+    struct bytes cluster; /* The name of the cluster. Only in a Syn. */
+    /* Only in a Syn or SynAck. Sorted by identity, with one entry per member. */
+    const struct gossip_digest_entry *digest;
     size_t digest_count;
-    const struct gossip_node_delta *nodes; /* of a SynAck or Ack: as sent, each
-            member once */
+    /* Only in a SynAck or Ack. In the order sent, with one node delta per member. */
+    const struct gossip_node_delta *nodes;
     size_t node_count;
-    const struct gossip_entry *entries; /* of all nodes: see first_entry */
+    /* The entries of all node deltas, which refer to them by `first_entry`. */
+    const struct gossip_entry *entries;
     size_t entry_count;
-    bool is_truncated; /* the delta exceeded our bound and was cut; the next
-            exchange continues it */
-    bool has_trailer; /* the sender reads spans */
+    /* The delta was truncated at GOSSIP_PLAIN_MAX_BYTES. The next exchange fetches the rest. */
+    bool is_truncated;
+    bool has_trailer; /* True if the sender supports spans. */
     struct gossip_trailer trailer;
 };
 
@@ -132,5 +132,5 @@ const struct gossip_digest_entry *gossip_digest_find(
 
 void gossip_trailer_encode(struct writer *w, const struct gossip_trailer *t);
 
-/* False if the rest of a message is not a trailer. `wanted` is borrowed. */
+/* Returns false if the rest of the message is not a trailer. `t->wanted` points into the input. */
 bool gossip_trailer_decode(struct reader *r, struct gossip_trailer *t);

@@ -78,8 +78,8 @@ bool gossip_part_is(struct bytes datagram)
            reader_u8(&r) == TYPE_PART && !r.failed;
 }
 
-/* The join of this message, or a new one in place of an unused one or the
- * oldest. */
+/* Returns the slot in which this message is being reassembled. A new message takes an unused slot,
+ * or else the least recently used one. */
 static struct gossip_join *join_for(struct gossip_joins *j, uint64_t hash, size_t count)
 {
     struct gossip_join *oldest = &j->joins[0];

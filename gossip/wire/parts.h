@@ -1,5 +1,4 @@
-/* Fragmentation: messages larger than a small datagram, split into parts and
- * joined.
+/* Fragmentation and reassembly of messages that are larger than a small datagram.
  *
  * A message that carries a large value does not fit into a small datagram. It
  * is sent in parts, each in a datagram of its own. Parts are identified by the
@@ -18,7 +17,8 @@
 #include "gossip/wire/message.h"
 
 enum {
-    /* 1,200 with encryption (gossip/wire/envelope.h), which fit every path that carries IPv6 */
+    /* Encryption (gossip/wire/envelope.h) raises this to at most 1,200 bytes, which every path that
+     * carries IPv6 can deliver without fragmentation. */
     GOSSIP_SMALL_BYTES = 1200 - 80,
     GOSSIP_PART_HEADER_BYTES = GOSSIP_HEADER_BYTES + 8 + 1 + 1,
     GOSSIP_PART_BYTES = GOSSIP_SMALL_BYTES - GOSSIP_PART_HEADER_BYTES,
@@ -41,14 +41,16 @@ void gossip_split_begin(struct gossip_split *s, struct bytes message);
 /* The next part, borrowed until the next call; false when there is none. */
 bool gossip_split_next(struct gossip_split *s, struct bytes *datagram);
 
-/* A message that is being joined. */
+/* A message that is being reassembled. */
 struct gossip_join {
     uint64_t hash;
     uint64_t received; /* a bit for each part */
-    size_t count; /* of parts; 0: not in use */
-    size_t size; /* of the message; known from the last part */
-    uint64_t turn; /* `turns` at the latest part */
-    uint8_t *memory; /* for the largest message; NULL until the first part */
+    size_t count; /* The number of parts, or 0 if this slot is unused. */
+    size_t size; /* The size of the message, which is known once its last part has arrived. */
+    /* The value of `turns` when a part last arrived, for least-recently-used eviction. */
+    uint64_t turn;
+    /* A buffer for the largest possible message, or NULL until it is first needed. */
+    uint8_t *memory;
 };
 
 struct gossip_joins {
@@ -61,8 +63,8 @@ void gossip_joins_close(struct gossip_joins *j);
 /* True if the datagram is a part. */
 bool gossip_part_is(struct bytes datagram);
 
-/* Adds a part. Returns true if the message is complete; `*message` is borrowed
- * until the next call. Otherwise `*why` is GOSSIP_DROP_PART for a part that
- * contradicts itself or the message's hash, else GOSSIP_DROP_NONE. */
+/* Adds a part. If that completes a message, returns true and sets `*message`, which is valid until
+ * the next call. Otherwise sets `*why` to GOSSIP_DROP_PART if the part is inconsistent or the
+ * message's hash does not match, and to GOSSIP_DROP_NONE if more parts are needed. */
 bool gossip_joins_take(struct gossip_joins *j, struct bytes datagram, struct bytes *message,
         enum gossip_drop *why);
