@@ -9,7 +9,7 @@
 #include "conf/value.h"
 
 enum {
-    LINE_BYTES = 2048, /* of one mistake; the rest is cut */
+    LINE_BYTES = 2048, /* The longest error message. Longer ones are truncated. */
 };
 
 /* --- the report --- */
@@ -63,7 +63,8 @@ const char *conf_origin_text(const struct conf *conf, const struct conf_setting 
     return text;
 }
 
-/* `line` is that of the mistake; 0 = where the setting has its origin. */
+/* Reports an error in a setting. If `line` is 0, the error is attributed to the setting's
+ * origin. */
 __attribute__((format(printf, 5, 6))) static void add_mistake(struct conf_report *report,
         const struct conf *conf, const struct conf_setting *setting, unsigned line,
         const char *format, ...)
@@ -83,7 +84,7 @@ __attribute__((format(printf, 5, 6))) static void add_mistake(struct conf_report
 
 /* --- setting values --- */
 
-/* An empty default is a zeroed field. */
+/* A setting whose default is empty keeps its zeroed field. */
 void conf_init(struct conf *conf)
 {
     memset(conf, 0, sizeof(*conf));
@@ -98,7 +99,8 @@ void conf_init(struct conf *conf)
     }
 }
 
-/* `is_added`: to the items of the same source. */
+/* Assigns the items in `text` to a list. If `is_added` is set, they are appended to the items from
+ * the same source; otherwise they replace the list. */
 static void assign_list(struct conf *conf, const struct conf_setting *setting, struct bytes text,
         bool is_added, struct conf_report *report)
 {
@@ -168,7 +170,7 @@ void conf_set(struct conf *conf, const char *assignment, struct conf_report *rep
 
 /* --- rules between settings --- */
 
-/* Two settings of [shuffle]: low + between <= high. */
+/* A constraint on two settings of [shuffle]: low + between <= high. */
 struct order {
     const char *low;
     const char *high;
@@ -210,7 +212,8 @@ static const struct order orders[] = {
         {"reconnect_min", "reconnect_max", 0},
 };
 
-/* Without a key nothing is authenticated, so an open port must be allowed explicitly. */
+/* Without a cluster key nothing is authenticated, so a port that is open to the network must be
+ * allowed explicitly. */
 static void check_open(const struct conf *conf, const char *section, const struct addr *bind,
         struct conf_report *report)
 {
@@ -254,7 +257,8 @@ static void check_seeds(const struct conf *conf, struct conf_report *report)
     }
 }
 
-/* Other nodes would get a loopback address for this node's shuffle. */
+/* Rejects a configuration in which a node that gossips over the network would advertise a loopback
+ * address for its shuffle. */
 static void check_shuffle(const struct conf *conf, struct conf_report *report)
 {
     char text[ADDR_TEXT_BYTES];
@@ -325,7 +329,7 @@ void conf_show(const struct conf *conf, FILE *out)
             (void)fprintf(out, "%s[%s]\n", i > 0 ? "\n" : "", setting->section);
         }
         for (size_t item = 0; item == 0 || item < count; item++) {
-            if (count > 0) { /* else an empty value, which empties the list */
+            if (count > 0) { /* An empty list is printed as an empty value. */
                 (void)conf_value_format(conf, setting, item, value);
             }
             if (count > 0 && list != NULL) {

@@ -1,9 +1,9 @@
-/* The settings of a node, with the origin of each.
+/* A node's configuration: the value of each setting, and where that value came from.
  *
- * conf_init sets the defaults. The file, the environment and the flags are read in this
- * order, and each overrides the ones before. conf_check then checks the rules between
- * settings. Every step adds its mistakes to one report and goes on, so that the
- * operator sees all of them at once. A setting with a mistake keeps the value it had.
+ * conf_init sets the defaults. The settings file, the environment and the flags are then read in
+ * that order, and each overrides the earlier sources. Finally, conf_check validates the rules that
+ * involve several settings. Every step adds its errors to one report and continues, so that the
+ * operator sees all of them at once. An invalid value leaves its setting unchanged.
  *
  *     conf_init(&conf);
  *     conf_read_file(&conf, "weft.ini", &report);
@@ -12,13 +12,12 @@
  *     conf_check(&conf, &report);
  *     if (report.mistakes > 0) ...
  *
- * Names, bounds, defaults and help are in one table (conf/table.c). Every source
- * accepts the same spellings (conf/text.h). A list has its items on one line, separated
- * by spaces or commas, or repeats its key; a later source replaces the whole list of an
- * earlier one.
+ * Names, limits, defaults and help texts are in one table (conf/table.c). Every source accepts the
+ * same syntax (conf/text.h). The items of a list are separated by spaces or commas, or are given by
+ * repeating the setting. A later source replaces the whole list.
  *
- * Nothing here looks up host names or reads the state of the system. The node finds the
- * values that are empty below. */
+ * This module never resolves host names or inspects the system. The node fills in the settings that
+ * are left empty, as described at each field below. */
 #pragma once
 
 #include <stdbool.h>
@@ -29,18 +28,19 @@
 #include "base/bytes.h"
 
 enum {
-    CONF_SETTINGS = 42, /* rows of the table */
-    /* Texts with their NUL. Each fits on a line of the file. */
+    CONF_SETTINGS = 42, /* The number of rows in conf_table. */
+    /* Buffer sizes, including the NUL. The first four are small enough to fit on a line of the
+     * file. */
     CONF_NAME_BYTES = 129,
     CONF_HOST_BYTES = 181,
     CONF_DIR_BYTES = 181,
-    CONF_SOCKET_BYTES = 108, /* of a local socket's path in Linux */
-    CONF_FILE_BYTES = 1024, /* path of the file itself */
+    CONF_SOCKET_BYTES = 108, /* Linux's limit on the path of a Unix socket. */
+    CONF_FILE_BYTES = 1024, /* The path of the settings file. */
     CONF_SEEDS_MAX = 64,
     CONF_PEERS_MAX = 256,
-    CONF_ITEMS_MAX = CONF_PEERS_MAX, /* of any list */
+    CONF_ITEMS_MAX = CONF_PEERS_MAX, /* The capacity of a struct conf_list. */
     CONF_TOKEN_MIN = 16,
-    CONF_TOKEN_BYTES = 257, /* the longest token of HTTP with its NUL */
+    CONF_TOKEN_BYTES = 257, /* The longest HTTP token, including its NUL. */
 };
 
 enum conf_source {
@@ -53,17 +53,17 @@ enum conf_source {
 
 struct conf_origin {
     enum conf_source source;
-    unsigned line; /* of the file, from 1; 0 = another source */
+    unsigned line; /* The line in the settings file, starting at 1, or 0 for any other source. */
 };
 
-/* An item of a list. A seed is a `host:port` to join through, the host a name or a
- * numeric address, IPv6 without brackets. A peer is the fixed address of another node,
- * `id@address`. */
+/* An item of a list, which is either a seed or a peer. A seed is a `host:port` through which to
+ * join the cluster; its host is a name or an IP address, stored without brackets. A peer is the
+ * fixed address of another node, written `id@address`. */
 struct conf_item {
     unsigned line; /* as in struct conf_origin */
-    char host[CONF_HOST_BYTES]; /* of a seed */
+    char host[CONF_HOST_BYTES]; /* `host` and `port` are used by a seed. */
     uint16_t port;
-    uint64_t id; /* of a peer */
+    uint64_t id; /* `id` and `addr` are used by a peer. */
     struct addr addr;
 };
 
@@ -111,7 +111,7 @@ struct conf {
     struct {
         struct addr bind;
         struct addr advertise; /* port 0 = the bound one; ADDR_NONE = auto */
-        enum conf_protocol protocol; /* of the Syns that open an exchange */
+        enum conf_protocol protocol; /* The protocol version of the Syns that this node sends. */
         uint64_t interval_ms;
         uint64_t fanout;
         double phi;
@@ -158,25 +158,25 @@ struct conf {
         enum conf_log_format format;
     } log;
 
-    struct conf_origin origins[CONF_SETTINGS]; /* by row of conf_table */
+    struct conf_origin origins[CONF_SETTINGS]; /* Indexed like conf_table. */
     char file[CONF_FILE_BYTES]; /* path of the file that was read, or "" */
 };
 
-/* The mistakes that were found, in order. Each is one line: the origin, the setting,
- * and a sentence with the value and what is allowed. */
-struct conf_report { /* starts as zero */
+/* The configuration errors found so far, in order. Each is one line that gives the origin, the
+ * setting, the rejected value and what is allowed. */
+struct conf_report { /* A zeroed struct is an empty report. */
     char *text; /* lines, each ended by '\n'; NULL = none yet */
     size_t size; /* bytes of text, without its NUL */
-    size_t mistakes; /* counts also those without memory for their text */
+    size_t mistakes; /* Includes errors whose text could not be stored for lack of memory. */
 };
 
 void conf_report_close(struct conf_report *report);
 
-/* Adds one line; `format` has no line feed. */
+/* Adds one error. `format` must not contain a line feed. */
 void conf_report_add(struct conf_report *report, const char *format, ...)
         __attribute__((format(printf, 2, 3)));
 
-/* All lines, "" if there are none; borrowed until the next call. */
+/* Returns all lines, or "" if there are none. The text is valid until the report changes. */
 const char *conf_report_text(const struct conf_report *report);
 
 /* Sets the defaults. */
@@ -188,10 +188,10 @@ void conf_read_file(struct conf *conf, const char *path, struct conf_report *rep
 /* Reads the text of a settings file whose path is in `conf->file`. */
 void conf_read_text(struct conf *conf, struct bytes text, struct conf_report *report);
 
-/* Reads the variables WEFT_<SECTION>_<KEY> from a list of `NAME=value` that ends in
- * NULL. WEFT_<SECTION>_<KEY>_FILE names a file with the value. WEFT_CONFIG is ignored,
- * and so are the variables that Kubernetes defines for a Service named weft. An unknown
- * name is a mistake only if it resembles a setting. */
+/* Reads the variables WEFT_<SECTION>_<KEY> from a NULL-terminated list of `NAME=value` strings.
+ * WEFT_<SECTION>_<KEY>_FILE names a file that contains the value. WEFT_CONFIG is ignored, as are
+ * the variables that Kubernetes defines for a Service named weft. An unknown variable is an error
+ * only if its name resembles a setting. */
 void conf_read_env(struct conf *conf, char *const variables[], struct conf_report *report);
 
 /* True if `NAME=value` selects the settings file, or conf_read_env uses or rejects it. */
@@ -200,16 +200,17 @@ bool conf_env_has_effect(const char *variable);
 /* Prints a warning for each unknown WEFT_ variable that conf_read_env ignores. */
 void conf_env_warn(char *const variables[], FILE *out);
 
-/* Reads one flag, `section.key=value`. The last value of a scalar counts. A list grows,
- * and an empty value empties it. */
+/* Applies one flag of the form `section.key=value`. If a scalar is set repeatedly, the last value
+ * wins. For a list, each flag appends, and an empty value clears the list. */
 void conf_set(struct conf *conf, const char *assignment, struct conf_report *report);
 
 /* True if the setting has its default because no source has set it. */
 bool conf_is_default(const struct conf *conf, const char *section, const char *key);
 
-/* Checks the rules between settings, after all sources: limits that contain one
- * another, addresses that other nodes can reach, and no port open to the network
- * without `security.insecure`. Fills in values that follow from other settings. */
+/* Validates the rules that involve several settings: related limits must be in the right order,
+ * addresses must be reachable by other nodes, and a port may be open to the network only with a
+ * cluster key or `security.insecure`. Also fills in derived values. Call this after reading all
+ * sources. */
 void conf_check(struct conf *conf, struct conf_report *report);
 
 /* Prints the settings in force as a valid INI file, with the origin of each in a

@@ -34,7 +34,9 @@ static const struct conf_setting *find_setting(const char *variable, const char 
     return NULL;
 }
 
-/* `_SERVICE_…`, `WEFT_PORT`, `_PORT` with a URL as its value, `_PORT_7741_TCP`. */
+/* Recognizes the variables that Kubernetes generates: a name that contains `_SERVICE_`, the name
+ * `WEFT_PORT`, a name that ends in `_PORT` and has a URL as its value, or a name like
+ * `…_PORT_7741_TCP`. */
 static bool is_kubernetes(const char *variable)
 {
     const char *equals = strchr(variable, '=');
@@ -122,7 +124,8 @@ static void report_unknown(const char *variable, struct conf_report *report)
             conf_hint_variable(name, hint));
 }
 
-/* The exact name of a setting comes before the reading as a _FILE. */
+/* A variable that exactly names a setting, such as WEFT_SECURITY_KEY_FILE, is that setting. Only
+ * otherwise does the suffix _FILE mean that the value is in a file. */
 void conf_read_env(struct conf *conf, char *const variables[], struct conf_report *report)
 {
     for (size_t i = 0; variables[i] != NULL; i++) {

@@ -71,7 +71,7 @@ int conf_ini_load(
 
 /* --- one line --- */
 
-/* The first `byte` in `b`, or its size. */
+/* Returns the index of the first `byte` in `b`, or the size of `b` if there is none. */
 static size_t index_of(struct bytes b, char byte)
 {
     size_t i = 0;
@@ -102,7 +102,7 @@ static int check_bytes(struct bytes line, struct error *err)
     return 0;
 }
 
-/* `name` is set to what is between the brackets. */
+/* Validates a section header, and sets `*name` to the text between the brackets. */
 static int check_section(struct bytes line, struct bytes *name, struct error *err)
 {
     size_t end = index_of(line, ']');
@@ -121,7 +121,8 @@ static int check_section(struct bytes line, struct bytes *name, struct error *er
     return 0;
 }
 
-/* `value` is set to what follows the equals sign, with any comment. */
+/* Validates a `key = value` line, and sets `*value` to the text after the equals sign, including
+ * any comment. */
 static int check_pair(struct bytes line, struct bytes *value, struct error *err)
 {
     size_t equals = index_of(line, '=');
@@ -144,11 +145,11 @@ struct reading {
     const char *file;
     struct bytes rest;
     unsigned line;
-    char section[CONF_SECTION_MAX + 1]; /* "" = before the first */
+    char section[CONF_SECTION_MAX + 1]; /* Empty before the first section header. */
     bool is_wanted; /* the reader accepted the section */
 };
 
-/* Without its end, which is `\n`, `\r\n` or `\r`. */
+/* Consumes one line and returns it without its terminator, which is `\n`, `\r\n` or `\r`. */
 static struct bytes take_line(struct reading *r)
 {
     size_t size = conf_text_line_size(r->rest);
@@ -166,7 +167,7 @@ static void copy(char *to, size_t capacity, struct bytes text)
     (void)snprintf(to, capacity, "%.*s", (int)text.size, (const char *)text.data);
 }
 
-/* Called by inih. The value may lack its end, because inih ends it at ` ;`. */
+/* The callback for inih. It ignores the value, which inih truncates at ` ;`. */
 static int copy_key(void *to, const char *section, const char *key, const char *value)
 {
     (void)section;
@@ -230,7 +231,7 @@ bool conf_ini_read(struct bytes text, const char *file, const struct conf_ini_re
         if (line.size == 0 || line.data[0] == '#' || line.data[0] == ';') {
             continue;
         }
-        if (is_section) { /* pairs after a malformed one are skipped */
+        if (is_section) { /* The pairs in a section with a malformed header are skipped. */
             copy(r.section, sizeof(r.section), bytes_text("["));
             r.is_wanted = false;
         }

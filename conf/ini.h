@@ -1,10 +1,10 @@
 /* INI files, read line by line with inih.
  *
- * inih alone would misread some lines. It splits a line of 200 bytes, takes an indented
- * line for another value of the key above, takes a colon for an equals sign, and cuts a
- * section's name after 49 bytes. So each line is checked first, and inih gets only
- * pairs, without indentation. Any other line is a mistake with its number. A comment
- * may follow a section or a value, and a comment line may have any length.
+ * On its own, inih would misread some lines: it splits lines of 200 bytes or more, treats an
+ * indented line as a continuation, accepts a colon in place of an equals sign, and truncates
+ * section names to 49 bytes. Each line is therefore validated first, and inih sees only unindented
+ * `key = value` lines. A malformed line is reported with its line number. A comment may follow a
+ * section header or a value, and a comment line may have any length.
  *
  * The file is in UTF-8, with or without a byte-order mark. UTF-16 and UTF-32 are
  * recognized by their byte-order mark, or by the zero bytes of a file that begins with
@@ -18,33 +18,33 @@
 #include "conf/conf.h"
 
 enum {
-    CONF_LINE_MAX = 199, /* bytes of a line that inih reads whole */
-    CONF_SECTION_MAX = 49, /* bytes of a section's name */
+    CONF_LINE_MAX = 199, /* The longest line that inih reads without splitting it. */
+    CONF_SECTION_MAX = 49, /* The longest section name. */
 };
 
 struct conf_ini_reader {
     void *owner;
-    /* False, after reporting why: the pairs of this section are skipped. */
+    /* Called for each section header. To reject a section, report the error and return false; its
+     * pairs are then skipped. */
     bool (*section)(void *owner, unsigned line, const char *name);
     void (*pair)(
             void *owner, unsigned line, const char *section, const char *key, const char *value);
 };
 
-/* Reads `text` as the contents of `file`. Another encoding than UTF-8 is one mistake,
- * and false. */
+/* Parses `text` as the contents of `file`. If it is not UTF-8, reports one error and returns
+ * false. */
 bool conf_ini_read(struct bytes text, const char *file, const struct conf_ini_reader *reader,
         struct conf_report *report);
 
-/* Reads the file itself. A file that cannot be read is one mistake, and false. */
+/* Reads and parses a file. If it cannot be read, reports one error and returns false. */
 bool conf_ini_read_file(
         const char *file, const struct conf_ini_reader *reader, struct conf_report *report);
 
-/* Removes a byte-order mark. ERR_INVALID for UTF-16 and UTF-32. */
+/* Strips a UTF-8 byte-order mark. Returns ERR_INVALID if the text is UTF-16 or UTF-32. */
 int conf_ini_check_encoding(struct bytes *text, struct error *err);
 
-/* Reads a small UTF-8 file whole, into `capacity` bytes at `data`. `text` gets its
- * content after the byte-order mark. ERR_IO with the system's reason, ERR_FULL for a
- * larger file, ERR_INVALID for another encoding; the sentence does not repeat the path.
- */
+/* Reads a whole UTF-8 file into the `capacity` bytes at `data`, and sets `*text` to its content
+ * without the byte-order mark. Returns ERR_IO if the file cannot be read, ERR_FULL if it is too
+ * large, and ERR_INVALID if it has another encoding. The message does not include the path. */
 int conf_ini_load(
         const char *path, void *data, size_t capacity, struct bytes *text, struct error *err);

@@ -14,7 +14,7 @@
 #include "conf/text.h"
 
 enum {
-    DYNAMIC_UID_MIN = 61184, /* of systemd's DynamicUser */
+    DYNAMIC_UID_MIN = 61184, /* The start of the uid range of systemd's DynamicUser. */
     DYNAMIC_UID_MAX = 65519,
 };
 
@@ -35,7 +35,7 @@ static int check_mode(int fd, struct error *err)
     return 0;
 }
 
-/* `size` is that of the text, less than KEYRING_FILE_MAX_BYTES. */
+/* Reads a whole file, which must be smaller than KEYRING_FILE_MAX_BYTES, and sets `*size`. */
 static int read_all(int fd, uint8_t *text, size_t *size, struct error *err)
 {
     ssize_t bytes;
@@ -68,7 +68,8 @@ static int parse(uint8_t *data, size_t size, struct keyring *ring, struct error 
                              "does not contain a cluster key; create one with \"weft keys gen\"");
 }
 
-/* The file may have been made by root, for a node with a user of its own. */
+/* Explains why the file cannot be opened. Typically root has created it, and the node runs as
+ * another user. */
 static int refuse_access(int dir_fd, const char *name, struct error *err)
 {
     const struct passwd *user = getpwuid(geteuid());

@@ -5,12 +5,14 @@
 #include "base/keyring.h"
 #include "conf/conf.h"
 
-/* Adds the keys of the file `name` in an open directory; AT_FDCWD: a path. ERR_IO:
- * the file cannot be read. ERR_INVALID: it has a mistake or no key, or every user can
- * read it. That is accepted on a read-only mount, where container runtimes put
- * secrets. ERR_NOT_FOUND: there is no such file. The sentence does not repeat the
- * name. */
+/* Adds the cluster keys in the file `name` to the ring. As with openat, `name` is relative to
+ * `dir_fd`, which may be AT_FDCWD.
+ *
+ * Returns ERR_NOT_FOUND if the file does not exist, and ERR_IO if it cannot be read. Returns
+ * ERR_INVALID if it is malformed, contains no key, or is readable by every user. A world-readable
+ * file is accepted on a read-only mount, because that is how container runtimes provide secrets.
+ * The message does not include the file's name. */
 int key_file_read(int dir_fd, const char *name, struct keyring *ring, struct error *err);
 
-/* Reads a token: one line of visible ASCII characters. Errors are as above. */
+/* Reads a token, which is one line of visible ASCII characters. Fails like key_file_read. */
 int key_file_read_token(const char *name, char token[static CONF_TOKEN_BYTES], struct error *err);

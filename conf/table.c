@@ -160,11 +160,11 @@ const char *conf_variable(const struct conf_setting *setting, char name[static C
 /* --- suggestions --- */
 
 enum {
-    PREFIX = 5, /* WEFT_ */
-    VARIABLES = 2 * CONF_SETTINGS + 1, /* with _FILE and without; WEFT_CONFIG */
+    PREFIX = 5, /* The length of "WEFT_". */
+    VARIABLES = 2 * CONF_SETTINGS + 1, /* Each setting with and without _FILE, plus WEFT_CONFIG. */
 };
 
-/* `nearest` NULL: none is near. */
+/* Formats a suggestion, or refers to the manual if `nearest` is NULL. */
 static const char *hint_name(const char *before, const char *nearest, const char *behind,
         char hint[static CONF_HINT_BYTES])
 {
@@ -193,7 +193,7 @@ const char *conf_hint_section(const char *name, char hint[static CONF_HINT_BYTES
     return hint_name("[", edit_nearest(name, names, count), "]", hint);
 }
 
-/* The only setting with this key, or NULL: `seed`. */
+/* Finds a setting by its key alone, such as `seed`. Returns NULL unless exactly one matches. */
 static const struct conf_setting *find_key(const char *key)
 {
     const struct conf_setting *found = NULL;

@@ -3,8 +3,8 @@
  * Each row holds everything about one setting: name, type, bounds, default and help.
  * Reading, checking, printing and documenting settings are loops over this table.
  *
- * Names are compared without regard to case, to `-` and `_`, and to space around
- * them (base/edit.h). */
+ * Comparisons of names ignore case and surrounding whitespace, and treat `-` and `_` as equal
+ * (base/edit.h). */
 #pragma once
 
 #include "conf/conf.h"
@@ -19,7 +19,7 @@ enum conf_type {
     CONF_SEEDS, /* struct conf_list */
     CONF_PEERS, /* struct conf_list */
     CONF_DURATION, /* uint64_t, ms */
-    CONF_INTERVAL, /* uint64_t, ms; 0 is allowed besides the bounds */
+    CONF_INTERVAL, /* uint64_t, ms; 0 is allowed even if it is below `min` */
     CONF_SIZE, /* uint64_t, bytes */
     CONF_COUNT, /* uint64_t */
     CONF_RATIO, /* double */
@@ -35,11 +35,11 @@ struct conf_setting {
     const char *key;
     enum conf_type type;
     size_t at; /* offset of the field in struct conf */
-    uint64_t min; /* of a number in its unit, of a text in bytes */
+    uint64_t min; /* `min` and `max` limit a number's value, or a text's length in bytes. */
     uint64_t max;
     const char *initial; /* default as text, or "" */
     const char *example; /* for the sample file, if the default is "" */
-    const char *help; /* whole sentences */
+    const char *help; /* The description for the manual, in complete sentences. */
 };
 
 extern const struct conf_setting conf_table[CONF_SETTINGS];
@@ -50,7 +50,8 @@ bool conf_may_be_empty(const struct conf_setting *setting);
 
 bool conf_is_named(const char *name, const char *known);
 
-/* The row, or NULL. Without a `key`, the first row of the section. */
+/* Returns the setting, or NULL if there is none. If `key` is NULL, returns the section's first
+ * setting. */
 const struct conf_setting *conf_find(const char *section, const char *key);
 
 enum {
@@ -58,7 +59,7 @@ enum {
     CONF_HINT_BYTES = 160,
 };
 
-/* The environment variable of a setting. Returns `name`. */
+/* Writes the name of a setting's environment variable, and returns `name`. */
 const char *conf_variable(
         const struct conf_setting *setting, char name[static CONF_VARIABLE_BYTES]);
 
@@ -67,20 +68,20 @@ const char *conf_variable(
  * the hint refers to weft(1). */
 const char *conf_hint_section(const char *name, char hint[static CONF_HINT_BYTES]);
 
-/* The nearest key may be in another section. */
+/* Suggests a setting, which may be in another section. */
 const char *conf_hint_setting(
         const char *section, const char *key, char hint[static CONF_HINT_BYTES]);
 
-/* `name` begins with WEFT_. */
+/* Suggests an environment variable. `name` must begin with WEFT_. */
 const char *conf_hint_variable(const char *name, char hint[static CONF_HINT_BYTES]);
 
 /* True if `name`, which begins with WEFT_, is the variable of a setting, is a likely typo
  * of one, or lacks only its section, as WEFT_BIND does. */
 bool conf_resembles_variable(const char *name);
 
-/* Sets one setting from text. On a mistake the setting keeps its value, and the report
- * gets a line with the origin. A list may have several items in `text`; it replaces the
- * list of another source. A scalar that stands twice in a file is a mistake. */
+/* Assigns a value to one setting. If the text is invalid, the setting keeps its value and an error
+ * is added to the report. For a list, `text` may contain several items, and replaces any items from
+ * another source. Setting a scalar twice in a file is an error. */
 void conf_assign(struct conf *conf, const struct conf_setting *setting, struct bytes text,
         struct conf_origin origin, struct conf_report *report);
 
@@ -88,6 +89,6 @@ enum {
     CONF_ORIGIN_BYTES = CONF_FILE_BYTES + 32,
 };
 
-/* An origin as text: `default`, `FILE:LINE`, `env WEFT_…` or `flag`. Returns `text`. */
+/* Formats an origin as `default`, `FILE:LINE`, `env WEFT_…` or `flag`, and returns `text`. */
 const char *conf_origin_text(const struct conf *conf, const struct conf_setting *setting,
         struct conf_origin origin, char text[static CONF_ORIGIN_BYTES]);

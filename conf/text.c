@@ -8,7 +8,7 @@
 #include "base/edit.h"
 
 enum {
-    SHOWN_BYTES = 200, /* of a rejected text, in a message */
+    SHOWN_BYTES = 200, /* How much of a rejected text an error message shows. */
 };
 
 static int shown_size(struct bytes text)
@@ -45,7 +45,8 @@ static const struct quotes {
         {"\xe2\x80\x98", "\xe2\x80\x99"}, /* ‘ ’ */
         {"\xc2\xab", "\xc2\xbb"}}; /* « » */
 
-/* Size of the space at one end of `text`; 0 if there is none. */
+/* Returns the size of the whitespace character at the start or end of `text`, or 0 if there is
+ * none. */
 static size_t space_size(struct bytes text, bool at_end)
 {
     for (size_t i = 0; i < sizeof(spaces) / sizeof(spaces[0]); i++) {
@@ -129,7 +130,8 @@ static const struct quotes *find_quotes(struct bytes text)
     return NULL;
 }
 
-/* False if the pair does not enclose everything but a comment. */
+/* Strips a pair of quotes. Returns false if the closing quote is missing, or is followed by
+ * anything but a comment. */
 static bool remove_quotes(struct bytes *text, const struct quotes *pair)
 {
     struct bytes close = bytes_text(pair->close);
@@ -206,7 +208,7 @@ static const struct unit sizes[] = {
         {"", 1, "b byte bytes"},
 };
 
-/* Units with two meanings, with the decimal factor. */
+/* The ambiguous units, with their decimal factors. */
 static const struct unit decimal_sizes[] = {
         {"TB", UINT64_C(1000000000000), "tb terabyte terabytes"},
         {"GB", 1000000000, "gb gigabyte gigabytes"},
@@ -216,7 +218,7 @@ static const struct unit decimal_sizes[] = {
 
 enum {
     DURATIONS = sizeof(durations) / sizeof(durations[0]),
-    HOURS = 2, /* the largest unit that is written */
+    HOURS = 2, /* The index of the largest unit used for formatting. */
     SIZES = sizeof(sizes) / sizeof(sizes[0]),
     DECIMAL_SIZES = sizeof(decimal_sizes) / sizeof(decimal_sizes[0]),
     DECIMALS_MAX = 18,
@@ -304,7 +306,8 @@ static const struct unit *find_unit(struct bytes word, const struct unit *units,
     return NULL;
 }
 
-/* False if the result does not fit, or if rounding gives 0. */
+/* Scales a number by its unit. Returns false on overflow, or if a nonzero number would be rounded
+ * to 0. */
 static bool multiply(struct number number, uint64_t factor, uint64_t *value)
 {
     uint64_t part = (uint64_t)(number.fraction * (double)factor + 0.5);
@@ -355,7 +358,7 @@ bool conf_text_to_duration(struct bytes text, uint64_t *ms)
     return true;
 }
 
-/* A number and a unit of the table, and nothing else. */
+/* Parses a text that consists of exactly one number and one of the given units. */
 static bool read_size(struct bytes text, const struct unit *units, size_t count,
         struct number *number, const struct unit **unit)
 {
@@ -415,7 +418,7 @@ const char *conf_text_size(uint64_t size_bytes, char text[static CONF_TEXT_BYTES
     return format(size_bytes, sizes, SIZES, text);
 }
 
-/* As few decimals as give the same number back. */
+/* Uses the fewest decimals that parse back to the same number. */
 const char *conf_text_ratio(double ratio, char text[static CONF_TEXT_BYTES])
 {
     for (int decimals = 1; decimals <= 17; decimals++) {

@@ -1,4 +1,4 @@
-/* Words, and numbers with units, as people write them.
+/* Parsing and formatting of setting values: words, lists, durations and sizes.
  *
  * Case and space around a unit do not matter. A duration is one number with a unit, or
  * several with the largest unit first: `500ms`, `0.5 s`, `1h30m`, `90 sec`, `7 days`. A
@@ -7,10 +7,11 @@
  * as powers of 1000. There is no sign. A fraction is rounded to whole milliseconds or
  * bytes, and rejected if that gives 0. Formatted text parses to the same number.
  *
- * Space is what keyboards and copied web pages produce: besides space, tab and line
- * ends the non-breaking, thin, ideographic and zero-width spaces, and U+FEFF. Quotes
- * around a value are removed in pairs, typographic ones too, because no setting needs
- * them. A comment begins at `;` or `#` after a space, and ends with its line. */
+ * Whitespace includes the characters that appear in text copied from web pages: besides space, tab
+ * and line ends, these are the non-breaking, thin, ideographic and zero-width spaces, and U+FEFF.
+ * Matching quotes around a value are removed, including typographic ones, because no setting needs
+ * them. A comment starts at a `;` or `#` that follows whitespace, and runs to the end of the
+ * line. */
 #pragma once
 
 #include <stdbool.h>
@@ -23,46 +24,47 @@ enum {
     CONF_TEXT_BYTES = 32, /* the longest number with its unit, and its NUL */
 };
 
-/* Sets a mistake that begins with the rejected text in quotes. Returns ERR_INVALID. */
+/* Writes an error message that starts with the rejected text in quotes. Returns ERR_INVALID. */
 int conf_text_refuse(struct bytes text, struct error *err, const char *format, ...)
         __attribute__((format(printf, 3, 4)));
 
-/* Removes space at the front, or at both ends. */
+/* conf_text_skip strips leading whitespace, and conf_text_trim strips it from both ends. */
 struct bytes conf_text_skip(struct bytes text);
 struct bytes conf_text_trim(struct bytes text);
 
-/* Bytes before the end of the first line, which is `\n` or `\r`. */
+/* Returns the length of the first line, which ends at `\n` or `\r`. */
 size_t conf_text_line_size(struct bytes text);
 
-/* Bytes before the first comment; the size of `text` if there is none. */
+/* Returns the offset of the first comment, or the size of `text` if there is none. */
 size_t conf_text_before_comment(struct bytes text);
 
 /* Removes space at both ends, and a comment in the last line. */
 struct bytes conf_text_uncomment(struct bytes text);
 
-/* Removes space and quotes around `text`, and a comment after the quotes. ERR_INVALID
- * if an opening quote has no partner at the end. */
+/* Strips whitespace and quotes around `text`, and a comment after the closing quote. Returns
+ * ERR_INVALID if an opening quote is not matched at the end. */
 int conf_text_unquote(struct bytes *text, struct error *err);
 
-/* Takes the next item of a list from the front of `text`. Space, commas and comments
- * separate items. False if there is none. */
+/* Consumes the next item of a list. Items are separated by whitespace, commas and comments. Returns
+ * false if no item remains. */
 bool conf_text_item(struct bytes *text, struct bytes *item);
 
 /* True if `text` is one of these words, which are separated by spaces. */
 bool conf_text_is_one_of(struct bytes text, const char *words);
 
-/* False for text of another form, and for a number that does not fit. A bare 0 is a
- * duration too. */
+/* These parsers return false if the text is malformed or the number overflows. A duration of 0
+ * needs no unit. */
 bool conf_text_to_duration(struct bytes text, uint64_t *ms);
 bool conf_text_to_size(struct bytes text, uint64_t *size_bytes);
 bool conf_text_to_ratio(struct bytes text, double *ratio); /* `8`, `8.25` */
 
-/* Suggests a unit for a duration without one: `500ms` for 500. False for other text,
- * and if no unit brings the number between the bounds. */
+/* Suggests a unit for a duration that lacks one, such as `500ms` for 500. Returns false if the text
+ * is not a bare number, or if no unit brings it within the limits. */
 bool conf_text_add_unit(
         struct bytes text, uint64_t min_ms, uint64_t max_ms, char written[static CONF_TEXT_BYTES]);
 
-/* Both meanings of a size in KB, MB, GB or TB; false for other text. */
+/* Parses a size in KB, MB, GB or TB as both a binary and a decimal quantity, for use in an error
+ * message. Returns false for any other text. */
 bool conf_text_to_both_sizes(struct bytes text, uint64_t *binary_bytes, uint64_t *decimal_bytes);
 
 /* Each function writes the number in the largest unit that needs no fraction, and

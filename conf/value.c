@@ -5,20 +5,21 @@
 #include <string.h>
 
 enum {
-    CHOICES_MAX = 5, /* with a NULL at the end */
+    CHOICES_MAX = 5, /* Includes the terminating NULL. */
 };
 
 /* Everything about one type: the text that it accepts, and its conversions. */
 struct type {
-    const char *phrase; /* the bounds of a number follow it */
+    const char *phrase; /* Describes the accepted text. For a number, messages append the limits. */
     /* `out` and `in` are the field, or one item of a list. `out` is unchanged if the
      * text is not accepted. */
     bool (*parse)(struct bytes text, const struct conf_setting *s, void *out);
     void (*format)(const void *in, char *text);
-    /* Instead of `format`, for a number without its bounds. */
+    /* Numeric types have these conversions instead of `format`. They do not check the limits. */
     bool (*to_number)(struct bytes text, uint64_t *number);
     const char *(*from_number)(uint64_t number, char *text);
-    /* Instead of it, the words of each choice, by its number. The first one is written. */
+    /* Enumerated types have this table instead of `format`. Element i lists the accepted spellings
+     * of value i, and the first spelling is used for formatting. */
     const char *choices[CHOICES_MAX];
 };
 
@@ -176,8 +177,8 @@ static bool split_last(struct bytes text, char byte, struct bytes *front, struct
     return false;
 }
 
-/* A name for a DNS lookup. Digits and dots alone are a mistyped IPv4 address, which
- * some resolvers accept. */
+/* True if `host` is a plausible DNS name. A name of only digits and dots is rejected: it is a
+ * mistyped IPv4 address, which some resolvers would accept. */
 static bool is_host_name(struct bytes host)
 {
     bool has_letter = false;
@@ -215,7 +216,7 @@ static bool parse_seed(struct bytes text, const struct conf_setting *s, void *ou
         return false;
     }
     if (addr.family == ADDR_IPV6) {
-        host = bytes_of(host.data + 1, host.size - 2); /* its brackets */
+        host = bytes_of(host.data + 1, host.size - 2); /* Strip the brackets. */
     }
     if (host.size >= sizeof(seed->host)) {
         return false;
@@ -287,7 +288,8 @@ static const struct type types[CONF_TYPES] = {
 
 /* --- any type --- */
 
-/* Names the unit that is missing or ambiguous, or else what the setting accepts. */
+/* Writes the error for a rejected value. It points out a missing or ambiguous unit, or else
+ * describes what the setting accepts. */
 static int refuse_value(const struct conf_setting *setting, struct bytes text, struct error *err)
 {
     char number[CONF_TEXT_BYTES];
@@ -329,8 +331,9 @@ static int parse_item(struct conf_list *list, const struct conf_setting *setting
     return 0;
 }
 
-/* Rejects text that a line of the file could not hold, and paths that only a shell
- * expands: the node and the commands run as several users with different homes. */
+/* Rejects text that could not be written on a line of the settings file. Also rejects paths that
+ * need shell expansion, because the node and the commands may run as users with different home
+ * directories. */
 static int check_text(const struct conf_setting *setting, struct bytes text, struct error *err)
 {
     size_t comment = conf_text_before_comment(text);

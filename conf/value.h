@@ -1,4 +1,4 @@
-/* The value of one setting: from text into its field, and back.
+/* Conversion between the text of a setting and its field in struct conf.
  *
  * The accepted text depends on the type alone, and not on its source. Formatted text
  * parses to the same value. */
@@ -9,29 +9,30 @@
 #include "conf/text.h"
 
 enum {
-    CONF_VALUE_BYTES = 256, /* any value as text, with its NUL */
-    /* description of the accepted text, with its NUL */
+    CONF_VALUE_BYTES = 256, /* The size of any formatted value, including its NUL. */
+    /* The size of the text from conf_value_phrase, including its NUL. */
     CONF_PHRASE_BYTES = 128,
 };
 
-/* `values` is a struct conf, or another struct in which `setting->at` is an offset.
+/* Parses `text` and stores the result at offset `setting->at` in `values`, which is usually a
+ * struct conf.
  *
- * Checks `text` and stores it without space, quotes or a comment around it. A list gets
- * one more item; empty text empties it. A text setting takes no comment, which could be
- * a part of the text. On ERR_INVALID and ERR_FULL the field is unchanged. `line` is
- * stored with an item of a list. */
+ * Surrounding whitespace, quotes and a trailing comment are stripped first. A text setting cannot
+ * have a comment, because the comment could be meant as part of the value. For a list, the value is
+ * appended together with `line`, and an empty text clears the list. On ERR_INVALID and ERR_FULL the
+ * field is unchanged. */
 int conf_value_parse(void *values, const struct conf_setting *setting, struct bytes text,
         unsigned line, struct error *err);
 
-/* NULL for a scalar. */
+/* Returns the items of a list setting, or NULL if the setting is a scalar. */
 const struct conf_list *conf_value_list(
         const struct conf *conf, const struct conf_setting *setting);
 
-/* The value as text; `i` is the item of a list, 0 for a scalar. Returns `text`. */
+/* Formats item `i` of a list, or a scalar if `i` is 0. Returns `text`. */
 const char *conf_value_format(const struct conf *conf, const struct conf_setting *setting, size_t i,
         char text[static CONF_VALUE_BYTES]);
 
-/* A number in the setting's unit. Returns `text`. */
+/* Formats a number in the setting's unit. Returns `text`. */
 const char *conf_value_number(
         const struct conf_setting *setting, uint64_t number, char text[static CONF_TEXT_BYTES]);
 

@@ -1,5 +1,6 @@
-/* memcpy, memmove, memchr and memcmp for x86_64 with SSE2, which musl has in a simpler form: a
- * source spends a third of its time in them. For other architectures musl has its own. */
+/* SSE2 implementations of memcpy, memmove, memchr and memcmp for the static x86_64 build. With
+ * musl's simpler versions, a source spends a third of its time in these functions. Other
+ * architectures use musl's versions. */
 #ifdef __x86_64__
 
 #include <emmintrin.h>
@@ -9,7 +10,8 @@
 #define LOAD(from) _mm_loadu_si128((const __m128i *)(const void *)(from))
 #define STORE(to, value) _mm_storeu_si128((__m128i *)(void *)(to), value)
 
-/* Copies `size` bytes, from one to two times that of the type, and reads all before it writes. */
+/* Copies `size` bytes, where `size` is between one and two times the size of `type`. All bytes are
+ * read before any is written, so the ranges may overlap. */
 #define COPY_ENDS(type)                                                                            \
     do {                                                                                           \
         type first, last;                                                                          \
@@ -83,7 +85,7 @@ void *memcpy(void *restrict target, const void *restrict source, size_t size)
     return memmove(target, source, size);
 }
 
-/* Reads whole aligned blocks, so never beyond the page of a byte that it may read. */
+/* Reads only aligned 16-byte blocks, so it never touches a page that holds none of the text. */
 void *memchr(const void *text, int byte, size_t size)
 {
     const unsigned char *block = (const unsigned char *)((uintptr_t)text & ~(uintptr_t)15);
@@ -109,7 +111,8 @@ void *memchr(const void *text, int byte, size_t size)
     }
 }
 
-/* Blocks may overlap: what comes twice was equal before. */
+/* The last block may overlap the previous one. That is harmless, because the bytes that are
+ * compared twice are known to be equal. */
 int memcmp(const void *left, const void *right, size_t size)
 {
     const unsigned char *a = left;
