@@ -16,15 +16,7 @@ enum {
     DRAIN_MS = 6000, /* for running streams */
     STOP_MS = 7800, /* for the whole shutdown */
     LEFT_ROUNDS = 3,
-    LOG_EVERY_MS = 60000,
 };
-
-const char *node_state_name(enum node_state state)
-{
-    static const char *const names[] = {"joining", "active", "draining", "left"};
-
-    return names[state];
-}
 
 static void set_state(struct node *n, enum node_state state)
 {
@@ -32,45 +24,6 @@ static void set_state(struct node *n, enum node_state state)
     assert(state > n->state || (state == NODE_JOINING && n->state == NODE_ACTIVE));
     n->state = state;
     node_publish(n, "node:state", node_state_name(state));
-}
-
-void node_act(struct node *n, const struct node_action *action)
-{
-    *(struct node_action *)actions_push(&n->own) = *action;
-}
-
-void node_log(struct node *n, enum node_urgency urgency, const char *format, ...)
-{
-    struct error line;
-    va_list args;
-
-    if (n->own.count >= NODE_OWN_MAX) {
-        return;
-    }
-    va_start(args, format);
-    (void)vsnprintf(line.text, sizeof(line.text), format, args);
-    va_end(args);
-    node_act(n, &(struct node_action){.type = NODE_LOG,
-                        .urgency = urgency,
-                        .text = actions_copy(&n->own, line.text, strlen(line.text) + 1)});
-}
-
-bool node_is_due(const struct node *n, uint64_t *logged_ms)
-{
-    if (*logged_ms != 0 && n->now_ms < *logged_ms + LOG_EVERY_MS) {
-        return false;
-    }
-    *logged_ms = n->now_ms;
-    return true;
-}
-
-void node_publish(struct node *n, const char *key, const char *value)
-{
-    struct error err;
-
-    if (gossip_kv_publish(&n->gossip, bytes_text(key), bytes_text(value), &err) != 0) {
-        node_log(n, NODE_ERROR, "cannot publish %s: %s", key, err.text);
-    }
 }
 
 /* Publishes what a member of a LaminarDB cluster publishes, in its order. A member
@@ -267,16 +220,36 @@ void node_has_seeds(struct node *n, bool has_seeds)
     n->options.has_seeds = has_seeds;
 }
 
+void node_keys_stored(struct node *n, uint64_t now_ms, const char *why)
+{
+    size_t next = 0;
+    const struct gossip_member *m;
+    uint64_t id;
+
+    n->now_ms = now_ms;
+    if (why != NULL) {
+        node_keys_failed(n, why);
+        return;
+    }
+    node_keys_recovered(n);
+    node_publish_keys(n);
+    while ((m = node_next_holder(n, &next)) != NULL) {
+        if (gossip_member_node_id(m, &id)) {
+            node_update_member(n, id); /* with the key to use for it */
+        }
+    }
+}
+
+void node_values_stored(struct node *n, uint64_t now_ms, const char *why)
+{
+    n->now_ms = now_ms;
+    node_values_written(n, why);
+}
+
 void node_stop(struct node *n, uint64_t now_ms)
 {
     n->now_ms = now_ms;
-    if (n->is_stopping) {
-        return;
-    }
-    n->is_stopping = true;
-    n->stop_ms = now_ms;
-    n->placement_changed = true;
-    checkpoint_drain(&n->checkpoint, node_now_us(n));
+    node_request_stop(n);
 }
 
 void node_begin_draining(struct node *n)
@@ -456,10 +429,4 @@ uint64_t node_deadline_ms(const struct node *n)
     cores = earlier(cores, placement_deadline_ms(&n->placement));
     cores = earlier(cores, node_commit_deadline_ms(n));
     return earlier(cores, earlier(local_deadline_ms(&n->local), life_deadline_ms(n)));
-}
-
-size_t node_queued_bytes(const struct node *n)
-{
-    return n->budget.used_bytes - shuffle_pool_idle_bytes(&n->pool) - n->local.reserve.max_bytes +
-           n->local.reserve.used_bytes;
 }

@@ -24,18 +24,10 @@ static const char *const KEYS[KEYS_COUNT] = {
 
 enum {
     STAGES_MAX = SHUFFLE_STAGES_MAX,
-    US_PER_MS = 1000,
 };
 
 static_assert((int)CHECKPOINT_TEXT_BYTES <= (int)GOSSIP_PUBLISHED_MAX_BYTES,
         "every announcement can be published");
-
-uint64_t node_now_us(const struct node *n)
-{
-    uint64_t now_us = n->now_ms * US_PER_MS;
-
-    return n->clock_us > now_us ? n->clock_us : now_us;
-}
 
 void node_checkpoint_init(struct node *n)
 {
@@ -313,17 +305,6 @@ bool node_checkpoint_action(
         break;
     }
     return false;
-}
-
-bool node_publish_changed_sinks(struct node *n)
-{
-    if (!n->sinks_changed || n->has_input) {
-        return false;
-    }
-    n->sinks_changed = false;
-    node_publish_sinks(n);
-    node_publish_commits(n);
-    return true;
 }
 
 void node_decision_stored(struct node *n, uint64_t now_ms, const char *why)

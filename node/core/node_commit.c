@@ -158,18 +158,6 @@ static void begin_cut(struct node *n, const struct control_commit *r)
                     .wait_ms = r->wait_ms});
 }
 
-/* The epoch may be the last one of sources with names. */
-void node_count_ended(struct node *n)
-{
-    for (const struct shuffle_sink *sink = n->streams.sinks; sink != NULL; sink = sink->next) {
-        if (sink->counts_names) {
-            shuffle_streams_ended(&n->streams, sink->client,
-                    commit_names_ended(
-                            &n->commit, bytes_text(sink->stage->name), sink->names_since));
-        }
-    }
-}
-
 static void pass_outcome(struct node *n, const struct commit_action *action)
 {
     const struct control_commit *r = action->record;

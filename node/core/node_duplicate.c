@@ -1,27 +1,14 @@
-/* This node's identity: other members with its id, and new generations. */
 #include "node/core/node_internal.h"
-
-#include <inttypes.h>
 
 enum {
     UNANSWERED_INTERVALS = 2, /* then the node advertises itself */
     SILENT_INTERVALS = 5, /* a live member is never silent for this long */
     NEW_INTERVALS = 2, /* in which the heartbeat of a live member rises */
-    APART_MAX = 1000, /* distance of the generations that two clones choose */
 };
 
 /* A generation is a start time in milliseconds. One beyond the year 10,889 is
  * invented; after it no higher one would be left. */
 static const uint64_t GENERATION_MAX = UINT64_C(1) << 48;
-
-/* --- members with this node's id --- */
-
-enum claim {
-    CLAIM_NONE, /* an earlier generation of this node */
-    CLAIM_GENERATION, /* the same with a higher number */
-    CLAIM_UNDECIDED, /* may still turn out to be live */
-    CLAIM_LIVE, /* a duplicate */
-};
 
 /* Soon after our start, late messages may still raise the heartbeat of our previous
  * generation. If only the identity of a member is known, any datagram may have named
@@ -29,7 +16,7 @@ enum claim {
  *
  * An earlier generation at our own address never makes a joining node exit, because its last
  * heartbeats can arrive at any time. If it is a duplicate after all, the active node reports it. */
-static enum claim claim_of(const struct node *n, const struct gossip_member *m)
+static enum node_claim claim_of(const struct node *n, const struct gossip_member *m)
 {
     const struct gossip_id *self = &n->gossip.self->id;
     uint64_t interval_ms = n->options.gossip.interval_ms;
@@ -41,24 +28,23 @@ static enum claim claim_of(const struct node *n, const struct gossip_member *m)
                                   : m->added_ms + NEW_INTERVALS * interval_ms;
 
     if (m->is_live && m->phi.last_heartbeat_ms >= judged_ms) {
-        return is_predecessor && n->state == NODE_JOINING ? CLAIM_NONE : CLAIM_LIVE;
+        return is_predecessor && n->state == NODE_JOINING ? NODE_CLAIM_NONE : NODE_CLAIM_LIVE;
     }
     if (is_predecessor) {
-        return CLAIM_NONE;
+        return NODE_CLAIM_NONE;
     }
     if (n->now_ms < decided_ms) {
-        return CLAIM_UNDECIDED;
+        return NODE_CLAIM_UNDECIDED;
     }
     return is_above && (n->state == NODE_JOINING || !gossip_member_is_unconfirmed(m))
-                   ? CLAIM_GENERATION
-                   : CLAIM_NONE;
+                   ? NODE_CLAIM_GENERATION
+                   : NODE_CLAIM_NONE;
 }
 
-/* The strongest claim, and its member; of several generations the highest. */
-static enum claim find_claim(const struct node *n, const struct gossip_member **claimant)
+enum node_claim node_find_claim(const struct node *n, const struct gossip_member **claimant)
 {
     const struct gossip_member *self = n->gossip.self;
-    enum claim strongest = CLAIM_NONE;
+    enum node_claim strongest = NODE_CLAIM_NONE;
 
     for (size_t i = n->gossip.members.count; i-- > 0;) {
         const struct gossip_member *m = n->gossip.members.list[i];
@@ -76,14 +62,14 @@ const struct gossip_member *node_duplicate(const struct node *n)
 {
     const struct gossip_member *claimant;
 
-    return find_claim(n, &claimant) == CLAIM_LIVE ? claimant : NULL;
+    return node_find_claim(n, &claimant) == NODE_CLAIM_LIVE ? claimant : NULL;
 }
 
 bool node_has_own_id(const struct node *n)
 {
     const struct gossip_member *claimant;
 
-    return find_claim(n, &claimant) == CLAIM_NONE;
+    return node_find_claim(n, &claimant) == NODE_CLAIM_NONE;
 }
 
 bool node_may_announce(const struct node *n)
@@ -96,218 +82,4 @@ bool node_may_announce(const struct node *n)
     return n->gossip.counters.exchanges > 0
                    ? node_has_own_id(n)
                    : age_ms >= UNANSWERED_INTERVALS * n->options.gossip.interval_ms;
-}
-
-/* --- new generations --- */
-
-/* Connections greet with the generation: this closes those of the old one. */
-static void reconnect(struct node *n)
-{
-    for (size_t i = 0; i < n->gossip.members.count; i++) {
-        uint64_t id;
-
-        if (gossip_member_node_id(n->gossip.members.list[i], &id) && id != n->options.id) {
-            shuffle_pool_peer_gone(&n->pool, n->now_ms, id);
-            node_update_member(n, id);
-        }
-    }
-}
-
-/* Takes a generation above `past`. The keys stay. */
-static void raise_generation(struct node *n, uint64_t past)
-{
-    uint64_t generation = past;
-
-    do {
-        generation++;
-    } while (!gossip_change_identity(&n->gossip, generation, &n->options.gossip_addr));
-    n->options.generation = generation;
-    node_act(n, &(struct node_action){.type = NODE_STORE_GENERATION, .generation = generation});
-    n->pool.options.generation = generation;
-}
-
-/* Publishes what belongs to the new generation, and connects as it. */
-static void show_generation(struct node *n)
-{
-    node_publish_shuffle(n);
-    reconnect(n);
-}
-
-/* No program may be attached. */
-static void begin_session(struct node *n, uint64_t past)
-{
-    raise_generation(n, past);
-    n->session = n->options.generation;
-    shuffle_streams_generation(&n->streams, n->session);
-    checkpoint_generation(&n->checkpoint, node_now_us(n), n->session);
-    commit_generation(&n->commit, n->session);
-    show_generation(n);
-}
-
-/* All streams fail, and the node rejoins. */
-static void rejoin(struct node *n, uint64_t past, const char *fate)
-{
-    shuffle_streams_declared_dead(&n->streams, n->now_ms, fate);
-    if (n->state == NODE_ACTIVE) {
-        node_return_to_joining(n);
-    }
-    begin_session(n, past);
-}
-
-/* While joining, it is an earlier generation of this node. Later, another node was
- * given the same id and has gone, and the others took it for the newest generation
- * of this one. */
-static void take_over(struct node *n, uint64_t generation)
-{
-    if (n->state == NODE_JOINING) {
-        node_log(n, NODE_NOTICE,
-                "the cluster remembers generation %" PRIu64
-                " of this node; continuing with a higher one",
-                generation);
-        begin_session(n, generation);
-        return;
-    }
-    node_log(n, NODE_WARNING,
-            "another node used this node's id %" PRIu64 " for a while (generation %" PRIu64
-            "); rejoining the cluster, which disconnects local sources and sinks",
-            n->options.id, generation);
-    rejoin(n, generation, "had a duplicate id");
-}
-
-static void report_duplicate(struct node *n, const struct gossip_member *m)
-{
-    char text[ADDR_TEXT_BYTES];
-
-    (void)addr_format(&m->id.addr, text);
-    if (n->state == NODE_JOINING) {
-        node_log(n, NODE_ERROR,
-                "node id %" PRIu64
-                " is already used by the node at %s; set node.id to an unused number",
-                n->options.id, text);
-        node_finish(n, 1);
-    } else if (node_is_due(n, &n->duplicate_logged_ms)) {
-        node_log(n, NODE_WARNING,
-                "this node's id %" PRIu64
-                " is also used by the node at %s; set node.id of one of them to an unused number",
-                n->options.id, text);
-    }
-}
-
-/* A node that is leaving keeps its identity. */
-static bool may_rejoin(const struct node *n)
-{
-    return !n->is_stopping && n->state <= NODE_ACTIVE;
-}
-
-void node_check_id(struct node *n)
-{
-    const struct gossip_member *claimant;
-
-    if (!may_rejoin(n)) {
-        return;
-    }
-    switch (find_claim(n, &claimant)) {
-    case CLAIM_NONE:
-    case CLAIM_UNDECIDED:
-        break;
-    case CLAIM_GENERATION:
-        take_over(n, claimant->id.generation);
-        break;
-    case CLAIM_LIVE:
-        report_duplicate(n, claimant);
-        break;
-    }
-}
-
-void node_rejoin(struct node *n)
-{
-    if (!may_rejoin(n)) {
-        node_finish(n, 0); /* it was leaving, and the others consider it gone */
-        return;
-    }
-    node_log(n, NODE_WARNING,
-            "this node was paused for so long that the others declared it dead; rejoining the "
-            "cluster, which disconnects local sources and sinks");
-    rejoin(n, n->options.generation, "was declared dead");
-}
-
-/* The machine was restored from a snapshot, or cloned while running. With a new
- * generation the others accept this node again, and a clone shows up as a duplicate
- * id. The random distance keeps two clones from choosing the same generation. */
-void node_on_cloned_identity(struct node *n)
-{
-    uint64_t chance = node_now_us(n) % APART_MAX;
-
-    if (!may_rejoin(n) || !node_is_due(n, &n->clone_logged_ms)) {
-        return;
-    }
-    node_log(n, NODE_WARNING,
-            "the cluster has newer KV entries from this node than the node itself, so it was "
-            "restored from a snapshot or cloned; rejoining the cluster, which disconnects local "
-            "sources and sinks");
-    rejoin(n, n->options.generation + chance, "was restored from a snapshot or cloned");
-}
-
-/* --- addresses --- */
-
-/* While the node asks whether others have declared it dead, they may have given up its
- * streams. */
-static bool may_keep_session(const struct node *n)
-{
-    return n->state == NODE_ACTIVE && !n->checkpoint.is_fenced && !n->streams.is_fenced &&
-           node_all_know_sessions(n);
-}
-
-void node_address_changed(struct node *n, uint64_t now_ms, const struct addr *gossip_addr,
-        const struct addr *shuffle_addr)
-{
-    bool goes_on = may_keep_session(n);
-    char text[ADDR_TEXT_BYTES];
-
-    n->now_ms = now_ms;
-    if (!may_rejoin(n) || addr_equal(gossip_addr, &n->options.gossip_addr)) {
-        return;
-    }
-    node_log(n, goes_on ? NODE_NOTICE : NODE_WARNING, "this node's address has changed to %s; %s",
-            addr_format(gossip_addr, text),
-            goes_on ? "sources and sinks keep running"
-                    : "rejoining the cluster, which disconnects local sources and sinks");
-    n->options.gossip_addr = *gossip_addr;
-    n->shuffle_addr = *shuffle_addr;
-    n->pool.listening = *shuffle_addr;
-    node_clear_connected(n);
-    shuffle_pool_address_changed(&n->pool, now_ms);
-    if (goes_on) {
-        raise_generation(n, n->options.generation);
-        show_generation(n);
-    } else {
-        n->started_ms = now_ms;
-        rejoin(n, n->options.generation, "changed its address");
-    }
-}
-
-void node_check_session(struct node *n)
-{
-    if (n->session == n->options.generation || !may_rejoin(n) || node_all_know_sessions(n)) {
-        return;
-    }
-    node_log(n, NODE_WARNING,
-            "a node with an older version of Weft does not recognize this node at its new address; "
-            "rejoining the cluster, which disconnects local sources and sinks");
-    rejoin(n, n->options.generation, "changed its address");
-}
-
-/* A joining node waits for its seeds from the start again. */
-void node_set_address(struct node *n, uint64_t now_ms, const struct addr *gossip_addr,
-        const struct addr *shuffle_addr)
-{
-    if (!gossip_change_identity(&n->gossip, n->options.generation, gossip_addr)) {
-        node_address_changed(n, now_ms, gossip_addr, shuffle_addr);
-        return;
-    }
-    n->options.gossip_addr = *gossip_addr;
-    node_listening(n, now_ms, shuffle_addr);
-    if (n->state == NODE_JOINING) {
-        n->started_ms = now_ms;
-    }
 }

@@ -4,19 +4,6 @@
 #include "clients/protocol/request.h"
 #include "node/core/node.h"
 
-/* Queues an action of the node itself. */
-void node_act(struct node *n, const struct node_action *action);
-
-/* Queues a message for the operator. */
-void node_log(struct node *n, enum node_urgency urgency, const char *format, ...)
-        __attribute__((format(printf, 3, 4)));
-
-/* True if the latest such message is a minute old. Then sets `logged_ms` to now. */
-bool node_is_due(const struct node *n, uint64_t *logged_ms);
-
-/* Sets one of the node's own keys; logs a failure. */
-void node_publish(struct node *n, const char *key, const char *value);
-
 /* --- node.c: state --- */
 
 /* Publishes where the shuffle listens, and what earlier generations may have acked. */
@@ -42,10 +29,6 @@ bool node_advance(struct node *n);
 /* A live member with this node's id, or NULL. */
 const struct gossip_member *node_duplicate(const struct node *n);
 
-/* Ends the node, or gives it a higher generation, if another member with its id
- * demands that. */
-void node_check_id(struct node *n);
-
 /* True if no member with this id may still do so. */
 bool node_has_own_id(const struct node *n);
 
@@ -53,21 +36,17 @@ bool node_has_own_id(const struct node *n);
  * known, or none has answered in time. */
 bool node_may_announce(const struct node *n);
 
-/* Others have declared this node dead: its streams fail, and it rejoins. */
-void node_rejoin(struct node *n);
+enum node_claim {
+    NODE_CLAIM_NONE, /* an earlier generation of this node */
+    NODE_CLAIM_GENERATION, /* the same with a higher number */
+    NODE_CLAIM_UNDECIDED, /* may still turn out to be live */
+    NODE_CLAIM_LIVE, /* a duplicate */
+};
 
-/* Others know higher versions of this generation than this node has written. */
-void node_on_cloned_identity(struct node *n);
-
-/* Ends a session that began at an earlier address, if a member does not know sessions. */
-void node_check_session(struct node *n);
+/* The strongest claim, and its member; of several generations the highest. */
+enum node_claim node_find_claim(const struct node *n, const struct gossip_member **claimant);
 
 /* --- node_session.c: a node across changes of its address --- */
-
-/* The generation with which the node's session began. */
-#define NODE_SESSION_KEY "weft:session"
-/* Published by all nodes whose shuffle port is open as long as the process runs. */
-#define NODE_PORT_KEY "weft:port"
 
 void node_publish_session(struct node *n);
 
@@ -89,14 +68,7 @@ bool node_session_is_live(const struct node *n, const struct gossip_member *newe
 /* True if all live Weft nodes publish their sessions. */
 bool node_all_know_sessions(const struct node *n);
 
-/* --- node_members.c: from gossip to the other cores --- */
-
-enum {
-    NODE_PEER_BYTES = 96, /* "node 3 (loom)"; longer names are left out */
-};
-
-/* The node's id and name, for messages. */
-const char *node_peer_text(const struct node *n, uint64_t id, char text[static NODE_PEER_BYTES]);
+/* --- node_gossip.c: from gossip to the other cores --- */
 
 /* Handles an event of gossip, except SEND. */
 void node_on_gossip(struct node *n, const struct gossip_action *event);
@@ -105,12 +77,6 @@ void node_on_gossip(struct node *n, const struct gossip_action *event);
  * that advertise the same address. Private addresses repeat, such as that of the first
  * container on each host. Compares one member with all others each time. */
 void node_check_members(struct node *n);
-
-/* The value of a key that the member publishes; empty if there is none. */
-struct bytes node_member_value(const struct gossip_member *m, const char *key);
-
-/* True if the node publishes `active`. */
-bool node_is_active(const struct node *n, uint64_t id);
 
 /* Passes the current facts about a member to pool, streams and checkpoints. */
 void node_update_member(struct node *n, uint64_t id);
@@ -266,6 +232,10 @@ void node_check_port(struct node *n, uint64_t id);
 bool node_pool_action(struct node *n, const struct shuffle_pool_action *action);
 void node_streams_action(struct node *n, const struct shuffle_streams_action *action);
 
+/* Many programs may attach in one turn: their sinks are published together. True if there
+ * were any. */
+bool node_publish_changed_sinks(struct node *n);
+
 /* --- node_checkpoint.c: between the checkpoints and the other cores --- */
 
 void node_checkpoint_init(struct node *n);
@@ -273,9 +243,6 @@ void node_checkpoint_close(struct node *n);
 
 /* Publishes the highest epoch that earlier generations may have acked, if there were any. */
 void node_publish_floor(struct node *n);
-
-/* The checkpoint core's time. */
-uint64_t node_now_us(const struct node *n);
 
 /* A key of a member's newest generation has changed. */
 void node_checkpoint_key(struct node *n, const struct gossip_member *m, const struct kv_entry *e);
@@ -293,20 +260,11 @@ void node_update_rotation(struct node *n);
 /* Reports what the present cut waits for. */
 void node_report_blockers(struct node *n);
 
-/* Many programs may attach in one turn: their sinks are published together. True if there
- * were any. */
-bool node_publish_changed_sinks(struct node *n);
-
 /* Performs an action of the checkpoint core; true if it becomes one for the process. */
 bool node_checkpoint_action(
         struct node *n, const struct checkpoint_action *action, struct node_action *for_process);
 
 /* --- node_commit.c: between the commits and the other cores --- */
-
-/* Committing sinks; published by all nodes that take part in commits. */
-#define NODE_COMMITS_KEY "weft:commits"
-/* What such a node knows of the epochs. */
-#define NODE_EPOCHS_KEY "weft:epochs"
 
 void node_publish_epochs(struct node *n);
 int node_commit_init(struct node *n, struct error *err);
@@ -323,16 +281,12 @@ void node_take_commit(struct node *n, uint64_t peer, struct bytes text);
 /* Reports to the commit core whether this node may take part. A node that is fenced may have been
  * declared dead: another one leads. */
 void node_update_commit(struct node *n);
-void node_count_ended(struct node *n);
 
 /* Performs an action of the commit core; true if it becomes one for the process. */
 bool node_commit_action(
         struct node *n, const struct commit_action *action, struct node_action *for_process);
 
 /* --- node_placement.c: between the placement of plain stages and the other cores --- */
-
-/* Published by all nodes that take part in it. */
-#define NODE_PLACING_KEY "weft:placing"
 
 void node_placement_init(struct node *n);
 
@@ -364,6 +318,10 @@ int node_value_may_stay(
  * if the key does not stay, and did not. */
 uint64_t node_value_changed(struct node *n, struct bytes key, bool stays);
 
+/* Handles the end of a write: answers the clients that waited for it, and starts the next write if
+ * there were more changes. `why` is NULL on success. */
+void node_values_written(struct node *n, const char *why);
+
 /* --- node_trouble.c: faults that stop commits --- */
 
 /* Returns what an operator has to repair, and describes it in `why` unless that is NULL. */
@@ -377,21 +335,6 @@ void node_log_commit_changes(struct node *n);
 void node_check_waits(struct node *n);
 
 /* --- node_local.c: local clients --- */
-
-/* The streams number clients from 1, since 0 means none. */
-static inline uint32_t node_program_of(uint32_t client)
-{
-    return client + 1;
-}
-
-static inline uint32_t node_client_of(uint32_t program)
-{
-    return program - 1;
-}
-
-/* True if the client may become long-lived. If not, `why` has a message for it,
- * which is logged once. */
-bool node_may_stay(struct node *n, uint32_t client, struct error *why);
 
 /* Attaches the programs that waited until the node was active, or rejects them. */
 void node_attach_waiting(struct node *n);
@@ -428,9 +371,6 @@ void node_answer_liveness(struct node *n, const struct gossip_member *m);
 /* Answers the client that requested the checkpoint. */
 void node_answer_barrier(struct node *n, const struct checkpoint_action *answer);
 
-/* Sends the report to a waiting client as its last answer, and frees the report. */
-void node_end_waiting(struct node *n, uint32_t client, int exit_code, char *report);
-
 /* Repeats the waiting requests `forget_source` and `forget_node` when that is due. */
 void node_repeat_forgetting(struct node *n);
 
@@ -455,6 +395,8 @@ bool node_continue_forgetting_name(struct node *n, uint32_t client);
 void node_name_removed(
         struct node *n, const struct shuffle_name *name, enum commit_removal removal);
 
+void node_count_ended(struct node *n);
+
 /* --- node_remote.c: requests about other nodes --- */
 
 /* Asks the peer for its `info`; the client waits for it. */
@@ -476,6 +418,117 @@ void node_event_key(struct node *n, const struct report_key *key);
 /* This node knows the outcome of a checkpoint. */
 void node_event_checkpoint(struct node *n, const struct shuffle_cut_outcome *outcome);
 
+/* --- node_output.c --- */
+
+/* Queues an action of the node itself. */
+void node_act(struct node *n, const struct node_action *action);
+
+/* Queues a message for the operator. */
+void node_log(struct node *n, enum node_urgency urgency, const char *format, ...)
+        __attribute__((format(printf, 3, 4)));
+
+/* True if the latest such message is a minute old. Then sets `logged_ms` to now. */
+bool node_is_due(const struct node *n, uint64_t *logged_ms);
+
+/* Sets one of the node's own keys; logs a failure. */
+void node_publish(struct node *n, const char *key, const char *value);
+
+/* --- node_state.c --- */
+
+/* The checkpoint core's time. */
+uint64_t node_now_us(const struct node *n);
+
+/* Starts the shutdown that node.h describes. Further calls have no effect. */
+void node_request_stop(struct node *n);
+
+/* --- node_members.c --- */
+
+enum {
+    NODE_PEER_BYTES = 96, /* "node 3 (loom)"; longer names are left out */
+};
+
+/* The node's id and name, for messages. */
+const char *node_peer_text(const struct node *n, uint64_t id, char text[static NODE_PEER_BYTES]);
+
+/* The value of a key that the member publishes; empty if there is none. */
+struct bytes node_member_value(const struct gossip_member *m, const char *key);
+
+/* True if the node publishes `active`. */
+bool node_is_active(const struct node *n, uint64_t id);
+
+/* Returns the value of a KV entry of the node's newest generation, or an empty value. */
+struct bytes node_value_of(const struct node *n, uint64_t id, const char *key);
+
+/* Returns true if the member publishes this text as `node:state`. */
+bool node_member_is_in_state(const struct gossip_member *m, const char *state);
+bool node_member_has_left(const struct gossip_member *m);
+
+/* The generation with which the node's session began. */
+#define NODE_SESSION_KEY "weft:session"
+
+/* Published by all nodes whose shuffle port is open as long as the process runs. */
+#define NODE_PORT_KEY "weft:port"
+
+/* Committing sinks; published by all nodes that take part in commits. */
+#define NODE_COMMITS_KEY "weft:commits"
+
+/* What such a node knows of the epochs. */
+#define NODE_EPOCHS_KEY "weft:epochs"
+
+/* Published by all nodes that take part in it. */
+#define NODE_PLACING_KEY "weft:placing"
+
+/* --- node_rejoin.c --- */
+
+/* Ends the node, or gives it a higher generation, if another member with its id
+ * demands that. */
+void node_check_id(struct node *n);
+
+/* Others have declared this node dead: its streams fail, and it rejoins. */
+void node_rejoin(struct node *n);
+
+/* Others know higher versions of this generation than this node has written. */
+void node_on_cloned_identity(struct node *n);
+
+/* Ends a session that began at an earlier address, if a member does not know sessions. */
+void node_check_session(struct node *n);
+
+/* --- node_answer.c --- */
+
 /* Sends a RESULT to a client; `json` is copied. */
 void node_answer(
         struct node *n, uint32_t client, uint32_t call, int exit_code, bool last, const char *json);
+
+/* True if the client may become long-lived. If not, `why` has a message for it,
+ * which is logged once. */
+bool node_may_stay(struct node *n, uint32_t client, struct error *why);
+
+/* Sends the report to a waiting client as its last answer, and frees the report. */
+void node_end_waiting(struct node *n, uint32_t client, int exit_code, char *report);
+
+/* Sends the report as the last answer to a call, and frees the report. A report that is too long is
+ * replaced by an error. */
+void node_answer_report(
+        struct node *n, uint32_t client, uint32_t call, int exit_code, char *report);
+
+/* Sends the error as the last answer to a call. */
+void node_answer_error(
+        struct node *n, uint32_t client, uint32_t call, int exit_code, const struct error *err);
+
+/* Returns true if the client is a caller that waits for `wait`. */
+bool node_is_waiting(const struct node *n, uint32_t client, enum local_wait wait);
+
+/* Makes the client wait. If it already waits for something else, or there are too many long-lived
+ * clients, answers the call with an error and returns false. */
+bool node_begin_waiting(struct node *n, uint32_t client, enum local_wait wait, uint32_t call);
+
+/* The streams number clients from 1, since 0 means none. */
+static inline uint32_t node_program_of(uint32_t client)
+{
+    return client + 1;
+}
+
+static inline uint32_t node_client_of(uint32_t program)
+{
+    return program - 1;
+}

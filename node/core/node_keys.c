@@ -257,26 +257,6 @@ void node_follow_keys(struct node *n)
     }
 }
 
-void node_keys_stored(struct node *n, uint64_t now_ms, const char *why)
-{
-    size_t next = 0;
-    const struct gossip_member *m;
-    uint64_t id;
-
-    n->now_ms = now_ms;
-    if (why != NULL) {
-        node_keys_failed(n, why);
-        return;
-    }
-    node_keys_recovered(n);
-    node_publish_keys(n);
-    while ((m = node_next_holder(n, &next)) != NULL) {
-        if (gossip_member_node_id(m, &id)) {
-            node_update_member(n, id); /* with the key to use for it */
-        }
-    }
-}
-
 /* Reads the one key to add. */
 static int read_new_key(struct node_key_order *order, struct bytes text, struct error *err)
 {

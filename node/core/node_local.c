@@ -15,26 +15,6 @@ bool node_has_client_room(const struct node *n)
     return !local_is_full(&n->local);
 }
 
-bool node_may_stay(struct node *n, uint32_t client, struct error *why)
-{
-    bool may_stay = local_may_stay(&n->local, client);
-    char most[SHUFFLE_COUNT_BYTES];
-
-    (void)shuffle_count_text(LOCAL_STAYING_MAX, most);
-    if (!may_stay) {
-        (void)error_set(why, ERR_FULL,
-                "this node is at its limit of %s attached programs; stop one first", most);
-        if (!n->client_limit_logged) {
-            node_log(n, NODE_WARNING,
-                    "this node is at its limit of %s attached programs, and refuses more until one "
-                    "exits",
-                    most);
-        }
-    }
-    n->client_limit_logged = !may_stay;
-    return may_stay;
-}
-
 static void refuse_program(struct node *n, uint32_t client, const char *sentence)
 {
     struct shuffle_wire_state state = {.code = SHUFFLE_STATE_REFUSED, .text = bytes_text(sentence)};

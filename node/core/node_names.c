@@ -83,3 +83,15 @@ void node_name_removed(struct node *n, const struct shuffle_name *name, enum com
         }
     }
 }
+
+/* The epoch may be the last one of sources with names. */
+void node_count_ended(struct node *n)
+{
+    for (const struct shuffle_sink *sink = n->streams.sinks; sink != NULL; sink = sink->next) {
+        if (sink->counts_names) {
+            shuffle_streams_ended(&n->streams, sink->client,
+                    commit_names_ended(
+                            &n->commit, bytes_text(sink->stage->name), sink->names_since));
+        }
+    }
+}

@@ -9,8 +9,6 @@
 #include "node/core/report_json.h"
 
 enum {
-    PIECE_BYTES = 512 * 1024, /* per frame of a long answer */
-    ANSWER_BYTES = LOCAL_QUEUE_BYTES / 2, /* the longest answer */
     FORGET_REPEAT_MS = 100, /* between two requests to the leader */
 };
 
@@ -18,100 +16,7 @@ enum {
 static const char *const own_prefixes[] = {
         "node:", "load:", "partitions:", "shuffle:", "control:", "weft:"};
 
-/* Sends one RESULT frame. An answer that is followed by others counts as long,
- * since their number is unknown. */
-static void answer_piece(
-        struct node *n, uint32_t client, const struct shuffle_wire_result *head, struct bytes json)
-{
-    uint8_t bytes[SHUFFLE_RESULT_HEAD_BYTES];
-    struct writer w = writer_of(bytes, sizeof(bytes));
-
-    shuffle_wire_encode(&w, SHUFFLE_TAG_RESULT, head);
-    assert(!w.failed);
-    if (head->last && json.size <= LOCAL_SHORT_BYTES) {
-        local_push(&n->local, client, SHUFFLE_TAG_RESULT, writer_bytes(&w), json);
-    } else {
-        local_push_long(&n->local, client, SHUFFLE_TAG_RESULT, writer_bytes(&w), json);
-    }
-}
-
-/* A text that is too long for one frame is sent in several; the last one is marked. */
-void node_answer(
-        struct node *n, uint32_t client, uint32_t call, int exit_code, bool last, const char *json)
-{
-    struct shuffle_wire_result head = {.id = call, .exit = (uint8_t)exit_code};
-    struct bytes rest = bytes_text(json);
-
-    while (rest.size > PIECE_BYTES) {
-        answer_piece(n, client, &head, bytes_of(rest.data, PIECE_BYTES));
-        rest = bytes_skip(rest, PIECE_BYTES);
-    }
-    head.last = last;
-    answer_piece(n, client, &head, rest);
-}
-
-/* Sends the report and frees it. */
-static void answer_report(
-        struct node *n, uint32_t client, uint32_t call, int exit_code, char *report)
-{
-    struct error err;
-
-    if (strlen(report) > ANSWER_BYTES) {
-        (void)error_set(&err, ERR_FULL,
-                "the answer would be %zu MiB, and the limit is %d MiB; request less at a time",
-                strlen(report) >> 20, ANSWER_BYTES >> 20);
-        report_free(report);
-        report = report_error(err.text);
-        exit_code = 1;
-    }
-    node_answer(n, client, call, exit_code, true, report);
-    report_free(report);
-}
-
-static void answer_error(
-        struct node *n, uint32_t client, uint32_t call, int exit_code, const struct error *err)
-{
-    answer_report(n, client, call, exit_code, report_error(err->text));
-}
-
 /* --- members --- */
-
-static bool is_waiting(const struct node *n, uint32_t client, enum local_wait wait)
-{
-    const struct local_client *c = &n->local.clients[client];
-
-    return c->role == LOCAL_CALLER && c->wait == wait;
-}
-
-/* A connection can wait for one thing at a time. */
-static bool begin_waiting(struct node *n, uint32_t client, enum local_wait wait, uint32_t call)
-{
-    struct local_client *c = &n->local.clients[client];
-    struct error err;
-
-    if (c->wait != LOCAL_WAIT_NONE) {
-        (void)error_set(&err, ERR_INVALID,
-                "this connection is already waiting for another request; use a connection for "
-                "each");
-        answer_error(n, client, call, 1, &err);
-        return false;
-    }
-    if (local_wait_stays(wait) && !node_may_stay(n, client, &err)) {
-        answer_error(n, client, call, 1, &err);
-        return false;
-    }
-    c->wait = wait;
-    c->wait_call = call;
-    return true;
-}
-
-void node_end_waiting(struct node *n, uint32_t client, int exit_code, char *report)
-{
-    struct local_client *c = &n->local.clients[client];
-
-    c->wait = LOCAL_WAIT_NONE;
-    answer_report(n, client, c->wait_call, exit_code, report);
-}
 
 void node_answer_members(struct node *n)
 {
@@ -120,7 +25,7 @@ void node_answer_members(struct node *n)
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
         struct local_client *c = &n->local.clients[i];
 
-        if (!is_waiting(n, i, LOCAL_WAIT_MEMBERS)) {
+        if (!node_is_waiting(n, i, LOCAL_WAIT_MEMBERS)) {
             continue;
         }
         if (active == UINT64_MAX) {
@@ -128,7 +33,7 @@ void node_answer_members(struct node *n)
         }
         if (c->wait_count <= active) {
             c->wait = LOCAL_WAIT_NONE;
-            answer_report(n, i, c->wait_call, 0, report_members(n));
+            node_answer_report(n, i, c->wait_call, 0, report_members(n));
         }
     }
 }
@@ -136,8 +41,8 @@ void node_answer_members(struct node *n)
 static void request_members(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
     if (r->wait == 0) {
-        answer_report(n, client, call, 0, report_members(n));
-    } else if (begin_waiting(n, client, LOCAL_WAIT_MEMBERS, call)) {
+        node_answer_report(n, client, call, 0, report_members(n));
+    } else if (node_begin_waiting(n, client, LOCAL_WAIT_MEMBERS, call)) {
         n->local.clients[client].wait_count = r->wait;
         node_answer_members(n);
     }
@@ -150,22 +55,22 @@ static void request_health(struct node *n, uint32_t client, uint32_t call)
     struct error reason;
     bool healthy = node_is_healthy(n, &reason);
 
-    answer_report(n, client, call, healthy ? 0 : 1, report_health(n));
+    node_answer_report(n, client, call, healthy ? 0 : 1, report_health(n));
 }
 
 static void request_leave(struct node *n, uint32_t client, uint32_t call)
 {
-    if (begin_waiting(n, client, LOCAL_WAIT_LEFT, call)) {
+    if (node_begin_waiting(n, client, LOCAL_WAIT_LEFT, call)) {
         node_log(n, NODE_NOTICE, "a local program has requested shutdown");
-        node_stop(n, n->now_ms);
+        node_request_stop(n);
     }
 }
 
 void node_answer_left(struct node *n)
 {
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
-        if (is_waiting(n, i, LOCAL_WAIT_LEFT)) {
-            answer_report(n, i, n->local.clients[i].wait_call, 0, report_state(n->state));
+        if (node_is_waiting(n, i, LOCAL_WAIT_LEFT)) {
+            node_answer_report(n, i, n->local.clients[i].wait_call, 0, report_state(n->state));
         }
     }
 }
@@ -174,7 +79,7 @@ void node_answer_left(struct node *n)
 
 static void request_barrier(struct node *n, uint32_t client, uint32_t call)
 {
-    if (begin_waiting(n, client, LOCAL_WAIT_CHECKPOINT, call)) {
+    if (node_begin_waiting(n, client, LOCAL_WAIT_CHECKPOINT, call)) {
         checkpoint_request(&n->checkpoint, node_now_us(n), client);
     }
 }
@@ -198,14 +103,14 @@ void node_answer_barrier(struct node *n, const struct checkpoint_action *answer)
     uint32_t client = answer->client;
     struct local_client *c = &n->local.clients[client];
 
-    if (!is_waiting(n, client, LOCAL_WAIT_CHECKPOINT)) {
+    if (!node_is_waiting(n, client, LOCAL_WAIT_CHECKPOINT)) {
         return;
     }
     c->wait = LOCAL_WAIT_NONE;
     if (answer->entry == NULL) {
-        answer_report(n, client, c->wait_call, 5, report_error(answer->text));
+        node_answer_report(n, client, c->wait_call, 5, report_error(answer->text));
     } else {
-        answer_report(n, client, c->wait_call, barrier_exit(answer->entry),
+        node_answer_report(n, client, c->wait_call, barrier_exit(answer->entry),
                 report_barrier(answer->entry));
     }
 }
@@ -226,7 +131,7 @@ static void answer_key(
 {
     struct report_key key = key_of(node, entry);
 
-    answer_report(n, client, call, 0, report_key(&key));
+    node_answer_report(n, client, call, 0, report_key(&key));
 }
 
 const char *node_own_prefix(struct bytes key)
@@ -261,7 +166,7 @@ static const struct gossip_member *find_owner(
     if (owner == NULL) {
         (void)error_set(&err, ERR_NOT_FOUND,
                 "node %" PRIu64 " is not a known member; see weft members", r->node);
-        answer_error(n, client, call, 1, &err);
+        node_answer_error(n, client, call, 1, &err);
     }
     return owner;
 }
@@ -288,8 +193,8 @@ static void request_info(struct node *n, uint32_t client, uint32_t call, const s
     const struct gossip_member *m = find_owner(n, client, call, r);
 
     if (m == n->gossip.self) {
-        answer_report(n, client, call, 0, report_info(n));
-    } else if (m != NULL && begin_waiting(n, client, LOCAL_WAIT_NODE, call)) {
+        node_answer_report(n, client, call, 0, report_info(n));
+    } else if (m != NULL && node_begin_waiting(n, client, LOCAL_WAIT_NODE, call)) {
         node_ask_member(n, client, r->node);
     }
 }
@@ -304,7 +209,7 @@ static void request_get(struct node *n, uint32_t client, uint32_t call, const st
         answer_key(n, client, call, r->node == 0 ? n->options.id : r->node, entry);
     } else if (owner != NULL) {
         explain_missing_key(n, r, &err);
-        answer_error(n, client, call, 1, &err);
+        node_answer_error(n, client, call, 1, &err);
     }
 }
 
@@ -341,7 +246,7 @@ static void request_set(struct node *n, uint32_t client, uint32_t call, const st
                       : gossip_kv_set(&n->gossip, r->key, r->value, &err);
     }
     if (code != 0) {
-        answer_error(n, client, call, 1, &err);
+        node_answer_error(n, client, call, 1, &err);
         return;
     }
     if (!wait_for_disk(n, client, call, r)) {
@@ -359,11 +264,11 @@ static void request_del(struct node *n, uint32_t client, uint32_t call, const st
         code = gossip_kv_delete(&n->gossip, n->now_ms, r->key, &err);
     }
     if (code != 0) {
-        answer_error(n, client, call, 1, &err);
+        node_answer_error(n, client, call, 1, &err);
         return;
     }
     if (!wait_for_disk(n, client, call, r)) {
-        answer_report(n, client, call, 0, report_key(&key));
+        node_answer_report(n, client, call, 0, report_key(&key));
     }
 }
 
@@ -376,7 +281,7 @@ void node_answer_stored(struct node *n, uint64_t change, const char *why)
         const struct kv_entry *entry;
         struct error err;
 
-        if (!is_waiting(n, i, LOCAL_WAIT_DISK) || c->wait_count > change) {
+        if (!node_is_waiting(n, i, LOCAL_WAIT_DISK) || c->wait_count > change) {
             continue;
         }
         c->wait = LOCAL_WAIT_NONE;
@@ -384,11 +289,11 @@ void node_answer_stored(struct node *n, uint64_t change, const char *why)
         if (why != NULL) {
             (void)error_set(&err, ERR_IO,
                     "the KV entry was changed, but could not be saved to disk: %s", why);
-            answer_error(n, i, c->wait_call, 1, &err);
+            node_answer_error(n, i, c->wait_call, 1, &err);
         } else if (entry != NULL) {
             answer_key(n, i, c->wait_call, n->options.id, entry);
         } else {
-            answer_report(n, i, c->wait_call, 0, report_key(&key));
+            node_answer_report(n, i, c->wait_call, 0, report_key(&key));
         }
     }
 }
@@ -402,7 +307,7 @@ static void request_ls(struct node *n, uint32_t client, uint32_t call, const str
     };
 
     if (r->all || filter.owner != NULL) {
-        answer_report(n, client, call, 0, report_keys(n, &filter));
+        node_answer_report(n, client, call, 0, report_keys(n, &filter));
     }
 }
 
@@ -420,7 +325,7 @@ static void notify_watches(struct node *n, const struct report_key *key)
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
         const struct local_client *c = &n->local.clients[i];
 
-        if (is_waiting(n, i, LOCAL_WAIT_KEYS) &&
+        if (node_is_waiting(n, i, LOCAL_WAIT_KEYS) &&
                 bytes_starts_with(key->key, bytes_of(c->prefix, c->prefix_bytes))) {
             send_key(n, i, key);
         }
@@ -490,10 +395,10 @@ static void request_watch(struct node *n, uint32_t client, uint32_t call, const 
     if (r->prefix.size > LOCAL_PREFIX_BYTES) {
         (void)error_set(&err, ERR_INVALID, "the prefix is longer than the limit of %d bytes",
                 LOCAL_PREFIX_BYTES);
-        answer_error(n, client, call, 1, &err);
+        node_answer_error(n, client, call, 1, &err);
         return;
     }
-    if (!begin_waiting(n, client, LOCAL_WAIT_KEYS, call)) {
+    if (!node_begin_waiting(n, client, LOCAL_WAIT_KEYS, call)) {
         return;
     }
     memcpy(c->prefix, r->prefix.data, r->prefix.size);
@@ -514,9 +419,9 @@ static void request_key_order(
         code = node_order_keys(n, &order, &err);
     }
     if (code == 0) {
-        answer_report(n, client, call, 0, report_key_order(n, &order));
+        node_answer_report(n, client, call, 0, report_key_order(n, &order));
     } else {
-        answer_error(n, client, call, 1, &err);
+        node_answer_error(n, client, call, 1, &err);
     }
     keyring_wipe(&order, sizeof(order));
 }
@@ -531,7 +436,7 @@ static void request_outcome(struct node *n, uint32_t client, uint32_t call, cons
     if (r->epoch > commit_log_head(&n->commit.log)) {
         commit_want_outcome(&n->commit, n->now_ms, r->epoch);
     }
-    answer_report(n, client, call, 0, report_outcome(n, outcome));
+    node_answer_report(n, client, call, 0, report_outcome(n, outcome));
 }
 
 static void request_forget_source(
@@ -543,13 +448,13 @@ static void request_forget_source(
         (void)error_set(&err, ERR_INVALID,
                 "the name of a stage or source must be 1 to 64 letters, digits, dots, dashes or "
                 "underscores");
-        answer_error(n, client, call, 2, &err);
+        node_answer_error(n, client, call, 2, &err);
     } else if (!n->options.checkpoint.has_disk) {
         (void)error_set(&err, ERR_INVALID,
                 "this node has no node.data_dir, so it does not know the names of sources; use a "
                 "node that has one");
-        answer_error(n, client, call, 1, &err);
-    } else if (begin_waiting(n, client, LOCAL_WAIT_FORGET, call)) {
+        node_answer_error(n, client, call, 1, &err);
+    } else if (node_begin_waiting(n, client, LOCAL_WAIT_FORGET, call)) {
         node_forget_name(n, client, r->stage, r->name);
     }
 }
@@ -564,10 +469,10 @@ static void request_forget_node(
         (void)error_set(&err, ERR_INVALID,
                 "this node has no node.data_dir, so it does not know the voters; use a node that "
                 "has one");
-        answer_error(n, client, call, 1, &err);
+        node_answer_error(n, client, call, 1, &err);
     } else if (node_forget_voters(n, &forget, r, &err) != 0) {
-        answer_error(n, client, call, 1, &err);
-    } else if (begin_waiting(n, client, LOCAL_WAIT_VOTERS, call)) {
+        node_answer_error(n, client, call, 1, &err);
+    } else if (node_begin_waiting(n, client, LOCAL_WAIT_VOTERS, call)) {
         n->local.clients[client].forget = forget;
     }
 }
@@ -579,8 +484,9 @@ void node_repeat_forgetting(struct node *n)
     }
     n->forget_ms = UINT64_MAX;
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
-        if ((is_waiting(n, i, LOCAL_WAIT_FORGET) && node_continue_forgetting_name(n, i)) ||
-                (is_waiting(n, i, LOCAL_WAIT_VOTERS) && node_continue_forgetting_voters(n, i))) {
+        if ((node_is_waiting(n, i, LOCAL_WAIT_FORGET) && node_continue_forgetting_name(n, i)) ||
+                (node_is_waiting(n, i, LOCAL_WAIT_VOTERS) &&
+                        node_continue_forgetting_voters(n, i))) {
             n->forget_ms = n->now_ms + FORGET_REPEAT_MS;
         }
     }
@@ -596,10 +502,10 @@ static void request_status(struct node *n, uint32_t client, uint32_t call, const
 
     if (!shuffle_wire_is_stage(r->key)) {
         (void)error_set(&err, ERR_INVALID, "the \"key\" of a status request must be a stage name");
-        answer_error(n, client, call, 2, &err);
+        node_answer_error(n, client, call, 2, &err);
         return;
     }
-    if (!begin_waiting(n, client, LOCAL_WAIT_STATUS, call)) {
+    if (!node_begin_waiting(n, client, LOCAL_WAIT_STATUS, call)) {
         return;
     }
     writer_put(&w, r->key);
@@ -610,7 +516,7 @@ static void request_status(struct node *n, uint32_t client, uint32_t call, const
     writer_put(&w, text);
     c->prefix_bytes = w.size;
     c->wait_count = n->now_ms;
-    answer_report(n, client, call, 0, report_ended(n, r->key));
+    node_answer_report(n, client, call, 0, report_ended(n, r->key));
 }
 
 /* --- dispatch --- */
@@ -628,13 +534,13 @@ static void dispatch(struct node *n, uint32_t client, uint32_t call, const struc
         request_health(n, client, call);
         break;
     case REQUEST_STAGES:
-        answer_report(n, client, call, 0, report_stages(n));
+        node_answer_report(n, client, call, 0, report_stages(n));
         break;
     case REQUEST_METRICS:
-        answer_report(n, client, call, 0, node_metrics(n));
+        node_answer_report(n, client, call, 0, node_metrics(n));
         break;
     case REQUEST_EVENTS:
-        (void)begin_waiting(n, client, LOCAL_WAIT_EVENTS, call);
+        (void)node_begin_waiting(n, client, LOCAL_WAIT_EVENTS, call);
         break;
     case REQUEST_LEAVE:
         request_leave(n, client, call);
@@ -643,7 +549,7 @@ static void dispatch(struct node *n, uint32_t client, uint32_t call, const struc
         request_barrier(n, client, call);
         break;
     case REQUEST_CHECKPOINTS:
-        answer_report(n, client, call, 0, report_checkpoints(n));
+        node_answer_report(n, client, call, 0, report_checkpoints(n));
         break;
     case REQUEST_OUTCOME:
         request_outcome(n, client, call, r);
@@ -658,7 +564,7 @@ static void dispatch(struct node *n, uint32_t client, uint32_t call, const struc
         request_forget_node(n, client, call, r);
         break;
     case REQUEST_KEYS:
-        answer_report(n, client, call, 0, report_keyring(n));
+        node_answer_report(n, client, call, 0, report_keyring(n));
         break;
     case REQUEST_KEYS_ADD:
         request_key_order(n, client, call, NODE_KEY_ADD, r->key);
@@ -693,7 +599,7 @@ void node_request(struct node *n, uint32_t client, const struct shuffle_wire_cal
     struct error err;
 
     if (request_parse(&r, call->json, &err) != 0) {
-        answer_error(n, client, call->id, 2, &err);
+        node_answer_error(n, client, call->id, 2, &err);
         return;
     }
     dispatch(n, client, call->id, &r);

@@ -353,3 +353,14 @@ void node_streams_action(struct node *n, const struct shuffle_streams_action *ac
         break;
     }
 }
+
+bool node_publish_changed_sinks(struct node *n)
+{
+    if (!n->sinks_changed || n->has_input) {
+        return false;
+    }
+    n->sinks_changed = false;
+    node_publish_sinks(n);
+    node_publish_commits(n);
+    return true;
+}

@@ -168,13 +168,12 @@ uint64_t node_value_changed(struct node *n, struct bytes key, bool stays)
     return n->values.changes;
 }
 
-void node_values_stored(struct node *n, uint64_t now_ms, const char *why)
+void node_values_written(struct node *n, const char *why)
 {
     uint64_t written = n->values.writing;
 
-    n->now_ms = now_ms;
     n->values.writing = 0;
-    n->values.retry_ms = why == NULL ? 0 : now_ms + RETRY_MS;
+    n->values.retry_ms = why == NULL ? 0 : n->now_ms + RETRY_MS;
     node_answer_stored(n, written, why);
     if (n->values.changes > written) {
         write(n);

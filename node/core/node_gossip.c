@@ -1,0 +1,411 @@
+#include "node/core/node_internal.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "shuffle/link/info.h"
+
+#define PLACE_PREFIX "weft:place:"
+
+enum {
+    SHARED_INTERVALS = 10, /* for which two members must share an address */
+    SHARED_SILENCE_INTERVALS = 5,
+};
+
+/* Reads the placements that the member publishes. */
+static size_t read_places(struct node *n, const struct gossip_member *m)
+{
+    struct writer w = writer_of(n->place_sinks, sizeof(n->place_sinks));
+    struct bytes prefix = bytes_text(PLACE_PREFIX);
+    size_t count = 0;
+
+    for (const struct kv_entry *e = kv_state_first(&m->state, prefix);
+            e != NULL && count < NODE_PLACES_MAX; e = kv_state_next(&m->state, e, prefix)) {
+        struct shuffle_member_placement *place = &n->places[count];
+        const uint8_t *packed = w.data + w.size;
+
+        place->stage = bytes_skip(e->node.key, prefix.size);
+        if (shuffle_wire_is_stage(place->stage) &&
+                control_read_place(&n->control, e->value, &place->sinks)) {
+            writer_put(&w, place->sinks.packed);
+            place->sinks.packed.data = packed;
+            count += w.failed ? 0 : 1;
+        }
+    }
+    return count;
+}
+
+static void update_pool(struct node *n, uint64_t id, const struct gossip_member *m, bool weft)
+{
+    struct shuffle_peer_facts facts = {
+            .id = id,
+            .generation = m->id.generation,
+            .speaks_weft = weft,
+            .key = node_common_key(n, m),
+    };
+
+    (void)addr_parse(node_value_of(n, id, "shuffle:addr"), &facts.address);
+    (void)shuffle_pool_peer(&n->pool, n->now_ms, &facts);
+}
+
+/* `keys` is the generation that has the node's keys (node_session_keys). */
+static void update_streams(struct node *n, uint64_t id, const struct gossip_member *newest,
+        const struct gossip_member *keys)
+{
+    struct shuffle_member_sink sinks[NODE_SINKS_MAX];
+    bool weft = node_member_speaks_weft(keys);
+    struct shuffle_member facts = {
+            .id = id,
+            .generation = node_session_of(n, keys),
+            .live = node_session_is_live(n, newest),
+            .active = node_member_is_in_state(keys, "active"),
+            .draining = node_member_is_in_state(keys, "draining"),
+            .speaks_weft = weft,
+            .can_place = weft && node_member_value(keys, NODE_PLACING_KEY).size > 0,
+            .can_commit = weft && node_member_value(keys, NODE_COMMITS_KEY).size > 0,
+            .places = n->places,
+            .places_count = read_places(n, keys),
+            .sinks = sinks,
+    };
+
+    (void)control_read_epochs(
+            &n->commit_memory, node_member_value(keys, NODE_EPOCHS_KEY), &facts.epochs);
+    facts.sinks_count = node_read_sinks(n, keys, sinks);
+    shuffle_streams_member(&n->streams, n->now_ms, &facts);
+    placement_member_changed(&n->placement, n->now_ms);
+    commit_member_changed(&n->commit, n->now_ms, id);
+}
+
+static void update_checkpoint(struct node *n, uint64_t id, const struct gossip_member *newest,
+        const struct gossip_member *keys)
+{
+    uint64_t session = node_session_of(n, keys);
+    const struct checkpoint_member facts = {
+            .id = id,
+            .generation = session,
+            .live = node_session_is_live(n, newest),
+            .active = node_member_is_in_state(keys, "active"),
+            .draining = node_member_is_in_state(keys, "draining"),
+            .speaks_weft = node_member_speaks_weft(keys),
+            .declared_dead = newest->was_declared_dead ||
+                             shuffle_members_was_declared_dead(&n->streams.members, id, session),
+    };
+
+    if (session != 0) {
+        checkpoint_member_changed(&n->checkpoint, node_now_us(n), &facts);
+    }
+}
+
+void node_update_member(struct node *n, uint64_t id)
+{
+    const struct gossip_member *newest = node_member(n, id);
+    const struct gossip_member *keys;
+
+    if (id == n->options.id) {
+        return;
+    }
+    n->placement_changed = true;
+    if (newest == NULL) {
+        shuffle_pool_peer_gone(&n->pool, n->now_ms, id);
+        shuffle_streams_member_gone(&n->streams, n->now_ms, id);
+        commit_member_changed(&n->commit, n->now_ms, id);
+        checkpoint_member_gone(&n->checkpoint, node_now_us(n), id);
+        return;
+    }
+    keys = node_session_keys(n, newest);
+    update_pool(n, id, newest, node_member_speaks_weft(newest));
+    update_streams(n, id, newest, keys);
+    update_checkpoint(n, id, newest, keys);
+}
+
+bool node_update_changed(struct node *n)
+{
+    uint64_t id = n->changed_id;
+
+    n->changed_id = 0;
+    if (id != 0) {
+        node_update_member(n, id);
+        node_answer_members(n);
+    }
+    return id != 0;
+}
+
+static void note_changed(struct node *n, uint64_t id)
+{
+    if (n->changed_id != id) {
+        (void)node_update_changed(n);
+        n->changed_id = id;
+    }
+}
+
+void node_report_silence(struct node *n)
+{
+    size_t count = n->gossip.members.count;
+
+    for (size_t i = 0; i < count; i++) {
+        const struct gossip_member *m = n->gossip.members.list[i];
+        uint64_t heard_ms;
+        uint64_t id;
+
+        if (gossip_member_is_live(m) || !gossip_member_node_id(m, &id)) {
+            continue;
+        }
+        heard_ms = shuffle_info_received_ms(&n->pool, id);
+        if (heard_ms != 0) {
+            shuffle_streams_received_at(&n->streams, id, heard_ms);
+        }
+    }
+}
+
+/* True for keys that the shuffle uses. */
+static bool concerns_shuffle(struct bytes key)
+{
+    return bytes_starts_with(key, bytes_text("weft:")) || bytes_equal_text(key, "shuffle:addr") ||
+           bytes_equal_text(key, "node:state");
+}
+
+static void log_member(struct node *n, const struct gossip_member *m, const char *what)
+{
+    char addr[ADDR_TEXT_BYTES];
+
+    node_log(n, NODE_NOTICE, "%.*s at %s %s", (int)m->id.node_id.size,
+            (const char *)m->id.node_id.data, addr_format(&m->id.addr, addr), what);
+}
+
+/* Older generations, and nodes that have left, are not reported as dead. */
+static bool is_death(const struct node *n, const struct gossip_member *m)
+{
+    return !gossip_member_is_live(m) && !node_member_has_left(m) &&
+           gossip_members_newest(&n->gossip.members, m->id.node_id) == m;
+}
+
+static void log_liveness(struct node *n, const struct gossip_member *m)
+{
+    if (gossip_member_is_live(m)) {
+        log_member(n, m, "is live");
+    } else if (is_death(n, m)) {
+        log_member(n, m, "is dead");
+    }
+}
+
+static void log_leaving(struct node *n, const struct gossip_action *event)
+{
+    const struct gossip_member *m = event->member;
+
+    if (!m->is_self && gossip_member_is_live(m) && node_member_has_left(m) &&
+            bytes_equal_text(event->entry->node.key, "node:state")) {
+        log_member(n, m, "has left");
+    }
+}
+
+/* True if the members at that address have been silent since the question was sent:
+ * they are gone, not of an older version. */
+static bool is_silent(const struct node *n, const struct addr *at)
+{
+    uint64_t recent_ms = GOSSIP_SPREAD_INTERVALS * n->options.gossip.interval_ms;
+    size_t count = n->gossip.members.count;
+    bool is_known = false;
+
+    for (size_t i = 0; i < count; i++) {
+        const struct gossip_member *m = n->gossip.members.list[i];
+        uint64_t silence_ms;
+
+        if (!addr_equal(&m->id.addr, at)) {
+            continue;
+        }
+        if (gossip_member_silence_ms(m, n->now_ms, &silence_ms) && silence_ms <= recent_ms) {
+            return false;
+        }
+        is_known = true;
+    }
+    return is_known;
+}
+
+static void log_unanswered(struct node *n, const struct addr *to)
+{
+    char addr[ADDR_TEXT_BYTES];
+
+    if (!is_silent(n, to)) {
+        node_log(n, NODE_NOTICE,
+                "%s does not answer gossip protocol V1; falling back to V0 for %d minutes",
+                addr_format(to, addr), GOSSIP_REFUSED_MS / 60000);
+    }
+}
+
+static void log_too_large(struct node *n, const struct addr *to)
+{
+    char addr[ADDR_TEXT_BYTES];
+
+    node_log(n, NODE_WARNING,
+            "%s is live but does not answer large gossip datagrams, probably because the network "
+            "drops IP fragments; run this release of Weft there, which sends smaller ones",
+            addr_format(to, addr));
+}
+
+static void log_foreign_seed(struct node *n, const struct addr *seed)
+{
+    char addr[ADDR_TEXT_BYTES];
+
+    node_log(n, NODE_WARNING,
+            "the seed %s is not a member of cluster \"%s\"; set cluster.name to the same value on "
+            "all nodes",
+            addr_format(seed, addr), n->options.cluster);
+}
+
+/* True if the member's heartbeat has risen for several intervals. A node that has
+ * just taken over the address of a dead one does not share it. */
+static bool is_beating(const struct node *n, const struct gossip_member *m)
+{
+    uint64_t interval_ms = n->options.gossip.interval_ms;
+    uint64_t silence_ms;
+
+    return m->is_self ||
+           (gossip_member_is_live(m) && gossip_member_silence_ms(m, n->now_ms, &silence_ms) &&
+                   silence_ms < SHARED_SILENCE_INTERVALS * interval_ms &&
+                   n->now_ms - m->added_ms > SHARED_INTERVALS * interval_ms);
+}
+
+static void log_shared(struct node *n, const struct gossip_member *a, const struct gossip_member *b)
+{
+    char names[2][NODE_PEER_BYTES];
+    char addr[ADDR_TEXT_BYTES];
+    uint64_t ids[2];
+
+    if (gossip_member_node_id(a, &ids[0]) && gossip_member_node_id(b, &ids[1]) &&
+            node_is_due(n, &n->shared_logged_ms)) {
+        node_log(n, NODE_WARNING,
+                "%s and %s both advertise the address %s, so only one of them can be reached; set "
+                "gossip.advertise and shuffle.advertise of each to an address of its own",
+                node_peer_text(n, ids[0], names[0]), node_peer_text(n, ids[1], names[1]),
+                addr_format(&a->id.addr, addr));
+    }
+}
+
+void node_check_members(struct node *n)
+{
+    size_t count = n->gossip.members.count;
+    const struct gossip_member *m;
+
+    if (n->now_ms < n->check_ms) {
+        return;
+    }
+    n->check_ms = n->now_ms + n->options.gossip.interval_ms;
+    node_check_id(n);
+    node_check_session(n);
+    node_check_health(n);
+    n->checked_member = (n->checked_member + 1) % count;
+    m = n->gossip.members.list[n->checked_member];
+    for (size_t i = 0; i < count; i++) {
+        const struct gossip_member *other = n->gossip.members.list[i];
+
+        if (addr_equal(&other->id.addr, &m->id.addr) &&
+                !bytes_equal(other->id.node_id, m->id.node_id) && is_beating(n, m) &&
+                is_beating(n, other)) {
+            log_shared(n, m, other);
+        }
+    }
+}
+
+/* The newest generation of a node may have changed: reports it with the keys that
+ * it has published before. */
+static void follow_generation(struct node *n, const struct gossip_member *m)
+{
+    const struct gossip_member *newest = gossip_members_newest(&n->gossip.members, m->id.node_id);
+    uint64_t id;
+
+    if (newest == NULL || newest->is_self || !gossip_member_node_id(m, &id)) {
+        return;
+    }
+    note_changed(n, id);
+    node_checkpoint_keys(n, newest);
+    if (gossip_id_compare(&newest->id, &m->id) < 0) {
+        node_answer_liveness(n, newest);
+    }
+}
+
+static void count_detection(struct node *n, const struct gossip_member *m)
+{
+    uint64_t silence_ms;
+
+    if (m->was_declared_dead && is_death(n, m) &&
+            gossip_member_silence_ms(m, n->now_ms, &silence_ms)) {
+        n->totals.detections++;
+        n->totals.detection_ms += silence_ms;
+    }
+}
+
+static void on_liveness(struct node *n, const struct gossip_member *m)
+{
+    log_liveness(n, m);
+    node_answer_liveness(n, m);
+    node_event_member(n, m);
+}
+
+/* True for keys that a row of `weft members` shows. */
+static bool is_shown(struct bytes key)
+{
+    return bytes_starts_with(key, bytes_text("node:")) || bytes_equal_text(key, "shuffle:addr");
+}
+
+void node_on_gossip(struct node *n, const struct gossip_action *event)
+{
+    const struct gossip_member *m = event->member;
+    bool concerns = true;
+    uint64_t id;
+
+    if (n->options.trace != NULL) {
+        n->options.trace(n->options.trace_owner, event);
+    }
+    switch (event->kind) {
+    case GOSSIP_SEND:
+        return;
+    case GOSSIP_PAUSED:
+        shuffle_streams_fence(&n->streams, n->now_ms, true);
+        checkpoint_paused(&n->checkpoint, node_now_us(n), event->pause_ms);
+        return;
+    case GOSSIP_UNANSWERED:
+        log_unanswered(n, &event->to);
+        return;
+    case GOSSIP_FOREIGN:
+        log_foreign_seed(n, &event->to);
+        return;
+    case GOSSIP_TOO_LARGE:
+        log_too_large(n, &event->to);
+        return;
+    case GOSSIP_IDENTITY_CLONED:
+        node_on_cloned_identity(n);
+        return;
+    case GOSSIP_SUSPECTED:
+        if (gossip_member_node_id(m, &id)) {
+            node_check_port(n, id);
+        }
+        return;
+    case GOSSIP_DEAD:
+        count_detection(n, m);
+        on_liveness(n, m);
+        break;
+    case GOSSIP_LIVE:
+        on_liveness(n, m);
+        break;
+    case GOSSIP_KEY:
+        log_leaving(n, event);
+        node_answer_key(n, event);
+        if (is_shown(event->entry->node.key)) {
+            node_event_member(n, m);
+        }
+        node_checkpoint_key(n, m, event->entry);
+        concerns = concerns_shuffle(event->entry->node.key);
+        break;
+    case GOSSIP_BEATING:
+        follow_generation(n, m);
+        return;
+    case GOSSIP_REMOVED:
+        node_note_removed(n, m);
+        break;
+    case GOSSIP_ADDED:
+        break;
+    }
+    if (concerns && gossip_member_node_id(m, &id)) {
+        note_changed(n, id);
+    }
+}
