@@ -7,6 +7,19 @@
 #include <string.h>
 
 #include "node/core/node_internal.h"
+#include "node/core/cluster/duplicate.h"
+#include "node/core/cluster/encrypt.h"
+#include "node/core/cluster/health.h"
+#include "node/core/cluster/key_changes.h"
+#include "node/core/cluster/keys.h"
+#include "node/core/cluster/members.h"
+#include "node/core/cluster/session.h"
+#include "node/core/cluster/unknown_senders.h"
+#include "node/core/cluster/waits.h"
+#include "node/core/requests/remote.h"
+#include "node/core/requests/request.h"
+#include "node/core/requests/values.h"
+#include "node/core/state/output.h"
 
 enum {
     BLOCKS_KEPT_BYTES = 16 * 1024 * 1024, /* free blocks kept for reuse */

@@ -4,6 +4,15 @@
 #include <stdio.h>
 
 #include "shuffle/link/info.h"
+#include "node/core/cluster/gone.h"
+#include "node/core/cluster/health.h"
+#include "node/core/cluster/keys.h"
+#include "node/core/cluster/members.h"
+#include "node/core/cluster/session.h"
+#include "node/core/cluster/sinks.h"
+#include "node/core/requests/events.h"
+#include "node/core/requests/request.h"
+#include "node/core/state/output.h"
 
 #define PLACE_PREFIX "weft:place:"
 

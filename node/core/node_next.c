@@ -22,6 +22,8 @@
 
 #include <stdio.h>
 
+#include "node/core/cluster/encrypt.h"
+
 enum step {
     QUIET,
     PASSED_ON, /* to another core, which may have actions now */

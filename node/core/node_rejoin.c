@@ -3,6 +3,11 @@
 
 #include <inttypes.h>
 
+#include "node/core/cluster/duplicate.h"
+#include "node/core/cluster/health.h"
+#include "node/core/cluster/session.h"
+#include "node/core/state/output.h"
+
 enum {
     APART_MAX = 1000, /* distance of the generations that two clones choose */
 };

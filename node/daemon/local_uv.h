@@ -3,7 +3,7 @@
  * All clients share one read buffer, and each is written once per loop turn.
  * Descriptors are polled instead of using libuv pipes, so that output is sent from
  * the node's outbox without a copy. Roles and limits of clients are in
- * node/core/local.h.
+ * node/local/local.h.
  *
  * The path may disappear while the node runs: /tmp is cleaned, or /run/user/UID is
  * removed with the user's last session. It is checked every LOCAL_UV_CHECK_MS and
@@ -17,7 +17,7 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
-#include "node/core/local.h"
+#include "node/local/local.h"
 #include "shuffle/link/accept_uv.h"
 #include "shuffle/stream/streams.h"
 

@@ -14,7 +14,7 @@
  *   promise      EPOCH
  *   keys         the cluster's keys, after they were changed
  *   commits      decided epochs of committing stages (node/commit/commit.h)
- *   values       keys and values that the node sets again (node/core/node_values.c)
+ *   values       keys and values that the node sets again (node/core/requests/values.h)
  *
  * Files are synced again at the start, before their content is used: the previous
  * process may have died between rename and sync, and a decision that is announced

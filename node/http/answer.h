@@ -1,7 +1,7 @@
 /* The node's answer as the body of an HTTP response.
  *
  * The node gets a CALL, as from a client of the local socket, and the body is read from its
- * RESULTs. Limits and the memory for unread answers are those of node/core/local.h.
+ * RESULTs. Limits and the memory for unread answers are those of node/local/local.h.
  *
  * A body of ADMIN_PACKED_BYTES or more can be compressed. A read compresses until there is
  * output: usually some 50 KiB, and at most 2 MiB, of one letter repeated. */

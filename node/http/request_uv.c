@@ -6,7 +6,7 @@
 #include <strings.h>
 
 #include "base/addr_posix.h"
-#include "node/core/report_json.h"
+#include "node/core/report/report_json.h"
 #include "node/http/call_uv.h"
 #include "node/http/usage_uv.h"
 

@@ -7,7 +7,7 @@ import struct
 
 from support.cluster import ClusterTest, allow_files, wait_until
 
-PROGRAMS = 1024  # node/core/local.h
+PROGRAMS = 1024  # node/local/local.h
 ATTACH, STATE = 0x42, 0x43
 SOURCE, SINK = 1, 2
 ATTACHED, WAITING, REFUSED = 0, 1, 2

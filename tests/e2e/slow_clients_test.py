@@ -16,7 +16,7 @@ from support.cluster import CALL, ClusterTest, agree, allow_files, wait_until
 from support.frames import addr_of, hello
 
 LINKS = 128  # of one host: shuffle/link/pool.c
-LOCAL_CLIENTS, FIRST_FRAME_SECONDS = 1032, 5  # node/core/local.h
+LOCAL_CLIENTS, FIRST_FRAME_SECONDS = 1032, 5  # node/local/local.h
 PEER_SECONDS = 5  # the setting
 DRIBBLES = 4  # bytes, one a second
 

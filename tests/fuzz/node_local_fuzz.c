@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/writer.h"
-#include "node/core/local.h"
+#include "node/local/local.h"
 #include "tests/fuzz/fuzz.h"
 
 enum {

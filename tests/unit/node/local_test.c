@@ -1,5 +1,5 @@
 /* Clients of the local socket: roles, allowed frames, and limits of memory. */
-#include "node/core/local.h"
+#include "node/local/local.h"
 #include "shuffle/wire/record.h"
 #include "tests/cmocka.h"
 

@@ -1,0 +1,66 @@
+#include "node/core/cluster/gone.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "node/core/cluster/members.h"
+
+enum {
+    MISSED_MS = 7 * 24 * 3600 * 1000,
+};
+
+static void drop(struct node *n, uint64_t id)
+{
+    for (size_t i = 0; i < n->gone_count; i++) {
+        if (n->gone[i].id == id) {
+            n->gone_count--;
+            memmove(&n->gone[i], &n->gone[i + 1], (n->gone_count - i) * sizeof(n->gone[0]));
+            return;
+        }
+    }
+}
+
+void node_note_removed(struct node *n, const struct gossip_member *m)
+{
+    struct bytes name = node_member_value(m, "node:name");
+    struct node_gone *gone;
+    uint64_t id;
+
+    if (!gossip_member_node_id(m, &id) || node_member(n, id) != NULL) {
+        return; /* another generation is known */
+    }
+    drop(n, id);
+    if (!m->was_declared_dead || bytes_equal_text(node_member_value(m, "node:state"), "left")) {
+        return;
+    }
+    if (n->gone_count == NODE_GONE_MAX) {
+        drop(n, n->gone[0].id);
+    }
+    gone = &n->gone[n->gone_count++];
+    *gone = (struct node_gone){.id = id, .removed_ms = n->now_ms};
+    if (name.size < sizeof(gone->name)) {
+        (void)snprintf(
+                gone->name, sizeof(gone->name), "%.*s", (int)name.size, (const char *)name.data);
+    }
+}
+
+/* Any datagram can name a member of which nothing else is known. */
+static bool is_missed(const struct node *n, const struct node_gone *gone)
+{
+    const struct gossip_member *m = node_member(n, gone->id);
+
+    return n->now_ms - gone->removed_ms < MISSED_MS &&
+           (m == NULL || gossip_member_is_unconfirmed(m));
+}
+
+const struct node_gone *node_next_gone(const struct node *n, size_t *next)
+{
+    while (*next < n->gone_count) {
+        const struct node_gone *gone = &n->gone[(*next)++];
+
+        if (is_missed(n, gone)) {
+            return gone;
+        }
+    }
+    return NULL;
+}

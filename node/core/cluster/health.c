@@ -1,0 +1,423 @@
+#include "node/core/cluster/health.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "shuffle/link/info.h"
+#include "node/core/cluster/duplicate.h"
+#include "node/core/cluster/gone.h"
+#include "node/core/cluster/keys.h"
+#include "node/core/cluster/members.h"
+#include "node/core/state/output.h"
+
+enum {
+    REFUSED_MS = 30000, /* for which a refusal counts */
+    REFUSED_INTERVALS = 20, /* and this time besides */
+    /* after the start, in which a caller may be the cluster */
+    CALLED_MS = 60000,
+    LOST_TEXT_BYTES = 400, /* of the names of lost members */
+    CONNECTED_MS = 10000, /* without a question after a sign of a connection */
+    ASK_BACK_MS = 3000, /* between two questions in vain */
+    ASKED_BACK_MAX = 6, /* in vain; then the others cannot connect */
+    ASKED_BACK_LOSSY_MAX = 25, /* the same where packets are lost */
+};
+
+/* --- peers that refuse this node --- */
+
+static struct node_refusal *refusal_row(struct node *n, const struct addr *from)
+{
+    struct node_refusal *oldest = &n->refusals[0];
+
+    for (size_t i = 0; i < NODE_REFUSALS_MAX; i++) {
+        struct node_refusal *r = &n->refusals[i];
+
+        if (addr_equal(&r->from, from)) {
+            return r;
+        }
+        oldest = r->at_ms < oldest->at_ms ? r : oldest;
+    }
+    return oldest;
+}
+
+/* Any host can send a refusal: it counts if this node writes to that address. An address
+ * may belong to another cluster by now, unless a seed has it. */
+void node_note_refusal(struct node *n, const struct addr *from, uint64_t key)
+{
+    const struct gossip_versions *known = &n->gossip.versions;
+
+    if (key == 0 ? gossip_versions_is_seed(known, from)
+                 : gossip_versions_has(known, from) || addr_equal(from, &n->caller)) {
+        *refusal_row(n, from) =
+                (struct node_refusal){.from = *from, .key = key, .at_ms = n->now_ms};
+    }
+}
+
+/* Since when answers count. */
+static uint64_t recent_ms(const struct node *n)
+{
+    uint64_t recent_ms = REFUSED_MS + REFUSED_INTERVALS * n->options.gossip.interval_ms;
+
+    return n->now_ms > recent_ms ? n->now_ms - recent_ms : 0;
+}
+
+static bool still_refuses(const struct node *n, const struct node_refusal *r)
+{
+    const struct gossip_member *there = gossip_versions_member(&n->gossip.versions, &r->from);
+
+    return r->at_ms != 0 && r->at_ms >= recent_ms(n) && (there == NULL || !there->is_live) &&
+           keyring_find(&n->keys, r->key) == NULL && !node_has_removed_key(n, r->key);
+}
+
+/* A peer may have several addresses, among the seeds: those that refuse this node are
+ * compared with those that answer it. */
+static size_t count_friends(const struct node *n)
+{
+    struct addr addrs[GOSSIP_REACH_PEERS];
+    size_t answering = gossip_reach_peers(&n->gossip.reach, recent_ms(n), addrs);
+    size_t live = gossip_live_count(&n->gossip);
+
+    return live == 0 || live > answering ? live : answering;
+}
+
+/* The latest refusal if more peers refuse this node than answer it, or NULL: the others
+ * are the cluster then. */
+static const struct node_refusal *find_refusal(const struct node *n)
+{
+    const struct node_refusal *latest = NULL;
+    size_t count = 0;
+
+    for (size_t i = 0; i < NODE_REFUSALS_MAX; i++) {
+        const struct node_refusal *r = &n->refusals[i];
+
+        if (still_refuses(n, r)) {
+            latest = latest == NULL || r->at_ms > latest->at_ms ? r : latest;
+            count++;
+        }
+    }
+    return count > 0 && count > count_friends(n) ? latest : NULL;
+}
+
+/* A first node without seeds sends gossip to no other node, so none can refuse its key. If the
+ * cluster has changed the key while this node was away, the others send gossip to it soon after
+ * its start. Gossip that comes later is from unknown senders, and does not make it unhealthy. */
+bool node_asks_caller(struct node *n, const struct addr *from, uint64_t key)
+{
+    if (!node_is_alone(n)) {
+        return false;
+    }
+    n->called_key = key;
+    n->called_ms = n->now_ms;
+    if (n->now_ms - n->started_ms > CALLED_MS && find_refusal(n) == NULL) {
+        return false;
+    }
+    n->caller = *from;
+    n->is_caller_asked = !n->is_caller_asked;
+    return n->is_caller_asked;
+}
+
+static void explain_refusal(
+        const struct node *n, const struct node_refusal *r, const char *state, struct error *reason)
+{
+    char key[KEYRING_ID_TEXT_BYTES];
+    char from[ADDR_TEXT_BYTES];
+
+    if (r->key != 0) {
+        (void)error_set(reason, 0,
+                "%s: other nodes use cluster key %s, which this node does not have", state,
+                keyring_id_text(r->key, key));
+    } else {
+        (void)error_set(reason, 0, "%s: the seed %s is not a member of cluster \"%s\"", state,
+                addr_format(&r->from, from), n->options.cluster);
+    }
+}
+
+/* --- connections from others --- */
+
+/* Others connect to this node when they have records for it. When nothing has come by such
+ * a connection for a while, it asks them a question whose answer does (node_remote.c). */
+
+void node_clear_connected(struct node *n)
+{
+    n->asked_back = 0;
+    n->ask_back_ms = n->now_ms + ASK_BACK_MS;
+}
+
+void node_note_connected(struct node *n)
+{
+    n->asked_back = 0;
+    n->ask_back_ms = n->now_ms + CONNECTED_MS;
+}
+
+/* Release 0.1 does not know the question. */
+static bool may_ask(const struct node *n, const struct gossip_member *m)
+{
+    return m->is_live && node_member_value(m, NODE_SESSION_KEY).size > 0 &&
+           bytes_equal_text(node_member_value(m, "node:state"), "active") &&
+           gossip_members_newest(&n->gossip.members, m->id.node_id) == m;
+}
+
+/* The next member to ask, or 0. It is the one after this node while that answers: so each
+ * has a connection with two others, however large the cluster is. */
+static uint64_t next_asked(const struct node *n)
+{
+    const struct gossip_members *members = &n->gossip.members;
+    size_t first = gossip_members_index(members, &n->gossip.self->id) + n->asked_back + 1;
+    uint64_t id;
+
+    for (size_t i = 0; i < members->count; i++) {
+        const struct gossip_member *m = members->list[(first + i) % members->count];
+
+        if (may_ask(n, m) && gossip_member_node_id(m, &id)) {
+            return id;
+        }
+    }
+    return 0;
+}
+
+static void ask_back(struct node *n)
+{
+    uint64_t id;
+
+    if (n->now_ms < n->ask_back_ms) {
+        return;
+    }
+    n->ask_back_ms = n->now_ms + ASK_BACK_MS;
+    id = next_asked(n);
+    if (id == 0) {
+        n->asked_back = 0;
+        return;
+    }
+    n->asked_back++;
+    (void)shuffle_pool_control(
+            &n->pool, n->now_ms, id, SHUFFLE_CONTROL_ASK_INFO, bytes_text("0"), NULL);
+}
+
+static bool is_unconnected(const struct node *n)
+{
+    unsigned asked_max =
+            gossip_reach_is_lossy(&n->gossip.reach) ? ASKED_BACK_LOSSY_MAX : ASKED_BACK_MAX;
+
+    return n->asked_back > asked_max && !node_is_alone(n);
+}
+
+/* The sentence of a peer that has refused this node for its number of vnodes, or NULL. */
+static const char *find_other_vnodes(const struct node *n)
+{
+    struct shuffle_info row;
+    const char *found = NULL;
+
+    for (size_t i = 0; found == NULL && shuffle_info_at(&n->pool, i, &row); i++) {
+        found = strstr(row.last_error, "shuffle.vnodes is");
+    }
+    return found;
+}
+
+static void explain_unconnected(const struct node *n, struct error *reason)
+{
+    const char *other_vnodes = find_other_vnodes(n);
+    char text[ADDR_TEXT_BYTES];
+
+    if (other_vnodes != NULL) {
+        (void)error_set(reason, 0,
+                "other nodes cannot connect to this node: %s; set the same number on all nodes",
+                other_vnodes);
+    } else {
+        (void)error_set(reason, 0,
+                "other nodes cannot connect to this node at its advertised address %s; set "
+                "shuffle.advertise to an address that they can reach, or open this TCP port in the "
+                "firewall",
+                addr_format(&n->shuffle_addr, text));
+    }
+}
+
+/* --- a node that is alone --- */
+
+struct lost {
+    char text[LOST_TEXT_BYTES]; /* "node 2 (weaver), node 3" */
+    size_t size;
+    size_t count;
+    size_t unnamed; /* for which there was no room */
+};
+
+static void add_lost(struct lost *lost, const char *name)
+{
+    size_t room = sizeof(lost->text) - lost->size;
+    const char *comma = lost->count > 0 ? ", " : "";
+
+    lost->count++;
+    if (lost->unnamed > 0 || strlen(comma) + strlen(name) >= room) {
+        lost->unnamed++;
+        return;
+    }
+    lost->size += (size_t)snprintf(lost->text + lost->size, room, "%s%s", comma, name);
+}
+
+static bool is_lost(const struct node *n, const struct gossip_member *m)
+{
+    return m->is_dead && !gossip_member_is_unconfirmed(m) &&
+           !bytes_equal_text(node_member_value(m, "node:state"), "left") &&
+           gossip_members_newest(&n->gossip.members, m->id.node_id) == m;
+}
+
+/* Other programs may have any name in gossip. */
+static void add_lost_member(const struct node *n, struct lost *lost, const struct gossip_member *m)
+{
+    char name[NODE_PEER_BYTES];
+    uint64_t id;
+
+    if (gossip_member_node_id(m, &id)) {
+        (void)node_peer_text(n, id, name);
+    } else {
+        (void)snprintf(name, sizeof(name), "%.*s", (int)m->id.node_id.size,
+                (const char *)m->id.node_id.data);
+    }
+    add_lost(lost, name);
+}
+
+/* Members that died, also those that gossip has removed since. */
+static struct lost find_lost(const struct node *n)
+{
+    struct lost lost = {.size = 0};
+    const struct node_gone *gone;
+    size_t next = 0;
+
+    for (size_t i = 0; i < n->gossip.members.count; i++) {
+        if (is_lost(n, n->gossip.members.list[i])) {
+            add_lost_member(n, &lost, n->gossip.members.list[i]);
+        }
+    }
+    while ((gone = node_next_gone(n, &next)) != NULL) {
+        char name[NODE_NAME_BYTES + 32];
+
+        (void)snprintf(name, sizeof(name),
+                gone->name[0] == '\0' ? "node %" PRIu64 : "node %" PRIu64 " (%s)", gone->id,
+                gone->name);
+        add_lost(&lost, name);
+    }
+    return lost;
+}
+
+bool node_is_unanswered(const struct node *n)
+{
+    return n->options.has_seeds && node_is_alone(n) && n->gossip.counters.exchanges == 0;
+}
+
+static void explain_alone(const struct node *n, const char *more, struct error *reason)
+{
+    struct lost lost = find_lost(n);
+    char key[KEYRING_ID_TEXT_BYTES];
+    char called[96] = "";
+    char unnamed[32] = "";
+
+    if (lost.unnamed > 0) {
+        (void)snprintf(unnamed, sizeof(unnamed), " and %zu more", lost.unnamed);
+    }
+    if (n->called_ms != 0 && n->called_ms >= recent_ms(n)) {
+        (void)snprintf(called, sizeof(called),
+                "; other nodes use cluster key %s, which this node does not have",
+                keyring_id_text(n->called_key, key));
+    }
+    if (lost.count > 0) {
+        (void)error_set(
+                reason, 0, "active alone: lost contact with %s%s%s", lost.text, unnamed, more);
+    } else {
+        (void)error_set(reason, 0, "active alone: %s%s%s",
+                node_is_unanswered(n) ? "no seed has answered yet" : "no other node is live",
+                called, more);
+    }
+}
+
+/* --- the verdict --- */
+
+/* False, with the reason, if the node is not active. */
+static bool is_active(const struct node *n, struct error *reason)
+{
+    const struct node_refusal *refusal = find_refusal(n);
+
+    if (n->state == NODE_JOINING && refusal != NULL) {
+        explain_refusal(n, refusal, "still looking for the cluster", reason);
+    } else if (n->state == NODE_JOINING) {
+        (void)error_set(reason, 0, "still looking for the cluster");
+    } else if (n->state != NODE_ACTIVE) {
+        (void)error_set(reason, 0, "leaving");
+    }
+    return n->state == NODE_ACTIVE;
+}
+
+/* False, with the reason, if the others do not have this node in their cluster. */
+static bool is_included(const struct node *n, struct error *reason)
+{
+    const struct node_refusal *refusal = find_refusal(n);
+    char text[ADDR_TEXT_BYTES];
+
+    if (refusal != NULL) {
+        explain_refusal(
+                n, refusal, node_is_alone(n) ? "active alone" : "outside the cluster", reason);
+        return false;
+    }
+    if (gossip_is_unreached(&n->gossip)) {
+        (void)error_set(reason, 0,
+                "other nodes cannot reach this node at its advertised address %s; set "
+                "gossip.advertise to an address that they can reach",
+                addr_format(&n->options.gossip_addr, text));
+        return false;
+    }
+    if (is_unconnected(n)) {
+        explain_unconnected(n, reason);
+        return false;
+    }
+    return true;
+}
+
+bool node_is_healthy(const struct node *n, struct error *reason)
+{
+    const struct gossip_member *duplicate = node_duplicate(n);
+    const char *more = n->keys.count > 0 && n->options.is_insecure
+                               ? "; unencrypted traffic is also accepted (security.insecure)"
+                               : "";
+    char text[ADDR_TEXT_BYTES];
+
+    if (!is_active(n, reason)) {
+        return false;
+    }
+    if (duplicate != NULL) {
+        (void)error_set(reason, 0, "the node at %s has the same node.id as this node",
+                addr_format(&duplicate->id.addr, text));
+        return false;
+    }
+    if (n->checkpoint.is_fenced) {
+        (void)error_set(reason, 0,
+                "this node was paused, and is checking whether the others declared it dead");
+        return false;
+    }
+    if (!is_included(n, reason)) {
+        return false;
+    }
+    if (node_is_alone(n)) {
+        explain_alone(n, more, reason);
+    } else {
+        (void)error_set(reason, 0, "active with %zu live members%s", node_live_count(n) + 1, more);
+    }
+    return true;
+}
+
+void node_check_health(struct node *n)
+{
+    bool had_others = n->has_others;
+    struct error reason;
+
+    n->has_others = !node_is_alone(n);
+    if (n->state != NODE_ACTIVE) {
+        return;
+    }
+    ask_back(n);
+    if ((gossip_is_unreached(&n->gossip) || is_unconnected(n)) && !node_is_healthy(n, &reason) &&
+            node_is_due(n, &n->unreached_logged_ms)) {
+        node_log(n, NODE_WARNING, "%s", reason.text);
+    }
+    if (had_others && !n->has_others && find_lost(n).count > 0) {
+        explain_alone(n, "", &reason);
+        node_log(n, NODE_WARNING, "%s", reason.text);
+    }
+}

@@ -1,0 +1,174 @@
+#include "node/core/cluster/key_changes.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/text/format.h"
+#include "shuffle/link/info.h"
+#include "node/core/cluster/keys.h"
+#include "node/core/cluster/members.h"
+#include "node/core/state/output.h"
+
+#define OBSTACLE "weft:keys-obstacle"
+
+enum {
+    RETRY_MS = 1000,
+    SILENT_MS = 3000,
+    REPORT_MS = 10000,
+    GIVEN_UP_MS = 3000, /* after the latest request of the waiting command */
+};
+
+/* --- this node's disk --- */
+
+void node_keys_failed(struct node *n, const char *why)
+{
+    node_log(n, NODE_ERROR, "%s", why);
+    node_publish(n, OBSTACLE, why);
+    n->keys_retry_ms = n->now_ms + RETRY_MS;
+}
+
+void node_keys_recovered(struct node *n)
+{
+    if (n->keys_retry_ms != 0) {
+        n->keys_retry_ms = 0;
+        (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(OBSTACLE), NULL);
+        node_log(n, NODE_NOTICE, "the cluster keys are now stored in node.data_dir");
+    }
+}
+
+/* --- rotations --- */
+
+/* "node 1 (loom) at 10.0.0.1:7741" */
+static void name_orderer(const struct node *n, char text[static NODE_PEER_BYTES + 64])
+{
+    const struct gossip_member *m = n->keys_by == 0 ? NULL : node_member(n, n->keys_by);
+    char peer[NODE_PEER_BYTES];
+    char address[ADDR_TEXT_BYTES];
+
+    if (n->keys_by == 0) {
+        (void)snprintf(text, NODE_PEER_BYTES + 64, "a program on this node");
+    } else {
+        (void)snprintf(text, NODE_PEER_BYTES + 64, "%s%s%s", node_peer_text(n, n->keys_by, peer),
+                m == NULL ? "" : " at ", m == NULL ? "" : addr_format(&m->id.addr, address));
+    }
+}
+
+/* The next rotation within a minute is logged when the minute is over. */
+static void log_rotation(struct node *n)
+{
+    uint64_t key = n->keys.count == 0 ? 0 : n->keys.keys[0].id;
+    char by[NODE_PEER_BYTES + 64];
+    char ids[2][KEYRING_ID_TEXT_BYTES];
+
+    if (n->logged_key == 0) {
+        n->logged_key = key;
+    }
+    if (key == n->logged_key || !node_is_due(n, &n->rotation_logged_ms)) {
+        return;
+    }
+    name_orderer(n, by);
+    node_log(n, NODE_NOTICE, "now encrypting with cluster key %s instead of %s, as requested by %s",
+            keyring_id_text(key, ids[0]), keyring_id_text(n->logged_key, ids[1]), by);
+    n->logged_key = key;
+}
+
+/* --- orders that wait for other nodes --- */
+
+/* The reason of a failed connection to the member, or "". */
+static const char *connection_error(const struct node *n, uint64_t id)
+{
+    struct shuffle_info row;
+
+    for (size_t i = 0; shuffle_info_at(&n->pool, i, &row); i++) {
+        if (row.id == id && row.outgoing) {
+            return shuffle_pool_link_to(&n->pool, id) == 0 ? row.last_error : "";
+        }
+    }
+    return "";
+}
+
+void node_key_obstacle(
+        const struct node *n, const struct gossip_member *m, char text[static NODE_OBSTACLE_BYTES])
+{
+    struct bytes reason = node_member_value(m, OBSTACLE);
+    char peer[NODE_PEER_BYTES];
+    char took[FORMAT_TEXT_BYTES];
+    const char *error;
+    uint64_t silence_ms;
+    uint64_t id = 0;
+
+    (void)gossip_member_node_id(m, &id);
+    (void)node_peer_text(n, id, peer);
+    error = connection_error(n, id);
+    if (reason.size > 0) {
+        (void)snprintf(text, NODE_OBSTACLE_BYTES, "%s %.*s", peer, (int)reason.size,
+                (const char *)reason.data);
+    } else if (!m->is_self && gossip_member_silence_ms(m, n->now_ms, &silence_ms) &&
+               silence_ms >= SILENT_MS) {
+        (void)snprintf(text, NODE_OBSTACLE_BYTES, "%s has been silent for %s", peer,
+                format_ms(silence_ms, took));
+    } else {
+        (void)snprintf(text, NODE_OBSTACLE_BYTES, "%s has not updated its cluster keys yet%s%s",
+                peer, *error == '\0' ? "" : ": ", error);
+    }
+}
+
+void node_key_ordered(struct node *n, const struct node_key_order *order)
+{
+    struct node_key_wait *w = &n->key_wait;
+
+    if (w->key != order->key || w->verb != (int)order->verb) {
+        bool is_reported = w->is_reported;
+
+        *w = (struct node_key_wait){.key = order->key,
+                .verb = (int)order->verb,
+                .since_ms = n->now_ms,
+                .is_reported = is_reported};
+    }
+    w->asked_ms = n->now_ms;
+}
+
+/* The first node that has not carried out the order, or NULL. */
+static const struct gossip_member *find_late(const struct node *n)
+{
+    const struct gossip_member *m;
+    size_t next = 0;
+
+    while ((m = node_next_holder(n, &next)) != NULL &&
+            node_key_is_done(m, (enum node_key_verb)n->key_wait.verb, n->key_wait.key)) {
+    }
+    return m;
+}
+
+static void check_order(struct node *n)
+{
+    struct node_key_wait *w = &n->key_wait;
+    const struct gossip_member *late = w->key == 0 ? NULL : find_late(n);
+    char text[NODE_OBSTACLE_BYTES];
+
+    if (w->key == 0) {
+        return;
+    }
+    if (late == NULL || n->now_ms >= w->asked_ms + GIVEN_UP_MS) {
+        if (w->is_reported) {
+            node_log(n, NODE_NOTICE, "the cluster key change %s",
+                    late == NULL ? "is no longer blocked" : "was abandoned");
+        }
+        *w = (struct node_key_wait){.key = 0};
+    } else if (!w->is_reported && n->now_ms >= w->since_ms + REPORT_MS) {
+        node_key_obstacle(n, late, text);
+        node_log(n, NODE_WARNING, "the cluster key change has been blocked for 10 s: %s", text);
+        w->is_reported = true;
+    }
+}
+
+void node_check_keys(struct node *n)
+{
+    if (n->keys_retry_ms != 0 && n->now_ms >= n->keys_retry_ms) {
+        n->keys_retry_ms = n->now_ms + RETRY_MS;
+        node_act(n, &(struct node_action){.type = NODE_STORE_KEYS});
+    }
+    node_follow_keys(n);
+    log_rotation(n);
+    check_order(n);
+}

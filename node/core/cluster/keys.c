@@ -1,0 +1,402 @@
+#include "node/core/cluster/keys.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "shuffle/wire/wire.h"
+#include "node/core/cluster/key_changes.h"
+#include "node/core/cluster/members.h"
+#include "node/core/state/output.h"
+
+#define KEYS "weft:keys"
+#define FIXED "fixed"
+
+enum {
+    KEYS_TEXT_BYTES = KEYRING_MAX * KEYRING_ID_TEXT_BYTES + sizeof(FIXED),
+    ORDER_TEXT_BYTES = 8 + KEYRING_KEY_TEXT_BYTES,
+};
+
+static const char *const verbs[] = {
+        [NODE_KEY_ADD] = "add",
+        [NODE_KEY_USE] = "use",
+        [NODE_KEY_REMOVE] = "remove",
+};
+
+int node_keys_init(struct node *n, struct error *err)
+{
+    const struct keyring *given = n->options.keys;
+    int code;
+
+    if (given == NULL || given->count == 0) {
+        return 0;
+    }
+    code = keyring_init(&n->keys, bytes_text(n->options.cluster), err);
+    for (size_t i = 0; i < given->count && code == 0; i++) {
+        code = keyring_add(&n->keys, given->keys[i].secret, err);
+    }
+    return code == 0 ? gossip_sealing_init(&n->sealing, &n->keys, err) : code;
+}
+
+void node_keys_close(struct node *n)
+{
+    gossip_sealing_close(&n->sealing);
+    keyring_close(&n->keys);
+}
+
+/* --- what the nodes hold --- */
+
+void node_publish_keys(struct node *n)
+{
+    char text[KEYS_TEXT_BYTES];
+    char id[KEYRING_ID_TEXT_BYTES];
+    size_t size = 0;
+
+    if (n->keys.count == 0) {
+        return;
+    }
+    for (size_t i = 0; i < n->keys.count; i++) {
+        size += (size_t)snprintf(text + size, sizeof(text) - size, "%s%s", i == 0 ? "" : " ",
+                keyring_id_text(n->keys.keys[i].id, id));
+    }
+    if (!n->options.checkpoint.has_disk) {
+        (void)snprintf(text + size, sizeof(text) - size, " %s", FIXED);
+    }
+    node_publish(n, KEYS, text);
+}
+
+static struct bytes keys_of(const struct gossip_member *m)
+{
+    const struct kv_entry *e = kv_state_get(&m->state, bytes_text(KEYS));
+
+    return e == NULL ? bytes_of(NULL, 0) : e->value;
+}
+
+static struct bytes take_word(struct bytes *text)
+{
+    const uint8_t *space = text->size == 0 ? NULL : memchr(text->data, ' ', text->size);
+    size_t size = space == NULL ? text->size : (size_t)(space - text->data);
+    struct bytes word = bytes_of(text->data, size);
+
+    *text = bytes_skip(*text, space == NULL ? size : size + 1);
+    return word;
+}
+
+enum node_key_relation node_key_relation(const struct gossip_member *m, uint64_t key)
+{
+    struct bytes keys = keys_of(m);
+    enum node_key_relation relation = NODE_KEY_USED;
+    uint64_t id;
+
+    while (keys.size > 0) {
+        if (keyring_id_parse(take_word(&keys), &id) && id == key) {
+            return relation;
+        }
+        relation = NODE_KEY_HELD;
+    }
+    return NODE_KEY_MISSING;
+}
+
+bool node_key_at(const struct gossip_member *m, size_t index, uint64_t *key)
+{
+    struct bytes keys = keys_of(m);
+
+    for (size_t i = 0; i < index; i++) {
+        (void)take_word(&keys);
+    }
+    return index < KEYRING_MAX && keyring_id_parse(take_word(&keys), key);
+}
+
+static bool is_fixed(const struct gossip_member *m)
+{
+    struct bytes keys = keys_of(m);
+
+    while (keys.size > 0) {
+        if (bytes_equal_text(take_word(&keys), FIXED)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+uint64_t node_common_key(const struct node *n, const struct gossip_member *m)
+{
+    for (size_t i = 0; i < n->keys.count; i++) {
+        if (node_key_relation(m, n->keys.keys[i].id) != NODE_KEY_MISSING) {
+            return n->keys.keys[i].id;
+        }
+    }
+    return 0;
+}
+
+const struct gossip_member *node_next_holder(const struct node *n, size_t *next)
+{
+    while (*next < n->gossip.members.count) {
+        const struct gossip_member *m = n->gossip.members.list[(*next)++];
+        uint64_t id;
+
+        if ((m->is_self || gossip_member_is_live(m)) && gossip_member_node_id(m, &id) &&
+                node_member(n, id) == m && keys_of(m).size > 0) {
+            return m;
+        }
+    }
+    return NULL;
+}
+
+/* --- orders --- */
+
+bool node_key_is_done(const struct gossip_member *m, enum node_key_verb verb, uint64_t key)
+{
+    enum node_key_relation relation = node_key_relation(m, key);
+
+    switch (verb) {
+    case NODE_KEY_ADD:
+        return relation != NODE_KEY_MISSING;
+    case NODE_KEY_USE:
+        return relation == NODE_KEY_USED;
+    case NODE_KEY_REMOVE:
+        return relation == NODE_KEY_MISSING;
+    }
+    return false;
+}
+
+bool node_has_removed_key(const struct node *n, uint64_t key)
+{
+    for (size_t i = 0; i < KEYRING_MAX; i++) {
+        if (key != 0 && n->removed_keys[i] == key) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A node that is alone because it lacks this key encrypts with it from now on. */
+static int add_key(struct node *n, const struct node_key_order *order, struct error *err)
+{
+    int code = keyring_add(&n->keys, order->secret, err);
+
+    if (code == 0 && order->key == n->sealing.unknown_key && node_is_alone(n) &&
+            !node_has_removed_key(n, order->key)) {
+        keyring_use(&n->keys, order->key);
+    }
+    return code;
+}
+
+/* The node's own keys after an order, which may be repeated. */
+static int change_ring(struct node *n, const struct node_key_order *order, struct error *err)
+{
+    char id[KEYRING_ID_TEXT_BYTES];
+    bool has_key = keyring_find(&n->keys, order->key) != NULL;
+
+    switch (order->verb) {
+    case NODE_KEY_ADD:
+        return add_key(n, order, err);
+    case NODE_KEY_USE:
+        if (!has_key) {
+            return error_set(err, ERR_NOT_FOUND, "this node does not have cluster key %s",
+                    keyring_id_text(order->key, id));
+        }
+        keyring_use(&n->keys, order->key);
+        break;
+    case NODE_KEY_REMOVE:
+        if (n->keys.keys[0].id == order->key) {
+            return error_set(err, ERR_INVALID,
+                    "this node is encrypting with key %s; use another key first, with weft keys "
+                    "use",
+                    keyring_id_text(order->key, id));
+        }
+        if (has_key) {
+            keyring_remove(&n->keys, order->key);
+            n->removed_keys[n->removed_count++ % KEYRING_MAX] = order->key;
+        }
+        break;
+    }
+    return 0;
+}
+
+/* Carries out an order here, and has the keys stored. */
+static int obey(struct node *n, const struct node_key_order *order, struct error *err)
+{
+    int code = change_ring(n, order, err);
+
+    if (code == 0 && !node_key_is_done(n->gossip.self, order->verb, order->key)) {
+        node_act(n, &(struct node_action){.type = NODE_STORE_KEYS});
+    }
+    return code;
+}
+
+/* A node that was paused may have got a new key, and missed the order to use it. */
+void node_follow_keys(struct node *n)
+{
+    const struct gossip_member *m;
+    size_t next = 0;
+    uint64_t used = 0;
+    uint64_t by = 0;
+
+    if (n->keys.count < 2 || !n->options.checkpoint.has_disk) {
+        return;
+    }
+    while ((m = node_next_holder(n, &next)) != NULL) {
+        if (m->is_self) {
+            continue;
+        }
+        if (node_key_relation(m, n->keys.keys[0].id) != NODE_KEY_MISSING ||
+                !node_key_at(m, 0, &used) || keyring_find(&n->keys, used) == NULL) {
+            return;
+        }
+        (void)gossip_member_node_id(m, &by);
+    }
+    if (used != 0) {
+        n->keys_by = by;
+        (void)obey(n, &(struct node_key_order){.verb = NODE_KEY_USE, .key = used}, NULL);
+    }
+}
+
+/* Reads the one key to add. */
+static int read_new_key(struct node_key_order *order, struct bytes text, struct error *err)
+{
+    struct keyring ring;
+    int code = keyring_init(&ring, bytes_of(NULL, 0), err);
+
+    if (code == 0) {
+        code = keyring_parse(&ring, text, err);
+    }
+    if (code == 0 && ring.count != 1) {
+        code = error_set(err, ERR_INVALID, "only one cluster key can be added at a time");
+    }
+    if (code == 0) {
+        order->key = ring.keys[0].id;
+        memcpy(order->secret, ring.keys[0].secret, sizeof(order->secret));
+    }
+    keyring_close(&ring);
+    return code;
+}
+
+int node_key_order_read(
+        struct node_key_order *order, enum node_key_verb verb, struct bytes key, struct error *err)
+{
+    *order = (struct node_key_order){.verb = verb};
+    if (verb == NODE_KEY_ADD) {
+        return read_new_key(order, key, err);
+    }
+    /* The text is not repeated: it may be a key. */
+    return keyring_id_parse(key, &order->key) ? 0
+                                              : error_set(err, ERR_INVALID,
+                                                        "expected a key fingerprint of 16 "
+                                                        "hexadecimal digits; see weft keys list");
+}
+
+static void send_order(struct node *n, uint64_t to, const struct node_key_order *order)
+{
+    char text[ORDER_TEXT_BYTES];
+    int size = snprintf(text, sizeof(text), "%s ", verbs[order->verb]);
+
+    if (order->verb == NODE_KEY_ADD) {
+        keyring_key_text(order->secret, text + size);
+    } else {
+        (void)keyring_id_text(order->key, text + size);
+    }
+    (void)shuffle_pool_control(&n->pool, n->now_ms, to, SHUFFLE_CONTROL_KEYS, bytes_text(text),
+            NULL); /* the command repeats it */
+    keyring_wipe(text, sizeof(text));
+}
+
+/* A node must be able to store the keys, and no node may lose touch with others. */
+static int check_holder(const struct node *n, const struct gossip_member *m,
+        const struct node_key_order *order, struct error *err)
+{
+    enum node_key_relation relation = node_key_relation(m, order->key);
+    char peer[NODE_PEER_BYTES];
+    char key[KEYRING_ID_TEXT_BYTES];
+    uint64_t id = 0;
+    uint64_t last_key;
+
+    (void)gossip_member_node_id(m, &id);
+    (void)node_peer_text(n, id, peer);
+    (void)keyring_id_text(order->key, key);
+    if (is_fixed(m)) {
+        return error_set(err, ERR_INVALID,
+                "%s has no data directory to store cluster keys in; set node.data_dir there, or "
+                "change the key file of each node and restart them one after another",
+                peer);
+    }
+    if (order->verb == NODE_KEY_ADD && relation == NODE_KEY_MISSING &&
+            node_key_at(m, KEYRING_MAX - 1, &last_key)) {
+        return error_set(err, ERR_FULL,
+                "%s already holds %d keys, which is the limit: remove one with weft keys remove",
+                peer, KEYRING_MAX);
+    }
+    if (order->verb == NODE_KEY_USE && relation == NODE_KEY_MISSING) {
+        return error_set(err, ERR_INVALID,
+                "%s does not have key %s yet; add it first, with weft keys add", peer, key);
+    }
+    if (order->verb == NODE_KEY_REMOVE && relation == NODE_KEY_USED) {
+        return error_set(err, ERR_INVALID,
+                "%s is still encrypting with key %s; use another key first, with weft keys use",
+                peer, key);
+    }
+    return 0;
+}
+
+int node_order_keys(struct node *n, const struct node_key_order *order, struct error *err)
+{
+    const struct gossip_member *m;
+    size_t next = 0;
+    uint64_t id;
+    int code = n->keys.count > 0 ? 0
+                                 : error_set(err, ERR_INVALID,
+                                           "this node has no cluster key, so its traffic is "
+                                           "unencrypted; set security.key_file");
+
+    while (code == 0 && (m = node_next_holder(n, &next)) != NULL) {
+        code = check_holder(n, m, order, err);
+    }
+    if (code == 0) {
+        n->keys_by = 0;
+        code = obey(n, order, err);
+        node_key_ordered(n, order);
+    }
+    next = 0;
+    while (code == 0 && (m = node_next_holder(n, &next)) != NULL) {
+        if (!m->is_self && !node_key_is_done(m, order->verb, order->key) &&
+                gossip_member_node_id(m, &id)) {
+            send_order(n, id, order);
+        }
+    }
+    return code;
+}
+
+/* The text is a word and a key or fingerprint, as `send_order` writes it. */
+static int read_order(struct node_key_order *order, struct bytes text, struct error *err)
+{
+    struct bytes word = take_word(&text);
+
+    for (int verb = NODE_KEY_ADD; verb <= NODE_KEY_REMOVE; verb++) {
+        if (bytes_equal_text(word, verbs[verb])) {
+            return node_key_order_read(order, (enum node_key_verb)verb, text, err);
+        }
+    }
+    return ERR_INVALID;
+}
+
+void node_take_key_order(
+        struct node *n, const struct shuffle_pool_action *action, struct bytes text)
+{
+    struct node_key_order order;
+    struct error err;
+    int code = ERR_DENIED;
+
+    if (shuffle_pool_is_encrypted(&n->pool, action->link) && n->options.checkpoint.has_disk) {
+        code = read_order(&order, text, &err);
+    }
+    if (code == 0) {
+        n->keys_by = action->peer;
+        code = obey(n, &order, &err);
+        keyring_wipe(&order, sizeof(order));
+    }
+    if (code != 0) {
+        shuffle_pool_count_unused(&n->pool, action->link);
+    }
+    shuffle_pool_wipe(&n->pool);
+}

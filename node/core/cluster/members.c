@@ -1,0 +1,127 @@
+#include "node/core/cluster/members.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+const struct gossip_member *node_member(const struct node *n, uint64_t id)
+{
+    char name[GOSSIP_NODE_NAME_BYTES];
+
+    return gossip_members_newest(&n->gossip.members, bytes_text(gossip_node_name(id, name)));
+}
+
+bool node_is_alone(const struct node *n)
+{
+    return gossip_live_count(&n->gossip) == 0;
+}
+
+struct bytes node_member_value(const struct gossip_member *m, const char *key)
+{
+    const struct kv_entry *e = kv_state_get(&m->state, bytes_text(key));
+
+    return e == NULL ? bytes_of(NULL, 0) : e->value;
+}
+
+struct bytes node_value_of(const struct node *n, uint64_t id, const char *key)
+{
+    struct bytes value;
+
+    return gossip_kv_read(&n->gossip, id, bytes_text(key), &value) ? value : bytes_of(NULL, 0);
+}
+
+bool node_is_active(const struct node *n, uint64_t id)
+{
+    return bytes_equal_text(node_value_of(n, id, "node:state"), "active");
+}
+
+const char *node_peer_text(const struct node *n, uint64_t id, char text[static NODE_PEER_BYTES])
+{
+    struct bytes name = node_value_of(n, id, "node:name");
+    size_t max = NODE_PEER_BYTES - sizeof("node 18446744073709551615 ()");
+
+    if (name.size == 0 || name.size > max) {
+        (void)snprintf(text, NODE_PEER_BYTES, "node %" PRIu64, id);
+    } else {
+        (void)snprintf(text, NODE_PEER_BYTES, "node %" PRIu64 " (%.*s)", id, (int)name.size,
+                (const char *)name.data);
+    }
+    return text;
+}
+
+bool node_member_is_in_state(const struct gossip_member *m, const char *state)
+{
+    return bytes_equal_text(node_member_value(m, "node:state"), state);
+}
+
+bool node_member_has_left(const struct gossip_member *m)
+{
+    return node_member_is_in_state(m, "left");
+}
+
+static bool is_active_member(const struct node *n, const struct gossip_member *m)
+{
+    return gossip_member_is_live(m) && node_member_is_in_state(m, "active") &&
+           gossip_members_newest(&n->gossip.members, m->id.node_id) == m;
+}
+
+static bool is_suspended(const struct node *n, const struct gossip_member *m)
+{
+    uint64_t id;
+
+    return gossip_member_node_id(m, &id) && checkpoint_health(&n->checkpoint, id).is_suspended;
+}
+
+static size_t count_active(const struct node *n, bool with_suspended)
+{
+    size_t count = n->gossip.members.count;
+    size_t active = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        const struct gossip_member *m = n->gossip.members.list[i];
+
+        active += is_active_member(n, m) && (with_suspended || !is_suspended(n, m)) ? 1 : 0;
+    }
+    return active;
+}
+
+size_t node_active_count(const struct node *n)
+{
+    return count_active(n, true);
+}
+
+size_t node_shown_active_count(const struct node *n)
+{
+    return count_active(n, false);
+}
+
+size_t node_live_count(const struct node *n)
+{
+    const struct gossip_members *members = &n->gossip.members;
+    size_t live = 0;
+
+    for (size_t i = 0; i < members->count; i++) {
+        const struct gossip_member *m = members->list[i];
+
+        if (m->is_live && !bytes_equal(m->id.node_id, n->gossip.self->id.node_id) &&
+                gossip_members_newest(members, m->id.node_id) == m) {
+            live++;
+        }
+    }
+    return live;
+}
+
+size_t node_dead_count(const struct node *n)
+{
+    size_t count = n->gossip.members.count;
+    size_t dead = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        const struct gossip_member *m = n->gossip.members.list[i];
+
+        dead += m->is_dead && !node_member_has_left(m) &&
+                                gossip_members_newest(&n->gossip.members, m->id.node_id) == m
+                        ? 1
+                        : 0;
+    }
+    return dead;
+}

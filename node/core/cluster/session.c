@@ -1,0 +1,100 @@
+#include "node/core/cluster/session.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "node/core/cluster/members.h"
+#include "node/core/state/output.h"
+
+bool node_member_speaks_weft(const struct gossip_member *m)
+{
+    return bytes_equal_text(node_member_value(m, "weft:protocol"), "1");
+}
+
+void node_publish_session(struct node *n)
+{
+    char number[24];
+
+    (void)snprintf(number, sizeof(number), "%" PRIu64, n->session);
+    node_publish(n, NODE_SESSION_KEY, number);
+}
+
+/* The session that the member publishes, or 0. */
+static uint64_t published_session(const struct gossip_member *m)
+{
+    uint64_t session;
+
+    return bytes_to_u64(node_member_value(m, NODE_SESSION_KEY), &session) &&
+                           session <= m->id.generation
+                   ? session
+                   : 0;
+}
+
+/* True if the copy of the member's keys may lack its session: a node that publishes one
+ * writes weft:gossip first and weft:protocol last. */
+static bool is_undecided(const struct gossip_member *m)
+{
+    return !node_member_speaks_weft(m) && (kv_state_first(&m->state, bytes_text("")) == NULL ||
+                                                  node_member_value(m, "weft:gossip").size > 0);
+}
+
+/* The next older generation of the same node, or NULL. */
+static const struct gossip_member *older(const struct node *n, const struct gossip_member *m)
+{
+    size_t at = gossip_members_index(&n->gossip.members, &m->id);
+    const struct gossip_member *before = at == 0 ? NULL : n->gossip.members.list[at - 1];
+
+    return before != NULL && bytes_equal(before->id.node_id, m->id.node_id) ? before : NULL;
+}
+
+const struct gossip_member *node_session_keys(
+        const struct node *n, const struct gossip_member *newest)
+{
+    const struct gossip_member *m = newest;
+
+    while (m != NULL && is_undecided(newest)) {
+        if (gossip_member_is_live(m) && node_member_speaks_weft(m) && published_session(m) != 0) {
+            return m;
+        }
+        m = older(n, m);
+    }
+    return newest;
+}
+
+uint64_t node_session_of(const struct node *n, const struct gossip_member *m)
+{
+    uint64_t session = published_session(m);
+    const struct shuffle_member_entry *known;
+    uint64_t id;
+
+    if (session != 0 || !is_undecided(m) || !gossip_member_node_id(m, &id)) {
+        return session != 0 ? session : m->id.generation;
+    }
+    known = shuffle_members_find(&n->streams.members, id);
+    return known == NULL ? 0 : known->facts.generation;
+}
+
+bool node_session_is_live(const struct node *n, const struct gossip_member *newest)
+{
+    uint64_t session = node_session_of(n, newest);
+    const struct gossip_member *m = newest;
+
+    while (m != NULL &&
+            !(gossip_member_is_live(m) && (m == newest || published_session(m) == session))) {
+        m = older(n, m);
+    }
+    return m != NULL;
+}
+
+bool node_all_know_sessions(const struct node *n)
+{
+    for (size_t i = 0; i < n->gossip.members.count; i++) {
+        const struct gossip_member *m = n->gossip.members.list[i];
+
+        if (!m->is_self && gossip_member_is_live(m) && node_member_speaks_weft(m) &&
+                published_session(m) == 0) {
+            return false;
+        }
+    }
+    return true;
+}

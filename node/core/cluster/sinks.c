@@ -1,0 +1,102 @@
+#include "node/core/cluster/sinks.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "base/sort.h"
+#include "node/core/cluster/members.h"
+#include "node/core/state/output.h"
+
+static const char *const KEYS[NODE_SINK_LISTS] = {
+        "weft:sinks", "weft:sinks:2", "weft:sinks:3", "weft:sinks:4"};
+
+static_assert((int)NODE_SINK_LISTS * CONTROL_STAGES_MAX >= (int)LOCAL_STAYING_MAX &&
+                      (int)SHUFFLE_STAGES_MAX >= (int)LOCAL_STAYING_MAX,
+        "all programs can be sinks");
+
+static void publish_list(
+        struct node *n, const char *key, const struct shuffle_member_sink *sinks, size_t count)
+{
+    if (count == 0) {
+        (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(key), NULL);
+    } else if (control_write_sinks(sinks, count, n->value, sizeof(n->value)) == 0) {
+        node_publish(n, key, n->value);
+    } else {
+        node_log(n, NODE_ERROR, "this node has too many sinks to announce them all to the cluster");
+    }
+}
+
+/* Publishes the sinks with numbers from `first` to `last`. */
+static void publish_range(struct node *n, const char *key, const struct shuffle_member_sink *sinks,
+        size_t count, uint64_t first, uint64_t last)
+{
+    struct shuffle_member_sink list[CONTROL_STAGES_MAX];
+    size_t listed = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        if (sinks[i].number >= first && sinks[i].number <= last) {
+            list[listed++] = sinks[i];
+        }
+    }
+    publish_list(n, key, list, listed);
+}
+
+static int compare_numbers(const void *a, const void *b)
+{
+    return sort_compare_id(a, b);
+}
+
+/* A sink that moves to an earlier list, because others have left, is in both for a moment. */
+void node_publish_sinks(struct node *n)
+{
+    struct shuffle_member_sink sinks[SHUFFLE_STAGES_MAX];
+    uint64_t numbers[SHUFFLE_STAGES_MAX];
+    size_t count = shuffle_streams_sinks(&n->streams, false, sinks, SHUFFLE_STAGES_MAX);
+
+    checkpoint_sinks(&n->checkpoint, sinks, count);
+    n->placement_changed = true;
+    for (size_t i = 0; i < count; i++) {
+        numbers[i] = sinks[i].number;
+    }
+    qsort(numbers, count, sizeof(numbers[0]), compare_numbers);
+    for (size_t i = 0; i < NODE_SINK_LISTS; i++) {
+        size_t first = i * CONTROL_STAGES_MAX;
+        size_t last = first + CONTROL_STAGES_MAX - 1;
+
+        if (first < count) {
+            publish_range(n, KEYS[i], sinks, count, numbers[first],
+                    numbers[last < count ? last : count - 1]);
+        } else {
+            publish_list(n, KEYS[i], NULL, 0);
+        }
+    }
+}
+
+/* Adds the sinks of a key to the list. */
+static size_t read_list(struct control_memory *memory, struct bytes value, bool commits,
+        struct shuffle_member_sink *sinks)
+{
+    const struct shuffle_member_sink *read;
+    size_t count;
+
+    if (value.size == 0 || !control_read_sinks(memory, value, &read, &count)) {
+        return 0;
+    }
+    for (size_t i = 0; i < count; i++) {
+        sinks[i] = (struct shuffle_member_sink){
+                .stage = read[i].stage, .number = read[i].number, .commits = commits};
+    }
+    return count;
+}
+
+size_t node_read_sinks(struct node *n, const struct gossip_member *m,
+        struct shuffle_member_sink sinks[static NODE_SINKS_MAX])
+{
+    size_t count =
+            read_list(&n->commit_memory, node_member_value(m, NODE_COMMITS_KEY), true, sinks);
+
+    for (size_t i = 0; i < NODE_SINK_LISTS; i++) {
+        count += read_list(&n->sink_memory[i], node_member_value(m, KEYS[i]), false, sinks + count);
+    }
+    return count;
+}

@@ -1,0 +1,13 @@
+/* Logs unknown senders, which send gossip or connect without being nodes of this
+ * cluster. Each is logged at most once a minute, and at most NODE_UNKNOWN_SENDERS_MAX in a
+ * minute; the others are counted. */
+#pragma once
+
+#include "node/core/state/state.h"
+
+/* Gossip that was dropped before it was decrypted. */
+void node_refuse_gossip(
+        struct node *n, const struct addr *from, enum gossip_envelope_drop drop, uint64_t key);
+
+/* SHUFFLE_POOL_REFUSED. */
+void node_refuse_connection(struct node *n, const struct shuffle_pool_action *action);

@@ -1,0 +1,59 @@
+#include "node/core/cluster/waits.h"
+
+#include "base/text/format.h"
+#include "node/core/state/output.h"
+
+enum {
+    EVERY_MS = 1000,
+};
+
+static void log_wait(struct node *n, const struct shuffle_wait *wait)
+{
+    bool commits = shuffle_waits_find(&n->commit.waiting, wait->stage) != NULL;
+
+    node_log(n, NODE_WARNING, "stage %.*s %s for 10 s: %.*s", (int)wait->stage.size,
+            (const char *)wait->stage.data, commits ? "has not committed" : "has been stalled",
+            (int)wait->text.size, (const char *)wait->text.data);
+}
+
+/* The programs may have ended, so this does not say that records flow. */
+static void log_end(struct node *n, const struct shuffle_wait *wait)
+{
+    char took[FORMAT_TEXT_BYTES];
+
+    node_log(n, NODE_NOTICE, "stage %.*s is no longer waiting (after %s)", (int)wait->stage.size,
+            (const char *)wait->stage.data, format_ms(n->now_ms - wait->since_ms, took));
+}
+
+void node_check_waits(struct node *n)
+{
+    const struct shuffle_waits *waits = &n->streams.waits;
+    struct shuffle_waits reported = {.items = NULL};
+
+    if (n->now_ms < n->waits_ms) {
+        return;
+    }
+    n->waits_ms = n->now_ms + EVERY_MS;
+    shuffle_stalled_update(&n->streams, n->now_ms);
+    for (size_t i = 0; i < waits->count; i++) {
+        const struct shuffle_wait *wait = &waits->items[i];
+
+        if (n->now_ms < wait->since_ms + SHUFFLE_STALLED_REPORT_MS) {
+            continue;
+        }
+        if (shuffle_waits_find(&n->reported_waits, wait->stage) == NULL) {
+            log_wait(n, wait);
+        }
+        shuffle_waits_add(&reported, wait->stage, "%s", "");
+        reported.items[reported.count - 1].since_ms = wait->since_ms;
+    }
+    for (size_t i = 0; i < n->reported_waits.count; i++) {
+        const struct shuffle_wait *before = &n->reported_waits.items[i];
+
+        if (shuffle_waits_find(&reported, before->stage) == NULL) {
+            log_end(n, before);
+        }
+    }
+    shuffle_waits_clear(&n->reported_waits);
+    n->reported_waits = reported;
+}

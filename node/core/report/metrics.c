@@ -1,0 +1,603 @@
+#include "node/core/report/metrics.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "shuffle/link/info.h"
+#include "node/core/cluster/gone.h"
+#include "node/core/cluster/health.h"
+#include "node/core/cluster/members.h"
+#include "node/core/cluster/trouble.h"
+
+enum {
+    FIRST_BYTES = 64 * 1024,
+    NAME_BYTES = 128, /* longest one of a node; others are left out */
+    LABEL_BYTES = 2 * NAME_BYTES + 1, /* with all its escapes */
+};
+
+static const double bucket_bounds[NODE_DURATION_BUCKETS] = {
+        0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30};
+
+/* --- text --- */
+
+static void put(struct writer *w, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+static void put(struct writer *w, const char *format, ...)
+{
+    size_t room = w->capacity - w->size;
+    va_list arguments;
+    int size;
+
+    va_start(arguments, format);
+    size = vsnprintf((char *)w->data + w->size, room, format, arguments);
+    va_end(arguments);
+    if (size < 0 || (size_t)size >= room) {
+        w->failed = true;
+    } else {
+        w->size += (size_t)size;
+    }
+}
+
+/* The value of a label, without its quotes. */
+static const char *label(struct bytes text, char out[static LABEL_BYTES])
+{
+    size_t size = 0;
+
+    for (size_t i = 0; i < text.size && text.size <= NAME_BYTES; i++) {
+        char c = (char)text.data[i];
+
+        if (c == '\\' || c == '"' || c == '\n') {
+            out[size++] = '\\';
+        }
+        out[size++] = c == '\n' ? 'n' : c;
+    }
+    out[size] = '\0';
+    return out;
+}
+
+static void put_family(struct writer *w, const char *name, const char *type, const char *help)
+{
+    put(w, "# HELP weft_%s %s\n# TYPE weft_%s %s\n", name, help, name, type);
+}
+
+/* These have the names that all programs use. */
+static void put_process(struct writer *w, const struct node_process_facts *p)
+{
+    put(w,
+            "# HELP process_start_time_seconds Start time of the process, in seconds since 1970.\n"
+            "# TYPE process_start_time_seconds gauge\n"
+            "process_start_time_seconds %.3f\n"
+            "# HELP process_cpu_seconds_total Processor time, user and system.\n"
+            "# TYPE process_cpu_seconds_total counter\n"
+            "process_cpu_seconds_total %.6f\n"
+            "# HELP process_resident_memory_bytes Resident memory.\n"
+            "# TYPE process_resident_memory_bytes gauge\n"
+            "process_resident_memory_bytes %" PRIu64 "\n"
+            "# HELP process_open_fds Open file descriptors.\n"
+            "# TYPE process_open_fds gauge\n"
+            "process_open_fds %" PRIu64 "\n"
+            "# HELP process_max_fds Limit on open file descriptors.\n"
+            "# TYPE process_max_fds gauge\n"
+            "process_max_fds %" PRIu64 "\n",
+            p->start_s, p->cpu_s, p->resident_bytes, p->descriptors, p->descriptors_max);
+}
+
+struct metric {
+    const char *name;
+    const char *type;
+    const char *help;
+    double value;
+};
+
+static void put_metrics(struct writer *w, const struct metric metrics[], size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        const struct metric *m = &metrics[i];
+
+        put_family(w, m->name, m->type, m->help);
+        put(w, "weft_%s %.15g\n", m->name, m->value);
+    }
+}
+
+#define PUT_METRICS(w, metrics) put_metrics(w, metrics, sizeof(metrics) / sizeof((metrics)[0]))
+
+/* --- node and members --- */
+
+static void put_node(struct writer *w, const struct node *n)
+{
+    char name[LABEL_BYTES];
+    char cluster[LABEL_BYTES];
+
+    put_family(w, "node_info", "gauge",
+            "Identity of this node, in the labels; the value is always 1.");
+    put(w, "weft_node_info{id=\"%" PRIu64 "\",name=\"%s\",cluster=\"%s\",version=\"%s\"} 1\n",
+            n->options.id, label(bytes_text(n->options.name), name),
+            label(bytes_text(n->options.cluster), cluster), n->options.version);
+    put_family(w, "node_state", "gauge", "1 for the state that the node is in.");
+    for (enum node_state s = NODE_JOINING; s <= NODE_LEFT; s++) {
+        put(w, "weft_node_state{state=\"%s\"} %d\n", node_state_name(s), n->state == s);
+    }
+    put_family(w, "node_healthy", "gauge",
+            "1 if the node is healthy; otherwise weft health shows why not.");
+    put(w, "weft_node_healthy %d\n", node_is_healthy(n, NULL));
+    put_family(w, "node_alone", "gauge",
+            "1 if this node sees no other live node. It may still be healthy.");
+    put(w, "weft_node_alone %d\n", node_is_alone(n));
+}
+
+static const char *const member_states[] = {
+        "joining", "active", "draining", "left", "suspended", "dead", "unknown"};
+
+enum {
+    MEMBER_SUSPENDED = NODE_LEFT + 1,
+    MEMBER_DEAD,
+    MEMBER_UNKNOWN, /* of another program, which publishes none */
+    MEMBER_STATES,
+};
+
+static size_t state_of(const struct node *n, const struct gossip_member *m)
+{
+    struct bytes value = node_member_value(m, "node:state");
+    size_t state = NODE_JOINING;
+    uint64_t id;
+
+    while (state <= NODE_LEFT &&
+            !bytes_equal_text(value, node_state_name((enum node_state)state))) {
+        state++;
+    }
+    if (state == NODE_LEFT) {
+        return state;
+    }
+    if (!gossip_member_is_live(m)) {
+        return MEMBER_DEAD;
+    }
+    if (gossip_member_node_id(m, &id) && checkpoint_health(&n->checkpoint, id).is_suspended) {
+        return MEMBER_SUSPENDED;
+    }
+    return state <= NODE_LEFT ? state : MEMBER_UNKNOWN;
+}
+
+static void put_member_state(
+        struct writer *w, const struct node *n, struct bytes id, struct bytes name, size_t state)
+{
+    char labels[3][LABEL_BYTES];
+
+    put(w,
+            "weft_member_state{cluster=\"%s\",id=\"%s\",name=\"%s\","
+            "state=\"%s\"} 1\n",
+            label(bytes_text(n->options.cluster), labels[0]), label(id, labels[1]),
+            label(name, labels[2]), member_states[state]);
+}
+
+/* The same id as in `weft members`, or the name that another program has in gossip. */
+static void put_member(struct writer *w, const struct node *n, const struct gossip_member *m)
+{
+    struct bytes id = m->id.node_id;
+    char number[24];
+    uint64_t value;
+
+    if (gossip_member_node_id(m, &value)) {
+        (void)snprintf(number, sizeof(number), "%" PRIu64, value);
+        id = bytes_text(number);
+    }
+    put_member_state(w, n, id, node_member_value(m, "node:name"), state_of(n, m));
+}
+
+/* Any datagram can name a member of which nothing else is known: it is not listed. Returns
+ * the number of dead members that gossip has removed. */
+static size_t put_member_states(struct writer *w, const struct node *n)
+{
+    const struct node_gone *gone;
+    size_t next = 0;
+    size_t count = 0;
+    char id[24];
+
+    put_family(w, "member_state", "gauge",
+            "1 for each member that is dead or suspended. A dead member is listed until it "
+            "returns, for at most a week.");
+    for (size_t i = 0; i < n->gossip.members.count; i++) {
+        const struct gossip_member *m = n->gossip.members.list[i];
+        size_t state = state_of(n, m);
+
+        if ((state == MEMBER_DEAD || state == MEMBER_SUSPENDED) &&
+                !gossip_member_is_unconfirmed(m) &&
+                gossip_members_newest(&n->gossip.members, m->id.node_id) == m) {
+            put_member(w, n, m);
+        }
+    }
+    while ((gone = node_next_gone(n, &next)) != NULL) {
+        (void)snprintf(id, sizeof(id), "%" PRIu64, gone->id);
+        put_member_state(w, n, bytes_text(id), bytes_text(gone->name), MEMBER_DEAD);
+        count++;
+    }
+    return count;
+}
+
+static void put_members(struct writer *w, const struct node *n)
+{
+    size_t counts[MEMBER_STATES] = {0};
+    double phi = 0;
+
+    for (size_t i = 0; i < n->gossip.members.count; i++) {
+        const struct gossip_member *m = n->gossip.members.list[i];
+
+        if (gossip_members_newest(&n->gossip.members, m->id.node_id) != m) {
+            continue;
+        }
+        counts[state_of(n, m)]++;
+        if (!m->is_self && gossip_member_is_live(m) && gossip_phi_is_defined(&m->phi) &&
+                gossip_phi_at(&m->phi, n->now_ms) > phi) {
+            phi = gossip_phi_at(&m->phi, n->now_ms);
+        }
+    }
+    counts[MEMBER_DEAD] += put_member_states(w, n);
+    put_family(w, "members", "gauge", "Members of the cluster, by state.");
+    for (size_t s = 0; s < MEMBER_STATES; s++) {
+        put(w, "weft_members{state=\"%s\"} %zu\n", member_states[s], counts[s]);
+    }
+    put_family(w, "gossip_phi_max", "gauge",
+            "The highest suspicion level (phi) of a live member; a member is declared dead when it "
+            "reaches gossip.phi.");
+    put(w, "weft_gossip_phi_max %.2f\n", phi);
+    put_family(w, "gossip_detection_seconds", "summary",
+            "How long members had been silent when they were declared dead.");
+    put(w,
+            "weft_gossip_detection_seconds_sum %.15g\n"
+            "weft_gossip_detection_seconds_count %" PRIu64 "\n",
+            (double)n->totals.detection_ms / 1e3, n->totals.detections);
+}
+
+/* --- gossip --- */
+
+static void put_drop(struct writer *w, const char *family, const char *reason, uint64_t count)
+{
+    put(w, "weft_%s_dropped_total{reason=\"%s\"} %" PRIu64 "\n", family, reason, count);
+}
+
+static void put_gossip(struct writer *w, const struct node *n)
+{
+    const struct gossip_counters *c = &n->gossip.counters;
+    const struct metric metrics[] = {
+            {"gossip_rounds_total", "counter", "Rounds of gossip.", (double)c->rounds},
+            {"gossip_sent_packets_total", "counter", "Datagrams sent.", (double)c->sent_packets},
+            {"gossip_sent_bytes_total", "counter", "Bytes sent in datagrams.",
+                    (double)c->sent_bytes},
+            {"gossip_received_packets_total", "counter", "Datagrams received.",
+                    (double)c->received_packets},
+            {"gossip_received_bytes_total", "counter", "Bytes received in datagrams.",
+                    (double)c->received_bytes},
+            {"gossip_round_delay_seconds_max", "gauge",
+                    "The longest delay of a gossip round since the node started.",
+                    (double)c->latest_round_ms / 1e3},
+    };
+
+    PUT_METRICS(w, metrics);
+    put_family(w, "gossip_dropped_total", "counter",
+            "Datagrams, or parts of them, that were dropped, by reason.");
+    for (enum gossip_drop i = GOSSIP_DROP_NONE + 1; i < GOSSIP_DROP_COUNT; i++) {
+        put_drop(w, "gossip", gossip_drop_name(i), c->malformed[i]);
+    }
+    for (enum gossip_refusal i = 0; i < GOSSIP_REFUSED_COUNT; i++) {
+        put_drop(w, "gossip", gossip_refusal_name(i), c->refused[i]);
+    }
+    put_drop(w, "gossip", "truncated", c->truncated);
+    put_drop(w, "gossip", "udp_receive", n->loop.udp_receive);
+    put_drop(w, "gossip", "udp_refused", n->loop.udp_refused);
+    put_drop(w, "gossip", "udp_send", n->loop.udp_send);
+    put_drop(w, "gossip", "udp_full", n->loop.udp_full);
+    put_family(w, "encryption_dropped_total", "counter",
+            "Datagrams that were dropped before they were decrypted, by reason.");
+    for (enum gossip_envelope_drop i = 0; i < GOSSIP_ENVELOPE_DROPS; i++) {
+        put_drop(w, "encryption", gossip_sealing_drop_name(i), n->sealing.drops[i]);
+    }
+}
+
+/* --- shuffle --- */
+
+static void put_shuffle(struct writer *w, const struct node *n)
+{
+    const struct shuffle_count *c = &n->pool.count;
+    const struct metric metrics[] = {
+            {"shuffle_connections", "gauge", "Open connections with peers.",
+                    (double)n->pool.links_count},
+            {"shuffle_sent_bytes_total", "counter", "Bytes sent to peers.", (double)c->bytes_out},
+            {"shuffle_received_bytes_total", "counter", "Bytes received from peers.",
+                    (double)c->bytes_in},
+    };
+
+    PUT_METRICS(w, metrics);
+    put_family(w, "shuffle_dropped_total", "counter",
+            "Frames and connections that were dropped, by reason.");
+    for (enum shuffle_drop i = 0; i < SHUFFLE_DROP_COUNT; i++) {
+        put_drop(w, "shuffle", shuffle_drop_name(i), n->pool.drops[i]);
+    }
+    put_drop(w, "shuffle", "accept", n->loop.accept);
+}
+
+/* One family of a number for each peer that this node sends to. */
+struct peer_metric {
+    const char *name;
+    const char *type;
+    const char *help;
+    uint64_t (*value)(const struct node *n, const struct shuffle_info *peer);
+};
+
+static uint64_t queued_bytes(const struct node *n, const struct shuffle_info *peer)
+{
+    (void)n;
+    return peer->queued_bytes;
+}
+
+static uint64_t unacked_records(const struct node *n, const struct shuffle_info *peer)
+{
+    return shuffle_streams_flow(&n->streams, peer->id).unacked_records;
+}
+
+static uint64_t reconnects(const struct node *n, const struct shuffle_info *peer)
+{
+    (void)n;
+    return peer->reconnects;
+}
+
+static void put_peers(struct writer *w, const struct node *n)
+{
+    static const struct peer_metric metrics[] = {
+            {"peer_queued_bytes", "gauge", "Bytes queued for sending.", queued_bytes},
+            {"peer_unacked_records", "gauge", "Records that the peer has not acknowledged.",
+                    unacked_records},
+            {"peer_reconnects_total", "counter", "Connections that replaced a broken one.",
+                    reconnects},
+    };
+    struct shuffle_info peer;
+
+    for (size_t m = 0; m < sizeof(metrics) / sizeof(metrics[0]); m++) {
+        put_family(w, metrics[m].name, metrics[m].type, metrics[m].help);
+        for (size_t i = 0; shuffle_info_at(&n->pool, i, &peer); i++) {
+            if (peer.outgoing) {
+                put(w, "weft_%s{peer=\"%" PRIu64 "\"} %" PRIu64 "\n", metrics[m].name, peer.id,
+                        metrics[m].value(n, &peer));
+            }
+        }
+    }
+}
+
+/* --- stages --- */
+
+/* A number of each stage. A family with two directions has two rows, the second without
+ * help. */
+struct stage_metric {
+    const char *name;
+    const char *type;
+    const char *help;
+    const char *direction; /* a further label, or "" */
+    size_t at; /* offset of a uint64_t in struct shuffle_stage_info */
+    double unit;
+};
+
+#define AT(field) offsetof(struct shuffle_stage_info, field)
+
+static const struct stage_metric stage_metrics[] = {
+        {"stage_records_total", "counter",
+                "Records from local sources (in) and to the local sink (out).", ",direction=\"in\"",
+                AT(records_in), 1},
+        {"stage_records_total", NULL, NULL, ",direction=\"out\"", AT(records_out), 1},
+        {"stage_bytes_total", "counter",
+                "Bytes of records from local sources (in) and to the local sink (out).",
+                ",direction=\"in\"", AT(bytes_in), 1},
+        {"stage_bytes_total", NULL, NULL, ",direction=\"out\"", AT(bytes_out), 1},
+        {"stage_waiting_bytes", "gauge", "Bytes of records buffered in this node.", "",
+                AT(waiting_bytes), 1},
+        {"stage_credit_wait_seconds_total", "counter",
+                "Time that local sources spent waiting for a sink to accept more records.", "",
+                AT(without_credit_ms), 1e3},
+        {"stage_lost_records_total", "counter",
+                "Records of failed local sources that no sink had acknowledged.", "",
+                AT(lost_records), 1},
+};
+
+static bool has_stage(const struct bytes names[], size_t count, struct bytes name)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (bytes_equal(names[i], name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Stages with sinks on other nodes, which no client has used here: a source may come and
+ * fail between two scrapes. */
+static void put_unused_stages(struct writer *w, const struct node *n)
+{
+    const struct shuffle_members *members = &n->streams.members;
+    struct bytes names[SHUFFLE_STAGES_MAX];
+    size_t count = 0;
+
+    for (size_t i = 0; i < members->count; i++) {
+        const struct shuffle_member *m = &members->items[i].facts;
+
+        for (size_t s = 0; s < m->sinks_count && count < SHUFFLE_STAGES_MAX; s++) {
+            struct bytes name = m->sinks[s].stage;
+
+            if (shuffle_stage_find(&n->streams, name) == NULL && !has_stage(names, count, name)) {
+                names[count++] = name;
+                put(w, "weft_stage_lost_records_total{stage=\"%.*s\"} 0\n", (int)name.size,
+                        (const char *)name.data);
+            }
+        }
+    }
+}
+
+/* The names of stages need no escapes. */
+static void put_stages(struct writer *w, const struct node *n)
+{
+    struct shuffle_stage_info stage;
+    uint64_t value;
+
+    for (size_t m = 0; m < sizeof(stage_metrics) / sizeof(stage_metrics[0]); m++) {
+        const struct stage_metric *metric = &stage_metrics[m];
+
+        if (metric->help != NULL) {
+            put_family(w, metric->name, metric->type, metric->help);
+        }
+        stage.stage = NULL;
+        while (shuffle_streams_next_stage(&n->streams, &stage)) {
+            memcpy(&value, (const char *)&stage + metric->at, sizeof(value));
+            put(w, "weft_%s{stage=\"%.*s\"%s} %.15g\n", metric->name, (int)stage.name.size,
+                    (const char *)stage.name.data, metric->direction, (double)value / metric->unit);
+        }
+    }
+    put_unused_stages(w, n); /* of the last family */
+}
+
+/* --- commits --- */
+
+static void put_trouble(struct writer *w, const struct node *n)
+{
+    static const char *const causes[] = {
+            [COMMIT_TROUBLE_DISK] = "disk",
+            [COMMIT_TROUBLE_MAJORITY] = "majority",
+            [COMMIT_TROUBLE_HISTORY] = "history",
+    };
+    enum commit_trouble trouble = node_find_trouble(n, NULL);
+
+    put_family(w, "commit_trouble", "gauge",
+            "1 if this node cannot write to its disk, lacks a majority of the voters, or sees a "
+            "second commit history; weft health has the details.");
+    for (enum commit_trouble i = COMMIT_TROUBLE_DISK; i <= COMMIT_TROUBLE_HISTORY; i++) {
+        put(w, "weft_commit_trouble{cause=\"%s\"} %d\n", causes[i], trouble == i);
+    }
+}
+
+static void put_commits(struct writer *w, const struct node *n)
+{
+    const struct shuffle_waits *waiting = &n->streams.commit.waiting;
+    char cluster[LABEL_BYTES];
+
+    put_family(w, "commits_waiting", "gauge",
+            "1 for each exactly-once stage that cannot commit; weft info shows why.");
+    for (size_t i = 0; i < waiting->count; i++) {
+        struct bytes stage = waiting->items[i].stage;
+
+        put(w, "weft_commits_waiting{cluster=\"%s\",stage=\"%.*s\"} 1\n",
+                label(bytes_text(n->options.cluster), cluster), (int)stage.size,
+                (const char *)stage.data);
+    }
+}
+
+/* --- checkpoints --- */
+
+void node_count_checkpoint(struct node *n, const struct checkpoint_entry *entry)
+{
+    struct node_totals *t = &n->totals;
+    uint64_t us = entry->step_us[CHECKPOINT_KNOWN];
+
+    t->outcomes[entry->outcome]++;
+    t->duration_us += us;
+    for (size_t i = 0; i < NODE_DURATION_BUCKETS; i++) {
+        t->durations[i] += (double)us / 1e6 <= bucket_bounds[i] ? 1 : 0;
+    }
+}
+
+/* Since the latest committed checkpoint. */
+static size_t aborted_in_a_row(const struct node *n)
+{
+    const struct checkpoint_history *log = checkpoint_history(&n->checkpoint);
+    size_t count = 0;
+
+    for (size_t age = 0; age < log->count; age++) {
+        enum shuffle_outcome_code outcome = checkpoint_history_at(log, age)->outcome;
+
+        if (outcome == SHUFFLE_OUTCOME_COMMITTED) {
+            return count;
+        }
+        count += outcome == SHUFFLE_OUTCOME_ABORTED ? 1 : 0;
+    }
+    return count;
+}
+
+static void put_checkpoints(struct writer *w, const struct node *n)
+{
+    const struct node_totals *t = &n->totals;
+    uint64_t count = 0;
+
+    put_family(w, "checkpoints_total", "counter",
+            "Checkpoints that this node took part in, by outcome.");
+    for (size_t i = SHUFFLE_OUTCOME_COMMITTED; i < NODE_OUTCOMES; i++) {
+        put(w, "weft_checkpoints_total{outcome=\"%s\"} %" PRIu64 "\n",
+                shuffle_outcome_name((enum shuffle_outcome_code)i), t->outcomes[i]);
+        count += t->outcomes[i];
+    }
+    put_family(w, "checkpoints_aborted_in_a_row", "gauge",
+            "Checkpoints aborted since the last committed checkpoint. Only the leader reports "
+            "this.");
+    if (checkpoint_leader(&n->checkpoint) == n->options.id) {
+        put(w, "weft_checkpoints_aborted_in_a_row %zu\n", aborted_in_a_row(n));
+    }
+    put_family(w, "checkpoint_duration_seconds", "histogram",
+            "Time from the start of a checkpoint until this node knew its outcome.");
+    for (size_t i = 0; i < NODE_DURATION_BUCKETS; i++) {
+        put(w, "weft_checkpoint_duration_seconds_bucket{le=\"%g\"} %" PRIu64 "\n", bucket_bounds[i],
+                t->durations[i]);
+    }
+    put(w,
+            "weft_checkpoint_duration_seconds_bucket{le=\"+Inf\"} %" PRIu64
+            "\nweft_checkpoint_duration_seconds_sum %.15g\n"
+            "weft_checkpoint_duration_seconds_count %" PRIu64 "\n",
+            count, (double)t->duration_us / 1e6, count);
+}
+
+/* --- resources --- */
+
+static void put_resources(struct writer *w, const struct node *n)
+{
+    size_t unused_reserves = n->budget.used_bytes - node_queued_bytes(n);
+    const struct metric metrics[] = {
+            {"record_memory_bytes", "gauge", "Memory in use for records in transit.",
+                    (double)node_queued_bytes(n)},
+            {"record_memory_limit_bytes", "gauge",
+                    "Limit on memory for records in transit: shuffle.memory_budget minus reserves.",
+                    (double)(n->budget.max_bytes - unused_reserves)},
+            {"remote_keys_bytes", "gauge", "Memory in use for the KV entries of other nodes.",
+                    (double)n->gossip.remote_budget.used_bytes},
+            {"remote_keys_limit_bytes", "gauge",
+                    "Limit on memory for the KV entries of other nodes: kv.max_remote.",
+                    (double)n->options.gossip.remote_max_bytes},
+            {"loop_busy_seconds_total", "counter", "Time that the event loop spent on events.",
+                    (double)n->loop.busy_us / 1e6},
+            {"loop_turns_total", "counter", "Iterations of the event loop.", (double)n->loop.turns},
+            {"loop_turn_seconds_max", "gauge",
+                    "The longest iteration of the event loop since the node started.",
+                    (double)n->loop.longest_turn_us / 1e6},
+    };
+
+    PUT_METRICS(w, metrics);
+}
+
+char *node_metrics(const struct node *n)
+{
+    struct writer w = {.failed = true};
+    size_t capacity = FIRST_BYTES;
+
+    do {
+        w = writer_of(realloc(w.data, capacity), capacity);
+        assert(w.data != NULL);
+        put_process(&w, &n->process);
+        put_node(&w, n);
+        put_members(&w, n);
+        put_gossip(&w, n);
+        put_shuffle(&w, n);
+        put_peers(&w, n);
+        put_stages(&w, n);
+        put_commits(&w, n);
+        put_trouble(&w, n);
+        put_checkpoints(&w, n);
+        put_resources(&w, n);
+        capacity *= 2;
+    } while (w.failed);
+    return (char *)w.data;
+}

@@ -1,0 +1,46 @@
+/* Reports about the voters, for `info` and `forget_node`. */
+#include "node/core/report/report_json.h"
+
+#include <json-c/json.h>
+
+#include "node/core/report/report_internal.h"
+
+void report_add_voters(struct json_object *object, const struct node *n)
+{
+    const struct commit_roster *roster = &n->commit.roster;
+    struct json_object *rows;
+    struct error why;
+
+    json_add_digits_or_null(object, "history", roster->history);
+    rows = json_add_array(object, "voters");
+    for (size_t i = 0; i < roster->voters_count; i++) {
+        struct json_object *row = json_append_object(rows);
+
+        json_add_digits(row, "id", roster->voters[i].id);
+        json_add_flag(row, "present", commit_quorum_is_present(&n->commit, &roster->voters[i]));
+    }
+    json_add_text_or_null(
+            object, "voters_obstacle", commit_keeper_must_remain(&n->commit, &why) ? why.text : "");
+}
+
+/* The majority may have returned, or may have been lost, while the request was waiting. */
+static bool has_recovered(const struct commit_roster *roster, const struct commit_forget *command)
+{
+    return command->is_forced && roster->history != command->history &&
+           (command->is_recovery || roster->former != 0);
+}
+
+char *report_forgotten(const struct node *n, const struct local_forget *forget)
+{
+    struct json_object *object = json_object_new_object();
+    struct json_object *removed = json_add_array(object, "removed");
+    struct json_object *not_voters = json_add_array(object, "not_voters");
+
+    for (size_t i = 0; i < forget->command.count; i++) {
+        json_append_id(forget->was_voter[i] ? removed : not_voters, forget->command.ids[i]);
+    }
+    json_add_flag(object, "recovered", has_recovered(&n->commit.roster, &forget->command));
+    json_add_digits(object, "epoch", commit_log_head(&n->commit.log));
+    report_add_voters(object, n);
+    return json_finish(object);
+}

@@ -1,0 +1,96 @@
+#include "node/core/report/report_json.h"
+
+#include <stdlib.h>
+
+#include <json-c/json.h>
+
+#include "node/core/report/report_internal.h"
+#include "node/core/cluster/health.h"
+#include "node/core/cluster/members.h"
+#include "node/core/cluster/trouble.h"
+
+void report_free(char *report)
+{
+    free(report);
+}
+
+void report_add_health(struct json_object *object, const struct node *n)
+{
+    struct error reason;
+
+    json_add_flag(object, "healthy", node_is_healthy(n, &reason));
+    json_add_flag(object, "alone", node_is_alone(n));
+    json_add_text(object, "reason", reason.text);
+    json_add_text_or_null(object, "commit_trouble",
+            node_find_trouble(n, &reason) == COMMIT_TROUBLE_NONE ? "" : reason.text);
+}
+
+char *report_health(const struct node *n)
+{
+    struct json_object *object = json_object_new_object();
+
+    report_add_health(object, n);
+    json_add_text(object, "state", node_state_name(n->state));
+    return json_finish(object);
+}
+
+char *report_error(const char *sentence)
+{
+    struct json_object *object = json_object_new_object();
+
+    json_add_text(object, "error", sentence);
+    return json_finish(object);
+}
+
+char *report_state(enum node_state state)
+{
+    struct json_object *object = json_object_new_object();
+
+    json_add_text(object, "state", node_state_name(state));
+    return json_finish(object);
+}
+
+char *report_outcome(const struct node *n, enum shuffle_outcome_code outcome)
+{
+    struct json_object *object = json_object_new_object();
+
+    json_add_text(object, "outcome", shuffle_outcome_name(outcome));
+    if (n->options.checkpoint.has_disk || commit_log_head(&n->commit.log) > 0) {
+        json_add_digits(object, "decided", commit_log_head(&n->commit.log));
+    } else {
+        json_object_object_add(object, "decided", NULL);
+    }
+    json_add_digits(object, "node", n->options.id);
+    json_add_text(object, "sinks", "shared"); /* role 4 of ATTACH is known */
+    return json_finish(object);
+}
+
+char *report_ended(const struct node *n, struct bytes stage)
+{
+    const struct shuffle_stage *found = shuffle_stage_find(&n->streams, stage);
+    const struct shuffle_sink *sink = found == NULL ? NULL : found->sink;
+    struct json_object *object = json_object_new_object();
+
+    json_add_digits(object, "ended",
+            sink == NULL         ? 0
+            : sink->counts_names ? sink->ended - sink->named_ended
+                                 : sink->ended);
+    return json_finish(object);
+}
+
+/* --- streams --- */
+
+char *report_summary(const struct shuffle_summary_row *rows, size_t count)
+{
+    struct json_object *array = json_object_new_array();
+
+    for (size_t i = 0; i < count; i++) {
+        struct json_object *row = json_append_object(array);
+
+        json_add_digits(row, "node", rows[i].node);
+        json_add_number(row, "records", rows[i].records);
+        json_add_number(row, "confirmed", rows[i].confirmed);
+        json_add_number(row, "bytes", rows[i].bytes);
+    }
+    return json_finish(array);
+}

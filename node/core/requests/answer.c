@@ -1,0 +1,123 @@
+#include "node/core/requests/answer.h"
+
+#include <assert.h>
+#include <string.h>
+
+#include "node/core/report/report_json.h"
+#include "shuffle/stream/send.h"
+#include "node/core/state/output.h"
+
+enum {
+    PIECE_BYTES = 512 * 1024, /* per frame of a long answer */
+    ANSWER_BYTES = LOCAL_QUEUE_BYTES / 2, /* the longest answer */
+};
+
+/* Sends one RESULT frame. An answer that is followed by others counts as long,
+ * since their number is unknown. */
+static void answer_piece(
+        struct node *n, uint32_t client, const struct shuffle_wire_result *head, struct bytes json)
+{
+    uint8_t bytes[SHUFFLE_RESULT_HEAD_BYTES];
+    struct writer w = writer_of(bytes, sizeof(bytes));
+
+    shuffle_wire_encode(&w, SHUFFLE_TAG_RESULT, head);
+    assert(!w.failed);
+    if (head->last && json.size <= LOCAL_SHORT_BYTES) {
+        local_push(&n->local, client, SHUFFLE_TAG_RESULT, writer_bytes(&w), json);
+    } else {
+        local_push_long(&n->local, client, SHUFFLE_TAG_RESULT, writer_bytes(&w), json);
+    }
+}
+
+/* A text that is too long for one frame is sent in several; the last one is marked. */
+void node_answer(
+        struct node *n, uint32_t client, uint32_t call, int exit_code, bool last, const char *json)
+{
+    struct shuffle_wire_result head = {.id = call, .exit = (uint8_t)exit_code};
+    struct bytes rest = bytes_text(json);
+
+    while (rest.size > PIECE_BYTES) {
+        answer_piece(n, client, &head, bytes_of(rest.data, PIECE_BYTES));
+        rest = bytes_skip(rest, PIECE_BYTES);
+    }
+    head.last = last;
+    answer_piece(n, client, &head, rest);
+}
+
+void node_answer_report(struct node *n, uint32_t client, uint32_t call, int exit_code, char *report)
+{
+    struct error err;
+
+    if (strlen(report) > ANSWER_BYTES) {
+        (void)error_set(&err, ERR_FULL,
+                "the answer would be %zu MiB, and the limit is %d MiB; request less at a time",
+                strlen(report) >> 20, ANSWER_BYTES >> 20);
+        report_free(report);
+        report = report_error(err.text);
+        exit_code = 1;
+    }
+    node_answer(n, client, call, exit_code, true, report);
+    report_free(report);
+}
+
+void node_answer_error(
+        struct node *n, uint32_t client, uint32_t call, int exit_code, const struct error *err)
+{
+    node_answer_report(n, client, call, exit_code, report_error(err->text));
+}
+
+bool node_may_stay(struct node *n, uint32_t client, struct error *why)
+{
+    bool may_stay = local_may_stay(&n->local, client);
+    char most[SHUFFLE_COUNT_BYTES];
+
+    (void)shuffle_count_text(LOCAL_STAYING_MAX, most);
+    if (!may_stay) {
+        (void)error_set(why, ERR_FULL,
+                "this node is at its limit of %s attached programs; stop one first", most);
+        if (!n->client_limit_logged) {
+            node_log(n, NODE_WARNING,
+                    "this node is at its limit of %s attached programs, and refuses more until one "
+                    "exits",
+                    most);
+        }
+    }
+    n->client_limit_logged = !may_stay;
+    return may_stay;
+}
+
+bool node_is_waiting(const struct node *n, uint32_t client, enum local_wait wait)
+{
+    const struct local_client *c = &n->local.clients[client];
+
+    return c->role == LOCAL_CALLER && c->wait == wait;
+}
+
+bool node_begin_waiting(struct node *n, uint32_t client, enum local_wait wait, uint32_t call)
+{
+    struct local_client *c = &n->local.clients[client];
+    struct error err;
+
+    if (c->wait != LOCAL_WAIT_NONE) {
+        (void)error_set(&err, ERR_INVALID,
+                "this connection is already waiting for another request; use a connection for "
+                "each");
+        node_answer_error(n, client, call, 1, &err);
+        return false;
+    }
+    if (local_wait_stays(wait) && !node_may_stay(n, client, &err)) {
+        node_answer_error(n, client, call, 1, &err);
+        return false;
+    }
+    c->wait = wait;
+    c->wait_call = call;
+    return true;
+}
+
+void node_end_waiting(struct node *n, uint32_t client, int exit_code, char *report)
+{
+    struct local_client *c = &n->local.clients[client];
+
+    c->wait = LOCAL_WAIT_NONE;
+    node_answer_report(n, client, c->wait_call, exit_code, report);
+}

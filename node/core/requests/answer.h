@@ -1,0 +1,41 @@
+#pragma once
+
+#include "node/core/state/state.h"
+
+/* Sends a RESULT to a client; `json` is copied. */
+void node_answer(
+        struct node *n, uint32_t client, uint32_t call, int exit_code, bool last, const char *json);
+
+/* True if the client may become long-lived. If not, `why` has a message for it,
+ * which is logged once. */
+bool node_may_stay(struct node *n, uint32_t client, struct error *why);
+
+/* Sends the report to a waiting client as its last answer, and frees the report. */
+void node_end_waiting(struct node *n, uint32_t client, int exit_code, char *report);
+
+/* Sends the report as the last answer to a call, and frees the report. A report that is too long is
+ * replaced by an error. */
+void node_answer_report(
+        struct node *n, uint32_t client, uint32_t call, int exit_code, char *report);
+
+/* Sends the error as the last answer to a call. */
+void node_answer_error(
+        struct node *n, uint32_t client, uint32_t call, int exit_code, const struct error *err);
+
+/* Returns true if the client is a caller that waits for `wait`. */
+bool node_is_waiting(const struct node *n, uint32_t client, enum local_wait wait);
+
+/* Makes the client wait. If it already waits for something else, or there are too many long-lived
+ * clients, answers the call with an error and returns false. */
+bool node_begin_waiting(struct node *n, uint32_t client, enum local_wait wait, uint32_t call);
+
+/* The streams number clients from 1, since 0 means none. */
+static inline uint32_t node_program_of(uint32_t client)
+{
+    return client + 1;
+}
+
+static inline uint32_t node_client_of(uint32_t program)
+{
+    return program - 1;
+}

@@ -1,0 +1,16 @@
+/* Removal of source names: the request `forget_source`, and the log of evictions. */
+#pragma once
+
+#include "node/core/state/state.h"
+
+/* Begins to remove the name for a client that waits with LOCAL_WAIT_FORGET. */
+void node_forget_name(struct node *n, uint32_t client, struct bytes stage, struct bytes name);
+
+/* Repeats the client's request to the leader. Returns false once it has answered with an error. */
+bool node_continue_forgetting_name(struct node *n, uint32_t client);
+
+/* Logs the removal, and tells the streams and the waiting clients. */
+void node_name_removed(
+        struct node *n, const struct shuffle_name *name, enum commit_removal removal);
+
+void node_count_ended(struct node *n);

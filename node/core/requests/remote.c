@@ -1,0 +1,120 @@
+#include "node/core/requests/remote.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "node/core/report/report_json.h"
+#include "node/core/cluster/health.h"
+#include "node/core/requests/answer.h"
+
+enum {
+    ANSWER_MS = 3000, /* an earlier release never answers */
+    /* longest answer: it uses memory for urgent frames */
+    INFO_BYTES = 256 * 1024,
+};
+
+static const char error_head[] = "{\"error\"";
+
+static void answer_error(struct node *n, uint32_t client, const struct error *err)
+{
+    struct local_client *c = &n->local.clients[client];
+    char *report = report_error(err->text);
+
+    c->wait = LOCAL_WAIT_NONE;
+    node_answer(n, client, c->wait_call, 1, true, report);
+    report_free(report);
+}
+
+void node_ask_member(struct node *n, uint32_t client, uint64_t peer)
+{
+    struct local_client *c = &n->local.clients[client];
+    struct error err;
+    char text[24];
+
+    c->wait_count = ++n->asked;
+    c->wait_node = peer;
+    c->wait_until_ms = n->now_ms + ANSWER_MS;
+    (void)snprintf(text, sizeof(text), "%" PRIu64, n->asked);
+    if (shuffle_pool_control(
+                &n->pool, n->now_ms, peer, SHUFFLE_CONTROL_ASK_INFO, bytes_text(text), &err) != 0) {
+        (void)error_prefix(&err, ERR_IO, "cannot query node %" PRIu64 ": ", peer);
+        answer_error(n, client, &err);
+    }
+}
+
+void node_answer_member(struct node *n, uint64_t peer, struct bytes question)
+{
+    uint64_t number;
+    size_t size;
+    char *info;
+    char *text;
+
+    node_note_connected(n);
+    if (!bytes_to_u64(question, &number)) {
+        n->control_refused++;
+        return;
+    }
+    info = number == 0 ? report_state(n->state) : report_info(n);
+    if (strlen(info) > INFO_BYTES) {
+        report_free(info);
+        info = report_error("the answer is too large to forward; query that node directly");
+    }
+    size = strlen(info) + sizeof("18446744073709551615 ");
+    text = malloc(size);
+    assert(text != NULL);
+    (void)snprintf(text, size, "%" PRIu64 " %s", number, info);
+    (void)shuffle_pool_control(
+            &n->pool, n->now_ms, peer, SHUFFLE_CONTROL_INFO, bytes_text(text), NULL);
+    free(text);
+    report_free(info);
+}
+
+void node_take_member_answer(struct node *n, uint64_t peer, struct bytes text)
+{
+    const uint8_t *space = text.size == 0 ? NULL : memchr(text.data, ' ', text.size);
+    size_t at = space == NULL ? 0 : (size_t)(space - text.data);
+    uint64_t number;
+    char *json;
+
+    if (!bytes_to_u64(bytes_of(text.data, at), &number)) {
+        n->control_refused++;
+        return;
+    }
+    node_note_connected(n);
+    text = bytes_skip(text, at + 1);
+    json = calloc(1, text.size + 1);
+    assert(json != NULL);
+    if (text.size > 0) {
+        memcpy(json, text.data, text.size);
+    }
+    for (uint32_t i = 0; i < n->local.clients_count; i++) {
+        struct local_client *c = &n->local.clients[i];
+
+        if (c->role == LOCAL_CALLER && c->wait == LOCAL_WAIT_NODE && c->wait_count == number &&
+                c->wait_node == peer) {
+            c->wait = LOCAL_WAIT_NONE;
+            node_answer(n, i, c->wait_call, strncmp(json, error_head, sizeof(error_head) - 1) == 0,
+                    true, json);
+        }
+    }
+    free(json);
+}
+
+void node_expire_questions(struct node *n)
+{
+    for (uint32_t i = 0; i < n->local.clients_count; i++) {
+        const struct local_client *c = &n->local.clients[i];
+        struct error err;
+
+        if (c->role == LOCAL_CALLER && c->wait == LOCAL_WAIT_NODE &&
+                n->now_ms >= c->wait_until_ms) {
+            (void)error_set(&err, ERR_IO,
+                    "node %" PRIu64
+                    " did not answer: it is busy or down, or runs an older version of Weft",
+                    c->wait_node);
+            answer_error(n, i, &err);
+        }
+    }
+}

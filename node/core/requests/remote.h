@@ -1,0 +1,15 @@
+/* Requests about other nodes: `weft info --node 3` asks this node, which asks node 3.
+ *
+ *   client ──CALL──► this node ──CONTROL 6: "12"──────────► node 3
+ *          ◄─RESULT─           ◄─CONTROL 7: "12 {"id":…"── */
+#pragma once
+
+#include "node/core/state/state.h"
+
+/* Asks the peer for its `info`; the client waits for it. */
+void node_ask_member(struct node *n, uint32_t client, uint64_t peer);
+void node_answer_member(struct node *n, uint64_t peer, struct bytes question);
+void node_take_member_answer(struct node *n, uint64_t peer, struct bytes text);
+
+/* Clients that have waited too long get an error. */
+void node_expire_questions(struct node *n);

@@ -1,0 +1,618 @@
+#include "node/core/requests/request.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <string.h>
+
+#include "clients/protocol/request.h"
+#include "clients/protocol/request_json.h"
+#include "node/core/report/metrics.h"
+#include "node/core/report/report_json.h"
+#include "node/core/cluster/health.h"
+#include "node/core/cluster/keys.h"
+#include "node/core/cluster/members.h"
+#include "node/core/requests/answer.h"
+#include "node/core/requests/events.h"
+#include "node/core/requests/names.h"
+#include "node/core/requests/remote.h"
+#include "node/core/requests/values.h"
+#include "node/core/requests/voters.h"
+#include "node/core/state/output.h"
+
+enum {
+    FORGET_REPEAT_MS = 100, /* between two requests to the leader */
+};
+
+/* Prefixes of keys that the node publishes itself; programs must not write them. */
+static const char *const own_prefixes[] = {
+        "node:", "load:", "partitions:", "shuffle:", "control:", "weft:"};
+
+/* --- members --- */
+
+void node_answer_members(struct node *n)
+{
+    uint64_t active = UINT64_MAX; /* counted when first needed */
+
+    for (uint32_t i = 0; i < n->local.clients_count; i++) {
+        struct local_client *c = &n->local.clients[i];
+
+        if (!node_is_waiting(n, i, LOCAL_WAIT_MEMBERS)) {
+            continue;
+        }
+        if (active == UINT64_MAX) {
+            active = node_shown_active_count(n);
+        }
+        if (c->wait_count <= active) {
+            c->wait = LOCAL_WAIT_NONE;
+            node_answer_report(n, i, c->wait_call, 0, report_members(n));
+        }
+    }
+}
+
+static void request_members(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    if (r->wait == 0) {
+        node_answer_report(n, client, call, 0, report_members(n));
+    } else if (node_begin_waiting(n, client, LOCAL_WAIT_MEMBERS, call)) {
+        n->local.clients[client].wait_count = r->wait;
+        node_answer_members(n);
+    }
+}
+
+/* --- health and leaving --- */
+
+static void request_health(struct node *n, uint32_t client, uint32_t call)
+{
+    struct error reason;
+    bool healthy = node_is_healthy(n, &reason);
+
+    node_answer_report(n, client, call, healthy ? 0 : 1, report_health(n));
+}
+
+static void request_leave(struct node *n, uint32_t client, uint32_t call)
+{
+    if (node_begin_waiting(n, client, LOCAL_WAIT_LEFT, call)) {
+        node_log(n, NODE_NOTICE, "a local program has requested shutdown");
+        node_request_stop(n);
+    }
+}
+
+void node_answer_left(struct node *n)
+{
+    for (uint32_t i = 0; i < n->local.clients_count; i++) {
+        if (node_is_waiting(n, i, LOCAL_WAIT_LEFT)) {
+            node_answer_report(n, i, n->local.clients[i].wait_call, 0, report_state(n->state));
+        }
+    }
+}
+
+/* --- checkpoints --- */
+
+static void request_barrier(struct node *n, uint32_t client, uint32_t call)
+{
+    if (node_begin_waiting(n, client, LOCAL_WAIT_CHECKPOINT, call)) {
+        checkpoint_request(&n->checkpoint, node_now_us(n), client);
+    }
+}
+
+/* The exit code of `weft barrier`: 1 for aborted, 5 for unknown. */
+static int barrier_exit(const struct checkpoint_entry *entry)
+{
+    switch (entry->outcome) {
+    case SHUFFLE_OUTCOME_COMMITTED:
+        return 0;
+    case SHUFFLE_OUTCOME_ABORTED:
+        return 1;
+    case SHUFFLE_OUTCOME_UNKNOWN:
+        break;
+    }
+    return 5;
+}
+
+void node_answer_barrier(struct node *n, const struct checkpoint_action *answer)
+{
+    uint32_t client = answer->client;
+    struct local_client *c = &n->local.clients[client];
+
+    if (!node_is_waiting(n, client, LOCAL_WAIT_CHECKPOINT)) {
+        return;
+    }
+    c->wait = LOCAL_WAIT_NONE;
+    if (answer->entry == NULL) {
+        node_answer_report(n, client, c->wait_call, 5, report_error(answer->text));
+    } else {
+        node_answer_report(n, client, c->wait_call, barrier_exit(answer->entry),
+                report_barrier(answer->entry));
+    }
+}
+
+/* --- keys --- */
+
+static struct report_key key_of(uint64_t node, const struct kv_entry *entry)
+{
+    return (struct report_key){.node = node,
+            .key = entry->node.key,
+            .has_value = true,
+            .value = entry->value,
+            .version = entry->version};
+}
+
+static void answer_key(
+        struct node *n, uint32_t client, uint32_t call, uint64_t node, const struct kv_entry *entry)
+{
+    struct report_key key = key_of(node, entry);
+
+    node_answer_report(n, client, call, 0, report_key(&key));
+}
+
+const char *node_own_prefix(struct bytes key)
+{
+    for (size_t i = 0; i < sizeof(own_prefixes) / sizeof(own_prefixes[0]); i++) {
+        if (bytes_starts_with(key, bytes_text(own_prefixes[i]))) {
+            return own_prefixes[i];
+        }
+    }
+    return NULL;
+}
+
+static int check_key(const struct request *r, struct error *err)
+{
+    const char *prefix = node_own_prefix(r->key);
+
+    return prefix == NULL ? 0
+                          : error_set(err, ERR_INVALID,
+                                    "names that begin with \"%s\" are reserved for the node's own "
+                                    "KV entries; choose another name",
+                                    prefix);
+}
+
+/* NULL, and an answer, if the node is unknown. */
+static const struct gossip_member *find_owner(
+        struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    const struct gossip_member *owner =
+            r->node == 0 || r->node == n->options.id ? n->gossip.self : node_member(n, r->node);
+    struct error err;
+
+    if (owner == NULL) {
+        (void)error_set(&err, ERR_NOT_FOUND,
+                "node %" PRIu64 " is not a known member; see weft members", r->node);
+        node_answer_error(n, client, call, 1, &err);
+    }
+    return owner;
+}
+
+/* Often the key belongs to another node: the message names it. */
+static void explain_missing_key(const struct node *n, const struct request *r, struct error *err)
+{
+    struct gossip_kv_cursor cursor = {.index = 0};
+    struct gossip_kv_found found;
+
+    if (r->node == 0 && gossip_kv_scan(&n->gossip, r->key, &cursor, &found)) {
+        (void)error_set(err, ERR_NOT_FOUND,
+                "this node has no KV entry \"%.*s\", but node %" PRIu64
+                " does; read it with --node %" PRIu64,
+                (int)r->key.size, (const char *)r->key.data, found.node_id, found.node_id);
+        return;
+    }
+    (void)error_set(err, ERR_NOT_FOUND, "there is no KV entry \"%.*s\"", (int)r->key.size,
+            (const char *)r->key.data);
+}
+
+static void request_info(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    const struct gossip_member *m = find_owner(n, client, call, r);
+
+    if (m == n->gossip.self) {
+        node_answer_report(n, client, call, 0, report_info(n));
+    } else if (m != NULL && node_begin_waiting(n, client, LOCAL_WAIT_NODE, call)) {
+        node_ask_member(n, client, r->node);
+    }
+}
+
+static void request_get(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    const struct gossip_member *owner = find_owner(n, client, call, r);
+    const struct kv_entry *entry = owner == NULL ? NULL : kv_state_get(&owner->state, r->key);
+    struct error err;
+
+    if (entry != NULL) {
+        answer_key(n, client, call, r->node == 0 ? n->options.id : r->node, entry);
+    } else if (owner != NULL) {
+        explain_missing_key(n, r, &err);
+        node_answer_error(n, client, call, 1, &err);
+    }
+}
+
+/* A key that stays has changed: the answer waits for the disk, unless the connection waits
+ * for something else. */
+static bool wait_for_disk(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    struct local_client *c = &n->local.clients[client];
+    uint64_t change = node_value_changed(n, r->key, r->keep);
+
+    if (change == 0 || c->wait != LOCAL_WAIT_NONE) {
+        return false;
+    }
+    c->wait = LOCAL_WAIT_DISK;
+    c->wait_call = call;
+    c->wait_count = change;
+    c->prefix_bytes = r->key.size;
+    memcpy(c->prefix, r->key.data, r->key.size);
+    return true;
+}
+
+static void request_set(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    const struct gossip_member *self = n->gossip.self;
+    struct error err;
+    int code = check_key(r, &err);
+
+    if (code == 0 && r->keep) {
+        code = r->ttl ? error_set(&err, ERR_INVALID, "a KV entry cannot have both --keep and --ttl")
+                      : node_value_may_stay(n, r->key, r->value, &err);
+    }
+    if (code == 0) {
+        code = r->ttl ? gossip_kv_set_with_ttl(&n->gossip, n->now_ms, r->key, r->value, &err)
+                      : gossip_kv_set(&n->gossip, r->key, r->value, &err);
+    }
+    if (code != 0) {
+        node_answer_error(n, client, call, 1, &err);
+        return;
+    }
+    if (!wait_for_disk(n, client, call, r)) {
+        answer_key(n, client, call, n->options.id, kv_state_get(&self->state, r->key));
+    }
+}
+
+static void request_del(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    const struct report_key key = {.node = n->options.id, .key = r->key};
+    struct error err;
+    int code = check_key(r, &err);
+
+    if (code == 0) {
+        code = gossip_kv_delete(&n->gossip, n->now_ms, r->key, &err);
+    }
+    if (code != 0) {
+        node_answer_error(n, client, call, 1, &err);
+        return;
+    }
+    if (!wait_for_disk(n, client, call, r)) {
+        node_answer_report(n, client, call, 0, report_key(&key));
+    }
+}
+
+void node_answer_stored(struct node *n, uint64_t change, const char *why)
+{
+    for (uint32_t i = 0; i < n->local.clients_count; i++) {
+        struct local_client *c = &n->local.clients[i];
+        struct report_key key = {
+                .node = n->options.id, .key = bytes_of(c->prefix, c->prefix_bytes)};
+        const struct kv_entry *entry;
+        struct error err;
+
+        if (!node_is_waiting(n, i, LOCAL_WAIT_DISK) || c->wait_count > change) {
+            continue;
+        }
+        c->wait = LOCAL_WAIT_NONE;
+        entry = kv_state_get(&n->gossip.self->state, key.key);
+        if (why != NULL) {
+            (void)error_set(&err, ERR_IO,
+                    "the KV entry was changed, but could not be saved to disk: %s", why);
+            node_answer_error(n, i, c->wait_call, 1, &err);
+        } else if (entry != NULL) {
+            answer_key(n, i, c->wait_call, n->options.id, entry);
+        } else {
+            node_answer_report(n, i, c->wait_call, 0, report_key(&key));
+        }
+    }
+}
+
+static void request_ls(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    struct report_keys_filter filter = {
+            .prefix = r->prefix,
+            .owner = r->all ? NULL : find_owner(n, client, call, r),
+            .dead = r->dead,
+    };
+
+    if (r->all || filter.owner != NULL) {
+        node_answer_report(n, client, call, 0, report_keys(n, &filter));
+    }
+}
+
+static void send_key(struct node *n, uint32_t client, const struct report_key *key)
+{
+    char *report = report_key(key);
+
+    node_answer(n, client, n->local.clients[client].wait_call, 0, false, report);
+    report_free(report);
+}
+
+/* Sends a change to the clients that watch the key. */
+static void notify_watches(struct node *n, const struct report_key *key)
+{
+    for (uint32_t i = 0; i < n->local.clients_count; i++) {
+        const struct local_client *c = &n->local.clients[i];
+
+        if (node_is_waiting(n, i, LOCAL_WAIT_KEYS) &&
+                bytes_starts_with(key->key, bytes_of(c->prefix, c->prefix_bytes))) {
+            send_key(n, i, key);
+        }
+    }
+    node_event_key(n, key);
+}
+
+void node_answer_key(struct node *n, const struct gossip_action *event)
+{
+    const struct gossip_member *m = event->member;
+    struct report_key key = key_of(0, event->entry);
+
+    key.has_value = kv_entry_is_visible(event->entry);
+    if (gossip_member_is_live(m) && gossip_member_node_id(m, &key.node) &&
+            node_member(n, key.node) == m) {
+        notify_watches(n, &key);
+    }
+}
+
+/* A watch shows the keys of the newest live generation of each node. Changes that
+ * gossip has yet to report are left out here. */
+void node_answer_liveness(struct node *n, const struct gossip_member *m)
+{
+    struct bytes all = bytes_of(NULL, 0);
+    const struct gossip_member *newest;
+    uint64_t id;
+
+    if (!gossip_member_node_id(m, &id)) {
+        return;
+    }
+    newest = node_member(n, id);
+    for (const struct kv_entry *e = kv_state_first(&m->state, all); e != NULL;
+            e = kv_state_next(&m->state, e, all)) {
+        struct report_key key = key_of(id, e);
+
+        key.has_value = newest != NULL && gossip_member_is_live(newest) &&
+                        kv_state_get(&newest->state, e->node.key) != NULL;
+        if (!key.has_value || (m == newest && kv_state_is_reported(&m->state, e))) {
+            notify_watches(n, &key);
+        }
+    }
+}
+
+/* Sends the current keys of all live nodes. */
+static void send_keys(struct node *n, uint32_t client, struct bytes prefix)
+{
+    struct gossip_kv_cursor cursor = {.index = 0};
+    struct gossip_kv_found found;
+
+    while (gossip_kv_scan(&n->gossip, bytes_text("node:state"), &cursor, &found)) {
+        const struct gossip_member *m = node_member(n, found.node_id);
+
+        for (const struct kv_entry *e = kv_state_first(&m->state, prefix); e != NULL;
+                e = kv_state_next(&m->state, e, prefix)) {
+            struct report_key key = key_of(found.node_id, e);
+
+            send_key(n, client, &key);
+        }
+    }
+}
+
+static void request_watch(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    struct local_client *c = &n->local.clients[client];
+    struct error err;
+
+    if (r->prefix.size > LOCAL_PREFIX_BYTES) {
+        (void)error_set(&err, ERR_INVALID, "the prefix is longer than the limit of %d bytes",
+                LOCAL_PREFIX_BYTES);
+        node_answer_error(n, client, call, 1, &err);
+        return;
+    }
+    if (!node_begin_waiting(n, client, LOCAL_WAIT_KEYS, call)) {
+        return;
+    }
+    memcpy(c->prefix, r->prefix.data, r->prefix.size);
+    c->prefix_bytes = r->prefix.size;
+    send_keys(n, client, r->prefix);
+}
+
+/* --- keys of the cluster --- */
+
+static void request_key_order(
+        struct node *n, uint32_t client, uint32_t call, enum node_key_verb verb, struct bytes key)
+{
+    struct node_key_order order;
+    struct error err;
+    int code = node_key_order_read(&order, verb, key, &err);
+
+    if (code == 0) {
+        code = node_order_keys(n, &order, &err);
+    }
+    if (code == 0) {
+        node_answer_report(n, client, call, 0, report_key_order(n, &order));
+    } else {
+        node_answer_error(n, client, call, 1, &err);
+    }
+    keyring_wipe(&order, sizeof(order));
+}
+
+/* --- commits --- */
+
+/* An epoch that is still open is decided at the latest with the next cut. */
+static void request_outcome(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    enum shuffle_outcome_code outcome = commit_log_find(&n->commit.log, r->epoch, r->checkpoint);
+
+    if (r->epoch > commit_log_head(&n->commit.log)) {
+        commit_want_outcome(&n->commit, n->now_ms, r->epoch);
+    }
+    node_answer_report(n, client, call, 0, report_outcome(n, outcome));
+}
+
+static void request_forget_source(
+        struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    struct error err;
+
+    if (!shuffle_wire_is_stage(r->stage) || !shuffle_wire_is_stage(r->name)) {
+        (void)error_set(&err, ERR_INVALID,
+                "the name of a stage or source must be 1 to 64 letters, digits, dots, dashes or "
+                "underscores");
+        node_answer_error(n, client, call, 2, &err);
+    } else if (!n->options.checkpoint.has_disk) {
+        (void)error_set(&err, ERR_INVALID,
+                "this node has no node.data_dir, so it does not know the names of sources; use a "
+                "node that has one");
+        node_answer_error(n, client, call, 1, &err);
+    } else if (node_begin_waiting(n, client, LOCAL_WAIT_FORGET, call)) {
+        node_forget_name(n, client, r->stage, r->name);
+    }
+}
+
+static void request_forget_node(
+        struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    struct local_forget forget;
+    struct error err;
+
+    if (!n->options.checkpoint.has_disk) {
+        (void)error_set(&err, ERR_INVALID,
+                "this node has no node.data_dir, so it does not know the voters; use a node that "
+                "has one");
+        node_answer_error(n, client, call, 1, &err);
+    } else if (node_forget_voters(n, &forget, r, &err) != 0) {
+        node_answer_error(n, client, call, 1, &err);
+    } else if (node_begin_waiting(n, client, LOCAL_WAIT_VOTERS, call)) {
+        n->local.clients[client].forget = forget;
+    }
+}
+
+void node_repeat_forgetting(struct node *n)
+{
+    if (n->now_ms < n->forget_ms) {
+        return;
+    }
+    n->forget_ms = UINT64_MAX;
+    for (uint32_t i = 0; i < n->local.clients_count; i++) {
+        if ((node_is_waiting(n, i, LOCAL_WAIT_FORGET) && node_continue_forgetting_name(n, i)) ||
+                (node_is_waiting(n, i, LOCAL_WAIT_VOTERS) &&
+                        node_continue_forgetting_voters(n, i))) {
+            n->forget_ms = n->now_ms + FORGET_REPEAT_MS;
+        }
+    }
+}
+
+/* `info` shows the status as long as the connection is open. */
+static void request_status(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    struct local_client *c = &n->local.clients[client];
+    struct writer w = writer_of(c->prefix, sizeof(c->prefix));
+    struct bytes text = r->value;
+    struct error err;
+
+    if (!shuffle_wire_is_stage(r->key)) {
+        (void)error_set(&err, ERR_INVALID, "the \"key\" of a status request must be a stage name");
+        node_answer_error(n, client, call, 2, &err);
+        return;
+    }
+    if (!node_begin_waiting(n, client, LOCAL_WAIT_STATUS, call)) {
+        return;
+    }
+    writer_put(&w, r->key);
+    writer_put(&w, bytes_text(" "));
+    if (text.size > sizeof(c->prefix) - w.size) {
+        text = bytes_whole(bytes_of(text.data, sizeof(c->prefix) - w.size));
+    }
+    writer_put(&w, text);
+    c->prefix_bytes = w.size;
+    c->wait_count = n->now_ms;
+    node_answer_report(n, client, call, 0, report_ended(n, r->key));
+}
+
+/* --- dispatch --- */
+
+static void dispatch(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    switch (r->command) {
+    case REQUEST_MEMBERS:
+        request_members(n, client, call, r);
+        break;
+    case REQUEST_INFO:
+        request_info(n, client, call, r);
+        break;
+    case REQUEST_HEALTH:
+        request_health(n, client, call);
+        break;
+    case REQUEST_STAGES:
+        node_answer_report(n, client, call, 0, report_stages(n));
+        break;
+    case REQUEST_METRICS:
+        node_answer_report(n, client, call, 0, node_metrics(n));
+        break;
+    case REQUEST_EVENTS:
+        (void)node_begin_waiting(n, client, LOCAL_WAIT_EVENTS, call);
+        break;
+    case REQUEST_LEAVE:
+        request_leave(n, client, call);
+        break;
+    case REQUEST_BARRIER:
+        request_barrier(n, client, call);
+        break;
+    case REQUEST_CHECKPOINTS:
+        node_answer_report(n, client, call, 0, report_checkpoints(n));
+        break;
+    case REQUEST_OUTCOME:
+        request_outcome(n, client, call, r);
+        break;
+    case REQUEST_STATUS:
+        request_status(n, client, call, r);
+        break;
+    case REQUEST_FORGET_SOURCE:
+        request_forget_source(n, client, call, r);
+        break;
+    case REQUEST_FORGET_NODE:
+        request_forget_node(n, client, call, r);
+        break;
+    case REQUEST_KEYS:
+        node_answer_report(n, client, call, 0, report_keyring(n));
+        break;
+    case REQUEST_KEYS_ADD:
+        request_key_order(n, client, call, NODE_KEY_ADD, r->key);
+        break;
+    case REQUEST_KEYS_USE:
+        request_key_order(n, client, call, NODE_KEY_USE, r->key);
+        break;
+    case REQUEST_KEYS_REMOVE:
+        request_key_order(n, client, call, NODE_KEY_REMOVE, r->key);
+        break;
+    case REQUEST_KV_GET:
+        request_get(n, client, call, r);
+        break;
+    case REQUEST_KV_SET:
+        request_set(n, client, call, r);
+        break;
+    case REQUEST_KV_DEL:
+        request_del(n, client, call, r);
+        break;
+    case REQUEST_KV_LS:
+        request_ls(n, client, call, r);
+        break;
+    case REQUEST_KV_WATCH:
+        request_watch(n, client, call, r);
+        break;
+    }
+}
+
+void node_request(struct node *n, uint32_t client, const struct shuffle_wire_call *call)
+{
+    struct request r;
+    struct error err;
+
+    if (request_parse(&r, call->json, &err) != 0) {
+        node_answer_error(n, client, call->id, 2, &err);
+        return;
+    }
+    dispatch(n, client, call->id, &r);
+    request_close(&r);
+}

@@ -1,0 +1,48 @@
+#include "node/core/state/output.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+enum {
+    LOG_EVERY_MS = 60000,
+};
+
+void node_act(struct node *n, const struct node_action *action)
+{
+    *(struct node_action *)actions_push(&n->own) = *action;
+}
+
+void node_log(struct node *n, enum node_urgency urgency, const char *format, ...)
+{
+    struct error line;
+    va_list args;
+
+    if (n->own.count >= NODE_OWN_MAX) {
+        return;
+    }
+    va_start(args, format);
+    (void)vsnprintf(line.text, sizeof(line.text), format, args);
+    va_end(args);
+    node_act(n, &(struct node_action){.type = NODE_LOG,
+                        .urgency = urgency,
+                        .text = actions_copy(&n->own, line.text, strlen(line.text) + 1)});
+}
+
+bool node_is_due(const struct node *n, uint64_t *logged_ms)
+{
+    if (*logged_ms != 0 && n->now_ms < *logged_ms + LOG_EVERY_MS) {
+        return false;
+    }
+    *logged_ms = n->now_ms;
+    return true;
+}
+
+void node_publish(struct node *n, const char *key, const char *value)
+{
+    struct error err;
+
+    if (gossip_kv_publish(&n->gossip, bytes_text(key), bytes_text(value), &err) != 0) {
+        node_log(n, NODE_ERROR, "cannot publish %s: %s", key, err.text);
+    }
+}

@@ -1,0 +1,36 @@
+#include "node/core/state/state.h"
+
+enum {
+    US_PER_MS = 1000,
+};
+
+const char *node_state_name(enum node_state state)
+{
+    static const char *const names[] = {"joining", "active", "draining", "left"};
+
+    return names[state];
+}
+
+size_t node_queued_bytes(const struct node *n)
+{
+    return n->budget.used_bytes - shuffle_pool_idle_bytes(&n->pool) - n->local.reserve.max_bytes +
+           n->local.reserve.used_bytes;
+}
+
+uint64_t node_now_us(const struct node *n)
+{
+    uint64_t now_us = n->now_ms * US_PER_MS;
+
+    return n->clock_us > now_us ? n->clock_us : now_us;
+}
+
+void node_request_stop(struct node *n)
+{
+    if (n->is_stopping) {
+        return;
+    }
+    n->is_stopping = true;
+    n->stop_ms = n->now_ms;
+    n->placement_changed = true;
+    checkpoint_drain(&n->checkpoint, node_now_us(n));
+}

@@ -1,0 +1,574 @@
+#include "node/local/local.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "shuffle/wire/record.h"
+
+enum {
+    /* the longest frame with a common record */
+    RECORD_FRAME_BYTES = FRAME_HEADER_BYTES + SHUFFLE_DATA_HEAD_BYTES + SHUFFLE_RECORD_COMMON_MAX,
+    KEPT_BYTES = 256 * 1024, /* of free blocks of each kind */
+    FIRST_CLIENTS = 8,
+    FIRST_STASH_BYTES = 4 * 1024,
+};
+
+void local_init(struct local *l, struct block_pool *blocks, size_t max_frame_bytes)
+{
+    bool reserved = budget_take(blocks->budget, LOCAL_RESERVE_BYTES);
+
+    assert(reserved);
+    *l = (struct local){.blocks = blocks,
+            .reserve = {.max_bytes = LOCAL_RESERVE_BYTES},
+            .input = {.max_bytes = LOCAL_INPUT_BYTES},
+            .answers = {.max_bytes = LOCAL_ANSWERS_BYTES},
+            .max_frame_bytes = max_frame_bytes};
+    for (size_t i = 0; i < LOCAL_LISTS; i++) {
+        l->lists[i] = (struct local_list){LOCAL_NOBODY, LOCAL_NOBODY};
+    }
+    block_pool_init(&l->shorts, &l->reserve, KEPT_BYTES);
+    block_pool_init(&l->inputs, &l->input, KEPT_BYTES);
+    block_pool_init(&l->longs, &l->answers, 0);
+}
+
+bool local_is_full(const struct local *l)
+{
+    return l->used_count == LOCAL_CLIENTS_MAX;
+}
+
+/* --- lists of clients --- */
+
+/* What points to the client behind `client`, or to the first one. */
+static uint32_t *next_at(struct local *l, enum local_list_name name, uint32_t client)
+{
+    return client == LOCAL_NOBODY ? &l->lists[name].first : &l->clients[client].places[name].next;
+}
+
+static uint32_t *before_at(struct local *l, enum local_list_name name, uint32_t client)
+{
+    return client == LOCAL_NOBODY ? &l->lists[name].last : &l->clients[client].places[name].before;
+}
+
+static void add_to_list(struct local *l, enum local_list_name name, uint32_t client)
+{
+    struct local_place *place = &l->clients[client].places[name];
+
+    if (!place->is_listed) {
+        *place = (struct local_place){true, LOCAL_NOBODY, l->lists[name].last};
+        *next_at(l, name, place->before) = client;
+        l->lists[name].last = client;
+    }
+}
+
+static void unlist(struct local *l, enum local_list_name name, uint32_t client)
+{
+    struct local_place *place = &l->clients[client].places[name];
+
+    if (place->is_listed) {
+        *next_at(l, name, place->before) = place->next;
+        *before_at(l, name, place->next) = place->before;
+        place->is_listed = false;
+    }
+}
+
+/* The client, which may have an action afterwards. */
+static struct local_client *client_at(struct local *l, uint32_t client)
+{
+    assert(client < l->clients_count);
+    assert(l->clients[client].role != LOCAL_FREE);
+    add_to_list(l, LOCAL_CHANGED, client);
+    return &l->clients[client];
+}
+
+/* --- slots --- */
+
+bool local_wait_stays(enum local_wait wait)
+{
+    return wait == LOCAL_WAIT_MEMBERS || wait == LOCAL_WAIT_KEYS || wait == LOCAL_WAIT_EVENTS ||
+           wait == LOCAL_WAIT_STATUS;
+}
+
+static bool is_staying(const struct local_client *c)
+{
+    return !c->ending && (c->role == LOCAL_SOURCE || c->role == LOCAL_SINK ||
+                                 (c->role == LOCAL_CALLER && local_wait_stays(c->wait)));
+}
+
+bool local_may_stay(const struct local *l, uint32_t client)
+{
+    uint32_t others = 0;
+
+    for (uint32_t i = 0; i < l->clients_count; i++) {
+        others += i != client && is_staying(&l->clients[i]) ? 1 : 0;
+    }
+    return others < LOCAL_STAYING_MAX;
+}
+
+/* True for a caller that has received all answers and is not waiting for one. */
+static bool is_idle(const struct local_client *c)
+{
+    return c->role == LOCAL_CALLER && c->wait == LOCAL_WAIT_NONE && !c->ending &&
+           outbox_is_empty(&c->out);
+}
+
+static void end_idle(struct local *l)
+{
+    uint32_t idlest = LOCAL_NOBODY;
+
+    for (uint32_t i = 0; i < l->clients_count; i++) {
+        if (is_idle(&l->clients[i]) &&
+                (idlest == LOCAL_NOBODY || l->clients[i].fed_at < l->clients[idlest].fed_at)) {
+            idlest = i;
+        }
+    }
+    if (idlest != LOCAL_NOBODY) {
+        local_end(l, idlest);
+    }
+}
+
+/* Doubles the table; false if there is no memory for it. */
+static bool grow_clients(struct local *l)
+{
+    uint32_t count = l->clients_count == 0 ? FIRST_CLIENTS : 2 * l->clients_count;
+    struct local_client *clients;
+
+    if (count > LOCAL_CLIENTS_MAX) {
+        count = LOCAL_CLIENTS_MAX;
+    }
+    clients = realloc(l->clients, count * sizeof(*clients));
+    if (clients == NULL) {
+        return false;
+    }
+    l->clients = clients;
+    while (l->clients_count < count) {
+        l->clients[l->clients_count++] = (struct local_client){.role = LOCAL_FREE};
+    }
+    return true;
+}
+
+/* The first free slot, or LOCAL_NOBODY. */
+static uint32_t find_slot(struct local *l)
+{
+    uint32_t slot = 0;
+
+    if (local_is_full(l) || (l->used_count == l->clients_count && !grow_clients(l))) {
+        return LOCAL_NOBODY;
+    }
+    while (l->clients[slot].role != LOCAL_FREE) {
+        slot++;
+    }
+    return slot;
+}
+
+int local_accept(struct local *l, uint64_t now_ms)
+{
+    uint32_t slot = find_slot(l);
+    struct local_client *c;
+
+    if (slot == LOCAL_NOBODY) {
+        return ERR_FULL;
+    }
+    c = &l->clients[slot];
+    *c = (struct local_client){.role = LOCAL_NEW, .since_ms = now_ms, .is_read_on = true};
+    inbox_init(&c->in, &l->inputs, NULL, l->max_frame_bytes + SHUFFLE_MAX_FRAME_EXTRA);
+    outbox_init(&c->out, &l->longs, &l->shorts, LOCAL_QUEUE_BYTES);
+    l->used_count++;
+    add_to_list(l, LOCAL_TIMED, slot);
+    if (local_is_full(l)) {
+        end_idle(l);
+    }
+    return (int)slot;
+}
+
+void local_remove(struct local *l, uint32_t client)
+{
+    struct local_client *c = client_at(l, client);
+
+    for (size_t i = 0; i < LOCAL_LISTS; i++) {
+        unlist(l, (enum local_list_name)i, client);
+    }
+    inbox_close(&c->in);
+    outbox_close(&c->out);
+    block_free(c->stash);
+    c->role = LOCAL_FREE;
+    l->used_count--;
+}
+
+void local_close(struct local *l)
+{
+    for (uint32_t i = 0; i < l->clients_count; i++) {
+        if (l->clients[i].role != LOCAL_FREE) {
+            local_remove(l, i);
+        }
+    }
+    free(l->clients);
+    l->clients = NULL;
+    l->clients_count = 0;
+    block_pool_close(&l->longs);
+    block_pool_close(&l->inputs);
+    block_pool_close(&l->shorts);
+    budget_give(l->blocks->budget, LOCAL_RESERVE_BYTES);
+}
+
+void local_feed(struct local *l, uint32_t client, struct bytes bytes)
+{
+    struct local_client *c = client_at(l, client);
+
+    c->fed_at = ++l->feeds;
+    if (!c->ending && !c->refused) {
+        inbox_feed(&c->in, bytes);
+    }
+}
+
+/* Sets the role that the first frame requests; false for any other frame. */
+static bool take_role(struct local_client *c, const struct frame *frame)
+{
+    struct shuffle_wire_attach attach;
+
+    if (frame->tag == SHUFFLE_TAG_CALL) {
+        c->role = LOCAL_CALLER;
+        return true;
+    }
+    if (frame->tag != SHUFFLE_TAG_ATTACH ||
+            !shuffle_wire_decode(SHUFFLE_TAG_ATTACH, frame->payload, &attach)) {
+        return false;
+    }
+    c->role = attach.role == SHUFFLE_ROLE_SOURCE ? LOCAL_SOURCE : LOCAL_SINK;
+    c->is_laminar = attach.format == SHUFFLE_FORMAT_LAMINAR;
+    return true;
+}
+
+static bool role_allows(enum local_role role, uint8_t tag)
+{
+    switch (role) {
+    case LOCAL_CALLER:
+        return tag == SHUFFLE_TAG_CALL;
+    case LOCAL_SOURCE:
+        return tag == SHUFFLE_TAG_DATA || tag == SHUFFLE_TAG_MARK || tag == SHUFFLE_TAG_FAIL ||
+               tag == SHUFFLE_TAG_HEADER || tag == SHUFFLE_TAG_POSITION;
+    case LOCAL_SINK:
+        return tag == SHUFFLE_TAG_GRANT || tag == SHUFFLE_TAG_MARK || tag == SHUFFLE_TAG_DONE ||
+               tag == SHUFFLE_TAG_FAIL;
+    case LOCAL_FREE:
+    case LOCAL_NEW:
+        break;
+    }
+    return false;
+}
+
+static bool accept_frame(const struct local *l, struct local_client *c, struct frame *frame)
+{
+    if (frame->payload.size > shuffle_wire_local_payload_max(frame->tag, l->max_frame_bytes)) {
+        return false;
+    }
+    return c->role == LOCAL_NEW ? take_role(c, frame) : role_allows(c->role, frame->tag);
+}
+
+static enum local_input broken(struct local *l, uint32_t client)
+{
+    local_end(l, client);
+    return LOCAL_BROKEN;
+}
+
+/* Reserves memory for a long frame; without memory the client is not read. */
+static bool reserve_long_frame(struct local *l, struct local_client *c)
+{
+    bool is_record =
+            c->role == LOCAL_SOURCE && !c->is_laminar && c->in.long_bytes <= RECORD_FRAME_BYTES;
+
+    c->in.spare_bytes = is_record ? 0 : SHUFFLE_CLIENT_READ_MAX;
+    c->starved =
+            !inbox_reserve(&c->in, l->blocks) && !(is_record && inbox_reserve(&c->in, &l->longs));
+    return !c->starved;
+}
+
+enum local_input local_next(struct local *l, uint32_t client, struct frame *frame)
+{
+    struct local_client *c = client_at(l, client);
+
+    if (c->ending || c->refused) {
+        return LOCAL_MORE;
+    }
+    for (;;) {
+        switch (inbox_next(&c->in, frame)) {
+        case INBOX_FRAME:
+            return accept_frame(l, c, frame) ? LOCAL_FRAME : broken(l, client);
+        case INBOX_MORE:
+            return LOCAL_MORE;
+        case INBOX_LONG:
+            if (!reserve_long_frame(l, c)) {
+                return inbox_hold(&c->in) ? LOCAL_MORE : broken(l, client);
+            }
+            break;
+        case INBOX_TOO_LONG:
+            c->refused = true;
+            return c->role == LOCAL_SOURCE ? LOCAL_TOO_LONG : broken(l, client);
+        case INBOX_EMPTY:
+        case INBOX_NO_MEMORY:
+            return broken(l, client);
+        }
+    }
+}
+
+struct block *local_take(struct local *l, uint32_t client)
+{
+    return inbox_take(&client_at(l, client)->in);
+}
+
+/* Makes room for `bytes` more in the client's stash. */
+static bool make_stash_room(struct local *l, struct local_client *c, size_t bytes)
+{
+    size_t size = bytes + (c->stash == NULL ? 0 : c->stash->size);
+    size_t capacity = FIRST_STASH_BYTES;
+    struct block *larger;
+
+    if (c->stash != NULL && block_room(c->stash) >= bytes) {
+        return true;
+    }
+    while (capacity < size) {
+        capacity *= 2;
+    }
+    larger = capacity > LOCAL_STASH_BYTES ? NULL : block_new(l->blocks, capacity);
+    if (larger != NULL && c->stash != NULL) {
+        block_append(larger, block_bytes(c->stash));
+        block_free(c->stash);
+    }
+    c->stash = larger != NULL ? larger : c->stash;
+    return larger != NULL;
+}
+
+void local_stash(struct local *l, uint32_t client, const struct frame *frame)
+{
+    struct local_client *c = client_at(l, client);
+    uint8_t header[FRAME_HEADER_BYTES];
+
+    if (!make_stash_room(l, c, sizeof(header) + frame->payload.size)) {
+        local_end(l, client);
+        return;
+    }
+    frame_put_header(header, frame->tag, frame->payload.size);
+    block_append(c->stash, bytes_of(header, sizeof(header)));
+    block_append(c->stash, frame->payload);
+}
+
+struct block *local_unstash(struct local *l, uint32_t client)
+{
+    struct local_client *c = client_at(l, client);
+    struct block *stash = c->stash;
+
+    c->stash = NULL;
+    return stash;
+}
+
+bool local_retry(struct local *l, uint32_t client)
+{
+    return client < l->clients_count && l->clients[client].role != LOCAL_FREE &&
+           l->clients[client].starved && reserve_long_frame(l, client_at(l, client));
+}
+
+/* Even short frames may exceed the reserve, if many programs get one in the same turn. */
+static bool queue(struct outbox *out, struct outbox_frame frame)
+{
+    if (outbox_push(out, &frame) == 0) {
+        return true;
+    }
+    if (frame.kind == OUTBOX_BULK) {
+        return false;
+    }
+    frame.kind = OUTBOX_BULK;
+    return outbox_push(out, &frame) == 0;
+}
+
+static void push(struct local *l, uint32_t client, const struct outbox_frame *frame)
+{
+    struct local_client *c = client_at(l, client);
+
+    if (c->ending) {
+        return;
+    }
+    if (!queue(&c->out, *frame)) {
+        c->wants_close = true;
+    }
+    c->wants_write = true;
+    add_to_list(l, LOCAL_TIMED, client);
+}
+
+/* True for a caller that leaves its answers unread. */
+static bool is_behind(const struct local_client *c)
+{
+    return c->role == LOCAL_CALLER && c->out.copied_bytes > LOCAL_UNREAD_BYTES;
+}
+
+/* True if the rest of the reserve is for frames to attached programs. */
+static bool is_reserve_short(const struct local *l)
+{
+    return l->reserve.used_bytes > LOCAL_RESERVE_BYTES / 2;
+}
+
+void local_push(struct local *l, uint32_t client, uint8_t tag, struct bytes head, struct bytes body)
+{
+    const struct local_client *c = client_at(l, client);
+    bool is_long = is_behind(c) || (c->role == LOCAL_CALLER && is_reserve_short(l));
+    struct outbox_frame frame = {is_long ? OUTBOX_BULK : OUTBOX_CONTROL, tag, head, body, NULL};
+
+    push(l, client, &frame);
+}
+
+void local_push_long(
+        struct local *l, uint32_t client, uint8_t tag, struct bytes head, struct bytes body)
+{
+    struct outbox_frame frame = {OUTBOX_BULK, tag, head, body, NULL};
+
+    push(l, client, &frame);
+}
+
+void local_push_block(struct local *l, uint32_t client, struct block *block)
+{
+    struct local_client *c = client_at(l, client);
+
+    if (c->ending) {
+        block_free(block);
+        return;
+    }
+    outbox_push_block(&c->out, block);
+    c->wants_write = true;
+}
+
+void local_pause(struct local *l, uint32_t client, bool hold)
+{
+    client_at(l, client)->hold = hold;
+}
+
+void local_end(struct local *l, uint32_t client)
+{
+    struct local_client *c = client_at(l, client);
+
+    c->ending = true;
+    if (outbox_is_empty(&c->out)) {
+        c->wants_close = true;
+    }
+}
+
+size_t local_output(struct local *l, uint32_t client, struct bytes pieces[], size_t pieces_max)
+{
+    return outbox_gather(&client_at(l, client)->out, pieces, pieces_max, 1024 * 1024);
+}
+
+void local_written(struct local *l, uint32_t client, size_t bytes)
+{
+    struct local_client *c = client_at(l, client);
+
+    c->fed_at = ++l->feeds;
+    outbox_advance(&c->out, bytes);
+    if (c->ending && outbox_is_empty(&c->out)) {
+        c->wants_close = true;
+    }
+}
+
+/* True if slow clients keep others out. */
+static bool is_crowded(const struct local *l)
+{
+    return local_is_full(l) || l->answers.used_bytes > LOCAL_ANSWERS_BYTES / 2;
+}
+
+/* How long the client may still take to send its first frame, or to take an answer;
+ * UINT64_MAX if it does neither. */
+static uint64_t limit_ms(const struct local *l, const struct local_client *c)
+{
+    bool is_new = c->role == LOCAL_NEW;
+
+    if (c->wants_close ||
+            (!is_new && (c->role != LOCAL_CALLER || is_staying(c) || outbox_is_empty(&c->out)))) {
+        return UINT64_MAX;
+    }
+    return is_crowded(l) ? LOCAL_CROWDED_MS : is_new ? LOCAL_FIRST_FRAME_MS : LOCAL_ANSWER_MS;
+}
+
+void local_tick(struct local *l, uint64_t now_ms)
+{
+    for (uint32_t i = l->lists[LOCAL_TIMED].first; i != LOCAL_NOBODY;
+            i = l->clients[i].places[LOCAL_TIMED].next) {
+        struct local_client *c = &l->clients[i];
+        uint64_t limit = limit_ms(l, c);
+
+        if (limit == UINT64_MAX) {
+            continue;
+        }
+        if (c->role == LOCAL_CALLER && c->seen != c->fed_at) {
+            c->seen = c->fed_at;
+            c->since_ms = now_ms;
+        }
+        if (now_ms >= c->since_ms + limit) {
+            c->ending = true;
+            c->wants_close = true;
+            add_to_list(l, LOCAL_CHANGED, i);
+        }
+    }
+}
+
+uint64_t local_deadline_ms(const struct local *l)
+{
+    uint64_t deadline = UINT64_MAX;
+
+    for (uint32_t i = l->lists[LOCAL_TIMED].first; i != LOCAL_NOBODY;
+            i = l->clients[i].places[LOCAL_TIMED].next) {
+        const struct local_client *c = &l->clients[i];
+        uint64_t limit = limit_ms(l, c);
+
+        if (limit != UINT64_MAX && c->since_ms + limit < deadline) {
+            deadline = c->since_ms + limit;
+        }
+    }
+    return deadline;
+}
+
+/* The client's next action; closing comes first. */
+static bool next_of(struct local *l, uint32_t i, struct local_action *action)
+{
+    struct local_client *c = &l->clients[i];
+    bool read = !c->hold && !c->starved && !c->refused && !c->ending && !is_behind(c);
+
+    action->client = i;
+    if (c->wants_close) {
+        action->type = LOCAL_CLOSE;
+        local_remove(l, i);
+        return true;
+    }
+    if (c->wants_write) {
+        action->type = LOCAL_WRITE;
+        c->wants_write = false;
+        return true;
+    }
+    if (read != c->is_read_on) {
+        action->type = LOCAL_READ;
+        action->on = read;
+        c->is_read_on = read;
+        return true;
+    }
+    return false;
+}
+
+/* Takes a client without an action off the lists. Its state may have changed since it was
+ * put there. */
+static void settle(struct local *l, uint32_t i)
+{
+    unlist(l, LOCAL_CHANGED, i);
+    if (limit_ms(l, &l->clients[i]) == UINT64_MAX) {
+        unlist(l, LOCAL_TIMED, i);
+    } else {
+        add_to_list(l, LOCAL_TIMED, i);
+    }
+}
+
+bool local_next_action(struct local *l, struct local_action *action)
+{
+    uint32_t first;
+
+    while ((first = l->lists[LOCAL_CHANGED].first) != LOCAL_NOBODY) {
+        if (next_of(l, first, action)) {
+            return true;
+        }
+        settle(l, first);
+    }
+    return false;
+}
