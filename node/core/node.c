@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "node/core/node_internal.h"
 #include "node/core/cluster/duplicate.h"
 #include "node/core/cluster/encrypt.h"
 #include "node/core/cluster/health.h"
@@ -16,6 +15,7 @@
 #include "node/core/cluster/session.h"
 #include "node/core/cluster/unknown_senders.h"
 #include "node/core/cluster/waits.h"
+#include "node/core/node_internal.h"
 #include "node/core/requests/remote.h"
 #include "node/core/requests/request.h"
 #include "node/core/requests/values.h"

@@ -7,14 +7,14 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "shuffle/link/info.h"
-#include "shuffle/stream/rotate.h"
 #include "node/core/cluster/keys.h"
 #include "node/core/cluster/members.h"
 #include "node/core/requests/events.h"
 #include "node/core/requests/remote.h"
 #include "node/core/requests/request.h"
 #include "node/core/state/output.h"
+#include "shuffle/link/info.h"
+#include "shuffle/stream/rotate.h"
 
 /* Records of other members: their keys, and the kinds of CONTROL frames. */
 enum {

@@ -6,12 +6,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "shuffle/stream/named.h"
 #include "node/core/cluster/members.h"
 #include "node/core/cluster/trouble.h"
 #include "node/core/requests/names.h"
 #include "node/core/requests/request.h"
 #include "node/core/state/output.h"
+#include "shuffle/stream/named.h"
 
 /* A node that joins starts no epoch for this many gossip intervals, since it may not
  * know all members yet. */

@@ -3,7 +3,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "shuffle/link/info.h"
 #include "node/core/cluster/gone.h"
 #include "node/core/cluster/health.h"
 #include "node/core/cluster/keys.h"
@@ -13,6 +12,7 @@
 #include "node/core/requests/events.h"
 #include "node/core/requests/request.h"
 #include "node/core/state/output.h"
+#include "shuffle/link/info.h"
 
 #define PLACE_PREFIX "weft:place:"
 

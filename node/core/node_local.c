@@ -2,10 +2,10 @@
 
 #include <assert.h>
 
-#include "shuffle/stream/send.h"
 #include "node/core/requests/answer.h"
 #include "node/core/requests/names.h"
 #include "node/core/requests/request.h"
+#include "shuffle/stream/send.h"
 
 int node_client_accepted(struct node *n, uint64_t now_ms)
 {

@@ -4,15 +4,15 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "node/core/report/report_json.h"
-#include "shuffle/link/info.h"
-#include "shuffle/stream/named.h"
 #include "node/core/cluster/health.h"
 #include "node/core/cluster/members.h"
 #include "node/core/cluster/sinks.h"
 #include "node/core/cluster/unknown_senders.h"
+#include "node/core/report/report_json.h"
 #include "node/core/requests/answer.h"
 #include "node/core/state/output.h"
+#include "shuffle/link/info.h"
+#include "shuffle/stream/named.h"
 
 /* --- from the pool --- */
 

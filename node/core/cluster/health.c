@@ -4,12 +4,12 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "shuffle/link/info.h"
 #include "node/core/cluster/duplicate.h"
 #include "node/core/cluster/gone.h"
 #include "node/core/cluster/keys.h"
 #include "node/core/cluster/members.h"
 #include "node/core/state/output.h"
+#include "shuffle/link/info.h"
 
 enum {
     REFUSED_MS = 30000, /* for which a refusal counts */

@@ -4,10 +4,10 @@
 #include <string.h>
 
 #include "base/text/format.h"
-#include "shuffle/link/info.h"
 #include "node/core/cluster/keys.h"
 #include "node/core/cluster/members.h"
 #include "node/core/state/output.h"
+#include "shuffle/link/info.h"
 
 #define OBSTACLE "weft:keys-obstacle"
 

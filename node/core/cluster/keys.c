@@ -5,10 +5,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "shuffle/wire/wire.h"
 #include "node/core/cluster/key_changes.h"
 #include "node/core/cluster/members.h"
 #include "node/core/state/output.h"
+#include "shuffle/wire/wire.h"
 
 #define KEYS "weft:keys"
 #define FIXED "fixed"

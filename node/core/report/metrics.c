@@ -7,11 +7,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "shuffle/link/info.h"
 #include "node/core/cluster/gone.h"
 #include "node/core/cluster/health.h"
 #include "node/core/cluster/members.h"
 #include "node/core/cluster/trouble.h"
+#include "shuffle/link/info.h"
 
 enum {
     FIRST_BYTES = 64 * 1024,

@@ -3,9 +3,9 @@
 #include <json-c/json.h>
 #include <stdio.h>
 
+#include "node/core/cluster/members.h"
 #include "node/core/report/report_internal.h"
 #include "shuffle/link/info.h"
-#include "node/core/cluster/members.h"
 
 enum {
     WAIT_MIN_MS = 1000, /* shorter waits are not reported */

@@ -4,10 +4,10 @@
 
 #include <json-c/json.h>
 
-#include "node/core/report/report_internal.h"
 #include "node/core/cluster/health.h"
 #include "node/core/cluster/members.h"
 #include "node/core/cluster/trouble.h"
+#include "node/core/report/report_internal.h"
 
 void report_free(char *report)
 {

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "node/core/report/report_json.h"
-#include "shuffle/stream/send.h"
 #include "node/core/state/output.h"
+#include "shuffle/stream/send.h"
 
 enum {
     PIECE_BYTES = 512 * 1024, /* per frame of a long answer */

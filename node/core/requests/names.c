@@ -3,9 +3,9 @@
 #include <inttypes.h>
 
 #include "node/core/report/report_json.h"
-#include "shuffle/stream/named.h"
 #include "node/core/requests/answer.h"
 #include "node/core/state/output.h"
+#include "shuffle/stream/named.h"
 
 static bool is_forgetting(const struct local_client *c)
 {

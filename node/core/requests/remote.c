@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "node/core/report/report_json.h"
 #include "node/core/cluster/health.h"
+#include "node/core/report/report_json.h"
 #include "node/core/requests/answer.h"
 
 enum {

@@ -6,11 +6,11 @@
 
 #include "clients/protocol/request.h"
 #include "clients/protocol/request_json.h"
-#include "node/core/report/metrics.h"
-#include "node/core/report/report_json.h"
 #include "node/core/cluster/health.h"
 #include "node/core/cluster/keys.h"
 #include "node/core/cluster/members.h"
+#include "node/core/report/metrics.h"
+#include "node/core/report/report_json.h"
 #include "node/core/requests/answer.h"
 #include "node/core/requests/events.h"
 #include "node/core/requests/names.h"

@@ -1,9 +1,9 @@
 /* Verdicts on nodes: which are part of their cluster, and the metrics that alerts rely
  * on. */
-#include "node/core/report/metrics.h"
-#include "node/core/node_internal.h"
-#include "tests/sim/stories.h"
 #include "node/core/cluster/gone.h"
+#include "node/core/node_internal.h"
+#include "node/core/report/metrics.h"
+#include "tests/sim/stories.h"
 
 enum {
     LONG_MS = 40 * INTERVAL_MS,
