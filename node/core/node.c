@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/xmalloc.h"
 #include "node/core/cluster/duplicate.h"
 #include "node/core/cluster/encrypt.h"
 #include "node/core/cluster/health.h"
@@ -120,17 +121,28 @@ static void start_shuffle(struct node *n, uint64_t now_ms)
     shuffle_streams_init(&n->streams, &streams, now_ms);
 }
 
+/* Clears everything except the checkpoint core. That core is large, and checkpoint_init clears only
+ * what it needs, so that unused pages take no memory. */
+static void clear(struct node *n)
+{
+    size_t begin = offsetof(struct node, checkpoint);
+    size_t end = begin + sizeof(n->checkpoint);
+
+    memset(n, 0, begin);
+    memset((char *)n + end, 0, sizeof(*n) - end);
+}
+
 int node_init(
         struct node *n, const struct node_options *options, uint64_t now_ms, struct error *err)
 {
     int code;
 
-    memset(n, 0, offsetof(struct node, checkpoint));
+    clear(n);
     n->options = *options;
     n->state = NODE_JOINING;
     n->session = options->generation;
-    n->started_ms = now_ms;
-    n->now_ms = now_ms;
+    n->life.started_ms = now_ms;
+    node_set_time(n, now_ms);
     actions_init(&n->own, sizeof(struct node_action));
     code = node_keys_init(n, err);
     if (code == 0) {
@@ -140,6 +152,7 @@ int node_init(
         node_keys_close(n);
         return code;
     }
+    n->scratch = xmalloc(sizeof(*n->scratch));
     n->budget.max_bytes = options->memory_budget_bytes;
     block_pool_init(&n->blocks, &n->budget, BLOCKS_KEPT_BYTES);
     start_shuffle(n, now_ms);
@@ -162,7 +175,7 @@ void node_close(struct node *n)
 {
     local_close(&n->local);
     node_commit_close(n);
-    shuffle_waits_clear(&n->reported_waits);
+    shuffle_waits_clear(&n->waits.logged);
     placement_close(&n->placement);
     node_checkpoint_close(n);
     shuffle_pool_close(&n->pool); /* its queues have blocks of the streams */
@@ -172,14 +185,14 @@ void node_close(struct node *n)
     gossip_close(&n->gossip);
     node_keys_close(n);
     actions_close(&n->own);
+    free(n->scratch);
+    n->scratch = NULL;
 }
 
 void node_listening(struct node *n, uint64_t now_ms, const struct addr *advertised)
 {
-    n->now_ms = now_ms;
-    n->shuffle_addr = *advertised;
-    n->pool.listening = *advertised;
-    node_clear_connected(n);
+    node_set_time(n, now_ms);
+    node_set_shuffle_addr(n, advertised);
     node_publish_shuffle(n);
 }
 
@@ -191,7 +204,7 @@ void node_datagram(struct node *n, uint64_t now_ms, const struct addr *from, str
     uint64_t foreign = refused[GOSSIP_REFUSED_FOREIGN_CLUSTER];
     uint64_t answers = refused[GOSSIP_REFUSED_BAD_CLUSTER];
 
-    n->now_ms = now_ms;
+    node_set_time(n, now_ms);
     if (node_decrypt(n, from, &datagram)) {
         gossip_receive(&n->gossip, now_ms, from, datagram);
     }
@@ -208,10 +221,7 @@ void node_clock(struct node *n, uint64_t now_us)
 {
     struct gossip_action late;
 
-    n->clock_us = now_us;
-    if (now_us / 1000 > n->now_ms) {
-        n->now_ms = now_us / 1000;
-    }
+    node_set_clock(n, now_us);
     gossip_update_clock(&n->gossip, n->now_ms);
     if (n->gossip.pause_ms != 0 && gossip_next(&n->gossip, &late)) {
         node_on_gossip(n, &late);
@@ -239,7 +249,7 @@ void node_keys_stored(struct node *n, uint64_t now_ms, const char *why)
     const struct gossip_member *m;
     uint64_t id;
 
-    n->now_ms = now_ms;
+    node_set_time(n, now_ms);
     if (why != NULL) {
         node_keys_failed(n, why);
         return;
@@ -255,13 +265,13 @@ void node_keys_stored(struct node *n, uint64_t now_ms, const char *why)
 
 void node_values_stored(struct node *n, uint64_t now_ms, const char *why)
 {
-    n->now_ms = now_ms;
+    node_set_time(n, now_ms);
     node_values_written(n, why);
 }
 
 void node_stop(struct node *n, uint64_t now_ms)
 {
-    n->now_ms = now_ms;
+    node_set_time(n, now_ms);
     node_request_stop(n);
 }
 
@@ -281,7 +291,7 @@ void node_begin_draining(struct node *n)
 
 static bool is_ready(const struct node *n)
 {
-    uint64_t age_ms = n->now_ms - n->started_ms;
+    uint64_t age_ms = n->now_ms - n->life.started_ms;
     uint64_t listened_ms = LISTEN_INTERVALS * n->options.gossip.interval_ms;
 
     if (n->shuffle_addr.family == ADDR_NONE || n->gossip.self->is_hidden || !node_has_own_id(n)) {
@@ -294,7 +304,7 @@ static bool is_ready(const struct node *n)
 void node_return_to_joining(struct node *n)
 {
     set_state(n, NODE_JOINING);
-    n->started_ms = n->now_ms;
+    n->life.started_ms = n->now_ms;
     checkpoint_state(&n->checkpoint, node_now_us(n), false, false);
 }
 
@@ -306,7 +316,7 @@ static void become_active(struct node *n)
                 ALONE_AFTER_MS / 1000);
     }
     set_state(n, NODE_ACTIVE);
-    n->active_ms = n->now_ms;
+    n->life.active_ms = n->now_ms;
     node_act(n, &(struct node_action){.type = NODE_READY});
     checkpoint_state(&n->checkpoint, node_now_us(n), true, false);
     node_attach_waiting(n);
@@ -317,16 +327,15 @@ static void publish_left(struct node *n)
 {
     set_state(n, NODE_LEFT);
     checkpoint_state(&n->checkpoint, node_now_us(n), false, false);
-    n->left_round = n->gossip.counters.rounds;
+    n->life.left_round = n->gossip.counters.rounds;
     shuffle_pool_leave(&n->pool, n->now_ms);
 }
 
 void node_finish(struct node *n, int exit_code)
 {
-    if (!n->stopped) {
-        n->stopped = true;
-        n->stop_due = true;
-        n->exit_code = exit_code;
+    if (n->life.exit == NODE_EXIT_RUNNING) {
+        n->life.exit = NODE_EXIT_DUE;
+        n->life.exit_code = exit_code;
         node_answer_left(n);
     }
 }
@@ -336,7 +345,7 @@ bool node_advance(struct node *n)
     uint64_t stopping_ms = n->now_ms - n->stop_ms;
     enum node_state before = n->state;
 
-    if (n->stopped) {
+    if (n->life.exit != NODE_EXIT_RUNNING) {
         return false;
     }
     switch (n->state) {
@@ -359,12 +368,12 @@ bool node_advance(struct node *n)
     case NODE_LEFT:
         if (stopping_ms >= STOP_MS ||
                 (n->pool.links_count == 0 &&
-                        n->gossip.counters.rounds >= n->left_round + LEFT_ROUNDS)) {
+                        n->gossip.counters.rounds >= n->life.left_round + LEFT_ROUNDS)) {
             node_finish(n, 0);
         }
         break;
     }
-    return n->state != before || n->stopped;
+    return n->state != before || n->life.exit != NODE_EXIT_RUNNING;
 }
 
 /* When node_advance must run again without an event. */
@@ -375,9 +384,9 @@ static uint64_t life_deadline_ms(const struct node *n)
     switch (n->state) {
     case NODE_JOINING:
         deadline =
-                n->started_ms + (n->gossip.counters.exchanges > 0
-                                                ? LISTEN_INTERVALS * n->options.gossip.interval_ms
-                                                : ALONE_AFTER_MS);
+                n->life.started_ms +
+                (n->gossip.counters.exchanges > 0 ? LISTEN_INTERVALS * n->options.gossip.interval_ms
+                                                  : ALONE_AFTER_MS);
         break;
     case NODE_ACTIVE:
         break;
@@ -393,17 +402,10 @@ static uint64_t life_deadline_ms(const struct node *n)
 
 /* --- turns --- */
 
-void node_turn(struct node *n, uint64_t now_ms)
-{
-    n->now_ms = now_ms;
-    n->has_input = false;
-    shuffle_streams_flush(&n->streams, now_ms);
-}
-
 void node_tick(struct node *n, uint64_t now_ms)
 {
-    n->now_ms = now_ms;
-    n->answered = (struct addr){.family = ADDR_NONE};
+    node_set_time(n, now_ms);
+    node_end_reply(n);
     gossip_tick(&n->gossip, now_ms);
     shuffle_pool_tick(&n->pool, now_ms);
     node_report_silence(n);
@@ -442,4 +444,27 @@ uint64_t node_deadline_ms(const struct node *n)
     cores = earlier(cores, placement_deadline_ms(&n->placement));
     cores = earlier(cores, node_commit_deadline_ms(n));
     return earlier(cores, earlier(local_deadline_ms(&n->local), life_deadline_ms(n)));
+}
+
+bool node_next_exit(struct node *n, struct node_action *action)
+{
+    if (n->life.exit != NODE_EXIT_DUE) {
+        return false;
+    }
+    n->life.exit = NODE_EXIT_REPORTED;
+    action->type = NODE_STOPPED;
+    action->exit_code = n->life.exit_code;
+    return true;
+}
+
+void node_restart_join_timer(struct node *n)
+{
+    n->life.started_ms = n->now_ms;
+}
+
+void node_set_shuffle_addr(struct node *n, const struct addr *advertised)
+{
+    n->shuffle_addr = *advertised;
+    n->pool.listening = *advertised;
+    node_clear_connected(n);
 }

@@ -45,18 +45,18 @@ void node_checkpoint_init(struct node *n)
     for (size_t i = 0; i < n->options.decisions_count; i++) {
         checkpoint_restore(&n->checkpoint, &n->options.decisions[i]);
     }
-    control_memory_init(&n->control);
+    control_memory_init(&n->parse.control);
     for (size_t i = 0; i < NODE_SINK_LISTS; i++) {
-        control_memory_init(&n->sink_memory[i]);
+        control_memory_init(&n->parse.sinks[i]);
     }
 }
 
 void node_checkpoint_close(struct node *n)
 {
     checkpoint_close(&n->checkpoint);
-    control_memory_close(&n->control);
+    control_memory_close(&n->parse.control);
     for (size_t i = 0; i < NODE_SINK_LISTS; i++) {
-        control_memory_close(&n->sink_memory[i]);
+        control_memory_close(&n->parse.sinks[i]);
     }
 }
 
@@ -87,15 +87,15 @@ static void receive_record(
     if (kind == EPOCH_FLOOR && bytes_to_u64(text, &epoch)) {
         checkpoint_epoch_floor(c, now_us, from, epoch);
     } else if (kind == SHUFFLE_CONTROL_ANNOUNCEMENT &&
-               control_read_announcement(&n->control, text, &announcement)) {
+               control_read_announcement(&n->parse.control, text, &announcement)) {
         checkpoint_announced(c, now_us, from, version, &announcement);
-    } else if (kind == SHUFFLE_CONTROL_ACK && control_read_ack(&n->control, text, &ack)) {
+    } else if (kind == SHUFFLE_CONTROL_ACK && control_read_ack(&n->parse.control, text, &ack)) {
         checkpoint_acked(c, now_us, from, version, &ack);
     } else if (kind == SHUFFLE_CONTROL_REQUEST &&
-               control_read_request(&n->control, text, &request)) {
+               control_read_request(&n->parse.control, text, &request)) {
         checkpoint_requested(c, now_us, from, &request);
     } else {
-        n->control_refused++;
+        node_count_invalid_control(n);
     }
 }
 
@@ -292,7 +292,7 @@ bool node_checkpoint_action(
     case CHECKPOINT_SUSPENDED:
         log_suspension(n, action);
         node_event_member(n, node_member(n, action->peer));
-        n->placement_changed = true;
+        node_note_placement_changed(n);
         break;
     case CHECKPOINT_DRAINED:
         node_begin_draining(n);
@@ -315,12 +315,12 @@ bool node_checkpoint_action(
 
 void node_decision_stored(struct node *n, uint64_t now_ms, const char *why)
 {
-    n->now_ms = now_ms;
+    node_set_time(n, now_ms);
     checkpoint_decision_stored(&n->checkpoint, node_now_us(n), why);
 }
 
 void node_reservation_stored(struct node *n, uint64_t now_ms, const char *why)
 {
-    n->now_ms = now_ms;
+    node_set_time(n, now_ms);
     checkpoint_epochs_reserved(&n->checkpoint, node_now_us(n), why);
 }

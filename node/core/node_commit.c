@@ -34,16 +34,16 @@ int node_commit_init(struct node *n, struct error *err)
     n->options.commits = NULL;
     n->forget_ms = UINT64_MAX;
     n->published_epochs = (struct shuffle_member_epochs){.is_known = false};
-    control_memory_init(&n->commit_memory);
+    control_memory_init(&n->parse.commit);
     code = commit_init(&n->commit, &options, &n->streams.members, err);
-    n->logged_roster = n->commit.roster;
+    n->commit_watch.roster = n->commit.roster;
     return code;
 }
 
 void node_commit_close(struct node *n)
 {
     commit_close(&n->commit);
-    control_memory_close(&n->commit_memory);
+    control_memory_close(&n->parse.commit);
 }
 
 /* --- committing sinks --- */
@@ -58,8 +58,8 @@ void node_publish_commits(struct node *n)
     }
     count = shuffle_streams_sinks(&n->streams, true, sinks, SHUFFLE_COMMIT_SINKS_MAX);
     commit_sinks(&n->commit, n->now_ms, sinks, count);
-    if (control_write_sinks(sinks, count, n->value, sizeof(n->value)) == 0) {
-        node_publish(n, NODE_COMMITS_KEY, n->value);
+    if (control_write_sinks(sinks, count, n->scratch->value, sizeof(n->scratch->value)) == 0) {
+        node_publish(n, NODE_COMMITS_KEY, n->scratch->value);
     } else {
         node_log(n, NODE_ERROR, "this node has too many sinks to announce them all to the cluster");
     }
@@ -68,7 +68,7 @@ void node_publish_commits(struct node *n)
 /* When a node that has just become active knows the others. */
 static uint64_t settled_ms(const struct node *n)
 {
-    return n->active_ms +
+    return n->life.active_ms +
            (n->options.has_seeds ? SETTLE_INTERVALS * n->options.gossip.interval_ms : 0);
 }
 
@@ -89,8 +89,9 @@ void node_publish_epochs(struct node *n)
 {
     if (n->options.checkpoint.has_disk) {
         n->published_epochs = commit_self(&n->commit)->epochs;
-        (void)control_write_epochs(&n->published_epochs, n->value, sizeof(n->value));
-        node_publish(n, NODE_EPOCHS_KEY, n->value);
+        (void)control_write_epochs(
+                &n->published_epochs, n->scratch->value, sizeof(n->scratch->value));
+        node_publish(n, NODE_EPOCHS_KEY, n->scratch->value);
     }
 }
 
@@ -136,7 +137,7 @@ static void send_commit_step(struct node *n, const struct commit_action *action)
     struct bytes text = bytes_text(action->text);
 
     if (action->peer == n->options.id) {
-        (void)commit_receive(&n->commit, n->now_ms, action->peer, &n->commit_memory, text);
+        (void)commit_receive(&n->commit, n->now_ms, action->peer, &n->parse.commit, text);
     } else {
         (void)shuffle_pool_control(
                 &n->pool, n->now_ms, action->peer, SHUFFLE_CONTROL_COMMIT, text, NULL);
@@ -226,13 +227,13 @@ bool node_commit_action(
 void node_take_commit(struct node *n, uint64_t peer, struct bytes text)
 {
 
-    if (!commit_receive(&n->commit, n->now_ms, peer, &n->commit_memory, text)) {
-        n->control_refused++;
+    if (!commit_receive(&n->commit, n->now_ms, peer, &n->parse.commit, text)) {
+        node_count_invalid_control(n);
     }
 }
 
 void node_commits_stored(struct node *n, uint64_t now_ms, const char *why)
 {
-    n->now_ms = now_ms;
+    node_set_time(n, now_ms);
     commit_stored(&n->commit, now_ms, why);
 }

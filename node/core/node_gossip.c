@@ -9,6 +9,7 @@
 #include "node/core/cluster/members.h"
 #include "node/core/cluster/session.h"
 #include "node/core/cluster/sinks.h"
+#include "node/core/report/metrics.h"
 #include "node/core/requests/events.h"
 #include "node/core/requests/request.h"
 #include "node/core/state/output.h"
@@ -24,18 +25,18 @@ enum {
 /* Reads the placements that the member publishes. */
 static size_t read_places(struct node *n, const struct gossip_member *m)
 {
-    struct writer w = writer_of(n->place_sinks, sizeof(n->place_sinks));
+    struct writer w = writer_of(n->scratch->place_sinks, sizeof(n->scratch->place_sinks));
     struct bytes prefix = bytes_text(PLACE_PREFIX);
     size_t count = 0;
 
     for (const struct kv_entry *e = kv_state_first(&m->state, prefix);
             e != NULL && count < NODE_PLACES_MAX; e = kv_state_next(&m->state, e, prefix)) {
-        struct shuffle_member_placement *place = &n->places[count];
+        struct shuffle_member_placement *place = &n->scratch->places[count];
         const uint8_t *packed = w.data + w.size;
 
         place->stage = bytes_skip(e->node.key, prefix.size);
         if (shuffle_wire_is_stage(place->stage) &&
-                control_read_place(&n->control, e->value, &place->sinks)) {
+                control_read_place(&n->parse.control, e->value, &place->sinks)) {
             writer_put(&w, place->sinks.packed);
             place->sinks.packed.data = packed;
             count += w.failed ? 0 : 1;
@@ -72,13 +73,13 @@ static void update_streams(struct node *n, uint64_t id, const struct gossip_memb
             .speaks_weft = weft,
             .can_place = weft && node_member_value(keys, NODE_PLACING_KEY).size > 0,
             .can_commit = weft && node_member_value(keys, NODE_COMMITS_KEY).size > 0,
-            .places = n->places,
+            .places = n->scratch->places,
             .places_count = read_places(n, keys),
             .sinks = sinks,
     };
 
     (void)control_read_epochs(
-            &n->commit_memory, node_member_value(keys, NODE_EPOCHS_KEY), &facts.epochs);
+            &n->parse.commit, node_member_value(keys, NODE_EPOCHS_KEY), &facts.epochs);
     facts.sinks_count = node_read_sinks(n, keys, sinks);
     shuffle_streams_member(&n->streams, n->now_ms, &facts);
     placement_member_changed(&n->placement, n->now_ms);
@@ -113,7 +114,7 @@ void node_update_member(struct node *n, uint64_t id)
     if (id == n->options.id) {
         return;
     }
-    n->placement_changed = true;
+    node_note_placement_changed(n);
     if (newest == NULL) {
         shuffle_pool_peer_gone(&n->pool, n->now_ms, id);
         shuffle_streams_member_gone(&n->streams, n->now_ms, id);
@@ -129,9 +130,9 @@ void node_update_member(struct node *n, uint64_t id)
 
 bool node_update_changed(struct node *n)
 {
-    uint64_t id = n->changed_id;
+    uint64_t id = n->members.changed_id;
 
-    n->changed_id = 0;
+    n->members.changed_id = 0;
     if (id != 0) {
         node_update_member(n, id);
         node_answer_members(n);
@@ -141,9 +142,9 @@ bool node_update_changed(struct node *n)
 
 static void note_changed(struct node *n, uint64_t id)
 {
-    if (n->changed_id != id) {
+    if (n->members.changed_id != id) {
         (void)node_update_changed(n);
-        n->changed_id = id;
+        n->members.changed_id = id;
     }
 }
 
@@ -281,7 +282,7 @@ static void log_shared(struct node *n, const struct gossip_member *a, const stru
     uint64_t ids[2];
 
     if (gossip_member_node_id(a, &ids[0]) && gossip_member_node_id(b, &ids[1]) &&
-            node_is_due(n, &n->shared_logged_ms)) {
+            node_is_due(n, &n->members.shared_logged_ms)) {
         node_log(n, NODE_WARNING,
                 "%s and %s both advertise the address %s, so only one of them can be reached; set "
                 "gossip.advertise and shuffle.advertise of each to an address of its own",
@@ -295,15 +296,15 @@ void node_check_members(struct node *n)
     size_t count = n->gossip.members.count;
     const struct gossip_member *m;
 
-    if (n->now_ms < n->check_ms) {
+    if (n->now_ms < n->members.check_ms) {
         return;
     }
-    n->check_ms = n->now_ms + n->options.gossip.interval_ms;
+    n->members.check_ms = n->now_ms + n->options.gossip.interval_ms;
     node_check_id(n);
     node_check_session(n);
     node_check_health(n);
-    n->checked_member = (n->checked_member + 1) % count;
-    m = n->gossip.members.list[n->checked_member];
+    n->members.checked_index = (n->members.checked_index + 1) % count;
+    m = n->gossip.members.list[n->members.checked_index];
     for (size_t i = 0; i < count; i++) {
         const struct gossip_member *other = n->gossip.members.list[i];
 
@@ -338,8 +339,7 @@ static void count_detection(struct node *n, const struct gossip_member *m)
 
     if (m->was_declared_dead && is_death(n, m) &&
             gossip_member_silence_ms(m, n->now_ms, &silence_ms)) {
-        n->totals.detections++;
-        n->totals.detection_ms += silence_ms;
+        node_count_detection(n, silence_ms);
     }
 }
 

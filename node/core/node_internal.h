@@ -7,6 +7,15 @@
 
 /* --- node.c: state --- */
 
+/* Changes the advertised address of the shuffle, without publishing it. */
+void node_set_shuffle_addr(struct node *n, const struct addr *advertised);
+
+/* Makes a joining node wait for its seeds as if it had just started. */
+void node_restart_join_timer(struct node *n);
+
+/* Produces NODE_STOPPED once after node_finish. Returns false at any other time. */
+bool node_next_exit(struct node *n, struct node_action *action);
+
 /* Publishes where the shuffle listens, and what earlier generations may have acked. */
 void node_publish_shuffle(struct node *n);
 

@@ -9,7 +9,7 @@
 
 int node_client_accepted(struct node *n, uint64_t now_ms)
 {
-    n->now_ms = now_ms;
+    node_set_time(n, now_ms);
     return local_accept(&n->local, now_ms);
 }
 
@@ -130,7 +130,7 @@ static void take_program_frames(struct node *n, uint32_t client)
 
 void node_client_received(struct node *n, uint64_t now_ms, uint32_t client, struct bytes bytes)
 {
-    n->now_ms = now_ms;
+    node_set_time(n, now_ms);
     n->has_input = true;
     local_feed(&n->local, client, bytes);
     take_program_frames(n, client);
@@ -144,7 +144,7 @@ void node_remove_client(struct node *n, uint32_t client)
 
 void node_client_gone(struct node *n, uint64_t now_ms, uint32_t client)
 {
-    n->now_ms = now_ms;
+    node_set_time(n, now_ms);
     local_remove(&n->local, client);
     node_remove_client(n, client);
 }
@@ -194,4 +194,11 @@ void node_retry_clients(struct node *n)
             take_program_frames(n, i);
         }
     }
+}
+
+void node_turn(struct node *n, uint64_t now_ms)
+{
+    node_set_time(n, now_ms);
+    n->has_input = false;
+    shuffle_streams_flush(&n->streams, now_ms);
 }

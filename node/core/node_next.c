@@ -23,6 +23,7 @@
 #include <stdio.h>
 
 #include "node/core/cluster/encrypt.h"
+#include "node/core/state/output.h"
 
 enum step {
     QUIET,
@@ -39,13 +40,7 @@ static bool has_room_to_log(const struct node *n)
 
 static enum step next_own(struct node *n, struct node_action *action)
 {
-    const struct node_action *own = actions_pop(&n->own);
-
-    if (own == NULL) {
-        return QUIET;
-    }
-    *action = *own;
-    return RETURNED;
+    return node_next_own_action(n, action) ? RETURNED : QUIET;
 }
 
 static enum step next_of_pool(struct node *n, struct node_action *action)
@@ -90,8 +85,7 @@ static enum step next_of_streams(struct node *n, struct node_action *action)
     enum step step = QUIET;
 
     (void)action;
-    if (n->placement_changed) {
-        n->placement_changed = false;
+    if (node_take_placement_changed(n)) {
         node_update_rotation(n);
     }
     while (shuffle_streams_next(&n->streams, &next)) {
@@ -176,13 +170,7 @@ static enum step next_of_local(struct node *n, struct node_action *action)
 
 static enum step next_of_end(struct node *n, struct node_action *action)
 {
-    if (!n->stop_due) {
-        return QUIET;
-    }
-    n->stop_due = false;
-    action->type = NODE_STOPPED;
-    action->exit_code = n->exit_code;
-    return RETURNED;
+    return node_next_exit(n, action) ? RETURNED : QUIET;
 }
 
 bool node_next(struct node *n, struct node_action *action)

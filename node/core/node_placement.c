@@ -14,10 +14,10 @@ void node_take_placing(struct node *n, uint64_t peer, struct bytes text)
 {
     struct control_placing message;
 
-    if (control_read_placing(&n->control, text, &message)) {
+    if (control_read_placing(&n->parse.control, text, &message)) {
         placement_receive(&n->placement, n->now_ms, peer, &message);
     } else {
-        n->control_refused++;
+        node_count_invalid_control(n);
     }
 }
 
@@ -39,8 +39,9 @@ static int send_text(struct node *n, uint64_t peer, struct bytes text)
  * and goes on by itself. */
 static void send_placing_step(struct node *n, const struct placement_action *action)
 {
-    if (control_write_placing(&action->message, n->value, sizeof(n->value)) == 0 &&
-            send_text(n, action->peer, bytes_text(n->value)) != 0) {
+    if (control_write_placing(&action->message, n->scratch->value, sizeof(n->scratch->value)) ==
+                    0 &&
+            send_text(n, action->peer, bytes_text(n->scratch->value)) != 0) {
         placement_unreachable(&n->placement, n->now_ms, action->peer);
     }
 }

@@ -4,7 +4,6 @@
 #include <inttypes.h>
 
 #include "node/core/cluster/duplicate.h"
-#include "node/core/cluster/health.h"
 #include "node/core/cluster/session.h"
 #include "node/core/state/output.h"
 
@@ -99,7 +98,7 @@ static void report_duplicate(struct node *n, const struct gossip_member *m)
                 " is already used by the node at %s; set node.id to an unused number",
                 n->options.id, text);
         node_finish(n, 1);
-    } else if (node_is_due(n, &n->duplicate_logged_ms)) {
+    } else if (node_is_due(n, &n->rejoin.duplicate_logged_ms)) {
         node_log(n, NODE_WARNING,
                 "this node's id %" PRIu64
                 " is also used by the node at %s; set node.id of one of them to an unused number",
@@ -152,7 +151,7 @@ void node_on_cloned_identity(struct node *n)
 {
     uint64_t chance = node_now_us(n) % APART_MAX;
 
-    if (!may_rejoin(n) || !node_is_due(n, &n->clone_logged_ms)) {
+    if (!may_rejoin(n) || !node_is_due(n, &n->rejoin.clone_logged_ms)) {
         return;
     }
     node_log(n, NODE_WARNING,
@@ -178,7 +177,7 @@ void node_address_changed(struct node *n, uint64_t now_ms, const struct addr *go
     bool goes_on = may_keep_session(n);
     char text[ADDR_TEXT_BYTES];
 
-    n->now_ms = now_ms;
+    node_set_time(n, now_ms);
     if (!may_rejoin(n) || addr_equal(gossip_addr, &n->options.gossip_addr)) {
         return;
     }
@@ -187,15 +186,13 @@ void node_address_changed(struct node *n, uint64_t now_ms, const struct addr *go
             goes_on ? "sources and sinks keep running"
                     : "rejoining the cluster, which disconnects local sources and sinks");
     n->options.gossip_addr = *gossip_addr;
-    n->shuffle_addr = *shuffle_addr;
-    n->pool.listening = *shuffle_addr;
-    node_clear_connected(n);
+    node_set_shuffle_addr(n, shuffle_addr);
     shuffle_pool_address_changed(&n->pool, now_ms);
     if (goes_on) {
         raise_generation(n, n->options.generation);
         show_generation(n);
     } else {
-        n->started_ms = now_ms;
+        node_restart_join_timer(n);
         rejoin(n, n->options.generation, "changed its address");
     }
 }
@@ -222,6 +219,6 @@ void node_set_address(struct node *n, uint64_t now_ms, const struct addr *gossip
     n->options.gossip_addr = *gossip_addr;
     node_listening(n, now_ms, shuffle_addr);
     if (n->state == NODE_JOINING) {
-        n->started_ms = now_ms;
+        node_restart_join_timer(n);
     }
 }

@@ -238,8 +238,9 @@ static void publish_place(struct node *n, const struct shuffle_streams_action *a
             (const char *)action->stage.data);
     if (!action->has_placement) {
         (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(key), NULL);
-    } else if (control_write_place(&action->sinks, n->value, sizeof(n->value)) == 0) {
-        node_publish(n, key, n->value);
+    } else if (control_write_place(&action->sinks, n->scratch->value, sizeof(n->scratch->value)) ==
+               0) {
+        node_publish(n, key, n->scratch->value);
     } else {
         node_log(n, NODE_ERROR, "%s has too many sinks to announce them to the cluster", key);
     }
@@ -314,7 +315,7 @@ void node_streams_action(struct node *n, const struct shuffle_streams_action *ac
         break;
     case SHUFFLE_STREAMS_PUBLISH_PLACE:
         publish_place(n, action);
-        n->placement_changed = true;
+        node_note_placement_changed(n);
         break;
     case SHUFFLE_STREAMS_PLACE:
         placement_request(&n->placement, n->now_ms, action->stage, action->count);

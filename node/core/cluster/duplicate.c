@@ -74,7 +74,7 @@ bool node_has_own_id(const struct node *n)
 
 bool node_may_announce(const struct node *n)
 {
-    uint64_t age_ms = n->now_ms - n->started_ms;
+    uint64_t age_ms = n->now_ms - n->life.started_ms;
 
     if (!n->options.has_seeds) {
         return true; /* no node to ask */

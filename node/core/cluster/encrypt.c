@@ -31,8 +31,8 @@ static uint64_t key_of_address(struct node *n, const struct addr *to)
     if (m != NULL) {
         return node_common_key(n, m);
     }
-    n->is_next_plain = !n->is_next_plain;
-    return n->is_next_plain ? n->keys.keys[0].id : 0;
+    n->encryption.is_next_plain = !n->encryption.is_next_plain;
+    return n->encryption.is_next_plain ? n->keys.keys[0].id : 0;
 }
 
 /* NULL: plain text, which only an insecure node sends. */
@@ -41,8 +41,8 @@ static const struct keyring_key *choose_key(struct node *n, const struct addr *t
     const struct keyring_key *primary = &n->keys.keys[0];
     const struct keyring_key *key = primary;
 
-    if (addr_equal(to, &n->answered)) {
-        key = keyring_find(&n->keys, n->answered_key);
+    if (addr_equal(to, &n->encryption.reply_to)) {
+        key = keyring_find(&n->keys, n->encryption.reply_key);
     } else if (n->options.is_insecure) {
         key = keyring_find(&n->keys, key_of_address(n, to));
     }
@@ -64,7 +64,7 @@ static void report_unknown_key(struct node *n, uint64_t id)
 {
     char key[KEYRING_ID_TEXT_BYTES];
 
-    if (!node_is_due(n, &n->key_logged_ms)) {
+    if (!node_is_due(n, &n->encryption.unknown_key_logged_ms)) {
         return;
     }
     (void)keyring_id_text(id, key);
@@ -142,8 +142,8 @@ bool node_decrypt(struct node *n, const struct addr *from, struct bytes *datagra
 {
     struct gossip_opened opened;
 
-    n->answered = (struct addr){.family = ADDR_NONE};
-    n->token_answer = bytes_of(NULL, 0);
+    node_end_reply(n);
+    n->encryption.token_answer = bytes_of(NULL, 0);
     if (n->keys.count == 0) {
         note_encrypted(n, from, *datagram);
         return true;
@@ -153,8 +153,8 @@ bool node_decrypt(struct node *n, const struct addr *from, struct bytes *datagra
     report_refused(n, from, &opened);
     ask_caller(n, from, datagram->size, &opened);
     if (opened.answer.size > 0) {
-        n->token_answer = opened.answer;
-        n->token_answer_to = *from;
+        n->encryption.token_answer = opened.answer;
+        n->encryption.token_answer_to = *from;
     }
     if (opened.must_repeat) {
         (void)gossip_send_syn(&n->gossip, &(struct gossip_pending_syn){.to = *from});
@@ -162,20 +162,25 @@ bool node_decrypt(struct node *n, const struct addr *from, struct bytes *datagra
     if (opened.message.size == 0) {
         return false;
     }
-    n->answered = *from;
-    n->answered_key = opened.key == NULL ? 0 : opened.key->id;
+    n->encryption.reply_to = *from;
+    n->encryption.reply_key = opened.key == NULL ? 0 : opened.key->id;
     *datagram = opened.message;
     return true;
 }
 
 bool node_next_token_answer(struct node *n, struct node_action *action)
 {
-    if (n->token_answer.size == 0) {
+    if (n->encryption.token_answer.size == 0) {
         return false;
     }
     action->type = NODE_SEND;
-    action->to = n->token_answer_to;
-    action->datagram = n->token_answer;
-    n->token_answer = bytes_of(NULL, 0);
+    action->to = n->encryption.token_answer_to;
+    action->datagram = n->encryption.token_answer;
+    n->encryption.token_answer = bytes_of(NULL, 0);
     return true;
+}
+
+void node_end_reply(struct node *n)
+{
+    n->encryption.reply_to = (struct addr){.family = ADDR_NONE};
 }

@@ -16,3 +16,6 @@ bool node_decrypt(struct node *n, const struct addr *from, struct bytes *datagra
 
 /* The datagram that answers one without a valid token. */
 bool node_next_token_answer(struct node *n, struct node_action *action);
+
+/* Notes that the next datagrams are not replies to the one that was last received. */
+void node_end_reply(struct node *n);

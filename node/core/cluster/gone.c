@@ -11,10 +11,11 @@ enum {
 
 static void drop(struct node *n, uint64_t id)
 {
-    for (size_t i = 0; i < n->gone_count; i++) {
-        if (n->gone[i].id == id) {
-            n->gone_count--;
-            memmove(&n->gone[i], &n->gone[i + 1], (n->gone_count - i) * sizeof(n->gone[0]));
+    for (size_t i = 0; i < n->gone.count; i++) {
+        if (n->gone.members[i].id == id) {
+            n->gone.count--;
+            memmove(&n->gone.members[i], &n->gone.members[i + 1],
+                    (n->gone.count - i) * sizeof(n->gone.members[0]));
             return;
         }
     }
@@ -33,10 +34,10 @@ void node_note_removed(struct node *n, const struct gossip_member *m)
     if (!m->was_declared_dead || bytes_equal_text(node_member_value(m, "node:state"), "left")) {
         return;
     }
-    if (n->gone_count == NODE_GONE_MAX) {
-        drop(n, n->gone[0].id);
+    if (n->gone.count == NODE_GONE_MAX) {
+        drop(n, n->gone.members[0].id);
     }
-    gone = &n->gone[n->gone_count++];
+    gone = &n->gone.members[n->gone.count++];
     *gone = (struct node_gone){.id = id, .removed_ms = n->now_ms};
     if (name.size < sizeof(gone->name)) {
         (void)snprintf(
@@ -55,8 +56,8 @@ static bool is_missed(const struct node *n, const struct node_gone *gone)
 
 const struct node_gone *node_next_gone(const struct node *n, size_t *next)
 {
-    while (*next < n->gone_count) {
-        const struct node_gone *gone = &n->gone[(*next)++];
+    while (*next < n->gone.count) {
+        const struct node_gone *gone = &n->gone.members[(*next)++];
 
         if (is_missed(n, gone)) {
             return gone;

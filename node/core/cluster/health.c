@@ -27,10 +27,10 @@ enum {
 
 static struct node_refusal *refusal_row(struct node *n, const struct addr *from)
 {
-    struct node_refusal *oldest = &n->refusals[0];
+    struct node_refusal *oldest = &n->health.refusals[0];
 
     for (size_t i = 0; i < NODE_REFUSALS_MAX; i++) {
-        struct node_refusal *r = &n->refusals[i];
+        struct node_refusal *r = &n->health.refusals[i];
 
         if (addr_equal(&r->from, from)) {
             return r;
@@ -47,7 +47,7 @@ void node_note_refusal(struct node *n, const struct addr *from, uint64_t key)
     const struct gossip_versions *known = &n->gossip.versions;
 
     if (key == 0 ? gossip_versions_is_seed(known, from)
-                 : gossip_versions_has(known, from) || addr_equal(from, &n->caller)) {
+                 : gossip_versions_has(known, from) || addr_equal(from, &n->health.caller)) {
         *refusal_row(n, from) =
                 (struct node_refusal){.from = *from, .key = key, .at_ms = n->now_ms};
     }
@@ -88,7 +88,7 @@ static const struct node_refusal *find_refusal(const struct node *n)
     size_t count = 0;
 
     for (size_t i = 0; i < NODE_REFUSALS_MAX; i++) {
-        const struct node_refusal *r = &n->refusals[i];
+        const struct node_refusal *r = &n->health.refusals[i];
 
         if (still_refuses(n, r)) {
             latest = latest == NULL || r->at_ms > latest->at_ms ? r : latest;
@@ -106,14 +106,14 @@ bool node_asks_caller(struct node *n, const struct addr *from, uint64_t key)
     if (!node_is_alone(n)) {
         return false;
     }
-    n->called_key = key;
-    n->called_ms = n->now_ms;
-    if (n->now_ms - n->started_ms > CALLED_MS && find_refusal(n) == NULL) {
+    n->health.called_key = key;
+    n->health.called_ms = n->now_ms;
+    if (n->now_ms - n->life.started_ms > CALLED_MS && find_refusal(n) == NULL) {
         return false;
     }
-    n->caller = *from;
-    n->is_caller_asked = !n->is_caller_asked;
-    return n->is_caller_asked;
+    n->health.caller = *from;
+    n->health.is_caller_asked = !n->health.is_caller_asked;
+    return n->health.is_caller_asked;
 }
 
 static void explain_refusal(
@@ -139,14 +139,14 @@ static void explain_refusal(
 
 void node_clear_connected(struct node *n)
 {
-    n->asked_back = 0;
-    n->ask_back_ms = n->now_ms + ASK_BACK_MS;
+    n->health.probes_unanswered = 0;
+    n->health.probe_ms = n->now_ms + ASK_BACK_MS;
 }
 
 void node_note_connected(struct node *n)
 {
-    n->asked_back = 0;
-    n->ask_back_ms = n->now_ms + CONNECTED_MS;
+    n->health.probes_unanswered = 0;
+    n->health.probe_ms = n->now_ms + CONNECTED_MS;
 }
 
 /* Release 0.1 does not know the question. */
@@ -162,7 +162,8 @@ static bool may_ask(const struct node *n, const struct gossip_member *m)
 static uint64_t next_asked(const struct node *n)
 {
     const struct gossip_members *members = &n->gossip.members;
-    size_t first = gossip_members_index(members, &n->gossip.self->id) + n->asked_back + 1;
+    size_t first =
+            gossip_members_index(members, &n->gossip.self->id) + n->health.probes_unanswered + 1;
     uint64_t id;
 
     for (size_t i = 0; i < members->count; i++) {
@@ -179,16 +180,16 @@ static void ask_back(struct node *n)
 {
     uint64_t id;
 
-    if (n->now_ms < n->ask_back_ms) {
+    if (n->now_ms < n->health.probe_ms) {
         return;
     }
-    n->ask_back_ms = n->now_ms + ASK_BACK_MS;
+    n->health.probe_ms = n->now_ms + ASK_BACK_MS;
     id = next_asked(n);
     if (id == 0) {
-        n->asked_back = 0;
+        n->health.probes_unanswered = 0;
         return;
     }
-    n->asked_back++;
+    n->health.probes_unanswered++;
     (void)shuffle_pool_control(
             &n->pool, n->now_ms, id, SHUFFLE_CONTROL_ASK_INFO, bytes_text("0"), NULL);
 }
@@ -198,7 +199,7 @@ static bool is_unconnected(const struct node *n)
     unsigned asked_max =
             gossip_reach_is_lossy(&n->gossip.reach) ? ASKED_BACK_LOSSY_MAX : ASKED_BACK_MAX;
 
-    return n->asked_back > asked_max && !node_is_alone(n);
+    return n->health.probes_unanswered > asked_max && !node_is_alone(n);
 }
 
 /* The sentence of a peer that has refused this node for its number of vnodes, or NULL. */
@@ -313,10 +314,10 @@ static void explain_alone(const struct node *n, const char *more, struct error *
     if (lost.unnamed > 0) {
         (void)snprintf(unnamed, sizeof(unnamed), " and %zu more", lost.unnamed);
     }
-    if (n->called_ms != 0 && n->called_ms >= recent_ms(n)) {
+    if (n->health.called_ms != 0 && n->health.called_ms >= recent_ms(n)) {
         (void)snprintf(called, sizeof(called),
                 "; other nodes use cluster key %s, which this node does not have",
-                keyring_id_text(n->called_key, key));
+                keyring_id_text(n->health.called_key, key));
     }
     if (lost.count > 0) {
         (void)error_set(
@@ -404,19 +405,19 @@ bool node_is_healthy(const struct node *n, struct error *reason)
 
 void node_check_health(struct node *n)
 {
-    bool had_others = n->has_others;
+    bool had_others = n->health.has_others;
     struct error reason;
 
-    n->has_others = !node_is_alone(n);
+    n->health.has_others = !node_is_alone(n);
     if (n->state != NODE_ACTIVE) {
         return;
     }
     ask_back(n);
     if ((gossip_is_unreached(&n->gossip) || is_unconnected(n)) && !node_is_healthy(n, &reason) &&
-            node_is_due(n, &n->unreached_logged_ms)) {
+            node_is_due(n, &n->health.unreached_logged_ms)) {
         node_log(n, NODE_WARNING, "%s", reason.text);
     }
-    if (had_others && !n->has_others && find_lost(n).count > 0) {
+    if (had_others && !n->health.has_others && find_lost(n).count > 0) {
         explain_alone(n, "", &reason);
         node_log(n, NODE_WARNING, "%s", reason.text);
     }

@@ -24,13 +24,13 @@ void node_keys_failed(struct node *n, const char *why)
 {
     node_log(n, NODE_ERROR, "%s", why);
     node_publish(n, OBSTACLE, why);
-    n->keys_retry_ms = n->now_ms + RETRY_MS;
+    n->key_changes.retry_ms = n->now_ms + RETRY_MS;
 }
 
 void node_keys_recovered(struct node *n)
 {
-    if (n->keys_retry_ms != 0) {
-        n->keys_retry_ms = 0;
+    if (n->key_changes.retry_ms != 0) {
+        n->key_changes.retry_ms = 0;
         (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(OBSTACLE), NULL);
         node_log(n, NODE_NOTICE, "the cluster keys are now stored in node.data_dir");
     }
@@ -41,15 +41,17 @@ void node_keys_recovered(struct node *n)
 /* "node 1 (loom) at 10.0.0.1:7741" */
 static void name_orderer(const struct node *n, char text[static NODE_PEER_BYTES + 64])
 {
-    const struct gossip_member *m = n->keys_by == 0 ? NULL : node_member(n, n->keys_by);
+    const struct gossip_member *m =
+            n->key_history.ordered_by == 0 ? NULL : node_member(n, n->key_history.ordered_by);
     char peer[NODE_PEER_BYTES];
     char address[ADDR_TEXT_BYTES];
 
-    if (n->keys_by == 0) {
+    if (n->key_history.ordered_by == 0) {
         (void)snprintf(text, NODE_PEER_BYTES + 64, "a program on this node");
     } else {
-        (void)snprintf(text, NODE_PEER_BYTES + 64, "%s%s%s", node_peer_text(n, n->keys_by, peer),
-                m == NULL ? "" : " at ", m == NULL ? "" : addr_format(&m->id.addr, address));
+        (void)snprintf(text, NODE_PEER_BYTES + 64, "%s%s%s",
+                node_peer_text(n, n->key_history.ordered_by, peer), m == NULL ? "" : " at ",
+                m == NULL ? "" : addr_format(&m->id.addr, address));
     }
 }
 
@@ -60,16 +62,16 @@ static void log_rotation(struct node *n)
     char by[NODE_PEER_BYTES + 64];
     char ids[2][KEYRING_ID_TEXT_BYTES];
 
-    if (n->logged_key == 0) {
-        n->logged_key = key;
+    if (n->key_changes.logged_key == 0) {
+        n->key_changes.logged_key = key;
     }
-    if (key == n->logged_key || !node_is_due(n, &n->rotation_logged_ms)) {
+    if (key == n->key_changes.logged_key || !node_is_due(n, &n->key_changes.rotation_logged_ms)) {
         return;
     }
     name_orderer(n, by);
     node_log(n, NODE_NOTICE, "now encrypting with cluster key %s instead of %s, as requested by %s",
-            keyring_id_text(key, ids[0]), keyring_id_text(n->logged_key, ids[1]), by);
-    n->logged_key = key;
+            keyring_id_text(key, ids[0]), keyring_id_text(n->key_changes.logged_key, ids[1]), by);
+    n->key_changes.logged_key = key;
 }
 
 /* --- orders that wait for other nodes --- */
@@ -115,7 +117,7 @@ void node_key_obstacle(
 
 void node_key_ordered(struct node *n, const struct node_key_order *order)
 {
-    struct node_key_wait *w = &n->key_wait;
+    struct node_key_wait *w = &n->key_changes.wait;
 
     if (w->key != order->key || w->verb != (int)order->verb) {
         bool is_reported = w->is_reported;
@@ -135,14 +137,15 @@ static const struct gossip_member *find_late(const struct node *n)
     size_t next = 0;
 
     while ((m = node_next_holder(n, &next)) != NULL &&
-            node_key_is_done(m, (enum node_key_verb)n->key_wait.verb, n->key_wait.key)) {
+            node_key_is_done(
+                    m, (enum node_key_verb)n->key_changes.wait.verb, n->key_changes.wait.key)) {
     }
     return m;
 }
 
 static void check_order(struct node *n)
 {
-    struct node_key_wait *w = &n->key_wait;
+    struct node_key_wait *w = &n->key_changes.wait;
     const struct gossip_member *late = w->key == 0 ? NULL : find_late(n);
     char text[NODE_OBSTACLE_BYTES];
 
@@ -164,8 +167,8 @@ static void check_order(struct node *n)
 
 void node_check_keys(struct node *n)
 {
-    if (n->keys_retry_ms != 0 && n->now_ms >= n->keys_retry_ms) {
-        n->keys_retry_ms = n->now_ms + RETRY_MS;
+    if (n->key_changes.retry_ms != 0 && n->now_ms >= n->key_changes.retry_ms) {
+        n->key_changes.retry_ms = n->now_ms + RETRY_MS;
         node_act(n, &(struct node_action){.type = NODE_STORE_KEYS});
     }
     node_follow_keys(n);

@@ -164,7 +164,7 @@ bool node_key_is_done(const struct gossip_member *m, enum node_key_verb verb, ui
 bool node_has_removed_key(const struct node *n, uint64_t key)
 {
     for (size_t i = 0; i < KEYRING_MAX; i++) {
-        if (key != 0 && n->removed_keys[i] == key) {
+        if (key != 0 && n->key_history.removed[i] == key) {
             return true;
         }
     }
@@ -208,7 +208,7 @@ static int change_ring(struct node *n, const struct node_key_order *order, struc
         }
         if (has_key) {
             keyring_remove(&n->keys, order->key);
-            n->removed_keys[n->removed_count++ % KEYRING_MAX] = order->key;
+            n->key_history.removed[n->key_history.removed_count++ % KEYRING_MAX] = order->key;
         }
         break;
     }
@@ -248,7 +248,7 @@ void node_follow_keys(struct node *n)
         (void)gossip_member_node_id(m, &by);
     }
     if (used != 0) {
-        n->keys_by = by;
+        n->key_history.ordered_by = by;
         (void)obey(n, &(struct node_key_order){.verb = NODE_KEY_USE, .key = used}, NULL);
     }
 }
@@ -353,7 +353,7 @@ int node_order_keys(struct node *n, const struct node_key_order *order, struct e
         code = check_holder(n, m, order, err);
     }
     if (code == 0) {
-        n->keys_by = 0;
+        n->key_history.ordered_by = 0;
         code = obey(n, order, err);
         node_key_ordered(n, order);
     }
@@ -391,7 +391,7 @@ void node_take_key_order(
         code = read_order(&order, text, &err);
     }
     if (code == 0) {
-        n->keys_by = action->peer;
+        n->key_history.ordered_by = action->peer;
         code = obey(n, &order, &err);
         keyring_wipe(&order, sizeof(order));
     }

@@ -19,8 +19,9 @@ static void publish_list(
 {
     if (count == 0) {
         (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(key), NULL);
-    } else if (control_write_sinks(sinks, count, n->value, sizeof(n->value)) == 0) {
-        node_publish(n, key, n->value);
+    } else if (control_write_sinks(sinks, count, n->scratch->value, sizeof(n->scratch->value)) ==
+               0) {
+        node_publish(n, key, n->scratch->value);
     } else {
         node_log(n, NODE_ERROR, "this node has too many sinks to announce them all to the cluster");
     }
@@ -54,7 +55,7 @@ void node_publish_sinks(struct node *n)
     size_t count = shuffle_streams_sinks(&n->streams, false, sinks, SHUFFLE_STAGES_MAX);
 
     checkpoint_sinks(&n->checkpoint, sinks, count);
-    n->placement_changed = true;
+    node_note_placement_changed(n);
     for (size_t i = 0; i < count; i++) {
         numbers[i] = sinks[i].number;
     }
@@ -92,11 +93,10 @@ static size_t read_list(struct control_memory *memory, struct bytes value, bool 
 size_t node_read_sinks(struct node *n, const struct gossip_member *m,
         struct shuffle_member_sink sinks[static NODE_SINKS_MAX])
 {
-    size_t count =
-            read_list(&n->commit_memory, node_member_value(m, NODE_COMMITS_KEY), true, sinks);
+    size_t count = read_list(&n->parse.commit, node_member_value(m, NODE_COMMITS_KEY), true, sinks);
 
     for (size_t i = 0; i < NODE_SINK_LISTS; i++) {
-        count += read_list(&n->sink_memory[i], node_member_value(m, KEYS[i]), false, sinks + count);
+        count += read_list(&n->parse.sinks[i], node_member_value(m, KEYS[i]), false, sinks + count);
     }
     return count;
 }

@@ -31,8 +31,8 @@ static void log_end(struct node *n)
     };
     char took[FORMAT_TEXT_BYTES];
 
-    node_log(n, NODE_NOTICE, "%s (after %s)", ends[n->trouble.cause],
-            format_ms(n->now_ms - n->trouble.since_ms, took));
+    node_log(n, NODE_NOTICE, "%s (after %s)", ends[n->commit_watch.trouble.cause],
+            format_ms(n->now_ms - n->commit_watch.trouble.since_ms, took));
 }
 
 static void check_trouble(struct node *n)
@@ -40,16 +40,16 @@ static void check_trouble(struct node *n)
     struct error why;
     enum commit_trouble cause = node_find_trouble(n, &why);
 
-    if (cause != n->trouble.cause) {
+    if (cause != n->commit_watch.trouble.cause) {
         /* Another fault may only hide the former one, so it does not prove a repair. */
-        if (n->trouble.is_logged && cause == COMMIT_TROUBLE_NONE) {
+        if (n->commit_watch.trouble.is_logged && cause == COMMIT_TROUBLE_NONE) {
             log_end(n);
         }
-        n->trouble = (struct node_trouble){.cause = cause, .since_ms = n->now_ms};
-    } else if (cause != COMMIT_TROUBLE_NONE && !n->trouble.is_logged &&
-               n->now_ms - n->trouble.since_ms >= QUIET_MS) {
+        n->commit_watch.trouble = (struct node_trouble){.cause = cause, .since_ms = n->now_ms};
+    } else if (cause != COMMIT_TROUBLE_NONE && !n->commit_watch.trouble.is_logged &&
+               n->now_ms - n->commit_watch.trouble.since_ms >= QUIET_MS) {
         node_log(n, NODE_WARNING, "%s", why.text);
-        n->trouble.is_logged = true;
+        n->commit_watch.trouble.is_logged = true;
     }
 }
 
@@ -71,7 +71,7 @@ static void log_voters(struct node *n, const struct commit_roster *roster)
 static void check_voters(struct node *n)
 {
     const struct commit_roster *roster = &n->commit.roster;
-    const struct commit_roster *logged = &n->logged_roster;
+    const struct commit_roster *logged = &n->commit_watch.roster;
 
     if (roster->former != 0 && roster->former == logged->history) {
         node_log(n, NODE_WARNING,
@@ -81,7 +81,7 @@ static void check_voters(struct node *n)
     if (roster->voters_count > 0 && !commit_roster_has_same_voters(roster, logged)) {
         log_voters(n, roster);
     }
-    n->logged_roster = *roster;
+    n->commit_watch.roster = *roster;
 }
 
 void node_log_commit_changes(struct node *n)

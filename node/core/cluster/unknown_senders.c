@@ -10,10 +10,10 @@
 static struct node_unknown_sender *find_sender(
         struct node *n, const struct node_unknown_sender *who)
 {
-    struct node_unknown_sender *oldest = &n->unknown_senders[0];
+    struct node_unknown_sender *oldest = &n->unknown_senders.logged[0];
 
     for (size_t i = 0; i < NODE_UNKNOWN_SENDERS_MAX; i++) {
-        struct node_unknown_sender *s = &n->unknown_senders[i];
+        struct node_unknown_sender *s = &n->unknown_senders.logged[i];
 
         if (addr_same_host(&s->from, &who->from) && s->key == who->key && s->why == who->why) {
             return s;
@@ -36,16 +36,16 @@ static void log_refusal(struct node *n, const char *what, const struct node_unkn
     char more[64] = "";
 
     if (s == NULL || !node_is_due(n, &s->logged_ms)) {
-        n->unknown_senders_unlogged++;
+        n->unknown_senders.unlogged_count++;
         return;
     }
     if (who->key != 0) {
         (void)snprintf(key, sizeof(key), " (key %s)", keyring_id_text(who->key, id));
     }
-    if (n->unknown_senders_unlogged > 0) {
+    if (n->unknown_senders.unlogged_count > 0) {
         (void)snprintf(more, sizeof(more), "; %" PRIu64 " earlier refusals were not logged",
-                n->unknown_senders_unlogged);
-        n->unknown_senders_unlogged = 0;
+                n->unknown_senders.unlogged_count);
+        n->unknown_senders.unlogged_count = 0;
     }
     node_log(n, NODE_WARNING, "refused %s from %s: %s%s%s", what, addr_format(&who->from, address),
             who->why, key, more);

@@ -30,10 +30,10 @@ void node_check_waits(struct node *n)
     const struct shuffle_waits *waits = &n->streams.waits;
     struct shuffle_waits reported = {.items = NULL};
 
-    if (n->now_ms < n->waits_ms) {
+    if (n->now_ms < n->waits.check_ms) {
         return;
     }
-    n->waits_ms = n->now_ms + EVERY_MS;
+    n->waits.check_ms = n->now_ms + EVERY_MS;
     shuffle_stalled_update(&n->streams, n->now_ms);
     for (size_t i = 0; i < waits->count; i++) {
         const struct shuffle_wait *wait = &waits->items[i];
@@ -41,19 +41,19 @@ void node_check_waits(struct node *n)
         if (n->now_ms < wait->since_ms + SHUFFLE_STALLED_REPORT_MS) {
             continue;
         }
-        if (shuffle_waits_find(&n->reported_waits, wait->stage) == NULL) {
+        if (shuffle_waits_find(&n->waits.logged, wait->stage) == NULL) {
             log_wait(n, wait);
         }
         shuffle_waits_add(&reported, wait->stage, "%s", "");
         reported.items[reported.count - 1].since_ms = wait->since_ms;
     }
-    for (size_t i = 0; i < n->reported_waits.count; i++) {
-        const struct shuffle_wait *before = &n->reported_waits.items[i];
+    for (size_t i = 0; i < n->waits.logged.count; i++) {
+        const struct shuffle_wait *before = &n->waits.logged.items[i];
 
         if (shuffle_waits_find(&reported, before->stage) == NULL) {
             log_end(n, before);
         }
     }
-    shuffle_waits_clear(&n->reported_waits);
-    n->reported_waits = reported;
+    shuffle_waits_clear(&n->waits.logged);
+    n->waits.logged = reported;
 }

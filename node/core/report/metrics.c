@@ -601,3 +601,9 @@ char *node_metrics(const struct node *n)
     } while (w.failed);
     return (char *)w.data;
 }
+
+void node_count_detection(struct node *n, uint64_t silence_ms)
+{
+    n->totals.detections++;
+    n->totals.detection_ms += silence_ms;
+}

@@ -16,3 +16,6 @@ char *node_metrics(const struct node *n);
 
 /* Counts a checkpoint whose outcome this node has just learned. */
 void node_count_checkpoint(struct node *n, const struct checkpoint_entry *entry);
+
+/* Counts a member that was declared dead after this much silence. */
+void node_count_detection(struct node *n, uint64_t silence_ms);

@@ -281,7 +281,7 @@ char *report_info(const struct node *n)
     json_add_text(object, "version", n->options.version);
     json_add_text(object, "state", node_state_name(n->state));
     report_add_health(json_add_object(object, "health"), n);
-    json_add_number(object, "uptime_ms", n->now_ms - n->started_ms);
+    json_add_number(object, "uptime_ms", n->now_ms - n->life.started_ms);
     json_add_digits_or_null(object, "leader", checkpoint_leader(&n->checkpoint));
     add_gossip(json_add_object(object, "gossip"), n);
     add_shuffle(json_add_object(object, "shuffle"), n);

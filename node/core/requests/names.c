@@ -4,6 +4,7 @@
 
 #include "node/core/report/report_json.h"
 #include "node/core/requests/answer.h"
+#include "node/core/requests/request.h"
 #include "node/core/state/output.h"
 #include "shuffle/stream/named.h"
 
@@ -32,7 +33,7 @@ void node_forget_name(struct node *n, uint32_t client, struct bytes stage, struc
     assert(!w.failed);
     c->prefix_bytes = w.size;
     c->wait_count = commit_log_head(&n->commit.log);
-    n->forget_ms = n->now_ms;
+    node_schedule_forgetting(n);
 }
 
 bool node_continue_forgetting_name(struct node *n, uint32_t client)

@@ -33,10 +33,10 @@ void node_ask_member(struct node *n, uint32_t client, uint64_t peer)
     struct error err;
     char text[24];
 
-    c->wait_count = ++n->asked;
+    c->wait_count = ++n->last_question;
     c->wait_node = peer;
     c->wait_until_ms = n->now_ms + ANSWER_MS;
-    (void)snprintf(text, sizeof(text), "%" PRIu64, n->asked);
+    (void)snprintf(text, sizeof(text), "%" PRIu64, n->last_question);
     if (shuffle_pool_control(
                 &n->pool, n->now_ms, peer, SHUFFLE_CONTROL_ASK_INFO, bytes_text(text), &err) != 0) {
         (void)error_prefix(&err, ERR_IO, "cannot query node %" PRIu64 ": ", peer);
@@ -53,7 +53,7 @@ void node_answer_member(struct node *n, uint64_t peer, struct bytes question)
 
     node_note_connected(n);
     if (!bytes_to_u64(question, &number)) {
-        n->control_refused++;
+        node_count_invalid_control(n);
         return;
     }
     info = number == 0 ? report_state(n->state) : report_info(n);
@@ -79,7 +79,7 @@ void node_take_member_answer(struct node *n, uint64_t peer, struct bytes text)
     char *json;
 
     if (!bytes_to_u64(bytes_of(text.data, at), &number)) {
-        n->control_refused++;
+        node_count_invalid_control(n);
         return;
     }
     node_note_connected(n);

@@ -616,3 +616,8 @@ void node_request(struct node *n, uint32_t client, const struct shuffle_wire_cal
     dispatch(n, client, call->id, &r);
     request_close(&r);
 }
+
+void node_schedule_forgetting(struct node *n)
+{
+    n->forget_ms = n->now_ms;
+}

@@ -4,6 +4,7 @@
 
 #include "node/core/report/report_json.h"
 #include "node/core/requests/answer.h"
+#include "node/core/requests/request.h"
 
 static_assert((int)REQUEST_NODES_MAX == (int)CONTROL_VOTERS_MAX, "one request can list all voters");
 
@@ -15,7 +16,7 @@ int node_forget_voters(
         forget->command.ids[i] = r->nodes[i];
         forget->was_voter[i] = commit_roster_find_voter(&n->commit.roster, r->nodes[i]) != NULL;
     }
-    n->forget_ms = n->now_ms;
+    node_schedule_forgetting(n);
     return commit_forget_begin(&n->commit, &forget->command, err);
 }
 

@@ -46,3 +46,13 @@ void node_publish(struct node *n, const char *key, const char *value)
         node_log(n, NODE_ERROR, "cannot publish %s: %s", key, err.text);
     }
 }
+
+bool node_next_own_action(struct node *n, struct node_action *action)
+{
+    const struct node_action *own = actions_pop(&n->own);
+
+    if (own != NULL) {
+        *action = *own;
+    }
+    return own != NULL;
+}

@@ -14,3 +14,6 @@ bool node_is_due(const struct node *n, uint64_t *logged_ms);
 
 /* Sets one of the node's own keys; logs a failure. */
 void node_publish(struct node *n, const char *key, const char *value);
+
+/* Removes the oldest queued action. Returns false if there is none. */
+bool node_next_own_action(struct node *n, struct node_action *action);

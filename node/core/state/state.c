@@ -34,3 +34,34 @@ void node_request_stop(struct node *n)
     n->placement_changed = true;
     checkpoint_drain(&n->checkpoint, node_now_us(n));
 }
+
+void node_set_time(struct node *n, uint64_t now_ms)
+{
+    n->now_ms = now_ms;
+}
+
+void node_set_clock(struct node *n, uint64_t now_us)
+{
+    n->clock_us = now_us;
+    if (now_us / US_PER_MS > n->now_ms) {
+        n->now_ms = now_us / US_PER_MS;
+    }
+}
+
+void node_note_placement_changed(struct node *n)
+{
+    n->placement_changed = true;
+}
+
+bool node_take_placement_changed(struct node *n)
+{
+    bool has_changed = n->placement_changed;
+
+    n->placement_changed = false;
+    return has_changed;
+}
+
+void node_count_invalid_control(struct node *n)
+{
+    n->control_refused++;
+}

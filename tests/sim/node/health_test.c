@@ -375,15 +375,15 @@ TEST(latest_dead_members_are_listed_for_a_week)
     n->now_ms += 4 * GRACE_MS;
     assert_false(shows_dead(w));
     n->now_ms = now_ms;
-    assert_int_equal(n->gone_count, 1);
-    for (uint64_t id = 100; n->gone_count < NODE_GONE_MAX; id++) {
-        n->gone[n->gone_count++] = (struct node_gone){.id = id, .removed_ms = now_ms};
+    assert_int_equal(n->gone.count, 1);
+    for (uint64_t id = 100; n->gone.count < NODE_GONE_MAX; id++) {
+        n->gone.members[n->gone.count++] = (struct node_gone){.id = id, .removed_ms = now_ms};
     }
     world_apply(w, 2, WORLD_KILL);
     world_run(w, DETECTION_MS + 2 * GRACE_MS);
-    assert_int_equal(n->gone_count, NODE_GONE_MAX);
+    assert_int_equal(n->gone.count, NODE_GONE_MAX);
     assert_int_equal(node_next_gone(n, &next)->id, 100);
-    assert_int_equal(n->gone[NODE_GONE_MAX - 1].id, 2);
+    assert_int_equal(n->gone.members[NODE_GONE_MAX - 1].id, 2);
     story_end(w);
 }
 

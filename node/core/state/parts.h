@@ -1,0 +1,236 @@
+/* The parts of struct node (state.h), and their limits.
+ *
+ * One file writes each part. Its path, relative to node/core, is in the part's comment. Times are
+ * monotonic milliseconds. A field that ends in `logged_ms` limits the rate of one log message (see
+ * node_is_due), and is 0 until that message is first logged. */
+#pragma once
+
+#include "base/addr.h"
+#include "gossip/gossip.h"
+#include "gossip/sealing.h"
+#include "node/checkpoint/checkpoint.h"
+#include "node/commit/commit.h"
+#include "shuffle/stream/streams.h"
+
+enum {
+    /* While this many of the node's own actions are queued, log messages are dropped. */
+    NODE_OWN_MAX = 16,
+    /* The longest value of a KV entry that the node publishes, including the final NUL. */
+    NODE_VALUE_BYTES = 64 * 1024,
+    /* The placements that are read from one member, and the memory for their sinks. Further
+     * placements are ignored. */
+    NODE_PLACES_MAX = 1024,
+    NODE_PLACES_BYTES = 256 * 1024,
+    /* The number of KV entries in which a member lists its at-most-once sinks. */
+    NODE_SINK_LISTS = 4,
+    NODE_SINKS_MAX = (1 + NODE_SINK_LISTS) * CONTROL_STAGES_MAX,
+    NODE_OUTCOMES = SHUFFLE_OUTCOME_UNKNOWN + 1,
+    NODE_DURATION_BUCKETS = 10,
+    NODE_NAME_BYTES = 128 + 1,
+    /* The sizes of three tables, in which a new row replaces the oldest one. */
+    NODE_UNKNOWN_SENDERS_MAX = 8,
+    NODE_REFUSALS_MAX = 64,
+    NODE_GONE_MAX = 64,
+};
+
+/* --- temporary memory --- */
+
+/* Memory for decoded control records. A record is valid until its memory is used again. */
+struct node_parse_memory {
+    struct control_memory control; /* For checkpoints and placements. */
+    struct control_memory commit;
+    struct control_memory sinks[NODE_SINK_LISTS];
+};
+
+/* Large buffers. They are never cleared, so that unused pages take no memory. */
+struct node_scratch {
+    /* The placements of the member that is being updated, and the sinks that they point to. */
+    struct shuffle_member_placement places[NODE_PLACES_MAX];
+    uint8_t place_sinks[NODE_PLACES_BYTES];
+    char value[NODE_VALUE_BYTES]; /* The KV value or control message that is being encoded. */
+};
+
+/* --- measurements --- */
+
+/* The resources of the process, for metrics. They are zero until a client asks for them. */
+struct node_process_facts {
+    double start_s; /* Seconds since 1970. */
+    double cpu_s;
+    uint64_t resident_bytes;
+    uint64_t descriptors; /* Open file descriptors. */
+    uint64_t descriptors_max;
+};
+
+/* Measurements of the event loop, and counts of failed system calls. */
+struct node_loop_facts {
+    uint64_t turns;
+    uint64_t busy_us; /* The total of all turns. */
+    uint64_t longest_turn_us;
+    uint64_t udp_receive; /* Failed receives. */
+    uint64_t udp_refused; /* Datagrams from an unusable address. */
+    uint64_t udp_send; /* Failed sends. */
+    uint64_t udp_full; /* Datagrams that were dropped because the socket buffer was full. */
+    uint64_t accept; /* Failed accepts. */
+};
+
+/* Totals since the node started (report/metrics.c). */
+struct node_totals {
+    uint64_t detections; /* Members that were declared dead. */
+    uint64_t detection_ms; /* How long those members had been silent, in total. */
+    uint64_t outcomes[NODE_OUTCOMES]; /* Checkpoints, by shuffle_outcome_code. */
+    uint64_t duration_us; /* The total duration of all checkpoints. */
+    uint64_t durations[NODE_DURATION_BUCKETS]; /* A cumulative histogram of their durations. */
+};
+
+/* --- the cluster --- */
+
+/* How the next datagrams are encrypted (cluster/encrypt.c). */
+struct node_encryption {
+    /* The sender of the datagram that is being handled, and the fingerprint of the key that it
+     * used, or 0 if it was unencrypted. A reply uses the same key. */
+    struct addr reply_to;
+    uint64_t reply_key;
+    /* A datagram to send before all others, or an empty one. */
+    struct bytes token_answer;
+    struct addr token_answer_to;
+    /* An insecure node alternates between encrypted and unencrypted datagrams to addresses of no
+     * member. This flag says which form is next. */
+    bool is_next_plain;
+    uint64_t unknown_key_logged_ms;
+};
+
+/* A member that died, and that gossip has since removed. */
+struct node_gone {
+    uint64_t id;
+    uint64_t removed_ms;
+    char name[NODE_NAME_BYTES]; /* Empty if the name does not fit. */
+};
+
+/* The removed members, oldest first (cluster/gone.c). */
+struct node_gone_members {
+    struct node_gone members[NODE_GONE_MAX];
+    size_t count;
+};
+
+/* The latest refusal from a peer that does not accept this node as a member of its cluster. */
+struct node_refusal {
+    struct addr from;
+    uint64_t key; /* The fingerprint of the peer's key, or 0 if it is in another cluster. */
+    uint64_t at_ms; /* 0 in an unused row. */
+};
+
+/* The evidence for the health check (cluster/health.c). */
+struct node_health {
+    struct node_refusal refusals[NODE_REFUSALS_MAX];
+    /* A caller is a peer that sends gossip with a cluster key that this node does not have. */
+    struct addr caller;
+    bool is_caller_asked; /* The caller's latest datagram was answered with a question. */
+    uint64_t called_key; /* The fingerprint of the key that the latest caller used. */
+    uint64_t called_ms; /* When a caller last sent gossip, or 0. */
+    bool has_others; /* Another member was live at the latest check. */
+    /* A probe asks a member to connect to this node. */
+    unsigned probes_unanswered;
+    uint64_t probe_ms; /* When to send the next probe. */
+    uint64_t unreached_logged_ms;
+};
+
+/* The latest order from a local program to change the cluster keys. */
+struct node_key_wait {
+    uint64_t key; /* 0 if no order is in progress. */
+    int verb; /* An enum node_key_verb. */
+    uint64_t since_ms;
+    uint64_t asked_ms; /* When the program last repeated the order. */
+    bool is_reported; /* The node has logged what blocks the order. */
+};
+
+/* The progress of changes to the cluster keys (cluster/key_changes.c). */
+struct node_key_changes {
+    uint64_t retry_ms; /* When to retry storing the keys, or 0 if they are stored. */
+    uint64_t logged_key; /* The primary key, as the log last reported it. */
+    uint64_t rotation_logged_ms;
+    struct node_key_wait wait;
+};
+
+/* Past changes to the cluster keys (cluster/keys.c). */
+struct node_key_history {
+    uint64_t ordered_by; /* The node that ordered the latest change, or 0 for this node. */
+    uint64_t removed[KEYRING_MAX]; /* A ring buffer of the fingerprints of removed keys. */
+    size_t removed_count; /* Keys that were removed since the node started. */
+};
+
+/* The fault that currently stops commits. */
+struct node_trouble {
+    enum commit_trouble cause;
+    uint64_t since_ms;
+    bool is_logged;
+};
+
+/* What the log has reported about commits (cluster/trouble.c). */
+struct node_commit_watch {
+    struct node_trouble trouble;
+    struct commit_roster roster;
+};
+
+/* A sender whose gossip or connection this node has refused. */
+struct node_unknown_sender {
+    struct addr from;
+    uint64_t key; /* The fingerprint of the key that it used, or 0. */
+    const char *why; /* A static string. */
+    uint64_t logged_ms;
+};
+
+/* The refused senders that were logged most recently (cluster/unknown_senders.c). */
+struct node_unknown_senders {
+    struct node_unknown_sender logged[NODE_UNKNOWN_SENDERS_MAX];
+    uint64_t unlogged_count; /* Refusals since the latest log message. */
+};
+
+/* Stalled stages (cluster/waits.c). */
+struct node_waits {
+    struct shuffle_waits logged; /* The stages that the log has reported as stalled. */
+    uint64_t check_ms; /* When to check the stages again. */
+};
+
+/* --- requests --- */
+
+/* The KV entries that were set with --keep (requests/values.c). */
+struct node_values {
+    struct budget budget;
+    struct kv_state names; /* Only the names are here; the values are in gossip. */
+    uint64_t changes; /* The number of the latest change. */
+    uint64_t writing; /* The latest change in the write that is in progress, or 0. */
+    char *text; /* The contents of the latest write. */
+    uint64_t retry_ms; /* When to retry a failed write, or 0. */
+};
+
+/* --- the node as a whole --- */
+
+/*   RUNNING ──node_finish──► DUE ──NODE_STOPPED is returned──► REPORTED */
+enum node_exit {
+    NODE_EXIT_RUNNING,
+    NODE_EXIT_DUE,
+    NODE_EXIT_REPORTED,
+};
+
+/* The node's progress through its states (node.c). */
+struct node_life {
+    uint64_t started_ms; /* When the node last began to join. */
+    uint64_t active_ms; /* When the node last became active. */
+    uint64_t left_round; /* The gossip round in which the node published `left`. */
+    enum node_exit exit;
+    int exit_code;
+};
+
+/* Checks and updates of the members (node_gossip.c). */
+struct node_member_checks {
+    uint64_t changed_id; /* A member whose changes the other cores have not seen yet, or 0. */
+    uint64_t check_ms; /* When the next periodic check is due. */
+    size_t checked_index; /* The member that was last checked for a shared address. */
+    uint64_t shared_logged_ms;
+};
+
+/* Warnings about other nodes with this node's identity (node_rejoin.c). */
+struct node_rejoin_log {
+    uint64_t duplicate_logged_ms;
+    uint64_t clone_logged_ms;
+};
