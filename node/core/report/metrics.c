@@ -6,11 +6,13 @@
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "node/core/cluster/gone.h"
 #include "node/core/cluster/health.h"
 #include "node/core/cluster/members.h"
 #include "node/core/cluster/trouble.h"
+#include "node/core/report/counters.h"
 #include "shuffle/link/info.h"
 
 enum {
@@ -86,24 +88,38 @@ static void put_process(struct writer *w, const struct node_process_facts *p)
             p->start_s, p->cpu_s, p->resident_bytes, p->descriptors, p->descriptors_max);
 }
 
-struct metric {
-    const char *name;
-    const char *type;
-    const char *help;
-    double value;
-};
-
-static void put_metrics(struct writer *w, const struct metric metrics[], size_t count)
+static const char *type_of(const char *metric)
 {
-    for (size_t i = 0; i < count; i++) {
-        const struct metric *m = &metrics[i];
+    const char *suffix = strrchr(metric, '_');
 
-        put_family(w, m->name, m->type, m->help);
-        put(w, "weft_%s %.15g\n", m->name, m->value);
+    return suffix != NULL && strcmp(suffix, "_total") == 0 ? "counter" : "gauge";
+}
+
+/* Writes the counters from `first` to `last` that have a metric. */
+static void put_counters(
+        struct writer *w, const struct node *n, enum counter_id first, enum counter_id last)
+{
+    for (enum counter_id id = first; id <= last; id++) {
+        struct counter c = counters_read(n, id);
+
+        if (c.metric != NULL) {
+            put_family(w, c.metric, type_of(c.metric), c.help);
+            put(w, "weft_%s %.15g\n", c.metric, (double)c.value / c.divisor);
+        }
     }
 }
 
-#define PUT_METRICS(w, metrics) put_metrics(w, metrics, sizeof(metrics) / sizeof((metrics)[0]))
+static void put_drops(struct writer *w, const struct node *n, enum counters_layer layer,
+        const char *name, const char *help)
+{
+    struct counters_drops drops = counters_drops(n, layer);
+
+    put_family(w, name, "counter", help);
+    for (size_t i = 0; i < drops.count; i++) {
+        put(w, "weft_%s{reason=\"%s\"} %" PRIu64 "\n", name, drops.rows[i].reason,
+                drops.rows[i].count);
+    }
+}
 
 /* --- node and members --- */
 
@@ -253,69 +269,22 @@ static void put_members(struct writer *w, const struct node *n)
 
 /* --- gossip --- */
 
-static void put_drop(struct writer *w, const char *family, const char *reason, uint64_t count)
-{
-    put(w, "weft_%s_dropped_total{reason=\"%s\"} %" PRIu64 "\n", family, reason, count);
-}
-
 static void put_gossip(struct writer *w, const struct node *n)
 {
-    const struct gossip_counters *c = &n->gossip.counters;
-    const struct metric metrics[] = {
-            {"gossip_rounds_total", "counter", "Rounds of gossip.", (double)c->rounds},
-            {"gossip_sent_packets_total", "counter", "Datagrams sent.", (double)c->sent_packets},
-            {"gossip_sent_bytes_total", "counter", "Bytes sent in datagrams.",
-                    (double)c->sent_bytes},
-            {"gossip_received_packets_total", "counter", "Datagrams received.",
-                    (double)c->received_packets},
-            {"gossip_received_bytes_total", "counter", "Bytes received in datagrams.",
-                    (double)c->received_bytes},
-            {"gossip_round_delay_seconds_max", "gauge",
-                    "The longest delay of a gossip round since the node started.",
-                    (double)c->latest_round_ms / 1e3},
-    };
-
-    PUT_METRICS(w, metrics);
-    put_family(w, "gossip_dropped_total", "counter",
+    put_counters(w, n, COUNTER_GOSSIP_ROUNDS, COUNTER_GOSSIP_ROUND_DELAY);
+    put_drops(w, n, COUNTERS_GOSSIP, "gossip_dropped_total",
             "Datagrams, or parts of them, that were dropped, by reason.");
-    for (enum gossip_drop i = GOSSIP_DROP_NONE + 1; i < GOSSIP_DROP_COUNT; i++) {
-        put_drop(w, "gossip", gossip_drop_name(i), c->malformed[i]);
-    }
-    for (enum gossip_refusal i = 0; i < GOSSIP_REFUSED_COUNT; i++) {
-        put_drop(w, "gossip", gossip_refusal_name(i), c->refused[i]);
-    }
-    put_drop(w, "gossip", "truncated", c->truncated);
-    put_drop(w, "gossip", "udp_receive", n->loop.udp_receive);
-    put_drop(w, "gossip", "udp_refused", n->loop.udp_refused);
-    put_drop(w, "gossip", "udp_send", n->loop.udp_send);
-    put_drop(w, "gossip", "udp_full", n->loop.udp_full);
-    put_family(w, "encryption_dropped_total", "counter",
+    put_drops(w, n, COUNTERS_ENCRYPTION, "encryption_dropped_total",
             "Datagrams that were dropped before they were decrypted, by reason.");
-    for (enum gossip_envelope_drop i = 0; i < GOSSIP_ENVELOPE_DROPS; i++) {
-        put_drop(w, "encryption", gossip_sealing_drop_name(i), n->sealing.drops[i]);
-    }
 }
 
 /* --- shuffle --- */
 
 static void put_shuffle(struct writer *w, const struct node *n)
 {
-    const struct shuffle_count *c = &n->pool.count;
-    const struct metric metrics[] = {
-            {"shuffle_connections", "gauge", "Open connections with peers.",
-                    (double)n->pool.links_count},
-            {"shuffle_sent_bytes_total", "counter", "Bytes sent to peers.", (double)c->bytes_out},
-            {"shuffle_received_bytes_total", "counter", "Bytes received from peers.",
-                    (double)c->bytes_in},
-    };
-
-    PUT_METRICS(w, metrics);
-    put_family(w, "shuffle_dropped_total", "counter",
+    put_counters(w, n, COUNTER_SHUFFLE_CONNECTIONS, COUNTER_SHUFFLE_RECEIVED_BYTES);
+    put_drops(w, n, COUNTERS_SHUFFLE, "shuffle_dropped_total",
             "Frames and connections that were dropped, by reason.");
-    for (enum shuffle_drop i = 0; i < SHUFFLE_DROP_COUNT; i++) {
-        put_drop(w, "shuffle", shuffle_drop_name(i), n->pool.drops[i]);
-    }
-    put_drop(w, "shuffle", "accept", n->loop.accept);
 }
 
 /* One family of a number for each peer that this node sends to. */
@@ -551,32 +520,7 @@ static void put_checkpoints(struct writer *w, const struct node *n)
             count, (double)t->duration_us / 1e6, count);
 }
 
-/* --- resources --- */
-
-static void put_resources(struct writer *w, const struct node *n)
-{
-    size_t unused_reserves = n->budget.used_bytes - node_queued_bytes(n);
-    const struct metric metrics[] = {
-            {"record_memory_bytes", "gauge", "Memory in use for records in transit.",
-                    (double)node_queued_bytes(n)},
-            {"record_memory_limit_bytes", "gauge",
-                    "Limit on memory for records in transit: shuffle.memory_budget minus reserves.",
-                    (double)(n->budget.max_bytes - unused_reserves)},
-            {"remote_keys_bytes", "gauge", "Memory in use for the KV entries of other nodes.",
-                    (double)n->gossip.remote_budget.used_bytes},
-            {"remote_keys_limit_bytes", "gauge",
-                    "Limit on memory for the KV entries of other nodes: kv.max_remote.",
-                    (double)n->options.gossip.remote_max_bytes},
-            {"loop_busy_seconds_total", "counter", "Time that the event loop spent on events.",
-                    (double)n->loop.busy_us / 1e6},
-            {"loop_turns_total", "counter", "Iterations of the event loop.", (double)n->loop.turns},
-            {"loop_turn_seconds_max", "gauge",
-                    "The longest iteration of the event loop since the node started.",
-                    (double)n->loop.longest_turn_us / 1e6},
-    };
-
-    PUT_METRICS(w, metrics);
-}
+/* --- the whole text --- */
 
 char *node_metrics(const struct node *n)
 {
@@ -596,7 +540,7 @@ char *node_metrics(const struct node *n)
         put_commits(&w, n);
         put_trouble(&w, n);
         put_checkpoints(&w, n);
-        put_resources(&w, n);
+        put_counters(&w, n, COUNTER_RECORD_MEMORY, COUNTER_LOOP_LONGEST_TURN);
         capacity *= 2;
     } while (w.failed);
     return (char *)w.data;

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "node/core/cluster/members.h"
+#include "node/core/report/counters.h"
 #include "node/core/report/report_internal.h"
 #include "shuffle/link/info.h"
 
@@ -11,13 +12,30 @@ enum {
     WAIT_MIN_MS = 1000, /* shorter waits are not reported */
 };
 
-static void add_traffic(struct json_object *object, const char *name, const char *unit,
-        uint64_t units, uint64_t bytes)
+static void add_counter(struct json_object *object, const struct node *n, enum counter_id id)
+{
+    struct counter c = counters_read(n, id);
+
+    json_add_number(object, c.field, c.value);
+}
+
+static void add_traffic(struct json_object *object, const struct node *n, const char *name,
+        enum counter_id messages, enum counter_id bytes)
 {
     struct json_object *traffic = json_add_object(object, name);
 
-    json_add_number(traffic, unit, units);
-    json_add_number(traffic, "bytes", bytes);
+    add_counter(traffic, n, messages);
+    add_counter(traffic, n, bytes);
+}
+
+static void add_drops(struct json_object *object, const struct node *n, enum counters_layer layer)
+{
+    struct counters_drops drops = counters_drops(n, layer);
+    struct json_object *dropped = json_add_object(object, "dropped");
+
+    for (size_t i = 0; i < drops.count; i++) {
+        json_add_number(dropped, drops.rows[i].reason, drops.rows[i].count);
+    }
 }
 
 static void add_syns(
@@ -32,33 +50,12 @@ static void add_syns(
 static void add_encryption(struct json_object *object, const struct node *n)
 {
     char key[KEYRING_ID_TEXT_BYTES] = "";
-    struct json_object *dropped;
 
     if (n->keys.count > 0) {
         (void)keyring_id_text(n->keys.keys[0].id, key);
     }
     json_add_text_or_null(object, "key", key);
-    dropped = json_add_object(object, "dropped");
-    for (enum gossip_envelope_drop i = 0; i < GOSSIP_ENVELOPE_DROPS; i++) {
-        json_add_number(dropped, gossip_sealing_drop_name(i), n->sealing.drops[i]);
-    }
-}
-
-static void add_gossip_dropped(struct json_object *object, const struct node *n)
-{
-    const struct gossip_counters *c = &n->gossip.counters;
-
-    for (enum gossip_drop i = GOSSIP_DROP_NONE + 1; i < GOSSIP_DROP_COUNT; i++) {
-        json_add_number(object, gossip_drop_name(i), c->malformed[i]);
-    }
-    for (enum gossip_refusal i = 0; i < GOSSIP_REFUSED_COUNT; i++) {
-        json_add_number(object, gossip_refusal_name(i), c->refused[i]);
-    }
-    json_add_number(object, "truncated", c->truncated);
-    json_add_number(object, "udp_receive", n->loop.udp_receive);
-    json_add_number(object, "udp_refused", n->loop.udp_refused);
-    json_add_number(object, "udp_send", n->loop.udp_send);
-    json_add_number(object, "udp_full", n->loop.udp_full);
+    add_drops(object, n, COUNTERS_ENCRYPTION);
 }
 
 static void add_gossip(struct json_object *object, const struct node *n)
@@ -68,16 +65,17 @@ static void add_gossip(struct json_object *object, const struct node *n)
     json_add_addr(object, "addr", &n->options.gossip_addr);
     json_add_text(object, "dialect", n->keys.count > 0 ? "encrypted" : "plain");
     json_add_text(object, "protocol", gossip_protocol_name(n->gossip.options.protocol));
-    json_add_number(object, "rounds", c->rounds);
+    add_counter(object, n, COUNTER_GOSSIP_ROUNDS);
     json_add_number(object, "live", node_live_count(n));
     json_add_number(object, "dead", node_dead_count(n));
     json_add_number(object, "deaths", n->totals.detections);
     json_add_number(object, "resets", c->resets);
-    add_traffic(object, "sent", "packets", c->sent_packets, c->sent_bytes);
-    add_traffic(object, "received", "packets", c->received_packets, c->received_bytes);
+    add_traffic(object, n, "sent", COUNTER_GOSSIP_SENT_PACKETS, COUNTER_GOSSIP_SENT_BYTES);
+    add_traffic(
+            object, n, "received", COUNTER_GOSSIP_RECEIVED_PACKETS, COUNTER_GOSSIP_RECEIVED_BYTES);
     add_syns(object, "syns_sent", c->sent_syns);
     add_syns(object, "syns_received", c->received_syns);
-    add_gossip_dropped(json_add_object(object, "dropped"), n);
+    add_drops(object, n, COUNTERS_GOSSIP);
     add_encryption(json_add_object(object, "encryption"), n);
 }
 
@@ -106,20 +104,15 @@ static void add_peer(
 
 static void add_shuffle(struct json_object *object, const struct node *n)
 {
-    const struct shuffle_count *c = &n->pool.count;
-    struct json_object *dropped;
     struct json_object *peers;
     struct shuffle_info peer;
 
     json_add_addr(object, "addr", &n->shuffle_addr);
-    json_add_number(object, "connections", n->pool.links_count);
-    add_traffic(object, "sent", "frames", c->frames_out, c->bytes_out);
-    add_traffic(object, "received", "frames", c->frames_in, c->bytes_in);
-    dropped = json_add_object(object, "dropped");
-    for (enum shuffle_drop i = 0; i < SHUFFLE_DROP_COUNT; i++) {
-        json_add_number(dropped, shuffle_drop_name(i), n->pool.drops[i]);
-    }
-    json_add_number(dropped, "accept", n->loop.accept);
+    add_counter(object, n, COUNTER_SHUFFLE_CONNECTIONS);
+    add_traffic(object, n, "sent", COUNTER_SHUFFLE_SENT_FRAMES, COUNTER_SHUFFLE_SENT_BYTES);
+    add_traffic(
+            object, n, "received", COUNTER_SHUFFLE_RECEIVED_FRAMES, COUNTER_SHUFFLE_RECEIVED_BYTES);
+    add_drops(object, n, COUNTERS_SHUFFLE);
     peers = json_add_array(object, "peers");
     for (size_t i = 0; shuffle_info_at(&n->pool, i, &peer); i++) {
         add_peer(json_append_object(peers), n, &peer);
@@ -244,12 +237,12 @@ static void add_resources(struct json_object *object, const struct node *n)
     struct json_object *memory = json_add_object(object, "memory");
     struct json_object *loop = json_add_object(object, "loop");
 
-    json_add_number(memory, "queued_bytes", node_queued_bytes(n));
-    json_add_number(memory, "budget_bytes", n->budget.max_bytes);
-    json_add_number(memory, "remote_bytes", n->gossip.remote_budget.used_bytes);
-    json_add_number(memory, "max_remote_bytes", n->options.gossip.remote_max_bytes);
-    json_add_number(loop, "longest_turn_us", n->loop.longest_turn_us);
-    json_add_number(loop, "latest_round_ms", n->gossip.counters.latest_round_ms);
+    add_counter(memory, n, COUNTER_RECORD_MEMORY);
+    add_counter(memory, n, COUNTER_MEMORY_BUDGET);
+    add_counter(memory, n, COUNTER_REMOTE_KV_MEMORY);
+    add_counter(memory, n, COUNTER_REMOTE_KV_MEMORY_LIMIT);
+    add_counter(loop, n, COUNTER_LOOP_LONGEST_TURN);
+    add_counter(loop, n, COUNTER_GOSSIP_ROUND_DELAY);
 }
 
 static void add_stages(struct json_object *array, const struct node *n)
