@@ -72,7 +72,7 @@ void node_publish_shuffle(struct node *n)
     if (n->shuffle_addr.family != ADDR_NONE) {
         node_publish(n, NODE_PLACING_KEY, "1");
         node_publish(n, NODE_PORT_KEY, "open");
-        node_publish_floor(n);
+        node_publish_epoch_floor(n);
         node_publish_commits(n);
         node_publish_epochs(n);
         node_publish_session(n);
@@ -256,7 +256,7 @@ void node_keys_stored(struct node *n, uint64_t now_ms, const char *why)
     }
     node_keys_recovered(n);
     node_publish_keys(n);
-    while ((m = node_next_holder(n, &next)) != NULL) {
+    while ((m = node_next_key_holder(n, &next)) != NULL) {
         if (gossip_member_node_id(m, &id)) {
             node_update_member(n, id); /* with the key to use for it */
         }
@@ -466,5 +466,5 @@ void node_set_shuffle_addr(struct node *n, const struct addr *advertised)
 {
     n->shuffle_addr = *advertised;
     n->pool.listening = *advertised;
-    node_clear_connected(n);
+    node_reset_probes(n);
 }

@@ -61,7 +61,7 @@ void node_checkpoint_close(struct node *n)
 }
 
 /* Leaders read this before they list the node, and begin with an epoch above it. */
-void node_publish_floor(struct node *n)
+void node_publish_epoch_floor(struct node *n)
 {
     char number[24];
 
@@ -142,9 +142,9 @@ void node_take_control(struct node *n, const struct shuffle_pool_action *action)
     } else if (control.kind == SHUFFLE_CONTROL_PLACING) {
         node_take_placing(n, action->peer, control.text);
     } else if (control.kind == SHUFFLE_CONTROL_ASK_INFO) {
-        node_answer_member(n, action->peer, control.text);
+        node_answer_query(n, action->peer, control.text);
     } else if (control.kind == SHUFFLE_CONTROL_INFO) {
-        node_take_member_answer(n, action->peer, control.text);
+        node_take_query_answer(n, action->peer, control.text);
     } else if (control.kind < SHUFFLE_CONTROL_ANNOUNCEMENT ||
                control.kind > SHUFFLE_CONTROL_REQUEST) { /* a later version's */
         shuffle_pool_count_unused(&n->pool, action->link);

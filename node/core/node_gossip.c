@@ -282,7 +282,7 @@ static void log_shared(struct node *n, const struct gossip_member *a, const stru
     uint64_t ids[2];
 
     if (gossip_member_node_id(a, &ids[0]) && gossip_member_node_id(b, &ids[1]) &&
-            node_is_due(n, &n->members.shared_logged_ms)) {
+            node_may_log_again(n, &n->members.shared_logged_ms)) {
         node_log(n, NODE_WARNING,
                 "%s and %s both advertise the address %s, so only one of them can be reached; set "
                 "gossip.advertise and shuffle.advertise of each to an address of its own",
@@ -329,7 +329,7 @@ static void follow_generation(struct node *n, const struct gossip_member *m)
     note_changed(n, id);
     node_checkpoint_keys(n, newest);
     if (gossip_id_compare(&newest->id, &m->id) < 0) {
-        node_answer_liveness(n, newest);
+        node_notify_liveness(n, newest);
     }
 }
 
@@ -346,7 +346,7 @@ static void count_detection(struct node *n, const struct gossip_member *m)
 static void on_liveness(struct node *n, const struct gossip_member *m)
 {
     log_liveness(n, m);
-    node_answer_liveness(n, m);
+    node_notify_liveness(n, m);
     node_event_member(n, m);
 }
 
@@ -398,7 +398,7 @@ void node_on_gossip(struct node *n, const struct gossip_action *event)
         break;
     case GOSSIP_KEY:
         log_leaving(n, event);
-        node_answer_key(n, event);
+        node_notify_key_changed(n, event);
         if (is_shown(event->entry->node.key)) {
             node_event_member(n, m);
         }

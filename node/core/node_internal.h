@@ -73,7 +73,7 @@ void node_checkpoint_init(struct node *n);
 void node_checkpoint_close(struct node *n);
 
 /* Publishes the highest epoch that earlier generations may have acked, if there were any. */
-void node_publish_floor(struct node *n);
+void node_publish_epoch_floor(struct node *n);
 
 /* A key of a member's newest generation has changed. */
 void node_checkpoint_key(struct node *n, const struct gossip_member *m, const struct kv_entry *e);

@@ -8,7 +8,7 @@
 #include "node/core/state/output.h"
 
 enum {
-    APART_MAX = 1000, /* distance of the generations that two clones choose */
+    CLONE_DISTANCE_MAX = 1000, /* distance of the generations that two clones choose */
 };
 
 /* --- new generations --- */
@@ -40,7 +40,7 @@ static void raise_generation(struct node *n, uint64_t past)
 }
 
 /* Publishes what belongs to the new generation, and connects as it. */
-static void show_generation(struct node *n)
+static void announce_generation(struct node *n)
 {
     node_publish_shuffle(n);
     reconnect(n);
@@ -54,7 +54,7 @@ static void begin_session(struct node *n, uint64_t past)
     shuffle_streams_generation(&n->streams, n->session);
     checkpoint_generation(&n->checkpoint, node_now_us(n), n->session);
     commit_generation(&n->commit, n->session);
-    show_generation(n);
+    announce_generation(n);
 }
 
 /* All streams fail, and the node rejoins. */
@@ -98,7 +98,7 @@ static void report_duplicate(struct node *n, const struct gossip_member *m)
                 " is already used by the node at %s; set node.id to an unused number",
                 n->options.id, text);
         node_finish(n, 1);
-    } else if (node_is_due(n, &n->rejoin.duplicate_logged_ms)) {
+    } else if (node_may_log_again(n, &n->rejoin.duplicate_logged_ms)) {
         node_log(n, NODE_WARNING,
                 "this node's id %" PRIu64
                 " is also used by the node at %s; set node.id of one of them to an unused number",
@@ -149,9 +149,9 @@ void node_rejoin(struct node *n)
  * id. The random distance keeps two clones from choosing the same generation. */
 void node_on_cloned_identity(struct node *n)
 {
-    uint64_t chance = node_now_us(n) % APART_MAX;
+    uint64_t chance = node_now_us(n) % CLONE_DISTANCE_MAX;
 
-    if (!may_rejoin(n) || !node_is_due(n, &n->rejoin.clone_logged_ms)) {
+    if (!may_rejoin(n) || !node_may_log_again(n, &n->rejoin.clone_logged_ms)) {
         return;
     }
     node_log(n, NODE_WARNING,
@@ -174,23 +174,23 @@ static bool may_keep_session(const struct node *n)
 void node_address_changed(struct node *n, uint64_t now_ms, const struct addr *gossip_addr,
         const struct addr *shuffle_addr)
 {
-    bool goes_on = may_keep_session(n);
+    bool keeps_session = may_keep_session(n);
     char text[ADDR_TEXT_BYTES];
 
     node_set_time(n, now_ms);
     if (!may_rejoin(n) || addr_equal(gossip_addr, &n->options.gossip_addr)) {
         return;
     }
-    node_log(n, goes_on ? NODE_NOTICE : NODE_WARNING, "this node's address has changed to %s; %s",
-            addr_format(gossip_addr, text),
-            goes_on ? "sources and sinks keep running"
-                    : "rejoining the cluster, which disconnects local sources and sinks");
+    node_log(n, keeps_session ? NODE_NOTICE : NODE_WARNING,
+            "this node's address has changed to %s; %s", addr_format(gossip_addr, text),
+            keeps_session ? "sources and sinks keep running"
+                          : "rejoining the cluster, which disconnects local sources and sinks");
     n->options.gossip_addr = *gossip_addr;
     node_set_shuffle_addr(n, shuffle_addr);
     shuffle_pool_address_changed(&n->pool, now_ms);
-    if (goes_on) {
+    if (keeps_session) {
         raise_generation(n, n->options.generation);
-        show_generation(n);
+        announce_generation(n);
     } else {
         node_restart_join_timer(n);
         rejoin(n, n->options.generation, "changed its address");

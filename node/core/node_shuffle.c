@@ -109,7 +109,7 @@ static void log_unreachable(struct node *n, uint64_t peer, const char *why)
     const struct gossip_member *m = node_member(n, peer);
 
     if (m != NULL && gossip_member_is_live(m) && node_is_active(n, peer) &&
-            node_is_due(n, &n->unreachable_logged_ms)) {
+            node_may_log_again(n, &n->unreachable_logged_ms)) {
         node_log(n, NODE_WARNING, "no connection%s %s", strstr(why, " at ") != NULL ? " to" : ":",
                 why);
     }

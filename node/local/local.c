@@ -394,7 +394,7 @@ static void push(struct local *l, uint32_t client, const struct outbox_frame *fr
 }
 
 /* True for a caller that leaves its answers unread. */
-static bool is_behind(const struct local_client *c)
+static bool has_unread_answers(const struct local_client *c)
 {
     return c->role == LOCAL_CALLER && c->out.copied_bytes > LOCAL_UNREAD_BYTES;
 }
@@ -408,7 +408,7 @@ static bool is_reserve_short(const struct local *l)
 void local_push(struct local *l, uint32_t client, uint8_t tag, struct bytes head, struct bytes body)
 {
     const struct local_client *c = client_at(l, client);
-    bool is_long = is_behind(c) || (c->role == LOCAL_CALLER && is_reserve_short(l));
+    bool is_long = has_unread_answers(c) || (c->role == LOCAL_CALLER && is_reserve_short(l));
     struct outbox_frame frame = {is_long ? OUTBOX_BULK : OUTBOX_CONTROL, tag, head, body, NULL};
 
     push(l, client, &frame);
@@ -526,7 +526,7 @@ uint64_t local_deadline_ms(const struct local *l)
 static bool next_of(struct local *l, uint32_t i, struct local_action *action)
 {
     struct local_client *c = &l->clients[i];
-    bool read = !c->hold && !c->starved && !c->refused && !c->ending && !is_behind(c);
+    bool read = !c->hold && !c->starved && !c->refused && !c->ending && !has_unread_answers(c);
 
     action->client = i;
     if (c->wants_close) {

@@ -64,7 +64,7 @@ static void report_unknown_key(struct node *n, uint64_t id)
 {
     char key[KEYRING_ID_TEXT_BYTES];
 
-    if (!node_is_due(n, &n->encryption.unknown_key_logged_ms)) {
+    if (!node_may_log_again(n, &n->encryption.unknown_key_logged_ms)) {
         return;
     }
     (void)keyring_id_text(id, key);

@@ -18,9 +18,9 @@ enum {
     CALLED_MS = 60000,
     LOST_TEXT_BYTES = 400, /* of the names of lost members */
     CONNECTED_MS = 10000, /* without a question after a sign of a connection */
-    ASK_BACK_MS = 3000, /* between two questions in vain */
-    ASKED_BACK_MAX = 6, /* in vain; then the others cannot connect */
-    ASKED_BACK_LOSSY_MAX = 25, /* the same where packets are lost */
+    PROBE_INTERVAL_MS = 3000, /* between two questions in vain */
+    PROBES_MAX = 6, /* in vain; then the others cannot connect */
+    PROBES_LOSSY_MAX = 25, /* the same where packets are lost */
 };
 
 /* --- peers that refuse this node --- */
@@ -71,7 +71,7 @@ static bool still_refuses(const struct node *n, const struct node_refusal *r)
 
 /* A peer may have several addresses, among the seeds: those that refuse this node are
  * compared with those that answer it. */
-static size_t count_friends(const struct node *n)
+static size_t count_accepting_peers(const struct node *n)
 {
     struct addr addrs[GOSSIP_REACH_PEERS];
     size_t answering = gossip_reach_peers(&n->gossip.reach, recent_ms(n), addrs);
@@ -95,7 +95,7 @@ static const struct node_refusal *find_refusal(const struct node *n)
             count++;
         }
     }
-    return count > 0 && count > count_friends(n) ? latest : NULL;
+    return count > 0 && count > count_accepting_peers(n) ? latest : NULL;
 }
 
 /* A first node without seeds sends gossip to no other node, so none can refuse its key. If the
@@ -137,10 +137,10 @@ static void explain_refusal(
 /* Others connect to this node when they have records for it. When nothing has come by such
  * a connection for a while, it asks them a question whose answer does (node_remote.c). */
 
-void node_clear_connected(struct node *n)
+void node_reset_probes(struct node *n)
 {
     n->health.probes_unanswered = 0;
-    n->health.probe_ms = n->now_ms + ASK_BACK_MS;
+    n->health.probe_ms = n->now_ms + PROBE_INTERVAL_MS;
 }
 
 void node_note_connected(struct node *n)
@@ -150,7 +150,7 @@ void node_note_connected(struct node *n)
 }
 
 /* Release 0.1 does not know the question. */
-static bool may_ask(const struct node *n, const struct gossip_member *m)
+static bool can_probe(const struct node *n, const struct gossip_member *m)
 {
     return m->is_live && node_member_value(m, NODE_SESSION_KEY).size > 0 &&
            bytes_equal_text(node_member_value(m, "node:state"), "active") &&
@@ -159,7 +159,7 @@ static bool may_ask(const struct node *n, const struct gossip_member *m)
 
 /* The next member to ask, or 0. It is the one after this node while that answers: so each
  * has a connection with two others, however large the cluster is. */
-static uint64_t next_asked(const struct node *n)
+static uint64_t next_member_to_probe(const struct node *n)
 {
     const struct gossip_members *members = &n->gossip.members;
     size_t first =
@@ -169,22 +169,22 @@ static uint64_t next_asked(const struct node *n)
     for (size_t i = 0; i < members->count; i++) {
         const struct gossip_member *m = members->list[(first + i) % members->count];
 
-        if (may_ask(n, m) && gossip_member_node_id(m, &id)) {
+        if (can_probe(n, m) && gossip_member_node_id(m, &id)) {
             return id;
         }
     }
     return 0;
 }
 
-static void ask_back(struct node *n)
+static void send_probe(struct node *n)
 {
     uint64_t id;
 
     if (n->now_ms < n->health.probe_ms) {
         return;
     }
-    n->health.probe_ms = n->now_ms + ASK_BACK_MS;
-    id = next_asked(n);
+    n->health.probe_ms = n->now_ms + PROBE_INTERVAL_MS;
+    id = next_member_to_probe(n);
     if (id == 0) {
         n->health.probes_unanswered = 0;
         return;
@@ -196,8 +196,7 @@ static void ask_back(struct node *n)
 
 static bool is_unconnected(const struct node *n)
 {
-    unsigned asked_max =
-            gossip_reach_is_lossy(&n->gossip.reach) ? ASKED_BACK_LOSSY_MAX : ASKED_BACK_MAX;
+    unsigned asked_max = gossip_reach_is_lossy(&n->gossip.reach) ? PROBES_LOSSY_MAX : PROBES_MAX;
 
     return n->health.probes_unanswered > asked_max && !node_is_alone(n);
 }
@@ -412,9 +411,9 @@ void node_check_health(struct node *n)
     if (n->state != NODE_ACTIVE) {
         return;
     }
-    ask_back(n);
+    send_probe(n);
     if ((gossip_is_unreached(&n->gossip) || is_unconnected(n)) && !node_is_healthy(n, &reason) &&
-            node_is_due(n, &n->health.unreached_logged_ms)) {
+            node_may_log_again(n, &n->health.unreached_logged_ms)) {
         node_log(n, NODE_WARNING, "%s", reason.text);
     }
     if (had_others && !n->health.has_others && find_lost(n).count > 0) {

@@ -24,7 +24,7 @@ bool node_asks_caller(struct node *n, const struct addr *from, uint64_t key);
 bool node_is_unanswered(const struct node *n);
 
 /* The node advertises another shuffle address, to which no peer has connected yet. */
-void node_clear_connected(struct node *n);
+void node_reset_probes(struct node *n);
 
 /* A peer has connected, or has sent something by its connection. */
 void node_note_connected(struct node *n);

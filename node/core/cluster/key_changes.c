@@ -65,7 +65,8 @@ static void log_rotation(struct node *n)
     if (n->key_changes.logged_key == 0) {
         n->key_changes.logged_key = key;
     }
-    if (key == n->key_changes.logged_key || !node_is_due(n, &n->key_changes.rotation_logged_ms)) {
+    if (key == n->key_changes.logged_key ||
+            !node_may_log_again(n, &n->key_changes.rotation_logged_ms)) {
         return;
     }
     name_orderer(n, by);
@@ -136,7 +137,7 @@ static const struct gossip_member *find_late(const struct node *n)
     const struct gossip_member *m;
     size_t next = 0;
 
-    while ((m = node_next_holder(n, &next)) != NULL &&
+    while ((m = node_next_key_holder(n, &next)) != NULL &&
             node_key_is_done(
                     m, (enum node_key_verb)n->key_changes.wait.verb, n->key_changes.wait.key)) {
     }

@@ -130,7 +130,7 @@ uint64_t node_common_key(const struct node *n, const struct gossip_member *m)
     return 0;
 }
 
-const struct gossip_member *node_next_holder(const struct node *n, size_t *next)
+const struct gossip_member *node_next_key_holder(const struct node *n, size_t *next)
 {
     while (*next < n->gossip.members.count) {
         const struct gossip_member *m = n->gossip.members.list[(*next)++];
@@ -216,7 +216,7 @@ static int change_ring(struct node *n, const struct node_key_order *order, struc
 }
 
 /* Carries out an order here, and has the keys stored. */
-static int obey(struct node *n, const struct node_key_order *order, struct error *err)
+static int apply_order(struct node *n, const struct node_key_order *order, struct error *err)
 {
     int code = change_ring(n, order, err);
 
@@ -237,7 +237,7 @@ void node_follow_keys(struct node *n)
     if (n->keys.count < 2 || !n->options.checkpoint.has_disk) {
         return;
     }
-    while ((m = node_next_holder(n, &next)) != NULL) {
+    while ((m = node_next_key_holder(n, &next)) != NULL) {
         if (m->is_self) {
             continue;
         }
@@ -249,7 +249,7 @@ void node_follow_keys(struct node *n)
     }
     if (used != 0) {
         n->key_history.ordered_by = by;
-        (void)obey(n, &(struct node_key_order){.verb = NODE_KEY_USE, .key = used}, NULL);
+        (void)apply_order(n, &(struct node_key_order){.verb = NODE_KEY_USE, .key = used}, NULL);
     }
 }
 
@@ -349,16 +349,16 @@ int node_order_keys(struct node *n, const struct node_key_order *order, struct e
                                            "this node has no cluster key, so its traffic is "
                                            "unencrypted; set security.key_file");
 
-    while (code == 0 && (m = node_next_holder(n, &next)) != NULL) {
+    while (code == 0 && (m = node_next_key_holder(n, &next)) != NULL) {
         code = check_holder(n, m, order, err);
     }
     if (code == 0) {
         n->key_history.ordered_by = 0;
-        code = obey(n, order, err);
+        code = apply_order(n, order, err);
         node_key_ordered(n, order);
     }
     next = 0;
-    while (code == 0 && (m = node_next_holder(n, &next)) != NULL) {
+    while (code == 0 && (m = node_next_key_holder(n, &next)) != NULL) {
         if (!m->is_self && !node_key_is_done(m, order->verb, order->key) &&
                 gossip_member_node_id(m, &id)) {
             send_order(n, id, order);
@@ -392,7 +392,7 @@ void node_take_key_order(
     }
     if (code == 0) {
         n->key_history.ordered_by = action->peer;
-        code = obey(n, &order, &err);
+        code = apply_order(n, &order, &err);
         keyring_wipe(&order, sizeof(order));
     }
     if (code != 0) {

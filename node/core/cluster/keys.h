@@ -29,7 +29,7 @@ uint64_t node_common_key(const struct node *n, const struct gossip_member *m);
 
 /* The next node that has keys: this one, or a live member; NULL at the end. `*next`
  * starts at 0. */
-const struct gossip_member *node_next_holder(const struct node *n, size_t *next);
+const struct gossip_member *node_next_key_holder(const struct node *n, size_t *next);
 
 enum node_key_verb {
     NODE_KEY_ADD,

@@ -20,7 +20,7 @@ static struct node_unknown_sender *find_sender(
         }
         oldest = s->logged_ms < oldest->logged_ms ? s : oldest;
     }
-    if (!node_is_due(n, &oldest->logged_ms)) {
+    if (!node_may_log_again(n, &oldest->logged_ms)) {
         return NULL;
     }
     *oldest = *who;
@@ -35,7 +35,7 @@ static void log_refusal(struct node *n, const char *what, const struct node_unkn
     char key[KEYRING_ID_TEXT_BYTES + 8] = "";
     char more[64] = "";
 
-    if (s == NULL || !node_is_due(n, &s->logged_ms)) {
+    if (s == NULL || !node_may_log_again(n, &s->logged_ms)) {
         n->unknown_senders.unlogged_count++;
         return;
     }

@@ -123,10 +123,10 @@ static void add_shuffle(struct json_object *object, const struct node *n)
 static void add_wait(struct json_object *object, const struct node *n, struct bytes stage)
 {
     const struct shuffle_wait *wait = shuffle_waits_find(&n->streams.waits, stage);
-    bool is_told = wait != NULL && n->now_ms >= wait->since_ms + WAIT_MIN_MS &&
-                   shuffle_waits_find(&n->streams.commit.waiting, stage) == NULL;
+    bool is_reported = wait != NULL && n->now_ms >= wait->since_ms + WAIT_MIN_MS &&
+                       shuffle_waits_find(&n->streams.commit.waiting, stage) == NULL;
 
-    json_add_bytes(object, "obstacle", is_told ? wait->text : bytes_of("", 0));
+    json_add_bytes(object, "obstacle", is_reported ? wait->text : bytes_of("", 0));
 }
 
 static void add_stage(

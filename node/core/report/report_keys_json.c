@@ -24,7 +24,7 @@ static struct json_object *nodes_with(
     size_t next = 0;
     uint64_t id;
 
-    while ((m = node_next_holder(n, &next)) != NULL) {
+    while ((m = node_next_key_holder(n, &next)) != NULL) {
         if (node_key_relation(m, key) == relation && gossip_member_node_id(m, &id)) {
             json_append_id(ids, id);
         }
@@ -66,7 +66,7 @@ char *report_keyring(const struct node *n)
     for (size_t i = 0; i < n->keys.count; i++) {
         add_key(n, rows, n->keys.keys[i].id, listed);
     }
-    while (n->keys.count > 0 && (m = node_next_holder(n, &next)) != NULL) {
+    while (n->keys.count > 0 && (m = node_next_key_holder(n, &next)) != NULL) {
         for (size_t i = 0; !m->is_self && node_key_at(m, i, &key); i++) {
             add_key(n, rows, key, listed);
         }
@@ -83,7 +83,7 @@ char *report_key_order(const struct node *n, const struct node_key_order *order)
     size_t next = 0;
     uint64_t id;
 
-    while ((m = node_next_holder(n, &next)) != NULL) {
+    while ((m = node_next_key_holder(n, &next)) != NULL) {
         if (!node_key_is_done(m, order->verb, order->key) && gossip_member_node_id(m, &id)) {
             json_append_id(ids, id);
             if (obstacle[0] == '\0') {

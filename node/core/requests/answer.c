@@ -66,7 +66,7 @@ void node_answer_error(
     node_answer_report(n, client, call, exit_code, report_error(err->text));
 }
 
-bool node_may_stay(struct node *n, uint32_t client, struct error *why)
+bool node_admit_long_lived(struct node *n, uint32_t client, struct error *why)
 {
     bool may_stay = local_may_stay(&n->local, client);
     char most[SHUFFLE_COUNT_BYTES];
@@ -105,7 +105,7 @@ bool node_begin_waiting(struct node *n, uint32_t client, enum local_wait wait, u
         node_answer_error(n, client, call, 1, &err);
         return false;
     }
-    if (local_wait_stays(wait) && !node_may_stay(n, client, &err)) {
+    if (local_wait_stays(wait) && !node_admit_long_lived(n, client, &err)) {
         node_answer_error(n, client, call, 1, &err);
         return false;
     }

@@ -8,7 +8,7 @@ void node_answer(
 
 /* True if the client may become long-lived. If not, `why` has a message for it,
  * which is logged once. */
-bool node_may_stay(struct node *n, uint32_t client, struct error *why);
+bool node_admit_long_lived(struct node *n, uint32_t client, struct error *why);
 
 /* Sends the report to a waiting client as its last answer, and frees the report. */
 void node_end_waiting(struct node *n, uint32_t client, int exit_code, char *report);

@@ -27,7 +27,7 @@ static void answer_error(struct node *n, uint32_t client, const struct error *er
     report_free(report);
 }
 
-void node_ask_member(struct node *n, uint32_t client, uint64_t peer)
+void node_query_member(struct node *n, uint32_t client, uint64_t peer)
 {
     struct local_client *c = &n->local.clients[client];
     struct error err;
@@ -44,7 +44,7 @@ void node_ask_member(struct node *n, uint32_t client, uint64_t peer)
     }
 }
 
-void node_answer_member(struct node *n, uint64_t peer, struct bytes question)
+void node_answer_query(struct node *n, uint64_t peer, struct bytes question)
 {
     uint64_t number;
     size_t size;
@@ -71,7 +71,7 @@ void node_answer_member(struct node *n, uint64_t peer, struct bytes question)
     report_free(info);
 }
 
-void node_take_member_answer(struct node *n, uint64_t peer, struct bytes text)
+void node_take_query_answer(struct node *n, uint64_t peer, struct bytes text)
 {
     const uint8_t *space = text.size == 0 ? NULL : memchr(text.data, ' ', text.size);
     size_t at = space == NULL ? 0 : (size_t)(space - text.data);

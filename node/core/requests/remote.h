@@ -7,9 +7,9 @@
 #include "node/core/state/state.h"
 
 /* Asks the peer for its `info`; the client waits for it. */
-void node_ask_member(struct node *n, uint32_t client, uint64_t peer);
-void node_answer_member(struct node *n, uint64_t peer, struct bytes question);
-void node_take_member_answer(struct node *n, uint64_t peer, struct bytes text);
+void node_query_member(struct node *n, uint32_t client, uint64_t peer);
+void node_answer_query(struct node *n, uint64_t peer, struct bytes question);
+void node_take_query_answer(struct node *n, uint64_t peer, struct bytes text);
 
 /* Clients that have waited too long get an error. */
 void node_expire_questions(struct node *n);

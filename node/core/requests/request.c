@@ -145,7 +145,7 @@ static void answer_key(
     node_answer_report(n, client, call, 0, report_key(&key));
 }
 
-const char *node_own_prefix(struct bytes key)
+const char *node_reserved_prefix(struct bytes key)
 {
     for (size_t i = 0; i < sizeof(own_prefixes) / sizeof(own_prefixes[0]); i++) {
         if (bytes_starts_with(key, bytes_text(own_prefixes[i]))) {
@@ -157,7 +157,7 @@ const char *node_own_prefix(struct bytes key)
 
 static int check_key(const struct request *r, struct error *err)
 {
-    const char *prefix = node_own_prefix(r->key);
+    const char *prefix = node_reserved_prefix(r->key);
 
     return prefix == NULL ? 0
                           : error_set(err, ERR_INVALID,
@@ -206,7 +206,7 @@ static void request_info(struct node *n, uint32_t client, uint32_t call, const s
     if (m == n->gossip.self) {
         node_answer_report(n, client, call, 0, report_info(n));
     } else if (m != NULL && node_begin_waiting(n, client, LOCAL_WAIT_NODE, call)) {
-        node_ask_member(n, client, r->node);
+        node_query_member(n, client, r->node);
     }
 }
 
@@ -250,7 +250,7 @@ static void request_set(struct node *n, uint32_t client, uint32_t call, const st
 
     if (code == 0 && r->keep) {
         code = r->ttl ? error_set(&err, ERR_INVALID, "a KV entry cannot have both --keep and --ttl")
-                      : node_value_may_stay(n, r->key, r->value, &err);
+                      : node_check_kept_value(n, r->key, r->value, &err);
     }
     if (code == 0) {
         code = r->ttl ? gossip_kv_set_with_ttl(&n->gossip, n->now_ms, r->key, r->value, &err)
@@ -344,7 +344,7 @@ static void notify_watches(struct node *n, const struct report_key *key)
     node_event_key(n, key);
 }
 
-void node_answer_key(struct node *n, const struct gossip_action *event)
+void node_notify_key_changed(struct node *n, const struct gossip_action *event)
 {
     const struct gossip_member *m = event->member;
     struct report_key key = key_of(0, event->entry);
@@ -358,7 +358,7 @@ void node_answer_key(struct node *n, const struct gossip_action *event)
 
 /* A watch shows the keys of the newest live generation of each node. Changes that
  * gossip has yet to report are left out here. */
-void node_answer_liveness(struct node *n, const struct gossip_member *m)
+void node_notify_liveness(struct node *n, const struct gossip_member *m)
 {
     struct bytes all = bytes_of(NULL, 0);
     const struct gossip_member *newest;

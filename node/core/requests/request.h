@@ -5,7 +5,7 @@
 void node_request(struct node *n, uint32_t client, const struct shuffle_wire_call *call);
 
 /* The prefix that reserves the key for the node, or NULL if programs may write it. */
-const char *node_own_prefix(struct bytes key);
+const char *node_reserved_prefix(struct bytes key);
 
 /* Answers clients that wait for a number of members, if there are enough now. */
 void node_answer_members(struct node *n);
@@ -18,10 +18,10 @@ void node_answer_stored(struct node *n, uint64_t change, const char *why);
 void node_answer_left(struct node *n);
 
 /* Sends a changed key to the clients that watch it. */
-void node_answer_key(struct node *n, const struct gossip_action *event);
+void node_notify_key_changed(struct node *n, const struct gossip_action *event);
 
 /* The same for all keys of a member that was found live or dead. */
-void node_answer_liveness(struct node *n, const struct gossip_member *m);
+void node_notify_liveness(struct node *n, const struct gossip_member *m);
 
 /* Answers the client that requested the checkpoint. */
 void node_answer_barrier(struct node *n, const struct checkpoint_action *answer);

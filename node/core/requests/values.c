@@ -134,7 +134,7 @@ static void write(struct node *n)
     node_act(n, &(struct node_action){.type = NODE_STORE_VALUES, .text = n->values.text});
 }
 
-int node_value_may_stay(
+int node_check_kept_value(
         const struct node *n, struct bytes key, struct bytes value, struct error *err)
 {
     if (!n->options.checkpoint.has_disk) {

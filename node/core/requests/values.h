@@ -18,7 +18,7 @@ void node_values_close(struct node *n);
 /* Repeats a write that has failed. Otherwise a key that was deleted meanwhile would return. */
 void node_check_values(struct node *n);
 
-int node_value_may_stay(
+int node_check_kept_value(
         const struct node *n, struct bytes key, struct bytes value, struct error *err);
 
 /* The key was set or deleted. Returns the number of the change that the disk should have; 0

@@ -29,7 +29,7 @@ void node_log(struct node *n, enum node_urgency urgency, const char *format, ...
                         .text = actions_copy(&n->own, line.text, strlen(line.text) + 1)});
 }
 
-bool node_is_due(const struct node *n, uint64_t *logged_ms)
+bool node_may_log_again(const struct node *n, uint64_t *logged_ms)
 {
     if (*logged_ms != 0 && n->now_ms < *logged_ms + LOG_EVERY_MS) {
         return false;

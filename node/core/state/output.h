@@ -10,7 +10,7 @@ void node_log(struct node *n, enum node_urgency urgency, const char *format, ...
         __attribute__((format(printf, 3, 4)));
 
 /* True if the latest such message is a minute old. Then sets `logged_ms` to now. */
-bool node_is_due(const struct node *n, uint64_t *logged_ms);
+bool node_may_log_again(const struct node *n, uint64_t *logged_ms);
 
 /* Sets one of the node's own keys; logs a failure. */
 void node_publish(struct node *n, const char *key, const char *value);

@@ -2,7 +2,7 @@
  *
  * One file writes each part. Its path, relative to node/core, is in the part's comment. Times are
  * monotonic milliseconds. A field that ends in `logged_ms` limits the rate of one log message (see
- * node_is_due), and is 0 until that message is first logged. */
+ * node_may_log_again), and is 0 until that message is first logged. */
 #pragma once
 
 #include "base/addr.h"
