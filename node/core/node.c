@@ -1,3 +1,4 @@
+/* The life cycle of a node: its start, its states, its timers and its shutdown. */
 #include "node/core/node.h"
 
 #include <assert.h>
@@ -63,8 +64,8 @@ static void publish_self(struct node *n)
     node_publish(n, "node:version", n->options.version);
 }
 
-/* Peers read keys in the order of their versions: a copy that has weft:protocol has all
- * keys of the moment at which the node took this generation. */
+/* Peers receive KV entries in the order in which they were written. A peer that has
+ * weft:protocol therefore has every entry that existed when this node took its generation. */
 void node_publish_shuffle(struct node *n)
 {
     char text[ADDR_TEXT_BYTES];
@@ -216,7 +217,7 @@ void node_datagram(struct node *n, uint64_t now_ms, const struct addr *from, str
     }
 }
 
-/* A pause of the process must be known before any other event of this moment. */
+/* The cores must learn of a pause of the process before they see any other event. */
 void node_clock(struct node *n, uint64_t now_us)
 {
     struct gossip_action late;
@@ -376,7 +377,7 @@ bool node_advance(struct node *n)
     return n->state != before || n->life.exit != NODE_EXIT_RUNNING;
 }
 
-/* When node_advance must run again without an event. */
+/* Returns the time at which node_advance must run even if no event arrives. */
 static uint64_t life_deadline_ms(const struct node *n)
 {
     uint64_t deadline = UINT64_MAX;
@@ -428,7 +429,7 @@ static uint64_t earlier(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-/* Rounded up: a tick before the deadline would only repeat. */
+/* Rounds up, because a tick before the deadline would do nothing and be repeated at once. */
 static uint64_t checkpoint_deadline_ms(const struct node *n)
 {
     uint64_t deadline_us = checkpoint_deadline_us(&n->checkpoint);

@@ -37,14 +37,14 @@
  * confirms that they have not. If they have, its streams fail and it rejoins with a
  * higher generation.
  *
- * Changes of address. The address is part of a member's identity, so the node takes a
- * higher generation then. Its *session* goes on: streams, checkpoints and commits
+ * Changes of address. The address is part of a member's identity, so a change gives the
+ * node a higher generation. Its *session* continues: streams, checkpoints and commits
  * identify a node by the generation with which its session began, which it publishes as
  * `weft:session`, and so for them only connections break. A session ends with the
- * process, or when the node rejoins. An earlier release takes a higher generation for
- * another process: beside one, the node rejoins when its address changes. It does so,
- * too, while it is not active, or asks whether others have declared it dead. If no peer
- * has received anything yet, only the address changes.
+ * process, or when the node rejoins. Earlier releases assume that a higher generation
+ * is a new process, so in a cluster with such a node an address change causes a rejoin. It
+ * also causes one while the node is not active, or is checking whether it was declared dead.
+ * If no peer has received anything yet, only the address changes.
  *
  * Duplicate ids. If a live member has this node's id, a joining node exits, and an
  * active one is unhealthy and logs it once a minute. A silent member with this id and a
@@ -56,24 +56,25 @@
 #include "node/core/cluster/members.h"
 #include "node/core/state/state.h"
 
-/* ERR_FULL without memory, ERR_INVALID for contradictory options and damaged files. Then
- * there is nothing to close. */
+/* Returns ERR_FULL if gossip or the keyring cannot get memory, and ERR_INVALID for contradictory
+ * options or damaged files. After an error, do not call node_close. */
 int node_init(
         struct node *n, const struct node_options *options, uint64_t now_ms, struct error *err);
 void node_close(struct node *n);
 
 /* --- events --- */
 
-/* The shuffle listens and is reachable at `advertised`. */
+/* Reports that the shuffle is listening, and that peers can reach it at `advertised`. */
 void node_listening(struct node *n, uint64_t now_ms, const struct addr *advertised);
 
-/* The host's address has changed: the node takes a higher generation. Its streams go on,
- * unless it has to rejoin. No effect if the address is the same. */
+/* Reports that the host's address has changed, so that the node takes a higher generation. Its
+ * streams keep running, unless it has to rejoin. Has no effect if the gossip address is
+ * unchanged. */
 void node_address_changed(struct node *n, uint64_t now_ms, const struct addr *gossip_addr,
         const struct addr *shuffle_addr);
 
-/* Changes the advertised addresses of a node from which no peer has received
- * anything. Generation and streams stay. */
+/* Changes the advertised addresses of a node from which no peer has received anything yet. The
+ * generation and the streams are not affected. */
 void node_set_address(struct node *n, uint64_t now_ms, const struct addr *gossip_addr,
         const struct addr *shuffle_addr);
 
@@ -83,8 +84,9 @@ void node_seeds(struct node *n, const struct addr *addrs, size_t count);
 /* Updates `has_seeds` of the options after names were resolved. */
 void node_has_seeds(struct node *n, bool has_seeds);
 
-/* A program has connected: its number, or ERR_FULL. Without room, new connections
- * should wait, since most clients stay only for a request. */
+/* Registers a program that has connected. Returns its client number, or ERR_FULL. While there is
+ * no room, the caller should leave new connections waiting, because most clients disconnect
+ * after one request. */
 int node_client_accepted(struct node *n, uint64_t now_ms);
 bool node_has_client_room(const struct node *n);
 void node_client_received(struct node *n, uint64_t now_ms, uint32_t client, struct bytes bytes);
@@ -93,23 +95,16 @@ size_t node_client_output(
         struct node *n, uint32_t client, struct bytes pieces[], size_t pieces_max);
 void node_client_written(struct node *n, uint32_t client, size_t bytes);
 
-/* NODE_STORE_DECISION is done; `why` is NULL or the system's error message. */
+/* Each of the following five functions reports the end of the NODE_STORE action of the same
+ * name. `why` is NULL on success, and otherwise the system's error message. */
 void node_decision_stored(struct node *n, uint64_t now_ms, const char *why);
-
-/* The same for NODE_STORE_RESERVATION. */
 void node_reservation_stored(struct node *n, uint64_t now_ms, const char *why);
-
-/* The same for NODE_STORE_COMMITS. */
 void node_commits_stored(struct node *n, uint64_t now_ms, const char *why);
-
-/* The same for NODE_STORE_VALUES. */
 void node_values_stored(struct node *n, uint64_t now_ms, const char *why);
-
-/* The same for NODE_STORE_KEYS. */
 void node_keys_stored(struct node *n, uint64_t now_ms, const char *why);
 
-/* The time in microseconds, on the clock of `now_ms`, for the checkpoint log. Call
- * it before the other functions of a turn; it is optional. */
+/* Sets the time in microseconds, on the same clock as `now_ms`, for the checkpoint log. This
+ * call is optional, and comes before all other calls of a turn. */
 void node_clock(struct node *n, uint64_t now_us);
 
 /* The machine was suspended for `away_ms`, during which the clock stood still. Call
@@ -121,7 +116,7 @@ void node_stop(struct node *n, uint64_t now_ms);
 
 /* --- time and actions --- */
 
-/* The end of a loop turn: sends gathered records. */
+/* Ends a turn of the event loop, and sends the records that were gathered during it. */
 void node_turn(struct node *n, uint64_t now_ms);
 
 void node_tick(struct node *n, uint64_t now_ms);

@@ -65,7 +65,8 @@ void node_publish_commits(struct node *n)
     }
 }
 
-/* When a node that has just become active knows the others. */
+/* Returns the time by which a node that has become active can be assumed to know the other
+ * members. */
 static uint64_t settled_ms(const struct node *n)
 {
     return n->life.active_ms +

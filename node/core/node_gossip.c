@@ -1,3 +1,4 @@
+/* Handles the events of gossip, and passes changes of members on to the other cores. */
 #include "node/core/node_internal.h"
 
 #include <inttypes.h>
@@ -167,7 +168,7 @@ void node_report_silence(struct node *n)
     }
 }
 
-/* True for keys that the shuffle uses. */
+/* Returns true for the KV entries that the shuffle depends on. */
 static bool concerns_shuffle(struct bytes key)
 {
     return bytes_starts_with(key, bytes_text("weft:")) || bytes_equal_text(key, "shuffle:addr") ||
@@ -208,7 +209,7 @@ static void log_leaving(struct node *n, const struct gossip_action *event)
     }
 }
 
-/* True if the members at that address have been silent since the question was sent:
+/* Returns true if the members at that address have been silent since the question was sent:
  * they are gone, not of an older version. */
 static bool is_silent(const struct node *n, const struct addr *at)
 {
@@ -262,7 +263,7 @@ static void log_foreign_seed(struct node *n, const struct addr *seed)
             addr_format(seed, addr), n->options.cluster);
 }
 
-/* True if the member's heartbeat has risen for several intervals. A node that has
+/* Returns true if the member's heartbeat has risen for several intervals. A node that has
  * just taken over the address of a dead one does not share it. */
 static bool is_beating(const struct node *n, const struct gossip_member *m)
 {
@@ -316,8 +317,8 @@ void node_check_members(struct node *n)
     }
 }
 
-/* The newest generation of a node may have changed: reports it with the keys that
- * it has published before. */
+/* The newest generation of a node may have changed, so this passes that generation to the cores,
+ * with the KV entries that it has already published. */
 static void follow_generation(struct node *n, const struct gossip_member *m)
 {
     const struct gossip_member *newest = gossip_members_newest(&n->gossip.members, m->id.node_id);
@@ -350,7 +351,7 @@ static void on_liveness(struct node *n, const struct gossip_member *m)
     node_event_member(n, m);
 }
 
-/* True for keys that a row of `weft members` shows. */
+/* Returns true for the KV entries that `weft members` shows. */
 static bool is_shown(struct bytes key)
 {
     return bytes_starts_with(key, bytes_text("node:")) || bytes_equal_text(key, "shuffle:addr");

@@ -1,11 +1,16 @@
-/* Internal interface of the node's source files; not for other folders. */
+/* The interface between the files in this folder, which connect the cores to each other.
+ *
+ * node/core has five layers. A layer may call only the layers after it in this list: this
+ * folder; requests/, which serves local programs; report/, which formats JSON and metrics;
+ * cluster/, which covers members, cluster keys and health; and state/, which defines struct
+ * node. */
 #pragma once
 
 #include "node/core/node.h"
 
 #include "node/core/requests/answer.h"
 
-/* --- node.c: state --- */
+/* --- node.c: the life cycle --- */
 
 /* Changes the advertised address of the shuffle, without publishing it. */
 void node_set_shuffle_addr(struct node *n, const struct addr *advertised);
@@ -16,22 +21,21 @@ void node_restart_join_timer(struct node *n);
 /* Produces NODE_STOPPED once after node_finish. Returns false at any other time. */
 bool node_next_exit(struct node *n, struct node_action *action);
 
-/* Publishes where the shuffle listens, and what earlier generations may have acked. */
+/* Publishes the shuffle's address, the features that this node supports, and the epochs that
+ * earlier generations may have acknowledged. Has no effect until the node listens. */
 void node_publish_shuffle(struct node *n);
 
 /* Returns from ACTIVE to JOINING. */
 void node_return_to_joining(struct node *n);
 
-/* Rejects new streams from now on; running ones have until six seconds after the
- * signal. */
+/* Rejects new streams from now on. Running streams have until six seconds after the shutdown
+ * request. */
 void node_begin_draining(struct node *n);
 
 /* Ends the process after all queued actions. */
 void node_finish(struct node *n, int exit_code);
 
-/* --- node.c --- */
-
-/* Performs state transitions that are due; true if there was one. */
+/* Performs the state transition that is due, if any. Returns true if there was one. */
 bool node_advance(struct node *n);
 
 /* --- node_gossip.c: from gossip to the other cores --- */
@@ -47,11 +51,12 @@ void node_check_members(struct node *n);
 /* Passes the current facts about a member to pool, streams and checkpoints. */
 void node_update_member(struct node *n, uint64_t id);
 
-/* The same for the member whose keys have changed last. Gossip reports changes key
- * by key; this passes them on together. False if there is none. */
+/* Calls node_update_member for the member whose KV entries changed last. Gossip reports one
+ * entry at a time, and this function passes the changes on together. Returns false if none are
+ * pending. */
 bool node_update_changed(struct node *n);
 
-/* Reports to the streams when a connection last brought data from each dead member. */
+/* Tells the streams when each dead member last sent data over a connection. */
 void node_report_silence(struct node *n);
 
 /* --- node_shuffle.c: between pool, streams and clients --- */
@@ -63,8 +68,8 @@ void node_check_port(struct node *n, uint64_t id);
 bool node_pool_action(struct node *n, const struct shuffle_pool_action *action);
 void node_streams_action(struct node *n, const struct shuffle_streams_action *action);
 
-/* Many programs may attach in one turn: their sinks are published together. True if there
- * were any. */
+/* Publishes the node's sinks if they have changed, and returns true if it did. It waits for the
+ * end of the turn, so that programs that attach in one turn are published together. */
 bool node_publish_changed_sinks(struct node *n);
 
 /* --- node_checkpoint.c: between the checkpoints and the other cores --- */
@@ -72,26 +77,30 @@ bool node_publish_changed_sinks(struct node *n);
 void node_checkpoint_init(struct node *n);
 void node_checkpoint_close(struct node *n);
 
-/* Publishes the highest epoch that earlier generations may have acked, if there were any. */
+/* Publishes the highest epoch that earlier generations may have acknowledged, if there is one. */
 void node_publish_epoch_floor(struct node *n);
 
-/* A key of a member's newest generation has changed. */
+/* Passes a changed KV entry to the checkpoint core, if it is a checkpoint record of a member's
+ * newest generation. */
 void node_checkpoint_key(struct node *n, const struct gossip_member *m, const struct kv_entry *e);
 
-/* The same for all keys of a generation that counts from now on. */
+/* Passes on all checkpoint records of a member that has become its node's newest generation. */
 void node_checkpoint_keys(struct node *n, const struct gossip_member *m);
 
-/* A CONTROL frame, and a Barrier. */
+/* Dispatches a CONTROL frame by its kind. */
 void node_take_control(struct node *n, const struct shuffle_pool_action *action);
+
+/* Passes a Barrier frame to the streams. */
 void node_take_barrier(struct node *n, const struct shuffle_pool_action *action);
 
-/* Which stages need another placement. */
+/* Tells the checkpoint core which stages need a new placement. */
 void node_update_rotation(struct node *n);
 
-/* Reports what the present cut waits for. */
+/* Tells the checkpoint core what the current cut is waiting for. */
 void node_report_blockers(struct node *n);
 
-/* Performs an action of the checkpoint core; true if it becomes one for the process. */
+/* Performs an action of the checkpoint core. Returns true if the process must perform
+ * `for_process`. */
 bool node_checkpoint_action(
         struct node *n, const struct checkpoint_action *action, struct node_action *for_process);
 
@@ -106,14 +115,14 @@ uint64_t node_commit_deadline_ms(const struct node *n);
 /* Publishes the node's committing sinks, and that it takes part in commits. */
 void node_publish_commits(struct node *n);
 
-/* A CONTROL frame. */
+/* Passes the text of a CONTROL frame to the commit core. */
 void node_take_commit(struct node *n, uint64_t peer, struct bytes text);
 
-/* Reports to the commit core whether this node may take part. A node that is fenced may have been
- * declared dead: another one leads. */
+/* Tells the commit core whether this node may take part. A fenced node may not, because it may
+ * have been declared dead and another node may be leading. */
 void node_update_commit(struct node *n);
 
-/* Performs an action of the commit core; true if it becomes one for the process. */
+/* Performs an action of the commit core. Returns true if the process must perform `for_process`. */
 bool node_commit_action(
         struct node *n, const struct commit_action *action, struct node_action *for_process);
 
@@ -121,7 +130,7 @@ bool node_commit_action(
 
 void node_placement_init(struct node *n);
 
-/* A CONTROL frame. */
+/* Passes the text of a CONTROL frame to the placement core. */
 void node_take_placing(struct node *n, uint64_t peer, struct bytes text);
 
 /* Performs all actions of the placement core; true if there were any. */
@@ -132,22 +141,23 @@ bool node_settle_placement(struct node *n);
 /* Attaches the programs that waited until the node was active, or rejects them. */
 void node_attach_waiting(struct node *n);
 
-/* The client is gone; its number may be reused. */
+/* Tells the cores that the client has disconnected, so that its number can be reused. */
 void node_remove_client(struct node *n, uint32_t client);
 
-/* Continues with clients that waited for memory. */
+/* Resumes reading from clients that were waiting for memory. */
 void node_retry_clients(struct node *n);
 
-/* --- node_rejoin.c --- */
+/* --- node_rejoin.c: new generations --- */
 
-/* Ends the node, or gives it a higher generation, if another member with its id
- * demands that. */
+/* Acts on another member's claim on this node's id: exits, warns, or takes a higher generation. */
 void node_check_id(struct node *n);
 
-/* Others have declared this node dead: its streams fail, and it rejoins. */
+/* Fails all streams and rejoins the cluster, because other nodes have declared this node dead. A
+ * node that is already leaving exits instead. */
 void node_rejoin(struct node *n);
 
-/* Others know higher versions of this generation than this node has written. */
+/* Rejoins the cluster, because other nodes hold newer KV entries of this generation than this
+ * process has written. */
 void node_on_cloned_identity(struct node *n);
 
 /* Ends a session that began at an earlier address, if a member does not know sessions. */

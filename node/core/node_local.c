@@ -1,3 +1,5 @@
+/* Handles the frames of local clients. It passes requests to requests/, and attaches sources and
+ * sinks to the streams. */
 #include "node/core/node_internal.h"
 
 #include <assert.h>
@@ -30,8 +32,8 @@ static void refuse_program(struct node *n, uint32_t client, const char *sentence
     local_end(&n->local, client);
 }
 
-/* Before the node is active a program has to wait, and so do the frames behind its
- * ATTACH. */
+/* A program cannot attach until the node is active. Its ATTACH frame and all later frames are
+ * stored until then. */
 static void wait_until_active(
         struct node *n, uint32_t client, const struct frame *frame, const char *sentence)
 {

@@ -31,8 +31,8 @@ enum step {
     RETURNED, /* `action` is for the process */
 };
 
-/* Others are asked only while the log has room for two messages each, so that a cluster of
- * many members is logged completely. */
+/* The pool and gossip are asked for actions only while the queue has room for log messages, so
+ * that none are dropped when many members change at once. */
 static bool has_room_to_log(const struct node *n)
 {
     return n->own.count < NODE_OWN_MAX / 2;

@@ -1,4 +1,4 @@
-/* Connects the placement of plain stages to links and streams. */
+/* Connects the placement of at-most-once stages to the connection pool and the streams. */
 #include "node/core/node_internal.h"
 
 void node_placement_init(struct node *n)
@@ -21,8 +21,8 @@ void node_take_placing(struct node *n, uint64_t peer, struct bytes text)
     }
 }
 
-/* An answer takes the peer's connection if there is none to it yet: the first record of a
- * source waits for these messages. */
+/* If this node has no connection to the peer yet, it uses the peer's connection rather than wait
+ * for its own, because these messages delay the first record of a source. */
 static int send_text(struct node *n, uint64_t peer, struct bytes text)
 {
     const uint8_t kind = SHUFFLE_CONTROL_PLACING;
@@ -35,8 +35,8 @@ static int send_text(struct node *n, uint64_t peer, struct bytes text)
                                bytes_of(&kind, 1), text);
 }
 
-/* A message with more than 1,000 sinks may not fit: then the far end stops waiting for it,
- * and goes on by itself. */
+/* A message with more than 1,000 sinks may not fit. It is then not sent, and the peer times out
+ * and continues without it. */
 static void send_placing_step(struct node *n, const struct placement_action *action)
 {
     if (control_write_placing(&action->message, n->scratch->value, sizeof(n->scratch->value)) ==

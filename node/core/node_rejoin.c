@@ -1,4 +1,5 @@
-/* New generations of this node. */
+/* Changes this node's generation: after an address change, after others have declared it dead,
+ * or when another member has its id. node.h describes each case. */
 #include "node/core/node_internal.h"
 
 #include <inttypes.h>
@@ -13,7 +14,7 @@ enum {
 
 /* --- new generations --- */
 
-/* Connections greet with the generation: this closes those of the old one. */
+/* Closes all connections, because their handshake carried the previous generation. */
 static void reconnect(struct node *n)
 {
     for (size_t i = 0; i < n->gossip.members.count; i++) {
@@ -26,7 +27,7 @@ static void reconnect(struct node *n)
     }
 }
 
-/* Takes a generation above `past`. The keys stay. */
+/* Takes a generation above `past`, and keeps the node's KV entries. */
 static void raise_generation(struct node *n, uint64_t past)
 {
     uint64_t generation = past;
@@ -39,14 +40,14 @@ static void raise_generation(struct node *n, uint64_t past)
     n->pool.options.generation = generation;
 }
 
-/* Publishes what belongs to the new generation, and connects as it. */
+/* Publishes the KV entries that depend on the generation, and reconnects to all peers. */
 static void announce_generation(struct node *n)
 {
     node_publish_shuffle(n);
     reconnect(n);
 }
 
-/* No program may be attached. */
+/* Begins a new session with a generation above `past`. No program may be attached. */
 static void begin_session(struct node *n, uint64_t past)
 {
     raise_generation(n, past);
@@ -67,9 +68,9 @@ static void rejoin(struct node *n, uint64_t past, const char *fate)
     begin_session(n, past);
 }
 
-/* While joining, it is an earlier generation of this node. Later, another node was
- * given the same id and has gone, and the others took it for the newest generation
- * of this one. */
+/* Takes a generation above that of a silent member with this node's id. If this node is joining,
+ * that member is an earlier run of it. Otherwise the member was a duplicate that has since
+ * stopped, and the cluster regards it as this node's newest generation. */
 static void take_over(struct node *n, uint64_t generation)
 {
     if (n->state == NODE_JOINING) {
@@ -163,7 +164,7 @@ void node_on_cloned_identity(struct node *n)
 
 /* --- addresses --- */
 
-/* While the node asks whether others have declared it dead, they may have given up its
+/* A fenced node cannot keep its session: other nodes may have declared it dead and abandoned its
  * streams. */
 static bool may_keep_session(const struct node *n)
 {

@@ -1,3 +1,5 @@
+/* Performs the actions of the connection pool and of the streams, by passing each to the core or
+ * the client that it is meant for. */
 #include "node/core/node_internal.h"
 
 #include <inttypes.h>
@@ -61,8 +63,8 @@ static void take_laminar(struct node *n, const struct shuffle_pool_action *actio
     }
 }
 
-/* The live member if its port is open as long as its process runs, otherwise NULL. Members
- * of earlier releases do not promise that. */
+/* Returns the member if it is live and promises to keep its port open while its process runs,
+ * and otherwise NULL. Earlier releases make no such promise. */
 static const struct gossip_member *member_with_port(const struct node *n, uint64_t id)
 {
     const struct gossip_member *m = node_member(n, id);
@@ -86,8 +88,8 @@ static void take_closed_port(struct node *n, uint64_t id)
     }
 }
 
-/* On links without acknowledgements, frames in transit may be lost. The system of a killed
- * process closes its connections. */
+/* Handles a closed connection. The peer may have been killed, in which case its kernel closed
+ * the connection. On links without acknowledgements, frames in transit may have been lost. */
 static void take_down(struct node *n, const struct shuffle_pool_action *action)
 {
     if (action->reason == SHUFFLE_REASON_NONE || action->reason == SHUFFLE_REASON_LOST) {
@@ -102,8 +104,8 @@ static void take_down(struct node *n, const struct shuffle_pool_action *action)
     }
 }
 
-/* The member is live for gossip, so no other message would show this. `why` is "node 2 at
- * ADDRESS: …", or a sentence if no address was tried. */
+/* Gossip considers the member live, so no other message would reveal the problem. `why` has the
+ * form "node 2 at ADDRESS: …", or is a plain sentence if no address was tried. */
 static void log_unreachable(struct node *n, uint64_t peer, const char *why)
 {
     const struct gossip_member *m = node_member(n, peer);

@@ -38,7 +38,7 @@ bool local_is_full(const struct local *l)
 
 /* --- lists of clients --- */
 
-/* What points to the client behind `client`, or to the first one. */
+/* Returns the link to the client after `client`, or to the first client of the list. */
 static uint32_t *next_at(struct local *l, enum local_list_name name, uint32_t client)
 {
     return client == LOCAL_NOBODY ? &l->lists[name].first : &l->clients[client].places[name].next;
@@ -71,7 +71,7 @@ static void unlist(struct local *l, enum local_list_name name, uint32_t client)
     }
 }
 
-/* The client, which may have an action afterwards. */
+/* Returns the client, and marks it as one that may have an action. */
 static struct local_client *client_at(struct local *l, uint32_t client)
 {
     assert(client < l->clients_count);
@@ -104,7 +104,7 @@ bool local_may_stay(const struct local *l, uint32_t client)
     return others < LOCAL_STAYING_MAX;
 }
 
-/* True for a caller that has received all answers and is not waiting for one. */
+/* Returns true for a caller that has received all answers and is not waiting for one. */
 static bool is_idle(const struct local_client *c)
 {
     return c->role == LOCAL_CALLER && c->wait == LOCAL_WAIT_NONE && !c->ending &&
@@ -393,13 +393,13 @@ static void push(struct local *l, uint32_t client, const struct outbox_frame *fr
     add_to_list(l, LOCAL_TIMED, client);
 }
 
-/* True for a caller that leaves its answers unread. */
+/* Returns true for a caller that leaves its answers unread. */
 static bool has_unread_answers(const struct local_client *c)
 {
     return c->role == LOCAL_CALLER && c->out.copied_bytes > LOCAL_UNREAD_BYTES;
 }
 
-/* True if the rest of the reserve is for frames to attached programs. */
+/* Returns true if the rest of the reserve is for frames to attached programs. */
 static bool is_reserve_short(const struct local *l)
 {
     return l->reserve.used_bytes > LOCAL_RESERVE_BYTES / 2;
@@ -465,7 +465,7 @@ void local_written(struct local *l, uint32_t client, size_t bytes)
     }
 }
 
-/* True if slow clients keep others out. */
+/* Returns true if slots or memory are so scarce that slow clients could keep others out. */
 static bool is_crowded(const struct local *l)
 {
     return local_is_full(l) || l->answers.used_bytes > LOCAL_ANSWERS_BYTES / 2;

@@ -56,12 +56,12 @@ enum {
     /* unread answers of a caller that may use the reserve */
     LOCAL_UNREAD_BYTES = 16 * 1024,
     LOCAL_FIRST_FRAME_MS = 5000,
-    LOCAL_ANSWER_MS = 60000, /* without taking anything of an answer */
-    /* instead of both, while places or memory are few */
+    LOCAL_ANSWER_MS = 60000, /* The limit for a caller that reads none of its answer. */
+    /* Replaces both time limits while slots or memory are scarce. */
     LOCAL_CROWDED_MS = 1000,
     LOCAL_PREFIX_BYTES = 255, /* of a watch */
     LOCAL_STASH_BYTES = 512 * 1024, /* more than one read can bring */
-    LOCAL_NOBODY = LOCAL_CLIENTS_MAX, /* instead of a number */
+    LOCAL_NOBODY = LOCAL_CLIENTS_MAX, /* A client number that refers to no client. */
 };
 
 enum local_role {
@@ -82,11 +82,11 @@ enum local_wait {
     LOCAL_WAIT_KEYS, /* for changes of keys with `prefix` */
     LOCAL_WAIT_NODE, /* for the answer of `wait_node` to question `wait_count` */
     LOCAL_WAIT_EVENTS, /* for changes of members, keys and checkpoints */
-    LOCAL_WAIT_DISK, /* until change `wait_count` of the keys that stay is stored */
+    LOCAL_WAIT_DISK, /* until change `wait_count` of the persistent KV entries is stored */
     /* until the name in `prefix` is removed; `wait_count` is the epoch at the request */
     LOCAL_WAIT_FORGET,
     LOCAL_WAIT_VOTERS, /* until the nodes in `forget` are no longer voters */
-    LOCAL_WAIT_STATUS, /* for nothing: `prefix` is "STAGE TEXT", since `wait_count` ms */
+    LOCAL_WAIT_STATUS, /* until it disconnects; `prefix` is "STAGE TEXT", set at `wait_count` ms */
 };
 
 /* Neighbours in a list of clients, by number. */
@@ -173,20 +173,20 @@ struct local {
     struct local_list lists[LOCAL_LISTS];
 };
 
-/* Takes the reserve from the budget of `blocks`, which has it: asserted. `blocks`
- * outlives the module; `max_frame_bytes` is the setting. */
+/* Takes LOCAL_RESERVE_BYTES from the budget of `blocks`, and asserts that the budget has that
+ * much. `blocks` must outlive `l`. */
 void local_init(struct local *l, struct block_pool *blocks, size_t max_frame_bytes);
 void local_close(struct local *l);
 
-/* The number of a new client, or ERR_FULL. May end an idle client, and move the table of
- * clients. */
+/* Returns the number of a new client, or ERR_FULL. May disconnect an idle client, and may
+ * reallocate the table of clients. */
 int local_accept(struct local *l, uint64_t now_ms);
 bool local_is_full(const struct local *l);
 
-/* True if a client that waits for this counts as long-lived. */
+/* Returns true if a client in this wait counts as long-lived. */
 bool local_wait_stays(enum local_wait wait);
 
-/* True if fewer than LOCAL_STAYING_MAX other clients are long-lived. */
+/* Returns true if fewer than LOCAL_STAYING_MAX other clients are long-lived. */
 bool local_may_stay(const struct local *l, uint32_t client);
 
 /* Input of a client, borrowed until local_next returns LOCAL_MORE. */
@@ -237,7 +237,8 @@ void local_remove(struct local *l, uint32_t client);
 size_t local_output(struct local *l, uint32_t client, struct bytes pieces[], size_t pieces_max);
 void local_written(struct local *l, uint32_t client, size_t bytes);
 
-/* Ends clients without a first frame in time; and the next such deadline. */
+/* Disconnects clients that have exceeded a time limit for their first frame or for reading an
+ * answer. */
 void local_tick(struct local *l, uint64_t now_ms);
 uint64_t local_deadline_ms(const struct local *l);
 

@@ -1,23 +1,28 @@
+/* Detects other members that use this node's id.
+ *
+ * Such a member is either an earlier generation of this node or a duplicate. This file only
+ * decides which it is; node_rejoin.c acts on the result. */
 #pragma once
 
 #include "node/core/state/state.h"
 
-/* A live member with this node's id, or NULL. */
+/* Returns another live member that has this node's id, or NULL. */
 const struct gossip_member *node_duplicate(const struct node *n);
 
-/* True if no member with this id may still do so. */
+/* Returns true if no other member has, or may turn out to have, a claim on this node's id. */
 bool node_has_own_id(const struct node *n);
 
-/* True if the node may advertise itself: a member has answered and no duplicate is
- * known, or none has answered in time. */
+/* Returns true if the node may advertise itself: it has no seeds, or a member has answered and
+ * no other member claims its id, or no member has answered in time. */
 bool node_may_announce(const struct node *n);
 
 enum node_claim {
     NODE_CLAIM_NONE, /* an earlier generation of this node */
-    NODE_CLAIM_GENERATION, /* the same with a higher number */
+    NODE_CLAIM_GENERATION, /* an earlier run of this node that had a higher generation */
     NODE_CLAIM_UNDECIDED, /* may still turn out to be live */
     NODE_CLAIM_LIVE, /* a duplicate */
 };
 
-/* The strongest claim, and its member; of several generations the highest. */
+/* Returns the strongest claim that another member has on this node's id. Unless that is
+ * NODE_CLAIM_NONE, sets `*claimant` to the highest generation with that claim. */
 enum node_claim node_find_claim(const struct node *n, const struct gossip_member **claimant);

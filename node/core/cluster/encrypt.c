@@ -23,7 +23,8 @@ static const struct gossip_member *member_at(const struct node *n, const struct 
     return found;
 }
 
-/* An address of no member, such as a seed, gets both forms in turn. */
+/* For an address that belongs to no member, such as a seed, encrypted and unencrypted datagrams
+ * alternate. */
 static uint64_t key_of_address(struct node *n, const struct addr *to)
 {
     const struct gossip_member *m = member_at(n, to);
@@ -35,7 +36,7 @@ static uint64_t key_of_address(struct node *n, const struct addr *to)
     return n->encryption.is_next_plain ? n->keys.keys[0].id : 0;
 }
 
-/* NULL: plain text, which only an insecure node sends. */
+/* Returns NULL for an unencrypted datagram, which only an insecure node sends. */
 static const struct keyring_key *choose_key(struct node *n, const struct addr *to)
 {
     const struct keyring_key *primary = &n->keys.keys[0];
@@ -100,7 +101,7 @@ static void note_refusal(struct node *n, const struct addr *from, size_t datagra
     }
 }
 
-/* The same for a node without a key. */
+/* Handles an encrypted datagram, including a refusal, on a node that has no cluster key. */
 static void note_encrypted(struct node *n, const struct addr *from, struct bytes datagram)
 {
     uint64_t key = gossip_envelope_key(datagram);
@@ -115,8 +116,8 @@ static void note_encrypted(struct node *n, const struct addr *from, struct bytes
     }
 }
 
-/* One byte is enough to be refused. So the answer is shorter than what it answers, and two
- * nodes do not go on for ever. */
+/* A message of one byte is enough to provoke a refusal. The reply is then shorter than the
+ * datagram that it answers, so two nodes cannot keep answering each other forever. */
 static void ask_caller(struct node *n, const struct addr *from, size_t datagram_bytes,
         struct gossip_opened *opened)
 {

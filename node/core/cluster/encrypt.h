@@ -8,13 +8,15 @@
 
 #include "node/core/state/state.h"
 
-/* Encrypts a datagram, unless it is for a peer without a key. False: do not send it. */
+/* Encrypts a datagram, unless it is for a peer without a cluster key. Returns false if the
+ * datagram must not be sent. */
 bool node_encrypt(struct node *n, const struct addr *to, struct bytes *datagram);
 
-/* Decrypts a datagram. False: it is not to be handled. */
+/* Decrypts a datagram. Returns false if the datagram must be dropped. */
 bool node_decrypt(struct node *n, const struct addr *from, struct bytes *datagram);
 
-/* The datagram that answers one without a valid token. */
+/* Produces the pending reply to a datagram that was refused, for example for lack of a valid
+ * token. Returns false if there is none. */
 bool node_next_token_answer(struct node *n, struct node_action *action);
 
 /* Notes that the next datagrams are not replies to the one that was last received. */

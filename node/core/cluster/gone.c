@@ -45,7 +45,8 @@ void node_note_removed(struct node *n, const struct gossip_member *m)
     }
 }
 
-/* Any datagram can name a member of which nothing else is known. */
+/* An unconfirmed member does not count as having returned, because any datagram can mention a
+ * member. */
 static bool is_missed(const struct node *n, const struct node_gone *gone)
 {
     const struct gossip_member *m = node_member(n, gone->id);

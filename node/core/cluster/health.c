@@ -12,15 +12,15 @@
 #include "shuffle/link/info.h"
 
 enum {
-    REFUSED_MS = 30000, /* for which a refusal counts */
-    REFUSED_INTERVALS = 20, /* and this time besides */
-    /* after the start, in which a caller may be the cluster */
+    REFUSED_MS = 30000, /* A refusal stays relevant for this long, */
+    REFUSED_INTERVALS = 20, /* plus this many gossip intervals. */
+    /* For this long after the start, a sender with an unknown key may be the node's own cluster. */
     CALLED_MS = 60000,
     LOST_TEXT_BYTES = 400, /* of the names of lost members */
-    CONNECTED_MS = 10000, /* without a question after a sign of a connection */
-    PROBE_INTERVAL_MS = 3000, /* between two questions in vain */
-    PROBES_MAX = 6, /* in vain; then the others cannot connect */
-    PROBES_LOSSY_MAX = 25, /* the same where packets are lost */
+    CONNECTED_MS = 10000, /* No probe is sent for this long after a peer has connected. */
+    PROBE_INTERVAL_MS = 3000, /* The time between unanswered probes. */
+    PROBES_MAX = 6, /* With more unanswered probes than this, the node is unhealthy. */
+    PROBES_LOSSY_MAX = 25, /* The limit on a network that loses packets. */
 };
 
 /* --- peers that refuse this node --- */
@@ -40,8 +40,9 @@ static struct node_refusal *refusal_row(struct node *n, const struct addr *from)
     return oldest;
 }
 
-/* Any host can send a refusal: it counts if this node writes to that address. An address
- * may belong to another cluster by now, unless a seed has it. */
+/* Any host can send a refusal, so it is recorded only if this node sends gossip to that address.
+ * A refusal from another cluster is recorded only for a seed, because any other address may have
+ * been reassigned. */
 void node_note_refusal(struct node *n, const struct addr *from, uint64_t key)
 {
     const struct gossip_versions *known = &n->gossip.versions;
@@ -53,7 +54,7 @@ void node_note_refusal(struct node *n, const struct addr *from, uint64_t key)
     }
 }
 
-/* Since when answers count. */
+/* Returns the time before which answers and refusals are too old to matter. */
 static uint64_t recent_ms(const struct node *n)
 {
     uint64_t recent_ms = REFUSED_MS + REFUSED_INTERVALS * n->options.gossip.interval_ms;
@@ -69,8 +70,8 @@ static bool still_refuses(const struct node *n, const struct node_refusal *r)
            keyring_find(&n->keys, r->key) == NULL && !node_has_removed_key(n, r->key);
 }
 
-/* A peer may have several addresses, among the seeds: those that refuse this node are
- * compared with those that answer it. */
+/* One peer may appear among the seeds under several addresses, and refusals are counted by
+ * address. Peers that accept this node are therefore counted by address too. */
 static size_t count_accepting_peers(const struct node *n)
 {
     struct addr addrs[GOSSIP_REACH_PEERS];
@@ -80,8 +81,8 @@ static size_t count_accepting_peers(const struct node *n)
     return live == 0 || live > answering ? live : answering;
 }
 
-/* The latest refusal if more peers refuse this node than answer it, or NULL: the others
- * are the cluster then. */
+/* Returns the latest refusal if more peers refuse this node than accept it, and otherwise NULL.
+ * The larger group is taken to be the cluster. */
 static const struct node_refusal *find_refusal(const struct node *n)
 {
     const struct node_refusal *latest = NULL;
@@ -134,8 +135,9 @@ static void explain_refusal(
 
 /* --- connections from others --- */
 
-/* Others connect to this node when they have records for it. When nothing has come by such
- * a connection for a while, it asks them a question whose answer does (node_remote.c). */
+/* Others connect to this node when they have records for it. When no such connection has been
+ * used for a while, this node sends a probe: a query (requests/remote.h) that the peer can answer
+ * only by connecting. */
 
 void node_reset_probes(struct node *n)
 {
@@ -149,7 +151,7 @@ void node_note_connected(struct node *n)
     n->health.probe_ms = n->now_ms + CONNECTED_MS;
 }
 
-/* Release 0.1 does not know the question. */
+/* Release 0.1, which publishes no session, does not answer probes. */
 static bool can_probe(const struct node *n, const struct gossip_member *m)
 {
     return m->is_live && node_member_value(m, NODE_SESSION_KEY).size > 0 &&
@@ -157,8 +159,9 @@ static bool can_probe(const struct node *n, const struct gossip_member *m)
            gossip_members_newest(&n->gossip.members, m->id.node_id) == m;
 }
 
-/* The next member to ask, or 0. It is the one after this node while that answers: so each
- * has a connection with two others, however large the cluster is. */
+/* Returns the id of the member to probe, or 0. As long as it answers, this is the member after
+ * this node in the list, so each node has probe connections with only two others, however large
+ * the cluster is. */
 static uint64_t next_member_to_probe(const struct node *n)
 {
     const struct gossip_members *members = &n->gossip.members;
@@ -201,7 +204,8 @@ static bool is_unconnected(const struct node *n)
     return n->health.probes_unanswered > asked_max && !node_is_alone(n);
 }
 
-/* The sentence of a peer that has refused this node for its number of vnodes, or NULL. */
+/* Returns the error message of a peer that refused this node because shuffle.vnodes differs, or
+ * NULL. */
 static const char *find_other_vnodes(const struct node *n)
 {
     struct shuffle_info row;
@@ -260,7 +264,7 @@ static bool is_lost(const struct node *n, const struct gossip_member *m)
            gossip_members_newest(&n->gossip.members, m->id.node_id) == m;
 }
 
-/* Other programs may have any name in gossip. */
+/* A member that is not a Weft node may have any name in gossip, and no node id. */
 static void add_lost_member(const struct node *n, struct lost *lost, const struct gossip_member *m)
 {
     char name[NODE_PEER_BYTES];
@@ -345,7 +349,7 @@ static bool is_active(const struct node *n, struct error *reason)
     return n->state == NODE_ACTIVE;
 }
 
-/* False, with the reason, if the others do not have this node in their cluster. */
+/* Returns false, and sets the reason, if other nodes refuse this node or cannot reach it. */
 static bool is_included(const struct node *n, struct error *reason)
 {
     const struct node_refusal *refusal = find_refusal(n);

@@ -1,34 +1,35 @@
-/* Health: whether this node is part of its cluster. Commands, probes, metrics and the
- * console all show the verdict of node_is_healthy.
+/* The health check, which decides whether this node is part of its cluster. Commands, HTTP
+ * probes, metrics and the console all show the result of node_is_healthy.
  *
- * Not healthy is a node that others refuse, or that they cannot reach at the address that
- * they are told. A node that is alone stays healthy: it may be the first one, and one that
- * has lost all others cannot know which side is cut off. */
+ * A node is unhealthy if other nodes refuse it, or cannot reach it at its advertised address. A
+ * node that is alone stays healthy: it may be the first node, and a node that has lost all
+ * others cannot know which side of the partition is cut off. */
 #pragma once
 
 #include "node/core/state/state.h"
 
-/* False if the node is not active, or not part of its cluster (node_health.c). `reason`
- * says why, or what the node is healthy with. Every verdict on a node comes from here. */
+/* Returns false if the node is not active, or is not part of its cluster. `reason`, which may be
+ * NULL, receives a description of the node's condition in either case. */
 bool node_is_healthy(const struct node *n, struct error *reason);
 
-/* A peer answers that this node lacks its key, or is of another cluster (0). */
+/* Records that a peer has refused this node. `key` is the fingerprint of the peer's cluster key,
+ * or 0 if the peer belongs to another cluster. */
 void node_note_refusal(struct node *n, const struct addr *from, uint64_t key);
 
-/* Gossip has come from there, with a key that this node lacks. True if it should be answered
- * with something that the sender refuses: every other time, since the sender may wait for a
- * refusal as well. */
+/* Records gossip that uses a cluster key that this node does not have. Returns true if the node
+ * should reply with a datagram that the sender will refuse, which confirms the mismatch. It does
+ * so only every other time, because the sender may be waiting for a refusal too. */
 bool node_asks_caller(struct node *n, const struct addr *from, uint64_t key);
 
-/* True if the node has seeds and none has ever answered. */
+/* Returns true if the node has seeds and none has ever answered. */
 bool node_is_unanswered(const struct node *n);
 
-/* The node advertises another shuffle address, to which no peer has connected yet. */
+/* Restarts the check that peers can connect, because the node advertises a new shuffle address. */
 void node_reset_probes(struct node *n);
 
-/* A peer has connected, or has sent something by its connection. */
+/* Records that a peer has connected to this node, or has sent something over such a connection. */
 void node_note_connected(struct node *n);
 
-/* Asks others to connect, if none has for a while. Logs that they do not reach this node,
- * or that it has lost them all. */
+/* Asks another member to connect if none has done so recently. Logs a warning if other nodes
+ * cannot reach this node, or if it has lost contact with all of them. */
 void node_check_health(struct node *n);

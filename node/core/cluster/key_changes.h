@@ -1,8 +1,8 @@
-/* Reports changes of the cluster's keys: who has ordered them, which node holds them up,
- * and a disk that does not take them.
+/* Reports the progress of changes to the cluster keys: who ordered a change, which node is
+ * delaying it, and whether the keys could be stored.
  *
- * A node that cannot store its keys publishes the reason in `weft:keys-obstacle`, and
- * tries again every second. */
+ * A node that cannot store its keys publishes the reason in `weft:keys-obstacle`, and retries
+ * every second. */
 #pragma once
 
 #include "node/core/cluster/keys.h"
@@ -11,22 +11,27 @@ enum {
     NODE_OBSTACLE_BYTES = 400,
 };
 
-/* The keys could not be stored, or were. */
+/* Reports that the cluster keys could not be stored, and schedules a retry. */
 void node_keys_failed(struct node *n, const char *why);
+
+/* Reports that the cluster keys were stored, which ends any retries. */
 void node_keys_recovered(struct node *n);
 
-/* A program has given or repeated this order. */
+/* Records that a local program has given or repeated this order. */
 void node_key_ordered(struct node *n, const struct node_key_order *order);
 
-/* A sentence about why a node has not carried out an order. */
+/* Writes a sentence that explains why the member has not carried out an order. */
 void node_key_obstacle(
         const struct node *n, const struct gossip_member *m, char text[static NODE_OBSTACLE_BYTES]);
 
-/* At each tick: stores the keys again if that has failed, and logs what is due. */
+/* Runs at each tick. Retries a failed write of the cluster keys, and logs rotations and blocked
+ * orders. */
 void node_check_keys(struct node *n);
 
-/* Changes to the key of the others if none of them has the one that this node encrypts with. */
+/* Switches to the cluster key that the other nodes use, if none of them has this node's primary
+ * key. */
 void node_follow_keys(struct node *n);
 
-/* The member's key with this index, 0 being the one that it encrypts with. False: it has fewer. */
+/* Reads the fingerprint of one of the member's cluster keys; index 0 is its primary key. Returns
+ * false if the member has no key at that index. */
 bool node_key_at(const struct gossip_member *m, size_t index, uint64_t *key);

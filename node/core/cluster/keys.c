@@ -171,7 +171,7 @@ bool node_has_removed_key(const struct node *n, uint64_t key)
     return false;
 }
 
-/* A node that is alone because it lacks this key encrypts with it from now on. */
+/* If the node is alone because it lacked this key, it also starts to encrypt with it. */
 static int add_key(struct node *n, const struct node_key_order *order, struct error *err)
 {
     int code = keyring_add(&n->keys, order->secret, err);
@@ -183,7 +183,7 @@ static int add_key(struct node *n, const struct node_key_order *order, struct er
     return code;
 }
 
-/* The node's own keys after an order, which may be repeated. */
+/* Applies an order to this node's keyring. Applying it again has no further effect. */
 static int change_ring(struct node *n, const struct node_key_order *order, struct error *err)
 {
     char id[KEYRING_ID_TEXT_BYTES];
@@ -302,7 +302,8 @@ static void send_order(struct node *n, uint64_t to, const struct node_key_order 
     keyring_wipe(text, sizeof(text));
 }
 
-/* A node must be able to store the keys, and no node may lose touch with others. */
+/* Checks that the member can store its keys, and that the order would not cut it off from the
+ * others. */
 static int check_holder(const struct node *n, const struct gossip_member *m,
         const struct node_key_order *order, struct error *err)
 {

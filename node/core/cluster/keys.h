@@ -1,10 +1,11 @@
-/* The keys of an encrypted cluster, and changing them while it runs.
+/* The cluster keys, and key rotation while the cluster runs.
  *
- * Each node publishes what it holds in `weft:keys`: the fingerprints, the primary key
- * first, and the word "fixed" if it has no data_dir to store another key. An order to
- * add, use or remove a key goes from one node to all others in a CONTROL message, on
- * encrypted connections only. A node publishes the result after it was stored. Orders
- * can be repeated, and are, until all nodes have carried them out. */
+ * Each node publishes the fingerprints of its keys in `weft:keys`, with the primary key first.
+ * It appends the word "fixed" if it has no data directory in which to store another key.
+ *
+ * One node sends an order to add, use or remove a key to all others, in a CONTROL message and
+ * only over encrypted connections. A node publishes the result after it has stored it. Orders
+ * are idempotent, and are repeated until all nodes have carried them out. */
 #pragma once
 
 #include "node/core/state/state.h"
@@ -21,14 +22,16 @@ enum node_key_relation {
 
 enum node_key_relation node_key_relation(const struct gossip_member *m, uint64_t key);
 
-/* True for one of the keys that were removed last, since the start. */
+/* Returns true if `key` is among the last KEYRING_MAX cluster keys that this process has
+ * removed. */
 bool node_has_removed_key(const struct node *n, uint64_t key);
 
-/* The key to encrypt with for this member; 0 if there is none. */
+/* Returns the fingerprint of the first of this node's cluster keys that the member also has, or
+ * 0. */
 uint64_t node_common_key(const struct node *n, const struct gossip_member *m);
 
-/* The next node that has keys: this one, or a live member; NULL at the end. `*next`
- * starts at 0. */
+/* Iterates over the nodes that have cluster keys, among this node and the live members. Start
+ * with `*next` at 0. Returns NULL at the end. */
 const struct gossip_member *node_next_key_holder(const struct node *n, size_t *next);
 
 enum node_key_verb {
@@ -43,14 +46,15 @@ struct node_key_order {
     uint8_t secret[KEYRING_KEY_BYTES]; /* to add; the caller wipes it */
 };
 
-/* `key` is the key to add, or a fingerprint. */
+/* Parses an order. `key` is the text of the key for NODE_KEY_ADD, and otherwise a fingerprint. */
 int node_key_order_read(
         struct node_key_order *order, enum node_key_verb verb, struct bytes key, struct error *err);
 
-/* Changes the keys of all nodes. Repeat it until node_key_is_done for each. */
+/* Carries out an order, and sends it to all other nodes. The caller repeats the order until
+ * node_key_is_done is true for every node. */
 int node_order_keys(struct node *n, const struct node_key_order *order, struct error *err);
 bool node_key_is_done(const struct gossip_member *m, enum node_key_verb verb, uint64_t key);
 
-/* An order of another node. */
+/* Carries out an order that another node has sent. */
 void node_take_key_order(
         struct node *n, const struct shuffle_pool_action *action, struct bytes text);

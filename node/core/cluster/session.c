@@ -30,7 +30,7 @@ static uint64_t published_session(const struct gossip_member *m)
                    : 0;
 }
 
-/* True if the copy of the member's keys may lack its session: a node that publishes one
+/* Returns true if the copy of the member's keys may lack its session: a node that publishes one
  * writes weft:gossip first and weft:protocol last. */
 static bool is_undecided(const struct gossip_member *m)
 {

@@ -1,7 +1,7 @@
-/* Sessions: a node across changes of its address (node.h).
+/* Sessions, which identify a node across changes of its address (see node/core/node.h).
  *
- * An address is part of a member's identity, so a node that moves is a new member for
- * gossip, with a higher generation and the same keys. `weft:session` says which
+ * The address is part of a member's identity, so gossip sees a node that moves as a new member
+ * with a higher generation and the same KV entries. The entry `weft:session` shows which
  * generations belong together. */
 #pragma once
 
@@ -11,18 +11,19 @@ void node_publish_session(struct node *n);
 
 bool node_member_speaks_weft(const struct gossip_member *m);
 
-/* The generation whose keys describe the node: the newest one, or the one before a
- * change of address until the copy of the newest one's keys is complete. */
+/* Returns the generation whose KV entries describe the node. That is normally `newest`. After an
+ * address change it is the previous generation, until gossip has copied all entries of `newest`. */
 const struct gossip_member *node_session_keys(
         const struct node *n, const struct gossip_member *newest);
 
-/* The generation with which the member's session began; its own, if it publishes none.
- * While the copy of its keys is incomplete, the session that the streams know, or 0. */
+/* Returns the generation with which the member's session began, or the member's own generation
+ * if it publishes no session. While the copy of its KV entries is incomplete, returns the
+ * session that the streams know, or 0. */
 uint64_t node_session_of(const struct node *n, const struct gossip_member *m);
 
-/* True if any generation of the newest one's session is live: after a change of address
- * the former one stays live until the new one is. */
+/* Returns true if any generation in the session of `newest` is live. After an address change,
+ * the previous generation stays live until the new one is. */
 bool node_session_is_live(const struct node *n, const struct gossip_member *newest);
 
-/* True if all live Weft nodes publish their sessions. */
+/* Returns true if all live Weft nodes publish their sessions. */
 bool node_all_know_sessions(const struct node *n);

@@ -1,13 +1,14 @@
-/* The plain sinks of a node, as its keys have them: a list has at most CONTROL_STAGES_MAX
- * stages, so a node with more sinks publishes several. A sink that attaches goes into the
- * last list. */
+/* Publishes this node's at-most-once sinks as KV entries, and reads the sinks of other members.
+ *
+ * One entry lists at most CONTROL_STAGES_MAX stages, so a node with more sinks publishes several
+ * entries. A new sink is added to the last entry. */
 #pragma once
 
 #include "node/core/state/state.h"
 
 void node_publish_sinks(struct node *n);
 
-/* The member's sinks, the committing ones first; returns their number. The names are valid
- * until the next read. */
+/* Reads the member's sinks, with the committing sinks first, and returns their number. The stage
+ * names are valid until the next control record is read. */
 size_t node_read_sinks(struct node *n, const struct gossip_member *m,
         struct shuffle_member_sink sinks[static NODE_SINKS_MAX]);

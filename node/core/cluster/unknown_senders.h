@@ -5,9 +5,9 @@
 
 #include "node/core/state/state.h"
 
-/* Gossip that was dropped before it was decrypted. */
+/* Logs a datagram that was dropped before it could be decrypted. */
 void node_refuse_gossip(
         struct node *n, const struct addr *from, enum gossip_envelope_drop drop, uint64_t key);
 
-/* SHUFFLE_POOL_REFUSED. */
+/* Logs a connection that the pool has refused (SHUFFLE_POOL_REFUSED). */
 void node_refuse_connection(struct node *n, const struct shuffle_pool_action *action);

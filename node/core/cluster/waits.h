@@ -1,4 +1,5 @@
-/* Logs each stage that waits for long, once, and the end of its wait. */
+/* Logs a warning when a stage has been stalled for ten seconds, and a notice when the stall
+ * ends. */
 #pragma once
 
 #include "node/core/state/state.h"

@@ -66,7 +66,7 @@ static void put_family(struct writer *w, const char *name, const char *type, con
     put(w, "# HELP weft_%s %s\n# TYPE weft_%s %s\n", name, help, name, type);
 }
 
-/* These have the names that all programs use. */
+/* These metrics have the standard names that Prometheus client libraries use. */
 static void put_process(struct writer *w, const struct node_process_facts *p)
 {
     put(w,
@@ -378,8 +378,9 @@ static bool has_stage(const struct bytes names[], size_t count, struct bytes nam
     return false;
 }
 
-/* Stages with sinks on other nodes, which no client has used here: a source may come and
- * fail between two scrapes. */
+/* Writes a zero for each stage that has sinks elsewhere but no client here yet. A source may
+ * start and fail between two scrapes, and Prometheus only sees an increase if the counter
+ * existed before. */
 static void put_unused_stages(struct writer *w, const struct node *n)
 {
     const struct shuffle_members *members = &n->streams.members;
@@ -472,7 +473,7 @@ void node_count_checkpoint(struct node *n, const struct checkpoint_entry *entry)
     }
 }
 
-/* Since the latest committed checkpoint. */
+/* Counts the checkpoints that were aborted since the last committed one. */
 static size_t aborted_in_a_row(const struct node *n)
 {
     const struct checkpoint_history *log = checkpoint_history(&n->checkpoint);

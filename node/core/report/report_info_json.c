@@ -119,7 +119,7 @@ static void add_shuffle(struct json_object *object, const struct node *n)
     }
 }
 
-/* Why the stage stands still. Committing stages have theirs in `commits`. */
+/* Adds the reason why the stage is stalled. Exactly-once stages report theirs under `commits`. */
 static void add_wait(struct json_object *object, const struct node *n, struct bytes stage)
 {
     const struct shuffle_wait *wait = shuffle_waits_find(&n->streams.waits, stage);

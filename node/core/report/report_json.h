@@ -11,7 +11,7 @@
  * id come last. */
 char *report_members(const struct node *n);
 
-/* One row of it. */
+/* One row of report_members. */
 char *report_member(const struct node *n, const struct gossip_member *m);
 
 char *report_info(const struct node *n);
@@ -27,7 +27,7 @@ char *report_barrier(const struct checkpoint_entry *entry);
 /* The log of checkpoints, the latest first. */
 char *report_checkpoints(const struct node *n);
 
-/* One entry of it. */
+/* One entry of report_checkpoints. */
 char *report_checkpoint(const struct node *n, const struct checkpoint_entry *entry);
 
 /* An entry of the table of source names, as `info` lists it. */
@@ -41,7 +41,7 @@ char *report_error(const char *sentence);
 
 char *report_state(enum node_state state);
 
-/* What became of an epoch of a committing stage. */
+/* The outcome of an epoch of an exactly-once stage. */
 char *report_outcome(const struct node *n, enum shuffle_outcome_code outcome);
 
 /* The sources that have ended for the sink of a stage, and that its next sink would not count. */
@@ -62,6 +62,8 @@ char *report_keyring(const struct node *n);
 
 /* An order to change the keys: the nodes that have yet to carry it out. */
 struct node_key_order;
+
+/* The nodes that have yet to carry out an order to change the cluster keys. */
 char *report_key_order(const struct node *n, const struct node_key_order *order);
 
 /* Selects the keys to list. */

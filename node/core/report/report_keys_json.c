@@ -15,7 +15,7 @@ static void add_fingerprint(struct json_object *object, uint64_t key)
     json_add_text(object, "fingerprint", keyring_id_text(key, text));
 }
 
-/* The ids of the nodes that stand so to the key. */
+/* Returns the ids of the nodes that use, hold or lack the key, as selected by the relation. */
 static struct json_object *nodes_with(
         const struct node *n, uint64_t key, enum node_key_relation relation)
 {

@@ -168,7 +168,8 @@ static void write_digits_or_null(struct writer *w, uint64_t number)
     }
 }
 
-/* As text, and not by way of an object: a cluster can have a great many keys. */
+/* Writes the JSON text directly instead of building an object, because a cluster can have very
+ * many KV entries. */
 static void write_key(struct writer *w, const struct report_key *key)
 {
     reserve_text(w, KEY_FIELDS_BYTES + JSON_BYTES_PER_BYTE * (key->key.size + key->value.size));

@@ -12,8 +12,8 @@ enum {
     ANSWER_BYTES = LOCAL_QUEUE_BYTES / 2, /* the longest answer */
 };
 
-/* Sends one RESULT frame. An answer that is followed by others counts as long,
- * since their number is unknown. */
+/* Sends one RESULT frame. A frame that is not the last uses the memory for long answers, because
+ * the number of frames that follow is unknown. */
 static void answer_piece(
         struct node *n, uint32_t client, const struct shuffle_wire_result *head, struct bytes json)
 {

@@ -1,3 +1,7 @@
+/* Sends answers to local clients, and keeps track of clients that wait for an answer.
+ *
+ * A client sends a CALL frame and receives one or more RESULT frames. `client` is the client's
+ * number in node/local/local.h, and `call` is the id in its CALL frame. */
 #pragma once
 
 #include "node/core/state/state.h"
@@ -6,8 +10,8 @@
 void node_answer(
         struct node *n, uint32_t client, uint32_t call, int exit_code, bool last, const char *json);
 
-/* True if the client may become long-lived. If not, `why` has a message for it,
- * which is logged once. */
+/* Returns true if there is room for the client to become long-lived. Otherwise writes a message
+ * for the client to `why`, and logs the first such refusal. */
 bool node_admit_long_lived(struct node *n, uint32_t client, struct error *why);
 
 /* Sends the report to a waiting client as its last answer, and frees the report. */

@@ -1,12 +1,14 @@
+/* Sends changes of members, KV entries and checkpoints to clients that subscribe to events. A
+ * client that does not read its events is disconnected. */
 #pragma once
 
 #include "node/core/state/state.h"
 
-/* The member has changed, apart from its heartbeat and load. NULL: no effect. */
+/* Reports a change of a member, other than of its heartbeat or load. `m` may be NULL. */
 void node_event_member(struct node *n, const struct gossip_member *m);
 
 struct report_key;
 void node_event_key(struct node *n, const struct report_key *key);
 
-/* This node knows the outcome of a checkpoint. */
+/* Counts and reports a checkpoint whose outcome this node has just learned. */
 void node_event_checkpoint(struct node *n, const struct shuffle_cut_outcome *outcome);

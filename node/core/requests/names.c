@@ -86,7 +86,6 @@ void node_name_removed(struct node *n, const struct shuffle_name *name, enum com
     }
 }
 
-/* The epoch may be the last one of sources with names. */
 void node_count_ended(struct node *n)
 {
     for (const struct shuffle_sink *sink = n->streams.sinks; sink != NULL; sink = sink->next) {

@@ -1,4 +1,5 @@
-/* Removal of source names: the request `forget_source`, and the log of evictions. */
+/* Named sources: the request `forget_source`, the log of removed names, and the count of named
+ * sources that have ended. */
 #pragma once
 
 #include "node/core/state/state.h"
@@ -13,4 +14,5 @@ bool node_continue_forgetting_name(struct node *n, uint32_t client);
 void node_name_removed(
         struct node *n, const struct shuffle_name *name, enum commit_removal removal);
 
+/* Tells each sink that counts named sources how many of them have ended. */
 void node_count_ended(struct node *n);

@@ -166,7 +166,7 @@ static int check_key(const struct request *r, struct error *err)
                                     prefix);
 }
 
-/* NULL, and an answer, if the node is unknown. */
+/* Returns the member that the request names. If it is unknown, sends an error and returns NULL. */
 static const struct gossip_member *find_owner(
         struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
@@ -182,7 +182,7 @@ static const struct gossip_member *find_owner(
     return owner;
 }
 
-/* Often the key belongs to another node: the message names it. */
+/* The KV entry often belongs to another node, in which case the message names that node. */
 static void explain_missing_key(const struct node *n, const struct request *r, struct error *err)
 {
     struct gossip_kv_cursor cursor = {.index = 0};
@@ -224,8 +224,8 @@ static void request_get(struct node *n, uint32_t client, uint32_t call, const st
     }
 }
 
-/* A key that stays has changed: the answer waits for the disk, unless the connection waits
- * for something else. */
+/* Delays the answer until the change is on disk, and returns true. Returns false if the entry is
+ * not persistent, or if the client already waits for something else. */
 static bool wait_for_disk(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
     struct local_client *c = &n->local.clients[client];

@@ -1,26 +1,30 @@
+/* Executes the requests of local programs (docs/requests.md).
+ *
+ * Most requests are answered at once. For the others the client waits, and the node calls one of
+ * the functions below when the awaited event happens. */
 #pragma once
 
 #include "node/core/state/state.h"
 
 void node_request(struct node *n, uint32_t client, const struct shuffle_wire_call *call);
 
-/* The prefix that reserves the key for the node, or NULL if programs may write it. */
+/* Returns the prefix that reserves this KV entry for the node, or NULL if programs may write it. */
 const char *node_reserved_prefix(struct bytes key);
 
 /* Answers clients that wait for a number of members, if there are enough now. */
 void node_answer_members(struct node *n);
 
-/* Answers clients that wait until a change of keys that stay is stored. `why`: it could not
- * be. */
+/* Answers the clients that wait for a change of a persistent KV entry, up to number `change`.
+ * `why` is NULL if the write succeeded. */
 void node_answer_stored(struct node *n, uint64_t change, const char *why);
 
 /* Answers clients that wait until this node has left. */
 void node_answer_left(struct node *n);
 
-/* Sends a changed key to the clients that watch it. */
+/* Sends a changed KV entry to the clients that watch it. */
 void node_notify_key_changed(struct node *n, const struct gossip_action *event);
 
-/* The same for all keys of a member that was found live or dead. */
+/* Sends the KV entries of a member that has become live or dead to the clients that watch them. */
 void node_notify_liveness(struct node *n, const struct gossip_member *m);
 
 /* Answers the client that requested the checkpoint. */

@@ -1,6 +1,7 @@
-/* Keys that outlive their node: `weft kv set --keep`. They are stored as a JSON object, and
- * set again at the next start. A request that sets or deletes one is answered when the change
- * is on disk. */
+/* Persistent KV entries, which are set with `weft kv set --keep`.
+ *
+ * They are stored as one JSON object and restored at the next start. A request that sets or
+ * deletes such an entry is answered once the change is on disk. */
 #pragma once
 
 #include "node/core/state/state.h"
@@ -11,18 +12,22 @@ enum {
 
 void node_values_init(struct node *n);
 
-/* Sets the stored ones again. */
+/* Sets the KV entries that an earlier run has stored. Returns ERR_INVALID if the file is
+ * damaged. */
 int node_values_restore(struct node *n, struct error *err);
 void node_values_close(struct node *n);
 
-/* Repeats a write that has failed. Otherwise a key that was deleted meanwhile would return. */
+/* Retries a failed write. Otherwise an entry that has been deleted would return after a restart. */
 void node_check_values(struct node *n);
 
+/* Returns an error if the node has no data directory, or if the entry would exceed the size
+ * limit. */
 int node_check_kept_value(
         const struct node *n, struct bytes key, struct bytes value, struct error *err);
 
-/* The key was set or deleted. Returns the number of the change that the disk should have; 0
- * if the key does not stay, and did not. */
+/* Reports that a KV entry was set or deleted; `stays` is true if it was set with --keep. Returns
+ * the number of the change that must reach the disk, or 0 if the entry neither is nor was
+ * persistent. */
 uint64_t node_value_changed(struct node *n, struct bytes key, bool stays);
 
 /* Handles the end of a write: answers the clients that waited for it, and starts the next write if

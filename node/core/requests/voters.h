@@ -1,4 +1,4 @@
-/* The request `forget_node`, which gives up voters that are lost (node/commit/forget.c). */
+/* The request `forget_node`, which removes voters that are permanently lost. */
 #pragma once
 
 #include "clients/protocol/request.h"

@@ -1,3 +1,4 @@
+/* The node's own output: queued actions, log messages, and the KV entries that it publishes. */
 #pragma once
 
 #include "node/core/state/state.h"
@@ -5,14 +6,15 @@
 /* Queues an action of the node itself. */
 void node_act(struct node *n, const struct node_action *action);
 
-/* Queues a message for the operator. */
+/* Queues a log message, or drops it if NODE_OWN_MAX actions are already queued. */
 void node_log(struct node *n, enum node_urgency urgency, const char *format, ...)
         __attribute__((format(printf, 3, 4)));
 
-/* True if the latest such message is a minute old. Then sets `logged_ms` to now. */
+/* Limits a log message to once a minute. Returns true, and sets `*logged_ms` to the current
+ * time, if the message was never logged or was last logged at least a minute ago. */
 bool node_may_log_again(const struct node *n, uint64_t *logged_ms);
 
-/* Sets one of the node's own keys; logs a failure. */
+/* Sets one of the node's own KV entries, and logs an error if that fails. */
 void node_publish(struct node *n, const char *key, const char *value);
 
 /* Removes the oldest queued action. Returns false if there is none. */

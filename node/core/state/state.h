@@ -1,3 +1,7 @@
+/* The state of a whole node: its options, its actions, and struct node itself.
+ *
+ * This is the lowest layer of node/core. The life cycle and the public functions are in
+ * node/core/node.h. */
 #pragma once
 
 #include "base/actions.h"
@@ -23,35 +27,35 @@ enum node_state {
     NODE_LEFT,
 };
 
-/* Constant facts about the node. Texts are borrowed for its lifetime. */
+/* The configuration of a node. Strings are borrowed for the node's lifetime. */
 struct node_options {
     uint64_t id;
     uint64_t generation;
     const char *name;
     const char *cluster;
     const char *version; /* of Weft */
-    struct addr gossip_addr; /* the advertised one */
+    struct addr gossip_addr; /* The advertised address. */
     unsigned cores; /* of the machine, published as `load:cores` */
     /* of the machine, published as `load:memory_bytes` */
     uint64_t memory_bytes;
-    bool has_seeds; /* other than this node itself */
+    bool has_seeds; /* There is a seed other than this node. */
     uint64_t seed; /* for all random choices */
 
-    struct gossip_options gossip; /* the node fills in cluster, self and seed */
-    /* the node fills in id, generation, blocks and so on */
+    /* The options of the cores. The node fills in identities, seeds and memory pools. */
+    struct gossip_options gossip;
     struct shuffle_pool_options pool;
-    struct shuffle_streams_options streams; /* as for `pool` */
-    struct checkpoint_options checkpoint; /* as for `pool` */
-    uint32_t voters_max; /* of commits; 0 = as many as possible */
-    const struct checkpoint_decision *decisions; /* of earlier runs */
+    struct shuffle_streams_options streams;
+    struct checkpoint_options checkpoint;
+    uint32_t voters_max; /* The limit on commit voters, or 0 for as many as possible. */
+    const struct checkpoint_decision *decisions; /* The stored checkpoint decisions. */
     size_t decisions_count;
-    /* state of earlier runs, or NULL; only for node_init */
+    /* The stored commit state and persistent KV entries, or NULL. Only node_init reads them. */
     const char *commits;
-    const char *values; /* the same of keys that stay */
+    const char *values;
     size_t memory_budget_bytes;
-    /* copied; NULL or empty: nothing is encrypted */
+    /* The cluster keys, which are copied. If NULL or empty, nothing is encrypted. */
     const struct keyring *keys;
-    bool is_insecure; /* with keys: plain text for members without a common key */
+    bool is_insecure; /* Allow unencrypted traffic with members that share no cluster key. */
 
     /* Receives each event of gossip before the node handles it, to observe
      * simulations. May be NULL. */
@@ -183,10 +187,10 @@ struct node {
 
 const char *node_state_name(enum node_state state);
 
-/* Memory for records in transit that is in use; unused reserves do not count. */
+/* Returns the memory in use for records in transit, not counting unused reserves. */
 size_t node_queued_bytes(const struct node *n);
 
-/* The checkpoint core's time. */
+/* Returns the current time in microseconds, which is the unit of the checkpoint core. */
 uint64_t node_now_us(const struct node *n);
 
 /* Starts the shutdown that node.h describes. Further calls have no effect. */
