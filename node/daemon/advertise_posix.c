@@ -10,7 +10,7 @@
 
 /* --- routes and addresses --- */
 
-/* fe80::/10, which needs a scope id. */
+/* Returns true for fe80::/10, whose addresses need a scope id. */
 static bool is_scoped(const struct addr *host)
 {
     return host->family == ADDR_IPV6 && host->octets[0] == 0xfe && (host->octets[1] & 0xc0) == 0x80;
@@ -91,15 +91,16 @@ static bool is_served(const struct addr *bind, const struct addr *target)
     return target->family == bind->family || bind->family == ADDR_IPV6;
 }
 
-/* True if the seed is this node: the same port at the local address towards the
- * seed, or at a loopback address, as a host's own name often has. */
+/* Returns true if the seed is this node. It must have our port, and its host must be either
+ * `host`, the local address of the route to it, or a loopback address, to which a machine's own
+ * name often resolves. */
 static bool is_ours(const struct addr *seed, const struct addr *bind, const struct addr *host)
 {
     return seed->port == bind->port && (addr_is_loopback(seed) || addr_same_host(seed, host));
 }
 
-/* The route to an address of this machine starts at that address. A bind would show
- * less, since the system may allow it for any address. */
+/* Returns true if the seed is this node. The route to an address of this machine starts at that
+ * address. Trying to bind would prove less, because the system may allow binding to any address. */
 static bool is_ourselves(const struct addr *seed, const struct addr *bind)
 {
     struct addr host;
@@ -128,7 +129,7 @@ bool advertise_has_others(const struct addr *bind, const struct addr *advertised
     return ours == 0;
 }
 
-/* The local addresses towards the targets; `way` is their rank. */
+/* Considers the local address of the route to each target, with the rank `way`. */
 static void consider_targets(struct advertise_choice *best, const struct addr *bind,
         const struct addr *targets, size_t count, enum advertise_rank way)
 {
@@ -198,8 +199,8 @@ struct advertise_choice advertise_auto(
 
 /* --- peers --- */
 
-/* The local address towards a peer on another machine. One on this machine reaches the
- * node at each of its addresses. */
+/* Finds the local address of the route to a peer on another machine. A peer on this machine is
+ * ignored, because it can reach the node at any of its addresses. */
 static bool address_towards_peer(
         const struct addr *bind, const struct addr *peer, struct addr *host)
 {

@@ -1,4 +1,4 @@
-/* Selects the address that this node advertises.
+/* Address autodetection: selects the address that this node advertises.
  *
  * Used for `advertise = auto` with a wildcard bind address. Candidates, in this
  * order:
@@ -14,8 +14,8 @@
  * has ended. IPv6 link-local addresses are skipped, since they need a scope id.
  * Deprecated addresses work until the system removes them and rank like others.
  *
- * The peers that answer show later which address works, which the first node of a cluster
- * cannot know before: advertise_towards_peers.
+ * The first node of a cluster has no seed to guide this choice. Once peers have answered,
+ * advertise_towards_peers corrects the choice from the routes to them.
  *
  * Addresses appear, change and disappear at any time, so the caller searches again
  * while the current one has a low rank or is gone (advertise_is_here). */
@@ -24,7 +24,7 @@
 #include "base/addr.h"
 #include "gossip/reach.h"
 
-/* The best first. */
+/* Ranks of candidate addresses, from best to worst. */
 enum advertise_rank {
     ADVERTISE_SEED, /* bound address, or local address towards a seed */
     ADVERTISE_ROUTE, /* local address towards other hosts, or towards a seed that is this node */
@@ -50,15 +50,15 @@ enum advertise_rank advertise_rank(const struct addr *host, enum advertise_rank 
 struct advertise_choice advertise_auto(
         const struct addr *bind, const struct addr *seeds, size_t seed_count);
 
-/* False only if all seeds are this node itself, which is bound to `bind` and
- * advertises `advertised`. */
+/* Returns true unless all seeds are this node itself, which is bound to `bind` and advertises
+ * `advertised`. */
 bool advertise_has_others(const struct addr *bind, const struct addr *advertised,
         const struct addr *seeds, size_t seed_count);
 
-/* The address to advertise instead of `advertised`, by the routes to peers that have answered
- * (at most GOSSIP_REACH_PEERS). It stays unless more than twice as many of them are
- * reached from another one. False if no peer is on another machine: then nothing is
- * known. */
+/* Sets `best` to the address to advertise, judging by the routes to at most GOSSIP_REACH_PEERS
+ * peers that have answered. `advertised` is kept unless more than twice as many peers are
+ * reached from another address. Returns false if no peer is on another machine, because the
+ * routes then reveal nothing. */
 bool advertise_towards_peers(const struct addr *bind, const struct addr *advertised,
         const struct addr *peers, size_t peer_count, struct addr *best);
 

@@ -24,7 +24,8 @@ enum {
 
 static void on_client_event(uv_poll_t *poll, int status, int events);
 
-/* At shutdown the process's exit closes the descriptor: `weft leave` waits for that. */
+/* At shutdown, the descriptor stays open until the process exits, because that is what `weft
+ * leave` waits for. */
 static void on_client_closed(uv_handle_t *handle)
 {
     struct local_uv_client *client = handle->data;
@@ -83,7 +84,8 @@ static void report_gone(struct local_uv_client *client)
     self->options.on_turn(self->options.owner);
 }
 
-/* A request may have had a key of the cluster; records are left, for speed. */
+/* Wipes the read buffer after a request, which may have contained a cluster key. Records are not
+ * wiped, for speed. */
 static void wipe_request(const struct local_uv_client *client, size_t size)
 {
     struct local_uv *self = client->owner;
@@ -347,7 +349,8 @@ static int listen_at_path(struct local_uv *self, struct error *err)
 
 /* --- the path --- */
 
-/* While the socket is open, no other file can have its inode. */
+/* Returns true if the path still refers to our socket. No other file can get its inode while the
+ * socket is open. */
 static bool has_path(const struct local_uv *self)
 {
     struct stat st;

@@ -1,4 +1,5 @@
-/* The local socket over libuv: accepts, reads and writes for the node's clients.
+/* Unix socket server: the libuv adaptor that accepts, reads and writes for the node's local
+ * clients.
  *
  * All clients share one read buffer, and each is written once per loop turn.
  * Descriptors are polled instead of using libuv pipes, so that output is sent from
@@ -33,7 +34,7 @@ struct local_uv_client {
     uv_poll_t poll;
     struct local_uv *owner;
     struct local_uv_client *next_dirty;
-    uint32_t number; /* in the node */
+    uint32_t number; /* the client's number in the node */
     int fd;
     bool reading;
     bool blocked; /* the socket buffer is full */
@@ -45,8 +46,8 @@ struct local_uv_options {
     gid_t group; /* programs of this group may connect too; or SOCKET_GROUP_NONE */
     void *owner;
     void (*on_turn)(void *owner); /* the node has new events */
-    /* The path was lost, and `why` says what replaced it; NULL: it is bound again.
-     * Called once for each change. */
+    /* Called with a reason when the socket's path is lost, and with NULL when it has been bound
+     * again. */
     void (*on_path)(void *owner, const char *why);
 };
 
@@ -55,14 +56,14 @@ struct local_uv {
     struct node *node;
     struct local_uv_options options;
     struct shuffle_accept listener;
-    uv_timer_t check; /* of the path */
+    uv_timer_t check; /* checks the path periodically */
     char path[108];
-    dev_t device; /* of the bound file */
+    dev_t device; /* identifies the bound file, together with `inode` */
     ino_t inode;
     bool is_lost; /* the path was lost, and on_path was called */
     bool closing;
     struct local_uv_client *clients[LOCAL_CLIENTS_MAX]; /* by number; or NULL */
-    struct local_uv_client *dirty; /* the latest first */
+    struct local_uv_client *dirty; /* clients with output to write, most recent first */
     uint8_t buffer[SHUFFLE_CLIENT_READ_MAX]; /* for all reads; not cleared */
 };
 

@@ -95,7 +95,7 @@ static void write_line(struct log *log, const struct log_repeat *message)
 
 /* --- repetitions --- */
 
-/* The number of an epoch does not make another message. */
+/* Compares two messages, ignoring the numbers of epochs. */
 static bool is_same_text(const char *a, const char *b)
 {
     static const char epoch[] = "epoch ";
@@ -125,7 +125,7 @@ static struct log_repeat *find_repeat(struct log *log, const struct log_repeat *
     return NULL;
 }
 
-/* Writes the count of the oldest message, and removes it. */
+/* Writes the repeat count of the oldest remembered message, and forgets the message. */
 static void end_oldest(struct log *log)
 {
     if (log->repeats[0].count > 0) {

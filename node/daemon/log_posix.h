@@ -1,12 +1,12 @@
-/* The node's log: one line per message on standard error.
+/* Non-blocking logger: one line per message on standard error.
  *
  * Text on a terminal, otherwise JSON, unless `[log] format` is set. Logging never
  * blocks: a line that standard error does not accept at once is dropped, and the
  * next line reports the number of dropped ones.
  *
- * A warning or error that repeats, perhaps for another epoch, is counted instead: its next line, with the count,
- * follows after LOG_REPEAT_MS, or before the next line that is neither. So what a log
- * says last is still true. */
+ * A warning or error that repeats, even with another epoch number, is counted instead of
+ * written. The count is written after LOG_REPEAT_MS, or before the next message of a lower
+ * level, so that the last line of the log is never out of date. */
 #pragma once
 
 #include <stdbool.h>
@@ -24,15 +24,15 @@ struct log_repeat {
     enum log_level level;
     struct error text;
     uint64_t written_ms;
-    uint64_t count; /* of repetitions since then */
+    uint64_t count; /* repetitions since `written_ms` */
 };
 
 struct log {
     enum log_level level; /* less urgent messages are not written */
     bool json;
     int fd;
-    uint64_t dropped; /* since the latest written line */
-    uint64_t now_ms; /* of log_tick */
+    uint64_t dropped; /* lines dropped since the last one that was written */
+    uint64_t now_ms; /* the time passed to the latest log_tick */
     struct log_repeat repeats[LOG_REPEATS_MAX]; /* the oldest first */
     size_t repeats_count;
 };

@@ -1,4 +1,4 @@
-/* Runs a node as a process. */
+/* Daemon entry point: runs a node as a process. */
 #pragma once
 
 #include "base/error.h"

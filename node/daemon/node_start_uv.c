@@ -18,9 +18,10 @@
 
 enum {
     ADDRESS_CHECK_MS = 1000,
-    ADDRESS_LOST_MS = 10000, /* before a worse address replaces it */
-    BIND_WAIT_MS = 10000, /* for the bind address to appear */
-    ANSWER_INTERVALS = 20, /* for which an answer shows that an address works */
+    ADDRESS_LOST_MS = 10000, /* how long a lost address is kept before a worse one replaces it */
+    BIND_WAIT_MS = 10000, /* how long to wait for the bind address to appear */
+    /* For this many gossip intervals, a peer's answer is evidence that an address works. */
+    ANSWER_INTERVALS = 20,
 };
 
 /* --- identity --- */
@@ -74,8 +75,8 @@ static int choose_identity(struct process *p, struct error *err)
 
 /* --- keys --- */
 
-/* Keys that were changed while a node ran count more than the key file, which may be
- * read-only. */
+/* Reads the cluster keys. Keys that were changed at run time are stored in the data directory,
+ * and take precedence over the key file, which may be read-only. */
 static int read_keys(struct process *p, struct error *err)
 {
     const char *file = p->conf->security.key_file;
@@ -85,7 +86,7 @@ static int read_keys(struct process *p, struct error *err)
         code = store_read_keys(&p->store, &p->keys, err);
     }
     if (code == ERR_NOT_FOUND) {
-        err->text[0] = '\0'; /* no failure: the keys were never changed */
+        err->text[0] = '\0'; /* not an error: the cluster keys were never changed */
         code = key_file_read(AT_FDCWD, file, &p->keys, err);
         if (code != 0) {
             (void)error_prefix(err, code, "security.key_file: \"%s\" ", file);
@@ -94,7 +95,7 @@ static int read_keys(struct process *p, struct error *err)
     return code;
 }
 
-/* A core file would contain keys. */
+/* Disables core dumps, which would contain the cluster keys, and then reads the keys. */
 static int load_keys(struct process *p, struct error *err)
 {
     if (p->conf->security.key_file[0] == '\0') {
@@ -247,8 +248,8 @@ static int start_local(struct process *p, struct error *err)
     return code;
 }
 
-/* A port that is taken matters only if it was configured: several nodes of one host share
- * the default. */
+/* Starts the HTTP server. A port that is in use is an error only if it was configured
+ * explicitly, because several nodes on one host have the same default. */
 static int start_http(struct process *p, struct error *err)
 {
     const struct addr *bind = &p->conf->admin.bind;
@@ -302,7 +303,8 @@ static void register_peers(struct process *p)
     }
 }
 
-/* The system would kill the node at the limit of its container or service. */
+/* Logs the memory limits, and warns if they exceed the limit of the container or service, at
+ * which the system would kill the node. */
 static void log_memory(struct process *p)
 {
     uint64_t records = p->conf->shuffle.memory_budget_bytes;
@@ -380,8 +382,9 @@ static bool looks_for_address(const struct process *p)
            addr_is_wildcard(gossip_udp_uv_bound(&p->gossip_udp_uv));
 }
 
-/* If no peer has received anything yet, the generation stays. After a suspension the
- * node must know of that first. */
+/* Switches to another advertised address. The generation only changes if a datagram has already
+ * been sent. The node is drained first, so that it learns of a suspension of the machine before
+ * it learns of the new address. */
 static void change_address(struct process *p, const struct advertise_choice *choice)
 {
     struct addr shuffle_addr = shuffle_address(p, &choice->host);
@@ -403,8 +406,9 @@ static void change_address(struct process *p, const struct advertise_choice *cho
     log_address(p);
 }
 
-/* The lost address may come back. Until then it is replaced at once by one of the
- * same rank, and after ADDRESS_LOST_MS by any that other machines can reach. */
+/* Returns true if `choice` should replace the lost address, which may yet come back. An address
+ * of the same or a better rank replaces it immediately. After ADDRESS_LOST_MS, any address that
+ * other machines can reach does. */
 static bool replaces_lost_address(const struct process *p, const struct advertise_choice *choice)
 {
     return choice->rank <= p->advertised.rank ||
@@ -443,7 +447,8 @@ static void learn_address(struct process *p)
     }
 }
 
-/* A few system calls for each of up to GOSSIP_REACH_PEERS peers. */
+/* Checks the advertised address periodically, at the cost of a few system calls for each of up
+ * to GOSSIP_REACH_PEERS peers. */
 static void on_check_address(uv_timer_t *timer)
 {
     struct process *p = timer->data;
@@ -489,7 +494,7 @@ static int start_node(struct process *p, const struct advertise_choice *choice, 
     code = err->text[0] != '\0' ? ERR_IO : node_init(&p->node, &options, uv_now(&p->loop), err);
     free(commits);
     free(values);
-    keyring_close(&p->keys); /* where a removed key would stay */
+    keyring_close(&p->keys); /* This copy would retain cluster keys that are removed later. */
     if (code != 0) {
         return code;
     }
@@ -537,7 +542,7 @@ static void on_retry(uv_timer_t *timer)
     try_to_start(timer->data);
 }
 
-/* The bind address of a setting that this machine does not have, or not yet. */
+/* Returns a configured bind address that this machine does not have yet, or NULL. */
 static const struct addr *missing_bind_address(const struct conf *conf)
 {
     if (!advertise_is_here(&conf->gossip.bind)) {
@@ -607,7 +612,7 @@ static void on_seeds_resolved(void *owner, const char *failure)
         node_seeds(&p->node, addrs, seeds_uv_addrs(&p->seeds, addrs));
         process_drain(p);
     } else {
-        try_to_start(p); /* it may have been the last one to wait for */
+        try_to_start(p); /* This may have been the last name that the start waited for. */
     }
 }
 

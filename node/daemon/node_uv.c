@@ -8,7 +8,7 @@
 #include "node/daemon/notify_posix.h"
 
 enum {
-    /* for handles and threads to end; then the process exits anyway */
+    /* Time allowed for handles and threads to finish, after which the process exits anyway. */
     CLOSE_MS = 150,
 };
 
@@ -263,8 +263,8 @@ void process_on_datagram(void *owner, const struct addr *from, struct bytes data
     }
 }
 
-/* The shuffle or the local socket has passed events to the node. If the process
- * ends in this turn, no more may follow. */
+/* Called when the shuffle or the local socket has passed events to the node. If the process is
+ * now closing, the shuffle is closed so that it delivers no further events. */
 void process_on_fed(void *owner)
 {
     struct process *p = owner;

@@ -1,4 +1,5 @@
-/* Internal interface of the process that runs a node.
+/* Daemon process: the event loop, its adaptors and the node. This interface is internal to
+ * node/daemon.
  *
  * The process has an event loop, the adaptors on it, and the node. Adaptors pass
  * events to the node; after each, process_drain performs the node's actions. At the
@@ -46,7 +47,7 @@ struct process {
     struct error failure; /* why the exit code is not 0 */
     struct log log;
     struct store store; /* also has the id and the generation of this run */
-    struct keyring keys; /* until the node has its own copy */
+    struct keyring keys; /* the cluster keys, until the node has its own copy */
     char name[CONF_NAME_BYTES];
     char socket[SOCKET_PATH_BYTES];
     gid_t socket_group;
@@ -55,16 +56,16 @@ struct process {
     uv_work_t first_work; /* starts the threads of libuv's pool */
     uv_prepare_t turn_end;
     uv_timer_t deadline;
-    uv_timer_t retry; /* to search for an address, then to close */
+    uv_timer_t retry; /* drives the search for an address, and later the shutdown timeout */
     uv_signal_t signals[PROCESS_SIGNALS];
     size_t signals_count; /* handles in use */
     bool stopping; /* a signal was received */
-    bool has_loop; /* set up, and to be closed */
+    bool has_loop; /* the has_ flags record which parts must be closed */
     bool has_gossip;
-    bool has_node; /* with its shuffle, its turns and its store writer */
+    bool has_node; /* includes the shuffle, `turn_end` and the store writer */
     bool has_local;
     struct advertise_choice advertised; /* the advertised gossip address */
-    /* since when the machine lacks this address, or 0 */
+    /* When this machine lost the advertised address, or 0 if it has the address. */
     uint64_t address_lost_ms;
     uint64_t bind_deadline_ms; /* end of the wait for a bind address, or 0 */
     uint64_t turn_began_ns; /* 0 = before the first turn */

@@ -1,5 +1,5 @@
-/* Reports the state of the service to systemd (the protocol of sd_notify: a
- * datagram to the socket in $NOTIFY_SOCKET). */
+/* systemd readiness notification (the sd_notify protocol): a datagram to the socket in
+ * $NOTIFY_SOCKET. */
 #pragma once
 
 enum {

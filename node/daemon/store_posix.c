@@ -17,7 +17,7 @@
 
 enum {
     IDENTITY_BYTES_MAX = 3 * 21 + 1, /* "id generation first\n" and NUL */
-    /* a longer word instead of the third number */
+    /* A decision ends with a word that is longer than a third number. */
     DECISION_BYTES_MAX = 3 * 21 + 10,
     DECISIONS_BYTES_MAX = STORE_DECISIONS_MAX * DECISION_BYTES_MAX,
     RESERVATION_BYTES_MAX = 32, /* "epoch\n", twenty digits */
@@ -32,7 +32,8 @@ static bool exists(const char *dir)
     return stat(dir, &st) == 0;
 }
 
-/* The system's reason, and what helps if the directory is missing or not this user's. */
+/* Reports errno, with the command that fixes a directory that is missing or belongs to another
+ * user. */
 static int fail_at(struct error *err, const char *what, const char *dir, const char *name)
 {
     int reason = errno;
@@ -49,7 +50,7 @@ static int fail_at(struct error *err, const char *what, const char *dir, const c
     return code;
 }
 
-/* Opens a file for writing, which is made if it is missing. -1 after an error. */
+/* Opens a file of the data directory, creating it if it is missing. Returns -1 on error. */
 static int open_own(const struct store *s, const char *name, int flags)
 {
     int fd = openat(s->dir_fd, name, flags | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
@@ -97,7 +98,8 @@ static bool is_same_attempt(
     return a->leader == b->leader && a->generation == b->generation && a->epoch == b->epoch;
 }
 
-/* The index of the decision about the same attempt, or the count. */
+/* Returns the index of the stored decision about the same attempt, or `decisions_count` if there
+ * is none. */
 static size_t place_of(const struct store *s, const struct checkpoint_decision *decision)
 {
     size_t i = 0;
@@ -122,7 +124,8 @@ static bool parse_decision(struct bytes line, struct checkpoint_decision *decisi
            (decision->is_committed || bytes_equal_text(line, "aborted"));
 }
 
-/* At least one line, each about another attempt. */
+/* Parses the decisions file, which must have at least one line, and no two lines about the same
+ * attempt. */
 static bool parse_decisions(struct store *s, struct bytes text)
 {
     while (text.size > 0 && s->decisions_count < STORE_DECISIONS_MAX) {
@@ -148,7 +151,7 @@ static bool parse_reservation(struct store *s, struct bytes text)
 static const struct file {
     const char *name;
     bool (*parse)(struct store *s, struct bytes text);
-    const char *mistake; /* continues the file's path */
+    const char *mistake; /* the error message, which follows the file's path */
 } files[] = {
         {"identity", parse_identity, "is damaged; move it away to start as a new node"},
         {"decisions", parse_decisions,
@@ -260,8 +263,8 @@ static bool write_synced(const struct store *s, const char *name, const char *te
     return close(fd) == 0 && ok;
 }
 
-/* Replaces a file. `is_replaced` is also set if only the directory could not be synced.
- * `what` continues the error message. */
+/* Replaces a file atomically. `is_replaced` is set once the rename has happened, even if syncing
+ * the directory then fails. `what` describes the contents in the error message. */
 static int replace(const struct store *s, const char *name, const char *text, const char *what,
         bool *is_replaced, struct error *err)
 {
@@ -338,7 +341,7 @@ int store_write_decision(
         return 0;
     }
     if (place == STORE_DECISIONS_MAX) {
-        place = 0; /* the oldest one makes room */
+        place = 0; /* evict the oldest decision */
     }
     for (size_t i = 0; i < s->decisions_count; i++) {
         if (i != place) {

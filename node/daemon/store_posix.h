@@ -1,20 +1,19 @@
-/* Persistent state of a node in `[node] data_dir`: its identity, decided
- * checkpoints, and the reserved epochs.
+/* Durable storage: the state that a node keeps in `[node] data_dir`.
  *
  * Each file is replaced atomically: written under another name, synced, renamed,
  * and the directory synced. After a crash the file has either the old or the new
  * content. The directory is locked while the node runs, since two nodes with the
  * same data would have the same identity.
  *
- * The files belong to the directory's owner. So that user's node can start again after
- * root has run one.
+ * The files are given to the directory's owner, so that this user's node can still start after
+ * root has run a node in the directory.
  *
  *   identity     ID GENERATION FIRST-GENERATION
  *   decisions    LEADER GENERATION EPOCH committed|aborted     newest last
  *   promise      EPOCH
- *   keys         the cluster's keys, after they were changed
+ *   keys         the cluster keys, once they have been changed
  *   commits      decided epochs of committing stages (node/commit/commit.h)
- *   values       keys and values that the node sets again (node/core/requests/values.h)
+ *   values       KV entries that the node restores (node/core/requests/values.h)
  *
  * Files are synced again at the start, before their content is used: the previous
  * process may have died between rename and sync, and a decision that is announced
@@ -31,7 +30,7 @@
 
 enum {
     STORE_DECISIONS_MAX = 64, /* older ones are dropped */
-    STORE_TEXT_MAX = 16 << 20, /* bytes of a file */
+    STORE_TEXT_MAX = 16 << 20, /* size limit of the files STORE_COMMITS and STORE_VALUES */
 };
 
 #define STORE_COMMITS "commits"
@@ -42,7 +41,7 @@ struct store {
     int lock_fd;
     uint64_t id; /* 0 = none stored yet */
     uint64_t generation; /* 0 = none stored yet */
-    uint64_t first_generation; /* of `id` with this directory */
+    uint64_t first_generation; /* the first generation that used `id` with this directory */
     /* oldest first */
     struct checkpoint_decision decisions[STORE_DECISIONS_MAX];
     size_t decisions_count;
@@ -58,10 +57,10 @@ int store_open(struct store *s, const char *dir, struct error *err);
 /* Writes the identity to disk. After ERR_IO the old content is valid. */
 int store_save(struct store *s, uint64_t id, uint64_t generation, struct error *err);
 
-/* Writes a decision to disk; a known one is written again. ERR_INVALID: the attempt
- * was decided the other way. ERR_IO: a system error. The old content is valid after
- * both, unless `in_doubt` is set: then the new file is in place, but the directory
- * could not be synced, and either may survive a crash. The node must then end
+/* Writes a decision to disk, even if it is already stored. Returns ERR_INVALID if the attempt
+ * was decided the other way, or ERR_IO for a system error. After an error the old contents
+ * remain valid, unless `in_doubt` is set. In that case the new file is in place but the
+ * directory could not be synced, so either version may survive a crash, and the node must exit
  * without announcing the decision.
  *
  * This function and store_write_reservation may run on another thread, one call at a
@@ -73,18 +72,19 @@ int store_write_decision(
  * may survive a crash, which does no harm. */
 int store_write_reservation(struct store *s, uint64_t epoch, struct error *err);
 
-/* The text of the file STORE_COMMITS or STORE_VALUES, which the caller frees; NULL if there
- * is none. Also NULL after an error, which `err` has. */
+/* Returns the contents of the file STORE_COMMITS or STORE_VALUES, which the caller frees.
+ * Returns NULL if the file does not exist or cannot be read. `err` has a message only in the
+ * latter case. */
 char *store_read_text(const struct store *s, const char *name, struct error *err);
 
-/* Writes it to disk. After ERR_IO either text may survive a crash, which does no harm:
- * no answer has relied on it. */
+/* Replaces the file STORE_COMMITS or STORE_VALUES. After ERR_IO, either version may survive a
+ * crash. That is harmless, because no reply has relied on the new text. */
 int store_write_text(const struct store *s, const char *name, const char *text, struct error *err);
 
-/* Adds the stored keys to the ring; ERR_NOT_FOUND if there are none. */
+/* Adds the stored cluster keys to the ring. Returns ERR_NOT_FOUND if there are none. */
 int store_read_keys(const struct store *s, struct keyring *ring, struct error *err);
 
-/* Writes the keys to disk. After ERR_IO the old ones are valid. */
+/* Writes the cluster keys to disk. After ERR_IO, the old keys remain valid. */
 int store_write_keys(const struct store *s, const struct keyring *ring, struct error *err);
 
 void store_close(struct store *s);

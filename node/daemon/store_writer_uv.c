@@ -95,7 +95,7 @@ void store_writer_text(struct store_writer *self, enum store_writer_kind kind, c
     char *copy = malloc(strlen(text) + 1);
 
     if (copy == NULL) {
-        abort(); /* an answer waits for this write */
+        abort(); /* The write cannot be dropped, because a reply waits for it. */
     }
     queue_write(self, &(struct store_writer_job){.kind = kind, .text = strcpy(copy, text)});
 }

@@ -1,5 +1,5 @@
-/* Writes checkpoint decisions, epoch reservations, the state of commits, and keys that stay
- * to disk without blocking the loop.
+/* Asynchronous disk writer: stores checkpoint decisions, epoch reservations, the state of
+ * commits and kept KV entries without blocking the event loop.
  *
  * Jobs run on a thread of libuv's pool, one at a time and in order, and each result
  * is reported on the loop. At most STORE_WRITER_JOBS_MAX jobs may be queued, which is
@@ -19,14 +19,14 @@
 #include "node/daemon/store_posix.h"
 
 enum {
-    STORE_WRITER_JOBS_MAX = 8, /* with the one that runs */
+    STORE_WRITER_JOBS_MAX = 8, /* including the running job */
 };
 
 enum store_writer_kind {
     STORE_WRITER_DECISION,
-    STORE_WRITER_RESERVATION, /* of `epoch` */
-    STORE_WRITER_COMMITS, /* `text` */
-    STORE_WRITER_VALUES, /* the same */
+    STORE_WRITER_RESERVATION, /* stores `epoch` */
+    STORE_WRITER_COMMITS, /* stores `text` */
+    STORE_WRITER_VALUES, /* stores `text` */
 };
 
 struct store_writer_job {
@@ -48,13 +48,14 @@ struct store_writer {
     bool closing;
 
     void *owner;
-    /* The oldest job was written, or `why` has the error. For a decision, the store
-     * says if the outcome is uncertain. */
+    /* Called when the oldest job has finished. `why` is NULL on success, and the error message
+     * otherwise. If a decision failed, `in_doubt` in the store tells whether it may be on disk
+     * anyway. */
     void (*on_stored)(void *owner, enum store_writer_kind kind, const char *why);
 };
 
-/* The caller sets `owner` and `on_stored` before. The store is borrowed until the loop
- * has ended; the caller must not write decisions itself meanwhile. */
+/* The caller must set `owner` and `on_stored` first. The store is borrowed until the loop has
+ * ended, and the caller must not write decisions to it in the meantime. */
 void store_writer_init(struct store_writer *self, uv_loop_t *loop, struct store *store);
 
 void store_writer_decision(struct store_writer *self, const struct checkpoint_decision *decision);
