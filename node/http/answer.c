@@ -52,7 +52,7 @@ static size_t take_output(struct admin_answer *answer, void *out, size_t size)
     return taken;
 }
 
-/* A frame is queued whole, so its head is there. */
+/* The node queues each frame as a whole, so a header is either complete or absent. */
 bool admin_answer_next(struct admin_answer *answer)
 {
     uint8_t head[RESULT_BYTES];

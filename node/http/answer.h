@@ -1,10 +1,11 @@
-/* The node's answer as the body of an HTTP response.
+/* Streaming response body: converts the node's answer into the body of an HTTP response.
  *
  * The node gets a CALL, as from a client of the local socket, and the body is read from its
  * RESULTs. Limits and the memory for unread answers are those of node/local/local.h.
  *
- * A body of ADMIN_PACKED_BYTES or more can be compressed. A read compresses until there is
- * output: usually some 50 KiB, and at most 2 MiB, of one letter repeated. */
+ * A body of ADMIN_PACKED_BYTES or more can be compressed. Each read compresses input until there
+ * is output. That usually takes about 50 KiB of input, and 2 MiB in the worst case of a single
+ * repeated letter. */
 #pragma once
 
 #include "clients/protocol/request.h"
@@ -19,15 +20,15 @@ enum {
 
 struct admin_answer {
     struct node *node;
-    uint32_t client; /* in the node, or ADMIN_NO_CLIENT */
+    uint32_t client; /* the client's number in the node, or ADMIN_NO_CLIENT */
     bool is_stream; /* each RESULT is an event */
-    bool is_cut_off; /* by the node, before the answer was complete */
+    bool is_cut_off; /* the node closed the client before the answer was complete */
 
     bool has_result; /* the latest RESULT's head was read */
-    bool is_last; /* of that RESULT */
+    bool is_last; /* the latest RESULT is the final one */
     unsigned exit_code;
-    size_t left_bytes; /* of its text */
-    const char *glue; /* text between events that is yet to be sent */
+    size_t left_bytes; /* unread text of the latest RESULT */
+    const char *glue; /* separator text that remains to be sent, or NULL */
     struct admin_gzip *gzip; /* NULL: the body is not compressed */
 };
 
@@ -42,7 +43,7 @@ bool admin_answer_next(struct admin_answer *answer);
  * first read. */
 void admin_answer_pack(struct admin_answer *answer);
 
-/* Reads as much of the body as there is. 0: nothing yet, or nothing more. */
+/* Reads the available part of the body. Returns 0 if nothing is available yet, or at the end. */
 size_t admin_answer_read(struct admin_answer *answer, char *out, size_t size);
 bool admin_answer_is_complete(const struct admin_answer *answer);
 

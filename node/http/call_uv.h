@@ -1,5 +1,5 @@
-/* Shared by the files of the HTTP server: http_uv.c has the connections and the loop,
- * request_uv.c what a request gets. */
+/* Internal interface of the HTTP server. http_uv.c manages the connections and the event loop,
+ * and request_uv.c handles the requests. */
 #pragma once
 
 #include "node/http/answer.h"
@@ -17,7 +17,7 @@ struct admin_call {
     bool is_sending; /* its client has yet to send the rest of the request */
     bool is_answering;
     bool is_suspended;
-    bool is_too_large; /* the body */
+    bool is_too_large; /* the request body exceeds ADMIN_BODY_BYTES */
     uint8_t *body;
     size_t body_bytes;
     struct admin_answer answer;
@@ -29,11 +29,11 @@ static inline const union MHD_ConnectionInfo *admin_call_fact(
     return call->self->mhd.get_connection_info(call->connection, type);
 }
 
-/* Until the node has an answer, or an event. */
+/* Suspends the connection until the node has an answer or an event for it. */
 void admin_call_suspend(struct admin_call *call);
 
-/* The handler of libmicrohttpd: called with the head of the request, with each part of its
- * body, at its end, and when a suspended connection goes on. */
+/* The request handler for libmicrohttpd. It is called with the request's headers, with each part
+ * of its body, at the end of the request, and when a suspended connection is resumed. */
 enum MHD_Result admin_request(void *owner, struct MHD_Connection *connection, const char *path,
         const char *method, const char *version, const char *data, size_t *data_bytes,
         void **context);

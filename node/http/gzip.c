@@ -7,7 +7,7 @@
 enum {
     LEVEL = 3, /* twice as fast as zlib's default, and 10 % larger */
     WINDOW_BITS = 13,
-    GZIP_HEADER = 16, /* added to the bits */
+    GZIP_HEADER = 16, /* added to WINDOW_BITS to select the gzip format */
     MEMORY_LEVEL = 6,
 };
 
@@ -43,7 +43,7 @@ static bool is_named_gzip(struct bytes coding)
     return size == sizeof(name) - 1;
 }
 
-/* ";q=0.000" rejects a coding: it is the weight without any other digit. */
+/* Returns true if the weight is zero, as in ";q=0.000", which rejects the coding. */
 static bool is_rejected(struct bytes weight)
 {
     for (size_t i = 0; i < weight.size; i++) {

@@ -1,8 +1,7 @@
 /* gzip for HTTP responses (RFC 1952), with zlib.
  *
- * A text is compressed in pieces, while its client takes it. That takes 90 KiB of memory,
- * whatever the text's size: a window of 8 KiB holds many rows of JSON, and larger ones save
- * little more. */
+ * The body is compressed incrementally as the client reads it, in 90 KiB of memory regardless of
+ * its size. A window of 8 KiB holds many rows of JSON, and a larger window saves little. */
 #pragma once
 
 #include <zlib.h>
@@ -11,19 +10,19 @@
 
 struct admin_gzip {
     z_stream stream;
-    bool is_ended; /* all is compressed and was read */
-    struct bytes left; /* of `text` */
+    bool is_ended; /* all input has been compressed and read */
+    struct bytes left; /* the part of `text` that is not compressed yet */
     char text[16 * 1024]; /* the piece that is being compressed */
 };
 
-/* True if a client takes gzip. `accept` is its header Accept-Encoding, or NULL. */
+/* Returns true if the client accepts gzip. `accept` is its Accept-Encoding header, or NULL. */
 bool admin_gzip_is_accepted(const char *accept);
 
 /* Close it with admin_gzip_close. */
 struct admin_gzip *admin_gzip_open(void);
 
-/* Compresses `left` and returns the number of bytes in `out`. 0: it needs more text, or is
- * ended. `is_last`: no text follows. */
+/* Compresses `left` and returns the number of bytes written to `out`. A result of 0 means that
+ * more text is needed or that the stream has ended. Set `is_last` if no more text follows. */
 size_t admin_gzip_read(struct admin_gzip *gzip, bool is_last, char *out, size_t size);
 
 /* No effect on NULL. */

@@ -32,8 +32,8 @@ void admin_call_suspend(struct admin_call *call)
 
 static void on_again(uv_timer_t *timer);
 
-/* Runs libmicrohttpd again in this turn: it notices neither a resumed connection nor, at
- * ADMIN_CONNECTIONS_MAX, that one has ended. */
+/* Schedules another run of libmicrohttpd. By itself it does not notice that a connection was
+ * resumed, nor that one has ended while it is at ADMIN_CONNECTIONS_MAX. */
 static void run_again(struct admin_http *self)
 {
     (void)uv_timer_start(&self->again, on_again, 0, 0);
@@ -61,8 +61,8 @@ static void cut(struct admin_call *call)
     run_again(call->self);
 }
 
-/* True if the server waits for the client, or for one that has closed its end in the
- * middle of its request. */
+/* Returns true if the connection may be evicted, because its client has stalled or has closed
+ * its end in the middle of the request. */
 static bool is_waited_for(const struct admin_call *call)
 {
     uint64_t silent_ms = now_ms(call->self) - call->progress_ms;
@@ -81,7 +81,7 @@ static bool is_waited_for(const struct admin_call *call)
 
 static void on_sweep(uv_timer_t *timer);
 
-/* Keeps a place free: ends the connection that has been waited for longest. */
+/* Keeps one connection slot free by evicting the client that has stalled the longest. */
 static void free_a_place(struct admin_http *self)
 {
     struct admin_call *slowest = NULL;
@@ -117,7 +117,7 @@ static void start_call(struct admin_http *self, struct MHD_Connection *connectio
     self->calls = call;
     self->calls_count++;
     *context = call;
-    /* The client's host may vanish without a word. */
+    /* Detect a client whose host disappears without closing the connection. */
     (void)setsockopt(
             descriptor(call), IPPROTO_TCP, TCP_USER_TIMEOUT, &unacked_ms, sizeof(unacked_ms));
 }
@@ -222,7 +222,8 @@ void admin_http_flush(struct admin_http *self)
     }
 }
 
-/* A text with %00 would end there: nothing is found under it. */
+/* Decodes a URL. Text with %00 is replaced by an empty string, because it would otherwise be
+ * truncated at the NUL and could match another resource. */
 static size_t unescape(void *owner, struct MHD_Connection *connection, char *text)
 {
     const struct admin_http *self = owner;
@@ -267,7 +268,8 @@ static int start_server(struct admin_http *self, struct error *err)
     return 0;
 }
 
-/* From the first connection on, libmicrohttpd accepts them. */
+/* Starts libmicrohttpd when the first connection arrives. It accepts all connections from then
+ * on. */
 static void on_first(uv_poll_t *poll, int status, int events)
 {
     struct admin_http *self = poll->data;

@@ -6,17 +6,18 @@
  *
  *   accept ─► reading ─CALL─► waiting ─RESULT─► answering ─► closed
  *
- * Bounds. At most ADMIN_CONNECTIONS_MAX connections, with one request each. It has
- * ADMIN_READ_MS to arrive, with a head of 32 KiB and a body of ADMIN_BODY_BYTES, and its
- * client ADMIN_ANSWER_MS to take the response. An event stream has no end. Every
- * ADMIN_PING_MS it sends a sign of life, which fails if the client is gone, and it ends
- * when its client takes nothing for ADMIN_ANSWER_MS or leaves 1 MiB unread.
+ * The server has at most ADMIN_CONNECTIONS_MAX connections, with one request each. A request
+ * must arrive within ADMIN_READ_MS, and is limited to 32 KiB of headers and a body of
+ * ADMIN_BODY_BYTES. The client must read the response within ADMIN_ANSWER_MS. An event stream
+ * has no time limit. It sends a keepalive every ADMIN_PING_MS, which fails if the client is
+ * gone, and it is closed if the client reads nothing for ADMIN_ANSWER_MS or leaves 1 MiB unread.
  *
- * One place is kept free, so that slow clients block no others. When only that one is left,
- * the connection ends whose client has been silent longest: for ADMIN_SILENT_MS in the
- * middle of its request, or ADMIN_STALLED_MS in the middle of the response. A client that
- * has closed its end in the middle of its request goes at once, which libmicrohttpd does
- * not always notice. If there is none of these, others wait in the listen backlog.
+ * One connection slot is kept free, so that slow clients cannot block others. When only that
+ * slot is left, the server evicts the client that has been silent longest, provided that it has
+ * been silent for ADMIN_SILENT_MS during its request or for ADMIN_STALLED_MS during the
+ * response. A client that has closed its end in the middle of its request can be evicted
+ * immediately, since libmicrohttpd does not always notice that. If no client qualifies, new
+ * connections wait in the listen backlog.
  *
  * Each turn of the loop serves a connection at most once, so gossip never waits for more
  * than one read or write of each. */
@@ -38,30 +39,30 @@ enum {
     ADMIN_BODY_BYTES = 64 * 1024,
     ADMIN_READ_MS = 10000,
     ADMIN_ANSWER_MS = 60000,
-    /* When places are few: */
+    /* When slots are scarce, a client can be evicted after being silent for this long. */
     ADMIN_SILENT_MS = 100, /* in the middle of a request */
     ADMIN_STALLED_MS = 250, /* in the middle of a response */
-    ADMIN_PING_MS = 5000, /* between signs of life on an event stream */
+    ADMIN_PING_MS = 5000, /* keepalive interval of an event stream */
 };
 
 struct admin_call;
 
 struct admin_http {
     uv_loop_t *loop;
-    struct node *node; /* NULL until it runs: probes are answered before */
+    struct node *node; /* NULL until the node runs; probes are answered before that */
     void (*on_turn)(void *owner); /* the node has new events */
-    void (*on_failed)(void *owner, const char *why); /* the server is off */
+    void (*on_failed)(void *owner, const char *why); /* the server could not start */
     void *owner;
-    char token[CONF_TOKEN_BYTES]; /* "" = none is accepted */
-    double start_s; /* since 1970 */
+    char token[CONF_TOKEN_BYTES]; /* "" = no token is accepted */
+    double start_s; /* the process's start, in seconds since 1970 */
 
     struct addr bound;
     int listener;
     uv_poll_t first; /* waits for the first connection */
 
-    /* Since the first connection. */
+    /* The remaining fields are set up when the first connection arrives. */
     struct microhttpd mhd;
-    struct MHD_Daemon *daemon; /* NULL before */
+    struct MHD_Daemon *daemon; /* NULL before the first connection */
     struct admin_call *calls; /* all connections */
     size_t calls_count;
     size_t streams_count;
@@ -75,10 +76,11 @@ struct admin_http {
 int admin_http_init(
         struct admin_http *self, uv_loop_t *loop, const struct addr *at, struct error *err);
 
-/* Performs an action of one of the node's clients; no effect if it is another's. */
+/* Performs an action for one of the node's local clients. Does nothing unless that client is an
+ * HTTP request. */
 void admin_http_perform(struct admin_http *self, const struct local_action *action);
 
-/* Sends answers that are ready. The last act of a node that has left. */
+/* Sends the responses that are ready. A node calls this just before it exits. */
 void admin_http_flush(struct admin_http *self);
 
 /* Closes all connections; the node must still exist. May be called twice, and without

@@ -1,10 +1,10 @@
 /* Lingering close of HTTP connections, as in nginx.
  *
- * A client without the token gets its response while it may still send the body of its
- * request. If the connection were closed then, the system would answer the next part with
- * a reset, and the client would lose the response. So what it sends is read and discarded
- * until it has ended the connection, for at most ADMIN_LINGER_MS. Of more than
- * ADMIN_LINGERING_MAX such connections the others are closed at once. */
+ * A client without the token gets its response while it may still be sending the body of its
+ * request. If the connection were closed then, the kernel would answer the next data with a
+ * reset, and the client would lose the response. The server therefore reads and discards input
+ * until the client closes the connection, for at most ADMIN_LINGER_MS. Connections in excess of
+ * ADMIN_LINGERING_MAX are closed immediately. */
 #pragma once
 
 #include <uv.h>
@@ -21,8 +21,8 @@ struct admin_linger {
     char discarded[64 * 1024]; /* for all reads */
 };
 
-/* Reads on at a copy of the descriptor, so that the caller can close `fd`. Its sending
- * side is shut down. */
+/* Keeps reading from a duplicate of `fd`, so that the caller can close `fd` itself. The sending
+ * side of the connection has already been shut down. */
 void admin_linger_start(struct admin_linger *linger, uv_loop_t *loop, int fd);
 
 /* Closes the connections that are out of time. */

@@ -1,6 +1,6 @@
-/* libmicrohttpd, loaded on demand. It brings GnuTLS along, which costs a process 5 ms of
- * processor time and 2.5 MiB. So a node loads it with its first HTTP request, and most
- * commands never do. The static executable has it built in, without GnuTLS. */
+/* Lazy loading of libmicrohttpd. The library pulls in GnuTLS, which costs a process 5 ms of CPU
+ * time and 2.5 MiB of memory. A node therefore loads it at its first HTTP request, and most
+ * commands never do. The static executable has the library built in, without GnuTLS. */
 #pragma once
 
 #include <microhttpd.h>

@@ -72,7 +72,7 @@ static enum MHD_Result respond_page(struct admin_call *call, const struct admin_
     return respond(call, MHD_HTTP_OK, resource->type, response);
 }
 
-/* {"error": SENTENCE}, as from the node. */
+/* Creates a response of the form {"error": SENTENCE}, like the node's own errors. */
 static struct MHD_Response *error_of(const struct admin_call *call, const char *sentence)
 {
     return response_of(call, bytes_text(report_error(sentence)), MHD_RESPMEM_MUST_FREE);
@@ -83,7 +83,7 @@ static enum MHD_Result respond_error(struct admin_call *call, unsigned status, c
     return respond(call, status, "application/json", error_of(call, sentence));
 }
 
-/* The body of the response, as much as there is. */
+/* The content callback for libmicrohttpd, which returns the available part of the response body. */
 static ssize_t read_answer(void *owner, uint64_t at, char *out, size_t size)
 {
     struct admin_call *call = owner;
@@ -122,7 +122,8 @@ static unsigned status_of(const struct admin_call *call)
     }
 }
 
-/* Events are short, and each has to arrive at once. */
+/* Compresses the response if the client accepts gzip. Event streams are not compressed, because
+ * each short event must arrive immediately. */
 static void pack(struct admin_call *call, struct MHD_Response *response)
 {
     if (admin_gzip_is_accepted(header(call, MHD_HTTP_HEADER_ACCEPT_ENCODING))) {
@@ -153,7 +154,7 @@ static enum MHD_Result respond_answer(struct admin_call *call)
 
 /* --- access --- */
 
-/* A proxy says for whom it asks. */
+/* Returns true for a header that proxies add to the requests that they forward. */
 static bool is_of_proxy(const char *name)
 {
     static const char *const names[] = {"Forwarded", "Via", "X-Real-IP"};
@@ -190,7 +191,7 @@ static bool is_local(const struct admin_call *call)
            admin_host_is_safe(header(call, "Host")) && !is_proxied;
 }
 
-/* The time does not depend on where the texts differ. */
+/* Checks the bearer token. The comparison takes the same time wherever the tokens differ. */
 static bool has_token(const struct admin_call *call)
 {
     static const char scheme[] = "Bearer ";
@@ -231,7 +232,8 @@ static enum MHD_Result respond_denied(struct admin_call *call)
 
 /* --- requests --- */
 
-/* The reason may name other nodes: a probe from elsewhere gets one word. */
+/* Answers a readiness probe. The reason may mention other nodes, so a client without read access
+ * only gets "ready" or "not ready". */
 static enum MHD_Result respond_ready(struct admin_call *call)
 {
     const struct node *node = call->self->node;
@@ -265,7 +267,7 @@ static bool announces_too_much(const struct admin_call *call)
     return length != NULL && bytes_to_u64(bytes_text(length), &bytes) && bytes > ADMIN_BODY_BYTES;
 }
 
-/* NULL if the request has none of that name. */
+/* Returns a query parameter, or NULL if the request does not have it. */
 static const char *argument(const struct admin_call *call, const char *name)
 {
     return call->self->mhd.lookup_connection_value(call->connection, MHD_GET_ARGUMENT_KIND, name);
@@ -332,7 +334,7 @@ static enum MHD_Result submit(struct admin_call *call, const char *path)
     if (!admin_answer_request(&call->answer, call->self->node, now_ms(call), &request)) {
         return respond_error(call, MHD_HTTP_SERVICE_UNAVAILABLE, "the node has too many clients");
     }
-    call->deadline_ms = UINT64_MAX; /* the node answers in time */
+    call->deadline_ms = UINT64_MAX; /* the node enforces its own timeouts */
     if (call->answer.is_stream) {
         return respond_answer(call);
     }
@@ -353,7 +355,8 @@ static enum MHD_Result respond_not_found(struct admin_call *call, const char *pa
     return respond(call, MHD_HTTP_METHOD_NOT_ALLOWED, "application/json", response);
 }
 
-/* Sets the resource of a request that the node may answer; responds to any other. */
+/* Routes and authorises a request. Sets `resource` if the request needs the node, and responds
+ * immediately otherwise. */
 static enum MHD_Result begin_call(struct admin_call *call, const char *path, const char *method)
 {
     const struct admin_resource *resource = admin_resource_find(method, path);

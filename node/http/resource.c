@@ -6,7 +6,7 @@
 
 #include "base/addr.h"
 
-/* Both are made from the files of that name. */
+/* These arrays are generated from console.html and console.js. */
 static const uint8_t console_html[] = {
 #include "console.html.inc"
 };
