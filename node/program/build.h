@@ -9,6 +9,6 @@ enum {
 /* "1a2b3c4d5e6f", with "-dirty" if the sources differ from it, or "unknown". */
 const char *build_commit(void);
 
-/* The libraries that were loaded, one a line: "libuv 1.44.2\n…". inih does not
- * know its own version: it is the one that Weft was built with. */
+/* Lists the loaded libraries, one per line, as in "libuv 1.44.2\n…". inih cannot report its
+ * version, so the version that Weft was built with is listed. */
 const char *build_libraries(char text[static BUILD_LIBRARIES_BYTES]);

@@ -26,7 +26,8 @@ static void add_mistake(
 
 /* --- secrets --- */
 
-/* The service gets a copy of a credential, which its user can read. */
+/* Returns true for a systemd credential. The service gets its own copy of such a file, so its
+ * user need not be able to read the original. */
 static bool is_credential(const char *file)
 {
     return strncmp(file, CHECK_CREDENTIALS "/", sizeof(CHECK_CREDENTIALS "/") - 1) == 0;
@@ -55,8 +56,9 @@ static void check_secrets(struct settings *s, bool are_credentials)
     }
 }
 
-/* The installed service may not be allowed to read what root can. So root becomes the user
- * to whom node.data_dir belongs, for good: what is left to do needs no rights. */
+/* Drops root's privileges to those of the owner of node.data_dir, because the installed service
+ * may be unable to read files that root can. The change is permanent, since the remaining work
+ * needs no privileges. */
 static void become_service_user(const struct settings *s)
 {
     const char *dir = s->conf.node.data_dir;
@@ -87,7 +89,7 @@ static void check_group(struct settings *s)
     }
 }
 
-/* The node makes the directory, but not its parents. */
+/* The node creates the data directory but not its parents, so the parent must exist. */
 static void check_data_dir(struct settings *s)
 {
     char dir[CONF_DIR_BYTES];
@@ -132,7 +134,7 @@ static void check_writable(struct settings *s)
     }
 }
 
-/* Both are TCP ports. */
+/* admin.bind and shuffle.bind are both TCP addresses, so they must differ. */
 static void check_ports(struct settings *s)
 {
     const struct addr *admin = &s->conf.admin.bind;

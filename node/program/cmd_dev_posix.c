@@ -100,7 +100,8 @@ static void set_pid(struct dev *d, unsigned node, pid_t pid, bool is_child)
     }
 }
 
-/* Variables would override a node's settings file, or notify a service manager. */
+/* Returns true if a variable may be passed to the nodes. WEFT_ variables would override their
+ * settings files, and NOTIFY_SOCKET would make them notify our service manager. */
 static bool is_for_nodes(const char *variable)
 {
     return strncmp(variable, "WEFT_", strlen("WEFT_")) != 0 &&

@@ -55,8 +55,8 @@ static void print_check_json(const struct settings *s)
     (void)puts("]}");
 }
 
-/* The mistakes are the command's output. With --show the settings are, and mistakes go
- * to standard error. */
+/* Errors are normally this command's output. With --show, the output is the settings, and errors
+ * go to standard error. */
 int cmd_check_config(const struct cli *cli)
 {
     bool is_shown = cli->flag[CLI_SHOW].given;

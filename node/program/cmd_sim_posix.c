@@ -18,7 +18,7 @@
 
 enum {
     COMMAND_BYTES = 16 * 1024,
-    SEED_MAX = 1000000, /* of random seeds: short enough to type */
+    SEED_MAX = 1000000, /* limit for random seeds, which keeps them easy to type */
     WORKERS_MAX = 64,
 };
 
@@ -104,7 +104,7 @@ static int choose(struct sim *sim)
 
 /* --- runs ---------------------------------------------------------------------------- */
 
-/* Each worker runs every seed whose number is its own, modulo their count. */
+/* Runs this worker's share of the seeds, which are assigned round-robin. */
 static void work(const struct sim *sim, size_t number, FILE *out)
 {
     const struct cli_value *flag = sim->cli->flag;
@@ -120,8 +120,8 @@ static void work(const struct sim *sim, size_t number, FILE *out)
     }
 }
 
-/* The kernel kills a worker when this process ends, unless that has happened before the
- * worker asked for it. */
+/* Forks a worker. The kernel kills the worker when this process exits. The worker checks its
+ * parent afterwards, in case this process exited before that was requested. */
 static int start_worker(struct sim *sim, size_t number)
 {
     struct worker *worker = &sim->workers[number];
@@ -185,7 +185,7 @@ static void write_replay(const struct sim *sim, uint64_t seed, char text[COMMAND
     (void)fclose(out);
 }
 
-/* The worker has printed the invariant. */
+/* Reports a worker that died. If it violated an invariant, it has already printed which one. */
 static int report_failure(const struct sim *sim, const struct worker *worker)
 {
     size_t number = sim->all.runs;

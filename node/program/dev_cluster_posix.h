@@ -30,7 +30,7 @@ struct dev_cluster {
     unsigned nodes_count;
     unsigned first_port;
     char name[CONF_NAME_BYTES];
-    char socket[SOCKET_PATH_BYTES]; /* of node 1 */
+    char socket[SOCKET_PATH_BYTES]; /* the socket of node 1 */
 };
 
 /* Creates or reuses the directory, chooses free ports and writes the settings. Other
