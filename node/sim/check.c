@@ -10,22 +10,22 @@
  *      MARK are those that their source counted before its own MARK. If one of these
  *      is missing, the source reports a failure
  *   5  a checkpoint (leader, generation, epoch) has one content and one outcome in all
- *      nodes, programs, keys and disks
+ *      nodes, programs, KV entries and disks
  *   6  a member acks an epoch for one leader generation only, and never an epoch below
  *      one that it has acked. With its data_dir this holds across its restarts
  *   7  a checkpoint is committed only after all listed members have acked it
  *   8  buffered records fit into the windows of their streams
  *   9  a checkpoint ends within `align_timeout` and two seconds on each running node
- *  10  the versions of a key never decrease for a process, so no deletion is undone
- *  11  only the owner writes a key: (identity, key, version) has the same value
+ *  10  the versions of a KV entry never decrease for a process, so no deletion is undone
+ *  11  only the owner writes a KV entry: (identity, name, version) has the same value
  *      everywhere, and no version exceeds the owner's
- *  12  bounds hold: queued bytes, keys of other nodes, members, size of datagrams
+ *  12  bounds hold: queued bytes, KV entries of other nodes, members, size of datagrams
  *  13  committing stages: each record is in one committed epoch, with those of its key in
  *      order. An epoch is a consistent cut and has one outcome. What was reported as
  *      committed survives the loss of all hosts. A named source that resumes from its position
  *      sends each record once, and nodes at the same epoch hold the same table of names
  *  14  no node finds that others cannot reach it, unless it has moved without notice
- *  15  no key of a plain stage has two owners at a time, unless nodes were cut off or
+ *  15  no key of an at-most-once stage has two owners at a time, unless nodes were cut off or
  *      paused
  *
  * This file has 1 to 4, 8, 12 and 14 (datagrams: network.c); check_checkpoints.c has 5 to 7
@@ -39,7 +39,7 @@
 #include "node/sim/internal.h"
 
 enum {
-    LONG_CHECKS = 16, /* in a gossip interval: they visit every key */
+    LONG_CHECKS = 16, /* checks per gossip interval that visit every KV entry */
 };
 
 /* --- cores and bounds ------------------------------------------------------------ */
@@ -110,7 +110,7 @@ void world_check_node(struct world *w, struct world_node *n)
 
 /* --- records --------------------------------------------------------------------- */
 
-/* The least number that the sink may receive next from the source. */
+/* Returns a pointer to the lowest record number that the sink may receive next from the source. */
 static uint64_t *next_of(struct world_program *sink, size_t source)
 {
     while (sink->nexts_count <= source) {
@@ -219,7 +219,8 @@ void world_check_cut(struct world *w, struct world_program *source, uint64_t che
     if (count == cut->records) {
         return;
     }
-    /* Valid if the source lost a stream behind its mark, and is notified later. */
+    /* This is allowed if the source lost a stream after its mark, provided that it is notified
+     * later. */
     world_trace(w, source->node,
             "source: epoch %" PRIu64 " has %" PRIu64 " of the %" PRIu64
             " records before the mark of source %zu",

@@ -3,14 +3,14 @@
 #include "node/sim/internal.h"
 
 enum {
-    END_MS = 2000, /* that a checkpoint may take beyond its deadline */
-    LATE_US = 20000, /* that a turn may begin after its timer is due */
-    LEDGER_CHECKED = 4, /* the latest entries */
+    END_MS = 2000, /* time that a checkpoint may take beyond its deadline */
+    LATE_US = 20000, /* time by which a turn may begin after its timer is due */
+    LEDGER_CHECKED = 4, /* how many of the latest history entries are checked */
 };
 
 /* --- attempts ----------------------------------------------------------------------- */
 
-/* NULL: nothing was seen of the checkpoint. */
+/* Returns NULL if the checkpoint has not been seen yet. */
 static struct world_attempt *find_attempt(const struct world *w, uint64_t checkpoint)
 {
     for (size_t i = w->attempts_count; i > 0; i--) {
@@ -35,7 +35,7 @@ static struct world_attempt *find_or_add(
     return a;
 }
 
-/* The leader itself sends no ack. */
+/* Checks that every listed member except the leader has acked a committed attempt. */
 static void check_quorum(struct world *w, const struct world_attempt *a)
 {
     for (size_t i = 0; i < a->members_count; i++) {
@@ -115,8 +115,9 @@ static void on_commit(struct world *w, const struct world_attempt *a)
     }
 }
 
-/* `where` and `node` are the source of the outcome. A leader without members announces
- * only that. Otherwise Prepare is published, and seen here, before any outcome. */
+/* Checks an outcome, which was seen in `where` on `node`. A leader without other members
+ * announces only the outcome. Otherwise Prepare is published, and therefore seen here, before
+ * any outcome. */
 static void on_outcome(struct world *w, struct world_attempt *a, enum shuffle_outcome_code outcome,
         const char *where, uint64_t node)
 {
@@ -173,8 +174,8 @@ static void check_epoch(
             .generation = generation, .epoch = ack->epoch, .checkpoint = ack->checkpoint_id};
 }
 
-/* The leader aborted the attempt and published the next Prepare within one call, so that
- * this one was not seen here. */
+/* Returns true if the attempt's Prepare was never seen, because the leader aborted the attempt
+ * and published the next Prepare within one call. */
 static bool was_replaced(const struct world_attempt *a)
 {
     return a != NULL && a->number == 0 && a->outcome == SHUFFLE_OUTCOME_ABORTED;
@@ -209,7 +210,7 @@ static void on_ack(struct world *w, struct world_node *n, const struct control_a
     me->has_acked = true;
 }
 
-/* --- keys -------------------------------------------------------------------------- */
+/* --- KV entries --- */
 
 static void read_announcement(struct world *w, const struct world_node *n, struct bytes text)
 {

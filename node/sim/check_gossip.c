@@ -1,9 +1,9 @@
-/* Invariants 10 and 11 of node/sim/check.c: keys, as gossip reports them to the nodes.
- * Also counts the false declarations of death.
+/* Invariants 10 and 11 of node/sim/check.c, which concern the KV entries that gossip reports to
+ * the nodes. This file also counts false declarations of death.
  *
- * A hash table of fixed size holds two kinds of facts: the latest version of a key that an
- * observer received, and the value that an owner wrote at a version. A new fact replaces
- * the one with the same index. */
+ * A hash table of fixed size holds two kinds of facts: the latest version of a KV entry that an
+ * observer received, and the value that an owner wrote at a version. A new fact evicts the fact
+ * in the same slot. */
 #include "base/hash.h"
 #include "node/sim/internal.h"
 
@@ -43,9 +43,10 @@ const struct world_node *world_node_with_id(const struct world *w, const struct 
     return NULL;
 }
 
-/* --- keys --------------------------------------------------------------------------- */
+/* --- KV entries --- */
 
-/* The owner's report of a key is the truth that others are compared with. */
+/* Records the value that the owner of a KV entry reports, and compares the other nodes' values
+ * with it. */
 static void check_written(struct world *w, const struct world_node *n,
         const struct gossip_member *m, const struct kv_entry *e)
 {

@@ -1,12 +1,13 @@
-/* Check 15: no key of a plain stage has two owners at a time.
+/* Invariant 15 of node/sim/check.c: no key of an at-most-once stage has two owners at a time.
  *
- * The owners are compared that two sources use which send records at this moment. A source
- * that a checkpoint holds sends none. Nodes that cannot reach each other, or are wrongly
- * taken for dead, place stages without each other: from then on nothing is checked. */
+ * The check compares the placements of every two sources that are currently sending records. A
+ * source that is held by a checkpoint is not sending. Nodes that cannot reach each other, or
+ * that are wrongly declared dead, place stages independently, so the check is disabled once that
+ * has happened. */
 #include "node/sim/internal.h"
 #include "shuffle/state/placement.h"
 
-/* The process with this sink runs, and the sink still takes records. */
+/* Returns true if the sink's node is running and the sink still accepts records. */
 static bool is_present(const struct world *w, const struct shuffle_sink_id *id)
 {
     const struct world_node *n = w->nodes[id->node];
@@ -28,7 +29,7 @@ static bool sends_records(const struct shuffle_source *source)
            source->opening_count == 0;
 }
 
-/* True if the other placement has all present sinks of this one. */
+/* Returns true if `other` contains every sink of `p` that is still present. */
 static bool is_covered(const struct world *w, const struct shuffle_placement *p,
         const struct shuffle_placement *other)
 {

@@ -4,7 +4,7 @@
 
 enum {
     SEGMENT_MAX_BYTES = 16 * 1024,
-    RETRY_US = 800000, /* of a connect or bytes without an answer */
+    RETRY_US = 800000, /* retransmission timeout for a connect or for data */
 };
 
 /* --- byte queues ------------------------------------------------------------- */
@@ -86,7 +86,7 @@ static void on_answer(struct world *w, const struct world_event *event)
     struct world_node *target;
 
     if (end->state != WORLD_END_CALLING) {
-        return; /* given up */
+        return; /* the node has given up connecting */
     }
     if (is_unreachable(w, end) || is_unreachable(w, other)) {
         schedule(w, w->now_us + RETRY_US, on_answer, end, 0);
@@ -138,7 +138,7 @@ static void drop_output(struct world_endpoint *end)
 static void on_reset(struct world *w, const struct world_event *event)
 {
     if (is_unreachable(w, world_other(event->end))) {
-        return; /* its next bytes will be answered with a reset */
+        return; /* The reset is lost, and the endpoint's next data will provoke another. */
     }
     drop_output(event->end);
     event->end->is_reset = true;
@@ -147,7 +147,7 @@ static void on_reset(struct world *w, const struct world_event *event)
     }
 }
 
-/* The other system does not know the connection. */
+/* Sends a reset to `to`, because the other host does not know the connection. */
 static void send_reset(struct world *w, struct world_endpoint *to)
 {
     drop_output(to);
@@ -198,7 +198,7 @@ static void deliver(struct world *w, struct world_endpoint *end)
     }
 }
 
-/* Bytes that meet a cut are resent before any others. */
+/* Data that is blocked by a cut is retransmitted before any later data. */
 static void on_arrival(struct world *w, const struct world_event *event)
 {
     struct world_endpoint *end = event->end;
@@ -236,7 +236,7 @@ static void transmit(struct world *w, struct world_endpoint *end, size_t bytes)
     schedule(w, end->due_us, on_arrival, end, bytes);
 }
 
-/* In pieces of random size: many frames in one, or one frame in many. */
+/* Transmits the data in segments of random size, which may combine or split frames. */
 void world_write(struct world *w, struct world_endpoint *end, struct bytes bytes)
 {
     world_bytes_add(&end->outbound, bytes);

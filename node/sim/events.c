@@ -1,15 +1,17 @@
-/* Virtual time: a queue of events in a binary heap, which also has the turns of the nodes.
+/* Discrete-event scheduler: a binary heap of events in virtual time, which also contains the
+ * turns of the nodes.
  *
- * Events of the same time happen in the order of their creation, and then turns in the
- * order of the nodes, so that equal runs take equal steps. */
+ * Events with the same time run in the order of their creation, followed by turns in the order
+ * of the nodes, which makes runs deterministic. */
 #include "node/sim/internal.h"
 
 enum {
     STRIDE_MS = 20, /* between two evaluations of a condition */
-    STEPS_PER_MOMENT_MAX = 1000000, /* of each node; more is a busy loop */
+    STEPS_PER_MOMENT_MAX = 1000000, /* per node; more indicates a busy loop */
 };
 
-static const uint64_t TURNS = UINT64_C(1) << 63; /* first number of a turn */
+/* Turns are numbered from here, so that they sort after other events. */
+static const uint64_t TURNS = UINT64_C(1) << 63;
 
 /* --- events ------------------------------------------------------------------ */
 
@@ -60,8 +62,8 @@ static struct world_event take_first(struct world *w)
 
 /* --- turns of nodes --------------------------------------------------------------- */
 
-/* A turn takes no virtual time. Another event replaces this one if the node is woken
- * earlier, or continues after a pause. */
+/* Runs a node's turn, which takes no virtual time. The event is ignored if it has been
+ * superseded, because the node was woken earlier or has resumed after a pause. */
 static void on_turn(struct world *w, const struct world_event *event)
 {
     struct world_node *n = w->nodes[event->node];

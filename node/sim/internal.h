@@ -15,10 +15,10 @@ enum {
     WORLD_BEGIN_US = 1000000, /* so that 0 is never a valid time */
     WORLD_SOCKET_MAX = 200, /* datagrams in the receive buffer of a node */
     WORLD_LOCAL_BYTES = 208 * 1024, /* buffer of a local socket, each way */
-    WORLD_READ_BYTES = 128 * 1024, /* of one read */
+    WORLD_READ_BYTES = 128 * 1024, /* size of one read */
     WORLD_SCRATCH_BYTES = 512 * 1024,
-    WORLD_DECISIONS_MAX = 64, /* in a data_dir */
-    /* maximum, from an input to the turn that processes it */
+    WORLD_DECISIONS_MAX = 64, /* decisions stored in a data_dir */
+    /* The longest delay from an input to the turn that processes it. */
     WORLD_DELAY_US = 60,
 };
 
@@ -32,8 +32,8 @@ static inline void *grow(void *items, size_t count, size_t item_bytes)
 /* A byte queue. */
 struct world_bytes {
     uint8_t *data;
-    size_t at; /* of the first byte */
-    size_t size; /* from there */
+    size_t at; /* offset of the first byte */
+    size_t size; /* bytes queued, starting at `at` */
     size_t capacity;
 };
 
@@ -48,7 +48,7 @@ static inline struct bytes world_bytes_view(const struct world_bytes *b)
 /* --- events --- */
 
 struct world_packet {
-    uint64_t from; /* node; it may have moved since */
+    uint64_t from; /* the sending node, which may have moved since */
     uint64_t from_address;
     uint64_t to_address;
     size_t size;
@@ -60,7 +60,7 @@ struct world_write {
     /* NODE_STORE_DECISION, _RESERVATION, _COMMITS or _VALUES */
     enum node_action_type type;
     struct checkpoint_decision decision;
-    uint64_t epoch; /* reserved */
+    uint64_t epoch; /* the epoch to reserve */
     char *text; /* owned */
 };
 
@@ -73,10 +73,10 @@ struct world_event {
     world_handler *handler;
     struct world_packet *packet; /* owned */
     struct world_endpoint *end;
-    size_t bytes; /* that arrive */
-    size_t about; /* a program, or what else the handler needs */
+    size_t bytes; /* number of bytes that arrive */
+    size_t about; /* a program's number, or another argument for the handler */
     uint64_t node;
-    uint64_t life; /* of the node */
+    uint64_t life; /* the node's `life` when the event was created */
     struct world_write write;
     bool is_good; /* the write succeeds */
 };
@@ -86,7 +86,7 @@ struct world_event {
 enum world_endpoint_state {
     WORLD_END_CALLING,
     WORLD_END_ANSWERED, /* connected; the node must be notified */
-    WORLD_END_REFUSED, /* likewise */
+    WORLD_END_REFUSED, /* refused; the node must be notified */
     WORLD_END_BACKLOG, /* waits to be accepted */
     WORLD_END_UP,
     WORLD_END_OVER, /* closed or refused by the other side, and the node knows */
@@ -95,21 +95,22 @@ enum world_endpoint_state {
 
 struct world_endpoint {
     struct world_conn *conn;
-    struct world_endpoint *next; /* of the same node */
-    uint64_t address; /* of the node when it connected */
+    struct world_endpoint *next; /* the next endpoint of the same node */
+    uint64_t address; /* the node's address when it connected */
     enum world_endpoint_state state;
     uint64_t node;
     uint32_t link; /* its number in the node's pool */
     bool is_read; /* the node reads from it */
-    bool has_output; /* of the node */
+    bool has_output; /* the node has output for it */
 
     /* Data for the other endpoint. */
     struct world_bytes outbound; /* written, and not received yet */
-    size_t arrived_bytes; /* of these; there may be no room for them */
+    /* Bytes of `outbound` that have reached the other host, which may have no room for them yet. */
+    size_t arrived_bytes;
     size_t unacked_bytes; /* received, but the way back is cut */
     uint64_t free_us; /* when the link has sent the latest bytes */
-    uint64_t due_us; /* when they arrive */
-    uint64_t retry_at_us; /* after a cut */
+    uint64_t due_us; /* when the latest bytes arrive */
+    uint64_t retry_at_us; /* time of the next retransmission after a cut */
     bool has_ended;
 
     /* Received and not read yet. */
@@ -120,8 +121,8 @@ struct world_endpoint {
 
 struct world_conn {
     struct world_conn *next;
-    struct world_endpoint ends[2]; /* 0 has connected to 1 */
-    size_t events; /* pending, that refer to it */
+    struct world_endpoint ends[2]; /* ends[0] has connected to ends[1] */
+    size_t events; /* pending events that refer to this connection */
 };
 
 /* --- nodes --- */
@@ -143,7 +144,7 @@ struct world_store {
     uint64_t reserved_epoch;
     char *commits;
     char *values;
-    bool was_lost; /* once, with its contents */
+    bool was_lost; /* the contents have been lost at least once */
 };
 
 /* The latest epoch that a node has acked. */
@@ -155,26 +156,26 @@ struct world_acked {
 
 struct world_traffic {
     uint64_t packets;
-    uint64_t bytes; /* of payload */
+    uint64_t bytes; /* payload only */
 };
 
 struct world_node {
     struct node core; /* valid while `is_up` */
     struct world *world;
     uint64_t number;
-    struct node_options settings; /* of its latest process */
+    struct node_options settings; /* the options of its latest process */
     uint64_t address; /* 0: none */
-    bool was_at_address; /* that it advertised, when it was reached last */
-    uint64_t first_seed; /* the nodes from this one on are its seeds */
+    bool was_at_address; /* The node was at its advertised address when it was last reached. */
+    uint64_t first_seed; /* its seeds are the nodes from this number on */
     size_t seeds_count;
     bool is_up;
-    bool is_starting; /* for the first time, soon */
+    bool is_starting; /* the node has yet to start for the first time */
     bool is_paused;
-    bool is_frozen; /* and paused */
-    uint64_t frozen_us; /* since when */
+    bool is_frozen; /* implies `is_paused` */
+    uint64_t frozen_us; /* when it was frozen */
     bool is_lost; /* its host is down */
-    uint64_t life; /* number of its process */
-    uint64_t first_generation; /* of this process, which may raise it */
+    uint64_t life; /* counts the processes that the node has run */
+    uint64_t first_generation; /* the generation with which this process started */
     uint64_t clock_us; /* its monotonic clock minus the world's time */
     int64_t wall_ms; /* error of its wall clock */
     struct world_store store;
@@ -184,25 +185,25 @@ struct world_node {
     enum world_phase phase;
     bool is_draining; /* the core may have actions */
     uint64_t loop_us; /* the cached time of its event loop */
-    uint64_t due_ms; /* of its timer, on its clock */
-    uint64_t wake_us; /* of its next turn, in world time */
+    uint64_t due_ms; /* when its timer is due, on its own clock */
+    uint64_t wake_us; /* when its next turn begins, in world time */
 
     struct world_packet *socket[WORLD_SOCKET_MAX];
     size_t socket_count;
     struct world_endpoint *ends;
-    /* the latest read; the core uses it until it has no actions */
+    /* The data of the latest read, which the core borrows until it has no more actions. */
     uint8_t *input;
-    struct world_program *first_client; /* that is connected */
+    struct world_program *first_client; /* the list of connected programs */
     bool has_sigterm;
 
-    /* A fault within a turn, after so many more effects; NULL: none. */
+    /* A fault to inject within a turn, after `strike_after` more effects, or NULL. */
     void (*strike)(struct world *w, uint64_t node);
     uint64_t strike_after;
 
-    struct world_traffic traffic; /* that it has sent */
-    size_t late_reports; /* that it may have been declared dead */
+    struct world_traffic traffic; /* datagrams that it has sent */
+    size_t late_reports; /* how often it noticed that it may have been declared dead */
 
-    /* Of the checks. */
+    /* State of the invariant checks. */
     uint64_t resumed_us; /* end of the latest pause */
     uint64_t checked_us; /* when the next long checks are due */
     struct world_acked acked;
@@ -210,17 +211,18 @@ struct world_node {
 
 /* --- programs --- */
 
-/* What a program of a test does itself, in place of `weft send` and `weft recv`. Each may
- * be NULL. */
+/* Callbacks with which a test replaces the default behaviour of a program, which is that of
+ * `weft send` and `weft recv`. Each may be NULL. */
 struct world_handlers {
-    /* Performs the next step before the next message; false: there is none. */
+    /* Performs one step before the next message is read. Returns false if there is nothing to
+     * do. */
     bool (*step)(struct world *w, struct world_program *c);
     void (*record)(struct world *w, struct world_program *c, const struct world_record *record);
-    /* A sink gets a mark, and returns it later. */
+    /* Called when a sink receives a mark, which it must send back later. */
     void (*mark)(struct world *w, struct world_program *c, const struct shuffle_wire_mark *mark);
     void (*outcome)(
             struct world *w, struct world_program *c, const struct shuffle_wire_outcome *outcome);
-    /* Of a shared sink: its number on the node. */
+    /* Called with a worker's number on its node. */
     void (*number)(struct world *w, struct world_program *c, uint32_t number);
     void (*ended)(struct world *w, struct world_program *c);
 };
@@ -232,47 +234,48 @@ struct world_program {
     size_t number; /* in the order of creation */
     char stage[WORLD_STAGE_BYTES];
     char text[WORLD_TEXT_BYTES]; /* the latest message or JSON */
-    /* records of a source, with those committed under its name before */
+    /* Records that a source has sent, including those committed earlier under its name. */
     uint64_t sent;
-    char name[WORLD_STAGE_BYTES]; /* of a source; "" = none */
+    char name[WORLD_STAGE_BYTES]; /* the source's name; "" = none */
     size_t origin; /* the first source with this name; or the program itself */
     uint64_t base; /* records that were committed under the name before */
-    uint64_t resumed_at; /* of them, the records before the committed position */
-    /* of an origin: the most that any source of the name has sent */
+    uint64_t resumed_at; /* the part of `base` that precedes the committed position */
+    /* In an origin: the most records that any source with this name has sent. */
     uint64_t last;
     uint64_t taken; /* records that a sink, or at its end a source, has acked */
-    struct world_record *records; /* of a sink */
+    struct world_record *records; /* the records that a sink has received */
     size_t records_count;
     struct world_mark *marks;
     size_t marks_count;
-    size_t lost_sources; /* reported to a sink */
+    size_t lost_sources; /* lost sources that were reported to a sink */
 
-    struct world_program *next; /* of the same node, while it is connected */
-    bool is_accepted; /* by the node's process */
-    uint32_t client; /* its number there */
+    struct world_program *next; /* the next connected program of the same node */
+    bool is_accepted; /* the node has accepted the connection */
+    uint32_t client; /* its client number in the node */
     bool is_read; /* the process reads from it */
-    bool is_cut_off; /* the node has closed */
-    bool is_excluded; /* from a checkpoint: a committing sink attaches again */
+    bool is_cut_off; /* the node has closed the connection */
+    /* It was excluded from a checkpoint, after which an exactly-once sink attaches again. */
+    bool is_excluded;
     struct world_handlers on;
-    void *owner; /* for these */
+    void *owner; /* context for the handlers */
     bool hangs;
     bool has_drained; /* has sent MARK with DRAIN */
-    uint64_t at_us; /* of its next step; UINT64_MAX: none */
+    uint64_t at_us; /* time of its next step; UINT64_MAX: none */
     struct world_bytes to_node;
     struct world_bytes from_node;
 
-    uint64_t records_max; /* of a source; UINT64_MAX: no limit */
+    uint64_t records_max; /* records that a source will send; UINT64_MAX: no limit */
     uint64_t pace_us;
     size_t record_bytes;
-    uint64_t keys; /* that its records have in turn; 0: each has its own */
+    uint64_t keys; /* number of keys that its records cycle through; 0: all keys differ */
     uint64_t next_us; /* when the next record is due */
     size_t window_bytes;
     uint64_t taken_bytes;
 
-    /* Of the checks. */
-    uint64_t *nexts; /* of a sink: the least valid number, by source */
+    /* State of the invariant checks. */
+    uint64_t *nexts; /* in a sink: the lowest valid record number, by source */
     size_t nexts_count;
-    bool *seen; /* of a source: which records have arrived */
+    bool *seen; /* in a source: which of its records have arrived */
     uint64_t delivered;
     uint64_t lacking_epoch; /* a committed epoch that lacks records; 0: none */
 };
@@ -286,11 +289,11 @@ struct world_listed {
     bool has_acked;
 };
 
-/* One try at a checkpoint. */
+/* One attempt at a checkpoint. */
 struct world_attempt {
     uint64_t leader;
     uint64_t epoch;
-    uint64_t number; /* of the attempt; 0: no Prepare was seen */
+    uint64_t number; /* the attempt's number; 0: no Prepare was seen */
     uint64_t checkpoint;
     struct world_listed *members;
     size_t members_count;
@@ -302,25 +305,26 @@ struct world_fact {
     uint64_t value;
 };
 
-/* From one node to another. */
+/* The state of the network in one direction between two nodes. */
 struct world_pair {
-    bool has_link; /* else it has that of the options */
+    bool has_link; /* if false, the link of the world's options applies */
     struct world_link link;
     bool is_cut;
     bool is_tcp_cut;
     bool is_in_burst; /* datagrams are being lost */
-    uint64_t free_us; /* end of the queue, with a bandwidth */
+    uint64_t free_us; /* when the queue of a link with limited bandwidth is empty */
 };
 
 struct world {
     struct world_options options;
-    uint64_t interval_ms; /* of gossip */
+    uint64_t interval_ms; /* the gossip interval */
     struct prng rng;
     struct prng caller_rng; /* for the caller, from the same seed */
     uint64_t now_us;
-    bool shares_ids; /* two nodes have the same id: no checks of checkpoints */
-    bool repeats_ids; /* so do two processes, with the generation: none of keys */
-    bool has_forger; /* of any message: only cores and bounds are checked */
+    bool shares_ids; /* Two nodes have the same id, so checkpoints are not checked. */
+    /* Two processes have the same id and generation, so KV entries are not checked. */
+    bool repeats_ids;
+    bool has_forger; /* A test forges messages, so only the cores and the bounds are checked. */
     struct world_node **nodes; /* by number */
     uint64_t *at; /* by address: the node there, or 0 */
     struct world_event *heap; /* the earliest first */
@@ -341,12 +345,12 @@ struct world {
     struct world_attempt *attempts;
     size_t attempts_count;
     size_t commits;
-    uint64_t committed_epoch; /* the greatest; 0: none */
-    struct control_memory control; /* of the messages that are read */
-    struct world_fact *facts; /* about keys, by hash */
+    uint64_t committed_epoch; /* the highest committed epoch; 0: none */
+    struct control_memory control; /* memory for parsing control messages */
+    struct world_fact *facts; /* hash table of facts about KV entries */
     size_t facts_count;
 
-    void *test_data; /* of tests/sim/harness.h; freed with the world */
+    void *test_data; /* belongs to tests/sim/harness.h; freed with the world */
     /* Filters the datagrams that a node receives, for tests; may be NULL. */
     bool (*accepts)(struct world *w, struct world_node *n, const struct world_packet *packet);
 };
@@ -356,7 +360,7 @@ static inline size_t world_pair(const struct world *w, uint64_t from, uint64_t t
     return (size_t)((from - 1) * w->options.nodes + (to - 1));
 }
 
-/* 0 to `most`. */
+/* Returns a random number from 0 to `most`, inclusive. */
 static inline uint64_t world_random(struct world *w, uint64_t most)
 {
     return most == 0 ? 0 : prng_below(&w->rng, most + 1);
@@ -387,7 +391,8 @@ void world_trace(const struct world *w, uint64_t node, const char *format, ...)
 /* Reports a violated invariant and aborts. */
 void world_fail(const struct world *w, uint64_t node, const char *format, ...)
         __attribute__((format(printf, 3, 4), noreturn));
-/* Faults do not affect this node, or link: it is not in `only`. */
+/* Return true if faults must not affect this node, or this pair of nodes, because of the option
+ * `only`. */
 bool world_skips(const struct world *w, uint64_t node);
 bool world_skips_pair(const struct world *w, uint64_t a, uint64_t b);
 
@@ -406,16 +411,17 @@ void world_wake_at(struct world *w, struct world_node *n, uint64_t at_us);
 
 /* --- network.c --- */
 
-/* The present delay. */
+/* Draws a random delay for the link between two nodes. */
 uint64_t world_delay_us(struct world *w, uint64_t from, uint64_t to);
-/* Whether a datagram that is sent now arrives, when, and when again (0: only once). */
+/* Returns true if a datagram that is sent now will arrive. Sets `due_us` to its arrival time,
+ * and `again_us` to that of a duplicate, or to 0 if there is none. */
 bool world_carries(struct world *w, uint64_t from, uint64_t to, size_t size, uint64_t *due_us,
         uint64_t *again_us);
 
-/* 10.a.b.c */
+/* Converts an address number to 10.a.b.c with the gossip or shuffle port. */
 struct addr world_gossip_addr(uint64_t address);
 struct addr world_shuffle_addr(uint64_t address);
-/* 0: not an address of this world. */
+/* Returns the address number, or 0 if the address does not belong to this world. */
 uint64_t world_address_of(const struct world *w, const struct addr *addr);
 void world_send(
         struct world *w, struct world_node *from, const struct addr *to, struct bytes datagram);
@@ -427,13 +433,13 @@ void world_connect(struct world *w, struct world_node *from, uint32_t link, cons
 /* Free bytes in the send buffer. */
 size_t world_room(const struct world *w, const struct world_endpoint *end);
 void world_write(struct world *w, struct world_endpoint *end, struct bytes bytes);
-/* Ends the stream behind the bytes that were written. */
+/* Shuts down the sending side after the bytes that have been written. */
 void world_finish(struct world *w, struct world_endpoint *end);
 /* The node has read `bytes`. */
 void world_has_read(struct world *w, struct world_endpoint *end, size_t bytes);
 /* As close(2). */
 void world_close_end(struct world *w, struct world_endpoint *end);
-/* The host is lost, with the state of its system. */
+/* Discards an endpoint without notifying the other side, because its host is lost. */
 void world_lose_end(struct world *w, struct world_endpoint *end);
 /* Frees closed connections. */
 void world_free_conns(struct world *w);
@@ -443,17 +449,17 @@ void world_free_conns(struct world *w);
 struct world_node *world_node_at(const struct world *w, uint64_t node);
 void world_create_node(struct world *w, uint64_t number);
 void world_start_first(struct world *w, const struct world_event *event);
-/* A process with the present generation, of a node that is down. */
+/* Starts a process with the current generation on a node that is down. */
 void world_start_process(struct world *w, struct world_node *n);
 /* Gives a node the seeds of its options. */
 void world_send_seeds(const struct world *w, struct world_node *n);
-/* WORLD_STOP: it exits by itself. */
+/* Ends a node's process. WORLD_STOP means that it has exited by itself. */
 void world_end_process(struct world *w, struct world_node *n, enum world_fault why);
 /* Ends a pause. */
 void world_continue(struct world *w, struct world_node *n);
 /* Call after each effect: applies `strike` when it is due. */
 void world_count_effect(struct world *w, struct world_node *n);
-/* Begins to write to the data_dir what the action has. */
+/* Begins to write the action's data to the node's data_dir. */
 void world_write_store(
         struct world *w, const struct world_node *n, const struct node_action *action);
 
@@ -465,7 +471,7 @@ void world_set_clock(const struct world *w, struct world_node *n);
 void world_wake(struct world *w, struct world_node *n);
 /* The program that is this client of the node, or NULL. */
 struct world_program *world_client(const struct world_node *n, uint32_t client);
-/* One step of the turn; false: the turn is over. */
+/* Performs one step of the node's turn. Returns false when the turn is over. */
 bool world_step_node(struct world *w, struct world_node *n);
 /* Performs the actions of a call into the core between two turns. */
 void world_settle(struct world *w, struct world_node *n);
@@ -478,7 +484,7 @@ struct world_program *world_add_program(
 void world_schedule(struct world *w, struct world_program *c, uint64_t at_us);
 /* Removes the program from its node's clients. */
 void world_disconnect(struct world *w, struct world_program *c);
-/* The node has closed its side. */
+/* Reports that the node has closed its side of the program's connection. */
 void world_cut_off(struct world *w, struct world_program *c);
 /* The program exits, and its system closes the socket. */
 void world_exit_program(struct world *w, struct world_program *c, enum world_program_state state,
@@ -492,19 +498,20 @@ void world_free_programs(struct world *w);
 
 /* Call after each call into the core, and when it has no more actions. */
 void world_check_node(struct world *w, struct world_node *n);
-/* The latest record of the sink. */
+/* Checks the record that the sink has just received. */
 void world_check_record(struct world *w, struct world_program *sink);
 void world_check_source_end(struct world *w, const struct world_program *source);
-/* A committed checkpoint; the source may have its mark. */
+/* Checks that a committed checkpoint is a consistent cut for this source, if the source has
+ * received its mark. */
 void world_check_cut(struct world *w, struct world_program *source, uint64_t checkpoint);
 
 /* --- check_checkpoints.c --- */
 
-/* A key that the node has written. */
+/* Checks a KV entry that the node has written, if it is an announcement or an ack. */
 void world_check_key(struct world *w, struct world_node *n, const struct kv_entry *e);
-/* The ledger of the node. */
+/* Checks the node's history of checkpoints. */
 void world_check_checkpoints(struct world *w, struct world_node *n);
-/* An outcome that a program received. */
+/* Checks an outcome that a program has received. */
 void world_check_outcome(
         struct world *w, const struct world_program *c, const struct shuffle_wire_outcome *outcome);
 bool world_is_committed(const struct world *w, uint64_t checkpoint);

@@ -6,7 +6,7 @@
 #include "node/sim/internal.h"
 
 enum {
-    PIECES_MAX = 64, /* of one write */
+    PIECES_MAX = 64, /* pieces in one write */
 };
 
 void world_set_clock(const struct world *w, struct world_node *n)
@@ -97,7 +97,7 @@ static void accept_link(struct world *w, struct world_node *n, struct world_endp
     end->state = WORLD_END_UP;
 }
 
-/* One read, sometimes of a few bytes only. */
+/* Performs one read, which sometimes returns only a few bytes. */
 static void read_link(struct world *w, struct world_node *n, struct world_endpoint *end)
 {
     size_t most = WORLD_READ_BYTES;
@@ -193,10 +193,11 @@ static void feed_client(struct world *w, struct world_node *n, void *about)
 struct input {
     void (*feed)(struct world *w, struct world_node *n, void *about);
     void *about;
-    size_t count; /* of the waiting inputs */
+    size_t count; /* inputs that are waiting */
 };
 
-/* Chooses each of the waiting inputs with the same probability. */
+/* Offers an input to a reservoir sample, which chooses each waiting input with equal
+ * probability. */
 static void offer(struct world *w, struct input *input, bool is_waiting,
         void (*feed)(struct world *, struct world_node *, void *), void *about)
 {
@@ -239,7 +240,7 @@ static bool feed_one(struct world *w, struct world_node *n)
 
 /* --- output ----------------------------------------------------------------------------------- */
 
-/* Copies the pieces that have room into one. */
+/* Concatenates the pieces into one buffer, up to `room` bytes. */
 static struct bytes join_pieces(
         struct world *w, const struct bytes *pieces, size_t count, size_t room)
 {
@@ -291,7 +292,8 @@ static bool write_one_link(struct world *w, struct world_node *n)
     return true;
 }
 
-/* The buffer of the socket, or a larger frame that the program has begun to read. */
+/* Returns the free space in a program's receive buffer. The buffer grows to hold a larger frame
+ * that the program has begun to read. */
 static size_t room_of(const struct world_program *c)
 {
     size_t most = WORLD_LOCAL_BYTES;

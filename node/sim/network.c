@@ -4,7 +4,7 @@
 enum {
     GOSSIP_PORT = 7741,
     SHUFFLE_PORT = 7742,
-    DATAGRAM_MAX_BYTES = 65507, /* that UDP can carry */
+    DATAGRAM_MAX_BYTES = 65507, /* the most that UDP can carry */
 };
 
 /* --- links and cuts --------------------------------------------------------------- */
@@ -88,8 +88,8 @@ uint64_t world_delay_us(struct world *w, uint64_t from, uint64_t to)
     return delay_us(w, world_link_of(w, from, to));
 }
 
-/* Gilbert's model: inside a burst all datagrams are lost, outside none. A burst ends
- * with probability 1/burst; its begin is as probable as `loss` requires. */
+/* Gilbert's loss model: all datagrams inside a burst are lost, and none outside. A burst ends
+ * with probability 1/burst, and begins with the probability that yields the average `loss`. */
 static bool is_lost_in_burst(struct world *w, const struct world_link *link, bool *is_in_burst)
 {
     double turns =
@@ -107,7 +107,8 @@ static bool is_lost(struct world *w, const struct world_link *link, bool *is_in_
                                                  : world_random_bool(w, link->loss);
 }
 
-/* Waits for the datagrams before it to be sent; false: the queue is full. */
+/* Queues a datagram on a link with limited bandwidth, and sets `from_us` to when it has been
+ * sent. Returns false if the queue is full. */
 static bool queues(const struct world *w, const struct world_link *link, uint64_t *free_us,
         size_t size, uint64_t *from_us)
 {

@@ -133,7 +133,7 @@ void world_restart(struct world *w, uint64_t node, bool with_data)
     struct world_node *n = world_node_at(w, node);
 
     if (n->is_up) {
-        assert(world_skips(w, node)); /* so it was not killed either */
+        assert(world_skips(w, node)); /* The node is up because its kill was skipped as well. */
         return;
     }
     if (!with_data) {
@@ -204,8 +204,8 @@ void world_count_effect(struct world *w, struct world_node *n)
 
 /* --- faults ------------------------------------------------------------------------- */
 
-/* Continues within the interrupted turn, or with the input that has arrived. Timers of a
- * frozen node are as far away as before: its monotonic clock has stopped. */
+/* Resumes a paused node, either within its interrupted turn or with the input that has arrived.
+ * The monotonic clock of a frozen node has stopped, so its timers are as far away as before. */
 void world_continue(struct world *w, struct world_node *n)
 {
     uint64_t frozen_us = n->is_frozen ? w->now_us - n->frozen_us : 0;

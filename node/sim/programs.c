@@ -216,7 +216,7 @@ static void on_position(struct world *w, struct world_program *c, const union me
     c->resumed_at = m->position.records;
 }
 
-/* Comes to a source before its state. */
+/* A named source receives GRANT before STATE, and learns from it where to resume. */
 static void on_grant(struct world *w, struct world_program *c, const union message *m)
 {
     if (c->role != WORLD_SOURCE || c->state != WORLD_WAITING || c->name[0] == '\0') {
@@ -442,7 +442,7 @@ static void on_step(struct world *w, const struct world_event *event)
     struct world_program *c = world_program(w, event->about);
 
     if (c->at_us > w->now_us) {
-        return; /* another event replaces this one */
+        return; /* this event has been superseded */
     }
     c->at_us = UINT64_MAX;
     while (!world_has_ended(c) && !c->hangs && !is_busy(w, c) &&

@@ -5,7 +5,7 @@
 
 #include "node/sim/internal.h"
 
-enum { /* entries of the table of check_gossip.c */
+enum { /* Sizes of the table of facts in check_gossip.c. */
     FACTS_SMALL = 1 << 16,
     FACTS = 1 << 20,
 };
@@ -207,7 +207,8 @@ void world_set(struct world *w, uint64_t node, const char *key, const char *valu
     world_settle(w, n);
 }
 
-/* Every live member is up, with this generation. */
+/* Returns true if every member that the node considers live is up, in the generation that the
+ * node knows. */
 static bool finds_all(const struct world *w, const struct node *n)
 {
     for (size_t i = 0; i < n->gossip.members.count; i++) {

@@ -1,6 +1,6 @@
 /* Deterministic simulation of a cluster: whole nodes in one process.
  *
- * The production core of the node (gossip, keys, shuffle, streams, checkpoints) runs
+ * The production core of the node (gossip, KV, shuffle, streams, checkpoints) runs
  * in virtual time on a simulated network, with simulated disks and local programs.
  *
  *   struct world *w = world_new(&(struct world_options){.nodes = 3, ...});
@@ -27,7 +27,7 @@
  *
  * Replay. Everything follows from the seed: the same seed, options and calls give the
  * same run, to the byte. `only` restricts faults and the trace to some nodes. Link
- * quality, keys and new programs are not affected; the run draws other random numbers
+ * quality, KV entries and new programs are not affected; the run draws other random numbers
  * than the original.
  *
  * A line of the trace is `TIME ms  EVENT`: milliseconds since the start with three
@@ -66,29 +66,30 @@ enum {
  * the cuts only: its bytes are resent until they arrive, in order. Shares are 0 to 1.
  * An element that is 0 is off. */
 struct world_link {
-    /* Of datagrams and connections. */
-    uint64_t delay_us; /* minimum */
-    uint64_t jitter_us; /* added to it: 0 to this, uniformly */
+    /* These apply to both datagrams and connections. */
+    uint64_t delay_us; /* the minimum delay */
+    uint64_t jitter_us; /* a uniformly random delay of up to this much is added */
 
-    /* Of datagrams. */
-    double loss; /* share */
-    double burst; /* mean number of consecutive losses (Gilbert's model); up to 1:
-            each loss is independent */
-    double doubled; /* share of the datagrams that arrive, that arrive twice */
-    double reordered; /* share that is delayed by `reorder_us` more */
+    /* These apply to datagrams only. */
+    double loss; /* the fraction of datagrams that is lost */
+    /* The mean number of consecutive losses (Gilbert's model). At 1 or less, losses are
+     * independent. */
+    double burst;
+    double doubled; /* the fraction of delivered datagrams that arrives twice */
+    double reordered; /* the fraction that is delayed by an additional `reorder_us` */
     uint64_t reorder_us;
-    uint64_t datagram_bytes_per_s; /* datagrams queue for it */
-    uint64_t queue_bytes; /* of that queue; the excess is lost */
+    uint64_t datagram_bytes_per_s; /* bandwidth, for which datagrams queue */
+    uint64_t queue_bytes; /* size of that queue; the excess is lost */
     uint64_t datagram_max_bytes; /* larger ones are lost */
 
-    /* Of connections. */
-    double refused; /* share of the connects */
-    uint64_t bytes_per_s; /* of each connection */
+    /* These apply to connections only. */
+    double refused; /* the fraction of connection attempts that is refused */
+    uint64_t bytes_per_s; /* bandwidth of each connection */
 };
 
 enum world_fault {
-    WORLD_KILL, /* the process: its system resets the connections */
-    WORLD_LOSE, /* the host, with all programs on it */
+    WORLD_KILL, /* kills the process, and its host resets the connections */
+    WORLD_LOSE, /* loses the host, with all programs on it */
     WORLD_STOP, /* SIGTERM */
     WORLD_PAUSE, /* SIGSTOP */
     WORLD_RESUME, /* SIGCONT */
@@ -102,29 +103,29 @@ struct world_options {
     size_t nodes; /* 1 to WORLD_NODES_MAX */
     uint64_t seed;
     size_t seeds; /* seed addresses per node; 0: all others, or WORLD_SEEDS */
-    struct world_link link; /* initially, of all pairs */
-    size_t buffer_bytes; /* of each socket, each way */
+    struct world_link link; /* the initial link between every pair of nodes */
+    size_t buffer_bytes; /* buffer size of each socket, in each direction */
     bool has_disk; /* nodes have a data_dir */
-    uint64_t store_us; /* maximum duration of a write there */
-    double store_fails; /* share of these writes that fail */
+    uint64_t store_us; /* maximum duration of a write to the data_dir */
+    double store_fails; /* the fraction of those writes that fails */
     /* Settings of all nodes: gossip, pool, streams, checkpoint, memory_budget_bytes and
      * keys are copied. */
     const struct node_options *like;
 
     /* Callbacks with the number of the node; each may be NULL. */
-    /* after each call into its core */
+    /* Called after each call into the node's core. */
     void (*hook)(void *owner, uint64_t node);
     void (*news)(void *owner, uint64_t node, const struct gossip_action *news);
-    /* Its process; WORLD_STOP: it has exited by itself. */
+    /* Called when the node's process has ended. WORLD_STOP means that it exited by itself. */
     void (*ended)(void *owner, uint64_t node, enum world_fault why);
     void *owner;
 
-    FILE *out; /* of all that the world prints */
+    FILE *out; /* receives everything that the world prints */
     bool traces; /* prints all events */
     const bool *only; /* by node; borrowed; NULL: all nodes */
 };
 
-struct world; /* node/sim/internal.h, as the next */
+struct world; /* Both structs are defined in node/sim/internal.h. */
 struct world_program;
 
 /* Each node starts at a random moment of the first interval. */
@@ -143,7 +144,7 @@ bool world_within(struct world *w, world_condition *holds, uint64_t about, uint6
 
 /* --- faults of nodes ------------------------------------------------------ */
 
-/* The node must be up; one that is down can also be resumed and thawed. */
+/* Applies a fault. The node must be up, except for WORLD_RESUME and WORLD_THAW. */
 void world_apply(struct world *w, uint64_t node, enum world_fault fault);
 
 /* Starts a new process of a node that is down, with a higher generation. `with_data`:
@@ -158,13 +159,15 @@ void world_step_clock(struct world *w, uint64_t node, int64_t ms);
 void world_set_link(struct world *w, uint64_t from, uint64_t to, const struct world_link *link);
 const struct world_link *world_link_of(const struct world *w, uint64_t from, uint64_t to);
 
-/* One direction. A cut is independent of the link's elements. */
+/* Cuts or restores one direction between two nodes. A cut is independent of the link's other
+ * properties. */
 void world_set_cut(struct world *w, uint64_t from, uint64_t to, bool is_cut);
 bool world_is_cut_between(const struct world *w, uint64_t from, uint64_t to);
 
-/* The same for connections alone, as by a firewall that drops TCP: gossip passes. */
+/* Like world_set_cut, but for connections only, as if a firewall dropped TCP and let gossip
+ * pass. */
 void world_set_tcp_cut(struct world *w, uint64_t from, uint64_t to, bool is_cut);
-/* Connections do not pass; datagrams may. */
+/* Returns true if connections are cut, whether or not datagrams are. */
 bool world_is_tcp_cut_between(const struct world *w, uint64_t from, uint64_t to);
 
 /* Resets all connections between the two nodes. */
@@ -199,46 +202,47 @@ struct world_record {
 struct world_mark {
     uint64_t checkpoint;
     uint64_t epoch;
-    uint64_t records; /* before it: of the source, or all of the sink */
+    uint64_t records; /* records that the source had sent, or the sink had received */
 };
 
 struct world_source_options {
     uint64_t node;
     const char *stage;
-    uint32_t sinks; /* to wait for */
+    uint32_t sinks; /* sinks to wait for */
     uint64_t records; /* in total; 0: until world_end_source */
     uint64_t pace_us; /* between two records; 0: as fast as the node reads */
     size_t record_bytes; /* at least 16, the default */
-    uint64_t keys; /* different ones of its records; 0: each has its own */
-    const char *name; /* under which it continues; NULL: none */
+    uint64_t keys; /* number of distinct keys; 0: all keys differ */
+    const char *name; /* the name under which it resumes; NULL: none */
 };
 
 struct world_sink_options {
     uint64_t node;
     const char *stage;
-    uint32_t sources; /* to wait for; 0: follow */
+    uint32_t sources; /* sources to wait for; 0: follow */
     uint64_t pace_us; /* processing time of one record */
     size_t window_bytes; /* credit; 0: 64 KiB */
     bool commits; /* as `recv --commit-to`; the caller handles its records */
-    /* that it had before, with `commits`; else of workers; 0: none */
+    /* With `commits`, the worker's previous number, and otherwise the number of workers. 0 means
+     * none. */
     uint32_t number;
 };
 
 /* Each starts a program at a node that is up and returns its number. */
 size_t world_source(struct world *w, const struct world_source_options *o);
 size_t world_sink(struct world *w, const struct world_sink_options *o);
-/* Sends this request; the answer is `text`. */
+/* Starts a program that sends this request, and stores the answer in its `text`. */
 size_t world_call(struct world *w, uint64_t node, const char *json);
 
 struct world_program *world_program(const struct world *w, size_t number);
 
-/* The input of a source ends. */
+/* Ends the input of a source. */
 void world_end_source(struct world *w, size_t program);
 
 /* --- state -------------------------------------------------------------------- */
 
-/* Writes a key of the node itself; the node is up and not paused. Aborts if the node
- * has no room for it. */
+/* Sets a KV entry of a node, which must be up and not paused. Aborts if the node has no room for
+ * the entry. */
 void world_set(struct world *w, uint64_t node, const char *key, const char *value);
 
 /* NULL while the node is down. */
@@ -246,12 +250,12 @@ struct node *world_node(struct world *w, uint64_t node);
 
 /* Conditions for world_within. */
 
-/* All nodes that are up are active and find exactly each other live. */
+/* Holds if every node that is up is active, and considers exactly those nodes live. */
 bool world_agrees(struct world *w, uint64_t unused);
 bool world_is_over(struct world *w, uint64_t program);
 
-/* Prints a line for each node: state, generation, live members, leader, number of
- * keys, latest checkpoint. */
+/* Prints a line for each node, with its state, generation, live members, leader, number of KV
+ * entries and latest checkpoint. */
 void world_print_nodes(struct world *w);
 
 /* Call at the end of a run: aborts if a source lost records in a committed

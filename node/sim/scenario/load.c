@@ -1,24 +1,24 @@
-/* The load of a scenario: keys, sources and sinks.
+/* Load generator of a scenario: KV entries, sources and sinks.
  *
- * Keys. Each node numbers its writes over all its keys, and each value starts with the
- * number. Gossip delivers an owner's versions in order. So a node that has write 7 and
- * receives write 9 was stale since write 8, whichever keys these are.
+ * Each node numbers its writes across all its KV entries, and each value starts with that
+ * number. Gossip delivers an owner's versions in order, so a node that has write 7 and receives
+ * write 9 has been stale since write 8, whichever entries were written.
  *
- * Records. Sources and sinks are restarted like services of systemd: one second after a
- * failure, and when their node is active again. */
+ * Sources and sinks are restarted like systemd services: one second after a failure, once their
+ * node is active again. */
 #include "base/text/format.h"
 #include "node/sim/scenario/run_internal.h"
 
 enum {
-    /* after their node is active; sinks start at once */
+    /* Sources start this long after their node is active. Sinks start immediately. */
     SOURCES_DELAY_MS = 2000,
     RESTART_MS = 1000,
-    DRAIN_MS = 120 * 1000, /* for the sources at the end */
+    DRAIN_MS = 120 * 1000, /* time allowed for the sources to finish at the end */
 };
 
 static const char prefix[] = "load-";
 
-/* --- writing keys ------------------------------------------------------------------ */
+/* --- writing KV entries --- */
 
 static void write_key(struct run *r, uint64_t node)
 {
@@ -37,7 +37,8 @@ static void write_key(struct run *r, uint64_t node)
     world_set(r->world, node, key, k->value);
 }
 
-/* The schedules of the nodes are shifted. A node skips writes that it cannot make. */
+/* Performs the node's writes that are due. The nodes' schedules are staggered, and a node that
+ * is not running skips its writes. */
 static void write_due(struct run *r, uint64_t node)
 {
     const struct scenario *s = r->scenario;
@@ -52,7 +53,7 @@ static void write_due(struct run *r, uint64_t node)
     w->due = due;
 }
 
-/* --- receiving keys ------------------------------------------------------------------ */
+/* --- receiving KV entries --- */
 
 static uint32_t *seen_of(const struct run *r, uint64_t node, uint64_t owner)
 {
@@ -162,7 +163,8 @@ static bool may_start(const struct run *r, const struct run_program *p)
            now_ms >= n->active_ms + (p->is_sink ? 0 : SOURCES_DELAY_MS);
 }
 
-/* A source that has ended. Its node reported the losses, unless it has died. */
+/* Counts the records of a source that has ended. Its losses have been reported to it, unless its
+ * node died. */
 static void count_source(struct run *r, const struct run_program *p)
 {
     const struct world_program *program = world_program(r->world, p->program);
@@ -265,7 +267,7 @@ static void end_records(struct run *r)
             format_count(records->unreported, texts[2]));
 }
 
-/* --- both ---------------------------------------------------------------------------------- */
+/* --- life cycle --- */
 
 void run_load_open(struct run *r)
 {

@@ -38,7 +38,7 @@ void run_members_on_gossip(struct run *r, uint64_t node, const struct gossip_act
     }
 }
 
-/* Combines the nodes that the same nodes declared dead as `dead`. */
+/* Reports `dead` together with all other nodes that were declared dead by the same set of nodes. */
 static void report_alike(struct run *r, uint64_t dead)
 {
     struct run_declared *declared = r->members.declared;

@@ -1,4 +1,4 @@
-/* The words of scenario files: settings, elements of links, and events. */
+/* Parser for the values in scenario files: settings, link properties and events. */
 #include "node/sim/scenario/parse.h"
 
 #include <inttypes.h>
@@ -142,7 +142,7 @@ int scenario_parse_nodes(
 
 /* --- values -------------------------------------------------------------------- */
 
-/* A number with this unit. */
+/* Parses a number that is followed by `unit`. Returns false if the text has another form. */
 static bool has_unit(const char *text, const char *unit, double *number)
 {
     size_t size = strlen(text);
@@ -192,7 +192,7 @@ static int parse_rate(const char *text, uint64_t *pace_us, struct error *err)
     return 0;
 }
 
-/* Types besides those of weft.ini. */
+/* Value types in addition to those of weft.ini. */
 enum {
     MICROSECONDS = CONF_TYPES, /* uint64_t */
     SHARE, /* double */
@@ -218,7 +218,7 @@ static int parse(
 struct field {
     const char *name;
     int type; /* enum conf_type, or one of the above */
-    size_t at; /* offset */
+    size_t at; /* offset of the value in its struct */
     uint64_t min;
     uint64_t max;
 };
@@ -273,7 +273,8 @@ int scenario_parse_scalar(struct scenario *s, bool is_load, const char *key, con
 #define TIB (UINT64_C(1) << 40)
 
 /* clang-format off */
-static const struct field elements[SCENARIO_ELEMENTS] = { /* of 8 bytes each */
+/* scenario_apply relies on each being 8 bytes */
+static const struct field elements[SCENARIO_ELEMENTS] = {
     {"delay", MICROSECONDS, AT(delay_us), 0, 0},
     {"jitter", MICROSECONDS, AT(jitter_us), 0, 0},
     {"loss", SHARE, AT(loss), 0, 0},
@@ -314,7 +315,8 @@ bool scenario_joins(const struct scenario_event *event, uint64_t from, uint64_t 
     return (nodes[from] && others[to]) || (!event->is_one_way && nodes[to] && others[from]);
 }
 
-/* A B, A > B, A for its links to all other nodes, or nothing for all links. */
+/* Parses the links that an event applies to: `A B` for both directions, `A > B` for one, `A` for
+ * its links to all other nodes, or nothing for all links. */
 static int parse_pair(const struct scenario *s, char *const words[], size_t count,
         struct scenario_event *event, struct error *err)
 {
@@ -379,7 +381,7 @@ static const struct verb {
     const char *name;
     enum scenario_verb verb;
     enum world_fault fault;
-    size_t min; /* of words behind it */
+    size_t min; /* bounds on the number of arguments */
     size_t max;
     const char *usage;
 } verbs[] = {

@@ -11,11 +11,11 @@
 #include "node/sim/scenario/parse.h"
 
 enum {
-    KEY_BYTES = 16, /* of the name of a key, at most */
-    OWN_KEYS_BYTES = 16 * 1024, /* for the node's own keys */
+    KEY_BYTES = 16, /* the longest name of a generated KV entry */
+    OWN_KEYS_BYTES = 16 * 1024, /* room reserved for the node's own KV entries */
 };
 
-/* Those from SETTINGS on are sections of weft.ini. */
+/* The sections of a scenario file. SETTINGS and the values after it are sections of weft.ini. */
 enum section {
     SCENARIO,
     GROUPS,
@@ -258,7 +258,7 @@ static void begin_scenario(
     memset(conf->origins, 0, sizeof(conf->origins));
 }
 
-/* The simulator keeps every record, and a run every write, until its end. */
+/* Limits the load, because a run keeps every record and every write in memory until it ends. */
 static void check_load(const struct scenario *s)
 {
     uint64_t records = 0;
@@ -320,7 +320,7 @@ void scenario_read(struct scenario *s, struct conf *conf, const char *file,
     }
 }
 
-/* A run aborts if a node has no room for its keys. */
+/* Checks that the generated KV entries fit into a node, because the run would abort otherwise. */
 static void check_keys(const struct scenario *s, const struct conf *conf)
 {
     uint64_t room_bytes = conf->kv.max_node_state_bytes - OWN_KEYS_BYTES;

@@ -1,4 +1,4 @@
-/* Samples and moments of a run, and their way from one process to another. */
+/* Serialisation of a run's samples and moments, which a worker process sends to its parent. */
 #include <stdarg.h>
 
 #include "node/sim/scenario/run_internal.h"
@@ -56,7 +56,7 @@ const char *run_nodes_text(const struct scenario_nodes *nodes, char text[static 
 
 /* --- reading ------------------------------------------------------------------------- */
 
-/* Moments may be reported late, and are kept in the order of their time. */
+/* Inserts a moment in order of time, because moments may be reported late. */
 static void add_moment(struct scenario_result *all, const struct scenario_moment *m)
 {
     size_t i = all->moments_count;

@@ -3,7 +3,7 @@
 enum {
     OBSERVE_MS = 20,
     LINK_DELAY_US = 500, /* default delay, and jitter */
-    BUFFER_BYTES = 64 * 1024, /* of a socket */
+    BUFFER_BYTES = 64 * 1024, /* buffer size of a socket */
     STORE_US = 5000, /* maximum duration of a write to the data_dir */
     MINUTE_MS = 60 * 1000,
     RETURN_MS = 20 * 1000, /* maximum time until churn restarts a node */
@@ -38,7 +38,7 @@ static void change_links(struct run *r, const struct scenario_event *e)
         }
     }
     if (e->verb == SCENARIO_JOIN) {
-        r->members.healed_ms = run_now_ms(r); /* the last step counts */
+        r->members.healed_ms = run_now_ms(r); /* Recovery is measured from the latest join. */
     }
 }
 
@@ -72,7 +72,7 @@ static void change_node(struct run *r, const struct scenario_event *e, uint64_t 
 
 /* --- churn ---------------------------------------------------------------------------- */
 
-/* Nothing happens after the end of the scenario. */
+/* Schedules an event, unless it would happen after the end of the scenario. */
 static void schedule(struct run *r, uint64_t at_ms, world_handler *handler, size_t about)
 {
     if (at_ms < r->scenario->duration_ms) {
@@ -80,7 +80,7 @@ static void schedule(struct run *r, uint64_t at_ms, world_handler *handler, size
     }
 }
 
-/* Unless another event has restarted the node. */
+/* Restarts a node that churn has killed, unless another event has restarted it already. */
 static void on_return(struct world *w, const struct world_event *event)
 {
     struct run *r = w->options.owner;
@@ -102,7 +102,7 @@ static void kill_for_a_while(struct run *r, uint64_t node)
     schedule(r, r->nodes[node].returns_ms, on_return, node);
 }
 
-/* A random active node of the event; 0: there is none. */
+/* Returns a random active node among the event's nodes, or 0 if there is none. */
 static uint64_t choose_victim(struct run *r, const struct scenario_event *e)
 {
     uint64_t victim = 0;

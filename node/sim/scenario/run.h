@@ -1,4 +1,4 @@
-/* One run of a scenario, and its measurements.
+/* Scenario runner: one simulated run of a scenario, and its measurements.
  *
  * A run simulates the cluster of the scenario, applies the events, and observes the
  * nodes every 20 ms. Its result has samples, which are aggregated over many runs, and
@@ -20,11 +20,12 @@ enum {
     SCENARIO_MOMENTS_MAX = 2000, /* more are only counted */
 };
 
-/* docs/simulation.md defines them. Times are in milliseconds. */
+/* The measures, which docs/simulation.md defines. Times are in milliseconds. */
 enum scenario_measure {
     SCENARIO_DEAD_KNOWN, /* one sample for each death */
-    SCENARIO_ONE_AGAIN, /* one for each healing */
-    SCENARIO_FALSE_DEATHS, /* this and the following: at most one for each run */
+    SCENARIO_ONE_AGAIN, /* one sample for each healed partition */
+    /* This measure and the following ones have at most one sample per run. */
+    SCENARIO_FALSE_DEATHS,
     SCENARIO_STALE,
     SCENARIO_UNCOMMITTED,
     SCENARIO_CONFIRMED,
@@ -32,7 +33,8 @@ enum scenario_measure {
     SCENARIO_UNREPORTED,
     SCENARIO_BYTES,
     SCENARIO_MEASURES,
-    /* Between two processes also the moments, which follow their time, and the end. */
+    /* These tags only appear in the stream from a worker to its parent. SCENARIO_MOMENT is
+     * followed by a struct scenario_moment, and SCENARIO_END ends a run. */
     SCENARIO_MOMENT = SCENARIO_MEASURES,
     SCENARIO_END,
 };
@@ -49,7 +51,7 @@ struct scenario_moment {
     char text[SCENARIO_TEXT_BYTES];
 };
 
-/* The measures of several runs; all zero at first. */
+/* The combined results of several runs. Initialise it with zeros. */
 struct scenario_result {
     struct scenario_samples samples[SCENARIO_MEASURES];
     struct scenario_moment *moments; /* by time */
@@ -58,12 +60,12 @@ struct scenario_result {
     size_t runs;
 };
 
-/* Uses the seed, the settings and the fields for output of `options`. The result goes to
- * `out`, for another process of the same program. */
+/* Performs one run, with the seed, settings and output fields of `options`. The result is
+ * written to `out` in a binary form for scenario_result_read. */
 void scenario_run(const struct scenario *s, const struct world_options *options, FILE *out);
 
-/* Adds the result of the next run; the moments are those of the first one. False: it is
- * not complete. */
+/* Reads the result of the next run and adds it to `all`. Only the moments of the first run are
+ * kept. Returns false if the result is incomplete. */
 bool scenario_result_read(struct scenario_result *all, FILE *in);
 void scenario_result_close(struct scenario_result *r);
 
@@ -71,5 +73,5 @@ void scenario_result_close(struct scenario_result *r);
  * nearest rank; SCENARIO_NEVER is greater than all other samples. */
 void scenario_result_print(struct scenario_result *all, const struct scenario *s,
         const struct columns_style *style, FILE *out);
-/* As one JSON object. */
+/* Prints the same results as one JSON object. */
 void scenario_result_print_json(struct scenario_result *all, const struct scenario *s, FILE *out);

@@ -5,16 +5,16 @@
 #include "node/sim/scenario/run.h"
 
 enum {
-    RUN_NODES_BYTES = 96, /* text of a set of nodes */
+    RUN_NODES_BYTES = 96, /* room for the text of a set of nodes */
 };
 
 struct run_node {
-    uint64_t active_ms; /* since when; 0: not active */
+    uint64_t active_ms; /* when it became active; 0: it is not active */
     uint64_t returns_ms; /* when churn restarts it; 0: never */
-    uint64_t leader; /* that it follows */
-    uint64_t ledger_us; /* the latest entry of its ledger that was processed */
-    uint64_t died_ms; /* 0: all nodes have noticed */
-    bool has_left; /* so declaring it dead is no event */
+    uint64_t leader; /* the leader that it follows */
+    uint64_t ledger_us; /* time of the latest processed entry of its checkpoint history */
+    uint64_t died_ms; /* when it died; 0 once all nodes have noticed */
+    bool has_left; /* it left gracefully, so declaring it dead is not reported */
     uint64_t interrupted_ms; /* the latest time that it was down or paused */
 };
 
@@ -32,25 +32,26 @@ struct run_declared {
 
 struct run_members {
     struct run_declared *declared; /* by number of the dead node */
-    uint64_t declared_ms; /* the latest; 0: none */
-    size_t false_deaths; /* that were reported */
+    uint64_t declared_ms; /* time of the latest unreported declaration; 0: none */
+    size_t false_deaths; /* false declarations that have been reported */
     bool agree;
     bool have_agreed; /* at least once */
-    bool have_changed; /* since the latest observation */
-    uint64_t healed_ms; /* 0: there is nothing to measure */
-    uint64_t leaders_ms; /* when they changed; 0: that is reported */
+    bool have_changed; /* the members have changed since the latest observation */
+    uint64_t healed_ms; /* when the network was healed; 0: there is nothing to measure */
+    uint64_t leaders_ms; /* when the leaders changed; 0: the change has been reported */
     char leaders[SCENARIO_TEXT_BYTES]; /* the latest report */
 };
 
 struct run_checkpoints {
     size_t commits;
-    uint64_t commit_ms; /* the latest, or the first agreement; 0: neither */
+    /* Time of the latest commit, or else of the first agreement on the members, or else 0. */
+    uint64_t commit_ms;
     uint64_t worst_ms;
-    size_t aborted; /* since the latest commit */
-    char reason[SCENARIO_TEXT_BYTES]; /* of the latest reported abort */
+    size_t aborted; /* checkpoints aborted since the latest commit */
+    char reason[SCENARIO_TEXT_BYTES]; /* the reason for the latest reported abort */
 };
 
-/* The writes of a node, over all its keys. */
+/* The writes of one node, across all its KV entries. */
 struct run_writes {
     uint64_t *times_ms;
     size_t count;
@@ -58,8 +59,10 @@ struct run_writes {
 };
 
 struct run_keys {
-    struct run_writes *writes; /* by number; NULL without keys */
-    uint32_t *seen; /* by pair: the second's latest write at the first */
+    struct run_writes *writes; /* by node number; NULL if the scenario writes no KV entries */
+    /* For each pair of observer and owner, the number of the latest write that the observer has
+     * seen. */
+    uint32_t *seen;
     char *value;
     uint64_t worst_ms;
     uint64_t worst_node;
@@ -73,7 +76,7 @@ struct run_program {
     bool is_sink;
     bool is_running;
     size_t program;
-    uint64_t life; /* of its node, when it started */
+    uint64_t life; /* its node's `life` when the program started */
     uint64_t next_ms; /* earliest restart */
 };
 
@@ -83,7 +86,7 @@ struct run_failures {
     size_t count;
     uint64_t lost;
     uint64_t last_ms;
-    char text[SCENARIO_TEXT_BYTES]; /* of the first */
+    char text[SCENARIO_TEXT_BYTES]; /* the message of the first failure */
 };
 
 struct run_records {
@@ -98,13 +101,13 @@ struct run_records {
 struct run {
     const struct world_options *options;
     const struct scenario *scenario;
-    FILE *out; /* for the result */
+    FILE *out; /* receives the result */
     struct world *world;
     uint64_t nodes_count;
     struct run_node *nodes; /* by number */
-    uint64_t event_ms; /* the latest */
+    uint64_t event_ms; /* time of the latest event */
     const struct scenario_event *churn; /* NULL: none */
-    uint64_t up_ms; /* sum over all nodes */
+    uint64_t up_ms; /* total uptime of all nodes */
     struct run_members members;
     struct run_checkpoints checkpoints;
     struct run_keys keys;
@@ -143,12 +146,12 @@ const char *run_nodes_text(const struct scenario_nodes *nodes, char text[static 
 void run_members_on_gossip(struct run *r, uint64_t node, const struct gossip_action *event);
 void run_members_observe(struct run *r);
 void run_members_end(struct run *r);
-/* Links were cut. */
+/* Called when links have been cut. */
 void run_members_cut(struct run *r);
 void run_checkpoints_observe(struct run *r);
 void run_checkpoints_end(struct run *r);
 
-/* --- load.c: keys and records --- */
+/* --- load.c: KV entries and records --- */
 
 void run_load_open(struct run *r);
 void run_load_close(struct run *r);
@@ -156,5 +159,5 @@ void run_load_on_gossip(struct run *r, uint64_t node, const struct gossip_action
 void run_load_observe(struct run *r);
 /* Ends all sources and counts their records. */
 void run_load_end(struct run *r);
-/* The node has a new process. */
+/* Called when a node has been restarted. */
 void run_load_restarted(struct run *r, uint64_t node);

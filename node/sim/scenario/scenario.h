@@ -1,4 +1,4 @@
-/* Scenario files of `weft sim`: docs/simulation.md has the format.
+/* Scenario files: the input of `weft sim`, whose format is described in docs/simulation.md.
  *
  *     scenario_read(&s, &conf, "racks.ini", NULL, &report);
  *     scenario_settle(&s, sets, sets_count);
@@ -16,14 +16,14 @@
 
 enum {
     SCENARIO_NODES_MAX = 1024,
-    SCENARIO_NAME_BYTES = 33, /* of a group */
+    SCENARIO_NAME_BYTES = 33, /* size of a group's name */
     SCENARIO_GROUPS_MAX = 65, /* one of them is `all` */
     SCENARIO_STAGES_MAX = 16,
     SCENARIO_EVENTS_MAX = 512,
     SCENARIO_RUNS_MAX = 10000,
-    SCENARIO_WRITES_MAX = 4000000, /* of keys, in one run */
-    SCENARIO_RECORDS_MAX = 4000000, /* of all sources, in one run */
-    SCENARIO_ELEMENTS = 12, /* of a link */
+    SCENARIO_WRITES_MAX = 4000000, /* writes of KV entries in one run */
+    SCENARIO_RECORDS_MAX = 4000000, /* records of all sources in one run */
+    SCENARIO_ELEMENTS = 12, /* number of properties of a link */
 };
 
 /* A set of nodes, by number. */
@@ -45,12 +45,12 @@ struct scenario_stage {
 };
 
 enum scenario_verb {
-    /* For links. */
+    /* Events that apply to links. */
     SCENARIO_CUT,
     SCENARIO_JOIN,
-    SCENARIO_CHANGE, /* elements */
+    SCENARIO_CHANGE, /* changes properties of the links */
     SCENARIO_RESET,
-    /* For nodes. */
+    /* Events that apply to nodes. */
     SCENARIO_FAULT,
     SCENARIO_RESTART,
     SCENARIO_REPLACE,
@@ -59,25 +59,25 @@ enum scenario_verb {
     SCENARIO_BARRIER,
 };
 
-/* A section of links is a SCENARIO_CHANGE at the start. */
+/* An event of the scenario. A [link] section is stored as a SCENARIO_CHANGE at time 0. */
 struct scenario_event {
     unsigned line;
     uint64_t at_ms;
     enum scenario_verb verb;
-    enum world_fault fault; /* of SCENARIO_FAULT */
+    enum world_fault fault; /* for SCENARIO_FAULT */
     char text[CONF_LINE_MAX + 1]; /* without the time; "" for a section */
     struct scenario_nodes nodes;
-    /* Of links: between `nodes` and these. */
+    /* An event for links applies between `nodes` and `others`. */
     struct scenario_nodes others;
     bool is_one_way;
     struct world_link link;
-    unsigned lines[SCENARIO_ELEMENTS]; /* that set each element; 0: unchanged */
-    int64_t clock_ms; /* of SCENARIO_CLOCK */
-    double share; /* of SCENARIO_CHURN: deaths per minute and node */
-    uint64_t for_ms; /* likewise */
+    unsigned lines[SCENARIO_ELEMENTS]; /* the line that set each link property; 0: unchanged */
+    int64_t clock_ms; /* the clock step of SCENARIO_CLOCK */
+    double share; /* for SCENARIO_CHURN: deaths per minute and node */
+    uint64_t for_ms; /* how long SCENARIO_CHURN lasts */
 };
 
-/* Settings of [scenario], and from SCENARIO_KEYS on of [load]. */
+/* The scalar settings. SCENARIO_KEYS and later ones belong to [load], the others to [scenario]. */
 enum scenario_scalar {
     SCENARIO_NODES,
     SCENARIO_DURATION,
@@ -94,13 +94,13 @@ struct scenario {
     uint64_t nodes;
     uint64_t duration_ms;
     uint64_t runs;
-    uint64_t seed; /* valid if its line is not 0 */
+    uint64_t seed; /* valid only if lines[SCENARIO_SEED] is not 0 */
     bool has_disk; /* nodes have a data_dir */
-    bool shows_nodes; /* a run prints their state at its end */
-    uint64_t keys; /* that each node writes */
+    bool shows_nodes; /* a run prints the nodes' state at its end */
+    uint64_t keys; /* number of KV entries that each node writes */
     uint64_t value_bytes;
-    uint64_t every_ms; /* between two writes of a key */
-    unsigned lines[SCENARIO_SCALARS]; /* that set the above; 0: default */
+    uint64_t every_ms; /* interval between two writes of the same entry */
+    unsigned lines[SCENARIO_SCALARS]; /* the line that set each scalar; 0: it has its default */
 
     struct scenario_group groups[SCENARIO_GROUPS_MAX];
     size_t groups_count;
@@ -109,14 +109,15 @@ struct scenario {
     struct scenario_event events[SCENARIO_EVENTS_MAX];
     size_t events_count;
 
-    struct conf *conf; /* of the nodes; its file is the scenario's */
+    struct conf *conf; /* the nodes' settings; `conf->file` is the scenario's file */
 
-    /* While the file is read. */
+    /* These fields are only used while the file is being read. */
     struct conf_report *report;
     size_t section;
 };
 
-/* `text`: the contents of the file; NULL: reads it. */
+/* Parses a scenario from `text`, or reads `file` if `text` is NULL. Then call scenario_settle,
+ * which applies the --set flags and checks the resulting settings. */
 void scenario_read(struct scenario *s, struct conf *conf, const char *file,
         const struct bytes *text, struct conf_report *report);
 void scenario_settle(const struct scenario *s, const char *const sets[], size_t sets_count);
@@ -128,5 +129,5 @@ size_t scenario_count(const struct scenario_nodes *nodes);
 
 /* Whether the event applies to the link from one node to the other. */
 bool scenario_joins(const struct scenario_event *event, uint64_t from, uint64_t to);
-/* Copies the elements that were set. */
+/* Copies the link properties that the event sets into `link`. */
 void scenario_apply(const struct scenario_event *event, struct world_link *link);

@@ -9,7 +9,7 @@
 #include "base/text/write_json.h"
 
 enum {
-    LINES_MAX = 60, /* of the first run */
+    LINES_MAX = 60, /* moments of the first run that are printed */
     QUOTED_BYTES = 4096,
     PERCENTILES = 3,
 };
