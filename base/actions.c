@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/xmalloc.h"
+
 enum {
     ITEMS_MIN = 32,
     KEPT_MIN_BYTES = 4096,
@@ -38,16 +40,6 @@ void actions_close(struct actions *q)
     actions_init(q, q->item_bytes);
 }
 
-static void *grown(void *memory, size_t bytes)
-{
-    void *more = realloc(memory, bytes);
-
-    if (more == NULL) {
-        abort();
-    }
-    return more;
-}
-
 /* Starts a new block that is larger than the current one and has room for `size` bytes. */
 static void add_block(struct actions *q, size_t size)
 {
@@ -57,7 +49,7 @@ static void add_block(struct actions *q, size_t size)
     while (capacity < size) {
         capacity *= 2;
     }
-    block = grown(NULL, sizeof(*block) + capacity);
+    block = xmalloc(sizeof(*block) + capacity);
     *block = (struct actions_block){.older = q->kept, .capacity = capacity};
     q->kept = block;
 }
@@ -84,7 +76,7 @@ static void grow_queue(struct actions *q)
 {
     size_t capacity = q->capacity == 0 ? ITEMS_MIN : q->capacity * 2;
 
-    q->items = grown(q->items, capacity * q->item_bytes);
+    q->items = xreallocarray(q->items, capacity, q->item_bytes);
     /* The ring was full. Move the items that had wrapped around so that they follow the others. */
     memcpy(q->items + q->capacity * q->item_bytes, q->items, q->head * q->item_bytes);
     q->capacity = capacity;

@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "base/macros.h"
+
 struct bytes bytes_text(const char *text)
 {
     return bytes_of(text, strlen(text));
@@ -19,7 +21,7 @@ bool bytes_equal_text(struct bytes a, const char *text)
 
 int bytes_compare(struct bytes a, struct bytes b)
 {
-    size_t common = a.size < b.size ? a.size : b.size;
+    size_t common = MIN(a.size, b.size);
     int order = common == 0 ? 0 : memcmp(a.data, b.data, common);
 
     if (order != 0) {

@@ -3,14 +3,11 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/macros.h"
+
 enum {
     EDITS_MAX = 2, /* the largest distance of a suggestion */
 };
-
-static size_t least(size_t a, size_t b)
-{
-    return a < b ? a : b;
-}
 
 static char fold(char c)
 {
@@ -33,14 +30,21 @@ bool edit_is_same(struct bytes a, struct bytes b)
     return true;
 }
 
+static size_t compared_size(const char *word)
+{
+    size_t size = strlen(word);
+
+    return MIN(size, EDIT_WORD_BYTES);
+}
+
 /* Dynamic programming that keeps only the last three rows of the table. row[j] is the cost of
  * turning the first i bytes of `a` into the first j bytes of `b`. `above` is the row for i - 1, and
  * `second` is the row for i - 2. */
 size_t edit_distance(const char *a, const char *b)
 {
     size_t rows[3][EDIT_WORD_BYTES + 1];
-    size_t a_size = least(strlen(a), EDIT_WORD_BYTES);
-    size_t b_size = least(strlen(b), EDIT_WORD_BYTES);
+    size_t a_size = compared_size(a);
+    size_t b_size = compared_size(b);
 
     for (size_t j = 0; j <= b_size; j++) {
         rows[0][j] = j;
@@ -53,11 +57,12 @@ size_t edit_distance(const char *a, const char *b)
         row[0] = i;
         for (size_t j = 1; j <= b_size; j++) {
             size_t replaced = above[j - 1] + (fold(a[i - 1]) != fold(b[j - 1]));
+            size_t inserted_or_deleted = MIN(row[j - 1], above[j]) + 1;
 
-            row[j] = least(replaced, least(row[j - 1], above[j]) + 1);
+            row[j] = MIN(replaced, inserted_or_deleted);
             if (i > 1 && j > 1 && fold(a[i - 1]) == fold(b[j - 2]) &&
                     fold(a[i - 2]) == fold(b[j - 1])) {
-                row[j] = least(row[j], second[j - 2] + 1);
+                row[j] = MIN(row[j], second[j - 2] + 1);
             }
         }
     }
@@ -79,7 +84,7 @@ const char *edit_nearest(const char *word, const char *const names[], size_t cou
     for (size_t i = 0; i < count; i++) {
         size_t edits = edit_distance(word, names[i]);
         bool is_prefix = begins(word, names[i]);
-        size_t cost = is_prefix ? least(edits, 1) : edits;
+        size_t cost = is_prefix ? MIN(edits, 1) : edits;
         size_t longest = strlen(word) > strlen(names[i]) ? strlen(word) : strlen(names[i]);
         bool is_near = is_prefix || (edits <= EDITS_MAX && 3 * edits <= longest);
 

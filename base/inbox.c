@@ -2,6 +2,8 @@
 
 #include <assert.h>
 
+#include "base/macros.h"
+
 enum {
     ROOM_MIN_BYTES = 64 * 1024, /* A smaller direct read is not worth a system call. */
 };
@@ -168,7 +170,7 @@ static enum inbox_status next_partial(struct inbox *in, struct frame *frame)
         return INBOX_MORE;
     }
     missing = frame_bytes - in->partial->size;
-    piece = missing < in->rest.size ? missing : in->rest.size;
+    piece = MIN(missing, in->rest.size);
     if (!in->reserved) {
         checked = check_size(in, frame_bytes, in->partial->size, frame->tag);
         if (checked != INBOX_MORE) {

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/macros.h"
 #include "conf/text.h"
 #include "conf/value.h"
 
@@ -299,7 +300,7 @@ void conf_check(struct conf *conf, struct conf_report *report)
     check_open(conf, "shuffle", &conf->shuffle.bind, report);
     check_seeds(conf, report);
     check_shuffle(conf, report);
-    for (size_t i = 0; i < sizeof(orders) / sizeof(orders[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(orders); i++) {
         check_order(conf, &orders[i], report);
     }
     check_peers(conf, report);

@@ -5,6 +5,7 @@
 
 #include <ini.h>
 
+#include "base/macros.h"
 #include "conf/table.h"
 #include "conf/text.h"
 
@@ -26,7 +27,7 @@ static const char *wide_encoding(struct bytes text)
 {
     const uint8_t *b = text.data;
 
-    for (size_t i = 0; i < sizeof(wide_marks) / sizeof(wide_marks[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(wide_marks); i++) {
         if (bytes_starts_with(text, bytes_of(wide_marks[i].bytes, wide_marks[i].size))) {
             return wide_marks[i].name;
         }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/macros.h"
 #include "base/edit.h"
 
 enum {
@@ -49,7 +50,7 @@ static const struct quotes {
  * none. */
 static size_t space_size(struct bytes text, bool at_end)
 {
-    for (size_t i = 0; i < sizeof(spaces) / sizeof(spaces[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(spaces); i++) {
         struct bytes space = bytes_text(spaces[i]);
 
         if (text.size >= space.size &&
@@ -122,7 +123,7 @@ struct bytes conf_text_uncomment(struct bytes text)
 
 static const struct quotes *find_quotes(struct bytes text)
 {
-    for (size_t i = 0; i < sizeof(quotes) / sizeof(quotes[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(quotes); i++) {
         if (bytes_starts_with(text, bytes_text(quotes[i].open))) {
             return &quotes[i];
         }
@@ -217,10 +218,10 @@ static const struct unit decimal_sizes[] = {
 };
 
 enum {
-    DURATIONS = sizeof(durations) / sizeof(durations[0]),
+    DURATIONS = COUNT_OF(durations),
     HOURS = 2, /* The index of the largest unit used for formatting. */
-    SIZES = sizeof(sizes) / sizeof(sizes[0]),
-    DECIMAL_SIZES = sizeof(decimal_sizes) / sizeof(decimal_sizes[0]),
+    SIZES = COUNT_OF(sizes),
+    DECIMAL_SIZES = COUNT_OF(decimal_sizes),
     DECIMALS_MAX = 18,
 };
 

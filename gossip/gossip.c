@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "base/deadline.h"
 #include "base/hash.h"
 
 struct gossip_options gossip_options_default(uint64_t interval_ms)
@@ -115,8 +116,8 @@ uint64_t gossip_deadline_ms(const struct gossip *g)
 {
     uint64_t due_ms = gossip_failure_detector_deadline_ms(&g->members);
 
-    due_ms = g->next_round_ms < due_ms ? g->next_round_ms : due_ms;
-    return g->suspects.next_step_ms < due_ms ? g->suspects.next_step_ms : due_ms;
+    due_ms = deadline_earlier(due_ms, g->next_round_ms);
+    return deadline_earlier(due_ms, g->suspects.next_step_ms);
 }
 
 /* As other nodes see it, this node fell silent at its last round, one interval before the round

@@ -2,18 +2,20 @@
 
 #include <assert.h>
 
+#include "base/deadline.h"
+#include "base/macros.h"
 #include "gossip/gossip.h"
 
 void gossip_suspects_init(struct gossip_suspects *s)
 {
-    *s = (struct gossip_suspects){.next_step_ms = UINT64_MAX};
+    *s = (struct gossip_suspects){.next_step_ms = DEADLINE_NEVER};
 }
 
 static uint64_t step_ms(const struct gossip *g)
 {
     uint64_t ms = g->options.interval_ms / GOSSIP_SUSPECT_STEPS;
 
-    return ms > GOSSIP_SUSPECT_STEP_MIN_MS ? ms : GOSSIP_SUSPECT_STEP_MIN_MS;
+    return MAX(ms, GOSSIP_SUSPECT_STEP_MIN_MS);
 }
 
 /* --- the list ------------------------------------------------------------ */
@@ -32,7 +34,7 @@ static void drop_suspect(struct gossip_suspects *s, struct gossip_suspect *suspe
 {
     *suspect = s->list[--s->count];
     if (s->count == 0) {
-        s->next_step_ms = UINT64_MAX;
+        s->next_step_ms = DEADLINE_NEVER;
     }
 }
 
@@ -284,7 +286,7 @@ void gossip_suspects_check(const struct gossip *g)
     const struct gossip_suspects *s = &g->suspects;
 
     assert(s->count <= GOSSIP_SUSPECTS_MAX);
-    assert((s->count == 0) == (s->next_step_ms == UINT64_MAX));
+    assert((s->count == 0) == (s->next_step_ms == DEADLINE_NEVER));
     for (size_t i = 0; i < s->count; i++) {
         const struct gossip_member *m = s->list[i].member;
 

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/macros.h"
 #include "base/error.h"
 
 int gossip_targets_init(struct gossip_targets *t, size_t members_max)
@@ -36,7 +37,7 @@ bool gossip_addrs_contain(const struct addr *addrs, size_t count, const struct a
 static size_t pick_some(
         struct gossip_addr_set *set, size_t count_max, struct prng *chance, struct addr *targets)
 {
-    size_t count = set->count < count_max ? set->count : count_max;
+    size_t count = MIN(set->count, count_max);
 
     for (size_t i = 0; i < count; i++) {
         size_t at = i + prng_below(chance, set->count - i);

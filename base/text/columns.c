@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
 
@@ -43,10 +44,7 @@ void columns_coloured(struct columns *c, struct bytes text, enum columns_colour 
 {
     struct columns_cell *cell;
 
-    if (c->cells_count == c->capacity) {
-        c->capacity = c->capacity == 0 ? 64 : 2 * c->capacity;
-        c->cells = xrealloc(c->cells, c->capacity * sizeof(*c->cells));
-    }
+    c->cells = array_reserve(c->cells, &c->capacity, c->cells_count + 1, sizeof(*c->cells));
     cell = &c->cells[c->cells_count];
     c->cells_count++;
     cell->text = escaped(text);

@@ -1,21 +1,19 @@
 #include "gossip/members/failure_detector.h"
 
+#include "base/deadline.h"
+#include "base/macros.h"
+
 uint64_t gossip_failure_detector_deadline_ms(const struct gossip_members *t)
 {
-    return t->next_check_ms > t->no_check_until_ms ? t->next_check_ms : t->no_check_until_ms;
+    return MAX(t->next_check_ms, t->no_check_until_ms);
 }
 
 static void update_deadline(struct gossip_members *t, const struct gossip_member *m)
 {
-    uint64_t deadline_ms;
-
     if (!m->is_live || !gossip_phi_is_defined(&m->phi)) {
         return;
     }
-    deadline_ms = gossip_phi_deadline_ms(&m->phi);
-    if (deadline_ms < t->next_check_ms) {
-        t->next_check_ms = deadline_ms;
-    }
+    t->next_check_ms = deadline_earlier(t->next_check_ms, gossip_phi_deadline_ms(&m->phi));
 }
 
 static void set_beating(struct gossip_members *t, struct gossip_member *m, bool is_beating)
@@ -65,7 +63,7 @@ void gossip_failure_detector_check(struct gossip_members *t, bool only_live)
     if (t->now_ms < t->no_check_until_ms || (only_live && t->now_ms < t->next_check_ms)) {
         return;
     }
-    t->next_check_ms = UINT64_MAX;
+    t->next_check_ms = DEADLINE_NEVER;
     for (size_t i = 0; i < t->count; i++) {
         struct gossip_member *m = t->list[i];
 

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/deadline.h"
+#include "base/macros.h"
 #include "base/error.h"
 #include "base/sort.h"
 
@@ -64,7 +66,7 @@ int gossip_members_init(struct gossip_members *t, size_t members_max,
 {
     t->capacity = members_max + 1;
     t->phi_options = phi_options;
-    t->next_check_ms = UINT64_MAX;
+    t->next_check_ms = DEADLINE_NEVER;
     t->no_check_until_ms = t->now_ms;
     prng_init(&t->chance, seed);
     t->list = calloc(t->capacity, sizeof(struct gossip_member *));
@@ -173,7 +175,7 @@ struct gossip_member *gossip_members_find_next(
         *index = end;
         return t->list[end];
     }
-    end = end < t->count ? end : t->count;
+    end = MIN(end, t->count);
     *index += sort_position(id, t->list + *index, end - *index, sizeof(t->list[0]), compare_id);
     return member_at(t, id, *index);
 }

@@ -2,6 +2,8 @@
 
 #include <assert.h>
 
+#include "base/macros.h"
+
 /* Weight of the prior, in intervals. */
 static const double PRIOR_WEIGHT = 5.0;
 
@@ -39,7 +41,7 @@ void gossip_phi_discount_pause(struct gossip_phi *phi, uint64_t pause_ms, uint64
     uint64_t silence_ms = now_ms - phi->last_heartbeat_ms;
 
     if (phi->has_heartbeat) {
-        phi->last_heartbeat_ms += pause_ms < silence_ms ? pause_ms : silence_ms;
+        phi->last_heartbeat_ms += MIN(pause_ms, silence_ms);
     }
 }
 

@@ -8,6 +8,7 @@
 #include <zstd.h>
 #include <zstd_errors.h>
 
+#include "base/macros.h"
 #include "base/error.h"
 
 enum {
@@ -162,7 +163,7 @@ struct writer gossip_blocks_item(struct gossip_blocks_writer *b)
  * was appended. */
 static void flush(struct gossip_blocks_writer *b)
 {
-    size_t size = b->pending_size < b->threshold_bytes ? b->pending_size : b->threshold_bytes;
+    size_t size = MIN(b->pending_size, b->threshold_bytes);
     size_t left = b->pending_size - size;
     uint8_t *body = b->out.data + b->out.size + TAG_AND_LENGTH_BYTES;
     size_t stored;

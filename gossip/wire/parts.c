@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/macros.h"
 #include "base/hash.h"
 #include "base/reader.h"
 #include "base/writer.h"
@@ -34,7 +35,7 @@ static size_t bytes_at(size_t index, size_t message_bytes)
 {
     size_t left = message_bytes - index * GOSSIP_PART_BYTES;
 
-    return left < GOSSIP_PART_BYTES ? left : GOSSIP_PART_BYTES;
+    return MIN(left, GOSSIP_PART_BYTES);
 }
 
 bool gossip_split_next(struct gossip_split *s, struct bytes *datagram)
