@@ -3,8 +3,8 @@
 #include <assert.h>
 
 enum {
-    SOME_SHARE = 32,
-    SOME_MAX_BYTES = 2 * 1024 * 1024,
+    RESERVE_SHARE = 32,
+    RESERVE_MAX_BYTES = 2 * 1024 * 1024,
 };
 
 bool budget_take(struct budget *b, size_t bytes)
@@ -19,12 +19,12 @@ bool budget_take(struct budget *b, size_t bytes)
 bool budget_can_spare(const struct budget *b, size_t bytes)
 {
     size_t left = b->max_bytes - b->used_bytes;
-    size_t some = b->max_bytes / SOME_SHARE;
+    size_t reserve = b->max_bytes / RESERVE_SHARE;
 
-    if (some > SOME_MAX_BYTES) {
-        some = SOME_MAX_BYTES;
+    if (reserve > RESERVE_MAX_BYTES) {
+        reserve = RESERVE_MAX_BYTES;
     }
-    return left >= some && bytes <= left - some;
+    return left >= reserve && bytes <= left - reserve;
 }
 
 void budget_give(struct budget *b, size_t bytes)

@@ -69,7 +69,7 @@ size_t edit_distance(const char *a, const char *b)
     return rows[a_size % 3][b_size];
 }
 
-static bool begins(const char *word, const char *name)
+static bool is_prefix_of(const char *word, const char *name)
 {
     size_t size = strlen(word);
 
@@ -83,7 +83,7 @@ const char *edit_nearest(const char *word, const char *const names[], size_t cou
 
     for (size_t i = 0; i < count; i++) {
         size_t edits = edit_distance(word, names[i]);
-        bool is_prefix = begins(word, names[i]);
+        bool is_prefix = is_prefix_of(word, names[i]);
         size_t cost = is_prefix ? MIN(edits, 1) : edits;
         size_t longest = strlen(word) > strlen(names[i]) ? strlen(word) : strlen(names[i]);
         bool is_near = is_prefix || (edits <= EDITS_MAX && 3 * edits <= longest);
@@ -98,7 +98,7 @@ const char *edit_nearest(const char *word, const char *const names[], size_t cou
     return nearest;
 }
 
-static void list(const char *const names[], size_t count, char hint[static EDIT_HINT_BYTES])
+static void list_names(const char *const names[], size_t count, char hint[static EDIT_HINT_BYTES])
 {
     size_t size = (size_t)snprintf(hint, EDIT_HINT_BYTES, "; there are ");
 
@@ -118,7 +118,7 @@ const char *edit_hint(const char *word, const char *const names[], size_t count,
     const char *nearest = edit_nearest(word, names, count);
 
     if (nearest == NULL) {
-        list(names, count, hint);
+        list_names(names, count, hint);
     } else {
         (void)snprintf(hint, EDIT_HINT_BYTES, "; the nearest is %s", nearest);
     }

@@ -40,7 +40,7 @@ uint8_t *inbox_room(struct inbox *in, size_t *size)
     return *size < ROOM_MIN_BYTES ? NULL : block_end(in->partial);
 }
 
-static void give_back(struct inbox *in)
+static void release_lent_frame(struct inbox *in)
 {
     if (in->lent) {
         block_free(in->partial);
@@ -79,7 +79,7 @@ static bool make_short_room(struct inbox *in, size_t bytes)
 
 /* Moves `bytes` from the read buffer into the partial frame, which must have room. No copy is
  * needed if the caller read them into the space from inbox_room. */
-static void keep(struct inbox *in, size_t bytes)
+static void append_to_partial(struct inbox *in, size_t bytes)
 {
     if (in->rest.data == block_end(in->partial)) {
         block_grow(in->partial, bytes);
@@ -96,13 +96,13 @@ static size_t bytes_so_far(const struct inbox *in)
 }
 
 /* Copies the rest of the read into the partial frame, if there is room. */
-static bool keep_rest(struct inbox *in, bool has_room)
+static bool append_rest(struct inbox *in, bool has_room)
 {
     if (!has_room) {
         in->starved = true;
         return false;
     }
-    keep(in, in->rest.size);
+    append_to_partial(in, in->rest.size);
     return true;
 }
 
@@ -139,7 +139,7 @@ static enum inbox_status next_in_place(struct inbox *in, struct frame *frame)
     }
     checked = check_size(in, frame_bytes, in->rest.size, frame->tag);
     if (checked == INBOX_MORE && in->rest.size > 0 &&
-            !keep_rest(in, make_short_room(in, bytes_so_far(in)))) {
+            !append_rest(in, make_short_room(in, bytes_so_far(in)))) {
         return INBOX_NO_MEMORY;
     }
     return checked;
@@ -149,7 +149,7 @@ static enum inbox_status next_in_place(struct inbox *in, struct frame *frame)
 static void complete_header(struct inbox *in)
 {
     while (in->partial->size < FRAME_HEADER_BYTES && in->rest.size > 0) {
-        keep(in, 1);
+        append_to_partial(in, 1);
     }
 }
 
@@ -181,7 +181,7 @@ static enum inbox_status next_partial(struct inbox *in, struct frame *frame)
             return INBOX_NO_MEMORY;
         }
     }
-    keep(in, piece);
+    append_to_partial(in, piece);
     if (piece < missing) {
         return INBOX_MORE;
     }
@@ -194,7 +194,7 @@ static enum inbox_status next_partial(struct inbox *in, struct frame *frame)
 
 enum inbox_status inbox_next(struct inbox *in, struct frame *frame)
 {
-    give_back(in);
+    release_lent_frame(in);
     if (in->starved) {
         return INBOX_NO_MEMORY;
     }
@@ -215,7 +215,7 @@ bool inbox_reserve(struct inbox *in, struct block_pool *pool)
 bool inbox_hold(struct inbox *in)
 {
     assert(in->long_bytes > 0 && !in->reserved);
-    return keep_rest(in, grow_partial(in, in->shorts, bytes_so_far(in)));
+    return append_rest(in, grow_partial(in, in->shorts, bytes_so_far(in)));
 }
 
 struct block *inbox_take(struct inbox *in)

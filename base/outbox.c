@@ -49,7 +49,7 @@ static struct block *new_block(struct outbox *q, enum outbox_kind kind, size_t b
     return block_new(kind == OUTBOX_BULK ? q->bulk : q->control, bytes);
 }
 
-static void count(struct outbox *q, size_t bytes)
+static void count_frame(struct outbox *q, size_t bytes)
 {
     q->copied_bytes += bytes;
     q->queued_bytes += bytes;
@@ -83,7 +83,7 @@ static void push_large(struct outbox *q, const struct outbox_frame *frame, struc
     b->copied_bytes = b->size;
     block_list_push(&q->lanes[lane], b);
     q->open[lane] = NULL;
-    count(q, b->size);
+    count_frame(q, b->size);
 }
 
 /* A large frame gets a block of its own. A short head goes into the head room, so
@@ -157,7 +157,7 @@ void outbox_take(struct outbox *q, struct outbox *from)
 }
 
 /* Moves the next block from its lane to the blocks in flight. */
-static struct block *launch(struct outbox *q)
+static struct block *move_to_flight(struct outbox *q)
 {
     int lane = q->lanes[OUTBOX_OVERTAKING].head != NULL ? OUTBOX_OVERTAKING : OUTBOX_IN_ORDER;
     struct block *b = block_list_pop(&q->lanes[lane]);
@@ -173,7 +173,7 @@ static struct block *launch(struct outbox *q)
 
 size_t outbox_gather(struct outbox *q, struct bytes pieces[], size_t pieces_max, size_t bytes_max)
 {
-    struct block *b = q->flight.head != NULL ? q->flight.head : launch(q);
+    struct block *b = q->flight.head != NULL ? q->flight.head : move_to_flight(q);
     size_t count = 0;
 
     while (b != NULL && count < pieces_max && bytes_max > 0) {
@@ -185,7 +185,7 @@ size_t outbox_gather(struct outbox *q, struct bytes pieces[], size_t pieces_max,
         bytes_max -= piece.size;
         pieces[count++] = piece;
         if (count < pieces_max && bytes_max > 0) {
-            b = b->next != NULL ? b->next : launch(q);
+            b = b->next != NULL ? b->next : move_to_flight(q);
         }
     }
     return count;

@@ -107,10 +107,10 @@ static int check_bytes(struct bytes line, struct error *err)
 static int check_section(struct bytes line, struct bytes *name, struct error *err)
 {
     size_t end = index_of(line, ']');
-    struct bytes behind = end == line.size ? line : conf_text_skip(bytes_skip(line, end + 1));
+    struct bytes trailing = end == line.size ? line : conf_text_skip(bytes_skip(line, end + 1));
 
     *name = conf_text_trim(bytes_of(line.data + 1, end - 1));
-    if (name->size == 0 || conf_text_before_comment(behind) > 0 ||
+    if (name->size == 0 || conf_text_before_comment(trailing) > 0 ||
             conf_text_before_comment(*name) < name->size) {
         return conf_text_refuse(
                 line, err, "is not a valid section header; write [name] on a line of its own");

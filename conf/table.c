@@ -165,13 +165,13 @@ enum {
 };
 
 /* Formats a suggestion, or refers to the manual if `nearest` is NULL. */
-static const char *hint_name(const char *before, const char *nearest, const char *behind,
+static const char *hint_name(const char *before, const char *nearest, const char *after,
         char hint[static CONF_HINT_BYTES])
 {
     if (nearest == NULL) {
         (void)snprintf(hint, CONF_HINT_BYTES, "; weft(1) lists them all");
     } else {
-        (void)snprintf(hint, CONF_HINT_BYTES, "; the nearest is %s%s%s", before, nearest, behind);
+        (void)snprintf(hint, CONF_HINT_BYTES, "; the nearest is %s%s%s", before, nearest, after);
     }
     return hint;
 }

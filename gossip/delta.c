@@ -54,7 +54,7 @@ struct gossip_candidate *gossip_ranking_first(struct gossip_ranking *r)
 void gossip_ranking_begin(struct gossip_ranking *r, enum gossip_type type)
 {
     r->is_small_first = type == GOSSIP_ACK;
-    r->is_continued = false;
+    r->keeps_unsent = false;
     r->reader = GOSSIP_READER_WEFT;
     r->count = 0;
     r->is_sorted = false;
@@ -257,7 +257,7 @@ static enum outcome write_candidate(const struct gossip_ranking *r, struct gossi
         return outcome_of_refusal(e, &member->id, NULL);
     }
     if (entry == NULL) {
-        return gossip_encode_max_version(e, state->max_version) || !r->is_continued ? OUTCOME_SENT
+        return gossip_encode_max_version(e, state->max_version) || !r->keeps_unsent ? OUTCOME_SENT
                                                                                     : OUTCOME_FULL;
     }
     for (size_t count = 0; entry != NULL; entry = entry->after) {
@@ -293,7 +293,7 @@ bool gossip_delta_write(struct gossip_ranking *r, struct gossip_encoder *e)
 
         outcome = write_candidate(r, e, candidate, SIZE_MAX);
         any |= outcome == OUTCOME_SENT || candidate->floor > floor;
-        if (outcome != OUTCOME_SENT && r->is_continued) {
+        if (outcome != OUTCOME_SENT && r->keeps_unsent) {
             return any; /* the next datagram begins with the candidate */
         }
         r->count--;

@@ -62,7 +62,7 @@ struct gossip_ranking {
     size_t count;
     size_t capacity;
     enum gossip_reader reader; /* The caller sets this before writing the delta. */
-    bool is_continued; /* Keep the candidates that do not fit for the next datagram. */
+    bool keeps_unsent; /* Keep the candidates that do not fit for the next datagram. */
     size_t first; /* index of the first member that was compared */
     size_t end; /* The index after the last member that was compared. */
     bool is_small_first;

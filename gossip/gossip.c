@@ -40,7 +40,7 @@ static void assert_bounds(const struct gossip_options *o)
     assert(o->value_max_bytes <= 65000);
 }
 
-static int init_parts(struct gossip *g)
+static int init_components(struct gossip *g)
 {
     const struct gossip_options *o = &g->options;
 
@@ -76,10 +76,10 @@ int gossip_init(
                 addr_format(&options->self.addr, text));
     }
     prng_init(&g->chance, options->seed);
-    g->own_budget.max_bytes =
-            options->node_state_max_bytes + options->self.node_id.size + GOSSIP_OWN_ROOM_BYTES;
+    g->own_budget.max_bytes = options->node_state_max_bytes + options->self.node_id.size +
+                              GOSSIP_PUBLISH_RESERVE_BYTES;
     g->remote_budget.max_bytes = options->remote_max_bytes;
-    if (init_parts(g) != 0) {
+    if (init_components(g) != 0) {
         gossip_close(g);
         return error_set(err, ERR_FULL, "not enough memory for a gossip table of %zu members",
                 options->members_max);
@@ -204,7 +204,7 @@ static void gather_candidates(struct gossip *g)
     t->live.count = 0;
     t->dead.count = 0;
     t->known.count = 0;
-    for (size_t i = 0; i < g->versions.made; i++) {
+    for (size_t i = 0; i < g->versions.high_water; i++) {
         const struct gossip_version_record *record = &g->versions.records[i];
         const struct gossip_member *m = record->latest;
 
@@ -266,7 +266,7 @@ static void try_removed_addr(struct gossip *g)
 /* Garbage-collects tombstones. A collection forces a reset of every copy that has not reached the
  * collected version, so collections are spaced out. Otherwise, if entries were deleted
  * continuously, a new node would never finish copying a large state. */
-static void collect(struct gossip *g)
+static void collect_tombstones(struct gossip *g)
 {
     uint64_t grace_ms = g->options.tombstone_grace_ms;
     bool any = false;
@@ -290,13 +290,13 @@ static void run_round(struct gossip *g)
     g->next_round_ms =
             next_ms > g->members.now_ms ? next_ms : g->members.now_ms + g->options.interval_ms;
     g->counters.rounds++;
-    gossip_reach_round(&g->reach);
+    gossip_reach_begin_round(&g->reach);
     gossip_versions_reassign(&g->versions, &g->members);
     gossip_members_clear_cache(&g->members); /* The steps below change the members. */
     pick_targets(g);
     try_removed_addr(g);
     g->self->heartbeat++;
-    collect(g);
+    collect_tombstones(g);
     gossip_failure_detector_check(&g->members, false);
     remove_expired(g);
 }
@@ -416,7 +416,7 @@ size_t gossip_live_count(const struct gossip *g)
 
 bool gossip_is_unreached(const struct gossip *g)
 {
-    return gossip_reach_is_lost(&g->reach, g->members.now_ms) && !g->self->is_hidden &&
+    return gossip_reach_is_unreachable(&g->reach, g->members.now_ms) && !g->self->is_hidden &&
            gossip_live_count(g) > 0;
 }
 

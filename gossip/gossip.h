@@ -34,7 +34,7 @@
  * one more interval. Other nodes may have declared this node dead if the pause, plus the interval
  * before it, plus GOSSIP_SPREAD_INTERVALS, exceeds the detector's threshold. GOSSIP_PAUSED reports
  * such a pause once, before all other actions. Conversely, `was_declared_dead` records whether this
- * node ever declared a member dead, so that it can tell a member that asks after a pause.
+ * node ever declared a member dead, so that it can inform a member that returns from a pause.
  *
  * Killed processes. The owner calls gossip_port_closed when a member's host refuses a connection.
  * If no node receives a heartbeat from that member either, it is declared dead after about one
@@ -64,7 +64,7 @@
  * - `members_max`: further members are not added, and counted. In a full table,
  *   unconfirmed members are removed early.
  * - `node_state_max_bytes`: entries of this node, counted as in kv/state.h;
- *   then ERR_FULL. GOSSIP_OWN_ROOM_BYTES more are reserved for
+ *   then ERR_FULL. GOSSIP_PUBLISH_RESERVE_BYTES more are reserved for
  *   gossip_kv_publish.
  * - `remote_max_bytes`: names and keys of all other members. Of a delta that
  *   exceeds it the first entries are applied; the rest is counted.
@@ -93,7 +93,7 @@
 #include "gossip/wire/encode.h"
 
 enum {
-    GOSSIP_OWN_ROOM_BYTES = 256 << 10, /* reserved for gossip_kv_publish */
+    GOSSIP_PUBLISH_RESERVE_BYTES = 256 << 10, /* reserved for gossip_kv_publish */
     GOSSIP_SEEDS_MAX = 64, /* Additional seeds are ignored. */
     GOSSIP_REMOVED_MAX = 5000, /* How many removed members are remembered. */
     GOSSIP_REMOVED_TRIED = 64, /* How many of the most recently removed members are retried. */

@@ -58,7 +58,7 @@ static int set(struct gossip *g, struct bytes key, struct bytes value, enum kv_s
 {
     int code = check_pair(key, value, g->options.value_max_bytes, err);
     size_t left = g->own_budget.max_bytes - g->own_budget.used_bytes;
-    size_t reserve = MIN(left, GOSSIP_OWN_ROOM_BYTES);
+    size_t reserve = MIN(left, GOSSIP_PUBLISH_RESERVE_BYTES);
 
     if (code != 0) {
         return code;

@@ -23,7 +23,7 @@ int gossip_kv_set_with_ttl(
         struct gossip *g, uint64_t now_ms, struct bytes key, struct bytes value, struct error *err);
 
 /* Writes one of Weft's internal entries, such as a checkpoint's list of members. The value may have
- * up to GOSSIP_PUBLISHED_MAX_BYTES, and may use the GOSSIP_OWN_ROOM_BYTES that are reserved for
+ * up to GOSSIP_PUBLISHED_MAX_BYTES, and may use the GOSSIP_PUBLISH_RESERVE_BYTES that are reserved for
  * such entries. */
 int gossip_kv_publish(struct gossip *g, struct bytes key, struct bytes value, struct error *err);
 

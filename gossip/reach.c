@@ -7,12 +7,12 @@ void gossip_reach_start(struct gossip_reach *r, uint64_t now_ms)
     r->is_answered = false;
 }
 
-void gossip_reach_syn(struct gossip_reach *r, uint64_t now_ms)
+void gossip_reach_syn_received(struct gossip_reach *r, uint64_t now_ms)
 {
     gossip_reach_start(r, now_ms);
 }
 
-void gossip_reach_sent(struct gossip_reach *r)
+void gossip_reach_syn_sent(struct gossip_reach *r)
 {
     r->sent++;
     if (r->sent == 2 * GOSSIP_REACH_SYNS) {
@@ -26,14 +26,14 @@ bool gossip_reach_is_lossy(const struct gossip_reach *r)
     return 10 * r->answered < 9 * r->sent;
 }
 
-void gossip_reach_answer(struct gossip_reach *r, uint64_t now_ms, const struct addr *from)
+void gossip_reach_reply_received(struct gossip_reach *r, uint64_t now_ms, const struct addr *from)
 {
     r->is_answered = true;
     r->answered += r->answered < r->sent ? 1 : 0;
-    gossip_reach_peer(r, now_ms, from);
+    gossip_reach_record_peer(r, now_ms, from);
 }
 
-void gossip_reach_peer(struct gossip_reach *r, uint64_t now_ms, const struct addr *from)
+void gossip_reach_record_peer(struct gossip_reach *r, uint64_t now_ms, const struct addr *from)
 {
     struct gossip_reach_peer *row = &r->peers[0];
 
@@ -49,13 +49,13 @@ void gossip_reach_peer(struct gossip_reach *r, uint64_t now_ms, const struct add
     *row = (struct gossip_reach_peer){.addr = *from, .answered_ms = now_ms};
 }
 
-void gossip_reach_round(struct gossip_reach *r)
+void gossip_reach_begin_round(struct gossip_reach *r)
 {
     r->rounds += r->is_answered ? 1 : 0;
     r->is_answered = false;
 }
 
-bool gossip_reach_is_lost(const struct gossip_reach *r, uint64_t now_ms)
+bool gossip_reach_is_unreachable(const struct gossip_reach *r, uint64_t now_ms)
 {
     return r->rounds >= GOSSIP_UNREACHED_ROUNDS && now_ms - r->since_ms >= GOSSIP_UNREACHED_MS;
 }

@@ -46,21 +46,21 @@ struct gossip_reach {
 void gossip_reach_start(struct gossip_reach *r, uint64_t now_ms);
 
 /* Records that a Syn has arrived at the advertised address. */
-void gossip_reach_syn(struct gossip_reach *r, uint64_t now_ms);
+void gossip_reach_syn_received(struct gossip_reach *r, uint64_t now_ms);
 
 /* Records that a Syn was sent to a live member. */
-void gossip_reach_sent(struct gossip_reach *r);
+void gossip_reach_syn_sent(struct gossip_reach *r);
 
 /* Records that a peer has replied to one of this node's Syns. */
-void gossip_reach_answer(struct gossip_reach *r, uint64_t now_ms, const struct addr *from);
+void gossip_reach_reply_received(struct gossip_reach *r, uint64_t now_ms, const struct addr *from);
 
 /* Records the address of a peer that has evidently received a datagram from this node. */
-void gossip_reach_peer(struct gossip_reach *r, uint64_t now_ms, const struct addr *from);
+void gossip_reach_record_peer(struct gossip_reach *r, uint64_t now_ms, const struct addr *from);
 
 /* Call this at the start of each round. */
-void gossip_reach_round(struct gossip_reach *r);
+void gossip_reach_begin_round(struct gossip_reach *r);
 
-bool gossip_reach_is_lost(const struct gossip_reach *r, uint64_t now_ms);
+bool gossip_reach_is_unreachable(const struct gossip_reach *r, uint64_t now_ms);
 
 /* True if more than a tenth of the recent Syns got no reply. */
 bool gossip_reach_is_lossy(const struct gossip_reach *r);

@@ -264,7 +264,7 @@ static void apply_message(struct gossip *g, const struct gossip_message *m, cons
             return;
         }
         if (!m->has_trailer || !m->trailer.is_misaddressed) {
-            gossip_reach_syn(&g->reach, g->members.now_ms);
+            gossip_reach_syn_received(&g->reach, g->members.now_ms);
         }
         apply_digest(g, m, from);
         gossip_suspects_message(g, m, from);
@@ -276,7 +276,7 @@ static void apply_message(struct gossip *g, const struct gossip_message *m, cons
             g->counters.refused[GOSSIP_REFUSED_STRAY]++;
             return;
         }
-        gossip_reach_answer(&g->reach, g->members.now_ms, from);
+        gossip_reach_reply_received(&g->reach, g->members.now_ms, from);
         apply_digest(g, m, from);
         gossip_suspects_message(g, m, from);
         count_reply(g, m);
@@ -284,7 +284,7 @@ static void apply_message(struct gossip *g, const struct gossip_message *m, cons
         gossip_send_reply(g, m, GOSSIP_ACK, from);
         return;
     case GOSSIP_ACK:
-        gossip_reach_peer(&g->reach, g->members.now_ms, from);
+        gossip_reach_record_peer(&g->reach, g->members.now_ms, from);
         count_reply(g, m);
         apply_delta(g, m, from);
         return;
@@ -350,8 +350,8 @@ void gossip_receive(
     gossip_send_discard(g);
     g->counters.received_packets++;
     g->counters.received_bytes += datagram.size;
-    if (g->options.is_plain || !gossip_part_is(datagram) ||
-            gossip_joins_take(&g->receiving.joins, datagram, &message, &why)) {
+    if (g->options.is_plain || !gossip_is_part(datagram) ||
+            gossip_joins_add(&g->receiving.joins, datagram, &message, &why)) {
         receive_message(g, from, message);
     } else if (why != GOSSIP_DROP_NONE) {
         g->counters.malformed[why]++;

@@ -86,7 +86,7 @@ static uint64_t key_of(const struct addr *addr)
 /* Marks a counter as seen. Returns false if it was already seen, or is too old for the window. */
 static bool mark_seen(struct gossip_sealing_slot *window, uint64_t counter)
 {
-    uint64_t behind = window->value - counter;
+    uint64_t age = window->value - counter;
 
     if (counter > window->value) {
         uint64_t ahead = counter - window->value;
@@ -96,10 +96,10 @@ static bool mark_seen(struct gossip_sealing_slot *window, uint64_t counter)
         window->value = counter;
         return true;
     }
-    if (behind >= GOSSIP_SEALING_WINDOW || (window->seen >> behind & 1) != 0) {
+    if (age >= GOSSIP_SEALING_WINDOW || (window->seen >> age & 1) != 0) {
         return false;
     }
-    window->seen |= UINT64_C(1) << behind;
+    window->seen |= UINT64_C(1) << age;
     return true;
 }
 
@@ -182,7 +182,7 @@ static struct bytes answer_token(
 /* Decides whether a rejected datagram gets a reply. An empty message is itself a token reply, and
  * gets none. Among unencrypted datagrams only a Syn gets one, because another program might respond
  * to the reply and start a loop. */
-static bool may_be_refused(enum gossip_envelope_drop why, struct bytes datagram)
+static bool deserves_reply(enum gossip_envelope_drop why, struct bytes datagram)
 {
     struct reader r = reader_of(datagram);
 
@@ -218,7 +218,7 @@ struct gossip_opened gossip_open(struct gossip_sealing *s, uint64_t now_ms, cons
     } else if (why == GOSSIP_ENVELOPE_OPENED &&
                (envelope.from_token == 0 || !is_new(s, &envelope))) {
         why = GOSSIP_ENVELOPE_REPLAYED;
-    } else if (may_be_refused(why, datagram)) {
+    } else if (deserves_reply(why, datagram)) {
         opened.answer = answer_token(s, now_ms, &s->ring->keys[0], 0);
     }
     if (why == GOSSIP_ENVELOPE_UNKNOWN_KEY) {

@@ -80,7 +80,7 @@ static struct bytes split_if_large(struct gossip *g, struct bytes message, const
 
 /* An entry that takes more than a sixteenth of a datagram is never listed. A peer may
  * invent names of 60 KB; they must not displace other members. */
-static bool is_listed(const struct gossip *g, const struct gossip_member *m)
+static bool belongs_in_digest(const struct gossip *g, const struct gossip_member *m)
 {
     return gossip_member_is_advertised(&g->members, m) &&
            gossip_digest_entry_bytes(&m->id) <= GOSSIP_DATAGRAM_BYTES / ENTRIES_MIN;
@@ -123,7 +123,7 @@ static size_t select_priority(struct gossip *g, const struct addr *to, enum prio
     for (size_t i = 0; i < count; i++) {
         struct gossip_member *m = g->members.list[(g->digest_rotation + i) % count];
 
-        if (priority_of(m, to) != priority || !is_listed(g, m)) {
+        if (priority_of(m, to) != priority || !belongs_in_digest(g, m)) {
             continue;
         }
         if (*bytes + gossip_digest_entry_bytes(&m->id) > room_bytes) {
@@ -214,7 +214,7 @@ static struct bytes write_whole_reply(struct gossip *g)
 
 /* True if a current member advertises this address: the member that runs there has no
  * newer generation elsewhere. */
-static bool is_advertised(const struct gossip *g, const struct addr *addr)
+static bool is_current_address(const struct gossip *g, const struct addr *addr)
 {
     const struct gossip_member *m = gossip_versions_member(&g->versions, addr);
 
@@ -227,15 +227,16 @@ static void count_syn(struct gossip *g, enum gossip_version version, const struc
 
     g->counters.sent_syns[version]++;
     if (m != NULL && m->is_live) {
-        gossip_reach_sent(&g->reach);
+        gossip_reach_syn_sent(&g->reach);
     }
 }
 
 static struct bytes write_whole_syn(
         struct gossip *g, enum gossip_version version, const struct addr *to)
 {
-    struct gossip_trailer trailer = {
-            .is_from_first = true, .is_to_last = true, .is_misaddressed = !is_advertised(g, to)};
+    struct gossip_trailer trailer = {.is_from_first = true,
+            .is_to_last = true,
+            .is_misaddressed = !is_current_address(g, to)};
     struct bytes message;
 
     count_syn(g, version, to);
@@ -266,10 +267,10 @@ static void estimate_room(struct gossip *g, enum gossip_version version, size_t 
 
 /* Advances to the next member that differs from the peer's digest. Returns false if there is
  * none. */
-static bool has_entry(const struct gossip *g, struct gossip_reply *r)
+static bool seek_digest_entry(const struct gossip *g, struct gossip_reply *r)
 {
-    while (r->next < r->end &&
-            !(g->members.list[r->next]->is_selected && is_listed(g, g->members.list[r->next]))) {
+    while (r->next < r->end && !(g->members.list[r->next]->is_selected &&
+                                       belongs_in_digest(g, g->members.list[r->next]))) {
         r->next++;
     }
     return r->next < r->end;
@@ -283,7 +284,7 @@ static bool write_wanted(struct gossip *g, struct gossip_reply *r)
     for (size_t i = r->wanted; i < r->wanted_end; i++) {
         struct gossip_member *m = g->members.list[i];
 
-        if (is_listed(g, m) && write_entry(g, m)) {
+        if (belongs_in_digest(g, m) && write_entry(g, m)) {
             m->is_selected = false;
             any = true;
         }
@@ -299,7 +300,7 @@ static size_t write_entries(struct gossip *g, struct gossip_reply *r, size_t roo
     size_t count = 0;
     size_t bytes = 0;
 
-    while (has_entry(g, r)) {
+    while (seek_digest_entry(g, r)) {
         const struct gossip_member *m = g->members.list[r->next];
 
         bytes += gossip_digest_entry_bytes(&m->id);
@@ -316,7 +317,7 @@ static size_t write_entries(struct gossip *g, struct gossip_reply *r, size_t roo
  * with a SynAck. Later datagrams are Acks once no digest entries remain. */
 static bool begin_reply(struct gossip *g, struct gossip_reply *r, size_t limit_bytes)
 {
-    bool has_digest = r->type == GOSSIP_SYN_ACK && (!r->is_begun || has_entry(g, r));
+    bool has_digest = r->type == GOSSIP_SYN_ACK && (!r->is_begun || seek_digest_entry(g, r));
 
     begin_message(g, r->version, has_digest ? GOSSIP_SYN_ACK : GOSSIP_ACK, limit_bytes);
     return has_digest;
@@ -336,14 +337,14 @@ static void write_full_digest(struct gossip *g, struct gossip_reply *r)
         (void)write_wanted(g, r);
         count = write_entries(g, r, g->sending.span_bytes[r->version]);
         bytes = finish_message(g, &r->trailer).size;
-        if (count > 1 && (bytes > GOSSIP_SMALL_BYTES || has_entry(g, r))) {
+        if (count > 1 && (bytes > GOSSIP_SMALL_BYTES || seek_digest_entry(g, r))) {
             estimate_room(g, r->version, bytes);
         }
     } while (count > 1 && bytes > GOSSIP_SMALL_BYTES);
 }
 
 /* Fills a small datagram. Returns false if the next KV entry is too large for it. */
-static bool write_some(struct gossip *g, struct gossip_reply *r)
+static bool write_small_reply(struct gossip *g, struct gossip_reply *r)
 {
     const struct gossip_reply start = *r;
     bool any = false;
@@ -352,7 +353,7 @@ static bool write_some(struct gossip *g, struct gossip_reply *r)
         any = write_wanted(g, r);
         any |= write_entries(g, r, SIZE_MAX) > 0;
     }
-    if (has_entry(g, r)) {
+    if (seek_digest_entry(g, r)) {
         *r = start;
         write_full_digest(g, r);
         return true;
@@ -362,7 +363,7 @@ static bool write_some(struct gossip *g, struct gossip_reply *r)
 }
 
 /* Writes a message that holds a single KV entry of any size. */
-static void write_one(struct gossip *g, struct gossip_reply *r)
+static void write_large_entry(struct gossip *g, struct gossip_reply *r)
 {
     (void)begin_reply(g, r, GOSSIP_DATAGRAM_BYTES);
     (void)gossip_encode_delta(&g->encoder);
@@ -375,11 +376,11 @@ static struct bytes write_reply(struct gossip *g)
     struct bytes message;
     bool has_more;
 
-    if (!write_some(g, r)) {
-        write_one(g, r);
+    if (!write_small_reply(g, r)) {
+        write_large_entry(g, r);
     }
     r->is_begun = true;
-    has_more = has_entry(g, r) || g->ranking.count > 0;
+    has_more = seek_digest_entry(g, r) || g->ranking.count > 0;
     message = finish_message(g, &r->trailer);
     r->is_due = has_more && message.size + GOSSIP_SMALL_BYTES <= r->left_bytes;
     r->left_bytes -= r->is_due ? message.size : 0;
@@ -406,7 +407,7 @@ static size_t write_span_entries(struct gossip *g, struct gossip_pending_syn *sy
     for (; i < g->members.count; i++) {
         const struct gossip_member *m = g->members.list[i];
 
-        if (!is_listed(g, m)) {
+        if (!belongs_in_digest(g, m)) {
             continue;
         }
         bytes += gossip_digest_entry_bytes(&m->id);
@@ -464,7 +465,7 @@ static struct bytes write_span(struct gossip *g, struct gossip_pending_syn *syn)
     return message;
 }
 
-static bool is_at_latest_span(const struct gossip_sending *s, const struct gossip_pending_syn *syn)
+static bool can_reuse_span(const struct gossip_sending *s, const struct gossip_pending_syn *syn)
 {
     return s->span.size > 0 && syn->index == s->span_start.index &&
            syn->is_single == s->span_start.is_single &&
@@ -481,7 +482,7 @@ static struct bytes next_span(struct gossip *g, struct gossip_pending_syn *syn)
     if (syn->wanted.size == 0) {
         count_syn(g, syn->version, &syn->to);
     }
-    if (is_at_latest_span(s, syn)) {
+    if (can_reuse_span(s, syn)) {
         *syn = s->span_end;
         syn->to = start.to;
     } else {
@@ -535,7 +536,7 @@ static struct bytes open_exchange(struct gossip *g, struct gossip_pending_syn *s
     }
     choose_first_span(g, syn, form);
     syn->version = version;
-    syn->is_misaddressed = !is_advertised(g, &syn->to);
+    syn->is_misaddressed = !is_current_address(g, &syn->to);
     syn->left_bytes = GOSSIP_EXCHANGE_BYTES;
     return next_span(g, syn);
 }
@@ -596,7 +597,7 @@ void gossip_send_reply(struct gossip *g, const struct gossip_message *m, enum go
     gossip_ranking_compare(&g->ranking, type, &g->members, m, &g->chance);
     g->ranking.reader =
             g->options.is_plain ? GOSSIP_READER_WEFT : gossip_versions_reader(&g->versions, to, m);
-    g->ranking.is_continued = r->is_small;
+    g->ranking.keeps_unsent = r->is_small;
     r->next = g->ranking.first;
     r->end = type == GOSSIP_SYN_ACK ? g->ranking.end : r->next;
     r->trailer.place = (uint32_t)r->next;

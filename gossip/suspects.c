@@ -56,10 +56,9 @@ static bool is_eligible(const struct gossip *g, const struct gossip_member *m)
            gossip_members_newest(&g->members, m->id.node_id) == m;
 }
 
-/* --- questions ----------------------------------------------------------- */
+/* --- probes -------------------------------------------------------------- */
 
-static void send_question(
-        struct gossip *g, const struct gossip_member *about, const struct addr *to)
+static void send_probe(struct gossip *g, const struct gossip_member *about, const struct addr *to)
 {
     const struct gossip_pending_syn syn = {.to = *to,
             .index = (uint32_t)gossip_members_index(&g->members, &about->id),
@@ -96,13 +95,13 @@ static void ask_witnesses(struct gossip *g, const struct gossip_suspect *suspect
         }
     }
     for (size_t i = 0; i < count && i < GOSSIP_SUSPECT_WITNESSES; i++) {
-        send_question(g, suspect->member, &picked[i]->id.addr);
+        send_probe(g, suspect->member, &picked[i]->id.addr);
     }
 }
 
-static void ask_about_suspect(struct gossip *g, const struct gossip_suspect *suspect)
+static void probe_suspect(struct gossip *g, const struct gossip_suspect *suspect)
 {
-    send_question(g, suspect->member, &suspect->member->id.addr);
+    send_probe(g, suspect->member, &suspect->member->id.addr);
     if (suspect->was_port_closed) {
         ask_witnesses(g, suspect);
     }
@@ -145,7 +144,7 @@ void gossip_port_closed(struct gossip *g, uint64_t now_ms, const struct gossip_i
     suspect->is_port_closed = true;
     if (!suspect->was_port_closed) {
         suspect->was_port_closed = true;
-        ask_about_suspect(g, suspect);
+        probe_suspect(g, suspect);
     }
 }
 
@@ -165,7 +164,7 @@ void gossip_suspects_asked(struct gossip *g, struct bytes name, const struct add
     if (is_eligible(g, m) && find_suspect(g, m) == NULL) {
         suspect = add_suspect(g, m);
         if (suspect != NULL) {
-            ask_about_suspect(g, suspect);
+            probe_suspect(g, suspect);
         }
     }
 }
@@ -250,7 +249,7 @@ static void take_step(struct gossip *g, struct gossip_suspect *suspect, bool is_
     if (!suspect->is_port_closed && suspect->silent_steps >= GOSSIP_SUSPECT_ASK_STEPS) {
         gossip_members_add_event(&g->members, m, GOSSIP_SUSPECTED);
     }
-    ask_about_suspect(g, suspect);
+    probe_suspect(g, suspect);
 }
 
 void gossip_suspects_restart(struct gossip *g)

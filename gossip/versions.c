@@ -56,8 +56,8 @@ static struct gossip_version_record *take_free(struct gossip_versions *v)
     struct gossip_version_record *record = v->free;
 
     if (record == NULL) {
-        assert(v->made < v->capacity);
-        return &v->records[v->made++];
+        assert(v->high_water < v->capacity);
+        return &v->records[v->high_water++];
     }
     v->free = record->next_free;
     return record;
@@ -92,7 +92,7 @@ static void drop_if_unused(struct gossip_versions *v, struct gossip_version_reco
 
 void gossip_versions_seeds(struct gossip_versions *v, const struct addr *addrs, size_t count)
 {
-    for (size_t i = 0; i < v->made; i++) {
+    for (size_t i = 0; i < v->high_water; i++) {
         struct gossip_version_record *record = &v->records[i];
 
         if (record->is_seed && !gossip_addrs_contain(addrs, count, &record->addr)) {
@@ -163,7 +163,7 @@ void gossip_versions_reassign(struct gossip_versions *v, const struct gossip_mem
 {
     bool has_vacant = false;
 
-    for (size_t i = 0; i < v->made && !has_vacant; i++) {
+    for (size_t i = 0; i < v->high_water && !has_vacant; i++) {
         has_vacant = is_vacant(&v->records[i], members);
     }
     for (size_t i = 0; i < members->count && has_vacant; i++) {
@@ -328,7 +328,7 @@ const char *gossip_protocol_name(enum gossip_protocol protocol)
 
 void gossip_versions_check(const struct gossip_versions *v)
 {
-    for (size_t i = 0; i < v->made; i++) {
+    for (size_t i = 0; i < v->high_water; i++) {
         const struct gossip_version_record *record = &v->records[i];
 
         assert(record->latest == NULL || record->member_count > 0);

@@ -82,7 +82,7 @@ struct gossip_versions {
     enum gossip_protocol protocol;
     struct gossip_version_record *records;
     size_t capacity;
-    size_t made; /* How many records, from the start of the array, have ever been used. */
+    size_t high_water; /* How many records, from the start of the array, have ever been used. */
     /* A free list of records that were used and then released. */
     struct gossip_version_record *free;
     struct kv_tree_node *by_addr;

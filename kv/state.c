@@ -154,7 +154,7 @@ static void unlink_entry(struct kv_state *s, struct kv_entry *entry)
 }
 
 /* Returns the first tombstone or entry with a TTL, starting the search at `entry`. */
-static struct kv_entry *timed_from(struct kv_entry *entry)
+static struct kv_entry *first_collectable(struct kv_entry *entry)
 {
     while (entry != NULL && entry->status == KV_SET) {
         entry = entry->after;
@@ -169,8 +169,9 @@ static void attach_entry(struct kv_state *s, struct kv_entry *entry)
     if (entry->after == s->unreported) {
         s->unreported = entry;
     }
-    if (entry->status != KV_SET && (s->timed == NULL || entry->version < s->timed->version)) {
-        s->timed = entry;
+    if (entry->status != KV_SET &&
+            (s->next_to_collect == NULL || entry->version < s->next_to_collect->version)) {
+        s->next_to_collect = entry;
     }
     s->entries++;
     s->visible += kv_entry_is_visible(entry) ? 1 : 0;
@@ -181,8 +182,8 @@ static void detach_entry(struct kv_state *s, struct kv_entry *entry)
     if (entry == s->unreported) {
         s->unreported = entry->after;
     }
-    if (entry == s->timed) {
-        s->timed = timed_from(entry->after);
+    if (entry == s->next_to_collect) {
+        s->next_to_collect = first_collectable(entry->after);
     }
     unlink_entry(s, entry);
     s->entries--;
@@ -422,11 +423,11 @@ bool kv_state_collect(struct kv_state *s, uint64_t now_ms, uint64_t grace_ms)
 {
     bool any = false;
 
-    while (s->timed != NULL && now_ms - s->timed->status_ms >= grace_ms) {
-        if (s->timed->version > s->last_gc_version) {
-            s->last_gc_version = s->timed->version;
+    while (s->next_to_collect != NULL && now_ms - s->next_to_collect->status_ms >= grace_ms) {
+        if (s->next_to_collect->version > s->last_gc_version) {
+            s->last_gc_version = s->next_to_collect->version;
         }
-        remove_entry(s, s->timed);
+        remove_entry(s, s->next_to_collect);
         any = true;
     }
     return any;
@@ -449,7 +450,7 @@ void kv_state_check(const struct kv_state *s)
         visible += kv_entry_is_visible(entry) ? 1 : 0;
     }
     assert(version <= s->max_version);
-    assert(s->timed == timed_from(s->first));
+    assert(s->next_to_collect == first_collectable(s->first));
     assert(entries == s->entries);
     assert(visible == s->visible);
 }

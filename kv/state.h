@@ -60,7 +60,7 @@ struct kv_state {
     struct kv_entry *first; /* The entry with the lowest version. */
     /* The next entry to be garbage-collected: the lowest version whose status is not KV_SET. It
      * expires first, because a copy learns of entries in version order. */
-    struct kv_entry *timed;
+    struct kv_entry *next_to_collect;
     struct kv_entry *unreported; /* the next result of kv_state_next_change */
     uint64_t max_version;
     uint64_t last_gc_version;

@@ -54,11 +54,11 @@ static enum gossip_drop inflate(
 }
 
 enum gossip_drop gossip_blocks_read(
-        struct gossip_blocks_reader *b, struct reader *r, struct bytes *plain, bool *is_over)
+        struct gossip_blocks_reader *b, struct reader *r, struct bytes *plain, bool *is_truncated)
 {
     size_t size = 0;
 
-    *is_over = false;
+    *is_truncated = false;
     *plain = bytes_of(b->plain, 0);
     for (;;) {
         uint8_t tag = reader_u8(r);
@@ -87,7 +87,7 @@ enum gossip_drop gossip_blocks_read(
             return why;
         }
         if (added > b->plain_max_bytes - size) {
-            *is_over = true;
+            *is_truncated = true;
             return GOSSIP_DROP_NONE;
         }
         size += added;

@@ -126,10 +126,10 @@ static size_t decode_digest_v1(struct gossip_decoder *d, struct reader *r)
     struct bytes plain;
     struct reader entries;
     size_t count = 0;
-    bool is_over;
+    bool is_truncated;
 
-    drop(d, gossip_blocks_read(&d->digest_blocks, r, &plain, &is_over));
-    if (is_over) {
+    drop(d, gossip_blocks_read(&d->digest_blocks, r, &plain, &is_truncated));
+    if (is_truncated) {
         drop(d, GOSSIP_DROP_DIGEST_LARGE);
     }
     entries = reader_of(plain);

@@ -71,7 +71,7 @@ void gossip_joins_close(struct gossip_joins *j)
     *j = (struct gossip_joins){.turns = 0};
 }
 
-bool gossip_part_is(struct bytes datagram)
+bool gossip_is_part(struct bytes datagram)
 {
     struct reader r = reader_of(datagram);
 
@@ -116,7 +116,7 @@ static void release(struct gossip_join *join)
     join->turn = 0;
 }
 
-bool gossip_joins_take(
+bool gossip_joins_add(
         struct gossip_joins *j, struct bytes datagram, struct bytes *message, enum gossip_drop *why)
 {
     struct reader r = reader_of(bytes_skip(datagram, GOSSIP_HEADER_BYTES));

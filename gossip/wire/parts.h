@@ -61,10 +61,10 @@ struct gossip_joins {
 void gossip_joins_close(struct gossip_joins *j);
 
 /* True if the datagram is a part. */
-bool gossip_part_is(struct bytes datagram);
+bool gossip_is_part(struct bytes datagram);
 
 /* Adds a part. If that completes a message, returns true and sets `*message`, which is valid until
  * the next call. Otherwise sets `*why` to GOSSIP_DROP_PART if the part is inconsistent or the
  * message's hash does not match, and to GOSSIP_DROP_NONE if more parts are needed. */
-bool gossip_joins_take(struct gossip_joins *j, struct bytes datagram, struct bytes *message,
+bool gossip_joins_add(struct gossip_joins *j, struct bytes datagram, struct bytes *message,
         enum gossip_drop *why);

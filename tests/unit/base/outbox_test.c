@@ -372,7 +372,7 @@ TEST(bulk_does_not_starve_control)
     end(f);
 }
 
-/* An OPEN with up to 96 KiB of sinks, behind a full queue. */
+/* An OPEN with up to 96 KiB of sinks, after a full queue. */
 TEST(control_has_room_behind_a_full_queue)
 {
     struct fixture *f = begin(8 << 20, 512 << 10);

@@ -64,7 +64,7 @@ TEST(first_difference_and_first_match_are_found)
             for (size_t start = 32; start < 48; start++) {
                 memset(a, 0, sizeof(a));
                 a[start - 1] = 200;
-                a[start + at] = 200; /* behind the end if at == size */
+                a[start + at] = 200; /* past the end if at == size */
                 assert_ptr_equal(
                         static_memchr(a + start, 200, size), at < size ? a + start + at : NULL);
                 assert_int_equal(sign(static_memcmp(a + start, b, size)), at < size ? 1 : 0);

@@ -64,10 +64,10 @@ static struct bytes read_back(struct fixture *f, struct bytes stream)
 {
     struct reader r = reader_of(stream);
     struct bytes plain;
-    bool is_over;
+    bool is_truncated;
 
-    assert_int_equal(gossip_blocks_read(&f->reader, &r, &plain, &is_over), GOSSIP_DROP_NONE);
-    assert_false(is_over);
+    assert_int_equal(gossip_blocks_read(&f->reader, &r, &plain, &is_truncated), GOSSIP_DROP_NONE);
+    assert_false(is_truncated);
     assert_int_equal(r.rest.size, 0);
     return plain;
 }
@@ -87,13 +87,13 @@ static enum gossip_drop read_hex(struct fixture *f, const char *hex)
     uint8_t *copy;
     struct reader r;
     struct bytes plain;
-    bool is_over;
+    bool is_truncated;
     enum gossip_drop why;
 
     put_hex(&w, hex);
     copy = exact_copy(writer_bytes(&w));
     r = reader_of(bytes_of(copy, w.size));
-    why = gossip_blocks_read(&f->reader, &r, &plain, &is_over);
+    why = gossip_blocks_read(&f->reader, &r, &plain, &is_truncated);
     free(copy);
     return why;
 }
@@ -373,7 +373,7 @@ TEST(stream_is_read_up_to_its_bound)
         size_t blocks;
         size_t last_bytes; /* of one more block */
         size_t plain_bytes;
-        bool is_over;
+        bool is_truncated;
     } rows[] = {
             {"exactly the bound", 63, 16384, TEST_PLAIN_MAX_BYTES, false},
             {"one byte more", 63, 16385, 63 * 16384, true},
@@ -386,15 +386,16 @@ TEST(stream_is_read_up_to_its_bound)
         struct writer w = writer_of(f->build, sizeof(f->build));
         struct bytes plain;
         struct reader r;
-        bool is_over;
+        bool is_truncated;
 
         printf("  %s\n", rows[i].name);
         put_zeros(&w, rows[i].blocks, 16384);
         put_zeros(&w, 1, rows[i].last_bytes);
         writer_u8(&w, GOSSIP_BLOCK_END);
         r = reader_of(writer_bytes(&w));
-        assert_int_equal(gossip_blocks_read(&f->reader, &r, &plain, &is_over), GOSSIP_DROP_NONE);
-        assert_int_equal(is_over, rows[i].is_over);
+        assert_int_equal(
+                gossip_blocks_read(&f->reader, &r, &plain, &is_truncated), GOSSIP_DROP_NONE);
+        assert_int_equal(is_truncated, rows[i].is_truncated);
         assert_int_equal(plain.size, rows[i].plain_bytes);
     }
 }
@@ -406,7 +407,7 @@ TEST(frame_without_content_size_stays_within_the_bound)
     struct writer w = writer_of(f->build, sizeof(f->build));
     struct bytes plain;
     struct reader r;
-    bool is_over;
+    bool is_truncated;
 
     for (int i = 0; i < 20; i++) {
         size_t at = w.size;
@@ -419,8 +420,8 @@ TEST(frame_without_content_size_stays_within_the_bound)
     }
     writer_u8(&w, GOSSIP_BLOCK_END);
     r = reader_of(writer_bytes(&w));
-    assert_int_equal(gossip_blocks_read(&f->reader, &r, &plain, &is_over), GOSSIP_DROP_NONE);
-    assert_true(is_over);
+    assert_int_equal(gossip_blocks_read(&f->reader, &r, &plain, &is_truncated), GOSSIP_DROP_NONE);
+    assert_true(is_truncated);
     assert_int_equal(plain.size, 16 * 65535);
 }
 

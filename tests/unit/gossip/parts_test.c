@@ -37,7 +37,7 @@ static struct parts cut(struct bytes message)
     gossip_split_begin(&split, message);
     while (gossip_split_next(&split, &datagram)) {
         assert_true(datagram.size <= GOSSIP_SMALL_BYTES);
-        assert_true(gossip_part_is(datagram));
+        assert_true(gossip_is_part(datagram));
         p.bytes[p.count] = exact_copy(datagram);
         p.size[p.count++] = datagram.size;
     }
@@ -54,7 +54,7 @@ static void free_parts(struct parts *p)
 static bool take(struct gossip_joins *j, const struct parts *p, size_t i, struct bytes *message)
 {
     enum gossip_drop why;
-    bool is_whole = gossip_joins_take(j, bytes_of(p->bytes[i], p->size[i]), message, &why);
+    bool is_whole = gossip_joins_add(j, bytes_of(p->bytes[i], p->size[i]), message, &why);
 
     assert_int_equal(why, GOSSIP_DROP_NONE);
     return is_whole;
@@ -140,7 +140,7 @@ static void assert_dropped(const struct parts *p, size_t i, size_t size)
     enum gossip_drop why;
     uint8_t *copy = exact_copy(bytes_of(p->bytes[i], size));
 
-    assert_false(gossip_joins_take(&joins, bytes_of(copy, size), &message, &why));
+    assert_false(gossip_joins_add(&joins, bytes_of(copy, size), &message, &why));
     assert_int_equal(why, GOSSIP_DROP_PART);
     free(copy);
     gossip_joins_close(&joins);
@@ -177,7 +177,7 @@ TEST(message_with_a_wrong_hash_is_dropped)
     p.bytes[0][HASH_AT] ^= 1;
     p.bytes[1][HASH_AT] ^= 1;
     assert_false(take(&joins, &p, 0, &joined));
-    assert_false(gossip_joins_take(&joins, bytes_of(p.bytes[1], p.size[1]), &joined, &why));
+    assert_false(gossip_joins_add(&joins, bytes_of(p.bytes[1], p.size[1]), &joined, &why));
     assert_int_equal(why, GOSSIP_DROP_PART);
     free_parts(&p);
     free((void *)message.data);

@@ -197,10 +197,10 @@ static struct bytes encode(struct fixture *f, const struct gossip_message *m)
 static void put_stored_raw(struct fixture *f, struct writer *w, struct reader *r)
 {
     struct bytes plain;
-    bool is_over;
+    bool is_truncated;
 
-    assert_int_equal(gossip_blocks_read(&f->blocks, r, &plain, &is_over), GOSSIP_DROP_NONE);
-    assert_false(is_over);
+    assert_int_equal(gossip_blocks_read(&f->blocks, r, &plain, &is_truncated), GOSSIP_DROP_NONE);
+    assert_false(is_truncated);
     put_raw_stream(w, plain);
 }
 
@@ -416,14 +416,15 @@ TEST(digests_of_two_blocks_have_their_exact_size)
         struct bytes syn;
         struct bytes plain;
         struct reader r;
-        bool is_over;
+        bool is_truncated;
 
         printf("  %s\n", row->name);
         syn = encode_syn(f, GOSSIP_V1, row->entry_of, row->count);
         assert_int_equal(gossip_decode(&f->decoder, syn, &m, &why), 0);
         assert_digest_is(&m, row->entry_of, row->count);
         r = reader_of(bytes_skip(syn, GOSSIP_HEADER_BYTES));
-        assert_int_equal(gossip_blocks_read(&f->blocks, &r, &plain, &is_over), GOSSIP_DROP_NONE);
+        assert_int_equal(
+                gossip_blocks_read(&f->blocks, &r, &plain, &is_truncated), GOSSIP_DROP_NONE);
         assert_int_equal(plain.size, row->plain_bytes);
         assert_sha256(plain, row->plain_sha256);
         put_raw_form(f, &raw, syn, &m);
