@@ -102,7 +102,7 @@ static void ask_witnesses(struct gossip *g, const struct gossip_suspect *suspect
 static void probe_suspect(struct gossip *g, const struct gossip_suspect *suspect)
 {
     send_probe(g, suspect->member, &suspect->member->id.addr);
-    if (suspect->was_port_closed) {
+    if (suspect->suspicion != GOSSIP_SUSPECT_ASKED) {
         ask_witnesses(g, suspect);
     }
 }
@@ -120,7 +120,8 @@ static struct gossip_suspect *add_suspect(struct gossip *g, struct gossip_member
     if (s->count == 0) {
         s->next_step_ms = g->members.now_ms + step_ms(g);
     }
-    s->list[s->count] = (struct gossip_suspect){.member = m, .heartbeat = m->heartbeat};
+    s->list[s->count] = (struct gossip_suspect){
+            .member = m, .heartbeat = m->heartbeat, .suspicion = GOSSIP_SUSPECT_ASKED};
     return &s->list[s->count++];
 }
 
@@ -128,6 +129,7 @@ void gossip_port_closed(struct gossip *g, uint64_t now_ms, const struct gossip_i
 {
     struct gossip_member *m;
     struct gossip_suspect *suspect;
+    bool is_first_refusal;
 
     gossip_update_clock(g, now_ms);
     m = gossip_members_find(&g->members, id);
@@ -141,9 +143,9 @@ void gossip_port_closed(struct gossip *g, uint64_t now_ms, const struct gossip_i
     if (suspect == NULL) {
         return;
     }
-    suspect->is_port_closed = true;
-    if (!suspect->was_port_closed) {
-        suspect->was_port_closed = true;
+    is_first_refusal = suspect->suspicion == GOSSIP_SUSPECT_ASKED;
+    suspect->suspicion = GOSSIP_SUSPECT_REFUSED;
+    if (is_first_refusal) {
         probe_suspect(g, suspect);
     }
 }
@@ -188,7 +190,9 @@ void gossip_suspects_message(
         if (member->heartbeat > suspect->heartbeat) {
             suspect->heartbeat = member->heartbeat;
             suspect->has_risen = true;
-            suspect->is_port_closed = false;
+            if (suspect->suspicion == GOSSIP_SUSPECT_REFUSED) {
+                suspect->suspicion = GOSSIP_SUSPECT_HEARD_SINCE;
+            }
             if (has_answered(suspect, from)) {
                 drop_suspect(&g->suspects, suspect);
                 continue;
@@ -211,9 +215,13 @@ static bool has_other_members(const struct gossip *g, const struct gossip_suspec
     return false;
 }
 
+/* A suspect is dead if it has refused a connection since its latest heartbeat, and has been silent
+ * for more than an interval. Unless there is no other live member, one must have replied within the
+ * last two steps, which shows that this node's own network works. */
 static bool is_proven_dead(const struct gossip *g, const struct gossip_suspect *suspect)
 {
-    return suspect->is_port_closed && suspect->silent_steps > GOSSIP_SUSPECT_STEPS &&
+    return suspect->suspicion == GOSSIP_SUSPECT_REFUSED &&
+           suspect->silent_steps > GOSSIP_SUSPECT_STEPS &&
            (suspect->unanswered_steps < 2 || !has_other_members(g, suspect));
 }
 
@@ -246,7 +254,8 @@ static void take_step(struct gossip *g, struct gossip_suspect *suspect, bool is_
         drop_suspect(&g->suspects, suspect);
         return;
     }
-    if (!suspect->is_port_closed && suspect->silent_steps >= GOSSIP_SUSPECT_ASK_STEPS) {
+    if (suspect->suspicion != GOSSIP_SUSPECT_REFUSED &&
+            suspect->silent_steps >= GOSSIP_SUSPECT_ASK_STEPS) {
         gossip_members_add_event(&g->members, m, GOSSIP_SUSPECTED);
     }
     probe_suspect(g, suspect);

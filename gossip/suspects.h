@@ -49,13 +49,22 @@ enum {
     GOSSIP_SUSPECT_WITNESSES = 2, /* members asked per step */
 };
 
+/* The evidence against a suspect. Only REFUSED can lead to a verdict.
+ *
+ *           connection refused               new heartbeat
+ *   ASKED ──────────────────────► REFUSED ──────────────────────► HEARD_SINCE
+ *                                    ▲       connection refused        │
+ *                                    └─────────────────────────────────┘ */
+enum gossip_suspicion {
+    GOSSIP_SUSPECT_ASKED, /* Another node asked about it; this node has no evidence of its own. */
+    GOSSIP_SUSPECT_REFUSED, /* It refused a connection after its latest heartbeat. */
+    GOSSIP_SUSPECT_HEARD_SINCE, /* It refused a connection, but its heartbeat has risen since. */
+};
+
 struct gossip_suspect {
     struct gossip_member *member;
     uint64_t heartbeat; /* the highest one that this node has received */
-    bool is_port_closed; /* a connection was refused since that heartbeat arrived */
-    /* A connection was refused at some point. If false, the member is a suspect only because
-     * another node asked about it. */
-    bool was_port_closed;
+    enum gossip_suspicion suspicion;
     bool has_risen; /* a new heartbeat arrived in this step */
     bool has_answer; /* another member listed it in this step */
     unsigned steps;
