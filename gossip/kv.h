@@ -23,8 +23,8 @@ int gossip_kv_set_with_ttl(
         struct gossip *g, uint64_t now_ms, struct bytes key, struct bytes value, struct error *err);
 
 /* Writes one of Weft's internal entries, such as a checkpoint's list of members. The value may have
- * up to GOSSIP_PUBLISHED_MAX_BYTES, and may use the GOSSIP_PUBLISH_RESERVE_BYTES that are reserved for
- * such entries. */
+ * up to GOSSIP_PUBLISHED_MAX_BYTES, and may use the GOSSIP_PUBLISH_RESERVE_BYTES that are set aside
+ * for such entries. */
 int gossip_kv_publish(struct gossip *g, struct bytes key, struct bytes value, struct error *err);
 
 /* Deletes an entry of this node. Returns ERR_NOT_FOUND if there is no such entry. */

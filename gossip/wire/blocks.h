@@ -53,8 +53,8 @@ int gossip_blocks_reader_init(struct gossip_blocks_reader *b, size_t plain_max_b
 void gossip_blocks_reader_close(struct gossip_blocks_reader *b);
 
 /* Reads a stream up to and including its end tag. The decompressed bytes are valid until the next
- * call. If a block would exceed `plain_max_bytes`, reading stops before it, `*is_truncated` is set, and
- * the position of `r` is undefined. */
+ * call. If a block would exceed `plain_max_bytes`, reading stops before it, `*is_truncated` is set,
+ * and the position of `r` is undefined. */
 enum gossip_drop gossip_blocks_read(
         struct gossip_blocks_reader *b, struct reader *r, struct bytes *plain, bool *is_truncated);
 
