@@ -50,6 +50,11 @@ bool commit_history_is_foreign(const struct commit *c, const struct shuffle_memb
     return other != 0 && published(c) != 0 && other != published(c);
 }
 
+bool commit_is_foreign_state(const struct commit *c, const struct control_commit *state)
+{
+    return state->history != 0 && state->history != c->roster.history;
+}
+
 uint64_t commit_history_holder(const struct commit *c)
 {
     for (size_t i = 0; published(c) == 0 && i < c->members->count; i++) {

@@ -8,6 +8,8 @@
 
 enum {
     COMMIT_SIGN_MS = 400, /* between signs of life while a cut is written */
+    COMMIT_REPEAT_MS = 1000, /* messages without an answer */
+    COMMIT_RETRY_MS = 100, /* after an epoch that was not decided */
     /* The value of `ended` in the entry that evicts a name. Weft 0.3 ignores `removed`, and
      * evicts the name that ended first. No source ends in epoch 1, which never has a cut, so
      * those nodes evict the same name. */
@@ -114,6 +116,41 @@ void commit_lead_receive(
 void commit_lead_members_changed(struct commit *c, uint64_t now_ms);
 void commit_lead_tick(struct commit *c, uint64_t now_ms);
 uint64_t commit_lead_deadline_ms(const struct commit *c);
+
+/* --- proposal.c: when to propose an epoch, and what it contains --- */
+
+void commit_proposal_begin(struct commit *c, uint64_t now_ms);
+
+void commit_proposal_on_want(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r);
+
+bool commit_proposal_is_due(const struct commit *c);
+
+/* --- phases.c: election, cut and acceptance --- */
+
+void commit_phase_begin_election(struct commit *c, uint64_t now_ms);
+
+void commit_phase_begin_accepting(struct commit *c, uint64_t now_ms);
+
+void commit_phase_begin_cut(struct commit *c, uint64_t now_ms);
+
+void commit_phase_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_ms);
+
+void commit_phase_on_promise(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r);
+
+void commit_phase_on_written(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r);
+
+void commit_phase_on_accepted(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r);
+
+void commit_phase_repeat(struct commit *c, uint64_t now_ms);
+
+void commit_phase_repeat_cut(struct commit *c, uint64_t now_ms);
+
+void commit_phase_decide(struct commit *c, uint64_t now_ms);
+
 void commit_lead_close(struct commit_lead *lead);
 
 /* Another leader has decided an epoch: this node's term is over. */
@@ -195,6 +232,8 @@ bool commit_voters_need_node(const struct commit *c);
 void commit_history_draw_disk(struct commit *c);
 
 bool commit_history_is_foreign(const struct commit *c, const struct shuffle_member *facts);
+
+bool commit_is_foreign_state(const struct commit *c, const struct control_commit *state);
 
 /* If this node can still join any history, returns a member, live or not, that has one. Otherwise
  * returns 0. */

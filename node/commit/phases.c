@@ -1,0 +1,335 @@
+/* The three phases in which a leader collects answers: election, cut and acceptance. */
+#include "node/commit/internal.h"
+
+#include <stdlib.h>
+
+enum {
+    ROUND_RANDOM_BITS = 24,
+};
+
+/* The state begins: its participants are asked. */
+static void enter_state(
+        struct commit *c, uint64_t now_ms, enum commit_state state, bool with_silent)
+{
+    commit_set_asked(c, now_ms, with_silent);
+    c->lead.state = state;
+    c->lead.begun_ms = now_ms;
+    if (c->watch_ms == UINT64_MAX) {
+        c->watch_ms = now_ms + COMMIT_REPEAT_MS;
+    }
+}
+
+void commit_lead_close(struct commit_lead *lead)
+{
+    free(lead->asked);
+    free(lead->value.text);
+    shuffle_names_clear(&lead->names);
+    *lead = (struct commit_lead){.state = COMMIT_FOLLOWING};
+}
+
+/* Sends to the participants that have not answered. The message, or its answer, may be lost with
+ * a connection, so it is repeated. */
+static void ask_unanswered(struct commit *c, uint64_t now_ms, const struct control_commit *r)
+{
+    for (size_t i = 0; i < c->lead.asked_count; i++) {
+        if (!c->lead.asked[i].has_answered) {
+            commit_send(c, c->lead.asked[i].id, r);
+        }
+    }
+    c->lead.repeat_ms = now_ms + COMMIT_REPEAT_MS;
+}
+
+void commit_lead_step_down(struct commit *c)
+{
+    uint64_t attempts = c->lead.attempts;
+
+    commit_lead_close(&c->lead);
+    c->lead.attempts = attempts;
+    c->must_plan = true;
+    c->must_review = true;
+}
+
+void commit_lead_superseded(struct commit *c, uint64_t round)
+{
+    if (c->seen_round < round) {
+        c->seen_round = round;
+    }
+    if (c->lead.state != COMMIT_FOLLOWING) {
+        commit_lead_step_down(c);
+    }
+}
+
+/* --- election --- */
+
+struct control_commit commit_lead_elect_record(const struct commit *c)
+{
+    return (struct control_commit){.step = CONTROL_ELECT,
+            .round = c->lead.term.round,
+            .by = c->lead.term.leader,
+            .epoch = commit_log_head(&c->log),
+            .history = c->roster.history};
+}
+
+static void send_elect(struct commit *c, uint64_t now_ms)
+{
+    const struct control_commit elect = commit_lead_elect_record(c);
+
+    ask_unanswered(c, now_ms, &elect);
+}
+
+/* A node that has lost its disk does not know which rounds it has used. The random low bits keep
+ * it from proposing a second value under the same term. */
+static uint64_t next_round(const struct commit *c)
+{
+    const uint64_t random_bits = (UINT64_C(1) << ROUND_RANDOM_BITS) - 1;
+    uint64_t highest = c->seen_round > c->promised.round ? c->seen_round : c->promised.round;
+
+    return (highest | random_bits) + 1 + (c->options.seed & random_bits);
+}
+
+void commit_phase_begin_election(struct commit *c, uint64_t now_ms)
+{
+    commit_lead_step_down(c);
+    c->must_review = false; /* The end of the election reviews the roster. */
+    c->seen_round = next_round(c);
+    c->lead.term = (struct commit_term){c->seen_round, c->options.id};
+    c->lead.is_forced = commit_forget_needs_force(c);
+    enter_state(c, now_ms, COMMIT_ELECTING, true);
+    send_elect(c, now_ms);
+}
+
+/* A value that any promise reports may be decided already: it has to be completed, under
+ * the new term. */
+static void end_election(struct commit *c, uint64_t now_ms)
+{
+    struct commit_accepted *value = &c->lead.value;
+
+    /* Enough voters may have returned since a recovery was requested. */
+    c->lead.is_forced = c->lead.is_forced && !commit_quorum_is_regular(c);
+    c->lead.change = commit_voters_choose(c, &c->lead.roster);
+    c->lead.state = COMMIT_LEADING;
+    c->lead.is_new = true;
+    c->lead.is_own = false;
+    if (value->text != NULL && value->epoch == commit_log_head(&c->log) + 1) {
+        struct control_commit r = commit_read_value(c, value);
+
+        /* A forced recovery only rescues records. Completing a change of the voters could restore
+         * a majority, and continue a history that the absent voters may have continued too. */
+        if (c->lead.is_forced && !r.has_cut) {
+            return;
+        }
+        r.round = c->lead.term.round;
+        r.by = c->lead.term.leader;
+        (void)commit_copy_value(c, value, &r);
+        commit_phase_begin_accepting(c, now_ms);
+    }
+}
+
+/* Keeps the value with the latest epoch, and of these the one with the highest term. Values that
+ * were proposed in another history are ignored. */
+static void note_accepted(struct commit *c, struct bytes text)
+{
+    struct commit_accepted *best = &c->lead.value;
+    struct control_commit r;
+
+    if (text.size == 0 || !control_read_commit(&c->memory, text, &r) || r.step != CONTROL_ACCEPT ||
+            commit_history_of_proposer(&r) != c->roster.history) {
+        return;
+    }
+    if (best->text == NULL || r.epoch > best->epoch ||
+            (r.epoch == best->epoch && commit_compare_terms(commit_term_of(&r), best->term) > 0)) {
+        (void)commit_copy_value(c, best, &r);
+    }
+}
+
+void commit_phase_on_promise(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
+{
+    /* The sender may have changed to another history while it was storing its promise. */
+    if (c->lead.state != COMMIT_ELECTING || commit_is_foreign_state(c, r) ||
+            !commit_count_answer(&c->lead, from, r->disk)) {
+        return;
+    }
+    commit_catch_up(c, now_ms, r);
+    if (c->lead.state != COMMIT_ELECTING) {
+        return; /* The promise has shown other deciders. */
+    }
+    note_accepted(c, r->accepted);
+    if (commit_quorum_is_reached(c)) {
+        end_election(c, now_ms);
+    }
+}
+
+/* --- cut --- */
+
+/* The next attempt begins after `pause_ms`. */
+void commit_phase_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_ms)
+{
+    struct control_commit r = commit_read_value(c, &c->lead.value);
+
+    assert(c->lead.state == COMMIT_CUTTING);
+    r.step = CONTROL_CANCEL;
+    for (size_t i = 0; i < c->lead.asked_count; i++) {
+        commit_send(c, c->lead.asked[i].id, &r);
+    }
+    c->lead.state = COMMIT_LEADING;
+    c->lead.begin_ms = now_ms + pause_ms;
+    c->is_wanted = true;
+}
+
+static void send_prepare(struct commit *c, uint64_t now_ms)
+{
+    struct control_commit r = commit_read_value(c, &c->lead.value);
+    size_t count = c->lead.asked_count;
+    uint64_t *ids = shuffle_allocated(calloc(count, sizeof(*ids)));
+
+    for (size_t i = 0; i < count; i++) {
+        ids[i] = c->lead.asked[i].id;
+    }
+    r.step = CONTROL_PREPARE_CUT;
+    r.members = ids;
+    r.members_count = count;
+    r.wait_ms = commit_can_split(c) ? c->lead.wait_ms : 0;
+    ask_unanswered(c, now_ms, &r);
+    free(ids);
+}
+
+void commit_phase_begin_cut(struct commit *c, uint64_t now_ms)
+{
+    enter_state(c, now_ms, COMMIT_CUTTING, false);
+    c->lead.wait_ms = commit_blocked_wait_ms(c);
+    c->lead.difference = 0;
+    shuffle_names_clear(&c->lead.names);
+    c->lead.deadline_ms = now_ms + c->options.align_timeout_ms;
+    c->is_wanted = false;
+    c->must_count = false;
+    send_prepare(c, now_ms);
+}
+
+static bool is_current(const struct commit *c, const struct control_commit *r)
+{
+    return commit_compare_terms(commit_term_of(r), c->lead.term) == 0 &&
+           r->epoch == commit_log_head(&c->log) + 1;
+}
+
+/* A difference: some records are on the way, or were lost with their sink. */
+void commit_phase_on_written(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
+{
+    struct commit_lead *lead = &c->lead;
+
+    if (lead->state != COMMIT_CUTTING || !is_current(c, r) || r->attempt != lead->attempts ||
+            !commit_count_answer(lead, from, 0)) {
+        return;
+    }
+    lead->difference += r->difference;
+    commit_names_collect(c, r);
+    if (lead->answers < lead->asked_count) {
+        return;
+    }
+    if (lead->difference == 0 && commit_names_complete(c)) {
+        commit_phase_begin_accepting(c, now_ms);
+    } else {
+        commit_phase_cancel_cut(c, now_ms, COMMIT_RETRY_MS);
+    }
+}
+
+/* --- acceptance --- */
+
+void commit_phase_decide(struct commit *c, uint64_t now_ms)
+{
+    struct control_commit r = commit_read_value(c, &c->lead.value);
+
+    r.step = CONTROL_DECIDED;
+    c->lead.is_new = c->lead.is_new && !c->lead.is_own;
+    c->lead.state = COMMIT_LEADING;
+    c->lead.begin_ms = now_ms;
+    if (r.has_cut) {
+        commit_blocked_decided(c, now_ms);
+        commit_remove_lost(c, now_ms);
+    }
+    commit_set_asked(c, now_ms, true);
+    for (size_t i = 0; i < c->lead.asked_count; i++) {
+        if (c->lead.asked[i].id != c->options.id) {
+            commit_send(c, c->lead.asked[i].id, &r);
+        }
+    }
+    commit_apply(c, now_ms, &r);
+}
+
+static void send_accept(struct commit *c, uint64_t now_ms)
+{
+    const struct control_commit r = commit_read_value(c, &c->lead.value);
+
+    for (size_t i = 0; i < c->lead.asked_count; i++) {
+        const struct commit_participant *asked = &c->lead.asked[i];
+
+        if (!asked->has_answered && commit_quorum_asks(c, asked->id)) {
+            commit_send(c, asked->id, &r);
+        }
+    }
+    c->lead.repeat_ms = now_ms + COMMIT_REPEAT_MS;
+}
+
+void commit_phase_begin_accepting(struct commit *c, uint64_t now_ms)
+{
+    enter_state(c, now_ms, COMMIT_ACCEPTING, true);
+    send_accept(c, now_ms);
+}
+
+void commit_phase_on_accepted(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
+{
+    if (c->lead.state == COMMIT_ACCEPTING && is_current(c, r) &&
+            commit_count_answer(&c->lead, from, r->disk) && commit_quorum_is_reached(c)) {
+        commit_phase_decide(c, now_ms);
+    }
+}
+
+/* --- retransmission --- */
+
+/* Asks again, also nodes that have come back since. Answers stay valid: what they report
+ * is on disk. */
+void commit_phase_repeat(struct commit *c, uint64_t now_ms)
+{
+    struct commit_participant *before = c->lead.asked;
+    size_t count = c->lead.asked_count;
+    bool is_electing = c->lead.state == COMMIT_ELECTING;
+
+    if (commit_quorum_needs_all(c)) {
+        (void)commit_blocked_find_silent(c, now_ms, false);
+    }
+    c->lead.asked = NULL;
+    commit_set_asked(c, now_ms, true);
+    for (size_t i = 0; i < count; i++) {
+        const struct shuffle_member_entry *entry = commit_find_node(c, before[i].id);
+
+        /* A node that has returned with another disk has not answered with that disk yet. */
+        if (before[i].has_answered && entry != NULL && entry->facts.epochs.disk == before[i].disk) {
+            (void)commit_count_answer(&c->lead, before[i].id, before[i].disk);
+        }
+    }
+    free(before);
+    if (commit_quorum_is_reached(c)) { /* without members that are dead, or silent */
+        if (is_electing) {
+            end_election(c, now_ms);
+        } else {
+            commit_phase_decide(c, now_ms);
+        }
+    } else if (is_electing) {
+        send_elect(c, now_ms);
+    } else {
+        send_accept(c, now_ms);
+    }
+}
+
+/* A cut goes on without members that do not answer. */
+void commit_phase_repeat_cut(struct commit *c, uint64_t now_ms)
+{
+    if (commit_blocked_find_silent(c, now_ms, false)) {
+        commit_blocked_update(c, now_ms);
+        commit_phase_cancel_cut(c, now_ms, 0);
+    } else {
+        send_prepare(c, now_ms);
+    }
+}

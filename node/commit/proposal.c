@@ -1,0 +1,163 @@
+/* When the leader proposes an epoch, and what that epoch contains. */
+#include "node/commit/internal.h"
+
+#include <stdlib.h>
+
+static bool is_outcome_wanted(const struct commit *c)
+{
+    return c->wanted_epoch == commit_log_head(&c->log) + 1;
+}
+
+bool commit_proposal_is_due(const struct commit *c)
+{
+    return c->is_wanted || c->must_plan || c->must_review || c->requested.count > 0 ||
+           is_outcome_wanted(c);
+}
+
+/* Finds the next placements. False: there is no reason for an epoch. */
+static bool is_needed(struct commit *c, struct commit_plan *plan)
+{
+    commit_plan(c, plan);
+    c->must_plan = plan->count > 0 || c->lead.change != COMMIT_KEEPS_ROSTER ||
+                   !commit_roster_is_confirmed(c) || commit_keeper_must_change(c, plan);
+    return c->must_plan || c->is_wanted || c->requested.count > 0 || is_outcome_wanted(c);
+}
+
+/* The first epoch of a term has no cut, and one without a stage to cut has none either. */
+static bool must_cut(const struct commit *c, const struct commit_plan *plan)
+{
+    return !c->lead.is_new &&
+           (plan->count > 0 ? plan->has_cut
+                            : c->is_wanted && (c->must_count || commit_blocked_leaves_any(c)));
+}
+
+/* Completes the value with its roster and keeper, and makes it the one to decide. Returns false if
+ * it is too long. */
+static bool set_value(struct commit *c, const struct commit_plan *plan, struct control_commit value)
+{
+    struct commit_roster *next = &c->roster;
+
+    if (c->lead.change != COMMIT_KEEPS_ROSTER) {
+        assert(!value.has_cut);
+        next = &c->lead.roster;
+        next->epoch = value.epoch;
+    }
+    if (c->lead.change == COMMIT_FOUNDS_HISTORY) {
+        next->former = c->roster.history;
+        next->history = commit_cut_number(value.leader, value.generation, value.attempt);
+    }
+    commit_roster_write(next, &value);
+    value.keeper = commit_keeper_choose(c, plan, next);
+    return commit_copy_value(c, &c->lead.value, &value);
+}
+
+/* Proposes the next epoch. */
+static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan *plan)
+{
+    struct shuffle_names names = commit_names_plan(c);
+    bool has_cut = names.count == 0 && must_cut(c, plan);
+    bool is_useful =
+            has_cut || c->must_plan || c->lead.is_new || names.count > 0 || is_outcome_wanted(c);
+    const struct control_commit r = {.step = CONTROL_ACCEPT,
+            .round = c->lead.term.round,
+            .by = c->lead.term.leader,
+            .epoch = commit_log_head(&c->log) + 1,
+            .leader = c->options.id,
+            .generation = c->options.generation,
+            .attempt = c->lead.attempts + 1,
+            .has_cut = has_cut,
+            .places = plan->places,
+            .places_count = has_cut == plan->has_cut ? plan->count : 0,
+            .without = c->without.items,
+            .without_count = has_cut ? c->without.count : 0,
+            .names = names.items,
+            .names_count = names.count};
+    bool has_value = is_useful && set_value(c, plan, r);
+
+    shuffle_names_clear(&names);
+    if (!is_useful) {
+        c->is_wanted = false; /* no stage can be cut */
+        return;
+    }
+    if (!has_value) {
+        c->lead.begin_ms = now_ms + COMMIT_REPEAT_MS; /* too many sinks for a record */
+        return;
+    }
+    c->lead.attempts++;
+    c->lead.is_own = true;
+    c->lead.change = COMMIT_KEEPS_ROSTER;
+    if (has_cut) {
+        commit_phase_begin_cut(c, now_ms);
+    } else {
+        c->is_wanted = c->is_wanted && (c->lead.is_new || r.names_count > 0);
+        commit_phase_begin_accepting(c, now_ms);
+    }
+}
+
+/* The roster changes only in the first epoch of a term. A change that the last election has chosen
+ * is proposed before the roster is reviewed again. */
+static bool needs_other_roster(struct commit *c)
+{
+    if (!c->must_review || c->lead.change != COMMIT_KEEPS_ROSTER) {
+        return false;
+    }
+    c->must_review = false;
+    return commit_forget_needs_force(c) || commit_voters_are_outdated(c);
+}
+
+/* The first epoch of a leader needs an election. */
+void commit_proposal_begin(struct commit *c, uint64_t now_ms)
+{
+    struct commit_plan plan;
+
+    commit_blocked_update(c, now_ms);
+    if (needs_other_roster(c)) {
+        commit_phase_begin_election(c, now_ms);
+        return;
+    }
+    if (is_needed(c, &plan)) {
+        if (c->lead.state == COMMIT_FOLLOWING) {
+            commit_phase_begin_election(c, now_ms);
+        } else {
+            propose(c, now_ms, &plan);
+        }
+    }
+    free(plan.memory);
+}
+
+/* --- requests of members --- */
+
+/* A cut answers the requests that a member sent before it wrote its part. */
+static bool is_coming(const struct commit *c, uint64_t from)
+{
+    const struct commit_participant *asked = commit_find_asked(&c->lead, from);
+
+    return c->lead.state == COMMIT_CUTTING && asked != NULL && !asked->has_answered;
+}
+
+void commit_proposal_on_want(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
+{
+    if (r->forgets) {
+        commit_forget_request(c, now_ms, from, r);
+        return;
+    }
+    commit_names_request(c, from, r);
+    c->is_wanted |= r->places_count == 0 && r->names_count == 0 && !is_coming(c, from);
+    if (r->epoch > c->wanted_epoch) {
+        c->wanted_epoch = r->epoch;
+    }
+    if (r->epoch != 0 && r->epoch <= commit_log_head(&c->log)) {
+        /* it lacks that one */
+        commit_send_state(c, from, CONTROL_STATE, 0, "");
+    }
+    for (size_t i = 0; i < r->places_count; i++) {
+        const struct shuffle_cut_placement *lost = &r->places[i];
+
+        for (size_t k = 0; k < shuffle_wire_sinks_count(&lost->sinks); k++) {
+            struct shuffle_sink_id sink = shuffle_wire_sink_at(&lost->sinks, k);
+
+            commit_add_lost(c, now_ms, lost->stage, &sink);
+        }
+    }
+}
