@@ -1,133 +1,9 @@
 /* Paxos acceptor: answers ELECT, PREPARE and ACCEPT when its state is on disk. */
 #include "node/commit/internal.h"
 
-#include "node/commit/stages.h"
-
 enum {
-    STORE_RETRY_MS = 1000,
     REPORTED_MS = 3000, /* that the leader's list of waiting stages is valid */
 };
-
-/* --- the disk --- */
-
-void commit_store_state(struct commit *c, uint64_t now_ms)
-{
-    if (c->is_storing || !c->has_changed || now_ms < c->store_ms) {
-        return;
-    }
-    if (!commit_write_state(c, CONTROL_STATE, 0, "")) {
-        commit_emit(c, (struct commit_action){.type = COMMIT_LOG,
-                               .text = "the placements of all stages and the names of their "
-                                       "sources exceed the limit of 1 MiB"});
-        c->is_disk_failing = true;
-        c->store_ms = now_ms + STORE_RETRY_MS;
-        return;
-    }
-    c->is_storing = true;
-    c->store_begun_ms = now_ms;
-    c->has_changed = false;
-    c->stored_to = c->answer_to;
-    c->stored = c->answer;
-    c->answer_to = 0;
-    commit_emit(c, (struct commit_action){.type = COMMIT_STORE, .text = c->text});
-}
-
-/* Sends PROMISE, WRITTEN or ACCEPTED when the present state is on disk. A later answer
- * replaces an earlier one, which belongs to a lower term or an earlier step. */
-static void answer_when_stored(
-        struct commit *c, uint64_t now_ms, uint64_t to, enum control_step answer)
-{
-    c->answer_to = to;
-    c->answer = answer;
-    c->has_changed = true;
-    commit_store_state(c, now_ms);
-}
-
-static void send_written(struct commit *c)
-{
-    const struct control_commit written = {.step = CONTROL_WRITTEN,
-            .round = c->promised.round,
-            .by = c->promised.leader,
-            .epoch = c->epoch,
-            .attempt = c->attempt,
-            .difference = c->difference,
-            .names = c->counted.items,
-            .names_count = c->counted.count};
-
-    if (c->cut != 0 && c->is_written) {
-        c->sign_ms = UINT64_MAX;
-        commit_send(c, c->cut_by, &written);
-    }
-}
-
-void commit_send_blocked(struct commit *c, uint64_t to)
-{
-    const struct shuffle_member *self = commit_self(c);
-    struct shuffle_waits waits = {.items = NULL};
-    struct control_commit blocked = {.step = CONTROL_BLOCKED,
-            .round = c->promised.round,
-            .by = c->promised.leader,
-            .epoch = commit_log_head(&c->log),
-            .attempt = c->cut == 0 ? 0 : c->attempt};
-
-    shuffle_waits_set(&waits, c->blocked.items, c->blocked.count);
-    for (size_t i = 0; c->is_disk_failing && i < self->sinks_count; i++) {
-        shuffle_waits_add(&waits, self->sinks[i].stage,
-                "waiting for node %" PRIu64
-                ", which cannot write to its node.data_dir; check that disk",
-                self->id);
-    }
-    commit_stages_trim(c, &waits);
-    blocked.without = waits.items;
-    blocked.without_count = waits.count;
-    commit_send(c, to, &blocked);
-    shuffle_waits_clear(&waits);
-}
-
-static void answer_step(struct commit *c, uint64_t to, enum control_step step)
-{
-    const struct control_commit accepted = {.step = CONTROL_ACCEPTED,
-            .round = c->accepted.term.round,
-            .by = c->accepted.term.leader,
-            .epoch = c->accepted.epoch,
-            .disk = commit_self(c)->epochs.disk};
-
-    if (to != c->promised.leader) {
-        return; /* another leader has a higher term now */
-    }
-    if (step == CONTROL_PROMISE) {
-        commit_send_state(c, to, step, 0, "");
-    } else if (step == CONTROL_WRITTEN) {
-        send_written(c);
-    } else if (c->accepted.text != NULL) {
-        commit_send(c, to, &accepted);
-    }
-}
-
-void commit_stored(struct commit *c, uint64_t now_ms, const char *error)
-{
-    assert(c->is_storing);
-    c->is_storing = false;
-    c->is_disk_failing = error != NULL;
-    if (error == NULL) {
-        /* If a later answer waits, the state that this one reports is not on disk. */
-        if (c->stored_to != 0 && c->answer_to == 0) {
-            answer_step(c, c->stored_to, c->stored);
-        }
-    } else {
-        commit_emit(c, (struct commit_action){.type = COMMIT_LOG, .text = error});
-        c->store_ms = now_ms + STORE_RETRY_MS;
-        c->has_changed = true;
-        if (c->answer_to == 0) {
-            c->answer_to = c->stored_to;
-            c->answer = c->stored;
-        }
-    }
-    c->stored_to = 0;
-    commit_tick(c, now_ms);
-}
-
-/* --- messages of leaders --- */
 
 void commit_send_refusal(struct commit *c, uint64_t to, uint64_t attempt)
 {
@@ -158,21 +34,7 @@ static void on_elect(
         return;
     }
     c->promised = commit_term_of(r);
-    answer_when_stored(c, now_ms, from, CONTROL_PROMISE);
-}
-
-/* Returns whether the cut includes a placed stage that has a sink on this node. */
-static bool has_sinks(const struct commit *c, const struct control_commit *r)
-{
-    const struct shuffle_member *self = commit_self(c);
-
-    for (size_t i = 0; i < self->sinks_count; i++) {
-        if (!commit_leaves_out(r, self->sinks[i].stage) &&
-                commit_find_place(c, self->sinks[i].stage) != NULL) {
-            return true;
-        }
-    }
-    return false;
+    commit_disk_answer_when_stored(c, now_ms, from, CONTROL_PROMISE);
 }
 
 static void on_prepare(
@@ -186,7 +48,7 @@ static void on_prepare(
     }
     if (c->cut == cut) {
         if (!c->has_changed && !c->is_storing) {
-            send_written(c); /* the first one may be lost */
+            commit_part_send_written(c); /* the first one may be lost */
         }
         return;
     }
@@ -198,57 +60,10 @@ static void on_prepare(
     c->epoch = r->epoch;
     c->attempt = r->attempt;
     c->cut_by = from;
-    c->has_sinks = has_sinks(c, r);
+    c->has_sinks = commit_part_has_sinks(c, r);
     c->is_split = r->wait_ms != 0;
     c->sign_ms = c->is_split ? now_ms + COMMIT_SIGN_MS : UINT64_MAX;
     commit_emit(c, (struct commit_action){.type = COMMIT_CUT, .record = r});
-}
-
-/* WRITTEN waits until the log is stored: a restarted node without the latest epochs would
- * not know which nodes to ask for the outcome of its files. */
-void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut, uint64_t difference,
-        const struct shuffle_names *names)
-{
-    if (cut == 0 || cut != c->cut) {
-        return;
-    }
-    c->is_written = true;
-    c->difference = difference;
-    commit_names_count(c, names);
-    if (c->has_sinks && (c->has_changed || c->is_storing)) {
-        answer_when_stored(c, now_ms, c->cut_by, CONTROL_WRITTEN);
-    } else {
-        send_written(c);
-    }
-    commit_tick(c, now_ms);
-}
-
-void commit_not_written(
-        struct commit *c, uint64_t now_ms, uint64_t cut, const struct shuffle_waits *blocked)
-{
-    if (cut == 0 || cut != c->cut) {
-        return;
-    }
-    c->sign_ms = UINT64_MAX;
-    if (c->is_split) {
-        commit_blocked(c, now_ms, blocked);
-    } else {
-        commit_send_state(
-                c, c->cut_by, CONTROL_REFUSE, c->attempt, "a stage is not ready to commit");
-        commit_tick(c, now_ms);
-    }
-}
-
-void commit_blocked(struct commit *c, uint64_t now_ms, const struct shuffle_waits *blocked)
-{
-    uint64_t leader = c->cut != 0 ? c->cut_by : commit_leader(c);
-    const struct shuffle_member_entry *entry = commit_find_node(c, leader);
-
-    shuffle_waits_set(&c->blocked, blocked->items, blocked->count);
-    if (entry != NULL && entry->facts.epochs.is_known) {
-        commit_send_blocked(c, leader);
-    }
-    commit_tick(c, now_ms);
 }
 
 static void on_accept(
@@ -259,7 +74,7 @@ static void on_accept(
         return;
     }
     c->promised = commit_term_of(r);
-    answer_when_stored(c, now_ms, from, CONTROL_ACCEPTED);
+    commit_disk_answer_when_stored(c, now_ms, from, CONTROL_ACCEPTED);
 }
 
 static void on_decided(

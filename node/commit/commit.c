@@ -7,7 +7,6 @@
 enum {
     STORE_MAX_MS = 2000, /* a write that takes longer counts as failing */
     ASK_MS = 500, /* for a stage to be placed, before the leader is asked */
-    DISK_MS = 1000, /* between two reports of a failing disk */
     WAITING_MS = 250, /* between two searches for stages that wait */
     ASKED_MAX = 4, /* times, without an answer */
     UNANSWERED_MS = 2000, /* until gossip carries a request to the leader */
@@ -230,21 +229,6 @@ static void update_epochs(struct commit *c, uint64_t now_ms)
     own->is_waiting = c->unanswered_ms != 0 && now_ms >= c->unanswered_ms + UNANSWERED_MS;
 }
 
-/* WRITTEN waits for the disk of a node with sinks: the leader leaves their stages out. */
-static void report_disk(struct commit *c, uint64_t now_ms)
-{
-    bool is_blocked = c->is_disk_failing && commit_self(c)->sinks_count > 0;
-    uint64_t leader = commit_leader(c);
-    const struct shuffle_member_entry *entry = commit_find_node(c, leader);
-
-    if (is_blocked ? now_ms >= c->disk_ms : c->disk_ms != 0) {
-        c->disk_ms = is_blocked ? now_ms + DISK_MS : 0;
-        if (entry != NULL && entry->facts.epochs.is_known) {
-            commit_send_blocked(c, leader);
-        }
-    }
-}
-
 void commit_tick(struct commit *c, uint64_t now_ms)
 {
     if (!c->options.has_disk) {
@@ -252,7 +236,7 @@ void commit_tick(struct commit *c, uint64_t now_ms)
     }
     commit_store_state(c, now_ms);
     update_epochs(c, now_ms);
-    report_disk(c, now_ms);
+    commit_part_report_disk(c, now_ms);
     commit_history_tick(c, now_ms);
     commit_lead_tick(c, now_ms);
     if (now_ms >= c->waiting_ms) {

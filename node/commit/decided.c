@@ -5,24 +5,6 @@ enum {
     FORMER_MS = 5000, /* until gossip has spread the history of a recovery */
 };
 
-/* What became of this node's part in the latest cut. */
-static struct commit_action end_cut(struct commit *c, enum shuffle_outcome_code outcome)
-{
-    struct commit_action action = {
-            .type = COMMIT_DECIDED, .cut = c->cut, .epoch = c->epoch, .outcome = outcome};
-
-    c->cut = 0;
-    c->sign_ms = UINT64_MAX;
-    return action;
-}
-
-void commit_cancel_cut(struct commit *c, enum shuffle_outcome_code outcome)
-{
-    if (c->cut != 0) {
-        commit_emit(c, end_cut(c, outcome));
-    }
-}
-
 /* Promises count only for the deciders that they were collected for, so a leader that learns of
  * other deciders has to be elected again. */
 static void set_deciders(struct commit *c, const struct control_commit *r)
@@ -87,7 +69,7 @@ void commit_apply(struct commit *c, uint64_t now_ms, const struct control_commit
 {
     uint64_t cut = commit_cut_number(r->leader, r->generation, r->attempt);
     struct commit_action action =
-            end_cut(c, c->cut == cut ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED);
+            commit_part_end(c, c->cut == cut ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED);
 
     assert(r->epoch == commit_log_head(&c->log) + 1);
     commit_confirm_places(c);
@@ -170,7 +152,7 @@ void commit_catch_up(struct commit *c, uint64_t now_ms, const struct control_com
     }
     outcome = c->cut == 0 ? SHUFFLE_OUTCOME_UNKNOWN : commit_log_find(&c->log, c->epoch, c->cut);
     own = outcome == SHUFFLE_OUTCOME_COMMITTED ? c->epoch : 0;
-    action = end_cut(c, outcome);
+    action = commit_part_end(c, outcome);
     commit_take_places(c, r);
     if (r->cut_epoch > head && r->cut_epoch != own && !c->is_unsure) {
         commit_emit(c, action); /* before the new placements, which may have new sinks */

@@ -81,21 +81,36 @@ void commit_free_value(struct commit_accepted *value);
 /* Reads a stored record; valid until the next call. */
 struct control_commit commit_read_value(struct commit *c, const struct commit_accepted *value);
 
-/* --- acceptor.c --- */
+/* --- disk.c: storing the state --- */
+
+void commit_disk_answer_when_stored(
+        struct commit *c, uint64_t now_ms, uint64_t to, enum control_step answer);
 
 /* Begins to write the state to disk, if it has changed and no write is running. */
 void commit_store_state(struct commit *c, uint64_t now_ms);
 
+/* --- part.c: this node's part in a cut --- */
+
+bool commit_part_has_sinks(const struct commit *c, const struct control_commit *r);
+
+void commit_part_send_written(struct commit *c);
+
+struct commit_action commit_part_end(struct commit *c, enum shuffle_outcome_code outcome);
+
+void commit_part_report_disk(struct commit *c, uint64_t now_ms);
+
+/* Ends this node's part in the running cut, if there is one. */
+void commit_cancel_cut(struct commit *c, enum shuffle_outcome_code outcome);
+
 /* Reports the stages that cannot be cut here, which is also a sign of life. */
 void commit_send_blocked(struct commit *c, uint64_t to);
+
+/* --- acceptor.c --- */
 
 /* REFUSE with this node's state. A receiver that has more epochs answers with its own. */
 void commit_send_refusal(struct commit *c, uint64_t to, uint64_t attempt);
 
 /* --- decided.c --- */
-
-/* Ends this node's part in the running cut, if there is one. */
-void commit_cancel_cut(struct commit *c, enum shuffle_outcome_code outcome);
 
 /* The placements of the earlier run are still in force. */
 void commit_confirm_places(struct commit *c);

@@ -1,0 +1,143 @@
+/* This node's part in a cut. */
+#include "node/commit/internal.h"
+
+#include "node/commit/stages.h"
+
+enum {
+    DISK_MS = 1000, /* between two reports of a failing disk */
+};
+
+/* What became of this node's part in the latest cut. */
+struct commit_action commit_part_end(struct commit *c, enum shuffle_outcome_code outcome)
+{
+    struct commit_action action = {
+            .type = COMMIT_DECIDED, .cut = c->cut, .epoch = c->epoch, .outcome = outcome};
+
+    c->cut = 0;
+    c->sign_ms = UINT64_MAX;
+    return action;
+}
+
+void commit_cancel_cut(struct commit *c, enum shuffle_outcome_code outcome)
+{
+    if (c->cut != 0) {
+        commit_emit(c, commit_part_end(c, outcome));
+    }
+}
+
+/* Returns whether the cut includes a placed stage that has a sink on this node. */
+bool commit_part_has_sinks(const struct commit *c, const struct control_commit *r)
+{
+    const struct shuffle_member *self = commit_self(c);
+
+    for (size_t i = 0; i < self->sinks_count; i++) {
+        if (!commit_leaves_out(r, self->sinks[i].stage) &&
+                commit_find_place(c, self->sinks[i].stage) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void commit_part_send_written(struct commit *c)
+{
+    const struct control_commit written = {.step = CONTROL_WRITTEN,
+            .round = c->promised.round,
+            .by = c->promised.leader,
+            .epoch = c->epoch,
+            .attempt = c->attempt,
+            .difference = c->difference,
+            .names = c->counted.items,
+            .names_count = c->counted.count};
+
+    if (c->cut != 0 && c->is_written) {
+        c->sign_ms = UINT64_MAX;
+        commit_send(c, c->cut_by, &written);
+    }
+}
+
+void commit_send_blocked(struct commit *c, uint64_t to)
+{
+    const struct shuffle_member *self = commit_self(c);
+    struct shuffle_waits waits = {.items = NULL};
+    struct control_commit blocked = {.step = CONTROL_BLOCKED,
+            .round = c->promised.round,
+            .by = c->promised.leader,
+            .epoch = commit_log_head(&c->log),
+            .attempt = c->cut == 0 ? 0 : c->attempt};
+
+    shuffle_waits_set(&waits, c->blocked.items, c->blocked.count);
+    for (size_t i = 0; c->is_disk_failing && i < self->sinks_count; i++) {
+        shuffle_waits_add(&waits, self->sinks[i].stage,
+                "waiting for node %" PRIu64
+                ", which cannot write to its node.data_dir; check that disk",
+                self->id);
+    }
+    commit_stages_trim(c, &waits);
+    blocked.without = waits.items;
+    blocked.without_count = waits.count;
+    commit_send(c, to, &blocked);
+    shuffle_waits_clear(&waits);
+}
+
+/* WRITTEN waits until the log is stored: a restarted node without the latest epochs would
+ * not know which nodes to ask for the outcome of its files. */
+void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut, uint64_t difference,
+        const struct shuffle_names *names)
+{
+    if (cut == 0 || cut != c->cut) {
+        return;
+    }
+    c->is_written = true;
+    c->difference = difference;
+    commit_names_count(c, names);
+    if (c->has_sinks && (c->has_changed || c->is_storing)) {
+        commit_disk_answer_when_stored(c, now_ms, c->cut_by, CONTROL_WRITTEN);
+    } else {
+        commit_part_send_written(c);
+    }
+    commit_tick(c, now_ms);
+}
+
+void commit_not_written(
+        struct commit *c, uint64_t now_ms, uint64_t cut, const struct shuffle_waits *blocked)
+{
+    if (cut == 0 || cut != c->cut) {
+        return;
+    }
+    c->sign_ms = UINT64_MAX;
+    if (c->is_split) {
+        commit_blocked(c, now_ms, blocked);
+    } else {
+        commit_send_state(
+                c, c->cut_by, CONTROL_REFUSE, c->attempt, "a stage is not ready to commit");
+        commit_tick(c, now_ms);
+    }
+}
+
+void commit_blocked(struct commit *c, uint64_t now_ms, const struct shuffle_waits *blocked)
+{
+    uint64_t leader = c->cut != 0 ? c->cut_by : commit_leader(c);
+    const struct shuffle_member_entry *entry = commit_find_node(c, leader);
+
+    shuffle_waits_set(&c->blocked, blocked->items, blocked->count);
+    if (entry != NULL && entry->facts.epochs.is_known) {
+        commit_send_blocked(c, leader);
+    }
+    commit_tick(c, now_ms);
+}
+
+/* WRITTEN waits for the disk of a node with sinks: the leader leaves their stages out. */
+void commit_part_report_disk(struct commit *c, uint64_t now_ms)
+{
+    bool is_blocked = c->is_disk_failing && commit_self(c)->sinks_count > 0;
+    uint64_t leader = commit_leader(c);
+    const struct shuffle_member_entry *entry = commit_find_node(c, leader);
+
+    if (is_blocked ? now_ms >= c->disk_ms : c->disk_ms != 0) {
+        c->disk_ms = is_blocked ? now_ms + DISK_MS : 0;
+        if (entry != NULL && entry->facts.epochs.is_known) {
+            commit_send_blocked(c, leader);
+        }
+    }
+}
