@@ -20,7 +20,8 @@ static bool continues_state(const struct commit *c, const struct control_commit 
 
 static bool is_next(const struct commit *c, const struct control_commit *r)
 {
-    return commit_compare_terms(commit_term_of(r), c->promised) >= 0 && continues_state(c, r);
+    return commit_compare_terms(commit_term_of(r), c->acceptor.promised) >= 0 &&
+           continues_state(c, r);
 }
 
 /* A node with a history promises only to leaders of that history. Leaders of earlier releases name
@@ -28,12 +29,12 @@ static bool is_next(const struct commit *c, const struct control_commit *r)
 static void on_elect(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {
-    if (commit_compare_terms(commit_term_of(r), c->promised) < 0 ||
+    if (commit_compare_terms(commit_term_of(r), c->acceptor.promised) < 0 ||
             (c->roster.history != 0 && r->history != c->roster.history)) {
         commit_send_refusal(c, from, 0);
         return;
     }
-    c->promised = commit_term_of(r);
+    c->acceptor.promised = commit_term_of(r);
     commit_disk_answer_when_stored(c, now_ms, from, CONTROL_PROMISE);
 }
 
@@ -46,34 +47,34 @@ static void on_prepare(
         commit_send_refusal(c, from, r->attempt);
         return;
     }
-    if (c->cut == cut) {
-        if (!c->has_changed && !c->is_storing) {
+    if (c->part.cut == cut) {
+        if (!c->disk.is_dirty && !c->disk.is_storing) {
             commit_part_send_written(c); /* the first one may be lost */
         }
         return;
     }
-    c->promised = commit_term_of(r);
+    c->acceptor.promised = commit_term_of(r);
     /* its leader has given it up */
     commit_cancel_cut(c, SHUFFLE_OUTCOME_ABORTED);
-    c->cut = cut;
-    c->is_written = false;
-    c->epoch = r->epoch;
-    c->attempt = r->attempt;
-    c->cut_by = from;
-    c->has_sinks = commit_part_has_sinks(c, r);
-    c->is_split = r->wait_ms != 0;
-    c->sign_ms = c->is_split ? now_ms + COMMIT_SIGN_MS : UINT64_MAX;
+    c->part.cut = cut;
+    c->part.is_written = false;
+    c->part.epoch = r->epoch;
+    c->part.attempt = r->attempt;
+    c->part.leader = from;
+    c->part.has_sinks = commit_part_has_sinks(c, r);
+    c->part.can_skip_stages = r->wait_ms != 0;
+    c->part.keepalive_ms = c->part.can_skip_stages ? now_ms + COMMIT_KEEPALIVE_MS : UINT64_MAX;
     commit_emit(c, (struct commit_action){.type = COMMIT_CUT, .record = r});
 }
 
 static void on_accept(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {
-    if (!is_next(c, r) || !commit_copy_value(c, &c->accepted, r)) {
+    if (!is_next(c, r) || !commit_copy_value(c, &c->acceptor.accepted, r)) {
         commit_send_refusal(c, from, r->attempt);
         return;
     }
-    c->promised = commit_term_of(r);
+    c->acceptor.promised = commit_term_of(r);
     commit_disk_answer_when_stored(c, now_ms, from, CONTROL_ACCEPTED);
 }
 
@@ -84,7 +85,7 @@ static void on_decided(
 
     if (is_newer && commit_history_of_proposer(r) == c->roster.history &&
             commit_compare_terms(commit_term_of(r), c->lead.term) != 0) {
-        commit_lead_superseded(c, r->round);
+        commit_lead_yield(c, r->round);
     }
     if (continues_state(c, r)) {
         commit_apply(c, now_ms, r);
@@ -95,7 +96,7 @@ static void on_decided(
 
 static void on_cancel(struct commit *c, const struct control_commit *r)
 {
-    if (c->cut == commit_cut_number(r->leader, r->generation, r->attempt)) {
+    if (c->part.cut == commit_cut_number(r->leader, r->generation, r->attempt)) {
         commit_cancel_cut(c, SHUFFLE_OUTCOME_ABORTED);
     }
 }
@@ -104,7 +105,7 @@ static void on_cancel(struct commit *c, const struct control_commit *r)
 static void on_member_state(struct commit *c, uint64_t now_ms, const struct control_commit *r)
 {
     if (r->history == c->roster.history && r->epoch > commit_log_head(&c->log)) {
-        commit_lead_superseded(c, r->round);
+        commit_lead_yield(c, r->round);
     }
     commit_catch_up(c, now_ms, r);
 }
@@ -116,8 +117,8 @@ static void on_blocked(
     if (commit_leader(c) == c->options.id) {
         commit_lead_receive(c, now_ms, from, r);
     } else {
-        shuffle_waits_set(&c->reported, r->without, r->without_count);
-        c->reported_until_ms = now_ms + REPORTED_MS;
+        shuffle_waits_set(&c->diagnosis.reported, r->without, r->without_count);
+        c->diagnosis.reported_until_ms = now_ms + REPORTED_MS;
         commit_set_members(c, r);
     }
 }

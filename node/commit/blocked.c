@@ -28,30 +28,30 @@ enum {
 
 void commit_blocked_reset(struct commit *c)
 {
-    for (size_t i = 0; i < c->reports_count; i++) {
-        shuffle_waits_clear(&c->reports[i].blocked);
+    for (size_t i = 0; i < c->exclusions.reports_count; i++) {
+        shuffle_waits_clear(&c->exclusions.reports[i].blocked);
     }
-    c->reports_count = 0;
-    c->slow_count = 0;
-    c->silent_count = 0;
-    shuffle_waits_clear(&c->without);
-    c->watch_ms = UINT64_MAX;
-    c->review_ms = UINT64_MAX;
+    c->exclusions.reports_count = 0;
+    c->exclusions.slow_count = 0;
+    c->exclusions.silent_count = 0;
+    shuffle_waits_clear(&c->exclusions.stages);
+    c->exclusions.watch_ms = UINT64_MAX;
+    c->exclusions.review_ms = UINT64_MAX;
 }
 
 void commit_blocked_close(struct commit *c)
 {
     commit_blocked_reset(c);
-    free(c->reports);
-    free(c->silent);
+    free(c->exclusions.reports);
+    free(c->exclusions.silent);
 }
 
 /* --- silent members --- */
 
 bool commit_is_silent(const struct commit *c, uint64_t id)
 {
-    for (size_t i = 0; i < c->silent_count; i++) {
-        if (c->silent[i].id == id) {
+    for (size_t i = 0; i < c->exclusions.silent_count; i++) {
+        if (c->exclusions.silent[i].id == id) {
             return true;
         }
     }
@@ -60,17 +60,17 @@ bool commit_is_silent(const struct commit *c, uint64_t id)
 
 static void remove_silent(struct commit *c, size_t i)
 {
-    c->silent[i] = c->silent[--c->silent_count];
+    c->exclusions.silent[i] = c->exclusions.silent[--c->exclusions.silent_count];
 }
 
 /* Messages that are no answer prove nothing: each direction has its own connection. */
 void commit_blocked_answered(struct commit *c, uint64_t now_ms, uint64_t from)
 {
-    for (size_t i = 0; i < c->silent_count; i++) {
-        if (c->silent[i].id == from) {
+    for (size_t i = 0; i < c->exclusions.silent_count; i++) {
+        if (c->exclusions.silent[i].id == from) {
             remove_silent(c, i);
-            c->must_plan = true; /* its sinks can be placed again */
-            c->review_ms = now_ms + REVIEW_MS;
+            c->agenda.must_plan = true; /* its sinks can be placed again */
+            c->exclusions.review_ms = now_ms + REVIEW_MS;
             commit_blocked_update(c, now_ms);
             return;
         }
@@ -80,38 +80,39 @@ void commit_blocked_answered(struct commit *c, uint64_t now_ms, uint64_t from)
 static void add_silent(struct commit *c, uint64_t now_ms, uint64_t id)
 {
     if (!commit_is_silent(c, id)) {
-        c->silent =
-                shuffle_allocated(realloc(c->silent, (c->silent_count + 1) * sizeof(*c->silent)));
-        c->silent[c->silent_count++] = (struct commit_silent){id, now_ms};
-        c->must_review = true;
+        c->exclusions.silent = shuffle_allocated(realloc(c->exclusions.silent,
+                (c->exclusions.silent_count + 1) * sizeof(*c->exclusions.silent)));
+        c->exclusions.silent[c->exclusions.silent_count++] = (struct commit_silent){id, now_ms};
+        c->agenda.must_review = true;
     }
 }
 
 bool commit_blocked_find_silent(struct commit *c, uint64_t now_ms, bool is_all)
 {
-    size_t before = c->silent_count;
+    size_t before = c->exclusions.silent_count;
 
-    for (size_t i = 0; i < c->lead.asked_count; i++) {
-        const struct commit_participant *asked = &c->lead.asked[i];
-        const struct shuffle_member_entry *entry = commit_find_node(c, asked->id);
+    for (size_t i = 0; i < c->lead.participants_count; i++) {
+        const struct commit_participant *participant = &c->lead.participants[i];
+        const struct shuffle_member_entry *entry = commit_find_node(c, participant->id);
 
-        if (!asked->has_answered && asked->id != c->options.id && entry != NULL &&
-                (is_all || entry->facts.epochs.is_known) && now_ms >= asked->heard_ms + SILENT_MS) {
-            add_silent(c, now_ms, asked->id);
+        if (!participant->has_answered && participant->id != c->options.id && entry != NULL &&
+                (is_all || entry->facts.epochs.is_known) &&
+                now_ms >= participant->heard_ms + SILENT_MS) {
+            add_silent(c, now_ms, participant->id);
         }
     }
-    if (2 * c->silent_count > c->lead.asked_count) {
-        c->is_cut_off = true;
+    if (2 * c->exclusions.silent_count > c->lead.participants_count) {
+        c->exclusions.is_cut_off = true;
     }
-    return c->silent_count > before;
+    return c->exclusions.silent_count > before;
 }
 
 /* Members that are dead, or have left, need no answer. Sinks of those that are silent for
  * long are replaced. */
 static void check_silent(struct commit *c, uint64_t now_ms)
 {
-    for (size_t i = 0; i < c->silent_count;) {
-        const struct shuffle_member_entry *entry = commit_find_node(c, c->silent[i].id);
+    for (size_t i = 0; i < c->exclusions.silent_count;) {
+        const struct shuffle_member_entry *entry = commit_find_node(c, c->exclusions.silent[i].id);
 
         if (entry == NULL || !commit_is_participant(c, entry)) {
             remove_silent(c, i);
@@ -125,9 +126,9 @@ static void check_silent(struct commit *c, uint64_t now_ms)
         for (size_t k = 0; k < shuffle_wire_sinks_count(&place->sinks); k++) {
             struct shuffle_sink_id sink = shuffle_wire_sink_at(&place->sinks, k);
 
-            for (size_t m = 0; m < c->silent_count; m++) {
-                if (c->silent[m].id == sink.node &&
-                        now_ms >= c->silent[m].since_ms + SILENT_LOST_MS) {
+            for (size_t m = 0; m < c->exclusions.silent_count; m++) {
+                if (c->exclusions.silent[m].id == sink.node &&
+                        now_ms >= c->exclusions.silent[m].since_ms + SILENT_LOST_MS) {
                     commit_add_lost(c, now_ms, bytes_text(place->stage), &sink);
                 }
             }
@@ -184,9 +185,9 @@ static void report_attached_lost(struct commit *c)
 
 static struct commit_slow *find_slow(struct commit *c, struct bytes stage)
 {
-    for (size_t i = 0; i < c->slow_count; i++) {
-        if (bytes_equal_text(stage, c->slow[i].stage)) {
-            return &c->slow[i];
+    for (size_t i = 0; i < c->exclusions.slow_count; i++) {
+        if (bytes_equal_text(stage, c->exclusions.slow[i].stage)) {
+            return &c->exclusions.slow[i];
         }
     }
     return NULL;
@@ -207,8 +208,8 @@ static void note_late(struct commit *c, struct bytes stage)
     if (c->lead.wait_ms == wait_max_ms(c)) {
         return;
     }
-    if (slow == NULL && c->slow_count < COMMIT_SLOW_MAX) {
-        slow = &c->slow[c->slow_count++];
+    if (slow == NULL && c->exclusions.slow_count < COMMIT_SLOW_MAX) {
+        slow = &c->exclusions.slow[c->exclusions.slow_count++];
         *slow = (struct commit_slow){.wait_ms = WAIT_MS};
         memcpy(slow->stage, stage.data, stage.size);
     }
@@ -219,16 +220,16 @@ static void note_late(struct commit *c, struct bytes stage)
 
 static bool is_left_out(const struct commit *c, const char *stage)
 {
-    return shuffle_waits_find(&c->without, bytes_text(stage)) != NULL;
+    return shuffle_waits_find(&c->exclusions.stages, bytes_text(stage)) != NULL;
 }
 
 void commit_blocked_decided(struct commit *c, uint64_t now_ms)
 {
-    for (size_t i = 0; now_ms < c->lead.begun_ms + WAIT_MS && i < c->slow_count;) {
-        if (is_left_out(c, c->slow[i].stage)) {
+    for (size_t i = 0; now_ms < c->lead.begun_ms + WAIT_MS && i < c->exclusions.slow_count;) {
+        if (is_left_out(c, c->exclusions.slow[i].stage)) {
             i++;
         } else {
-            c->slow[i] = c->slow[--c->slow_count];
+            c->exclusions.slow[i] = c->exclusions.slow[--c->exclusions.slow_count];
         }
     }
     commit_blocked_update(c, now_ms);
@@ -243,11 +244,12 @@ uint64_t commit_blocked_wait_ms(const struct commit *c)
     size_t cut = 0;
 
     for (size_t i = 0; i < count; i++) {
-        cut += shuffle_waits_find(&c->without, names[i]) == NULL ? 1 : 0;
+        cut += shuffle_waits_find(&c->exclusions.stages, names[i]) == NULL ? 1 : 0;
     }
-    for (size_t i = 0; i < c->slow_count; i++) {
-        if (!is_left_out(c, c->slow[i].stage) && c->slow[i].wait_ms > wait_ms) {
-            wait_ms = c->slow[i].wait_ms;
+    for (size_t i = 0; i < c->exclusions.slow_count; i++) {
+        if (!is_left_out(c, c->exclusions.slow[i].stage) &&
+                c->exclusions.slow[i].wait_ms > wait_ms) {
+            wait_ms = c->exclusions.slow[i].wait_ms;
         }
     }
     return cut < 2 || wait_ms > most_ms ? most_ms : wait_ms;
@@ -257,27 +259,27 @@ uint64_t commit_blocked_wait_ms(const struct commit *c)
 
 static struct commit_report *report_of(struct commit *c, uint64_t node)
 {
-    for (size_t i = 0; i < c->reports_count; i++) {
-        if (c->reports[i].node == node) {
-            return &c->reports[i];
+    for (size_t i = 0; i < c->exclusions.reports_count; i++) {
+        if (c->exclusions.reports[i].node == node) {
+            return &c->exclusions.reports[i];
         }
     }
-    c->reports =
-            shuffle_allocated(realloc(c->reports, (c->reports_count + 1) * sizeof(*c->reports)));
-    c->reports[c->reports_count] = (struct commit_report){.node = node};
-    return &c->reports[c->reports_count++];
+    c->exclusions.reports = shuffle_allocated(realloc(c->exclusions.reports,
+            (c->exclusions.reports_count + 1) * sizeof(*c->exclusions.reports)));
+    c->exclusions.reports[c->exclusions.reports_count] = (struct commit_report){.node = node};
+    return &c->exclusions.reports[c->exclusions.reports_count++];
 }
 
 static void drop_old_reports(struct commit *c, uint64_t now_ms)
 {
-    for (size_t i = 0; i < c->reports_count;) {
-        struct commit_report *report = &c->reports[i];
+    for (size_t i = 0; i < c->exclusions.reports_count;) {
+        struct commit_report *report = &c->exclusions.reports[i];
         const struct shuffle_member_entry *entry = commit_find_node(c, report->node);
 
         if (now_ms >= report->until_ms || report->blocked.count == 0 || entry == NULL ||
                 !commit_is_participant(c, entry)) {
             shuffle_waits_clear(&report->blocked);
-            *report = c->reports[--c->reports_count];
+            *report = c->exclusions.reports[--c->exclusions.reports_count];
         } else {
             i++;
         }
@@ -288,14 +290,14 @@ static void drop_old_reports(struct commit *c, uint64_t now_ms)
 static bool fails_cut(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {
-    struct commit_participant *asked = commit_find_asked(&c->lead, from);
+    struct commit_participant *participant = commit_find_participant(&c->lead, from);
     struct control_commit value;
     bool is_failed = false;
 
-    if (c->lead.state != COMMIT_CUTTING || r->attempt != c->lead.attempts || asked == NULL) {
+    if (c->lead.state != COMMIT_CUTTING || r->attempt != c->lead.attempts || participant == NULL) {
         return false;
     }
-    asked->heard_ms = now_ms;
+    participant->heard_ms = now_ms;
     value = commit_read_value(c, &c->lead.value);
     for (size_t i = 0; i < r->without_count; i++) {
         if (commit_leaves_out(&value, r->without[i].stage)) {
@@ -323,8 +325,8 @@ bool commit_blocked_report(
 
 static void add_reported(const struct commit *c, struct shuffle_waits *found)
 {
-    for (size_t i = 0; i < c->reports_count; i++) {
-        const struct shuffle_waits *blocked = &c->reports[i].blocked;
+    for (size_t i = 0; i < c->exclusions.reports_count; i++) {
+        const struct shuffle_waits *blocked = &c->exclusions.reports[i].blocked;
 
         for (size_t k = 0; k < blocked->count; k++) {
             shuffle_waits_add(found, blocked->items[k].stage, "%.*s",
@@ -335,7 +337,7 @@ static void add_reported(const struct commit *c, struct shuffle_waits *found)
 
 static void add_silent_sinks(const struct commit *c, struct shuffle_waits *found)
 {
-    for (size_t i = 0; c->silent_count > 0 && i < c->places_count; i++) {
+    for (size_t i = 0; c->exclusions.silent_count > 0 && i < c->places_count; i++) {
         const struct commit_place *place = &c->places[i];
 
         for (size_t k = 0; k < shuffle_wire_sinks_count(&place->sinks); k++) {
@@ -355,31 +357,32 @@ void commit_blocked_update(struct commit *c, uint64_t now_ms)
     struct shuffle_waits found = {.items = NULL};
 
     drop_old_reports(c, now_ms);
-    if (commit_can_split(c)) {
+    if (commit_can_skip_stages(c)) {
         add_reported(c, &found);
         add_silent_sinks(c, &found);
         commit_stages_trim(c, &found);
     }
-    for (size_t i = 0; i < c->without.count; i++) {
-        if (shuffle_waits_find(&found, c->without.items[i].stage) == NULL) {
-            c->is_wanted = true; /* it has records for an epoch */
-            c->must_plan = true;
+    for (size_t i = 0; i < c->exclusions.stages.count; i++) {
+        if (shuffle_waits_find(&found, c->exclusions.stages.items[i].stage) == NULL) {
+            c->agenda.is_wanted = true; /* it has records for an epoch */
+            c->agenda.must_plan = true;
         }
     }
-    shuffle_waits_update(&c->without, &found, now_ms);
-    if (c->watch_ms == UINT64_MAX &&
-            (c->without.count > 0 || c->silent_count > 0 || is_any_lost_attached(c))) {
-        c->watch_ms = now_ms + WATCH_MS;
+    shuffle_waits_update(&c->exclusions.stages, &found, now_ms);
+    if (c->exclusions.watch_ms == UINT64_MAX &&
+            (c->exclusions.stages.count > 0 || c->exclusions.silent_count > 0 ||
+                    is_any_lost_attached(c))) {
+        c->exclusions.watch_ms = now_ms + WATCH_MS;
     }
 }
 
-bool commit_blocked_leaves_any(const struct commit *c)
+bool commit_blocked_has_stage_to_cut(const struct commit *c)
 {
     struct bytes names[COMMIT_STAGES_MAX];
     size_t count = commit_list_stages(c, names);
 
     for (size_t i = 0; i < count; i++) {
-        if (shuffle_waits_find(&c->without, names[i]) == NULL) {
+        if (shuffle_waits_find(&c->exclusions.stages, names[i]) == NULL) {
             return true;
         }
     }
@@ -393,8 +396,8 @@ static void ask_silent(struct commit *c)
 {
     const struct control_commit elect = commit_lead_elect_record(c);
 
-    for (size_t i = 0; i < c->silent_count; i++) {
-        commit_send(c, c->silent[i].id, &elect);
+    for (size_t i = 0; i < c->exclusions.silent_count; i++) {
+        commit_send(c, c->exclusions.silent[i].id, &elect);
     }
 }
 
@@ -436,21 +439,21 @@ void commit_blocked_tick(struct commit *c, uint64_t now_ms)
 {
     bool was_waiting = c->waiting.count > 0;
 
-    if (now_ms >= c->review_ms) {
-        c->review_ms = UINT64_MAX;
-        c->must_review = true;
+    if (now_ms >= c->exclusions.review_ms) {
+        c->exclusions.review_ms = UINT64_MAX;
+        c->agenda.must_review = true;
     }
-    if (now_ms < c->watch_ms) {
+    if (now_ms < c->exclusions.watch_ms) {
         return;
     }
-    c->watch_ms = UINT64_MAX;
+    c->exclusions.watch_ms = UINT64_MAX;
     check_silent(c, now_ms);
     report_attached_lost(c);
     commit_blocked_update(c, now_ms);
     commit_waiting_update(c, now_ms);
     if (was_waiting || c->waiting.count > 0) {
         report_waiting(c);
-        c->watch_ms = now_ms + WATCH_MS;
+        c->exclusions.watch_ms = now_ms + WATCH_MS;
     }
     if (c->lead.state >= COMMIT_LEADING) {
         ask_silent(c);

@@ -8,7 +8,7 @@ enum {
     STORE_MAX_MS = 2000, /* a write that takes longer counts as failing */
     ASK_MS = 500, /* for a stage to be placed, before the leader is asked */
     WAITING_MS = 250, /* between two searches for stages that wait */
-    ASKED_MAX = 4, /* times, without an answer */
+    STATE_REQUESTS_MAX = 4, /* times, without an answer */
     UNANSWERED_MS = 2000, /* until gossip carries a request to the leader */
 };
 
@@ -26,9 +26,9 @@ static bool restore(struct commit *c, const char *stored)
     ok = control_read_commit(&memory, bytes_text(stored), &r) && r.step == CONTROL_STATE &&
          commit_log_merge(&c->log, r.log) &&
          (r.accepted.size == 0 || (control_read_commit(&c->memory, r.accepted, &accepted) &&
-                                          commit_copy_value(c, &c->accepted, &accepted)));
+                                          commit_copy_value(c, &c->acceptor.accepted, &accepted)));
     if (ok) {
-        c->promised = commit_term_of(&r);
+        c->acceptor.promised = commit_term_of(&r);
         commit_roster_read(&c->roster, &r);
         commit_self(c)->epochs.history = r.history;
         commit_self(c)->epochs.disk = r.disk;
@@ -36,7 +36,7 @@ static bool restore(struct commit *c, const char *stored)
         c->keeper_epoch = r.keeper_epoch != 0 ? r.keeper_epoch : r.epoch;
         commit_take_places(c, &r);
         commit_names_replace(c, &r, 0);
-        c->is_unsure = c->places_count > 0;
+        c->startup.may_be_stale = c->places_count > 0;
     }
     control_memory_close(&memory);
     return ok;
@@ -55,11 +55,11 @@ int commit_init(struct commit *c, const struct commit_options *options,
                              .live = true,
                              .can_commit = options->has_disk,
                              .epochs = {.is_known = true, .can_lead = true, .can_forget = true}});
-    c->must_plan = true;
-    c->ask_ms = UINT64_MAX;
-    c->sign_ms = UINT64_MAX;
-    c->watch_ms = UINT64_MAX;
-    c->history_ms = UINT64_MAX;
+    c->agenda.must_plan = true;
+    c->startup.request_ms = UINT64_MAX;
+    c->part.keepalive_ms = UINT64_MAX;
+    c->exclusions.watch_ms = UINT64_MAX;
+    c->histories.request_ms = UINT64_MAX;
     actions_init(&c->actions, sizeof(struct commit_action));
     control_memory_init(&c->memory);
     c->text = malloc(COMMIT_TEXT_BYTES);
@@ -82,15 +82,15 @@ void commit_close(struct commit *c)
 {
     commit_lead_close(&c->lead);
     commit_blocked_close(c);
-    shuffle_waits_clear(&c->blocked);
+    shuffle_waits_clear(&c->part.blocked);
     shuffle_waits_clear(&c->waiting);
-    shuffle_waits_clear(&c->reported);
+    shuffle_waits_clear(&c->diagnosis.reported);
     commit_clear_places(c);
     shuffle_members_close(&c->own);
     shuffle_names_clear(&c->names);
-    shuffle_names_clear(&c->counted);
-    shuffle_names_clear(&c->requested);
-    commit_free_value(&c->accepted);
+    shuffle_names_clear(&c->part.names);
+    shuffle_names_clear(&c->requested_names);
+    commit_free_value(&c->acceptor.accepted);
     control_memory_close(&c->memory);
     free(c->text);
     free(c->log_text);
@@ -105,15 +105,15 @@ void commit_generation(struct commit *c, uint64_t generation)
     /* other members may commit it */
     commit_cancel_cut(c, SHUFFLE_OUTCOME_UNKNOWN);
     commit_lead_close(&c->lead);
-    c->must_plan = true;
+    c->agenda.must_plan = true;
 }
 
 static void members_changed(struct commit *c, uint64_t now_ms)
 {
-    c->must_plan = true;
-    c->must_review = true;
-    if (c->ask_ms == UINT64_MAX) {
-        c->ask_ms = now_ms + ASK_MS;
+    c->agenda.must_plan = true;
+    c->agenda.must_review = true;
+    if (c->startup.request_ms == UINT64_MAX) {
+        c->startup.request_ms = now_ms + ASK_MS;
     }
     commit_lead_members_changed(c, now_ms);
     commit_tick(c, now_ms);
@@ -123,10 +123,10 @@ void commit_state(struct commit *c, uint64_t now_ms, bool active, bool draining)
 {
     commit_self(c)->active = active && c->options.has_disk;
     commit_self(c)->draining = draining && c->options.has_disk;
-    if (active && !c->has_joined) {
-        c->has_joined = true;
-        c->asked = 0;
-        c->ask_ms = c->is_unsure ? now_ms : c->ask_ms;
+    if (active && !c->startup.has_joined) {
+        c->startup.has_joined = true;
+        c->startup.state_requests = 0;
+        c->startup.request_ms = c->startup.may_be_stale ? now_ms : c->startup.request_ms;
     }
     members_changed(c, now_ms);
 }
@@ -147,8 +147,8 @@ void commit_member_changed(struct commit *c, uint64_t now_ms, uint64_t id)
     const struct shuffle_member_entry *entry = shuffle_members_find(c->members, id);
 
     if (c->options.has_disk && entry != NULL) {
-        c->is_wanted |= entry->facts.epochs.is_waiting && commit_can_commit(c, entry) &&
-                        !commit_is_silent(c, id);
+        c->agenda.is_wanted |= entry->facts.epochs.is_waiting && commit_can_commit(c, entry) &&
+                               !commit_is_silent(c, id);
         commit_keeper_learn(c, now_ms, &entry->facts.epochs);
         commit_history_member_changed(c, now_ms, entry);
     }
@@ -197,15 +197,16 @@ static void ask_for_state(struct commit *c, uint64_t now_ms)
 {
     uint64_t leader = commit_leader(c);
 
-    c->ask_ms = UINT64_MAX;
-    if (!c->has_joined || leader == 0 || (!c->is_unsure && !commit_lacks_places(c))) {
+    c->startup.request_ms = UINT64_MAX;
+    if (!c->startup.has_joined || leader == 0 ||
+            (!c->startup.may_be_stale && !commit_lacks_places(c))) {
         return;
     }
     if (leader == c->options.id) {
-        c->is_wanted |= c->is_unsure; /* an election shows it */
-    } else if (c->asked++ < ASKED_MAX || !c->is_unsure) {
+        c->agenda.is_wanted |= c->startup.may_be_stale; /* an election shows it */
+    } else if (c->startup.state_requests++ < STATE_REQUESTS_MAX || !c->startup.may_be_stale) {
         commit_send_refusal(c, leader, 0);
-        c->ask_ms = now_ms + ASK_MS;
+        c->startup.request_ms = now_ms + ASK_MS;
     } else {
         commit_confirm_places(c);
     }
@@ -217,15 +218,15 @@ static void update_epochs(struct commit *c, uint64_t now_ms)
 {
     struct shuffle_member_epochs *own = &commit_self(c)->epochs;
 
-    if (c->is_storing && now_ms >= c->store_begun_ms + STORE_MAX_MS) {
-        c->is_disk_failing = true;
+    if (c->disk.is_storing && now_ms >= c->disk.begun_ms + STORE_MAX_MS) {
+        c->disk.is_failing = true;
     }
     commit_keeper_publish(c);
     if (commit_leader(c) == c->options.id) {
         c->unanswered_ms = 0;
     }
-    own->is_disk_failing = c->is_disk_failing;
-    own->can_lead = !c->is_disk_failing && !c->is_cut_off;
+    own->is_disk_failing = c->disk.is_failing;
+    own->can_lead = !c->disk.is_failing && !c->exclusions.is_cut_off;
     own->is_waiting = c->unanswered_ms != 0 && now_ms >= c->unanswered_ms + UNANSWERED_MS;
 }
 
@@ -239,16 +240,16 @@ void commit_tick(struct commit *c, uint64_t now_ms)
     commit_part_report_disk(c, now_ms);
     commit_history_tick(c, now_ms);
     commit_lead_tick(c, now_ms);
-    if (now_ms >= c->waiting_ms) {
-        c->waiting_ms = now_ms + WAITING_MS;
+    if (now_ms >= c->diagnosis.update_ms) {
+        c->diagnosis.update_ms = now_ms + WAITING_MS;
         commit_waiting_update(c, now_ms);
     }
-    if (now_ms >= c->ask_ms) {
+    if (now_ms >= c->startup.request_ms) {
         ask_for_state(c, now_ms);
     }
-    if (now_ms >= c->sign_ms) {
-        c->sign_ms = now_ms + COMMIT_SIGN_MS;
-        commit_send_blocked(c, c->cut_by);
+    if (now_ms >= c->part.keepalive_ms) {
+        c->part.keepalive_ms = now_ms + COMMIT_KEEPALIVE_MS;
+        commit_send_blocked(c, c->part.leader);
     }
 }
 
@@ -259,20 +260,20 @@ static uint64_t earlier(uint64_t a, uint64_t b)
 
 uint64_t commit_deadline_ms(const struct commit *c)
 {
-    uint64_t store_ms = c->is_storing    ? c->store_begun_ms + STORE_MAX_MS
-                        : c->has_changed ? c->store_ms
-                                         : UINT64_MAX;
+    uint64_t store_ms = c->disk.is_storing ? c->disk.begun_ms + STORE_MAX_MS
+                        : c->disk.is_dirty ? c->disk.retry_ms
+                                           : UINT64_MAX;
 
     if (!c->options.has_disk) {
         return UINT64_MAX;
     }
-    if (c->is_storing && c->is_disk_failing) {
+    if (c->disk.is_storing && c->disk.is_failing) {
         store_ms = UINT64_MAX;
     }
-    return earlier(earlier(commit_lead_deadline_ms(c), store_ms), c->sign_ms);
+    return earlier(earlier(commit_lead_deadline_ms(c), store_ms), c->part.keepalive_ms);
 }
 
-bool commit_must_stay(const struct commit *c)
+bool commit_delays_shutdown(const struct commit *c)
 {
     uint64_t leader = commit_leader(c);
 
@@ -296,9 +297,9 @@ void commit_check(const struct commit *c)
 {
     uint64_t head = commit_log_head(&c->log);
 
-    assert(c->accepted.text == NULL || c->accepted.epoch == head + 1);
-    assert(commit_compare_terms(c->accepted.term, c->promised) <= 0);
-    assert(c->cut == 0 || c->epoch == head + 1);
+    assert(c->acceptor.accepted.text == NULL || c->acceptor.accepted.epoch == head + 1);
+    assert(commit_compare_terms(c->acceptor.accepted.term, c->acceptor.promised) <= 0);
+    assert(c->part.cut == 0 || c->part.epoch == head + 1);
     assert(c->cut_epoch <= head);
     assert((c->roster.history != 0) == (c->roster.voters_count > 0));
     assert(c->lead.change == COMMIT_KEEPS_ROSTER || c->lead.is_new);

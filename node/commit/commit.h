@@ -124,7 +124,7 @@ bool commit_receive(struct commit *c, uint64_t now_ms, uint64_t from, struct con
 
 /* The cut's part on this node is on disk. `names` are those of present sources, with their
  * records before the cut. */
-void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut, uint64_t difference,
+void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut, uint64_t stream_checksum,
         const struct shuffle_names *names);
 
 /* The cut has failed here, since these stages cannot be cut now. */
@@ -186,14 +186,14 @@ uint64_t commit_deadline_ms(const struct commit *c);
 bool commit_next(struct commit *c, struct commit_action *action);
 
 /* True if this node should not leave yet: another one has to take over what it decides. */
-bool commit_must_stay(const struct commit *c);
+bool commit_delays_shutdown(const struct commit *c);
 
 /* Returns whether gossip shows that voter as live, with the listed disk id. */
 bool commit_quorum_is_present(const struct commit *c, const struct control_node *voter);
 
 /* Returns whether the cluster still follows the rule of earlier releases and cannot switch to
  * voters yet. `why` may be NULL. */
-bool commit_keeper_must_remain(const struct commit *c, struct error *why);
+bool commit_keeper_rule_is_required(const struct commit *c, struct error *why);
 
 enum commit_trouble {
     COMMIT_TROUBLE_NONE,
@@ -205,6 +205,9 @@ enum commit_trouble {
 /* Returns what an operator has to repair, and describes it in `why`. A node that has never been
  * needed for a commit has no trouble. */
 enum commit_trouble commit_find_trouble(const struct commit *c, struct error *why);
+
+#define commit_must_stay commit_delays_shutdown /* former name */
+#define commit_keeper_must_remain commit_keeper_rule_is_required /* former name */
 
 /* Asserts the invariants. */
 void commit_check(const struct commit *c);

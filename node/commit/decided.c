@@ -21,7 +21,7 @@ static void set_deciders(struct commit *c, const struct control_commit *r)
     }
     commit_roster_read(&c->roster, r);
     if (has_changed) {
-        c->forgetting = COMMIT_FORGETS_NOTHING;
+        c->forgetting.mode = COMMIT_FORGETS_NOTHING;
         commit_lead_step_down(c);
     }
 }
@@ -29,13 +29,13 @@ static void set_deciders(struct commit *c, const struct control_commit *r)
 static void set_decided(struct commit *c, uint64_t now_ms, const struct control_commit *r)
 {
     if (r->former != 0 && r->former == c->roster.history) {
-        c->former_until_ms = now_ms + FORMER_MS;
+        c->histories.former_until_ms = now_ms + FORMER_MS;
     }
     set_deciders(c, r);
-    if (c->accepted.epoch <= commit_log_head(&c->log)) {
-        commit_free_value(&c->accepted);
+    if (c->acceptor.accepted.epoch <= commit_log_head(&c->log)) {
+        commit_free_value(&c->acceptor.accepted);
     }
-    c->has_changed = true;
+    c->disk.is_dirty = true;
     commit_store_state(c, now_ms);
 }
 
@@ -59,17 +59,17 @@ void commit_confirm_places(struct commit *c)
         places[i] =
                 (struct shuffle_cut_placement){bytes_text(c->places[i].stage), c->places[i].sinks};
     }
-    if (c->is_unsure) {
+    if (c->startup.may_be_stale) {
         commit_emit(c, (struct commit_action){.type = COMMIT_DECIDED, .record = &r});
     }
-    c->is_unsure = false;
+    c->startup.may_be_stale = false;
 }
 
 void commit_apply(struct commit *c, uint64_t now_ms, const struct control_commit *r)
 {
     uint64_t cut = commit_cut_number(r->leader, r->generation, r->attempt);
-    struct commit_action action =
-            commit_part_end(c, c->cut == cut ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED);
+    struct commit_action action = commit_part_end(
+            c, c->part.cut == cut ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED);
 
     assert(r->epoch == commit_log_head(&c->log) + 1);
     commit_confirm_places(c);
@@ -78,7 +78,7 @@ void commit_apply(struct commit *c, uint64_t now_ms, const struct control_commit
         note_cut(c, r);
     }
     if (action.outcome == SHUFFLE_OUTCOME_COMMITTED) {
-        c->is_cut_off = false; /* the leader has this node's answer */
+        c->exclusions.is_cut_off = false; /* the leader has this node's answer */
     }
     commit_set_places(c, r->places, r->places_count);
     action.record = r;
@@ -131,7 +131,7 @@ void commit_catch_up(struct commit *c, uint64_t now_ms, const struct control_com
         return;
     }
     head = commit_log_head(&c->log);
-    if (r->epoch == head && c->has_joined) {
+    if (r->epoch == head && c->startup.has_joined) {
         commit_confirm_places(c);
     }
     if (r->epoch == head && is_other_history) {
@@ -143,18 +143,20 @@ void commit_catch_up(struct commit *c, uint64_t now_ms, const struct control_com
     }
     /* The leader may include a node in epochs before that node considers itself joined. Its part in
      * a cut and its running streams must then be ended like those of any other node. */
-    if (!c->has_joined && c->cut == 0 && (c->is_unsure || c->places_count == 0)) {
+    if (!c->startup.has_joined && c->part.cut == 0 &&
+            (c->startup.may_be_stale || c->places_count == 0)) {
         commit_take_places(c, r);
         commit_names_replace(c, r, head);
-        c->is_unsure = true;
+        c->startup.may_be_stale = true;
         set_decided(c, now_ms, r);
         return;
     }
-    outcome = c->cut == 0 ? SHUFFLE_OUTCOME_UNKNOWN : commit_log_find(&c->log, c->epoch, c->cut);
-    own = outcome == SHUFFLE_OUTCOME_COMMITTED ? c->epoch : 0;
+    outcome = c->part.cut == 0 ? SHUFFLE_OUTCOME_UNKNOWN
+                               : commit_log_find(&c->log, c->part.epoch, c->part.cut);
+    own = outcome == SHUFFLE_OUTCOME_COMMITTED ? c->part.epoch : 0;
     action = commit_part_end(c, outcome);
     commit_take_places(c, r);
-    if (r->cut_epoch > head && r->cut_epoch != own && !c->is_unsure) {
+    if (r->cut_epoch > head && r->cut_epoch != own && !c->startup.may_be_stale) {
         commit_emit(c, action); /* before the new placements, which may have new sinks */
         end_missed(c, head, own);
         action = (struct commit_action){.type = COMMIT_DECIDED};
@@ -162,6 +164,6 @@ void commit_catch_up(struct commit *c, uint64_t now_ms, const struct control_com
     action.record = r;
     commit_emit(c, action);
     commit_names_replace(c, r, head);
-    c->is_unsure = false;
+    c->startup.may_be_stale = false;
     set_decided(c, now_ms, r);
 }

@@ -7,23 +7,23 @@ enum {
 
 void commit_store_state(struct commit *c, uint64_t now_ms)
 {
-    if (c->is_storing || !c->has_changed || now_ms < c->store_ms) {
+    if (c->disk.is_storing || !c->disk.is_dirty || now_ms < c->disk.retry_ms) {
         return;
     }
     if (!commit_write_state(c, CONTROL_STATE, 0, "")) {
         commit_emit(c, (struct commit_action){.type = COMMIT_LOG,
                                .text = "the placements of all stages and the names of their "
                                        "sources exceed the limit of 1 MiB"});
-        c->is_disk_failing = true;
-        c->store_ms = now_ms + STORE_RETRY_MS;
+        c->disk.is_failing = true;
+        c->disk.retry_ms = now_ms + STORE_RETRY_MS;
         return;
     }
-    c->is_storing = true;
-    c->store_begun_ms = now_ms;
-    c->has_changed = false;
-    c->stored_to = c->answer_to;
-    c->stored = c->answer;
-    c->answer_to = 0;
+    c->disk.is_storing = true;
+    c->disk.begun_ms = now_ms;
+    c->disk.is_dirty = false;
+    c->disk.running_answer.to = c->disk.next_answer.to;
+    c->disk.running_answer.step = c->disk.next_answer.step;
+    c->disk.next_answer.to = 0;
     commit_emit(c, (struct commit_action){.type = COMMIT_STORE, .text = c->text});
 }
 
@@ -32,51 +32,51 @@ void commit_store_state(struct commit *c, uint64_t now_ms)
 void commit_disk_answer_when_stored(
         struct commit *c, uint64_t now_ms, uint64_t to, enum control_step answer)
 {
-    c->answer_to = to;
-    c->answer = answer;
-    c->has_changed = true;
+    c->disk.next_answer.to = to;
+    c->disk.next_answer.step = answer;
+    c->disk.is_dirty = true;
     commit_store_state(c, now_ms);
 }
 
 static void answer_step(struct commit *c, uint64_t to, enum control_step step)
 {
     const struct control_commit accepted = {.step = CONTROL_ACCEPTED,
-            .round = c->accepted.term.round,
-            .by = c->accepted.term.leader,
-            .epoch = c->accepted.epoch,
+            .round = c->acceptor.accepted.term.round,
+            .by = c->acceptor.accepted.term.leader,
+            .epoch = c->acceptor.accepted.epoch,
             .disk = commit_self(c)->epochs.disk};
 
-    if (to != c->promised.leader) {
+    if (to != c->acceptor.promised.leader) {
         return; /* another leader has a higher term now */
     }
     if (step == CONTROL_PROMISE) {
         commit_send_state(c, to, step, 0, "");
     } else if (step == CONTROL_WRITTEN) {
         commit_part_send_written(c);
-    } else if (c->accepted.text != NULL) {
+    } else if (c->acceptor.accepted.text != NULL) {
         commit_send(c, to, &accepted);
     }
 }
 
 void commit_stored(struct commit *c, uint64_t now_ms, const char *error)
 {
-    assert(c->is_storing);
-    c->is_storing = false;
-    c->is_disk_failing = error != NULL;
+    assert(c->disk.is_storing);
+    c->disk.is_storing = false;
+    c->disk.is_failing = error != NULL;
     if (error == NULL) {
         /* If a later answer waits, the state that this one reports is not on disk. */
-        if (c->stored_to != 0 && c->answer_to == 0) {
-            answer_step(c, c->stored_to, c->stored);
+        if (c->disk.running_answer.to != 0 && c->disk.next_answer.to == 0) {
+            answer_step(c, c->disk.running_answer.to, c->disk.running_answer.step);
         }
     } else {
         commit_emit(c, (struct commit_action){.type = COMMIT_LOG, .text = error});
-        c->store_ms = now_ms + STORE_RETRY_MS;
-        c->has_changed = true;
-        if (c->answer_to == 0) {
-            c->answer_to = c->stored_to;
-            c->answer = c->stored;
+        c->disk.retry_ms = now_ms + STORE_RETRY_MS;
+        c->disk.is_dirty = true;
+        if (c->disk.next_answer.to == 0) {
+            c->disk.next_answer.to = c->disk.running_answer.to;
+            c->disk.next_answer.step = c->disk.running_answer.step;
         }
     }
-    c->stored_to = 0;
+    c->disk.running_answer.to = 0;
     commit_tick(c, now_ms);
 }

@@ -30,17 +30,17 @@ void commit_forget_request(
         commit_send_state(c, from, CONTROL_STATE, 0, "");
         return;
     }
-    if (c->forgetting == COMMIT_FORGETS_BY_FORCE && !want->is_forced) {
+    if (c->forgetting.mode == COMMIT_FORGETS_BY_FORCE && !want->is_forced) {
         return;
     }
-    c->forgetting = want->is_forced ? COMMIT_FORGETS_BY_FORCE : COMMIT_FORGETS_VOTERS;
-    c->forgetting_until_ms = now_ms + REQUEST_MS;
-    c->must_review = true;
+    c->forgetting.mode = want->is_forced ? COMMIT_FORGETS_BY_FORCE : COMMIT_FORGETS_VOTERS;
+    c->forgetting.until_ms = now_ms + REQUEST_MS;
+    c->agenda.must_review = true;
 }
 
 bool commit_forget_needs_force(const struct commit *c)
 {
-    return c->forgetting == COMMIT_FORGETS_BY_FORCE && !commit_quorum_is_possible(c);
+    return c->forgetting.mode == COMMIT_FORGETS_BY_FORCE && !commit_quorum_is_possible(c);
 }
 
 /* --- at the requesting node --- */

@@ -44,7 +44,7 @@ bool commit_history_is_foreign(const struct commit *c, const struct shuffle_memb
 {
     uint64_t other = facts->epochs.history;
 
-    if (c->former_until_ms != 0 && other == c->roster.former) {
+    if (c->histories.former_until_ms != 0 && other == c->roster.former) {
         return false;
     }
     return other != 0 && published(c) != 0 && other != published(c);
@@ -93,8 +93,8 @@ static bool is_unshared(const struct commit *c, const struct commit_log *other, 
 /* A cut that this node has only taken part in counts too, because others may have decided it. */
 static bool has_cut_to_lose(struct commit *c, const struct commit_log *other)
 {
-    return is_unshared(c, other, c->cut_epoch) || c->cut != 0 ||
-           (c->accepted.text != NULL && is_cut(c, bytes_text(c->accepted.text)));
+    return is_unshared(c, other, c->cut_epoch) || c->part.cut != 0 ||
+           (c->acceptor.accepted.text != NULL && is_cut(c, bytes_text(c->acceptor.accepted.text)));
 }
 
 static bool may_discard_state(
@@ -135,7 +135,7 @@ bool commit_history_join(struct commit *c, const struct control_commit *state)
         }
         discard_state(c);
     }
-    commit_free_value(&c->accepted);
+    commit_free_value(&c->acceptor.accepted);
     return true;
 }
 
@@ -167,19 +167,19 @@ void commit_history_tick(struct commit *c, uint64_t now_ms)
 {
     size_t count = c->members->count;
 
-    if (now_ms >= c->former_until_ms) {
-        c->former_until_ms = 0;
+    if (now_ms >= c->histories.former_until_ms) {
+        c->histories.former_until_ms = 0;
     }
-    if (!c->has_joined || now_ms < c->history_ms) {
+    if (!c->startup.has_joined || now_ms < c->histories.request_ms) {
         return;
     }
-    c->history_ms = UINT64_MAX;
+    c->histories.request_ms = UINT64_MAX;
     for (size_t i = 0; i < count; i++) {
-        const struct shuffle_member_entry *entry = &c->members->items[c->history_turn++ % count];
+        const struct shuffle_member_entry *entry = &c->members->items[c->histories.turn++ % count];
 
         if (has_other_history(c, entry)) {
             commit_send_refusal(c, entry->facts.id, 0);
-            c->history_ms = now_ms + (published(c) == 0 ? ASK_MS : ASK_AGAIN_MS);
+            c->histories.request_ms = now_ms + (published(c) == 0 ? ASK_MS : ASK_AGAIN_MS);
             return;
         }
     }
@@ -188,7 +188,7 @@ void commit_history_tick(struct commit *c, uint64_t now_ms)
 void commit_history_member_changed(
         struct commit *c, uint64_t now_ms, const struct shuffle_member_entry *entry)
 {
-    if (c->history_ms == UINT64_MAX && has_other_history(c, entry)) {
-        c->history_ms = now_ms;
+    if (c->histories.request_ms == UINT64_MAX && has_other_history(c, entry)) {
+        c->histories.request_ms = now_ms;
     }
 }

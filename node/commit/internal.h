@@ -7,7 +7,7 @@
 #include "node/commit/commit.h"
 
 enum {
-    COMMIT_SIGN_MS = 400, /* between signs of life while a cut is written */
+    COMMIT_KEEPALIVE_MS = 400, /* between signs of life while a cut is written */
     COMMIT_REPEAT_MS = 1000, /* messages without an answer */
     COMMIT_RETRY_MS = 100, /* after an epoch that was not decided */
     /* The value of `ended` in the entry that evicts a name. Weft 0.3 ignores `removed`, and
@@ -169,7 +169,7 @@ void commit_phase_decide(struct commit *c, uint64_t now_ms);
 void commit_lead_close(struct commit_lead *lead);
 
 /* Another leader has decided an epoch: this node's term is over. */
-void commit_lead_superseded(struct commit *c, uint64_t round);
+void commit_lead_yield(struct commit *c, uint64_t round);
 
 /* Returns the ELECT of this node's term. */
 struct control_commit commit_lead_elect_record(const struct commit *c);
@@ -197,12 +197,12 @@ bool commit_is_participant(const struct commit *c, const struct shuffle_member_e
 size_t commit_count_participants(const struct commit *c, bool only_active);
 
 /* True if all live members can leave out stages. */
-bool commit_can_split(const struct commit *c);
+bool commit_can_skip_stages(const struct commit *c);
 
 /* The nodes that are asked in the next state. */
-void commit_set_asked(struct commit *c, uint64_t now_ms, bool with_silent);
+void commit_list_participants(struct commit *c, uint64_t now_ms, bool with_silent);
 
-struct commit_participant *commit_find_asked(const struct commit_lead *lead, uint64_t id);
+struct commit_participant *commit_find_participant(const struct commit_lead *lead, uint64_t id);
 
 /* Counts the first answer of a participant that was asked, and returns false for any other. */
 bool commit_count_answer(struct commit_lead *lead, uint64_t from, uint64_t disk);
@@ -338,7 +338,7 @@ void commit_blocked_update(struct commit *c, uint64_t now_ms);
 uint64_t commit_blocked_wait_ms(const struct commit *c);
 
 /* True if there is a stage to cut. */
-bool commit_blocked_leaves_any(const struct commit *c);
+bool commit_blocked_has_stage_to_cut(const struct commit *c);
 
 /* A cut has been decided: stages in it that were quick are slow no longer. */
 void commit_blocked_decided(struct commit *c, uint64_t now_ms);

@@ -22,11 +22,11 @@
  * publish what they know, so their answers are needed even if they are silent. */
 static bool has_heard_unpublished(const struct commit *c)
 {
-    for (size_t i = 0; i < c->lead.asked_count; i++) {
-        const struct commit_participant *asked = &c->lead.asked[i];
-        const struct shuffle_member_entry *entry = commit_find_node(c, asked->id);
+    for (size_t i = 0; i < c->lead.participants_count; i++) {
+        const struct commit_participant *participant = &c->lead.participants[i];
+        const struct shuffle_member_entry *entry = commit_find_node(c, participant->id);
 
-        if (!asked->has_answered && (entry == NULL || !entry->facts.epochs.is_known)) {
+        if (!participant->has_answered && (entry == NULL || !entry->facts.epochs.is_known)) {
             return false;
         }
     }
@@ -38,11 +38,11 @@ static bool has_told_all(const struct commit *c)
 {
     const struct commit_accepted *value = &c->lead.value;
 
-    for (size_t i = 0; i < c->lead.asked_count; i++) {
-        const struct commit_participant *asked = &c->lead.asked[i];
-        const struct shuffle_member_entry *entry = commit_find_node(c, asked->id);
+    for (size_t i = 0; i < c->lead.participants_count; i++) {
+        const struct commit_participant *participant = &c->lead.participants[i];
+        const struct shuffle_member_entry *entry = commit_find_node(c, participant->id);
 
-        if (!asked->has_answered && entry != NULL &&
+        if (!participant->has_answered && entry != NULL &&
                 !(entry->facts.epochs.is_known && entry->facts.epochs.keeper == value->keeper &&
                         entry->facts.epochs.epoch >= value->epoch)) {
             return false;
@@ -58,7 +58,7 @@ bool commit_keeper_is_vacant(const struct commit *c)
 
 bool commit_keeper_agrees(const struct commit *c)
 {
-    const struct commit_participant *keeper = commit_find_asked(&c->lead, c->keeper);
+    const struct commit_participant *keeper = commit_find_participant(&c->lead, c->keeper);
 
     assert(c->roster.history == 0);
     if (c->keeper != 0 && (keeper == NULL || !keeper->has_answered)) {
@@ -120,7 +120,7 @@ uint64_t commit_keeper_find_outdated(const struct commit *c, bool only_live)
     return 0;
 }
 
-bool commit_keeper_must_remain(const struct commit *c, struct error *why)
+bool commit_keeper_rule_is_required(const struct commit *c, struct error *why)
 {
     uint64_t outdated;
 
@@ -155,7 +155,7 @@ void commit_keeper_learn(
     }
     c->keeper = known->keeper;
     c->keeper_epoch = known->epoch;
-    c->has_changed = true;
+    c->disk.is_dirty = true;
     commit_store_state(c, now_ms);
 }
 
@@ -165,13 +165,14 @@ void commit_keeper_learn(
 void commit_keeper_publish(struct commit *c)
 {
     struct shuffle_member_epochs *own = &commit_self(c)->epochs;
-    bool has_next = c->accepted.text != NULL && c->keeper == 0 && c->accepted.keeper != 0 &&
-                    c->accepted.keeper != COMMIT_KEEPER_FENCE &&
-                    c->accepted.epoch > c->keeper_epoch;
+    bool has_next = c->acceptor.accepted.text != NULL && c->keeper == 0 &&
+                    c->acceptor.accepted.keeper != 0 &&
+                    c->acceptor.accepted.keeper != COMMIT_KEEPER_FENCE &&
+                    c->acceptor.accepted.epoch > c->keeper_epoch;
 
-    if ((!c->has_changed && !c->is_storing) ||
-            (c->is_disk_failing && (c->keeper != 0 || has_next))) {
-        own->keeper = has_next ? c->accepted.keeper : c->keeper;
-        own->epoch = has_next ? c->accepted.epoch : c->keeper_epoch;
+    if ((!c->disk.is_dirty && !c->disk.is_storing) ||
+            (c->disk.is_failing && (c->keeper != 0 || has_next))) {
+        own->keeper = has_next ? c->acceptor.accepted.keeper : c->keeper;
+        own->epoch = has_next ? c->acceptor.accepted.epoch : c->keeper_epoch;
     }
 }

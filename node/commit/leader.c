@@ -29,9 +29,9 @@ static void on_refuse(
         return;
     }
     if (c->lead.state == COMMIT_CUTTING && r->attempt == c->lead.attempts) {
-        if (!commit_can_split(c)) {
+        if (!commit_can_skip_stages(c)) {
             /* a stage may need them: all are asked again */
-            c->silent_count = 0;
+            c->exclusions.silent_count = 0;
         }
         commit_phase_cancel_cut(c, now_ms, COMMIT_RETRY_MS);
     }
@@ -39,7 +39,7 @@ static void on_refuse(
         commit_catch_up(c, now_ms, r);
     } else if ((is_same_history && r->epoch > head) ||
                commit_compare_terms(commit_term_of(r), c->lead.term) > 0) {
-        commit_lead_superseded(c, r->round);
+        commit_lead_yield(c, r->round);
         commit_catch_up(c, now_ms, r);
     } else if (c->lead.state == COMMIT_ACCEPTING && r->epoch < head && entry != NULL &&
                commit_is_participant(c, entry) && commit_quorum_asks(c, from)) {
@@ -96,12 +96,13 @@ void commit_lead_receive(
 
 /* --- members and time --- */
 
-static bool is_gone(const struct commit *c, const struct commit_participant *asked)
+static bool is_gone(const struct commit *c, const struct commit_participant *participant)
 {
-    const struct shuffle_member_entry *entry = shuffle_members_find(c->members, asked->id);
+    const struct shuffle_member_entry *entry = shuffle_members_find(c->members, participant->id);
 
-    return asked->id != c->options.id && (entry == NULL || !commit_is_participant(c, entry) ||
-                                                 entry->facts.generation != asked->generation);
+    return participant->id != c->options.id &&
+           (entry == NULL || !commit_is_participant(c, entry) ||
+                   entry->facts.generation != participant->generation);
 }
 
 void commit_lead_members_changed(struct commit *c, uint64_t now_ms)
@@ -110,8 +111,8 @@ void commit_lead_members_changed(struct commit *c, uint64_t now_ms)
             commit_quorum_is_reached(c)) {
         commit_phase_decide(c, now_ms); /* the others know it by gossip */
     }
-    for (size_t i = 0; c->lead.state == COMMIT_CUTTING && i < c->lead.asked_count; i++) {
-        if (is_gone(c, &c->lead.asked[i])) {
+    for (size_t i = 0; c->lead.state == COMMIT_CUTTING && i < c->lead.participants_count; i++) {
+        if (is_gone(c, &c->lead.participants[i])) {
             commit_phase_cancel_cut(c, now_ms, COMMIT_RETRY_MS);
         }
     }
@@ -132,8 +133,8 @@ void commit_lead_tick(struct commit *c, uint64_t now_ms)
         return;
     }
     commit_blocked_tick(c, now_ms);
-    if (now_ms >= c->forgetting_until_ms) {
-        c->forgetting = COMMIT_FORGETS_NOTHING;
+    if (now_ms >= c->forgetting.until_ms) {
+        c->forgetting.mode = COMMIT_FORGETS_NOTHING;
     }
     switch (lead->state) {
     case COMMIT_ELECTING:
@@ -181,5 +182,5 @@ uint64_t commit_lead_deadline_ms(const struct commit *c)
 {
     uint64_t step_ms = next_step_ms(c);
 
-    return c->watch_ms < step_ms ? c->watch_ms : step_ms;
+    return c->exclusions.watch_ms < step_ms ? c->exclusions.watch_ms : step_ms;
 }

@@ -55,7 +55,7 @@ static const struct shuffle_name *find_oldest(
 
         if (name->ended != 0 && (oldest == NULL || name->ended < oldest->ended) &&
                 shuffle_name_is_generated(name) == is_generated && !commit_names_is_held(c, name) &&
-                !is_listed(changes, name) && !is_listed(&c->requested, name)) {
+                !is_listed(changes, name) && !is_listed(&c->requested_names, name)) {
             oldest = name;
         }
     }
@@ -127,7 +127,7 @@ static bool is_outdated(const struct shuffle_name *wanted, const struct shuffle_
 
 void commit_names_request(struct commit *c, uint64_t from, const struct control_commit *r)
 {
-    for (size_t i = 0; i < r->names_count && commit_can_split(c); i++) {
+    for (size_t i = 0; i < r->names_count && commit_can_skip_stages(c); i++) {
         const struct shuffle_name *wanted = &r->names[i];
         const struct shuffle_name *known = commit_names_find(c, wanted);
 
@@ -135,11 +135,11 @@ void commit_names_request(struct commit *c, uint64_t from, const struct control_
             commit_send_state(c, from, CONTROL_STATE, 0, "");
         } else if (known == NULL ? !has_room(c) : commit_names_is_held(c, known)) {
             /* A source may have ended since the latest cut. Another cut shows that. */
-            c->must_count = true;
-            c->is_wanted = true;
-        } else if (c->requested.count < CONTROL_NAMES_MAX / 2) {
+            c->agenda.must_count = true;
+            c->agenda.is_wanted = true;
+        } else if (c->requested_names.count < CONTROL_NAMES_MAX / 2) {
             /* With their evictions, these requests fit into one epoch. */
-            shuffle_names_set(&c->requested, wanted);
+            shuffle_names_set(&c->requested_names, wanted);
         }
     }
 }
@@ -201,15 +201,15 @@ struct shuffle_names commit_names_plan(struct commit *c)
     struct shuffle_names changes = {.items = NULL};
     struct occupancy o;
 
-    if (c->requested.count == 0) {
+    if (c->requested_names.count == 0) {
         return changes;
     }
     o = occupancy_of(&c->names);
-    for (size_t i = 0; i < c->requested.count; i++) {
-        plan_request(c, &changes, &o, &c->requested.items[i]);
+    for (size_t i = 0; i < c->requested_names.count; i++) {
+        plan_request(c, &changes, &o, &c->requested_names.items[i]);
     }
     assert(o.names <= CONTROL_NAMES_MAX && changes.count <= CONTROL_NAMES_MAX);
-    shuffle_names_clear(&c->requested);
+    shuffle_names_clear(&c->requested_names);
     return changes;
 }
 

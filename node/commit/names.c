@@ -45,13 +45,13 @@ static void count_source(struct commit *c, struct shuffle_name name)
     if (known == NULL || known->records != name.records || known->position_at != name.position_at ||
             !bytes_equal(known->position, name.position) ||
             !shuffle_name_has_same_source(known, &name)) {
-        shuffle_names_set(&c->counted, &name);
+        shuffle_names_set(&c->part.names, &name);
     }
 }
 
 void commit_names_count(struct commit *c, const struct shuffle_names *present)
 {
-    shuffle_names_clear(&c->counted);
+    shuffle_names_clear(&c->part.names);
     for (size_t i = 0; i < present->count; i++) {
         count_source(c, present->items[i]);
     }
@@ -61,7 +61,7 @@ void commit_names_count(struct commit *c, const struct shuffle_names *present)
         if (name.node == c->options.id && name.generation == c->options.generation &&
                 shuffle_names_find(present, name.stage, name.name) == NULL) {
             name.node = 0; /* Its source has failed, so the name is released. */
-            shuffle_names_set(&c->counted, &name);
+            shuffle_names_set(&c->part.names, &name);
         }
     }
 }
@@ -83,7 +83,7 @@ bool commit_names_complete(struct commit *c)
     r = commit_read_value(c, &c->lead.value);
     r.names = c->lead.names.items;
     r.names_count = c->lead.names.count;
-    return r.names_count <= CONTROL_NAMES_MAX && commit_can_split(c) &&
+    return r.names_count <= CONTROL_NAMES_MAX && commit_can_skip_stages(c) &&
            commit_copy_value(c, &c->lead.value, &r);
 }
 

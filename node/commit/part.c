@@ -11,16 +11,16 @@ enum {
 struct commit_action commit_part_end(struct commit *c, enum shuffle_outcome_code outcome)
 {
     struct commit_action action = {
-            .type = COMMIT_DECIDED, .cut = c->cut, .epoch = c->epoch, .outcome = outcome};
+            .type = COMMIT_DECIDED, .cut = c->part.cut, .epoch = c->part.epoch, .outcome = outcome};
 
-    c->cut = 0;
-    c->sign_ms = UINT64_MAX;
+    c->part.cut = 0;
+    c->part.keepalive_ms = UINT64_MAX;
     return action;
 }
 
 void commit_cancel_cut(struct commit *c, enum shuffle_outcome_code outcome)
 {
-    if (c->cut != 0) {
+    if (c->part.cut != 0) {
         commit_emit(c, commit_part_end(c, outcome));
     }
 }
@@ -42,17 +42,17 @@ bool commit_part_has_sinks(const struct commit *c, const struct control_commit *
 void commit_part_send_written(struct commit *c)
 {
     const struct control_commit written = {.step = CONTROL_WRITTEN,
-            .round = c->promised.round,
-            .by = c->promised.leader,
-            .epoch = c->epoch,
-            .attempt = c->attempt,
-            .difference = c->difference,
-            .names = c->counted.items,
-            .names_count = c->counted.count};
+            .round = c->acceptor.promised.round,
+            .by = c->acceptor.promised.leader,
+            .epoch = c->part.epoch,
+            .attempt = c->part.attempt,
+            .difference = c->part.stream_checksum,
+            .names = c->part.names.items,
+            .names_count = c->part.names.count};
 
-    if (c->cut != 0 && c->is_written) {
-        c->sign_ms = UINT64_MAX;
-        commit_send(c, c->cut_by, &written);
+    if (c->part.cut != 0 && c->part.is_written) {
+        c->part.keepalive_ms = UINT64_MAX;
+        commit_send(c, c->part.leader, &written);
     }
 }
 
@@ -61,13 +61,13 @@ void commit_send_blocked(struct commit *c, uint64_t to)
     const struct shuffle_member *self = commit_self(c);
     struct shuffle_waits waits = {.items = NULL};
     struct control_commit blocked = {.step = CONTROL_BLOCKED,
-            .round = c->promised.round,
-            .by = c->promised.leader,
+            .round = c->acceptor.promised.round,
+            .by = c->acceptor.promised.leader,
             .epoch = commit_log_head(&c->log),
-            .attempt = c->cut == 0 ? 0 : c->attempt};
+            .attempt = c->part.cut == 0 ? 0 : c->part.attempt};
 
-    shuffle_waits_set(&waits, c->blocked.items, c->blocked.count);
-    for (size_t i = 0; c->is_disk_failing && i < self->sinks_count; i++) {
+    shuffle_waits_set(&waits, c->part.blocked.items, c->part.blocked.count);
+    for (size_t i = 0; c->disk.is_failing && i < self->sinks_count; i++) {
         shuffle_waits_add(&waits, self->sinks[i].stage,
                 "waiting for node %" PRIu64
                 ", which cannot write to its node.data_dir; check that disk",
@@ -82,17 +82,17 @@ void commit_send_blocked(struct commit *c, uint64_t to)
 
 /* WRITTEN waits until the log is stored: a restarted node without the latest epochs would
  * not know which nodes to ask for the outcome of its files. */
-void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut, uint64_t difference,
+void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut, uint64_t stream_checksum,
         const struct shuffle_names *names)
 {
-    if (cut == 0 || cut != c->cut) {
+    if (cut == 0 || cut != c->part.cut) {
         return;
     }
-    c->is_written = true;
-    c->difference = difference;
+    c->part.is_written = true;
+    c->part.stream_checksum = stream_checksum;
     commit_names_count(c, names);
-    if (c->has_sinks && (c->has_changed || c->is_storing)) {
-        commit_disk_answer_when_stored(c, now_ms, c->cut_by, CONTROL_WRITTEN);
+    if (c->part.has_sinks && (c->disk.is_dirty || c->disk.is_storing)) {
+        commit_disk_answer_when_stored(c, now_ms, c->part.leader, CONTROL_WRITTEN);
     } else {
         commit_part_send_written(c);
     }
@@ -102,25 +102,25 @@ void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut, uint64_t di
 void commit_not_written(
         struct commit *c, uint64_t now_ms, uint64_t cut, const struct shuffle_waits *blocked)
 {
-    if (cut == 0 || cut != c->cut) {
+    if (cut == 0 || cut != c->part.cut) {
         return;
     }
-    c->sign_ms = UINT64_MAX;
-    if (c->is_split) {
+    c->part.keepalive_ms = UINT64_MAX;
+    if (c->part.can_skip_stages) {
         commit_blocked(c, now_ms, blocked);
     } else {
-        commit_send_state(
-                c, c->cut_by, CONTROL_REFUSE, c->attempt, "a stage is not ready to commit");
+        commit_send_state(c, c->part.leader, CONTROL_REFUSE, c->part.attempt,
+                "a stage is not ready to commit");
         commit_tick(c, now_ms);
     }
 }
 
 void commit_blocked(struct commit *c, uint64_t now_ms, const struct shuffle_waits *blocked)
 {
-    uint64_t leader = c->cut != 0 ? c->cut_by : commit_leader(c);
+    uint64_t leader = c->part.cut != 0 ? c->part.leader : commit_leader(c);
     const struct shuffle_member_entry *entry = commit_find_node(c, leader);
 
-    shuffle_waits_set(&c->blocked, blocked->items, blocked->count);
+    shuffle_waits_set(&c->part.blocked, blocked->items, blocked->count);
     if (entry != NULL && entry->facts.epochs.is_known) {
         commit_send_blocked(c, leader);
     }
@@ -130,12 +130,12 @@ void commit_blocked(struct commit *c, uint64_t now_ms, const struct shuffle_wait
 /* WRITTEN waits for the disk of a node with sinks: the leader leaves their stages out. */
 void commit_part_report_disk(struct commit *c, uint64_t now_ms)
 {
-    bool is_blocked = c->is_disk_failing && commit_self(c)->sinks_count > 0;
+    bool is_blocked = c->disk.is_failing && commit_self(c)->sinks_count > 0;
     uint64_t leader = commit_leader(c);
     const struct shuffle_member_entry *entry = commit_find_node(c, leader);
 
-    if (is_blocked ? now_ms >= c->disk_ms : c->disk_ms != 0) {
-        c->disk_ms = is_blocked ? now_ms + DISK_MS : 0;
+    if (is_blocked ? now_ms >= c->part.disk_report_ms : c->part.disk_report_ms != 0) {
+        c->part.disk_report_ms = is_blocked ? now_ms + DISK_MS : 0;
         if (entry != NULL && entry->facts.epochs.is_known) {
             commit_send_blocked(c, leader);
         }

@@ -70,7 +70,7 @@ uint64_t commit_leader(const struct commit *c)
     return first;
 }
 
-bool commit_can_split(const struct commit *c)
+bool commit_can_skip_stages(const struct commit *c)
 {
     for (size_t i = 0; i < c->members->count; i++) {
         const struct shuffle_member_entry *entry = &c->members->items[i];
@@ -84,13 +84,14 @@ bool commit_can_split(const struct commit *c)
 
 /* --- participants --- */
 
-void commit_set_asked(struct commit *c, uint64_t now_ms, bool with_silent)
+void commit_list_participants(struct commit *c, uint64_t now_ms, bool with_silent)
 {
     struct commit_lead *lead = &c->lead;
 
-    free(lead->asked);
-    lead->asked = shuffle_allocated(calloc(c->members->count + 1, sizeof(*lead->asked)));
-    lead->asked_count = 0;
+    free(lead->participants);
+    lead->participants =
+            shuffle_allocated(calloc(c->members->count + 1, sizeof(*lead->participants)));
+    lead->participants_count = 0;
     lead->answers = 0;
     for (size_t i = 0; i <= c->members->count; i++) {
         const struct shuffle_member_entry *entry = commit_node_at(c, i);
@@ -98,17 +99,17 @@ void commit_set_asked(struct commit *c, uint64_t now_ms, bool with_silent)
 
         if (entry == c->own.items ||
                 (commit_is_participant(c, entry) && (with_silent || !commit_is_silent(c, id)))) {
-            lead->asked[lead->asked_count++] = (struct commit_participant){
+            lead->participants[lead->participants_count++] = (struct commit_participant){
                     .id = id, .generation = entry->facts.generation, .heard_ms = now_ms};
         }
     }
 }
 
-struct commit_participant *commit_find_asked(const struct commit_lead *lead, uint64_t id)
+struct commit_participant *commit_find_participant(const struct commit_lead *lead, uint64_t id)
 {
-    for (size_t i = 0; i < lead->asked_count; i++) {
-        if (lead->asked[i].id == id) {
-            return &lead->asked[i];
+    for (size_t i = 0; i < lead->participants_count; i++) {
+        if (lead->participants[i].id == id) {
+            return &lead->participants[i];
         }
     }
     return NULL;
@@ -116,13 +117,13 @@ struct commit_participant *commit_find_asked(const struct commit_lead *lead, uin
 
 bool commit_count_answer(struct commit_lead *lead, uint64_t from, uint64_t disk)
 {
-    struct commit_participant *asked = commit_find_asked(lead, from);
+    struct commit_participant *participant = commit_find_participant(lead, from);
 
-    if (asked == NULL || asked->has_answered) {
+    if (participant == NULL || participant->has_answered) {
         return false;
     }
-    asked->has_answered = true;
-    asked->disk = disk;
+    participant->has_answered = true;
+    participant->disk = disk;
     lead->answers++;
     return true;
 }

@@ -11,17 +11,17 @@ enum {
 static void enter_state(
         struct commit *c, uint64_t now_ms, enum commit_state state, bool with_silent)
 {
-    commit_set_asked(c, now_ms, with_silent);
+    commit_list_participants(c, now_ms, with_silent);
     c->lead.state = state;
     c->lead.begun_ms = now_ms;
-    if (c->watch_ms == UINT64_MAX) {
-        c->watch_ms = now_ms + COMMIT_REPEAT_MS;
+    if (c->exclusions.watch_ms == UINT64_MAX) {
+        c->exclusions.watch_ms = now_ms + COMMIT_REPEAT_MS;
     }
 }
 
 void commit_lead_close(struct commit_lead *lead)
 {
-    free(lead->asked);
+    free(lead->participants);
     free(lead->value.text);
     shuffle_names_clear(&lead->names);
     *lead = (struct commit_lead){.state = COMMIT_FOLLOWING};
@@ -31,9 +31,9 @@ void commit_lead_close(struct commit_lead *lead)
  * a connection, so it is repeated. */
 static void ask_unanswered(struct commit *c, uint64_t now_ms, const struct control_commit *r)
 {
-    for (size_t i = 0; i < c->lead.asked_count; i++) {
-        if (!c->lead.asked[i].has_answered) {
-            commit_send(c, c->lead.asked[i].id, r);
+    for (size_t i = 0; i < c->lead.participants_count; i++) {
+        if (!c->lead.participants[i].has_answered) {
+            commit_send(c, c->lead.participants[i].id, r);
         }
     }
     c->lead.repeat_ms = now_ms + COMMIT_REPEAT_MS;
@@ -45,11 +45,11 @@ void commit_lead_step_down(struct commit *c)
 
     commit_lead_close(&c->lead);
     c->lead.attempts = attempts;
-    c->must_plan = true;
-    c->must_review = true;
+    c->agenda.must_plan = true;
+    c->agenda.must_review = true;
 }
 
-void commit_lead_superseded(struct commit *c, uint64_t round)
+void commit_lead_yield(struct commit *c, uint64_t round)
 {
     if (c->seen_round < round) {
         c->seen_round = round;
@@ -82,7 +82,8 @@ static void send_elect(struct commit *c, uint64_t now_ms)
 static uint64_t next_round(const struct commit *c)
 {
     const uint64_t random_bits = (UINT64_C(1) << ROUND_RANDOM_BITS) - 1;
-    uint64_t highest = c->seen_round > c->promised.round ? c->seen_round : c->promised.round;
+    uint64_t highest =
+            c->seen_round > c->acceptor.promised.round ? c->seen_round : c->acceptor.promised.round;
 
     return (highest | random_bits) + 1 + (c->options.seed & random_bits);
 }
@@ -90,7 +91,7 @@ static uint64_t next_round(const struct commit *c)
 void commit_phase_begin_election(struct commit *c, uint64_t now_ms)
 {
     commit_lead_step_down(c);
-    c->must_review = false; /* The end of the election reviews the roster. */
+    c->agenda.must_review = false; /* The end of the election reviews the roster. */
     c->seen_round = next_round(c);
     c->lead.term = (struct commit_term){c->seen_round, c->options.id};
     c->lead.is_forced = commit_forget_needs_force(c);
@@ -169,27 +170,27 @@ void commit_phase_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_m
 
     assert(c->lead.state == COMMIT_CUTTING);
     r.step = CONTROL_CANCEL;
-    for (size_t i = 0; i < c->lead.asked_count; i++) {
-        commit_send(c, c->lead.asked[i].id, &r);
+    for (size_t i = 0; i < c->lead.participants_count; i++) {
+        commit_send(c, c->lead.participants[i].id, &r);
     }
     c->lead.state = COMMIT_LEADING;
     c->lead.begin_ms = now_ms + pause_ms;
-    c->is_wanted = true;
+    c->agenda.is_wanted = true;
 }
 
 static void send_prepare(struct commit *c, uint64_t now_ms)
 {
     struct control_commit r = commit_read_value(c, &c->lead.value);
-    size_t count = c->lead.asked_count;
+    size_t count = c->lead.participants_count;
     uint64_t *ids = shuffle_allocated(calloc(count, sizeof(*ids)));
 
     for (size_t i = 0; i < count; i++) {
-        ids[i] = c->lead.asked[i].id;
+        ids[i] = c->lead.participants[i].id;
     }
     r.step = CONTROL_PREPARE_CUT;
     r.members = ids;
     r.members_count = count;
-    r.wait_ms = commit_can_split(c) ? c->lead.wait_ms : 0;
+    r.wait_ms = commit_can_skip_stages(c) ? c->lead.wait_ms : 0;
     ask_unanswered(c, now_ms, &r);
     free(ids);
 }
@@ -198,11 +199,11 @@ void commit_phase_begin_cut(struct commit *c, uint64_t now_ms)
 {
     enter_state(c, now_ms, COMMIT_CUTTING, false);
     c->lead.wait_ms = commit_blocked_wait_ms(c);
-    c->lead.difference = 0;
+    c->lead.stream_checksum = 0;
     shuffle_names_clear(&c->lead.names);
     c->lead.deadline_ms = now_ms + c->options.align_timeout_ms;
-    c->is_wanted = false;
-    c->must_count = false;
+    c->agenda.is_wanted = false;
+    c->agenda.must_count = false;
     send_prepare(c, now_ms);
 }
 
@@ -222,12 +223,12 @@ void commit_phase_on_written(
             !commit_count_answer(lead, from, 0)) {
         return;
     }
-    lead->difference += r->difference;
+    lead->stream_checksum += r->difference;
     commit_names_collect(c, r);
-    if (lead->answers < lead->asked_count) {
+    if (lead->answers < lead->participants_count) {
         return;
     }
-    if (lead->difference == 0 && commit_names_complete(c)) {
+    if (lead->stream_checksum == 0 && commit_names_complete(c)) {
         commit_phase_begin_accepting(c, now_ms);
     } else {
         commit_phase_cancel_cut(c, now_ms, COMMIT_RETRY_MS);
@@ -248,10 +249,10 @@ void commit_phase_decide(struct commit *c, uint64_t now_ms)
         commit_blocked_decided(c, now_ms);
         commit_remove_lost(c, now_ms);
     }
-    commit_set_asked(c, now_ms, true);
-    for (size_t i = 0; i < c->lead.asked_count; i++) {
-        if (c->lead.asked[i].id != c->options.id) {
-            commit_send(c, c->lead.asked[i].id, &r);
+    commit_list_participants(c, now_ms, true);
+    for (size_t i = 0; i < c->lead.participants_count; i++) {
+        if (c->lead.participants[i].id != c->options.id) {
+            commit_send(c, c->lead.participants[i].id, &r);
         }
     }
     commit_apply(c, now_ms, &r);
@@ -261,11 +262,11 @@ static void send_accept(struct commit *c, uint64_t now_ms)
 {
     const struct control_commit r = commit_read_value(c, &c->lead.value);
 
-    for (size_t i = 0; i < c->lead.asked_count; i++) {
-        const struct commit_participant *asked = &c->lead.asked[i];
+    for (size_t i = 0; i < c->lead.participants_count; i++) {
+        const struct commit_participant *participant = &c->lead.participants[i];
 
-        if (!asked->has_answered && commit_quorum_asks(c, asked->id)) {
-            commit_send(c, asked->id, &r);
+        if (!participant->has_answered && commit_quorum_asks(c, participant->id)) {
+            commit_send(c, participant->id, &r);
         }
     }
     c->lead.repeat_ms = now_ms + COMMIT_REPEAT_MS;
@@ -292,15 +293,15 @@ void commit_phase_on_accepted(
  * is on disk. */
 void commit_phase_repeat(struct commit *c, uint64_t now_ms)
 {
-    struct commit_participant *before = c->lead.asked;
-    size_t count = c->lead.asked_count;
+    struct commit_participant *before = c->lead.participants;
+    size_t count = c->lead.participants_count;
     bool is_electing = c->lead.state == COMMIT_ELECTING;
 
     if (commit_quorum_needs_all(c)) {
         (void)commit_blocked_find_silent(c, now_ms, false);
     }
-    c->lead.asked = NULL;
-    commit_set_asked(c, now_ms, true);
+    c->lead.participants = NULL;
+    commit_list_participants(c, now_ms, true);
     for (size_t i = 0; i < count; i++) {
         const struct shuffle_member_entry *entry = commit_find_node(c, before[i].id);
 

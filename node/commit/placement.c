@@ -62,7 +62,7 @@ void commit_set_places(struct commit *c, const struct shuffle_cut_placement *pla
         place->sinks =
                 (struct shuffle_wire_sinks){places[i].sinks.epoch, bytes_of(copy, packed.size)};
     }
-    c->must_plan = true;
+    c->agenda.must_plan = true;
 }
 
 void commit_clear_places(struct commit *c)
@@ -152,7 +152,7 @@ void commit_add_lost(
     entry = &c->lost[c->lost_count++];
     *entry = (struct commit_lost){.sink = *sink, .since_ms = now_ms};
     memcpy(entry->stage, stage.data, stage.size);
-    c->must_plan = true;
+    c->agenda.must_plan = true;
 }
 
 /* A member in a cut has applied the placement without its lost sink, and has ended that
@@ -161,12 +161,12 @@ void commit_remove_lost(struct commit *c, uint64_t now_ms)
 {
     for (size_t i = 0; i < c->lost_count;) {
         const struct commit_lost *lost = &c->lost[i];
-        const struct commit_participant *asked = commit_find_asked(&c->lead, lost->sink.node);
+        const struct commit_participant *asked = commit_find_participant(&c->lead, lost->sink.node);
 
         if (asked != NULL && asked->has_answered && now_ms >= lost->since_ms + LOST_MS &&
                 !is_placed(c, bytes_text(lost->stage), &lost->sink)) {
             c->lost[i] = c->lost[--c->lost_count];
-            c->must_plan = true;
+            c->agenda.must_plan = true;
         } else {
             i++;
         }
@@ -284,7 +284,8 @@ static void find_usage(const struct commit *c, const struct bytes *admitted, siz
     for (size_t i = 0; i < c->places_count; i++) {
         struct bytes stage = bytes_text(c->places[i].stage);
 
-        usage[i] = shuffle_waits_find(&c->without, stage) != NULL ? USAGE_SOURCES : USAGE_NONE;
+        usage[i] = shuffle_waits_find(&c->exclusions.stages, stage) != NULL ? USAGE_SOURCES
+                                                                            : USAGE_NONE;
     }
     for (size_t i = 0; i < c->lost_count + admitted_count; i++) {
         bool is_lost = i < c->lost_count;
@@ -407,7 +408,7 @@ void commit_plan(struct commit *c, struct commit_plan *plan)
     for (int has_cut = 0; has_cut < 2 && plan->count == 0; has_cut++) {
         plan->has_cut = has_cut != 0;
         for (size_t i = 0; i < count; i++) {
-            if (!plan->has_cut || shuffle_waits_find(&c->without, names[i]) == NULL) {
+            if (!plan->has_cut || shuffle_waits_find(&c->exclusions.stages, names[i]) == NULL) {
                 plan_stage(c, plan, &w, names[i]);
             }
         }

@@ -5,22 +5,23 @@
 
 static bool is_outcome_wanted(const struct commit *c)
 {
-    return c->wanted_epoch == commit_log_head(&c->log) + 1;
+    return c->agenda.wanted_epoch == commit_log_head(&c->log) + 1;
 }
 
 bool commit_proposal_is_due(const struct commit *c)
 {
-    return c->is_wanted || c->must_plan || c->must_review || c->requested.count > 0 ||
-           is_outcome_wanted(c);
+    return c->agenda.is_wanted || c->agenda.must_plan || c->agenda.must_review ||
+           c->requested_names.count > 0 || is_outcome_wanted(c);
 }
 
 /* Finds the next placements. False: there is no reason for an epoch. */
 static bool is_needed(struct commit *c, struct commit_plan *plan)
 {
     commit_plan(c, plan);
-    c->must_plan = plan->count > 0 || c->lead.change != COMMIT_KEEPS_ROSTER ||
-                   !commit_roster_is_confirmed(c) || commit_keeper_must_change(c, plan);
-    return c->must_plan || c->is_wanted || c->requested.count > 0 || is_outcome_wanted(c);
+    c->agenda.must_plan = plan->count > 0 || c->lead.change != COMMIT_KEEPS_ROSTER ||
+                          !commit_roster_is_confirmed(c) || commit_keeper_must_change(c, plan);
+    return c->agenda.must_plan || c->agenda.is_wanted || c->requested_names.count > 0 ||
+           is_outcome_wanted(c);
 }
 
 /* The first epoch of a term has no cut, and one without a stage to cut has none either. */
@@ -28,7 +29,8 @@ static bool must_cut(const struct commit *c, const struct commit_plan *plan)
 {
     return !c->lead.is_new &&
            (plan->count > 0 ? plan->has_cut
-                            : c->is_wanted && (c->must_count || commit_blocked_leaves_any(c)));
+                            : c->agenda.is_wanted &&
+                                      (c->agenda.must_count || commit_blocked_has_stage_to_cut(c)));
 }
 
 /* Completes the value with its roster and keeper, and makes it the one to decide. Returns false if
@@ -56,8 +58,8 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
 {
     struct shuffle_names names = commit_names_plan(c);
     bool has_cut = names.count == 0 && must_cut(c, plan);
-    bool is_useful =
-            has_cut || c->must_plan || c->lead.is_new || names.count > 0 || is_outcome_wanted(c);
+    bool is_useful = has_cut || c->agenda.must_plan || c->lead.is_new || names.count > 0 ||
+                     is_outcome_wanted(c);
     const struct control_commit r = {.step = CONTROL_ACCEPT,
             .round = c->lead.term.round,
             .by = c->lead.term.leader,
@@ -68,15 +70,15 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
             .has_cut = has_cut,
             .places = plan->places,
             .places_count = has_cut == plan->has_cut ? plan->count : 0,
-            .without = c->without.items,
-            .without_count = has_cut ? c->without.count : 0,
+            .without = c->exclusions.stages.items,
+            .without_count = has_cut ? c->exclusions.stages.count : 0,
             .names = names.items,
             .names_count = names.count};
     bool has_value = is_useful && set_value(c, plan, r);
 
     shuffle_names_clear(&names);
     if (!is_useful) {
-        c->is_wanted = false; /* no stage can be cut */
+        c->agenda.is_wanted = false; /* no stage can be cut */
         return;
     }
     if (!has_value) {
@@ -89,7 +91,7 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
     if (has_cut) {
         commit_phase_begin_cut(c, now_ms);
     } else {
-        c->is_wanted = c->is_wanted && (c->lead.is_new || r.names_count > 0);
+        c->agenda.is_wanted = c->agenda.is_wanted && (c->lead.is_new || r.names_count > 0);
         commit_phase_begin_accepting(c, now_ms);
     }
 }
@@ -98,10 +100,10 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
  * is proposed before the roster is reviewed again. */
 static bool needs_other_roster(struct commit *c)
 {
-    if (!c->must_review || c->lead.change != COMMIT_KEEPS_ROSTER) {
+    if (!c->agenda.must_review || c->lead.change != COMMIT_KEEPS_ROSTER) {
         return false;
     }
-    c->must_review = false;
+    c->agenda.must_review = false;
     return commit_forget_needs_force(c) || commit_voters_are_outdated(c);
 }
 
@@ -128,9 +130,9 @@ void commit_proposal_begin(struct commit *c, uint64_t now_ms)
 /* --- requests of members --- */
 
 /* A cut answers the requests that a member sent before it wrote its part. */
-static bool is_coming(const struct commit *c, uint64_t from)
+static bool is_served_by_running_cut(const struct commit *c, uint64_t from)
 {
-    const struct commit_participant *asked = commit_find_asked(&c->lead, from);
+    const struct commit_participant *asked = commit_find_participant(&c->lead, from);
 
     return c->lead.state == COMMIT_CUTTING && asked != NULL && !asked->has_answered;
 }
@@ -143,9 +145,10 @@ void commit_proposal_on_want(
         return;
     }
     commit_names_request(c, from, r);
-    c->is_wanted |= r->places_count == 0 && r->names_count == 0 && !is_coming(c, from);
-    if (r->epoch > c->wanted_epoch) {
-        c->wanted_epoch = r->epoch;
+    c->agenda.is_wanted |=
+            r->places_count == 0 && r->names_count == 0 && !is_served_by_running_cut(c, from);
+    if (r->epoch > c->agenda.wanted_epoch) {
+        c->agenda.wanted_epoch = r->epoch;
     }
     if (r->epoch != 0 && r->epoch <= commit_log_head(&c->log)) {
         /* it lacks that one */

@@ -8,12 +8,12 @@
 /* A participant is awaited until it has answered or has been silent for a second. */
 static bool has_heard_all(const struct commit *c)
 {
-    for (size_t i = 0; i < c->lead.asked_count; i++) {
-        const struct commit_participant *asked = &c->lead.asked[i];
-        const struct shuffle_member_entry *entry = commit_find_node(c, asked->id);
+    for (size_t i = 0; i < c->lead.participants_count; i++) {
+        const struct commit_participant *participant = &c->lead.participants[i];
+        const struct shuffle_member_entry *entry = commit_find_node(c, participant->id);
 
         /* Weft 0.2 sends no signs of life, so its nodes are never found to be silent. */
-        if (!asked->has_answered && !commit_is_silent(c, asked->id) && entry != NULL &&
+        if (!participant->has_answered && !commit_is_silent(c, participant->id) && entry != NULL &&
                 entry->facts.epochs.is_known) {
             return false;
         }
@@ -27,9 +27,10 @@ size_t commit_quorum_count_votes(const struct commit *c)
 
     for (size_t i = 0; i < c->roster.voters_count; i++) {
         const struct control_node *voter = &c->roster.voters[i];
-        const struct commit_participant *asked = commit_find_asked(&c->lead, voter->id);
+        const struct commit_participant *participant = commit_find_participant(&c->lead, voter->id);
 
-        if (asked != NULL && asked->has_answered && asked->disk == voter->incarnation) {
+        if (participant != NULL && participant->has_answered &&
+                participant->disk == voter->incarnation) {
             votes++;
         }
     }
@@ -69,7 +70,7 @@ bool commit_quorum_asks(const struct commit *c, uint64_t id)
 
 bool commit_quorum_is_reached(const struct commit *c)
 {
-    const struct commit_participant *self = commit_find_asked(&c->lead, c->options.id);
+    const struct commit_participant *self = commit_find_participant(&c->lead, c->options.id);
 
     assert(c->lead.state == COMMIT_ELECTING || c->lead.state == COMMIT_ACCEPTING);
     if (!self->has_answered || (commit_quorum_needs_all(c) && !has_heard_all(c))) {

@@ -86,8 +86,8 @@ bool commit_write_state(
     struct control_stage_epoch behind[COMMIT_STAGES_MAX];
     struct writer log = writer_of(c->log_text, (size_t)COMMIT_RANGES_MAX * COMMIT_RANGE_BYTES);
     struct control_commit r = {.step = step,
-            .round = c->promised.round,
-            .by = c->promised.leader,
+            .round = c->acceptor.promised.round,
+            .by = c->acceptor.promised.leader,
             .epoch = commit_log_head(&c->log),
             .attempt = attempt,
             .keeper = c->keeper,
@@ -99,7 +99,8 @@ bool commit_write_state(
             .names = c->names.items,
             .names_count = c->names.count,
             .removal_epoch = c->removal_epoch,
-            .accepted = bytes_text(c->accepted.text == NULL ? "" : c->accepted.text),
+            .accepted =
+                    bytes_text(c->acceptor.accepted.text == NULL ? "" : c->acceptor.accepted.text),
             .reason = bytes_text(reason),
             .disk = commit_self(c)->epochs.disk};
 

@@ -121,8 +121,8 @@ enum commit_forgetting {
 struct commit_lead {
     enum commit_state state;
     struct commit_term term;
-    struct commit_participant *asked; /* ascending ids, with this node */
-    size_t asked_count;
+    struct commit_participant *participants; /* ascending ids, with this node */
+    size_t participants_count;
     size_t answers;
     uint64_t attempts; /* of this generation */
     bool is_new; /* no epoch that it has proposed in this term is decided */
@@ -132,7 +132,7 @@ struct commit_lead {
     /* Chosen at the end of the election. `roster` is valid unless the roster is kept. */
     enum commit_change change;
     struct commit_roster roster;
-    uint64_t difference;
+    uint64_t stream_checksum;
     struct shuffle_names names; /* with new counts, in the cut */
     /* to decide; ELECTING: found in the promises */
     struct commit_accepted value;
@@ -143,103 +143,201 @@ struct commit_lead {
     uint64_t begin_ms; /* earliest next attempt */
 };
 
-struct commit {
-    struct commit_options options;
-    const struct shuffle_members *members; /* the other nodes */
-    struct shuffle_members own; /* this node alone, with its committing sinks */
-
-    /* Stored. */
-    struct commit_term promised;
-    struct commit_accepted accepted;
-    struct commit_log log;
-    struct commit_roster roster;
-    uint64_t keeper;
-    uint64_t keeper_epoch; /* the first with that keeper; or a later one */
-    uint64_t cut_epoch; /* the latest with a cut */
-    struct shuffle_names names; /* of sources */
-    uint64_t removal_epoch; /* the latest that removed a name */
-
-    struct commit_place places[COMMIT_STAGES_MAX];
-    size_t places_count;
-
-    bool has_joined; /* others count on this node's part; its streams wait for that, as
-            epochs may be decided without it before */
-    bool is_unsure; /* others may have decided epochs since the earlier run: its
-            placements are not in force yet */
-    size_t asked; /* times that the leader was asked whether they have */
-
-    /* An answer waits until the state that it reports is on disk. */
-    bool is_storing;
-    bool has_changed; /* since the write that is running began */
-    uint64_t store_begun_ms;
-    uint64_t store_ms; /* retry after a failed write */
-    bool is_disk_failing; /* the latest write has failed, or takes long */
-    /* next report to the leader that sinks wait for that; 0 = the last one said they do not */
-    uint64_t disk_ms;
-    uint64_t answer_to; /* 0 = none */
-    enum control_step answer;
-    uint64_t stored_to; /* the same for the write that is running */
-    enum control_step stored;
-
-    /* This node's part in the latest cut. */
-    uint64_t cut; /* 0 = none, or decided */
-    uint64_t epoch; /* that it may become */
-    uint64_t attempt;
-    bool has_sinks; /* of stages that are cut */
-    bool is_written;
-    uint64_t difference; /* of the written part */
-    struct shuffle_names counted; /* its names with new counts */
-    uint64_t cut_by; /* the leader to answer */
-    bool is_split; /* that leader can leave out blocked stages */
-    /* when it gets the next sign of life; UINT64_MAX = never */
-    uint64_t sign_ms;
-    struct shuffle_waits blocked; /* stages that cannot be cut here */
-
-    struct commit_lead lead;
-    uint64_t seen_round; /* the highest of any term */
-    uint64_t ask_ms; /* when this node asks for missing placements (again) */
-    /* since when the leader ignores `want`; 0 = it does not */
-    uint64_t unanswered_ms;
-    bool is_wanted; /* a member has asked the leader for an epoch */
-    /* the latest that has to be decided, with or without a cut */
+/* The leader's reasons to begin another epoch. Unlike struct commit_lead, they outlast a term. */
+struct commit_agenda {
+    bool is_wanted;
+    bool must_plan;
+    bool must_review;
+    bool must_count;
+    /* The highest epoch whose outcome a member has asked for. It needs no cut. */
     uint64_t wanted_epoch;
-    bool must_plan; /* placements may have to change */
-    bool must_review; /* the roster may have to change */
-    uint64_t review_ms; /* when `must_review` is set next; UINT64_MAX = never */
-    enum commit_forgetting forgetting;
-    uint64_t forgetting_until_ms;
-    /* When this node next asks a member with another history for its state; UINT64_MAX = never. */
-    uint64_t history_ms;
-    size_t history_turn;
-    /* After a forced recovery, gossip shows the other survivors with the former history for a few
-     * rounds. Until this time they do not count as foreign; 0 = that time has passed. */
-    uint64_t former_until_ms;
-    /* Names that the next epoch should grant or remove. */
-    struct shuffle_names requested;
-    bool must_count; /* a name is requested whose source may have ended: a cut shows it */
-    struct commit_lost lost[COMMIT_LOST_MAX];
-    size_t lost_count;
+};
 
-    /* What the leader leaves out (node/commit/blocked.c). */
+/* A pending `weft forget node`, as the leader sees it (forget.c). */
+struct commit_forget_order {
+    enum commit_forgetting mode;
+    /* When the order expires, unless the requesting node repeats it. */
+    uint64_t until_ms;
+};
+
+/* The stages and members that the leader excludes from cuts (blocked.c). */
+struct commit_exclusions {
+    /* The stages that the next cut skips. They are derived from `reports` and `silent`. */
+    struct shuffle_waits stages;
     struct commit_report *reports;
     size_t reports_count;
     struct commit_slow slow[COMMIT_SLOW_MAX];
     size_t slow_count;
     struct commit_silent *silent;
     size_t silent_count;
-    bool is_cut_off; /* most members are silent: another node should lead */
-    struct shuffle_waits without; /* stages that the next cut leaves out */
-    uint64_t watch_ms; /* when all this is checked again; UINT64_MAX = never */
+    /* Most members are silent, so this node is probably isolated and another should lead. */
+    bool is_cut_off;
+    /* When the exclusions are checked again, or DEADLINE_NEVER. */
+    uint64_t watch_ms;
+    /* When a member that was silent is considered as a voter again, or DEADLINE_NEVER. */
+    uint64_t review_ms;
+};
 
-    uint64_t waiting_ms; /* when `waiting` is found again */
-    /* stages that get no epochs for a second or more */
-    struct shuffle_waits waiting;
-    /* those of them that the leader has reported */
+/* The state of a Paxos acceptor. Both fields are stored on disk. */
+struct commit_acceptor {
+    /* The highest term that this node has answered. It rejects all lower terms. */
+    struct commit_term promised;
+    struct commit_accepted accepted;
+};
+
+/* A PROMISE, WRITTEN or ACCEPTED that may be sent only after a write has succeeded. */
+struct commit_answer {
+    /* The leader to send it to, or 0 if there is no answer. */
+    uint64_t to;
+    enum control_step step;
+};
+
+/* The progress of storing the state. disk.c explains what other nodes may assume. */
+struct commit_disk {
+    /* A write is running. There is at most one at a time. */
+    bool is_storing;
+    /* The state has changes that neither the disk nor the running write contains. */
+    bool is_dirty;
+    /* The latest write has failed, or the running write is overdue. */
+    bool is_failing;
+    /* When the running write began. */
+    uint64_t begun_ms;
+    /* After a failure, the earliest time for the next write. */
+    uint64_t retry_ms;
+    /* The answer that waits for the running write. */
+    struct commit_answer running_answer;
+    /* The answer that waits for the next write. */
+    struct commit_answer next_answer;
+};
+
+/* This node's part in the latest cut (part.c). */
+struct commit_part {
+    /* The cut's number, or 0 if no cut is running here. */
+    uint64_t cut;
+    /* The epoch that the cut becomes if it is decided. */
+    uint64_t epoch;
+    uint64_t attempt;
+    /* The node that sent PREPARE_CUT and gets the answer. */
+    uint64_t leader;
+    /* The leader can repeat the cut without blocked stages (node/control/compat.h). */
+    bool can_skip_stages;
+    /* This node has a sink of a stage that the cut includes. */
+    bool has_sinks;
+    /* The local sinks have synced all records before the cut. */
+    bool is_written;
+    /* This node's share of the checksum in struct commit_lead. Valid if is_written is set. */
+    uint64_t stream_checksum;
+    /* The local source names whose entries the cut changes. commit_names_count fills it. */
+    struct shuffle_names names;
+    /* When the leader is next told that this node is still writing, or DEADLINE_NEVER. */
+    uint64_t keepalive_ms;
+    /* The stages that cannot be cut on this node. The list is also kept between cuts. */
+    struct shuffle_waits blocked;
+    /* When a failing disk is next reported to the leader; 0 if no such report is in force. */
+    uint64_t disk_report_ms;
+};
+
+/* How a node that has just started finds out whether its state is current. */
+struct commit_startup {
+    /* The node has been active, so leaders include it in their cuts. Until then epochs may be
+     * decided without it, and its streams must wait. */
+    bool has_joined;
+    /* Other nodes may have decided epochs that this node lacks, so the placements that it knows
+     * have not been passed to its streams yet. */
+    bool may_be_stale;
+    /* How often this node has requested the leader's state. */
+    size_t state_requests;
+    /* When it next checks whether it needs the leader's state, or DEADLINE_NEVER. */
+    uint64_t request_ms;
+};
+
+/* Contact with members that belong to another history (history.c). */
+struct commit_histories {
+    /* When this node next requests the state of such a member, or DEADLINE_NEVER. */
+    uint64_t request_ms;
+    /* Selects that member in round-robin order. */
+    size_t turn;
+    /* After a forced recovery, gossip shows the other survivors with the former history for a few
+     * rounds. Until this time they do not count as foreign. It is 0 afterwards. */
+    uint64_t former_until_ms;
+};
+
+/* What is needed to explain why stages wait (waiting.c). */
+struct commit_diagnosis {
+    /* When the list of waiting stages is next rebuilt. */
+    uint64_t update_ms;
+    /* The waiting stages that the leader has reported, and when that report expires. */
     struct shuffle_waits reported;
-    uint64_t reported_until_ms; /* unless the leader repeats it */
+    uint64_t reported_until_ms;
+};
 
-    struct control_memory memory; /* of stored records while they are read */
-    char *text; /* the record that is being written */
+struct commit {
+    struct commit_options options;
+    /* The other nodes. The table is borrowed. */
+    const struct shuffle_members *members;
+    /* A table that contains only this node, with its committing sinks. */
+    struct shuffle_members own;
+
+    /* --- The decided state: stored on disk, and changed only by learning epochs (decided.c).
+     * Code outside the commit core may read it. --- */
+
+    struct commit_log log;
+    struct commit_roster roster;
+    struct commit_place places[COMMIT_STAGES_MAX];
+    size_t places_count;
+    /* The latest epoch that had a cut. */
+    uint64_t cut_epoch;
+    /* The table of source names, and the latest epoch that removed a name from it. */
+    struct shuffle_names names;
+    uint64_t removal_epoch;
+    /* The keeper, or 0. Until there is a history, it is also learned from gossip (keeper.c). */
+    uint64_t keeper;
+    /* An epoch at which that node was the keeper, usually the first. */
+    uint64_t keeper_epoch;
+
+    /* --- Every node --- */
+
+    struct commit_acceptor acceptor;
+    union { /* former name */
+        struct { /* former name */
+            bool is_storing; /* former name */
+            bool has_changed; /* former name */
+        }; /* former name */
+        struct commit_disk disk;
+    }; /* former name */
+    struct commit_part part;
+    struct commit_startup startup;
+    struct commit_histories histories;
+    /* When this node sent the oldest request that the leader has not answered, or 0. */
+    uint64_t unanswered_ms;
+
+    /* --- The leader --- */
+
+    struct commit_lead lead;
+    struct commit_agenda agenda;
+    struct commit_exclusions exclusions;
+    struct commit_forget_order forgetting;
+    /* The highest round of any term that this node has begun or has yielded to. */
+    uint64_t seen_round;
+    /* The source names that the next epoch should grant or remove (name_requests.c). */
+    struct shuffle_names requested_names;
+    /* Sinks that must not be placed again (placement.c). A node that does not lead also learns of
+     * its own lost sinks, and detaches them. */
+    struct commit_lost lost[COMMIT_LOST_MAX];
+    size_t lost_count;
+
+    /* --- Diagnostics --- */
+
+    /* The stages that currently get no epochs, each with the reason. */
+    struct shuffle_waits waiting;
+    struct commit_diagnosis diagnosis;
+
+    /* --- Buffers --- */
+
+    /* Holds the lists of the stored record that was parsed last. */
+    struct control_memory memory;
+    /* The record that is being encoded, and the log that it contains. */
+    char *text;
     char *log_text;
     struct actions actions;
 };

@@ -117,7 +117,7 @@ enum commit_trouble commit_find_trouble(const struct commit *c, struct error *wh
     bool is_needed =
             commit_log_head(&c->log) > 0 || c->waiting.count > 0 || commit_history_holder(c) != 0;
 
-    if (c->is_disk_failing) {
+    if (c->disk.is_failing) {
         (void)error_set(why, 0,
                 "this node cannot write to its node.data_dir; check whether that disk is full or "
                 "failing");

@@ -30,13 +30,14 @@ static bool is_voter(const struct commit *c, const struct shuffle_member_entry *
 /* An election shows which nodes respond. Between elections, all do that are not silent. */
 static bool is_responding(const struct commit *c, const struct shuffle_member *facts)
 {
-    const struct commit_participant *asked;
+    const struct commit_participant *participant;
 
     if (c->lead.state != COMMIT_ELECTING) {
         return !commit_is_silent(c, facts->id);
     }
-    asked = commit_find_asked(&c->lead, facts->id);
-    return asked != NULL && asked->has_answered && asked->disk == facts->epochs.disk;
+    participant = commit_find_participant(&c->lead, facts->id);
+    return participant != NULL && participant->has_answered &&
+           participant->disk == facts->epochs.disk;
 }
 
 static bool is_candidate(const struct commit *c, const struct shuffle_member_entry *entry)
@@ -101,7 +102,7 @@ static void pick_voters(const struct commit *c, struct commit_roster *next,
 /* Returns whether a list that cannot be refilled has to shrink to the leader. */
 static bool must_shrink(const struct commit *c, struct candidates candidates)
 {
-    if (c->forgetting != COMMIT_FORGETS_NOTHING &&
+    if (c->forgetting.mode != COMMIT_FORGETS_NOTHING &&
             commit_quorum_count_present(c) < c->roster.voters_count) {
         return true;
     }
@@ -161,7 +162,7 @@ enum commit_change commit_voters_choose(const struct commit *c, struct commit_ro
     size_t size = choose_size(c, candidates, is_founding);
     bool has_new_leaving;
 
-    if (is_founding && !c->lead.is_forced && commit_keeper_must_remain(c, NULL)) {
+    if (is_founding && !c->lead.is_forced && commit_keeper_rule_is_required(c, NULL)) {
         return COMMIT_KEEPS_ROSTER;
     }
     *next = c->roster;

@@ -17,12 +17,12 @@ enum {
 /* A participant whose answer the leader still needs, or 0. */
 static uint64_t find_unanswered(const struct commit *c)
 {
-    for (size_t i = 0; i < c->lead.asked_count; i++) {
-        const struct commit_participant *asked = &c->lead.asked[i];
+    for (size_t i = 0; i < c->lead.participants_count; i++) {
+        const struct commit_participant *participant = &c->lead.participants[i];
 
-        if (!asked->has_answered && asked->id != c->options.id &&
-                (c->lead.state == COMMIT_ELECTING || commit_quorum_asks(c, asked->id))) {
-            return asked->id;
+        if (!participant->has_answered && participant->id != c->options.id &&
+                (c->lead.state == COMMIT_ELECTING || commit_quorum_asks(c, participant->id))) {
+            return participant->id;
         }
     }
     return 0;
@@ -39,7 +39,7 @@ static bool find_own_trouble(
     if (!is_stuck) {
         return false;
     }
-    if (c->is_disk_failing) {
+    if (c->disk.is_failing) {
         (void)snprintf(text, SHUFFLE_WAIT_BYTES,
                 "waiting for node %" PRIu64
                 ", which cannot write to its node.data_dir; check that disk",
@@ -50,7 +50,7 @@ static bool find_own_trouble(
                 ", which is not responding; weft health on that node may show why",
                 other);
     }
-    return c->is_disk_failing || other != 0;
+    return c->disk.is_failing || other != 0;
 }
 
 /* The advice contains node ids, which can have 20 digits each, and must never be cut short. */
@@ -69,7 +69,7 @@ static void explain_quorum(const struct commit *c, char text[static SHUFFLE_WAIT
 bool commit_waiting_explain(
         const struct commit *c, uint64_t now_ms, char text[static SHUFFLE_WAIT_BYTES])
 {
-    if (c->has_joined && !commit_quorum_is_possible(c)) {
+    if (c->startup.has_joined && !commit_quorum_is_possible(c)) {
         explain_quorum(c, text);
         return true;
     }
@@ -98,15 +98,16 @@ void commit_waiting_update(struct commit *c, uint64_t now_ms)
     char text[SHUFFLE_WAIT_BYTES];
 
     commit_stages_add_refused(c, names, count, &found);
-    for (size_t i = 0; i < c->without.count; i++) {
-        const struct shuffle_wait *reason = &c->without.items[i];
+    for (size_t i = 0; i < c->exclusions.stages.count; i++) {
+        const struct shuffle_wait *reason = &c->exclusions.stages.items[i];
 
         if (now_ms >= reason->since_ms + WAIT_MIN_MS) {
             add_reason(&found, reason->stage, reason);
         }
     }
-    for (size_t i = 0; now_ms < c->reported_until_ms && i < c->reported.count; i++) {
-        add_reason(&found, c->reported.items[i].stage, &c->reported.items[i]);
+    for (size_t i = 0; now_ms < c->diagnosis.reported_until_ms && i < c->diagnosis.reported.count;
+            i++) {
+        add_reason(&found, c->diagnosis.reported.items[i].stage, &c->diagnosis.reported.items[i]);
     }
     for (size_t i = 0; i < count && unable != 0; i++) {
         if (commit_find_place(c, names[i]) == NULL) {

@@ -561,7 +561,7 @@ static void repair(struct cluster *c)
     size_t at = (size_t)prng_below(&c->prng, c->count);
     size_t other = (size_t)prng_below(&c->prng, c->count);
 
-    if (c->nodes[at].is_draining && !commit_must_stay(&c->nodes[at].commit)) {
+    if (c->nodes[at].is_draining && !commit_delays_shutdown(&c->nodes[at].commit)) {
         stop(c, at);
     } else if (!c->nodes[at].is_up) {
         start(c, at);
@@ -576,7 +576,8 @@ static bool have_all(const struct cluster *c, uint64_t epoch)
     for (size_t i = 0; i < c->count; i++) {
         const struct commit *commit = &c->nodes[i].commit;
 
-        if (commit_log_head(&commit->log) < epoch || commit->has_changed || commit->is_storing) {
+        if (commit_log_head(&commit->log) < epoch || commit->disk.is_dirty ||
+                commit->disk.is_storing) {
             return false;
         }
     }
@@ -911,7 +912,7 @@ TEST(forced_recovery_founds_a_history_despite_an_accepted_list)
     stop(c, 1);
     set_view(c, 0, 1, false);
     run_without_gossip(c, 100);
-    assert_int_equal(leader->accepted.epoch, head + 1);
+    assert_int_equal(leader->acceptor.accepted.epoch, head + 1);
 
     recover(c, 0);
     run_until_epoch(c, 0, head + 1);

@@ -105,7 +105,7 @@ TEST_WITH(state_that_is_too_long_is_reported_and_retried_later, set_up, tear_dow
         commit_set_places(&l->commit,
                 &(struct shuffle_cut_placement){l->sinks[i].stage, {1, writer_bytes(&w)}}, 1);
     }
-    l->commit.has_changed = true;
+    l->commit.disk.is_dirty = true;
     commit_tick(&l->commit, 5000);
     assert_true(commit_next(&l->commit, &action));
     assert_int_equal(action.type, COMMIT_LOG);
@@ -119,8 +119,8 @@ TEST_WITH(state_that_is_too_long_is_reported_and_retried_later, set_up, tear_dow
                         l->sinks[i].stage, {2, bytes_of(packed, SHUFFLE_SINK_BYTES)}},
                 1);
     }
-    commit_store_state(&l->commit, l->commit.store_ms);
-    assert_true(l->commit.is_storing);
+    commit_store_state(&l->commit, l->commit.disk.retry_ms);
+    assert_true(l->commit.disk.is_storing);
 }
 
 /* An epoch whose range was dropped is unknown; it must never be reported as aborted. */
