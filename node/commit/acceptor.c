@@ -1,13 +1,10 @@
 /* Paxos acceptor: answers ELECT, PREPARE and ACCEPT when its state is on disk. */
 #include "node/commit/internal.h"
 
-enum {
-    REPORTED_MS = 3000, /* that the leader's list of waiting stages is valid */
-};
-
-void commit_send_refusal(struct commit *c, uint64_t to, uint64_t attempt)
+/* A refusal carries this node's state, from which the leader can tell the cause. */
+static void refuse(struct commit *c, uint64_t leader, uint64_t attempt)
 {
-    commit_send_state(c, to, CONTROL_REFUSE, attempt, "");
+    commit_send_state(c, leader, CONTROL_REFUSE, attempt, "");
 }
 
 /* Returns whether the value continues this node's state. Otherwise the node answers with its state,
@@ -31,7 +28,7 @@ static void on_elect(
 {
     if (commit_compare_terms(commit_term_of(r), c->acceptor.promised) < 0 ||
             (c->roster.history != 0 && r->history != c->roster.history)) {
-        commit_send_refusal(c, from, 0);
+        refuse(c, from, 0);
         return;
     }
     c->acceptor.promised = commit_term_of(r);
@@ -44,34 +41,24 @@ static void on_prepare(
     uint64_t cut = commit_cut_number(r->leader, r->generation, r->attempt);
 
     if (!is_next(c, r)) {
-        commit_send_refusal(c, from, r->attempt);
+        refuse(c, from, r->attempt);
         return;
     }
     if (c->part.cut == cut) {
-        if (!c->disk.is_dirty && !c->disk.is_storing) {
+        if (commit_is_durable(c)) {
             commit_part_send_written(c); /* the first one may be lost */
         }
         return;
     }
     c->acceptor.promised = commit_term_of(r);
-    /* its leader has given it up */
-    commit_cancel_cut(c, SHUFFLE_OUTCOME_ABORTED);
-    c->part.cut = cut;
-    c->part.is_written = false;
-    c->part.epoch = r->epoch;
-    c->part.attempt = r->attempt;
-    c->part.leader = from;
-    c->part.has_sinks = commit_part_has_sinks(c, r);
-    c->part.can_skip_stages = r->wait_ms != 0;
-    c->part.keepalive_ms = c->part.can_skip_stages ? now_ms + COMMIT_KEEPALIVE_MS : UINT64_MAX;
-    commit_emit(c, (struct commit_action){.type = COMMIT_CUT, .record = r});
+    commit_part_begin(c, now_ms, from, r);
 }
 
 static void on_accept(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {
     if (!is_next(c, r) || !commit_copy_value(c, &c->acceptor.accepted, r)) {
-        commit_send_refusal(c, from, r->attempt);
+        refuse(c, from, r->attempt);
         return;
     }
     c->acceptor.promised = commit_term_of(r);
@@ -90,7 +77,7 @@ static void on_decided(
     if (continues_state(c, r)) {
         commit_apply(c, now_ms, r);
     } else if (is_newer) {
-        commit_send_refusal(c, from, 0);
+        commit_request_state(c, from);
     }
 }
 
@@ -117,8 +104,7 @@ static void on_blocked(
     if (commit_leader(c) == c->options.id) {
         commit_lead_receive(c, now_ms, from, r);
     } else {
-        shuffle_waits_set(&c->diagnosis.reported, r->without, r->without_count);
-        c->diagnosis.reported_until_ms = now_ms + REPORTED_MS;
+        commit_waiting_on_report(c, now_ms, r);
         commit_set_members(c, r);
     }
 }

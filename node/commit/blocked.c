@@ -46,7 +46,24 @@ void commit_blocked_close(struct commit *c)
     free(c->exclusions.silent);
 }
 
+void commit_blocked_watch(struct commit *c, uint64_t now_ms)
+{
+    if (c->exclusions.watch_ms == UINT64_MAX) {
+        c->exclusions.watch_ms = now_ms + WATCH_MS;
+    }
+}
+
 /* --- silent members --- */
+
+void commit_blocked_clear_silent(struct commit *c)
+{
+    c->exclusions.silent_count = 0;
+}
+
+void commit_blocked_note_connected(struct commit *c)
+{
+    c->exclusions.is_cut_off = false;
+}
 
 bool commit_is_silent(const struct commit *c, uint64_t id)
 {

@@ -5,9 +5,7 @@
 #include <string.h>
 
 enum {
-    STORE_MAX_MS = 2000, /* a write that takes longer counts as failing */
     ASK_MS = 500, /* for a stage to be placed, before the leader is asked */
-    WAITING_MS = 250, /* between two searches for stages that wait */
     STATE_REQUESTS_MAX = 4, /* times, without an answer */
     UNANSWERED_MS = 2000, /* until gossip carries a request to the leader */
 };
@@ -205,7 +203,7 @@ static void ask_for_state(struct commit *c, uint64_t now_ms)
     if (leader == c->options.id) {
         c->agenda.is_wanted |= c->startup.may_be_stale; /* an election shows it */
     } else if (c->startup.state_requests++ < STATE_REQUESTS_MAX || !c->startup.may_be_stale) {
-        commit_send_refusal(c, leader, 0);
+        commit_request_state(c, leader);
         c->startup.request_ms = now_ms + ASK_MS;
     } else {
         commit_confirm_places(c);
@@ -218,9 +216,6 @@ static void update_epochs(struct commit *c, uint64_t now_ms)
 {
     struct shuffle_member_epochs *own = &commit_self(c)->epochs;
 
-    if (c->disk.is_storing && now_ms >= c->disk.begun_ms + STORE_MAX_MS) {
-        c->disk.is_failing = true;
-    }
     commit_keeper_publish(c);
     if (commit_leader(c) == c->options.id) {
         c->unanswered_ms = 0;
@@ -235,42 +230,26 @@ void commit_tick(struct commit *c, uint64_t now_ms)
     if (!c->options.has_disk) {
         return;
     }
-    commit_store_state(c, now_ms);
+    commit_disk_tick(c, now_ms);
     update_epochs(c, now_ms);
     commit_part_report_disk(c, now_ms);
     commit_history_tick(c, now_ms);
     commit_lead_tick(c, now_ms);
-    if (now_ms >= c->diagnosis.update_ms) {
-        c->diagnosis.update_ms = now_ms + WAITING_MS;
-        commit_waiting_update(c, now_ms);
-    }
+    commit_waiting_tick(c, now_ms);
     if (now_ms >= c->startup.request_ms) {
         ask_for_state(c, now_ms);
     }
-    if (now_ms >= c->part.keepalive_ms) {
-        c->part.keepalive_ms = now_ms + COMMIT_KEEPALIVE_MS;
-        commit_send_blocked(c, c->part.leader);
-    }
-}
-
-static uint64_t earlier(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
+    commit_part_keep_alive(c, now_ms);
 }
 
 uint64_t commit_deadline_ms(const struct commit *c)
 {
-    uint64_t store_ms = c->disk.is_storing ? c->disk.begun_ms + STORE_MAX_MS
-                        : c->disk.is_dirty ? c->disk.retry_ms
-                                           : UINT64_MAX;
-
     if (!c->options.has_disk) {
-        return UINT64_MAX;
+        return DEADLINE_NEVER;
     }
-    if (c->disk.is_storing && c->disk.is_failing) {
-        store_ms = UINT64_MAX;
-    }
-    return earlier(earlier(commit_lead_deadline_ms(c), store_ms), c->part.keepalive_ms);
+    return deadline_earlier(
+            deadline_earlier(commit_lead_deadline_ms(c), commit_disk_deadline_ms(c)),
+            c->part.keepalive_ms);
 }
 
 bool commit_delays_shutdown(const struct commit *c)

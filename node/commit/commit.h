@@ -107,6 +107,12 @@ static inline struct shuffle_member *commit_self(const struct commit *c)
     return &c->own.items->facts;
 }
 
+/* Returns whether the disk holds this node's whole state, so that a crash would lose nothing. */
+static inline bool commit_is_durable(const struct commit *c)
+{
+    return !c->disk.is_dirty && !c->disk.is_storing;
+}
+
 /* --- what the node reports --- */
 
 void commit_state(struct commit *c, uint64_t now_ms, bool active, bool draining);

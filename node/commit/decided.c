@@ -1,10 +1,6 @@
 /* Paxos learner: applies decided epochs, one by one or from another node's state. */
 #include "node/commit/internal.h"
 
-enum {
-    FORMER_MS = 5000, /* until gossip has spread the history of a recovery */
-};
-
 /* Promises count only for the deciders that they were collected for, so a leader that learns of
  * other deciders has to be elected again. */
 static void set_deciders(struct commit *c, const struct control_commit *r)
@@ -21,7 +17,7 @@ static void set_deciders(struct commit *c, const struct control_commit *r)
     }
     commit_roster_read(&c->roster, r);
     if (has_changed) {
-        c->forgetting.mode = COMMIT_FORGETS_NOTHING;
+        commit_forget_cancel(c);
         commit_lead_step_down(c);
     }
 }
@@ -29,14 +25,13 @@ static void set_deciders(struct commit *c, const struct control_commit *r)
 static void set_decided(struct commit *c, uint64_t now_ms, const struct control_commit *r)
 {
     if (r->former != 0 && r->former == c->roster.history) {
-        c->histories.former_until_ms = now_ms + FORMER_MS;
+        commit_history_note_recovery(c, now_ms);
     }
     set_deciders(c, r);
     if (c->acceptor.accepted.epoch <= commit_log_head(&c->log)) {
         commit_free_value(&c->acceptor.accepted);
     }
-    c->disk.is_dirty = true;
-    commit_store_state(c, now_ms);
+    commit_disk_save(c, now_ms);
 }
 
 /* The cut of the latest epoch included all stages but those in `without`. */
@@ -78,7 +73,7 @@ void commit_apply(struct commit *c, uint64_t now_ms, const struct control_commit
         note_cut(c, r);
     }
     if (action.outcome == SHUFFLE_OUTCOME_COMMITTED) {
-        c->exclusions.is_cut_off = false; /* the leader has this node's answer */
+        commit_blocked_note_connected(c);
     }
     commit_set_places(c, r->places, r->places_count);
     action.record = r;

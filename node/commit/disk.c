@@ -3,6 +3,7 @@
 
 enum {
     STORE_RETRY_MS = 1000,
+    STORE_MAX_MS = 2000, /* A disk that takes longer for a write counts as failing. */
 };
 
 void commit_store_state(struct commit *c, uint64_t now_ms)
@@ -21,10 +22,15 @@ void commit_store_state(struct commit *c, uint64_t now_ms)
     c->disk.is_storing = true;
     c->disk.begun_ms = now_ms;
     c->disk.is_dirty = false;
-    c->disk.running_answer.to = c->disk.next_answer.to;
-    c->disk.running_answer.step = c->disk.next_answer.step;
+    c->disk.running_answer = c->disk.next_answer;
     c->disk.next_answer.to = 0;
     commit_emit(c, (struct commit_action){.type = COMMIT_STORE, .text = c->text});
+}
+
+void commit_disk_save(struct commit *c, uint64_t now_ms)
+{
+    c->disk.is_dirty = true;
+    commit_store_state(c, now_ms);
 }
 
 /* Sends PROMISE, WRITTEN or ACCEPTED when the present state is on disk. A later answer
@@ -32,10 +38,9 @@ void commit_store_state(struct commit *c, uint64_t now_ms)
 void commit_disk_answer_when_stored(
         struct commit *c, uint64_t now_ms, uint64_t to, enum control_step answer)
 {
-    c->disk.next_answer.to = to;
-    c->disk.next_answer.step = answer;
-    c->disk.is_dirty = true;
-    commit_store_state(c, now_ms);
+    assert(answer == CONTROL_PROMISE || answer == CONTROL_WRITTEN || answer == CONTROL_ACCEPTED);
+    c->disk.next_answer = (struct commit_answer){.to = to, .step = answer};
+    commit_disk_save(c, now_ms);
 }
 
 static void answer_step(struct commit *c, uint64_t to, enum control_step step)
@@ -73,10 +78,25 @@ void commit_stored(struct commit *c, uint64_t now_ms, const char *error)
         c->disk.retry_ms = now_ms + STORE_RETRY_MS;
         c->disk.is_dirty = true;
         if (c->disk.next_answer.to == 0) {
-            c->disk.next_answer.to = c->disk.running_answer.to;
-            c->disk.next_answer.step = c->disk.running_answer.step;
+            c->disk.next_answer = c->disk.running_answer;
         }
     }
     c->disk.running_answer.to = 0;
     commit_tick(c, now_ms);
+}
+
+void commit_disk_tick(struct commit *c, uint64_t now_ms)
+{
+    commit_store_state(c, now_ms);
+    if (c->disk.is_storing && now_ms >= c->disk.begun_ms + STORE_MAX_MS) {
+        c->disk.is_failing = true;
+    }
+}
+
+uint64_t commit_disk_deadline_ms(const struct commit *c)
+{
+    if (c->disk.is_storing) {
+        return c->disk.is_failing ? DEADLINE_NEVER : c->disk.begun_ms + STORE_MAX_MS;
+    }
+    return c->disk.is_dirty ? c->disk.retry_ms : DEADLINE_NEVER;
 }

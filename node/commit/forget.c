@@ -23,7 +23,7 @@ void commit_forget_request(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *want)
 {
     if (want->roster_epoch > c->roster.epoch) {
-        commit_send_refusal(c, from, 0);
+        commit_request_state(c, from);
         return;
     }
     if (want->history != c->roster.history || want->roster_epoch != c->roster.epoch) {
@@ -36,6 +36,11 @@ void commit_forget_request(
     c->forgetting.mode = want->is_forced ? COMMIT_FORGETS_BY_FORCE : COMMIT_FORGETS_VOTERS;
     c->forgetting.until_ms = now_ms + REQUEST_MS;
     c->agenda.must_review = true;
+}
+
+void commit_forget_cancel(struct commit *c)
+{
+    c->forgetting.mode = COMMIT_FORGETS_NOTHING;
 }
 
 bool commit_forget_needs_force(const struct commit *c)

@@ -17,6 +17,7 @@
 #include "base/hash.h"
 
 enum {
+    FORMER_MS = 5000, /* The time that gossip needs to spread the history of a recovery. */
     ASK_MS = 500, /* between requests for the state, while this node has no history */
     ASK_AGAIN_MS = 5000, /* the same, once it is known to belong to another one */
 };
@@ -53,6 +54,11 @@ bool commit_history_is_foreign(const struct commit *c, const struct shuffle_memb
 bool commit_is_foreign_state(const struct commit *c, const struct control_commit *state)
 {
     return state->history != 0 && state->history != c->roster.history;
+}
+
+void commit_history_note_recovery(struct commit *c, uint64_t now_ms)
+{
+    c->histories.former_until_ms = now_ms + FORMER_MS;
 }
 
 uint64_t commit_history_holder(const struct commit *c)
@@ -178,7 +184,7 @@ void commit_history_tick(struct commit *c, uint64_t now_ms)
         const struct shuffle_member_entry *entry = &c->members->items[c->histories.turn++ % count];
 
         if (has_other_history(c, entry)) {
-            commit_send_refusal(c, entry->facts.id, 0);
+            commit_request_state(c, entry->facts.id);
             c->histories.request_ms = now_ms + (published(c) == 0 ? ASK_MS : ASK_AGAIN_MS);
             return;
         }

@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <inttypes.h>
 
+#include "base/deadline.h"
 #include "node/commit/commit.h"
 
 enum {
@@ -72,6 +73,10 @@ bool commit_write_state(
 void commit_send_state(struct commit *c, uint64_t peer, enum control_step step, uint64_t attempt,
         const char *reason);
 
+/* Requests the peer's state. On the wire this is a REFUSE without an attempt. The peer answers
+ * unless it has fewer epochs than this node. */
+void commit_request_state(struct commit *c, uint64_t peer);
+
 /* Replaces the accepted record by a copy of `r`. False: it is too long. */
 bool commit_copy_value(
         struct commit *c, struct commit_accepted *value, const struct control_commit *r);
@@ -83,6 +88,12 @@ struct control_commit commit_read_value(struct commit *c, const struct commit_ac
 
 /* --- disk.c: storing the state --- */
 
+/* Notes that the state has changed, and stores it as soon as possible. */
+void commit_disk_save(struct commit *c, uint64_t now_ms);
+
+void commit_disk_tick(struct commit *c, uint64_t now_ms);
+uint64_t commit_disk_deadline_ms(const struct commit *c);
+
 void commit_disk_answer_when_stored(
         struct commit *c, uint64_t now_ms, uint64_t to, enum control_step answer);
 
@@ -91,7 +102,13 @@ void commit_store_state(struct commit *c, uint64_t now_ms);
 
 /* --- part.c: this node's part in a cut --- */
 
-bool commit_part_has_sinks(const struct commit *c, const struct control_commit *r);
+/* Begins this node's part in the cut of a PREPARE_CUT. The cut must be for the next epoch, and this
+ * node must have promised its term. */
+void commit_part_begin(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r);
+
+/* Tells the leader, when that is due, that this node is still writing its part. */
+void commit_part_keep_alive(struct commit *c, uint64_t now_ms);
 
 void commit_part_send_written(struct commit *c);
 
@@ -104,11 +121,6 @@ void commit_cancel_cut(struct commit *c, enum shuffle_outcome_code outcome);
 
 /* Reports the stages that cannot be cut here, which is also a sign of life. */
 void commit_send_blocked(struct commit *c, uint64_t to);
-
-/* --- acceptor.c --- */
-
-/* REFUSE with this node's state. A receiver that has more epochs answers with its own. */
-void commit_send_refusal(struct commit *c, uint64_t to, uint64_t attempt);
 
 /* --- decided.c --- */
 
@@ -246,6 +258,9 @@ bool commit_voters_need_node(const struct commit *c);
 /* Gives this node a new disk id. */
 void commit_history_draw_disk(struct commit *c);
 
+/* Notes that a forced recovery is replacing this node's history. */
+void commit_history_note_recovery(struct commit *c, uint64_t now_ms);
+
 bool commit_history_is_foreign(const struct commit *c, const struct shuffle_member *facts);
 
 bool commit_is_foreign_state(const struct commit *c, const struct control_commit *state);
@@ -278,6 +293,9 @@ void commit_forget_request(
 
 /* Returns whether a forced recovery is requested and necessary. */
 bool commit_forget_needs_force(const struct commit *c);
+
+/* Drops the request, because it has expired or the roster has changed. */
+void commit_forget_cancel(struct commit *c);
 
 /* --- trouble.c: faults that need an operator --- */
 
@@ -318,6 +336,15 @@ void commit_blocked_close(struct commit *c);
 
 /* Another node leads. */
 void commit_blocked_reset(struct commit *c);
+
+/* Makes sure that the exclusions are checked within a second. */
+void commit_blocked_watch(struct commit *c, uint64_t now_ms);
+
+/* Gives all silent members another chance in the next cut. */
+void commit_blocked_clear_silent(struct commit *c);
+
+/* Notes that a cut with this node's part was decided, which proves that it is not isolated. */
+void commit_blocked_note_connected(struct commit *c);
 
 /* The member has answered this leader, so it is not silent. */
 void commit_blocked_answered(struct commit *c, uint64_t now_ms, uint64_t from);
@@ -383,7 +410,12 @@ void commit_names_discard(struct commit *c);
 
 /* --- waiting.c: why stages wait, for people --- */
 
+/* Rebuilds `c->waiting`. commit_waiting_tick does so four times a second. */
 void commit_waiting_update(struct commit *c, uint64_t now_ms);
+void commit_waiting_tick(struct commit *c, uint64_t now_ms);
+
+/* Notes the waiting stages that the leader has listed in a BLOCKED. */
+void commit_waiting_on_report(struct commit *c, uint64_t now_ms, const struct control_commit *r);
 
 /* Writes why no stage can commit. Returns false if this node knows of no such reason. */
 bool commit_waiting_explain(

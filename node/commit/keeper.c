@@ -155,8 +155,7 @@ void commit_keeper_learn(
     }
     c->keeper = known->keeper;
     c->keeper_epoch = known->epoch;
-    c->disk.is_dirty = true;
-    commit_store_state(c, now_ms);
+    commit_disk_save(c, now_ms);
 }
 
 /* The published keeper is the one on disk, or the next one if this node has accepted it. A failing
@@ -170,8 +169,7 @@ void commit_keeper_publish(struct commit *c)
                     c->acceptor.accepted.keeper != COMMIT_KEEPER_FENCE &&
                     c->acceptor.accepted.epoch > c->keeper_epoch;
 
-    if ((!c->disk.is_dirty && !c->disk.is_storing) ||
-            (c->disk.is_failing && (c->keeper != 0 || has_next))) {
+    if (commit_is_durable(c) || (c->disk.is_failing && (c->keeper != 0 || has_next))) {
         own->keeper = has_next ? c->acceptor.accepted.keeper : c->keeper;
         own->epoch = has_next ? c->acceptor.accepted.epoch : c->keeper_epoch;
     }

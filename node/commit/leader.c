@@ -30,8 +30,8 @@ static void on_refuse(
     }
     if (c->lead.state == COMMIT_CUTTING && r->attempt == c->lead.attempts) {
         if (!commit_can_skip_stages(c)) {
-            /* a stage may need them: all are asked again */
-            c->exclusions.silent_count = 0;
+            /* The cut may have failed for lack of a silent member, so include them again. */
+            commit_blocked_clear_silent(c);
         }
         commit_phase_cancel_cut(c, now_ms, COMMIT_RETRY_MS);
     }
@@ -134,7 +134,7 @@ void commit_lead_tick(struct commit *c, uint64_t now_ms)
     }
     commit_blocked_tick(c, now_ms);
     if (now_ms >= c->forgetting.until_ms) {
-        c->forgetting.mode = COMMIT_FORGETS_NOTHING;
+        commit_forget_cancel(c);
     }
     switch (lead->state) {
     case COMMIT_ELECTING:

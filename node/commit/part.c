@@ -26,7 +26,7 @@ void commit_cancel_cut(struct commit *c, enum shuffle_outcome_code outcome)
 }
 
 /* Returns whether the cut includes a placed stage that has a sink on this node. */
-bool commit_part_has_sinks(const struct commit *c, const struct control_commit *r)
+static bool has_sinks(const struct commit *c, const struct control_commit *r)
 {
     const struct shuffle_member *self = commit_self(c);
 
@@ -37,6 +37,24 @@ bool commit_part_has_sinks(const struct commit *c, const struct control_commit *
         }
     }
     return false;
+}
+
+void commit_part_begin(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
+{
+    assert(r->epoch == commit_log_head(&c->log) + 1);
+    assert(commit_compare_terms(commit_term_of(r), c->acceptor.promised) == 0);
+    /* A new cut shows that the previous one, if it is still running, was abandoned. */
+    commit_cancel_cut(c, SHUFFLE_OUTCOME_ABORTED);
+    c->part.cut = commit_cut_number(r->leader, r->generation, r->attempt);
+    c->part.is_written = false;
+    c->part.epoch = r->epoch;
+    c->part.attempt = r->attempt;
+    c->part.leader = from;
+    c->part.has_sinks = has_sinks(c, r);
+    c->part.can_skip_stages = r->wait_ms != 0;
+    c->part.keepalive_ms = c->part.can_skip_stages ? now_ms + COMMIT_KEEPALIVE_MS : UINT64_MAX;
+    commit_emit(c, (struct commit_action){.type = COMMIT_CUT, .record = r});
 }
 
 void commit_part_send_written(struct commit *c)
@@ -91,7 +109,7 @@ void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut, uint64_t st
     c->part.is_written = true;
     c->part.stream_checksum = stream_checksum;
     commit_names_count(c, names);
-    if (c->part.has_sinks && (c->disk.is_dirty || c->disk.is_storing)) {
+    if (c->part.has_sinks && !commit_is_durable(c)) {
         commit_disk_answer_when_stored(c, now_ms, c->part.leader, CONTROL_WRITTEN);
     } else {
         commit_part_send_written(c);
@@ -139,5 +157,13 @@ void commit_part_report_disk(struct commit *c, uint64_t now_ms)
         if (entry != NULL && entry->facts.epochs.is_known) {
             commit_send_blocked(c, leader);
         }
+    }
+}
+
+void commit_part_keep_alive(struct commit *c, uint64_t now_ms)
+{
+    if (now_ms >= c->part.keepalive_ms) {
+        c->part.keepalive_ms = now_ms + COMMIT_KEEPALIVE_MS;
+        commit_send_blocked(c, c->part.leader);
     }
 }

@@ -14,9 +14,7 @@ static void enter_state(
     commit_list_participants(c, now_ms, with_silent);
     c->lead.state = state;
     c->lead.begun_ms = now_ms;
-    if (c->exclusions.watch_ms == UINT64_MAX) {
-        c->exclusions.watch_ms = now_ms + COMMIT_REPEAT_MS;
-    }
+    commit_blocked_watch(c, now_ms);
 }
 
 void commit_lead_close(struct commit_lead *lead)

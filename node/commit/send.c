@@ -127,6 +127,11 @@ void commit_send_state(struct commit *c, uint64_t peer, enum control_step step, 
     }
 }
 
+void commit_request_state(struct commit *c, uint64_t peer)
+{
+    commit_send_state(c, peer, CONTROL_REFUSE, 0, "");
+}
+
 bool commit_copy_value(
         struct commit *c, struct commit_accepted *value, const struct control_commit *r)
 {

@@ -10,6 +10,8 @@
 enum {
     WAIT_MIN_MS = 1000, /* shorter waits are not reported */
     UNANSWERED_MS = 2000,
+    UPDATE_MS = 250, /* The interval at which the list is rebuilt. */
+    REPORTED_MS = 3000, /* How long a report of the leader is valid. */
     /* Longer reasons could be cut when the name of the stage is appended. */
     REASON_BYTES_MAX = SHUFFLE_WAIT_BYTES - 32,
 };
@@ -123,4 +125,18 @@ void commit_waiting_update(struct commit *c, uint64_t now_ms)
         }
     }
     shuffle_waits_update(&c->waiting, &found, now_ms);
+}
+
+void commit_waiting_tick(struct commit *c, uint64_t now_ms)
+{
+    if (now_ms >= c->diagnosis.update_ms) {
+        c->diagnosis.update_ms = now_ms + UPDATE_MS;
+        commit_waiting_update(c, now_ms);
+    }
+}
+
+void commit_waiting_on_report(struct commit *c, uint64_t now_ms, const struct control_commit *r)
+{
+    shuffle_waits_set(&c->diagnosis.reported, r->without, r->without_count);
+    c->diagnosis.reported_until_ms = now_ms + REPORTED_MS;
 }

@@ -576,8 +576,7 @@ static bool have_all(const struct cluster *c, uint64_t epoch)
     for (size_t i = 0; i < c->count; i++) {
         const struct commit *commit = &c->nodes[i].commit;
 
-        if (commit_log_head(&commit->log) < epoch || commit->disk.is_dirty ||
-                commit->disk.is_storing) {
+        if (commit_log_head(&commit->log) < epoch || !commit_is_durable(commit)) {
             return false;
         }
     }
