@@ -86,7 +86,7 @@ void commit_blocked_answered(struct commit *c, uint64_t now_ms, uint64_t from)
     for (size_t i = 0; i < c->exclusions.silent_count; i++) {
         if (c->exclusions.silent[i].id == from) {
             remove_silent(c, i);
-            c->agenda.must_plan = true; /* its sinks can be placed again */
+            commit_agenda_add(c, COMMIT_DUE_PLAN); /* its sinks can be placed again */
             c->exclusions.review_ms = now_ms + REVIEW_MS;
             commit_blocked_update(c, now_ms);
             return;
@@ -100,7 +100,7 @@ static void add_silent(struct commit *c, uint64_t now_ms, uint64_t id)
         c->exclusions.silent = shuffle_allocated(realloc(c->exclusions.silent,
                 (c->exclusions.silent_count + 1) * sizeof(*c->exclusions.silent)));
         c->exclusions.silent[c->exclusions.silent_count++] = (struct commit_silent){id, now_ms};
-        c->agenda.must_review = true;
+        commit_agenda_add(c, COMMIT_DUE_ROSTER);
     }
 }
 
@@ -381,8 +381,8 @@ void commit_blocked_update(struct commit *c, uint64_t now_ms)
     }
     for (size_t i = 0; i < c->exclusions.stages.count; i++) {
         if (shuffle_waits_find(&found, c->exclusions.stages.items[i].stage) == NULL) {
-            c->agenda.is_wanted = true; /* it has records for an epoch */
-            c->agenda.must_plan = true;
+            commit_agenda_add(c, COMMIT_DUE_CUT); /* it has records for an epoch */
+            commit_agenda_add(c, COMMIT_DUE_PLAN);
         }
     }
     shuffle_waits_update(&c->exclusions.stages, &found, now_ms);
@@ -458,7 +458,7 @@ void commit_blocked_tick(struct commit *c, uint64_t now_ms)
 
     if (now_ms >= c->exclusions.review_ms) {
         c->exclusions.review_ms = UINT64_MAX;
-        c->agenda.must_review = true;
+        commit_agenda_add(c, COMMIT_DUE_ROSTER);
     }
     if (now_ms < c->exclusions.watch_ms) {
         return;

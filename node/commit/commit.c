@@ -53,7 +53,7 @@ int commit_init(struct commit *c, const struct commit_options *options,
                              .live = true,
                              .can_commit = options->has_disk,
                              .epochs = {.is_known = true, .can_lead = true, .can_forget = true}});
-    c->agenda.must_plan = true;
+    commit_agenda_add(c, COMMIT_DUE_PLAN);
     c->startup.request_ms = UINT64_MAX;
     c->part.keepalive_ms = UINT64_MAX;
     c->exclusions.watch_ms = UINT64_MAX;
@@ -103,13 +103,13 @@ void commit_generation(struct commit *c, uint64_t generation)
     /* other members may commit it */
     commit_cancel_cut(c, SHUFFLE_OUTCOME_UNKNOWN);
     commit_lead_close(&c->lead);
-    c->agenda.must_plan = true;
+    commit_agenda_add(c, COMMIT_DUE_PLAN);
 }
 
 static void members_changed(struct commit *c, uint64_t now_ms)
 {
-    c->agenda.must_plan = true;
-    c->agenda.must_review = true;
+    commit_agenda_add(c, COMMIT_DUE_PLAN);
+    commit_agenda_add(c, COMMIT_DUE_ROSTER);
     if (c->startup.request_ms == UINT64_MAX) {
         c->startup.request_ms = now_ms + ASK_MS;
     }
@@ -145,8 +145,10 @@ void commit_member_changed(struct commit *c, uint64_t now_ms, uint64_t id)
     const struct shuffle_member_entry *entry = shuffle_members_find(c->members, id);
 
     if (c->options.has_disk && entry != NULL) {
-        c->agenda.is_wanted |= entry->facts.epochs.is_waiting && commit_can_commit(c, entry) &&
-                               !commit_is_silent(c, id);
+        if (entry->facts.epochs.is_waiting && commit_can_commit(c, entry) &&
+                !commit_is_silent(c, id)) {
+            commit_agenda_add(c, COMMIT_DUE_CUT);
+        }
         commit_keeper_learn(c, now_ms, &entry->facts.epochs);
         commit_history_member_changed(c, now_ms, entry);
     }
@@ -201,7 +203,9 @@ static void ask_for_state(struct commit *c, uint64_t now_ms)
         return;
     }
     if (leader == c->options.id) {
-        c->agenda.is_wanted |= c->startup.may_be_stale; /* an election shows it */
+        if (c->startup.may_be_stale) {
+            commit_agenda_add(c, COMMIT_DUE_CUT);
+        } /* an election shows it */
     } else if (c->startup.state_requests++ < STATE_REQUESTS_MAX || !c->startup.may_be_stale) {
         commit_request_state(c, leader);
         c->startup.request_ms = now_ms + ASK_MS;
@@ -281,7 +285,12 @@ void commit_check(const struct commit *c)
     assert(c->part.cut == 0 || c->part.epoch == head + 1);
     assert(c->cut_epoch <= head);
     assert((c->roster.history != 0) == (c->roster.voters_count > 0));
-    assert(c->lead.change == COMMIT_KEEPS_ROSTER || c->lead.is_new);
+    assert(c->lead.change == COMMIT_KEEPS_ROSTER || c->lead.tenure == COMMIT_ELECTED);
+    assert((c->lead.tenure == COMMIT_UNELECTED) ==
+            (c->lead.state == COMMIT_FOLLOWING || c->lead.state == COMMIT_ELECTING));
+    assert(c->lead.tenure != COMMIT_OPENING || c->lead.state == COMMIT_ACCEPTING);
+    assert(c->disk.running_answer.to == 0 || c->disk.is_storing);
+    assert(c->disk.next_answer.to == 0 || c->disk.is_dirty);
     assert(c->names.count <= CONTROL_NAMES_MAX);
     for (size_t i = 1; i < c->log.count; i++) {
         assert(c->log.ranges[i - 1].last <= c->log.ranges[i].last);

@@ -113,6 +113,12 @@ static inline bool commit_is_durable(const struct commit *c)
     return !c->disk.is_dirty && !c->disk.is_storing;
 }
 
+/* Returns whether this node has won an election, but no value of its own is decided yet. */
+static inline bool commit_term_is_new(const struct commit *c)
+{
+    return c->lead.tenure == COMMIT_ELECTED || c->lead.tenure == COMMIT_OPENING;
+}
+
 /* --- what the node reports --- */
 
 void commit_state(struct commit *c, uint64_t now_ms, bool active, bool draining);

@@ -35,7 +35,7 @@ void commit_forget_request(
     }
     c->forgetting.mode = want->is_forced ? COMMIT_FORGETS_BY_FORCE : COMMIT_FORGETS_VOTERS;
     c->forgetting.until_ms = now_ms + REQUEST_MS;
-    c->agenda.must_review = true;
+    commit_agenda_add(c, COMMIT_DUE_ROSTER);
 }
 
 void commit_forget_cancel(struct commit *c)

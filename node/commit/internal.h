@@ -50,6 +50,21 @@ static inline bool commit_roster_is_confirmed(const struct commit *c)
     return c->roster.history == 0 || c->roster.epoch < commit_log_head(&c->log);
 }
 
+static inline void commit_agenda_add(struct commit *c, enum commit_due reason)
+{
+    c->agenda.due |= (unsigned)reason;
+}
+
+static inline void commit_agenda_remove(struct commit *c, enum commit_due reason)
+{
+    c->agenda.due &= ~(unsigned)reason;
+}
+
+static inline bool commit_agenda_has(const struct commit *c, enum commit_due reason)
+{
+    return (c->agenda.due & (unsigned)reason) != 0;
+}
+
 /* --- commit.c --- */
 
 /* Sends WANT to the leader. */

@@ -135,8 +135,8 @@ void commit_names_request(struct commit *c, uint64_t from, const struct control_
             commit_send_state(c, from, CONTROL_STATE, 0, "");
         } else if (known == NULL ? !has_room(c) : commit_names_is_held(c, known)) {
             /* A source may have ended since the latest cut. Another cut shows that. */
-            c->agenda.must_count = true;
-            c->agenda.is_wanted = true;
+            commit_agenda_add(c, COMMIT_DUE_NAME_COUNTS);
+            commit_agenda_add(c, COMMIT_DUE_CUT);
         } else if (c->requested_names.count < CONTROL_NAMES_MAX / 2) {
             /* With their evictions, these requests fit into one epoch. */
             shuffle_names_set(&c->requested_names, wanted);

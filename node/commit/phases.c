@@ -43,8 +43,8 @@ void commit_lead_step_down(struct commit *c)
 
     commit_lead_close(&c->lead);
     c->lead.attempts = attempts;
-    c->agenda.must_plan = true;
-    c->agenda.must_review = true;
+    commit_agenda_add(c, COMMIT_DUE_PLAN);
+    commit_agenda_add(c, COMMIT_DUE_ROSTER);
 }
 
 void commit_lead_yield(struct commit *c, uint64_t round)
@@ -89,7 +89,7 @@ static uint64_t next_round(const struct commit *c)
 void commit_phase_begin_election(struct commit *c, uint64_t now_ms)
 {
     commit_lead_step_down(c);
-    c->agenda.must_review = false; /* The end of the election reviews the roster. */
+    commit_agenda_remove(c, COMMIT_DUE_ROSTER); /* The end of the election reviews the roster. */
     c->seen_round = next_round(c);
     c->lead.term = (struct commit_term){c->seen_round, c->options.id};
     c->lead.is_forced = commit_forget_needs_force(c);
@@ -103,12 +103,13 @@ static void end_election(struct commit *c, uint64_t now_ms)
 {
     struct commit_accepted *value = &c->lead.value;
 
+    assert(c->lead.state == COMMIT_ELECTING);
     /* Enough voters may have returned since a recovery was requested. */
     c->lead.is_forced = c->lead.is_forced && !commit_quorum_is_regular(c);
     c->lead.change = commit_voters_choose(c, &c->lead.roster);
     c->lead.state = COMMIT_LEADING;
-    c->lead.is_new = true;
-    c->lead.is_own = false;
+    c->lead.tenure = COMMIT_ELECTED;
+    c->lead.is_new = true; /* former name */
     if (value->text != NULL && value->epoch == commit_log_head(&c->log) + 1) {
         struct control_commit r = commit_read_value(c, value);
 
@@ -173,7 +174,7 @@ void commit_phase_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_m
     }
     c->lead.state = COMMIT_LEADING;
     c->lead.begin_ms = now_ms + pause_ms;
-    c->agenda.is_wanted = true;
+    commit_agenda_add(c, COMMIT_DUE_CUT);
 }
 
 static void send_prepare(struct commit *c, uint64_t now_ms)
@@ -195,13 +196,14 @@ static void send_prepare(struct commit *c, uint64_t now_ms)
 
 void commit_phase_begin_cut(struct commit *c, uint64_t now_ms)
 {
+    assert(c->lead.state == COMMIT_LEADING && c->lead.tenure == COMMIT_ESTABLISHED);
     enter_state(c, now_ms, COMMIT_CUTTING, false);
     c->lead.wait_ms = commit_blocked_wait_ms(c);
     c->lead.stream_checksum = 0;
     shuffle_names_clear(&c->lead.names);
     c->lead.deadline_ms = now_ms + c->options.align_timeout_ms;
-    c->agenda.is_wanted = false;
-    c->agenda.must_count = false;
+    commit_agenda_remove(c, COMMIT_DUE_CUT);
+    commit_agenda_remove(c, COMMIT_DUE_NAME_COUNTS);
     send_prepare(c, now_ms);
 }
 
@@ -239,8 +241,12 @@ void commit_phase_decide(struct commit *c, uint64_t now_ms)
 {
     struct control_commit r = commit_read_value(c, &c->lead.value);
 
+    assert(c->lead.state == COMMIT_ACCEPTING && commit_quorum_is_reached(c));
     r.step = CONTROL_DECIDED;
-    c->lead.is_new = c->lead.is_new && !c->lead.is_own;
+    if (c->lead.tenure == COMMIT_OPENING) {
+        c->lead.tenure = COMMIT_ESTABLISHED;
+        c->lead.is_new = false; /* former name */
+    }
     c->lead.state = COMMIT_LEADING;
     c->lead.begin_ms = now_ms;
     if (r.has_cut) {
@@ -272,6 +278,9 @@ static void send_accept(struct commit *c, uint64_t now_ms)
 
 void commit_phase_begin_accepting(struct commit *c, uint64_t now_ms)
 {
+    assert(c->lead.state == COMMIT_LEADING ||
+            (c->lead.state == COMMIT_CUTTING && c->lead.answers == c->lead.participants_count &&
+                    c->lead.stream_checksum == 0));
     enter_state(c, now_ms, COMMIT_ACCEPTING, true);
     send_accept(c, now_ms);
 }

@@ -62,7 +62,7 @@ void commit_set_places(struct commit *c, const struct shuffle_cut_placement *pla
         place->sinks =
                 (struct shuffle_wire_sinks){places[i].sinks.epoch, bytes_of(copy, packed.size)};
     }
-    c->agenda.must_plan = true;
+    commit_agenda_add(c, COMMIT_DUE_PLAN);
 }
 
 void commit_clear_places(struct commit *c)
@@ -152,7 +152,7 @@ void commit_add_lost(
     entry = &c->lost[c->lost_count++];
     *entry = (struct commit_lost){.sink = *sink, .since_ms = now_ms};
     memcpy(entry->stage, stage.data, stage.size);
-    c->agenda.must_plan = true;
+    commit_agenda_add(c, COMMIT_DUE_PLAN);
 }
 
 /* A member in a cut has applied the placement without its lost sink, and has ended that
@@ -166,7 +166,7 @@ void commit_remove_lost(struct commit *c, uint64_t now_ms)
         if (asked != NULL && asked->has_answered && now_ms >= lost->since_ms + LOST_MS &&
                 !is_placed(c, bytes_text(lost->stage), &lost->sink)) {
             c->lost[i] = c->lost[--c->lost_count];
-            c->agenda.must_plan = true;
+            commit_agenda_add(c, COMMIT_DUE_PLAN);
         } else {
             i++;
         }

@@ -10,27 +10,33 @@ static bool is_outcome_wanted(const struct commit *c)
 
 bool commit_proposal_is_due(const struct commit *c)
 {
-    return c->agenda.is_wanted || c->agenda.must_plan || c->agenda.must_review ||
-           c->requested_names.count > 0 || is_outcome_wanted(c);
+    return commit_agenda_has(c, COMMIT_DUE_CUT) || commit_agenda_has(c, COMMIT_DUE_PLAN) ||
+           commit_agenda_has(c, COMMIT_DUE_ROSTER) || c->requested_names.count > 0 ||
+           is_outcome_wanted(c);
 }
 
 /* Finds the next placements. False: there is no reason for an epoch. */
 static bool is_needed(struct commit *c, struct commit_plan *plan)
 {
     commit_plan(c, plan);
-    c->agenda.must_plan = plan->count > 0 || c->lead.change != COMMIT_KEEPS_ROSTER ||
-                          !commit_roster_is_confirmed(c) || commit_keeper_must_change(c, plan);
-    return c->agenda.must_plan || c->agenda.is_wanted || c->requested_names.count > 0 ||
-           is_outcome_wanted(c);
+    if (plan->count > 0 || c->lead.change != COMMIT_KEEPS_ROSTER ||
+            !commit_roster_is_confirmed(c) || commit_keeper_must_change(c, plan)) {
+        commit_agenda_add(c, COMMIT_DUE_PLAN);
+    } else {
+        commit_agenda_remove(c, COMMIT_DUE_PLAN);
+    }
+    return commit_agenda_has(c, COMMIT_DUE_PLAN) || commit_agenda_has(c, COMMIT_DUE_CUT) ||
+           c->requested_names.count > 0 || is_outcome_wanted(c);
 }
 
 /* The first epoch of a term has no cut, and one without a stage to cut has none either. */
 static bool must_cut(const struct commit *c, const struct commit_plan *plan)
 {
-    return !c->lead.is_new &&
+    return !commit_term_is_new(c) &&
            (plan->count > 0 ? plan->has_cut
-                            : c->agenda.is_wanted &&
-                                      (c->agenda.must_count || commit_blocked_has_stage_to_cut(c)));
+                            : commit_agenda_has(c, COMMIT_DUE_CUT) &&
+                                      (commit_agenda_has(c, COMMIT_DUE_NAME_COUNTS) ||
+                                              commit_blocked_has_stage_to_cut(c)));
 }
 
 /* Completes the value with its roster and keeper, and makes it the one to decide. Returns false if
@@ -39,8 +45,9 @@ static bool set_value(struct commit *c, const struct commit_plan *plan, struct c
 {
     struct commit_roster *next = &c->roster;
 
+    assert(c->lead.state == COMMIT_LEADING);
     if (c->lead.change != COMMIT_KEEPS_ROSTER) {
-        assert(!value.has_cut);
+        assert(c->lead.tenure == COMMIT_ELECTED && !value.has_cut);
         next = &c->lead.roster;
         next->epoch = value.epoch;
     }
@@ -58,8 +65,8 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
 {
     struct shuffle_names names = commit_names_plan(c);
     bool has_cut = names.count == 0 && must_cut(c, plan);
-    bool is_useful = has_cut || c->agenda.must_plan || c->lead.is_new || names.count > 0 ||
-                     is_outcome_wanted(c);
+    bool is_useful = has_cut || commit_agenda_has(c, COMMIT_DUE_PLAN) || commit_term_is_new(c) ||
+                     names.count > 0 || is_outcome_wanted(c);
     const struct control_commit r = {.step = CONTROL_ACCEPT,
             .round = c->lead.term.round,
             .by = c->lead.term.leader,
@@ -78,7 +85,7 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
 
     shuffle_names_clear(&names);
     if (!is_useful) {
-        c->agenda.is_wanted = false; /* no stage can be cut */
+        commit_agenda_remove(c, COMMIT_DUE_CUT); /* no stage can be cut */
         return;
     }
     if (!has_value) {
@@ -86,12 +93,17 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
         return;
     }
     c->lead.attempts++;
-    c->lead.is_own = true;
+    if (c->lead.tenure == COMMIT_ELECTED) {
+        c->lead.tenure = COMMIT_OPENING;
+    }
     c->lead.change = COMMIT_KEEPS_ROSTER;
     if (has_cut) {
         commit_phase_begin_cut(c, now_ms);
     } else {
-        c->agenda.is_wanted = c->agenda.is_wanted && (c->lead.is_new || r.names_count > 0);
+        /* A wanted cut stays due if this epoch had to precede it. */
+        if (!commit_term_is_new(c) && r.names_count == 0) {
+            commit_agenda_remove(c, COMMIT_DUE_CUT);
+        }
         commit_phase_begin_accepting(c, now_ms);
     }
 }
@@ -100,10 +112,10 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
  * is proposed before the roster is reviewed again. */
 static bool needs_other_roster(struct commit *c)
 {
-    if (!c->agenda.must_review || c->lead.change != COMMIT_KEEPS_ROSTER) {
+    if (!commit_agenda_has(c, COMMIT_DUE_ROSTER) || c->lead.change != COMMIT_KEEPS_ROSTER) {
         return false;
     }
-    c->agenda.must_review = false;
+    commit_agenda_remove(c, COMMIT_DUE_ROSTER);
     return commit_forget_needs_force(c) || commit_voters_are_outdated(c);
 }
 
@@ -145,8 +157,9 @@ void commit_proposal_on_want(
         return;
     }
     commit_names_request(c, from, r);
-    c->agenda.is_wanted |=
-            r->places_count == 0 && r->names_count == 0 && !is_served_by_running_cut(c, from);
+    if (r->places_count == 0 && r->names_count == 0 && !is_served_by_running_cut(c, from)) {
+        commit_agenda_add(c, COMMIT_DUE_CUT);
+    }
     if (r->epoch > c->agenda.wanted_epoch) {
         c->agenda.wanted_epoch = r->epoch;
     }

@@ -95,6 +95,21 @@ enum commit_state {
     COMMIT_ACCEPTING,
 };
 
+/* How far a leader has come in its term:
+ *
+ *   UNELECTED ──quorum promises──► ELECTED ──proposes──► OPENING ──decided──► ESTABLISHED
+ *
+ * Only an ESTABLISHED leader may begin a cut, and only an ELECTED one may change the roster. */
+enum commit_tenure {
+    COMMIT_UNELECTED,
+    /* It has proposed no value of its own, but may be completing that of a former leader. */
+    COMMIT_ELECTED,
+    /* Its first own value, which has no cut, is being accepted. */
+    COMMIT_OPENING,
+    /* That value is decided, so no unfinished cut of a former leader can be decided any more. */
+    COMMIT_ESTABLISHED,
+};
+
 struct commit_participant {
     uint64_t id;
     uint64_t generation;
@@ -125,8 +140,8 @@ struct commit_lead {
     size_t participants_count;
     size_t answers;
     uint64_t attempts; /* of this generation */
-    bool is_new; /* no epoch that it has proposed in this term is decided */
-    bool is_own; /* it has proposed the value, and not found it in a promise */
+    enum commit_tenure tenure;
+    bool is_new; /* former name */
     /* In this term, all responding participants take the place of the majority. */
     bool is_forced;
     /* Chosen at the end of the election. `roster` is valid unless the roster is kept. */
@@ -143,12 +158,25 @@ struct commit_lead {
     uint64_t begin_ms; /* earliest next attempt */
 };
 
+/* Work that is due at the leader. Any file may add a reason, and several can hold at once. */
+enum commit_due {
+    /* Records are waiting to be committed. Removed when a cut begins or proves to be impossible,
+     * and added again if that cut is cancelled. */
+    COMMIT_DUE_CUT = 1 << 0,
+    /* The placements or the keeper may have to change, or a roster has to be proposed or confirmed.
+     * Removed when planning finds nothing to do. */
+    COMMIT_DUE_PLAN = 1 << 1,
+    /* The voters may have to change. Removed when they are reviewed. */
+    COMMIT_DUE_ROSTER = 1 << 2,
+    /* A request for a source name waits for a source that may have ended. Only a cut shows that, so
+     * the next cut happens even if it includes no stage. Removed when a cut begins. */
+    COMMIT_DUE_NAME_COUNTS = 1 << 3,
+};
+
 /* The leader's reasons to begin another epoch. Unlike struct commit_lead, they outlast a term. */
 struct commit_agenda {
-    bool is_wanted;
-    bool must_plan;
-    bool must_review;
-    bool must_count;
+    /* A set of enum commit_due, accessed through the commit_agenda functions. */
+    unsigned due;
     /* The highest epoch whose outcome a member has asked for. It needs no cut. */
     uint64_t wanted_epoch;
 };
