@@ -113,7 +113,7 @@ bool commit_blocked_find_silent(struct commit *c, uint64_t now_ms, bool is_all)
         const struct shuffle_member_entry *entry = commit_find_node(c, participant->id);
 
         if (!participant->has_answered && participant->id != c->options.id && entry != NULL &&
-                (is_all || entry->facts.epochs.is_known) &&
+                (is_all || compat_knows_blocked(&entry->facts)) &&
                 now_ms >= participant->heard_ms + SILENT_MS) {
             add_silent(c, now_ms, participant->id);
         }
@@ -443,7 +443,7 @@ static void report_waiting(struct commit *c)
     for (size_t i = 0; i < c->members->count; i++) {
         const struct shuffle_member_entry *entry = &c->members->items[i];
 
-        if (commit_is_participant(c, entry) && entry->facts.epochs.is_known) {
+        if (commit_is_participant(c, entry) && compat_knows_blocked(&entry->facts)) {
             commit_send(c, entry->facts.id, &blocked);
         }
     }

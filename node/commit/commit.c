@@ -149,7 +149,7 @@ void commit_member_changed(struct commit *c, uint64_t now_ms, uint64_t id)
                 !commit_is_silent(c, id)) {
             commit_agenda_add(c, COMMIT_DUE_CUT);
         }
-        commit_keeper_learn(c, now_ms, &entry->facts.epochs);
+        commit_keeper_learn(c, now_ms, &entry->facts);
         commit_history_member_changed(c, now_ms, entry);
     }
     members_changed(c, now_ms);

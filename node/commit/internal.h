@@ -6,6 +6,7 @@
 
 #include "base/deadline.h"
 #include "node/commit/commit.h"
+#include "node/control/compat.h"
 
 enum {
     COMMIT_KEEPALIVE_MS = 400, /* between signs of life while a cut is written */
@@ -226,6 +227,10 @@ size_t commit_count_participants(const struct commit *c, bool only_active);
 /* True if all live members can leave out stages. */
 bool commit_can_skip_stages(const struct commit *c);
 
+/* Returns a participant whose release lacks that feature (node/control/compat.h), or 0. */
+uint64_t commit_find_lacking(
+        const struct commit *c, bool (*has_feature)(const struct shuffle_member *));
+
 /* The nodes that are asked in the next state. */
 void commit_list_participants(struct commit *c, uint64_t now_ms, bool with_silent);
 
@@ -341,8 +346,7 @@ uint64_t commit_keeper_choose(
 uint64_t commit_keeper_find_outdated(const struct commit *c, bool only_live);
 
 /* Takes a later keeper from what another node publishes. */
-void commit_keeper_learn(
-        struct commit *c, uint64_t now_ms, const struct shuffle_member_epochs *known);
+void commit_keeper_learn(struct commit *c, uint64_t now_ms, const struct shuffle_member *member);
 void commit_keeper_publish(struct commit *c);
 
 /* --- blocked.c: what takes no part in the next cuts --- */

@@ -26,7 +26,8 @@ static bool has_heard_unpublished(const struct commit *c)
         const struct commit_participant *participant = &c->lead.participants[i];
         const struct shuffle_member_entry *entry = commit_find_node(c, participant->id);
 
-        if (!participant->has_answered && (entry == NULL || !entry->facts.epochs.is_known)) {
+        if (!participant->has_answered &&
+                (entry == NULL || !compat_publishes_epochs(&entry->facts))) {
             return false;
         }
     }
@@ -43,7 +44,8 @@ static bool has_told_all(const struct commit *c)
         const struct shuffle_member_entry *entry = commit_find_node(c, participant->id);
 
         if (!participant->has_answered && entry != NULL &&
-                !(entry->facts.epochs.is_known && entry->facts.epochs.keeper == value->keeper &&
+                !(compat_publishes_epochs(&entry->facts) &&
+                        entry->facts.epochs.keeper == value->keeper &&
                         entry->facts.epochs.epoch >= value->epoch)) {
             return false;
         }
@@ -112,7 +114,7 @@ uint64_t commit_keeper_find_outdated(const struct commit *c, bool only_live)
     for (size_t i = 0; i < c->members->count; i++) {
         const struct shuffle_member_entry *entry = &c->members->items[i];
 
-        if (entry->is_member && entry->facts.can_commit && entry->facts.epochs.disk == 0 &&
+        if (entry->is_member && entry->facts.can_commit && !compat_knows_voters(&entry->facts) &&
                 (entry->facts.live || !only_live)) {
             return entry->facts.id;
         }
@@ -146,10 +148,11 @@ bool commit_keeper_rule_is_required(const struct commit *c, struct error *why)
 
 /* --- gossip --- */
 
-void commit_keeper_learn(
-        struct commit *c, uint64_t now_ms, const struct shuffle_member_epochs *known)
+void commit_keeper_learn(struct commit *c, uint64_t now_ms, const struct shuffle_member *member)
 {
-    if (c->roster.history != 0 || known->history != 0 || !known->is_known ||
+    const struct shuffle_member_epochs *known = &member->epochs;
+
+    if (c->roster.history != 0 || known->history != 0 || !compat_publishes_epochs(member) ||
             known->epoch <= c->keeper_epoch || known->keeper == c->options.id) {
         return;
     }

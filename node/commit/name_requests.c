@@ -12,30 +12,6 @@
 
 #include <stdio.h>
 
-/* A live node that takes part in commits and is too old for `can_do`, or 0. */
-static uint64_t find_outdated(
-        const struct commit *c, bool (*can_do)(const struct shuffle_member_epochs *))
-{
-    for (size_t i = 0; i < c->members->count; i++) {
-        const struct shuffle_member_entry *entry = &c->members->items[i];
-
-        if (commit_is_participant(c, entry) && !can_do(&entry->facts.epochs)) {
-            return entry->facts.id;
-        }
-    }
-    return 0;
-}
-
-static bool knows_names(const struct shuffle_member_epochs *epochs)
-{
-    return epochs->is_known;
-}
-
-static bool can_forget(const struct shuffle_member_epochs *epochs)
-{
-    return epochs->can_forget;
-}
-
 /* --- eviction --- */
 
 static bool is_listed(const struct shuffle_names *names, const struct shuffle_name *name)
@@ -127,7 +103,7 @@ static bool is_outdated(const struct shuffle_name *wanted, const struct shuffle_
 
 void commit_names_request(struct commit *c, uint64_t from, const struct control_commit *r)
 {
-    for (size_t i = 0; i < r->names_count && commit_can_skip_stages(c); i++) {
+    for (size_t i = 0; i < r->names_count && commit_find_lacking(c, compat_knows_names) == 0; i++) {
         const struct shuffle_name *wanted = &r->names[i];
         const struct shuffle_name *known = commit_names_find(c, wanted);
 
@@ -180,7 +156,7 @@ static void plan_request(const struct commit *c, struct shuffle_names *changes, 
         return;
     }
     if (wanted->is_removed) {
-        if (find_outdated(c, can_forget) == 0) {
+        if (commit_find_lacking(c, compat_removes_names) == 0) {
             plan_removal(changes, o, known, 0);
         }
         return;
@@ -225,7 +201,7 @@ void commit_want_name(struct commit *c, uint64_t now_ms, const struct shuffle_na
         char why[static SHUFFLE_WAIT_BYTES])
 {
     const struct shuffle_name *known = commit_names_find(c, wanted);
-    uint64_t outdated = find_outdated(c, knows_names);
+    uint64_t outdated = commit_find_lacking(c, compat_knows_names);
     int size = (int)wanted->name.size;
     const char *name = (const char *)wanted->name.data;
 
@@ -258,7 +234,7 @@ int commit_forget_name(struct commit *c, uint64_t now_ms, const struct shuffle_n
         uint64_t since, struct error *err)
 {
     const struct shuffle_name *known = commit_names_find(c, name);
-    uint64_t outdated = find_outdated(c, can_forget);
+    uint64_t outdated = commit_find_lacking(c, compat_removes_names);
     struct shuffle_name wanted;
 
     if (outdated != 0) {

@@ -139,7 +139,7 @@ void commit_blocked(struct commit *c, uint64_t now_ms, const struct shuffle_wait
     const struct shuffle_member_entry *entry = commit_find_node(c, leader);
 
     shuffle_waits_set(&c->part.blocked, blocked->items, blocked->count);
-    if (entry != NULL && entry->facts.epochs.is_known) {
+    if (entry != NULL && compat_knows_blocked(&entry->facts)) {
         commit_send_blocked(c, leader);
     }
     commit_tick(c, now_ms);
@@ -154,7 +154,7 @@ void commit_part_report_disk(struct commit *c, uint64_t now_ms)
 
     if (is_blocked ? now_ms >= c->part.disk_report_ms : c->part.disk_report_ms != 0) {
         c->part.disk_report_ms = is_blocked ? now_ms + DISK_MS : 0;
-        if (entry != NULL && entry->facts.epochs.is_known) {
+        if (entry != NULL && compat_knows_blocked(&entry->facts)) {
             commit_send_blocked(c, leader);
         }
     }

@@ -8,7 +8,7 @@
 bool commit_can_commit(const struct commit *c, const struct shuffle_member_entry *entry)
 {
     return entry->is_member && entry->facts.live && entry->facts.can_commit &&
-           (c->roster.history == 0 || entry->facts.epochs.disk != 0) &&
+           (c->roster.history == 0 || compat_knows_voters(&entry->facts)) &&
            !commit_history_is_foreign(c, &entry->facts);
 }
 
@@ -49,7 +49,7 @@ const struct shuffle_member_entry *commit_find_node(const struct commit *c, uint
 
 static bool can_lead(const struct shuffle_member_entry *entry)
 {
-    return !entry->facts.epochs.is_known || entry->facts.epochs.can_lead;
+    return !compat_publishes_epochs(&entry->facts) || entry->facts.epochs.can_lead;
 }
 
 /* If no node can lead, the first one tries. */
@@ -70,16 +70,22 @@ uint64_t commit_leader(const struct commit *c)
     return first;
 }
 
-bool commit_can_skip_stages(const struct commit *c)
+uint64_t commit_find_lacking(
+        const struct commit *c, bool (*has_feature)(const struct shuffle_member *))
 {
     for (size_t i = 0; i < c->members->count; i++) {
         const struct shuffle_member_entry *entry = &c->members->items[i];
 
-        if (commit_is_participant(c, entry) && !entry->facts.epochs.is_known) {
-            return false;
+        if (commit_is_participant(c, entry) && !has_feature(&entry->facts)) {
+            return entry->facts.id;
         }
     }
-    return true;
+    return 0;
+}
+
+bool commit_can_skip_stages(const struct commit *c)
+{
+    return commit_find_lacking(c, compat_knows_blocked) == 0;
 }
 
 /* --- participants --- */

@@ -14,7 +14,7 @@ static bool has_heard_all(const struct commit *c)
 
         /* Weft 0.2 sends no signs of life, so its nodes are never found to be silent. */
         if (!participant->has_answered && !commit_is_silent(c, participant->id) && entry != NULL &&
-                entry->facts.epochs.is_known) {
+                compat_knows_blocked(&entry->facts)) {
             return false;
         }
     }

@@ -44,7 +44,7 @@ static bool is_candidate(const struct commit *c, const struct shuffle_member_ent
 {
     return entry == c->own.items ||
            (commit_is_participant(c, entry) && !is_leaving(c, entry) &&
-                   entry->facts.epochs.disk != 0 && !entry->facts.epochs.is_disk_failing &&
+                   compat_knows_voters(&entry->facts) && !entry->facts.epochs.is_disk_failing &&
                    is_responding(c, &entry->facts));
 }
 

@@ -1,6 +1,7 @@
 /* Shared by the files of the placement core. */
 #pragma once
 
+#include "node/control/compat.h"
 #include "node/placement/placement.h"
 
 /* After this many gossip intervals a member without an answer is not waited for. */

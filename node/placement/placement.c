@@ -88,7 +88,7 @@ bool placement_is_asked(const struct shuffle_member_entry *entry)
 {
     const struct shuffle_member *facts = &entry->facts;
 
-    return entry->is_member && facts->live && facts->can_place &&
+    return entry->is_member && facts->live && compat_agrees_on_placements(facts) &&
            (facts->active || facts->draining);
 }
 
@@ -138,7 +138,7 @@ static bool has_earlier(const struct placement *p)
     for (size_t i = 0; i < p->members->count; i++) {
         const struct shuffle_member_entry *entry = &p->members->items[i];
 
-        if (shuffle_members_is_usable(entry) && !entry->facts.can_place) {
+        if (shuffle_members_is_usable(entry) && !compat_agrees_on_placements(&entry->facts)) {
             return true;
         }
     }
