@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/sort.h"
+#include "node/control/leader.h"
 
 /* The member's index, or the one it would have. */
 static size_t index_of(const struct checkpoint *c, uint64_t id)
@@ -148,14 +149,24 @@ bool checkpoint_is_minority(const struct checkpoint *c, char reason[static CHECK
     return true;
 }
 
+static bool can_lead(const void *member, const void *unused)
+{
+    const struct checkpoint_peer *peer = member;
+
+    (void)unused;
+    return peer->facts.live && peer->facts.active;
+}
+
+static uint64_t find_leader(const struct checkpoint *c, bool includes_self)
+{
+    const struct control_members others = {c->peers, c->peers_count, sizeof(*c->peers)};
+
+    return control_leader(others, includes_self ? c->options.id : 0, can_lead, NULL);
+}
+
 uint64_t checkpoint_successor(const struct checkpoint *c)
 {
-    for (size_t i = 0; i < c->peers_count; i++) {
-        if (c->peers[i].facts.live && c->peers[i].facts.active) {
-            return c->peers[i].facts.id;
-        }
-    }
-    return 0;
+    return find_leader(c, false);
 }
 
 bool checkpoint_leads(const struct checkpoint *c)
@@ -181,10 +192,9 @@ static void stop_leading(struct checkpoint *c, uint64_t now_us)
 void checkpoint_elect_leader(struct checkpoint *c, uint64_t now_us)
 {
     uint64_t previous = c->leader;
-    uint64_t other = checkpoint_successor(c);
     const struct checkpoint_peer *peer;
 
-    c->leader = c->active && (other == 0 || c->options.id < other) ? c->options.id : other;
+    c->leader = find_leader(c, c->active);
     if (c->leader == previous) {
         return;
     }

@@ -3,6 +3,8 @@
 
 #include <stdlib.h>
 
+#include "node/control/leader.h"
+
 /* --- nodes --- */
 
 bool commit_can_commit(const struct commit *c, const struct shuffle_member_entry *entry)
@@ -47,27 +49,35 @@ const struct shuffle_member_entry *commit_find_node(const struct commit *c, uint
     return id == c->options.id ? c->own.items : shuffle_members_find(c->members, id);
 }
 
-static bool can_lead(const struct shuffle_member_entry *entry)
+static bool is_active(const void *node, const void *c)
 {
-    return !compat_publishes_epochs(&entry->facts) || entry->facts.epochs.can_lead;
+    const struct shuffle_member_entry *entry = node;
+
+    return commit_is_participant(c, entry) && entry->facts.active;
 }
 
-/* If no node can lead, the first one tries. */
+static bool is_fit_to_lead(const void *node, const void *c)
+{
+    const struct shuffle_member_entry *entry = node;
+
+    return is_active(entry, c) &&
+           (!compat_publishes_epochs(&entry->facts) || entry->facts.epochs.can_lead);
+}
+
+static uint64_t find_leader(const struct commit *c, bool (*is_eligible)(const void *, const void *))
+{
+    const struct control_members others = {
+            c->members->items, c->members->count, sizeof(*c->members->items)};
+
+    return control_leader(others, is_eligible(c->own.items, c) ? c->options.id : 0, is_eligible, c);
+}
+
+/* If no node is fit to lead, the active node with the lowest id tries anyway. */
 uint64_t commit_leader(const struct commit *c)
 {
-    uint64_t first = 0;
+    uint64_t leader = find_leader(c, is_fit_to_lead);
 
-    for (size_t i = 0; i <= c->members->count; i++) {
-        const struct shuffle_member_entry *entry = commit_node_at(c, i);
-
-        if (commit_is_participant(c, entry) && entry->facts.active) {
-            if (can_lead(entry)) {
-                return entry->facts.id;
-            }
-            first = first == 0 ? entry->facts.id : first;
-        }
-    }
-    return first;
+    return leader != 0 ? leader : find_leader(c, is_active);
 }
 
 uint64_t commit_find_lacking(

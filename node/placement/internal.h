@@ -2,6 +2,7 @@
 #pragma once
 
 #include "node/control/compat.h"
+#include "node/control/leader.h"
 #include "node/placement/placement.h"
 
 /* After this many gossip intervals a member without an answer is not waited for. */

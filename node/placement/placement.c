@@ -116,23 +116,25 @@ static void note_answer(struct placement *p, uint64_t id)
     }
 }
 
-/* The live, active node with the lowest id. */
-static uint64_t find_leader(const struct placement *p)
+static bool can_lead(const void *member, const void *unused)
 {
-    for (size_t i = 0; i < p->members->count; i++) {
-        const struct shuffle_member_entry *entry = &p->members->items[i];
+    const struct shuffle_member_entry *entry = member;
 
-        if (p->is_active && p->options.id < entry->facts.id) {
-            break;
-        }
-        if (placement_is_asked(entry) && entry->facts.active) {
-            return entry->facts.id;
-        }
-    }
-    return p->options.id;
+    (void)unused;
+    return placement_is_asked(entry) && entry->facts.active;
 }
 
-/* True beside a node of an earlier release. */
+/* Returns the live, active node with the lowest id, or this node if there is none. */
+static uint64_t find_leader(const struct placement *p)
+{
+    const struct control_members others = {
+            p->members->items, p->members->count, sizeof(*p->members->items)};
+    uint64_t leader = control_leader(others, p->is_active ? p->options.id : 0, can_lead, NULL);
+
+    return leader != 0 ? leader : p->options.id;
+}
+
+/* Returns whether a usable member runs a release that cannot agree on placements. */
 static bool has_earlier(const struct placement *p)
 {
     for (size_t i = 0; i < p->members->count; i++) {
