@@ -361,9 +361,8 @@ static void add_silent_sinks(const struct commit *c, struct shuffle_waits *found
             uint64_t node = shuffle_wire_sink_at(&place->sinks, k).node;
 
             if (commit_is_silent(c, node)) {
-                shuffle_waits_add(found, bytes_text(place->stage),
-                        "waiting for node %" PRIu64 ", which has a sink and is not responding",
-                        node);
+                commit_waiting_add(found, bytes_text(place->stage),
+                        (struct commit_wait){COMMIT_WAIT_SINK_SILENT, node});
             }
         }
     }

@@ -429,6 +429,28 @@ void commit_names_discard(struct commit *c);
 
 /* --- waiting.c: why stages wait, for people --- */
 
+enum commit_wait_reason {
+    COMMIT_WAIT_NONE,
+    COMMIT_WAIT_DISK_FAILING,
+    COMMIT_WAIT_NODE_SILENT,
+    COMMIT_WAIT_LEADER_SILENT,
+    COMMIT_WAIT_SINK_SILENT,
+    COMMIT_WAIT_NODE_UNABLE,
+    COMMIT_WAIT_NAMES_UNSUPPORTED,
+};
+
+/* A wait for one node. A missing quorum needs longer advice, which trouble.c composes. */
+struct commit_wait {
+    enum commit_wait_reason reason;
+    uint64_t node;
+};
+
+/* Writes the text that users see. The reason must not be COMMIT_WAIT_NONE. */
+void commit_waiting_describe(struct commit_wait wait, char text[static SHUFFLE_WAIT_BYTES]);
+
+/* Adds the stage to `waits`, with that text. */
+void commit_waiting_add(struct shuffle_waits *waits, struct bytes stage, struct commit_wait wait);
+
 /* Rebuilds `c->waiting`. commit_waiting_tick does so four times a second. */
 void commit_waiting_update(struct commit *c, uint64_t now_ms);
 void commit_waiting_tick(struct commit *c, uint64_t now_ms);

@@ -206,10 +206,7 @@ void commit_want_name(struct commit *c, uint64_t now_ms, const struct shuffle_na
     const char *name = (const char *)wanted->name.data;
 
     if (outdated != 0) {
-        (void)snprintf(why, SHUFFLE_WAIT_BYTES,
-                "waiting for node %" PRIu64
-                " to be upgraded: its version of Weft does not support named sources",
-                outdated);
+        commit_waiting_describe((struct commit_wait){COMMIT_WAIT_NAMES_UNSUPPORTED, outdated}, why);
         return;
     }
     if (known != NULL && commit_names_is_held(c, known)) {

@@ -86,10 +86,8 @@ void commit_send_blocked(struct commit *c, uint64_t to)
 
     shuffle_waits_set(&waits, c->part.blocked.items, c->part.blocked.count);
     for (size_t i = 0; c->disk.is_failing && i < self->sinks_count; i++) {
-        shuffle_waits_add(&waits, self->sinks[i].stage,
-                "waiting for node %" PRIu64
-                ", which cannot write to its node.data_dir; check that disk",
-                self->id);
+        commit_waiting_add(&waits, self->sinks[i].stage,
+                (struct commit_wait){COMMIT_WAIT_DISK_FAILING, self->id});
     }
     commit_stages_trim(c, &waits);
     blocked.without = waits.items;

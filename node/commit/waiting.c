@@ -16,6 +16,34 @@ enum {
     REASON_BYTES_MAX = SHUFFLE_WAIT_BYTES - 32,
 };
 
+/* Each text follows the words "waiting for node N". */
+static const char *const wait_texts[] = {
+        [COMMIT_WAIT_DISK_FAILING] = ", which cannot write to its node.data_dir; check that disk",
+        [COMMIT_WAIT_NODE_SILENT] =
+                ", which is not responding; weft health on that node may show why",
+        [COMMIT_WAIT_LEADER_SILENT] = ", the leader, which is not responding",
+        [COMMIT_WAIT_SINK_SILENT] = ", which has a sink and is not responding",
+        [COMMIT_WAIT_NODE_UNABLE] =
+                ", which cannot commit: it has no node.data_dir, or runs an older version of Weft",
+        [COMMIT_WAIT_NAMES_UNSUPPORTED] =
+                " to be upgraded: its version of Weft does not support named sources",
+};
+
+void commit_waiting_describe(struct commit_wait wait, char text[static SHUFFLE_WAIT_BYTES])
+{
+    assert(wait.reason != COMMIT_WAIT_NONE);
+    (void)snprintf(text, SHUFFLE_WAIT_BYTES, "waiting for node %" PRIu64 "%s", wait.node,
+            wait_texts[wait.reason]);
+}
+
+void commit_waiting_add(struct shuffle_waits *waits, struct bytes stage, struct commit_wait wait)
+{
+    char text[SHUFFLE_WAIT_BYTES];
+
+    commit_waiting_describe(wait, text);
+    shuffle_waits_add(waits, stage, "%s", text);
+}
+
 /* A participant whose answer the leader still needs, or 0. */
 static uint64_t find_unanswered(const struct commit *c)
 {
@@ -30,29 +58,23 @@ static uint64_t find_unanswered(const struct commit *c)
     return 0;
 }
 
-/* A leader that cannot decide. */
-static bool find_own_trouble(
-        const struct commit *c, uint64_t now_ms, char text[static SHUFFLE_WAIT_BYTES])
+/* Finds the node that keeps all stages from committing, although a quorum is live. */
+static struct commit_wait find_obstacle(const struct commit *c, uint64_t now_ms)
 {
     bool is_stuck = (c->lead.state == COMMIT_ELECTING || c->lead.state == COMMIT_ACCEPTING) &&
                     now_ms >= c->lead.begun_ms + WAIT_MIN_MS;
-    uint64_t other = find_unanswered(c);
+    uint64_t unanswered = find_unanswered(c);
 
-    if (!is_stuck) {
-        return false;
+    if (c->unanswered_ms != 0 && now_ms >= c->unanswered_ms + UNANSWERED_MS) {
+        return (struct commit_wait){COMMIT_WAIT_LEADER_SILENT, commit_leader(c)};
     }
-    if (c->disk.is_failing) {
-        (void)snprintf(text, SHUFFLE_WAIT_BYTES,
-                "waiting for node %" PRIu64
-                ", which cannot write to its node.data_dir; check that disk",
-                c->options.id);
-    } else {
-        (void)snprintf(text, SHUFFLE_WAIT_BYTES,
-                "waiting for node %" PRIu64
-                ", which is not responding; weft health on that node may show why",
-                other);
+    if (is_stuck && c->disk.is_failing) {
+        return (struct commit_wait){COMMIT_WAIT_DISK_FAILING, c->options.id};
     }
-    return c->disk.is_failing || other != 0;
+    if (is_stuck && unanswered != 0) {
+        return (struct commit_wait){COMMIT_WAIT_NODE_SILENT, unanswered};
+    }
+    return (struct commit_wait){.reason = COMMIT_WAIT_NONE};
 }
 
 /* The advice contains node ids, which can have 20 digits each, and must never be cut short. */
@@ -71,17 +93,17 @@ static void explain_quorum(const struct commit *c, char text[static SHUFFLE_WAIT
 bool commit_waiting_explain(
         const struct commit *c, uint64_t now_ms, char text[static SHUFFLE_WAIT_BYTES])
 {
+    struct commit_wait wait = find_obstacle(c, now_ms);
+
     if (c->startup.has_joined && !commit_quorum_is_possible(c)) {
         explain_quorum(c, text);
         return true;
     }
-    if (c->unanswered_ms != 0 && now_ms >= c->unanswered_ms + UNANSWERED_MS) {
-        (void)snprintf(text, SHUFFLE_WAIT_BYTES,
-                "waiting for node %" PRIu64 ", the leader, which is not responding",
-                commit_leader(c));
-        return true;
+    if (wait.reason == COMMIT_WAIT_NONE) {
+        return false;
     }
-    return find_own_trouble(c, now_ms, text);
+    commit_waiting_describe(wait, text);
+    return true;
 }
 
 static void add_reason(
@@ -113,10 +135,8 @@ void commit_waiting_update(struct commit *c, uint64_t now_ms)
     }
     for (size_t i = 0; i < count && unable != 0; i++) {
         if (commit_find_place(c, names[i]) == NULL) {
-            shuffle_waits_add(&found, names[i],
-                    "waiting for node %" PRIu64 ", which cannot commit: it has no node.data_dir, "
-                    "or runs an older version of Weft",
-                    unable);
+            commit_waiting_add(
+                    &found, names[i], (struct commit_wait){COMMIT_WAIT_NODE_UNABLE, unable});
         }
     }
     if (count > 0 && commit_waiting_explain(c, now_ms, text)) {
