@@ -14,11 +14,15 @@ struct checkpoint_options checkpoint_defaults(void)
 void checkpoint_init(
         struct checkpoint *c, const struct checkpoint_options *options, uint64_t now_us)
 {
+    _Static_assert(sizeof(*c) == offsetof(struct checkpoint, history) + sizeof(c->history) +
+                                         sizeof(c->text),
+            "a field after `history` would not be cleared");
+
     assert(options->id != 0 && options->align_timeout_ms > 0);
     memset(c, 0, offsetof(struct checkpoint, history));
     checkpoint_history_init(&c->history);
     c->options = *options;
-    c->running_since_us = now_us;
+    c->pause.running_since_us = now_us;
     c->begun_us = now_us;
     c->leaderless_us = now_us;
     c->epoch = options->epoch_floor;
@@ -57,7 +61,7 @@ void checkpoint_generation(struct checkpoint *c, uint64_t now_us, uint64_t gener
     c->options.generation = generation;
     c->attempts = 0;
     c->is_fenced = false;
-    c->is_declared_dead = false;
+    c->pause.is_declared_dead = false;
     checkpoint_tick(c, now_us);
 }
 
@@ -95,14 +99,14 @@ void checkpoint_rotate(
 
 void checkpoint_sinks(struct checkpoint *c, const struct shuffle_member_sink *sinks, size_t count)
 {
-    c->sinks_count = 0;
+    c->sinks.count = 0;
     for (size_t i = 0; i < count && i < CHECKPOINT_SINKS_MAX; i++) {
         assert(sinks[i].stage.size <= SHUFFLE_STAGE_MAX);
         assert(sinks[i].number > 0);
-        memcpy(c->sink_names[i], sinks[i].stage.data, sinks[i].stage.size);
-        c->sinks[i] = sinks[i];
-        c->sinks[i].stage.data = c->sink_names[i];
-        c->sinks_count++;
+        memcpy(c->sinks.names[i], sinks[i].stage.data, sinks[i].stage.size);
+        c->sinks.items[i] = sinks[i];
+        c->sinks.items[i].stage.data = c->sinks.names[i];
+        c->sinks.count++;
     }
 }
 
@@ -174,8 +178,8 @@ void checkpoint_connected(struct checkpoint *c, uint64_t now_us, uint64_t peer)
 {
     struct checkpoint_peer *known = checkpoint_find(c, peer);
 
-    if (peer == c->unreached) {
-        c->unreached = 0;
+    if (peer == c->unreached.leader) {
+        c->unreached.leader = 0;
     }
     if (known != NULL && known->facts.speaks_weft) {
         known->is_disconnected = false;
@@ -191,8 +195,8 @@ void checkpoint_unreachable(struct checkpoint *c, uint64_t now_us, uint64_t peer
 
     checkpoint_disconnected(c, peer); /* queued frames are lost as well */
     if (peer == c->leader) {
-        c->unreached = peer;
-        checkpoint_reason_copy(c->unreached_reason, bytes_text(text));
+        c->unreached.leader = peer;
+        checkpoint_reason_copy(c->unreached.reason, bytes_text(text));
     }
     if (c->lead.state == LEADER_WAITING && at < c->lead.attempt.members_count &&
             c->lead.replies[at] == REPLY_NONE) {
@@ -207,14 +211,15 @@ void checkpoint_unreachable(struct checkpoint *c, uint64_t now_us, uint64_t peer
 static bool may_begin(const struct checkpoint *c)
 {
     return checkpoint_leads(c) && c->lead.state == LEADER_IDLE &&
-           c->drain.state != CHECKPOINT_DRAIN_DONE && !checkpoint_is_running(c) && !c->is_storing &&
-           checkpoint_reservation_covers(c, c->epoch + 1);
+           c->drain.state != CHECKPOINT_DRAIN_DONE && !checkpoint_is_running(c) &&
+           !c->store.is_running && checkpoint_reservation_covers(c, c->epoch + 1);
 }
 
 /* When requests are refused because a decision is still being stored. */
 static uint64_t storing_refuse_us(const struct checkpoint *c)
 {
-    return c->is_storing ? c->storing_us + checkpoint_us(c->options.align_timeout_ms) : UINT64_MAX;
+    return c->store.is_running ? c->store.begun_us + checkpoint_us(c->options.align_timeout_ms)
+                               : UINT64_MAX;
 }
 
 /* The same for either kind of write. */
@@ -261,7 +266,7 @@ void checkpoint_tick(struct checkpoint *c, uint64_t now_us)
     if (checkpoint_has_suspended(c) && now_us >= c->probe_due_us) {
         checkpoint_probe(c, now_us);
     }
-    if (checkpoint_has_unknown(c) && now_us >= c->ask_due_us) {
+    if (checkpoint_has_unknown(c) && now_us >= c->inquiry.due_us) {
         checkpoint_outcome_ask(c, now_us);
     }
     if (may_begin(c) && (checkpoint_is_wanted(c, now_us) || now_us >= checkpoint_rotation_due(c))) {
@@ -285,8 +290,8 @@ uint64_t checkpoint_deadline_us(const struct checkpoint *c)
             has_interval ? c->begun_us + checkpoint_us(c->options.interval_ms) : UINT64_MAX,
             may_begin(c) ? checkpoint_rotation_due(c) : UINT64_MAX,
             checkpoint_has_suspended(c) ? c->probe_due_us : UINT64_MAX,
-            checkpoint_has_unknown(c) ? c->ask_due_us : UINT64_MAX,
-            c->is_fenced ? c->fence_due_us : UINT64_MAX,
+            checkpoint_has_unknown(c) ? c->inquiry.due_us : UINT64_MAX,
+            c->is_fenced ? c->pause.ask_due_us : UINT64_MAX,
     };
     uint64_t first_us = UINT64_MAX;
 
@@ -346,7 +351,7 @@ static void check_leader(const struct checkpoint *c)
         assert(replied < lead->attempt.members_count);
         assert(checkpoint_leads(c));
     } else {
-        assert(acks == lead->attempt.members_count && c->is_storing);
+        assert(acks == lead->attempt.members_count && c->store.is_running);
     }
 }
 
@@ -375,8 +380,8 @@ void checkpoint_check(const struct checkpoint *c)
         running += c->history.entries[i].is_running ? 1 : 0;
     }
     assert(running == (checkpoint_is_running(c) ? 1 : 0));
-    for (size_t i = 0; i < c->clients_count; i++) {
-        assert(!c->clients[i].is_bound || checkpoint_is_running(c));
+    for (size_t i = 0; i < c->requests.clients_count; i++) {
+        assert(!c->requests.clients[i].is_bound || checkpoint_is_running(c));
     }
     check_leader(c);
     check_participant(c);

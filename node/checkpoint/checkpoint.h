@@ -192,6 +192,8 @@ struct checkpoint_lead {
     uint64_t previous_us; /* when the attempt before it began */
     char *prepare_text;
     struct checkpoint_record outcome; /* our latest Commit or Abort */
+    /* The number of consecutive attempts of this node that were aborted. */
+    unsigned aborts_in_a_row;
 };
 
 /* This node's part in an attempt:
@@ -297,66 +299,141 @@ struct checkpoint_action {
     const struct checkpoint_entry *entry;
 };
 
+/* The write of a decision to disk (leader.c). It can outlast its attempt if the disk is late. */
+struct checkpoint_store {
+    bool is_running;
+    uint64_t begun_us;
+};
+
+/* A leader to which this node could not connect (checkpoint.c). */
+struct checkpoint_unreached {
+    /* Its id, or 0. */
+    uint64_t leader;
+    char reason[CHECKPOINT_REASON_BYTES];
+};
+
+/* A peer that has a stream with this node but was missing from a Prepare (participant.c). */
+struct checkpoint_unlisted {
+    uint64_t peer;
+    /* When it first made a cut fail, or 0 if there is no such peer. */
+    uint64_t since_us;
+};
+
+/* The periodic requests for outcomes that this node does not know (receive.c). */
+struct checkpoint_inquiry {
+    uint64_t due_us;
+    /* How many of the older unknown outcomes the next round skips, so that all get their turn. */
+    size_t offset;
+};
+
+/* This node's requests for a checkpoint (requests.c). */
+struct checkpoint_requests {
+    size_t clients_count;
+    /* The extra entry is for this node's own request while it drains. */
+    struct checkpoint_client clients[CHECKPOINT_CLIENTS_MAX + 1];
+    /* The serial number of the latest request. */
+    uint64_t token;
+    /* When that request is next sent to the leader. */
+    uint64_t due_us;
+    /* A refusal has been logged since this node last began an attempt. */
+    bool has_logged_refusal;
+};
+
+/* This node's sinks, in ascending order of stage (checkpoint.c). `items` point into `names`. */
+struct checkpoint_own_sinks {
+    size_t count;
+    struct shuffle_member_sink items[CHECKPOINT_SINKS_MAX];
+    uint8_t names[CHECKPOINT_SINKS_MAX][SHUFFLE_STAGE_MAX];
+};
+
+/* Recovery from a pause of the process (pause.c). */
+struct checkpoint_pause {
+    /* When the node started, or when its latest pause ended. */
+    uint64_t running_since_us;
+    /* When the pause began, modulo 2^64, because that may be before the clock's zero. */
+    uint64_t begun_us;
+    /* When the other nodes are next asked whether they have declared this node dead. */
+    uint64_t ask_due_us;
+    /* One of them has. The node stays fenced until checkpoint_generation is called. */
+    bool is_declared_dead;
+};
+
 struct checkpoint {
     struct checkpoint_options options;
-    uint64_t running_since_us; /* the start, or the end of the last pause */
+
+    /* --- This node --- */
+
     bool active;
     bool draining;
+    /* The node was paused and may have been declared dead, so it neither acks nor leads. */
+    bool is_fenced;
+    struct checkpoint_pause pause;
+    struct checkpoint_drain drain;
+    union { /* former name */
+        size_t sinks_count; /* former name */
+        struct checkpoint_own_sinks sinks;
+    }; /* former name */
+    union { /* former name */
+        size_t clients_count; /* former name */
+        struct checkpoint_requests requests;
+    }; /* former name */
 
-    struct checkpoint_peer *peers; /* ascending ids */
+    /* --- The other members (members.c) --- */
+
+    /* In ascending order of id. */
+    struct checkpoint_peer *peers;
     size_t peers_count;
     size_t peers_capacity;
-    uint64_t leader; /* 0 = none */
-    uint64_t leaderless_us; /* since when there is none */
-    uint64_t probe_due_us; /* while a member is suspended */
-    uint64_t unreached; /* the leader, if we could not connect to it, or 0 */
-    char unreached_reason[CHECKPOINT_REASON_BYTES];
+    /* The leader's id. If it is 0, there has been no leader since `leaderless_us`. */
+    uint64_t leader;
+    uint64_t leaderless_us;
+    struct checkpoint_unreached unreached;
+    /* When suspended members are next probed. */
+    uint64_t probe_due_us;
 
-    uint64_t epoch; /* the highest known */
-    uint64_t epoch_from; /* the node that named it; 0 = this one */
-    uint64_t attempts; /* that this generation has led */
-    uint64_t begun_us; /* when the latest attempt began */
+    /* --- What is known of the cluster's checkpoints --- */
 
-    struct control_announcement held; /* the highest acked one; no lists */
-    struct checkpoint_reservation reservation;
-    struct checkpoint_lead lead;
-    unsigned aborted; /* attempts of ours in a row */
+    /* The highest known epoch, and the node that reported it (0 for this node). */
+    uint64_t epoch;
+    uint64_t epoch_from;
+    /* When the latest attempt began. The next periodic one is due `interval_ms` later. */
+    uint64_t begun_us;
+    /* The latest Commit that contained placements. */
+    struct checkpoint_record placement;
+    /* The cluster's watermark, which never decreases. */
+    struct control_watermark watermark;
+    struct checkpoint_inquiry inquiry;
+    /* The number of records that were ignored because they cannot be true. */
+    uint64_t contradictions;
+
+    /* --- This node as a participant --- */
+
     struct checkpoint_participant participant;
-    uint64_t unlisted; /* a peer that Prepare did not list */
-    uint64_t unlisted_us; /* since when; 0 = there is none */
-    uint64_t ask_due_us; /* while there are unknown outcomes */
-    size_t asked; /* older unknown outcomes that were asked for in turn */
-    struct checkpoint_record placement; /* the latest Commit with placements */
-    bool is_storing; /* a decision is being written, */
-    uint64_t storing_us; /* since then */
+    /* The highest attempt that this node has acked, without the lists of its Prepare. */
+    struct control_announcement held;
+    struct checkpoint_reservation reservation;
+    struct checkpoint_unlisted unlisted;
 
-    struct checkpoint_client clients[CHECKPOINT_CLIENTS_MAX + 1];
-    size_t clients_count;
-    uint64_t token; /* of our latest request */
-    uint64_t request_due_us; /* when it is sent to the leader (again) */
-    bool is_refusing; /* which was logged */
+    /* --- This node as the leader --- */
 
-    struct checkpoint_stages rotate; /* stages whose placement is out of date */
-    struct checkpoint_stages leaving; /* stages of draining members */
+    struct checkpoint_lead lead;
+    /* The number of attempts that this generation has led. */
+    uint64_t attempts;
+    struct checkpoint_store store;
+    /* The stages whose placement is out of date. */
+    struct checkpoint_stages rotate;
+    /* The stages that draining members have asked to move. */
+    struct checkpoint_stages leaving;
     struct checkpoint_rotation rotation;
-    /* ascending stages */
-    struct shuffle_member_sink sinks[CHECKPOINT_SINKS_MAX];
-    uint8_t sink_names[CHECKPOINT_SINKS_MAX][SHUFFLE_STAGE_MAX];
-    size_t sinks_count;
-    struct checkpoint_drain drain;
 
-    bool is_fenced; /* paused, and perhaps declared dead */
-    uint64_t paused_us; /* start of the pause; may lie before the clock's 0 */
-    bool is_declared_dead; /* until checkpoint_generation */
-    uint64_t fence_due_us; /* when the others are asked (again) */
-
-    struct control_watermark watermark; /* the cluster's; never falls */
-    uint64_t contradictions; /* records that were ignored as impossible */
     struct actions actions;
 
-    /* last, for checkpoint_init clears only what is before */
+    /* --- Large buffers. checkpoint_init does not clear them, so that their pages take no memory
+     * until they are used. It asserts at compile time that no other field is among them. --- */
+
     struct checkpoint_history history;
-    char text[CHECKPOINT_TEXT_BYTES]; /* the record that is being written */
+    /* The record that is being encoded. */
+    char text[CHECKPOINT_TEXT_BYTES];
 };
 
 void checkpoint_init(

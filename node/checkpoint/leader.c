@@ -176,7 +176,7 @@ void checkpoint_leader_begin(struct checkpoint *c, uint64_t now_us)
     prepare = draft_prepare(c, &draft, is_automatic);
     if (write_prepare(c, &prepare, reason)) {
         c->attempts++;
-        c->is_refusing = false;
+        c->requests.has_logged_refusal = false;
         c->epoch = prepare.epoch;
         c->epoch_from = 0;
         c->lead.is_automatic = is_automatic;
@@ -187,7 +187,7 @@ void checkpoint_leader_begin(struct checkpoint *c, uint64_t now_us)
         update_peers(c);
         checkpoint_announce(c);
         checkpoint_participant_begin(c, now_us, &prepare);
-        checkpoint_requests_bind(c, now_us, c->token, true);
+        checkpoint_requests_bind(c, now_us, c->requests.token, true);
     } else if (is_automatic) {
         checkpoint_rotation_ended(c, now_us, false);
     } else {
@@ -333,11 +333,11 @@ static void commit(struct checkpoint *c, uint64_t now_us)
     }
     checkpoint_participant_end(c, now_us, SHUFFLE_OUTCOME_COMMITTED, &record);
     checkpoint_rotation_ended(c, now_us, true);
-    if (c->aborted > 1) {
-        checkpoint_log(
-                c, false, "checkpoints are succeeding again after %u were aborted", c->aborted);
+    if (c->lead.aborts_in_a_row > 1) {
+        checkpoint_log(c, false, "checkpoints are succeeding again after %u were aborted",
+                c->lead.aborts_in_a_row);
     }
-    c->aborted = 0;
+    c->lead.aborts_in_a_row = 0;
     if (lead->is_drain && !checkpoint_drain_next_batch(c, &record)) {
         checkpoint_drain_ended(c, true);
     }
@@ -356,8 +356,8 @@ static void decide_commit(struct checkpoint *c, uint64_t now_us)
         return;
     }
     c->lead.state = LEADER_STORING;
-    c->is_storing = true;
-    c->storing_us = now_us;
+    c->store.is_running = true;
+    c->store.begun_us = now_us;
     checkpoint_emit(c, (struct checkpoint_action){.type = CHECKPOINT_STORE_DECISION,
                                .decision = {.leader = attempt->leader,
                                        .generation = attempt->generation,
@@ -446,7 +446,7 @@ void checkpoint_leader_abort(struct checkpoint *c, uint64_t now_us, const uint64
     checkpoint_entry_step(checkpoint_entry_of(c, &lead->attempt), CHECKPOINT_DECIDED, now_us);
     announce_outcome(c, &record);
     checkpoint_log(c, true, "checkpoint of epoch %" PRIu64 " aborted: %s", record.epoch, reason);
-    c->aborted++;
+    c->lead.aborts_in_a_row++;
     checkpoint_participant_end(c, now_us, SHUFFLE_OUTCOME_ABORTED, &record);
     checkpoint_rotation_ended(c, now_us, false);
     if (lead->is_automatic) {
@@ -620,8 +620,8 @@ static void end_late(struct checkpoint *c, uint64_t now_us, const char *error)
 
 void checkpoint_decision_stored(struct checkpoint *c, uint64_t now_us, const char *error)
 {
-    assert(c->is_storing);
-    c->is_storing = false;
+    assert(c->store.is_running);
+    c->store.is_running = false;
     if (c->lead.state != LEADER_STORING) {
         end_late(c, now_us, error);
     } else if (error == NULL) {

@@ -70,7 +70,7 @@ void checkpoint_member_changed(
         reset_peer(c, peer);
     }
     if (member->live && !peer->facts.live) {
-        c->ask_due_us = now_us; /* it may know an outcome that we do not */
+        c->inquiry.due_us = now_us; /* it may know an outcome that we do not */
     }
     peer->facts = *member;
     checkpoint_leader_member_changed(c, now_us, member->id);
@@ -201,7 +201,7 @@ void checkpoint_elect_leader(struct checkpoint *c, uint64_t now_us)
     if (previous == c->options.id) {
         stop_leading(c, now_us);
     }
-    c->request_due_us = now_us;
+    c->requests.due_us = now_us;
     if (c->leader == c->options.id) {
         return;
     }

@@ -94,11 +94,11 @@ static bool is_listed(const struct checkpoint *c, uint64_t peer)
 
 static void update_unlisted(struct checkpoint *c)
 {
-    const struct checkpoint_peer *peer = checkpoint_find(c, c->unlisted);
+    const struct checkpoint_peer *peer = checkpoint_find(c, c->unlisted.peer);
 
-    if (is_listed(c, c->unlisted) ||
+    if (is_listed(c, c->unlisted.peer) ||
             (peer != NULL && peer->facts.declared_dead && !peer->facts.live)) {
-        c->unlisted_us = 0;
+        c->unlisted.since_us = 0;
     }
 }
 
@@ -107,7 +107,8 @@ static void update_unlisted(struct checkpoint *c)
 static bool is_exact(const struct checkpoint *c, uint64_t now_us)
 {
     return c->participant.attempt.is_weft &&
-           (c->unlisted_us == 0 || now_us - c->unlisted_us < checkpoint_us(CHECKPOINT_UNLISTED_MS));
+           (c->unlisted.since_us == 0 ||
+                   now_us - c->unlisted.since_us < checkpoint_us(CHECKPOINT_UNLISTED_MS));
 }
 
 static void begin_cut(struct checkpoint *c, uint64_t now_us)
@@ -187,10 +188,10 @@ static size_t list_sinks(
     if (c->draining || c->drain.state != CHECKPOINT_DRAIN_NONE) {
         return 0;
     }
-    for (size_t i = 0; i < c->sinks_count; i++) {
+    for (size_t i = 0; i < c->sinks.count; i++) {
         for (size_t j = 0; j < attempt->rotate_count; j++) {
-            if (bytes_equal(c->sinks[i].stage, attempt->rotate[j])) {
-                sinks[count++] = c->sinks[i];
+            if (bytes_equal(c->sinks.items[i].stage, attempt->rotate[j])) {
+                sinks[count++] = c->sinks.items[i];
                 break;
             }
         }
@@ -294,9 +295,9 @@ static void cut_failed(struct checkpoint *c, uint64_t now_us, uint64_t peer, con
 
     checkpoint_reason_add(error, "node %" PRIu64 " could not complete the checkpoint: %s",
             c->options.id, text == NULL ? "its records could not be aligned" : text);
-    if (peer != 0 && !is_listed(c, peer) && c->unlisted_us == 0) {
-        c->unlisted_us = now_us;
-        c->unlisted = peer;
+    if (peer != 0 && !is_listed(c, peer) && c->unlisted.since_us == 0) {
+        c->unlisted.since_us = now_us;
+        c->unlisted.peer = peer;
     }
     reject_attempt(c, now_us, error, &peer, peer == 0 ? 0 : 1);
 }
@@ -308,7 +309,7 @@ static void take_event(struct checkpoint *c, uint64_t now_us, enum shuffle_cut_e
 
     switch (event) {
     case SHUFFLE_CUT_MARKED:
-        c->unlisted_us = 0;
+        c->unlisted.since_us = 0;
         checkpoint_entry_step(entry_of(c), CHECKPOINT_MARKED, now_us);
         break;
     case SHUFFLE_CUT_ALIGNED:

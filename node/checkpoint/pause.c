@@ -7,14 +7,14 @@ void checkpoint_paused(struct checkpoint *c, uint64_t now_us, uint64_t paused_ms
                 c, now_us, &c->options.id, 1, "node %" PRIu64 " was paused", c->options.id);
     }
     if (!c->is_fenced) {
-        c->paused_us = now_us - checkpoint_us(paused_ms); /* modulo 2^64 */
+        c->pause.begun_us = now_us - checkpoint_us(paused_ms); /* modulo 2^64 */
         for (size_t i = 0; i < c->peers_count; i++) {
             c->peers[i].was_paused = false;
         }
     }
-    c->running_since_us = now_us;
+    c->pause.running_since_us = now_us;
     c->is_fenced = true;
-    c->fence_due_us = now_us;
+    c->pause.ask_due_us = now_us;
     checkpoint_tick(c, now_us);
 }
 
@@ -41,30 +41,31 @@ static void unfence(struct checkpoint *c, uint64_t now_us)
 void checkpoint_pause_tick(struct checkpoint *c, uint64_t now_us)
 {
     const struct control_request question = {.why = CONTROL_WHY_AWAKE,
-            .asked = (now_us - c->paused_us) / 1000,
+            .asked = (now_us - c->pause.begun_us) / 1000,
             .generation = c->options.generation};
 
-    if (!c->is_fenced || c->is_declared_dead) {
+    if (!c->is_fenced || c->pause.is_declared_dead) {
         return;
     }
     if (!has_witness(c)) {
         unfence(c, now_us);
-    } else if (now_us >= c->fence_due_us) {
+    } else if (now_us >= c->pause.ask_due_us) {
         checkpoint_send_all(c, &question);
-        c->fence_due_us = now_us + checkpoint_us(CHECKPOINT_RETRY_MS);
+        c->pause.ask_due_us = now_us + checkpoint_us(CHECKPOINT_RETRY_MS);
     }
 }
 
 void checkpoint_pause_answered(
         struct checkpoint *c, uint64_t now_us, const struct control_request *request)
 {
-    if (!c->is_fenced || c->is_declared_dead || request->generation != c->options.generation) {
+    if (!c->is_fenced || c->pause.is_declared_dead ||
+            request->generation != c->options.generation) {
         return;
     }
     if (request->why == CONTROL_WHY_ALIVE) {
         unfence(c, now_us);
     } else {
-        c->is_declared_dead = true;
+        c->pause.is_declared_dead = true;
         checkpoint_emit(c, (struct checkpoint_action){.type = CHECKPOINT_DECLARED_DEAD});
     }
 }
@@ -87,7 +88,7 @@ void checkpoint_pause_answer(struct checkpoint *c, uint64_t now_us, struct check
         return;
     } else if (!is_current || !known->live) {
         return;
-    } else if ((now_us - c->running_since_us) / 1000 < request->asked) {
+    } else if ((now_us - c->pause.running_since_us) / 1000 < request->asked) {
         answer.why = CONTROL_WHY_AWAKE;
         answer.generation = c->options.generation;
     }

@@ -53,7 +53,7 @@ static bool is_ours_to_decide(const struct checkpoint *c, const struct checkpoin
         const struct control_announcement *a)
 {
     return a->leader == c->options.id &&
-           (a->generation == c->options.generation || c->is_storing) &&
+           (a->generation == c->options.generation || c->store.is_running) &&
            !checkpoint_entry_is_decided(entry);
 }
 
@@ -129,7 +129,8 @@ void checkpoint_outcome_ask(struct checkpoint *c, uint64_t now_us)
         if (!is_unknown(entry)) {
             continue;
         }
-        if (unknown == 0 || (unknown > c->asked && unknown <= c->asked + ASKED_IN_TURN)) {
+        if (unknown == 0 ||
+                (unknown > c->inquiry.offset && unknown <= c->inquiry.offset + ASKED_IN_TURN)) {
             checkpoint_send_all(c, &(struct control_request){.why = CONTROL_WHY_OUTCOME,
                                            .leader = entry->leader,
                                            .generation = entry->generation,
@@ -137,11 +138,11 @@ void checkpoint_outcome_ask(struct checkpoint *c, uint64_t now_us)
         }
         unknown++;
     }
-    c->asked += ASKED_IN_TURN;
-    if (c->asked + 1 >= unknown) {
-        c->asked = 0;
+    c->inquiry.offset += ASKED_IN_TURN;
+    if (c->inquiry.offset + 1 >= unknown) {
+        c->inquiry.offset = 0;
     }
-    c->ask_due_us = now_us + checkpoint_us(CHECKPOINT_PROBE_MS);
+    c->inquiry.due_us = now_us + checkpoint_us(CHECKPOINT_PROBE_MS);
 }
 
 /* An earlier generation of this node stored its commits on this disk before it
@@ -149,7 +150,7 @@ void checkpoint_outcome_ask(struct checkpoint *c, uint64_t now_us)
  * that had this disk, and for epochs that a full history has not dropped. */
 static bool is_presumed_aborted(const struct checkpoint *c, const struct control_request *request)
 {
-    if (!c->options.has_disk || c->is_storing || request->leader != c->options.id ||
+    if (!c->options.has_disk || c->store.is_running || request->leader != c->options.id ||
             request->generation < c->options.first_generation ||
             request->generation >= c->options.generation) {
         return false;

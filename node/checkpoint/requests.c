@@ -23,15 +23,16 @@ static void answer_request(struct checkpoint *c, uint32_t client,
 
 static void remove_client(struct checkpoint *c, size_t at)
 {
-    c->clients_count--;
-    memmove(&c->clients[at], &c->clients[at + 1], (c->clients_count - at) * sizeof(c->clients[0]));
+    c->requests.clients_count--;
+    memmove(&c->requests.clients[at], &c->requests.clients[at + 1],
+            (c->requests.clients_count - at) * sizeof(c->requests.clients[0]));
 }
 
 static size_t find_client(const struct checkpoint *c, uint32_t client)
 {
     size_t i = 0;
 
-    while (i < c->clients_count && c->clients[i].client != client) {
+    while (i < c->requests.clients_count && c->requests.clients[i].client != client) {
         i++;
     }
     return i;
@@ -39,16 +40,16 @@ static size_t find_client(const struct checkpoint *c, uint32_t client)
 
 static void add_client(struct checkpoint *c, uint64_t now_us, uint32_t client)
 {
-    c->clients[c->clients_count++] =
-            (struct checkpoint_client){.client = client, .token = ++c->token, .since_us = now_us};
-    c->request_due_us = now_us;
+    c->requests.clients[c->requests.clients_count++] = (struct checkpoint_client){
+            .client = client, .token = ++c->requests.token, .since_us = now_us};
+    c->requests.due_us = now_us;
 }
 
 void checkpoint_request(struct checkpoint *c, uint64_t now_us, uint32_t client)
 {
-    bool is_new = find_client(c, client) == c->clients_count;
+    bool is_new = find_client(c, client) == c->requests.clients_count;
 
-    if (is_new && c->clients_count >= CHECKPOINT_CLIENTS_MAX) {
+    if (is_new && c->requests.clients_count >= CHECKPOINT_CLIENTS_MAX) {
         answer_request(c, client, NULL, "too many programs are waiting for a checkpoint");
     } else if (is_new) {
         add_client(c, now_us, client);
@@ -60,15 +61,15 @@ void checkpoint_cancel_request(struct checkpoint *c, uint32_t client)
 {
     size_t at = find_client(c, client);
 
-    if (at < c->clients_count) {
+    if (at < c->requests.clients_count) {
         remove_client(c, at);
     }
 }
 
 static bool has_unbound_client(const struct checkpoint *c)
 {
-    for (size_t i = 0; i < c->clients_count; i++) {
-        if (!c->clients[i].is_bound) {
+    for (size_t i = 0; i < c->requests.clients_count; i++) {
+        if (!c->requests.clients[i].is_bound) {
             return true;
         }
     }
@@ -98,11 +99,11 @@ static void refuse_clients(struct checkpoint *c, const char *reason)
 {
     size_t i = 0;
 
-    while (i < c->clients_count) {
-        if (c->clients[i].is_bound) {
+    while (i < c->requests.clients_count) {
+        if (c->requests.clients[i].is_bound) {
             i++;
         } else {
-            answer_request(c, c->clients[i].client, NULL, reason);
+            answer_request(c, c->requests.clients[i].client, NULL, reason);
             remove_client(c, i);
         }
     }
@@ -114,8 +115,8 @@ void checkpoint_requests_refuse(struct checkpoint *c, const char *reason)
     for (size_t i = 0; i < c->peers_count; i++) {
         c->peers[i].has_requested = false;
     }
-    if (!c->is_refusing) {
-        c->is_refusing = true;
+    if (!c->requests.has_logged_refusal) {
+        c->requests.has_logged_refusal = true;
         checkpoint_log(c, true, "cannot start a checkpoint: %s", reason);
     }
     if (checkpoint_drain_is_wanted(c)) {
@@ -146,27 +147,27 @@ static void take_request(
 /* Backoff: a checkpoint that fails at once is not requested again at once. */
 static void delay_request(struct checkpoint *c, uint64_t now_us)
 {
-    c->request_due_us = now_us + checkpoint_us(CHECKPOINT_RETRY_MS);
+    c->requests.due_us = now_us + checkpoint_us(CHECKPOINT_RETRY_MS);
 }
 
 void checkpoint_requests_bind(struct checkpoint *c, uint64_t now_us, uint64_t token, bool is_ours)
 {
     bool is_repeated = false;
 
-    for (size_t i = 0; i < c->clients_count; i++) {
-        struct checkpoint_client *client = &c->clients[i];
+    for (size_t i = 0; i < c->requests.clients_count; i++) {
+        struct checkpoint_client *client = &c->requests.clients[i];
 
         if (client->is_bound || client->token > token) {
             continue;
         }
         client->is_bound = is_ours;
         if (!is_ours) {
-            client->token = c->token + 1;
+            client->token = c->requests.token + 1;
             is_repeated = true;
         }
     }
     if (is_repeated) {
-        c->token++;
+        c->requests.token++;
         delay_request(c, now_us);
     }
 }
@@ -177,14 +178,14 @@ void checkpoint_requests_answer(struct checkpoint *c, uint64_t now_us,
 {
     size_t i = 0;
 
-    while (i < c->clients_count) {
-        struct checkpoint_client *client = &c->clients[i];
+    while (i < c->requests.clients_count) {
+        struct checkpoint_client *client = &c->requests.clients[i];
 
         if (!client->is_bound) {
             i++;
         } else if (client->client == DRAIN_CLIENT && entry->outcome != SHUFFLE_OUTCOME_COMMITTED) {
             client->is_bound = false;
-            client->token = ++c->token;
+            client->token = ++c->requests.token;
         } else if (client->client == DRAIN_CLIENT && checkpoint_drain_next_batch(c, outcome)) {
             remove_client(c, i);
             add_client(c, now_us, DRAIN_CLIENT);
@@ -205,7 +206,7 @@ static bool needs_leader(const struct checkpoint *c)
  * ignore a second request with the same token. */
 static void send_request(struct checkpoint *c, uint64_t now_us)
 {
-    struct control_request request = {.why = CONTROL_WHY_BARRIER, .asked = c->token};
+    struct control_request request = {.why = CONTROL_WHY_BARRIER, .asked = c->requests.token};
     size_t drain = find_client(c, DRAIN_CLIENT);
     char reason[CHECKPOINT_REASON_BYTES] = "";
 
@@ -221,7 +222,7 @@ static void send_request(struct checkpoint *c, uint64_t now_us)
         refuse_clients(c, reason);
         return;
     }
-    if (drain < c->clients_count && !c->clients[drain].is_bound) {
+    if (drain < c->requests.clients_count && !c->requests.clients[drain].is_bound) {
         request.why = CONTROL_WHY_DRAIN;
         request.stages = c->drain.stages.list;
         request.stages_count = c->drain.stages.count;
@@ -234,7 +235,7 @@ static void send_request(struct checkpoint *c, uint64_t now_us)
 
 static bool is_leader_unreached(const struct checkpoint *c)
 {
-    return c->leader != 0 && c->leader == c->unreached;
+    return c->leader != 0 && c->leader == c->unreached.leader;
 }
 
 static uint64_t wait_ms(const struct checkpoint *c)
@@ -268,7 +269,7 @@ static void refuse_late(struct checkpoint *c, uint32_t client)
                 reason, "the cluster has had no leader for %d s", CHECKPOINT_LEADERLESS_MS / 1000);
     } else if (is_leader_unreached(c)) {
         checkpoint_reason_add(reason, "the leader, node %" PRIu64 ", cannot be reached: %s",
-                c->leader, c->unreached_reason);
+                c->leader, c->unreached.reason);
     } else {
         checkpoint_reason_add(reason,
                 "the leader, node %" PRIu64 ", has not started a checkpoint within %" PRIu64 " s",
@@ -281,12 +282,12 @@ void checkpoint_requests_tick(struct checkpoint *c, uint64_t now_us)
 {
     size_t i = 0;
 
-    if (needs_leader(c) && now_us >= c->request_due_us) {
+    if (needs_leader(c) && now_us >= c->requests.due_us) {
         send_request(c, now_us);
     }
-    while (i < c->clients_count) {
-        if (now_us >= refuse_at_us(c, &c->clients[i])) {
-            refuse_late(c, c->clients[i].client);
+    while (i < c->requests.clients_count) {
+        if (now_us >= refuse_at_us(c, &c->requests.clients[i])) {
+            refuse_late(c, c->requests.clients[i].client);
             remove_client(c, i);
         } else {
             i++;
@@ -296,10 +297,10 @@ void checkpoint_requests_tick(struct checkpoint *c, uint64_t now_us)
 
 uint64_t checkpoint_requests_due(const struct checkpoint *c)
 {
-    uint64_t due_us = needs_leader(c) ? c->request_due_us : UINT64_MAX;
+    uint64_t due_us = needs_leader(c) ? c->requests.due_us : UINT64_MAX;
 
-    for (size_t i = 0; i < c->clients_count; i++) {
-        uint64_t refuse_us = refuse_at_us(c, &c->clients[i]);
+    for (size_t i = 0; i < c->requests.clients_count; i++) {
+        uint64_t refuse_us = refuse_at_us(c, &c->requests.clients[i]);
 
         due_us = refuse_us < due_us ? refuse_us : due_us;
     }
@@ -312,9 +313,9 @@ uint64_t checkpoint_requests_due(const struct checkpoint *c)
 static void load_batch(struct checkpoint *c, struct bytes after)
 {
     c->drain.stages.count = 0;
-    for (size_t i = 0; i < c->sinks_count; i++) {
-        if (bytes_compare(c->sinks[i].stage, after) > 0) {
-            checkpoint_stages_add(&c->drain.stages, &c->sinks[i].stage, 1);
+    for (size_t i = 0; i < c->sinks.count; i++) {
+        if (bytes_compare(c->sinks.items[i].stage, after) > 0) {
+            checkpoint_stages_add(&c->drain.stages, &c->sinks.items[i].stage, 1);
         }
     }
 }

@@ -238,14 +238,14 @@ TEST(a_repeated_prepare_renews_a_request_once)
 {
     static struct checkpoint c;
 
-    c.token = 5;
-    c.clients_count = 1;
-    c.clients[0].token = 5;
+    c.requests.token = 5;
+    c.requests.clients_count = 1;
+    c.requests.clients[0].token = 5;
     for (int round = 0; round < 3; round++) {
         checkpoint_requests_bind(&c, 0, 5, false);
-        assert_int_equal(c.token, 6);
-        assert_int_equal(c.clients[0].token, 6);
+        assert_int_equal(c.requests.token, 6);
+        assert_int_equal(c.requests.clients[0].token, 6);
     }
     checkpoint_requests_bind(&c, 0, 6, true);
-    assert_true(c.clients[0].is_bound);
+    assert_true(c.requests.clients[0].is_bound);
 }
