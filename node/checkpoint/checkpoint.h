@@ -383,7 +383,6 @@ struct checkpoint {
     /* In ascending order of id. */
     struct checkpoint_peer *peers;
     size_t peers_count;
-    size_t peers_capacity;
     /* The leader's id. If it is 0, there has been no leader since `leaderless_us`. */
     uint64_t leader;
     uint64_t leaderless_us;

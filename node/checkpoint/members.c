@@ -1,8 +1,8 @@
 #include "node/checkpoint/internal.h"
 
-#include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/sort.h"
 #include "node/control/leader.h"
 
@@ -23,16 +23,7 @@ static struct checkpoint_peer *add_peer(struct checkpoint *c, uint64_t id)
 {
     size_t at = index_of(c, id);
 
-    if (c->peers_count == c->peers_capacity) {
-        size_t capacity = c->peers_capacity == 0 ? 8 : c->peers_capacity * 2;
-        struct checkpoint_peer *more = realloc(c->peers, capacity * sizeof(*more));
-
-        if (more == NULL) {
-            abort(); /* attempts would commit without this member */
-        }
-        c->peers = more;
-        c->peers_capacity = capacity;
-    }
+    c->peers = array_grow(c->peers, c->peers_count, sizeof(*c->peers));
     memmove(&c->peers[at + 1], &c->peers[at], (c->peers_count - at) * sizeof(c->peers[0]));
     c->peers[at] = (struct checkpoint_peer){.facts.id = id};
     c->peers_count++;

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "node/commit/stages.h"
 
 enum {
@@ -35,8 +36,8 @@ void commit_blocked_reset(struct commit *c)
     c->exclusions.slow_count = 0;
     c->exclusions.silent_count = 0;
     shuffle_waits_clear(&c->exclusions.stages);
-    c->exclusions.watch_ms = UINT64_MAX;
-    c->exclusions.review_ms = UINT64_MAX;
+    c->exclusions.watch_ms = DEADLINE_NEVER;
+    c->exclusions.review_ms = DEADLINE_NEVER;
 }
 
 void commit_blocked_close(struct commit *c)
@@ -48,7 +49,7 @@ void commit_blocked_close(struct commit *c)
 
 void commit_blocked_watch(struct commit *c, uint64_t now_ms)
 {
-    if (c->exclusions.watch_ms == UINT64_MAX) {
+    if (c->exclusions.watch_ms == DEADLINE_NEVER) {
         c->exclusions.watch_ms = now_ms + WATCH_MS;
     }
 }
@@ -97,8 +98,8 @@ void commit_blocked_answered(struct commit *c, uint64_t now_ms, uint64_t from)
 static void add_silent(struct commit *c, uint64_t now_ms, uint64_t id)
 {
     if (!commit_is_silent(c, id)) {
-        c->exclusions.silent = shuffle_allocated(realloc(c->exclusions.silent,
-                (c->exclusions.silent_count + 1) * sizeof(*c->exclusions.silent)));
+        c->exclusions.silent = array_grow(
+                c->exclusions.silent, c->exclusions.silent_count, sizeof(*c->exclusions.silent));
         c->exclusions.silent[c->exclusions.silent_count++] = (struct commit_silent){id, now_ms};
         commit_agenda_add(c, COMMIT_DUE_ROSTER);
     }
@@ -281,8 +282,8 @@ static struct commit_report *report_of(struct commit *c, uint64_t node)
             return &c->exclusions.reports[i];
         }
     }
-    c->exclusions.reports = shuffle_allocated(realloc(c->exclusions.reports,
-            (c->exclusions.reports_count + 1) * sizeof(*c->exclusions.reports)));
+    c->exclusions.reports = array_grow(
+            c->exclusions.reports, c->exclusions.reports_count, sizeof(*c->exclusions.reports));
     c->exclusions.reports[c->exclusions.reports_count] = (struct commit_report){.node = node};
     return &c->exclusions.reports[c->exclusions.reports_count++];
 }
@@ -385,7 +386,7 @@ void commit_blocked_update(struct commit *c, uint64_t now_ms)
         }
     }
     shuffle_waits_update(&c->exclusions.stages, &found, now_ms);
-    if (c->exclusions.watch_ms == UINT64_MAX &&
+    if (c->exclusions.watch_ms == DEADLINE_NEVER &&
             (c->exclusions.stages.count > 0 || c->exclusions.silent_count > 0 ||
                     is_any_lost_attached(c))) {
         c->exclusions.watch_ms = now_ms + WATCH_MS;
@@ -456,13 +457,13 @@ void commit_blocked_tick(struct commit *c, uint64_t now_ms)
     bool was_waiting = c->waiting.count > 0;
 
     if (now_ms >= c->exclusions.review_ms) {
-        c->exclusions.review_ms = UINT64_MAX;
+        c->exclusions.review_ms = DEADLINE_NEVER;
         commit_agenda_add(c, COMMIT_DUE_ROSTER);
     }
     if (now_ms < c->exclusions.watch_ms) {
         return;
     }
-    c->exclusions.watch_ms = UINT64_MAX;
+    c->exclusions.watch_ms = DEADLINE_NEVER;
     check_silent(c, now_ms);
     report_attached_lost(c);
     commit_blocked_update(c, now_ms);

@@ -54,10 +54,10 @@ int commit_init(struct commit *c, const struct commit_options *options,
                              .can_commit = options->has_disk,
                              .epochs = {.is_known = true, .can_lead = true, .can_forget = true}});
     commit_agenda_add(c, COMMIT_DUE_PLAN);
-    c->startup.request_ms = UINT64_MAX;
-    c->part.keepalive_ms = UINT64_MAX;
-    c->exclusions.watch_ms = UINT64_MAX;
-    c->histories.request_ms = UINT64_MAX;
+    c->startup.request_ms = DEADLINE_NEVER;
+    c->part.keepalive_ms = DEADLINE_NEVER;
+    c->exclusions.watch_ms = DEADLINE_NEVER;
+    c->histories.request_ms = DEADLINE_NEVER;
     actions_init(&c->actions, sizeof(struct commit_action));
     control_memory_init(&c->memory);
     c->text = malloc(COMMIT_TEXT_BYTES);
@@ -110,7 +110,7 @@ static void members_changed(struct commit *c, uint64_t now_ms)
 {
     commit_agenda_add(c, COMMIT_DUE_PLAN);
     commit_agenda_add(c, COMMIT_DUE_ROSTER);
-    if (c->startup.request_ms == UINT64_MAX) {
+    if (c->startup.request_ms == DEADLINE_NEVER) {
         c->startup.request_ms = now_ms + ASK_MS;
     }
     commit_lead_members_changed(c, now_ms);
@@ -197,7 +197,7 @@ static void ask_for_state(struct commit *c, uint64_t now_ms)
 {
     uint64_t leader = commit_leader(c);
 
-    c->startup.request_ms = UINT64_MAX;
+    c->startup.request_ms = DEADLINE_NEVER;
     if (!c->startup.has_joined || leader == 0 ||
             (!c->startup.may_be_stale && !commit_lacks_places(c))) {
         return;

@@ -179,7 +179,7 @@ void commit_history_tick(struct commit *c, uint64_t now_ms)
     if (!c->startup.has_joined || now_ms < c->histories.request_ms) {
         return;
     }
-    c->histories.request_ms = UINT64_MAX;
+    c->histories.request_ms = DEADLINE_NEVER;
     for (size_t i = 0; i < count; i++) {
         const struct shuffle_member_entry *entry = &c->members->items[c->histories.turn++ % count];
 
@@ -194,7 +194,7 @@ void commit_history_tick(struct commit *c, uint64_t now_ms)
 void commit_history_member_changed(
         struct commit *c, uint64_t now_ms, const struct shuffle_member_entry *entry)
 {
-    if (c->histories.request_ms == UINT64_MAX && has_other_history(c, entry)) {
+    if (c->histories.request_ms == DEADLINE_NEVER && has_other_history(c, entry)) {
         c->histories.request_ms = now_ms;
     }
 }

@@ -171,16 +171,14 @@ static uint64_t next_step_ms(const struct commit *c)
     case COMMIT_ACCEPTING:
         return c->lead.repeat_ms;
     case COMMIT_LEADING:
-        return commit_proposal_is_due(c) ? c->lead.begin_ms : UINT64_MAX;
+        return commit_proposal_is_due(c) ? c->lead.begin_ms : DEADLINE_NEVER;
     case COMMIT_CUTTING:
-        return c->lead.repeat_ms < c->lead.deadline_ms ? c->lead.repeat_ms : c->lead.deadline_ms;
+        return deadline_earlier(c->lead.repeat_ms, c->lead.deadline_ms);
     }
-    return UINT64_MAX;
+    return DEADLINE_NEVER;
 }
 
 uint64_t commit_lead_deadline_ms(const struct commit *c)
 {
-    uint64_t step_ms = next_step_ms(c);
-
-    return c->exclusions.watch_ms < step_ms ? c->exclusions.watch_ms : step_ms;
+    return deadline_earlier(c->exclusions.watch_ms, next_step_ms(c));
 }

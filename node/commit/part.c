@@ -14,7 +14,7 @@ struct commit_action commit_part_end(struct commit *c, enum shuffle_outcome_code
             .type = COMMIT_DECIDED, .cut = c->part.cut, .epoch = c->part.epoch, .outcome = outcome};
 
     c->part.cut = 0;
-    c->part.keepalive_ms = UINT64_MAX;
+    c->part.keepalive_ms = DEADLINE_NEVER;
     return action;
 }
 
@@ -53,7 +53,7 @@ void commit_part_begin(
     c->part.leader = from;
     c->part.has_sinks = has_sinks(c, r);
     c->part.can_skip_stages = r->wait_ms != 0;
-    c->part.keepalive_ms = c->part.can_skip_stages ? now_ms + COMMIT_KEEPALIVE_MS : UINT64_MAX;
+    c->part.keepalive_ms = c->part.can_skip_stages ? now_ms + COMMIT_KEEPALIVE_MS : DEADLINE_NEVER;
     commit_emit(c, (struct commit_action){.type = COMMIT_CUT, .record = r});
 }
 
@@ -69,7 +69,7 @@ void commit_part_send_written(struct commit *c)
             .names_count = c->part.names.count};
 
     if (c->part.cut != 0 && c->part.is_written) {
-        c->part.keepalive_ms = UINT64_MAX;
+        c->part.keepalive_ms = DEADLINE_NEVER;
         commit_send(c, c->part.leader, &written);
     }
 }
@@ -121,7 +121,7 @@ void commit_not_written(
     if (cut == 0 || cut != c->part.cut) {
         return;
     }
-    c->part.keepalive_ms = UINT64_MAX;
+    c->part.keepalive_ms = DEADLINE_NEVER;
     if (c->part.can_skip_stages) {
         commit_blocked(c, now_ms, blocked);
     } else {

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
+
 enum {
     REJECTED_MAX_MS = 50, /* random delay before a rejected list is repeated */
 };
@@ -88,7 +90,7 @@ void placement_list_for(
         if (p->lists_count == PLACEMENT_STAGES_MAX) {
             return; /* the node asks again */
         }
-        p->lists = shuffle_allocated(realloc(p->lists, (p->lists_count + 1) * sizeof(*p->lists)));
+        p->lists = array_grow(p->lists, p->lists_count, sizeof(*p->lists));
         list = &p->lists[p->lists_count++];
         *list = (struct placement_list){.ballot = 0};
         memcpy(list->stage, stage.data, stage.size);
@@ -291,7 +293,7 @@ static void keep_placed(struct placement *p, uint64_t now_ms, const struct place
     if (sinks->packed.size == 0 || p->kept_count == PLACEMENT_STAGES_MAX) {
         return;
     }
-    p->kept = shuffle_allocated(realloc(p->kept, (p->kept_count + 1) * sizeof(*p->kept)));
+    p->kept = array_grow(p->kept, p->kept_count, sizeof(*p->kept));
     kept = &p->kept[p->kept_count++];
     copy = shuffle_allocated(malloc(sinks->packed.size));
     memcpy(copy, sinks->packed.data, sinks->packed.size);
@@ -342,8 +344,7 @@ static void finish_list(struct placement *p, uint64_t now_ms, size_t at)
 static void add_silent(struct placement *p, uint64_t id)
 {
     if (!placement_is_silent(p, id)) {
-        p->silent =
-                shuffle_allocated(realloc(p->silent, (p->silent_count + 1) * sizeof(*p->silent)));
+        p->silent = array_grow(p->silent, p->silent_count, sizeof(*p->silent));
         p->silent[p->silent_count++] = id;
     }
 }

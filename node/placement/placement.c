@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
+
 void placement_init(struct placement *p, const struct placement_options *options,
         const struct shuffle_members *members)
 {
@@ -205,8 +207,7 @@ void placement_request(struct placement *p, uint64_t now_ms, struct bytes stage,
     struct placement_request *request = find_request(p, stage);
 
     if (request == NULL) {
-        p->requests = shuffle_allocated(
-                realloc(p->requests, (p->requests_count + 1) * sizeof(*p->requests)));
+        p->requests = array_grow(p->requests, p->requests_count, sizeof(*p->requests));
         request = &p->requests[p->requests_count++];
         *request = (struct placement_request){
                 .due_ms = now_ms, .alone_ms = now_ms + p->options.interval_ms};
