@@ -1,4 +1,4 @@
-/* Paxos acceptor: answers ELECT, PREPARE and ACCEPT when its state is on disk. */
+/* The Paxos acceptor, and the dispatch of incoming messages. disk.c sends the answers. */
 #include "node/commit/internal.h"
 
 /* A refusal carries this node's state, from which the leader can tell the cause. */
@@ -15,6 +15,8 @@ static bool continues_state(const struct commit *c, const struct control_commit 
            commit_history_of_proposer(value) == c->roster.history;
 }
 
+/* The acceptor's rule: it takes part only in the next epoch of its own history, and only in a term
+ * that is at least as high as the one that it has promised. */
 static bool is_next(const struct commit *c, const struct control_commit *r)
 {
     return commit_compare_terms(commit_term_of(r), c->acceptor.promised) >= 0 &&
@@ -46,7 +48,8 @@ static void on_prepare(
     }
     if (c->part.cut == cut) {
         if (commit_is_durable(c)) {
-            commit_part_send_written(c); /* the first one may be lost */
+            /* The leader has repeated its request, so the first answer may have been lost. */
+            commit_part_send_written(c);
         }
         return;
     }
@@ -88,7 +91,7 @@ static void on_cancel(struct commit *c, const struct control_commit *r)
     }
 }
 
-/* Another node's state may have more epochs: then that node follows another leader. */
+/* A state with more epochs shows that another leader is active. */
 static void on_member_state(struct commit *c, uint64_t now_ms, const struct control_commit *r)
 {
     if (r->history == c->roster.history && r->epoch > commit_log_head(&c->log)) {
@@ -97,7 +100,8 @@ static void on_member_state(struct commit *c, uint64_t now_ms, const struct cont
     commit_catch_up(c, now_ms, r);
 }
 
-/* BLOCKED of the leader lists the stages that wait; that of a member, those it cannot cut. */
+/* A BLOCKED from a member lists the stages that it cannot cut. One from the leader lists all
+ * waiting stages. */
 static void on_blocked(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {

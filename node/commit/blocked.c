@@ -1,13 +1,14 @@
-/* Stages and members that the next cuts exclude, so that the other stages go on.
+/* The stages and members that the leader excludes from cuts, so that the other stages can
+ * proceed.
  *
- *   blocked stage   a member reports it, with the reason, and repeats that every second
- *   silent member   it has not answered for a second; its sinks' stages are left out
- *   slow stage      its sinks were late. They write in advance then, and report their stage
- *                   as blocked meanwhile (shuffle/stream/pace.h). If they are late again,
- *                   the next cut gives them longer
- *   lost sink       a source or the leader has given it up. It is never used again, so if it is
- *                   still attached, the leader has its node detach it. Its program then attaches
- *                   as a new sink */
+ *   blocked stage   A member reports it, with the reason, and repeats the report every second.
+ *   silent member   It has not answered for a second. The stages of its sinks are skipped.
+ *   slow stage      Its sinks were late in a cut. They then sync in advance, and report the
+ *                   stage as blocked meanwhile (shuffle/stream/pace.h). If they are late again,
+ *                   the next cut gives them more time.
+ *   lost sink       A source or the leader has given it up, and it is never used again. If it is
+ *                   still attached, the leader tells its node to detach it. Its program then
+ *                   attaches as a new sink. */
 #include "node/commit/internal.h"
 
 #include <stdlib.h>
@@ -17,14 +18,19 @@
 #include "node/commit/stages.h"
 
 enum {
-    WATCH_MS = 1000, /* between two checks */
-    SILENT_MS = 1000, /* without a sign of life */
-    SILENT_LOST_MS = 9000, /* until the sinks of a silent member are lost */
-    REPORT_MS = 3000, /* that a report is valid */
-    /* Until a member that was silent is considered as a voter again. If it is merely slow, each
-     * attempt costs an election of one second. */
+    /* The interval at which the exclusions are checked. */
+    WATCH_MS = 1000,
+    /* A member is silent after this time without an answer or a keepalive. */
+    SILENT_MS = 1000,
+    /* The sinks of a member that is silent for this long are given up. */
+    SILENT_LOST_MS = 9000,
+    /* How long a member's report of blocked stages is valid. */
+    REPORT_MS = 3000,
+    /* The delay before a member that was silent is considered as a voter again. If it is merely
+     * slow, each attempt costs an election of one second. */
     REVIEW_MS = 10000,
-    WAIT_MS = 500, /* that stages wait for the sinks of another one */
+    /* How long the other stages normally wait for the sinks of one stage. */
+    WAIT_MS = 500,
 };
 
 void commit_blocked_reset(struct commit *c)
@@ -81,13 +87,15 @@ static void remove_silent(struct commit *c, size_t i)
     c->exclusions.silent[i] = c->exclusions.silent[--c->exclusions.silent_count];
 }
 
-/* Messages that are no answer prove nothing: each direction has its own connection. */
+/* Only an answer proves that the member can hear the leader, because each direction has its own
+ * connection. */
 void commit_blocked_answered(struct commit *c, uint64_t now_ms, uint64_t from)
 {
     for (size_t i = 0; i < c->exclusions.silent_count; i++) {
         if (c->exclusions.silent[i].id == from) {
             remove_silent(c, i);
-            commit_agenda_add(c, COMMIT_DUE_PLAN); /* its sinks can be placed again */
+            /* The member's sinks can be placed again. */
+            commit_agenda_add(c, COMMIT_DUE_PLAN);
             c->exclusions.review_ms = now_ms + REVIEW_MS;
             commit_blocked_update(c, now_ms);
             return;
@@ -125,8 +133,8 @@ bool commit_blocked_find_silent(struct commit *c, uint64_t now_ms, bool is_all)
     return c->exclusions.silent_count > before;
 }
 
-/* Members that are dead, or have left, need no answer. Sinks of those that are silent for
- * long are replaced. */
+/* Forgets the silent members that have died or left, and gives up the sinks of members that have
+ * been silent for too long. */
 static void check_silent(struct commit *c, uint64_t now_ms)
 {
     for (size_t i = 0; i < c->exclusions.silent_count;) {
@@ -156,7 +164,7 @@ static void check_silent(struct commit *c, uint64_t now_ms)
 
 /* --- lost sinks --- */
 
-/* A sink that was lost to an outage may have noticed nothing. */
+/* A sink that was given up during an outage may not have noticed, and may still be attached. */
 static bool is_attached(const struct commit *c, const struct commit_lost *lost)
 {
     const struct shuffle_member_entry *entry = commit_find_node(c, lost->sink.node);
@@ -211,14 +219,14 @@ static struct commit_slow *find_slow(struct commit *c, struct bytes stage)
     return NULL;
 }
 
-/* A sink of the stage may need that long. */
+/* Returns the most time that any sink gets. The rest of the timeout is left for the answers. */
 static uint64_t wait_max_ms(const struct commit *c)
 {
     return c->options.align_timeout_ms * 7 / 8;
 }
 
-/* Its sinks get eight times as long in the next cut. A stage that was alone has had all the
- * time. */
+/* Gives the stage's sinks eight times as long in the next cut, unless they already had the
+ * maximum. */
 static void note_late(struct commit *c, struct bytes stage)
 {
     struct commit_slow *slow = find_slow(c, stage);
@@ -304,7 +312,8 @@ static void drop_old_reports(struct commit *c, uint64_t now_ms)
     }
 }
 
-/* The stages that the running cut includes have this reason to fail. */
+/* Returns whether the report names a stage of the running cut. It also counts the report as a
+ * keepalive, and notes the stages that were late. */
 static bool fails_cut(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {
@@ -381,7 +390,8 @@ void commit_blocked_update(struct commit *c, uint64_t now_ms)
     }
     for (size_t i = 0; i < c->exclusions.stages.count; i++) {
         if (shuffle_waits_find(&found, c->exclusions.stages.items[i].stage) == NULL) {
-            commit_agenda_add(c, COMMIT_DUE_CUT); /* it has records for an epoch */
+            /* The stage is no longer excluded, and may have records to commit. */
+            commit_agenda_add(c, COMMIT_DUE_CUT);
             commit_agenda_add(c, COMMIT_DUE_PLAN);
         }
     }
@@ -408,7 +418,8 @@ bool commit_blocked_has_stage_to_cut(const struct commit *c)
 
 /* --- every second --- */
 
-/* They answer with a promise. */
+/* Probes the silent members with the ELECT of the current term, which they answer with a
+ * promise. */
 static void ask_silent(struct commit *c)
 {
     const struct control_commit elect = commit_lead_elect_record(c);
@@ -418,7 +429,8 @@ static void ask_silent(struct commit *c)
     }
 }
 
-/* Also who takes part: a stage that was blocked by a silent member may go on. */
+/* Sends the waiting stages to all members. The report also lists the members of the next cut, so
+ * that a stage that was held up by a silent member can proceed. */
 static void report_waiting(struct commit *c)
 {
     uint64_t *ids = shuffle_allocated(calloc(c->members->count + 1, sizeof(*ids)));

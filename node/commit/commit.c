@@ -5,14 +5,18 @@
 #include <string.h>
 
 enum {
-    ASK_MS = 500, /* for a stage to be placed, before the leader is asked */
-    STATE_REQUESTS_MAX = 4, /* times, without an answer */
-    UNANSWERED_MS = 2000, /* until gossip carries a request to the leader */
+    /* How long a node waits for a missing placement before it requests the leader's state. */
+    ASK_MS = 500,
+    /* After this many unanswered requests, a node assumes that its state is current. */
+    STATE_REQUESTS_MAX = 4,
+    /* After this time without an answer from the leader, a request is published in gossip too. */
+    UNANSWERED_MS = 2000,
 };
 
 /* --- the node --- */
 
-/* Restores the state of an earlier run. Sinks of other nodes may still be placed. */
+/* Restores the state of an earlier run. Its placements stay unconfirmed, because other nodes may
+ * have decided later epochs. */
 static bool restore(struct commit *c, const char *stored)
 {
     struct control_memory memory;
@@ -100,7 +104,7 @@ void commit_generation(struct commit *c, uint64_t generation)
     assert(generation > c->options.generation);
     c->options.generation = generation;
     commit_self(c)->generation = generation;
-    /* other members may commit it */
+    /* The other members may still commit the cut, so its outcome is unknown. */
     commit_cancel_cut(c, SHUFFLE_OUTCOME_UNKNOWN);
     commit_lead_close(&c->lead);
     commit_agenda_add(c, COMMIT_DUE_PLAN);
@@ -191,8 +195,8 @@ void commit_want(
 
 /* --- time and state --- */
 
-/* A node that has just joined may lack what was decided before. A leader of version 0.2
- * answers only then. */
+/* A node that has just joined may have missed epochs. A leader of Weft 0.2 answers only if it has,
+ * so the number of requests is limited. */
 static void ask_for_state(struct commit *c, uint64_t now_ms)
 {
     uint64_t leader = commit_leader(c);
@@ -205,7 +209,8 @@ static void ask_for_state(struct commit *c, uint64_t now_ms)
     if (leader == c->options.id) {
         if (c->startup.may_be_stale) {
             commit_agenda_add(c, COMMIT_DUE_CUT);
-        } /* an election shows it */
+        }
+        /* The election for the next epoch will reveal any missed epochs. */
     } else if (c->startup.state_requests++ < STATE_REQUESTS_MAX || !c->startup.may_be_stale) {
         commit_request_state(c, leader);
         c->startup.request_ms = now_ms + ASK_MS;
@@ -214,8 +219,8 @@ static void ask_for_state(struct commit *c, uint64_t now_ms)
     }
 }
 
-/* What others learn of this node through gossip, which also reaches those that have no
- * connection to it. */
+/* Updates what this node publishes in gossip, which also reaches nodes that have no connection to
+ * it. */
 static void update_epochs(struct commit *c, uint64_t now_ms)
 {
     struct shuffle_member_epochs *own = &commit_self(c)->epochs;

@@ -1,59 +1,59 @@
-/* Commits: decides the epochs of committing stages.
+/* Multi-decree Paxos for the epochs of exactly-once stages.
  *
- * A committing sink (`weft recv --commit-to`) shows records only when they are committed.
- * For its stages all nodes agree on a sequence of epochs. Each epoch is a cut through
- * these stages, a new placement of them, or both. Sources keep their records until an
- * epoch with them is decided, and send them to other sinks if their sink is lost before.
+ * A committing sink (`weft recv --commit-to`) makes records visible only once they are
+ * committed. All nodes agree on a sequence of *epochs*. Each epoch contains a consistent *cut*
+ * through the exactly-once stages, a new *placement* (the sinks that own a stage), or both.
+ * Sources keep their records until an epoch that includes them is decided, and resend them to
+ * other sinks if their sink is lost before that.
  *
- *   leader   elect ───────► promise       once, when the leader changes
- *            prepare ─────► written       cut: all sinks have synced what is before it
- *            accept ──────► accepted      stored on disk
- *            decided ─────►               sinks show the records, sources drop them
+ *   leader              members
+ *   ELECT ────────────► PROMISE      once per term
+ *   PREPARE_CUT ──────► WRITTEN      the sinks have synced all records before the cut
+ *   ACCEPT ───────────► ACCEPTED     the proposed value is stored on disk
+ *   DECIDED ──────────►              sinks publish the records, and sources drop them
  *
- * The leader is the live, active node with the lowest id that can lead: its disk works, and
- * it reaches other nodes. The protocol is multi-decree Paxos (Lamport, 2001) with one decree
- * an epoch: a member answers only the highest term (round and leader) that it has seen, and a
- * new leader first completes what any promise says was accepted. A cut is proposed only when
- * every member has written its part, and the sum of what sources have sent equals the sum of
- * what sinks have received.
+ * The leader is the live, active node with the lowest id whose disk works and that can reach the
+ * other nodes. The protocol follows Lamport's "Paxos Made Simple" (2001), with one decree per
+ * epoch. A member rejects every term (a round and a leader) below the highest that it has
+ * promised, and a new leader first completes any value that a promise reports as accepted. A cut
+ * is proposed only when every member has written its part, and a checksum shows that the sinks
+ * have received exactly what the sources have sent.
  *
- * One outcome. A former leader may have accepted a cut that no other node knows. The first
- * epoch that a new leader proposes has no cut: once it is decided, that cut never can be.
- * So members may report an unfinished cut as aborted when the next one begins.
+ * One outcome per cut. A former leader may have accepted a cut that no other node knows of. The
+ * first epoch that a new leader proposes therefore has no cut: once that epoch is decided, the
+ * old cut never can be. This lets members report an unfinished cut as aborted when the next cut
+ * begins.
  *
  * Quorum. The decided state lists the *voters*, and a majority of them decides the next epoch
- * (node/commit/roster.h, quorum.c). An epoch without a cut may replace the whole list. Whoever
- * decides, completes or learns such an epoch loses its term, so promises are never counted against
- * another list than the one that they were collected for. The leader maintains the list by itself
+ * (roster.h, quorum.c). An epoch without a cut may replace the whole list. A leader that
+ * decides, completes or learns such an epoch loses its term, so promises are counted only
+ * against the list for which they were collected. The leader maintains the list automatically
  * (voters.c), and need not be on it. Clusters with nodes of earlier releases follow the rule of
  * those releases (keeper.c).
  *
- * Participants. Every live node that has a disk and belongs to this node's history (history.c) takes
- * part in elections and cuts, and holds the whole state, whether or not it votes.
+ * Participants. Every live node that has a disk and belongs to this node's history (history.c)
+ * takes part in elections and cuts and holds the whole state, whether or not it votes. A stage
+ * gets its first placement only when no live, active node lacks a `data_dir`.
  *
- * What cannot take part is left out (node/commit/blocked.c). A member that does not answer
- * within a second is asked again once it has shown a sign of life. A stage that a member
- * reports as blocked, or that has a sink on a silent member, stays out of the cuts until that
- * is over; its records belong to a later epoch. A stage with slow sinks is cut less often.
- * Members of version 0.2 cannot leave out a stage: while one is live, all stages are cut.
+ * Exclusions (blocked.c). A member that does not answer within a second is excluded from cuts
+ * until it answers again. Cuts skip a stage while a member reports it as blocked or one of its
+ * sinks is on a silent member; its records then go into a later epoch. A stage with slow sinks
+ * is cut less often. While a node of Weft 0.2 is live, no stage can be skipped.
  *
- * Lost sinks. When a source reports that a sink of its placement is lost, an epoch without
- * a cut places the stage on the remaining sinks, or on new ones if none remains. New sinks,
- * and sinks of nodes that leave, change the placement together with a cut: then no key has
- * two owners in an epoch.
+ * Lost sinks. When a source reports that one of its sinks is lost, an epoch without a cut places
+ * the stage on the remaining sinks, or on new ones if none remains. Adding a sink, or removing
+ * that of a node that is leaving, takes an epoch with a cut, so that no key has two owners
+ * within one epoch.
  *
- * Catching up. Every node keeps the whole log (node/commit/log.h). A node that lacks
- * decided epochs gets them with the state; if one of them had a cut of a stage without this
- * node, its sources and sinks of that stage end, for others have taken their place.
+ * Catching up. Every node keeps the log of decided epochs (log.h). A node that has missed epochs
+ * receives them with another node's state. If one of those epochs cut a stage without this node,
+ * its sources and sinks of that stage fail, because others have taken their place.
  *
  * Names. Epochs also maintain the table of source names, with the committed record count and
- * position of each (node/commit/names.c).
+ * position of each source (names.c).
  *
- * Only nodes with a `data_dir` take part. A stage is placed for the first time only when
- * every live node is one of them.
- *
- * A core: calls in, actions out, no clock. Messages to this node are sent like those to
- * others. Times are milliseconds. */
+ * This is a core: it takes calls and returns actions, and has no clock or I/O. Messages to this
+ * node are sent like those to any other. Times are monotonic milliseconds. */
 #pragma once
 
 #include "base/error.h"
@@ -67,18 +67,30 @@ enum commit_removal {
 };
 
 enum commit_action_type {
-    COMMIT_SEND, /* peer, text: a CONTROL frame; the peer may be this node */
-    COMMIT_STORE, /* text: replace the stored state, then call commit_stored */
-    COMMIT_CUT, /* record: PREPARE_CUT; answer with commit_written */
-    COMMIT_DECIDED, /* cut, epoch, outcome: of this node's part, unless cut is 0; record:
-            with new placements, or NULL */
-    COMMIT_MISSED, /* end this node's sources and sinks of committing stages; record:
-            BLOCKED, with those that go on */
-    COMMIT_DISCARDED, /* this node has discarded its history: no placement is in force */
-    COMMIT_MEMBERS, /* record: BLOCKED, with those of the next cut */
-    COMMIT_NAMED, /* record: a source has a name from now on; the second one had it before */
-    COMMIT_NAME_REMOVED, /* removal; record: the last entry of the name */
-    COMMIT_LOG, /* text */
+    /* Send `text` as a CONTROL frame to `peer`, which may be this node. */
+    COMMIT_SEND,
+    /* Replace the stored state with `text`, and then call commit_stored. */
+    COMMIT_STORE,
+    /* Begin the cut of `record`, a PREPARE_CUT. Report the result with commit_written or
+     * commit_not_written. */
+    COMMIT_CUT,
+    /* Unless `cut` is 0, this node's part in that cut for `epoch` has ended with `outcome`. Unless
+     * `record` is NULL, its placements are now in force. */
+    COMMIT_DECIDED,
+    /* This node has missed a cut. End its sources and sinks of all exactly-once stages except those
+     * in the `without` list of `record`. */
+    COMMIT_MISSED,
+    /* This node has discarded its history, so no placement is in force any more. */
+    COMMIT_DISCARDED,
+    /* `record` lists the members of the next cut. */
+    COMMIT_MEMBERS,
+    /* A name has a new holder. The first name in `record` is the new entry, and the second is the
+     * previous one. */
+    COMMIT_NAMED,
+    /* A name has left the table for the reason in `removal`. `record` contains its last entry. */
+    COMMIT_NAME_REMOVED,
+    /* Write `text` to the log. */
+    COMMIT_LOG,
 };
 
 struct commit_action {
@@ -88,20 +100,23 @@ struct commit_action {
     uint64_t epoch;
     enum shuffle_outcome_code outcome;
     enum commit_removal removal;
-    const char *text; /* this and the next are valid until the next call */
-    /* without log, accepted value and reason */
+    /* `text` and `record` are valid until the next call of the core. */
+    const char *text;
+    /* The copy omits the log, the lists of the roster, the accepted value and the reason. */
     const struct control_commit *record;
 };
 
-/* ERR_INVALID: `stored` is not a state. ERR_FULL: no memory. `members` is borrowed. */
+/* Returns ERR_INVALID if `options->stored` is damaged, or ERR_FULL if memory runs out. `members` is
+ * borrowed until commit_close. */
 int commit_init(struct commit *c, const struct commit_options *options,
         const struct shuffle_members *members, struct error *err);
 void commit_close(struct commit *c);
 
-/* The node continues under a higher generation. */
+/* Reports that the node has rejoined under a higher generation. This ends its term, and its part in
+ * a running cut. */
 void commit_generation(struct commit *c, uint64_t generation);
 
-/* This node, as the others see it. */
+/* Returns the facts about this node that it publishes to the others. */
 static inline struct shuffle_member *commit_self(const struct commit *c)
 {
     return &c->own.items->facts;
@@ -119,43 +134,46 @@ static inline bool commit_term_is_new(const struct commit *c)
     return c->lead.tenure == COMMIT_ELECTED || c->lead.tenure == COMMIT_OPENING;
 }
 
-/* --- what the node reports --- */
+/* --- events that the node reports --- */
 
+/* Reports whether this node is active, is draining, or is neither. */
 void commit_state(struct commit *c, uint64_t now_ms, bool active, bool draining);
 
 /* Replaces the list of this node's committing sinks. */
 void commit_sinks(
         struct commit *c, uint64_t now_ms, const struct shuffle_member_sink *sinks, size_t count);
 
-/* That member of the table has changed, or is gone. */
+/* Reports that the member with that id has changed or was removed from the table. */
 void commit_member_changed(struct commit *c, uint64_t now_ms, uint64_t id);
 
-/* A CONTROL frame, also one from this node. False: not a record. */
+/* Handles a CONTROL frame, which may come from this node. Returns false if it is malformed. */
 bool commit_receive(struct commit *c, uint64_t now_ms, uint64_t from, struct control_memory *memory,
         struct bytes text);
 
-/* The cut's part on this node is on disk. `names` are those of present sources, with their
- * records before the cut. */
+/* Reports that this node's part of the cut is on disk. `names` lists the named local sources, each
+ * with the number of its records before the cut. A call for any cut but the running one is
+ * ignored. */
 void commit_written(struct commit *c, uint64_t now_ms, uint64_t cut, uint64_t stream_checksum,
         const struct shuffle_names *names);
 
-/* The cut has failed here, since these stages cannot be cut now. */
+/* Reports that the cut has failed on this node because of the stages in `blocked`. */
 void commit_not_written(
         struct commit *c, uint64_t now_ms, uint64_t cut, const struct shuffle_waits *blocked);
 
-/* The same list without a cut: repeat it while it has any, and when it changes. */
+/* Reports the stages that cannot be cut on this node. Call it whenever the list changes, and every
+ * second while the list is not empty. */
 void commit_blocked(struct commit *c, uint64_t now_ms, const struct shuffle_waits *blocked);
 
-/* COMMIT_STORE is done; `error` is NULL or the system's. */
+/* Completes COMMIT_STORE. `error` is NULL, or the system's description of the failure. */
 void commit_stored(struct commit *c, uint64_t now_ms, const char *error);
 
-/* Asks the leader for an epoch. `sink`: a sink of the stage that a local source has lost,
- * or NULL. Repeat it while it is needed. */
+/* Asks the leader for an epoch. `sink` is NULL, or a sink of `stage` that a local source has lost.
+ * The request can get lost, so repeat it for as long as the epoch is needed. */
 void commit_want(
         struct commit *c, uint64_t now_ms, struct bytes stage, const struct shuffle_sink_id *sink);
 
-/* Asks for a name for a source of this node, and writes why it has to wait. Repeat it until
- * COMMIT_NAMED. */
+/* Requests a name for a local source, and writes the reason for the wait to `why`. Repeat the call
+ * until COMMIT_NAMED is emitted. */
 void commit_want_name(struct commit *c, uint64_t now_ms, const struct shuffle_name *wanted,
         char why[static SHUFFLE_WAIT_BYTES]);
 
@@ -165,7 +183,7 @@ void commit_want_name(struct commit *c, uint64_t now_ms, const struct shuffle_na
 int commit_forget_name(struct commit *c, uint64_t now_ms, const struct shuffle_name *name,
         uint64_t since, struct error *err);
 
-/* The arguments of `weft forget node`, and what commit_forget_begin notes about it. */
+/* The arguments of `weft forget node`. commit_forget_begin fills in the last two fields. */
 struct commit_forget {
     uint64_t ids[CONTROL_VOTERS_MAX];
     size_t count;
@@ -185,10 +203,10 @@ int commit_forget_begin(const struct commit *c, struct commit_forget *forget, st
 int commit_forget_continue(struct commit *c, uint64_t now_ms, const struct commit_forget *forget,
         bool *is_done, struct error *err);
 
-/* The number of the stage's named sources that have ended after the epoch `since`. */
+/* Returns how many named sources of the stage have ended after the epoch `since`. */
 uint64_t commit_names_ended(const struct commit *c, struct bytes stage, uint64_t since);
 
-/* Asks for epochs up to that one, whose outcome a program needs. */
+/* Asks the leader to decide `epoch`, because a program needs to know its outcome. */
 void commit_want_outcome(struct commit *c, uint64_t now_ms, uint64_t epoch);
 
 /* --- time, actions, state --- */
@@ -197,7 +215,8 @@ void commit_tick(struct commit *c, uint64_t now_ms);
 uint64_t commit_deadline_ms(const struct commit *c);
 bool commit_next(struct commit *c, struct commit_action *action);
 
-/* True if this node should not leave yet: another one has to take over what it decides. */
+/* Returns whether this draining node has to keep running, because the leader has not yet released
+ * it from its role as a voter or as the keeper. */
 bool commit_delays_shutdown(const struct commit *c);
 
 /* Returns whether gossip shows that voter as live, with the listed disk id. */

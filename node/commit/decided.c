@@ -1,8 +1,8 @@
 /* Paxos learner: applies decided epochs, one by one or from another node's state. */
 #include "node/commit/internal.h"
 
-/* Promises count only for the deciders that they were collected for, so a leader that learns of
- * other deciders has to be elected again. */
+/* Promises are valid only for the voters or the keeper for which they were collected, so a leader
+ * that learns of a change has to be elected again. */
 static void set_deciders(struct commit *c, const struct control_commit *r)
 {
     bool has_changed = r->history != c->roster.history || r->roster_epoch != c->roster.epoch ||
@@ -97,8 +97,8 @@ void commit_take_places(struct commit *c, const struct control_commit *r)
     }
 }
 
-/* Ends this node's part in the stages that had a cut without it since epoch `head`. `own`
- * is the epoch of a cut with it, or 0. */
+/* Ends the local sources and sinks of each stage that was cut without this node after the epoch
+ * `head`. `own` is the epoch of a cut in which this node did take part, or 0. */
 static void end_missed(struct commit *c, uint64_t head, uint64_t own)
 {
     struct shuffle_wait spared[COMMIT_STAGES_MAX];
@@ -152,7 +152,9 @@ void commit_catch_up(struct commit *c, uint64_t now_ms, const struct control_com
     action = commit_part_end(c, outcome);
     commit_take_places(c, r);
     if (r->cut_epoch > head && r->cut_epoch != own && !c->startup.may_be_stale) {
-        commit_emit(c, action); /* before the new placements, which may have new sinks */
+        /* The old sinks must end before the new placements, which may name new sinks, take
+         * effect. */
+        commit_emit(c, action);
         end_missed(c, head, own);
         action = (struct commit_action){.type = COMMIT_DECIDED};
     }

@@ -1,4 +1,17 @@
-/* Writes the state to disk, and holds back the answers that depend on it. */
+/* Stores the state, and holds back the answers that depend on it.
+ *
+ * The whole state is written as one record, with at most one write running. Changes that are
+ * made meanwhile go into the next write, and a failed write is retried after a second. Other
+ * nodes may assume the following:
+ *
+ *   message             what is on the sender's disk
+ *   PROMISE             the promised term
+ *   ACCEPTED            the accepted value
+ *   WRITTEN             the log up to the previous epoch, if the sender has a sink in the cut
+ *   keeper in gossip    that keeper, unless the sender's disk is failing (keeper.c)
+ *
+ * No other message promises anything. In particular, a node applies a decided epoch before it
+ * has stored it, which is safe because a quorum has stored the accepted value. */
 #include "node/commit/internal.h"
 
 enum {
@@ -33,8 +46,7 @@ void commit_disk_save(struct commit *c, uint64_t now_ms)
     commit_store_state(c, now_ms);
 }
 
-/* Sends PROMISE, WRITTEN or ACCEPTED when the present state is on disk. A later answer
- * replaces an earlier one, which belongs to a lower term or an earlier step. */
+/* A waiting answer is replaced, because it belongs to a lower term or an earlier phase. */
 void commit_disk_answer_when_stored(
         struct commit *c, uint64_t now_ms, uint64_t to, enum control_step answer)
 {
@@ -52,7 +64,8 @@ static void answer_step(struct commit *c, uint64_t to, enum control_step step)
             .disk = commit_self(c)->epochs.disk};
 
     if (to != c->acceptor.promised.leader) {
-        return; /* another leader has a higher term now */
+        /* This node has promised a higher term to another leader in the meantime. */
+        return;
     }
     if (step == CONTROL_PROMISE) {
         commit_send_state(c, to, step, 0, "");
@@ -69,7 +82,7 @@ void commit_stored(struct commit *c, uint64_t now_ms, const char *error)
     c->disk.is_storing = false;
     c->disk.is_failing = error != NULL;
     if (error == NULL) {
-        /* If a later answer waits, the state that this one reports is not on disk. */
+        /* A later answer supersedes this one, which would report state that is not on disk yet. */
         if (c->disk.running_answer.to != 0 && c->disk.next_answer.to == 0) {
             answer_step(c, c->disk.running_answer.to, c->disk.running_answer.step);
         }

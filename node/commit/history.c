@@ -6,8 +6,8 @@
  *   - It has none, and the other log extends its own. This is how new and emptied nodes join.
  *   - A forced recovery has replaced its history, and the other log extends its own.
  *   - It knows of no cut that the other log lacks, so it has nothing to lose, and discards its
- *     state. If that is true of both sides, the history with the lower id wins. A node never returns to a history that a
- *     forced recovery has replaced.
+ *     state. If that is true of both sides, the history with the lower id wins. A node never
+ *     returns to a history that a forced recovery has replaced.
  *
  * Otherwise both histories continue separately, each with its own leader. That happens when
  * unconnected nodes start without `expect`, or when enough empty nodes start while all nodes with
@@ -18,8 +18,10 @@
 
 enum {
     FORMER_MS = 5000, /* The time that gossip needs to spread the history of a recovery. */
-    ASK_MS = 500, /* between requests for the state, while this node has no history */
-    ASK_AGAIN_MS = 5000, /* the same, once it is known to belong to another one */
+    /* The interval between requests for the state while this node has no history. */
+    ASK_MS = 500,
+    /* The interval once this node has a history of its own. */
+    ASK_AGAIN_MS = 5000,
 };
 
 /* The history as it is published in gossip. */

@@ -1,4 +1,4 @@
-/* Shared by the files of the commit core. */
+/* Declarations that the files of the commit core share. */
 #pragma once
 
 #include <assert.h>
@@ -9,9 +9,13 @@
 #include "node/control/compat.h"
 
 enum {
-    COMMIT_KEEPALIVE_MS = 400, /* between signs of life while a cut is written */
-    COMMIT_REPEAT_MS = 1000, /* messages without an answer */
-    COMMIT_RETRY_MS = 100, /* after an epoch that was not decided */
+    /* The interval at which a member tells the leader that it is still writing its part of a
+     * cut. */
+    COMMIT_KEEPALIVE_MS = 400,
+    /* The interval at which the leader resends unanswered messages. */
+    COMMIT_REPEAT_MS = 1000,
+    /* The pause after a cut that has failed. */
+    COMMIT_RETRY_MS = 100,
     /* The value of `ended` in the entry that evicts a name. Weft 0.3 ignores `removed`, and
      * evicts the name that ended first. No source ends in epoch 1, which never has a cut, so
      * those nodes evict the same name. */
@@ -25,7 +29,8 @@ static inline struct commit_term commit_term_of(const struct control_commit *r)
     return (struct commit_term){.round = r->round, .leader = r->by};
 }
 
-/* Negative if `a` is lower. */
+/* Returns a negative number if `a` is lower than `b`, 0 if they are equal, and otherwise a positive
+ * number. */
 static inline int commit_compare_terms(struct commit_term a, struct commit_term b)
 {
     if (a.round != b.round) {
@@ -34,7 +39,7 @@ static inline int commit_compare_terms(struct commit_term a, struct commit_term 
     return a.leader < b.leader ? -1 : a.leader > b.leader;
 }
 
-/* True if the record leaves that stage out of its cut. */
+/* Returns whether the record's cut skips that stage. */
 static inline bool commit_leaves_out(const struct control_commit *r, struct bytes stage)
 {
     for (size_t i = 0; i < r->without_count; i++) {
@@ -66,26 +71,27 @@ static inline bool commit_agenda_has(const struct commit *c, enum commit_due rea
     return (c->agenda.due & (unsigned)reason) != 0;
 }
 
-/* --- commit.c --- */
+/* --- commit.c: life cycle and timers --- */
 
 /* Sends WANT to the leader. */
 void commit_want_record(struct commit *c, uint64_t now_ms, const struct control_commit *want);
 
-/* --- send.c --- */
+/* --- send.c: actions and records --- */
 
+/* Queues an action, with copies of its text and its record. */
 void commit_emit(struct commit *c, struct commit_action action);
 
 /* Sends a record, unless it is too long. */
 void commit_send(struct commit *c, uint64_t peer, const struct control_commit *r);
 
-/* The members of the next cut, for this node's streams. */
+/* Tells this node's streams which members take part in the next cut. */
 void commit_set_members(struct commit *c, const struct control_commit *r);
 
-/* Writes this node's state to `c->text`. False: it is too long. */
+/* Encodes this node's state into `c->text`. Returns false if it is too long. */
 bool commit_write_state(
         struct commit *c, enum control_step step, uint64_t attempt, const char *reason);
 
-/* Sends this node's state: as STATE, PROMISE or, with a reason, REFUSE. */
+/* Sends this node's state in a STATE, PROMISE or REFUSE. */
 void commit_send_state(struct commit *c, uint64_t peer, enum control_step step, uint64_t attempt,
         const char *reason);
 
@@ -93,13 +99,14 @@ void commit_send_state(struct commit *c, uint64_t peer, enum control_step step, 
  * unless it has fewer epochs than this node. */
 void commit_request_state(struct commit *c, uint64_t peer);
 
-/* Replaces the accepted record by a copy of `r`. False: it is too long. */
+/* Replaces `value` with a copy of `r`. Returns false, and keeps the old value, if `r` is too
+ * long. */
 bool commit_copy_value(
         struct commit *c, struct commit_accepted *value, const struct control_commit *r);
 
 void commit_free_value(struct commit_accepted *value);
 
-/* Reads a stored record; valid until the next call. */
+/* Decodes a value. The result is valid until the next record is read with `c->memory`. */
 struct control_commit commit_read_value(struct commit *c, const struct commit_accepted *value);
 
 /* --- disk.c: storing the state --- */
@@ -110,6 +117,8 @@ void commit_disk_save(struct commit *c, uint64_t now_ms);
 void commit_disk_tick(struct commit *c, uint64_t now_ms);
 uint64_t commit_disk_deadline_ms(const struct commit *c);
 
+/* Sends PROMISE, WRITTEN or ACCEPTED once the current state is on disk. The answer replaces any
+ * that is still waiting, which belongs to a lower term or an earlier phase. */
 void commit_disk_answer_when_stored(
         struct commit *c, uint64_t now_ms, uint64_t to, enum control_step answer);
 
@@ -126,34 +135,40 @@ void commit_part_begin(
 /* Tells the leader, when that is due, that this node is still writing its part. */
 void commit_part_keep_alive(struct commit *c, uint64_t now_ms);
 
+/* Sends WRITTEN to the leader, if this node's part of the running cut is complete. */
 void commit_part_send_written(struct commit *c);
 
+/* Ends this node's part in the cut, and returns the action that reports the outcome. The caller
+ * emits it. */
 struct commit_action commit_part_end(struct commit *c, enum shuffle_outcome_code outcome);
 
+/* Tells the leader when this node's sinks are held up by a failing disk, and when they no longer
+ * are. */
 void commit_part_report_disk(struct commit *c, uint64_t now_ms);
 
 /* Ends this node's part in the running cut, if there is one. */
 void commit_cancel_cut(struct commit *c, enum shuffle_outcome_code outcome);
 
-/* Reports the stages that cannot be cut here, which is also a sign of life. */
+/* Reports the stages that cannot be cut on this node. The message also serves as a keepalive. */
 void commit_send_blocked(struct commit *c, uint64_t to);
 
-/* --- decided.c --- */
+/* --- decided.c: the Paxos learner --- */
 
-/* The placements of the earlier run are still in force. */
+/* Passes the placements to the streams, if they were held back as possibly stale. */
 void commit_confirm_places(struct commit *c);
 
-/* Replaces the placements by those of a stored or received state. */
+/* Replaces all placements with those of a stored or received state. */
 void commit_take_places(struct commit *c, const struct control_commit *r);
 
-/* The next epoch is decided. */
+/* Applies a decided value, which must be for the epoch after the latest one in the log. */
 void commit_apply(struct commit *c, uint64_t now_ms, const struct control_commit *r);
 
-/* Takes over decided epochs from another node's state, if that has more. */
+/* Adopts another node's state if it contains epochs that this node lacks. */
 void commit_catch_up(struct commit *c, uint64_t now_ms, const struct control_commit *r);
 
-/* --- leader.c --- */
+/* --- leader.c: the leader's event handlers --- */
 
+/* Handles a message that members send to a leader. */
 void commit_lead_receive(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r);
 void commit_lead_members_changed(struct commit *c, uint64_t now_ms);
@@ -162,23 +177,33 @@ uint64_t commit_lead_deadline_ms(const struct commit *c);
 
 /* --- proposal.c: when to propose an epoch, and what it contains --- */
 
+/* Proposes the next epoch if there is a reason for one, or begins the election that has to precede
+ * it. This node must be the leader, with no phase running. */
 void commit_proposal_begin(struct commit *c, uint64_t now_ms);
 
+/* Handles a member's request for an epoch, a source name or the removal of voters. */
 void commit_proposal_on_want(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r);
 
+/* Returns whether there may be a reason for another epoch. */
 bool commit_proposal_is_due(const struct commit *c);
 
 /* --- phases.c: election, cut and acceptance --- */
 
+/* Begins a term above all that this node has seen, and asks for promises (phase 1 of Paxos). */
 void commit_phase_begin_election(struct commit *c, uint64_t now_ms);
 
+/* Asks the voters to accept `lead.value` (phase 2 of Paxos). The leader must be elected. If it has
+ * just run a cut, all participants must have written it, with a checksum of 0. */
 void commit_phase_begin_accepting(struct commit *c, uint64_t now_ms);
 
+/* Asks the participants to write the cut of `lead.value`. The leader must be COMMIT_ESTABLISHED. */
 void commit_phase_begin_cut(struct commit *c, uint64_t now_ms);
 
+/* Cancels the running cut. The next attempt begins after `pause_ms`. */
 void commit_phase_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_ms);
 
+/* These count an answer, and end the phase when it is complete. Late answers are ignored. */
 void commit_phase_on_promise(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r);
 
@@ -188,15 +213,18 @@ void commit_phase_on_written(
 void commit_phase_on_accepted(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r);
 
+/* Resends ELECT or ACCEPT, or ends the phase if the missing answers are no longer needed. */
 void commit_phase_repeat(struct commit *c, uint64_t now_ms);
 
+/* Resends PREPARE_CUT, or cancels the cut if a participant has become silent. */
 void commit_phase_repeat_cut(struct commit *c, uint64_t now_ms);
 
+/* Announces and applies `lead.value`. A quorum must have accepted it. */
 void commit_phase_decide(struct commit *c, uint64_t now_ms);
 
 void commit_lead_close(struct commit_lead *lead);
 
-/* Another leader has decided an epoch: this node's term is over. */
+/* Steps down because another leader is ahead, and remembers its round for the next election. */
 void commit_lead_yield(struct commit *c, uint64_t round);
 
 /* Returns the ELECT of this node's term. */
@@ -207,10 +235,11 @@ void commit_lead_step_down(struct commit *c);
 
 /* --- participants.c: the members that a leader asks --- */
 
-/* The node that leads; 0 = none. */
+/* Returns the leader according to this node's view of the members, or 0 if there is none. */
 uint64_t commit_leader(const struct commit *c);
 
-/* All nodes by ascending id, this one included: index 0 to `members->count`. */
+/* Iterates over all nodes, including this one, in ascending order of id. `i` runs from 0 to
+ * `members->count` inclusive. */
 const struct shuffle_member_entry *commit_node_at(const struct commit *c, size_t i);
 const struct shuffle_member_entry *commit_find_node(const struct commit *c, uint64_t id);
 
@@ -224,14 +253,14 @@ bool commit_is_participant(const struct commit *c, const struct shuffle_member_e
 /* Counts the participants, including this node. */
 size_t commit_count_participants(const struct commit *c, bool only_active);
 
-/* True if all live members can leave out stages. */
+/* Returns whether the releases of all participants allow a cut to skip stages. */
 bool commit_can_skip_stages(const struct commit *c);
 
 /* Returns a participant whose release lacks that feature (node/control/compat.h), or 0. */
 uint64_t commit_find_lacking(
         const struct commit *c, bool (*has_feature)(const struct shuffle_member *));
 
-/* The nodes that are asked in the next state. */
+/* Lists the participants of the next phase in `c->lead`, and clears their answers. */
 void commit_list_participants(struct commit *c, uint64_t now_ms, bool with_silent);
 
 struct commit_participant *commit_find_participant(const struct commit_lead *lead, uint64_t id);
@@ -244,7 +273,7 @@ bool commit_count_answer(struct commit_lead *lead, uint64_t from, uint64_t disk)
 /* Returns whether the present answers end the election, or decide the epoch. */
 bool commit_quorum_is_reached(const struct commit *c);
 
-/* Returns whether they are a quorum even without a forced recovery. */
+/* Returns whether the current answers form a quorum even without a forced recovery. */
 bool commit_quorum_is_regular(const struct commit *c);
 
 /* Returns whether the present state also waits for every participant that is not silent. */
@@ -281,8 +310,10 @@ void commit_history_draw_disk(struct commit *c);
 /* Notes that a forced recovery is replacing this node's history. */
 void commit_history_note_recovery(struct commit *c, uint64_t now_ms);
 
+/* Returns whether gossip shows that the member belongs to another history. */
 bool commit_history_is_foreign(const struct commit *c, const struct shuffle_member *facts);
 
+/* Returns whether a received state belongs to another history. */
 bool commit_is_foreign_state(const struct commit *c, const struct control_commit *state);
 
 /* If this node can still join any history, returns a member, live or not, that has one. Otherwise
@@ -319,12 +350,12 @@ void commit_forget_cancel(struct commit *c);
 
 /* --- trouble.c: faults that need an operator --- */
 
-/* Says which nodes are missing for a quorum, and what to do. */
+/* Describes which nodes are missing for a quorum, and what the operator can do. */
 void commit_trouble_explain_quorum(const struct commit *c, struct error *why);
 
 /* --- keeper.c: the rule of earlier releases --- */
 
-/* Returns whether the present answers satisfy that rule, apart from `expect`. */
+/* Returns whether the current answers satisfy the keeper rule. The caller checks `expect`. */
 bool commit_keeper_agrees(const struct commit *c);
 
 /* Returns whether the rule needs a keeper, and there is none. */
@@ -345,15 +376,15 @@ uint64_t commit_keeper_choose(
 /* Returns a member of an earlier release that has a disk, or 0. */
 uint64_t commit_keeper_find_outdated(const struct commit *c, bool only_live);
 
-/* Takes a later keeper from what another node publishes. */
+/* Adopts the keeper that a member publishes, if it is from a later epoch. */
 void commit_keeper_learn(struct commit *c, uint64_t now_ms, const struct shuffle_member *member);
 void commit_keeper_publish(struct commit *c);
 
-/* --- blocked.c: what takes no part in the next cuts --- */
+/* --- blocked.c: stages and members that cuts exclude --- */
 
 void commit_blocked_close(struct commit *c);
 
-/* Another node leads. */
+/* Forgets all exclusions, because another node leads. */
 void commit_blocked_reset(struct commit *c);
 
 /* Makes sure that the exclusions are checked within a second. */
@@ -365,31 +396,33 @@ void commit_blocked_clear_silent(struct commit *c);
 /* Notes that a cut with this node's part was decided, which proves that it is not isolated. */
 void commit_blocked_note_connected(struct commit *c);
 
-/* The member has answered this leader, so it is not silent. */
+/* Notes that the member has answered this leader, and so is no longer silent. */
 void commit_blocked_answered(struct commit *c, uint64_t now_ms, uint64_t from);
 
-/* Participants that have not shown a sign of life for a second are silent from now on; those of
- * version 0.2, which show none, only with `is_all`. True if there are any. */
+/* Marks the participants as silent that have neither answered nor sent a keepalive for a second,
+ * and returns whether there were any new ones. Nodes of Weft 0.2 send no keepalives, so they are
+ * marked only if `is_all` is set. */
 bool commit_blocked_find_silent(struct commit *c, uint64_t now_ms, bool is_all);
 bool commit_is_silent(const struct commit *c, uint64_t id);
 
-/* A member's list. True if it fails the running cut. */
+/* Notes the stages that a member reports as blocked. Returns whether the running cut includes one
+ * of them, and must therefore be cancelled. */
 bool commit_blocked_report(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r);
 
-/* Finds the stages that the next cut leaves out. */
+/* Recomputes the stages that the next cut skips. */
 void commit_blocked_update(struct commit *c, uint64_t now_ms);
 
-/* The time that sinks have in the next cut. */
+/* Returns the time that sinks get for their part of the next cut. */
 uint64_t commit_blocked_wait_ms(const struct commit *c);
 
-/* True if there is a stage to cut. */
+/* Returns whether any admitted stage is not excluded. */
 bool commit_blocked_has_stage_to_cut(const struct commit *c);
 
-/* A cut has been decided: stages in it that were quick are slow no longer. */
+/* Call this when a cut is decided. If the cut was quick, its stages no longer count as slow. */
 void commit_blocked_decided(struct commit *c, uint64_t now_ms);
 
-/* Once a second: reports waiting stages to the members, and asks silent ones for an answer. */
+/* Reports the waiting stages to the members and probes the silent members, once a second. */
 void commit_blocked_tick(struct commit *c, uint64_t now_ms);
 
 /* --- name_requests.c: granting and removing source names --- */
@@ -402,19 +435,20 @@ struct shuffle_names commit_names_plan(struct commit *c);
 
 /* --- names.c: the table of source names --- */
 
-/* The table's entry with the same stage and name, or NULL. */
+/* Returns the table's entry with the same stage and name, or NULL. */
 const struct shuffle_name *commit_names_find(
         const struct commit *c, const struct shuffle_name *name);
 
-/* True if the node of the name's source is live and has not been restarted since. */
+/* Returns whether the node of the name's source is live and has not restarted since. */
 bool commit_names_is_held(const struct commit *c, const struct shuffle_name *name);
 
-/* This node's part of a cut: the sources that have names here. */
+/* Lists in `c->part.names` the entries that this node's sources change in the running cut. */
 void commit_names_count(struct commit *c, const struct shuffle_names *present);
 
-/* The leader: takes the counts of a WRITTEN, and adds all to the value. False: that is not
- * possible now. */
+/* At the leader: collects the changed names of a WRITTEN. */
 void commit_names_collect(struct commit *c, const struct control_commit *r);
+/* At the leader: adds the collected names to the value. Returns false if they do not fit, or if a
+ * participant's release does not support names. */
 bool commit_names_complete(struct commit *c);
 
 /* Applies the changes of a decided epoch. */
@@ -427,7 +461,7 @@ void commit_names_replace(struct commit *c, const struct control_commit *r, uint
 /* Empties the table, because this node leaves its history. */
 void commit_names_discard(struct commit *c);
 
-/* --- waiting.c: why stages wait, for people --- */
+/* --- waiting.c: explaining to users why stages wait --- */
 
 enum commit_wait_reason {
     COMMIT_WAIT_NONE,
@@ -462,39 +496,42 @@ void commit_waiting_on_report(struct commit *c, uint64_t now_ms, const struct co
 bool commit_waiting_explain(
         const struct commit *c, uint64_t now_ms, char text[static SHUFFLE_WAIT_BYTES]);
 
-/* --- placement.c --- */
+/* --- placement.c: which sinks own a stage --- */
 
-/* New placements, and whether they need a cut. */
+/* The placements that the next epoch changes, and whether that needs a cut. */
 struct commit_plan {
     struct shuffle_cut_placement places[COMMIT_STAGES_MAX];
     size_t count;
     bool has_cut;
-    bool has_sinks; /* some node has a committing sink */
-    uint8_t *memory; /* of the sinks; freed by the caller */
+    /* Some node has a committing sink. */
+    bool has_sinks;
+    /* Holds the packed sinks of `places`. The caller frees it. */
+    uint8_t *memory;
 };
 
 void commit_plan(struct commit *c, struct commit_plan *plan);
 
-/* The placement in force, or NULL. */
+/* Returns the current placement of the stage, or NULL. */
 const struct commit_place *commit_find_place(const struct commit *c, struct bytes stage);
 
 /* Puts new placements into force. */
 void commit_set_places(struct commit *c, const struct shuffle_cut_placement *places, size_t count);
 void commit_clear_places(struct commit *c);
 
-/* A sink is lost: a source has reported it, or its node does not answer. Ignored unless the
- * sink is placed or belongs to this node. */
+/* Notes that a sink is lost, because a source has reported it or its node is silent. The call is
+ * ignored unless the sink is placed or belongs to this node. */
 void commit_add_lost(
         struct commit *c, uint64_t now_ms, struct bytes stage, const struct shuffle_sink_id *sink);
 
-/* Members have taken part in a cut: sinks that they have since may be placed again. */
+/* Call this when a cut is decided. It forgets the lost sinks that have been replaced for some time
+ * and whose nodes have accepted the cut. */
 void commit_remove_lost(struct commit *c, uint64_t now_ms);
 
-/* Stages with a committing sink on a live node. */
+/* Lists the admitted stages (node/commit/stages.h), and returns their number. */
 size_t commit_list_stages(const struct commit *c, struct bytes names[static COMMIT_STAGES_MAX]);
 
-/* True if one of them is not placed. */
+/* Returns whether an admitted stage has no placement. */
 bool commit_lacks_places(const struct commit *c);
 
-/* A live node that cannot commit; 0 = none. */
+/* Returns a live, active node that cannot take part in commits, or 0. */
 uint64_t commit_find_unable(const struct commit *c);

@@ -13,8 +13,8 @@ static bool lacks_state(const struct commit *c, const struct control_commit *r)
            (r->epoch == head && r->attempt == 0);
 }
 
-/* The member has a higher term, more epochs, fewer epochs or another history; or it could not write
- * its part of the cut. */
+/* A member refuses if it has promised a higher term, has more or fewer epochs, belongs to another
+ * history, or could not write its part of the cut. */
 static void on_refuse(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {
@@ -43,14 +43,14 @@ static void on_refuse(
         commit_catch_up(c, now_ms, r);
     } else if (c->lead.state == COMMIT_ACCEPTING && r->epoch < head && entry != NULL &&
                commit_is_participant(c, entry) && commit_quorum_asks(c, from)) {
-        /* It can accept the value once it has the state. */
+        /* The member lacked epochs. It can accept the value now that the state is on its way. */
         const struct control_commit value = commit_read_value(c, &c->lead.value);
 
         commit_send(c, from, &value);
     }
 }
 
-/* The cut is tried again at once, without these stages. */
+/* If the report affects the running cut, the cut is retried at once without the blocked stages. */
 static void on_blocked(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {
@@ -90,7 +90,8 @@ void commit_lead_receive(
     case CONTROL_DECIDED:
     case CONTROL_CANCEL:
     case CONTROL_STATE:
-        break; /* for members */
+        /* acceptor.c handles these. */
+        break;
     }
 }
 
@@ -109,7 +110,8 @@ void commit_lead_members_changed(struct commit *c, uint64_t now_ms)
 {
     if (c->lead.state == COMMIT_ACCEPTING && commit_keeper_is_vacant(c) &&
             commit_quorum_is_reached(c)) {
-        commit_phase_decide(c, now_ms); /* the others know it by gossip */
+        /* Gossip shows that all other nodes know the new keeper. */
+        commit_phase_decide(c, now_ms);
     }
     for (size_t i = 0; c->lead.state == COMMIT_CUTTING && i < c->lead.participants_count; i++) {
         if (is_gone(c, &c->lead.participants[i])) {

@@ -1,6 +1,6 @@
 /* Log of decided epochs: which cut became each epoch.
  *
- * Epochs are numbered from 1 without gaps, and each has one cut for ever. A cut is
+ * Epochs are numbered from 1 without gaps, and the cut of an epoch never changes. A cut is
  * identified by its leader, the leader's generation, and the number of the attempt. As
  * long as one leader commits without a failure, epoch and attempt rise together, so a
  * range of them takes one line:
@@ -30,22 +30,23 @@ struct commit_range {
 
 /* Zero-initialised, it is empty. */
 struct commit_log {
-    struct commit_range ranges[COMMIT_RANGES_MAX]; /* by ascending `last` */
+    /* In ascending order of `last`. */
+    struct commit_range ranges[COMMIT_RANGES_MAX];
     size_t count;
 };
 
-/* The number by which programs and streams know a cut; never 0. */
+/* Returns the number by which programs and streams identify a cut. It is never 0. */
 uint64_t commit_cut_number(uint64_t leader, uint64_t generation, uint64_t attempt);
 
-/* The latest decided epoch, or 0. */
+/* Returns the latest decided epoch, or 0 if there is none. */
 uint64_t commit_log_head(const struct commit_log *log);
 
-/* Adds an epoch above all others. */
+/* Appends an epoch, which must be higher than all others. */
 void commit_log_add(struct commit_log *log, uint64_t epoch, uint64_t leader, uint64_t generation,
         uint64_t attempt);
 
-/* What became of that cut, which was to become `epoch`. Unknown: the epoch is not
- * decided yet, or its range was dropped. */
+/* Returns the outcome of the cut that was proposed for `epoch`. It is unknown if the epoch is not
+ * decided yet, or if its range has been dropped. */
 enum shuffle_outcome_code commit_log_find(
         const struct commit_log *log, uint64_t epoch, uint64_t cut);
 
@@ -58,5 +59,6 @@ bool commit_log_shares(const struct commit_log *a, const struct commit_log *b, u
 
 void commit_log_write(const struct commit_log *log, struct writer *w);
 
-/* Adds the ranges of another node's log. False: not a log; nothing has changed. */
+/* Adds the ranges of another node's log. Returns false, and changes nothing, if `text` is
+ * malformed. */
 bool commit_log_merge(struct commit_log *log, struct bytes text);

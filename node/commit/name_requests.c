@@ -19,8 +19,8 @@ static bool is_listed(const struct shuffle_names *names, const struct shuffle_na
     return shuffle_names_find(names, name->stage, name->name) != NULL;
 }
 
-/* The generated name, or the user's name, that ended first. Names that are requested or are
- * already among the `changes` of the next epoch stay. NULL if there is none. */
+/* Returns the name of that kind (generated or not) whose source ended first, or NULL. Names
+ * that are requested or are among the `changes` of the next epoch are not considered. */
 static const struct shuffle_name *find_oldest(
         const struct commit *c, const struct shuffle_names *changes, bool is_generated)
 {
@@ -110,7 +110,7 @@ void commit_names_request(struct commit *c, uint64_t from, const struct control_
         if (is_outdated(wanted, known)) {
             commit_send_state(c, from, CONTROL_STATE, 0, "");
         } else if (known == NULL ? !has_room(c) : commit_names_is_held(c, known)) {
-            /* A source may have ended since the latest cut. Another cut shows that. */
+            /* A source may have ended since the latest cut, which only another cut can reveal. */
             commit_agenda_add(c, COMMIT_DUE_NAME_COUNTS);
             commit_agenda_add(c, COMMIT_DUE_CUT);
         } else if (c->requested_names.count < CONTROL_NAMES_MAX / 2) {

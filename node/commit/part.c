@@ -1,13 +1,14 @@
-/* This node's part in a cut. */
+/* This node's part in a cut: it has its sinks write, and reports the result to the leader. */
 #include "node/commit/internal.h"
 
 #include "node/commit/stages.h"
 
 enum {
-    DISK_MS = 1000, /* between two reports of a failing disk */
+    /* The interval at which a failing disk is reported to the leader. */
+    DISK_MS = 1000,
 };
 
-/* What became of this node's part in the latest cut. */
+/* The action's `cut` is 0 if no cut was running. */
 struct commit_action commit_part_end(struct commit *c, enum shuffle_outcome_code outcome)
 {
     struct commit_action action = {
@@ -143,7 +144,8 @@ void commit_blocked(struct commit *c, uint64_t now_ms, const struct shuffle_wait
     commit_tick(c, now_ms);
 }
 
-/* WRITTEN waits for the disk of a node with sinks: the leader leaves their stages out. */
+/* A node with sinks cannot send WRITTEN while its disk fails, so the leader has to skip their
+ * stages. */
 void commit_part_report_disk(struct commit *c, uint64_t now_ms)
 {
     bool is_blocked = c->disk.is_failing && commit_self(c)->sinks_count > 0;

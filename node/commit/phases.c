@@ -7,7 +7,7 @@ enum {
     ROUND_RANDOM_BITS = 24,
 };
 
-/* The state begins: its participants are asked. */
+/* Begins a phase with a fresh list of participants. */
 static void enter_state(
         struct commit *c, uint64_t now_ms, enum commit_state state, bool with_silent)
 {
@@ -97,8 +97,9 @@ void commit_phase_begin_election(struct commit *c, uint64_t now_ms)
     send_elect(c, now_ms);
 }
 
-/* A value that any promise reports may be decided already: it has to be completed, under
- * the new term. */
+/* Ends the election, for which a quorum has promised. A value that any promise reports as accepted
+ * may be decided already, so the leader must complete it, under the new term, before it proposes
+ * its own. */
 static void end_election(struct commit *c, uint64_t now_ms)
 {
     struct commit_accepted *value = &c->lead.value;
@@ -125,8 +126,8 @@ static void end_election(struct commit *c, uint64_t now_ms)
     }
 }
 
-/* Keeps the value with the latest epoch, and of these the one with the highest term. Values that
- * were proposed in another history are ignored. */
+/* Keeps the value with the latest epoch, and among several the one with the highest term. Values
+ * that were proposed in another history are ignored. */
 static void note_accepted(struct commit *c, struct bytes text)
 {
     struct commit_accepted *best = &c->lead.value;
@@ -152,7 +153,8 @@ void commit_phase_on_promise(
     }
     commit_catch_up(c, now_ms, r);
     if (c->lead.state != COMMIT_ELECTING) {
-        return; /* The promise has shown other deciders. */
+        /* The promise contained a new roster or keeper, which has ended this term. */
+        return;
     }
     note_accepted(c, r->accepted);
     if (commit_quorum_is_reached(c)) {
@@ -207,13 +209,15 @@ void commit_phase_begin_cut(struct commit *c, uint64_t now_ms)
     send_prepare(c, now_ms);
 }
 
+/* Returns whether the answer is for this term and for the epoch that is being decided. */
 static bool is_current(const struct commit *c, const struct control_commit *r)
 {
     return commit_compare_terms(commit_term_of(r), c->lead.term) == 0 &&
            r->epoch == commit_log_head(&c->log) + 1;
 }
 
-/* A difference: some records are on the way, or were lost with their sink. */
+/* A cut is consistent only if the checksums of all participants add up to 0. Otherwise some records
+ * are still in transit, or were lost with their sink. */
 void commit_phase_on_written(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct control_commit *r)
 {
@@ -296,8 +300,8 @@ void commit_phase_on_accepted(
 
 /* --- retransmission --- */
 
-/* Asks again, also nodes that have come back since. Answers stay valid: what they report
- * is on disk. */
+/* The list of participants is rebuilt, to include nodes that have returned. Earlier answers remain
+ * valid, because what they report is on disk. */
 void commit_phase_repeat(struct commit *c, uint64_t now_ms)
 {
     struct commit_participant *before = c->lead.participants;
@@ -318,7 +322,8 @@ void commit_phase_repeat(struct commit *c, uint64_t now_ms)
         }
     }
     free(before);
-    if (commit_quorum_is_reached(c)) { /* without members that are dead, or silent */
+    /* The missing members may have died or become silent. */
+    if (commit_quorum_is_reached(c)) {
         if (is_electing) {
             end_election(c, now_ms);
         } else {
@@ -331,7 +336,7 @@ void commit_phase_repeat(struct commit *c, uint64_t now_ms)
     }
 }
 
-/* A cut goes on without members that do not answer. */
+/* The cut is retried at once without the members that do not answer. */
 void commit_phase_repeat_cut(struct commit *c, uint64_t now_ms)
 {
     if (commit_blocked_find_silent(c, now_ms, false)) {

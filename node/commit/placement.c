@@ -1,4 +1,5 @@
-/* Which sinks own a committing stage. */
+/* Placements of exactly-once stages: the current ones, the lost sinks, and the plan for the next
+ * epoch. */
 #include "node/commit/internal.h"
 
 #include <stdlib.h>
@@ -8,7 +9,7 @@
 
 enum {
     PLAN_BYTES = 4 * SHUFFLE_SINKS_MAX * SHUFFLE_SINK_BYTES,
-    /* until all nodes have the keys of a member without its lost sink */
+    /* The time that gossip needs to show all nodes that a member has detached its lost sink. */
     LOST_MS = 5000,
 };
 
@@ -155,8 +156,9 @@ void commit_add_lost(
     commit_agenda_add(c, COMMIT_DUE_PLAN);
 }
 
-/* A member in a cut has applied the placement without its lost sink, and has ended that
- * sink if it had any records. What it publishes some time later is a sink without a past. */
+/* A member that has accepted a cut has applied the placement without its lost sink, and has ended
+ * that sink if it held any records. A sink that it still publishes some time later is safe to
+ * place. */
 void commit_remove_lost(struct commit *c, uint64_t now_ms)
 {
     for (size_t i = 0; i < c->lost_count;) {
@@ -173,8 +175,8 @@ void commit_remove_lost(struct commit *c, uint64_t now_ms)
     }
 }
 
-/* The stage's sinks on live nodes, by ascending node id, with or without those of nodes
- * that are leaving. */
+/* Lists the stage's usable sinks in ascending order of node id. The sinks of draining nodes are
+ * included only if `with_leaving` is set. */
 static struct bytes list_sinks(
         const struct commit *c, struct writer *w, struct bytes stage, bool with_leaving)
 {
@@ -241,7 +243,8 @@ static struct bytes choose_sinks(
     struct bytes left = intersect(w, current, live);
 
     if (w->failed) {
-        return none; /* the plan is full, so a later epoch places the stage */
+        /* The plan is full, so a later epoch places the stage. */
+        return none;
     }
     if (left.size > 0 && left.size == current.size) {
         return has_cut && !bytes_equal(staying, current) ? staying : none;
@@ -379,7 +382,8 @@ static void remove_lost(struct commit *c, struct writer *w)
     struct commit_lost *kept = c->lost;
     size_t count = c->lost_count;
 
-    c->lost_count = 0; /* so that `list_sinks` has them */
+    /* Empty the table for now, so that list_sinks does not filter out the lost sinks. */
+    c->lost_count = 0;
     for (size_t i = 0; i < count; i++) {
         const struct commit_lost lost = c->lost[i];
         struct bytes stage = bytes_text(lost.stage);

@@ -15,7 +15,7 @@ bool commit_proposal_is_due(const struct commit *c)
            is_outcome_wanted(c);
 }
 
-/* Finds the next placements. False: there is no reason for an epoch. */
+/* Plans the next placements, and returns whether there is any reason for an epoch. */
 static bool is_needed(struct commit *c, struct commit_plan *plan)
 {
     commit_plan(c, plan);
@@ -29,7 +29,8 @@ static bool is_needed(struct commit *c, struct commit_plan *plan)
            c->requested_names.count > 0 || is_outcome_wanted(c);
 }
 
-/* The first epoch of a term has no cut, and one without a stage to cut has none either. */
+/* The first epoch of a term never has a cut. Later, a change of placements determines whether there
+ * is one; without such a change, a cut must be wanted and have something to do. */
 static bool must_cut(const struct commit *c, const struct commit_plan *plan)
 {
     return !commit_term_is_new(c) &&
@@ -60,7 +61,7 @@ static bool set_value(struct commit *c, const struct commit_plan *plan, struct c
     return commit_copy_value(c, &c->lead.value, &value);
 }
 
-/* Proposes the next epoch. */
+/* Proposes the next epoch. An epoch that grants or removes names has no cut. */
 static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan *plan)
 {
     struct shuffle_names names = commit_names_plan(c);
@@ -85,11 +86,13 @@ static void propose(struct commit *c, uint64_t now_ms, const struct commit_plan 
 
     shuffle_names_clear(&names);
     if (!is_useful) {
-        commit_agenda_remove(c, COMMIT_DUE_CUT); /* no stage can be cut */
+        /* A cut was wanted, but every stage is excluded. */
+        commit_agenda_remove(c, COMMIT_DUE_CUT);
         return;
     }
     if (!has_value) {
-        c->lead.begin_ms = now_ms + COMMIT_REPEAT_MS; /* too many sinks for a record */
+        /* The value does not fit into a record. It may later, when there are fewer sinks. */
+        c->lead.begin_ms = now_ms + COMMIT_REPEAT_MS;
         return;
     }
     c->lead.attempts++;
@@ -119,7 +122,7 @@ static bool needs_other_roster(struct commit *c)
     return commit_forget_needs_force(c) || commit_voters_are_outdated(c);
 }
 
-/* The first epoch of a leader needs an election. */
+/* A node that has no term yet holds an election first, and proposes at a later tick. */
 void commit_proposal_begin(struct commit *c, uint64_t now_ms)
 {
     struct commit_plan plan;
@@ -141,7 +144,7 @@ void commit_proposal_begin(struct commit *c, uint64_t now_ms)
 
 /* --- requests of members --- */
 
-/* A cut answers the requests that a member sent before it wrote its part. */
+/* The running cut serves every request that a member has sent before writing its part. */
 static bool is_served_by_running_cut(const struct commit *c, uint64_t from)
 {
     const struct commit_participant *asked = commit_find_participant(&c->lead, from);
@@ -164,7 +167,7 @@ void commit_proposal_on_want(
         c->agenda.wanted_epoch = r->epoch;
     }
     if (r->epoch != 0 && r->epoch <= commit_log_head(&c->log)) {
-        /* it lacks that one */
+        /* The requested epoch is decided already, and the sender has missed it. */
         commit_send_state(c, from, CONTROL_STATE, 0, "");
     }
     for (size_t i = 0; i < r->places_count; i++) {

@@ -12,7 +12,7 @@ static bool has_heard_all(const struct commit *c)
         const struct commit_participant *participant = &c->lead.participants[i];
         const struct shuffle_member_entry *entry = commit_find_node(c, participant->id);
 
-        /* Weft 0.2 sends no signs of life, so its nodes are never found to be silent. */
+        /* Weft 0.2 sends no keepalives, so its nodes are never found to be silent. */
         if (!participant->has_answered && !commit_is_silent(c, participant->id) && entry != NULL &&
                 compat_knows_blocked(&entry->facts)) {
             return false;

@@ -1,4 +1,7 @@
-/* The state of the commit core. */
+/* The state of the commit core. commit.h describes the protocol.
+ *
+ * Each embedded part names the file that maintains it. Other folders should read only the
+ * decided state, `lost` and `waiting`. Times are monotonic milliseconds. */
 #pragma once
 
 #include "base/actions.h"
@@ -8,16 +11,19 @@
 #include "shuffle/state/members.h"
 
 enum {
-    /* The longest record with its NUL. A CONTROL frame adds its tag and kind. */
+    /* The size of the longest record, including its NUL. A CONTROL frame adds a tag and a kind. */
     COMMIT_TEXT_BYTES = SHUFFLE_FRAME_MAX - 1,
     COMMIT_STAGES_MAX = CONTROL_STAGES_MAX,
-    COMMIT_LOST_MAX = 256, /* lost sinks that are still in a placement */
+    /* The number of lost sinks that are remembered. Further reports are ignored, and repeated. */
+    COMMIT_LOST_MAX = 256,
+    /* The number of stages that can be given extra time in a cut. */
     COMMIT_SLOW_MAX = 16,
     /* Users who have no more source names than this never lose one by eviction. */
     COMMIT_USER_NAMES_KEPT = CONTROL_NAMES_MAX / 2,
 };
 
-/* The keeper of values with a roster. No node has this id (node/commit/keeper.c). */
+/* The keeper that values with a roster name, to stop leaders of earlier releases. No node has this
+ * id (node/commit/keeper.c). */
 #define COMMIT_KEEPER_FENCE UINT64_MAX
 
 /* Published as its history by a node whose log contradicts that of the history that it would
@@ -28,25 +34,34 @@ struct commit_options {
     uint64_t id;
     uint64_t generation;
     uint64_t align_timeout_ms;
-    uint32_t expect; /* nodes of the whole cluster; 0 = unknown */
-    uint32_t voters_max; /* 1 to CONTROL_VOTERS_MAX */
-    uint64_t seed; /* random, and different at each start */
-    bool has_disk; /* the node has a data_dir */
-    const char *stored; /* state of an earlier run, or NULL */
+    /* The expected number of nodes in the cluster, or 0 if it is unknown. */
+    uint32_t expect;
+    /* The most voters that the leader chooses, from 1 to CONTROL_VOTERS_MAX. */
+    uint32_t voters_max;
+    /* A random number that differs at each start. */
+    uint64_t seed;
+    /* The node has a data_dir. Without one, it takes no part in commits. */
+    bool has_disk;
+    /* The state that an earlier run has stored, or NULL. */
+    const char *stored;
 };
 
+/* A Paxos ballot. Terms are ordered by round, and then by the leader's id. */
 struct commit_term {
     uint64_t round;
     uint64_t leader;
 };
 
-/* Placement in force of a stage. */
+/* The current placement of a stage. */
 struct commit_place {
     char stage[SHUFFLE_STAGE_MAX + 1];
-    struct shuffle_wire_sinks sinks; /* owned */
-    uint64_t cut_epoch; /* the latest whose cut may have included the stage */
+    /* The packed list belongs to this entry. */
+    struct shuffle_wire_sinks sinks;
+    /* The latest epoch whose cut may have included the stage. */
+    uint64_t cut_epoch;
 };
 
+/* A sink that a source or the leader has given up. */
 struct commit_lost {
     char stage[SHUFFLE_STAGE_MAX + 1];
     struct shuffle_sink_id sink;
@@ -56,31 +71,35 @@ struct commit_lost {
 /* Stages that a member has reported as blocked. */
 struct commit_report {
     uint64_t node;
-    uint64_t until_ms; /* unless it reports again */
+    /* When the report expires, unless the member repeats it. */
+    uint64_t until_ms;
     struct shuffle_waits blocked;
 };
 
-/* A stage whose sinks need longer for their part of a cut than others should wait. */
+/* A stage whose sinks need more time for a cut than other stages normally wait. */
 struct commit_slow {
     char stage[SHUFFLE_STAGE_MAX + 1];
-    uint64_t wait_ms; /* for its sinks */
+    /* The time that its sinks get in the next cut. */
+    uint64_t wait_ms;
 };
 
-/* A member that does not answer. */
+/* A member that has stopped answering the leader. */
 struct commit_silent {
     uint64_t id;
     uint64_t since_ms;
 };
 
-/* What this node has accepted for the next epoch. */
+/* A Paxos value: a proposal for one epoch. */
 struct commit_accepted {
-    char *text; /* the ACCEPT record, or NULL */
+    /* The encoded ACCEPT record, or NULL if there is no value. The other fields are copied from
+     * it. */
+    char *text;
     uint64_t epoch;
     uint64_t keeper;
     struct commit_term term;
 };
 
-/* A leader:
+/* The phases of a leader:
  *
  *   FOLLOWING ──elected──► ELECTING ──quorum──► LEADING ──prepare──► CUTTING
  *       ▲                     │                  ▲  │                  │
@@ -110,12 +129,15 @@ enum commit_tenure {
     COMMIT_ESTABLISHED,
 };
 
+/* A node that the leader asks in the current phase. */
 struct commit_participant {
     uint64_t id;
     uint64_t generation;
-    bool has_answered; /* in the present state */
-    uint64_t disk; /* the disk id in that answer */
-    /* of its latest message in that state, or of our first */
+    /* It has answered in this phase. */
+    bool has_answered;
+    /* The disk id that its answer contained. */
+    uint64_t disk;
+    /* When it last sent a keepalive in this phase, or else when it was listed. */
     uint64_t heard_ms;
 };
 
@@ -133,13 +155,18 @@ enum commit_forgetting {
     COMMIT_FORGETS_BY_FORCE,
 };
 
+/* The state of this node's term as the leader. Everything except `attempts` is cleared when it
+ * steps down. */
 struct commit_lead {
     enum commit_state state;
     struct commit_term term;
-    struct commit_participant *participants; /* ascending ids, with this node */
+    /* The nodes of the current phase, including this one, in ascending order of id. */
+    struct commit_participant *participants;
     size_t participants_count;
+    /* How many of the participants have answered. */
     size_t answers;
-    uint64_t attempts; /* of this generation */
+    /* The number of values that this generation has proposed. It identifies the latest cut. */
+    uint64_t attempts;
     enum commit_tenure tenure;
     bool is_new; /* former name */
     /* In this term, all responding participants take the place of the majority. */
@@ -147,15 +174,23 @@ struct commit_lead {
     /* Chosen at the end of the election. `roster` is valid unless the roster is kept. */
     enum commit_change change;
     struct commit_roster roster;
+    /* The sum of the checksums in the WRITTEN answers. Each stream contributes a hash at its source
+     * and the negated hash at its sink, so the sum is 0 if everything that was sent has arrived. */
     uint64_t stream_checksum;
-    struct shuffle_names names; /* with new counts, in the cut */
-    /* to decide; ELECTING: found in the promises */
+    /* The source names whose entries the running cut changes. */
+    struct shuffle_names names;
+    /* The value to decide. During an election, it is the best value that the promises report. */
     struct commit_accepted value;
-    uint64_t begun_ms; /* of a cut, or an election */
-    uint64_t wait_ms; /* that sinks have for their part of the cut */
-    uint64_t deadline_ms; /* of a cut */
-    uint64_t repeat_ms; /* when messages without an answer are sent again */
-    uint64_t begin_ms; /* earliest next attempt */
+    /* When the current phase began. */
+    uint64_t begun_ms;
+    /* The time that sinks have for their part of the running cut. */
+    uint64_t wait_ms;
+    /* When the running cut is cancelled. */
+    uint64_t deadline_ms;
+    /* When unanswered messages are sent again. */
+    uint64_t repeat_ms;
+    /* The earliest time for the next proposal. */
+    uint64_t begin_ms;
 };
 
 /* Work that is due at the leader. Any file may add a reason, and several can hold at once. */

@@ -27,7 +27,8 @@ static bool is_voter(const struct commit *c, const struct shuffle_member_entry *
     return commit_roster_has_voter(&c->roster, entry->facts.id, entry->facts.epochs.disk);
 }
 
-/* An election shows which nodes respond. Between elections, all do that are not silent. */
+/* An election shows which nodes respond. Between elections, every node that is not silent is
+ * assumed to. */
 static bool is_responding(const struct commit *c, const struct shuffle_member *facts)
 {
     const struct commit_participant *participant;

@@ -1,5 +1,6 @@
-/* Why committing stages get no epochs, for people: `weft info`, the waiting programs, and
- * the log. The leader knows it for all, and reports it to the others once a second. */
+/* Explains why exactly-once stages get no epochs, for `weft info`, waiting programs and the log.
+ * The leader knows the reasons for all stages, and reports them to the other nodes once a
+ * second. */
 #include "node/commit/internal.h"
 
 #include <stdio.h>
@@ -8,7 +9,8 @@
 #include "node/commit/stages.h"
 
 enum {
-    WAIT_MIN_MS = 1000, /* shorter waits are not reported */
+    /* Shorter waits are not reported. */
+    WAIT_MIN_MS = 1000,
     UNANSWERED_MS = 2000,
     UPDATE_MS = 250, /* The interval at which the list is rebuilt. */
     REPORTED_MS = 3000, /* How long a report of the leader is valid. */
@@ -44,7 +46,7 @@ void commit_waiting_add(struct shuffle_waits *waits, struct bytes stage, struct 
     shuffle_waits_add(waits, stage, "%s", text);
 }
 
-/* A participant whose answer the leader still needs, or 0. */
+/* Returns a participant whose answer the leader still needs, or 0. */
 static uint64_t find_unanswered(const struct commit *c)
 {
     for (size_t i = 0; i < c->lead.participants_count; i++) {
