@@ -71,7 +71,7 @@ void checkpoint_attempt_copy(
     *to = copy;
 }
 
-/* The members are at the beginning of the memory. */
+/* All lists share one allocation, which begins with `members`. */
 void checkpoint_attempt_close(struct control_announcement *a)
 {
     free((void *)(uintptr_t)a->members);

@@ -1,4 +1,4 @@
-/* An attempt at a checkpoint is a copy of its Prepare. Also here: sets of stage names. */
+/* Checkpoint attempts, each represented by a copy of its Prepare, and sets of stage names. */
 #pragma once
 
 #include "node/control/control_json.h"
@@ -7,11 +7,12 @@ enum {
     CHECKPOINT_STAGES_MAX = CONTROL_STAGES_MAX,
 };
 
-/* The id that a Weft leader announces: the low half of the epoch, then half a hash
- * of leader and generation. */
+/* Returns the id that a Weft leader announces. It combines the low half of the epoch with a hash of
+ * the leader and its generation. */
 uint64_t checkpoint_attempt_id(uint64_t leader, uint64_t generation, uint64_t epoch);
 
-/* The streams' number for an attempt of a LaminarDB leader, which reuses ids. */
+/* Returns the number by which the streams identify an attempt of a LaminarDB leader. The announced
+ * id cannot serve, because such leaders reuse it. */
 uint64_t checkpoint_attempt_cut(
         uint64_t leader, uint64_t generation, uint64_t epoch, uint64_t version);
 
@@ -20,18 +21,18 @@ void checkpoint_attempt_copy(
         struct control_announcement *to, const struct control_announcement *prepare);
 void checkpoint_attempt_close(struct control_announcement *a);
 
-/* The member's index, or members_count. */
+/* Returns the member's index in the attempt, or `members_count` if it is not listed. */
 size_t checkpoint_attempt_find(const struct control_announcement *a, uint64_t id);
 bool checkpoint_attempt_lists(
         const struct control_announcement *a, uint64_t id, uint64_t generation);
 
-/* Up to CHECKPOINT_STAGES_MAX different stage names, ascending; further ones are
- * ignored. Not copyable: `list` points into `names`. */
+/* A sorted set of at most CHECKPOINT_STAGES_MAX stage names; further names are ignored. It must not
+ * be copied, because `list` points into `names`. */
 struct checkpoint_stages {
     struct bytes list[CHECKPOINT_STAGES_MAX];
     uint8_t names[CHECKPOINT_STAGES_MAX][SHUFFLE_STAGE_MAX];
     size_t count;
 };
 
-/* Copies the names. */
+/* Adds copies of the names to the set. */
 void checkpoint_stages_add(struct checkpoint_stages *s, const struct bytes *stages, size_t count);

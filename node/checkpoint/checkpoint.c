@@ -1,3 +1,4 @@
+/* Life cycle of the checkpoint core, the events that the node reports, and its timers. */
 #include "node/checkpoint/internal.h"
 
 #include <stdlib.h>
@@ -55,7 +56,8 @@ void checkpoint_generation(struct checkpoint *c, uint64_t now_us, uint64_t gener
         checkpoint_leader_abort(c, now_us, &c->options.id, 1,
                 "node %" PRIu64 " has rejoined the cluster", c->options.id);
     }
-    c->lead.state = LEADER_IDLE; /* STORING: unknown until it is stored */
+    /* If a decision is being stored, its outcome stays unknown until the write completes. */
+    c->lead.state = LEADER_IDLE;
     checkpoint_participant_give_up(
             c, now_us, 0, "node %" PRIu64 " has rejoined the cluster", c->options.id);
     c->options.generation = generation;
@@ -76,7 +78,8 @@ void checkpoint_restore(struct checkpoint *c, const struct checkpoint_decision *
         c->epoch = decision->epoch;
     }
     if (decision->epoch > c->held.epoch) {
-        c->held.epoch = decision->epoch; /* stored without a reservation */
+        /* The decision may have been stored without a reservation that covers it. */
+        c->held.epoch = decision->epoch;
     }
     checkpoint_outcome_apply(c, 0, decision->leader, &outcome);
 }
@@ -156,7 +159,8 @@ void checkpoint_acked(struct checkpoint *c, uint64_t now_us, uint64_t from, uint
         if (is_about_our_attempt(c, peer, version, ack)) {
             checkpoint_leader_reply(c, now_us, from, ack);
         } else if (!ack->is_weft && ack->ok && ack->epoch == ours->epoch) {
-            checkpoint_readmit(c, peer); /* it follows us, though suspended */
+            /* A suspended LaminarDB member that acks our epoch has recovered. */
+            checkpoint_readmit(c, peer);
         }
         if (version > peer->ack_version) {
             peer->ack_version = version;
@@ -193,7 +197,8 @@ void checkpoint_unreachable(struct checkpoint *c, uint64_t now_us, uint64_t peer
 {
     size_t at = checkpoint_attempt_find(&c->lead.attempt, peer);
 
-    checkpoint_disconnected(c, peer); /* queued frames are lost as well */
+    /* The frames that were queued for the peer are lost too. */
+    checkpoint_disconnected(c, peer);
     if (peer == c->leader) {
         c->unreached.leader = peer;
         checkpoint_reason_copy(c->unreached.reason, bytes_text(text));
@@ -215,14 +220,14 @@ static bool may_begin(const struct checkpoint *c)
            !c->store.is_running && checkpoint_reservation_covers(c, c->epoch + 1);
 }
 
-/* When requests are refused because a decision is still being stored. */
+/* Returns when requests are refused because a decision is still being stored. */
 static uint64_t storing_refuse_us(const struct checkpoint *c)
 {
     return c->store.is_running ? c->store.begun_us + checkpoint_us(c->options.align_timeout_ms)
                                : UINT64_MAX;
 }
 
-/* The same for either kind of write. */
+/* Returns when requests are refused because a decision or a reservation is still being stored. */
 static uint64_t disk_refuse_us(const struct checkpoint *c)
 {
     uint64_t reservation_us = checkpoint_reservation_refuse_us(c);
@@ -234,7 +239,7 @@ static uint64_t disk_refuse_us(const struct checkpoint *c)
     return reservation_us < storing_us ? reservation_us : storing_us;
 }
 
-/* A drain requests a second attempt when the first is refused. */
+/* This is a loop because a drain requests a second attempt when its first one is refused. */
 static void refuse_for_disk(struct checkpoint *c, uint64_t now_us)
 {
     while (now_us >= disk_refuse_us(c) && checkpoint_is_wanted(c, now_us)) {

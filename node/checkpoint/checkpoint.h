@@ -1,73 +1,73 @@
-/* Two-phase commit of an aligned barrier snapshot.
+/* Checkpoints: two-phase commit of an aligned barrier snapshot.
  *
- * The leader is the live, active node with the lowest id. One attempt:
+ * The leader is the live, active node with the lowest id. An attempt has these steps:
  *
  *   leader   Prepare ──────────────► every listed member begins its cut
- *            (KV key and CONTROL)    (shuffle/state/cut.h), and acks when the cut
+ *            (KV entry and CONTROL)  (shuffle/state/cut.h), and acks when the cut
  *            ◄─────────────── acks   is written, or refuses with a reason
  *            decides, stores the decision on disk, then announces it:
- *            Commit or Abort ──────► streams continue, programs get the outcome
+ *            Commit or Abort ──────► streams resume, and programs get the outcome
  *
- * Abort. The list of members is fixed for an attempt. The leader aborts when a
- * member dies, restarts, cannot be reached, refuses, or has not answered by
- * `align_timeout`, and when it stops being the leader. The reason names the members
- * that caused it. An outcome never changes.
+ * Aborts. The list of members is fixed for an attempt. The leader aborts when a member dies,
+ * restarts, cannot be reached, refuses, or has not answered within `align_timeout`, and when it
+ * stops being the leader. The reason names the members that caused the abort. An outcome never
+ * changes.
  *
- * Identity. An epoch is above every epoch that the leader knows; (leader, its
- * generation, epoch) has one outcome. The checkpoint id is the epoch's low half and
- * half a hash of leader and generation, so two leaders that use the same epoch have
- * different ids. LaminarDB leaders reuse epochs after failures: there the version of
- * the leader's key is the attempt number.
+ * Identity. A leader chooses an epoch above all that it knows, and each triple of leader,
+ * generation and epoch has one outcome. These epochs are unrelated to those of node/commit. The
+ * checkpoint id combines the low half of the epoch with a hash of the leader and its generation,
+ * so two leaders that use the same epoch announce different ids. LaminarDB leaders reuse epochs
+ * after a failure, so the version of their KV entry serves as the attempt number.
  *
- * Invalid epochs. A record whose epoch is more than 2^32 above both the highest
- * known one and 2^62 is ignored, so that one wrong number cannot use up all epochs.
- * Such a Prepare from our leader, or ack from a member of our attempt, still raises
- * the highest known epoch by 2^32. A restarted node thus catches up with a cluster
- * that has gone that far.
+ * Invalid epochs. A record is ignored if its epoch is more than 2^32 above both the highest
+ * known epoch and 2^62, so that one wrong number cannot use up all epochs. If such a record is a
+ * Prepare from our leader or an ack from a member of our attempt, it still raises the highest
+ * known epoch by 2^32. This lets a restarted node catch up with a cluster whose epochs really
+ * are that high.
  *
- * What a member guarantees. It acks no (epoch, attempt) below the highest one that
- * it acked, and no epoch for two leaders or two generations of one; its refusal
- * says which epoch it holds. With a disk this survives restarts: an upper bound is
- * stored before any epoch below it is acked or announced, 1,024 epochs at a time,
- * and the next generation starts above the bound.
+ * What a member guarantees. It never acks an epoch and attempt below the highest that it has
+ * acked, and never acks one epoch for two leaders or for two generations of a leader. When it
+ * refuses for that reason, it reports the conflicting epoch. With a disk, the guarantee survives
+ * restarts: the node reserves 1,024 epochs at a time by storing an upper bound before it acks or
+ * announces any of them, and its next generation starts above that bound.
  *
- * Unknown outcomes. A member that has acked cannot decide alone. If the leader dies,
- * or is silent for 2 s after the deadline, the member reports `unknown` and asks all
- * other nodes until one knows the outcome. A member that has not acked knows that
+ * Unknown outcomes. A member that has acked cannot determine the outcome alone. If the leader
+ * dies, or is still silent 2 s after the deadline, the member reports `unknown` and asks all
+ * other nodes until one of them knows the outcome. A member that has not acked knows that
  * nothing was committed.
  *
- * Deadlines. Prepare says how long a member has (`left_ms`). After that the member
- * refuses and names what alignment waits for. The leader's own deadline is a little
- * later, so that it can collect these reasons.
+ * Deadlines. A Prepare states how much time a member has (`left_ms`). After that time, the
+ * member refuses and reports what its alignment is waiting for. The leader's own deadline is a
+ * little later, so that it can collect these reasons.
  *
- * Suspension. The leader suspends a member after `patience` consecutive checkpoints
- * failed because of it. Repeated refusals within half of `align_timeout` count
- * once. A member that had timed out is readmitted when it answers a probe; probes
- * go out with every attempt and every 5 s. A member that had refused, or that others
- * could not reach, would answer a probe in any case: it is excluded from one
- * checkpoint, and from one more at each new suspension, up to 8. LaminarDB members
- * cannot be probed and are readmitted after a minute. So is, at once, a new
+ * Suspension. The leader suspends a member that has caused `patience` consecutive checkpoints to
+ * fail. Repeated refusals within half of `align_timeout` count as one failure. A member that had
+ * timed out is readmitted when it answers a probe; probes are sent with every attempt and every
+ * 5 s. A member that had refused, or that others could not reach, would answer a probe even if
+ * the fault persists. It is therefore excluded from one checkpoint, and from one more with each
+ * further suspension, up to 8. LaminarDB members cannot be probed, and are readmitted after a
+ * minute. A member that restarts is readmitted at once.
+ *
+ * New sinks. The leader starts a checkpoint by itself when a stage has sinks that its sources do
+ * not use yet.
+ *
+ * Unlisted peers. A member refuses a Prepare that neither lists nor excludes a node with which
+ * it has a stream. This does not count as a failure, and the next Prepare normally lists that
+ * node. After 15 s the member takes part without it.
+ *
+ * Partitions. If `expect` is set, a side with at most half of the expected members starts no
+ * checkpoint.
+ *
+ * Process pauses. A node that was paused (by SIGSTOP or the migration of a VM) may have been
+ * declared dead. It asks the others, and is fenced until one of them confirms that it is still a
+ * member, or until it finds that all of them were paused too. A fenced node acks nothing, does
+ * not lead, and delivers nothing to its sinks. If it was declared dead, it rejoins as a new
  * generation.
  *
- * Later sinks. The leader starts a checkpoint by itself when a stage has sinks that its
- * sources do not use yet.
- *
- * Unlisted peers. A member refuses a Prepare that neither lists nor excludes a node
- * it has a stream with. This does not count as a failure; the next Prepare lists
- * that node. After 15 s the member takes part without it.
- *
- * Split clusters. With `expect`, a side with half of the expected members or fewer
- * starts no checkpoint.
- *
- * Process pauses. A node that was paused (SIGSTOP, a migrated VM) may have been
- * declared dead. It asks the others, and is fenced until one of them confirms that it is
- * still a member, or all of them were paused too: it acks nothing, does not lead,
- * and hands nothing to sinks. If it was declared dead, it joins as a new
- * generation.
- *
- * A core: calls in, actions out, no clock. Times are microseconds on the caller's
- * monotonic clock. Memory is bounded by gossip's member limit, by
- * CHECKPOINT_HISTORY_MAX and by CHECKPOINT_CLIENTS_MAX. */
+ * This is a core: it takes calls and returns actions, and has no clock or I/O. Times are
+ * microseconds on the caller's monotonic clock; only settings and constants, whose names end in
+ * ms, are milliseconds. Memory is bounded by gossip's member limit, CHECKPOINT_HISTORY_MAX and
+ * CHECKPOINT_CLIENTS_MAX. */
 #pragma once
 
 #include "base/actions.h"
@@ -75,73 +75,112 @@
 #include "node/checkpoint/history.h"
 
 enum {
-    CHECKPOINT_CLIENTS_MAX = 64, /* programs that wait for a checkpoint */
-    CHECKPOINT_SINKS_MAX = 1024, /* of this node */
-    CHECKPOINT_TEXT_BYTES = 60 * 1024, /* one control record, with its NUL */
+    /* The number of programs that can wait for a checkpoint. Further requests are refused. */
+    CHECKPOINT_CLIENTS_MAX = 64,
+    /* The number of this node's sinks that checkpoints can place. */
+    CHECKPOINT_SINKS_MAX = 1024,
+    /* The size of the longest control record, including its NUL. */
+    CHECKPOINT_TEXT_BYTES = 60 * 1024,
 
-    CHECKPOINT_RETRY_MS = 1000, /* for requests without an answer */
-    /* after the deadline, for the leader's word */
+    /* The interval at which unanswered requests are repeated. */
+    CHECKPOINT_RETRY_MS = 1000,
+    /* How long after its deadline a member still waits for the leader's outcome. */
     CHECKPOINT_OUTCOME_MS = 2000,
-    CHECKPOINT_DRAIN_MS = 4000, /* for moving our own stages away */
-    CHECKPOINT_PROBE_MS = 5000, /* between probes of suspended members */
-    CHECKPOINT_UNPROBED_MS = 60000, /* suspension of a LaminarDB member */
-    CHECKPOINT_EXCLUDED_MAX = 8, /* checkpoints per suspension */
-    CHECKPOINT_LEADERLESS_MS = 10000, /* until requests are refused */
-    CHECKPOINT_UNREACHED_MS = 5000, /* the same with an unreachable leader */
-    CHECKPOINT_UNLISTED_MS = 15000, /* wait for an unlisted peer to be listed */
-    CHECKPOINT_LAMINAR_MS = 30000, /* for the decision of a LaminarDB leader */
-    CHECKPOINT_STORE_MS = 1000, /* after the deadline, for storing a decision */
+    /* The time that a draining leader has to move its own stages to other nodes. */
+    CHECKPOINT_DRAIN_MS = 4000,
+    /* The interval between probes of suspended members, and between requests for unknown
+     * outcomes. */
+    CHECKPOINT_PROBE_MS = 5000,
+    /* How long a LaminarDB member stays suspended. */
+    CHECKPOINT_UNPROBED_MS = 60000,
+    /* The most checkpoints that one suspension excludes a member from. */
+    CHECKPOINT_EXCLUDED_MAX = 8,
+    /* How long a program's request waits while there is no leader. */
+    CHECKPOINT_LEADERLESS_MS = 10000,
+    /* How long a program's request waits while the leader cannot be reached. */
+    CHECKPOINT_UNREACHED_MS = 5000,
+    /* How long a member refuses attempts that do not list one of its peers. */
+    CHECKPOINT_UNLISTED_MS = 15000,
+    /* The least time that a LaminarDB leader gets for its decision. */
+    CHECKPOINT_LAMINAR_MS = 30000,
+    /* How long after its deadline the leader still waits for its disk to store the decision. */
+    CHECKPOINT_STORE_MS = 1000,
 
-    CHECKPOINT_RESERVED = 1024, /* epochs per reservation */
-    CHECKPOINT_RESERVED_LOW = 256, /* left when the next ones are reserved */
+    /* The number of epochs in one reservation. */
+    CHECKPOINT_RESERVED = 1024,
+    /* The next reservation is made when only this many epochs are left. */
+    CHECKPOINT_RESERVED_LOW = 256,
 };
 
 struct checkpoint_options {
-    uint64_t id; /* this node's */
+    /* This node's id and generation. */
+    uint64_t id;
     uint64_t generation;
-    uint64_t interval_ms; /* between checkpoints; 0 = on request only */
+    /* The time between periodic checkpoints, or 0 for checkpoints on request only. */
+    uint64_t interval_ms;
     uint64_t align_timeout_ms;
-    uint32_t patience; /* failures until suspension; 0 = never */
-    uint32_t expect; /* members of the whole cluster; 0 = any number commits */
-    uint64_t epoch_floor; /* reserved by earlier generations, or 0 */
-    bool has_disk; /* there is a disk for decisions and reservations */
-    uint64_t first_generation; /* of this node with this disk */
+    /* The number of consecutive failures that suspend a member, or 0 to suspend none. */
+    uint32_t patience;
+    /* The expected number of nodes in the cluster, or 0 if no majority is required. */
+    uint32_t expect;
+    /* The highest epoch that earlier generations have reserved, or 0. */
+    uint64_t epoch_floor;
+    /* The node can store decisions and reservations. */
+    bool has_disk;
+    /* The first generation of this node that used this disk. */
+    uint64_t first_generation;
 };
 
-/* On request only, 8 s, 2 failures. The caller sets id and generation. */
+/* Returns the default options: checkpoints on request only, a timeout of 8 s and a patience of 2.
+ * The caller sets `id` and `generation`. */
 struct checkpoint_options checkpoint_defaults(void);
 
 /* Another member as gossip knows it. */
 struct checkpoint_member {
     uint64_t id;
-    uint64_t generation; /* the newest */
+    /* The newest known generation. */
+    uint64_t generation;
     bool live;
     bool active;
-    bool draining; /* still acks, but does not lead */
+    /* A draining member still acks, but does not lead. */
+    bool draining;
     bool speaks_weft;
-    bool declared_dead; /* this generation was, at some time */
+    /* This generation was declared dead at some time, even if it is live again. */
+    bool declared_dead;
 };
 
 struct checkpoint_peer {
     struct checkpoint_member facts;
-    uint64_t ack_version; /* of its `control:barrier-ack` */
+    /* The version of the member's KV entry `control:barrier-ack`. */
+    uint64_t ack_version;
 
-    /* Kept by the leader only. */
-    unsigned failures; /* consecutive checkpoints that failed because of it */
-    uint64_t failed_us; /* when the latest of them did */
-    uint64_t failed[CHECKPOINT_FAILED_MAX]; /* their epochs, latest last */
+    /* The fields from here to `is_disconnected` matter only at the leader. `failures` counts the
+     * consecutive checkpoints that the member has caused to fail. */
+    unsigned failures;
+    /* When the latest of those checkpoints failed. */
+    uint64_t failed_us;
+    /* The epochs of the latest failed checkpoints, oldest first. */
+    uint64_t failed[CHECKPOINT_FAILED_MAX];
     size_t failed_count;
     bool is_suspended;
     uint64_t suspended_us;
-    unsigned suspensions; /* without a good checkpoint between them */
-    unsigned excluded_for; /* checkpoints before it can be readmitted */
-    bool has_requested; /* a checkpoint that has not begun */
-    uint64_t token; /* of its latest request */
-    uint64_t answered_epoch; /* which answers that request */
-    bool is_disconnected; /* it may have missed our latest outcome */
+    /* The number of suspensions since the member's last successful checkpoint. */
+    unsigned suspensions;
+    /* The number of checkpoints that must begin before the member can be readmitted. */
+    unsigned excluded_for;
+    /* The member has requested a checkpoint that has not begun yet. */
+    bool has_requested;
+    /* The serial number of the member's latest request. */
+    uint64_t token;
+    /* The epoch of the attempt that served that request. */
+    uint64_t answered_epoch;
+    /* A connection was lost, so the member may have missed our latest outcome. */
+    bool is_disconnected;
 
-    bool named_invalid_epoch; /* which was logged */
-    bool was_paused; /* as long as we are fenced ourselves */
+    /* The member has sent an invalid epoch, and that has been logged. */
+    bool named_invalid_epoch;
+    /* The member was paused too. Valid only while this node is fenced. */
+    bool was_paused;
 };
 
 /* The attempt that this node leads:
@@ -167,7 +206,8 @@ enum checkpoint_reply {
 
 /* An announcement that is sent again when a peer may have missed it. */
 struct checkpoint_record {
-    char *text; /* NULL: none yet */
+    /* The encoded announcement, or NULL if there is none yet. */
+    char *text;
     uint64_t leader;
     uint64_t generation;
     uint64_t epoch;
@@ -176,22 +216,33 @@ struct checkpoint_record {
 struct checkpoint_lead {
     enum checkpoint_leader_state state;
     struct control_announcement attempt;
-    uint8_t *replies; /* enum checkpoint_reply, by member */
-    uint64_t *sinks; /* number by member and stage; 0 = none */
+    /* One enum checkpoint_reply for each member of the attempt. */
+    uint8_t *replies;
+    /* For each member and each stage to rotate, the number of the member's sink, or 0. */
+    uint64_t *sinks;
     size_t acks;
-    size_t replied; /* acks and refusals */
-    uint64_t gather_us; /* from then on refusals are collected */
+    /* The number of acks and refusals together. */
+    size_t replied;
+    /* Until this time a refusal aborts at once. Later refusals are collected, for their reasons. */
+    uint64_t gather_us;
     uint64_t deadline_us;
-    struct control_watermark watermark; /* the lowest in the acks */
-    size_t places_max; /* stages whose placement fits into Commit */
-    char reason[CHECKPOINT_REASON_BYTES]; /* of the refusals */
-    uint64_t failed_members[CHECKPOINT_NAMED_MAX]; /* named by refusals */
+    /* The lowest watermark in the acks. */
+    struct control_watermark watermark;
+    /* The number of stages whose placements fit into the Commit. */
+    size_t places_max;
+    /* The reasons in the refusals, and the members that they blame. */
+    char reason[CHECKPOINT_REASON_BYTES];
+    uint64_t failed_members[CHECKPOINT_NAMED_MAX];
     size_t failed_count;
-    bool is_drain; /* it moves our own stages away */
-    bool is_automatic; /* no program has requested it */
-    uint64_t previous_us; /* when the attempt before it began */
+    /* The attempt moves this node's own stages to other nodes. */
+    bool is_drain;
+    /* The leader has begun the attempt only to place new sinks. */
+    bool is_automatic;
+    /* When the previous attempt began. */
+    uint64_t previous_us;
     char *prepare_text;
-    struct checkpoint_record outcome; /* our latest Commit or Abort */
+    /* This node's latest Commit or Abort. */
+    struct checkpoint_record outcome;
     /* The number of consecutive attempts of this node that were aborted. */
     unsigned aborts_in_a_row;
 };
@@ -217,41 +268,56 @@ enum checkpoint_participant_state {
 
 struct checkpoint_participant {
     enum checkpoint_participant_state state;
-    struct control_announcement attempt; /* LaminarDB leader: not `is_weft`, and
-            `attempt` is the version of its key */
-    uint64_t cut; /* the streams' number for it */
-    uint64_t deadline_us; /* for the cut */
-    uint64_t end_us; /* for the outcome */
+    /* A copy of the Prepare. If the leader is a LaminarDB server, `is_weft` is false and the
+     * attempt number is the version of its KV entry. */
+    struct control_announcement attempt;
+    /* The number by which the streams identify the cut. */
+    uint64_t cut;
+    /* When the cut has to be written. */
+    uint64_t deadline_us;
+    /* When this node stops waiting for the outcome. */
+    uint64_t end_us;
     bool needs_blockers;
-    char *ack_text; /* the latest ack or refusal, or NULL */
+    /* The latest ack or refusal, kept for resending, or NULL. */
+    char *ack_text;
 };
 
 /* The epochs that may be acked and announced. */
 struct checkpoint_reservation {
-    uint64_t stored; /* the bound on disk; without a disk the highest number */
-    uint64_t pending; /* the bound that is being written, or 0 */
-    uint64_t since_us; /* when that began, or failed */
-    char error[CHECKPOINT_REASON_BYTES]; /* of the latest write, or empty */
+    /* The upper bound that is on disk. Without a disk it is UINT64_MAX. */
+    uint64_t stored;
+    /* The bound that is being written, or 0. */
+    uint64_t pending;
+    /* When the running write began, or when the latest write failed. */
+    uint64_t since_us;
+    /* Why the latest write failed; empty if it succeeded. */
+    char error[CHECKPOINT_REASON_BYTES];
 };
 
 /* A program that waits for a checkpoint. */
 struct checkpoint_client {
     uint32_t client;
-    uint64_t token; /* of the request to the leader */
+    /* The serial number of its request to the leader. */
+    uint64_t token;
     uint64_t since_us;
-    bool is_bound; /* the running attempt answers it */
+    /* The running attempt serves this request. */
+    bool is_bound;
 };
 
 enum checkpoint_drain_state {
     CHECKPOINT_DRAIN_NONE,
-    CHECKPOINT_DRAIN_MOVING, /* we lead, and move our stages away first */
-    CHECKPOINT_DRAIN_DONE, /* DRAINED was emitted */
+    /* This node leads, and first moves its stages to other nodes. */
+    CHECKPOINT_DRAIN_MOVING,
+    /* CHECKPOINT_DRAINED has been emitted. */
+    CHECKPOINT_DRAIN_DONE,
 };
 
 struct checkpoint_drain {
     enum checkpoint_drain_state state;
-    struct checkpoint_stages stages; /* the batch that is being moved */
+    /* The batch of stages that is being moved. */
+    struct checkpoint_stages stages;
     uint64_t deadline_us;
+    /* The backoff exponent, which grows with each attempt for the same set of sinks. */
     unsigned tries;
     bool is_moved;
 };
@@ -259,27 +325,42 @@ struct checkpoint_drain {
 /* Checkpoints that the leader starts by itself (checkpoint_rotate_soon). */
 struct checkpoint_rotation {
     bool is_wanted;
-    uint64_t due; /* the sinks that the latest of them was, or will be, for */
+    /* Identifies the set of new sinks that the latest or next such checkpoint places. */
+    uint64_t due;
     unsigned tries; /* for the same sinks */
     uint64_t next_us;
-    uint64_t begun_us; /* when the latest one began; 0 = none has */
+    /* When this node last began an attempt, or 0 if it never has. */
+    uint64_t begun_us;
 };
 
 /* What the core asks its node to do. */
 enum checkpoint_action_type {
-    CHECKPOINT_PUBLISH, /* text: the value of `control:barrier` */
-    CHECKPOINT_PUBLISH_ACK, /* text: `control:barrier-ack`; empty: delete it */
-    CHECKPOINT_CONTROL, /* peer, kind, text: send a CONTROL frame */
-    CHECKPOINT_CUT, /* order: begin the cut through the streams */
-    CHECKPOINT_OUTCOME, /* outcome: pass it to the streams */
-    CHECKPOINT_STORE_DECISION, /* decision: then checkpoint_decision_stored */
-    CHECKPOINT_RESERVE_EPOCHS, /* epoch: then checkpoint_epochs_reserved */
-    CHECKPOINT_ANSWER, /* client; entry, or text: why no checkpoint was started */
-    CHECKPOINT_SUSPENDED, /* peer, on: it was suspended, or readmitted */
-    CHECKPOINT_DRAINED, /* `draining` may be published now */
-    CHECKPOINT_UNFENCED, /* still a member after a pause: continue */
-    CHECKPOINT_DECLARED_DEAD, /* join again as a new generation */
-    CHECKPOINT_LOG, /* is_warning, text */
+    /* Set the KV entry `control:barrier` to `text`. */
+    CHECKPOINT_PUBLISH,
+    /* Set the KV entry `control:barrier-ack` to `text`, or delete it if `text` is empty. */
+    CHECKPOINT_PUBLISH_ACK,
+    /* Send `text` to `peer` in a CONTROL frame of that `kind`. */
+    CHECKPOINT_CONTROL,
+    /* Have the streams begin the cut in `order`. */
+    CHECKPOINT_CUT,
+    /* Pass `outcome` to the streams. */
+    CHECKPOINT_OUTCOME,
+    /* Store `decision`, and then call checkpoint_decision_stored. */
+    CHECKPOINT_STORE_DECISION,
+    /* Store `epoch` as the new bound, and then call checkpoint_epochs_reserved. */
+    CHECKPOINT_RESERVE_EPOCHS,
+    /* Answer `client` with `entry`. If that is NULL, `text` explains why no checkpoint began. */
+    CHECKPOINT_ANSWER,
+    /* `peer` was suspended if `on` is set, and otherwise readmitted. */
+    CHECKPOINT_SUSPENDED,
+    /* The node may now publish that it is draining. */
+    CHECKPOINT_DRAINED,
+    /* The node is still a member after its pause, and may resume. */
+    CHECKPOINT_UNFENCED,
+    /* The node has to rejoin as a new generation. */
+    CHECKPOINT_DECLARED_DEAD,
+    /* Log `text`, as a warning if `is_warning` is set. */
+    CHECKPOINT_LOG,
 };
 
 /* Fields that the type's comment does not name are unset. Pointers are valid until
@@ -442,38 +523,39 @@ void checkpoint_close(struct checkpoint *c);
 /* The node continues under a higher generation, which ends all its attempts. */
 void checkpoint_generation(struct checkpoint *c, uint64_t now_us, uint64_t generation);
 
-/* Restores a stored decision; in the order in which they were stored. */
+/* Restores a stored decision. Call it in the order in which the decisions were stored. */
 void checkpoint_restore(struct checkpoint *c, const struct checkpoint_decision *decision);
 
-/* --- what the node reports --- */
+/* --- events that the node reports --- */
 
-/* Only an active node leads; an active or draining one takes part. */
+/* Reports this node's state. Only an active node leads, but a draining one still takes part. */
 void checkpoint_state(struct checkpoint *c, uint64_t now_us, bool active, bool draining);
 
-/* Another member has changed, or was removed. */
+/* These report that another member has changed or was removed. */
 void checkpoint_member_changed(
         struct checkpoint *c, uint64_t now_us, const struct checkpoint_member *member);
 void checkpoint_member_gone(struct checkpoint *c, uint64_t now_us, uint64_t id);
 
-/* A member will not ack up to that epoch: its earlier generations may have. */
+/* Reports that a member will ack no epoch up to `epoch`, because its earlier generations may
+ * have. */
 void checkpoint_epoch_floor(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t epoch);
 
 /* Replaces the list of stages that the next attempt gives a new placement. */
 void checkpoint_rotate(
         struct checkpoint *c, uint64_t now_us, const struct bytes *stages, size_t count);
 
-/* The leader should start a checkpoint for sinks that are in no placement yet. `due`
- * identifies them; 0: there are none. The first one begins within a second. While the same
- * sinks are due, others follow at growing intervals, with more time each: 0.5 s at first,
- * since sources are not read meanwhile. One that is aborted counts as no member's failure,
- * and does not postpone the next by `interval_ms`. */
+/* Asks the leader to start a checkpoint for sinks that are in no placement yet. `due` identifies
+ * that set of sinks, and is 0 if there are none. The first attempt begins within a second and gives
+ * members only 0.5 s, because sources are paused meanwhile. While the same sinks are due, further
+ * attempts follow at growing intervals, each with more time. An aborted attempt counts as no
+ * member's failure, and does not postpone the periodic checkpoint. */
 void checkpoint_rotate_soon(struct checkpoint *c, uint64_t now_us, uint64_t due);
 
 /* Replaces the list of this node's sinks: one per stage, numbered from 1. */
 void checkpoint_sinks(struct checkpoint *c, const struct shuffle_member_sink *sinks, size_t count);
 
-/* A member's record, from its key (`version` is the entry's) or from a CONTROL
- * frame (0). Repeated records change nothing. */
+/* These handle a member's record. `version` is that of the KV entry that contained the record, or 0
+ * if it arrived in a CONTROL frame. Repeated records change nothing. */
 void checkpoint_announced(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
         const struct control_announcement *a);
 void checkpoint_acked(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
@@ -481,38 +563,39 @@ void checkpoint_acked(struct checkpoint *c, uint64_t now_us, uint64_t from, uint
 void checkpoint_requested(struct checkpoint *c, uint64_t now_us, uint64_t from,
         const struct control_request *request);
 
-/* A connection to the peer could not be made, was lost, or is up again. What a lost
- * one may have swallowed is sent again. */
+/* These report that a connection to the peer could not be made, was lost, or is up again. Records
+ * that may have been lost with a connection are resent. */
 void checkpoint_unreachable(struct checkpoint *c, uint64_t now_us, uint64_t peer, const char *text);
 void checkpoint_disconnected(struct checkpoint *c, uint64_t peer);
 void checkpoint_connected(struct checkpoint *c, uint64_t now_us, uint64_t peer);
 
-/* Progress of the cut. FAILED has `text`, and `peer` if one caused it. */
+/* Reports the progress of the cut. For SHUFFLE_CUT_FAILED, `text` is the reason, and `peer` is the
+ * node that caused the failure, or 0. */
 void checkpoint_cut(struct checkpoint *c, uint64_t now_us, uint64_t checkpoint,
         enum shuffle_cut_event event, uint64_t peer, const char *text, uint64_t parked_bytes);
 
-/* True when the cut is late. Answer with checkpoint_blockers, which says what it
- * waits for; the node refuses then. Ask after every call. */
+/* Returns whether the cut is late. Check this after every call. If it is, pass what the cut is
+ * waiting for to checkpoint_blockers, which refuses the attempt with that reason. */
 bool checkpoint_needs_blockers(const struct checkpoint *c);
 void checkpoint_blockers(
         struct checkpoint *c, uint64_t now_us, const struct shuffle_cut_blockers *blockers);
 
-/* STORE_DECISION or RESERVE_EPOCHS is done. `error` is NULL, or the system's: then
- * the disk is as it was before. */
+/* These complete STORE_DECISION and RESERVE_EPOCHS. `error` is NULL, or the system's description of
+ * a failure that has left the disk unchanged. */
 void checkpoint_decision_stored(struct checkpoint *c, uint64_t now_us, const char *error);
 void checkpoint_epochs_reserved(struct checkpoint *c, uint64_t now_us, const char *error);
 
-/* A program waits for a checkpoint that begins from now on, until ANSWER; repeated
- * calls change nothing. Or it waits no longer. */
+/* A program requests a checkpoint that begins after this call, and waits for CHECKPOINT_ANSWER.
+ * Repeated calls change nothing. checkpoint_cancel_request ends the wait. */
 void checkpoint_request(struct checkpoint *c, uint64_t now_us, uint32_t client);
 void checkpoint_cancel_request(struct checkpoint *c, uint32_t client);
 
-/* The node is to stop (SIGTERM). A leader that is not alone first decides the running
- * attempt and moves its stages away with one more; any other node emits DRAINED at
- * once and asks its leader for that attempt. */
+/* Prepares for a shutdown (SIGTERM). A leader that is not alone first decides the running attempt,
+ * and then moves its stages to other nodes with further attempts. Any other node emits DRAINED at
+ * once, and asks its leader to move its stages. */
 void checkpoint_drain(struct checkpoint *c, uint64_t now_us);
 
-/* The process was paused for so long. Emits UNFENCED or DECLARED_DEAD. */
+/* Reports that the process was paused for `paused_ms`. UNFENCED or DECLARED_DEAD follows. */
 void checkpoint_paused(struct checkpoint *c, uint64_t now_us, uint64_t paused_ms);
 
 /* --- time, actions, state --- */
@@ -521,18 +604,19 @@ void checkpoint_tick(struct checkpoint *c, uint64_t now_us);
 uint64_t checkpoint_deadline_us(const struct checkpoint *c);
 bool checkpoint_next(struct checkpoint *c, struct checkpoint_action *action);
 
-/* 0 = none. */
+/* Returns the leader's id, or 0 if there is none. */
 uint64_t checkpoint_leader(const struct checkpoint *c);
 
 const struct checkpoint_history *checkpoint_history(const struct checkpoint *c);
 
-/* An attempt without an outcome runs here. */
+/* Returns whether this node takes part in, or watches, an attempt that has no outcome yet. */
 bool checkpoint_is_running(const struct checkpoint *c);
 
 struct checkpoint_health {
     uint64_t id;
     bool is_suspended;
-    const uint64_t *epochs; /* latest consecutive failures, latest last */
+    /* The epochs of the member's latest consecutive failures, oldest first. */
+    const uint64_t *epochs;
     size_t epochs_count;
 };
 struct checkpoint_health checkpoint_health(const struct checkpoint *c, uint64_t id);

@@ -22,11 +22,14 @@
 enum {
     CHECKPOINT_HISTORY_MAX = 64,
     CHECKPOINT_REASON_BYTES = SHUFFLE_REASON_BYTES, /* with its NUL */
-    CHECKPOINT_NAMED_MAX = 64, /* members in one list of an entry */
-    CHECKPOINT_FAILED_MAX = 8, /* failed epochs that are reported of a member */
+    /* The most members that one list of an entry can name. */
+    CHECKPOINT_NAMED_MAX = 64,
+    /* The most failed epochs that are reported for one member. */
+    CHECKPOINT_FAILED_MAX = 8,
 };
 
-/* In this order; times are microseconds since Prepare was seen here. */
+/* The steps of an attempt, in order. Their times are microseconds since this node saw the
+ * Prepare. */
 enum checkpoint_step {
     CHECKPOINT_MARKED,
     CHECKPOINT_ALIGNED,
@@ -37,7 +40,7 @@ enum checkpoint_step {
     CHECKPOINT_STEPS,
 };
 
-/* The step's name in JSON: "marked". */
+/* Returns the step's name in JSON, such as "marked". */
 const char *checkpoint_step_name(enum checkpoint_step step);
 
 /* An outcome as it is stored on disk. */
@@ -53,7 +56,8 @@ struct checkpoint_entry {
     uint64_t generation;
     uint64_t epoch;
     uint64_t attempt;
-    bool is_laminar; /* a LaminarDB leader's; `attempt` is its key's version */
+    /* A LaminarDB server led the attempt, and `attempt` is the version of its KV entry. */
+    bool is_laminar;
     bool is_listed; /* `weft info --checkpoints` prints it */
     uint64_t checkpoint_id;
     bool is_running; /* `outcome` is not set yet */
@@ -61,12 +65,15 @@ struct checkpoint_entry {
     char reason[CHECKPOINT_REASON_BYTES]; /* empty when committed */
     uint64_t missing[CHECKPOINT_NAMED_MAX]; /* members that caused the abort */
     size_t missing_count;
-    uint64_t members[CHECKPOINT_NAMED_MAX]; /* the first of them */
-    size_t members_count; /* all of them: may exceed the array */
+    /* The first members of the attempt. `members_count` counts all, and may exceed the array. */
+    uint64_t members[CHECKPOINT_NAMED_MAX];
+    size_t members_count;
     uint64_t excluded[CHECKPOINT_NAMED_MAX]; /* suspended members */
     size_t excluded_count;
-    uint64_t parked_bytes; /* the most that waited behind MARKs here */
-    uint64_t last; /* member whose ack or refusal came last; 0 = unknown */
+    /* The most bytes that this node had to hold back because they arrived after a MARK. */
+    uint64_t parked_bytes;
+    /* The member whose ack or refusal arrived last, or 0 if that is unknown. */
+    uint64_t last;
     uint64_t prepared_us; /* the caller's clock when Prepare was seen */
     bool has_step[CHECKPOINT_STEPS];
     uint64_t step_us[CHECKPOINT_STEPS];
@@ -74,25 +81,29 @@ struct checkpoint_entry {
 
 struct checkpoint_history {
     struct checkpoint_entry entries[CHECKPOINT_HISTORY_MAX];
-    uint8_t order[CHECKPOINT_HISTORY_MAX]; /* of `entries`, newest first */
+    /* Indexes into `entries`, newest first. */
+    uint8_t order[CHECKPOINT_HISTORY_MAX];
+    /* The number of entries in use. */
     size_t used;
-    size_t count; /* listed entries */
+    /* The number of entries that have `is_listed` set. */
+    size_t count;
 };
 
 void checkpoint_history_init(struct checkpoint_history *h);
 
-/* A running entry for that attempt. */
+/* Adds a running entry, which the caller fills in. */
 struct checkpoint_entry *checkpoint_history_add(struct checkpoint_history *h, bool is_listed);
 
-/* Listed entries by age: 0 is the latest. */
+/* Returns a listed entry by age, where 0 is the latest. */
 const struct checkpoint_entry *checkpoint_history_at(
         const struct checkpoint_history *h, size_t age);
 
-/* NULL when there is none. Attempt 0: any of a Weft leader. */
+/* Returns the entry of that attempt, or NULL. An `attempt` of 0 matches any attempt of a Weft
+ * leader. */
 struct checkpoint_entry *checkpoint_history_find(struct checkpoint_history *h, uint64_t leader,
         uint64_t generation, uint64_t epoch, uint64_t attempt);
 
-/* Committed or aborted. `e` may be NULL. */
+/* Returns whether the attempt was committed or aborted. `e` may be NULL. */
 bool checkpoint_entry_is_decided(const struct checkpoint_entry *e);
 
 /* Records the time of a step, once. */
@@ -107,10 +118,10 @@ void checkpoint_reason_add(char reason[static CHECKPOINT_REASON_BYTES], const ch
 void checkpoint_reason_add_list(
         char reason[static CHECKPOINT_REASON_BYTES], const char *format, va_list arguments);
 
-/* Appends "no answer from" and up to eight nodes by id. */
+/* Appends `words`, such as "no answer from", and up to eight node ids. */
 void checkpoint_reason_add_nodes(char reason[static CHECKPOINT_REASON_BYTES], const char *words,
         const uint64_t *ids, size_t count);
 
-/* Copies a text from a record without its control characters; one that is not
- * UTF-8 becomes empty. */
+/* Copies a text from a record, dropping its control characters. A text that is not UTF-8 becomes
+ * empty. */
 void checkpoint_reason_copy(char reason[static CHECKPOINT_REASON_BYTES], struct bytes text);

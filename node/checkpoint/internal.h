@@ -13,7 +13,7 @@ static inline uint64_t checkpoint_us(uint64_t ms)
     return ms * 1000;
 }
 
-/* Active or draining. */
+/* Returns whether this node can be a member of an attempt. */
 static inline bool checkpoint_takes_part(const struct checkpoint *c)
 {
     return c->active || c->draining;
@@ -21,12 +21,13 @@ static inline bool checkpoint_takes_part(const struct checkpoint *c)
 
 /* --- send.c: actions, and the highest known epoch --- */
 
-void *checkpoint_allocate(size_t count, size_t bytes); /* zeroed, or abort */
+/* Returns zeroed memory, or aborts. */
+void *checkpoint_allocate(size_t count, size_t bytes);
 void checkpoint_emit(struct checkpoint *c, struct checkpoint_action action);
 void checkpoint_log(struct checkpoint *c, bool is_warning, const char *format, ...)
         __attribute__((format(printf, 3, 4)));
 
-/* Write a record to `c->text`; it has to fit. */
+/* These encode a record into `c->text`. The record must fit. */
 void checkpoint_write_announcement(struct checkpoint *c, const struct control_announcement *a);
 void checkpoint_write_ack(struct checkpoint *c, const struct control_ack *ack);
 
@@ -41,55 +42,60 @@ void checkpoint_send_all(struct checkpoint *c, const struct control_request *req
  * requested it. */
 void checkpoint_announce(struct checkpoint *c);
 
-/* Replaces the copy with one of `text`. */
+/* Frees `*copy`, and replaces it with a copy of `text`. */
 void checkpoint_copy_text(char **copy, const char *text);
 void checkpoint_keep_record(
         struct checkpoint_record *record, const char *text, const struct control_announcement *a);
 
-/* Counts the epoch as known; false if it is invalid. With `may_approach` an invalid
- * one raises the highest known epoch as far as one record may. */
+/* Raises the highest known epoch to `epoch`, or returns false if that is invalid (see
+ * checkpoint.h). If `may_approach` is set, an invalid epoch still raises it as far as one record
+ * may. */
 bool checkpoint_note_epoch(struct checkpoint *c, uint64_t epoch, uint64_t from, bool may_approach);
 
 void checkpoint_raise_watermark(struct checkpoint *c, const struct control_watermark *watermark);
 
-/* The attempt's entry in the history, or NULL. */
+/* Returns the attempt's entry in the history, or NULL. */
 struct checkpoint_entry *checkpoint_entry_of(
         struct checkpoint *c, const struct control_announcement *attempt);
 
 /* --- members.c: members, leader election, suspension --- */
 
-struct checkpoint_peer *checkpoint_find(const struct checkpoint *c, uint64_t id); /* or NULL */
+/* Returns the member with that id, or NULL. */
+struct checkpoint_peer *checkpoint_find(const struct checkpoint *c, uint64_t id);
 
-/* The next attempt lists it. */
+/* Returns whether the next attempt lists the member. */
 bool checkpoint_is_eligible(const struct checkpoint_peer *peer);
 
-/* Lists this node and all members that pass `is_listed`, by id; returns how many. */
+/* Lists this node and all members that pass `is_listed` in ascending order of id, and returns their
+ * number. */
 size_t checkpoint_list_members(const struct checkpoint *c,
         bool (*is_listed)(const struct checkpoint_peer *peer), uint64_t *ids,
         uint64_t *generations);
 
-/* Fewer members than `expect` demands; then `reason` says so. */
+/* Returns whether fewer members are present than `expect` requires, and if so explains that in
+ * `reason`. */
 bool checkpoint_is_minority(
         const struct checkpoint *c, char reason[static CHECKPOINT_REASON_BYTES]);
 
-/* This node is the leader, and not fenced. */
+/* Returns whether this node is the leader and is not fenced. */
 bool checkpoint_leads(const struct checkpoint *c);
 
-/* The lowest id among the other nodes that could lead; 0 = none. */
+/* Returns the node that would lead without this one, or 0. */
 uint64_t checkpoint_successor(const struct checkpoint *c);
 void checkpoint_elect_leader(struct checkpoint *c, uint64_t now_us);
 
-/* A checkpoint failed because of the member, or did not. True: this suspends it. */
+/* Notes that the member has caused a checkpoint to fail, and returns whether that suspends it. */
 bool checkpoint_count_failure(
         struct checkpoint *c, uint64_t now_us, uint64_t id, uint64_t epoch, bool has_timed_out);
 void checkpoint_reset_failures(struct checkpoint *c, uint64_t id);
 
-/* Ends a suspension, unless more checkpoints have to go without the member. */
+/* Ends a suspension, unless the member is still excluded from further checkpoints. */
 void checkpoint_readmit(struct checkpoint *c, struct checkpoint_peer *peer);
 bool checkpoint_has_suspended(const struct checkpoint *c);
 void checkpoint_probe(struct checkpoint *c, uint64_t now_us);
 
-/* What ended that generation of the member: "is dead"; NULL while it is live. */
+/* Describes how that generation of the member has ended, for example "is dead". Returns NULL while
+ * it is live. */
 const char *checkpoint_change_of(const struct checkpoint *c, uint64_t id, uint64_t generation);
 
 /* --- leader.c: the leader's side of an attempt --- */
@@ -100,7 +106,8 @@ void checkpoint_leader_begin(struct checkpoint *c, uint64_t now_us);
 /* Sends our latest outcomes and the running Prepare again. */
 void checkpoint_leader_resend(struct checkpoint *c, const struct checkpoint_peer *peer);
 
-/* A member's first reply to our attempt. */
+/* Counts a member's reply to our attempt, which must be waiting and must list that member. Only the
+ * first reply counts. The attempt commits when all members have acked. */
 void checkpoint_leader_reply(
         struct checkpoint *c, uint64_t now_us, uint64_t id, const struct control_ack *ack);
 void checkpoint_leader_member_changed(struct checkpoint *c, uint64_t now_us, uint64_t id);
@@ -116,7 +123,7 @@ void checkpoint_leader_abort(struct checkpoint *c, uint64_t now_us, const uint64
 void checkpoint_receive(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
         const struct control_announcement *a);
 
-/* Records an outcome; a contrary one is counted and logged. */
+/* Records an outcome. One that contradicts a known outcome is only counted and logged. */
 void checkpoint_outcome_apply(
         struct checkpoint *c, uint64_t now_us, uint64_t from, const struct control_announcement *a);
 
@@ -132,13 +139,14 @@ void checkpoint_outcome_answer(
 void checkpoint_participant_begin(
         struct checkpoint *c, uint64_t now_us, const struct control_announcement *prepare);
 
-/* Sets the reason, and the members that caused it. */
+/* Copies the reason for an outcome, and the members that caused it, into the entry. */
 void checkpoint_entry_explain(struct checkpoint_entry *entry, const struct control_announcement *a);
 
 void checkpoint_participant_end(struct checkpoint *c, uint64_t now_us,
         enum shuffle_outcome_code code, const struct control_announcement *a);
 
-/* An entry that ended as unknown has an outcome. `cut` is the streams' number. */
+/* Records the outcome of an attempt that had ended as unknown. `cut` is the number by which the
+ * streams identify it. */
 void checkpoint_participant_end_late(struct checkpoint *c, uint64_t now_us,
         struct checkpoint_entry *entry, uint64_t cut, enum shuffle_outcome_code code,
         const struct control_announcement *a);
@@ -150,7 +158,8 @@ void checkpoint_participant_give_up(struct checkpoint *c, uint64_t now_us, uint6
 /* Sends the ack again, if that node leads the running attempt. */
 void checkpoint_participant_resend(struct checkpoint *c, uint64_t leader);
 
-/* Acks or refuses when READY, if nothing stands in the way any longer. */
+/* In the state READY, acks once the node is not fenced and the epoch is reserved. Refuses if the
+ * reservation has failed. */
 void checkpoint_participant_reply(struct checkpoint *c, uint64_t now_us);
 void checkpoint_participant_member_changed(struct checkpoint *c, uint64_t now_us, uint64_t id);
 void checkpoint_participant_tick(struct checkpoint *c, uint64_t now_us);
@@ -162,34 +171,35 @@ bool checkpoint_reservation_covers(const struct checkpoint *c, uint64_t epoch);
 void checkpoint_reservation_tick(struct checkpoint *c, uint64_t now_us);
 uint64_t checkpoint_reservation_due(const struct checkpoint *c);
 
-/* Why the epoch is not reserved. */
+/* Explains why the epoch is not reserved. */
 void checkpoint_reservation_explain(
         const struct checkpoint *c, uint64_t epoch, char reason[static CHECKPOINT_REASON_BYTES]);
 
-/* When requests are refused because of it; UINT64_MAX: the next epoch is there. */
+/* Returns when requests are refused for lack of a reservation, or UINT64_MAX if the next epoch is
+ * reserved. */
 uint64_t checkpoint_reservation_refuse_us(const struct checkpoint *c);
 
 /* --- requests.c: programs and members that want a checkpoint; draining --- */
 
 bool checkpoint_is_requested(const struct checkpoint *c);
 
-/* Requested, or due by the interval. */
+/* Returns whether a checkpoint is requested or the periodic one is due. */
 bool checkpoint_is_wanted(const struct checkpoint *c, uint64_t now_us);
 
-/* None can begin. */
+/* Refuses all waiting requests, because no attempt can begin. */
 void checkpoint_requests_refuse(struct checkpoint *c, const char *reason);
 
-/* A leader's attempt answers our requests up to `token`. If we have no part in it
- * (`is_ours` false), they are sent again. */
+/* Binds our requests up to `token` to the attempt that serves them. If this node has no part in
+ * that attempt (`is_ours` is false), the requests are sent again instead. */
 void checkpoint_requests_bind(struct checkpoint *c, uint64_t now_us, uint64_t token, bool is_ours);
 
-/* The attempt that they are bound to has ended. */
+/* Answers the requests that were bound to the attempt that has just ended. */
 void checkpoint_requests_answer(struct checkpoint *c, uint64_t now_us,
         const struct checkpoint_entry *entry, const struct control_announcement *outcome);
 void checkpoint_requests_tick(struct checkpoint *c, uint64_t now_us);
 uint64_t checkpoint_requests_due(const struct checkpoint *c);
 
-/* Our next attempt has to move our own stages away; it has ended. */
+/* Returns whether our next attempt has to move this node's stages to other nodes. */
 bool checkpoint_drain_is_wanted(const struct checkpoint *c);
 /* One checkpoint can move only so many stages, so a draining node moves them in batches, in the
  * order of their names. Call this when a checkpoint for the current batch is committed. It loads
@@ -200,29 +210,30 @@ void checkpoint_drain_tick(struct checkpoint *c, uint64_t now_us);
 
 /* --- rotation.c: checkpoints for later sinks --- */
 
-/* When the next one is due; UINT64_MAX: none is. */
+/* Returns when the next checkpoint for new sinks is due, or UINT64_MAX. */
 uint64_t checkpoint_rotation_due(const struct checkpoint *c);
 
-/* The time for members to write their part; `most` is the usual one. */
+/* Returns the time that members get for their part. `most` is the time in an ordinary
+ * checkpoint. */
 uint64_t checkpoint_rotation_left_ms(const struct checkpoint *c, uint64_t most);
 
-/* An attempt has ended, or could not begin. */
+/* Schedules the next try after an attempt has ended or could not begin. */
 void checkpoint_rotation_ended(struct checkpoint *c, uint64_t now_us, bool is_committed);
 
 /* --- laminar.c: LaminarDB servers as the leader, and as members --- */
 
-/* The key `control:barrier` of one. */
+/* Handles the KV entry `control:barrier` of a LaminarDB server. */
 void checkpoint_laminar_announced(struct checkpoint *c, uint64_t now_us, uint64_t from,
         uint64_t version, const struct control_announcement *a);
 
 /* Deletes our published ack. */
 void checkpoint_laminar_withdraw(struct checkpoint *c);
 
-/* True if the ack, which names no leader, is for our attempt. */
+/* Returns whether a LaminarDB ack, which names no leader, is for our attempt. */
 bool checkpoint_laminar_acks(const struct checkpoint *c, const struct checkpoint_peer *peer,
         uint64_t version, const struct control_ack *ack);
 
-/* Ends the suspension after a minute: such members answer no probe. */
+/* Ends the suspension of a LaminarDB member after a minute, because it cannot answer probes. */
 void checkpoint_laminar_readmit(
         struct checkpoint *c, uint64_t now_us, struct checkpoint_peer *peer);
 
@@ -230,8 +241,9 @@ void checkpoint_laminar_readmit(
 
 void checkpoint_pause_tick(struct checkpoint *c, uint64_t now_us);
 
-/* Another node's answer to us, and its question. */
+/* Handles a member's answer to the question whether it has declared this node dead. */
 void checkpoint_pause_answered(
         struct checkpoint *c, uint64_t now_us, const struct control_request *request);
+/* Answers a member that was paused and asks whether this node has declared it dead. */
 void checkpoint_pause_answer(struct checkpoint *c, uint64_t now_us, struct checkpoint_peer *peer,
         const struct control_request *request);

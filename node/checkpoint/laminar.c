@@ -1,17 +1,19 @@
-/* LaminarDB servers in a checkpoint. They announce, and ack, with their keys alone, which
- * name only an epoch. The version of a key tells attempts at the same epoch apart. */
+/* Interoperation with LaminarDB servers. They announce and ack only through KV entries, which
+ * identify an attempt by nothing but its epoch. The version of an entry distinguishes attempts with
+ * the same epoch. */
 #include "node/checkpoint/internal.h"
 
 #include <stdlib.h>
 
-/* --- as the leader --- */
+/* --- a LaminarDB server as the leader --- */
 
 static bool is_active(const struct checkpoint_peer *peer)
 {
     return peer->facts.live && peer->facts.active;
 }
 
-/* Their Prepare names no members: all that are live and active here are listed. */
+/* A LaminarDB Prepare lists no members, so this node assumes all that it sees as live and
+ * active. */
 static void begin_laminar_attempt(struct checkpoint *c, uint64_t now_us,
         const struct checkpoint_peer *leader, uint64_t version,
         const struct control_announcement *a)
@@ -49,7 +51,7 @@ static void end_laminar_attempt(
     }
 }
 
-/* Only the keys of the current leader count; the version orders its records. */
+/* Only the current leader's KV entry is considered, and its version orders the records. */
 void checkpoint_laminar_announced(struct checkpoint *c, uint64_t now_us, uint64_t from,
         uint64_t version, const struct control_announcement *a)
 {
@@ -77,7 +79,7 @@ void checkpoint_laminar_announced(struct checkpoint *c, uint64_t now_us, uint64_
     }
 }
 
-/* A leader that reuses the epoch would take the old ack for one to its new attempt. */
+/* A leader that reuses the epoch would mistake the old ack for an ack of its new attempt. */
 void checkpoint_laminar_withdraw(struct checkpoint *c)
 {
     free(c->participant.ack_text);
@@ -85,7 +87,7 @@ void checkpoint_laminar_withdraw(struct checkpoint *c)
     checkpoint_emit(c, (struct checkpoint_action){.type = CHECKPOINT_PUBLISH_ACK, .text = ""});
 }
 
-/* --- as members --- */
+/* --- LaminarDB servers as members --- */
 
 /* The version shows that the ack was written after our attempt began. */
 bool checkpoint_laminar_acks(const struct checkpoint *c, const struct checkpoint_peer *peer,

@@ -1,3 +1,4 @@
+/* The leader's side of a checkpoint: Prepare, the replies, and the decision. */
 #include "node/checkpoint/internal.h"
 
 #include <stdarg.h>
@@ -6,7 +7,7 @@
 #include "base/writer.h"
 
 enum {
-    /* for refusals after `left_ms`, if `align_timeout` is far */
+    /* The time that an automatic attempt allows after `left_ms` for refusals to arrive. */
     ANSWER_MS = 500,
 };
 
@@ -24,7 +25,8 @@ static bool has_id(const uint64_t *ids, size_t count, uint64_t id)
 
 /* The lists of a Prepare. */
 struct draft {
-    uint64_t *ids; /* members, their generations, suspended members */
+    /* Three lists in one allocation: members, their generations, and suspended members. */
+    uint64_t *ids;
     struct control_asked *asked;
     struct checkpoint_stages rotate;
 };
@@ -85,7 +87,7 @@ static struct control_announcement draft_prepare(
     return prepare;
 }
 
-/* Writes Prepare to `c->text`; false with a reason when no attempt can begin. */
+/* Encodes the Prepare into `c->text`. Returns false, with a reason, if no attempt can begin. */
 static bool write_prepare(struct checkpoint *c, const struct control_announcement *prepare,
         char reason[static CHECKPOINT_REASON_BYTES])
 {
@@ -129,8 +131,8 @@ static void start_attempt(
     lead->is_drain = checkpoint_drain_is_wanted(c);
 }
 
-/* The latest outcome may be an abort, which does not say where an earlier Commit
- * placed stages: that Commit goes first. */
+/* The latest outcome may be an Abort, which does not contain the placements of an earlier Commit.
+ * That Commit is therefore resent first. */
 static void resend_outcomes(struct checkpoint *c, uint64_t peer)
 {
     const struct checkpoint_record *outcome = &c->lead.outcome;
@@ -144,8 +146,8 @@ static void resend_outcomes(struct checkpoint *c, uint64_t peer)
     }
 }
 
-/* This Prepare answers all requests. Where a connection is down it waits for the next
- * one, and the previous outcome has to arrive before it. */
+/* Marks all requests as served by the new attempt. A disconnected member gets the Prepare over its
+ * next connection, so the previous outcome is queued before it. */
 static void update_peers(struct checkpoint *c)
 {
     for (size_t i = 0; i < c->peers_count; i++) {
@@ -244,8 +246,8 @@ static struct bytes put_sinks(struct writer *w, const struct checkpoint_lead *le
     return bytes_of(w->data + before, w->size - before);
 }
 
-/* Placements of the first `stages_max` stages to rotate, without those that have no
- * sink. The caller frees the list. */
+/* Builds the placements of the first `stages_max` stages to rotate, omitting stages without a sink.
+ * The caller frees the list. */
 static struct shuffle_cut_placement *build_places(
         const struct checkpoint_lead *lead, size_t stages_max, size_t *count)
 {
@@ -303,8 +305,8 @@ static void free_places(const struct control_announcement *record)
     free((void *)(uintptr_t)record->places);
 }
 
-/* How many stages get a new placement; the others keep theirs. This has to be known
- * before the decision, after which nothing may fail. */
+/* Returns how many stages get a new placement; the others keep theirs. This has to be known before
+ * the decision, after which nothing may fail. */
 static size_t count_places_that_fit(struct checkpoint *c)
 {
     size_t stages = c->lead.attempt.rotate_count + 1;
@@ -344,6 +346,8 @@ static void commit(struct checkpoint *c, uint64_t now_us)
     free_places(&record);
 }
 
+/* The rule of two-phase commit: an attempt commits only if all its members have acked, and the
+ * decision is stored before any other node hears of it. */
 static void decide_commit(struct checkpoint *c, uint64_t now_us)
 {
     const struct control_announcement *attempt = &c->lead.attempt;
@@ -367,8 +371,8 @@ static void decide_commit(struct checkpoint *c, uint64_t now_us)
 
 /* --- abort --- */
 
-/* The abort counts as a failure of this member. Refusals soon after the last failure
- * do not: their cause may pass by itself. */
+/* Returns whether the abort counts as a failure of the member. A refusal soon after its previous
+ * failure does not, because the cause may be temporary. */
 static bool is_failure(const struct checkpoint *c, uint64_t now_us, uint64_t id)
 {
     const struct control_announcement *attempt = &c->lead.attempt;
@@ -383,9 +387,9 @@ static bool is_failure(const struct checkpoint *c, uint64_t now_us, uint64_t id)
            now_us - peer->failed_us >= checkpoint_us(c->options.align_timeout_ms) / 2;
 }
 
-/* It did not reply by the deadline, or could not be reached: then an answer to a probe
- * shows that it has recovered. If others only missed its barrier, it may have had no
- * time to reply. */
+/* Returns whether the member missed the deadline or could not be reached, so that an answer to a
+ * probe would prove its recovery. If other members merely reported its barrier as missing, it may
+ * not have had time to reply. */
 static bool has_timed_out(const struct checkpoint *c, uint64_t now_us, uint64_t id)
 {
     const struct checkpoint_lead *lead = &c->lead;
@@ -395,9 +399,9 @@ static bool has_timed_out(const struct checkpoint *c, uint64_t now_us, uint64_t 
            (now_us >= lead->deadline_us || !has_id(lead->failed_members, lead->failed_count, id));
 }
 
-/* Resets the failure count of members that acked. Increments it for members that
- * caused the abort, if the same generation is still live, and adds to the reason which
- * of them this suspends: streams to them continue until the next attempt. */
+/* Resets the failure count of the members that acked, and increments it for live members that
+ * caused the abort. Resulting suspensions are added to the reason, because streams to those members
+ * keep running until the next attempt. */
 static void count_failures(struct checkpoint *c, uint64_t now_us, const uint64_t *failed,
         size_t failed_count, char reason[static CHECKPOINT_REASON_BYTES])
 {
@@ -467,15 +471,16 @@ static void add_failed(struct checkpoint_lead *lead, uint64_t id)
     }
 }
 
-/* A refusal names the members that its sender waited for. If it names none, its
- * sender failed. Unlisted nodes did not: the next attempt lists them. */
+/* A refusal blames the members that its sender was waiting for, or the sender itself if it names
+ * none. Unlisted nodes are not blamed, because the next attempt will list them. */
 static void note_refusal(struct checkpoint_lead *lead, uint64_t id, const struct control_ack *ack)
 {
     char error[CHECKPOINT_REASON_BYTES];
 
     checkpoint_reason_copy(error, ack->has_error ? ack->error : bytes_text(""));
     if (error[0] != '\0' && ack->is_weft) {
-        checkpoint_reason_add(lead->reason, "%s", error); /* names its node */
+        /* A Weft node's reason already contains its id. */
+        checkpoint_reason_add(lead->reason, "%s", error);
     } else {
         checkpoint_reason_add(lead->reason, "node %" PRIu64 " rejected the checkpoint%s%s", id,
                 error[0] == '\0' ? "" : ": ", error);
@@ -550,7 +555,8 @@ void checkpoint_leader_member_changed(struct checkpoint *c, uint64_t now_us, uin
 
 /* --- deadlines --- */
 
-/* Only the members without a reply failed, whatever the others waited for. */
+/* Aborts at the deadline. Only the members that did not reply are blamed, whatever the others
+ * reported. */
 static void abort_late(struct checkpoint *c, uint64_t now_us)
 {
     struct checkpoint_lead *lead = &c->lead;
@@ -602,8 +608,8 @@ void checkpoint_leader_tick(struct checkpoint *c, uint64_t now_us)
 
 /* --- the disk --- */
 
-/* The disk answered after the attempt had ended as unknown. No other attempt of ours
- * began since then. */
+/* Announces the outcome when the write completes after the attempt has ended as unknown. This node
+ * has begun no other attempt in the meantime. */
 static void end_late(struct checkpoint *c, uint64_t now_us, const char *error)
 {
     struct control_announcement record = commit_record(&c->lead, c->lead.places_max);
@@ -626,7 +632,8 @@ void checkpoint_decision_stored(struct checkpoint *c, uint64_t now_us, const cha
         end_late(c, now_us, error);
     } else if (error == NULL) {
         commit(c, now_us);
-    } else { /* no other node knows the decision: it can still change */
+    } else {
+        /* No other node knows the decision yet, so it can still be changed. */
         checkpoint_leader_abort(c, now_us, &c->options.id, 1,
                 "the decision could not be stored on disk: %s", error);
     }

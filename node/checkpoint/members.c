@@ -1,3 +1,4 @@
+/* The table of members, the choice of the leader, and the suspension of failing members. */
 #include "node/checkpoint/internal.h"
 
 #include <string.h>
@@ -6,7 +7,7 @@
 #include "base/sort.h"
 #include "node/control/leader.h"
 
-/* The member's index, or the one it would have. */
+/* Returns the member's index, or the index at which it would be inserted. */
 static size_t index_of(const struct checkpoint *c, uint64_t id)
 {
     return sort_position(&id, c->peers, c->peers_count, sizeof(*c->peers), sort_compare_id);
@@ -61,7 +62,8 @@ void checkpoint_member_changed(
         reset_peer(c, peer);
     }
     if (member->live && !peer->facts.live) {
-        c->inquiry.due_us = now_us; /* it may know an outcome that we do not */
+        /* A member that has returned may know an outcome that this node lacks. */
+        c->inquiry.due_us = now_us;
     }
     peer->facts = *member;
     checkpoint_leader_member_changed(c, now_us, member->id);
@@ -107,7 +109,8 @@ bool checkpoint_is_eligible(const struct checkpoint_peer *peer)
 size_t checkpoint_list_members(const struct checkpoint *c,
         bool (*is_listed)(const struct checkpoint_peer *peer), uint64_t *ids, uint64_t *generations)
 {
-    size_t at = index_of(c, c->options.id); /* this node's place */
+    /* The position of this node in the list. */
+    size_t at = index_of(c, c->options.id);
     size_t count = 0;
 
     for (size_t i = 0; i <= c->peers_count; i++) {
@@ -174,7 +177,8 @@ static void stop_leading(struct checkpoint *c, uint64_t now_us)
         checkpoint_leader_abort(
                 c, now_us, NULL, 0, "node %" PRIu64 " is no longer the leader", c->options.id);
     }
-    for (size_t i = 0; i < c->peers_count; i++) { /* the next leader's now */
+    /* Suspensions are now up to the next leader. */
+    for (size_t i = 0; i < c->peers_count; i++) {
         set_suspended(c, &c->peers[i], false);
         checkpoint_reset_failures(c, c->peers[i].facts.id);
     }
@@ -197,14 +201,16 @@ void checkpoint_elect_leader(struct checkpoint *c, uint64_t now_us)
         return;
     }
     for (size_t i = 0; i < c->peers_count; i++) {
-        c->peers[i].has_requested = false; /* they ask the new leader */
+        /* The members will repeat their requests to the new leader. */
+        c->peers[i].has_requested = false;
     }
     c->leaving.count = 0;
     peer = checkpoint_find(c, c->leader);
     if (c->leader == 0) {
         c->leaderless_us = now_us;
     } else if (!peer->facts.speaks_weft) {
-        /* It would take our ack to another leader for one of its own epoch. */
+        /* A LaminarDB leader would mistake our ack to the previous leader for an ack of its own
+         * epoch. */
         checkpoint_laminar_withdraw(c);
     }
 }
@@ -257,7 +263,8 @@ void checkpoint_reset_failures(struct checkpoint *c, uint64_t id)
 void checkpoint_readmit(struct checkpoint *c, struct checkpoint_peer *peer)
 {
     if (peer->is_suspended && peer->excluded_for == 0) {
-        peer->failures = c->options.patience - 1; /* the next one suspends it */
+        /* One more failure suspends the member again. */
+        peer->failures = c->options.patience - 1;
         set_suspended(c, peer, false);
     }
 }

@@ -1,3 +1,4 @@
+/* This node's part in an attempt: the cut, the ack or refusal, and the outcome. */
 #include "node/checkpoint/internal.h"
 
 #include <stdarg.h>
@@ -5,7 +6,7 @@
 #include <string.h>
 
 enum {
-    /* times our `align_timeout`: the most that Prepare may give */
+    /* A Prepare can give a member at most this multiple of the member's own `align_timeout`. */
     LEFT_MAX = 8,
 };
 
@@ -102,8 +103,9 @@ static void update_unlisted(struct checkpoint *c)
     }
 }
 
-/* Every peer that has streams here must be listed or excluded, except when one stays
- * unlisted for too long: it must not fail all attempts. */
+/* Returns whether the cut requires every peer with a stream to be listed or excluded. The
+ * requirement is dropped when a peer stays unlisted for too long, so that it cannot make all
+ * attempts fail. */
 static bool is_exact(const struct checkpoint *c, uint64_t now_us)
 {
     return c->participant.attempt.is_weft &&
@@ -157,7 +159,8 @@ void checkpoint_participant_begin(
 
 /* --- acks and refusals --- */
 
-/* LaminarDB leaders reuse epochs: they are exempt from the order of acks. */
+/* Records the attempt as the highest that this node has acked. Attempts of Weft leaders must be
+ * acked in ascending order. LaminarDB leaders are exempt, because they reuse epochs. */
 static void hold(struct checkpoint *c)
 {
     const struct control_announcement *attempt = &c->participant.attempt;
@@ -178,7 +181,8 @@ static void hold(struct checkpoint *c)
     }
 }
 
-/* Our sinks of the stages to rotate. A node that leaves keeps none. */
+/* Lists this node's sinks of the stages to rotate. A draining node lists none, so that its stages
+ * move away. */
 static size_t list_sinks(
         const struct checkpoint *c, struct shuffle_member_sink sinks[static CHECKPOINT_STAGES_MAX])
 {
@@ -199,8 +203,8 @@ static size_t list_sinks(
     return count;
 }
 
-/* Leaves the text in `c->text`. While a LaminarDB server leads, the key holds acks to
- * it alone: it would take one to another leader for its own. */
+/* Encodes the ack into `c->text` and publishes it. While a LaminarDB server leads, acks to other
+ * leaders are not published, because it would mistake them for its own. */
 static void publish_ack(struct checkpoint *c, const struct control_ack *ack)
 {
     const struct checkpoint_peer *leader = checkpoint_find(c, c->leader);
@@ -212,7 +216,7 @@ static void publish_ack(struct checkpoint *c, const struct control_ack *ack)
     }
 }
 
-/* Our own leader side may end the attempt when it gets the ack: callers do nothing
+/* If this node leads, the reply may end the attempt at once, so callers must do nothing
  * afterwards. */
 static void send_reply(struct checkpoint *c, uint64_t now_us, struct control_ack ack)
 {

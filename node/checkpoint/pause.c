@@ -1,3 +1,4 @@
+/* Fencing after a pause of the process, until it is clear whether the node was declared dead. */
 #include "node/checkpoint/internal.h"
 
 void checkpoint_paused(struct checkpoint *c, uint64_t now_us, uint64_t paused_ms)
@@ -18,7 +19,8 @@ void checkpoint_paused(struct checkpoint *c, uint64_t now_us, uint64_t paused_ms
     checkpoint_tick(c, now_us);
 }
 
-/* Another node that was running meanwhile may have declared us dead. */
+/* Returns whether a live member may have been running during the pause, and so may have declared
+ * this node dead. */
 static bool has_witness(const struct checkpoint *c)
 {
     for (size_t i = 0; i < c->peers_count; i++) {
@@ -70,10 +72,11 @@ void checkpoint_pause_answered(
     }
 }
 
-/* BURIED: we declared that generation dead, or know a newer one. ALIVE: it is live
- * here, and we ran during its whole pause. AWAKE: it is live, but we started or were
- * paused during its pause, so we may have missed that it was declared dead. No answer
- * while we are fenced ourselves, or do not see it live; it asks again. */
+/* The answer is DECLARED_DEAD if this node has declared that generation dead or knows a newer one.
+ * It is ALIVE if the member is live and this node was running during its whole pause. It is AWAKE
+ * if this node started or was paused in that time, and so cannot vouch for the member. There is no
+ * answer while this node is fenced or does not see the member as live; the member will ask
+ * again. */
 void checkpoint_pause_answer(struct checkpoint *c, uint64_t now_us, struct checkpoint_peer *peer,
         const struct control_request *request)
 {

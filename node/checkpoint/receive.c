@@ -1,7 +1,9 @@
+/* Announcements from other nodes, and the recovery of unknown outcomes. */
 #include "node/checkpoint/internal.h"
 
 enum {
-    ASKED_IN_TURN = 3, /* older unknown outcomes per round */
+    /* The number of older unknown outcomes that are requested in each round. */
+    ASKED_IN_TURN = 3,
 };
 
 static enum shuffle_outcome_code code_of(const struct control_announcement *a)
@@ -44,7 +46,8 @@ void checkpoint_outcome_apply(
                 from, a->epoch, a->leader, shuffle_outcome_name(code),
                 shuffle_outcome_name(entry->outcome));
     } else if (from == a->leader && a->reason.size > 0) {
-        checkpoint_entry_explain(entry, a); /* we gave it a reason ourselves */
+        /* The leader's reason replaces the one that this node has recorded itself. */
+        checkpoint_entry_explain(entry, a);
     }
 }
 
@@ -57,8 +60,8 @@ static bool is_ours_to_decide(const struct checkpoint *c, const struct checkpoin
            !checkpoint_entry_is_decided(entry);
 }
 
-/* Other nodes may know of a Commit, but not its placements. The leader's own record
- * has them, and is waited for until the leader is lost. */
+/* Another node may know of a Commit without knowing its placements. This node then waits for the
+ * leader's own record, until the leader is lost. */
 static bool lacks_placements(
         const struct checkpoint *c, uint64_t from, const struct control_announcement *a)
 {
@@ -66,7 +69,8 @@ static bool lacks_placements(
            c->participant.attempt.rotate_count > 0 && c->participant.state == PARTICIPANT_ACKED;
 }
 
-/* A Commit without our ack, or with placements that would outlast all later ones. */
+/* Returns whether the record commits an attempt that this node has not acked, or contains
+ * placements from a later epoch than its own, which would override all future ones. */
 static bool is_impossible(
         const struct checkpoint *c, bool is_running, const struct control_announcement *a)
 {
@@ -82,7 +86,7 @@ static bool is_impossible(
                    state == PARTICIPANT_REFUSED);
 }
 
-/* A Commit or Abort of a Weft leader, sent by any node. */
+/* Handles a Commit or Abort of a Weft leader, which any node may have forwarded. */
 static void receive_outcome(
         struct checkpoint *c, uint64_t now_us, uint64_t from, const struct control_announcement *a)
 {
@@ -118,7 +122,7 @@ bool checkpoint_has_unknown(const struct checkpoint *c)
     return false;
 }
 
-/* Asks for the latest one each time, and for a few of the others in turn. */
+/* Requests the latest unknown outcome in every round, and a few of the older ones in turn. */
 void checkpoint_outcome_ask(struct checkpoint *c, uint64_t now_us)
 {
     size_t unknown = 0;
@@ -145,9 +149,9 @@ void checkpoint_outcome_ask(struct checkpoint *c, uint64_t now_us)
     c->inquiry.due_us = now_us + checkpoint_us(CHECKPOINT_PROBE_MS);
 }
 
-/* An earlier generation of this node stored its commits on this disk before it
- * announced them: an epoch that is not there was aborted. That holds for generations
- * that had this disk, and for epochs that a full history has not dropped. */
+/* Presumed abort: earlier generations of this node stored each commit before announcing it, so an
+ * epoch that is missing from the disk was aborted. This holds only for generations that used this
+ * disk, and for epochs that a full history has not dropped. */
 static bool is_presumed_aborted(const struct checkpoint *c, const struct control_request *request)
 {
     if (!c->options.has_disk || c->store.is_running || request->leader != c->options.id ||
@@ -211,8 +215,9 @@ void checkpoint_outcome_answer(
 
 /* --- refusing a Prepare --- */
 
-/* We acked that stages get a new placement, and the other leader has not announced whether
- * they do: joining another attempt now would fail our sources if they do. */
+/* Returns whether this node has acked new placements whose outcome another leader has not announced
+ * yet. If they were committed, joining a different attempt now would make the local sources
+ * fail. */
 static bool awaits_placement(const struct checkpoint *c, const struct control_announcement *a)
 {
     const struct checkpoint_participant *p = &c->participant;
@@ -221,8 +226,8 @@ static bool awaits_placement(const struct checkpoint *c, const struct control_an
            p->attempt.leader != a->leader;
 }
 
-/* Returns the epoch above which the leader has to go, with the reason; 0 when nothing
- * that we acked stands against the Prepare. */
+/* If the Prepare conflicts with a running or acked attempt, returns the epoch that the leader has
+ * to exceed, and writes the reason. Otherwise returns 0. */
 static uint64_t find_conflict(const struct checkpoint *c, const struct control_announcement *a,
         char reason[static CHECKPOINT_REASON_BYTES])
 {
@@ -259,8 +264,8 @@ static void send_ack(struct checkpoint *c, uint64_t to, const struct control_ack
     checkpoint_send(c, to, SHUFFLE_CONTROL_ACK, c->text);
 }
 
-/* Refuses without taking part. The published ack stays as it is. The leader learns a
- * conflicting epoch first, so that its next one is above. */
+/* Refuses an attempt without taking part in it, and leaves the published ack unchanged. A
+ * conflicting epoch is sent first, so that the leader's next attempt uses a higher one. */
 static void reject_announcement(struct checkpoint *c, const struct control_announcement *a,
         const char *reason, uint64_t conflict)
 {
@@ -309,7 +314,7 @@ static bool refuse_if_needed(struct checkpoint *c, const struct checkpoint_peer 
 
 /* --- Prepare --- */
 
-/* Ends what runs here, for a later attempt. */
+/* Ends the attempt that is running on this node, in favour of a later one. */
 static void end_running(struct checkpoint *c, uint64_t now_us, const struct control_announcement *a)
 {
     if (c->lead.state == LEADER_WAITING) {
@@ -322,7 +327,7 @@ static void end_running(struct checkpoint *c, uint64_t now_us, const struct cont
     }
 }
 
-/* The latest request of ours that the attempt answers; 0 = none. */
+/* Returns the token of this node's latest request that the attempt serves, or 0. */
 static uint64_t answered_token(const struct checkpoint *c, const struct control_announcement *a)
 {
     for (size_t i = 0; i < a->asked_count; i++) {
@@ -333,8 +338,8 @@ static uint64_t answered_token(const struct checkpoint *c, const struct control_
     return 0;
 }
 
-/* True when the attempt answers our requests. An attempt that does not list this node
- * still ends what the same leader began before, and is watched if a program here
+/* Returns whether this node takes part in the attempt or watches it. An attempt that does not list
+ * this node still ends the same leader's previous attempt, and is watched if a local program
  * requested it. */
 static bool join_attempt(struct checkpoint *c, uint64_t now_us,
         const struct checkpoint_peer *leader, const struct control_announcement *a)
@@ -366,17 +371,20 @@ static void receive_prepare(struct checkpoint *c, uint64_t now_us, uint64_t from
             last->is_weft && last->leader == a->leader && last->generation == a->generation;
 
     if (a->leader != from || peer == NULL || a->generation < peer->facts.generation) {
-        return; /* only the leader's current generation announces attempts */
+        /* Only the current generation of a leader may announce its attempts. */
+        return;
     }
     if (is_same_leader && last->epoch == a->epoch && last->attempt == a->attempt) {
-        /* The key repeats what came in a frame; or the leader missed our ack. */
+        /* The KV entry repeats a Prepare that arrived in a frame, or the leader has missed our
+         * ack. */
         checkpoint_participant_resend(c, a->leader);
     } else if ((is_same_leader && last->epoch >= a->epoch) ||
                checkpoint_entry_is_decided(checkpoint_history_find(
                        &c->history, a->leader, a->generation, a->epoch, 0))) {
         checkpoint_requests_bind(c, now_us, answered_token(c, a), false);
     } else if (version != 0 && is_same_leader && checkpoint_is_running(c)) {
-        return; /* the key came before the frame with the previous outcome */
+        /* The KV entry has overtaken the frame with the previous outcome. */
+        return;
     } else {
         bool is_ours = join_attempt(c, now_us, peer, a);
 

@@ -1,15 +1,18 @@
+/* Requests for a checkpoint from programs and members, and the moving of stages before a
+ * shutdown. */
 #include "node/checkpoint/internal.h"
 
 #include <string.h>
 
 enum {
-    DRAIN_TRIES_MAX = 2, /* attempts that move our stages away */
+    /* The most attempts that a draining leader makes to move its stages. */
+    DRAIN_TRIES_MAX = 2,
 };
 
-/* Waits like a program until our own stages have moved to other nodes. */
+/* A pseudo-client that waits, like a program, until this node's stages have moved. */
 static const uint32_t DRAIN_CLIENT = UINT32_MAX;
 
-/* `reason`: why no checkpoint was started; `entry` is NULL then. */
+/* If no checkpoint was started, `entry` is NULL and `reason` explains why. */
 static void answer_request(struct checkpoint *c, uint32_t client,
         const struct checkpoint_entry *entry, const char *reason)
 {
@@ -124,9 +127,9 @@ void checkpoint_requests_refuse(struct checkpoint *c, const char *reason)
     }
 }
 
-/* A request with a known token during an attempt is a repetition, and that attempt
- * answers it; afterwards the member has missed the answer. A request may arrive before
- * this node has found out that it leads. */
+/* A request with a known token is a retransmission. During an attempt it is ignored, because that
+ * attempt serves it; later it means that the member has missed the answer. Requests are accepted
+ * even before this node has noticed that it leads. */
 static void take_request(
         struct checkpoint *c, struct checkpoint_peer *peer, const struct control_request *request)
 {
@@ -196,13 +199,13 @@ void checkpoint_requests_answer(struct checkpoint *c, uint64_t now_us,
     }
 }
 
-/* Something here waits for an attempt of another leader. */
+/* Returns whether a local request has to be sent to another node that leads. */
 static bool needs_leader(const struct checkpoint *c)
 {
     return c->leader != 0 && c->leader != c->options.id && has_unbound_client(c);
 }
 
-/* DRAIN asks for a checkpoint as BARRIER does. Only one is sent: the leader would
+/* A DRAIN request implies a BARRIER request. Only one of them is sent, because the leader would
  * ignore a second request with the same token. */
 static void send_request(struct checkpoint *c, uint64_t now_us)
 {

@@ -1,3 +1,4 @@
+/* Reserves epochs on disk, so that a restarted node never acks or announces one twice. */
 #include "node/checkpoint/internal.h"
 
 bool checkpoint_reservation_covers(const struct checkpoint *c, uint64_t epoch)

@@ -1,13 +1,19 @@
-/* Checkpoints that the leader starts by itself, to give later sinks their share. */
+/* Checkpoints that the leader starts by itself, to give new sinks their share of the keys. */
 #include "node/checkpoint/internal.h"
 
 enum {
-    GATHER_MS = 500, /* for more sinks, after the first one */
-    GAP_MS = 1000, /* between two of these checkpoints */
-    FIRST_LEFT_MS = 500, /* `left_ms` of the first one; doubles after each */
-    WAIT_FACTOR = 4, /* a wait is this times `left_ms` */
-    TRIES_MAX = 7, /* until the waits stay the same, at 256 s */
-    /* after which 8 s pass: nodes publish the new placements */
+    /* How long the leader waits for further sinks after the first new one. */
+    GATHER_MS = 500,
+    /* The least time since the previous attempt began. */
+    GAP_MS = 1000,
+    /* The `left_ms` of the first attempt. It doubles with each further attempt. */
+    FIRST_LEFT_MS = 500,
+    /* The pause after an attempt is this multiple of its `left_ms`. */
+    WAIT_FACTOR = 4,
+    /* After this many attempts the pause stops growing, at 256 s. */
+    TRIES_MAX = 7,
+    /* A commit counts as this many attempts. The resulting pause of 8 s lets the nodes publish the
+     * new placements. */
     COMMITTED_TRIES = 3,
 };
 

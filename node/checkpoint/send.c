@@ -1,3 +1,4 @@
+/* Actions, outgoing records, and the highest known epoch. */
 #include "node/checkpoint/internal.h"
 
 #include <stdarg.h>
@@ -15,7 +16,7 @@ void *checkpoint_allocate(size_t count, size_t bytes)
     return memory;
 }
 
-/* --- actions: all that they point at is copied, except an answer's entry --- */
+/* --- actions, which copy everything that they point to except an answer's entry --- */
 
 static const char *keep_text(struct checkpoint *c, const char *text)
 {
@@ -115,7 +116,8 @@ void checkpoint_send_all(struct checkpoint *c, const struct control_request *req
     struct checkpoint_action action = {.type = CHECKPOINT_CONTROL, .kind = SHUFFLE_CONTROL_REQUEST};
 
     must_fit(control_write_request(request, c->text, CHECKPOINT_TEXT_BYTES));
-    action.text = keep_text(c, c->text); /* one copy for all */
+    /* All recipients share one copy of the text. */
+    action.text = keep_text(c, c->text);
     for (size_t i = 0; i < c->peers_count; i++) {
         if (c->peers[i].facts.live && c->peers[i].facts.speaks_weft) {
             action.peer = c->peers[i].facts.id;
