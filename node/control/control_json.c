@@ -64,7 +64,7 @@ enum kind {
     NAMES,
 };
 
-/* By kind and enumerator. */
+/* The words for enumerations, indexed by kind and by enumerator. */
 static const char *const WORDS[][12] = {
         [PHASE] = {"Prepare", "Commit", "Abort"},
         [WHY] = {"barrier", "drain", "outcome", "probe", "well", "awake", "alive", "buried"},
@@ -215,8 +215,8 @@ static_assert(COUNT_OF(STEPS) <= FIELDS_MAX, "room for all values");
 /* --- memory --- */
 
 enum {
-    /* Memory per byte of text, for the densest ones: "a", becomes a struct bytes, and
-     * ["1","1","1"], a packed sink. */
+    /* The most memory that one byte of text can need. The densest texts are "a", which becomes a
+     * struct bytes, and ["1","1","1"], which becomes a packed sink. */
     ARRAYS_PER_BYTE = 4,
     TEXTS_PER_BYTE = 2,
     ALIGN_BYTES = 16,
@@ -372,7 +372,7 @@ static bool read_sink_id(struct bytes value, struct shuffle_sink_id *sink)
     return !json_walk_next(&walk, NULL, &item);
 }
 
-/* At least one sink, by ascending node id. */
+/* Reads a list of at least one sink, in ascending order of node id. */
 static bool read_packed(struct control_memory *m, struct bytes value, struct bytes *packed)
 {
     struct writer w = begin_text(m);
@@ -582,7 +582,8 @@ static void put_value(struct writer *w, enum kind kind, const void *at, size_t c
 
 /* --- lists --- */
 
-/* Elements begin with a number that ascends, or with a stage that is new. */
+/* Each element begins either with a number, which must ascend, or with a stage, which must not
+ * repeat. */
 static bool is_in_order(const struct list_type *t, const uint8_t *list, size_t i)
 {
     const void *last = list + i * t->size;
@@ -653,10 +654,11 @@ static void put_list(struct writer *w, const struct list_type *t, const void *at
 
 struct value {
     struct bytes text;
-    unsigned times; /* that the field occurs */
+    /* How often the field occurs in the object. */
+    unsigned times;
 };
 
-/* In LaminarDB's optional fields absent means null. */
+/* If one of LaminarDB's optional fields is absent, it is read as null. */
 static bool read_field(
         struct control_memory *m, const struct field *f, const struct value *value, uint8_t *record)
 {
@@ -776,7 +778,7 @@ static void put_object(struct writer *w, const struct field *fields, size_t coun
 
 /* --- records --- */
 
-/* Both lists ascend. */
+/* Returns whether two ascending lists have an id in common. */
 static bool share_id(const uint64_t *a, size_t a_count, const uint64_t *b, size_t b_count)
 {
     size_t at = 0;

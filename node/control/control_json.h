@@ -3,7 +3,7 @@
  *   control:barrier      announcement (Prepare, Commit, Abort), by the leader
  *   control:barrier-ack  ack or refusal, by each member
  *
- * These are values of gossip keys. Between Weft nodes CONTROL frames carry the same
+ * These are the values of KV entries. Between Weft nodes CONTROL frames carry the same
  * texts, and a third record, the request. The first fields are LaminarDB's, byte for
  * byte; its readers skip the others:
  *
@@ -28,7 +28,7 @@
  *
  *   {"step":"prepare","round":"3","by":"1","epoch":"7",…}
  *
- * So are the messages about the placement of a plain stage (node/placement/placement.h):
+ * So are the messages about the placement of an at-most-once stage (node/placement/placement.h):
  *
  *   {"step":"sink","stage":"words","ballot":"7","generation":"1767225600000",
  *    "number":"3","place":{"words":{"epoch":"5","sinks":[…]}}}
@@ -55,8 +55,9 @@
 #include "shuffle/state/waits.h"
 
 enum {
-    CONTROL_STAGES_MAX = 256, /* in one list */
-    CONTROL_NAMES_MAX = 1024, /* source names in one list */
+    /* The most stages, source names, voters and leaving nodes that one record can list. */
+    CONTROL_STAGES_MAX = 256,
+    CONTROL_NAMES_MAX = 1024,
     CONTROL_VOTERS_MAX = 5,
     CONTROL_LEAVING_MAX = 256,
 };
@@ -67,7 +68,7 @@ enum control_phase {
     CONTROL_ABORT,
 };
 
-/* The attempt answers that node's requests up to `token`. */
+/* States that an attempt serves the requests of `node` up to the serial number `token`. */
 struct control_asked {
     uint64_t node;
     uint64_t token;
@@ -85,17 +86,23 @@ struct control_announcement {
     uint64_t flags;
     struct control_watermark min_watermark;
 
-    bool is_weft; /* the record has valid Weft fields; all below are Weft's */
-    uint64_t leader; /* of the attempt; other nodes may send the record */
+    /* The record has valid Weft fields. The fields below are set only in that case. */
+    bool is_weft;
+    /* The leader of the attempt. Other nodes may forward the record. */
+    uint64_t leader;
     uint64_t generation;
-    uint64_t attempt; /* counts this generation's attempts, from 1 */
-    const uint64_t *members; /* Prepare: ascending ids, with the leader's */
-    const uint64_t *generations; /* Prepare: of the members, in their order */
+    /* Numbers the attempts of that generation, starting at 1. */
+    uint64_t attempt;
+    /* Prepare: the members, including the leader, in ascending order of id. */
+    const uint64_t *members;
+    /* Prepare: the generation of each member. */
+    const uint64_t *generations;
     size_t members_count;
     const struct bytes *rotate; /* Prepare: stages that get a new placement */
     size_t rotate_count;
     uint64_t left_ms; /* Prepare: time for a member's cut */
-    const struct control_asked *asked; /* Prepare: ascending nodes */
+    /* Prepare: the requests that the attempt serves, in ascending order of node. */
+    const struct control_asked *asked;
     size_t asked_count;
     const uint64_t *left_out; /* Prepare: suspended members, ascending ids */
     size_t left_out_count;
@@ -117,7 +124,8 @@ struct control_ack {
     uint64_t checkpoint_id;
     uint64_t leader;
     uint64_t attempt;
-    const struct shuffle_member_sink *sinks; /* of the stages to rotate */
+    /* The sender's sinks of the stages that get a new placement. */
+    const struct shuffle_member_sink *sinks;
     size_t sinks_count;
     const uint64_t *missing; /* members whose Barrier or MARK is missing */
     size_t missing_count;
@@ -138,26 +146,32 @@ struct control_request {
     enum control_why why;
     const struct bytes *stages;
     size_t stages_count;
-    uint64_t asked; /* the sender's token; AWAKE: ms since the pause began */
-    uint64_t leader; /* OUTCOME: of the attempt */
-    uint64_t generation; /* OUTCOME: the leader's; AWAKE: the sender's */
+    /* The serial number of the request. In AWAKE, the milliseconds since the pause began. */
+    uint64_t asked;
+    /* OUTCOME: the leader of the attempt. */
+    uint64_t leader;
+    /* OUTCOME: the leader's generation. AWAKE and its answers: that of the paused node. */
+    uint64_t generation;
     uint64_t epoch;
 };
 
-/* One step in deciding an epoch. The comment has the steps that carry a field. */
+/* The messages of the commit protocol (node/commit/commit.h). */
 enum control_step {
-    CONTROL_ELECT, /* by a leader */
+    /* A leader sends these five. */
+    CONTROL_ELECT,
     CONTROL_PREPARE_CUT,
     CONTROL_ACCEPT,
     CONTROL_DECIDED,
     CONTROL_CANCEL,
-    CONTROL_PROMISE, /* by members */
+    /* Members send these five. */
+    CONTROL_PROMISE,
     CONTROL_WRITTEN,
     CONTROL_ACCEPTED,
     CONTROL_REFUSE,
     CONTROL_WANT,
-    CONTROL_STATE, /* by either, and on disk */
-    CONTROL_BLOCKED, /* by either */
+    /* Any node sends these two. STATE is also the format of the stored state. */
+    CONTROL_STATE,
+    CONTROL_BLOCKED,
 };
 
 /* The latest epoch whose cut included the stage. */
@@ -173,46 +187,57 @@ struct control_node {
     uint64_t incarnation;
 };
 
+/* A message of the commit protocol. A *value* is a PREPARE_CUT, ACCEPT, DECIDED or CANCEL. A
+ * *state* is a PROMISE, REFUSE or STATE, all of which carry the sender's whole state. */
 struct control_commit {
     enum control_step step;
-    uint64_t round; /* of the leader's term; 0 = none */
-    uint64_t by; /* the leader of that term */
-    /* to decide; in PROMISE, REFUSE and STATE the latest decided one */
+    /* The term: its round, which is 0 if there is none, and its leader. */
+    uint64_t round;
+    uint64_t by;
+    /* The epoch that is being decided. In a state, the latest decided epoch. */
     uint64_t epoch;
 
-    /* PREPARE_CUT, ACCEPT, DECIDED, CANCEL: what is to be decided. */
-    uint64_t leader; /* with generation and attempt, identifies the cut */
+    /* Values: `leader`, `generation` and `attempt` together identify the cut. WRITTEN, REFUSE and
+     * BLOCKED repeat the attempt. */
+    uint64_t leader;
     uint64_t generation;
-    uint64_t attempt; /* also in WRITTEN, REFUSE and BLOCKED */
-    bool has_cut; /* false: only placements */
-    /* node whose disk alone has the decision; 0 = a majority */
+    uint64_t attempt;
+    /* Values: the epoch commits records. Otherwise it changes only placements, names or the
+     * roster. */
+    bool has_cut;
+    /* The node whose disk alone holds the decisions, or 0 (node/commit/keeper.c). */
     uint64_t keeper;
 
-    /* new placements; in PROMISE, REFUSE and STATE all of them; in WANT lost sinks */
+    /* The changed placements in a value, all placements in a state, and lost sinks in a WANT. */
     const struct shuffle_cut_placement *places;
     size_t places_count;
-    /* PREPARE_CUT, and BLOCKED by a leader: ascending ids */
+    /* PREPARE_CUT and a leader's BLOCKED: the members of the cut, in ascending order of id. */
     const uint64_t *members;
     size_t members_count;
-    uint64_t wait_ms; /* PREPARE_CUT: for sinks; 0: no stage can be left out */
-    /* stages that are left out; in BLOCKED those that cannot be cut */
+    /* PREPARE_CUT: the time that sinks have for their part. It is 0 if the cut cannot skip
+     * stages. */
+    uint64_t wait_ms;
+    /* The stages that the cut skips. In BLOCKED, the stages that cannot be cut. */
     const struct shuffle_wait *without;
     size_t without_count;
-    uint64_t difference; /* WRITTEN: of the records sent and received */
-    /* PROMISE, REFUSE, STATE: the first with the keeper */
+    /* WRITTEN: the sender's checksum of what its sources sent and its sinks received. */
+    uint64_t difference;
+    /* States: the epoch since which `keeper` has been the keeper. */
     uint64_t keeper_epoch;
-    uint64_t cut_epoch; /* PROMISE, REFUSE, STATE: the latest with a cut */
-    /* the same: stages that this cut left out */
+    /* States: the latest epoch that had a cut. */
+    uint64_t cut_epoch;
+    /* States: the stages that the cut of `cut_epoch` skipped, each with its own latest cut. */
     const struct control_stage_epoch *behind;
     size_t behind_count;
-    /* of sources: ACCEPT, DECIDED and WRITTEN have those that change, PROMISE, REFUSE and STATE
-     * all, WANT one that is requested */
+    /* Source names: the changed ones in ACCEPT, DECIDED and WRITTEN, all of them in a state, and
+     * the requested one in a WANT. */
     const struct shuffle_name *names;
     size_t names_count;
-    /* PROMISE, REFUSE, STATE: the latest epoch that removed a name, or 0 */
+    /* States: the latest epoch that removed a name, or 0. */
     uint64_t removal_epoch;
-    struct bytes log; /* PROMISE, REFUSE, STATE: node/commit/log.h */
-    /* PROMISE, REFUSE, STATE: an ACCEPT record, or empty */
+    /* States: the log of decided epochs, as node/commit/log.h encodes it. */
+    struct bytes log;
+    /* States: the ACCEPT record that the sender has accepted, if there is one. */
     struct bytes accepted;
     struct bytes reason; /* REFUSE, CANCEL */
 
@@ -232,7 +257,7 @@ struct control_commit {
     bool is_forced;
 };
 
-/* Messages about the placement of a plain stage. */
+/* Messages about the placement of an at-most-once stage. */
 enum control_placing_step {
     CONTROL_ASK, /* to the leader: place the stage */
     CONTROL_LIST, /* to each member: what sink of the stage do you have? */
@@ -244,11 +269,14 @@ enum control_placing_step {
 struct control_placing {
     enum control_placing_step step;
     struct bytes stage;
-    uint64_t ballot; /* LIST and SINK; REJECT: the highest known */
-    uint64_t generation; /* SINK: of the sender's session */
-    /* SINK: of its sink; 0 = it has none. ASK: sinks to wait for */
+    /* LIST and SINK: the ballot of the list. REJECT: the highest ballot that the sender knows. */
+    uint64_t ballot;
+    /* SINK: the generation of the sender's session. */
+    uint64_t generation;
+    /* SINK: the number of the sender's sink, or 0 if it has none. ASK: how many sinks to wait
+     * for. */
     uint64_t number;
-    /* up to one: SINK: in force at the sink; PLACED: the answer */
+    /* At most one placement: in SINK the one in force at the sink, and in PLACED the result. */
     const struct shuffle_cut_placement *places;
     size_t places_count;
 };
@@ -266,9 +294,10 @@ struct control_memory {
 void control_memory_init(struct control_memory *m);
 void control_memory_close(struct control_memory *m);
 
-/* False: not a valid record, or no memory; the record is empty then. Its pointers are
- * valid until the next read with `m`. If a Weft field is missing, repeated or invalid,
- * the record counts as LaminarDB's: `is_weft` is false, and no Weft field is set. */
+/* The readers return false, and leave the record empty, if the text is invalid or memory runs out.
+ * A record's pointers are valid until the next read with `m`. If a Weft field is missing, repeated
+ * or invalid, the record is treated as LaminarDB's: `is_weft` is false, and no Weft field is
+ * set. */
 bool control_read_announcement(
         struct control_memory *m, struct bytes json, struct control_announcement *a);
 bool control_read_ack(struct control_memory *m, struct bytes json, struct control_ack *ack);
@@ -285,8 +314,8 @@ bool control_read_place(
 bool control_read_epochs(
         struct control_memory *m, struct bytes json, struct shuffle_member_epochs *epochs);
 
-/* Write a text with its NUL; ERR_FULL when it does not fit. Without `is_weft` only
- * LaminarDB's fields are written. Bytes that are not UTF-8 become U+FFFD. */
+/* The writers produce a text with a terminating NUL, or return ERR_FULL if it does not fit. Unless
+ * `is_weft` is set, only LaminarDB's fields are written. Bytes that are not UTF-8 become U+FFFD. */
 int control_write_announcement(const struct control_announcement *a, char *text, size_t capacity);
 int control_write_ack(const struct control_ack *ack, char *text, size_t capacity);
 int control_write_request(const struct control_request *request, char *text, size_t capacity);

@@ -5,12 +5,12 @@
 #include "node/control/leader.h"
 #include "node/placement/placement.h"
 
-/* After this many gossip intervals a member without an answer is not waited for. */
+/* A list waits this many gossip intervals for a member's answer. */
 enum {
     PLACEMENT_SILENT_INTERVALS = 3
 };
 
-/* True if the member is asked for its sink. */
+/* Returns whether lists ask this member for its sink. */
 bool placement_is_asked(const struct shuffle_member_entry *entry);
 
 bool placement_is_silent(const struct placement *p, uint64_t id);
@@ -20,19 +20,19 @@ void placement_emit(struct placement *p, enum placement_action_type type, uint64
 
 /* --- list.c --- */
 
-/* Begins a list unless one runs, and notes that the node wants its result. */
+/* Begins a list for the stage unless one is running, and notes that `node` wants the result. */
 void placement_list_for(
         struct placement *p, uint64_t now_ms, struct bytes stage, uint64_t node, uint64_t want);
 
-/* The answer of a member: its sink, and the placement in force there. */
+/* Notes a member's answer, which contains its sink and the placement in force there. */
 void placement_list_answer(
         struct placement *p, uint64_t from, const struct control_placing *message);
 
-/* A member has answered a higher ballot. */
+/* Retries a list that a member has rejected in favour of a higher ballot. */
 void placement_list_rejected(
         struct placement *p, uint64_t now_ms, const struct control_placing *message);
 
-/* Sends what is due, and ends lists that wait for no answer. */
+/* Sends the messages that are due, and finishes the lists that need no more answers. */
 void placement_lists_tick(struct placement *p, uint64_t now_ms);
 
 void placement_list_close(struct placement_list *list);

@@ -1,4 +1,5 @@
-/* One list of a stage's sinks: every member is asked, and the answers give the placement. */
+/* Runs a list: asks every member for its sink of a stage, and derives the placement from the
+ * answers. */
 #include "node/placement/internal.h"
 
 #include <stdlib.h>
@@ -7,7 +8,8 @@
 #include "base/array.h"
 
 enum {
-    REJECTED_MAX_MS = 50, /* random delay before a rejected list is repeated */
+    /* The longest random delay before a rejected list is retried. */
+    REJECTED_MAX_MS = 50,
 };
 
 static struct placement_list *find_list(const struct placement *p, struct bytes stage)
@@ -45,7 +47,7 @@ void placement_list_close(struct placement_list *list)
 
 /* --- beginning --- */
 
-/* All members that take part, and this node. */
+/* Adds this node and all members that take part in placements. */
 static void add_members(const struct placement *p, struct placement_list *list)
 {
     const struct shuffle_members *m = p->members;
@@ -68,7 +70,7 @@ static void add_members(const struct placement *p, struct placement_list *list)
     }
 }
 
-/* Every member has to answer this ballot. */
+/* Starts the list again with a new ballot, which every member has to answer. */
 static void restart(struct placement *p, struct placement_list *list, uint64_t begin_ms)
 {
     list->ballot = ++p->ballot;
@@ -88,7 +90,8 @@ void placement_list_for(
 
     if (list == NULL) {
         if (p->lists_count == PLACEMENT_STAGES_MAX) {
-            return; /* the node asks again */
+            /* The requesting node will ask again. */
+            return;
         }
         p->lists = array_grow(p->lists, p->lists_count, sizeof(*p->lists));
         list = &p->lists[p->lists_count++];
@@ -99,7 +102,8 @@ void placement_list_for(
     }
     list->want = want > list->want ? want : list->want;
     member = find_member(list, node);
-    if (member != NULL) { /* else the next list has it */
+    /* A node that has joined since the list began is served by the next list. */
+    if (member != NULL) {
         member->has_asked = true;
     }
 }
@@ -195,11 +199,10 @@ static struct shuffle_wire_sinks list_sinks(
     return (struct shuffle_wire_sinks){.packed = writer_bytes(w)};
 }
 
-/* Replaces `present` by those of its sinks that are also in the placement in force.
- *
- * If one of these has ended or is leaving, the placement is about to end, and all present
- * sinks follow it. Those that are in both accept nothing else before. If none is in both,
- * nothing may be placed now. */
+/* Reduces `present` to the sinks that are also in the placement in force. If a sink of that
+ * placement is missing although its node is alive, the placement is about to end, and all present
+ * sinks form the next one. The sinks that are in both accept that next placement only after the old
+ * one has ended. If the two share no sink, nothing may be placed now. */
 static void keep_in_force(const struct placement *p, const struct shuffle_wire_sinks *in_force,
         struct shuffle_wire_sinks *present, uint8_t *memory)
 {
@@ -221,8 +224,8 @@ static void keep_in_force(const struct placement *p, const struct shuffle_wire_s
     }
 }
 
-/* The latest placement in force, and of several the one at most sinks: a source may just
- * be trying another one. */
+/* Returns the latest placement in force. Among several of the same epoch it picks the one that most
+ * sinks report, because a source may be in the middle of trying another. */
 static const struct shuffle_wire_sinks *latest_in_force(const struct placement_list *list)
 {
     const struct placement_in_force *best = NULL;
@@ -272,8 +275,8 @@ static bool are_present(struct bytes packed, const struct shuffle_wire_sinks *pr
     return true;
 }
 
-/* Replaces the present sinks by those that were placed within the last second, or keeps
- * them for the next one. */
+/* If the stage was placed within the last second, replaces the present sinks with those of that
+ * placement. Otherwise remembers the present sinks for a second. */
 static void keep_placed(struct placement *p, uint64_t now_ms, const struct placement_list *list,
         struct shuffle_wire_sinks *sinks)
 {
@@ -349,7 +352,7 @@ static void add_silent(struct placement *p, uint64_t id)
     }
 }
 
-/* It takes part, and has not answered. */
+/* Returns whether the member still takes part and has not answered. */
 static bool is_missing(const struct placement *p, const struct placement_member *member)
 {
     const struct shuffle_member_entry *entry;
@@ -372,7 +375,7 @@ static bool is_complete(const struct placement *p, const struct placement_list *
     return true;
 }
 
-/* Later lists do not wait for these members. */
+/* Remembers the members that did not answer, so that later lists do not wait for them. */
 static void note_silent(struct placement *p, const struct placement_list *list)
 {
     for (size_t i = 0; i < list->members_count; i++) {

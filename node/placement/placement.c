@@ -51,7 +51,7 @@ void placement_emit(struct placement *p, enum placement_action_type type, uint64
     *(struct placement_action *)actions_push(&p->actions) = action;
 }
 
-/* Moves what the action refers to out of the queue, whose memory the next call may use. */
+/* Copies the action's data out of the queue, whose memory the next call may reuse. */
 static void take_copies(struct placement *p, struct placement_action *action)
 {
     struct bytes *parts[] = {&action->message.stage, &action->place.sinks.packed};
@@ -166,7 +166,7 @@ static void remove_request(struct placement *p, struct placement_request *reques
     *request = p->requests[--p->requests_count];
 }
 
-/* Asks the leader, or lists the sinks here. */
+/* Asks the leader for the placement, or runs the list on this node. */
 static void ask_for_placement(
         struct placement *p, uint64_t now_ms, struct placement_request *request)
 {
@@ -234,8 +234,8 @@ static bool is_below(uint64_t ballot, uint64_t by, uint64_t other_ballot, uint64
     return ballot < other_ballot || (ballot == other_ballot && by < other_by);
 }
 
-/* Notes that a list of that node is answered; false if a higher one of another node
- * was. */
+/* Promises that node's ballot. Returns false if this node has answered a higher ballot of another
+ * node. */
 static bool promise(struct placement *p, uint64_t ballot, uint64_t by)
 {
     struct placement_promise *last = &p->promise;
@@ -267,7 +267,8 @@ static void take_list(
         return;
     }
     placement_emit(p, PLACEMENT_REPORT, from, message);
-    if (request != NULL && from != p->options.id) { /* the leader is at it */
+    /* Another node is already running the list, so give it time to finish. */
+    if (request != NULL && from != p->options.id) {
         request->alone_ms = now_ms + (PLACEMENT_SILENT_INTERVALS + 1) * p->options.interval_ms;
     }
 }
@@ -297,8 +298,8 @@ static void take_placing(
     }
 }
 
-/* A node that gossip does not know yet gets no answer: a list that it asks for would be
- * without its own sinks. */
+/* A node that gossip does not know yet gets no answer, because a list would miss that node's own
+ * sinks. */
 void placement_receive(
         struct placement *p, uint64_t now_ms, uint64_t from, const struct control_placing *message)
 {

@@ -1,7 +1,7 @@
-/* One placement for all sources of a plain stage.
+/* Agreement on one placement for all sources of an at-most-once stage.
  *
- * The node of a source asks the leader, the live, active node with the lowest id. The
- * leader asks every member which sink of the stage it has:
+ * The node of a source asks the leader, which is the live, active node with the lowest id. The
+ * leader then runs a *list*: it asks every member for its sink of the stage.
  *
  *   source's node          leader                 every member
  *        ├──── ask ──────────►│                        │
@@ -9,29 +9,30 @@
  *        │                    │◄──── sink ─────────────┤  and the placement in force there
  *        │◄─── placed ────────┤
  *
- * The answer is the placement in force, without the sinks of dead nodes. If there is none,
- * it is all present sinks. Sources that come within a second get the same ones, even if
- * earlier sources have ended: short jobs that start together then share their keys alike.
+ * The answer is the placement in force, without the sinks of dead nodes. If there is none, it
+ * consists of all current sinks. Sources that arrive within a second get the same sinks, even if
+ * earlier sources have ended, so short jobs that start together distribute their keys in the
+ * same way.
  *
- * Why this gives a key one owner. A sink node accepts streams of one placement at a time
- * (shuffle/stream/open_accept.h). Two placements can therefore be in force together only
- * if no sink is in both. Each list has a ballot, as in Paxos: a member that has answered a
- * list rejects lower ballots of other nodes, which then repeat theirs. So every member
- * answers two lists in the same order, and the later one has all sinks of the earlier one
- * that still exist.
+ * Why each key has one owner. A sink's node accepts the streams of only one placement at a time
+ * (shuffle/stream/open_accept.h), so two placements can be in force together only if they share
+ * no sink. Each list has a ballot, as in Paxos: a member that has answered a list rejects lower
+ * ballots of other nodes, which then retry. All members therefore answer two lists in the same
+ * order, and the later list contains every sink of the earlier one that still exists.
  *
- * This holds for lists of any node. A node whose leader cannot be reached, or has not
- * answered for a gossip interval, does it itself. The leader only avoids that several
- * nodes compete.
+ * This argument holds whichever node runs a list; the leader merely keeps nodes from competing.
+ * A node runs the list itself if its leader cannot be reached or has not answered for a gossip
+ * interval.
  *
- * A member that does not answer within three intervals is not waited for: its sink is
- * then the one that it publishes. Later lists do not wait for it either, until it answers.
+ * A list waits at most three gossip intervals for a member, and then uses the sink that the
+ * member publishes in gossip. Later lists do not wait for that member until it has answered
+ * again.
  *
- * Beside a node of an earlier release, which takes no part, a source chooses by what
- * gossip knows.
+ * While a node of an earlier release is a member (node/control/compat.h), there is no agreement,
+ * and each source chooses its sinks from gossip.
  *
- * A core: it takes time and messages, and returns actions. It has one request for each stage
- * that a local source has asked about, until the answer arrives. It runs at most
+ * This is a core: it takes time and messages, and returns actions. It keeps one request for each
+ * stage that a local source has asked about, until the answer arrives. It runs at most
  * PLACEMENT_STAGES_MAX lists at a time; a further request is ignored, and its node repeats it. */
 #pragma once
 
@@ -41,61 +42,82 @@
 
 enum {
     PLACEMENT_STAGES_MAX = 256,
-    /* different placements in the answers to one list */
+    /* The most distinct placements that are noted from the answers to one list. */
     PLACEMENT_FORCES_MAX = 8,
-    PLACEMENT_REPEAT_MS = 100, /* of messages without an answer */
-    PLACEMENT_KEPT_MS = 1000, /* for which new sinks may have to wait */
+    /* The interval at which unanswered messages are resent. */
+    PLACEMENT_REPEAT_MS = 100,
+    /* How long a placement is reused for further sources. New sinks may have to wait that long. */
+    PLACEMENT_KEPT_MS = 1000,
 };
 
 struct placement_options {
-    uint64_t id; /* this node's */
-    uint64_t interval_ms; /* of gossip */
+    /* This node's id. */
+    uint64_t id;
+    /* The gossip interval. */
+    uint64_t interval_ms;
     uint64_t seed;
 };
 
 /* A local source needs the placement of this stage. */
 struct placement_request {
     char stage[SHUFFLE_STAGE_MAX + 1];
-    uint32_t want; /* sinks that it waits for */
-    uint64_t due_ms; /* when the leader is asked (again) */
-    uint64_t alone_ms; /* when this node lists the sinks itself */
+    /* The number of sinks that the source waits for. */
+    uint32_t want;
+    /* When the request is next sent to the leader. */
+    uint64_t due_ms;
+    /* When this node stops waiting for the leader and runs the list itself. */
+    uint64_t alone_ms;
 };
 
 /* A member's part in a list. */
 struct placement_member {
     uint64_t id;
-    uint64_t generation; /* of its session */
-    uint64_t number; /* of its sink; 0 = none */
+    /* The generation of the member's session. */
+    uint64_t generation;
+    /* The number of the member's sink, or 0 if it has none. */
+    uint64_t number;
     bool has_answered;
-    bool is_silent; /* the list does not wait for it */
-    bool has_asked; /* it gets the placement */
+    /* The list does not wait for this member. */
+    bool is_silent;
+    /* The member has requested the placement, and is sent the result. */
+    bool has_asked;
 };
 
+/* A placement that members have reported as being in force. */
 struct placement_in_force {
-    struct shuffle_wire_sinks sinks; /* our copy */
-    size_t reports; /* of sinks at which it is in force */
+    /* The packed list belongs to this entry. */
+    struct shuffle_wire_sinks sinks;
+    /* The number of members that have reported it. */
+    size_t reports;
 };
 
+/* A running query for the sinks of one stage. */
 struct placement_list {
     char stage[SHUFFLE_STAGE_MAX + 1];
-    uint64_t want; /* the most sinks that a source waits for */
+    /* The highest number of sinks that any requesting source waits for. */
+    uint64_t want;
     uint64_t ballot;
-    uint64_t late_ms; /* from then on it waits for no answer */
-    uint64_t due_ms; /* when members without an answer are asked (again) */
-    struct placement_member *members; /* ascending ids, with this node */
+    /* When the list stops waiting for answers. */
+    uint64_t late_ms;
+    /* When the members that have not answered are next asked. */
+    uint64_t due_ms;
+    /* In ascending order of id, including this node. */
+    struct placement_member *members;
     size_t members_count;
     struct placement_in_force in_force[PLACEMENT_FORCES_MAX];
     size_t in_force_count;
 };
 
-/* All present sinks, as they were placed. */
+/* A recent placement, which is reused until `until_ms`. */
 struct placement_kept {
     char stage[SHUFFLE_STAGE_MAX + 1];
     uint64_t until_ms;
-    struct bytes packed; /* our copy */
+    /* The packed sinks, which belong to this entry. */
+    struct bytes packed;
 };
 
-/* The highest ballot that was answered, and the highest of any other node. */
+/* The highest ballot that this node has answered, and the highest that came from a different
+ * node. */
 struct placement_promise {
     uint64_t ballot;
     uint64_t by;
@@ -104,18 +126,24 @@ struct placement_promise {
 };
 
 enum placement_action_type {
-    PLACEMENT_SEND, /* peer, message */
-    PLACEMENT_REPORT, /* peer, message: call placement_report with this node's sink */
-    PLACEMENT_PLACED, /* message: `places` has the sinks, or none: there are none now */
-    PLACEMENT_FREE, /* message: the sources of this stage choose by themselves */
+    /* Send `message` to `peer`. */
+    PLACEMENT_SEND,
+    /* Call placement_report with `peer`, `message` and this node's sink of the stage. */
+    PLACEMENT_REPORT,
+    /* The stage in `message` is placed. If `message.places` is empty, it has no sinks to use
+     * now. */
+    PLACEMENT_PLACED,
+    /* No agreement is possible, so the sources of the stage in `message` choose their own sinks. */
+    PLACEMENT_FREE,
 };
 
-/* What it refers to is valid until the next placement_next. */
+/* The memory that an action points to is valid until the next call of placement_next. */
 struct placement_action {
     enum placement_action_type type;
     uint64_t peer;
     struct control_placing message;
-    struct shuffle_cut_placement place; /* that `message` refers to */
+    /* The storage that `message.places` points to. */
+    struct shuffle_cut_placement place;
 };
 
 struct placement {
@@ -123,7 +151,8 @@ struct placement {
     const struct shuffle_members *members; /* the other nodes; borrowed */
     bool is_active; /* this node may lead */
     struct prng prng;
-    uint64_t ballot; /* the highest known */
+    /* The highest ballot that this node has seen. */
+    uint64_t ballot;
     struct placement_promise promise;
     struct placement_request *requests;
     size_t requests_count;
@@ -134,29 +163,29 @@ struct placement {
     uint64_t *silent; /* members that did not answer the latest list in time */
     size_t silent_count;
     struct actions actions;
-    uint8_t *popped; /* what the latest action refers to */
+    /* The memory that the most recently returned action points to. */
+    uint8_t *popped;
 };
 
 void placement_init(struct placement *p, const struct placement_options *options,
         const struct shuffle_members *members);
 void placement_close(struct placement *p);
 
-/* This node is active, or no longer. */
+/* Reports whether this node is active, and may therefore lead. */
 void placement_state(struct placement *p, uint64_t now_ms, bool is_active);
 
 /* A member has changed, or was removed. */
 void placement_member_changed(struct placement *p, uint64_t now_ms);
 
-/* A local source needs a placement, and waits for `want` sinks. PLACED or FREE follows, once
- * for all calls until then. */
+/* Requests a placement for a local source that waits for `want` sinks. A single PLACED or FREE
+ * answers all requests for the stage that were made before it. */
 void placement_request(struct placement *p, uint64_t now_ms, struct bytes stage, uint32_t want);
 
-/* A message of another node. */
+/* Handles a message from another node. */
 void placement_receive(
         struct placement *p, uint64_t now_ms, uint64_t from, const struct control_placing *message);
 
-/* Answers REPORT of that peer and message. `in_force` is empty if no stream is open at the
- * sink. */
+/* Completes PLACEMENT_REPORT. `in_force` is empty if no stream is open at the sink. */
 void placement_report(struct placement *p, uint64_t peer, const struct control_placing *message,
         const struct shuffle_sink_id *sink, const struct shuffle_wire_sinks *in_force);
 
