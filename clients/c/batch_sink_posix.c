@@ -12,6 +12,7 @@
 
 #include "base/text/format.h"
 #include "clients/protocol/fields.h"
+#include "clients/c/outcome_posix.h"
 #include "clients/c/status_posix.h"
 #include "clients/c/stream_posix.h"
 #include "clients/c/thread_posix.h"
@@ -19,21 +20,15 @@
 
 enum {
     PAUSE_MS = 100, /* between two attempts */
-    /* until a refusal is an error: the node may be ending */
-    REFUSED_MS = 10000,
     ANSWER_MS = 2000, /* for the first answer, and for the last frames */
     LOCK_MS = 5000, /* for a program that is ending */
     FULL_MS = 1000, /* the first pause for a full disk */
     FULL_MAX_MS = 30000,
 };
 
-/* How a step of the thread has ended; an error is negative. */
-enum step {
-    AGAIN, /* attach again */
-    READY, /* the node can have the sink */
-    ENDED, /* with the input */
-    CLOSED, /* by the program */
-    NO_ROOM, /* for records; the sink is still attached */
+/* A function of the thread returns 0, this value, or a negative code with a message in `error`. */
+enum {
+    CLOSED = 1, /* The program has closed the sink. */
 };
 
 /* --- news --- */
@@ -84,7 +79,7 @@ static void add_loss(struct batch_sink *s, const char *text)
 /* The program may read all files before the first one that is not settled. */
 static void update_ready(struct batch_sink *s)
 {
-    const uint64_t published[] = {s->files.files.published, s->settle.directory.files.published};
+    const uint64_t published[] = {s->files.files.published, s->committer.earlier.files.published};
     uint64_t before = s->files.files.earliest - 1;
     uint64_t ready;
 
@@ -92,8 +87,8 @@ static void update_ready(struct batch_sink *s)
         s->highest = published[i] > s->highest ? published[i] : s->highest;
     }
     ready = s->highest < before ? s->highest : before;
-    if (ready > s->settle.counted) {
-        s->settle.counted = ready;
+    if (ready > s->committer.life.settle.readable) {
+        s->committer.life.settle.readable = ready;
         s->full_ms = 0;
         (void)pthread_mutex_lock(&s->mutex);
         s->news.ready = ready;
@@ -115,21 +110,6 @@ static bool pause_thread(struct batch_sink *s, uint64_t until_ms)
 
     (void)poll(fds, 2, client_left_ms(until_ms));
     return fds[0].revents != 0;
-}
-
-/* The node may accept the sink later: it is restarting, or another program is ending. */
-static int note_refusal(struct batch_sink *s, const char *reason)
-{
-    uint64_t now_ms = client_now_ms();
-
-    if (s->refused_ms == 0) {
-        s->refused_ms = now_ms;
-    }
-    if (now_ms >= s->refused_ms + REFUSED_MS) {
-        return error_set(&s->error, ERR_DENIED, "%s", reason);
-    }
-    set_reason(s, reason);
-    return pause_thread(s, now_ms + PAUSE_MS) ? CLOSED : AGAIN;
 }
 
 /* --- the directory --- */
@@ -176,7 +156,7 @@ static int clean(struct batch_sink *s)
         rc = batch_files_scan(&found, &files->published, &files->earliest, &s->error);
     }
     batch_files_close(&found);
-    s->settle.counted = s->after;
+    s->committer.life.settle.readable = s->after;
     if (rc == 0) {
         update_ready(s);
     }
@@ -198,7 +178,8 @@ static int prepare(struct batch_sink *s)
 static int measure(struct batch_sink *s)
 {
     struct stat current;
-    int rc = batch_files_measure(s->path, s->stage, s->settle.counted, &s->usage, &s->error);
+    int rc = batch_files_measure(
+            s->path, s->stage, s->committer.life.settle.readable, &s->usage, &s->error);
 
     if (fstat(s->files.current.fd, &current) == 0) {
         s->usage.bytes += (uint64_t)current.st_size;
@@ -288,7 +269,7 @@ static int set_header(struct batch_sink *s, const char *text)
 
 static int settle_sink(struct batch_sink *s, const struct weft_event *event)
 {
-    int rc = settle_event(&s->settle, &s->files, event, &s->error);
+    int rc = committer_on_event(&s->committer, event, &s->error);
 
     if (rc == 0) {
         update_ready(s);
@@ -317,7 +298,7 @@ static int on_batch_event(void *context, const struct weft_event *event)
 {
     struct batch_sink *s = context;
 
-    s->refused_ms = 0;
+    lifecycle_accepted(&s->committer.life);
     switch (event->type) {
     case WEFT_WAITING:
         set_reason(s, *event->text == '\0' ? "no batch is complete yet" : event->text);
@@ -349,8 +330,8 @@ static int on_end(struct batch_sink *s)
         return error_set(&s->error, ERR_INVALID,
                 "the node ended the input before the last records were committed");
     }
-    if (run_file_complete(&s->run, s->news.lost > 0 ? RUN_ENDED_WITH_LOSS : RUN_ENDED, &s->error) !=
-            0) {
+    if (run_file_complete(&s->committer.run, s->news.lost > 0 ? RUN_ENDED_WITH_LOSS : RUN_ENDED,
+                &s->error) != 0) {
         return ERR_IO;
     }
     while (weft_sink_flush(s->sink),
@@ -359,12 +340,13 @@ static int on_end(struct batch_sink *s)
             return CLOSED;
         }
     }
-    return s->sources == 0 ? AGAIN : ENDED;
+    lifecycle_input_ended(&s->committer.life, client_now_ms(), s->news.lost > 0);
+    return 0;
 }
 
 static int settle_if_due(struct batch_sink *s)
 {
-    int rc = settle_files(&s->settle, &s->error);
+    int rc = committer_settle(&s->committer, &s->error);
 
     update_ready(s);
     return rc;
@@ -376,60 +358,6 @@ static void detach_batch_sink(struct batch_sink *s)
     s->sink = NULL;
     s->node_fd = -1;
     commit_files_release(&s->files);
-}
-
-/* The node has left out the sink, or has ended, or does not accept it. */
-static int on_lost(struct batch_sink *s)
-{
-    struct error why;
-
-    if (s->is_at_limit || s->files.is_full) {
-        return NO_ROOM;
-    }
-    if (s->error.text[0] != '\0') {
-        return ERR_IO; /* the sink has failed for a reason of ours */
-    }
-    (void)error_set(&why, 0, "%s", weft_sink_error(s->sink));
-    detach_batch_sink(s);
-    return note_refusal(s, why.text);
-}
-
-/* Writes all records that are there: WEFT_AGAIN, WEFT_END, or WEFT_ERROR with s->error. */
-static int take_records(struct batch_sink *s)
-{
-    const void *records;
-    size_t size;
-    int rc;
-
-    while ((rc = weft_sink_take(s->sink, &records, &size)) == WEFT_OK) {
-        if (write_records(s, bytes_of(records, size)) != 0) {
-            return WEFT_ERROR;
-        }
-        weft_sink_acknowledge(s->sink, s->records, s->bytes);
-    }
-    return rc;
-}
-
-static int receive(struct batch_sink *s)
-{
-    for (;;) {
-        int rc = take_records(s);
-
-        if (rc == WEFT_END) {
-            return on_end(s);
-        }
-        if (rc == WEFT_ERROR) {
-            return on_lost(s);
-        }
-        rc = settle_if_due(s);
-        if (rc != 0) {
-            return rc;
-        }
-        weft_sink_flush(s->sink);
-        if (pause_thread(s, s->settle.due_ms)) {
-            return CLOSED;
-        }
-    }
 }
 
 /* --- no room --- */
@@ -486,7 +414,7 @@ static int wait_for_room(struct batch_sink *s, const char *why)
     int rc = s->is_at_limit ? 0 : measure(s);
 
     commit_files_init(&s->files.files, bytes_text(s->stage), 0, 0);
-    s->settle.due_ms = 0;
+    settle_request_pass(&s->committer.life.settle);
     while (rc == 0 && (rc = settle_if_due(s)) == 0 && !has_made_room(s) &&
             client_left_ms(until_ms) != 0) {
         if (s->status.fd < 0 || client_fill(&s->status, NULL) != 0 || s->status.ended) {
@@ -494,7 +422,7 @@ static int wait_for_room(struct batch_sink *s, const char *why)
         }
         rc = pause_thread(s, client_now_ms() + PAUSE_MS) ? CLOSED : 0;
     }
-    return rc == 0 ? AGAIN : rc;
+    return rc;
 }
 
 static int on_no_room(struct batch_sink *s)
@@ -513,125 +441,195 @@ static int on_no_room(struct batch_sink *s)
     s->was_detached = true;
     s->is_at_limit = false;
     s->files.is_full = false;
+    lifecycle_detached(&s->committer.life);
     return rc;
 }
 
-/* --- the thread --- */
+/* --- receiving --- */
 
-static int check_history(struct batch_sink *s, const struct client_answer *answer)
+/* The node has left out the sink, or has ended, or does not accept it. */
+static int on_lost(struct batch_sink *s)
 {
-    struct error err;
-    int rc = history_check(&s->history, &s->dir, s->socket, answer, s->settle.counted, &err);
+    struct error why;
 
-    if (rc == HISTORY_MATCHES) {
-        return READY;
+    if (s->is_at_limit || s->files.is_full) {
+        status_close(&s->status);
+        return on_no_room(s);
     }
-    if (rc < 0) {
-        s->error = err;
-        return rc;
+    if (s->error.text[0] != '\0') {
+        return ERR_IO; /* the sink has failed for a reason of ours */
     }
-    s->refused_ms = 0;
-    set_reason(s, err.text);
-    return pause_thread(s, client_now_ms() + PAUSE_MS) ? CLOSED : AGAIN;
+    (void)error_set(&why, 0, "%s", weft_sink_error(s->sink));
+    detach_batch_sink(s);
+    lifecycle_refused(&s->committer.life, client_now_ms(), why.text);
+    return 0;
 }
 
-/* The sink ends after so many sources, also if some have ended before this program began. */
-static int begin_run(
-        struct batch_sink *s, struct client *client, const struct client_answer *answer)
+/* Writes all records that are there: WEFT_AGAIN, WEFT_END, or WEFT_ERROR with s->error. */
+static int take_records(struct batch_sink *s)
 {
-    int rc = s->sources == 0 ? 0 : run_file_begin(&s->run, true, client, answer, &s->error);
+    const void *records;
+    size_t size;
+    int rc;
 
-    if (rc == 1) {
-        set_reason(s, "waiting for the node to learn the latest epoch");
-        return pause_thread(s, client_now_ms() + PAUSE_MS) ? CLOSED : AGAIN;
+    while ((rc = weft_sink_take(s->sink, &records, &size)) == WEFT_OK) {
+        if (write_records(s, bytes_of(records, size)) != 0) {
+            return WEFT_ERROR;
+        }
+        weft_sink_acknowledge(s->sink, s->records, s->bytes);
     }
-    return rc == 0 ? READY : rc;
+    return rc;
 }
 
-/* Connects to the node: READY, or AGAIN after a pause if there is none. */
-static int connect_node(struct batch_sink *s, struct client *client)
+static int receive(struct batch_sink *s)
+{
+    for (;;) {
+        int rc = take_records(s);
+
+        if (rc == WEFT_END) {
+            return on_end(s);
+        }
+        if (rc == WEFT_ERROR) {
+            return on_lost(s);
+        }
+        rc = settle_if_due(s);
+        if (rc != 0) {
+            return rc;
+        }
+        weft_sink_flush(s->sink);
+        if (pause_thread(s, s->committer.life.settle.due_ms)) {
+            return CLOSED;
+        }
+    }
+}
+
+/* --- the steps of the life cycle --- */
+
+/* Returns false if there is no connection, which is then reported to the life cycle. */
+static bool connect_node(struct batch_sink *s, struct client *client)
 {
     struct error err;
     int rc = stream_connect(client, s->socket, &err);
 
-    if (rc == 0) {
-        return READY;
+    if (rc == ERR_NOT_FOUND || rc == ERR_FULL) {
+        lifecycle_node_absent(&s->committer.life, client_now_ms(), err.text);
+    } else if (rc != 0) {
+        lifecycle_refused(&s->committer.life, client_now_ms(), err.text);
     }
-    if (rc != ERR_NOT_FOUND && rc != ERR_FULL) {
-        return note_refusal(s, err.text);
-    }
-    s->refused_ms = 0;
-    set_reason(s, err.text);
-    return pause_thread(s, client_now_ms() + PAUSE_MS) ? CLOSED : AGAIN;
+    return rc == 0;
 }
 
-/* Asks the node for its id: READY if it has one. */
-static int request_node_id(struct batch_sink *s)
+static int begin_run(struct batch_sink *s, struct client *client)
 {
+    int rc = committer_begin_run(&s->committer, client, &s->error);
+
+    if (s->committer.run.end == RUN_ENDED_WITH_LOSS) {
+        add_loss(s, RUN_FILE_LOSS);
+    }
+    return rc;
+}
+
+/* Also performs the steps up to LIFECYCLE_BEGIN_RUN, which needs the same connection. */
+static int ask_node(struct batch_sink *s)
+{
+    struct lifecycle *l = &s->committer.life;
     struct client_answer answer;
     struct client client;
-    int rc = connect_node(s, &client);
+    int rc;
 
-    if (rc != READY) {
-        return rc;
+    if (!connect_node(s, &client)) {
+        return 0;
     }
-    if (settle_request(&client, &(struct commit_file){0}, client_now_ms() + ANSWER_MS, &answer,
+    if (outcome_request(&client, &(struct commit_file){0}, client_now_ms() + ANSWER_MS, &answer,
                 NULL) != 0) {
-        rc = note_refusal(s, "the node is not responding");
-    } else if (!settle_begin(&s->settle, &answer)) {
-        rc = note_refusal(s, "the node's version of Weft is too old for exactly-once sinks");
-    } else {
-        s->can_share = settle_can_share(&answer);
-        rc = check_history(s, &answer);
-        rc = rc == READY ? begin_run(s, &client, &answer) : rc;
+        lifecycle_refused(l, client_now_ms(), "the node is not responding");
+    } else if (!committer_accept_node(&s->committer, &answer)) {
+        lifecycle_refused(
+                l, client_now_ms(), "the node's version of Weft is too old for exactly-once sinks");
+    }
+    rc = committer_check_history(&s->committer, &s->error);
+    if (l->step == LIFECYCLE_BEGIN_RUN) {
+        rc = begin_run(s, &client);
     }
     client_close(&client);
     return rc;
 }
 
-/* Attaches a sink, and writes its records until it is lost or has ended. */
+static int settle_step(struct batch_sink *s)
+{
+    int rc = settle_if_due(s);
+
+    if (rc == 0) {
+        lifecycle_settled(&s->committer.life, client_now_ms());
+    }
+    return rc;
+}
+
+/* Attaches a sink, and writes its records until it is lost or the input has ended. */
 static int attach_batch_sink(struct batch_sink *s)
 {
     struct client client;
-    int rc = request_node_id(s);
+    int rc = measure(s);
 
-    if (rc == READY) {
-        rc = settle_if_due(s);
-        rc = rc == 0 && s->run.end != RUN_OPEN ? ENDED : rc;
-        rc = rc == 0 ? measure(s) : rc;
-        rc = rc == 0 ? connect_node(s, &client) : rc;
-    }
-    if (rc != READY) {
+    if (rc != 0 || !connect_node(s, &client)) {
         return rc;
     }
     s->records = 0;
     s->bytes = 0;
     (void)clear_header(s);
     s->node_fd = client_release(&client);
-    s->sink = s->can_share ? weft_sink_attach_shared(s->node_fd, s->stage, s->sources, 0,
-                                     run_file_epoch(&s->run), s->ended)
-                           : weft_sink_attach(s->node_fd, s->stage, s->sources, WEFT_WHOLE, true);
+    s->sink = s->committer.life.node.can_share
+                      ? weft_sink_attach_shared(s->node_fd, s->stage, s->sources, 0,
+                                run_file_epoch(&s->committer.run), s->ended)
+                      : weft_sink_attach(s->node_fd, s->stage, s->sources, WEFT_WHOLE, true);
     weft_sink_set_timeout(s->sink, 0);
     weft_sink_on_event(s->sink, on_batch_event, s);
     rc = receive(s);
     status_close(&s->status);
-    rc = rc == NO_ROOM ? on_no_room(s) : rc;
     detach_batch_sink(s);
     return rc;
 }
 
-/* Files of earlier epochs may be settled only when the last records are committed. */
-static int settle_last(struct batch_sink *s)
+static int wait_for_node(struct batch_sink *s)
 {
-    int rc = 0;
+    struct lifecycle *l = &s->committer.life;
 
-    while (rc == 0 && s->settle.due_ms != UINT64_MAX) {
-        if (pause_thread(s, s->settle.due_ms)) {
-            return CLOSED;
-        }
-        rc = settle_if_due(s);
+    set_reason(s, l->message.text);
+    if (pause_thread(s, l->wake_ms)) {
+        return CLOSED;
     }
-    return rc == 0 ? ENDED : rc;
+    lifecycle_woken(l);
+    return 0;
+}
+
+static int perform_step(struct batch_sink *s)
+{
+    const struct lifecycle *l = &s->committer.life;
+
+    switch (l->step) {
+    case LIFECYCLE_ASK_NODE:
+        return ask_node(s);
+    case LIFECYCLE_SETTLE:
+        return settle_step(s);
+    case LIFECYCLE_ATTACH:
+        return attach_batch_sink(s);
+    case LIFECYCLE_WAIT:
+        return wait_for_node(s);
+    case LIFECYCLE_SETTLE_LAST:
+        return pause_thread(s, l->wake_ms) ? CLOSED : settle_step(s);
+    case LIFECYCLE_FAILED:
+        return error_set(&s->error, ERR_DENIED, "%s", l->message.text);
+    case LIFECYCLE_READ_DIRECTORY:
+    case LIFECYCLE_PROBE:
+    case LIFECYCLE_CHECK_CUT:
+    case LIFECYCLE_BEGIN_RUN:
+    case LIFECYCLE_ENDED:
+    case LIFECYCLE_UNSETTLED:
+    case LIFECYCLE_TIMED_OUT:
+        break;
+    }
+    /* ask_node performs the first four of these steps, and batches have no deadlines. */
+    abort();
 }
 
 static void *run_sink_thread(void *context)
@@ -639,14 +637,8 @@ static void *run_sink_thread(void *context)
     struct batch_sink *s = context;
     int rc = prepare(s);
 
-    while (rc == AGAIN) {
-        rc = attach_batch_sink(s);
-    }
-    if (s->run.end == RUN_ENDED_WITH_LOSS) {
-        add_loss(s, RUN_FILE_LOSS);
-    }
-    if (rc == ENDED) {
-        rc = settle_last(s);
+    while (rc == 0 && s->committer.life.step != LIFECYCLE_ENDED) {
+        rc = perform_step(s);
     }
     commit_files_release(&s->files);
     if (rc < 0) {
@@ -656,7 +648,7 @@ static void *run_sink_thread(void *context)
     return NULL;
 }
 
-/* --- life cycle --- */
+/* --- opening and closing --- */
 
 static char *copy(const char *text, bool *is_copied)
 {
@@ -712,9 +704,7 @@ struct batch_sink *batch_sink_open(
     sink_dir_init(&s->dir, s->path, bytes_text(is_copied ? s->stage : ""), NULL);
     commit_files_bind(&s->files, &s->dir);
     s->files.blank_bytes = BATCH_HEAD_BYTES;
-    settle_init(&s->settle, &s->dir, s->socket, &s->files.files);
-    s->settle.is_sole = true;
-    run_file_init(&s->run, &s->dir);
+    committer_init(&s->committer, lifecycle_batch_options(sources), s->socket, &s->files);
     (void)error_set(&s->news.reason, 0, "reading the batch directory");
     (void)pthread_mutex_init(&s->mutex, NULL);
     if (!is_copied || s->news_fd < 0 || s->close_fd < 0 ||
@@ -742,5 +732,5 @@ void batch_sink_close(struct batch_sink *s, bool is_child)
 
 int batch_sink_end(struct batch_sink *s, struct error *err)
 {
-    return run_file_end(&s->run, err);
+    return run_file_end(&s->committer.run, err);
 }

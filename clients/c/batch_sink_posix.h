@@ -21,10 +21,8 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "clients/c/committer_posix.h"
 #include "clients/c/files/batch_files_posix.h"
-#include "clients/c/history_posix.h"
-#include "clients/c/run_file_posix.h"
-#include "clients/c/settle_posix.h"
 
 enum batch_sink_state {
     BATCH_SINK_RUNNING,
@@ -52,19 +50,14 @@ struct batch_sink {
 
     /* The thread's. */
     uint32_t ended; /* sources without a name, when the sink last detached */
-    bool can_share; /* the node takes several such programs */
     struct sink_dir dir;
     struct commit_directory files;
-    struct settle settle;
-    struct history history;
-    struct run_file run;
+    struct committer committer;
     struct weft_sink *sink; /* NULL = none is attached */
     int node_fd; /* its socket */
     uint64_t records; /* that the present sink has written */
     uint64_t bytes;
     uint64_t highest; /* epoch of a file with its final name */
-    /* since when the node refuses the sink; 0 = it does not */
-    uint64_t refused_ms;
     char *header; /* of CSV records; NULL = none yet */
     uint8_t *head; /* the first bytes of a file with that header */
     uint8_t blank[BATCH_HEAD_BYTES]; /* the same without one */

@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "clients/c/settle_posix.h"
+#include "clients/c/outcome_posix.h"
 #include "clients/c/weft.h"
 #include "clients/protocol/fields.h"
 
@@ -121,31 +121,29 @@ static bool knows_latest(struct run_file *r, struct client *client, uint64_t *de
         r->next = *decided + 1;
         r->deadline_ms = client_now_ms() + RUN_LATEST_MS;
     }
-    return settle_request(client, &(struct commit_file){.epoch = r->next},
+    return outcome_request(client, &(struct commit_file){.epoch = r->next},
                    client_now_ms() + ANSWER_MS, &answer, NULL) == 0 &&
            fields_digits(answer.json, "decided", decided) && *decided >= r->next;
 }
 
 int run_file_begin(struct run_file *r, bool is_sole, struct client *client,
-        const struct client_answer *answer, struct error *err)
+        const struct outcome_node *node, struct error *err)
 {
-    uint64_t decided;
-    uint64_t node;
+    uint64_t decided = node->decided;
     int rc;
 
-    r->is_counting = fields_digits(answer->json, "decided", &decided) &&
-                     fields_digits(answer->json, "node", &node);
+    r->is_counting = node->has_decided;
     if (!r->is_counting || r->marker.fd >= 0) {
         return 0;
     }
-    rc = continue_run(r, is_sole ? 0 : node, err);
+    rc = continue_run(r, is_sole ? 0 : node->id, err);
     if (rc != 0 || r->is_continued) {
         return rc;
     }
     if (!knows_latest(r, client, &decided)) {
         return client_left_ms(r->deadline_ms) > 0 ? 1 : 0;
     }
-    return create_marker(r, node, decided, err);
+    return create_marker(r, node->id, decided, err);
 }
 
 uint64_t run_file_epoch(const struct run_file *r)

@@ -19,6 +19,7 @@
 #pragma once
 
 #include "clients/c/files/commit_files_posix.h"
+#include "clients/c/lifecycle/outcome.h"
 #include "clients/protocol/client_posix.h"
 
 enum {
@@ -61,13 +62,13 @@ void run_file_init(struct run_file *r, struct sink_dir *dir);
 int run_file_migrate(struct run_file *r, uint64_t node, struct error *err);
 
 /* Begins a run, or continues that of a program which has ended: of any node if the directory
- * belongs to one program (`is_sole`). `answer` is that of `client` to settle_request for epoch
- * 0. Called before each attach: a run that has begun goes on.
+ * belongs to one program (`is_sole`). `node` has answered on the connection `client`.
+ * Called before each attach: a run that has begun goes on.
  *
  * 1 if the node may lack the latest epochs, as one that has just joined: the caller tries again
  * soon. After RUN_LATEST_MS the sink attaches without a file, and the node does not count. */
 int run_file_begin(struct run_file *r, bool is_sole, struct client *client,
-        const struct client_answer *answer, struct error *err);
+        const struct outcome_node *node, struct error *err);
 
 /* For weft_sink_attach_shared. */
 uint64_t run_file_epoch(const struct run_file *r);

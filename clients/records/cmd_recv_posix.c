@@ -1,25 +1,29 @@
 #include "clients/records/recv_posix.h"
 
+#include <assert.h>
 #include <poll.h>
+#include <stdlib.h>
 #include <unistd.h>
 
-#include "clients/c/history_posix.h"
+#include "clients/c/outcome_posix.h"
 #include "clients/commands/cmd.h"
 #include "clients/commands/progress_posix.h"
 #include "clients/commands/settings_posix.h"
 
 enum {
-    LAST_OUTCOMES_MS = 5000, /* for outcomes unknown at the end */
-    REPEAT = -1, /* not an exit code: the node is not ready for the sink yet */
-    PAUSE_MS = 20,
     ANSWER_MS = 2000,
 };
 
-/* The state of one attempt to attach, which may take many requests. */
-struct attempt {
-    struct history history;
-    struct progress progress;
-    uint64_t deadline_ms; /* for the next request */
+/* The driver of the life cycle (clients/c/lifecycle/lifecycle.h) for --commit-to. Its functions
+ * return an exit code, and have printed the reason unless that is CLI_EXIT_DONE. */
+struct driver {
+    const struct cli *cli;
+    struct recv_options options;
+    struct committer committer;
+    struct progress progress; /* Shows what the history check is waiting for. */
+    uint64_t request_deadline_ms;
+    /* The exit code of a sink that has reported an error and continued, as after a lost source. */
+    int deferred_exit;
 };
 
 static int connect_and_receive(const struct cli *cli, const struct recv_options *options)
@@ -39,146 +43,180 @@ static void show_continued(const struct run_file *run)
             sink_dir_prefix(run->dir, &run->marker), run->marker.name);
 }
 
-/* With --follow there is no run that could be continued. */
-static int begin_run(const struct recv_options *options, struct client *client,
-        const struct client_answer *answer)
+static int fail_with(const struct error *err)
 {
-    bool was_continued = options->run->is_continued;
-    struct error err;
-    int rc = options->sources == 0
-                     ? run_file_migrate(options->run, options->files->files.current.node, &err)
-                     : run_file_begin(options->run, false, client, answer, &err);
-
-    if (options->run->is_continued && !was_continued) {
-        show_continued(options->run);
-    }
-    return rc < 0 ? cmd_fail(CLI_EXIT_NO, "%s", err.text)
-           : rc == 1 && client_left_ms(options->deadline_ms) != 0 ? REPEAT
-                                                                  : CLI_EXIT_DONE;
+    return cmd_fail(CLI_EXIT_NO, "%s", err->text);
 }
 
-static int check_history(const struct recv_options *options, struct attempt *attempt,
-        const struct client_answer *answer)
+/* --timeout applies to each attach separately. */
+static void begin_attempt(struct driver *d, uint64_t deadline_ms)
 {
-    struct error err;
-    int rc = history_check(
-            &attempt->history, options->files->dir, options->settle->socket, answer, 0, &err);
-
-    if (rc == HISTORY_UNKNOWN && client_left_ms(options->deadline_ms) != 0) {
-        progress_wait(&attempt->progress, client_now_ms(), bytes_text(err.text));
-        progress_tick(&attempt->progress, client_now_ms());
-        /* If the command times out, it must report this reason and not a late answer. */
-        if (attempt->deadline_ms < client_now_ms() + ANSWER_MS) {
-            attempt->deadline_ms = client_now_ms() + ANSWER_MS;
-        }
-        return REPEAT;
-    }
-    progress_clear(&attempt->progress);
-    if (rc == HISTORY_UNKNOWN) {
-        return cmd_fail(CLI_EXIT_TIMED_OUT, "timed out %s", err.text);
-    }
-    return rc < 0 ? cmd_fail(CLI_EXIT_NO, "%s", err.text) : CLI_EXIT_DONE;
+    d->options.deadline_ms = deadline_ms;
+    d->committer.life.deadline_ms = deadline_ms;
+    d->request_deadline_ms = deadline_ms;
+    progress_init(&d->progress, d->options.shows_progress, false);
 }
 
-/* The node's id is a part of the names of new files. */
-static int begin_files(struct recv_options *options, struct attempt *attempt, struct client *client,
-        const struct client_answer *answer)
+/* With --follow there is no run that could be resumed. */
+static int begin_run(struct driver *d, struct client *client)
 {
-    int code;
+    struct committer *c = &d->committer;
+    bool was_continued = c->run.is_continued;
+    struct error err;
+    int rc;
+
+    if (d->options.sources == 0) {
+        rc = run_file_migrate(&c->run, c->life.node.id, &err);
+        lifecycle_run_begun(&c->life, client_now_ms(), LIFECYCLE_RUN_OPEN);
+    } else {
+        rc = committer_begin_run(c, client, &err);
+    }
+    if (c->run.is_continued && !was_continued) {
+        show_continued(&c->run);
+    }
+    return rc < 0 ? fail_with(&err) : CLI_EXIT_DONE;
+}
+
+static bool waits_for_history(const struct lifecycle *l)
+{
+    return l->step == LIFECYCLE_WAIT && l->wait == LIFECYCLE_WAIT_HISTORY;
+}
+
+/* Performs the steps up to LIFECYCLE_BEGIN_RUN, which needs the same connection. */
+static int on_node_answer(
+        struct driver *d, struct client *client, const struct client_answer *answer)
+{
+    struct committer *c = &d->committer;
+    struct error err;
+    int rc;
 
     if (answer->exit == CLI_EXIT_USAGE) {
         return cmd_fail(CLI_EXIT_NO, "the running node is too old for --commit-to; restart the "
                                      "node with this version of Weft");
     }
-    options->is_shared = settle_can_share(answer);
-    if (!settle_begin(options->settle, answer)) {
+    if (!committer_accept_node(c, answer)) {
         return cmd_fail_answer(answer);
     }
-    code = check_history(options, attempt, answer);
-    return code == CLI_EXIT_DONE ? begin_run(options, client, answer) : code;
+    rc = committer_check_history(c, &err);
+    if (!waits_for_history(&c->life)) {
+        progress_clear(&d->progress);
+    }
+    if (rc != 0) {
+        return fail_with(&err);
+    }
+    return c->life.step == LIFECYCLE_BEGIN_RUN ? begin_run(d, client) : CLI_EXIT_DONE;
 }
 
 /* Requests need a connection of their own. */
-static int request_node(
-        const struct cli *cli, struct recv_options *options, struct attempt *attempt)
+static int ask_node(struct driver *d)
 {
     struct client_answer answer;
     struct client client;
     struct error err;
-    int code = cmd_connect(cli, attempt->deadline_ms, &client);
+    int code = cmd_connect(d->cli, d->request_deadline_ms, &client);
 
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    code = settle_request(&client, &(struct commit_file){0}, attempt->deadline_ms, &answer, &err);
-    code = code == 0                  ? begin_files(options, attempt, &client, &answer)
-           : code == CLIENT_TIMED_OUT ? cmd_timed_out(cli)
+    code = outcome_request(
+            &client, &(struct commit_file){0}, d->request_deadline_ms, &answer, &err);
+    code = code == 0                  ? on_node_answer(d, &client, &answer)
+           : code == CLIENT_TIMED_OUT ? cmd_timed_out(d->cli)
                                       : cmd_fail(CLI_EXIT_NO_NODE, "%s", err.text);
     client_close(&client);
     return code;
 }
 
-static int settle_and_attach(const struct cli *cli, struct recv_options *options)
+static void wait_for_node(struct driver *d)
 {
-    struct attempt attempt = {.deadline_ms = options->deadline_ms};
-    struct error err;
-    int code;
+    struct lifecycle *l = &d->committer.life;
+    uint64_t now_ms = client_now_ms();
 
-    progress_init(&attempt.progress, options->shows_progress, false);
-    while ((code = request_node(cli, options, &attempt)) == REPEAT) {
-        (void)poll(NULL, 0, PAUSE_MS);
-    }
-    if (code == CLI_EXIT_DONE && settle_files(options->settle, &err) != 0) {
-        return cmd_fail(CLI_EXIT_NO, "%s", err.text);
-    }
-    return code == CLI_EXIT_DONE ? connect_and_receive(cli, options) : code;
-}
-
-/* An outcome may become known only when the last records are committed. */
-static int settle_last(struct settle *s)
-{
-    uint64_t deadline_ms = client_now_ms() + LAST_OUTCOMES_MS;
-    struct error err;
-
-    while (s->due_ms != UINT64_MAX && client_left_ms(deadline_ms) > 0) {
-        (void)poll(NULL, 0, client_left_ms(s->due_ms));
-        if (settle_files(s, &err) != 0) {
-            return cmd_fail(CLI_EXIT_NO, "%s", err.text);
+    if (waits_for_history(l)) {
+        progress_wait(&d->progress, now_ms, bytes_text(l->message.text));
+        progress_tick(&d->progress, now_ms);
+        /* If the command times out, it must report this reason and not a late answer. */
+        if (d->request_deadline_ms < now_ms + ANSWER_MS) {
+            d->request_deadline_ms = now_ms + ANSWER_MS;
         }
     }
-    return s->left.text[0] == '\0' ? CLI_EXIT_DONE : cmd_fail(CLI_EXIT_NO, "%s", s->left.text);
+    (void)poll(NULL, 0, client_left_ms(l->wake_ms));
+    lifecycle_woken(l);
 }
 
-/* All sources have ended: the next command begins a new run. */
-static int end_run(const struct recv_options *options, int code)
+static int settle_step(struct driver *d)
 {
     struct error err;
 
-    if (code == CLI_EXIT_DONE) {
-        code = settle_last(options->settle);
-        if (code != CLI_EXIT_DONE) {
-            return code; /* the next command settles the rest */
-        }
+    if (committer_settle(&d->committer, &err) != 0) {
+        return fail_with(&err);
     }
-    return run_file_end(options->run, &err) == 0 ? code : cmd_fail(CLI_EXIT_NO, "%s", err.text);
+    lifecycle_settled(&d->committer.life, client_now_ms());
+    return CLI_EXIT_DONE;
 }
 
-/* The exit code is 1 if a source was lost at any time. */
-static int run_with_files(const struct cli *cli, struct recv_options *options)
+static int attach(struct driver *d)
 {
-    int lost = 0;
-    int code;
+    struct committer *c = &d->committer;
+    int result = connect_and_receive(d->cli, &d->options);
+    int code = result & ~(RECV_LEFT_OUT | RECV_IS_OVER);
 
-    while (((code = settle_and_attach(cli, options)) & RECV_LEFT_OUT) != 0) {
-        lost |= code & ~RECV_LEFT_OUT;
-        commit_files_release(options->files);
-        options->number = (uint32_t)options->files->files.marked.worker;
-        options->deadline_ms = cmd_deadline_ms(cli);
+    if ((result & RECV_LEFT_OUT) != 0) {
+        commit_files_release(c->own);
+        d->options.number = (uint32_t)c->own->files.marked.worker;
+        begin_attempt(d, cmd_deadline_ms(d->cli));
+        lifecycle_detached(&c->life);
+    } else if ((result & RECV_IS_OVER) != 0) {
+        lifecycle_input_ended(&c->life, client_now_ms(), code != CLI_EXIT_DONE);
+    } else {
+        assert(code != CLI_EXIT_DONE); /* A sink with files ends in no other way. */
+        return code;
     }
-    if ((code & RECV_IS_OVER) != 0) {
-        code = end_run(options, code & ~RECV_IS_OVER);
+    d->deferred_exit |= code;
+    return CLI_EXIT_DONE;
+}
+
+static int run_with_files(struct driver *d)
+{
+    struct lifecycle *l = &d->committer.life;
+    struct error err;
+    int code = CLI_EXIT_DONE;
+
+    begin_attempt(d, d->options.deadline_ms);
+    while (code == CLI_EXIT_DONE) {
+        switch (l->step) {
+        case LIFECYCLE_ASK_NODE:
+            code = ask_node(d);
+            break;
+        case LIFECYCLE_WAIT:
+            wait_for_node(d);
+            break;
+        case LIFECYCLE_SETTLE:
+            code = settle_step(d);
+            break;
+        case LIFECYCLE_ATTACH:
+            code = attach(d);
+            break;
+        case LIFECYCLE_SETTLE_LAST:
+            (void)poll(NULL, 0, client_left_ms(l->wake_ms));
+            code = settle_step(d);
+            break;
+        case LIFECYCLE_ENDED:
+            return run_file_end(&d->committer.run, &err) == 0 ? d->deferred_exit : fail_with(&err);
+        case LIFECYCLE_UNSETTLED:
+            return fail_with(&d->committer.left);
+        case LIFECYCLE_TIMED_OUT:
+            return cmd_fail(CLI_EXIT_TIMED_OUT, "timed out %s", l->message.text);
+        case LIFECYCLE_FAILED:
+            return fail_with(&l->message);
+        case LIFECYCLE_READ_DIRECTORY:
+        case LIFECYCLE_PROBE:
+        case LIFECYCLE_CHECK_CUT:
+        case LIFECYCLE_BEGIN_RUN:
+            abort(); /* ask_node performs these steps. */
+        }
     }
-    return code == CLI_EXIT_DONE ? lost : code;
+    return code;
 }
 
 /* After an error, unfinished files must be where the next command will look for them. */
@@ -198,12 +236,10 @@ static int leave_directory(struct sink_dir *dir, int code)
 static int commit_to(const struct cli *cli, const struct recv_options *options)
 {
     const struct cli_value *suffix = &cli->flag[CLI_SUFFIX];
-    struct recv_options with_files = *options;
+    struct driver d = {.cli = cli, .options = *options};
     struct commit_directory files;
     char socket[CONF_SOCKET_BYTES];
     struct sink_dir dir;
-    struct settle settle;
-    struct run_file run;
     struct error err;
     int code = settings_socket(cli, socket);
 
@@ -213,12 +249,9 @@ static int commit_to(const struct cli *cli, const struct recv_options *options)
     sink_dir_init(&dir, cli->flag[CLI_COMMIT_TO].text, bytes_text(options->stage),
             suffix->given ? suffix->text : "");
     commit_files_bind(&files, &dir);
-    settle_init(&settle, &dir, socket, &files.files);
-    run_file_init(&run, &dir);
-    with_files.files = &files;
-    with_files.settle = &settle;
-    with_files.run = &run;
-    code = sink_dir_open(&dir, &err) == 0 ? leave_directory(&dir, run_with_files(cli, &with_files))
+    committer_init(&d.committer, lifecycle_recv_options(), socket, &files);
+    d.options.committer = &d.committer;
+    code = sink_dir_open(&dir, &err) == 0 ? leave_directory(&dir, run_with_files(&d))
                                           : cmd_fail(CLI_EXIT_NO, "%s", err.text);
     if (code == CLI_EXIT_DONE) {
         sink_dir_hide_latest(&dir);

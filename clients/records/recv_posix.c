@@ -85,6 +85,11 @@ static void report_loss(struct recv *r, const char *text)
 
 /* --- output into files --- */
 
+static struct settle *settle_of(const struct recv *r)
+{
+    return &r->options->committer->life.settle;
+}
+
 /* Files accept a write of any size, so no record waits. */
 static void write_files(struct recv *r)
 {
@@ -106,7 +111,7 @@ static bool settle_files_at(struct recv *r, const struct weft_event *event)
 {
     struct error err;
 
-    if (settle_event(r->options->settle, r->files, event, &err) != 0) {
+    if (committer_on_event(r->options->committer, event, &err) != 0) {
         end_with(r, bytes_text(err.text));
         return false;
     }
@@ -116,9 +121,9 @@ static bool settle_files_at(struct recv *r, const struct weft_event *event)
 /* With --follow it is reported at once, because the command may never end. */
 static void report_lost_file(struct recv *r)
 {
-    if (r->options->sources == 0 && settle_has_lost(r->options->settle)) {
+    if (r->options->sources == 0 && settle_has_lost(settle_of(r))) {
         progress_clear(&r->progress);
-        (void)cmd_fail(0, "%s", r->options->settle->left.text);
+        (void)cmd_fail(0, "%s", r->options->committer->left.text);
     }
 }
 
@@ -141,7 +146,7 @@ static void follow_rotation(struct recv *r)
         (void)cmd_fail(0, "%s", dir->rotation.text);
         dir->rotation.text[0] = '\0';
         /* The new directory may contain files of earlier runs. */
-        r->options->settle->due_ms = 0;
+        settle_request_pass(settle_of(r));
     }
 }
 
@@ -149,10 +154,10 @@ static void settle_if_due(struct recv *r)
 {
     struct error err;
 
-    if (r->state == ENDED || client_now_ms() < r->options->settle->due_ms) {
+    if (r->state == ENDED || client_now_ms() < settle_of(r)->due_ms) {
         return;
     }
-    if (settle_files(r->options->settle, &err) != 0) {
+    if (committer_settle(r->options->committer, &err) != 0) {
         end_with(r, bytes_text(err.text));
     }
     report_lost_file(r);
@@ -303,8 +308,7 @@ static int on_sink_event(void *context, const struct weft_event *event)
         on_header(r, event->text);
         break;
     case WEFT_NUMBER:
-        commit_files_set_worker(&r->files->files, event->records);
-        r->options->settle->due_ms = 0;
+        settle_set_worker(settle_of(r), event->records);
         break;
     case WEFT_REPORT:
     case WEFT_CONFIRMED:
@@ -446,8 +450,8 @@ static int wait(struct recv *r, struct pollfd fds[static WATCHED])
     uint64_t until_ms = r->deadline_ms;
     int ready;
 
-    if (r->files != NULL && r->options->settle->due_ms < until_ms) {
-        until_ms = r->options->settle->due_ms;
+    if (r->files != NULL && settle_of(r)->due_ms < until_ms) {
+        until_ms = settle_of(r)->due_ms;
     }
     if (r->files != NULL && sink_dir_has_open_files(r->files->dir) &&
             r->rotation_due_ms < until_ms) {
@@ -572,18 +576,18 @@ static void print_sentences(const struct recv *r)
 
 static struct weft_sink *attach_sink(int fd, const struct recv_options *options)
 {
-    if (options->is_shared) {
+    if (options->committer != NULL && options->committer->life.node.can_share) {
         return weft_sink_attach_shared(fd, options->stage, options->sources, options->number,
-                run_file_epoch(options->run), 0);
+                run_file_epoch(&options->committer->run), 0);
     }
     if (options->workers > 1) {
         return weft_sink_attach_workers(fd, options->stage, options->sources, options->workers);
     }
-    return options->files == NULL
+    return options->committer == NULL
                    ? weft_sink_attach(fd, options->stage, options->sources,
                              options->mode == OUTPUT_RAW ? WEFT_LAMINAR : WEFT_WHOLE, false)
                    : weft_sink_attach_since(fd, options->stage, options->sources, WEFT_WHOLE,
-                             run_file_epoch(options->run));
+                             run_file_epoch(&options->committer->run));
 }
 
 int recv_run(int fd, const struct recv_options *options)
@@ -591,7 +595,7 @@ int recv_run(int fd, const struct recv_options *options)
     struct recv r = {
             .options = options,
             .sink = attach_sink(fd, options),
-            .files = options->files,
+            .files = options->committer != NULL ? options->committer->own : NULL,
             .out = {.fd = -1},
             .deadline_ms = options->deadline_ms,
     };

@@ -14,8 +14,7 @@
  * clients/c/files/commit_files.h, and sink_dir_posix.h for the layout of the directory. */
 #pragma once
 
-#include "clients/c/run_file_posix.h"
-#include "clients/c/settle_posix.h"
+#include "clients/c/committer_posix.h"
 #include "clients/formats/output.h"
 
 enum {
@@ -33,10 +32,7 @@ struct recv_options {
     uint32_t sources; /* end after so many; 0 = never */
     uint32_t workers; /* sinks of this node that must attach first, or 0 */
     enum output_mode mode;
-    struct commit_directory *files; /* NULL = standard output */
-    struct settle *settle; /* files of earlier runs; with `files` only */
-    struct run_file *run; /* the same */
-    bool is_shared; /* the node may have several sinks of the stage */
+    struct committer *committer; /* NULL if the records go to standard output */
     uint32_t number; /* that this one had before; 0 = none */
     uint64_t deadline_ms; /* of the wait for the first source */
     bool shows_progress;
@@ -45,7 +41,7 @@ struct recv_options {
 };
 
 /* Attaches a sink at a connected socket, which it closes, and writes all records. Returns
- * the exit code, and has printed the reason if it is not 0. With `files`, RECV_IS_OVER is added
+ * the exit code, and has printed the reason if it is not 0. With `committer`, RECV_IS_OVER is added
  * after the end of the input; and RECV_LEFT_OUT if the node sends the uncommitted records to
  * other sinks: the sink should settle its files and attach again. */
 int recv_run(int fd, const struct recv_options *options);

@@ -1,0 +1,200 @@
+#include "clients/c/committer_posix.h"
+
+#include <sys/random.h>
+
+#include "clients/c/outcome_posix.h"
+
+enum {
+    HISTORY_ANSWER_MS = 2000,
+    /* This timeout is short, because an attached sink reads no records during a pass. */
+    SETTLE_ANSWER_MS = 200,
+};
+
+void committer_init(struct committer *c, struct lifecycle_options options, const char *socket,
+        struct commit_directory *own)
+{
+    *c = (struct committer){.socket = socket, .own = own};
+    lifecycle_init(&c->life, options, own->dir->path, own->dir->stage, &own->files);
+    commit_files_bind(&c->earlier, own->dir);
+    run_file_init(&c->run, own->dir);
+}
+
+/* --- before the sink attaches --- */
+
+bool committer_accept_node(struct committer *c, const struct client_answer *answer)
+{
+    struct outcome_node node;
+    uint64_t random;
+
+    if (answer->exit != 0 || !outcome_read_node(answer->json, &node) ||
+            getrandom(&random, sizeof(random), 0) != sizeof(random)) {
+        return false;
+    }
+    lifecycle_node_answered(&c->life, &node, random);
+    return true;
+}
+
+int committer_check_history(struct committer *c, struct error *err)
+{
+    struct lifecycle *l = &c->life;
+    struct sink_dir *dir = c->own->dir;
+
+    if (l->step == LIFECYCLE_READ_DIRECTORY) {
+        struct commit_file marker;
+
+        if (sink_dir_read_latest(dir, &marker, err) != 0) {
+            return ERR_IO;
+        }
+        lifecycle_directory_read(l, client_now_ms(), &marker, dir->highest_epoch);
+    }
+    if (l->step == LIFECYCLE_PROBE || l->step == LIFECYCLE_CHECK_CUT) {
+        enum outcome outcome = outcome_ask(c->socket, &l->question, HISTORY_ANSWER_MS);
+
+        lifecycle_outcome_answered(l, client_now_ms(), outcome);
+    }
+    return 0;
+}
+
+int committer_begin_run(struct committer *c, struct client *client, struct error *err)
+{
+    struct lifecycle *l = &c->life;
+    int rc = run_file_begin(&c->run, l->options.is_sole, client, &l->node, err);
+
+    if (rc < 0) {
+        return rc;
+    }
+    lifecycle_run_begun(l, client_now_ms(),
+            rc == 1                  ? LIFECYCLE_RUN_NOT_YET
+            : c->run.end == RUN_OPEN ? LIFECYCLE_RUN_OPEN
+                                     : LIFECYCLE_RUN_COMPLETE);
+    return 0;
+}
+
+/* --- the files of earlier runs --- */
+
+static int offer_file(void *settle, const char *name, bool is_legacy)
+{
+    (void)is_legacy;
+    settle_offer(settle, name);
+    return 0;
+}
+
+static int list_files(struct committer *c, struct error *err)
+{
+    int rc;
+
+    commit_files_release(&c->earlier);
+    rc = sink_dir_follow(c->earlier.dir, err);
+    if (rc == 0) {
+        rc = sink_dir_list(c->earlier.dir, offer_file, &c->life.settle, err);
+    }
+    if (rc == 0) {
+        settle_listed(&c->life.settle);
+    }
+    return rc;
+}
+
+static int lock_file(struct committer *c, struct error *err)
+{
+    char name[COMMIT_NAME_BYTES];
+    int rc;
+
+    commit_files_name(&c->life.settle.file, name);
+    rc = sink_dir_lock(c->earlier.dir, &c->earlier.marked, name, err);
+    if (rc < 0) {
+        return rc;
+    }
+    settle_locked(&c->life.settle, rc == SINK_LOCKED ? SETTLE_LOCK_TAKEN
+                                   : rc == SINK_HELD ? SETTLE_LOCK_BUSY
+                                                     : SETTLE_LOCK_GONE);
+    return 0;
+}
+
+static int finish_file(struct committer *c, enum shuffle_outcome_code code, struct error *err)
+{
+    int rc;
+
+    commit_files_settle(&c->earlier.files, &c->life.settle.file, code);
+    rc = commit_files_perform(&c->earlier, err);
+    if (rc == 0) {
+        settle_performed(&c->life.settle, client_now_ms());
+    }
+    return rc;
+}
+
+static int leave_file(struct committer *c, struct error *err)
+{
+    struct settle *s = &c->life.settle;
+    struct sink_dir *dir = c->earlier.dir;
+    struct sink_file *file = &c->earlier.marked;
+
+    /* A legacy file that stays for good must not remain among the committed files. A file whose
+     * outcome is pending is not moved, because an older recv may be waiting for it. */
+    if (s->reason == SETTLE_LEFT_FORGOTTEN && sink_dir_keep(dir, file, err) != 0) {
+        return ERR_IO;
+    }
+    (void)error_set(&c->left, 0, "%.300s/%s%s is still unfinished: %s", dir->path,
+            sink_dir_prefix(dir, file), file->name,
+            s->reason == SETTLE_LEFT_BUSY
+                    ? "another program has it open"
+                    : "the node does not know whether its epoch was committed");
+    settle_performed(s, client_now_ms());
+    return 0;
+}
+
+static int perform_settle_step(struct committer *c, struct error *err)
+{
+    struct settle *s = &c->life.settle;
+
+    switch (s->step) {
+    case SETTLE_LIST:
+        return list_files(c, err);
+    case SETTLE_LOCK:
+        return lock_file(c, err);
+    case SETTLE_ASK:
+        return settle_answered(s, outcome_ask(c->socket, &s->file, SETTLE_ANSWER_MS), err);
+    case SETTLE_PUBLISH:
+        return finish_file(c, SHUFFLE_OUTCOME_COMMITTED, err);
+    case SETTLE_REMOVE:
+        return finish_file(c, SHUFFLE_OUTCOME_ABORTED, err);
+    case SETTLE_LEAVE:
+        return leave_file(c, err);
+    case SETTLE_IDLE:
+        break;
+    }
+    return 0;
+}
+
+int committer_settle(struct committer *c, struct error *err)
+{
+    struct settle *s = &c->life.settle;
+    int rc = 0;
+
+    settle_start(s, client_now_ms());
+    while (s->step != SETTLE_IDLE) {
+        rc = perform_settle_step(c, err);
+        if (rc != 0) {
+            settle_stop(s);
+        }
+    }
+    commit_files_release(&c->earlier);
+    return rc;
+}
+
+/* --- events of the attached sink --- */
+
+int committer_on_event(struct committer *c, const struct weft_event *event, struct error *err)
+{
+    int rc;
+
+    if (event->type == WEFT_MARK) {
+        rc = commit_files_mark(&c->own->files, event->checkpoint, event->epoch, err);
+    } else if (event->type == WEFT_COMMITTED || event->type == WEFT_ABORTED) {
+        rc = settle_own_outcome(&c->life.settle, event->epoch, event->checkpoint,
+                event->type == WEFT_COMMITTED ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED,
+                err);
+    } else {
+        return 0;
+    }
+    return rc == 0 ? commit_files_perform(c->own, err) : rc;
+}

@@ -1,0 +1,42 @@
+/* The adaptor of lifecycle/lifecycle.h: performs the steps that `recv` and batches have in common,
+ * on a real directory and the node's socket.
+ *
+ * The caller performs the remaining steps, which involve its own way of connecting, waiting and
+ * reporting. Functions that return int return 0, or a negative code with a message. */
+#pragma once
+
+#include "clients/c/files/commit_files_posix.h"
+#include "clients/c/lifecycle/lifecycle.h"
+#include "clients/c/run_file_posix.h"
+#include "clients/c/weft.h"
+
+struct committer {
+    struct lifecycle life;
+    const char *socket; /* The node's socket; borrowed, or NULL for the default path. */
+    struct commit_directory *own; /* The files that the sink is writing; borrowed. */
+    struct commit_directory earlier; /* Settles the files of earlier runs, one at a time. */
+    struct run_file run;
+    /* Names the last file that a pass has left, and the reason. Valid only while
+     * `life.settle.left` is set. */
+    struct error left;
+};
+
+/* `own` is bound to its directory, which must be open before the first step. */
+void committer_init(struct committer *c, struct lifecycle_options options, const char *socket,
+        struct commit_directory *own);
+
+/* Completes LIFECYCLE_ASK_NODE with the node's answer. Returns false, and leaves the step
+ * unchanged, if the answer does not contain the node's id, which is part of every file name. */
+bool committer_accept_node(struct committer *c, const struct client_answer *answer);
+
+/* Performs the steps of the history check, if they are next. The result is the following step. */
+int committer_check_history(struct committer *c, struct error *err);
+
+/* Performs LIFECYCLE_BEGIN_RUN. `client` is the connection on which the node has answered. */
+int committer_begin_run(struct committer *c, struct client *client, struct error *err);
+
+/* Performs a pass over the files of earlier runs, if one is due. */
+int committer_settle(struct committer *c, struct error *err);
+
+/* Applies a mark or an outcome to the sink's own files, and ignores other events. */
+int committer_on_event(struct committer *c, const struct weft_event *event, struct error *err);

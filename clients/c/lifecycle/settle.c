@@ -1,0 +1,224 @@
+#include "clients/c/lifecycle/settle.h"
+
+#include <assert.h>
+#include <inttypes.h>
+
+void settle_init(struct settle *s, const char *path, struct bytes stage, struct commit_files *own,
+        bool is_sole)
+{
+    *s = (struct settle){.path = path, .stage = stage, .own = own, .is_sole = is_sole};
+}
+
+void settle_request_pass(struct settle *s)
+{
+    s->due_ms = 0;
+}
+
+bool settle_has_lost(const struct settle *s)
+{
+    return s->due_ms == UINT64_MAX && s->left != SETTLE_LEFT_NONE;
+}
+
+/* --- finding the next file --- */
+
+static void list(struct settle *s)
+{
+    s->has_next = false;
+    s->step = SETTLE_LIST;
+}
+
+void settle_start(struct settle *s, uint64_t now_ms)
+{
+    assert(s->step == SETTLE_IDLE);
+    if (now_ms < s->due_ms) {
+        return;
+    }
+    s->due_ms = UINT64_MAX;
+    s->left = SETTLE_LEFT_NONE;
+    s->earliest = UINT64_MAX;
+    s->file = (struct commit_file){.epoch = 0};
+    list(s);
+}
+
+void settle_stop(struct settle *s)
+{
+    assert(s->step != SETTLE_IDLE);
+    commit_files_passed(s->own, s->earliest);
+    s->step = SETTLE_IDLE;
+}
+
+static bool precedes(
+        const struct settle *s, const struct commit_file *a, const struct commit_file *b)
+{
+    return s->is_sole ? commit_files_is_earlier(a, b) : commit_files_precedes(a, b);
+}
+
+void settle_offer(struct settle *s, const char *name)
+{
+    struct commit_file file;
+
+    assert(s->step == SETTLE_LIST);
+    if (commit_files_parse(&file, s->stage, name) && precedes(s, &s->file, &file) &&
+            (!s->has_next || precedes(s, &file, &s->next))) {
+        s->next = file;
+        s->has_next = true;
+    }
+}
+
+void settle_listed(struct settle *s)
+{
+    assert(s->step == SETTLE_LIST);
+    if (!s->has_next) {
+        settle_stop(s);
+        return;
+    }
+    s->file = s->next;
+    if (commit_files_owns(s->own, &s->file)) {
+        list(s);
+    } else {
+        s->step = SETTLE_LOCK;
+    }
+}
+
+/* --- settling one file --- */
+
+/* Files get their final names in order, so the files after an unsettled one have to wait. For a
+ * sole program these are all later files, and otherwise only the files of the same sink. */
+static void skip_later_files(struct settle *s)
+{
+    if (s->is_sole) {
+        settle_stop(s);
+        return;
+    }
+    s->file.epoch = UINT64_MAX;
+    s->file.checkpoint = UINT64_MAX;
+    list(s);
+}
+
+static void leave(struct settle *s, enum settle_left reason)
+{
+    s->reason = reason;
+    s->step = SETTLE_LEAVE;
+}
+
+/* This is also true for the file of another process that had the same number before. */
+static bool is_of_this_sink(const struct settle *s)
+{
+    return s->file.node == s->own->marked.node && s->file.worker == s->own->marked.worker;
+}
+
+void settle_locked(struct settle *s, enum settle_lock lock)
+{
+    bool is_marked = s->file.epoch != 0;
+
+    assert(s->step == SETTLE_LOCK);
+    if (lock == SETTLE_LOCK_TAKEN) {
+        s->step = is_marked ? SETTLE_ASK : SETTLE_REMOVE;
+    } else if (lock == SETTLE_LOCK_GONE || !is_marked) {
+        list(s);
+    } else if (s->is_sole || is_of_this_sink(s)) {
+        leave(s, SETTLE_LEFT_BUSY);
+    } else {
+        skip_later_files(s); /* The running sink that holds the lock settles them. */
+    }
+}
+
+/* Rule: a sole program must never be given an epoch that it may already have read. */
+static int check_unread(const struct settle *s, uint64_t epoch, struct error *err)
+{
+    if (!s->is_sole || epoch > s->readable) {
+        return 0;
+    }
+    return error_set(err, ERR_INVALID,
+            "epoch %" PRIu64 " was just committed, but batches up to %" PRIu64
+            " were already processed, so the cluster has lost its commit history; start again with "
+            "a new directory, and if your program stores the last batch number, reset it",
+            epoch, s->readable);
+}
+
+/* An epoch becomes readable only after all earlier files are settled. An unfinished file with a
+ * readable epoch therefore belongs to a mark without a cut (docs/local.md), which a restarted node
+ * numbers from 1, and it was never committed. */
+static int on_forgotten(struct settle *s, struct error *err)
+{
+    char name[COMMIT_NAME_BYTES];
+    char final_name[COMMIT_NAME_BYTES];
+
+    if (!s->is_sole) {
+        leave(s, SETTLE_LEFT_FORGOTTEN);
+        return 0;
+    }
+    if (s->file.epoch <= s->readable) {
+        s->step = SETTLE_REMOVE;
+        return 0;
+    }
+    commit_files_name(&s->file, name);
+    commit_files_final_name(&s->file, final_name);
+    return error_set(err, ERR_NOT_FOUND,
+            "the cluster no longer knows whether %.200s/%s was committed; rename it to %s if "
+            "its records are missing, or remove it",
+            s->path, name, final_name);
+}
+
+int settle_answered(struct settle *s, enum outcome outcome, struct error *err)
+{
+    assert(s->step == SETTLE_ASK);
+    switch (outcome) {
+    case OUTCOME_COMMITTED:
+        s->step = SETTLE_PUBLISH;
+        return check_unread(s, s->file.epoch, err);
+    case OUTCOME_ABORTED:
+        s->step = SETTLE_REMOVE;
+        break;
+    case OUTCOME_PENDING:
+        leave(s, SETTLE_LEFT_PENDING);
+        break;
+    case OUTCOME_FORGOTTEN:
+        return on_forgotten(s, err);
+    }
+    return 0;
+}
+
+void settle_performed(struct settle *s, uint64_t now_ms)
+{
+    assert(s->step == SETTLE_PUBLISH || s->step == SETTLE_REMOVE || s->step == SETTLE_LEAVE);
+    if (s->step != SETTLE_LEAVE) {
+        list(s);
+        return;
+    }
+    s->left = s->reason;
+    if (s->reason == SETTLE_LEFT_FORGOTTEN) {
+        list(s); /* No file waits for this one, because no later pass could settle it either. */
+        return;
+    }
+    s->due_ms = now_ms + SETTLE_RETRY_MS;
+    if (s->file.epoch < s->earliest && (s->is_sole || s->file.node == s->own->marked.node)) {
+        s->earliest = s->file.epoch;
+    }
+    skip_later_files(s);
+}
+
+/* --- events of the attached sink --- */
+
+void settle_set_worker(struct settle *s, uint64_t worker)
+{
+    commit_files_set_worker(s->own, worker);
+    settle_request_pass(s);
+}
+
+int settle_own_outcome(struct settle *s, uint64_t epoch, uint64_t checkpoint,
+        enum shuffle_outcome_code code, struct error *err)
+{
+    struct commit_files *own = s->own;
+    bool is_committed = code == SHUFFLE_OUTCOME_COMMITTED;
+
+    if (is_committed && own->has_marked && checkpoint == own->marked.checkpoint &&
+            check_unread(s, epoch, err) != 0) {
+        return ERR_INVALID;
+    }
+    commit_files_outcome(own, checkpoint, code);
+    if (is_committed && own->earliest != UINT64_MAX) {
+        settle_request_pass(s); /* All earlier epochs are now decided too. */
+    }
+    return 0;
+}
