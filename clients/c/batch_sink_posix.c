@@ -13,6 +13,7 @@
 #include "base/text/format.h"
 #include "clients/protocol/fields.h"
 #include "clients/c/outcome_posix.h"
+#include "clients/c/sink_posix.h"
 #include "clients/c/status_posix.h"
 #include "clients/c/stream_posix.h"
 #include "clients/c/thread_posix.h"
@@ -565,6 +566,19 @@ static int settle_step(struct batch_sink *s)
     return rc;
 }
 
+static struct weft_sink *open_sink(const struct batch_sink *s)
+{
+    bool can_share = s->committer.life.node.can_share;
+
+    return sink_open(NULL, s->node_fd,
+            &(struct sink_options){.kind = can_share ? SINK_SHARED : SINK_COMMITTING,
+                    .stage = s->stage,
+                    .sources = s->sources,
+                    .format = WEFT_WHOLE,
+                    .since = can_share ? run_file_epoch(&s->committer.run) : WEFT_NO_EPOCH,
+                    .ended = s->ended});
+}
+
 /* Attaches a sink, and writes its records until it is lost or the input has ended. */
 static int attach_batch_sink(struct batch_sink *s)
 {
@@ -578,10 +592,7 @@ static int attach_batch_sink(struct batch_sink *s)
     s->bytes = 0;
     (void)clear_header(s);
     s->node_fd = client_release(&client);
-    s->sink = s->committer.life.node.can_share
-                      ? weft_sink_attach_shared(s->node_fd, s->stage, s->sources, 0,
-                                run_file_epoch(&s->committer.run), s->ended)
-                      : weft_sink_attach(s->node_fd, s->stage, s->sources, WEFT_WHOLE, true);
+    s->sink = open_sink(s);
     weft_sink_set_timeout(s->sink, 0);
     weft_sink_on_event(s->sink, on_batch_event, s);
     rc = receive(s);

@@ -9,7 +9,7 @@
  *
  * End. After MARK with DRAIN no records follow. DONE answers it when all are acknowledged.
  */
-#include "clients/c/weft.h"
+#include "clients/c/sink_posix.h"
 
 #include <inttypes.h>
 #include <poll.h>
@@ -22,7 +22,8 @@
 enum {
     SINK_WINDOW_BYTES = 1 << 20,
     SINK_GRANT_BYTES = SINK_WINDOW_BYTES / 4,
-    EPOCH_BYTES = 22, /* digits, a dot and a NUL */
+    NUMBER_BYTES = 22, /* 20 digits, a separator and a NUL */
+    NAME_BYTES = 3 * NUMBER_BYTES,
 };
 
 struct weft_sink {
@@ -132,9 +133,58 @@ static struct shuffle_records batch_of(const struct weft_sink *s, struct bytes r
             records, (uint8_t)s->format, s->format == WEFT_LAMINAR ? SIZE_MAX : SHUFFLE_RECORD_MAX);
 }
 
-static struct weft_sink *open_sink(
-        const char *path, int fd, const char *stage, const struct shuffle_wire_attach *attach)
+/* The name of a shared sink is [SINCE.][NUMBER][+ENDED]. */
+static void write_shared_name(const struct sink_options *o, char name[static NAME_BYTES])
 {
+    char since[NUMBER_BYTES] = "";
+    char number[NUMBER_BYTES] = "";
+    char ended[NUMBER_BYTES] = "";
+
+    if (o->since != WEFT_NO_EPOCH) {
+        (void)snprintf(since, sizeof(since), "%" PRIu64 ".", o->since);
+    }
+    if (o->number != 0) {
+        (void)snprintf(number, sizeof(number), "%" PRIu32, o->number);
+    }
+    if (o->ended != 0) {
+        (void)snprintf(ended, sizeof(ended), "+%" PRIu32, o->ended);
+    }
+    (void)snprintf(name, NAME_BYTES, "%s%s%s", since, number, ended);
+}
+
+/* An ATTACH frame carries the options of each role in its name. The result borrows `name`. */
+static struct shuffle_wire_attach attach_of(
+        const struct sink_options *o, char name[static NAME_BYTES])
+{
+    struct shuffle_wire_attach attach = {
+            .role = SHUFFLE_ROLE_SINK, .format = (uint8_t)o->format, .want = o->sources};
+
+    name[0] = '\0';
+    switch (o->kind) {
+    case SINK_AT_MOST_ONCE:
+        break;
+    case SINK_FIXED_WORKER:
+        (void)snprintf(name, NAME_BYTES, "%" PRIu32, o->workers);
+        break;
+    case SINK_COMMITTING:
+        attach.role = SHUFFLE_ROLE_COMMITTING_SINK;
+        if (o->since != WEFT_NO_EPOCH) {
+            (void)snprintf(name, NAME_BYTES, "%" PRIu64, o->since);
+        }
+        break;
+    case SINK_SHARED:
+        attach.role = SHUFFLE_ROLE_WORKER;
+        write_shared_name(o, name);
+        break;
+    }
+    attach.name = bytes_text(name);
+    return attach;
+}
+
+struct weft_sink *sink_open(const char *path, int fd, const struct sink_options *options)
+{
+    char name[NAME_BYTES];
+    struct shuffle_wire_attach attach = attach_of(options, name);
     struct weft_sink *s = calloc(1, sizeof(*s));
 
     if (s == NULL) {
@@ -143,10 +193,10 @@ static struct weft_sink *open_sink(
         }
         return NULL;
     }
-    s->format = (enum weft_format)attach->format;
-    s->is_committing = shuffle_role_commits(attach->role);
+    s->format = (enum weft_format)attach.format;
+    s->is_committing = shuffle_role_commits(attach.role);
     s->batch = batch_of(s, bytes_of(NULL, 0));
-    stream_open(&s->stream, path, fd, stage, attach);
+    stream_open(&s->stream, path, fd, options->stage, &attach);
     /* LaminarDB's records have no other limit. */
     s->stream.client.frame_max = s->format == WEFT_LAMINAR
                                          ? UINT32_MAX - 4
@@ -157,114 +207,93 @@ static struct weft_sink *open_sink(
     return s;
 }
 
-static struct weft_sink *open_plain(
-        const char *path, int fd, const char *stage, uint32_t sources, enum weft_format format)
-{
-    return open_sink(path, fd, stage,
-            &(struct shuffle_wire_attach){
-                    .role = SHUFFLE_ROLE_SINK, .format = (uint8_t)format, .want = sources});
-}
-
-static struct weft_sink *open_worker(
-        const char *path, int fd, const char *stage, uint32_t sources, uint32_t workers)
-{
-    char digits[EPOCH_BYTES];
-
-    (void)snprintf(digits, sizeof(digits), "%" PRIu32, workers);
-    return open_sink(path, fd, stage,
-            &(struct shuffle_wire_attach){.role = SHUFFLE_ROLE_SINK,
-                    .format = WEFT_WHOLE,
-                    .want = sources,
-                    .name = bytes_text(digits)});
-}
-
-static struct weft_sink *open_committing(const char *path, int fd, const char *stage,
-        uint32_t sources, enum weft_format format, uint64_t since)
-{
-    char epoch[EPOCH_BYTES] = "";
-
-    if (since != WEFT_NO_EPOCH) {
-        (void)snprintf(epoch, sizeof(epoch), "%" PRIu64, since);
-    }
-    return open_sink(path, fd, stage,
-            &(struct shuffle_wire_attach){.role = SHUFFLE_ROLE_COMMITTING_SINK,
-                    .format = (uint8_t)format,
-                    .want = sources,
-                    .name = bytes_text(epoch)});
-}
-
 struct weft_sink *weft_sink_open(const char *path, const char *stage, uint32_t sources)
 {
-    return open_plain(path, -1, stage, sources, WEFT_WHOLE);
-}
-
-struct weft_sink *weft_sink_open_workers(
-        const char *path, const char *stage, uint32_t sources, uint32_t workers)
-{
-    return open_worker(path, -1, stage, sources, workers);
-}
-
-struct weft_sink *weft_sink_attach_workers(
-        int fd, const char *stage, uint32_t sources, uint32_t workers)
-{
-    return open_worker(NULL, fd, stage, sources, workers);
+    return weft_sink_open_as(path, stage, sources, WEFT_WHOLE, false);
 }
 
 struct weft_sink *weft_sink_open_committing(const char *path, const char *stage, uint32_t sources)
 {
-    return weft_sink_open_since(path, stage, sources, WEFT_NO_EPOCH);
-}
-
-struct weft_sink *weft_sink_open_since(
-        const char *path, const char *stage, uint32_t sources, uint64_t since)
-{
-    return open_committing(path, -1, stage, sources, WEFT_WHOLE, since);
+    return weft_sink_open_as(path, stage, sources, WEFT_WHOLE, true);
 }
 
 struct weft_sink *weft_sink_open_as(const char *path, const char *stage, uint32_t sources,
         enum weft_format format, int is_committing)
 {
-    return is_committing ? open_committing(path, -1, stage, sources, format, WEFT_NO_EPOCH)
-                         : open_plain(path, -1, stage, sources, format);
+    return sink_open(path, -1,
+            &(struct sink_options){.kind = is_committing ? SINK_COMMITTING : SINK_AT_MOST_ONCE,
+                    .stage = stage,
+                    .sources = sources,
+                    .format = format,
+                    .since = WEFT_NO_EPOCH});
+}
+
+struct weft_sink *weft_sink_open_workers(
+        const char *path, const char *stage, uint32_t sources, uint32_t workers)
+{
+    return sink_open(path, -1,
+            &(struct sink_options){.kind = SINK_FIXED_WORKER,
+                    .stage = stage,
+                    .sources = sources,
+                    .format = WEFT_WHOLE,
+                    .workers = workers});
+}
+
+struct weft_sink *weft_sink_open_since(
+        const char *path, const char *stage, uint32_t sources, uint64_t since)
+{
+    return sink_open(path, -1,
+            &(struct sink_options){.kind = SINK_COMMITTING,
+                    .stage = stage,
+                    .sources = sources,
+                    .format = WEFT_WHOLE,
+                    .since = since});
 }
 
 struct weft_sink *weft_sink_attach(
         int fd, const char *stage, uint32_t sources, enum weft_format format, int is_committing)
 {
-    return is_committing ? weft_sink_attach_since(fd, stage, sources, format, WEFT_NO_EPOCH)
-                         : open_plain(NULL, fd, stage, sources, format);
+    return sink_open(NULL, fd,
+            &(struct sink_options){.kind = is_committing ? SINK_COMMITTING : SINK_AT_MOST_ONCE,
+                    .stage = stage,
+                    .sources = sources,
+                    .format = format,
+                    .since = WEFT_NO_EPOCH});
+}
+
+struct weft_sink *weft_sink_attach_workers(
+        int fd, const char *stage, uint32_t sources, uint32_t workers)
+{
+    return sink_open(NULL, fd,
+            &(struct sink_options){.kind = SINK_FIXED_WORKER,
+                    .stage = stage,
+                    .sources = sources,
+                    .format = WEFT_WHOLE,
+                    .workers = workers});
 }
 
 struct weft_sink *weft_sink_attach_since(
         int fd, const char *stage, uint32_t sources, enum weft_format format, uint64_t since)
 {
-    return open_committing(NULL, fd, stage, sources, format, since);
+    return sink_open(NULL, fd,
+            &(struct sink_options){.kind = SINK_COMMITTING,
+                    .stage = stage,
+                    .sources = sources,
+                    .format = format,
+                    .since = since});
 }
 
-/* The name is [EPOCH.][NUMBER][+ENDED]. */
 struct weft_sink *weft_sink_attach_shared(int fd, const char *stage, uint32_t sources,
         uint32_t number, uint64_t since, uint32_t ended)
 {
-    char epoch[EPOCH_BYTES] = "";
-    char former[EPOCH_BYTES] = "";
-    char counted[EPOCH_BYTES] = "";
-    char name[3 * EPOCH_BYTES];
-
-    if (since != WEFT_NO_EPOCH) {
-        (void)snprintf(epoch, sizeof(epoch), "%" PRIu64 ".", since);
-    }
-    if (number != 0) {
-        (void)snprintf(former, sizeof(former), "%" PRIu32, number);
-    }
-    if (ended != 0) {
-        (void)snprintf(counted, sizeof(counted), "+%" PRIu32, ended);
-    }
-    (void)snprintf(name, sizeof(name), "%s%s%s", epoch, former, counted);
-    return open_sink(NULL, fd, stage,
-            &(struct shuffle_wire_attach){.role = SHUFFLE_ROLE_WORKER,
+    return sink_open(NULL, fd,
+            &(struct sink_options){.kind = SINK_SHARED,
+                    .stage = stage,
+                    .sources = sources,
                     .format = WEFT_WHOLE,
-                    .want = sources,
-                    .name = bytes_text(name)});
+                    .since = since,
+                    .number = number,
+                    .ended = ended});
 }
 
 void weft_sink_close(struct weft_sink *s)

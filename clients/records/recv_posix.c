@@ -9,7 +9,7 @@
 #include "base/text/columns.h"
 #include "base/text/format.h"
 #include "base/text/xmalloc.h"
-#include "clients/c/weft.h"
+#include "clients/c/sink_posix.h"
 #include "clients/commands/cmd.h"
 #include "clients/commands/progress_posix.h"
 #include "clients/records/stdout_posix.h"
@@ -576,18 +576,27 @@ static void print_sentences(const struct recv *r)
 
 static struct weft_sink *attach_sink(int fd, const struct recv_options *options)
 {
-    if (options->committer != NULL && options->committer->life.node.can_share) {
-        return weft_sink_attach_shared(fd, options->stage, options->sources, options->number,
-                run_file_epoch(&options->committer->run), 0);
+    const struct committer *c = options->committer;
+    struct sink_options sink = {
+            .stage = options->stage,
+            .sources = options->sources,
+            .format = WEFT_WHOLE,
+            .workers = options->workers,
+            .since = c != NULL ? run_file_epoch(&c->run) : WEFT_NO_EPOCH,
+            .number = options->number,
+    };
+
+    if (c != NULL && c->life.node.can_share) {
+        sink.kind = SINK_SHARED;
+    } else if (options->workers > 1) {
+        sink.kind = SINK_FIXED_WORKER;
+    } else if (c != NULL) {
+        sink.kind = SINK_COMMITTING;
+    } else {
+        sink.kind = SINK_AT_MOST_ONCE;
+        sink.format = options->mode == OUTPUT_RAW ? WEFT_LAMINAR : WEFT_WHOLE;
     }
-    if (options->workers > 1) {
-        return weft_sink_attach_workers(fd, options->stage, options->sources, options->workers);
-    }
-    return options->committer == NULL
-                   ? weft_sink_attach(fd, options->stage, options->sources,
-                             options->mode == OUTPUT_RAW ? WEFT_LAMINAR : WEFT_WHOLE, false)
-                   : weft_sink_attach_since(fd, options->stage, options->sources, WEFT_WHOLE,
-                             run_file_epoch(&options->committer->run));
+    return sink_open(NULL, fd, &sink);
 }
 
 int recv_run(int fd, const struct recv_options *options)
