@@ -264,6 +264,10 @@ if(TARGET weft)
     endforeach()
 endif()
 
+# The Python client must take the same steps as the C core of a committing sink.
+add_test(NAME clients_lifecycle_replay_python COMMAND Python3::Interpreter -B
+    ${CMAKE_CURRENT_SOURCE_DIR}/unit/clients/lifecycle/replay_test.py)
+
 # The arrows between the folders, and that the test of them can fail.
 add_test(NAME layers COMMAND Python3::Interpreter -B
     ${CMAKE_CURRENT_SOURCE_DIR}/layers/layers.py ${PROJECT_SOURCE_DIR})

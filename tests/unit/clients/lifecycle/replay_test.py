@@ -1,0 +1,157 @@
+"""Replays the scripts in this folder against the thread of the Python client's batches.
+
+The thread works on a real directory, but the script replaces the node and the clock. README.md
+describes the format of the scripts."""
+
+import contextlib
+import fcntl
+import os
+import pathlib
+import sys
+import tempfile
+import unittest
+from unittest import mock
+
+HERE = pathlib.Path(__file__).resolve().parent
+sys.path.insert(0, str(HERE.parents[3] / "clients/python/src"))
+
+from weft import _batches, _files
+from weft._protocol import LeftOutError, NoNodeError, StreamError, WeftError
+
+SOURCES = {"batches": 1, "endless": 0}  # by driver
+
+
+def read_scripts():
+    """Returns the driver, the name and the lines of each script."""
+    scripts = []
+    for path in sorted(HERE.glob("*.txt")):
+        for line in path.read_text().splitlines():
+            if line.startswith("script "):
+                scripts.append((*line.split()[1:], []))
+            elif line and not line.startswith("#"):
+                scripts[-1][2].append(line)
+    return scripts
+
+
+class Script:
+    def __init__(self, lines, directory):
+        self.given = [line.split()[1:] for line in lines if line.startswith("given ")]
+        self.steps = lines[len(self.given):]
+        self.directory = directory
+        self.now_ms = 1000
+        self.is_closed = False
+
+    def expect(self, step):
+        """Checks that `step` is the next one, and returns the event that answers it."""
+        step = step.replace(self.directory, "DIR")
+        expected, _, event = (self.steps.pop(0) if self.steps else "nothing").partition(" -> ")
+        prefix, dots, _ = expected.partition("...")
+        if not (step.startswith(prefix) if dots else step == expected):
+            raise AssertionError(f"expected {expected!r}, but the step is {step!r}")
+        return event
+
+
+class ScriptedSink(_batches.BatchSink):
+    """Overrides only the methods that talk to the node or sleep."""
+
+    def __init__(self, script, after, sources):
+        self.script = script
+        super().__init__("no socket", "s", script.directory, after, sources, _batches.MAX_BYTES)
+
+    def _pause(self, seconds):
+        if seconds == _batches.PAUSE_S:
+            self.script.now_ms += int(self.script.expect(f"wait {self._waits_for}"))
+        else:
+            self.script.now_ms += int(seconds * 1000)
+
+    def _ask(self, epoch, checkpoint, seconds):
+        if epoch != 0:
+            event = self.script.expect(f"ask {epoch} {checkpoint}")
+            return {"outcome": "unknown" if event in ("pending", "forgotten") else event,
+                    "decided": str(epoch - 1 if event == "pending" else epoch)}
+        event = self.script.expect("ask node")
+        if event in ("absent", "refused"):
+            raise NoNodeError(event) if event == "absent" else WeftError(event)
+        return {"node": "1", "decided": None if event == "no disk" else event.split()[1]}
+
+    def _begin_run(self, node, latest):
+        if self.script.expect("begin run") == "complete":
+            self._directory.begin_run(node, latest)
+            self._directory.complete_run(_files.ENDED)
+
+    def _receive(self, steps, stream, writer):
+        event = self.script.expect("attach")
+        self.script.is_closed = event == "closed"
+        if event == "ended with loss":
+            stream.lost.append("a source was lost")
+        elif event != "ended":
+            raise {"refused": StreamError(event, 0), "dropped": LeftOutError(event, 0),
+                   "detached": _batches._AtLimit(), "closed": _batches._Closed()}[event]
+
+    def _detach(self, writer, seconds, reason):
+        self._close_sink()
+
+
+def prepare_directory(script, stack):
+    """Creates the given files, and returns the latest batch that was processed."""
+    after = 0
+    for kind, *words in script.given:
+        numbers = [int(word) for word in words]
+        if kind == "processed":
+            after = numbers[0]
+            continue
+        name = (_files.File(numbers[0], 1, numbers[1]).name("s") + _files.LATEST
+                if kind == "marker" else _files.File(*numbers).name("s"))
+        file = stack.enter_context(open(os.path.join(script.directory, name), "wb"))
+        if kind == "busy":
+            fcntl.flock(file, fcntl.LOCK_EX)
+    return after
+
+
+def observe_files(script, stack):
+    """Reports each file that is published or removed to the script."""
+    publish, unlink = _files.Writer._publish, os.unlink
+
+    def on_publish(writer, file):
+        script.expect(f"publish {file.epoch} {file.node}")
+        publish(writer, file)
+
+    def on_unlink(path):
+        file = _files.parse("s", os.path.basename(path))
+        script.expect(f"remove {file.epoch} {file.node}")
+        unlink(path)
+
+    stack.enter_context(mock.patch.object(_files.Writer, "_publish", on_publish))
+    stack.enter_context(mock.patch("os.unlink", on_unlink))
+
+
+class Replay(unittest.TestCase):
+    def replay(self, lines, sources):
+        with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as stack:
+            script = Script(lines, directory)
+            after = prepare_directory(script, stack)
+            observe_files(script, stack)
+            stack.enter_context(mock.patch("time.monotonic", lambda: script.now_ms / 1000))
+            stack.enter_context(mock.patch.object(_batches, "_Steps"))
+            sink = ScriptedSink(script, after, sources)
+            sink._thread.join()
+            sink.close()
+            if isinstance(sink._error, WeftError):
+                script.expect(f"fail {sink._error}")
+            elif sink._error is not None:
+                raise sink._error
+            elif not script.is_closed:
+                script.expect("end")
+            self.assertEqual(script.steps, [])
+
+    def test_the_client_takes_the_steps_of_every_script(self):
+        scripts = read_scripts()
+        self.assertEqual({script[0] for script in scripts}, {*SOURCES, "c-batches", "recv"})
+        for driver, name, lines in scripts:
+            if driver in SOURCES:
+                with self.subTest(name):
+                    self.replay(lines, SOURCES[driver])
+
+
+if __name__ == "__main__":
+    unittest.main()
