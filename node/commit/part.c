@@ -8,7 +8,7 @@ enum {
     DISK_MS = 1000,
 };
 
-/* The action's `cut` is 0 if no cut was running. */
+/* The `cut` of the returned action is 0 if no cut was running. */
 struct commit_action commit_part_end(struct commit *c, enum shuffle_outcome_code outcome)
 {
     struct commit_action action = {

@@ -163,9 +163,11 @@ void commit_remove_lost(struct commit *c, uint64_t now_ms)
 {
     for (size_t i = 0; i < c->lost_count;) {
         const struct commit_lost *lost = &c->lost[i];
-        const struct commit_participant *asked = commit_find_participant(&c->lead, lost->sink.node);
+        const struct commit_participant *participant =
+                commit_find_participant(&c->lead, lost->sink.node);
 
-        if (asked != NULL && asked->has_answered && now_ms >= lost->since_ms + LOST_MS &&
+        if (participant != NULL && participant->has_answered &&
+                now_ms >= lost->since_ms + LOST_MS &&
                 !is_placed(c, bytes_text(lost->stage), &lost->sink)) {
             c->lost[i] = c->lost[--c->lost_count];
             commit_agenda_add(c, COMMIT_DUE_PLAN);

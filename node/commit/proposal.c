@@ -33,11 +33,14 @@ static bool is_needed(struct commit *c, struct commit_plan *plan)
  * is one; without such a change, a cut must be wanted and have something to do. */
 static bool must_cut(const struct commit *c, const struct commit_plan *plan)
 {
-    return !commit_term_is_new(c) &&
-           (plan->count > 0 ? plan->has_cut
-                            : commit_agenda_has(c, COMMIT_DUE_CUT) &&
-                                      (commit_agenda_has(c, COMMIT_DUE_NAME_COUNTS) ||
-                                              commit_blocked_has_stage_to_cut(c)));
+    if (commit_term_is_new(c)) {
+        return false;
+    }
+    if (plan->count > 0) {
+        return plan->has_cut;
+    }
+    return commit_agenda_has(c, COMMIT_DUE_CUT) &&
+           (commit_agenda_has(c, COMMIT_DUE_NAME_COUNTS) || commit_blocked_has_stage_to_cut(c));
 }
 
 /* Completes the value with its roster and keeper, and makes it the one to decide. Returns false if
@@ -147,9 +150,9 @@ void commit_proposal_begin(struct commit *c, uint64_t now_ms)
 /* The running cut serves every request that a member has sent before writing its part. */
 static bool is_served_by_running_cut(const struct commit *c, uint64_t from)
 {
-    const struct commit_participant *asked = commit_find_participant(&c->lead, from);
+    const struct commit_participant *participant = commit_find_participant(&c->lead, from);
 
-    return c->lead.state == COMMIT_CUTTING && asked != NULL && !asked->has_answered;
+    return c->lead.state == COMMIT_CUTTING && participant != NULL && !participant->has_answered;
 }
 
 void commit_proposal_on_want(

@@ -169,9 +169,10 @@ struct commit_lead {
     uint64_t attempts;
     enum commit_tenure tenure;
     bool is_new; /* former name */
-    /* In this term, all responding participants take the place of the majority. */
+    /* This term is a forced recovery, in which all responding participants replace the majority. */
     bool is_forced;
-    /* Chosen at the end of the election. `roster` is valid unless the roster is kept. */
+    /* What the first epoch of this term does to the roster, and the new roster if it changes. Both
+     * are chosen at the end of the election. */
     enum commit_change change;
     struct commit_roster roster;
     /* The sum of the checksums in the WRITTEN answers. Each stream contributes a hash at its source
