@@ -20,9 +20,9 @@
 #include "shuffle/wire/record.h"
 
 enum {
-    PAUSE_MS = 100, /* between two attempts */
+    PAUSE_MS = 100, /* between two checks of the directory's lock, or of its free space */
     ANSWER_MS = 2000, /* for the first answer, and for the last frames */
-    LOCK_MS = 5000, /* for a program that is ending */
+    LOCK_MS = 5000, /* how long to wait for an exiting program to unlock the directory */
     FULL_MS = 1000, /* the first pause for a full disk */
     FULL_MAX_MS = 30000,
 };
@@ -100,7 +100,8 @@ static void update_ready(struct batch_sink *s)
 
 /* --- waiting --- */
 
-/* Also for the sink, if there is one. True if the program has closed the sink. */
+/* Sleeps until `until_ms`, or until the sink's socket is ready. Returns true if the program has
+ * closed the sink. */
 static bool pause_thread(struct batch_sink *s, uint64_t until_ms)
 {
     struct weft_poll node = weft_sink_poll(s->sink);
@@ -115,7 +116,7 @@ static bool pause_thread(struct batch_sink *s, uint64_t until_ms)
 
 /* --- the directory --- */
 
-/* Another program may be ending. */
+/* Waits for the lock, because the previous program may still be exiting. */
 static int lock_directory(struct batch_sink *s)
 {
     uint64_t deadline_ms = client_now_ms() + LOCK_MS;
@@ -134,7 +135,7 @@ static int lock_directory(struct batch_sink *s)
     return 0; /* some network file systems cannot lock a directory */
 }
 
-/* Removes what was counted, and finds what is ready. */
+/* Removes the batches that were already processed, and finds the batches that are ready. */
 static int clean(struct batch_sink *s)
 {
     struct commit_files *files = &s->files.files;
@@ -188,7 +189,8 @@ static int measure(struct batch_sink *s)
     return rc;
 }
 
-/* The program may have removed batches since the latest look. */
+/* Accounts for `size` more bytes. At the limit, it measures the directory again, because the
+ * program may have removed batches. */
 static int take_room(struct batch_sink *s, size_t size)
 {
     uint64_t max_bytes = atomic_load(&s->max_bytes);
@@ -203,7 +205,7 @@ static int take_room(struct batch_sink *s, size_t size)
     return s->is_at_limit ? ERR_FULL : rc;
 }
 
-/* The file has them as the frame has. */
+/* Records have the same encoding in the file as in the frame. */
 static int write_records(struct batch_sink *s, struct bytes frame)
 {
     size_t count;
@@ -217,7 +219,7 @@ static int write_records(struct batch_sink *s, struct bytes frame)
     return rc == 0 ? commit_files_write(&s->files, frame, &s->error) : rc;
 }
 
-/* Until a source with a header comes. */
+/* Files get an empty header until a source sends one. */
 static int clear_header(struct batch_sink *s)
 {
     batch_files_head(0, s->blank);
@@ -276,7 +278,8 @@ static int settle_sink(struct batch_sink *s, const struct weft_event *event)
         update_ready(s);
     }
     if (event->type == WEFT_COMMITTED) {
-        /* The input may have ended, which another sink would not learn. */
+        /* Do not detach for a full disk now. This commit may have ended the input, and a new sink
+         * would never learn that. */
         s->files.is_full = false;
     }
     return rc;
@@ -322,7 +325,7 @@ static int on_batch_event(void *context, const struct weft_event *event)
 }
 
 /* The node has committed all records. It also ends the input when it shuts down and other nodes
- * take over its keys; a sink that has no last source then waits for the node to return. */
+ * take over its keys; a sink whose input never ends then waits for the node to return. */
 static int on_end(struct batch_sink *s)
 {
     uint64_t deadline_ms = client_now_ms() + ANSWER_MS;
@@ -378,7 +381,8 @@ static void explain_detached(const struct batch_sink *s, struct error *why)
     }
 }
 
-/* The node answers the status with the sources that the next sink must not wait for. */
+/* The node's answer to the status request contains the number of ended sources, for which the next
+ * sink must not wait. */
 static void count_ended(struct batch_sink *s)
 {
     struct client_answer answer;
@@ -391,7 +395,7 @@ static void count_ended(struct batch_sink *s)
     }
 }
 
-/* When the sink attaches again at the latest. */
+/* Returns the time at which the sink attaches again even if the program has made no room. */
 static uint64_t next_attempt_ms(struct batch_sink *s)
 {
     if (s->is_at_limit) {
@@ -408,7 +412,8 @@ static bool has_made_room(const struct batch_sink *s)
     return s->usage.middle[0] != '\0' && faccessat(s->dir.fd, s->usage.middle, F_OK, 0) != 0;
 }
 
-/* The first pass removes the current file. A node that restarts gets the status again. */
+/* Waits until the program has made room. The first pass removes the sink's current file. If the
+ * node restarts, the status is sent again. */
 static int wait_for_room(struct batch_sink *s, const char *why)
 {
     uint64_t until_ms = next_attempt_ms(s);
@@ -448,7 +453,7 @@ static int on_no_room(struct batch_sink *s)
 
 /* --- receiving --- */
 
-/* The node has left out the sink, or has ended, or does not accept it. */
+/* Handles a failed sink: it ran out of room, or the node left it out, exited or refused it. */
 static int on_lost(struct batch_sink *s)
 {
     struct error why;
@@ -458,7 +463,7 @@ static int on_lost(struct batch_sink *s)
         return on_no_room(s);
     }
     if (s->error.text[0] != '\0') {
-        return ERR_IO; /* the sink has failed for a reason of ours */
+        return ERR_IO; /* The sink failed because of a local error. */
     }
     (void)error_set(&why, 0, "%s", weft_sink_error(s->sink));
     detach_batch_sink(s);
@@ -466,7 +471,8 @@ static int on_lost(struct batch_sink *s)
     return 0;
 }
 
-/* Writes all records that are there: WEFT_AGAIN, WEFT_END, or WEFT_ERROR with s->error. */
+/* Writes all available records. Returns WEFT_AGAIN, WEFT_END or WEFT_ERROR. After a local error,
+ * `error` contains the message. */
 static int take_records(struct batch_sink *s)
 {
     const void *records;

@@ -1,19 +1,21 @@
-/* A thread with a committing sink, which writes the directory of batches.
+/* The background thread of batches: a committing sink that writes the batch directory. It drives
+ * the life cycle of lifecycle/lifecycle.h.
  *
  *   attach ──► records, marks ──► end of the input ──► ENDED
  *     ▲              │
  *     ├── the node has ended, or has left out the sink
  *     └── wait ◄── detach ◄── no room
  *
- * The thread syncs the files and returns the marks, so that its sink stays while the program
- * is busy. It waits for a node that restarts. What it cannot repair ends it: FAILED. The
- * program reads the batches that are there before it learns of that.
+ * The thread syncs the files and confirms the marks, so that the sink stays attached while the
+ * program is busy. It waits for a node that restarts. After an error from which it cannot recover,
+ * it exits with BATCH_SINK_FAILED, and the program reads the existing batches before it sees the
+ * error.
  *
- * Room. When records arrive that would exceed `max_bytes`, the sink detaches until the program
- * has removed half of the batches; without credit its marks would be late. The sources send
- * the uncommitted records again. The sink stays while the program has no batch to remove, and
- * while it waits for an outcome, with which a source may end. On a full disk it detaches too,
- * and also tries again after growing pauses.
+ * Disk space. When records arrive that would exceed `max_bytes`, the sink detaches until the
+ * program has removed half of the batches. It cannot simply stop reading, because that would delay
+ * its marks. The sources send the uncommitted records again. The sink stays attached while the
+ * program has no batch to remove, and while it awaits an outcome, which may end a source. It also
+ * detaches when the disk is full, and then retries with growing pauses as well.
  *
  * Memory: one frame of the sink, and the header of CSV records. */
 #pragma once
@@ -30,64 +32,65 @@ enum batch_sink_state {
     BATCH_SINK_FAILED,
 };
 
-/* What the program may know. */
+/* The state that the thread publishes to the program. */
 struct batch_news {
     enum batch_sink_state state;
-    /* the epoch up to which the program may read files, or `after` */
+    /* The program may read the files up to this epoch. It starts at `after`. */
     uint64_t ready;
-    uint64_t lost; /* sources */
-    struct error loss; /* the first of them */
-    struct error reason; /* of the failure, or what the sink waits for */
+    uint64_t lost; /* The number of lost sources. */
+    struct error loss; /* The message for the first lost source. */
+    struct error reason; /* Why the thread has failed, or what the sink is waiting for. */
 };
 
 struct batch_sink {
-    char *socket; /* NULL = the default path */
+    char *socket; /* NULL for the default path */
     char *stage;
     char *path; /* of the directory */
     uint64_t after;
-    uint32_t sources; /* after which the input ends; 0 = never */
+    uint32_t sources; /* The input ends after so many sources, or never if this is 0. */
     atomic_uint_least64_t max_bytes; /* of the directory */
 
-    /* The thread's. */
-    uint32_t ended; /* sources without a name, when the sink last detached */
+    /* The fields from here to `error` belong to the thread. */
+    uint32_t ended; /* Unnamed sources that had ended when the sink last detached. */
     struct sink_dir dir;
     struct commit_directory files;
     struct committer committer;
-    struct weft_sink *sink; /* NULL = none is attached */
-    int node_fd; /* its socket */
-    uint64_t records; /* that the present sink has written */
+    struct weft_sink *sink; /* NULL while no sink is attached */
+    int node_fd; /* the sink's socket */
+    uint64_t records; /* Records and bytes that the current sink has written. */
     uint64_t bytes;
-    uint64_t highest; /* epoch of a file with its final name */
-    char *header; /* of CSV records; NULL = none yet */
+    uint64_t highest; /* The highest epoch of a file that has its final name. */
+    char *header; /* The latest CSV header, or NULL. */
     uint8_t *head; /* the first bytes of a file with that header */
-    uint8_t blank[BATCH_HEAD_BYTES]; /* the same without one */
+    uint8_t blank[BATCH_HEAD_BYTES]; /* the first bytes of a file without a header */
     bool has_mixed; /* a file has records with different columns */
-    /* at the latest look, with the bytes written since */
+    /* The latest measurement of the directory, plus the bytes written since. */
     struct batch_usage usage;
     bool is_at_limit; /* records would have exceeded `max_bytes` */
-    bool was_detached; /* for lack of room, at any time */
-    /* the latest pause for a full disk; 0 = none since a batch */
+    bool was_detached; /* The sink has detached for lack of room at least once. */
+    /* The length of the latest pause for a full disk. A new batch resets it to 0. */
     uint64_t full_ms;
-    struct client status; /* why the sink is detached */
+    struct client status; /* The connection that tells the node why the sink is detached. */
     struct error error;
 
     pthread_t thread;
-    pthread_mutex_t mutex; /* for: */
+    pthread_mutex_t mutex; /* protects `news` */
     struct batch_news news;
     int news_fd; /* an eventfd: readable after each change of the news */
-    int close_fd; /* the same when the thread has to end */
+    int close_fd; /* an eventfd: readable when the thread must exit */
 };
 
-/* The texts are copied; `socket` may be NULL. NULL if there is no memory or no thread. */
+/* Starts the thread. The strings are copied, and `socket` may be NULL. Returns NULL if memory, file
+ * descriptors or threads are exhausted. */
 struct batch_sink *batch_sink_open(
         const char *socket, const char *stage, uint32_t sources, const char *path, uint64_t after);
 
-/* Ends the thread, and closes its sink. In a child of the process it only closes the copies
- * of files and sockets: the memory is as the thread has left it. */
+/* Stops the thread and closes its sink. In a forked child, it only closes the inherited
+ * descriptors, because the thread may have left the memory in an inconsistent state. */
 void batch_sink_close(struct batch_sink *s, bool is_child);
 
-/* The program has counted the last batch: the next one with this directory begins a new run.
- * 0, or an error. */
+/* Call this when the program has processed the last batch, so that the next program with this
+ * directory begins a new run. Returns 0 or an error. */
 int batch_sink_end(struct batch_sink *s, struct error *err);
 
 /* Copies the news, and makes `news_fd` unreadable until they change. */

@@ -1,4 +1,5 @@
-/* Batches of a stage, for the program: the files that its thread has written. */
+/* The program's side of batches: reads the files that the thread of batch_sink_posix.h has
+ * written. */
 #include "clients/c/batches_posix.h"
 
 #include <inttypes.h>
@@ -10,12 +11,12 @@
 #include "clients/c/stream_posix.h"
 
 struct weft_batches {
-    struct batch_sink *sink; /* NULL = it could not start */
+    struct batch_sink *sink; /* NULL if the thread could not be started */
     struct batch_files files;
-    pid_t process; /* that has opened it */
+    pid_t process; /* the process that opened the batches */
     int timeout_ms;
     uint64_t taken; /* number of the latest batch, or `after` */
-    uint64_t lost; /* sources */
+    uint64_t lost; /* the number of lost sources */
     bool keeps_run;
     bool is_over;
     struct error error; /* of the latest call */
@@ -116,7 +117,7 @@ struct weft_poll weft_batches_poll(const struct weft_batches *b)
             .fd = b == NULL || b->sink == NULL ? -1 : b->sink->news_fd, .events = POLLIN};
 }
 
-/* Why there is no further batch: WEFT_AGAIN if there may be one later. */
+/* Reports why there is no further batch. Returns WEFT_AGAIN if there may be one later. */
 static int explain(struct weft_batches *b, const struct batch_news *news)
 {
     switch (news->state) {
@@ -159,7 +160,7 @@ static int open_next(struct weft_batches *b, uint64_t ready, uint64_t *number)
     return rc == 1 ? WEFT_OK : WEFT_AGAIN;
 }
 
-/* Waits for a batch. `ready` is the last one that there is. */
+/* Waits for a batch, and sets `ready` to the number of the last available one. */
 static int wait_for_next(struct weft_batches *b, uint64_t *number, uint64_t *ready)
 {
     uint64_t deadline_ms = stream_deadline_ms(b->timeout_ms);
@@ -248,8 +249,8 @@ int weft_batches_remove(struct weft_batches *b, uint64_t number)
 
 /* --- records --- */
 
-/* A batch may have several files. Reading harms no other process, and to ask for this one would
- * take longer than a record. */
+/* A batch may consist of several files. This function does not check for a fork, because reading
+ * harms no other process, and getpid would cost more than reading a record. */
 int weft_batches_record(struct weft_batches *b, struct weft_record *record)
 {
     struct bytes found;

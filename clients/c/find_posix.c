@@ -10,12 +10,12 @@
 #include "conf/text.h"
 
 enum {
-    LINE_BYTES = 1024, /* above the longest that a configuration may have */
+    LINE_BYTES = 1024, /* longer than any valid line of a configuration file */
 };
 
 static const char system_file[] = "/etc/weft/weft.ini";
 
-/* Copies a value without its quotes and a comment. */
+/* Copies a value without its quotes or a trailing comment. */
 static void copy_value(char *to, size_t capacity, struct bytes value)
 {
     const uint8_t *begin = conf_text_trim(value).data;
@@ -31,7 +31,7 @@ static bool is_named(const char *from, const char *to, const char *name)
     return edit_is_same(conf_text_trim(bytes_of(from, (size_t)(to - from))), bytes_text(name));
 }
 
-/* `line` has no space at its begin. */
+/* `line` has no leading white space. */
 static void read_line(const char *line, bool *is_node, char path[PATH_MAX])
 {
     const char *end = strchr(line, *line == '[' ? ']' : '=');

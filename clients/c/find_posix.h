@@ -4,6 +4,6 @@
 
 #include "clients/protocol/socket_path_posix.h"
 
-/* ERR_IO if $WEFT_CONFIG cannot be read, ERR_INVALID if the path is too long. Other mistakes
- * in the file matter to the node only. */
+/* Returns ERR_IO if $WEFT_CONFIG cannot be read, and ERR_INVALID if the path is too long. Other
+ * errors in the file are ignored, because they concern only the node. */
 int find_socket(char path[static SOCKET_PATH_BYTES], struct error *err);

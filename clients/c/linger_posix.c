@@ -9,7 +9,7 @@ enum {
     NS_PER_S = 1000000000,
 };
 
-/* Releases the lock meanwhile. */
+/* The lock is released during the pause. */
 static void pause_thread(struct linger *l)
 {
     struct timespec until;

@@ -1,8 +1,9 @@
-/* Sends the records that a program has left in a source, LINGER_MS later.
+/* Delayed flush: sends the records that a program has left in a source after LINGER_MS.
  *
- * A thread of its own does that, because the program may be in any other function by then.
- * It starts with the first such record. The functions of the source hold the lock, so the
- * thread works only between them. A source of an event loop has no thread: its loop sends.
+ * A separate thread does this, because the program may be busy elsewhere by then. The thread starts
+ * with the first record that is left unsent. The source's functions hold the lock, so the thread
+ * runs only between their calls. A source in an event loop has no thread, because the loop sends
+ * its records.
  *
  * After a fork, the child has a copy without the thread, and must not use it. */
 #pragma once
@@ -20,14 +21,15 @@ struct linger {
     pthread_cond_t changed;
     pthread_t thread;
     bool is_running;
-    /* there are records to send; also read without the lock */
+    /* There are records to send. This is also read without the lock. */
     atomic_bool is_due;
     bool is_closing;
-    bool (*flush)(void *owner); /* false: call again after LINGER_MS */
+    bool (*flush)(void *owner); /* returns false to be called again after LINGER_MS */
     void *owner;
 };
 
-/* Zero-initialised, apart from `flush` and `owner`, it has no thread and needs no lock. */
+/* Initialize a struct linger with zeros, except for `flush` and `owner`. Until its thread starts,
+ * locking does nothing. */
 
 static inline void linger_lock(struct linger *l)
 {
@@ -43,8 +45,9 @@ static inline void linger_unlock(struct linger *l)
     }
 }
 
-/* Calls `flush` later, or at once if there can be no thread. With the lock. */
+/* Schedules a call of `flush`, or calls it at once if no thread can be started. The caller holds
+ * the lock. */
 void linger_begin(struct linger *l);
 
-/* Ends the thread. Without the lock. */
+/* Stops the thread. The caller must not hold the lock. */
 void linger_close(struct linger *l);

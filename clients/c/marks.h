@@ -23,9 +23,9 @@ struct marks {
 
 void marks_add(struct marks *marks, const struct shuffle_wire_mark *wire);
 
-/* NULL if there is none of this checkpoint. */
+/* Returns the mark of this checkpoint, or NULL. */
 const struct mark *marks_find(const struct marks *marks, uint64_t checkpoint);
 
-/* The oldest mark that is not echoed, if at most `acked` records are before it; else NULL.
- */
+/* Returns the oldest mark that has not been echoed, provided that at most `acked` records precede
+ * it. Otherwise returns NULL. */
 struct mark *marks_due(struct marks *marks, uint64_t acked);

@@ -20,12 +20,12 @@ struct weft_node {
     char *path; /* NULL = the default */
     int timeout_ms;
     struct client client; /* of the latest request */
-    pid_t process; /* that has begun it */
+    pid_t process; /* the process that started the request */
     bool is_endless; /* each answer is complete */
     bool is_answered; /* nothing more will come */
     struct error error;
-    char *text; /* the latest answer; and behind it: */
-    struct json_walk keys; /* the rest of the keys in it */
+    char *text; /* the latest answer */
+    struct json_walk keys; /* the KV entries in `text` that have not been returned yet */
     char *key_text; /* the latest key and value, decoded */
 };
 
@@ -51,7 +51,7 @@ struct weft_node *weft_node_open(const char *path)
     return n;
 }
 
-/* A watch would go on with a copy of its socket in a child. */
+/* The socket is shut down, because a watch would stay open if a child had inherited it. */
 static void end_request(struct weft_node *n)
 {
     if (n->client.fd >= 0 && n->process == getpid()) {
@@ -90,7 +90,7 @@ static int fail_request(struct weft_node *n, const char *reason)
     return error_set(&n->error, WEFT_ERROR, "%s", reason);
 }
 
-/* Ends the request before. */
+/* Ends the previous request first. */
 static int prepare_request(struct weft_node *n, bool is_endless)
 {
     end_request(n);
@@ -137,7 +137,7 @@ struct weft_poll weft_node_poll(const struct weft_node *n)
     };
 }
 
-/* Keeps an answer, or its sentence if the node has rejected the request. */
+/* Stores the answer, or its error message if the node has rejected the request. */
 static int take_answer(struct weft_node *n, const struct client_answer *answer)
 {
     struct bytes error = fields_find(answer->json, "error");
@@ -146,7 +146,7 @@ static int take_answer(struct weft_node *n, const struct client_answer *answer)
 
     if (answer->exit != 0 && error.size > 0) {
         n->is_answered = true;
-        (void)json_walk_text(error, &w); /* cuts a long one */
+        (void)json_walk_text(error, &w); /* truncates a long message */
         n->error.text[w.size] = '\0';
         return WEFT_ERROR;
     }
@@ -249,7 +249,8 @@ static int perform_request(struct weft_node *n, const struct request *request)
     return rc == WEFT_OK ? weft_node_answer(n, &json) : rc;
 }
 
-/* False after the reason is set. JSON would change other bytes. */
+/* Returns false, with a message, if the text is not UTF-8, because encoding it as JSON would change
+ * it. */
 static bool is_text(struct weft_node *n, const char *text)
 {
     if (n != NULL && (text == NULL || !bytes_is_utf8(bytes_text(text)))) {
@@ -296,7 +297,7 @@ int weft_node_watch(struct weft_node *n, const char *prefix)
             n, &(struct request){.command = REQUEST_KV_WATCH, .prefix = bytes_text(prefix)}, true);
 }
 
-/* Decodes a string behind the text in `w`; NULL for null. */
+/* Appends a decoded JSON string to `w` and returns it. Returns NULL for JSON's null. */
 static const char *decode_text(struct writer *w, struct bytes value)
 {
     const char *text = (const char *)w->data + w->size;
@@ -327,7 +328,7 @@ static int decode_key(struct weft_node *n, struct bytes object, struct weft_key 
     return key->key == NULL ? fail_request(n, "cannot parse the node's answer") : WEFT_OK;
 }
 
-/* A list has all keys in one array, a watch has one in each answer. */
+/* A list returns all entries in one array, whereas a watch returns one entry per answer. */
 int weft_node_next_key(struct weft_node *n, struct weft_key *key)
 {
     struct bytes object;

@@ -22,7 +22,7 @@ enum {
     PACKER_ROOM_BYTES = SHUFFLE_DATA_FRAME_MAX, /* for several records */
 };
 
-/* Zero-initialised, it has packed nothing and has no room. */
+/* A packer that is initialized with zeros has packed no records and has no open frame. */
 struct packer {
     uint8_t *frame;
     size_t size; /* of the frame so far, its head included */
@@ -31,8 +31,8 @@ struct packer {
     uint64_t records; /* in all frames */
 };
 
-/* `capacity` is at least PACKER_ROOM_BYTES (asserted); for a large record, its size and
- * PACKER_HEAD_BYTES. */
+/* Opens a frame in `memory`. `capacity` must be at least PACKER_ROOM_BYTES (asserted). For a larger
+ * record, it must be at least the record's size plus PACKER_HEAD_BYTES. */
 void packer_begin(struct packer *p, uint8_t *memory, size_t capacity);
 
 /* Writes the head and returns the size of the frame. */
@@ -47,8 +47,8 @@ static inline uint8_t *packer_u32(uint8_t *at, uint32_t value)
     return at + 4;
 }
 
-/* Room for the next record, or NULL if it does not fit. Only a frame's first record may
- * exceed PACKER_ROOM_BYTES. */
+/* Reserves room for the next record, or returns NULL if it does not fit. Only a frame's first
+ * record may exceed PACKER_ROOM_BYTES. */
 static inline uint8_t *packer_place(struct packer *p, size_t head_bytes, size_t body_bytes)
 {
     uint8_t *at = p->frame + p->size;

@@ -70,7 +70,7 @@ int run_file_migrate(struct run_file *r, uint64_t node, struct error *err)
     return rc;
 }
 
-/* Continues the run of a program that has exited, if there is one. */
+/* Resumes the run of a program that has exited, if there is one. */
 static int continue_run(struct run_file *r, uint64_t node, struct error *err)
 {
     struct marker_search search = {r, node, false, err};
@@ -111,8 +111,8 @@ static int create_marker(struct run_file *r, uint64_t node, uint64_t epoch, stru
 
 /* --- runs --- */
 
-/* Sources may have ended in epochs that the node lacks. It learns them when it needs the outcome
- * of the next one. */
+/* Sources may have ended in epochs that the node lacks. Asking for the outcome of the next epoch
+ * makes the node fetch them. */
 static bool knows_latest(struct run_file *r, struct client *client, uint64_t *decided)
 {
     struct client_answer answer;
@@ -151,7 +151,7 @@ uint64_t run_file_epoch(const struct run_file *r)
     return r->is_counting && r->marker.fd >= 0 ? r->file.epoch : WEFT_NO_EPOCH;
 }
 
-/* The size alone counts, which needs no room on a full disk. */
+/* The state is stored in the file's size, because that needs no room on a full disk. */
 int run_file_complete(struct run_file *r, enum run_end end, struct error *err)
 {
     if (r->marker.fd < 0 || (ftruncate(r->marker.fd, end) == 0 && fsync(r->marker.fd) == 0)) {

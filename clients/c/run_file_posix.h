@@ -1,19 +1,19 @@
-/* Remembers where a run of a committing sink has begun, for the program that continues it.
+/* Run markers, which let a restarted program resume the run of a committing sink.
  *
- * A run ends when its sources have ended. If its program is killed before, the next one with the
- * same directory continues the run: sources with names that have ended since then count. An
- * empty file says so with its name:
+ * A run ends when its sources have ended. If its program is killed earlier, the next program with
+ * the same directory resumes the run, and counts the named sources that have ended since the run
+ * began. The marker is an empty file whose name records that beginning:
  *
  *     .STAGE-EPOCH-NODE.RUN.since     EPOCH: the latest that was decided before; RUN is random
  *
  * In an output directory, this marker is among the unfinished files (sink_dir_posix.h).
  *
- * Batches may still wait when the sources have ended. Then the file's size is enum run_end, and
- * the next program attaches no sink, also if the sources had no names.
+ * Batches may still be unprocessed when the sources have ended. The marker's size is then set to a
+ * value of enum run_end, and the next program attaches no sink, even if the sources had no names.
  *
- * It is locked while its program lives: several programs of a node may share the directory, and
- * each has a file of its own. A node of version 0.2 does not count ended sources, and its
- * programs have no file.
+ * A marker is locked while its program is running, because several programs of a node may share the
+ * directory, each with its own marker. A node of release 0.2 does not count ended sources, so its
+ * programs have no marker.
  *
  * Functions return 0, or ERR_IO with a message that names the file and the cause. */
 #pragma once
@@ -23,7 +23,8 @@
 #include "clients/protocol/client_posix.h"
 
 enum {
-    /* a node that joins knows it after a few gossip intervals */
+    /* How long a new run waits for the node to learn the latest epoch. A joining node needs a few
+     * gossip intervals. */
     RUN_LATEST_MS = 10000,
 };
 
@@ -36,8 +37,8 @@ enum {
 
 enum run_end {
     RUN_OPEN,
-    RUN_ENDED, /* its sources have, and all records are in files */
-    RUN_ENDED_WITH_LOSS, /* of a source */
+    RUN_ENDED, /* The sources have ended, and all records are in files. */
+    RUN_ENDED_WITH_LOSS, /* The same, but a source was lost. */
 };
 
 #define RUN_FILE_LOSS "an earlier run of this job lost a source, so the output is incomplete"
@@ -46,12 +47,12 @@ struct run_file {
     struct sink_dir *dir; /* borrowed */
     struct commit_file file; /* its `checkpoint` is RUN */
     struct sink_file marker; /* closed until a run has begun */
-    bool is_continued; /* the file is that of an earlier program */
-    enum run_end end; /* as an earlier program has noted it */
+    bool is_continued; /* The marker was created by an earlier program. */
+    enum run_end end; /* The state in which an earlier program left the run. */
     bool is_counting; /* the node counts ended sources */
-    /* epoch that the node must know before a new run; 0 = none yet */
+    /* The epoch that the node must know before a new run begins, or 0 if none is chosen yet. */
     uint64_t next;
-    uint64_t deadline_ms; /* for that */
+    uint64_t deadline_ms; /* The end of the wait for `next`. */
 };
 
 /* `dir` tracks the marker from now on. Closing `dir` leaves the marker for the next program. */
@@ -61,20 +62,21 @@ void run_file_init(struct run_file *r, struct sink_dir *dir);
  * into the subdirectory of an output directory. */
 int run_file_migrate(struct run_file *r, uint64_t node, struct error *err);
 
-/* Begins a run, or continues that of a program which has ended: of any node if the directory
- * belongs to one program (`is_sole`). `node` has answered on the connection `client`.
- * Called before each attach: a run that has begun goes on.
+/* Begins a run, or resumes the run of a program that has exited. That program must have used the
+ * same node, unless the directory belongs to a single program (`is_sole`). `node` has answered on
+ * the connection `client`. Call this before each attach; a run that has already begun is kept.
  *
- * 1 if the node may lack the latest epochs, as one that has just joined: the caller tries again
- * soon. After RUN_LATEST_MS the sink attaches without a file, and the node does not count. */
+ * Returns 1 if the node may lack the latest epochs, as after joining; the caller then tries again
+ * soon. After RUN_LATEST_MS the sink attaches without a marker, and sources that ended earlier are
+ * not counted. */
 int run_file_begin(struct run_file *r, bool is_sole, struct client *client,
         const struct outcome_node *node, struct error *err);
 
-/* For weft_sink_attach_shared. */
+/* Returns the value for `since` in struct sink_options. */
 uint64_t run_file_epoch(const struct run_file *r);
 
-/* The sources have ended, and all records are in files: notes that in the file. */
+/* Records in the marker that the sources have ended and all records are in files. */
 int run_file_complete(struct run_file *r, enum run_end end, struct error *err);
 
-/* The program is done with the records too: removes the file. */
+/* Removes the marker, once the program has also processed all records. */
 int run_file_end(struct run_file *r, struct error *err);

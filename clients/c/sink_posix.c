@@ -30,19 +30,19 @@ struct weft_sink {
     struct stream stream;
     enum weft_format format;
     bool is_committing;
-    bool holds_records; /* the program reads them in the receive buffer */
+    bool holds_records; /* The program is reading records in the receive buffer. */
     bool is_drained; /* no records follow */
-    uint64_t records; /* in all frames before the end; valid with is_drained */
-    uint64_t lost; /* sources */
-    struct error loss; /* the first of them */
-    uint64_t acked_records; /* by the program */
+    uint64_t records; /* The total number of records. Valid only if is_drained is set. */
+    uint64_t lost; /* the number of lost sources */
+    struct error loss; /* the message for the first lost source */
+    uint64_t acked_records; /* Records and bytes that the program has acknowledged. */
     uint64_t acked_bytes;
-    uint64_t granted_records; /* the same in the last GRANT */
+    uint64_t granted_records; /* Records and bytes that the last GRANT acknowledged. */
     uint64_t granted_bytes;
 
-    struct shuffle_records batch; /* of weft_sink_next */
-    size_t current_bytes; /* of the record that the program has now; 0 = none */
-    uint64_t read_records; /* before it */
+    struct shuffle_records batch; /* the frame that weft_sink_next is reading */
+    size_t current_bytes; /* the size of the record that the program holds, or 0 */
+    uint64_t read_records; /* Records and bytes that precede the record that the program holds. */
     uint64_t read_bytes;
 };
 
@@ -64,7 +64,7 @@ static void put_grant(struct weft_sink *s)
     s->granted_bytes = s->acked_bytes;
 }
 
-/* Acknowledges what is not acknowledged yet. */
+/* Sends a GRANT if the node has not been told about all acknowledged records. */
 static void grant_rest(struct weft_sink *s)
 {
     if (s->acked_records > s->granted_records) {
@@ -414,7 +414,7 @@ static void on_number(struct weft_sink *s, struct bytes payload)
     }
 }
 
-/* True for records, which `data` then has. */
+/* Returns true for a frame of records, and stores it in `data`. */
 static bool on_frame(struct weft_sink *s, const struct frame *frame, struct shuffle_wire_data *data)
 {
     switch (frame->tag) {
@@ -445,7 +445,8 @@ static bool on_frame(struct weft_sink *s, const struct frame *frame, struct shuf
     return false;
 }
 
-/* Handles received frames up to the next records: 1, or 0 if there are none. */
+/* Handles the received frames up to the next frame of records. Returns 1 if there is one, and
+ * otherwise 0. */
 static int find_records(struct weft_sink *s, struct shuffle_wire_data *data)
 {
     struct stream *st = &s->stream;
@@ -481,7 +482,8 @@ struct weft_poll weft_sink_poll(const struct weft_sink *s)
     return (struct weft_poll){.fd = events == 0 ? -1 : s->stream.client.fd, .events = events};
 }
 
-/* Receiving moves the buffer, so it waits while the program reads there. */
+/* Receiving may move the buffer, so nothing is received while the program is reading records in
+ * it. */
 int weft_sink_advance(struct weft_sink *s)
 {
     struct client *c;
@@ -500,7 +502,7 @@ int weft_sink_advance(struct weft_sink *s)
     return stream_result(&s->stream);
 }
 
-/* Sends and receives once; waits before, except in the first attempt of a call. */
+/* Sends and receives once. If `waits` is set, it first waits for the socket. */
 static int exchange_sink_frames(struct weft_sink *s, bool waits, uint64_t deadline_ms)
 {
     if (waits) {

@@ -39,25 +39,26 @@ struct weft_source {
     enum weft_format format;
     struct packer packer;
     uint64_t acked;
-    uint64_t committed; /* under its name, before it started */
+    uint64_t committed; /* Records that were committed under its name before it started. */
     struct position stored; /* counts all records under the name */
     struct position unsent; /* counts the records of this connection */
     bool has_name;
     bool node_stores_positions;
     bool awaits_answer; /* it has a name, and has received nothing yet */
     bool has_grant; /* `committed` is known, and the node accepts HEADER */
-    bool has_ended; /* a source of that name, with these records */
-    size_t record_max; /* with its header, as the node reports it; 0 = no large one */
+    bool has_ended; /* An earlier source with this name ended after the committed records. */
+    /* The node's limit for a record and its header, or 0 for the common limit. */
+    size_t record_max;
     bool is_draining; /* the input has ended */
     bool is_failing; /* the program has failed the source */
 };
 
-/* A record before it is encoded; what is used depends on the format. */
+/* A record that is not encoded yet. The format determines which fields are used. */
 struct item {
     enum weft_format format;
     struct bytes body;
     struct bytes key; /* a part of the body */
-    uint64_t number; /* hash, or peer */
+    uint64_t number; /* the key's hash, or LaminarDB's peer */
     uint32_t vnode;
 };
 
@@ -116,7 +117,8 @@ void weft_source_on_event(struct weft_source *s, weft_event_function *function, 
 
 /* --- from the node --- */
 
-/* `waiting` has the program's reason once it has failed the source. */
+/* Once the program has failed the source, `waiting` holds its reason and must not be
+ * overwritten. */
 static void on_source_state(struct weft_source *s, struct bytes payload)
 {
     struct stream *st = &s->stream;
@@ -153,7 +155,8 @@ static void on_source_mark(struct weft_source *s, struct bytes payload)
     }
 }
 
-/* The node's last frame. If the program has failed the source, its reason stays. */
+/* Handles the node's last frame. If the program has failed the source, the program's reason takes
+ * precedence. */
 static void on_end(struct weft_source *s, uint64_t acked, const struct bytes *reason)
 {
     struct stream *st = &s->stream;
@@ -353,7 +356,7 @@ static bool is_ready(const struct weft_source *s)
            !s->stream.client.is_cut_off && client_queued(&s->stream.client) < SOURCE_QUEUE_BYTES;
 }
 
-/* Inline, as `put` is, because they run for every record. */
+/* Inline, like put_item, because they run for every record. */
 static inline bool pack_item(struct weft_source *s, const struct item *item)
 {
     switch (item->format) {
@@ -596,10 +599,10 @@ static void put_failure(struct weft_source *s, const char *reason)
     s->is_failing = true;
 }
 
-/* --- what the program calls, with the lock --- */
+/* --- public functions, which take the lock --- */
 
-/* getpid takes longer than a record. So that is done once in
- * LINGER_MS, and before the source sends or receives. */
+/* Checking for a fork calls getpid, which costs more than packing a record. The check is therefore
+ * made only once per LINGER_MS, and before the source sends or receives. */
 static inline bool lock_source(struct weft_source *s)
 {
     if (s == NULL || (s->stream.timeout_ms != 0 && !s->linger.is_due &&
@@ -736,7 +739,7 @@ void weft_source_set_header(struct weft_source *s, const void *header, size_t si
     if (size > SHUFFLE_HEADER_MAX || !lock_source(s)) {
         return;
     }
-    if (s->has_grant) { /* earlier nodes would end the connection */
+    if (s->has_grant) { /* Older nodes would close the connection. */
         close_frame(s);
         client_put(
                 &s->stream.client, SHUFFLE_TAG_HEADER, bytes_of(header, size), bytes_of(NULL, 0));
@@ -767,7 +770,7 @@ int weft_source_advance(struct weft_source *s)
     return lock_source(s) ? unlock_source(s, advance(s)) : WEFT_ERROR;
 }
 
-/* These two are for event loops, which have no thread. */
+/* The next two functions take no lock, because a source in an event loop has no thread. */
 struct weft_poll weft_source_poll(const struct weft_source *s)
 {
     return s == NULL ? (struct weft_poll){.fd = -1} : wanted(s);
@@ -780,7 +783,7 @@ int weft_source_is_ready(const struct weft_source *s)
 
 /* --- life cycle --- */
 
-/* For `linger`. */
+/* The flush function of `linger`. */
 static bool send_rest(void *owner)
 {
     struct weft_source *s = owner;

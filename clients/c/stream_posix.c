@@ -106,7 +106,8 @@ int stream_result(const struct stream *st)
 
 /* --- events --- */
 
-/* The text gets a NUL, which may take the place of the next frame's first byte. */
+/* The text is terminated in place, so its NUL may temporarily replace the first byte of the next
+ * frame. */
 bool stream_notify(struct stream *st, const struct weft_event *event, struct bytes text)
 {
     struct client_buffer *in = &st->client.in;
@@ -152,7 +153,7 @@ void stream_run(struct stream *st, const char *waits_for)
     st->waiting = st->usual;
 }
 
-/* A stream that has stood still goes on. */
+/* Handles the node's report that a stalled stream is making progress again. */
 static void resume(struct stream *st)
 {
     if (st->state == STREAM_RUNNING && strcmp(st->waiting.text, st->usual.text) != 0) {

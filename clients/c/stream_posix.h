@@ -19,7 +19,7 @@ enum stream_state {
 
 struct stream {
     const char *role; /* "source" or "sink" */
-    pid_t process; /* that has opened it */
+    pid_t process; /* the process that opened the stream */
     struct client client;
     enum stream_state state;
     int timeout_ms; /* of each call; -1 = none */
@@ -28,18 +28,19 @@ struct stream {
     struct marks marks;
     struct error error; /* reason of the last error or timeout */
     struct error waiting; /* what the stream waits for */
-    struct error usual; /* the same while it runs, and nothing is known */
+    struct error usual; /* what a running stream waits for if no other reason is known */
 };
 
-/* Ends the connection, also for copies of the socket in other processes; in a child of the
- * stream's process, only its copy. */
+/* Shuts the connection down, even if other processes have inherited the socket. In a forked child,
+ * it only closes the child's descriptor. */
 void stream_close(struct stream *st);
 
-/* WEFT_OK, or fails the stream in a child of its process, before it sends or receives. */
+/* Call this before sending or receiving. It fails the stream in a forked child, and otherwise
+ * returns WEFT_OK. */
 int stream_check_process(struct stream *st);
 
-/* Begins at a connected socket, or, if `fd` is -1, at that of the node at `path`. Queues
- * an ATTACH. The stream has failed if there is no node. */
+/* Opens the stream on the connected socket `fd`, or connects to `path` if `fd` is -1, and queues an
+ * ATTACH frame. If there is no node, the stream is left in STREAM_FAILED. */
 void stream_open(struct stream *st, const char *path, int fd, const char *stage,
         const struct shuffle_wire_attach *attach);
 
@@ -49,24 +50,24 @@ int stream_connect(struct client *c, const char *path, struct error *err);
 /* Fails the stream, and returns WEFT_ERROR. */
 int stream_fail(struct stream *st, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* WEFT_OK, or WEFT_END or WEFT_ERROR if the stream is over. */
+/* Returns WEFT_END if the stream has ended, WEFT_ERROR if it has failed, and otherwise WEFT_OK. */
 int stream_result(const struct stream *st);
 
-/* Calls the program's function. `text` is the end of a frame. False if the program has
- * failed the stream. */
+/* Calls the program's event function. `text` must be empty or the end of a received frame. Returns
+ * false if that function has failed the stream. */
 bool stream_notify(struct stream *st, const struct weft_event *event, struct bytes text);
 
-/* The program's event of a checkpoint's mark; returns as stream_notify. */
+/* Reports a checkpoint's mark to the program. Returns the same as stream_notify. */
 bool stream_notify_mark(struct stream *st, const struct shuffle_wire_mark *mark);
 
-/* Enters RUNNING; from then on the stream usually waits for this. */
+/* Enters STREAM_RUNNING. `waits_for` becomes the default reason for a timeout. */
 void stream_run(struct stream *st, const char *waits_for);
 
-/* Handle the frames that sources and sinks get alike. */
+/* These two handle the frames that both sources and sinks receive. */
 void stream_on_state(struct stream *st, struct bytes payload);
 void stream_on_outcome(struct stream *st, struct bytes payload);
 
-/* For one call of the program. */
+/* Returns the deadline of a library call that begins now. */
 uint64_t stream_deadline_ms(int timeout_ms);
 
 /* Waits until data can be sent or received: WEFT_OK, or WEFT_AGAIN after the deadline. */

@@ -4,5 +4,6 @@
 #include <pthread.h>
 #include <stdbool.h>
 
-/* The thread gets no signals: they are for those of the program. */
+/* Starts a thread with all signals blocked, because signals are meant for the program's own
+ * threads. */
 bool thread_start(pthread_t *thread, void *(*run)(void *), void *context);

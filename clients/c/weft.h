@@ -21,28 +21,28 @@
  *     }
  *     weft_sink_close(sink);
  *
- * Path. `path` is that of the node's socket. NULL finds it as the command `weft` does: with
- * $WEFT_NODE_SOCKET, $WEFT_CONFIG, or at the usual path.
+ * Path. `path` is the path of the node's socket. If it is NULL, the library finds the socket as the
+ * `weft` command does: from $WEFT_NODE_SOCKET, from $WEFT_CONFIG, or at the default path.
  *
- * Errors. A function that returns int returns one of enum weft_result. The object's error
- * function then has a sentence with the reason. A source or sink that has failed stays
- * failed: close it, and open another one. An open function returns NULL only if there is
- * no memory; every function accepts NULL, and fails.
+ * Errors. A function that returns int returns one of enum weft_result. The object's error function
+ * then returns a message with the reason. A source or sink that has failed stays failed: close it,
+ * and open another one. An open function returns NULL only if there is no memory; every function
+ * accepts that NULL and fails.
  *
  * Waiting. A function returns WEFT_AGAIN after the object's timeout. Nothing is lost then,
  * and it can be called again. By default there is no timeout.
  *
- * Event loops. With a timeout of 0 no function waits. Call a function until it returns
- * WEFT_AGAIN, then wait for what the object's poll function returns, and go on. There are
- * no timers.
+ * Event loops. With a timeout of 0 no function waits. Call a function until it returns WEFT_AGAIN,
+ * then wait for the events that the object's poll function returns, and call it again. The library
+ * needs no timers.
  *
- * Threads. An object is used by one thread at a time. The library has no global state,
- * prints nothing, handles no signals, and never raises SIGPIPE. A source without an event
- * loop has a thread, which sends what the program does not flush. Batches have one too.
+ * Threads. An object is used by one thread at a time. The library has no global state, prints
+ * nothing, handles no signals, and never raises SIGPIPE. A source without an event loop starts a
+ * thread that sends the records which the program does not flush. Batches also use a thread.
  *
- * Forks. A source or sink belongs to the process that has opened it. A child can only close
- * its copy, which changes nothing for the parent. If it goes on after the parent, it has to
- * close copies of batches: they lock their directory. */
+ * Forks. A source or sink belongs to the process that has opened it. A child can only close its
+ * copy, which changes nothing for the parent. A child that outlives its parent must close its
+ * copies of batches, because they hold the lock on their directory. */
 #ifndef WEFT_H
 #define WEFT_H
 
@@ -59,7 +59,7 @@ extern "C" {
 enum weft_result {
     WEFT_ERROR = -1,
     WEFT_OK = 0,
-    WEFT_END = 1, /* there is nothing more, or no such key */
+    WEFT_END = 1, /* there is nothing more to read, or the KV entry does not exist */
     WEFT_AGAIN = 2 /* the timeout has passed */
 };
 
@@ -70,7 +70,7 @@ struct weft_record {
 
 /* What to wait for, as for poll(2). */
 struct weft_poll {
-    int fd; /* -1 = nothing for now */
+    int fd; /* -1 if there is nothing to wait for at the moment */
     short events; /* POLLIN, POLLOUT or both */
 };
 
@@ -82,9 +82,9 @@ struct weft_source;
  * Does not wait. */
 struct weft_source *weft_source_open(const char *path, const char *stage, uint32_t sinks);
 
-/* The same for a source that continues: the cluster counts the committed records of each
- * `name`, which is like that of a stage. The stage needs committing sinks
- * (docs/delivery.md). A name has one source at a time; others wait for it. */
+/* Opens a source that can resume after a crash: the cluster counts the committed records of each
+ * `name`. A name has the same syntax as a stage name, and the stage needs committing sinks
+ * (docs/delivery.md). Only one source holds a name at a time, and other sources wait for it. */
 struct weft_source *weft_source_open_named(
         const char *path, const char *stage, uint32_t sinks, const char *name);
 
@@ -116,18 +116,19 @@ int weft_source_position(struct weft_source *source, struct weft_record *positio
  * 0, until the first record is sent. Nodes of release 0.3 and earlier do not store positions. */
 int weft_source_set_position(struct weft_source *source, const void *position, size_t size);
 
-/* True after weft_source_committed if a source of that name has ended with these records. Its
- * sinks may have ended too, and weft_source_finish needs none unless further records follow. */
+/* After weft_source_committed, returns true if an earlier source with this name reached the end of
+ * its input. Its sinks may have exited too, so weft_source_finish needs no sink unless the program
+ * sends further records. */
 int weft_source_has_ended(const struct weft_source *source);
 
 /* Frees the source and closes its connection. Unless weft_source_finish has returned
  * WEFT_OK, the sinks are notified that the source has failed. */
 void weft_source_close(struct weft_source *source);
 
-/* The reason of the last WEFT_ERROR or WEFT_AGAIN, valid until the next call. */
+/* Returns the reason for the last WEFT_ERROR or WEFT_AGAIN. It is valid until the next call. */
 const char *weft_source_error(const struct weft_source *source);
 
-/* Timeout of each call, in milliseconds; -1 = none. */
+/* Sets the timeout of each call, in milliseconds. -1 means no timeout. */
 void weft_source_set_timeout(struct weft_source *source, int timeout_ms);
 
 /* Sends a copy of a record of up to 16 MiB. The key is the whole record, except for a byte-order
@@ -138,13 +139,13 @@ void weft_source_set_timeout(struct weft_source *source, int timeout_ms);
  * waits while 576 KiB of records, or one larger record, are queued in the program. */
 int weft_source_send(struct weft_source *source, const void *record, size_t size);
 
-/* The same for many records, which takes less time. `sent` is set to the number of those
- * that were sent, which is `count` after WEFT_OK. */
+/* Sends many records, faster than weft_source_send would. `sent` is set to the number of records
+ * that were sent, which equals `count` after WEFT_OK. */
 int weft_source_send_many(
         struct weft_source *source, const struct weft_record *records, size_t count, size_t *sent);
 
-/* The same for a record whose key is a part of it: `key_size` bytes from `key_at` on.
- * Records with the same key go to the same sink. */
+/* Sends a record whose key is the `key_size` bytes at offset `key_at` of the record. Records with
+ * the same key go to the same sink. */
 int weft_source_send_keyed(struct weft_source *source, const void *record, size_t size,
         size_t key_at, size_t key_size);
 
@@ -160,13 +161,13 @@ int weft_source_flush(struct weft_source *source);
 /* Ends the input, and waits until the sinks have acknowledged all records. */
 int weft_source_finish(struct weft_source *source);
 
-/* The number of acknowledged records. It is complete when the source has ended or
- * failed, and 0 before. */
+/* Returns the number of acknowledged records. The number is 0 until the source has ended or
+ * failed. */
 uint64_t weft_source_acknowledged(const struct weft_source *source);
 
-/* For event loops: what the source waits for. When it is there, call
- * weft_source_advance, which sends and receives as much as is possible at once. It
- * returns WEFT_OK, WEFT_END after the last acknowledgement, or WEFT_ERROR. */
+/* For event loops. weft_source_poll returns the events to wait for. When one occurs, call
+ * weft_source_advance, which sends and receives as much as it can without blocking. It returns
+ * WEFT_OK, WEFT_END after the last acknowledgement, or WEFT_ERROR. */
 struct weft_poll weft_source_poll(const struct weft_source *source);
 int weft_source_advance(struct weft_source *source);
 
@@ -174,38 +175,39 @@ int weft_source_advance(struct weft_source *source);
 
 struct weft_sink;
 
-/* Attaches a sink to a stage. It ends after so many sources have ended; 0: never. Several
- * sinks of one node share its keys. Does not wait. */
+/* Attaches a sink to a stage. Its input ends after `sources` sources have ended, or never if that
+ * is 0. Several sinks of one node share its keys. Does not wait. */
 struct weft_sink *weft_sink_open(const char *path, const char *stage, uint32_t sources);
 
-/* The same for one of a fixed number of sinks. The node takes records only while all are
+/* Opens one of a fixed number of sinks. The node accepts records only while all of them are
  * attached, so no key moves between them while a source runs. */
 struct weft_sink *weft_sink_open_workers(
         const char *path, const char *stage, uint32_t sources, uint32_t workers);
 
-/* The same for a program that commits by itself, as weft_batches_open does. It writes its
- * records to a safe place before it returns from WEFT_MARK, and they count after
- * WEFT_COMMITTED. After WEFT_LEFT_OUT it opens another sink. */
+/* Opens a sink for a program that implements exactly-once delivery itself, as weft_batches_open
+ * does. The program must store its records durably before it returns from WEFT_MARK, and may use
+ * them after WEFT_COMMITTED. After WEFT_LEFT_OUT it must open a new sink. */
 struct weft_sink *weft_sink_open_committing(const char *path, const char *stage, uint32_t sources);
 
-/* The same for a program that is started again before its sources have ended. `since` is the
- * latest epoch that was decided before its first start: `decided` in the answer to the request
- * "outcome" (docs/requests.md). Sources with names that have ended since then count. */
+/* Opens a committing sink for a program that was restarted before its sources had ended. `since` is
+ * the latest epoch that was decided before the program's first start, as reported by `decided` in
+ * the answer to the request "outcome" (docs/requests.md). Named sources that have ended since that
+ * epoch count towards `sources`. */
 struct weft_sink *weft_sink_open_since(
         const char *path, const char *stage, uint32_t sources, uint64_t since);
 
 #define WEFT_NO_EPOCH ((uint64_t)-1) /* only sources that end from now on count */
 
-/* Frees the sink and closes its connection. Records that are not acknowledged are lost,
- * and their sources report so. */
+/* Frees the sink and closes its connection. Records that are not acknowledged are lost, and their
+ * sources report the loss. */
 void weft_sink_close(struct weft_sink *sink);
 
 /* As for sources. */
 const char *weft_sink_error(const struct weft_sink *sink);
 void weft_sink_set_timeout(struct weft_sink *sink, int timeout_ms);
 
-/* The next record, valid until the next call, which also acknowledges it. After the last one
- * WEFT_END, or WEFT_ERROR if a source was lost. */
+/* Returns the next record. It is valid until the next call, which also acknowledges it. After the
+ * last record, the result is WEFT_END, or WEFT_ERROR if a source was lost. */
 int weft_sink_next(struct weft_sink *sink, struct weft_record *record);
 
 /* The number of sources that have failed, and with them some of their records. */
@@ -216,10 +218,10 @@ uint64_t weft_sink_lost(const struct weft_sink *sink);
 struct weft_poll weft_sink_poll(const struct weft_sink *sink);
 int weft_sink_advance(struct weft_sink *sink);
 
-/* --- batches: each record counts once --- */
+/* --- batches: exactly-once delivery --- */
 
-/* The records of a stage in batches, each with those of one committed epoch, and with its
- * number. A program stores its results and that number in one transaction:
+/* Reads the records of a stage in batches. A batch contains the records of one committed epoch, and
+ * has that epoch's number. A program stores its results and the number in one transaction:
  *
  *     batches = weft_batches_open(NULL, "orders", 1, "orders.batches", last);
  *     while (weft_batches_next(batches, &number) == WEFT_OK) {
@@ -230,48 +232,49 @@ int weft_sink_advance(struct weft_sink *sink);
  *         store the number, and commit if rc is WEFT_END;
  *     }
  *
- * If the program or its node is killed, it begins again with the number that it has stored. A
- * thread attaches the sink, writes the batches into the directory, and attaches again if the
- * node restarts or leaves out the sink. */
+ * If the program or its node is killed, the program resumes with the number that it has stored. A
+ * thread attaches the sink, writes the batches into the directory, and attaches again if the node
+ * restarts or leaves out the sink. */
 struct weft_batches;
 
-/* The sink ends after so many sources have ended; 0: never. `directory` is created if it is
- * missing, and belongs to this stage and to one program at a time. Batches up to `after` were
- * counted: they are removed. If a later batch has already been removed, weft_batches_next fails,
- * unless `after` is 0. Several programs of one node share its keys. Does not wait for the node. */
+/* The input ends after `sources` sources have ended, or never if that is 0. `directory` is created
+ * if it is missing, and belongs to this stage and to one program at a time. Batches up to `after`
+ * have already been processed, and are removed. If a later batch has already been removed,
+ * weft_batches_next fails, unless `after` is 0. Several programs of one node share its keys. Does
+ * not wait for the node. */
 struct weft_batches *weft_batches_open(const char *path, const char *stage, uint32_t sources,
         const char *directory, uint64_t after);
 
-/* Ends the thread. The latest batch stays in the directory. */
+/* Stops the thread. The latest batch stays in the directory. */
 void weft_batches_close(struct weft_batches *batches);
 
 /* As for sources. */
 const char *weft_batches_error(const struct weft_batches *batches);
 void weft_batches_set_timeout(struct weft_batches *batches, int timeout_ms);
 
-/* Limits the directory. At the limit, or on a full disk, the sink detaches until there is room:
- * other sinks get its keys, or the sources wait. One batch may exceed the limit. */
+/* Limits the size of the directory. At the limit, or on a full disk, the sink detaches until there
+ * is room: other sinks get its keys, or the sources wait. One batch may exceed the limit. */
 void weft_batches_set_max_bytes(struct weft_batches *batches, uint64_t max_bytes);
 
 #define WEFT_BATCHES_MAX_BYTES ((uint64_t)4 << 30) /* the default */
 
-/* Removes the batch before, and waits for the next one. Numbers rise, with gaps. After the
- * last batch WEFT_END, or WEFT_ERROR if a source was lost. */
+/* Removes the previous batch, and waits for the next one. Batch numbers increase, but may have
+ * gaps. After the last batch, the result is WEFT_END, or WEFT_ERROR if a source was lost. */
 int weft_batches_next(struct weft_batches *batches, uint64_t *number);
 
-/* The same for all waiting batches at once, as long as they have the same CSV header.
- * `number` is that of the last one. */
+/* Like weft_batches_next, but combines all waiting batches that have the same CSV header. `number`
+ * is the number of the last of them. */
 int weft_batches_next_all(struct weft_batches *batches, uint64_t *number);
 
-/* The next record of the batch, as it was sent, valid until the next call. WEFT_END after the
- * last one. */
+/* Returns the next record of the batch as it was sent, or WEFT_END after the last one. The record
+ * is valid until the next call. */
 int weft_batches_record(struct weft_batches *batches, struct weft_record *record);
 
-/* The header of CSV records, which is no record of the batch, or "" if there is none. Valid
- * until the next batch. */
+/* Returns the CSV header, or "" if there is none. The header is not one of the batch's records. It
+ * is valid until the next batch. */
 const char *weft_batches_header(const struct weft_batches *batches);
 
-/* Begins the present batch again. */
+/* Rewinds to the first record of the current batch. */
 int weft_batches_repeat(struct weft_batches *batches);
 
 /* Removes the batches up to this number before the next one is needed. They must have been
@@ -287,19 +290,20 @@ struct weft_poll weft_batches_poll(const struct weft_batches *batches);
 /* --- checkpoints and other events of a source or sink --- */
 
 enum weft_event_type {
-    /* `text`: what the source or sink waits for. One that has started waits for ten
-     * seconds before it says so, and "" means that it goes on. */
+    /* `text` says what the source or sink is waiting for. Once it has started, a wait is reported
+     * only after ten seconds, and an empty text means that the wait is over. */
     WEFT_WAITING = 1,
     WEFT_ATTACHED, /* the sink has no source yet */
     WEFT_STARTED, /* the source has its sinks, or the sink its first source */
 
-    /* A checkpoint, to which the first `records` records belong. It waits until a sink has
-     * acknowledged them, and until the sink's function returns: there a program saves its
-     * state. */
+    /* A checkpoint that covers the first `records` records. The checkpoint waits until the sink has
+     * acknowledged these records and its event function has returned, so this is where a program
+     * saves its state. */
     WEFT_MARK,
 
-    /* How a checkpoint has ended; `text` has the reason. WEFT_UNKNOWN may be followed by
-     * another outcome. `records` is that of its mark, or WEFT_NO_MARK. */
+    /* The outcome of a checkpoint, with the reason in `text`. WEFT_UNKNOWN may be followed by
+     * another outcome. `records` is the same as in the checkpoint's WEFT_MARK, or WEFT_NO_MARK if
+     * there was no such event. */
     WEFT_COMMITTED,
     WEFT_ABORTED,
     WEFT_UNKNOWN,
@@ -322,35 +326,36 @@ struct weft_event {
     const char *text; /* valid until the function returns */
 };
 
-/* Is called by the other functions of the stream, and must not call them. For a sink,
- * WEFT_MARK comes between the records before and behind it. Returns 0; another value
- * fails the stream, and a sink's mark is not confirmed then. */
+/* An event function is called from within the other functions of its source or sink, and must not
+ * call them. For a sink, WEFT_MARK arrives between the records before and after the checkpoint. The
+ * function returns 0. Any other value fails the source or sink, and a sink then does not confirm
+ * the mark. */
 typedef int weft_event_function(void *context, const struct weft_event *event);
 
 void weft_source_on_event(struct weft_source *source, weft_event_function *function, void *context);
 void weft_sink_on_event(struct weft_sink *sink, weft_event_function *function, void *context);
 
-/* --- members, keys and other requests --- */
+/* --- members, KV entries and other requests --- */
 
 struct weft_node;
 
-/* Requests to a node, one after the other. Each has a connection of its own, so the node
- * may restart between two. Does not connect yet. */
+/* Creates a handle for sending requests to a node, one at a time. Each request uses its own
+ * connection, so the node may restart between two requests. Does not connect yet. */
 struct weft_node *weft_node_open(const char *path);
 void weft_node_close(struct weft_node *node);
 const char *weft_node_error(const struct weft_node *node);
 void weft_node_set_timeout(struct weft_node *node, int timeout_ms);
 
-/* Waits for a node that is starting: WEFT_OK when it answers. The other functions fail if
- * there is none. */
+/* Waits for a node that is starting, and returns WEFT_OK when it answers. The other functions fail
+ * if no node is running. */
 int weft_node_wait(struct weft_node *node);
 
-/* Any request of docs/requests.md, such as {"cmd":"info"}. This function and the next two
+/* Sends any request of docs/requests.md, such as {"cmd":"info"}. This function and the next two
  * return the JSON of the answer, valid until the next call, or NULL after an error or the
  * timeout. */
 const char *weft_node_call(struct weft_node *node, const char *request);
 
-/* The members, when at least `wait` of them are live and active. */
+/* Returns the members, as soon as at least `wait` of them are live and active. */
 const char *weft_node_members(struct weft_node *node, uint32_t wait);
 
 /* Requests a checkpoint, and waits for its outcome. */
@@ -359,33 +364,34 @@ const char *weft_node_checkpoint(struct weft_node *node);
 struct weft_key {
     uint64_t node; /* the owner */
     const char *key;
-    const char *value; /* NULL: deleted, or the owner has ended */
+    const char *value; /* NULL if the entry was deleted or its owner has exited */
     uint64_t version; /* 0 without a value */
 };
 
-/* Keys and values are in UTF-8. A node changes only its own keys, and reads those of all:
- * `owner` is the id of a node, or 0 for this one. WEFT_END if there is no such key. */
+/* Keys and values are in UTF-8. A node can change only its own KV entries, but can read the entries
+ * of every node. `owner` is the id of a node, or 0 for the local node. weft_node_get returns
+ * WEFT_END if there is no such entry. */
 int weft_node_get(struct weft_node *node, const char *key, uint64_t owner, struct weft_key *result);
 int weft_node_set(struct weft_node *node, const char *key, const char *value);
 int weft_node_delete(struct weft_node *node, const char *key);
 
-/* Begin a request for the keys of all live nodes that begin with `prefix`. A watch goes on
- * with each change, and ends with the next request. */
+/* Start a request for the KV entries of all live nodes whose keys begin with `prefix`. A watch then
+ * also reports each change, until the next request is started. */
 int weft_node_list(struct weft_node *node, const char *prefix);
 int weft_node_watch(struct weft_node *node, const char *prefix);
 
-/* The next key of the list or watch, valid until the next call. WEFT_END after the last
- * one of a list. */
+/* Returns the next entry of the list or watch, which is valid until the next call. The result is
+ * WEFT_END after the last entry of a list. */
 int weft_node_next_key(struct weft_node *node, struct weft_key *key);
 
-/* For event loops, instead of the functions that return an answer: begins a request, and
- * takes its answer, valid until the next call. `is_endless`: there are many, as of "events".
- */
+/* For event loops, which cannot wait for an answer. weft_node_begin starts a request, and
+ * weft_node_answer returns its answer, which is valid until the next call. Set `is_endless` for a
+ * request that has many answers, such as "events". */
 int weft_node_begin(struct weft_node *node, const char *request, int is_endless);
 int weft_node_answer(struct weft_node *node, const char **json);
 struct weft_poll weft_node_poll(const struct weft_node *node);
 
-/* --- what `weft send` and `weft recv` need besides --- */
+/* --- further functions, which `weft send` and `weft recv` need --- */
 
 /* How records are encoded (docs/local.md). weft_source_open uses WEFT_KEYED, and
  * weft_sink_open WEFT_WHOLE. */
@@ -396,13 +402,13 @@ enum weft_format {
     WEFT_HASHED = 4 /* with the XXH3-64 of a key outside of the record */
 };
 
-/* The same as the open functions with another format. */
+/* Like the other open functions, but with a choice of format. */
 struct weft_source *weft_source_open_as(
         const char *path, const char *stage, uint32_t sinks, enum weft_format format);
 struct weft_sink *weft_sink_open_as(const char *path, const char *stage, uint32_t sources,
         enum weft_format format, int is_committing);
 
-/* The same at a connected socket, which then belongs to the source or sink. */
+/* Like the open functions, but on a connected socket, which the source or sink then owns. */
 struct weft_source *weft_source_attach(
         int fd, const char *stage, uint32_t sinks, enum weft_format format);
 struct weft_sink *weft_sink_attach(
@@ -412,19 +418,19 @@ struct weft_sink *weft_sink_attach_workers(
 struct weft_sink *weft_sink_attach_since(
         int fd, const char *stage, uint32_t sources, enum weft_format format, uint64_t since);
 
-/* The same for a committing sink of WEFT_WHOLE, of which a node may have several: each gets
- * the records of some keys. `number` is what it had before it was left out, or 0. `ended` of its
- * sources had ended when it detached (the request `status`). Earlier nodes end the connection:
- * docs/requests.md, the request `outcome`. */
+/* Attaches a committing sink with the format WEFT_WHOLE that shares the node's keys with other such
+ * sinks. `number` is the sink's number before it was left out, or 0. `ended` is the number of its
+ * sources that had ended when it detached, as reported by the request `status`. Nodes of earlier
+ * releases close the connection; see the request `outcome` in docs/requests.md. */
 struct weft_sink *weft_sink_attach_shared(int fd, const char *stage, uint32_t sources,
         uint32_t number, uint64_t since, uint32_t ended);
 
-/* With a name, or NULL. */
+/* Like weft_source_attach, for a source with a name. `name` may be NULL. */
 struct weft_source *weft_source_attach_named(
         int fd, const char *stage, uint32_t sinks, enum weft_format format, const char *name);
 
-/* The header of its CSV records, for the event WEFT_HEADER. It is no record. Call it when the
- * source is ready, before the first record. One above 64 KiB is ignored. */
+/* Sets the CSV header, which sinks receive as the event WEFT_HEADER and not as a record. Call this
+ * when the source is ready, before the first record. A header above 64 KiB is ignored. */
 void weft_source_set_header(struct weft_source *source, const void *header, size_t size);
 
 /* For sources of WEFT_HASHED and WEFT_LAMINAR. */
@@ -433,24 +439,24 @@ int weft_source_send_hashed(
 int weft_source_send_laminar(
         struct weft_source *source, const void *record, size_t size, uint64_t peer, uint32_t vnode);
 
-/* The most bytes that a record may have: 16 MiB, unless a node of the stage takes less. It
- * is known when the source has started. */
+/* Returns the maximum size of a record: 16 MiB, unless a node of the stage accepts less. The value
+ * is final once the source has started. */
 size_t weft_source_record_max(const struct weft_source *source);
 
 /* True if a record can be sent without waiting. */
 int weft_source_is_ready(const struct weft_source *source);
 
-/* Fails the source, for a reason that its sinks report. weft_source_advance returns
- * WEFT_ERROR when the node has answered with WEFT_CONFIRMED, or has ended. */
+/* Fails the source, for a reason that its sinks report. weft_source_advance returns WEFT_ERROR when
+ * the node has answered with WEFT_CONFIRMED, or has exited. */
 void weft_source_fail(struct weft_source *source, const char *reason);
 
-/* Instead of weft_sink_next: takes many encoded records at once, which are not checked.
- * They are valid until the next call of this function. */
+/* An alternative to weft_sink_next that returns many encoded records at once, without validating
+ * them. They are valid until the next call of this function. */
 int weft_sink_take(struct weft_sink *sink, const void **records, size_t *size);
 
-/* Acknowledges records of weft_sink_take: how many since the beginning, and their encoded
- * size. The node learns so at the latest when 256 KiB are acknowledged, or by
- * weft_sink_flush, which a program calls before it sleeps. */
+/* Acknowledges records from weft_sink_take. `records` and `size` are the number and the encoded
+ * size of all records since the beginning. The node is told after at most 256 KiB, or by
+ * weft_sink_flush, which a program must call before it sleeps. */
 void weft_sink_acknowledge(struct weft_sink *sink, uint64_t records, uint64_t size);
 void weft_sink_flush(struct weft_sink *sink);
 

@@ -86,7 +86,7 @@ void batch_files_close(struct batch_files *f)
 
 /* --- the directory --- */
 
-/* Calls `visit` with the name of each entry; it returns 0, or ends the list. */
+/* Calls `visit` with the name of each entry, until it returns a value other than 0. */
 static int each_entry(const struct batch_files *f, int (*visit)(void *context, const char *name),
         void *context, struct error *err)
 {
@@ -152,7 +152,7 @@ static int compare_batches(const void *a, const void *b)
 
 struct names {
     struct batch_files *files;
-    struct batch_name latest; /* that is known */
+    struct batch_name latest; /* the last file that is already known */
     size_t capacity;
 };
 
@@ -279,7 +279,7 @@ int batch_files_remove(struct batch_files *f, uint64_t epoch, struct error *err)
 
 /* --- a file --- */
 
-/* Reads until there are so many bytes: 1, or 0 if the file ends before. */
+/* Reads until `size` bytes are buffered. Returns 1, or 0 if the file ends first. */
 static int fill(struct batch_files *f, size_t size, struct error *err)
 {
     char name[COMMIT_NAME_BYTES];
@@ -326,7 +326,8 @@ static int fail_format(const struct batch_files *f, struct error *err)
             f->path, name);
 }
 
-/* `max` limits what follows the length word: 1, or 0 at the end of the file. */
+/* Reads a length and that many bytes, which may be at most `max`. Returns 1, or 0 at the end of the
+ * file. */
 static int read_part(struct batch_files *f, size_t max, struct bytes *part, struct error *err)
 {
     size_t size;

@@ -21,7 +21,7 @@ static void format_sink(const struct commit_file *file, char text[static SINK_BY
     }
 }
 
-/* The file and the name may be parts of one struct: the copy has no overlap. */
+/* The name is built in a copy, because `file` and `name` may be parts of the same struct. */
 void commit_files_final_name(const struct commit_file *file, char name[static COMMIT_NAME_BYTES])
 {
     const struct commit_file copy = *file;
@@ -57,7 +57,7 @@ static struct bytes without_zeros(struct bytes digits)
     return digits;
 }
 
-/* Reads the epoch behind a name's first bytes. `rest` is what follows it. */
+/* Reads the epoch that follows the stage in a name, and leaves the remainder in `rest`. */
 static bool parse_epoch(
         struct commit_file *file, struct bytes stage, size_t skipped, struct bytes *rest)
 {
@@ -70,7 +70,7 @@ static bool parse_epoch(
     return bytes_to_u64(without_zeros(bytes_cut(rest, '-')), &file->epoch);
 }
 
-/* A name counts only if this program would have written it the same way.
+/* A name is accepted only if this program would have written it the same way.
  *
  * NODE.CHECKPOINT or NODE.NUMBER.CHECKPOINT. */
 bool commit_files_parse(struct commit_file *file, struct bytes stage, const char *name)
@@ -201,7 +201,7 @@ bool commit_files_next(struct commit_files *f, struct commit_step *step)
     return true;
 }
 
-/* Asserts that the steps of the event before are performed. */
+/* Asserts that the steps of the previous event were performed. */
 static void begin_event(struct commit_files *f)
 {
     assert(f->steps_first == f->steps_count);
@@ -284,7 +284,7 @@ static void resume(struct commit_files *f)
     f->has_current = true;
 }
 
-/* Nothing is left to do with the segment but to name it, which a pass does in order. */
+/* The segment only needs its final name, which a later pass assigns in the right order. */
 static void leave(struct commit_files *f)
 {
     add_file_step(f, COMMIT_LEAVE, &f->marked, NULL);
@@ -362,7 +362,7 @@ void commit_files_passed(struct commit_files *f, uint64_t earliest)
 
 /* --- headers --- */
 
-/* The next byte of a header that matters; 0 at the end. */
+/* Returns the next significant byte of a header, or 0 at its end. */
 static char next_letter(const char **header)
 {
     *header += strspn(*header, " \t\r\n\"\xEF\xBB\xBF");

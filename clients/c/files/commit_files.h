@@ -12,9 +12,9 @@
  * current file again, with the later records at its end, so that they belong to the next
  * epoch that commits.
  *
- * After a crash, a marked segment whose epoch has committed gets its final name. All
- * other unfinished files are removed, because their records are sent again. So a crash
- * between any two steps loses and doubles nothing.
+ * After a crash, a marked segment whose epoch has committed gets its final name. All other
+ * unfinished files are removed, because their records are sent again. So a crash between any two
+ * steps neither loses nor duplicates records.
  *
  * Order. The files of a node get their final names in the order of their epochs, so that
  * a program may remember the last one that it has read. If the outcome of an earlier run's
@@ -22,9 +22,9 @@
  * after a crash. Both are settled together, and the sink returns marks meanwhile. When
  * COMMIT_WAITING_MAX segments wait in this way, the next mark fails.
  *
- * Several sinks of one node have numbers, and may use one directory. The first one has none
- * in its names; the others have NODE.NUMBER instead of NODE. The order holds for the files of
- * each number.
+ * Several sinks of one node have numbers, and may use one directory. The first sink omits its
+ * number from its file names, and the others write NODE.NUMBER instead of NODE. The order holds for
+ * the files of each number.
  *
  *   final name:      STAGE-EPOCH-NODE                 epoch with at least 12 digits
  *   marked segment:  .STAGE-EPOCH-NODE.CHECKPOINT
@@ -51,7 +51,7 @@
 enum {
     COMMIT_NAME_BYTES = SHUFFLE_STAGE_MAX + 4 * 21 + 2, /* with the NUL */
     COMMIT_STEPS_MAX = 5, /* of one event */
-    COMMIT_WAITING_MAX = 64, /* committed segments behind an earlier one */
+    COMMIT_WAITING_MAX = 64, /* committed segments that wait for an earlier one */
 };
 
 enum commit_step_kind {
@@ -71,11 +71,11 @@ enum commit_step_kind {
 /* An unfinished file, as its name describes it. */
 struct commit_file {
     char stage[SHUFFLE_STAGE_MAX + 1];
-    uint64_t epoch; /* 0 = current file, not marked */
+    uint64_t epoch; /* 0 for a current file, which is not marked yet */
     uint64_t node;
-    /* number of a shared sink; 0 = the first, or the only one */
+    /* The number of a shared sink, or 0 for the first or only sink of a node. */
     uint64_t worker;
-    uint64_t checkpoint; /* of a current file: the run */
+    uint64_t checkpoint; /* For a current file, this is the random number of the run. */
 };
 
 struct commit_step {
@@ -94,8 +94,8 @@ struct commit_files {
     bool has_current; /* the file exists */
     bool has_marked;
     bool is_marked; /* an outcome is expected, with or without a file */
-    uint64_t earliest; /* epoch of the first one to settle; UINT64_MAX = none */
-    size_t waiting; /* segments left behind it */
+    uint64_t earliest; /* The epoch of the first unsettled segment, or UINT64_MAX. */
+    size_t waiting; /* The number of committed segments that wait for `earliest`. */
     /* the highest epoch of a file that got its final name, or 0 */
     uint64_t published;
     struct commit_step steps[COMMIT_STEPS_MAX];
@@ -110,16 +110,16 @@ void commit_files_init(struct commit_files *f, struct bytes stage, uint64_t node
  * wait as if there were an earlier one. */
 void commit_files_set_worker(struct commit_files *f, uint64_t worker);
 
-/* Records have arrived, and are written after the steps. */
+/* Call this when records have arrived, and write them after performing the steps. */
 void commit_files_records(struct commit_files *f);
 
-/* All records before the MARK are written. ERR_INVALID if the node breaks the protocol:
- * the outcome of the mark before is missing, or the epoch is 0. ERR_FULL if too many
- * segments wait for an earlier one. */
+/* Call this when all records before the MARK are written. Returns ERR_INVALID if the node violates
+ * the protocol, because the previous mark has no outcome or the epoch is 0. Returns ERR_FULL if too
+ * many segments wait for an earlier one. */
 int commit_files_mark(
         struct commit_files *f, uint64_t checkpoint, uint64_t epoch, struct error *err);
 
-/* Ignored unless it is for the latest mark. */
+/* An outcome is ignored unless it is known and belongs to the latest mark. */
 void commit_files_outcome(
         struct commit_files *f, uint64_t checkpoint, enum shuffle_outcome_code code);
 
@@ -128,15 +128,13 @@ bool commit_files_is_settled(const struct commit_files *f);
 
 /* --- the files of earlier runs ---
  *
- * A pass visits them sink by sink, and those of a sink in the order of their epochs. At the
- * first one that cannot be settled yet it continues with the next sink. There is a pass
- * before the sink attaches, and others follow until one leaves nothing. */
+ * lifecycle/settle.h visits these files in passes, and uses the functions below. */
 
-/* True if `name` is an unfinished file of the stage; then it is what commit_files_name
- * returns. The outcome of its epoch is needed, unless the epoch is 0. */
+/* Returns true if `name` is the name of an unfinished file of the stage, exactly as
+ * commit_files_name would write it. */
 bool commit_files_parse(struct commit_file *file, struct bytes stage, const char *name);
 
-/* The same for a final name, which has no checkpoint. */
+/* Parses a final name, which has no checkpoint. */
 bool commit_files_parse_final(struct commit_file *file, struct bytes stage, const char *name);
 
 /* Parses a final name that may have a suffix, which begins with a dot and a letter. */
@@ -160,12 +158,12 @@ bool commit_files_is_earlier(const struct commit_file *a, const struct commit_fi
  * skips them. */
 bool commit_files_owns(const struct commit_files *f, const struct commit_file *file);
 
-/* Names or removes a file that an earlier run has left. The outcome is known. */
+/* Publishes or removes a file that an earlier run has left. The outcome must be known. */
 void commit_files_settle(
         struct commit_files *f, const struct commit_file *file, enum shuffle_outcome_code code);
 
-/* True if two CSV headers name the same columns: programs differ in quotes, space and line
- * ends. */
+/* True if two CSV headers name the same columns: quotes, white space and line ends are ignored,
+ * because programs write them differently. */
 bool commit_files_same_columns(const char *a, const char *b);
 
 /* A pass has ended. `earliest` is the epoch of the first segment of this node that it could
@@ -174,5 +172,5 @@ void commit_files_passed(struct commit_files *f, uint64_t earliest);
 
 /* --- steps --- */
 
-/* The next step; false if there is none. */
+/* Stores the next step, or returns false if there is none. */
 bool commit_files_next(struct commit_files *f, struct commit_step *step);

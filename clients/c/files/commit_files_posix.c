@@ -47,7 +47,7 @@ static int shift(int fd, size_t by)
     return rc;
 }
 
-/* The current file gets the header unless it has one. */
+/* Inserts the header into the current file, unless the file already has one. */
 static int put_header(struct commit_directory *d)
 {
     size_t size = d->header.size;

@@ -1,8 +1,8 @@
 /* The files of a committing sink: performs the steps of clients/c/files/commit_files.h in one
- * directory, for `weft recv --commit-to` and for batches (batches_posix.c).
+ * directory, for `weft recv --commit-to` and for batches (batch_sink_posix.c).
  *
- * Each file of CSV records begins with their header. A sink that joins running sources
- * learns it only after the first records, just before their mark: then it is inserted.
+ * Each file of CSV records begins with their header. A sink that joins running sources learns the
+ * header only after the first records, just before their mark, and then inserts it into the file.
  *
  * Functions return 0, or ERR_IO with a message that names the file and the cause. */
 #pragma once
@@ -16,7 +16,7 @@ struct commit_directory {
     struct sink_file marked; /* the marked segment, or the file that is being settled */
     struct bytes header; /* the first bytes of each file; borrowed, or empty */
     size_t blank_bytes; /* a header of this size is replaced when a longer one is known */
-    size_t current_header_bytes; /* at the begin of the current file */
+    size_t current_header_bytes; /* at the beginning of the current file */
     size_t marked_header_bytes;
     size_t pending_bytes; /* for base/files/writeback_posix.h */
     bool is_full; /* a step or a write has failed for lack of room on the disk */
